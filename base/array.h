@@ -23,7 +23,10 @@
  * else may allocate the array, or raise the count by more than one. The count may fall at any time. */
 #define ARRAY_MAKE_ROOM(items, count) array_make_room(&(items), sizeof(*(items)), (count))
 
-/* ARRAY_MAKE_ROOM(), and then items[count++] = the last argument. */
+/* The same for a `void *`, whose address is `items`. */
+bool array_make_room(void *items, size_t item_size, size_t count);
+
+/* ARRAY_MAKE_ROOM(), and then items[count++] = the last argument, which must not use `count`. */
 #define ARRAY_APPEND(items, count, ...)                                                                                \
 	(ARRAY_MAKE_ROOM(items, count) ? ((items)[(count)++] = (__VA_ARGS__), true) : false)
 
@@ -42,7 +45,6 @@
 
 #define ARRAY_GROW_FOR(capacity) _Generic((capacity), uint32_t : array_grow_u32, default : array_grow)
 
-bool array_make_room(void *items, size_t item_size, size_t count);
 bool array_grow(void *items, size_t item_size, size_t *capacity, size_t count, size_t more);
 bool array_grow_u32(void *items, size_t item_size, uint32_t *capacity, size_t count, size_t more);
 

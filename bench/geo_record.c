@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "bench/geo.h"
 
 #define HEADER                                                                                                         \
@@ -17,13 +18,9 @@ struct record *records_add(struct records *records)
 {
 	struct record *record;
 
-	if (records->count == records->capacity) {
-		records->capacity = records->capacity == 0 ? 4096 : records->capacity * 2;
-		records->at = realloc(records->at, records->capacity * sizeof(*records->at));
-		if (records->at == NULL) {
-			fputs("dombench: out of memory\n", stderr);
-			exit(DOM_NO_MEMORY);
-		}
+	if (!ARRAY_RESERVE(records->at, records->capacity, records->count, 1)) {
+		fputs("dombench: out of memory\n", stderr);
+		exit(DOM_NO_MEMORY);
 	}
 	record = &records->at[records->count++];
 	memset(record, 0, sizeof(*record));

@@ -3,6 +3,7 @@
  * policies must let us read, or nothing is asked: a refusal names the policy. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "client/client_internal.h"
 #include "client/scan_subjects.h"
@@ -44,14 +45,8 @@ bool part_copy(struct part *part, struct bytes bytes, struct bytes *out)
 
 bool part_keep(struct part *part, const struct reply_row *row)
 {
-	if (part->row_count == part->row_capacity) {
-		size_t capacity = part->row_capacity == 0 ? 64 : part->row_capacity * 2;
-		struct call_row *grown = realloc(part->rows, capacity * sizeof(*grown));
-		if (!grown)
-			return false;
-		part->rows = grown;
-		part->row_capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(part->rows, part->row_capacity, part->row_count, 1))
+		return false;
 	struct call_row *at = &part->rows[part->row_count];
 	at->version = row->version;
 	at->expires_us = row->expires_us;

@@ -10,6 +10,7 @@
  */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/pack.h"
 #include "base/text.h"
@@ -68,14 +69,8 @@ static size_t position(const dom_session *session, uint64_t shard)
 
 static bool insert(dom_session *session, size_t at, struct seen seen)
 {
-	if (session->count == session->capacity) {
-		size_t capacity = session->capacity == 0 ? 16 : session->capacity * 2;
-		struct seen *grown = realloc(session->at, capacity * sizeof(*grown));
-		if (!grown)
-			return false;
-		session->at = grown;
-		session->capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(session->at, session->capacity, session->count, 1))
+		return false;
 	memmove(session->at + at + 1, session->at + at, (session->count - at) * sizeof(*session->at));
 	session->at[at] = seen;
 	session->count++;

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-enum { CAPACITY_MIN = 256 };
+#include "base/array.h"
 
 void timers_init(struct timers *timers)
 {
@@ -23,21 +23,10 @@ void timer_init(struct timer *timer)
 	list_init(&timer->unsorted);
 }
 
-static bool grow(struct heap *heap)
-{
-	size_t capacity = heap->capacity == 0 ? CAPACITY_MIN : heap->capacity * 2;
-	struct heap_node **grown = realloc(heap->nodes, capacity * sizeof(struct heap_node *));
-	if (!grown)
-		return false;
-	heap->nodes = grown;
-	heap->capacity = capacity;
-	return true;
-}
-
 bool timers_set(struct timers *timers, struct timer *timer, uint64_t at_ns)
 {
 	timers_cancel(timers, timer);
-	if (timers->count == timers->sorted.capacity && !grow(&timers->sorted))
+	if (!ARRAY_RESERVE(timers->sorted.nodes, timers->sorted.capacity, timers->count, 1))
 		return false;
 	timer->at_ns = at_ns;
 	list_push_back(&timers->unsorted, &timer->unsorted);

@@ -3,11 +3,11 @@
  * goes wrong while it is put together is remembered, and ends the call. One thread at a time. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "client/absence.h"
 #include "client/client_internal.h"
 #include "client/txn.h"
 
-enum { PARTS_SIZE_FIRST = 512 };
 static_assert(DOM_TXN_KEYS_MAX == COORDINATOR_KEYS_MAX && DOM_TXN_BYTES_MAX == COORDINATOR_BYTES_MAX, "same limits");
 
 struct dom_txn {
@@ -44,21 +44,6 @@ static void refuse(struct dom_txn *txn, enum dom_status status, const char *flaw
 	txn->flaw = flaw;
 }
 
-static bool room_for(struct packer *parts, size_t size)
-{
-	if (size <= parts->capacity - parts->size)
-		return true;
-	size_t capacity = parts->capacity == 0 ? PARTS_SIZE_FIRST : 2 * parts->capacity;
-	while (capacity - parts->size < size)
-		capacity *= 2;
-	uint8_t *data = realloc(parts->data, capacity);
-	if (!data)
-		return false;
-	parts->data = data;
-	parts->capacity = capacity;
-	return true;
-}
-
 /* False: the transaction would exceed its limits. */
 static bool count_part(struct dom_txn *txn, const struct txn_part *part)
 {
@@ -82,7 +67,8 @@ void client_txn_add(struct dom_txn *txn, const struct txn_part *part)
 		refuse(txn, DOM_TOO_LARGE,
 			"the transaction exceeds its limits: 10,000 expected keys, 10,000 written keys and 16 MiB in "
 			"total");
-	else if (!room_for(&txn->parts, TXN_PART_HEAD_MAX + key.size + value.size))
+	else if (!ARRAY_RESERVE(txn->parts.data, txn->parts.capacity, txn->parts.size,
+			 TXN_PART_HEAD_MAX + key.size + value.size))
 		refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
 	else
 		txn_part_pack(part, &txn->parts);
@@ -98,13 +84,10 @@ void client_txn_expect_absence(dom_txn *txn, struct bytes key, const struct key_
 {
 	assert(txn->sum.expected + txn->sum.written == 0 && txn->absence_count < DOM_TXN_KEYS_MAX);
 	assert(absence_is_known(since));
-	struct key_absence *grown = realloc(txn->absences, (txn->absence_count + 1) * sizeof(*grown));
-	if (!grown) {
+	if (!ARRAY_APPEND(txn->absences, txn->absence_count, *since)) {
 		refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
 		return;
 	}
-	txn->absences = grown;
-	grown[txn->absence_count++] = *since;
 	client_txn_add(txn, &(struct txn_part){ .kind = TXN_EXPECT, .key = key });
 	txn->sum.expected = 0;
 }

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
+
 struct sorted_array {
 	const void *items;
 	uint32_t count;
@@ -43,14 +45,13 @@ static bool search(struct sorted_array array, struct bytes key, uint32_t *positi
 	return false;
 }
 
-/* Opens a zeroed item at `position`. The capacity is the next power of two. */
+/* Opens a zeroed item at `position`. */
 static void *insert(void *items, uint32_t count, size_t item_size, uint32_t position)
 {
-	char *grown =
-		(count & (count - 1)) == 0 ? realloc(items, (count == 0 ? 1 : 2 * (size_t)count) * item_size) : items;
-
-	if (grown == NULL)
+	if (!array_make_room(&items, item_size, count))
 		abort();
+	char *grown = items;
+
 	memmove(grown + (position + 1) * item_size, grown + position * item_size, (count - position) * item_size);
 	memset(grown + position * item_size, 0, item_size);
 	return grown;

@@ -49,7 +49,7 @@ FUZZ_SOURCES_backup_store := tests/fuzz/fuzz_backup_store.c tools/backup/credent
 	names.c object_reader.c object_writer.c record.c s3_keys.c s3_xml.c segment.c store.c store_memory.c)
 FUZZ_LIBS_backup_store := $(LIBS_base) $(call PKG,liblz4) $(call PKG,expat) $(call PKG,jansson) -lm
 FUZZ_SOURCES_table   := tests/fuzz/fuzz_table.c $(wildcard tools/keys/table_*.c) tools/keys/csv_row.c tools/keys/line_reader.c \
-	base/text.c base/hash.c
+	base/array.c base/text.c base/hash.c
 FUZZ_LIBS_table      := $(LIBS_tools)
 FUZZERS += access_log
 FUZZ_SOURCES_access_log := tests/fuzz/fuzz_access_log.c $(call sources,policy/access_log) policy/ledger_record.c policy/place.c $(FUZZ_BASE)

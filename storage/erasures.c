@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/pack.h"
 #include "storage/disk.h"
@@ -45,14 +46,8 @@ enum status erasures_get(struct erasures *erasures, uint64_t replica, struct era
 		return STATUS_OK;
 	if (erasures->count == ERASURES_MAX)
 		return STATUS_BUSY;
-	if (erasures->count == erasures->capacity) {
-		uint32_t capacity = erasures->capacity ? 2 * erasures->capacity : 16;
-		struct erasure *at = realloc(erasures->at, capacity * sizeof(*at));
-		if (!at)
-			return STATUS_NO_MEMORY;
-		erasures->at = at;
-		erasures->capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(erasures->at, erasures->capacity, erasures->count, 1))
+		return STATUS_NO_MEMORY;
 	uint32_t to = erasures->count++;
 	for (; to > 0 && erasures->at[to - 1].replica > replica; to--)
 		erasures->at[to] = erasures->at[to - 1];

@@ -10,9 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "storage/disk.h"
 
-enum { SEGMENTS_STEP = 64, NAME_SIZE = 16 + 4 };
+enum { NAME_SIZE = 16 + 4 };
 
 struct file_of {
 	uint64_t first; /* sequence of its first record */
@@ -24,7 +25,7 @@ struct ledger {
 	uint64_t incarnation, segment_size;
 	struct place place;
 	struct file_of *files; /* rising */
-	size_t file_count, file_capacity;
+	size_t file_count;
 	struct disk_file *file; /* the newest; a running flush's */
 	struct ledger_position appended, durable;
 	uint64_t end; /* where in the newest file the next batch goes */
@@ -102,14 +103,8 @@ enum status ledger_append(struct ledger *ledger, struct ledger_record *record)
 	assert(size <= LEDGER_RECORD_MAX);
 	if (needed > LEDGER_PENDING_MAX)
 		return STATUS_BUSY;
-	if (needed > ledger->pending_capacity) {
-		size_t capacity = needed < 4096 ? 4096 : 2 * needed;
-		uint8_t *grown = realloc(ledger->pending, capacity);
-		if (!grown)
-			return STATUS_NO_MEMORY;
-		ledger->pending = grown;
-		ledger->pending_capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(ledger->pending, ledger->pending_capacity, ledger->pending_size, 4 + size))
+		return STATUS_NO_MEMORY;
 	pack_init(&packer, ledger->pending + ledger->pending_size, 4 + size);
 	pack_u32(&packer, (uint32_t)size);
 	ledger_record_encode(record, &packer);
@@ -207,16 +202,8 @@ enum status ledger_flush_run(struct ledger_flush *flush)
 
 static enum status files_add(struct ledger *ledger, uint64_t first, uint64_t size)
 {
-	if (ledger->file_count == ledger->file_capacity) {
-		size_t capacity = ledger->file_capacity + SEGMENTS_STEP;
-		struct file_of *grown = realloc(ledger->files, capacity * sizeof(*grown));
-		if (!grown)
-			return STATUS_NO_MEMORY;
-		ledger->files = grown;
-		ledger->file_capacity = capacity;
-	}
-	ledger->files[ledger->file_count++] = (struct file_of){ first, size };
-	return STATUS_OK;
+	return ARRAY_APPEND(ledger->files, ledger->file_count, (struct file_of){ first, size }) ? STATUS_OK
+												: STATUS_NO_MEMORY;
 }
 
 enum status ledger_flush_end(struct ledger *ledger, struct ledger_flush *flush, enum status ran)

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "storage/disk.h"
 
 enum {
@@ -92,15 +93,7 @@ void log_store_free(struct log_store *store)
 
 static bool reserve_file(struct log_store *store)
 {
-	if (store->count < store->capacity)
-		return true;
-	const size_t capacity = 2 * store->capacity + SEGMENTS_PER_LIMIT;
-	struct segment_file *files = realloc(store->files, capacity * sizeof(*files));
-	if (files == NULL)
-		return false;
-	store->files = files;
-	store->capacity = capacity;
-	return true;
+	return ARRAY_RESERVE(store->files, store->capacity, store->count, 1);
 }
 
 /* Reads at most `max` bytes from the start of a segment. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "storage/disk.h"
 
@@ -146,15 +147,9 @@ static bool name_take(void *arg, const char *name)
 {
 	struct names *names = arg;
 	size_t size = strlen(name) + 1;
-	if (names->size + size > names->capacity) {
-		size_t capacity = 2 * (names->capacity + size + 512);
-		char *grown = realloc(names->text, capacity);
-		if (!grown) {
-			names->failed = true;
-			return false;
-		}
-		names->text = grown;
-		names->capacity = capacity;
+	if (!ARRAY_RESERVE(names->text, names->capacity, names->size, size)) {
+		names->failed = true;
+		return false;
 	}
 	memcpy(names->text + names->size, name, size);
 	names->size += size;

@@ -8,10 +8,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/random.h"
 #include "storage/backup/archive.h"
-#include "storage/backup/array.h"
 #include "storage/backup/cache.h"
 #include "storage/backup/commit.h"
 #include "storage/backup/identity.h"
@@ -182,7 +182,7 @@ static void assign_shards(struct history *history)
 	for (uint32_t i = 0; i < policy->piece_count; i++) {
 		const struct shard shard = { policy->pieces[i].rect, &history->nodes[i % history->node_count], 0 };
 
-		require(BACKUP_APPEND(history->shards, history->shard_count, shard), "out of memory");
+		require(ARRAY_APPEND(history->shards, history->shard_count, shard), "out of memory");
 	}
 	require(history->shard_count >= history->node_count, "there are fewer shards than nodes");
 }
@@ -250,7 +250,7 @@ static void run_tick(struct history *history)
 			.has_changes = shard->records > 0,
 			.idle = shard->records == 0 };
 
-		require(BACKUP_APPEND(segments->at, segments->count, segment), "out of memory");
+		require(ARRAY_APPEND(segments->at, segments->count, segment), "out of memory");
 		if (shard->records > 0)
 			shard->rect.after = shard->rect.through;
 		shard->records = 0;
@@ -364,7 +364,7 @@ int main(int argc, char **argv)
 	for (int i = FIXED_ARGUMENTS; i < argc; i++) {
 		const struct node node = { .id = positive(argv[i]), .body = backup_writer_new() };
 
-		require(node.body != NULL && BACKUP_APPEND(history.nodes, history.node_count, node), "out of memory");
+		require(node.body != NULL && ARRAY_APPEND(history.nodes, history.node_count, node), "out of memory");
 	}
 	open_store(&history);
 	const struct backup_key master = read_master_key(&history, argv[2]);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "bench/dataset/dataset.h"
@@ -14,7 +15,7 @@ struct check {
 	const struct dataset *dataset;
 	dom_client *client;
 	struct history_operation *history;
-	size_t count, capacity;
+	size_t count;
 	uint8_t *in_history; /* One flag per key. */
 	uint64_t began_ns;
 	uint64_t checked, missing, wrong, unexpected; /* Numbers of keys. */
@@ -22,14 +23,8 @@ struct check {
 
 static void append(struct check *check, struct history_operation operation)
 {
-	if (check->count == check->capacity) {
-		check->capacity = check->capacity ? 2 * check->capacity : 4096;
-		struct history_operation *grown = realloc(check->history, check->capacity * sizeof(*grown));
-		if (grown == NULL)
-			abort();
-		check->history = grown;
-	}
-	check->history[check->count++] = operation;
+	if (!ARRAY_APPEND(check->history, check->count, operation))
+		abort();
 }
 
 static bool add_record(struct check *check, uint32_t writer, const char *line)

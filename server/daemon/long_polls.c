@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
+
 static uint32_t lower_bound(const struct long_polls *polls, uint64_t request)
 {
 	uint32_t first = 0;
@@ -19,15 +21,8 @@ static uint32_t lower_bound(const struct long_polls *polls, uint64_t request)
 
 void long_polls_add(struct long_polls *polls, uint64_t request)
 {
-	if (polls->count == polls->capacity) {
-		const uint32_t capacity = polls->capacity == 0 ? 16 : 2 * polls->capacity;
-		uint64_t *grown =
-			capacity > LONG_POLLS_MAX ? NULL : realloc(polls->requests, capacity * sizeof(*grown));
-		if (!grown)
-			return;
-		polls->requests = grown;
-		polls->capacity = capacity;
-	}
+	if (polls->count == LONG_POLLS_MAX || !ARRAY_RESERVE(polls->requests, polls->capacity, polls->count, 1))
+		return;
 	const uint32_t at = lower_bound(polls, request);
 	memmove(polls->requests + at + 1, polls->requests + at, (polls->count - at) * sizeof(request));
 	polls->requests[at] = request;

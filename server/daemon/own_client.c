@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "client/embed.h"
 #include "client/restore.h"
 #include "server/daemon/server_internal.h"
@@ -72,17 +73,9 @@ static void count_refusal(void *arg, enum client_refusal refusal)
 
 static bool reserve(struct answers *answers, size_t size)
 {
-	size_t capacity = answers->capacity ? answers->capacity : ANSWERS_SIZE_MIN;
-	while (capacity - answers->size < size)
-		capacity *= 2;
-	if (capacity == answers->capacity)
-		return true;
-	uint8_t *data = realloc(answers->data, capacity);
-	if (!data)
-		return false;
-	answers->data = data;
-	answers->capacity = capacity;
-	return true;
+	const size_t more = answers->capacity == 0 && size < ANSWERS_SIZE_MIN ? ANSWERS_SIZE_MIN : size;
+
+	return ARRAY_RESERVE(answers->data, answers->capacity, answers->size, more);
 }
 
 static bool keep_plain(struct answers *answers, const struct message *message)

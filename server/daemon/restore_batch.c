@@ -1,9 +1,9 @@
 /* Packs a restore's rows into batches, and starts their calls. A batch is a transaction that expects each of its keys
  * to be absent, or to have the version that was read. Runs on the restore's thread. */
+#include "base/array.h"
 #include "base/clock.h"
 #include "server/daemon/restore_writer_internal.h"
 #include "server/node/compliance/residency.h"
-#include "storage/backup/array.h"
 #include "wire/large.h"
 
 dom_call *restore_start_call(
@@ -58,16 +58,8 @@ bool restore_batch_append(struct restore_batch *batch, const struct restore_row 
 {
 	struct packer *parts = &batch->parts;
 
-	if (parts->capacity - parts->size < restore_row_size(row)) {
-		const size_t capacity = 2 * parts->size + restore_row_size(row);
-		uint8_t *data = realloc(parts->data, capacity);
-
-		if (data == NULL)
-			return false;
-		parts->data = data;
-		parts->capacity = capacity;
-	}
-	if (!BACKUP_APPEND(batch->histories, batch->count, row->history))
+	if (!ARRAY_RESERVE(parts->data, parts->capacity, parts->size, restore_row_size(row)) ||
+		!ARRAY_APPEND(batch->histories, batch->count, row->history))
 		return false;
 	txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = row->key, .version = row->expected }, parts);
 	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,

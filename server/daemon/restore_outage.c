@@ -4,11 +4,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "policy/restore_waiting.h"
-#include "storage/backup/array.h"
 #include "wire/large.h"
 
 enum { FIRST_PAUSE_MS = 250, PAUSE_MAX_MS = 4000, PAUSE_SLICE_MS = 50, HOUR_S = 3600 };
@@ -127,7 +127,7 @@ static enum status visit_once(void *arg, const struct backup_entry *entry, struc
 
 	if (listing->sorted > 0 && bsearch(&hash, listing->seen, listing->sorted, sizeof(hash), compare_hashes))
 		return STATUS_OK;
-	if (!BACKUP_APPEND(listing->seen, listing->count, hash))
+	if (!ARRAY_APPEND(listing->seen, listing->count, hash))
 		return backup_no_memory(error);
 	const enum status status = listing->visit(listing->arg, entry, error);
 
@@ -143,7 +143,7 @@ static enum status outage_list(struct backup_store *store, const char *prefix, c
 	enum status status;
 
 	do {
-		backup_sort(listing.seen, listing.count, sizeof(*listing.seen), compare_hashes);
+		ARRAY_SORT(listing.seen, listing.count, compare_hashes);
 		listing.sorted = listing.count;
 		status = backup_store_list_after(
 			wait.store->job->access->store, prefix, after, visit_once, &listing, error);

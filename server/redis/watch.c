@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "server/redis/redis_internal.h"
 #include "server/redis/view.h"
@@ -63,20 +64,15 @@ static bool add_key(struct watches *watches, struct bytes key, uint64_t version)
 	for (uint32_t i = 0; i < watches->count && i < KEYS_TOGETHER_MAX; i++)
 		if (bytes_equal(watches->at[i].key, key))
 			return true;
-	struct watched *grown = realloc(watches->at, (watches->count + 1) * sizeof(*grown));
-	uint8_t *copy = malloc(key.size + 1);
-	if (grown)
-		watches->at = grown;
-	if (!grown || !copy) {
-		free(copy);
+	uint8_t *copy = ARRAY_MAKE_ROOM(watches->at, watches->count) ? malloc(key.size + 1) : NULL;
+	if (!copy)
 		return false;
-	}
 	if (key.size > 0)
 		memcpy(copy, key.data, key.size);
 	if (watches->count == 0)
 		watches->began_ns = clock_boot_ns();
-	grown[watches->count++] = (struct watched){ .key = bytes_of(copy, key.size), .version = version };
-	watches->size += sizeof(*grown) + key.size;
+	watches->at[watches->count++] = (struct watched){ .key = bytes_of(copy, key.size), .version = version };
+	watches->size += sizeof(*watches->at) + key.size;
 	return true;
 }
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 #include "storage/backup/object_format.h"
 
 enum { WATERMARK_VERSION = 1, LOAD_ATTEMPTS = 8 };
@@ -44,12 +44,12 @@ static enum status decode_watermark(
 		unpacker.bad = true;
 	const uint64_t epoch = unpack_u64(&unpacker);
 
-	if (!unpacker.bad && !BACKUP_APPEND(archive->idle_epochs, archive->idle_epoch_count, epoch))
+	if (!unpacker.bad && !ARRAY_APPEND(archive->idle_epochs, archive->idle_epoch_count, epoch))
 		return backup_no_memory(error);
 	while (!unpacker.bad && !unpack_end(&unpacker)) {
 		struct backup_rect rect = backup_rect_decode(&unpacker);
 
-		if (!unpacker.bad && !BACKUP_APPEND(archive->idle, archive->idle_count, rect))
+		if (!unpacker.bad && !ARRAY_APPEND(archive->idle, archive->idle_count, rect))
 			return backup_no_memory(error);
 	}
 	return unpacker.bad ? backup_fail(error, STATUS_CORRUPT, "object %s is not a valid watermark", name)
@@ -95,11 +95,11 @@ static enum status add_entry(void *arg, const struct backup_entry *entry, struct
 		.has_changes = entry->size > OBJECT_HEADER_SIZE };
 
 	if (name.kind == BACKUP_OBJECT_SEGMENT)
-		added = BACKUP_APPEND(archive->segments, archive->segment_count, segment);
+		added = ARRAY_APPEND(archive->segments, archive->segment_count, segment);
 	else if (name.kind == BACKUP_OBJECT_WATERMARK)
-		added = BACKUP_APPEND(loading->nodes, loading->node_count, name.node);
+		added = ARRAY_APPEND(loading->nodes, loading->node_count, name.node);
 	else if (name.kind == BACKUP_OBJECT_CLOCK_MARK)
-		added = BACKUP_APPEND(archive->marks, archive->mark_count, name.doubt);
+		added = ARRAY_APPEND(archive->marks, archive->mark_count, name.doubt);
 	else
 		added = backup_bundle_set_add(&archive->bundles, &name, entry, loading->since);
 	return added ? STATUS_OK : backup_no_memory(error);
@@ -111,10 +111,10 @@ static int compare_segments(const void *a, const void *b)
 	const struct backup_rect *y = &((const struct backup_segment *)b)->rect;
 
 	if (x->after != y->after)
-		return BACKUP_ORDER(x->after, y->after);
+		return ARRAY_ORDER(x->after, y->after);
 	if (x->through != y->through)
-		return BACKUP_ORDER(x->through, y->through);
-	return x->first != y->first ? BACKUP_ORDER(x->first, y->first) : BACKUP_ORDER(x->last, y->last);
+		return ARRAY_ORDER(x->through, y->through);
+	return x->first != y->first ? ARRAY_ORDER(x->first, y->first) : ARRAY_ORDER(x->last, y->last);
 }
 
 /* A damaged bundle covers nothing, but its name shows that the archive has changes up to its end. */
@@ -128,7 +128,7 @@ static bool add_damaged(struct backup_archive *archive)
 			.has_changes = true };
 
 		if (archive->bundles.at[i].damaged && bundle->after < bundle->through &&
-			!BACKUP_APPEND(archive->segments, archive->segment_count, trace))
+			!ARRAY_APPEND(archive->segments, archive->segment_count, trace))
 			return false;
 	}
 	return true;
@@ -143,10 +143,10 @@ static bool add_idle(struct backup_archive *archive, const struct backup_segment
 		if (clock_doubt_has(&archive->marks[i], backup_version_us(claim->rect.through)))
 			return true;
 	if ((epochs == 0 || archive->idle_epochs[epochs - 1] != claim->epoch) &&
-		!BACKUP_APPEND(archive->idle_epochs, archive->idle_epoch_count, claim->epoch))
+		!ARRAY_APPEND(archive->idle_epochs, archive->idle_epoch_count, claim->epoch))
 		return false;
 	return backup_rects_contain(archive->covered, archive->covered_count, &claim->rect) ||
-	       BACKUP_APPEND(archive->idle, archive->idle_count, claim->rect);
+	       ARRAY_APPEND(archive->idle, archive->idle_count, claim->rect);
 }
 
 static bool add_bundled(struct backup_archive *archive, const struct backup_segments *bundled)
@@ -154,10 +154,10 @@ static bool add_bundled(struct backup_archive *archive, const struct backup_segm
 	bool added = add_damaged(archive);
 
 	for (size_t i = 0; added && i < bundled->count; i++)
-		added = bundled->at[i].idle || BACKUP_APPEND(archive->segments, archive->segment_count, bundled->at[i]);
+		added = bundled->at[i].idle || ARRAY_APPEND(archive->segments, archive->segment_count, bundled->at[i]);
 	if (!added || (archive->covered = calloc(archive->segment_count + 1, sizeof(*archive->covered))) == NULL)
 		return false;
-	backup_sort(archive->segments, archive->segment_count, sizeof(*archive->segments), compare_segments);
+	ARRAY_SORT(archive->segments, archive->segment_count, compare_segments);
 	for (size_t i = 0; i < archive->segment_count; i++)
 		archive->covered[i] = archive->segments[i].rect;
 	archive->covered_count = backup_rects_join(archive->covered, archive->segment_count);

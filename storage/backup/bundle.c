@@ -1,7 +1,7 @@
 /* See bundle.h. The head and the body are two objects (object.h) with the bundle's name, one after the other. */
 #include "storage/backup/bundle.h"
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 #include "storage/backup/cache.h"
 
 enum { SEGMENTS_PER_RECORD = 256, CLEAR_KEY_SIZE = 16 };
@@ -38,7 +38,7 @@ enum status backup_table_decode(const struct backup_record *record, struct backu
 	while (!unpacker.bad && !unpack_end(&unpacker)) {
 		const struct backup_segment segment = backup_segment_decode(&unpacker);
 
-		if (!unpacker.bad && !BACKUP_APPEND(segments->at, segments->count, segment))
+		if (!unpacker.bad && !ARRAY_APPEND(segments->at, segments->count, segment))
 			return STATUS_NO_MEMORY;
 	}
 	return unpacker.bad || record->kind != BACKUP_RECORD_PUT ? STATUS_CORRUPT : STATUS_OK;

@@ -1,8 +1,8 @@
 /* See bundle_set.h. An index only saves requests: it counts for the bundles that are listed, and may be lost. */
 #include "storage/backup/bundle_set.h"
 
+#include "base/array.h"
 #include "base/hash.h"
-#include "storage/backup/array.h"
 
 enum { LABEL_SIZE = 3 * 8 };
 
@@ -16,8 +16,8 @@ bool backup_bundle_set_add(struct backup_bundle_set *set, const struct backup_pa
 	listed.bundle.size = entry->size;
 	listed.bundle.stored_us = entry->modified_us;
 	if (name->kind == BACKUP_OBJECT_INDEX)
-		return BACKUP_APPEND(set->indexes, set->index_count, listed.bundle);
-	return BACKUP_APPEND(set->at, set->count, listed);
+		return ARRAY_APPEND(set->indexes, set->index_count, listed.bundle);
+	return ARRAY_APPEND(set->at, set->count, listed);
 }
 
 static int by_position(const void *a, const void *b)
@@ -26,8 +26,8 @@ static int by_position(const void *a, const void *b)
 	const struct backup_bundle *y = &((const struct backup_listed_bundle *)b)->bundle;
 
 	if (x->series != y->series)
-		return BACKUP_ORDER(x->series, y->series);
-	return x->first != y->first ? BACKUP_ORDER(x->first, y->first) : BACKUP_ORDER(y->last, x->last);
+		return ARRAY_ORDER(x->series, y->series);
+	return x->first != y->first ? ARRAY_ORDER(x->first, y->first) : ARRAY_ORDER(y->last, x->last);
 }
 
 /* Two nodes may merge the same run into bundles that differ only in the size of their heads. */
@@ -36,7 +36,7 @@ static int by_precedence(const void *a, const void *b)
 	const struct backup_listed_bundle *x = a, *y = b;
 	const int order = by_position(a, b);
 
-	return order != 0 ? order : BACKUP_ORDER(x->bundle.head_size, y->bundle.head_size);
+	return order != 0 ? order : ARRAY_ORDER(x->bundle.head_size, y->bundle.head_size);
 }
 
 bool backup_bundle_supersedes(const struct backup_bundle *merged, const struct backup_bundle *bundle)
@@ -49,7 +49,7 @@ void backup_bundle_set_sort(struct backup_bundle_set *set)
 {
 	const struct backup_bundle *kept = NULL; /* The last one that is not superseded, which reaches furthest. */
 
-	backup_sort(set->at, set->count, sizeof(*set->at), by_precedence);
+	ARRAY_SORT(set->at, set->count, by_precedence);
 	for (size_t i = 0; i < set->count; i++) {
 		set->at[i].superseded = kept != NULL && backup_bundle_supersedes(kept, &set->at[i].bundle);
 		if (!set->at[i].superseded)

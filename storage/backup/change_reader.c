@@ -2,7 +2,7 @@
  * records obsolete, which then cost a restore little. */
 #include "storage/backup/change_reader.h"
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 
 struct backup_change_reader {
 	struct backup_stream_access access;
@@ -54,7 +54,7 @@ struct backup_change_reader *backup_change_reader_new(const struct backup_stream
 		if (taken[segment->bundle] || !is_needed(arg, &segment->rect))
 			continue;
 		taken[segment->bundle] = segment->bundle != 0;
-		failed = !BACKUP_APPEND(reader->objects, reader->count, segment);
+		failed = !ARRAY_APPEND(reader->objects, reader->count, segment);
 	}
 	free(taken);
 	if (failed) {
@@ -133,7 +133,7 @@ static enum status fetch_replacement(
 		else if (status == STATUS_OK)
 			status = backup_fail(error, STATUS_NOT_FOUND, "object %s is missing", wanted.name.text);
 	}
-	if (status == STATUS_OK && !BACKUP_APPEND(reader->merged, reader->merged_count, *bundle))
+	if (status == STATUS_OK && !ARRAY_APPEND(reader->merged, reader->merged_count, *bundle))
 		return backup_no_memory(error);
 	return status;
 }

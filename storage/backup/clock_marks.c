@@ -1,7 +1,7 @@
 /* See clock_marks.h. */
 #include "storage/backup/clock_marks.h"
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 #include "storage/backup/object.h"
 
 enum status backup_clock_mark_put(struct backup_store *store, const struct backup_key *catalog,
@@ -23,14 +23,14 @@ static int by_start(const void *a, const void *b)
 {
 	const struct clock_doubt *x = a, *y = b;
 
-	return x->from_us != y->from_us ? BACKUP_ORDER(x->from_us, y->from_us) : BACKUP_ORDER(y->exact, x->exact);
+	return x->from_us != y->from_us ? ARRAY_ORDER(x->from_us, y->from_us) : ARRAY_ORDER(y->exact, x->exact);
 }
 
 static void merge(struct backup_doubts *doubts)
 {
 	size_t kept = 0;
 
-	backup_sort(doubts->at, doubts->count, sizeof(*doubts->at), by_start);
+	ARRAY_SORT(doubts->at, doubts->count, by_start);
 	for (size_t i = 0; i < doubts->count; i++) {
 		if (kept > 0 && doubts->at[i].from_us <= doubts->at[kept - 1].through_us)
 			clock_doubt_join(&doubts->at[kept - 1], doubts->at[i]);
@@ -52,7 +52,7 @@ static bool add_sighting(struct backup_doubts *doubts, uint64_t version, uint64_
 	if (known != NULL && (known->exact || known->from_us <= from_us))
 		return true;
 	doubt.from_us = from_us < seen_us ? from_us : seen_us;
-	return BACKUP_APPEND(doubts->at, doubts->count, doubt);
+	return ARRAY_APPEND(doubts->at, doubts->count, doubt);
 }
 
 /* How far the store's clock is behind the nodes', by the manifest that shows it least. */
@@ -119,7 +119,7 @@ bool backup_doubts_find(const struct backup_archive *archive, const struct backu
 {
 	*doubts = (struct backup_doubts){ 0 };
 	for (size_t i = 0; i < archive->mark_count; i++)
-		if (!BACKUP_APPEND(doubts->at, doubts->count, archive->marks[i]))
+		if (!ARRAY_APPEND(doubts->at, doubts->count, archive->marks[i]))
 			return false;
 	merge(doubts);
 	if (!add_sightings(archive, listing, now_us, doubts))

@@ -1,8 +1,8 @@
 /* See clusters.h. A missing or damaged object is passed over here; the restore that needs it reports it. */
 #include "storage/backup/clusters.h"
 
+#include "base/array.h"
 #include "policy/history.h"
-#include "storage/backup/array.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/rules.h"
 
@@ -29,7 +29,7 @@ static enum status add(struct survey *survey, const struct history_cluster *seen
 
 	if (known != NULL)
 		history_cluster_merge(known, seen);
-	else if (!BACKUP_APPEND(survey->clusters, survey->count, *seen))
+	else if (!ARRAY_APPEND(survey->clusters, survey->count, *seen))
 		return backup_no_memory(survey->error);
 	return STATUS_OK;
 }

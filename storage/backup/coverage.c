@@ -2,7 +2,7 @@
  * order of `after`, each one extends the strips that it touches without a gap. */
 #include "storage/backup/coverage.h"
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 
 struct strip {
 	uint64_t first;	  /* It ends where the next one begins. */
@@ -36,8 +36,8 @@ static int by_range(const void *a, const void *b)
 	const struct backup_rect *x = a, *y = b;
 
 	if (x->first != y->first)
-		return BACKUP_ORDER(x->first, y->first);
-	return x->last != y->last ? BACKUP_ORDER(x->last, y->last) : BACKUP_ORDER(x->after, y->after);
+		return ARRAY_ORDER(x->first, y->first);
+	return x->last != y->last ? ARRAY_ORDER(x->last, y->last) : ARRAY_ORDER(x->after, y->after);
 }
 
 static bool begins_within(const struct backup_rect *rect, const struct backup_rect *earlier)
@@ -49,7 +49,7 @@ size_t backup_rects_join(struct backup_rect *rects, size_t count)
 {
 	size_t kept = 0;
 
-	backup_sort(rects, count, sizeof(*rects), by_range);
+	ARRAY_SORT(rects, count, by_range);
 	for (size_t i = 0; i < count; i++) {
 		if (kept == 0 || !begins_within(&rects[i], &rects[kept - 1]))
 			rects[kept++] = rects[i];
@@ -76,12 +76,12 @@ bool backup_rects_contain(const struct backup_rect *joined, size_t count, const 
 
 static int by_first(const void *a, const void *b)
 {
-	return BACKUP_ORDER(((const struct strip *)a)->first, ((const struct strip *)b)->first);
+	return ARRAY_ORDER(((const struct strip *)a)->first, ((const struct strip *)b)->first);
 }
 
 static int by_after(const void *a, const void *b)
 {
-	return BACKUP_ORDER(((const struct backup_rect *)a)->after, ((const struct backup_rect *)b)->after);
+	return ARRAY_ORDER(((const struct backup_rect *)a)->after, ((const struct backup_rect *)b)->after);
 }
 
 static struct strip *add_edges(struct strip *next, const struct backup_rect *rects, size_t count)
@@ -97,7 +97,7 @@ static size_t sort_unique(struct strip *strips, size_t count)
 {
 	size_t kept = 1;
 
-	backup_sort(strips, count, sizeof(*strips), by_first);
+	ARRAY_SORT(strips, count, by_first);
 	for (size_t i = 1; i < count; i++)
 		if (strips[i].first != strips[kept - 1].first)
 			strips[kept++] = strips[i];
@@ -145,7 +145,7 @@ static enum status find_hole(struct backup_rect *have, size_t have_count, const 
 			if (rect->after < strips[i].reach)
 				strips[i].reach = rect->after;
 
-	backup_sort(have, have_count, sizeof(*have), by_after);
+	ARRAY_SORT(have, have_count, by_after);
 	for (size_t r = 0; r < have_count; r++) {
 		const struct backup_rect *rect = &have[r];
 

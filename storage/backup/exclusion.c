@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/array.h"
 #include "storage/backup/archive.h"
-#include "storage/backup/array.h"
 #include "storage/backup/object.h"
 
 /* Covers a backup whose manifest is not written yet, and a move that was in progress at a cut. */
@@ -26,7 +26,7 @@ struct backup_name exclusion_object_name(struct exclusion_object object, unsigne
 
 static int compare_versions(const void *a, const void *b)
 {
-	return BACKUP_ORDER(((const struct exclusion *)a)->version, ((const struct exclusion *)b)->version);
+	return ARRAY_ORDER(((const struct exclusion *)a)->version, ((const struct exclusion *)b)->version);
 }
 
 enum status exclusion_batch_put(struct backup_store *store, const struct backup_key *catalog,
@@ -35,7 +35,7 @@ enum status exclusion_batch_put(struct backup_store *store, const struct backup_
 	enum status status = STATUS_OK;
 	struct packer packer;
 
-	backup_sort(batch->items, batch->count, sizeof(*batch->items), compare_versions);
+	ARRAY_SORT(batch->items, batch->count, compare_versions);
 	const struct exclusion_object object = { batch->items[batch->count - 1].version,
 		hash64(bytes_of(salts[0].bytes, sizeof(salts[0].bytes))) };
 
@@ -103,7 +103,7 @@ static enum status add_object(void *arg, const struct backup_entry *entry, struc
 
 	if (strcmp(exclusion_object_name(object, lister->copy).text, entry->name) != 0)
 		return STATUS_OK;
-	return BACKUP_APPEND(lister->objects, lister->count, object) ? STATUS_OK : backup_no_memory(error);
+	return ARRAY_APPEND(lister->objects, lister->count, object) ? STATUS_OK : backup_no_memory(error);
 }
 
 enum status exclusion_objects_list(
@@ -119,7 +119,7 @@ enum status exclusion_objects_list(
 			return status;
 		}
 	}
-	backup_sort(lister.objects, lister.count, sizeof(*lister.objects), exclusion_object_compare);
+	ARRAY_SORT(lister.objects, lister.count, exclusion_object_compare);
 	*objects = lister.objects;
 	*count = 0;
 	for (size_t i = 0; i < lister.count; i++)

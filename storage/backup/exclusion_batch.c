@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 #include "storage/backup/exclusion_index.h"
 
 enum { FORMAT = 1, FORMAT_WITH_CLUSTER = 2 };
@@ -102,8 +102,8 @@ int exclusion_object_compare(const void *a, const void *b)
 {
 	const struct exclusion_object *left = a, *right = b;
 
-	return left->version != right->version ? BACKUP_ORDER(left->version, right->version)
-					       : BACKUP_ORDER(left->nonce, right->nonce);
+	return left->version != right->version ? ARRAY_ORDER(left->version, right->version)
+					       : ARRAY_ORDER(left->nonce, right->nonce);
 }
 
 enum status exclusion_index_decode(struct bytes bytes, struct exclusion_index *index)
@@ -122,7 +122,7 @@ enum status exclusion_index_decode(struct bytes bytes, struct exclusion_index *i
 		if (unpacker.bad ||
 			(index->count > 0 && exclusion_object_compare(&index->objects[index->count - 1], &object) >= 0))
 			return STATUS_CORRUPT;
-		if (!BACKUP_APPEND(index->objects, index->count, object))
+		if (!ARRAY_APPEND(index->objects, index->count, object))
 			return STATUS_NO_MEMORY;
 	}
 	return STATUS_OK;

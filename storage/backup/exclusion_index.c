@@ -1,8 +1,8 @@
 /* See exclusion_index.h. The content is a format byte, followed by the version and nonce of each batch. */
 #include "storage/backup/exclusion_index.h"
 
+#include "base/array.h"
 #include "storage/backup/archive.h"
-#include "storage/backup/array.h"
 #include "storage/backup/object.h"
 
 enum { ENTRY_SIZE = 16 };
@@ -22,9 +22,9 @@ static bool merge(struct exclusion_index *index, const struct exclusion_index *m
 
 	for (size_t i = 0; i < more->count; i++)
 		if (!has(&(struct exclusion_index){ index->objects, known }, &more->objects[i]) &&
-			!BACKUP_APPEND(index->objects, index->count, more->objects[i]))
+			!ARRAY_APPEND(index->objects, index->count, more->objects[i]))
 			return false;
-	backup_sort(index->objects, index->count, sizeof(*index->objects), exclusion_object_compare);
+	ARRAY_SORT(index->objects, index->count, exclusion_object_compare);
 	return true;
 }
 
@@ -113,7 +113,7 @@ static enum status load_or_start(struct backup_store *store, const struct backup
 	if (status != STATUS_NOT_FOUND)
 		return status;
 	const struct exclusion_object unknown = { now, 0 };
-	return BACKUP_APPEND(index->objects, index->count, unknown) ? STATUS_OK : backup_no_memory(error);
+	return ARRAY_APPEND(index->objects, index->count, unknown) ? STATUS_OK : backup_no_memory(error);
 }
 
 /* Forgets the batches that are gone and that no backup needs. */

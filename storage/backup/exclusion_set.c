@@ -5,8 +5,8 @@
 
 #include <stdio.h>
 
+#include "base/array.h"
 #include "policy/restore_roster.h"
-#include "storage/backup/array.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/scratch.h"
 
@@ -59,7 +59,7 @@ static bool add_shape(struct backup_exclusions *set, const uint8_t *secret, cons
 			memcmp(at->secret, secret, HASH_SECRET_SIZE) == 0)
 			return true;
 	memcpy(shape.secret, secret, HASH_SECRET_SIZE);
-	return BACKUP_APPEND(set->shapes, set->shape_count, shape);
+	return ARRAY_APPEND(set->shapes, set->shape_count, shape);
 }
 
 static enum status keep(struct backup_exclusions *set, uint8_t kind, const char *policy, const struct exclusion *item)

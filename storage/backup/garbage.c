@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
+#include "base/array.h"
 #include "storage/backup/archive.h"
-#include "storage/backup/array.h"
 
 enum { REMOVE_BATCH = 1000 };
 
@@ -112,7 +112,7 @@ static enum status doom(struct collector *collector, const char *name, uint64_t 
 	struct doomed doomed = { .size = size };
 
 	snprintf(doomed.name.text, sizeof(doomed.name.text), "%s", name);
-	return BACKUP_APPEND(collector->doomed, collector->doomed_count, doomed) ? STATUS_OK : backup_no_memory(error);
+	return ARRAY_APPEND(collector->doomed, collector->doomed_count, doomed) ? STATUS_OK : backup_no_memory(error);
 }
 
 static enum status judge(void *arg, const struct backup_entry *entry, struct backup_error *error)
@@ -129,7 +129,7 @@ static enum status judge(void *arg, const struct backup_entry *entry, struct bac
 
 	undecided.bundle.size = entry->size;
 	if (!is_undecided(collector, &name) ||
-		BACKUP_APPEND(collector->undecided, collector->undecided_count, undecided))
+		ARRAY_APPEND(collector->undecided, collector->undecided_count, undecided))
 		return STATUS_OK;
 	return backup_no_memory(error);
 }

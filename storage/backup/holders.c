@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "storage/backup/archive.h"
-#include "storage/backup/array.h"
 #include "storage/backup/merge.h"
 #include "storage/backup/old_versions.h"
 
@@ -81,7 +81,7 @@ static enum status add_object(void *arg, const struct backup_entry *entry, struc
 			found->at[i] = object;
 		return STATUS_OK;
 	}
-	return BACKUP_APPEND(found->at, found->count, object) ? STATUS_OK : backup_no_memory(error);
+	return ARRAY_APPEND(found->at, found->count, object) ? STATUS_OK : backup_no_memory(error);
 }
 
 static enum status add_version(void *arg, const struct backup_version *version, struct backup_error *error)

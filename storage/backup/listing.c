@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 #include "storage/backup/cache.h"
 #include "storage/backup/fetch.h"
 
@@ -33,7 +33,7 @@ static enum status add_name(void *arg, const struct backup_entry *entry, struct 
 	struct found_name one = { .size = entry->size, .stored_us = entry->modified_us };
 
 	backup_name_parse(entry->name, &one.name);
-	if (one.name.kind != BACKUP_OBJECT_MANIFEST || BACKUP_APPEND(found->names, found->count, one))
+	if (one.name.kind != BACKUP_OBJECT_MANIFEST || ARRAY_APPEND(found->names, found->count, one))
 		return STATUS_OK;
 	return backup_no_memory(error);
 }
@@ -66,15 +66,15 @@ static enum status load_manifest(struct backup_store *store, struct backup_fetch
 
 		backup_cache_forget(store->cache, backup_name_manifest(name->stream.cluster, name->backup).text);
 		memcpy(damaged.cluster, name->stream.cluster, sizeof(damaged.cluster));
-		return BACKUP_APPEND(listing->damaged, listing->damaged_count, damaged) ? STATUS_OK
-											: backup_no_memory(error);
+		return ARRAY_APPEND(listing->damaged, listing->damaged_count, damaged) ? STATUS_OK
+										       : backup_no_memory(error);
 	}
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status; /* It was pruned meanwhile. */
 	buffer_unref(manifest.rules);
 	manifest.rules = NULL;
 	manifest.stored_us = found->stored_us;
-	if (BACKUP_APPEND(listing->manifests, listing->count, manifest))
+	if (ARRAY_APPEND(listing->manifests, listing->count, manifest))
 		return STATUS_OK;
 	backup_manifest_clear(&manifest);
 	return backup_no_memory(error);
@@ -84,7 +84,7 @@ static int by_cut(const void *a, const void *b)
 {
 	const struct backup_manifest *x = a, *y = b;
 
-	return x->cut != y->cut ? BACKUP_ORDER(x->cut, y->cut) : BACKUP_ORDER(x->id, y->id);
+	return x->cut != y->cut ? ARRAY_ORDER(x->cut, y->cut) : ARRAY_ORDER(x->id, y->id);
 }
 
 enum status backup_listing_load(struct backup_store *store, const struct backup_key *catalog,
@@ -103,7 +103,7 @@ enum status backup_listing_load(struct backup_store *store, const struct backup_
 	free(found.names);
 	if (status != STATUS_OK)
 		backup_listing_clear(listing);
-	backup_sort(listing->manifests, listing->count, sizeof(*listing->manifests), by_cut);
+	ARRAY_SORT(listing->manifests, listing->count, by_cut);
 	return status;
 }
 

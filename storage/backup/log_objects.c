@@ -4,9 +4,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "policy/ledger_segment.h"
-#include "storage/backup/array.h"
 
 enum { DIGITS = 16 };
 
@@ -83,14 +83,14 @@ static enum status add_object(void *arg, const struct backup_entry *entry, struc
 		return STATUS_OK;
 	const struct log_object object = { numbers[0], numbers[1], entry->modified_us, entry->size };
 
-	return BACKUP_APPEND(listing->objects, listing->count, object) ? STATUS_OK : backup_no_memory(error);
+	return ARRAY_APPEND(listing->objects, listing->count, object) ? STATUS_OK : backup_no_memory(error);
 }
 
 static int compare_objects(const void *a, const void *b)
 {
 	const struct log_object *x = a, *y = b;
 
-	return x->first != y->first ? BACKUP_ORDER(x->first, y->first) : BACKUP_ORDER(x->previous_us, y->previous_us);
+	return x->first != y->first ? ARRAY_ORDER(x->first, y->first) : ARRAY_ORDER(x->previous_us, y->previous_us);
 }
 
 static enum status list(
@@ -100,7 +100,7 @@ static enum status list(
 	listing->numbers = numbers;
 	const enum status status = backup_store_list(archive->store, prefix.text, add_object, listing, archive->error);
 
-	backup_sort(listing->objects, listing->count, sizeof(*listing->objects), compare_objects);
+	ARRAY_SORT(listing->objects, listing->count, compare_objects);
 	return status;
 }
 
@@ -116,7 +116,7 @@ enum status log_archive_nodes(const struct log_archive *archive, bool any, uint6
 	for (size_t i = 0; i < listing.count && status == STATUS_OK; i++) {
 		const uint64_t node = listing.objects[i].first;
 
-		if ((i == 0 || node != listing.objects[i - 1].first) && !BACKUP_APPEND(*nodes, *count, node))
+		if ((i == 0 || node != listing.objects[i - 1].first) && !ARRAY_APPEND(*nodes, *count, node))
 			status = backup_no_memory(archive->error);
 	}
 	free(listing.objects);

@@ -2,6 +2,7 @@
 #ifndef DOMICILE_STORAGE_BACKUP_OBJECT_FORMAT_H
 #define DOMICILE_STORAGE_BACKUP_OBJECT_FORMAT_H
 
+#include "base/array.h"
 #include "storage/backup/cipher.h"
 #include "storage/backup/object.h"
 
@@ -43,14 +44,7 @@ struct object_space {
 /* Keeps the content. */
 static inline bool object_space_reserve(struct object_space *space, size_t size)
 {
-	if (size <= space->capacity)
-		return true;
-	size_t capacity = size > 2 * space->capacity ? size : 2 * space->capacity;
-	uint8_t *data = realloc(space->data, capacity);
-
-	if (data)
-		*space = (struct object_space){ data, capacity };
-	return data != NULL;
+	return ARRAY_RESERVE(space->data, space->capacity, 0, size);
 }
 
 #endif

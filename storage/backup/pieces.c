@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 
 struct edge {
 	struct backup_chunk chunk;
@@ -31,15 +31,15 @@ static enum status add_edge(void *arg, const struct backup_entry *entry, struct 
 	struct edge edge = { .chunk = name.chunk };
 
 	edge.chunk.size = entry->size;
-	return BACKUP_APPEND(finder->edges, finder->edge_count, edge) ? STATUS_OK : backup_no_memory(error);
+	return ARRAY_APPEND(finder->edges, finder->edge_count, edge) ? STATUS_OK : backup_no_memory(error);
 }
 
 static int compare_scans(const struct backup_chunk *a, const struct backup_chunk *b)
 {
 	if (a->rect.first != b->rect.first)
-		return BACKUP_ORDER(a->rect.first, b->rect.first);
-	return a->rect.last != b->rect.last ? BACKUP_ORDER(a->rect.last, b->rect.last)
-					    : BACKUP_ORDER(a->attempt, b->attempt);
+		return ARRAY_ORDER(a->rect.first, b->rect.first);
+	return a->rect.last != b->rect.last ? ARRAY_ORDER(a->rect.last, b->rect.last)
+					    : ARRAY_ORDER(a->attempt, b->attempt);
 }
 
 static int compare_edges(const void *a, const void *b)
@@ -49,7 +49,7 @@ static int compare_edges(const void *a, const void *b)
 
 	if (order != 0)
 		return order;
-	return x->from != y->from ? BACKUP_ORDER(x->from, y->from) : BACKUP_ORDER(x->rect.after, y->rect.after);
+	return x->from != y->from ? ARRAY_ORDER(x->from, y->from) : ARRAY_ORDER(x->rect.after, y->rect.after);
 }
 
 /* Pushes the unvisited edges that follow `previous` and returns the new top. The latest read ends up on top. */
@@ -96,7 +96,7 @@ static bool add_finished(struct finder *finder, const struct edge *last)
 		if (slot->rect.through > piece.rect.through)
 			piece.rect.through = slot->rect.through;
 	}
-	if (BACKUP_APPEND(finder->finished, finder->finished_count, piece))
+	if (ARRAY_APPEND(finder->finished, finder->finished_count, piece))
 		return true;
 	free(piece.chunks);
 	return false;
@@ -106,7 +106,7 @@ static bool find_finished(struct finder *finder)
 {
 	struct edge *edges = finder->edges;
 
-	backup_sort(edges, finder->edge_count, sizeof(*edges), compare_edges);
+	ARRAY_SORT(edges, finder->edge_count, compare_edges);
 	for (size_t start = 0, end = 0; start < finder->edge_count; start = end) {
 		while (end < finder->edge_count && compare_scans(&edges[start].chunk, &edges[end].chunk) == 0)
 			end++;
@@ -163,7 +163,7 @@ static enum status cover_ring(
 		size_t size = best->chunk_count * sizeof(*best->chunks);
 		struct backup_piece piece = { share_of(finder, best, hash), malloc(size), best->chunk_count };
 
-		if (!piece.chunks || !BACKUP_APPEND(policy->pieces, policy->piece_count, piece)) {
+		if (!piece.chunks || !ARRAY_APPEND(policy->pieces, policy->piece_count, piece)) {
 			free(piece.chunks);
 			return backup_no_memory(error);
 		}
@@ -201,7 +201,7 @@ static enum status add_chunk(void *arg, const struct backup_entry *entry, struct
 
 	backup_name_parse(entry->name, &name);
 	name.chunk.size = entry->size;
-	if (name.kind != BACKUP_OBJECT_CHUNK || BACKUP_APPEND(census->chunks, census->count, name.chunk))
+	if (name.kind != BACKUP_OBJECT_CHUNK || ARRAY_APPEND(census->chunks, census->count, name.chunk))
 		return STATUS_OK;
 	return backup_no_memory(error);
 }
@@ -230,7 +230,7 @@ enum status backup_pieces_check(
 	struct census census = { 0 };
 	enum status status = backup_store_list(store, prefix.text, add_chunk, &census, error);
 
-	backup_sort(census.chunks, census.count, sizeof(*census.chunks), compare_names);
+	ARRAY_SORT(census.chunks, census.count, compare_names);
 	for (uint32_t i = 0; i < policy->piece_count; i++)
 		for (uint32_t j = 0; j < policy->pieces[i].chunk_count && status == STATUS_OK; j++)
 			status = check_present(&census, &policy->stream, &policy->pieces[i].chunks[j], error);

@@ -3,8 +3,8 @@
 
 #include <inttypes.h>
 
+#include "base/array.h"
 #include "storage/backup/archive.h"
-#include "storage/backup/array.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/garbage.h"
 
@@ -55,7 +55,7 @@ static enum status doom(struct pruner *pruner, uint64_t id)
 			"restore %" PRIu64 " is reading backup %s; wait for it, or run `domctl restore cancel %" PRIu64
 			"`",
 			restore, backup_label_of(pruner->writers.cluster, id).text, restore);
-	return BACKUP_APPEND(pruner->doomed, pruner->doomed_count, id) ? STATUS_OK : backup_no_memory(pruner->error);
+	return ARRAY_APPEND(pruner->doomed, pruner->doomed_count, id) ? STATUS_OK : backup_no_memory(pruner->error);
 }
 
 /* A surviving backup of the policy that is newer than `manifest`. */
@@ -230,7 +230,7 @@ static enum status remove_manifests(struct pruner *pruner)
 
 		if (status != STATUS_OK)
 			return status;
-		if (!BACKUP_APPEND(pruned->deleted, pruned->deleted_count, label))
+		if (!ARRAY_APPEND(pruned->deleted, pruned->deleted_count, label))
 			return backup_no_memory(pruner->error);
 		pruned->objects++;
 	}

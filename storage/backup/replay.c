@@ -2,9 +2,9 @@
  * Markers sort after their subjects' keys, so a first pass over the base copies them into the scratch store. */
 #include "storage/backup/replay.h"
 
+#include "base/array.h"
 #include "base/large_key.h"
 #include "policy/subject_binding.h"
-#include "storage/backup/array.h"
 #include "storage/backup/change_reader.h"
 #include "storage/backup/scratch.h"
 
@@ -169,7 +169,7 @@ static enum status begin(struct backup_replay *replay, unsigned base_passes, str
 		for (uint32_t i = 0; i < piece->chunk_count; i++) {
 			const struct base_chunk chunk = { &piece->rect, &piece->chunks[i] };
 
-			if (!BACKUP_APPEND(replay->chunks, replay->chunk_count, chunk))
+			if (!ARRAY_APPEND(replay->chunks, replay->chunk_count, chunk))
 				return backup_no_memory(error);
 			replay->total += base_passes * chunk.chunk->size;
 		}
@@ -274,14 +274,13 @@ static enum status add_clear(
 			return STATUS_OK;
 		}
 	}
-	struct clear *grown = realloc(replay->clears, (replay->clear_count + 1) * sizeof(*grown));
-	if (grown == NULL)
+	if (!ARRAY_MAKE_ROOM(replay->clears, replay->clear_count))
 		return STATUS_NO_MEMORY;
-	replay->clears = grown;
 	struct buffer *selection = buffer_copy(record->value);
 	if (selection == NULL)
 		return STATUS_NO_MEMORY;
-	grown[replay->clear_count++] = (struct clear){ segment->first, segment->last, record->stamp, selection };
+	replay->clears[replay->clear_count++] =
+		(struct clear){ segment->first, segment->last, record->stamp, selection };
 	return STATUS_OK;
 }
 

@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 #include "storage/backup/listing.h"
 #include "storage/backup/object.h"
 
@@ -80,7 +80,7 @@ struct history {
 
 static int compare_epochs(const void *a, const void *b)
 {
-	return BACKUP_ORDER(((const struct rules_object *)a)->epoch, ((const struct rules_object *)b)->epoch);
+	return ARRAY_ORDER(((const struct rules_object *)a)->epoch, ((const struct rules_object *)b)->epoch);
 }
 
 static enum status add_object(void *arg, const struct backup_entry *entry, struct backup_error *error)
@@ -93,7 +93,7 @@ static enum status add_object(void *arg, const struct backup_entry *entry, struc
 
 	if (name.kind != BACKUP_OBJECT_RULES || name.epoch <= history->manifest->epoch)
 		return STATUS_OK;
-	return BACKUP_APPEND(history->objects, history->count, object) ? STATUS_OK : backup_no_memory(error);
+	return ARRAY_APPEND(history->objects, history->count, object) ? STATUS_OK : backup_no_memory(error);
 }
 
 /* Rules are stored before whatever names them, so the archive must have been loaded first. */
@@ -102,7 +102,7 @@ static enum status load_history(struct backup_store *store, struct history *hist
 	const struct backup_name prefix = backup_prefix_rules(history->manifest->cluster);
 	const enum status status = backup_store_list(store, prefix.text, add_object, history, error);
 
-	backup_sort(history->objects, history->count, sizeof(*history->objects), compare_epochs);
+	ARRAY_SORT(history->objects, history->count, compare_epochs);
 	return status;
 }
 

@@ -1,5 +1,5 @@
 /* Asks a bucket about versioning and Object Lock, and lists its versions. See store_versions.h. */
-#include "storage/backup/array.h"
+#include "base/array.h"
 #include "storage/backup/names.h"
 #include "storage/backup/s3_store_internal.h"
 
@@ -130,7 +130,7 @@ static bool add_version(void *arg, const struct s3_item *item)
 	const struct backup_version version = { { copy, item->size, item->time_us },
 		id_size > 1 ? copy + name_size : "null", item->is_latest, item->is_marker };
 
-	if (BACKUP_APPEND(page->versions, page->count, version))
+	if (ARRAY_APPEND(page->versions, page->count, version))
 		return true;
 	free(copy);
 	return false;
@@ -141,7 +141,7 @@ static int compare_versions(const void *left, const void *right)
 	const struct backup_version *a = left, *b = right;
 	const int order = strcmp(a->object.name, b->object.name);
 
-	return order != 0 ? order : BACKUP_ORDER(b->is_latest, a->is_latest);
+	return order != 0 ? order : ARRAY_ORDER(b->is_latest, a->is_latest);
 }
 
 /* Replaces *position, which is the document of the previous page, or zero. */
@@ -178,7 +178,7 @@ static enum status fetch_page(struct page *page, struct s3_document *position, s
 			"cannot list the versions in %s: the server cut the listing short", page->prefix);
 	*position = *next;
 	/* Some servers put a page's delete markers apart from its versions. */
-	backup_sort(page->versions, page->count, sizeof(*page->versions), compare_versions);
+	ARRAY_SORT(page->versions, page->count, compare_versions);
 	return status;
 }
 

@@ -1,8 +1,8 @@
 /* See segment.h. */
 #include "storage/backup/segment.h"
 
+#include "base/array.h"
 #include "policy/clock_doubt.h"
-#include "storage/backup/array.h"
 
 enum { HAS_CHANGES = 1, IS_IDLE = 2, IS_JOINED = 4 };
 
@@ -40,14 +40,14 @@ static int compare(const void *a, const void *b)
 	const struct backup_segment *x = a, *y = b;
 
 	if (x->rect.first != y->rect.first)
-		return BACKUP_ORDER(x->rect.first, y->rect.first);
+		return ARRAY_ORDER(x->rect.first, y->rect.first);
 	if (x->rect.last != y->rect.last)
-		return BACKUP_ORDER(x->rect.last, y->rect.last);
+		return ARRAY_ORDER(x->rect.last, y->rect.last);
 	if (x->rect.after != y->rect.after)
-		return BACKUP_ORDER(x->rect.after, y->rect.after);
+		return ARRAY_ORDER(x->rect.after, y->rect.after);
 	if (x->rect.through != y->rect.through)
-		return BACKUP_ORDER(y->rect.through, x->rect.through);
-	return x->idle != y->idle ? BACKUP_ORDER(x->idle, y->idle) : BACKUP_ORDER(x->stored_us, y->stored_us);
+		return ARRAY_ORDER(y->rect.through, x->rect.through);
+	return x->idle != y->idle ? ARRAY_ORDER(x->idle, y->idle) : ARRAY_ORDER(x->stored_us, y->stored_us);
 }
 
 static bool same_range(const struct backup_segment *a, const struct backup_segment *b)
@@ -106,7 +106,7 @@ void backup_segments_join(struct backup_segments *segments)
 	struct backup_segment *at = segments->at;
 	size_t kept = 0;
 
-	backup_sort(at, segments->count, sizeof(*at), compare);
+	ARRAY_SORT(at, segments->count, compare);
 	for (size_t from = 0, to = 0; from < segments->count; from = to) {
 		while (to < segments->count && same_range(&at[from], &at[to]))
 			to++;

@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
+#include "base/array.h"
 #include "base/text.h"
-#include "storage/backup/array.h"
 #include "storage/backup/manifest.h"
 #include "storage/backup/object.h"
 
@@ -87,7 +87,7 @@ static enum status note_object(void *arg, const struct backup_entry *entry, stru
 	if (object.epoch == 0 && !settings_record_add(&inventory->newest, &object.crl))
 		return backup_fail(error, STATUS_TOO_LARGE, "%s has the CRLs of more than %d CAs; delete the oldest",
 			name_of(inventory->cluster, NULL).text, SETTINGS_CRLS_MAX);
-	return BACKUP_APPEND(inventory->objects, inventory->count, object) ? STATUS_OK : backup_no_memory(error);
+	return ARRAY_APPEND(inventory->objects, inventory->count, object) ? STATUS_OK : backup_no_memory(error);
 }
 
 /* The caller frees inventory->objects, also after a failure. */

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 
 struct memory_store {
 	struct backup_store store;
@@ -50,7 +50,7 @@ static struct backup_memory_object *insert(struct backup_memory *memory, const c
 {
 	size_t at = lower_bound(memory, name);
 
-	if (!backup_array_reserve(&memory->objects, memory->count, sizeof(*memory->objects)))
+	if (!ARRAY_MAKE_ROOM(memory->objects, memory->count))
 		return NULL;
 	struct backup_memory_object *object = &memory->objects[at];
 

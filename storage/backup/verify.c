@@ -1,8 +1,8 @@
 /* See storage/backup/verify.h. Each object is read once, however many backups share it. */
 #include "storage/backup/verify.h"
 
+#include "base/array.h"
 #include "storage/backup/archive.h"
-#include "storage/backup/array.h"
 #include "storage/backup/change_reader.h"
 #include "storage/backup/exclusion_index.h"
 #include "storage/backup/listing.h"
@@ -194,7 +194,7 @@ static int compare_members(const void *a, const void *b)
 	const struct checked_backup *x = a, *y = b;
 	int order = backup_stream_id_compare(&x->policy->stream, &y->policy->stream);
 
-	return order != 0 ? order : BACKUP_ORDER(x->manifest, y->manifest);
+	return order != 0 ? order : ARRAY_ORDER(x->manifest, y->manifest);
 }
 
 enum status backup_verify(
@@ -216,7 +216,7 @@ enum status backup_verify(
 	result->backups = count;
 	if (count > 0)
 		status = check_exclusions(&verifier, members->policy->base_cut);
-	backup_sort(members, count, sizeof(*members), compare_members);
+	ARRAY_SORT(members, count, compare_members);
 	for (size_t start = 0, end = 0; start < count && status == STATUS_OK; start = end) {
 		const struct backup_stream_id *stream = &members[start].policy->stream;
 

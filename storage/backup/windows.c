@@ -1,7 +1,7 @@
 /* See storage/backup/windows.h. */
 #include "storage/backup/windows.h"
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 #include "storage/backup/clock_marks.h"
 
 static int compare_windows(const void *a, const void *b)
@@ -9,7 +9,7 @@ static int compare_windows(const void *a, const void *b)
 	const struct backup_window *x = a, *y = b;
 	int order = backup_stream_id_compare(&x->policy->stream, &y->policy->stream);
 
-	return order != 0 ? order : BACKUP_ORDER(x->manifest, y->manifest);
+	return order != 0 ? order : ARRAY_ORDER(x->manifest, y->manifest);
 }
 
 /* The highest values among the segments that have changes. */
@@ -67,7 +67,7 @@ static bool measure_stream(const struct backup_archive *archive, const struct ba
 	memcpy(doubt.policy, archive->id.policy, sizeof(doubt.policy));
 	for (size_t i = 0; done && i < doubts.count; i++) {
 		doubt.period = doubts.at[i];
-		done = BACKUP_APPEND(windows->doubts, windows->doubt_count, doubt);
+		done = ARRAY_APPEND(windows->doubts, windows->doubt_count, doubt);
 	}
 	while (done && *next < windows->count &&
 		backup_stream_id_equal(&archive->id, &windows->at[*next].policy->stream))
@@ -88,11 +88,11 @@ enum status backup_windows_find(struct backup_store *store, const struct backup_
 			struct backup_window window = { .manifest = &listing->manifests[i],
 				.policy = &listing->manifests[i].policies[j] };
 
-			if (!BACKUP_APPEND(windows->at, windows->count, window))
+			if (!ARRAY_APPEND(windows->at, windows->count, window))
 				status = backup_no_memory(error);
 		}
 	}
-	backup_sort(windows->at, windows->count, sizeof(*windows->at), compare_windows);
+	ARRAY_SORT(windows->at, windows->count, compare_windows);
 	for (size_t next = 0; status == STATUS_OK && next < windows->count;) {
 		struct backup_archive archive;
 

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/array.h"
 #include "storage/disk_budget.h"
 
 enum {
@@ -23,7 +24,7 @@ enum {
 
 struct names {
 	char (*at)[NAME_SIZE];
-	size_t count, capacity, left; /* left: found again */
+	size_t count, left; /* left: found again */
 	enum status status;
 };
 
@@ -39,15 +40,9 @@ static bool name_take(void *arg, const char *name)
 	struct names *names = arg;
 	if (!holds_rows(name))
 		return true;
-	if (names->count == names->capacity) {
-		size_t capacity = names->capacity ? 2 * names->capacity : 64;
-		char(*at)[NAME_SIZE] = realloc(names->at, capacity * sizeof(*at));
-		if (!at) {
-			names->status = STATUS_NO_MEMORY;
-			return false;
-		}
-		names->at = at;
-		names->capacity = capacity;
+	if (!ARRAY_MAKE_ROOM(names->at, names->count)) {
+		names->status = STATUS_NO_MEMORY;
+		return false;
 	}
 	snprintf(names->at[names->count++], NAME_SIZE, "%s", name);
 	return true;

@@ -12,6 +12,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/io_error.h"
 #include "base/random.h"
 #include "storage/engine/table_files.h"
@@ -196,7 +197,7 @@ enum status engine_erase_dir(struct engine_shared *shared, const char *path)
 struct listing {
 	const char *suffix; /* only names that end so */
 	uint64_t *ids;
-	size_t count, capacity;
+	size_t count;
 	enum status status;
 };
 
@@ -207,18 +208,10 @@ static bool list_name(void *arg, const char *name)
 	const char *suffix;
 	if (!name_parse(name, &id, &suffix) || strcmp(suffix, listing->suffix) != 0)
 		return true;
-	if (listing->count == listing->capacity) {
-		size_t capacity = listing->capacity ? 2 * listing->capacity : 64;
-		uint64_t *ids = realloc(listing->ids, capacity * sizeof(*ids));
-		if (!ids) {
-			listing->status = STATUS_NO_MEMORY;
-			return false;
-		}
-		listing->ids = ids;
-		listing->capacity = capacity;
-	}
-	listing->ids[listing->count++] = id;
-	return true;
+	if (ARRAY_APPEND(listing->ids, listing->count, id))
+		return true;
+	listing->status = STATUS_NO_MEMORY;
+	return false;
 }
 
 static int by_id(const void *a, const void *b)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/buffer.h"
 #include "policy/access_log/verify.h"
 #include "tools/cli/output.h"
@@ -199,14 +200,8 @@ static void add_record(struct access_query *query, uint64_t time_ms, json_t *ite
 {
 	if (query->found_count / 2 > query->limit)
 		keep_newest(query);
-	if (query->found_count == query->found_capacity) {
-		query->found_capacity = 2 * query->found_capacity + 64;
-		struct found_record *grown = realloc(query->found, query->found_capacity * sizeof(*grown));
-		if (grown == NULL)
-			abort();
-		query->found = grown;
-	}
-	query->found[query->found_count++] = (struct found_record){ time_ms, query->matched++, item };
+	if (!ARRAY_APPEND(query->found, query->found_count, (struct found_record){ time_ms, query->matched++, item }))
+		abort();
 }
 
 json_t *access_query_take_records(struct access_query *query)
@@ -361,10 +356,8 @@ static bool search_log(struct access_query *query, struct log_source *source, co
 			(struct gap){ "copy", "the copy was not made after a clean shutdown", last->time_us, 0 });
 	if (search.first_us == 0)
 		return true;
-	query->starts = realloc(query->starts, (query->start_count + 1) * sizeof(*query->starts));
-	if (query->starts == NULL)
+	if (!ARRAY_APPEND(query->starts, query->start_count, (struct log_start){ anchor->policy, search.first_us }))
 		abort();
-	query->starts[query->start_count++] = (struct log_start){ anchor->policy, search.first_us };
 	json_t *item = add_problem(query, query->logs, source, anchor->policy);
 	set(item, "from", json_time_us(search.first_us));
 	set(item, "signed_until", json_time_us(anchor->time_us));

@@ -53,7 +53,7 @@ struct access_query {
 		uint64_t time_ms, order;
 		json_t *item;
 	} * found;
-	size_t found_count, found_capacity;
+	size_t found_count;
 	struct log_start {
 		uint64_t policy, time_us;
 	} * starts; /* Of the logs that were read in this cluster. access_query_note_unlogged() frees them. */

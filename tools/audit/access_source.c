@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "policy/access_log/block.h"
 #include "tools/audit/access_query.h"
 #include "tools/cli/errors.h"
@@ -55,12 +56,8 @@ static glob_t find_files(const char *directory, const char *pattern)
 
 static void add_listed(struct listed_log **logs, size_t *count, struct listed_log log)
 {
-	struct listed_log *grown = realloc(*logs, (*count + 1) * sizeof(log));
-
-	if (grown == NULL)
+	if (!ARRAY_APPEND(*logs, *count, log))
 		abort();
-	grown[(*count)++] = log;
-	*logs = grown;
 }
 
 bool source_list(struct session *session, struct log_source *source, struct listed_log **logs, size_t *count)

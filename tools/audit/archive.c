@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/backup/task_call.h"
@@ -109,10 +110,8 @@ static void add_node(struct archive *archive, const struct backup_target *target
 		snprintf(text, sizeof(text), "%.*s", (int)content.size, (const char *)content.data);
 	if (node.index == NULL)
 		explain(node.why, target, text);
-	archive->nodes = realloc(archive->nodes, (archive->count + 1) * sizeof(node));
-	if (archive->nodes == NULL)
+	if (!ARRAY_APPEND(archive->nodes, archive->count, node))
 		abort();
-	archive->nodes[archive->count++] = node;
 }
 
 static bool take_map(struct archive *archive, struct bytes encoded)

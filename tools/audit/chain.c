@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -130,16 +131,9 @@ bool chain_add(struct chain *chain, uint8_t *bytes, size_t size, const char *nam
 	struct ledger_segment segment;
 	uint64_t first = 0;
 
-	if (chain->file_count == chain->file_capacity) {
-		uint32_t capacity = chain->file_capacity + 64;
-		struct chain_file *grown = realloc(chain->files, capacity * sizeof(*grown));
-
-		if (grown == NULL) {
-			free(bytes);
-			return false;
-		}
-		chain->files = grown;
-		chain->file_capacity = capacity;
+	if (!ARRAY_MAKE_ROOM(chain->files, chain->file_count)) {
+		free(bytes);
+		return false;
 	}
 	if (ledger_segment_decode(bytes_of(bytes, size), &segment) == STATUS_OK) {
 		first = segment.before.sequence + 1;
@@ -353,15 +347,8 @@ void chain_take(struct chain *chain, const struct trusted *trusted, const struct
 	const struct ledger_position *behind)
 {
 	assert(behind->sequence == chain->at.sequence + 1);
-	if (behind->sequence > chain->position_capacity) {
-		size_t capacity = chain->position_capacity == 0 ? 1024 : 2 * chain->position_capacity;
-		struct ledger_position *grown = realloc(chain->positions, capacity * sizeof(*grown));
-
-		if (grown == NULL)
-			abort();
-		chain->positions = grown;
-		chain->position_capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(chain->positions, chain->position_capacity, 0, behind->sequence))
+		abort();
 	chain->positions[behind->sequence - 1] = *behind;
 	chain->at = *behind;
 	if (record == NULL)

@@ -50,7 +50,7 @@ struct chain {
 	uint64_t incarnation;
 	struct place place;
 	uint64_t read_us; /* when its node was asked for it; 0: by files */
-	uint32_t file_count, file_capacity;
+	uint32_t file_count;
 	struct chain_file *files;  /* rising, after chain_judge */
 	struct ledger_position at; /* behind the last whole record */
 	struct audit *audit;

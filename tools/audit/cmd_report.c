@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "base/units.h"
 #include "tools/audit/archive.h"
@@ -21,7 +22,7 @@ struct collecting {
 		uint64_t shard, replica;
 		bool sent;
 	} * traffic;
-	size_t traffic_count, traffic_capacity;
+	size_t traffic_count;
 };
 
 static void collect(void *arg, const struct chain *chain, const struct ledger_record *record, struct bytes encoded,
@@ -36,17 +37,9 @@ static void collect(void *arg, const struct chain *chain, const struct ledger_re
 	if ((record->kind != LEDGER_SNAPSHOT_SENT && record->kind != LEDGER_SNAPSHOT_TAKEN) ||
 		ledger_record_is_recovery(record))
 		return;
-	if (collecting->traffic_count == collecting->traffic_capacity) {
-		size_t capacity = collecting->traffic_capacity == 0 ? 256 : 2 * collecting->traffic_capacity;
-		struct traffic *grown = realloc(collecting->traffic, capacity * sizeof(*grown));
-
-		if (grown == NULL)
-			abort();
-		collecting->traffic = grown;
-		collecting->traffic_capacity = capacity;
-	}
-	collecting->traffic[collecting->traffic_count++] =
-		(struct traffic){ record->shard, record->replica, record->kind == LEDGER_SNAPSHOT_SENT };
+	if (!ARRAY_APPEND(collecting->traffic, collecting->traffic_count,
+		    (struct traffic){ record->shard, record->replica, record->kind == LEDGER_SNAPSHOT_SENT }))
+		abort();
 }
 
 static uint64_t snapshots_of(const struct collecting *collecting, uint64_t policy, bool sent)

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -43,12 +44,8 @@ static void add(struct searched *node, const struct search_hit *hit)
 			return;
 		}
 	}
-	if (node->count == node->capacity) {
-		node->capacity = node->capacity == 0 ? 64 : 2 * node->capacity;
-		node->finds = realloc(node->finds, node->capacity * sizeof(node->finds[0]));
-		if (node->finds == NULL)
-			abort();
-	}
+	if (!ARRAY_MAKE_ROOM(node->finds, node->count))
+		abort();
 	find = &node->finds[node->count++];
 	*find = (struct search_find){
 		.of = hit->of, .layer = hit->layer, .form = hit->form, .times = hit->times, .offset = hit->offset

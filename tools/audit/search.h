@@ -21,7 +21,7 @@ struct searched {
 	char unread_path[SEARCH_PATH_MAX];
 	char why[192]; /* not whole: why */
 	struct search_find *finds;
-	uint32_t count, capacity;
+	uint32_t count;
 };
 /* The map's nodes, all wanted. */
 uint32_t search_begin(const struct session *session, struct searched nodes[MAP_NODES_MAX]);

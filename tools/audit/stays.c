@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
+
 struct stay *stays_find(const struct stays *stays, uint64_t shard, uint64_t replica)
 {
 	for (size_t i = stays->count; i > 0; i--) {
@@ -26,15 +28,8 @@ void stays_take(struct stays *stays, const struct ledger_record *record)
 	}
 	if (record->kind != LEDGER_CREATED)
 		return;
-	if (stays->count == stays->capacity) {
-		size_t capacity = stays->capacity == 0 ? 256 : 2 * stays->capacity;
-		struct stay *grown = realloc(stays->at, capacity * sizeof(*grown));
-
-		if (grown == NULL)
-			abort();
-		stays->at = grown;
-		stays->capacity = capacity;
-	}
+	if (!ARRAY_MAKE_ROOM(stays->at, stays->count))
+		abort();
 	stays->at[stays->count++] = (struct stay){ .shard = record->shard,
 		.replica = record->replica,
 		.policy = record->policy,

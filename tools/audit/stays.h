@@ -10,7 +10,7 @@ struct stay {
 	bool witness;				    /* without a byte of data */
 };
 struct stays {
-	size_t count, capacity;
+	size_t count;
 	struct stay *at; /* in the order of their creation */
 };
 void stays_take(struct stays *stays, const struct ledger_record *record);

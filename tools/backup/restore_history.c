@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "tools/backup/control.h"
 #include "tools/backup/restore_plan.h"
 #include "tools/cli/errors.h"
@@ -37,8 +38,8 @@ static void add(struct clusters *clusters, const struct history_cluster *seen)
 		history_cluster_merge(known, seen);
 		return;
 	}
-	clusters->at = restore_must(realloc(clusters->at, (clusters->count + 1) * sizeof(*clusters->at)));
-	clusters->at[clusters->count++] = *seen;
+	if (!ARRAY_APPEND(clusters->at, clusters->count, *seen))
+		abort();
 }
 
 /* A damaged manifest has no cut. Its cluster still counts as one with backups, so that the damage is reported. */

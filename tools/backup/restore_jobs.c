@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "policy/restore_waiting.h"
 #include "tools/backup/restore_plan.h"
@@ -36,9 +37,9 @@ void restore_reports_clear(struct restore_reports *reports)
 
 struct restore_report *restore_add_report(struct restore_reports *reports, uint64_t node)
 {
-	reports->at = restore_must(realloc(reports->at, (reports->count + 1) * sizeof(*reports->at)));
-	reports->at[reports->count] = (struct restore_report){ .node = node };
-	return &reports->at[reports->count++];
+	if (!ARRAY_APPEND(reports->at, reports->count, (struct restore_report){ .node = node }))
+		abort();
+	return &reports->at[reports->count - 1];
 }
 
 static dom_call *ask(const struct session *session, uint64_t node, const char *verb, uint64_t id, bool own_jobs)

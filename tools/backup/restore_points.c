@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "policy/backup_users.h"
 #include "tools/backup/restore_choice.h"
@@ -119,24 +120,21 @@ struct bytes restore_answer_of(const dom_call *call)
 	return bytes_of((const uint8_t *)answer.data + 1, answer.size - 1);
 }
 
-/* Returns the array with room for one more item. */
-static void *grow(void *items, size_t count, size_t item_size)
-{
-	return count % 256 == 0 ? restore_must(realloc(items, (count + 256) * item_size)) : items;
-}
-
 static void take_record(struct choice *choice, uint8_t kind, struct unpacker *unpacker)
 {
 	struct timeline *timeline = &choice->timeline;
 
 	if (kind == RESTORE_RECORD_REACH) {
-		timeline->reaches = grow(timeline->reaches, timeline->reach_count, sizeof(*timeline->reaches));
+		if (!ARRAY_MAKE_ROOM(timeline->reaches, timeline->reach_count))
+			abort();
 		restore_reach_decode(unpacker, &timeline->reaches[timeline->reach_count++]);
 	} else if (kind == RESTORE_RECORD_DOUBT) {
-		timeline->doubts = grow(timeline->doubts, timeline->doubt_count, sizeof(*timeline->doubts));
+		if (!ARRAY_MAKE_ROOM(timeline->doubts, timeline->doubt_count))
+			abort();
 		restore_doubt_decode(unpacker, &timeline->doubts[timeline->doubt_count++]);
 	} else {
-		choice->points = grow(choice->points, choice->count, sizeof(*choice->points));
+		if (!ARRAY_MAKE_ROOM(choice->points, choice->count))
+			abort();
 		restore_point_decode(unpacker, &choice->points[choice->count++]);
 	}
 }

@@ -4,16 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-static void *grow_array(void *array, size_t *capacity, size_t needed, size_t item_size)
-{
-	if (needed <= *capacity)
-		return array;
-	*capacity = 2 * needed;
-	array = realloc(array, *capacity * item_size);
-	if (array == NULL)
-		abort();
-	return array;
-}
+#include "base/array.h"
 
 static struct csv_cell *last_cell(const struct csv_row *row)
 {
@@ -25,7 +16,8 @@ static void append_to_cell(struct csv_row *row, const char *from, const char *to
 {
 	const size_t size = (size_t)(to - from);
 
-	row->text = grow_array(row->text, &row->capacity, row->size + size + 1, 1);
+	if (!ARRAY_RESERVE(row->text, row->capacity, 0, row->size + size + 1))
+		abort();
 	memcpy(row->text + row->size, from, size);
 	row->size += size;
 	row->text[row->size] = '\0';
@@ -58,7 +50,8 @@ static const char *start_cell(struct csv_row *row, const char *at, const char *e
 
 	row->open = first < end && *first == '"';
 	row->size += row->count > 0; /* Keeps the NUL of the cell before. */
-	row->cells = grow_array(row->cells, &row->cell_capacity, row->count + 1, sizeof(*row->cells));
+	if (!ARRAY_RESERVE(row->cells, row->cell_capacity, row->count, 1))
+		abort();
 	row->cells[row->count++] =
 		(struct csv_cell){ .offset = row->size, .quoted = row->open, .padded = row->open && first > at };
 	if (row->open)

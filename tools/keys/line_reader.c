@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
+
 enum { NOT_UTF8 = 0xff }; /* Stands for broken UTF-16, so that the consumer rejects the line. */
 
 static void push_byte(struct line_reader *reader, int byte)
@@ -75,13 +77,8 @@ static int read_byte(struct line_reader *reader)
 
 static void reserve_byte(struct line *line)
 {
-	if (line->size < line->capacity)
-		return;
-	line->capacity = 2 * line->capacity + 128;
-	char *text = realloc(line->text, line->capacity);
-	if (text == NULL)
+	if (!ARRAY_RESERVE(line->text, line->capacity, line->size, 1))
 		abort();
-	line->text = text;
 }
 
 bool line_read(struct line_reader *reader, struct line *line)

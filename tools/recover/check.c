@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "tools/recover/check_pass.h"
 
 enum {
@@ -12,18 +13,10 @@ enum {
 	WAIT_PAUSES = 10,
 };
 
-/* The capacity is the count's next power of two. */
-void *check_grow(void *items, size_t count, size_t item_size)
-{
-	if ((count & (count - 1)) == 0 && (items = reallocarray(items, 2 * count + 1, item_size)) == NULL)
-		abort();
-	return items;
-}
-
 void findings_add(struct findings *findings, const struct finding *finding)
 {
-	findings->at = check_grow(findings->at, findings->count, sizeof(*finding));
-	findings->at[findings->count++] = *finding;
+	if (!ARRAY_APPEND(findings->at, findings->count, *finding))
+		abort();
 }
 
 void check_count(struct check *check, const struct finding *finding, enum finding_state state, uint64_t count)
@@ -34,7 +27,8 @@ void check_count(struct check *check, const struct finding *finding, enum findin
 				check->lines[i - 1].state != state))
 		i--;
 	if (i == 0) {
-		check->lines = check_grow(check->lines, check->line_count, sizeof(*check->lines));
+		if (!ARRAY_MAKE_ROOM(check->lines, check->line_count))
+			abort();
 		check->lines[check->line_count++] = (struct check_line){ .kind = (enum finding_kind)finding->kind,
 			.state = state,
 			.shard = finding->shard,

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "replication/group/hlc.h"
 #include "tools/recover/check_pass.h"
 
@@ -60,8 +61,8 @@ static int compare_rows(const void *a, const void *b)
 
 static void add_row(struct listed_rows *rows, const struct listed_row *row)
 {
-	rows->at = check_grow(rows->at, rows->count, sizeof(*row));
-	rows->at[rows->count++] = *row;
+	if (!ARRAY_APPEND(rows->at, rows->count, *row))
+		abort();
 }
 
 /* --- fetching --- */
@@ -113,7 +114,8 @@ static void add_sources(struct merge *merge, uint64_t policy, enum subject_row t
 	for (uint32_t i = 0; i < count; i++) {
 		if (map_shard_empty(&shards[i]))
 			continue;
-		merge->sources = check_grow(merge->sources, merge->source_count, sizeof(*merge->sources));
+		if (!ARRAY_MAKE_ROOM(merge->sources, merge->source_count))
+			abort();
 		merge->sources[merge->source_count++] = (struct source){
 			.shard = check_shard_of(merge->check, &shards[i]), .type = (uint8_t)type, .home = home
 		};

@@ -34,7 +34,6 @@ struct findings {
 };
 
 /* check.c */
-void *check_grow(void *items, size_t count, size_t item_size); /* Room for one more. Aborts if out of memory. */
 void findings_add(struct findings *findings, const struct finding *finding);
 void check_count(struct check *check, const struct finding *finding, enum finding_state state, uint64_t count);
 

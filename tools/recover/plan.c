@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "policy/quorum.h"
 
 /* Q6: how far a recovery skips ahead for each fenced node. The lost nodes are assumed to be less far ahead of the
@@ -27,19 +28,12 @@ static int by_group(const void *a, const void *b)
 
 static void decode_replicas(struct unpacker *unpacker, struct surveyed_node *node)
 {
-	size_t capacity = 0;
 	while (!unpacker->bad && !unpack_end(unpacker)) {
-		if (node->replica_count == capacity) {
-			capacity = capacity == 0 ? 16 : 2 * capacity;
-			struct survey_replica *grown = realloc(node->replicas, capacity * sizeof(*grown));
-			if (grown == NULL)
-				abort();
-			node->replicas = grown;
-		}
+		if (!ARRAY_MAKE_ROOM(node->replicas, node->replica_count))
+			abort();
 		survey_replica_decode(unpacker, &node->replicas[node->replica_count++]);
 	}
-	if (node->replica_count > 0)
-		qsort(node->replicas, node->replica_count, sizeof(*node->replicas), by_group);
+	ARRAY_SORT(node->replicas, node->replica_count, by_group);
 }
 
 bool survey_add(struct survey *survey, uint64_t node, struct bytes answer)

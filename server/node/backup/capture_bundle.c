@@ -2,8 +2,8 @@
  * shards add theirs in the next run, and one bundle per stream is on its way at a time. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "server/node/backup/capture_internal.h"
-#include "storage/backup/array.h"
 
 enum { QUEUE_BYTES = 2 * BACKUP_BUNDLE_FINAL_BYTES }; /* Further segments are stored alone. */
 
@@ -46,7 +46,7 @@ bool capture_bundle_take(const struct capture_context *context, struct capture_u
 
 	if (!map_feature(context->map, FEATURE_BUNDLES) || segment->records_lost ||
 		segment->records_size >= BACKUP_SEGMENT_ALONE_BYTES || writer->queued_bytes >= QUEUE_BYTES ||
-		!BACKUP_APPEND(writer->queue, writer->queued, segment))
+		!ARRAY_APPEND(writer->queue, writer->queued, segment))
 		return false;
 	writer->queued_bytes += segment->records_size;
 	segment->running = true;
@@ -119,7 +119,7 @@ static enum status prepare(struct bundle_job *job, const struct backup_stream *s
 		return status;
 	for (size_t i = 0; i < job->upload_count; i++)
 		if (!job->uploads[i]->abandoned &&
-			!BACKUP_APPEND(job->segments, job->segment_count, capture_upload_segment(job->uploads[i])))
+			!ARRAY_APPEND(job->segments, job->segment_count, capture_upload_segment(job->uploads[i])))
 			return backup_no_memory(&job->error);
 	if (job->segment_count == 0)
 		return STATUS_CANCELLED;

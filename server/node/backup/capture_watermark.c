@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/log.h"
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_internal.h"
@@ -10,7 +11,6 @@
 #include "server/replica/intents.h"
 #include "server/node/verbs.h"
 #include "storage/backup/archive.h"
-#include "storage/backup/array.h"
 
 enum {
 	WATERMARK_PERIOD_MS = 5000,
@@ -110,7 +110,7 @@ static bool collect(struct node *node, const struct backup_stream *stream, bool 
 
 			claims->all_fresh &= fresh;
 			if ((only_fresh ? fresh : own->changes.idle.through != 0) &&
-				!BACKUP_APPEND(claims->idle, claims->count, own->changes.idle))
+				!ARRAY_APPEND(claims->idle, claims->count, own->changes.idle))
 				return false;
 		}
 	}
@@ -127,7 +127,7 @@ bool capture_idle_claims(
 
 	for (size_t i = 0; added && i < found.count; i++) {
 		claim.segment.rect = found.idle[i];
-		added = BACKUP_APPEND(*claims, *count, claim);
+		added = ARRAY_APPEND(*claims, *count, claim);
 	}
 	free(found.idle);
 	return added;

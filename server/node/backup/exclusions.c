@@ -2,11 +2,11 @@
  * the index, as needed. */
 #include "server/node/backup/exclusions.h"
 
+#include "base/array.h"
 #include "base/log.h"
 #include "server/node/backup/access.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
-#include "storage/backup/array.h"
 #include "storage/backup/exclusion_index.h"
 
 enum {
@@ -81,7 +81,7 @@ bool exclusion_enqueue(struct node *node, struct exclusion_target *target, const
 	backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
 	if (!item->in_outbox)
 		exclusion_file_touch(node);
-	return target->queued < QUEUE_MAX && BACKUP_APPEND(target->queue, target->queued, *item);
+	return target->queued < QUEUE_MAX && ARRAY_APPEND(target->queue, target->queued, *item);
 }
 
 enum exclusion_outcome exclusion_rounds_ask(struct node *node, struct exclusion_rounds *rounds, uint64_t since_ns)

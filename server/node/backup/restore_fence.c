@@ -19,12 +19,12 @@
  *    up on it is not told to open the ticket, and a registration is valid only for the entry that it was issued for. */
 #include "server/node/backup/restore_fence.h"
 
+#include "base/array.h"
 #include "base/large_key.h"
 #include "server/node/backup/backup.h"
 #include "server/node/compliance/erase_search.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
-#include "storage/backup/array.h"
 #include "wire/command_keys.h"
 #include "wire/txn.h"
 
@@ -144,8 +144,8 @@ static uint64_t register_ticket(struct node *node, uint64_t id)
 	ticket.registration = (node->boot + 2 * ticket.sequence) | 1;
 	for (size_t i = 0; i < node->table_size && stored; i++)
 		if (leadership_of(node, node->table[i], &leadership))
-			stored = BACKUP_APPEND(ticket.led, ticket.led_count, leadership);
-	if (!stored || !BACKUP_APPEND(fence->tickets, fence->ticket_count, ticket)) {
+			stored = ARRAY_APPEND(ticket.led, ticket.led_count, leadership);
+	if (!stored || !ARRAY_APPEND(fence->tickets, fence->ticket_count, ticket)) {
 		free(ticket.led);
 		return 0;
 	}
@@ -315,7 +315,7 @@ void restore_fence_propose(
 	}
 	const char *why = find_refusal(node, hosted, command, pending->restore_ticket);
 
-	if (why == NULL && BACKUP_APPEND(fence->writes, fence->write_count, write)) {
+	if (why == NULL && ARRAY_APPEND(fence->writes, fence->write_count, write)) {
 		driver_propose(hosted->driver, command, key_hash, token, node->time);
 		return;
 	}

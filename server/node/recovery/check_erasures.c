@@ -2,11 +2,11 @@
  * check_session.h. They name keys, prefixes and subjects by keyed hashes. One target is read at a time. */
 #include <stdio.h>
 
+#include "base/array.h"
 #include "base/large_key.h"
 #include "base/log.h"
 #include "server/node/backup/access.h"
 #include "server/node/recovery/check_session.h"
-#include "storage/backup/array.h"
 #include "storage/backup/exclusion.h"
 
 enum { TARGET_WAIT_MS = 10000 };
@@ -104,7 +104,7 @@ static enum status read_batch(struct target_read *read, struct exclusion_object 
 		const struct lost_erasure erasure = { item->hash, item->kind,
 			item->kind == EXCLUSION_PREFIX ? item->prefix_size : 0 };
 
-		if (is_lost(&read->filter, item) && !BACKUP_APPEND(read->found, read->count, erasure))
+		if (is_lost(&read->filter, item) && !ARRAY_APPEND(read->found, read->count, erasure))
 			status = backup_no_memory(&read->error);
 	}
 	free(batch.items);
@@ -140,8 +140,8 @@ static bool add_erasure(struct lost_erasures *erasures, struct lost_erasure eras
 
 	for (size_t i = 0; i < erasures->prefix_count && !known; i++)
 		known = erasures->prefix_sizes[i] == erasure.prefix_size;
-	return (known || BACKUP_APPEND(erasures->prefix_sizes, erasures->prefix_count, erasure.prefix_size)) &&
-	       BACKUP_APPEND(erasures->items, erasures->count, erasure);
+	return (known || ARRAY_APPEND(erasures->prefix_sizes, erasures->prefix_count, erasure.prefix_size)) &&
+	       ARRAY_APPEND(erasures->items, erasures->count, erasure);
 }
 
 /* `problem` is NULL if the target was read. */

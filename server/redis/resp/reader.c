@@ -5,6 +5,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "server/redis/resp/number.h"
 
@@ -77,14 +78,8 @@ void reader_filled(struct reader *reader, size_t size)
 
 static bool add_argument(struct reader *reader, struct bytes argument)
 {
-	if (reader->count == reader->argument_capacity) {
-		uint32_t capacity = reader->argument_capacity == 0 ? 16 : reader->argument_capacity * 2;
-		struct bytes *arguments = realloc(reader->arguments, capacity * sizeof(*arguments));
-		if (!arguments)
-			return false;
-		reader->arguments = arguments;
-		reader->argument_capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(reader->arguments, reader->argument_capacity, reader->count, 1))
+		return false;
 	reader->arguments[reader->count++] = argument;
 	return true;
 }

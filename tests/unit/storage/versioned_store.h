@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "storage/backup/array.h"
+#include "base/array.h"
 #include "storage/backup/store_versions.h"
 
 struct kept_version {
@@ -33,7 +33,7 @@ static inline void versioned_add(const char *name, uint64_t size, bool is_marker
 	snprintf(added.id, sizeof(added.id), "%u", (unsigned)versioned.count);
 	for (size_t i = 0; i < versioned.count; i++)
 		versioned.versions[i].is_latest &= strcmp(versioned.versions[i].name, name) != 0;
-	assert_true(BACKUP_APPEND(versioned.versions, versioned.count, added));
+	assert_true(ARRAY_APPEND(versioned.versions, versioned.count, added));
 }
 
 /* Versions and delete markers whose names begin like this. */
@@ -96,7 +96,7 @@ static inline int versioned_compare(const void *left, const void *right)
 	const struct kept_version *a = left, *b = right;
 	const int order = strcmp(a->name, b->name);
 
-	return order != 0 ? order : BACKUP_ORDER(b->modified_us, a->modified_us);
+	return order != 0 ? order : ARRAY_ORDER(b->modified_us, a->modified_us);
 }
 
 static inline enum status versioned_list_versions(struct backup_store *unused, const char *prefix,
@@ -106,7 +106,7 @@ static inline enum status versioned_list_versions(struct backup_store *unused, c
 
 	(void)unused;
 	assert_true(versioned.bucket.may_list);
-	backup_sort(versioned.versions, versioned.count, sizeof(*versioned.versions), versioned_compare);
+	ARRAY_SORT(versioned.versions, versioned.count, versioned_compare);
 	for (size_t i = 0; i < versioned.count && status == STATUS_OK; i++) {
 		const struct kept_version *at = &versioned.versions[i];
 		const struct backup_version version = { { at->name, at->size, at->modified_us }, at->id, at->is_latest,
