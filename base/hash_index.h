@@ -22,7 +22,7 @@ struct hash_index {
 	uint32_t count;	 /* Slots in use: at most size / 2. */
 };
 
-/* Spreads IDs that an outsider does not choose. It is never stored or sent. */
+/* A quick hash of a number, which is never stored or sent. It has no seed, so collisions can be chosen. */
 static inline uint64_t hash_id(uint64_t id)
 {
 	return (id ^ id >> 32) * UINT64_C(0x9e3779b97f4a7c15) >> 32;

@@ -3,16 +3,18 @@
 
 #include <string.h>
 
+#include "base/hash_index.h"
 #include "policy/backup_summary.h"
 
 #define SECOND_US UINT64_C(1000000)
 
 /* A scan may report its progress only once per object, so a slow one gets the time to read this much. */
 enum { STALL_BYTES = 64 << 20 };
+enum { REPORTS_MIN = 8 };
 
 /* The latest report of one shard about one stream. */
 struct entry {
-	uint64_t shard, stream; /* Shard 0: the slot is free. */
+	uint64_t shard, stream;
 	struct backup_reporter from;
 	uint64_t hash_first, hash_last, base, bytes, highest, archived, lag_us;
 	uint64_t heard_us;
@@ -24,8 +26,9 @@ struct backup_coordinator {
 	uint64_t stage_epoch, stage_us; /* The stage of the running backup, and when it was first seen here. */
 	uint64_t progress, progress_us; /* The most that the stage has achieved, and when it did. */
 	char errors[BACKUP_TARGETS_MAX][BACKUP_CAUSE_MAX]; /* The latest, by position of the target. */
-	uint32_t used, slots;				   /* `slots` is a power of two. */
-	struct entry entries[];				   /* Open addressing. */
+	uint32_t capacity;				   /* Of `entries`. */
+	struct hash_index index;			   /* Its count is that of the entries. */
+	struct entry entries[];				   /* The slots of the index follow them. */
 };
 
 uint32_t backup_coordinator_need(const struct cluster_map *map)
@@ -42,63 +45,68 @@ uint32_t backup_coordinator_need(const struct cluster_map *map)
 	return need;
 }
 
-static uint32_t slots_for(uint32_t reports)
+/* At least half as many again, for the entries of former shards and streams. */
+static uint32_t capacity_for(uint32_t reports)
 {
-	uint32_t slots = 16;
-
-	while (slots < 2 * reports)
-		slots *= 2;
-	return slots;
+	return hash_index_slots(reports > REPORTS_MIN ? reports : REPORTS_MIN) / 4 * 3;
 }
 
 size_t backup_coordinator_size(uint32_t reports)
 {
-	return sizeof(struct backup_coordinator) + slots_for(reports) * sizeof(struct entry);
+	const uint32_t capacity = capacity_for(reports);
+
+	return sizeof(struct backup_coordinator) + capacity * sizeof(struct entry) +
+	       hash_index_slots(capacity) * sizeof(uint32_t);
 }
 
 struct backup_coordinator *backup_coordinator_init(void *zeroed_memory, uint32_t reports)
 {
 	struct backup_coordinator *coordinator = zeroed_memory;
 
-	coordinator->slots = slots_for(reports);
+	coordinator->capacity = capacity_for(reports);
+	hash_index_init(
+		&coordinator->index, (uint32_t *)(coordinator->entries + coordinator->capacity), coordinator->capacity);
 	return coordinator;
 }
 
-/* The slot with this report, or the free one where it belongs. */
-static uint32_t slot_of(const struct backup_coordinator *coordinator, uint64_t shard, uint64_t stream)
+static uint64_t hash_of(uint64_t shard, uint64_t stream)
 {
-	uint32_t slot = (uint32_t)hash64_seeded(bytes_of(&shard, sizeof(shard)), stream);
+	return hash64_seeded(bytes_of(&shard, sizeof(shard)), stream);
+}
 
-	for (;; slot++) {
-		const struct entry *entry = &coordinator->entries[slot & (coordinator->slots - 1)];
-
-		if (entry->shard == 0 || (entry->shard == shard && entry->stream == stream))
-			return slot & (coordinator->slots - 1);
+/* The position of the entry, or the number of entries if there is none. */
+static uint32_t position_of(const struct backup_coordinator *coordinator, uint64_t shard, uint64_t stream)
+{
+	HASH_INDEX_EACH(at, &coordinator->index, hash_of(shard, stream))
+	{
+		if (coordinator->entries[at].shard == shard && coordinator->entries[at].stream == stream)
+			return at;
 	}
+	return coordinator->index.count;
 }
 
 static const struct entry *entry_of(
 	const struct backup_coordinator *coordinator, const struct map_shard *shard, const struct backup_stream *stream)
 {
-	const struct entry *entry = &coordinator->entries[slot_of(coordinator, shard->id, stream->id)];
+	const uint32_t at = position_of(coordinator, shard->id, stream->id);
 
-	return entry->shard == 0 ? NULL : entry;
+	return at < coordinator->index.count ? &coordinator->entries[at] : NULL;
 }
 
 /* Entries of former shards and streams fill the table over time. It is then emptied, since reports are repeated. */
 static struct entry *entry_for(struct backup_coordinator *coordinator, const struct backup_report *report)
 {
-	struct entry *entry = &coordinator->entries[slot_of(coordinator, report->shard, report->stream)];
+	uint32_t at = position_of(coordinator, report->shard, report->stream);
 
-	if (entry->shard != 0)
-		return entry;
-	if (coordinator->used >= coordinator->slots / 4 * 3) {
-		memset(coordinator->entries, 0, coordinator->slots * sizeof(*entry));
-		coordinator->used = 0;
-		entry = &coordinator->entries[slot_of(coordinator, report->shard, report->stream)];
+	if (at < coordinator->index.count)
+		return &coordinator->entries[at];
+	if (at == coordinator->capacity) {
+		hash_index_reset(&coordinator->index, coordinator->capacity);
+		at = 0;
 	}
-	coordinator->used++;
-	return entry;
+	hash_index_add(&coordinator->index, hash_of(report->shard, report->stream), at);
+	coordinator->entries[at] = (struct entry){ 0 };
+	return &coordinator->entries[at];
 }
 
 static bool has_copy(const struct map_replica replicas[], unsigned count, uint64_t node)

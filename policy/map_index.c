@@ -1,30 +1,28 @@
 /* Finds a shard by id in constant time. Shards are sorted by policy and hash, so splits leave their ids unordered.
  *
  * The table is a cache. Meta edits the shard array without updating it, so a hit is checked against the array, and a
- * miss counts only for ids that had been allocated when the table was built. Small maps have no table. */
+ * miss counts only for ids that had been allocated when the table was built. Small maps have no table.
+ * To tell a stale hit from a miss, a slot holds its id, which those of a struct hash_index do not. */
 #include "policy/map.h"
 
 #include <assert.h>
 #include <string.h>
 
+#include "base/hash_index.h"
+
 enum { INDEXED_SHARDS_MIN = 128 }; /* A linear search of fewer shards is fast enough. */
 
 uint32_t map_index_slots(uint32_t shards)
 {
-	uint32_t slots = INDEXED_SHARDS_MIN;
 	assert(shards <= MAP_SHARDS_MAX);
-	if (shards < INDEXED_SHARDS_MIN)
-		return 0;
-	while (slots < 2 * shards)
-		slots *= 2;
-	return slots;
+	return shards < INDEXED_SHARDS_MIN ? 0 : hash_index_slots(shards);
 }
 
 /* The slot that holds the id, or the free slot where it belongs. At least half of the slots are free. */
 static struct shard_slot *find_slot(const struct shard_index *index, uint64_t id)
 {
 	const uint32_t mask = index->size - 1;
-	uint32_t at = (uint32_t)(id * UINT64_C(0x9e3779b97f4a7c15) >> 32) & mask;
+	uint32_t at = (uint32_t)hash_id(id) & mask;
 	while (index->slots[at].id != 0 && index->slots[at].id != id)
 		at = (at + 1) & mask;
 	return &index->slots[at];

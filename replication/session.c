@@ -1,8 +1,8 @@
 /* replication/session.c: see replication/session.h.
  *
  * One block: the header, `clients` (compact, so that the search for who was used longest ago stays in few cache
- * lines), an index by client (open addressing, linear probing, backward-shift deletion), and the rings. All zero is
- * an empty table, and a ring is first touched when its client writes.
+ * lines), an index by client, and the rings. All zero is an empty table, and a ring is first touched when its
+ * client writes.
  *
  * Nothing here depends on where in the block a client landed: the verdicts, the eviction and the digest are functions
  * of the set of records and of `evicted_ever` alone, so a table restored in any order goes on like the one that was
@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/hash_index.h"
 
 struct entry {
 	uint64_t sequence, version, index; /* sequence 0: empty */
@@ -25,20 +26,11 @@ struct client {
 };
 struct session_table {
 	uint32_t clients_max, count;
-	uint32_t bucket_count; /* power of two, at least twice clients_max */
 	bool evicted_ever;
 	struct client *clients;			/* [clients_max], the first `count` in use */
 	struct entry (*rings)[SESSION_RESULTS]; /* [clients_max] */
-	uint32_t *buckets;			/* position in clients + 1; 0: empty */
+	struct hash_index by_id;		/* Of `clients`. */
 };
-
-static uint32_t bucket_count_for(uint32_t clients_max)
-{
-	uint32_t count = 2;
-	while (count < 2 * clients_max)
-		count *= 2;
-	return count;
-}
 
 static size_t aligned(size_t size)
 {
@@ -50,7 +42,7 @@ size_t session_table_size(uint32_t clients_max)
 	assert(clients_max > 0);
 	assert(clients_max <= 1U << 24);
 	return aligned(sizeof(struct session_table)) + aligned(clients_max * sizeof(struct client)) +
-	       aligned(bucket_count_for(clients_max) * sizeof(uint32_t)) +
+	       aligned(hash_index_slots(clients_max) * sizeof(uint32_t)) +
 	       clients_max * sizeof(struct entry[SESSION_RESULTS]);
 }
 
@@ -60,12 +52,12 @@ struct session_table *session_table_init(void *memory, uint32_t clients_max)
 	assert(clients_max > 0);
 	uint8_t *at = memory;
 	struct session_table *table = memory;
-	*table = (struct session_table){ .clients_max = clients_max, .bucket_count = bucket_count_for(clients_max) };
+	*table = (struct session_table){ .clients_max = clients_max };
 	at += aligned(sizeof(*table));
 	table->clients = (struct client *)(void *)at;
 	at += aligned(clients_max * sizeof(struct client));
-	table->buckets = (uint32_t *)(void *)at;
-	at += aligned(table->bucket_count * sizeof(uint32_t));
+	hash_index_init(&table->by_id, (uint32_t *)(void *)at, clients_max);
+	at += aligned(table->by_id.size * sizeof(uint32_t));
 	table->rings = (struct entry(*)[SESSION_RESULTS])(void *)at;
 	at += clients_max * sizeof(struct entry[SESSION_RESULTS]);
 	assert((size_t)(at - (uint8_t *)memory) == session_table_size(clients_max));
@@ -74,43 +66,20 @@ struct session_table *session_table_init(void *memory, uint32_t clients_max)
 
 /* --- the index ------------------------------------------------------------------------------------- */
 
-static uint32_t home(const struct session_table *table, uint64_t client)
+static uint64_t hash_of_client(const void *clients, uint32_t at)
 {
-	uint64_t mixed = (client ^ client >> 32) * 0x9e3779b97f4a7c15;
-	return (uint32_t)(mixed >> 32) & (table->bucket_count - 1);
-}
-
-/* The bucket of the client, or the empty one where it would go. */
-static uint32_t bucket_of(const struct session_table *table, uint64_t client)
-{
-	assert(table->count < table->bucket_count);
-	uint32_t bucket = home(table, client);
-	while (table->buckets[bucket] != 0 && table->clients[table->buckets[bucket] - 1].id != client)
-		bucket = (bucket + 1) & (table->bucket_count - 1);
-	return bucket;
+	return hash_id(((const struct client *)clients)[at].id);
 }
 
 /* Position in clients, or -1. */
 static int64_t find(const struct session_table *table, uint64_t client)
 {
-	uint32_t held = table->buckets[bucket_of(table, client)];
-	return (int64_t)held - 1;
-}
-
-static void index_remove(struct session_table *table, uint64_t client)
-{
-	uint32_t mask = table->bucket_count - 1, hole = bucket_of(table, client);
-	assert(table->buckets[hole] != 0);
-	table->buckets[hole] = 0;
-	for (uint32_t at = (hole + 1) & mask; table->buckets[at] != 0; at = (at + 1) & mask) {
-		uint32_t wanted = home(table, table->clients[table->buckets[at] - 1].id);
-		/* It may fill the hole unless its home lies after the hole, on the way from there to where it is. */
-		if (((at - wanted) & mask) < ((at - hole) & mask))
-			continue;
-		table->buckets[hole] = table->buckets[at];
-		table->buckets[at] = 0;
-		hole = at;
+	HASH_INDEX_EACH(at, &table->by_id, hash_id(client))
+	{
+		if (table->clients[at].id == client)
+			return at;
 	}
+	return -1;
 }
 
 /* --- records ---------------------------------------------------------------------------------------- */
@@ -153,9 +122,7 @@ static void place(struct session_table *table, uint32_t at, uint64_t client)
 {
 	assert(table->rings[at][0].sequence == 0);
 	table->clients[at] = (struct client){ .id = client };
-	uint32_t bucket = bucket_of(table, client);
-	assert(table->buckets[bucket] == 0);
-	table->buckets[bucket] = at + 1;
+	hash_index_add(&table->by_id, hash_id(client), at);
 }
 
 static void put(struct session_table *table, uint32_t at, const struct session_result *result)
@@ -186,7 +153,7 @@ void session_record(struct session_table *table, const struct session_result *re
 		at = oldest(table);
 		*evicted = table->clients[at].id;
 		table->evicted_ever = true;
-		index_remove(table, *evicted);
+		hash_index_remove(&table->by_id, (uint32_t)at, hash_of_client, table->clients);
 		memset(table->rings[at], 0, sizeof(table->rings[at]));
 		place(table, (uint32_t)at, result->client);
 	}

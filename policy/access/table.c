@@ -147,21 +147,12 @@ static void digest_of(
 
 /* --- memory and index ---------------------------------------------------------------------------------------- */
 
-static uint32_t slots_for(uint32_t principals)
-{
-	uint32_t slots = principals > 0 ? 2 : 0;
-
-	while (slots < 2 * principals)
-		slots *= 2;
-	return slots;
-}
-
 size_t access_table_memory(uint32_t capacity)
 {
 	const uint32_t principals = capacity / RECORD_SIZE_MIN;
 	const size_t size = principals * sizeof(struct access_entry) +
 			    capacity / GRANT_SIZE_MIN * sizeof(struct access_node) +
-			    slots_for(principals) * sizeof(uint32_t) + capacity +
+			    hash_index_slots(principals) * sizeof(uint32_t) + capacity +
 			    sort_keys_memory(principals, capacity / GRANT_SIZE_MIN);
 
 	return (size + 7) & ~(size_t)7;
@@ -174,8 +165,8 @@ void access_table_init(struct access_table *table, void *memory, uint32_t capaci
 	assert(capacity <= ACCESS_TABLE_SIZE_MAX);
 	*table = (struct access_table){ .capacity = capacity, .entries = memory };
 	table->nodes = (struct access_node *)(table->entries + principals);
-	table->slots = (uint32_t *)(table->nodes + capacity / GRANT_SIZE_MIN);
-	table->records = (uint8_t *)(table->slots + slots_for(principals));
+	table->by_name.slots = (uint32_t *)(table->nodes + capacity / GRANT_SIZE_MIN);
+	table->records = (uint8_t *)(table->by_name.slots + hash_index_slots(principals));
 }
 
 void access_table_clear(struct access_table *table)
@@ -186,16 +177,6 @@ void access_table_clear(struct access_table *table)
 static struct bytes name_of(const struct access_table *table, const struct access_entry *entry)
 {
 	return bytes_of(table->records + entry->offset + 1, table->records[entry->offset]);
-}
-
-static uint32_t *find_slot(const struct access_table *table, struct bytes name)
-{
-	const uint32_t mask = table->slot_count - 1;
-	uint32_t at = (uint32_t)hash64(name) & mask;
-
-	while (table->slots[at] != 0 && !bytes_equal(name_of(table, &table->entries[table->slots[at] - 1]), name))
-		at = (at + 1) & mask;
-	return &table->slots[at];
 }
 
 /* In sorted order, a grant's parent is the previous grant or one of its ancestors. */
@@ -236,10 +217,9 @@ static void index_records(struct access_table *table)
 	}
 	assert(unpack_end(&records));
 	sort_keys_build(table);
-	table->slot_count = slots_for(table->principal_count);
-	memset(table->slots, 0, table->slot_count * sizeof(*table->slots));
+	hash_index_reset(&table->by_name, table->principal_count);
 	for (uint32_t i = 0; i < table->principal_count; i++)
-		*find_slot(table, name_of(table, &table->entries[i])) = i + 1;
+		hash_index_add(&table->by_name, hash64(name_of(table, &table->entries[i])), i);
 }
 
 static void store_records(struct access_table *table, struct bytes records)
@@ -267,9 +247,12 @@ void access_table_copy(const struct access_table *table, struct access_table *to
 
 const struct access_entry *access_table_find(const struct access_table *table, struct bytes name)
 {
-	const uint32_t slot = table->slot_count > 0 ? *find_slot(table, name) : 0;
-
-	return slot != 0 ? &table->entries[slot - 1] : NULL;
+	HASH_INDEX_EACH(at, &table->by_name, hash64(name))
+	{
+		if (bytes_equal(name_of(table, &table->entries[at]), name))
+			return &table->entries[at];
+	}
+	return NULL;
 }
 
 struct access_principal access_table_principal(const struct access_table *table, const struct access_entry *entry)

@@ -9,6 +9,7 @@
 #define DOMICILE_POLICY_ACCESS_TABLE_H
 
 #include "base/feature.h"
+#include "base/hash_index.h"
 #include "base/pack.h"
 #include "base/sha256.h"
 #include "base/status.h"
@@ -47,7 +48,7 @@ struct access_table {
 	bool withheld;
 	char changed_by[PRINCIPAL_TEXT_MAX];
 	uint32_t size, capacity; /* Of `records`, in bytes. */
-	uint32_t principal_count, grant_count, slot_count;
+	uint32_t principal_count, grant_count;
 	uint8_t *records;
 	struct access_entry {
 		uint32_t offset;		   /* Of the record. */
@@ -60,7 +61,7 @@ struct access_table {
 		uint16_t size;	 /* Of the prefix. */
 		uint8_t rights;	 /* Including those of its ancestors. */
 	} * nodes;
-	uint32_t *slots; /* Hash table from name to position in `entries` plus 1. `slot_count` is 0 or a power of 2. */
+	struct hash_index by_name; /* Of `entries`. */
 };
 
 /* Replaces `removed` records, starting with the one at position `first`, by `records`. */

@@ -38,9 +38,8 @@ static struct controller_settings with_defaults(const struct controller_settings
 
 size_t controller_size(uint32_t shard_max)
 {
-	/* The index has fewer than four slots per shard, and at least one. */
 	return sizeof(struct controller) + MAP_NODES_MAX * sizeof(struct node_record) +
-	       2 * (size_t)shard_max * sizeof(struct shard_record) + (4 * (size_t)shard_max + 1) * sizeof(uint32_t);
+	       2 * (size_t)shard_max * sizeof(struct shard_record) + hash_index_slots(shard_max) * sizeof(uint32_t);
 }
 
 struct controller *controller_init(
@@ -57,7 +56,7 @@ struct controller *controller_init(
 	controller->nodes = (struct node_record *)(controller + 1);
 	controller->shards = (struct shard_record *)(controller->nodes + MAP_NODES_MAX);
 	controller->spare_shards = controller->shards + shard_max;
-	controller->index = (uint32_t *)(controller->spare_shards + shard_max);
+	controller->by_id.slots = (uint32_t *)(controller->spare_shards + shard_max);
 	return controller;
 }
 

@@ -2,6 +2,7 @@
 #ifndef DOMICILE_POLICY_CONTROLLER_INTERNAL_H
 #define DOMICILE_POLICY_CONTROLLER_INTERNAL_H
 
+#include "base/hash_index.h"
 #include "policy/controller/controller.h"
 #include "policy/controller/replace.h"
 
@@ -60,8 +61,7 @@ struct controller {
 	uint32_t shard_count, shard_max;
 	struct node_record *nodes; /* MAP_NODES_MAX of them. */
 	struct shard_record *shards, *spare_shards;
-	uint32_t *index; /* Open addressing from shard id to position + 1; index_size is a power of two. */
-	uint32_t index_size;
+	struct hash_index by_id;		/* Of `shards`. */
 	uint32_t repair_cursor, balance_cursor; /* Where the bounded searches continue. */
 
 	/* Valid during controller_decide(). */

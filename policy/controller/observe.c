@@ -68,19 +68,14 @@ static void age_nodes(struct controller *controller, const struct cluster_map *m
 
 /* --- shards --- */
 
-static uint32_t *index_slot(const struct controller *controller, uint64_t id)
-{
-	const uint32_t mask = controller->index_size - 1;
-	uint32_t slot = (uint32_t)(id * UINT64_C(0x9e3779b97f4a7c15) >> 32) & mask;
-	while (controller->index[slot] != 0 && controller->shards[controller->index[slot] - 1].id != id)
-		slot = (slot + 1) & mask;
-	return &controller->index[slot];
-}
-
 struct shard_record *controller_shard(const struct controller *controller, uint64_t id)
 {
-	const uint32_t at = controller->shard_count == 0 ? 0 : *index_slot(controller, id);
-	return at == 0 ? NULL : &controller->shards[at - 1];
+	HASH_INDEX_EACH(at, &controller->by_id, hash_id(id))
+	{
+		if (controller->shards[at].id == id)
+			return &controller->shards[at];
+	}
+	return NULL;
 }
 
 /* What was measured of another range says nothing about this one. */
@@ -112,11 +107,9 @@ static void arrange_shards(struct controller *controller, const struct cluster_m
 	controller->spare_shards = controller->shards;
 	controller->shards = next;
 	controller->shard_count = map->shard_count;
-	for (controller->index_size = 1; controller->index_size < 2 * map->shard_count;)
-		controller->index_size *= 2;
-	memset(controller->index, 0, controller->index_size * sizeof(*controller->index));
+	hash_index_reset(&controller->by_id, map->shard_count);
 	for (uint32_t i = 0; i < map->shard_count; i++)
-		*index_slot(controller, next[i].id) = i + 1;
+		hash_index_add(&controller->by_id, hash_id(next[i].id), i);
 	for (uint32_t i = 0; i < map->operation_count; i++) {
 		const struct map_operation *operation = &map->operations[i];
 		if (operation->state != OPERATION_RUNNING || !operation_of_range(operation->kind))

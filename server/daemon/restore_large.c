@@ -12,7 +12,7 @@ enum { LEASE_CALLS_MAX = 64, LEASE_TICKETS_MAX = 3 }; /* Calls in flight, and at
 /* An upload that the backup has a manifest or a chunk of. */
 struct upload {
 	struct list link;
-	struct upload *next; /* In its bucket. */
+	struct hash_link by_id;
 	uint64_t id;
 	struct bytes key;      /* Points into this struct. */
 	struct backup_row row; /* Its manifest, which points into this struct. The kind is 0 until that is met. */
@@ -26,11 +26,14 @@ struct upload {
 
 static struct upload *find_upload(const struct restore_large *large, struct bytes key, uint64_t id)
 {
-	struct upload *upload = large->buckets[id % UPLOAD_BUCKETS];
+	for (struct hash_link *link = hash_table_find(&large->by_id, id); link != NULL;
+		link = hash_table_find_next(link)) {
+		struct upload *upload = LIST_ENTRY(link, struct upload, by_id);
 
-	while (upload != NULL && (upload->id != id || !bytes_equal(upload->key, key)))
-		upload = upload->next;
-	return upload;
+		if (bytes_equal(upload->key, key))
+			return upload;
+	}
+	return NULL;
 }
 
 /* Adds it if it is new. NULL: out of memory. */
@@ -38,12 +41,12 @@ static struct upload *take_upload(struct restore_large *large, struct bytes key,
 {
 	struct upload *upload = find_upload(large, key, id);
 
-	if (upload != NULL || (upload = calloc(1, sizeof(*upload) + key.size)) == NULL)
+	if (upload != NULL || !hash_table_reserve(&large->by_id, 1) ||
+		(upload = calloc(1, sizeof(*upload) + key.size)) == NULL)
 		return upload;
 	upload->id = id;
 	upload->key = bytes_of(memcpy(upload->key_data, key.data, key.size), key.size);
-	upload->next = large->buckets[id % UPLOAD_BUCKETS];
-	large->buckets[id % UPLOAD_BUCKETS] = upload;
+	hash_table_add(&large->by_id, &upload->by_id, id);
 	list_init(&upload->link);
 	list_push_back(&large->uploads, &upload->link);
 	return upload;
@@ -274,4 +277,5 @@ void restore_large_end(struct restore_writer *writer)
 	{
 		free(LIST_ENTRY(link, struct upload, link));
 	}
+	hash_table_deinit(&writer->large.by_id);
 }

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/hash_table.h"
 #include "base/list.h"
 #include "client/restore.h"
 #include "server/daemon/restore_window.h"
@@ -54,10 +55,9 @@ struct restore_cursor {
 
 enum verdict { VERDICT_UNKNOWN, VERDICT_ALLOWED, VERDICT_FOREIGN };
 
-enum { UPLOAD_BUCKETS = 4096 };
 struct restore_large {
-	struct list uploads;			/* Of struct upload, in the order in which they were met. */
-	struct upload *buckets[UPLOAD_BUCKETS]; /* The same by their IDs, which are random. */
+	struct list uploads;	 /* Of struct upload, in the order in which they were met. */
+	struct hash_table by_id; /* The same by their IDs, which are random. */
 	bool second_pass;
 	uint64_t renewed_ns; /* No lease is older. */
 };

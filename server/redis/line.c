@@ -49,19 +49,11 @@ static void on_written(dom_call *call, void *arg);
 
 /* --- lines by key -------------------------------------------------------------------------------------------- */
 
-static struct line **bucket_of(struct redis *redis, uint64_t hash)
-{
-	return &redis->buckets[hash % LINE_BUCKETS];
-}
-
 static void line_free(struct line *line)
 {
-	struct line **at = bucket_of(line->redis, line->hash);
 	assert(list_empty(&line->steps));
 	assert(!line->call);
-	while (*at != line)
-		at = &(*at)->next;
-	*at = line->next;
+	hash_table_remove(&line->redis->lines, &line->by_key);
 	if (line->state == LINE_IDLE && list_linked(&line->of_redis))
 		line->redis->idle_count--;
 	list_remove(&line->of_redis);
@@ -74,23 +66,24 @@ static void line_free(struct line *line)
 static struct line *line_of(struct redis *redis, struct bytes key)
 {
 	uint64_t hash = hash64_seeded(key, redis->seed);
-	struct line **bucket = bucket_of(redis, hash);
-	for (struct line *line = *bucket; line; line = line->next)
-		if (line->hash == hash && bytes_equal(line_key(line), key))
+	for (struct hash_link *link = hash_table_find(&redis->lines, hash); link; link = hash_table_find_next(link)) {
+		struct line *line = LIST_ENTRY(link, struct line, by_key);
+		if (bytes_equal(line_key(line), key))
 			return line;
+	}
+	if (!hash_table_reserve(&redis->lines, redis->lines.size == 0 ? LINES_RESERVED : 1))
+		return NULL;
 	struct line *line = calloc(1, sizeof(*line) + key.size);
 	if (!line)
 		return NULL;
 	line->redis = redis;
-	line->hash = hash;
 	line->key_size = key.size;
 	if (key.size > 0)
 		memcpy(line->key, key.data, key.size);
 	list_init(&line->of_redis);
 	list_init(&line->steps);
 	value_init(&line->value);
-	line->next = *bucket;
-	*bucket = line;
+	hash_table_add(&redis->lines, &line->by_key, hash);
 	return line;
 }
 
@@ -635,13 +628,14 @@ void lines_tidy(struct redis *redis)
 
 void lines_free(struct redis *redis)
 {
-	for (size_t i = 0; i < LINE_BUCKETS; i++) {
-		for (struct line *line; (line = redis->buckets[i]);) {
-			dom_call_free(line->call);
-			line->call = NULL;
-			for (struct list *link; (link = list_pop_front(&line->steps));)
-				LIST_ENTRY(link, struct step, of_line)->line = NULL;
-			line_free(line);
-		}
+	HASH_TABLE_EACH_SAFE(entry, &redis->lines)
+	{
+		struct line *line = LIST_ENTRY(entry, struct line, by_key);
+		dom_call_free(line->call);
+		line->call = NULL;
+		for (struct list *link; (link = list_pop_front(&line->steps));)
+			LIST_ENTRY(link, struct step, of_line)->line = NULL;
+		line_free(line);
 	}
+	hash_table_deinit(&redis->lines);
 }

@@ -18,6 +18,7 @@
 #ifndef DOMICILE_SERVER_REDIS_REDIS_INTERNAL_H
 #define DOMICILE_SERVER_REDIS_REDIS_INTERNAL_H
 
+#include "base/hash_table.h"
 #include "base/list.h"
 #include "client/embed.h"
 #include "server/redis/commands.h"
@@ -48,9 +49,9 @@ enum {
 	PIPELINE_MAX = 1024,	    /* requests of one connection that are not answered yet */
 	OUTPUT_HELD_MAX = 1 << 20,  /* answers that a client does not take: above it, its next requests wait */
 	NAME_SIZE_MAX = 64,
-	LINE_BUCKETS = 1 << 14,
-	SPARES_MAX = 64,	 /* readers with a buffer that nobody has now */
-	KEYS_TOGETHER_MAX = 256, /* In one Raft entry, and so in any transaction at feature level 1. */
+	LINES_RESERVED = 1 << 14, /* Far more than are usual, so that a lookup seldom meets another key. */
+	SPARES_MAX = 64,	  /* readers with a buffer that nobody has now */
+	KEYS_TOGETHER_MAX = 256,  /* In one Raft entry, and so in any transaction at feature level 1. */
 };
 
 /* --- lines: line.c ------------------------------------------------------------------------------------------- */
@@ -65,7 +66,7 @@ enum line_state {
 	LINE_STALLED   /* none of those who wait takes its answers */
 };
 struct line {
-	struct line *next;    /* of the same bucket */
+	struct hash_link by_key;
 	struct list of_redis; /* ready, or idle, oldest first; COMBINED: of those that go together */
 	struct redis *redis;
 	struct list steps;	 /* in the order in which they came */
@@ -75,7 +76,6 @@ struct line {
 	const char *read_for;	 /* request_read_for of the read that `value` comes from; NULL if there was none. */
 	const struct redis_user *user; /* For whom the store is asked, and `value` was read. Holds a reference. */
 	struct value value;
-	uint64_t hash;
 	uint32_t running, asked;
 	struct list *aboard; /* HELD: the last step that is carried out with the first */
 	uint16_t conflicts;  /* in a row */
@@ -312,7 +312,7 @@ struct redis {
 	struct list gathering, combined;  /* combined writes: of this turn; sent */
 	struct list orphans;		  /* requests whose clients have left */
 	uint32_t idle_count;
-	struct line *buckets[LINE_BUCKETS];
+	struct hash_table lines;   /* By key. */
 	struct relay_pool *relays; /* NULL without reactors. */
 	struct cursors *cursors;
 	struct scripts *scripts; /* See server/redis/script/. */

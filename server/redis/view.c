@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "server/redis/redis_internal.h"
 
@@ -22,26 +23,23 @@ void view_free(struct view *view)
 			free((void *)view->keys[i].name.data);
 	}
 	free(view->keys);
-	free(view->index);
+	free(view->by_name.slots);
 }
 
-/* The slot that has the key, or else the free slot for it. */
-static uint32_t *slot_of(const struct view *view, struct bytes name)
+static void index_key(struct view *view, uint32_t at)
 {
-	const uint64_t mask = 2 * (uint64_t)view->capacity - 1;
-	uint64_t at = hash64_seeded(name, view->seed) & mask;
-
-	while (view->index[at] != 0 && !bytes_equal(view->keys[view->index[at] - 1].name, name))
-		at = (at + 1) & mask;
-	return &view->index[at];
+	hash_index_add(&view->by_name, hash64_seeded(view->keys[at].name, view->seed), at);
 }
 
 struct view_key *view_find(const struct view *view, struct bytes name)
 {
-	if (view->index != NULL) {
-		const uint32_t slot = *slot_of(view, name);
-
-		return slot != 0 ? &view->keys[slot - 1] : NULL;
+	if (view->by_name.size > 0) {
+		HASH_INDEX_EACH(at, &view->by_name, hash64_seeded(name, view->seed))
+		{
+			if (bytes_equal(view->keys[at].name, name))
+				return &view->keys[at];
+		}
+		return NULL;
 	}
 	for (uint32_t i = 0; i < view->count; i++) {
 		if (bytes_equal(view->keys[i].name, name))
@@ -50,31 +48,27 @@ struct view_key *view_find(const struct view *view, struct bytes name)
 	return NULL;
 }
 
-static bool grow(struct view *view)
+/* For one more key. */
+static bool make_room(struct view *view)
 {
-	const uint32_t capacity = view->capacity == 0 ? FIRST_CAPACITY : 2 * view->capacity;
-	struct view_key *keys = realloc(view->keys, capacity * sizeof(*keys));
-
-	if (keys == NULL)
+	if (!ARRAY_RESERVE(view->keys, view->capacity, view->count, view->count == 0 ? FIRST_CAPACITY : 1))
 		return false;
-	view->keys = keys;
-	if (capacity > UNINDEXED_MAX) {
-		uint32_t *index = calloc(2 * (size_t)capacity, sizeof(*index));
+	if (view->count < UNINDEXED_MAX || view->count < view->by_name.size / 2)
+		return true;
+	uint32_t *slots = calloc(hash_index_slots(2 * view->count), sizeof(*slots));
 
-		if (index == NULL)
-			return false;
-		free(view->index);
-		view->index = index;
-	}
-	view->capacity = capacity;
-	for (uint32_t i = 0; view->index != NULL && i < view->count; i++)
-		*slot_of(view, keys[i].name) = i + 1;
+	if (slots == NULL)
+		return false;
+	free(view->by_name.slots);
+	hash_index_init(&view->by_name, slots, 2 * view->count);
+	for (uint32_t i = 0; i < view->count; i++)
+		index_key(view, i);
 	return true;
 }
 
 struct view_key *view_add(struct view *view, struct bytes name, bool copy_name)
 {
-	if (view->count == view->capacity && !grow(view))
+	if (!make_room(view))
 		return NULL;
 	if (copy_name) {
 		void *copy = malloc(name.size + 1);
@@ -86,8 +80,8 @@ struct view_key *view_add(struct view *view, struct bytes name, bool copy_name)
 	}
 	struct view_key *key = &view->keys[view->count++];
 	*key = (struct view_key){ .name = name, .owns_name = copy_name };
-	if (view->index != NULL)
-		*slot_of(view, name) = view->count;
+	if (view->by_name.size > 0)
+		index_key(view, view->count - 1);
 	return key;
 }
 

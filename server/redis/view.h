@@ -3,6 +3,7 @@
 #ifndef DOMICILE_SERVER_REDIS_VIEW_H
 #define DOMICILE_SERVER_REDIS_VIEW_H
 
+#include "base/hash_index.h"
 #include "client/domicile.h"
 #include "server/redis/types/value.h"
 
@@ -24,7 +25,7 @@ struct view_key {
 struct view {
 	struct view_key *keys; /* Distinct, in order of first use. Adding a key may move them. */
 	uint32_t count, capacity;
-	uint32_t *index; /* Open addressing, 2 * capacity slots of position + 1. NULL while the view is small. */
+	struct hash_index by_name; /* Of `keys`. Empty while the view is small. */
 	uint64_t seed;
 	size_t owned_size; /* Bytes that commands have allocated for values. */
 };

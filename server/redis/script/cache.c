@@ -36,49 +36,42 @@ void script_cache_init(struct script_cache *cache, uint64_t seed)
 	cache->seed = seed;
 }
 
-static size_t bucket_of(const struct script_cache *cache, const char *principal, const struct script_sha *sha)
+static uint64_t hash_of(const struct script_cache *cache, const char *principal, const struct script_sha *sha)
 {
 	const uint64_t seed = hash64_seeded(bytes_text(principal), cache->seed);
-	return hash64_seeded(bytes_of(sha->hex, SCRIPT_SHA_SIZE), seed) % SCRIPT_CACHE_BUCKETS;
+	return hash64_seeded(bytes_of(sha->hex, SCRIPT_SHA_SIZE), seed);
 }
 
 struct cached_script *script_cache_find(
 	const struct script_cache *cache, const char *principal, const struct script_sha *sha)
 {
-	struct cached_script *script = cache->buckets[bucket_of(cache, principal, sha)];
+	const uint64_t hash = hash_of(cache, principal, sha);
 
-	for (; script; script = script->next)
+	for (struct hash_link *link = hash_table_find(&cache->scripts, hash); link; link = hash_table_find_next(link)) {
+		struct cached_script *script = LIST_ENTRY(link, struct cached_script, by_name);
 		if (strcmp(script->sha.hex, sha->hex) == 0 && strcmp(script->principal, principal) == 0)
 			return script;
+	}
 	return NULL;
 }
 
 static void evict(struct script_cache *cache, struct cached_script *script)
 {
-	struct cached_script **link = &cache->buckets[bucket_of(cache, script->principal, &script->sha)];
-
-	while (*link != script)
-		link = &(*link)->next;
-	*link = script->next;
+	hash_table_remove(&cache->scripts, &script->by_name);
 	list_remove(&script->by_age);
-	cache->count--;
 	cache->size -= script->size;
 	cached_script_release(script);
 }
 
 static void insert(struct script_cache *cache, struct cached_script *script)
 {
-	struct cached_script **bucket = &cache->buckets[bucket_of(cache, script->principal, &script->sha)];
-
 	assert(script->size <= SCRIPT_CACHE_SIZE_MAX);
-	while (cache->count == SCRIPT_CACHE_COUNT_MAX || cache->size + script->size > SCRIPT_CACHE_SIZE_MAX) {
+	while (cache->scripts.count == SCRIPT_CACHE_COUNT_MAX || cache->size + script->size > SCRIPT_CACHE_SIZE_MAX) {
 		const struct list *from = list_empty(&cache->evaluated) ? &cache->loaded : &cache->evaluated;
 		evict(cache, LIST_ENTRY(from->next, struct cached_script, by_age));
 	}
 	script->references++;
-	script->next = *bucket;
-	*bucket = script;
-	cache->count++;
+	hash_table_add(&cache->scripts, &script->by_name, hash_of(cache, script->principal, &script->sha));
 	cache->size += script->size;
 }
 
@@ -87,6 +80,8 @@ void script_cache_keep(struct script_cache *cache, struct cached_script *script,
 	assert(script->references > 0);
 	struct cached_script *kept = script_cache_find(cache, script->principal, &script->sha);
 	if (!kept) {
+		if (!hash_table_reserve(&cache->scripts, 1))
+			return;
 		insert(cache, script);
 		kept = script;
 	}
@@ -109,4 +104,6 @@ void script_cache_flush(struct script_cache *cache, const char *principal)
 {
 	flush_list(cache, &cache->evaluated, principal);
 	flush_list(cache, &cache->loaded, principal);
+	if (cache->scripts.count == 0)
+		hash_table_deinit(&cache->scripts);
 }

@@ -4,18 +4,19 @@
 #define DOMICILE_SERVER_REDIS_SCRIPT_CACHE_H
 
 #include "base/actor.h"
+#include "base/hash_table.h"
 #include "base/list.h"
 #include "server/redis/script/source.h"
 
-enum { SCRIPT_CACHE_COUNT_MAX = 10000, SCRIPT_CACHE_SIZE_MAX = 32 << 20, SCRIPT_CACHE_BUCKETS = 4096 };
+enum { SCRIPT_CACHE_COUNT_MAX = 10000, SCRIPT_CACHE_SIZE_MAX = 32 << 20 };
 
 /* Which keys a script has been seen to use. */
 enum script_key_use { KEY_USE_UNKNOWN, KEY_USE_DECLARED, KEY_USE_UNDECLARED };
 
 /* Reference-counted, so that a request keeps its script through an eviction. */
 struct cached_script {
-	struct cached_script *next; /* In its bucket. */
-	struct list by_age;	    /* Linked while it is in the cache. */
+	struct hash_link by_name;
+	struct list by_age; /* Linked while it is in the cache. */
 	uint32_t references;
 	bool loaded; /* By SCRIPT LOAD. */
 	enum script_key_use key_use;
@@ -28,10 +29,9 @@ struct cached_script {
 
 struct script_cache {
 	struct list evaluated, loaded; /* Least recently used first. */
-	uint32_t count;
-	size_t size; /* Bytes of source. */
+	size_t size;		       /* Bytes of source. */
 	uint64_t seed;
-	struct cached_script *buckets[SCRIPT_CACHE_BUCKETS];
+	struct hash_table scripts; /* By principal and SHA. Holds no memory while it is empty. */
 };
 
 /* A script that is not in the cache yet, with one reference. NULL: no memory. */
@@ -42,7 +42,7 @@ void script_cache_init(struct script_cache *cache, uint64_t seed);
 /* Borrowed, or NULL. */
 struct cached_script *script_cache_find(
 	const struct script_cache *cache, const char *principal, const struct script_sha *sha);
-/* Adds the script unless it is there, and marks it as just used. */
+/* Adds the script unless it is there or memory runs out, and marks it as just used. */
 void script_cache_keep(struct script_cache *cache, struct cached_script *script, bool loaded);
 void script_cache_flush(struct script_cache *cache, const char *principal); /* NULL: of all principals. */
 

@@ -520,7 +520,7 @@ static void the_cache_is_bounded_and_keeps_loaded_scripts(void **state)
 	const struct script_sha loaded = cache_add(&cache, 0, 1, true), evaluated = cache_add(&cache, 1, 1, false);
 	for (uint32_t i = 2; i <= SCRIPT_CACHE_COUNT_MAX; i++)
 		cache_add(&cache, i, 1, false);
-	assert_int_equal(cache.count, SCRIPT_CACHE_COUNT_MAX);
+	assert_int_equal(cache.scripts.count, SCRIPT_CACHE_COUNT_MAX);
 	assert_non_null(script_cache_find(&cache, "redis:a", &loaded));
 	assert_null(script_cache_find(&cache, "redis:a", &evaluated));
 	for (uint32_t i = 1; i <= 33; i++)
