@@ -2,7 +2,6 @@
 #include "storage/erasures.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,16 +9,11 @@
 #include "base/hash.h"
 #include "base/pack.h"
 #include "storage/disk.h"
+#include "storage/small_file.h"
 
 enum { VERSION = 1, HEAD_SIZE = 16, ITEM_SIZE = 37, CHECK_SIZE = 8 };
 enum { STATE_STAYS = 0, STATE_LEFT = 1, STATE_OWES_NOTHING = 2 }; /* Level 1 reads 2 as 0. */
 static const char magic[8] = { 'D', 'O', 'M', 'E', 'R', 'A', 'S', '\n' };
-
-static enum status path_of(const char *dir, const char *name, char path[DISK_PATH_MAX])
-{
-	int length = snprintf(path, DISK_PATH_MAX, "%s/%s", dir, name);
-	return length > 0 && length < DISK_PATH_MAX ? STATUS_OK : STATUS_TOO_LARGE;
-}
 
 static size_t size_of(uint32_t count)
 {
@@ -142,7 +136,7 @@ enum status erasures_load(const char *dir, struct erasures *erasures)
 	struct disk_file *file;
 	size_t got = 0;
 	*erasures = (struct erasures){ 0 };
-	enum status status = path_of(dir, "ERASURES", path);
+	enum status status = small_file_path(dir, "ERASURES", path);
 	if (status == STATUS_OK)
 		status = disk_open(path, DISK_READ_ONLY, &file);
 	if (status != STATUS_OK)
@@ -158,37 +152,18 @@ enum status erasures_load(const char *dir, struct erasures *erasures)
 	return status;
 }
 
-static enum status fill(struct disk_file *file, const struct erasures *erasures)
+enum status erasures_store(const char *dir, const struct erasures *erasures)
 {
+	struct replacement replacement = { 0 };
 	size_t size = size_of(erasures->count);
 	uint8_t *data = malloc(size);
 	if (!data)
 		return STATUS_NO_MEMORY;
 	encode(erasures, data, size);
-	struct bytes slice = bytes_of(data, size);
-	enum status status = disk_write(file, 0, &slice, 1);
+	enum status status = replacement_begin(&replacement, dir, "ERASURES", "ERASURES.new");
+	if (status == STATUS_OK)
+		status = replacement_commit(&replacement, &(struct bytes){ data, size }, 1);
+	disk_close(replacement.file);
 	free(data);
-	return status == STATUS_OK ? disk_sync(file) : status;
-}
-
-enum status erasures_store(const char *dir, const struct erasures *erasures)
-{
-	char path[DISK_PATH_MAX], fresh[DISK_PATH_MAX];
-	struct disk_file *file;
-	enum status status = path_of(dir, "ERASURES", path);
-	if (status == STATUS_OK)
-		status = path_of(dir, "ERASURES.new", fresh);
-	if (status != STATUS_OK)
-		return status;
-	status = disk_remove(fresh); /* of a write that was cut off */
-	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-		return status;
-	status = disk_open(fresh, DISK_CREATE | DISK_EXCLUSIVE, &file);
-	if (status != STATUS_OK)
-		return status;
-	status = fill(file, erasures);
-	disk_close(file);
-	if (status == STATUS_OK)
-		status = disk_rename(fresh, path);
-	return status == STATUS_OK ? disk_sync_dir(dir) : status;
+	return status;
 }

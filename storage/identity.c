@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "base/pack.h"
 #include "storage/disk.h"
+#include "storage/small_file.h"
 
 enum { IDENTITY_VERSION = 1, IDENTITY_SIZE = 512, IDENTITY_CHECK_AT = IDENTITY_SIZE - 8 };
 static const char magic[8] = { 'D', 'O', 'M', 'I', 'D', 'E', 'N', '\n' };
@@ -42,12 +43,6 @@ void identity_unlock(struct identity_lock *lock)
 		return;
 	disk_unlock(lock->lock);
 	free(lock);
-}
-
-static enum status path_of(const char *dir, const char *name, char path[DISK_PATH_MAX])
-{
-	int length = snprintf(path, DISK_PATH_MAX, "%s/%s", dir, name);
-	return length >= 0 && length < DISK_PATH_MAX ? STATUS_OK : STATUS_TOO_LARGE;
 }
 
 static enum status encode(const struct identity *identity, uint64_t inode, uint64_t birth_ns, uint8_t *block)
@@ -118,7 +113,7 @@ enum status identity_load(const char *dir, struct identity *identity)
 	struct disk_file *file;
 	size_t got;
 	uint64_t inode, birth_ns, inode_bound, birth_bound_ns;
-	enum status status = path_of(dir, "IDENTITY", path);
+	enum status status = small_file_path(dir, "IDENTITY", path);
 	if (status == STATUS_OK)
 		status = disk_open(path, DISK_READ_ONLY, &file);
 	if (status != STATUS_OK)
@@ -134,20 +129,6 @@ enum status identity_load(const char *dir, struct identity *identity)
 	if (inode != inode_bound)
 		return STATUS_CONFLICT;
 	return birth_ns == birth_bound_ns ? STATUS_OK : STATUS_CONFLICT;
-}
-
-static enum status fill(struct disk_file *file, const struct identity *identity)
-{
-	uint8_t block[IDENTITY_SIZE];
-	uint64_t inode, birth_ns;
-	enum status status = disk_file_birth(file, &inode, &birth_ns);
-	if (status == STATUS_OK)
-		status = encode(identity, inode, birth_ns, block);
-	if (status != STATUS_OK)
-		return status;
-	struct bytes slice = bytes_of(block, sizeof(block));
-	status = disk_write(file, 0, &slice, 1);
-	return status == STATUS_OK ? disk_sync(file) : status;
 }
 
 /* Leaves a placeholder that the next store removes first. A node must store its identity before it deletes a replica,
@@ -167,26 +148,18 @@ enum status identity_store(const char *dir, const struct identity *identity)
 {
 	assert(memchr(identity->name, 0, sizeof(identity->name)));
 	assert(memchr(identity->place, 0, sizeof(identity->place)));
-	char path[DISK_PATH_MAX], fresh[DISK_PATH_MAX];
-	struct disk_file *file;
-	enum status status = path_of(dir, "IDENTITY", path);
+	struct replacement replacement = { 0 };
+	uint8_t block[IDENTITY_SIZE];
+	uint64_t inode = 0, birth_ns = 0;
+	enum status status = replacement_begin(&replacement, dir, "IDENTITY", "IDENTITY.new");
 	if (status == STATUS_OK)
-		status = path_of(dir, "IDENTITY.new", fresh);
-	if (status != STATUS_OK)
-		return status;
-	status = disk_remove(fresh); /* of a start that was cut off */
-	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-		return status;
-	status = disk_open(fresh, DISK_CREATE | DISK_EXCLUSIVE, &file);
-	if (status != STATUS_OK)
-		return status;
-	status = fill(file, identity);
-	disk_close(file);
+		status = disk_file_birth(replacement.file, &inode, &birth_ns);
 	if (status == STATUS_OK)
-		status = disk_rename(fresh, path);
+		status = encode(identity, inode, birth_ns, block);
 	if (status == STATUS_OK)
-		status = disk_sync_dir(dir);
+		status = replacement_commit(&replacement, &(struct bytes){ block, sizeof(block) }, 1);
+	disk_close(replacement.file);
 	if (status == STATUS_OK)
-		reserve_space(fresh);
+		reserve_space(replacement.temporary_path);
 	return status;
 }

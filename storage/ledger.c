@@ -12,6 +12,7 @@
 
 #include "base/array.h"
 #include "storage/disk.h"
+#include "storage/small_file.h"
 
 enum { NAME_SIZE = 16 + 4 };
 
@@ -44,9 +45,9 @@ struct ledger_flush { /* everything that run touches */
 	uint8_t data[];
 };
 
-static enum status path_of(const struct ledger *ledger, uint64_t first, const char *suffix, char path[DISK_PATH_MAX])
+static enum status path_of(const struct ledger *ledger, uint64_t first, char path[DISK_PATH_MAX])
 {
-	int length = snprintf(path, DISK_PATH_MAX, "%s/%016llx%s", ledger->dir, (unsigned long long)first, suffix);
+	int length = snprintf(path, DISK_PATH_MAX, "%s/%016llx.led", ledger->dir, (unsigned long long)first);
 	return length > 0 && length < DISK_PATH_MAX ? STATUS_OK : STATUS_TOO_LARGE;
 }
 
@@ -55,38 +56,23 @@ static enum status path_of(const struct ledger *ledger, uint64_t first, const ch
 /* A file that begins behind `before`: whole, or not there. */
 static enum status file_make(const struct ledger *ledger, const struct ledger_position *before, struct disk_file **file)
 {
-	char path[DISK_PATH_MAX], fresh[DISK_PATH_MAX];
+	char name[NAME_SIZE + 1], temporary_name[NAME_SIZE + 1];
+	struct replacement replacement = { 0 };
 	uint8_t block[LEDGER_BLOCK];
 	struct ledger_segment segment = {
 		.incarnation = ledger->incarnation, .place = ledger->place, .before = *before
 	};
-	*file = NULL;
-	enum status status = path_of(ledger, before->sequence + 1, ".led", path);
-	if (status == STATUS_OK)
-		status = path_of(ledger, before->sequence + 1, ".new", fresh);
-	if (status != STATUS_OK)
-		return status;
-	status = disk_remove(fresh); /* of an attempt that was cut off */
-	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-		return status;
-	status = disk_open(fresh, DISK_CREATE | DISK_EXCLUSIVE, file);
-	if (status != STATUS_OK)
-		return status;
+	snprintf(name, sizeof(name), "%016llx.led", (unsigned long long)before->sequence + 1);
+	snprintf(temporary_name, sizeof(temporary_name), "%016llx.new", (unsigned long long)before->sequence + 1);
 	ledger_segment_encode(&segment, block);
-	struct bytes slice = bytes_of(block, sizeof(block));
-	status = disk_allocate(*file, 2 * LEDGER_BLOCK);
+	enum status status = replacement_begin(&replacement, ledger->dir, name, temporary_name);
 	if (status == STATUS_OK)
-		status = disk_write(*file, 0, &slice, 1);
+		status = disk_allocate(replacement.file, 2 * LEDGER_BLOCK);
 	if (status == STATUS_OK)
-		status = disk_sync(*file);
-	if (status == STATUS_OK)
-		status = disk_rename(fresh, path);
-	if (status == STATUS_OK)
-		status = disk_sync_dir(ledger->dir);
-	if (status != STATUS_OK) {
-		disk_close(*file);
-		*file = NULL;
-	}
+		status = replacement_commit(&replacement, &(struct bytes){ block, sizeof(block) }, 1);
+	if (status != STATUS_OK)
+		disk_close(replacement.file);
+	*file = status == STATUS_OK ? replacement.file : NULL;
 	return status;
 }
 
@@ -267,7 +253,7 @@ static enum status file_load(const struct ledger *ledger, uint64_t first, uint8_
 {
 	char path[DISK_PATH_MAX];
 	struct disk_file *file;
-	enum status status = path_of(ledger, first, ".led", path);
+	enum status status = path_of(ledger, first, path);
 	if (status == STATUS_OK)
 		status = disk_open(path, DISK_READ_ONLY, &file);
 	if (status != STATUS_OK)
@@ -336,7 +322,7 @@ static enum status read_all(struct ledger *ledger, ledger_record_fn *found, void
 	if (status != STATUS_OK || ledger->file_count == 0)
 		return status;
 	char path[DISK_PATH_MAX];
-	status = path_of(ledger, ledger->files[ledger->file_count - 1].first, ".led", path);
+	status = path_of(ledger, ledger->files[ledger->file_count - 1].first, path);
 	if (status == STATUS_OK)
 		status = disk_open(path, 0, &ledger->file);
 	if (status == STATUS_OK)
@@ -425,7 +411,7 @@ enum status ledger_read(
 		return STATUS_OK;
 	char path[DISK_PATH_MAX];
 	struct disk_file *file;
-	enum status status = path_of(ledger, part->first, ".led", path);
+	enum status status = path_of(ledger, part->first, path);
 	if (status == STATUS_OK)
 		status = disk_open(path, DISK_READ_ONLY, &file);
 	if (status != STATUS_OK)

@@ -1,17 +1,17 @@
 /* See small_file.h. */
 #include "storage/small_file.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/buffer.h"
 #include "base/hash.h"
 #include "base/pack.h"
-#include "storage/disk.h"
 
 enum { HEAD_SIZE = 12, CHECK_SIZE = 8, FILE_SIZE_MAX = 1 << 28 };
 
-static enum status path_of(const char *dir, const char *name, char path[DISK_PATH_MAX])
+enum status small_file_path(const char *dir, const char *name, char path[DISK_PATH_MAX])
 {
 	int length = snprintf(path, DISK_PATH_MAX, "%s/%s", dir, name);
 	return length >= 0 && length < DISK_PATH_MAX ? STATUS_OK : STATUS_TOO_LARGE;
@@ -60,7 +60,7 @@ enum status small_file_load(const struct small_file *format, const char *dir, st
 	struct disk_file *file;
 	struct buffer *whole = NULL;
 	*content = NULL;
-	enum status status = path_of(dir, format->name, path);
+	enum status status = small_file_path(dir, format->name, path);
 	if (status == STATUS_OK)
 		status = disk_open(path, DISK_READ_ONLY, &file);
 	if (status != STATUS_OK)
@@ -73,8 +73,38 @@ enum status small_file_load(const struct small_file *format, const char *dir, st
 	return status;
 }
 
-static enum status fill(const struct small_file *format, struct disk_file *file, struct bytes content)
+enum status replacement_begin(
+	struct replacement *replacement, const char *dir, const char *name, const char *temporary_name)
 {
+	assert(replacement->file == NULL);
+	assert(strcmp(name, temporary_name) != 0);
+	replacement->dir = dir;
+	enum status status = small_file_path(dir, name, replacement->path);
+	if (status == STATUS_OK)
+		status = small_file_path(dir, temporary_name, replacement->temporary_path);
+	if (status == STATUS_OK)
+		status = disk_remove(replacement->temporary_path);
+	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+		return status;
+	return disk_open(replacement->temporary_path, DISK_CREATE | DISK_EXCLUSIVE, &replacement->file);
+}
+
+enum status replacement_commit(struct replacement *replacement, const struct bytes *slices, size_t count)
+{
+	assert(replacement->file != NULL);
+	enum status status = disk_write(replacement->file, 0, slices, count);
+	if (status == STATUS_OK)
+		status = disk_sync(replacement->file);
+	if (status != STATUS_OK && replacement->remove_on_failure)
+		(void)!disk_remove(replacement->temporary_path);
+	if (status == STATUS_OK)
+		status = disk_rename(replacement->temporary_path, replacement->path);
+	return status == STATUS_OK ? disk_sync_dir(replacement->dir) : status;
+}
+
+enum status small_file_store(const struct small_file *format, const char *dir, struct bytes content)
+{
+	struct replacement replacement = { .remove_on_failure = true }; /* On a full disk, IDENTITY needs the space. */
 	uint8_t head[HEAD_SIZE], check[CHECK_SIZE];
 	struct packer packer;
 	pack_init(&packer, head, sizeof(head));
@@ -83,30 +113,9 @@ static enum status fill(const struct small_file *format, struct disk_file *file,
 	pack_init(&packer, check, sizeof(check));
 	pack_u64(&packer, check_of(bytes_of(head, sizeof(head)), content));
 	const struct bytes slices[] = { bytes_of(head, sizeof(head)), content, bytes_of(check, sizeof(check)) };
-	enum status status = disk_write(file, 0, slices, 3);
-	return status == STATUS_OK ? disk_sync(file) : status;
-}
-
-enum status small_file_store(const struct small_file *format, const char *dir, struct bytes content)
-{
-	char path[DISK_PATH_MAX], fresh[DISK_PATH_MAX];
-	struct disk_file *file;
-	enum status status = path_of(dir, format->name, path);
+	enum status status = replacement_begin(&replacement, dir, format->name, format->temporary_name);
 	if (status == STATUS_OK)
-		status = path_of(dir, format->temporary_name, fresh);
-	if (status != STATUS_OK)
-		return status;
-	status = disk_remove(fresh); /* of a write that was cut off */
-	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-		return status;
-	status = disk_open(fresh, DISK_CREATE | DISK_EXCLUSIVE, &file);
-	if (status != STATUS_OK)
-		return status;
-	status = fill(format, file, content);
-	disk_close(file);
-	if (status != STATUS_OK)
-		(void)!disk_remove(fresh); /* on a full disk it has the room that IDENTITY needs */
-	if (status == STATUS_OK)
-		status = disk_rename(fresh, path);
-	return status == STATUS_OK ? disk_sync_dir(dir) : status;
+		status = replacement_commit(&replacement, slices, 3);
+	disk_close(replacement.file);
+	return status;
 }

@@ -4,44 +4,34 @@
 #include "storage/engine/engine_internal.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 #include "base/hash.h"
 #include "base/pack.h"
+#include "storage/small_file.h"
 
-enum { CHECK_SIZE = 8, LABEL_SIZE_MAX = 64 << 20 };
-
-static enum status fill(struct disk_file *file, struct bytes label)
-{
-	uint8_t check[CHECK_SIZE];
-	struct packer packer;
-	pack_init(&packer, check, sizeof(check));
-	pack_u64(&packer, hash64(label));
-	struct bytes slices[2] = { bytes_of(check, sizeof(check)), label };
-	enum status status = disk_write(file, 0, slices, 2);
-	return status == STATUS_OK ? disk_sync(file) : status;
-}
+enum { CHECK_SIZE = 8, NAME_SIZE = 32, LABEL_SIZE_MAX = 64 << 20 };
 
 enum status engine_label_write(struct engine_shared *shared, uint64_t id, struct bytes label)
 {
-	char path[ENGINE_PATH_MAX], fresh[ENGINE_PATH_MAX];
-	struct disk_file *file;
+	char name[NAME_SIZE], temporary_name[NAME_SIZE];
+	struct replacement replacement = { 0 };
+	uint8_t check[CHECK_SIZE];
+	struct packer packer;
 	assert(label.size > 0);
 	assert(label.size <= LABEL_SIZE_MAX);
-	engine_path(shared, id, ".label", path);
-	engine_path(shared, id, ".label.new", fresh);
 	if (engine_disk_short(shared, label.size))
 		return STATUS_NO_SPACE;
-	enum status status = disk_remove(fresh);
-	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-		return status;
-	status = disk_open(fresh, DISK_CREATE | DISK_EXCLUSIVE, &file);
-	if (status != STATUS_OK)
-		return status;
-	status = fill(file, label);
-	disk_close(file);
+	snprintf(name, sizeof(name), "%016llx.label", (unsigned long long)id);
+	snprintf(temporary_name, sizeof(temporary_name), "%016llx.label.new", (unsigned long long)id);
+	pack_init(&packer, check, sizeof(check));
+	pack_u64(&packer, hash64(label));
+	const struct bytes slices[] = { bytes_of(check, sizeof(check)), label };
+	enum status status = replacement_begin(&replacement, shared->dir, name, temporary_name);
 	if (status == STATUS_OK)
-		status = disk_rename(fresh, path);
-	return status == STATUS_OK ? disk_sync_dir(shared->dir) : status;
+		status = replacement_commit(&replacement, slices, 2);
+	disk_close(replacement.file);
+	return status;
 }
 
 static enum status check(struct disk_file *file, struct buffer **label)
