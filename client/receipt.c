@@ -1,14 +1,14 @@
 #include "client/receipt.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <openssl/x509.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include "base/text.h"
+#include "base/json_writer.h"
+#include "base/time_units.h"
 #include "wire/certificate.h"
 
 struct bytes receipt_statement(struct bytes signed_part, uint8_t out[ERASE_STATEMENT_MAX])
@@ -160,160 +160,131 @@ static bool merge_target(const struct receipt *receipt, struct bytes after, stru
 
 /* --- JSON --- */
 
-static void print_text(FILE *out, const char *before, struct bytes text)
+static void write_time(struct json_writer *json, const char *name, uint64_t wall_us)
 {
-	fprintf(out, "%s\"", before);
-	for (size_t i = 0; i < text.size; i++) {
-		const uint8_t byte = ((const uint8_t *)text.data)[i];
-
-		if (byte < ' ' || byte > '~' || byte == '"' || byte == '\\')
-			fprintf(out, "\\u%04x", byte);
-		else
-			fputc(byte, out);
-	}
-	fputc('"', out);
-}
-
-static void print_hex(FILE *out, const char *before, const uint8_t *data, size_t size)
-{
-	char hex[2 * SHA256_SIZE + 1];
-
-	hex_encode(hex, sizeof(hex), bytes_of(data, size));
-	fprintf(out, "%s\"%s\"", before, hex);
-}
-
-static void print_time(FILE *out, const char *before, uint64_t wall_us)
-{
-	const time_t seconds = (time_t)(wall_us / 1000000);
-	char text[64] = "";
+	const time_t seconds = (time_t)(wall_us / SECOND_US);
+	char date[64] = "", text[sizeof(date) + 16];
 	struct tm parts;
 
 	if (gmtime_r(&seconds, &parts) != NULL)
-		strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &parts);
-	fprintf(out, "%s\"%s.%06uZ\"", before, text, (unsigned)(wall_us % 1000000));
+		strftime(date, sizeof(date), "%Y-%m-%dT%H:%M:%S", &parts);
+	snprintf(text, sizeof(text), "%s.%06uZ", date, (unsigned)(wall_us % SECOND_US));
+	json_write_string(json, name, text);
 }
 
-static void print_policies(FILE *out, const struct erase_request *request)
+static void write_policies(struct json_writer *json, const struct erase_request *request)
 {
-	fputs(",\n  \"policies\": [", out);
+	json_begin_array(json, "policies");
 	for (uint32_t i = 0; i < request->policy_count; i++) {
 		const struct erase_policy *policy = &request->policies[i];
 
-		fprintf(out, "%s\n    {\"id\": \"%" PRIu64 "\"", i > 0 ? "," : "", policy->id);
-		print_text(out, ", \"name\": ", policy->name);
+		json_begin_object(json, NULL);
+		json_write_id(json, "id", policy->id);
+		json_write_bytes(json, "name", policy->name);
 		if (policy->shard == 0)
-			fputs(", \"shard\": null}", out);
+			json_write_null(json, "shard");
 		else
-			fprintf(out, ", \"shard\": \"%" PRIu64 "\"}", policy->shard);
+			json_write_id(json, "shard", policy->shard);
+		json_end(json);
 	}
-	fputs("\n  ]", out);
+	json_end(json);
 }
 
-static void print_nodes(FILE *out, const struct receipt *receipt)
+static void write_nodes(struct json_writer *json, const struct receipt *receipt)
 {
-	fputs(",\n  \"nodes\": [", out);
+	json_begin_array(json, "nodes");
 	for (uint32_t i = 0; i < receipt->request.node_count; i++) {
 		const struct erase_outcome *outcome = &receipt->outcomes[i];
 
-		fprintf(out, "%s\n    {\"node\": \"%" PRIu64 "\"", i > 0 ? "," : "", receipt->request.nodes[i].id);
-		print_text(out, ", \"place\": ", receipt->request.nodes[i].place);
+		json_begin_object(json, NULL);
+		json_write_id(json, "node", receipt->request.nodes[i].id);
+		json_write_bytes(json, "place", receipt->request.nodes[i].place);
+		json_write_bool(json, "confirmed", outcome->confirmed);
 		if (outcome->confirmed) {
-			fprintf(out, ", \"confirmed\": true, \"replicas\": %" PRIu32, outcome->confirmation.replicas);
-			print_time(out, ", \"started_at\": ", outcome->confirmation.started_us);
-			print_time(out, ", \"erased_at\": ", outcome->confirmation.erased_us);
+			json_write_u64(json, "replicas", outcome->confirmation.replicas);
+			write_time(json, "started_at", outcome->confirmation.started_us);
+			write_time(json, "erased_at", outcome->confirmation.erased_us);
 		} else {
-			print_text(out, ", \"confirmed\": false, \"reason\": ", outcome->reason);
+			json_write_bytes(json, "reason", outcome->reason);
 		}
-		fputc('}', out);
+		json_end(json);
 	}
-	fputs("\n  ]", out);
+	json_end(json);
 }
 
-static void print_holders(FILE *out, const struct erase_backups *target)
+static void write_holders(struct json_writer *json, const struct erase_backups *target)
 {
-	if (!target->listed) {
-		fputs(", \"count\": null, \"ids\": null, \"held_until\": null", out);
-		return;
+	if (target->listed) {
+		json_write_u64(json, "count", target->count);
+		json_begin_array(json, "ids");
+		for (uint32_t i = 0; i < erase_backups_named(target); i++)
+			json_write_bytes(json, NULL, target->labels[i]);
+		json_end(json);
+	} else {
+		json_write_null(json, "count");
+		json_write_null(json, "ids");
 	}
-	fprintf(out, ", \"count\": %" PRIu32 ", \"ids\": [", target->count);
-	for (uint32_t i = 0; i < erase_backups_named(target); i++)
-		print_text(out, i > 0 ? ", " : "", target->labels[i]);
-	if (target->until_us == 0)
-		fputs("], \"held_until\": null", out);
+	if (target->listed && target->until_us != 0)
+		write_time(json, "held_until", target->until_us);
 	else
-		print_time(out, "], \"held_until\": ", target->until_us);
+		json_write_null(json, "held_until");
 }
 
-static void print_backups(FILE *out, const struct receipt *receipt)
+static void write_backups(struct json_writer *json, const struct receipt *receipt)
 {
 	struct bytes after = { 0 };
 
-	fputs(",\n  \"backups\": [", out);
+	json_begin_array(json, "backups");
 	for (struct erase_backups target = { 0 }; merge_target(receipt, after, &target); after = target.target) {
-		print_text(out, after.size > 0 ? ",\n    {\"target\": " : "\n    {\"target\": ", target.target);
-		print_text(out, ", \"place\": ", target.place);
-		fprintf(out, ", \"exclusion_stored\": %s", target.excluded ? "true" : "false");
-		print_holders(out, &target);
+		json_begin_object(json, NULL);
+		json_write_bytes(json, "target", target.target);
+		json_write_bytes(json, "place", target.place);
+		json_write_bool(json, "exclusion_stored", target.excluded);
+		write_holders(json, &target);
 		if (target.keep_s == 0)
-			fputs(", \"keep_s\": null", out);
+			json_write_null(json, "keep_s");
 		else
-			fprintf(out, ", \"keep_s\": %" PRIu32, target.keep_s);
+			json_write_u64(json, "keep_s", target.keep_s);
 		if (!target.excluded || !target.listed)
-			print_text(out, ", \"reason\": ", target.problem);
-		fputc('}', out);
+			json_write_bytes(json, "reason", target.problem);
+		json_end(json);
 	}
-	fputs(after.size > 0 ? "\n  ]" : "]", out);
-}
-
-static void print_evidence(FILE *out, struct bytes evidence)
-{
-	enum { PIECE = 3 * 256 };
-	char text[PIECE / 3 * 4 + 1];
-
-	fputs(",\n  \"evidence\": \"", out);
-	for (size_t at = 0; at < evidence.size; at += PIECE) {
-		const size_t size = evidence.size - at < PIECE ? evidence.size - at : PIECE;
-
-		base64_encode(text, sizeof(text), bytes_of((const uint8_t *)evidence.data + at, size));
-		fputs(text, out);
-	}
-	fputc('"', out);
+	json_end(json);
 }
 
 char *receipt_render(const struct receipt *receipt, struct bytes evidence)
 {
 	const struct erase_request *request = &receipt->request;
 	struct erase_backups target;
-	const bool complete = receipt_unconfirmed(receipt) == 0 && !receipt_unexcluded(receipt, &target);
-	char *json = NULL;
-	size_t size;
-	FILE *out = open_memstream(&json, &size);
+	struct text text = { 0 };
+	struct json_writer json = { .text = &text, .grows = true, .indented = true, .escapes = JSON_ESCAPES_BYTES };
 
-	if (out == NULL)
-		return NULL;
-	fprintf(out, "{\n  \"kind\": \"" RECEIPT_KIND "\",\n  \"v\": %d", RECEIPT_VERSION);
-	print_text(out, ",\n  \"cluster\": ", request->cluster_name);
-	print_hex(out, ",\n  \"cluster_id\": ", request->cluster, sizeof(request->cluster));
-	fprintf(out, ",\n  \"complete\": %s", complete ? "true" : "false");
-	print_text(out, ",\n  \"erased\": {\"kind\": ", bytes_text(erase_kind_name(request->kind)));
-	print_hex(out, ", \"salt\": ", receipt->salt, sizeof(receipt->salt));
-	print_hex(out, ", \"sha256\": ", request->name_digest, SHA256_SIZE);
+	json_begin_object(&json, NULL);
+	json_write_string(&json, "kind", RECEIPT_KIND);
+	json_write_u64(&json, "v", RECEIPT_VERSION);
+	json_write_bytes(&json, "cluster", request->cluster_name);
+	json_write_hex(&json, "cluster_id", bytes_of(request->cluster, sizeof(request->cluster)));
+	json_write_bool(&json, "complete", receipt_unconfirmed(receipt) == 0 && !receipt_unexcluded(receipt, &target));
+	json_begin_object(&json, "erased");
+	json_write_bytes(&json, "kind", bytes_text(erase_kind_name(request->kind)));
+	json_write_hex(&json, "salt", bytes_of(receipt->salt, sizeof(receipt->salt)));
+	json_write_hex(&json, "sha256", bytes_of(request->name_digest, SHA256_SIZE));
+	json_end(&json);
 	if (receipt->deleted == RECEIPT_UNCOUNTED)
-		fputs("},\n  \"keys_deleted\": null", out);
+		json_write_null(&json, "keys_deleted");
 	else
-		fprintf(out, "},\n  \"keys_deleted\": %" PRIu64, receipt->deleted);
-	print_text(out, ",\n  \"requested_by\": {\"place\": ", request->requester_place);
-	print_text(out, ", \"name\": ", request->requester_name);
-	fputc('}', out);
-	print_policies(out, request);
-	print_nodes(out, receipt);
-	print_backups(out, receipt);
-	print_evidence(out, evidence);
-	fputs("\n}\n", out);
-	const bool failed = ferror(out) != 0;
-	if (fclose(out) != 0 || failed) {
-		free(json);
-		return NULL;
-	}
-	return json;
+		json_write_u64(&json, "keys_deleted", receipt->deleted);
+	json_begin_object(&json, "requested_by");
+	json_write_bytes(&json, "place", request->requester_place);
+	json_write_bytes(&json, "name", request->requester_name);
+	json_end(&json);
+	write_policies(&json, request);
+	write_nodes(&json, receipt);
+	write_backups(&json, receipt);
+	json_write_base64(&json, "evidence", evidence);
+	json_end(&json);
+	if (!json.out_of_memory)
+		return text.data;
+	free(text.data);
+	return NULL;
 }

@@ -1,11 +1,10 @@
 /* See server/node/backup/task_work.h. */
 #include "server/node/backup/task_work.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/json_writer.h"
 #include "server/node/compliance/residency.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/cache.h"
@@ -15,24 +14,6 @@
 #include "storage/backup/rules.h"
 #include "storage/backup/settings.h"
 #include "storage/backup/windows.h"
-
-/* Bytes above 127 become '?', because paths and servers' messages need not be UTF-8. */
-static void put_text(FILE *out, const char *text)
-{
-	fputc('"', out);
-	for (const uint8_t *at = (const uint8_t *)text; *at != '\0'; at++) {
-		if (*at < ' ' || *at == '"' || *at == '\\')
-			fprintf(out, "\\u%04x", *at);
-		else
-			fputc(*at < 128 ? *at : '?', out);
-	}
-	fputc('"', out);
-}
-
-static const char *comma(size_t index)
-{
-	return index > 0 ? "," : "";
-}
 
 /* Sets *rules to NULL on failure. */
 static enum status load_rules(struct task_work *work, const struct backup_manifest *listed, struct cluster_map **rules)
@@ -48,7 +29,7 @@ static enum status load_rules(struct task_work *work, const struct backup_manife
 	return status;
 }
 
-static bool put_encoded_policy(FILE *out, const struct policy *policy, size_t index)
+static bool put_encoded_policy(struct json_writer *json, const struct policy *policy)
 {
 	struct packer packer;
 
@@ -60,10 +41,7 @@ static bool put_encoded_policy(FILE *out, const struct policy *policy, size_t in
 		return false;
 	pack_init(&packer, encoded, packer.size);
 	policy_encode(policy, &packer);
-	fprintf(out, "%s\"", comma(index));
-	for (size_t i = 0; i < packer.size; i++)
-		fprintf(out, "%02x", encoded[i]);
-	fputc('"', out);
+	json_write_hex(json, NULL, pack_result(&packer));
 	free(encoded);
 	return true;
 }
@@ -77,11 +55,10 @@ static bool in_later_backup(const struct backup_listing *listing, size_t positio
 }
 
 /* The newest rules of each policy that has a backup. By them, a cluster that lacks the policy gets its key. */
-static enum status put_stored_policies(struct task_work *work, FILE *out, bool *shared)
+static enum status put_stored_policies(struct task_work *work, struct json_writer *json, bool *shared)
 {
 	struct backup_listing listing;
 	enum status status = backup_listing_load(work->access->store, &work->access->catalog, &listing, &work->error);
-	size_t written = 0;
 
 	for (size_t i = 0; i < listing.count && status == STATUS_OK; i++) {
 		const struct backup_manifest *manifest = &listing.manifests[i];
@@ -97,7 +74,7 @@ static enum status put_stored_policies(struct task_work *work, FILE *out, bool *
 				status = load_rules(work, manifest, &rules);
 			const struct policy *policy = rules ? map_policy_by_name(rules, name) : NULL;
 
-			if (policy && !put_encoded_policy(out, policy, written++))
+			if (policy && !put_encoded_policy(json, policy))
 				status = backup_no_memory(&work->error);
 		}
 		backup_rules_free(rules);
@@ -117,36 +94,27 @@ static bool is_systemd_service(void)
 	return pid != NULL && strtol(pid, NULL, 10) == getpid();
 }
 
-static enum status peek(struct task_work *work, FILE *out)
+static enum status peek(struct task_work *work, struct json_writer *json)
 {
 	uint8_t salt[BACKUP_TARGET_SALT_SIZE];
-	char hex[2 * BACKUP_TARGET_SALT_SIZE + 1] = "";
 	enum status status = backup_target_salt_find(work->access->store, salt, &work->error);
 
-	if (status == STATUS_OK)
-		hex_encode(hex, sizeof(hex), bytes_of(salt, sizeof(salt)));
-	fprintf(out, "{\"salt\":\"%s\",\"systemd\":%s}", hex, is_systemd_service() ? "true" : "false");
+	json_write_hex(json, "salt", bytes_of(salt, status == STATUS_OK ? sizeof(salt) : 0));
+	json_write_bool(json, "systemd", is_systemd_service());
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
-static void put_history(struct task_work *work, FILE *out)
+static void put_history(struct task_work *work, struct json_writer *json)
 {
 	const struct backup_target *target = &work->history.target;
-	char hex[2 * sizeof(target->history) + 1];
 
 	target_history_find(work->access, &work->history);
-	hex_encode(hex, sizeof(hex), bytes_of(target->history, sizeof(target->history)));
-	fprintf(out, ",\"history\":\"%s\",\"ownership\":\"%" PRIu64 "\"", hex,
-		meta_backup_ownership_digest(&work->history.today));
-}
-
-static const char *boolean(bool value)
-{
-	return value ? "true" : "false";
+	json_write_hex(json, "history", bytes_of(target->history, sizeof(target->history)));
+	json_write_id(json, "ownership", meta_backup_ownership_digest(&work->history.today));
 }
 
 /* With a CLAIM, `dry_run` says that the target is read-only. */
-static enum status put_bucket(struct task_work *work, FILE *out)
+static enum status put_bucket(struct task_work *work, struct json_writer *json)
 {
 	static const char *const locks[] = {
 		[BACKUP_LOCK_OFF] = "off", [BACKUP_LOCK_ON] = "on", [BACKUP_LOCK_UNKNOWN] = "unknown"
@@ -155,35 +123,35 @@ static enum status put_bucket(struct task_work *work, FILE *out)
 	const enum status status =
 		backup_bucket_describe(work->access->store, work->request.dry_run, &bucket, &work->error);
 
-	if (bucket.versioned)
-		fprintf(out,
-			",\"versioning\":{\"may_list\":%s,\"may_delete\":%s,\"lock\":\"%s\",\"lock_days\":%" PRIu64 "}",
-			boolean(bucket.may_list), boolean(bucket.may_delete), locks[bucket.lock], bucket.lock_days);
+	if (!bucket.versioned)
+		return status;
+	json_begin_object(json, "versioning");
+	json_write_bool(json, "may_list", bucket.may_list);
+	json_write_bool(json, "may_delete", bucket.may_delete);
+	json_write_string(json, "lock", locks[bucket.lock]);
+	json_write_u64(json, "lock_days", bucket.lock_days);
+	json_end(json);
 	return status;
 }
 
-static enum status get_key_history(struct task_work *work, FILE *out)
+static enum status get_key_history(struct task_work *work, struct json_writer *json)
 {
-	char hex[2 * BACKUP_HISTORY_MAX + 1] = "";
 	struct buffer *history;
 	enum status status = key_history_get(work->access->store, &work->access->catalog, &history, &work->error);
 
 	if (status == STATUS_OK && history->size > BACKUP_HISTORY_MAX)
 		status = backup_fail(
 			&work->error, STATUS_UNSUPPORTED, "the target has too many earlier keys for this version");
-	if (status == STATUS_OK)
-		hex_encode(hex, sizeof(hex), buffer_bytes(history));
+	json_write_hex(json, "history", buffer_bytes(status == STATUS_OK ? history : NULL));
 	buffer_unref(history);
-	fprintf(out, "{\"history\":\"%s\"}", hex);
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
-static enum status write_rotation(struct task_work *work, FILE *out)
+static enum status write_rotation(struct task_work *work)
 {
 	const struct backup_salt *const salts[KEY_HISTORY_COPIES] = { &work->salt, &work->nonce };
 	const struct backup_access *access = work->access;
 
-	fputs("{}", out);
 	if (work->request.kind == BACKUP_TASK_FENCE)
 		return backup_identity_fence(access->store, &access->catalog, &work->error);
 	return key_history_put(access->store, &access->catalog, salts,
@@ -206,12 +174,11 @@ static enum status check_generations(struct task_work *work)
 		"rotate-key`");
 }
 
-static enum status probe(struct task_work *work, FILE *out)
+static enum status probe(struct task_work *work, struct json_writer *json)
 {
 	const struct backup_access *access = work->access;
 	bool claim = work->request.kind == BACKUP_TASK_CLAIM;
 	uint8_t identity[BACKUP_IDENTITY_SIZE];
-	char hex[2 * BACKUP_IDENTITY_SIZE + 1];
 	bool shared = false;
 
 	memcpy(identity, work->nonce.bytes, sizeof(identity));
@@ -222,26 +189,29 @@ static enum status probe(struct task_work *work, FILE *out)
 
 	if (status == STATUS_OK && claim)
 		status = check_generations(work);
-	hex_encode(hex, sizeof(hex), bytes_of(identity, sizeof(identity)));
-	fprintf(out, "{\"identity\":\"%s\",\"policies\":[", hex);
+	json_write_hex(json, "identity", bytes_of(identity, sizeof(identity)));
+	json_begin_array(json, "policies");
 	if (status == STATUS_OK && claim)
-		status = put_stored_policies(work, out, &shared);
-	fprintf(out, "],\"shared\":%s", shared ? "true" : "false");
+		status = put_stored_policies(work, json, &shared);
+	json_end(json);
+	json_write_bool(json, "shared", shared);
 	if (status == STATUS_OK && claim)
-		put_history(work, out);
+		put_history(work, json);
 	if (status == STATUS_OK && claim)
-		status = put_bucket(work, out);
-	fputs("}", out);
+		status = put_bucket(work, json);
 	return status;
 }
 
-static void put_policy(FILE *out, const struct backup_manifest *manifest, const struct backup_manifest_policy *policy)
+static void put_policy(
+	struct json_writer *json, const struct backup_manifest *manifest, const struct backup_manifest_policy *policy)
 {
-	fprintf(out,
-		"{\"policy\":\"%s\",\"type\":\"%s\",\"base\":\"%s\",\"bytes\":%" PRIu64 ",\"restore_bytes\":%" PRIu64
-		"}",
-		policy->stream.policy, policy->parent == 0 ? "full" : "incremental",
-		backup_label_of(manifest->cluster, policy->base).text, policy->size, policy->total_size);
+	json_begin_object(json, NULL);
+	json_write_string(json, "policy", policy->stream.policy);
+	json_write_string(json, "type", policy->parent == 0 ? "full" : "incremental");
+	json_write_string(json, "base", backup_label_of(manifest->cluster, policy->base).text);
+	json_write_u64(json, "bytes", policy->size);
+	json_write_u64(json, "restore_bytes", policy->total_size);
+	json_end(json);
 }
 
 static struct backup_time time_of_us(uint64_t wall_us)
@@ -250,17 +220,19 @@ static struct backup_time time_of_us(uint64_t wall_us)
 }
 
 /* A doubt at either end shortens the window, and those inside it are listed. */
-static void put_window(FILE *out, const struct backup_windows *windows, const struct backup_window *window)
+static void put_window(
+	struct json_writer *json, const struct backup_windows *windows, const struct backup_window *window)
 {
 	const struct backup_manifest *manifest = window->manifest;
 	const uint64_t first_us = backup_version_us(window->policy->base_cut),
 		       last_us = backup_version_us(window->through);
 	uint64_t from_us = first_us, to_us = last_us;
-	size_t listed = 0;
 
-	fprintf(out, "{\"id\":\"%s\",\"policy\":\"%s\",\"complete\":%s,\"except\":[",
-		backup_label_of(manifest->cluster, manifest->id).text, window->policy->stream.policy,
-		window->through >= manifest->cut ? "true" : "false");
+	json_begin_object(json, NULL);
+	json_write_string(json, "id", backup_label_of(manifest->cluster, manifest->id).text);
+	json_write_string(json, "policy", window->policy->stream.policy);
+	json_write_bool(json, "complete", window->through >= manifest->cut);
+	json_begin_array(json, "except");
 	for (size_t i = 0; i < windows->doubt_count; i++) {
 		const struct restore_doubt *doubt = &windows->doubts[i];
 		const struct clock_doubt *period = &doubt->period;
@@ -272,36 +244,44 @@ static void put_window(FILE *out, const struct backup_windows *windows, const st
 			from_us = period->through_us + 1;
 		if (clock_doubt_has(period, last_us) && period->from_us <= to_us && period->from_us > 0)
 			to_us = period->from_us - 1;
-		if (period->from_us > first_us && period->through_us < last_us)
-			fprintf(out, "%s{\"from\":\"%s\",\"to\":\"%s\"}", comma(listed++),
-				time_of_us(period->from_us).text, time_of_us(period->through_us).text);
+		if (period->from_us > first_us && period->through_us < last_us) {
+			json_begin_object(json, NULL);
+			json_write_string(json, "from", time_of_us(period->from_us).text);
+			json_write_string(json, "to", time_of_us(period->through_us).text);
+			json_end(json);
+		}
 	}
-	fprintf(out, "],\"from\":\"%s\",\"to\":\"%s\"}", time_of_us(from_us).text, time_of_us(to_us).text);
+	json_end(json);
+	json_write_string(json, "from", time_of_us(from_us).text);
+	json_write_string(json, "to", time_of_us(to_us).text);
+	json_end(json);
 }
 
-static void put_manifest(FILE *out, const struct backup_manifest *manifest)
+static void put_manifest(struct json_writer *json, const struct backup_manifest *manifest)
 {
-	fprintf(out, "{\"id\":\"%s\",\"cluster\":", backup_label_of(manifest->cluster, manifest->id).text);
-	put_text(out, manifest->cluster_name);
-	fprintf(out, ",\"time\":\"%s\",\"version\":\"%" PRIu64 "\",\"duration_us\":%" PRIu64 ",\"policies\":[",
-		time_of_us(backup_manifest_time_us(manifest)).text, manifest->cut,
+	json_begin_object(json, NULL);
+	json_write_string(json, "id", backup_label_of(manifest->cluster, manifest->id).text);
+	json_write_string(json, "cluster", manifest->cluster_name);
+	json_write_string(json, "time", time_of_us(backup_manifest_time_us(manifest)).text);
+	json_write_id(json, "version", manifest->cut);
+	json_write_u64(json, "duration_us",
 		manifest->ended_us > manifest->started_us ? manifest->ended_us - manifest->started_us : 0);
-	for (uint32_t i = 0; i < manifest->policy_count; i++) {
-		fputs(comma(i), out);
-		put_policy(out, manifest, &manifest->policies[i]);
-	}
-	fputs("],\"elsewhere\":[", out);
+	json_begin_array(json, "policies");
+	for (uint32_t i = 0; i < manifest->policy_count; i++)
+		put_policy(json, manifest, &manifest->policies[i]);
+	json_end(json);
+	json_begin_array(json, "elsewhere");
 	for (uint32_t i = 0; i < manifest->elsewhere_count; i++) {
-		fprintf(out, "%s{\"policy\":", comma(i));
-		put_text(out, manifest->elsewhere[i].policy);
-		fputs(",\"target\":", out);
-		put_text(out, manifest->elsewhere[i].target);
-		fputs("}", out);
+		json_begin_object(json, NULL);
+		json_write_string(json, "policy", manifest->elsewhere[i].policy);
+		json_write_string(json, "target", manifest->elsewhere[i].target);
+		json_end(json);
 	}
-	fputs("]}", out);
+	json_end(json);
+	json_end(json);
 }
 
-static enum status list(struct task_work *work, const struct backup_listing *listing, FILE *out)
+static enum status list(struct task_work *work, const struct backup_listing *listing, struct json_writer *json)
 {
 	struct backup_windows windows;
 	enum status status = backup_windows_find(
@@ -309,26 +289,24 @@ static enum status list(struct task_work *work, const struct backup_listing *lis
 
 	if (status != STATUS_OK)
 		return status;
-	fputs("{\"backups\":[", out);
-	for (size_t i = 0; i < listing->count; i++) {
-		fputs(comma(i), out);
-		put_manifest(out, &listing->manifests[i]);
-	}
-	fputs("],\"windows\":[", out);
-	for (size_t i = 0; i < windows.count; i++) {
-		fputs(comma(i), out);
-		put_window(out, &windows, &windows.at[i]);
-	}
-	fputs("],\"damaged\":[", out);
+	json_begin_array(json, "backups");
+	for (size_t i = 0; i < listing->count; i++)
+		put_manifest(json, &listing->manifests[i]);
+	json_end(json);
+	json_begin_array(json, "windows");
+	for (size_t i = 0; i < windows.count; i++)
+		put_window(json, &windows, &windows.at[i]);
+	json_end(json);
+	json_begin_array(json, "damaged");
 	for (size_t i = 0; i < listing->damaged_count; i++) {
 		const struct backup_damaged *damaged = &listing->damaged[i];
 
-		fprintf(out, "%s{\"id\":\"%s\",\"error\":", comma(i),
-			backup_label_of(damaged->cluster, damaged->id).text);
-		put_text(out, damaged->error.text);
-		fputs("}", out);
+		json_begin_object(json, NULL);
+		json_write_string(json, "id", backup_label_of(damaged->cluster, damaged->id).text);
+		json_write_string(json, "error", damaged->error.text);
+		json_end(json);
 	}
-	fputs("]}", out);
+	json_end(json);
 	backup_windows_clear(&windows);
 	return STATUS_OK;
 }
@@ -377,7 +355,7 @@ static enum status verify_settings(struct task_work *work, const struct backup_m
 	return STATUS_OK;
 }
 
-static enum status verify(struct task_work *work, const struct backup_listing *listing, FILE *out)
+static enum status verify(struct task_work *work, const struct backup_listing *listing, struct json_writer *json)
 {
 	struct backup_verification *result = &work->verification;
 	const struct backup_manifest *manifests = listing->manifests;
@@ -409,38 +387,43 @@ static enum status verify(struct task_work *work, const struct backup_listing *l
 			note_damage(work, key_history_check(work->access->store, &work->access->catalog, &work->error));
 	if (status == STATUS_OK && request.archive)
 		status = log_archive_verify(&request, &work->logs, result, &work->error);
-	fprintf(out,
-		"{\"backups\":%" PRIu64 ",\"objects\":%" PRIu64 ",\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
-		",\"problem_count\":%" PRIu64 ",\"problems\":[",
-		result->backups, result->objects, result->records, (uint64_t)result->bytes, result->problem_count);
-	for (size_t i = 0; i < result->problem_count && i < BACKUP_PROBLEMS_MAX; i++) {
-		fputs(comma(i), out);
-		put_text(out, result->problems[i].text);
-	}
-	fputs("]}", out);
+	json_write_u64(json, "backups", result->backups);
+	json_write_u64(json, "objects", result->objects);
+	json_write_u64(json, "records", result->records);
+	json_write_u64(json, "bytes", result->bytes);
+	json_write_u64(json, "problem_count", result->problem_count);
+	json_begin_array(json, "problems");
+	for (size_t i = 0; i < result->problem_count && i < BACKUP_PROBLEMS_MAX; i++)
+		json_write_string(json, NULL, result->problems[i].text);
+	json_end(json);
 	return status;
 }
 
-static void put_old_versions(FILE *out, const struct backup_old_versions *old)
+static void put_old_versions(struct json_writer *json, const struct backup_old_versions *old)
 {
-	static const char *const reasons[] = { [BACKUP_OBSTACLE_NONE] = "null",
-		[BACKUP_OBSTACLE_CANNOT_LIST] = "\"cannot_list\"",
-		[BACKUP_OBSTACLE_CANNOT_DELETE] = "\"cannot_delete\"",
-		[BACKUP_OBSTACLE_OBJECT_LOCK] = "\"object_lock\"",
-		[BACKUP_OBSTACLE_LEGAL_HOLD] = "\"legal_hold\"",
-		[BACKUP_OBSTACLE_UNKNOWN] = "\"unknown\"" };
+	static const char *const reasons[] = { [BACKUP_OBSTACLE_NONE] = NULL,
+		[BACKUP_OBSTACLE_CANNOT_LIST] = "cannot_list",
+		[BACKUP_OBSTACLE_CANNOT_DELETE] = "cannot_delete",
+		[BACKUP_OBSTACLE_OBJECT_LOCK] = "object_lock",
+		[BACKUP_OBSTACLE_LEGAL_HOLD] = "legal_hold",
+		[BACKUP_OBSTACLE_UNKNOWN] = "unknown" };
 
-	fprintf(out, ",\"old_versions\":{\"removed\":%" PRIu64 ",\"spared\":%" PRIu64 ",\"reason\":%s", old->removed,
-		old->spared, reasons[old->obstacle]);
-	if (old->obstacle == BACKUP_OBSTACLE_CANNOT_LIST)
-		fputs(",\"remaining\":null,\"remaining_bytes\":null", out);
-	else
-		fprintf(out, ",\"remaining\":%" PRIu64 ",\"remaining_bytes\":%" PRIu64, old->remaining,
-			old->remaining_bytes);
+	json_begin_object(json, "old_versions");
+	json_write_u64(json, "removed", old->removed);
+	json_write_u64(json, "spared", old->spared);
+	json_write_string(json, "reason", reasons[old->obstacle]);
+	if (old->obstacle == BACKUP_OBSTACLE_CANNOT_LIST) {
+		json_write_null(json, "remaining");
+		json_write_null(json, "remaining_bytes");
+	} else {
+		json_write_u64(json, "remaining", old->remaining);
+		json_write_u64(json, "remaining_bytes", old->remaining_bytes);
+	}
 	if (old->until_us == 0)
-		fputs(",\"held_until\":null}", out);
+		json_write_null(json, "held_until");
 	else
-		fprintf(out, ",\"held_until\":\"%s\"}", time_of_us(old->until_us).text);
+		json_write_string(json, "held_until", time_of_us(old->until_us).text);
+	json_end(json);
 }
 
 /* In a versioned bucket, removing an object frees nothing. A dry run has not yet turned any into an old version. */
@@ -451,7 +434,7 @@ static uint64_t freed_bytes(const struct backup_pruned *pruned, const struct bac
 	return old->removed_bytes + (counts ? pruned->bytes : 0);
 }
 
-static enum status prune(struct task_work *work, FILE *out)
+static enum status prune(struct task_work *work, struct json_writer *json)
 {
 	struct backup_old_versions old = { 0 };
 	struct backup_pruned pruned;
@@ -464,50 +447,57 @@ static enum status prune(struct task_work *work, FILE *out)
 	if (status == STATUS_OK)
 		status = backup_old_versions_prune(
 			work->access->store, &work->access->catalog, &work->prune, &old, &work->error);
-	fputs("{\"deleted\":[", out);
+	json_begin_array(json, "deleted");
 	for (size_t i = 0; i < pruned.deleted_count; i++)
-		fprintf(out, "%s\"%s\"", comma(i), pruned.deleted[i].text);
-	fprintf(out, "],\"kept\":%zu,\"other_clusters\":%zu,\"objects\":%" PRIu64 ",\"bytes\":%" PRIu64, pruned.kept,
-		pruned.foreign, pruned.objects, freed_bytes(&pruned, &old, work->prune.dry_run));
+		json_write_string(json, NULL, pruned.deleted[i].text);
+	json_end(json);
+	json_write_u64(json, "kept", pruned.kept);
+	json_write_u64(json, "other_clusters", pruned.foreign);
+	json_write_u64(json, "objects", pruned.objects);
+	json_write_u64(json, "bytes", freed_bytes(&pruned, &old, work->prune.dry_run));
 	if (old.bucket.versioned)
-		put_old_versions(out, &old);
-	fputs("}", out);
+		put_old_versions(json, &old);
 	work->pruned_objects = pruned.objects + old.removed;
 	free(pruned.deleted);
 	return status;
 }
 
-static enum status dispatch(struct task_work *work, FILE *out)
+static enum status dispatch(struct task_work *work, struct json_writer *json)
 {
 	uint8_t kind = work->request.kind;
 	struct backup_listing listing;
 
 	if (kind == BACKUP_TASK_PEEK)
-		return peek(work, out);
+		return peek(work, json);
 	if (kind == BACKUP_TASK_PROBE || kind == BACKUP_TASK_CLAIM)
-		return probe(work, out);
+		return probe(work, json);
 	if (kind == BACKUP_TASK_GET_HISTORY)
-		return get_key_history(work, out);
+		return get_key_history(work, json);
 	if (kind == BACKUP_TASK_PUT_HISTORY || kind == BACKUP_TASK_FENCE)
-		return write_rotation(work, out);
+		return write_rotation(work);
 	if (kind == BACKUP_TASK_PRUNE)
-		return prune(work, out);
+		return prune(work, json);
 	if (kind != BACKUP_TASK_LIST) /* A verification is about the stored bytes. */
 		backup_cache_clear(work->access->store->cache);
 	enum status status = backup_listing_load(work->access->store, &work->access->catalog, &listing, &work->error);
 
 	if (status == STATUS_OK)
-		status = kind == BACKUP_TASK_LIST ? list(work, &listing, out) : verify(work, &listing, out);
+		status = kind == BACKUP_TASK_LIST ? list(work, &listing, json) : verify(work, &listing, json);
 	backup_listing_clear(&listing);
 	return status;
 }
 
 void task_work_run(struct task_work *work)
 {
-	FILE *out = open_memstream(&work->json, &work->json_size);
+	struct text text = { 0 };
+	struct json_writer json = { .text = &text, .grows = true, .escapes = JSON_ESCAPES_NUMERIC };
 
-	work->status = out ? dispatch(work, out) : backup_no_memory(&work->error);
-	if (out && fclose(out) != 0 && work->status == STATUS_OK)
+	json_begin_object(&json, NULL);
+	work->status = dispatch(work, &json);
+	json_end(&json);
+	work->json = text.data;
+	work->json_size = text.size;
+	if (json.out_of_memory && work->status == STATUS_OK)
 		work->status = backup_no_memory(&work->error);
 }
 
