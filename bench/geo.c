@@ -8,12 +8,12 @@
 
 #include "base/clock.h"
 #include "base/text.h"
+#include "base/time_units.h"
 #include "bench/crew.h"
 #include "bench/flags.h"
 #include "bench/geo_run.h"
 #include "bench/result.h"
 
-#define SECOND_NS UINT64_C(1000000000)
 enum { READY_TIMEOUT_S = 120, LEAD_MS = 1500, TICK_US = 2000, AFTER_S = 60 };
 
 static const char about[] =

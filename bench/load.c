@@ -10,9 +10,9 @@
 #include <sys/resource.h>
 
 #include "base/clock.h"
+#include "base/time_units.h"
 #include "bench/hlog.h"
 
-#define SECOND_NS UINT64_C(1000000000)
 enum {
 	GRACE_MS = 2000,       /* beyond the timeout, until what is in flight is given up */
 	IN_FLIGHT_US = 500000, /* an answer that comes so long after the end may have been on its way, no backlog */

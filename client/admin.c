@@ -6,11 +6,11 @@
 
 #include "base/pack.h"
 #include "base/text.h"
+#include "base/time_units.h"
 #include "client/client_internal.h"
 
 enum { ASK_MAP = 1, ASK_ADMIN, ASK_CHANGE, ASK_PING };
 enum { ASK_PAUSE_MS = 100, ASK_SILENCE_MS = 2000 };
-#define MS_NS ((uint64_t)1000000)
 
 struct ask {
 	uint8_t kind;

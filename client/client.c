@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
+#include "base/time_units.h"
 #include "wire/signature.h"
 #include "base/text.h"
 #include "client/client_internal.h"
@@ -20,7 +21,6 @@
 #include "client/coordination.h"
 
 enum { TICK_MS = 1000, TICK_MS_FIRST = 200, BOOTSTRAP_STAGGER_MS = 300 };
-#define MS_NS ((uint64_t)1000000)
 
 static _Thread_local char connect_message[MESSAGE_SIZE];
 

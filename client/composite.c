@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-enum { MS_NS = 1000000 };
+#include "base/time_units.h"
 
 dom_call *composite_submit(struct dom_call *call, struct composite *composite)
 {

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "base/time_units.h"
 #include "wire/certificate_fault.h"
 #include "wire/frame.h"
 
@@ -26,7 +27,6 @@ enum {
 	QUIET_MS = 2000,   /* then it is asked whether it is there: what waits may have nothing to hear (watch.c) */
 	SILENCE_MS = 5000, /* unanswered requests and not a byte for so long: the connection is dead */
 };
-#define MS_NS ((uint64_t)1000000)
 
 static enum status on_established(struct connection *connection, void *arg, const struct certificate_name *who,
 	const uint8_t issuer_spki_sha256[32], const char **why);

@@ -5,13 +5,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/time_units.h"
 #include "policy/map_delta.h"
 
 enum {
 	FETCH_PATIENCE_MS = 1000, /* then another node is asked */
 	FETCH_PAUSE_MS = 100,	  /* between fetches that nobody waits for */
 };
-#define MS_NS ((uint64_t)1000000)
 
 /* Somebody to ask: connected ones first, never twice the same in a row when there is a choice. */
 static struct endpoint *choose(struct dom_client *client, const struct endpoint *but)

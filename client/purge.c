@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/random.h"
+#include "base/time_units.h"
 #include "client/composite.h"
 #include "client/receipt.h"
 #include "policy/erase_scope.h"
@@ -15,7 +16,6 @@
 #include "wire/tls.h"
 
 enum {
-	MS_NS = 1000000,
 	POLL_TIMEOUT_MS = 3000,
 	PAUSE_MIN_MS = 25,
 	PAUSE_MAX_MS = 1000,

@@ -4,9 +4,8 @@
 #include <string.h>
 
 #include "base/hash_index.h"
+#include "base/time_units.h"
 #include "policy/backup_summary.h"
-
-#define SECOND_US UINT64_C(1000000)
 
 /* A scan may report its progress only once per object, so a slow one gets the time to read this much. */
 enum { STALL_BYTES = 64 << 20 };

@@ -2,7 +2,7 @@
  * round trip, so half of the round trip bounds the error. Delay can hide a fault but never suggests one. */
 #include "replication/cluster_clock.h"
 
-static const int64_t US_PER_S = 1000000;
+#include "base/time_units.h"
 
 static int64_t distance(int64_t a, int64_t b)
 {
@@ -23,7 +23,7 @@ static void compare_rates(struct peer_clock *peer, uint32_t drift_ppm)
 	const int64_t error_us = peer->latest.error_us + peer->anchor.error_us;
 	const int64_t allowed_us = ((own_us + error_us) / 1000 + 1) * drift_ppm / 1000 + error_us;
 	const bool differs = distance(own_us, peer_us) > allowed_us;
-	if (differs || own_us >= CLOCK_RATE_WINDOW_S * US_PER_S) {
+	if (differs || own_us >= CLOCK_RATE_WINDOW_S * SIGNED_SECOND_US) {
 		peer->rate_differs = differs;
 		peer->anchor = peer->latest;
 	}
@@ -72,7 +72,7 @@ uint64_t cluster_clock_read(struct cluster_clock *clock, uint64_t now_ns, uint64
 	clock->system_offset_us = system_offset_us;
 	/* Holding on to a boot time that was ahead would expire keys early. */
 	const bool corrected = !clock->confirmed && clock->follows_system && system_offset_us < clock->offset_us &&
-			       signed_us((now_ns - clock->started_ns) / 1000) < CLOCK_STARTUP_S * US_PER_S;
+			       signed_us((now_ns - clock->started_ns) / 1000) < CLOCK_STARTUP_S * SIGNED_SECOND_US;
 	adopt(clock, corrected ? system_offset_us : clock->offset_us);
 	return (uint64_t)(now_us + clock->offset_us);
 }
@@ -86,7 +86,7 @@ struct ballot {
 
 static bool is_fresh(const struct ballot *ballot, const struct peer_clock *peer)
 {
-	return peer->boot != 0 && ballot->now_us - peer->latest.own_us <= CLOCK_SAMPLE_AGE_S * US_PER_S;
+	return peer->boot != 0 && ballot->now_us - peer->latest.own_us <= CLOCK_SAMPLE_AGE_S * SIGNED_SECOND_US;
 }
 
 static bool majority_agrees(const struct ballot *ballot, int64_t offset_us)
@@ -153,7 +153,7 @@ void cluster_clock_vote(
 {
 	const struct ballot ballot = { clock->system_offset_us, peers, count, signed_us(now_ns / 1000) };
 	if (count == 0) {
-		if (signed_us((now_ns - clock->stepped_ns) / 1000) >= CLOCK_HOLDOVER_S * US_PER_S)
+		if (signed_us((now_ns - clock->stepped_ns) / 1000) >= CLOCK_HOLDOVER_S * SIGNED_SECOND_US)
 			adopt(clock, clock->system_offset_us);
 		return;
 	}

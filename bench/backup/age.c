@@ -11,6 +11,7 @@
 #include "base/array.h"
 #include "base/hash.h"
 #include "base/random.h"
+#include "base/time_units.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/cache.h"
 #include "storage/backup/commit.h"
@@ -20,7 +21,6 @@
 #include "storage/backup/store_file.h"
 
 enum {
-	SECOND_US = 1000000,
 	TICK_US = 2 * SECOND_US, /* A node stores one bundle in each tick. */
 	HOUR_TICKS = 1800,
 	FAN_IN = 64, /* That of an S3 store. */

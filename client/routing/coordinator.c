@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/sha256.h"
 #include "base/text.h"
+#include "base/time_units.h"
 #include "client/routing/coordinator_internal.h"
 
 enum {
@@ -14,7 +15,6 @@ enum {
 	BACK_OFF_DOUBLINGS_MAX = 8,
 	SKEW_US_MIN = TXN_AHEAD_MAX_US / 2,
 };
-#define MS_NS ((uint64_t)1000000)
 
 static uint32_t participants_max(uint32_t part_count)
 {

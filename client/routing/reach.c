@@ -5,6 +5,7 @@
  * operation may have to go there, one a second at most, each of them seldom. */
 #include <assert.h>
 
+#include "base/time_units.h"
 #include "client/routing/router_internal.h"
 #include "policy/latency.h"
 
@@ -22,7 +23,6 @@ enum {
 	USED_FAR_MS = 30000,
 	NEAR_UNUSED_MAX = 4, /* of our own region, measured before anything is sent there */
 };
-#define MS_NS ((uint64_t)1000000)
 
 void router_learn_rtt(struct router *router, uint64_t node_id, uint32_t rtt_us)
 {

@@ -3,8 +3,9 @@
  * shares them leaves them free for at least half of the time. */
 #include "client/routing/stream_pace.h"
 
+#include "base/time_units.h"
+
 enum {
-	MS_NS = 1000000,
 	WINDOW_MIN = 4,		  /* Unless the transfer yields. So many chunks may also queue. */
 	CHUNK_GAP_NS = MS_NS / 2, /* The window grows by at most one chunk for this much delay, which is 125 MiB/s. */
 	QUEUEING_SHARE = 4,	  /* A request that takes up to a quarter longer than the fastest has not queued. */

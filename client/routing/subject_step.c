@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "base/time_units.h"
 #include "client/routing/subject_flow.h"
 #include "wire/txn.h"
 
@@ -18,7 +19,6 @@ enum {
 	STALL_MS = 1000,
 	STALL_DOUBLINGS_MAX = 3,
 };
-#define MS_NS ((uint64_t)1000000)
 
 struct subject_next subject_end(struct operation_machine *operation, enum status status, const char *const parts[])
 {

@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#define SECOND_NS UINT64_C(1000000000)
+#include "base/time_units.h"
 
 void rate_limiter_init(struct rate_limiter *limiter)
 {

@@ -8,10 +8,11 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "policy/restore_waiting.h"
 #include "wire/large.h"
 
-enum { FIRST_PAUSE_MS = 250, PAUSE_MAX_MS = 4000, PAUSE_SLICE_MS = 50, HOUR_S = 3600 };
+enum { FIRST_PAUSE_MS = 250, PAUSE_MAX_MS = 4000, PAUSE_SLICE_MS = 50 };
 /* The leases of large values are not renewed meanwhile, and must outlast it. */
 #define WAIT_MAX_S (LARGE_LEASE_US_MAX / 1000000 / 2)
 

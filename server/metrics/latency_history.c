@@ -4,7 +4,9 @@
 
 #include <string.h>
 
-enum { NS_PER_MS = 1000000, EXACT_BELOW_US = 2 << LATENCY_PRECISION_BITS };
+#include "base/time_units.h"
+
+enum { EXACT_BELOW_US = 2 << LATENCY_PRECISION_BITS };
 
 static uint32_t bucket_of(uint32_t us)
 {
@@ -43,7 +45,7 @@ static struct latency_window summarize_open_window(const struct latency_history 
 
 void latency_history_add(struct latency_history *history, uint64_t now_ns, uint32_t latency_us)
 {
-	uint64_t number = now_ns / NS_PER_MS / LATENCY_WINDOW_MS;
+	uint64_t number = now_ns / MS_NS / LATENCY_WINDOW_MS;
 
 	if (number != history->open.number) {
 		history->closed[history->open.number % LATENCY_WINDOWS] = summarize_open_window(history);
@@ -56,7 +58,7 @@ void latency_history_add(struct latency_history *history, uint64_t now_ns, uint3
 
 void latency_history_json(const struct latency_history *history, uint64_t now_ns, struct text *text)
 {
-	const uint64_t now_ms = now_ns / NS_PER_MS;
+	const uint64_t now_ms = now_ns / MS_NS;
 	const uint64_t newest = now_ms / LATENCY_WINDOW_MS;
 	const char *opening = "[";
 

@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <time.h>
 
+#include "base/time_units.h"
 #include "storage/backup/cache.h"
 #include "storage/backup/object.h"
 
@@ -14,7 +15,6 @@ enum {
 	OBJECT_BYTES_MAX = 2 * BACKUP_BLOB_MAX,
 	VIEW_READ_SIZE = 64 << 10,
 	CANCEL_POLL_NS = 50000000,
-	SECOND_NS = 1000000000,
 };
 
 struct fetched {
@@ -151,8 +151,8 @@ static bool await_slot(struct backup_fetch *fetch, const struct fetched *slot)
 		struct timespec until;
 
 		clock_gettime(CLOCK_MONOTONIC, &until);
-		until.tv_sec += (until.tv_nsec + CANCEL_POLL_NS) / SECOND_NS;
-		until.tv_nsec = (until.tv_nsec + CANCEL_POLL_NS) % SECOND_NS;
+		until.tv_sec += (until.tv_nsec + CANCEL_POLL_NS) / SIGNED_SECOND_NS;
+		until.tv_nsec = (until.tv_nsec + CANCEL_POLL_NS) % SIGNED_SECOND_NS;
 		(void)pthread_cond_timedwait(&fetch->arrived, &fetch->mutex, &until);
 	}
 	return slot->done;

@@ -5,11 +5,12 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/time_units.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/merge.h"
 #include "storage/backup/old_versions.h"
 
-enum { SECOND_US = 1000000, DAY_S = 86400, PRUNE_PERIOD_MAX_S = 3600, PRUNES_PER_PERIOD = 8 };
+enum { PRUNE_PERIOD_MAX_S = 3600, PRUNES_PER_PERIOD = 8 };
 
 #define MERGE_DELAY_US (2 * BACKUP_SERIES_ABANDONED_US) /* Until then, a merge may store old changes anew. */
 

@@ -1,11 +1,12 @@
 /* Asks a bucket about versioning and Object Lock, and lists its versions. See store_versions.h. */
 #include "base/array.h"
+#include "base/time_units.h"
 #include "storage/backup/names.h"
 #include "storage/backup/s3_store_internal.h"
 
 #define ABSENT_NAME BACKUP_DATA_PREFIX "permission-check" /* No object has it. */
 
-enum { SECOND_US = 1000000, HTTP_NOT_FOUND = 404, HTTP_NOT_IMPLEMENTED = 501 };
+enum { HTTP_NOT_FOUND = 404, HTTP_NOT_IMPLEMENTED = 501 };
 
 /* The server has answered, but lacks the feature or refuses it to these credentials. */
 static bool is_declined(enum status status, const struct s3_reply *reply)

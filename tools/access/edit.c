@@ -5,13 +5,14 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/time_units.h"
 #include "policy/access/admin_rules.h"
 #include "tools/cli/settings_wait.h"
 #include "tools/cli/autopilot_wait.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 
-enum { RETRY_MS = 50, CONFIRM_MS = 2000, MS_NS = 1000000 };
+enum { RETRY_MS = 50, CONFIRM_MS = 2000 };
 
 static int read_redacted_table(struct session *session)
 {

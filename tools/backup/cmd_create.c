@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/time_units.h"
 #include "client/view/backup.h"
 #include "tools/backup/control.h"
 #include "tools/cli/errors.h"
@@ -16,7 +17,6 @@ enum {
 	POLLS_PER_WAIT = 20, /* A wait ends at most a twentieth of its length late. */
 	REDRAW_MS = 250,
 	PROGRESS_LINE_MS = 5000, /* Between lines when stderr is not a terminal. */
-	MS_NS = 1000000,
 	BYTES_PER_MB = 1000000,
 };
 

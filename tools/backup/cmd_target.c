@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/backup_key.h"
+#include "base/time_units.h"
 #include "base/units.h"
 #include "client/view/backup.h"
 #include "tools/backup/control.h"
@@ -14,7 +15,7 @@
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 
-enum { SECOND_US = 1000000, FULL_EVERY_DEFAULT_S = 7 * 24 * 3600 };
+enum { FULL_EVERY_DEFAULT_S = 7 * 24 * 3600 };
 
 #define ADD_USAGE "domctl backup target add NAME URL --place PLACE --key-file FILE"
 

@@ -12,15 +12,15 @@
 #include "base/actor.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/redis/script/process.h"
 
-#define MS UINT64_C(1000000)
-static const uint64_t start_timeout_ns = 30000 * MS;
-static const uint64_t idle_timeout_ns = 60000 * MS;
-static const uint64_t queue_timeout_ns = 10000 * MS; /* On top of the time limit. */
-static const uint64_t demote_after_ns = 500 * MS;    /* A script that has run this long yields the CPU to the node. */
-static const uint64_t reap_interval_ns = 20 * MS;
-static const uint64_t warning_interval_ns = 10000 * MS;
+static const uint64_t start_timeout_ns = 30000 * MS_NS;
+static const uint64_t idle_timeout_ns = 60000 * MS_NS;
+static const uint64_t queue_timeout_ns = 10000 * MS_NS; /* On top of the time limit. */
+static const uint64_t demote_after_ns = 500 * MS_NS; /* A script that has run this long yields the CPU to the node. */
+static const uint64_t reap_interval_ns = 20 * MS_NS;
+static const uint64_t warning_interval_ns = 10000 * MS_NS;
 
 enum { DEMOTED_NICE = 10, BUFFER_KEPT_MAX = 64 << 10 };
 
@@ -63,7 +63,7 @@ static struct script_worker *worker_of(struct list *link)
 
 static void set_timer(struct script_worker *worker, uint64_t after_ns)
 {
-	const struct timeval after = { (time_t)(after_ns / (1000 * MS)), (suseconds_t)(after_ns % (1000 * MS) / 1000) };
+	const struct timeval after = { (time_t)(after_ns / SECOND_NS), (suseconds_t)(after_ns % SECOND_NS / 1000) };
 	event_add(worker->timer, &after);
 }
 
