@@ -169,12 +169,18 @@ static uint64_t wall_us_at(const struct coordinator *coordinator, uint64_t at_ns
 	return coordinator->wall_offset_us + at_ns / 1000 + (uint64_t)coordinator->client->skew_us;
 }
 
-void coordinator_correct_clock(struct coordinator *coordinator, const struct message_reply *aborted, uint64_t now_ns)
+uint64_t coordinator_correct_clock(
+	struct coordinator *coordinator, const struct message_reply *aborted, uint64_t now_ns)
 {
 	const int64_t error_us = (int64_t)((aborted->version >> 12) - wall_us_at(coordinator, now_ns));
+	const uint64_t size_us = error_us < 0 ? 0 - (uint64_t)error_us : (uint64_t)error_us;
 
-	if (aborted->version != 0 && (error_us > SKEW_US_MIN || error_us < -SKEW_US_MIN))
-		coordinator->client->skew_us += error_us;
+	if (aborted->version == 0 || size_us <= SKEW_US_MIN)
+		return 0;
+	const bool reverses = coordinator->correction_us != 0 && (coordinator->correction_us < 0) != (error_us < 0);
+	coordinator->client->skew_us += error_us;
+	coordinator->correction_us = error_us;
+	return reverses && size_us > TXN_AGE_MAX_US ? size_us : 0;
 }
 
 /* Whoever knows an ID may resolve its transaction, so one ID must not reveal the next. */

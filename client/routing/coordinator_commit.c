@@ -150,6 +150,19 @@ static void whole_ended(struct coordinator *coordinator, const struct piece_resu
 	succeed(coordinator);
 }
 
+static void piece_aborted(struct coordinator *coordinator, const struct message_reply *reply, uint64_t now_ns)
+{
+	const uint64_t apart_s = coordinator_correct_clock(coordinator, reply, now_ns) / 1000000;
+	char why[ROUTER_WHY_MAX];
+	struct text text;
+
+	text_init(&text, why, sizeof(why));
+	text_add(&text, "one of the shards was written while the clocks were ahead; nothing was changed; retry in ");
+	text_add_u64(&text, apart_s);
+	text_add(&text, " s, when the others have reached its time");
+	coordinator_fail_attempt(coordinator, apart_s > 0 ? why : locked);
+}
+
 void commit_ended(struct coordinator *coordinator, struct piece *piece, enum piece_step step,
 	const struct piece_result *result, uint64_t now_ns)
 {
@@ -158,8 +171,7 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 	const bool erased = step == PIECE_PREPARE && status == STATUS_OK && !result->reply;
 
 	if (status == STATUS_TXN_ABORTED) {
-		coordinator_correct_clock(coordinator, result->reply, now_ns);
-		coordinator_fail_attempt(coordinator, locked);
+		piece_aborted(coordinator, result->reply, now_ns);
 	} else if (status == STATUS_BUSY && result->operation && result->operation->yielded) {
 		coordinator_fail_attempt(coordinator, result->text);
 	} else if (erased || (status == STATUS_CONFLICT && piece->at_entry)) {

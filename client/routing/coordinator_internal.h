@@ -71,6 +71,7 @@ struct coordinator {
 	uint64_t first_ns;		    /* When the first attempt began. */
 	uint64_t key_hash;		    /* Of the first part. */
 	uint64_t retry_ns;		    /* When the next one does. */
+	int64_t correction_us;		    /* The last change that a shard made to the client's clock, or 0. */
 	uint32_t attempts;
 	bool decided, reported, cancelled;
 
@@ -117,7 +118,10 @@ bool coordinator_decide(struct coordinator *coordinator, enum status status, con
 void coordinator_fail_attempt(struct coordinator *coordinator, const char *why);
 /* For an operation that certainly did nothing: fails the attempt, and for good unless the map has changed. */
 void coordinator_refused(struct coordinator *coordinator, const struct piece *piece, const struct piece_result *result);
-void coordinator_correct_clock(struct coordinator *coordinator, const struct message_reply *aborted, uint64_t now_ns);
+/* Adopts the time of a shard that has aborted a piece. If this undoes a correction for another shard, and the two are
+ * too far apart to commit together, returns by how many microseconds. Otherwise returns 0. */
+uint64_t coordinator_correct_clock(
+	struct coordinator *coordinator, const struct message_reply *aborted, uint64_t now_ns);
 
 /* The caller is expected to repeat the transaction. */
 void coordinator_note_loss(struct coordinator *coordinator, uint64_t now_ns);

@@ -26,10 +26,20 @@ def no_way_out(result: Result) -> Violation:
     return Violation(Invariant.WAY_OUT, f"{result.verb} keeps failing with {result.code}", str(result))
 
 
+def after_the_clock_step(site: Site, arguments: tuple[str, ...], certs: str) -> Result:
+    """Stands in for waiting until the time that the clocks once showed."""
+    site.cluster.clock_flag.touch()
+    result = site.cluster.domctl(*arguments, certs=certs)
+    site.cluster.clock_flag.unlink()
+    return result
+
+
 def persist(site: Site, *arguments: str, final: Collection[int] = (), certs: str = "certs") -> Result:
     """Repeats a command while its error is transient, unless the exit code is in `final`."""
     for _ in attempts():
         result = site.cluster.domctl(*arguments, certs=certs)
+        if "written while the clocks were ahead" in result.messages:
+            result = after_the_clock_step(site, arguments, certs)
         if result.exit == 0 or result.exit in final or not is_transient(result):
             return result
     raise no_way_out(result)

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "client/routing/coordinator.h"
+#include "client/routing/coordinator_internal.h"
 #include "tests/unit/client/subject_world.h"
 #include "wire/command_txn.h"
 #include "wire/txn.h"
@@ -520,6 +520,20 @@ static void a_wrong_clock_is_corrected(void **state)
 	assert_int_equal(at(EU_ONLY, TXN_STEP_PREPARE)->step.start_us, shard_us);
 }
 
+static void shards_of_different_times_are_not_called_locked(void **state)
+{
+	const uint64_t ahead_us = WALL_US + 3600 * (uint64_t)1000000;
+
+	(void)state;
+	start_transfer();
+	answer(EU_ONLY, TXN_STEP_PREPARE, STATUS_TXN_ABORTED, ahead_us << 12);
+	answer(EU_OPEN, TXN_STEP_PREPARE, STATUS_TXN_ABORTED, 0);
+	assert_non_null(strstr(rig.coordinator->outcome.text, "kept the keys locked"));
+	answer(EU_OPEN, TXN_STEP_PREPARE, STATUS_TXN_ABORTED, (uint64_t)WALL_US << 12);
+	assert_non_null(
+		strstr(rig.coordinator->outcome.text, "the clocks were ahead; nothing was changed; retry in 3600 s"));
+}
+
 static void one_forbidden_key_keeps_all_back(void **state)
 {
 	const struct place us = { .text = "us/us-east-1" };
@@ -837,6 +851,7 @@ int main(void)
 		TEST(lock_conflicts_are_retried_until_the_deadline),
 		TEST(closing_finishes_the_attempt_but_begins_no_other),
 		TEST(a_wrong_clock_is_corrected),
+		TEST(shards_of_different_times_are_not_called_locked),
 		TEST(one_forbidden_key_keeps_all_back),
 		TEST(a_single_piece_is_one_write),
 		TEST(the_largest_transaction_is_split),
