@@ -263,7 +263,7 @@ static bool was_let_in(
 
 bool residency_restorer(const struct node *node, const struct policy *policy, const struct place *place)
 {
-	return residency_allows(node_map_in_force(node), policy, place, RESIDENCY_STORE);
+	return residency_allows_gateway(node_map_in_force(node), policy, place, RESIDENCY_STORE);
 }
 
 bool residency_reader(struct node *node, const struct policy *policy, const struct place *place, bool gateway,

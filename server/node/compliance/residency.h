@@ -45,7 +45,7 @@ bool residency_adopt_send(struct node *node, uint64_t policy, uint64_t peer);
 bool residency_adopt_receive(struct node *node, uint64_t policy, enum status checked);
 /* Whether this node may have a copy, or a witness. */
 bool residency_hold(struct node *node, uint64_t policy, bool witness);
-/* Whether a node at this place may restore keys of the policy, whatever read_from and write_from say. */
+/* Whether an unfenced node at this place may restore keys of the policy, whatever read_from and write_from say. */
 bool residency_restorer(const struct node *node, const struct policy *policy, const struct place *place);
 /* Whether a client at this place may read or write the policy's keys, and as a gateway also relay them. With a NULL
  * `why`, a refusal is neither explained nor counted. */

@@ -23,14 +23,15 @@ bool restore_access_allows(const struct node *node, const struct policy *policy,
 	assert(who->role == PEER_NODE && ask->restore_version != 0);
 	if (residency_restorer(node, policy, &who->place))
 		return true;
+	const struct map_node *sender = map_node_by_place(map, who->place.text);
+
+	if (sender == NULL || map_node_fenced(map, sender->id))
+		return false;
 	if (!reveals_no_data(ask, route) || !map_site(map, &who->place, &site))
 		return false;
 	/* A former home may send a subject's keys to its present one, as in a move. */
 	if (route->subject.binding != NULL && subject_may_be_at(map, route->subject.binding, &site))
 		return true;
 	/* The keys of a part may have been bound to any policy since the backup. */
-	const struct map_node *sender = map_node_by_place(map, who->place.text);
-
-	return sender != NULL && !map_node_fenced(map, sender->id) &&
-	       restore_rosters_admit(node, sender, ask->operation != OPERATION_GET);
+	return restore_rosters_admit(node, sender, ask->operation != OPERATION_GET);
 }

@@ -240,13 +240,16 @@ static void test_a_read_can_hide_the_value(void **state)
 	}
 }
 
-/* A request to the subject's home "here", from a node in another zone. */
-static uint32_t ask_from_afar(enum operation operation, struct bytes key, uint32_t limit)
+enum standing { MEMBER, LOST, UNLISTED };
+
+/* A request from a node in another zone. Unless it is UNLISTED, the map has that node for the time of the call. */
+static uint32_t ask_as(
+	enum standing standing, const char *policy, enum operation operation, struct bytes key, uint32_t limit)
 {
 	struct node *node = server->node;
 	const struct node_io io = node->io;
-	const struct cluster_map *map = node_map(node);
-	const uint64_t home = map_policy_by_name(map, "here")->id;
+	struct cluster_map *map = node->map;
+	const uint64_t home = map_policy_by_name(map, policy)->id;
 	struct peer_identity peer = { .role = PEER_NODE };
 	struct message message = { .kind = MESSAGE_REQUEST };
 	struct subject subject;
@@ -266,9 +269,19 @@ static uint32_t ask_from_afar(enum operation operation, struct bytes key, uint32
 		.restore_version = 1 };
 	answered = STATUS_OK;
 	node->io.reply = note_reply;
+	map->nodes[map->node_count] =
+		(struct map_node){ .id = map->id_next, .place = peer.place, .lost = standing == LOST };
+	map->node_count += standing != UNLISTED;
 	gateway_request(node, 1, &peer, &message);
+	map->node_count -= standing != UNLISTED;
 	node->io = io;
 	return answered;
+}
+
+/* To the subject's home "here", which does not allow that zone. */
+static uint32_t ask_from_afar(enum operation operation, struct bytes key, uint32_t limit)
+{
+	return ask_as(MEMBER, "here", operation, key, limit);
 }
 
 static void bind_subjects(void)
@@ -326,6 +339,19 @@ static void test_another_home_reads_neither_values_nor_names(void **state)
 	assert_int_not_equal(ask_from_afar(OPERATION_GET, key, 1), STATUS_RESIDENCY_REFUSED);
 	assert_int_not_equal(ask_from_afar(OPERATION_GET, subject_row_key(&subject, SUBJECT_ROW_MARKER, row), 0),
 		STATUS_RESIDENCY_REFUSED);
+}
+
+static void test_a_lost_or_unlisted_node_cannot_restore(void **state)
+{
+	(void)state;
+	bind_subjects();
+	assert_int_equal(outcome(dom_put(own_client_handle(server->own_client), text("x"), text("v"), NULL)), DOM_OK);
+	for (enum standing standing = LOST; standing <= UNLISTED; standing++) {
+		assert_int_equal(ask_as(standing, "open", OPERATION_GET, bytes_text("x"), 0), STATUS_RESIDENCY_REFUSED);
+		assert_int_equal(
+			ask_as(standing, "here", OPERATION_PUT, bytes_text("a/1"), 0), STATUS_RESIDENCY_REFUSED);
+	}
+	assert_int_equal(ask_as(MEMBER, "open", OPERATION_GET, bytes_text("x"), 0), STATUS_OK);
 }
 
 static void test_a_dry_run_lets_its_nodes_only_read(void **state)
@@ -406,6 +432,7 @@ int main(void)
 		cmocka_unit_test(test_a_ticket_does_not_count_for_a_later_leadership),
 		cmocka_unit_test(test_a_node_restores_only_subjects_of_its_own_bindings),
 		cmocka_unit_test(test_another_home_reads_neither_values_nor_names),
+		cmocka_unit_test(test_a_lost_or_unlisted_node_cannot_restore),
 		cmocka_unit_test(test_a_write_is_not_redirected_to_another_home),
 		cmocka_unit_test(test_an_erased_subject_is_noted_without_a_receipt),
 	};
