@@ -141,6 +141,11 @@ static void deliver(struct node *node, uint64_t to, const struct message *messag
 void shard_call_send(struct node *node, struct shard_call *call, uint64_t to, const struct message *message)
 {
 	assert(message->kind == MESSAGE_ADOPT || message->kind == MESSAGE_SUBJECT_STEP);
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(
+		map, message->kind == MESSAGE_ADOPT ? message->adopt.shard : message->subject_step.shard);
+
+	assert(shard != NULL && (to == node->identity.node || residency_allows_peer(map, shard->policy, to)));
 	call->node = to;
 	deliver(node, to, message);
 }

@@ -6,7 +6,7 @@
  *		shard_call_send(node, &call, to, &message);   and wait for shard_call_timeout_ns()
  *
  * Then report the outcome with shard_call_succeeded(), shard_call_refused() or shard_call_timed_out(). Rows go only to
- * a node that passes the residency check for the destination's policy, and never to a witness. */
+ * an unfenced node that passes the residency check for the destination's policy, and never to a witness. */
 #ifndef DOMICILE_SERVER_NODE_SHARD_CALL_H
 #define DOMICILE_SERVER_NODE_SHARD_CALL_H
 

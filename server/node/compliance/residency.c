@@ -231,9 +231,12 @@ bool residency_receive(struct node *node, struct hosted *hosted, uint64_t peer, 
 
 bool residency_adopt_send(struct node *node, uint64_t policy, uint64_t peer)
 {
-	if (node_may_hold(node, policy, peer, false))
+	const struct cluster_map *map = node_map_in_force(node);
+
+	if (residency_allows_peer(map, policy, peer))
 		return true;
-	node->residency.refused[RESIDENCY_REPLICATION_SEND]++;
+	if (!map_node_fenced(map, peer)) /* The counter is for the rules of policies. */
+		node->residency.refused[RESIDENCY_REPLICATION_SEND]++;
 	return false;
 }
 

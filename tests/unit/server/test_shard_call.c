@@ -78,6 +78,15 @@ static void test_rows_go_only_to_a_permitted_copy(void **state)
 	assert_int_equal(route(), 0);
 }
 
+static void test_no_rows_go_to_a_fenced_region(void **state)
+{
+	(void)state;
+	map->regions[0].state = REGION_FENCED;
+	hint.node = BERLIN;
+	for (call.timeouts = 0; call.timeouts < shard->replica_count; call.timeouts++)
+		assert_int_equal(route(), PARIS);
+}
+
 static void test_the_hint_follows_the_leader(void **state)
 {
 	(void)state;
@@ -134,6 +143,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_rows_go_only_to_a_permitted_copy, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_no_rows_go_to_a_fenced_region, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_the_hint_follows_the_leader, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_waits_double_up_to_a_limit, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_query_gives_up_on_a_silent_hint, set_up, tear_down),
