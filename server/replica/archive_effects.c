@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
+
 #define MARK_PREFIX "effects/"
 enum {
 	PREFIX_SIZE = sizeof(MARK_PREFIX) - 1,
@@ -44,15 +46,8 @@ static unsigned effect_in(const struct effect_block *block, uint64_t index)
 /* Returns NULL if out of memory. */
 static struct effect_block *append(struct archive_effects *effects, uint64_t number)
 {
-	if (effects->count == effects->capacity) {
-		const uint32_t capacity = effects->capacity == 0 ? 4 : 2 * effects->capacity;
-		struct effect_block *blocks = reallocarray(effects->blocks, capacity, sizeof(*blocks));
-
-		if (blocks == NULL)
-			return NULL;
-		effects->blocks = blocks;
-		effects->capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(effects->blocks, effects->capacity, effects->count, 1))
+		return NULL;
 	effects->blocks[effects->count] = (struct effect_block){ .number = number, .lowest_commit = UINT64_MAX };
 	return &effects->blocks[effects->count++];
 }

@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
+
 enum {
 	QUEUE_CAPACITY_MIN = 16,
 	QUEUE_CAPACITY_KEPT = 256 /* an empty queue keeps so much room: the next burst comes soon, or costs little */
@@ -153,14 +155,8 @@ void waiters_deinit(struct waiters *waiters)
 
 enum status tokens_push(struct tokens *tokens, uint64_t token)
 {
-	if (tokens->count == tokens->capacity) {
-		size_t capacity = capacity_after(tokens->capacity);
-		uint64_t *at = realloc(tokens->at, capacity * sizeof(*at));
-		if (!at)
-			return STATUS_NO_MEMORY;
-		tokens->at = at;
-		tokens->capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(tokens->at, tokens->capacity, tokens->count, 1))
+		return STATUS_NO_MEMORY;
 	tokens->at[tokens->count++] = token;
 	return STATUS_OK;
 }
@@ -173,14 +169,8 @@ void tokens_deinit(struct tokens *tokens)
 
 enum status refusals_push(struct refusals *refusals, struct refusal refusal)
 {
-	if (refusals->count == refusals->capacity) {
-		size_t capacity = capacity_after(refusals->capacity);
-		struct refusal *at = realloc(refusals->at, capacity * sizeof(*at));
-		if (!at)
-			return STATUS_NO_MEMORY;
-		refusals->at = at;
-		refusals->capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(refusals->at, refusals->capacity, refusals->count, 1))
+		return STATUS_NO_MEMORY;
 	refusals->at[refusals->count++] = refusal;
 	return STATUS_OK;
 }
@@ -266,14 +256,8 @@ void forwards_deinit(struct forwards *forwards)
 
 enum status held_push(struct held_reads *held, struct held read)
 {
-	if (held->count == held->capacity) {
-		size_t capacity = capacity_after(held->capacity);
-		struct held *at = realloc(held->at, capacity * sizeof(*at));
-		if (!at)
-			return STATUS_NO_MEMORY;
-		held->at = at;
-		held->capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(held->at, held->capacity, held->count, 1))
+		return STATUS_NO_MEMORY;
 	held->at[held->count++] = read;
 	return STATUS_OK;
 }

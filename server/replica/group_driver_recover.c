@@ -14,6 +14,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "policy/quorum.h"
 
 static uint64_t recovered_last(const struct recovered *recovered)
@@ -46,15 +47,9 @@ static void recovered_push(struct driver *driver, const struct entry *entry)
 		recovered->membership_count = 0;
 		repair_cut(driver, 1);
 	}
-	if (recovered->count == recovered->capacity) {
-		size_t capacity = recovered->capacity ? 2 * recovered->capacity : 64;
-		struct entry *entries = realloc(recovered->entries, capacity * sizeof(*entries));
-		if (!entries) {
-			recovered->status = STATUS_NO_MEMORY;
-			return;
-		}
-		recovered->entries = entries;
-		recovered->capacity = capacity;
+	if (!ARRAY_RESERVE(recovered->entries, recovered->capacity, recovered->count, 1)) {
+		recovered->status = STATUS_NO_MEMORY;
+		return;
 	}
 	recovered->entries[recovered->count++] = *entry;
 }
@@ -70,12 +65,9 @@ static enum status recovered_membership(struct recovered *recovered, uint64_t in
 {
 	struct unpacker unpacker;
 	unpack_init(&unpacker, body);
-	struct membership *memberships =
-		realloc(recovered->memberships, (recovered->membership_count + 1) * sizeof(*memberships));
-	if (!memberships)
+	if (!ARRAY_MAKE_ROOM(recovered->memberships, recovered->membership_count))
 		return STATUS_NO_MEMORY;
-	recovered->memberships = memberships;
-	struct membership *membership = &memberships[recovered->membership_count];
+	struct membership *membership = &recovered->memberships[recovered->membership_count];
 	enum status status = membership_decode(&unpacker, membership);
 	if (status != STATUS_OK || !unpack_end(&unpacker))
 		return STATUS_CORRUPT;

@@ -9,14 +9,14 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "policy/quorum.h"
 
 enum status repair_add(struct driver *driver, uint64_t index, uint64_t term)
 {
-	struct missing *missing = realloc(driver->missing, (driver->missing_count + 1) * sizeof(*missing));
-	if (!missing)
+	if (!ARRAY_MAKE_ROOM(driver->missing, driver->missing_count))
 		return STATUS_NO_MEMORY;
-	driver->missing = missing;
+	struct missing *missing = driver->missing;
 	uint32_t at = driver->missing_count;
 	for (; at > 0 && missing[at - 1].index > index; at--)
 		missing[at] = missing[at - 1];

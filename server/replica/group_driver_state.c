@@ -23,6 +23,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/large_key.h"
 #include "base/hash.h"
 
@@ -121,10 +122,9 @@ static enum status fence_keep(struct driver *driver, const struct command *comma
 	if (found < driver->fence_count)
 		fence_forget(driver, found);
 	assert(driver->fence_count < FENCES_MAX);
-	struct fence *fences = realloc(driver->fences, (driver->fence_count + 1) * sizeof(*fences));
-	if (!fences)
+	if (!ARRAY_MAKE_ROOM(driver->fences, driver->fence_count))
 		return STATUS_NO_MEMORY;
-	driver->fences = fences;
+	struct fence *fences = driver->fences;
 	bool of_prefix = !command->exact && !command->range;
 	struct buffer *prefix = of_prefix ? buffer_copy(command->key) : NULL;
 	if (of_prefix && !prefix)

@@ -3,6 +3,7 @@
  * replication/txn/outcome.h makes the decisions. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/log.h"
 #include "replication/group/hlc.h"
 #include "server/replica/group_driver_internal.h"
@@ -192,13 +193,8 @@ static bool note_partial(struct intents *intents, uint64_t version)
 	for (uint32_t i = 0; i < intents->partial_count; i++)
 		if (intents->partial[i] == version)
 			return false;
-	uint64_t *grown = intents->partial_count < PARTIAL_MAX
-				  ? realloc(intents->partial, (intents->partial_count + 1) * sizeof(*grown))
-				  : NULL;
-	if (grown != NULL) {
-		intents->partial = grown;
-		grown[intents->partial_count++] = version;
-	}
+	if (intents->partial_count < PARTIAL_MAX)
+		(void)ARRAY_APPEND(intents->partial, intents->partial_count, version);
 	return true;
 }
 

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "server/replica/group_driver_internal.h"
 
 enum { HOLD_CHECK_NS = 10 * 1000 * 1000 };
@@ -62,15 +63,8 @@ static bool add_waiter(struct driver *driver, const struct lock_waiter *waiter)
 
 	if (body != NULL && intents->waiting_bytes >= driver->options.tail_size_max)
 		return false;
-	if (intents->waiter_count == intents->waiter_capacity) {
-		const size_t capacity = intents->waiter_capacity > 0 ? 2 * intents->waiter_capacity : 16;
-		struct lock_waiter *grown = realloc(intents->waiters, capacity * sizeof(*grown));
-
-		if (grown == NULL)
-			return false;
-		intents->waiters = grown;
-		intents->waiter_capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(intents->waiters, intents->waiter_capacity, intents->waiter_count, 1))
+		return false;
 	if (intents->waiter_count == 0 || waiter->until_ns < intents->wait_until_ns)
 		intents->wait_until_ns = waiter->until_ns;
 	intents->waiters[intents->waiter_count++] = *waiter;

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "server/replica/group_driver_internal.h"
 
 #define MARK_PREFIX "move/"
@@ -61,12 +62,9 @@ static struct move_mark *find_or_add_mark(struct move_marks *marks, uint64_t ope
 
 	if (mark != NULL)
 		return mark;
-	mark = realloc(marks->at, (marks->count + 1) * sizeof(*mark));
-	if (mark == NULL)
+	if (!ARRAY_APPEND(marks->at, marks->count, (struct move_mark){ .operation = operation, .source = source }))
 		return NULL;
-	marks->at = mark;
-	mark[marks->count] = (struct move_mark){ .operation = operation, .source = source };
-	return &mark[marks->count++];
+	return &marks->at[marks->count - 1];
 }
 
 /* The proposer's map shows that these operations have ended. Every later command that is applied comes from a map at

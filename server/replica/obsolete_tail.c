@@ -2,29 +2,20 @@
  * may have applied them, and a snapshot may replace them before they are replayed. Reads the disk on the event loop. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "server/replica/group_driver_internal.h"
 #include "wire/command_keys.h"
 
 struct written_keys {
 	uint64_t *hashes;
-	size_t count, capacity;
+	size_t count;
 };
 
 /* Returns true if the engine has the key, or if memory runs out. */
 static bool add_key(struct driver *driver, struct written_keys *keys, struct bytes key)
 {
-	if (keys->count == keys->capacity) {
-		const size_t capacity = keys->capacity == 0 ? 256 : 2 * keys->capacity;
-		uint64_t *grown = realloc(keys->hashes, capacity * sizeof(*grown));
-
-		if (grown == NULL)
-			return true;
-		keys->hashes = grown;
-		keys->capacity = capacity;
-	}
-	keys->hashes[keys->count++] = hash64(key);
-	return obsolete_put_replaces(driver, key);
+	return !ARRAY_APPEND(keys->hashes, keys->count, hash64(key)) || obsolete_put_replaces(driver, key);
 }
 
 static bool add_command(struct driver *driver, struct written_keys *keys, const struct command *command)

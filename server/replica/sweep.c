@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "policy/subject.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/row_reader.h"
@@ -81,13 +82,7 @@ static struct sweep *find_sweep(const struct sweeps *sweeps, uint64_t operation,
 
 static bool add_sweep(struct sweeps *sweeps, struct sweep sweep)
 {
-	struct sweep *grown = realloc(sweeps->at, (sweeps->count + 1) * sizeof(*grown));
-
-	if (grown == NULL)
-		return false;
-	sweeps->at = grown;
-	sweeps->at[sweeps->count++] = sweep;
-	return true;
+	return ARRAY_APPEND(sweeps->at, sweeps->count, sweep);
 }
 
 /* Drops the command's own operation, whose mark is about to be replaced, and those that have ended. A late step of an

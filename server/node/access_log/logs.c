@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "server/metrics/metrics.h"
 #include "server/node/access_log/internal.h"
 
@@ -30,12 +31,10 @@ struct policy_log *logs_find(const struct access_logs *logs, uint64_t policy)
 static struct policy_log *add_log(struct node *node, uint64_t policy)
 {
 	struct access_logs *logs = node->access_logs;
-	struct policy_log **grown = realloc(logs->logs, (logs->count + 1) * sizeof(struct policy_log *));
 	struct policy_log *log = calloc(1, sizeof(*log));
 
-	if (grown != NULL)
-		logs->logs = grown;
-	if (grown == NULL || log == NULL || (log->store = log_store_new(node->data, policy)) == NULL) {
+	if (log == NULL || !ARRAY_MAKE_ROOM(logs->logs, logs->count) ||
+		(log->store = log_store_new(node->data, policy)) == NULL) {
 		free(log);
 		return NULL;
 	}
@@ -45,8 +44,9 @@ static struct policy_log *add_log(struct node *node, uint64_t policy)
 	log->state = LOG_OFF;
 	list_init(&log->chunks);
 	const uint32_t position = position_of(logs, policy);
-	memmove(grown + position + 1, grown + position, (logs->count++ - position) * sizeof(struct policy_log *));
-	grown[position] = log;
+	memmove(logs->logs + position + 1, logs->logs + position,
+		(logs->count++ - position) * sizeof(struct policy_log *));
+	logs->logs[position] = log;
 	return log;
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "server/node/backup/capture_internal.h"
 #include "server/node/backup/ledger.h"
 #include "server/node/backup/rules_archive.h"
@@ -100,15 +101,9 @@ void capture_upload_add(struct capture_upload *segment, const struct backup_reco
 	const size_t room = BACKUP_RECORD_HEAD_MAX + record->key.size + record->value.size;
 	struct packer packer;
 
-	if (segment->records_size + room > segment->records_capacity) {
-		const size_t capacity = 2 * segment->records_size + room;
-		uint8_t *grown = realloc(segment->records, capacity);
-
-		segment->records_lost |= grown == NULL;
-		if (grown == NULL)
-			return;
-		segment->records = grown;
-		segment->records_capacity = capacity;
+	if (!ARRAY_RESERVE(segment->records, segment->records_capacity, segment->records_size, room)) {
+		segment->records_lost = true;
+		return;
 	}
 	pack_init(&packer, segment->records + segment->records_size, room);
 	backup_record_encode(record, &packer);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "policy/ledger_backup.h"
 #include "policy/ledger_restore.h"
 #include "server/node/backup/control.h"
@@ -31,14 +32,8 @@ static struct backup_recorded *slot_for(struct node *node, const struct backup_r
 	while (at < control->recorded_count && map_policy_find(map, control->recorded[at].policy) != NULL &&
 		backup_target_find(&map->backup, control->recorded[at].target) != NULL)
 		at++;
-	if (at == control->recorded_count) {
-		struct backup_recorded *grown = realloc(control->recorded, (at + 1) * sizeof(*grown));
-
-		if (grown == NULL)
-			return NULL;
-		control->recorded = grown;
-		control->recorded_count++;
-	}
+	if (at == control->recorded_count && !ARRAY_APPEND(control->recorded, control->recorded_count, *wanted))
+		return NULL;
 	control->recorded[at] = *wanted;
 	return &control->recorded[at];
 }

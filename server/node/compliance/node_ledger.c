@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/buffer.h"
 #include "base/log.h"
 #include "server/node/compliance/ledger_head.h"
@@ -48,7 +49,7 @@ struct recorded_region {
 struct node_ledger {
 	struct ledger *ledger;
 	struct recorded_replica *replicas;
-	uint32_t replica_count, replica_capacity;
+	uint32_t replica_count;
 	struct recorded_policy *policies; /* Includes deleted policies, so the map's limit does not bound it. */
 	uint32_t policy_count;
 	struct recorded_region regions[MAP_REGIONS_MAX];
@@ -74,15 +75,8 @@ static struct recorded_replica *replica_find(struct node_ledger *ledger, uint64_
 
 static bool replica_add(struct node_ledger *ledger, const struct ledger_record *record)
 {
-	if (ledger->replica_count == ledger->replica_capacity) {
-		uint32_t capacity = ledger->replica_capacity == 0 ? 64 : 2 * ledger->replica_capacity;
-		struct recorded_replica *grown = realloc(ledger->replicas, capacity * sizeof(*grown));
-
-		if (grown == NULL)
-			return false;
-		ledger->replicas = grown;
-		ledger->replica_capacity = capacity;
-	}
+	if (!ARRAY_MAKE_ROOM(ledger->replicas, ledger->replica_count))
+		return false;
 	ledger->replicas[ledger->replica_count++] = (struct recorded_replica){ .group = record->shard,
 		.replica = record->replica,
 		.policy = record->policy,
@@ -113,11 +107,8 @@ static bool policy_note(struct node_ledger *ledger, const struct ledger_record *
 	struct unpacker unpacker;
 
 	if (policy == NULL) {
-		struct recorded_policy *grown = realloc(ledger->policies, (ledger->policy_count + 1) * sizeof(*grown));
-
-		if (grown == NULL)
+		if (!ARRAY_MAKE_ROOM(ledger->policies, ledger->policy_count))
 			return false;
-		ledger->policies = grown;
 		policy = &ledger->policies[ledger->policy_count++];
 		policy->id = record->policy;
 	}
@@ -686,12 +677,7 @@ static struct keys_recorded *unused_keys_slot(const struct node *node, struct ke
 		if (told->at[i].sequence == 0 || operation == NULL || operation->state != OPERATION_RUNNING)
 			return &told->at[i];
 	}
-	struct keys_recorded *grown = realloc(told->at, (told->count + 1) * sizeof(*grown));
-	if (grown == NULL)
-		return NULL;
-	told->at = grown;
-	grown[told->count] = (struct keys_recorded){ 0 };
-	return &grown[told->count++];
+	return ARRAY_APPEND(told->at, told->count, (struct keys_recorded){ 0 }) ? &told->at[told->count - 1] : NULL;
 }
 
 enum status node_ledger_append(struct node *node, const struct policy *rules, struct ledger_record *record)

@@ -1,6 +1,7 @@
 /* Creates, schedules and ends runners; see runner.h. A runner without work is in no list and sets no timer. */
 #include "server/node/directory/runner.h"
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "server/metrics/metrics.h"
 #include "server/node/backup/exclusions.h"
@@ -36,11 +37,8 @@ static void index_bindings(struct subject_jobs *jobs, const struct cluster_map *
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		if (map->bindings[i].subject == SUBJECT_NONE)
 			continue;
-		uint32_t *grown = realloc(jobs->bindings, (jobs->binding_count + 1) * sizeof(*grown));
-		if (grown == NULL)
+		if (!ARRAY_APPEND(jobs->bindings, jobs->binding_count, i))
 			return; /* The next call tries again. */
-		jobs->bindings = grown;
-		grown[jobs->binding_count++] = i;
 	}
 	jobs->map_epoch = map->epoch;
 }

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "server/node/node_internal.h"
 #include "server/replica/archive_marks.h"
 #include "wire/command_copy.h"
@@ -66,15 +67,7 @@ void copy_link_clear(struct copy_link *link, struct moves *moves)
 
 static bool reserve(struct packer *packer, size_t size)
 {
-	if (packer->capacity - packer->size >= size)
-		return true;
-	size_t capacity = packer->size + (size > packer->size ? size : packer->size);
-	uint8_t *data = realloc(packer->data, capacity);
-	if (data == NULL)
-		return false;
-	packer->data = data;
-	packer->capacity = capacity;
-	return true;
+	return ARRAY_RESERVE(packer->data, packer->capacity, packer->size, size);
 }
 
 static struct copy_batch *batch_with_room(struct copy_link *link, uint64_t round, uint64_t position, size_t size)

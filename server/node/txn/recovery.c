@@ -2,6 +2,7 @@
  * versions, so they may go to any place. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/time_units.h"
 #include "server/node/node_internal.h"
 
@@ -37,15 +38,8 @@ static void collect(void *arg, uint64_t shard, uint8_t kind, const struct txn_it
 {
 	struct questions *questions = arg;
 
-	if (questions->count == questions->capacity) {
-		const size_t capacity = questions->capacity > 0 ? 2 * questions->capacity : 64;
-		struct question *grown = realloc(questions->at, capacity * sizeof(*grown));
-
-		if (grown == NULL)
-			return;
-		questions->at = grown;
-		questions->capacity = capacity;
-	}
+	if (!ARRAY_RESERVE(questions->at, questions->capacity, questions->count, 1))
+		return;
 	questions->at[questions->count] = (struct question){ shard, questions->count, *item, kind };
 	questions->count++;
 }
