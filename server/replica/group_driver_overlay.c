@@ -1,18 +1,23 @@
 /* server/group_driver_overlay.c: see server/group_driver_overlay.h. */
 #include "server/replica/group_driver_overlay.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 #include "base/hash.h"
 
+enum { KEYS_MIN = 4 };
+
 enum status overlay_init(struct overlay *overlay, size_t keys_max)
 {
-	size_t capacity = 8;
-	while (capacity < 2 * keys_max)
-		capacity *= 2;
-	*overlay = (struct overlay){ .at = calloc(capacity, sizeof(struct overlay_slot)), .capacity = capacity };
-	return overlay->at ? STATUS_OK : STATUS_NO_MEMORY;
+	/* As many keys as the index takes, so that its assertion guards them too. */
+	const uint32_t count = hash_index_slots(keys_max > KEYS_MIN ? (uint32_t)keys_max : KEYS_MIN) / 2;
+
+	*overlay = (struct overlay){ .at = malloc(count * (sizeof(*overlay->at) + 2 * sizeof(uint32_t))) };
+	if (!overlay->at)
+		return STATUS_NO_MEMORY;
+	overlay->by_key.slots = (uint32_t *)(overlay->at + count);
+	hash_index_reset(&overlay->by_key, count);
+	return STATUS_OK;
 }
 
 void overlay_deinit(struct overlay *overlay)
@@ -21,36 +26,31 @@ void overlay_deinit(struct overlay *overlay)
 	*overlay = (struct overlay){ 0 };
 }
 
-/* The key's slot, or the free one where it would go. There is always a free one. */
-static struct overlay_slot *probe(const struct overlay *overlay, struct bytes key, uint64_t hash)
+static struct overlay_slot *find(const struct overlay *overlay, struct bytes key, uint64_t hash)
 {
-	size_t mask = overlay->capacity - 1;
-	for (size_t i = hash & mask;; i = (i + 1) & mask) {
-		struct overlay_slot *slot = &overlay->at[i];
-		if (!slot->used)
-			return slot;
-		if (slot->hash == hash && bytes_equal(slot->key, key))
-			return slot;
+	HASH_INDEX_EACH(at, &overlay->by_key, hash)
+	{
+		if (overlay->at[at].hash == hash && bytes_equal(overlay->at[at].key, key))
+			return &overlay->at[at];
 	}
+	return NULL;
 }
 
 void overlay_set(struct overlay *overlay, struct bytes key, struct key_state state)
 {
-	uint64_t hash = hash64(key);
-	struct overlay_slot *slot = probe(overlay, key, hash);
-	if (!slot->used) {
-		overlay->count++;
-		assert(2 * overlay->count <= overlay->capacity);
+	const uint64_t hash = hash64(key);
+	struct overlay_slot *slot = find(overlay, key, hash);
+	if (!slot) {
+		slot = &overlay->at[overlay->by_key.count];
+		hash_index_add(&overlay->by_key, hash, overlay->by_key.count);
 	}
-	*slot = (struct overlay_slot){ .key = key, .hash = hash, .state = state, .used = true };
+	*slot = (struct overlay_slot){ .key = key, .hash = hash, .state = state };
 }
 
 bool overlay_find(const struct overlay *overlay, struct bytes key, struct key_state *state)
 {
-	if (overlay->count == 0)
-		return false;
-	const struct overlay_slot *slot = probe(overlay, key, hash64(key));
-	if (slot->used)
+	const struct overlay_slot *slot = overlay->by_key.count > 0 ? find(overlay, key, hash64(key)) : NULL;
+	if (slot)
 		*state = slot->state;
-	return slot->used;
+	return slot != NULL;
 }

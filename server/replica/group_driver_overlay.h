@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "base/bytes.h"
+#include "base/hash_index.h"
 #include "base/status.h"
 
 /* What a key has at some point of the log. */
@@ -18,11 +19,10 @@ struct overlay_slot {
 	struct bytes key;
 	uint64_t hash;
 	struct key_state state;
-	bool used;
 };
 struct overlay {
-	struct overlay_slot *at; /* open addressing; capacity is a power of two, at least twice the count */
-	size_t count, capacity;
+	struct overlay_slot *at; /* One allocation with the slots of the index. */
+	struct hash_index by_key;
 };
 
 enum status overlay_init(struct overlay *overlay, size_t keys_max) MUST;

@@ -9,6 +9,7 @@
 #ifndef DOMICILE_SERVER_REPLICA_INTENTS_INTERNAL_H
 #define DOMICILE_SERVER_REPLICA_INTENTS_INTERNAL_H
 
+#include "base/hash_table.h"
 #include "base/list.h"
 #include "replication/txn/outcome.h"
 #include "server/replica/group_driver_queue.h"
@@ -18,18 +19,8 @@
 #define TOKEN_TXN_MAINTAIN (UINT64_MAX - 1)
 #define TOKEN_TXN_PREVENT  (UINT64_MAX - 2)
 
-/* A hash table with chaining, whose links live in their owners. */
-struct chain_link {
-	struct chain_link *next, **previous;
-	uint64_t hash;
-};
-struct chain_table {
-	struct chain_link **buckets;
-	size_t size, count; /* `size` is 0 or a power of two. */
-};
-
 struct txn_record {
-	struct chain_link by_id;
+	struct hash_link by_id;
 	struct list link; /* In `open` while it has pieces, and otherwise in `closed`. */
 	struct list pieces;
 	struct txn_id id;
@@ -44,14 +35,14 @@ struct txn_record {
 };
 
 struct txn_lock {
-	struct chain_link by_key;
+	struct hash_link by_key;
 	struct bytes key;
 	struct txn_piece *piece;
 	bool exclusive;
 };
 
 struct txn_piece {
-	struct chain_link by_number;
+	struct hash_link by_number;
 	struct list link; /* In its record. */
 	struct txn_record *record;
 	struct buffer *body; /* Of the PREPARE or LOCK. The next two fields and the locks borrow from it. */
@@ -67,7 +58,7 @@ struct txn_piece {
 
 struct intent_table {
 	struct txn_admission admission;
-	struct chain_table records, pieces, locks;
+	struct hash_table records, pieces, locks;
 	struct list open, closed;
 	uint64_t bytes;	     /* Of the pieces' bodies and the records' lists. */
 	uint64_t tombstones; /* Records with TXN_ABORTED. */

@@ -13,57 +13,8 @@
 #include "server/replica/group_driver_internal.h"
 #include "wire/txn.h"
 
-enum { PREFIX_SIZE = 4, RECORD_KEY_SIZE = PREFIX_SIZE + 16, PIECE_KEY_SIZE = RECORD_KEY_SIZE + 2, BUCKETS_MIN = 64 };
+enum { PREFIX_SIZE = 4, RECORD_KEY_SIZE = PREFIX_SIZE + 16, PIECE_KEY_SIZE = RECORD_KEY_SIZE + 2 };
 static const char prefix[] = "txn/";
-
-/* --- hash tables -------------------------------------------------------------------------------------------- */
-
-static void chain_insert(struct chain_table *table, struct chain_link *link, uint64_t hash)
-{
-	struct chain_link **bucket = &table->buckets[hash & (table->size - 1)];
-
-	*link = (struct chain_link){ .next = *bucket, .previous = bucket, .hash = hash };
-	if (link->next != NULL)
-		link->next->previous = &link->next;
-	*bucket = link;
-	table->count++;
-}
-
-/* Makes room for `more` links. False: out of memory. */
-static bool chain_reserve(struct chain_table *table, size_t more)
-{
-	struct chain_table grown = { .size = table->size > 0 ? table->size : BUCKETS_MIN };
-
-	while (grown.size < table->count + more)
-		grown.size *= 2;
-	if (grown.size == table->size)
-		return true;
-	grown.buckets = calloc(grown.size, sizeof(struct chain_link *));
-	if (grown.buckets == NULL)
-		return false;
-	for (size_t i = 0; i < table->size; i++) {
-		for (struct chain_link *link = table->buckets[i], *next; link != NULL; link = next) {
-			next = link->next;
-			chain_insert(&grown, link, link->hash);
-		}
-	}
-	free(table->buckets);
-	*table = grown;
-	return true;
-}
-
-static void chain_remove(struct chain_table *table, const struct chain_link *link)
-{
-	*link->previous = link->next;
-	if (link->next != NULL)
-		link->next->previous = link->previous;
-	table->count--;
-}
-
-static struct chain_link *chain_bucket(const struct chain_table *table, uint64_t hash)
-{
-	return table->count > 0 ? table->buckets[hash & (table->size - 1)] : NULL;
-}
 
 /* Seeded, because clients choose both keys and IDs. */
 static uint64_t hash_of(const struct driver *driver, struct bytes bytes)
@@ -120,7 +71,8 @@ struct txn_record *txn_record_find(const struct driver *driver, struct txn_id id
 	if (driver->intents.table == NULL)
 		return NULL;
 	const uint64_t hash = hash_of(driver, bytes_of(&id, sizeof(id)));
-	for (struct chain_link *link = chain_bucket(&driver->intents.table->records, hash); link; link = link->next) {
+	for (struct hash_link *link = hash_table_find(&driver->intents.table->records, hash); link;
+		link = hash_table_find_next(link)) {
 		struct txn_record *record = LIST_ENTRY(link, struct txn_record, by_id);
 
 		if (txn_id_equal(record->id, id))
@@ -131,7 +83,7 @@ struct txn_record *txn_record_find(const struct driver *driver, struct txn_id id
 
 struct txn_record *txn_record_add(struct driver *driver, const struct txn_step *step)
 {
-	if (intents_make_table(driver) != STATUS_OK || !chain_reserve(&driver->intents.table->records, 1))
+	if (intents_make_table(driver) != STATUS_OK || !hash_table_reserve(&driver->intents.table->records, 1))
 		return NULL;
 	struct txn_record *record = malloc(sizeof(*record) + step->list.size);
 	if (record == NULL)
@@ -148,7 +100,7 @@ struct txn_record *txn_record_add(struct driver *driver, const struct txn_step *
 	count_memory(driver, record_memory(record), 0);
 	list_init(&record->pieces);
 	list_push_back(&driver->intents.table->closed, &record->link);
-	chain_insert(&driver->intents.table->records, &record->by_id,
+	hash_table_add(&driver->intents.table->records, &record->by_id,
 		hash_of(driver, bytes_of(&record->id, sizeof(record->id))));
 	return record;
 }
@@ -190,7 +142,7 @@ void txn_record_remove(struct driver *driver, struct engine_batch *batch, struct
 	table->tombstones -= record->standing.outcome == TXN_ABORTED;
 	table->bytes -= record->list_size;
 	count_memory(driver, 0, record_memory(record));
-	chain_remove(&table->records, &record->by_id);
+	hash_table_remove(&table->records, &record->by_id);
 	list_remove(&record->link);
 	free(record->votes);
 	free(record);
@@ -210,7 +162,8 @@ struct txn_piece *txn_piece_find(const struct driver *driver, const struct txn_s
 	if (driver->intents.table == NULL)
 		return NULL;
 	const uint64_t hash = piece_hash(driver, step);
-	for (struct chain_link *link = chain_bucket(&driver->intents.table->pieces, hash); link; link = link->next) {
+	for (struct hash_link *link = hash_table_find(&driver->intents.table->pieces, hash); link;
+		link = hash_table_find_next(link)) {
 		struct txn_piece *piece = LIST_ENTRY(link, struct txn_piece, by_number);
 
 		if (txn_id_equal(piece->step.id, step->id) && piece->step.piece == step->piece)
@@ -225,7 +178,7 @@ static void lock_add(struct driver *driver, struct txn_piece *piece, struct byte
 
 	*lock = (struct txn_lock){ .key = key, .piece = piece, .exclusive = exclusive };
 	piece->writes = piece->writes || exclusive;
-	chain_insert(&driver->intents.table->locks, &lock->by_key, hash_of(driver, key));
+	hash_table_add(&driver->intents.table->locks, &lock->by_key, hash_of(driver, key));
 }
 
 /* A subject's marker is locked too, so that the subject is neither moved nor erased before the piece is resolved. */
@@ -268,7 +221,7 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	if (record == NULL)
 		record = txn_record_add(driver, &step);
 	struct intent_table *table = driver->intents.table;
-	if (record == NULL || !chain_reserve(&table->pieces, 1) || !chain_reserve(&table->locks, lock_count))
+	if (record == NULL || !hash_table_reserve(&table->pieces, 1) || !hash_table_reserve(&table->locks, lock_count))
 		return STATUS_NO_MEMORY;
 	struct txn_piece *piece = malloc(sizeof(*piece) + lock_count * sizeof(struct txn_lock));
 	if (piece == NULL)
@@ -278,7 +231,7 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	};
 	piece->index = driver->applied;
 	lock_keys(driver, piece);
-	chain_insert(&table->pieces, &piece->by_number, piece_hash(driver, &step));
+	hash_table_add(&table->pieces, &piece->by_number, piece_hash(driver, &step));
 	list_push_back(&record->pieces, &piece->link);
 	table->bytes += body->size;
 	count_memory(driver, piece_memory(piece), 0);
@@ -307,8 +260,8 @@ void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct 
 	if (piece->expiry_us != 0 && piece->expiry_us < driver->expiring.next_us)
 		driver->expiring.next_us = piece->expiry_us;
 	for (uint32_t i = 0; i < piece->lock_count; i++)
-		chain_remove(&table->locks, &piece->locks[i].by_key);
-	chain_remove(&table->pieces, &piece->by_number);
+		hash_table_remove(&table->locks, &piece->locks[i].by_key);
+	hash_table_remove(&table->pieces, &piece->by_number);
 	list_remove(&piece->link);
 	table->bytes -= piece->body->size;
 	count_memory(driver, 0, piece_memory(piece));
@@ -323,12 +276,12 @@ void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct 
 		txn_record_remove(driver, batch, record);
 }
 
-static struct txn_lock *lock_from(struct chain_link *link, uint64_t hash, struct bytes key)
+static struct txn_lock *lock_from(struct hash_link *link, struct bytes key)
 {
-	for (; link != NULL; link = link->next) {
+	for (; link != NULL; link = hash_table_find_next(link)) {
 		struct txn_lock *lock = LIST_ENTRY(link, struct txn_lock, by_key);
 
-		if (link->hash == hash && bytes_equal(lock->key, key))
+		if (bytes_equal(lock->key, key))
 			return lock;
 	}
 	return NULL;
@@ -338,13 +291,12 @@ struct txn_lock *txn_lock_first(const struct driver *driver, struct bytes key)
 {
 	if (driver->intents.table == NULL || driver->intents.table->locks.count == 0)
 		return NULL;
-	const uint64_t hash = hash_of(driver, key);
-	return lock_from(chain_bucket(&driver->intents.table->locks, hash), hash, key);
+	return lock_from(hash_table_find(&driver->intents.table->locks, hash_of(driver, key)), key);
 }
 
 struct txn_lock *txn_lock_next(const struct txn_lock *lock)
 {
-	return lock_from(lock->by_key.next, lock->by_key.hash, lock->key);
+	return lock_from(hash_table_find_next(&lock->by_key), lock->key);
 }
 
 /* --- the table ---------------------------------------------------------------------------------------------- */
@@ -367,19 +319,17 @@ void intents_forget(struct driver *driver)
 
 	if (table == NULL)
 		return;
-	for (size_t i = 0; i < table->pieces.size; i++) {
-		for (struct chain_link *link = table->pieces.buckets[i], *next; link != NULL; link = next) {
-			next = link->next;
-			txn_piece_remove(driver, NULL, LIST_ENTRY(link, struct txn_piece, by_number));
-		}
+	HASH_TABLE_EACH_SAFE(link, &table->pieces)
+	{
+		txn_piece_remove(driver, NULL, LIST_ENTRY(link, struct txn_piece, by_number));
 	}
 	LIST_EACH_SAFE(link, &table->closed)
 	{
 		txn_record_remove(driver, NULL, LIST_ENTRY(link, struct txn_record, link));
 	}
-	free(table->records.buckets);
-	free(table->pieces.buckets);
-	free(table->locks.buckets);
+	hash_table_deinit(&table->records);
+	hash_table_deinit(&table->pieces);
+	hash_table_deinit(&table->locks);
 	free(table);
 	driver->intents.table = NULL;
 }

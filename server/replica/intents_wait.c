@@ -46,12 +46,11 @@ bool driver_any_lock(const struct driver *driver, bool (*matches)(const void *ar
 {
 	if (driver->intents.table == NULL)
 		return false;
-	const struct chain_table *locks = &driver->intents.table->locks;
-
-	for (size_t i = 0; i < locks->size; i++)
-		for (const struct chain_link *link = locks->buckets[i]; link != NULL; link = link->next)
-			if (matches(arg, ((const struct txn_lock *)link)->key)) /* `by_key` is the first member. */
-				return true;
+	HASH_TABLE_EACH_SAFE(link, &driver->intents.table->locks)
+	{
+		if (matches(arg, LIST_ENTRY(link, struct txn_lock, by_key)->key))
+			return true;
+	}
 	return false;
 }
 

@@ -1,4 +1,4 @@
-/* See upload_tracker.h. A tracked key costs 40 bytes; only queued keys are kept in full. */
+/* See upload_tracker.h. A tracked key costs 48 bytes; only queued keys are kept in full. */
 #include "server/replica/upload_tracker.h"
 
 #include "base/hash.h"
@@ -6,11 +6,11 @@
 #include "server/replica/group_driver_internal.h"
 #include "wire/large.h"
 
-enum { BUCKETS_MIN = 16, COPIES_ON_DISK = 3 };
+enum { COPIES_ON_DISK = 3 };
 
 struct tracked_key {
-	struct tracked_key *next, *next_queued;
-	uint64_t hash;
+	struct hash_link by_hash;
+	struct tracked_key *next_queued;
 	struct buffer *key; /* NULL unless it is queued. */
 };
 
@@ -28,45 +28,22 @@ struct bytes upload_index_prefix(void)
 
 void upload_tracker_reset(struct upload_tracker *tracker, bool active)
 {
-	for (uint32_t i = 0; i < tracker->bucket_count; i++) {
-		for (struct tracked_key *tracked; (tracked = tracker->buckets[i]) != NULL;) {
-			tracker->buckets[i] = tracked->next;
-			buffer_unref(tracked->key);
-			free(tracked);
-		}
+	HASH_TABLE_EACH_SAFE(link, &tracker->keys)
+	{
+		struct tracked_key *tracked = LIST_ENTRY(link, struct tracked_key, by_hash);
+
+		buffer_unref(tracked->key);
+		free(tracked);
 	}
-	free((void *)tracker->buckets);
+	hash_table_deinit(&tracker->keys);
 	*tracker = (struct upload_tracker){ .needed = tracker->needed, .active = active };
 }
 
-/* Where the entry is linked, or would be. */
-static struct tracked_key **find(const struct upload_tracker *tracker, uint64_t hash)
+static struct tracked_key *find(const struct upload_tracker *tracker, struct bytes key)
 {
-	struct tracked_key **at = &tracker->buckets[hash % tracker->bucket_count];
+	struct hash_link *link = tracker->keys.count > 0 ? hash_table_find(&tracker->keys, hash64(key)) : NULL;
 
-	while (*at != NULL && (*at)->hash != hash)
-		at = &(*at)->next;
-	return at;
-}
-
-/* Without memory the chains get longer. */
-static void grow(struct upload_tracker *tracker)
-{
-	const uint32_t count = tracker->bucket_count == 0 ? BUCKETS_MIN : 2 * tracker->bucket_count;
-	struct tracked_key **buckets = (struct tracked_key **)calloc(count, sizeof(struct tracked_key *));
-
-	if (buckets == NULL)
-		return;
-	for (uint32_t i = 0; i < tracker->bucket_count; i++) {
-		for (struct tracked_key *tracked; (tracked = tracker->buckets[i]) != NULL;) {
-			tracker->buckets[i] = tracked->next;
-			tracked->next = buckets[tracked->hash % count];
-			buckets[tracked->hash % count] = tracked;
-		}
-	}
-	free((void *)tracker->buckets);
-	tracker->buckets = buckets;
-	tracker->bucket_count = count;
+	return link != NULL ? LIST_ENTRY(link, struct tracked_key, by_hash) : NULL;
 }
 
 static void enqueue(struct upload_tracker *tracker, struct tracked_key *tracked, struct bytes owner)
@@ -87,17 +64,12 @@ static void enqueue(struct upload_tracker *tracker, struct tracked_key *tracked,
 
 void upload_tracker_add(struct upload_tracker *tracker, struct bytes owner)
 {
-	const uint64_t hash = hash64(owner);
+	struct tracked_key *tracked = find(tracker, owner);
 
-	if (tracker->count >= tracker->bucket_count)
-		grow(tracker);
-	struct tracked_key **at = tracker->buckets != NULL ? find(tracker, hash) : NULL;
-	if (at != NULL && *at == NULL && (*at = calloc(1, sizeof(**at))) != NULL) {
-		(*at)->hash = hash;
-		tracker->count++;
-	}
-	if (at != NULL && *at != NULL)
-		enqueue(tracker, *at, owner);
+	if (tracked == NULL && hash_table_reserve(&tracker->keys, 1) && (tracked = calloc(1, sizeof(*tracked))) != NULL)
+		hash_table_add(&tracker->keys, &tracked->by_hash, hash64(owner));
+	if (tracked != NULL)
+		enqueue(tracker, tracked, owner);
 	else
 		tracker->missed = true;
 }
@@ -122,8 +94,8 @@ void upload_tracker_written(struct upload_tracker *tracker, struct bytes key, bo
 		upload_tracker_note_size(tracker, ((uint64_t)chunk.index + 1) * LARGE_CHUNK_SIZE);
 	tracker->key_writes += row == LARGE_ROW_NONE;
 	tracker->needed = tracker->needed || row == LARGE_ROW_UPLOAD;
-	if (row == LARGE_ROW_NONE && tracker->count > 0) {
-		struct tracked_key *tracked = *find(tracker, hash64(key));
+	if (row == LARGE_ROW_NONE && tracker->keys.count > 0) {
+		struct tracked_key *tracked = find(tracker, key);
 
 		if (tracked != NULL)
 			enqueue(tracker, tracked, key);
@@ -147,12 +119,10 @@ struct buffer *upload_tracker_take(struct upload_tracker *tracker)
 
 void upload_tracker_forget(struct upload_tracker *tracker, struct bytes owner)
 {
-	struct tracked_key **at = tracker->count > 0 ? find(tracker, hash64(owner)) : NULL;
-	struct tracked_key *tracked = at != NULL ? *at : NULL;
+	struct tracked_key *tracked = find(tracker, owner);
 
 	if (tracked == NULL || tracked->key != NULL)
 		return;
-	*at = tracked->next;
-	tracker->count--;
+	hash_table_remove(&tracker->keys, &tracked->by_hash);
 	free(tracked);
 }

@@ -5,7 +5,7 @@
 #define DOMICILE_SERVER_REPLICA_UPLOAD_TRACKER_H
 
 #include "base/buffer.h"
-#include "base/list.h"
+#include "base/hash_table.h"
 
 /* The time under which the expiry index lists upload rows. It is later than any expiry time. */
 #define UPLOAD_INDEX_US ((uint64_t)1 << 63)
@@ -16,9 +16,9 @@ struct tracked_key;
 struct upload_tracker {
 	bool needed; /* The engine has had an upload row since it was loaded. Kept on every replica. */
 	bool active;
-	bool missed;		      /* A key could not be tracked or queued, so all uploads must be listed again. */
-	struct tracked_key **buckets; /* By hash: every key that has an upload row, once they have been listed. */
-	uint32_t bucket_count, count;
+	bool missed; /* A key could not be tracked or queued, so all uploads must be listed again. */
+	struct hash_table
+		keys; /* Every key that has an upload row, once they have been listed. Only its hash is compared. */
 	struct tracked_key *first, *last; /* The queue. */
 	uint32_t queued;
 	uint64_t largest;    /* Bytes of the largest value or upload that this leader has seen. */

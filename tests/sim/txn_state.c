@@ -19,19 +19,19 @@ static uint64_t hash_record(const struct txn_record *record)
 		has_version ? standing->version : 0);
 }
 
-static uint64_t digest_record(const struct chain_link *link)
+static uint64_t digest_record(const struct hash_link *link)
 {
 	return hash_record(LIST_ENTRY(link, const struct txn_record, by_id));
 }
 
-static uint64_t digest_piece(const struct chain_link *link)
+static uint64_t digest_piece(const struct hash_link *link)
 {
 	const struct txn_piece *piece = LIST_ENTRY(link, const struct txn_piece, by_number);
 
 	return HASH_FIELDS(hash64(buffer_bytes(piece->body)), piece->version, piece->writes);
 }
 
-static uint64_t digest_lock(const struct chain_link *link)
+static uint64_t digest_lock(const struct hash_link *link)
 {
 	const struct txn_lock *lock = LIST_ENTRY(link, const struct txn_lock, by_key);
 	const struct txn_step *holder = &lock->piece->step;
@@ -39,13 +39,14 @@ static uint64_t digest_lock(const struct chain_link *link)
 	return HASH_FIELDS(hash64(lock->key), holder->id.high, holder->id.low, holder->piece, lock->exclusive);
 }
 
-static uint64_t digest_all(const struct chain_table *table, uint64_t digest(const struct chain_link *link))
+static uint64_t digest_all(const struct hash_table *table, uint64_t digest(const struct hash_link *link))
 {
 	uint64_t sum = 0;
 
-	for (size_t i = 0; table->count > 0 && i < table->size; i++)
-		for (const struct chain_link *link = table->buckets[i]; link != NULL; link = link->next)
-			sum += digest(link);
+	HASH_TABLE_EACH_SAFE(link, table)
+	{
+		sum += digest(link);
+	}
 	return sum;
 }
 

@@ -20,6 +20,7 @@
 #include "server/node/backup/restore_fence.h"
 
 #include "base/array.h"
+#include "base/hash_index.h"
 #include "base/large_key.h"
 #include "server/node/backup/backup.h"
 #include "server/node/compliance/erase_search.h"
@@ -28,7 +29,7 @@
 #include "wire/command_keys.h"
 #include "wire/txn.h"
 
-enum { TICKETS_MAX = 1024, SHAPES_MAX = 256, SLOTS = 2 * RESTORE_FENCE_NAMES_MAX };
+enum { TICKETS_MAX = 1024, SHAPES_MAX = 256 };
 #define TICKET_IDLE_NS (UINT64_C(600) * 1000000000)
 
 struct leadership {
@@ -46,7 +47,13 @@ struct ticket {
 
 struct note {
 	struct hash128 hash;
-	uint64_t sequence; /* Of its latest noting; 0 in a free slot. */
+	uint64_t sequence; /* Of its latest noting. */
+};
+
+struct notes {
+	struct hash_index by_hash; /* Its count is that of the notes. */
+	uint32_t slots[2 * RESTORE_FENCE_NAMES_MAX];
+	struct note at[RESTORE_FENCE_NAMES_MAX];
 };
 
 /* One way in which notes hash a key: all of it, a prefix, or its subject. */
@@ -65,8 +72,7 @@ struct restore_fence {
 	uint64_t sequence; /* Counts registrations and notes. */
 	struct ticket *tickets;
 	size_t ticket_count;
-	struct note *notes; /* SLOTS of them, with linear probing; NULL while there is none. */
-	size_t note_count;
+	struct notes *notes; /* NULL while there is none. */
 	struct shape shapes[SHAPES_MAX];
 	size_t shape_count;
 	struct admitted_write *writes;
@@ -99,7 +105,7 @@ static void drop_ticket(struct restore_fence *fence, struct ticket *ticket)
 		return;
 	free(fence->notes);
 	fence->notes = NULL;
-	fence->note_count = fence->shape_count = 0;
+	fence->shape_count = 0;
 }
 
 static void drop_all_tickets(struct restore_fence *fence)
@@ -163,14 +169,21 @@ static bool has_led_since(const struct ticket *ticket, const struct leadership *
 
 /* --- notes -------------------------------------------------------------------------------------------------- */
 
-/* The hash's slot, or the free one that it would take. Half of the slots are always free. */
-static struct note *slot_of(const struct restore_fence *fence, struct hash128 hash)
+static struct note *find_note(struct notes *notes, struct hash128 hash)
 {
-	size_t at = hash.high % SLOTS;
+	HASH_INDEX_EACH(at, &notes->by_hash, hash.high)
+	{
+		if (hash128_equal(notes->at[at].hash, hash))
+			return &notes->at[at];
+	}
+	return NULL;
+}
 
-	while (fence->notes[at].sequence != 0 && !hash128_equal(fence->notes[at].hash, hash))
-		at = (at + 1) % SLOTS;
-	return &fence->notes[at];
+static bool noted_after(const struct restore_fence *fence, struct hash128 hash, uint64_t sequence)
+{
+	const struct note *note = find_note(fence->notes, hash);
+
+	return note != NULL && note->sequence > sequence;
 }
 
 static bool add_shape(struct restore_fence *fence, struct shape shape)
@@ -191,16 +204,21 @@ void restore_fence_note(struct node *node, const struct exclusion *item)
 
 	if (fence == NULL || fence->ticket_count == 0)
 		return;
-	if (fence->notes == NULL)
-		fence->notes = calloc(SLOTS, sizeof(*fence->notes));
-	if (fence->notes == NULL || fence->note_count == RESTORE_FENCE_NAMES_MAX ||
+	if (fence->notes == NULL && (fence->notes = calloc(1, sizeof(*fence->notes))) != NULL)
+		hash_index_init(&fence->notes->by_hash, fence->notes->slots, RESTORE_FENCE_NAMES_MAX);
+	struct notes *notes = fence->notes;
+
+	if (notes == NULL || notes->by_hash.count == RESTORE_FENCE_NAMES_MAX ||
 		!add_shape(fence, (struct shape){ item->subject_by, item->prefix_size })) {
 		drop_all_tickets(fence);
 		return;
 	}
-	struct note *note = slot_of(fence, item->hash);
+	struct note *note = find_note(notes, item->hash);
 
-	fence->note_count += note->sequence == 0;
+	if (note == NULL) {
+		note = &notes->at[notes->by_hash.count];
+		hash_index_add(&notes->by_hash, item->hash.high, notes->by_hash.count);
+	}
 	*note = (struct note){ item->hash, ++fence->sequence };
 }
 
@@ -230,7 +248,7 @@ static bool was_noted_since(const struct node *node, const struct ticket *ticket
 
 	for (size_t i = 0; i < fence->shape_count; i++)
 		if (hash_as(&fence->shapes[i], node_map_in_force(node)->hash_secret, key_owner(key), &hash) &&
-			slot_of(fence, hash)->sequence > ticket->sequence)
+			noted_after(fence, hash, ticket->sequence))
 			return true;
 	return false;
 }

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/hash_index.h"
 #include "policy/map_delta.h"
 
 struct map_piece {
@@ -40,38 +41,33 @@ static void collect_piece(struct map_cutter *cutter, struct packer *packer)
 	collector->end = packer->size;
 }
 
-/* Finds the feed's pieces by hash, using open addressing. A slot holds a position plus 1, or 0 if it is free. */
-struct piece_table {
-	const struct map_piece *pieces;
-	uint32_t *slots;
-	uint32_t mask;
-};
-
-static uint32_t *find_slot(const struct piece_table *table, uint64_t hash)
+/* The position plus 1 of the feed's piece with this hash, or 0. */
+static uint32_t find_piece(const struct map_feed *feed, const struct hash_index *index, uint64_t hash)
 {
-	uint32_t at = (uint32_t)hash & table->mask;
-	while (table->slots[at] != 0 && table->pieces[table->slots[at] - 1].hash != hash)
-		at = (at + 1) & table->mask;
-	return &table->slots[at];
+	HASH_INDEX_EACH(at, index, hash)
+	{
+		if (feed->pieces[at].hash == hash)
+			return at + 1;
+	}
+	return 0;
 }
 
 /* Carries the epochs of unchanged pieces over. A receiver reads its map only once, so matches must stay in order. If
  * memory runs out, all pieces count as new. */
 static void inherit_epochs(const struct map_feed *feed, struct map_piece *pieces, uint32_t count)
 {
-	struct piece_table table = { .pieces = feed->pieces, .mask = 1 };
-	while (table.mask < 2 * feed->piece_count)
-		table.mask = 2 * table.mask + 1;
-	table.slots = calloc((size_t)table.mask + 1, sizeof(*table.slots));
-	if (!table.slots)
+	uint32_t *slots = calloc(hash_index_slots(feed->piece_count), sizeof(*slots));
+	struct hash_index index;
+	if (!slots)
 		return;
-	for (uint32_t i = 0; i < feed->piece_count; i++)
-		*find_slot(&table, feed->pieces[i].hash) = i + 1;
+	hash_index_init(&index, slots, feed->piece_count);
+	for (uint32_t i = feed->piece_count; i-- > 0;) /* Of equal pieces, the last is found. */
+		hash_index_add(&index, feed->pieces[i].hash, i);
 
 	uint32_t next = 0; /* Position after the latest match. */
 	for (uint32_t i = 0; i < count; i++) {
 		const bool expected = next < feed->piece_count && feed->pieces[next].hash == pieces[i].hash;
-		const uint32_t slot = expected ? next + 1 : *find_slot(&table, pieces[i].hash);
+		const uint32_t slot = expected ? next + 1 : find_piece(feed, &index, pieces[i].hash);
 		if (slot <= next)
 			continue;
 		pieces[i].since = feed->pieces[slot - 1].since;
@@ -79,7 +75,7 @@ static void inherit_epochs(const struct map_feed *feed, struct map_piece *pieces
 			pieces[i].linked = feed->pieces[next].linked;
 		next = slot;
 	}
-	free(table.slots);
+	free(slots);
 }
 
 static bool refresh(struct map_feed *feed, const struct cluster_map *map)
