@@ -3,7 +3,7 @@
 #ifndef DOMICILE_BASE_DISK_MARK_H
 #define DOMICILE_BASE_DISK_MARK_H
 
-#include "base/pack.h"
+#include "base/codec.h"
 
 struct disk_mark {
 	uint64_t generation; /* Increases each time the node detects that it lost state. */
@@ -16,20 +16,11 @@ static inline bool disk_mark_equal(struct disk_mark a, struct disk_mark b)
 	return a.generation == b.generation && a.boot == b.boot && a.flushes == b.flushes;
 }
 
-static inline void disk_mark_pack(struct packer *packer, struct disk_mark mark)
+static inline void disk_mark_codec(struct codec codec, struct disk_mark *mark)
 {
-	pack_u64(packer, mark.generation);
-	pack_u64(packer, mark.boot);
-	pack_u64(packer, mark.flushes);
-}
-
-static inline struct disk_mark disk_mark_unpack(struct unpacker *unpacker)
-{
-	struct disk_mark mark;
-	mark.generation = unpack_u64(unpacker);
-	mark.boot = unpack_u64(unpacker);
-	mark.flushes = unpack_u64(unpacker);
-	return mark;
+	codec_u64(codec, &mark->generation);
+	codec_u64(codec, &mark->boot);
+	codec_u64(codec, &mark->flushes);
 }
 
 #endif

@@ -4,8 +4,8 @@
 #ifndef DOMICILE_POLICY_BACKUP_H
 #define DOMICILE_POLICY_BACKUP_H
 
+#include "base/codec.h"
 #include "base/feature.h"
-#include "base/pack.h"
 #include "policy/rules.h"
 
 enum {
@@ -158,14 +158,10 @@ bool backup_target_may_hold(const struct cluster_map *map, uint64_t policy, uint
 bool backup_target_may_hold_subjects(const struct cluster_map *map, const struct map_binding *binding, uint64_t target);
 
 void backup_state_clear(struct backup_state *state); /* Keeps `streams` and `stream_max`. */
-/* The decoders report malformed input in unpacker->bad. */
-void backup_target_encode(const struct backup_target *target, struct packer *packer);
-void backup_target_decode(struct unpacker *unpacker, struct backup_target *target);
+void backup_target_codec(struct codec codec, struct backup_target *target);
 uint64_t backup_state_digest(const struct backup_state *state);
-void backup_state_encode(const struct backup_state *state, struct packer *packer);
-void backup_state_decode(struct unpacker *unpacker, struct backup_state *state);
+void backup_state_codec(struct codec codec, struct backup_state *state);
 /* Which targets are read-only. A level 3 map has this after its level 2 sections. */
-void backup_read_only_encode(const struct backup_state *state, struct packer *packer);
-void backup_read_only_decode(struct unpacker *unpacker, struct backup_state *state);
+void backup_read_only_codec(struct codec codec, struct backup_state *state);
 
 #endif

@@ -1,67 +1,45 @@
 /* See backup_report.h. */
 #include "policy/backup_report.h"
 
-enum { FLAG_SCANNED = 1, FLAG_GAP = 2, FLAG_PERMANENT = 4, FLAGS_KNOWN = 7 };
 enum { WORD_MAX = 100, WORD_TAIL = 16 }; /* Bytes. */
 
-void backup_report_encode(const struct backup_report *report, struct packer *packer)
+static void report_codec(struct codec codec, struct backup_report *report)
 {
-	pack_u64(packer, report->shard);
-	pack_u64(packer, report->stream);
-	pack_u64(packer, report->hash_first);
-	pack_u64(packer, report->hash_last);
-	pack_u64(packer, report->base);
-	pack_u8(packer, (uint8_t)((report->scanned ? FLAG_SCANNED : 0) | (report->gap ? FLAG_GAP : 0) |
-				  (report->permanent ? FLAG_PERMANENT : 0)));
-	pack_u64(packer, report->bytes);
-	pack_u64(packer, report->highest);
-	pack_u64(packer, report->archived);
-	pack_u64(packer, report->lag_us);
-	pack_text(packer, report->error);
+	codec_u64(codec, &report->shard);
+	codec_u64(codec, &report->stream);
+	codec_u64(codec, &report->hash_first);
+	codec_u64(codec, &report->hash_last);
+	codec_u64(codec, &report->base);
+	CODEC_FLAGS(codec, &report->scanned, &report->gap, &report->permanent);
+	codec_u64(codec, &report->bytes);
+	codec_u64(codec, &report->highest);
+	codec_u64(codec, &report->archived);
+	codec_u64(codec, &report->lag_us);
+	CODEC_TEXT(codec, report->error);
 }
+CODEC_ENCODER(backup_report_encode, report_codec, struct backup_report)
+CODEC_DECODER(backup_report_decode, report_codec, struct backup_report)
 
-void backup_report_decode(struct unpacker *unpacker, struct backup_report *report)
+static uint64_t progress_codec(struct codec codec, uint64_t stream, struct backup_progress *progress)
 {
-	report->shard = unpack_u64(unpacker);
-	report->stream = unpack_u64(unpacker);
-	report->hash_first = unpack_u64(unpacker);
-	report->hash_last = unpack_u64(unpacker);
-	report->base = unpack_u64(unpacker);
-	const uint8_t flags = unpack_u8(unpacker);
-
-	unpacker->bad |= (flags & ~FLAGS_KNOWN) != 0;
-	report->scanned = (flags & FLAG_SCANNED) != 0;
-	report->gap = (flags & FLAG_GAP) != 0;
-	report->permanent = (flags & FLAG_PERMANENT) != 0;
-	report->bytes = unpack_u64(unpacker);
-	report->highest = unpack_u64(unpacker);
-	report->archived = unpack_u64(unpacker);
-	report->lag_us = unpack_u64(unpacker);
-	unpack_text(unpacker, report->error, sizeof(report->error));
+	codec_u64(codec, &stream);
+	codec_u32(codec, &progress->shards);
+	codec_u32(codec, &progress->reporting);
+	codec_u32(codec, &progress->done);
+	codec_u64(codec, &progress->bytes);
+	codec_u64(codec, &progress->lag_us);
+	CODEC_TEXT(codec, progress->error);
+	return stream;
 }
 
 void backup_progress_encode(uint64_t stream, const struct backup_progress *progress, struct packer *packer)
 {
-	pack_u64(packer, stream);
-	pack_u32(packer, progress->shards);
-	pack_u32(packer, progress->reporting);
-	pack_u32(packer, progress->done);
-	pack_u64(packer, progress->bytes);
-	pack_u64(packer, progress->lag_us);
-	pack_text(packer, progress->error);
+	progress_codec(codec_writer(packer), stream, (struct backup_progress *)progress);
 }
 
 uint64_t backup_progress_decode(struct unpacker *unpacker, struct backup_progress *progress)
 {
-	const uint64_t stream = unpack_u64(unpacker);
-
-	progress->shards = unpack_u32(unpacker);
-	progress->reporting = unpack_u32(unpacker);
-	progress->done = unpack_u32(unpacker);
-	progress->bytes = unpack_u64(unpacker);
-	progress->lag_us = unpack_u64(unpacker);
-	unpack_text(unpacker, progress->error, sizeof(progress->error));
-	return stream;
+	return progress_codec(codec_reader(unpacker), 0, progress);
 }
 
 void backup_cause_add(struct text *cause, const char *error)

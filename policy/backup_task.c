@@ -1,42 +1,29 @@
 /* See policy/backup_task.h. */
 #include "policy/backup_task.h"
 
-void backup_task_encode(const struct backup_task *task, struct packer *packer)
+static void task_codec(struct codec codec, struct backup_task *task)
 {
-	pack_u64(packer, task->id);
-	pack_u8(packer, task->kind);
-	pack_u8(packer, task->dry_run);
-	pack_text(packer, task->target);
-	pack_text(packer, task->label);
-	pack_text(packer, task->policy);
-	pack_u64(packer, task->keep_us);
-	pack_raw(packer, task->salt, sizeof(task->salt));
-	pack_bytes(packer, task->secrets);
+	codec_u64(codec, &task->id);
+	codec_enum(codec, &task->kind, BACKUP_TASK_PEEK, BACKUP_TASK_LAST);
+	codec_lenient_bool(codec, &task->dry_run);
+	CODEC_TEXT(codec, task->target);
+	CODEC_TEXT(codec, task->label);
+	CODEC_TEXT(codec, task->policy);
+	CODEC_CHECK(codec, (task->kind == BACKUP_TASK_VERIFY) == (task->policy[0] != '\0'));
+	codec_u64(codec, &task->keep_us);
+	CODEC_RAW(codec, task->salt);
+	codec_bytes(codec, &task->secrets, UINT32_MAX);
+	CODEC_SET(codec, task->history_size, 0);
 	if (task->kind == BACKUP_TASK_PUT_HISTORY)
-		pack_bytes(packer, bytes_of(task->history, task->history_size));
+		CODEC_BLOB(codec, task->history, task->history_size);
 }
+CODEC_ENCODER(backup_task_encode, task_codec, struct backup_task)
 
 bool backup_task_decode(struct bytes bytes, struct backup_task *task)
 {
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, bytes);
-	task->id = unpack_u64(&unpacker);
-	task->kind = unpack_u8(&unpacker);
-	task->dry_run = unpack_u8(&unpacker) != 0;
-	unpack_text(&unpacker, task->target, sizeof(task->target));
-	unpack_text(&unpacker, task->label, sizeof(task->label));
-	unpack_text(&unpacker, task->policy, sizeof(task->policy));
-	task->keep_us = unpack_u64(&unpacker);
-	unpack_little(&unpacker, task->salt, sizeof(task->salt));
-	task->secrets = unpack_bytes(&unpacker, bytes.size);
-	const struct bytes history = task->kind == BACKUP_TASK_PUT_HISTORY
-					     ? unpack_bytes(&unpacker, sizeof(task->history))
-					     : bytes_of(NULL, 0);
-
-	task->history_size = (uint32_t)history.size;
-	if (history.size > 0)
-		memcpy(task->history, history.data, history.size);
-	return unpack_end(&unpacker) && task->kind >= BACKUP_TASK_PEEK && task->kind <= BACKUP_TASK_LAST &&
-	       (task->kind == BACKUP_TASK_VERIFY) == (task->policy[0] != '\0');
+	task_codec(codec_reader(&unpacker), task);
+	return unpack_end(&unpacker);
 }

@@ -1,3 +1,4 @@
+/* See policy/erase_request.h. */
 #include "policy/erase_request.h"
 
 #include <assert.h>
@@ -27,108 +28,76 @@ void erase_name_digest(const uint8_t salt[ERASE_SALT_SIZE], struct bytes name, u
 	sha256_end(&sha256, digest);
 }
 
-void erase_request_encode(const struct erase_request *request, struct packer *packer)
+static void request_codec(struct codec codec, struct erase_request *request)
 {
-	pack_u8(packer, REQUEST_VERSION);
-	pack_raw(packer, request->cluster, sizeof(request->cluster));
-	pack_bytes(packer, request->cluster_name);
-	pack_u8(packer, request->kind);
-	pack_raw(packer, request->name_digest, SHA256_SIZE);
-	pack_u64(packer, request->name_hash.low);
-	pack_u64(packer, request->name_hash.high);
-	pack_u32(packer, request->prefix_size);
-	pack_bytes(packer, request->requester_place);
-	pack_bytes(packer, request->requester_name);
-	pack_u64(packer, request->map_epoch);
-	pack_u64(packer, request->last_move);
-	pack_u32(packer, request->policy_count);
+	codec_constant(codec, REQUEST_VERSION);
+	CODEC_RAW(codec, request->cluster);
+	codec_bytes(codec, &request->cluster_name, CLUSTER_NAME_MAX - 1);
+	codec_u8(codec, &request->kind);
+	CODEC_CHECK(codec, erase_kind_name(request->kind) != NULL);
+	CODEC_RAW(codec, request->name_digest);
+	codec_u64(codec, &request->name_hash.low);
+	codec_u64(codec, &request->name_hash.high);
+	codec_u32(codec, &request->prefix_size);
+	CODEC_CHECK(codec, request->prefix_size <= PREFIX_SIZE_MAX);
+	CODEC_CHECK(codec, (request->prefix_size > 0) == (request->kind == ERASE_PREFIX));
+	codec_bytes(codec, &request->requester_place, PLACE_TEXT_MAX - 1);
+	codec_bytes(codec, &request->requester_name, REQUESTER_NAME_MAX - 1);
+	codec_u64(codec, &request->map_epoch);
+	codec_u64(codec, &request->last_move);
+	CODEC_COUNT(codec, uint32_t, request->policy_count, ERASE_POLICIES_MAX);
 	for (uint32_t i = 0; i < request->policy_count; i++) {
-		pack_u64(packer, request->policies[i].id);
-		pack_u64(packer, request->policies[i].shard);
-		pack_bytes(packer, request->policies[i].name);
+		codec_u64(codec, &request->policies[i].id);
+		codec_u64(codec, &request->policies[i].shard);
+		codec_bytes(codec, &request->policies[i].name, POLICY_NAME_MAX - 1);
 	}
-	pack_u32(packer, request->node_count);
+	CODEC_COUNT(codec, uint32_t, request->node_count, MAP_NODES_MAX);
 	for (uint32_t i = 0; i < request->node_count; i++) {
-		pack_u64(packer, request->nodes[i].id);
-		pack_bytes(packer, request->nodes[i].place);
+		codec_u64(codec, &request->nodes[i].id);
+		CODEC_CHECK(codec, request->nodes[i].id > (i > 0 ? request->nodes[i - 1].id : 0));
+		codec_bytes(codec, &request->nodes[i].place, PLACE_TEXT_MAX - 1);
 	}
+	CODEC_CHECK(codec, request->policy_count > 0 && request->node_count > 0);
 }
-
-static void unpack_array(struct unpacker *unpacker, uint8_t *out, size_t size)
-{
-	const struct bytes bytes = unpack_raw(unpacker, size);
-
-	if (bytes.data != NULL && bytes.size == size)
-		memcpy(out, bytes.data, size);
-}
-
-static bool decode_policies(struct unpacker *unpacker, struct erase_request *request)
-{
-	request->policy_count = unpack_u32(unpacker);
-	if (request->policy_count == 0 || request->policy_count > ERASE_POLICIES_MAX)
-		return false;
-	for (uint32_t i = 0; i < request->policy_count; i++) {
-		request->policies[i].id = unpack_u64(unpacker);
-		request->policies[i].shard = unpack_u64(unpacker);
-		request->policies[i].name = unpack_bytes(unpacker, POLICY_NAME_MAX - 1);
-	}
-	return true;
-}
-
-static bool decode_nodes(struct unpacker *unpacker, struct erase_request *request)
-{
-	request->node_count = unpack_u32(unpacker);
-	if (request->node_count == 0 || request->node_count > MAP_NODES_MAX)
-		return false;
-	for (uint32_t i = 0; i < request->node_count; i++) {
-		request->nodes[i].id = unpack_u64(unpacker);
-		request->nodes[i].place = unpack_bytes(unpacker, PLACE_TEXT_MAX - 1);
-		if (request->nodes[i].id <= (i > 0 ? request->nodes[i - 1].id : 0))
-			return false;
-	}
-	return true;
-}
+CODEC_ENCODER(erase_request_encode, request_codec, struct erase_request)
 
 enum status erase_request_decode(struct bytes bytes, struct erase_request *request)
 {
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, bytes);
-	if (unpack_u8(&unpacker) != REQUEST_VERSION)
-		return STATUS_INVALID;
-	unpack_array(&unpacker, request->cluster, sizeof(request->cluster));
-	request->cluster_name = unpack_bytes(&unpacker, CLUSTER_NAME_MAX - 1);
-	request->kind = unpack_u8(&unpacker);
-	unpack_array(&unpacker, request->name_digest, SHA256_SIZE);
-	request->name_hash.low = unpack_u64(&unpacker);
-	request->name_hash.high = unpack_u64(&unpacker);
-	request->prefix_size = unpack_u32(&unpacker);
-	if (request->prefix_size > PREFIX_SIZE_MAX || (request->prefix_size > 0) != (request->kind == ERASE_PREFIX))
-		return STATUS_INVALID;
-	request->requester_place = unpack_bytes(&unpacker, PLACE_TEXT_MAX - 1);
-	request->requester_name = unpack_bytes(&unpacker, REQUESTER_NAME_MAX - 1);
-	request->map_epoch = unpack_u64(&unpacker);
-	request->last_move = unpack_u64(&unpacker);
-	if (!decode_policies(&unpacker, request) || !decode_nodes(&unpacker, request))
-		return STATUS_INVALID;
-	return unpack_end(&unpacker) && erase_kind_name(request->kind) != NULL ? STATUS_OK : STATUS_INVALID;
+	request_codec(codec_reader(&unpacker), request);
+	return unpack_end(&unpacker) ? STATUS_OK : STATUS_INVALID;
 }
 
 /* The form with evidence begins with an empty request, which the earlier form never has. */
+static void poll_codec(struct codec codec, struct bytes *request, struct erase_start *start, struct erase_query *query)
+{
+	struct bytes empty = { 0 };
+
+	CODEC_CLEAR(codec, query);
+	codec_bytes(codec, query->evidence ? &empty : request, REQUEST_SIZE_MAX);
+	CODEC_SET(codec, query->evidence, request->size == 0);
+	if (query->evidence) {
+		codec_u64(codec, &query->subject.low);
+		codec_u64(codec, &query->subject.high);
+		codec_u64(codec, &query->home);
+		codec_u64(codec, &query->waived);
+		codec_bytes(codec, request, REQUEST_SIZE_MAX);
+	}
+	codec_u64(codec, &start->boot);
+	codec_u64(codec, &start->ns);
+	if (codec.in)
+		query->known = unpack_raw(codec.in, codec.in->size - codec.in->at);
+	else
+		pack_raw(codec.out, query->known.data, query->known.size);
+	CODEC_CHECK(codec, query->known.size <= PREFIX_SIZE_MAX);
+}
+
 void erase_poll_encode(
 	struct bytes request, struct erase_start start, const struct erase_query *query, struct packer *packer)
 {
-	if (query->evidence) {
-		pack_bytes(packer, bytes_of(NULL, 0));
-		pack_u64(packer, query->subject.low);
-		pack_u64(packer, query->subject.high);
-		pack_u64(packer, query->home);
-		pack_u64(packer, query->waived);
-	}
-	pack_bytes(packer, request);
-	pack_u64(packer, start.boot);
-	pack_u64(packer, start.ns);
-	pack_raw(packer, query->known.data, query->known.size);
+	poll_codec(codec_writer(packer), &request, &start, (struct erase_query *)query);
 }
 
 enum status erase_poll_decode(
@@ -137,26 +106,15 @@ enum status erase_poll_decode(
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, body);
-	*request = unpack_bytes(&unpacker, REQUEST_SIZE_MAX);
-	*query = (struct erase_query){ .evidence = request->size == 0 };
-	if (query->evidence) {
-		query->subject.low = unpack_u64(&unpacker);
-		query->subject.high = unpack_u64(&unpacker);
-		query->home = unpack_u64(&unpacker);
-		query->waived = unpack_u64(&unpacker);
-		*request = unpack_bytes(&unpacker, REQUEST_SIZE_MAX);
-	}
-	start->boot = unpack_u64(&unpacker);
-	start->ns = unpack_u64(&unpacker);
-	query->known = unpack_raw(&unpacker, unpacker.size - unpacker.at);
-	return unpack_end(&unpacker) && query->known.size <= PREFIX_SIZE_MAX ? STATUS_OK : STATUS_INVALID;
+	poll_codec(codec_reader(&unpacker), request, start, query);
+	return unpack_end(&unpacker) ? STATUS_OK : STATUS_INVALID;
 }
 
-static void encode_claims(const struct erase_confirmation *confirmation, struct packer *packer)
+static void claims_codec(struct codec codec, struct erase_confirmation *confirmation)
 {
-	pack_u64(packer, confirmation->started_us);
-	pack_u64(packer, confirmation->erased_us);
-	pack_u32(packer, confirmation->replicas);
+	codec_u64(codec, &confirmation->started_us);
+	codec_u64(codec, &confirmation->erased_us);
+	codec_u32(codec, &confirmation->replicas);
 }
 
 struct bytes erase_statement(struct bytes request, uint64_t node, const struct erase_confirmation *confirmation,
@@ -170,74 +128,54 @@ struct bytes erase_statement(struct bytes request, uint64_t node, const struct e
 	pack_text(&packer, "domicile erasure confirmation");
 	pack_raw(&packer, digest, sizeof(digest));
 	pack_u64(&packer, node);
-	encode_claims(confirmation, &packer);
+	claims_codec(codec_writer(&packer), (struct erase_confirmation *)confirmation);
 	sha256_of(confirmation->backups, digest);
 	pack_raw(&packer, digest, sizeof(digest));
 	assert(!packer.overflow);
 	return pack_result(&packer);
 }
 
-void erase_outcome_encode(const struct erase_outcome *outcome, struct packer *packer)
+static void outcome_codec(struct codec codec, struct erase_outcome *outcome)
 {
-	pack_u8(packer, outcome->confirmed);
+	struct erase_confirmation *confirmation = &outcome->confirmation;
+
+	CODEC_CLEAR(codec, outcome);
+	codec_bool(codec, &outcome->confirmed);
 	if (!outcome->confirmed) {
+		codec_bytes(codec, &outcome->reason, ERASE_REASON_MAX);
 		assert(outcome->reason.size <= ERASE_REASON_MAX);
-		pack_bytes(packer, outcome->reason);
 		return;
 	}
-	encode_claims(&outcome->confirmation, packer);
-	pack_bytes(packer, outcome->confirmation.backups);
-	pack_bytes(packer, outcome->confirmation.certificate);
-	pack_bytes(packer, outcome->confirmation.signature);
+	claims_codec(codec, confirmation);
+	codec_bytes(codec, &confirmation->backups, ERASE_BACKUPS_SIZE_MAX);
+	CODEC_CHECK(codec, erase_backups_valid(confirmation->backups));
+	codec_bytes(codec, &confirmation->certificate, ERASE_CERTIFICATE_MAX);
+	codec_bytes(codec, &confirmation->signature, ERASE_SIGNATURE_MAX);
 }
+CODEC_ENCODER(erase_outcome_encode, outcome_codec, struct erase_outcome)
+CODEC_DECODER(erase_outcome_decode, outcome_codec, struct erase_outcome)
 
-void erase_outcome_decode(struct unpacker *unpacker, struct erase_outcome *outcome)
+static void answer_codec(struct codec codec, struct erase_answer *answer)
 {
-	const uint8_t confirmed = unpack_u8(unpacker);
-
-	*outcome = (struct erase_outcome){ .confirmed = confirmed == 1 };
-	if (confirmed > 1)
-		unpacker->bad = true;
-	if (!outcome->confirmed) {
-		outcome->reason = unpack_bytes(unpacker, ERASE_REASON_MAX);
-		return;
-	}
-	outcome->confirmation.started_us = unpack_u64(unpacker);
-	outcome->confirmation.erased_us = unpack_u64(unpacker);
-	outcome->confirmation.replicas = unpack_u32(unpacker);
-	outcome->confirmation.backups = unpack_bytes(unpacker, ERASE_BACKUPS_SIZE_MAX);
-	if (!erase_backups_valid(outcome->confirmation.backups))
-		unpacker->bad = true;
-	outcome->confirmation.certificate = unpack_bytes(unpacker, ERASE_CERTIFICATE_MAX);
-	outcome->confirmation.signature = unpack_bytes(unpacker, ERASE_SIGNATURE_MAX);
-}
-
-void erase_answer_encode(const struct erase_answer *answer, struct packer *packer)
-{
-	pack_u64(packer, answer->map_epoch);
-	pack_u64(packer, answer->start.boot);
-	pack_u64(packer, answer->start.ns);
-	pack_u8(packer, answer->awaits_targets);
-	erase_outcome_encode(&answer->outcome, packer);
-	if (answer->evidence) {
-		pack_u64(packer, answer->found_in);
-		pack_u64(packer, answer->erased_in);
+	CODEC_CLEAR(codec, answer);
+	codec_u64(codec, &answer->map_epoch);
+	codec_u64(codec, &answer->start.boot);
+	codec_u64(codec, &answer->start.ns);
+	codec_bool(codec, &answer->awaits_targets);
+	outcome_codec(codec, &answer->outcome);
+	if (CODEC_TAIL(codec, answer->evidence)) {
+		CODEC_SET(codec, answer->evidence, true);
+		codec_u64(codec, &answer->found_in);
+		codec_u64(codec, &answer->erased_in);
 	}
 }
+CODEC_ENCODER(erase_answer_encode, answer_codec, struct erase_answer)
 
 enum status erase_answer_decode(struct bytes bytes, struct erase_answer *answer)
 {
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, bytes);
-	answer->map_epoch = unpack_u64(&unpacker);
-	answer->start.boot = unpack_u64(&unpacker);
-	answer->start.ns = unpack_u64(&unpacker);
-	const uint8_t awaits_targets = unpack_u8(&unpacker);
-	answer->awaits_targets = awaits_targets == 1;
-	erase_outcome_decode(&unpacker, &answer->outcome);
-	answer->evidence = unpacker.at < unpacker.size;
-	answer->found_in = answer->evidence ? unpack_u64(&unpacker) : 0;
-	answer->erased_in = answer->evidence ? unpack_u64(&unpacker) : 0;
-	return unpack_end(&unpacker) && awaits_targets <= 1 ? STATUS_OK : STATUS_INVALID;
+	answer_codec(codec_reader(&unpacker), answer);
+	return unpack_end(&unpacker) ? STATUS_OK : STATUS_INVALID;
 }

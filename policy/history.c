@@ -19,44 +19,29 @@ void history_cluster_merge(struct history_cluster *cluster, const struct history
 	cluster->last_exclusion = higher(cluster->last_exclusion, more->last_exclusion);
 }
 
-void history_cluster_encode(const struct history_cluster *cluster, struct packer *packer)
+static void cluster_codec(struct codec codec, struct history_cluster *cluster)
 {
-	pack_raw(packer, cluster->id, sizeof(cluster->id));
-	pack_text(packer, cluster->name);
-	lineage_encode(&cluster->lineage, packer);
-	pack_u64(packer, cluster->last_cut);
-	pack_u64(packer, cluster->last_exclusion);
+	CODEC_CLEAR(codec, cluster);
+	CODEC_RAW(codec, cluster->id);
+	CODEC_TEXT(codec, cluster->name);
+	lineage_codec(codec, &cluster->lineage);
+	codec_u64(codec, &cluster->last_cut);
+	codec_u64(codec, &cluster->last_exclusion);
 }
+CODEC_ENCODER(history_cluster_encode, cluster_codec, struct history_cluster)
+CODEC_DECODER(history_cluster_decode, cluster_codec, struct history_cluster)
 
-void history_cluster_decode(struct unpacker *unpacker, struct history_cluster *cluster)
+void history_ids_codec(struct codec codec, struct history_ids *ids)
 {
-	*cluster = (struct history_cluster){ 0 };
-	unpack_little(unpacker, cluster->id, sizeof(cluster->id));
-	unpack_text(unpacker, cluster->name, sizeof(cluster->name));
-	lineage_decode(unpacker, &cluster->lineage);
-	cluster->last_cut = unpack_u64(unpacker);
-	cluster->last_exclusion = unpack_u64(unpacker);
-}
-
-void history_ids_encode(const struct history_ids *ids, struct packer *packer)
-{
-	if (ids->count == 0)
+	CODEC_SET(codec, ids->count, 0);
+	if (!CODEC_TAIL(codec, ids->count > 0))
 		return;
-	pack_u8(packer, ids->count);
-	pack_raw(packer, ids->ids, (size_t)ids->count * LINEAGE_ID_SIZE);
+	CODEC_COUNT(codec, uint8_t, ids->count, LINEAGE_MAX);
+	CODEC_CHECK(codec, ids->count > 0);
+	codec_raw(codec, ids->ids, (size_t)ids->count * LINEAGE_ID_SIZE);
 }
-
-void history_ids_decode(struct unpacker *unpacker, struct history_ids *ids)
-{
-	ids->count = 0;
-	if (unpacker->bad || unpack_end(unpacker))
-		return;
-	const uint8_t count = unpack_u8(unpacker);
-
-	unpacker->bad |= count == 0 || count > LINEAGE_MAX;
-	while (!unpacker->bad && ids->count < count)
-		unpack_little(unpacker, ids->ids[ids->count++], LINEAGE_ID_SIZE);
-}
+CODEC_ENCODER(history_ids_encode, history_ids_codec, struct history_ids)
+CODEC_DECODER(history_ids_decode, history_ids_codec, struct history_ids)
 
 /* --- choosing ----------------------------------------------------------------------------------------------- */
 

@@ -44,6 +44,7 @@ struct history_ids {
 	uint8_t count;
 	uint8_t ids[LINEAGE_MAX][LINEAGE_ID_SIZE];
 };
+void history_ids_codec(struct codec codec, struct history_ids *ids);
 void history_ids_encode(const struct history_ids *ids, struct packer *packer); /* Nothing if there are none. */
 void history_ids_decode(struct unpacker *unpacker, struct history_ids *ids);   /* Must be the last field. */
 

@@ -68,81 +68,59 @@ static bool well_formed(const struct ledger_record *record)
 	       record->body.size <= LEDGER_BODY_MAX;
 }
 
-void ledger_record_encode(const struct ledger_record *record, struct packer *packer)
+static void record_codec(struct codec codec, struct ledger_record *record)
 {
-	assert(well_formed(record));
-	pack_u8(packer, RECORD_VERSION);
-	pack_u8(packer, record->kind);
-	pack_u8(packer, record->flags);
-	pack_u64(packer, record->sequence);
-	pack_u64(packer, record->time_us);
-	pack_u64(packer, record->map_epoch);
-	pack_u64(packer, record->shard);
-	pack_u64(packer, record->replica);
-	pack_u64(packer, record->policy);
-	pack_u64(packer, record->policy_epoch);
-	pack_u64(packer, record->node);
-	pack_text(packer, record->place.text);
-	pack_u64(packer, record->first);
-	pack_u64(packer, record->last);
-	pack_raw(packer, record->digest, sizeof(record->digest));
-	pack_bytes(packer, record->body);
+	CODEC_CLEAR(codec, record);
+	codec_constant(codec, RECORD_VERSION);
+	codec_u8(codec, &record->kind);
+	codec_u8(codec, &record->flags);
+	codec_u64(codec, &record->sequence);
+	codec_u64(codec, &record->time_us);
+	codec_u64(codec, &record->map_epoch);
+	codec_u64(codec, &record->shard);
+	codec_u64(codec, &record->replica);
+	codec_u64(codec, &record->policy);
+	codec_u64(codec, &record->policy_epoch);
+	codec_u64(codec, &record->node);
+	CODEC_TEXT(codec, record->place.text);
+	CODEC_CHECK(codec, record->place.text[0] == 0 || place_is_valid(record->place.text));
+	codec_u64(codec, &record->first);
+	codec_u64(codec, &record->last);
+	CODEC_RAW(codec, record->digest);
+	codec_bytes(codec, &record->body, LEDGER_BODY_MAX);
+	CODEC_REQUIRE(codec, well_formed(record));
 }
+CODEC_ENCODER(ledger_record_encode, record_codec, struct ledger_record)
 
 enum status ledger_record_decode(struct bytes bytes, struct ledger_record *record)
 {
 	struct unpacker unpacker;
+
 	unpack_init(&unpacker, bytes);
-	memset(record, 0, sizeof(*record));
-	uint8_t version = unpack_u8(&unpacker);
-	if (version != RECORD_VERSION)
-		return version > RECORD_VERSION && !unpacker.bad ? STATUS_UNSUPPORTED : STATUS_INVALID;
-	record->kind = unpack_u8(&unpacker);
-	record->flags = unpack_u8(&unpacker);
-	record->sequence = unpack_u64(&unpacker);
-	record->time_us = unpack_u64(&unpacker);
-	record->map_epoch = unpack_u64(&unpacker);
-	record->shard = unpack_u64(&unpacker);
-	record->replica = unpack_u64(&unpacker);
-	record->policy = unpack_u64(&unpacker);
-	record->policy_epoch = unpack_u64(&unpacker);
-	record->node = unpack_u64(&unpacker);
-	char place[PLACE_TEXT_MAX];
-	unpack_text(&unpacker, place, sizeof(place));
-	record->first = unpack_u64(&unpacker);
-	record->last = unpack_u64(&unpacker);
-	struct bytes digest = unpack_raw(&unpacker, sizeof(record->digest));
-	record->body = unpack_bytes(&unpacker, LEDGER_BODY_MAX);
-	if (!unpack_end(&unpacker) || (place[0] != 0 && !place_parse(place, &record->place, NULL)))
-		return STATUS_INVALID;
-	memcpy(record->digest, digest.data, sizeof(record->digest));
-	return well_formed(record) ? STATUS_OK : STATUS_INVALID;
+	record_codec(codec_reader(&unpacker), record);
+	if (unpack_end(&unpacker))
+		return STATUS_OK;
+	return bytes.size > 0 && unpacker.data[0] > RECORD_VERSION ? STATUS_UNSUPPORTED : STATUS_INVALID;
+}
+
+static void region_codec(struct codec codec, struct site *site, uint8_t successor[SHA256_SIZE])
+{
+	tags_codec(codec, site->tags, &site->tag_count);
+	codec_raw(codec, successor, SHA256_SIZE);
 }
 
 void ledger_region_encode(const struct site *site, const uint8_t successor[SHA256_SIZE], struct packer *packer)
 {
-	assert(site->tag_count <= TAGS_MAX);
-	pack_u8(packer, site->tag_count);
-	for (unsigned i = 0; i < site->tag_count; i++)
-		pack_text(packer, site->tags[i]);
-	pack_raw(packer, successor, SHA256_SIZE);
+	region_codec(codec_writer(packer), (struct site *)site, (uint8_t *)successor);
 }
 
 enum status ledger_region_decode(struct bytes body, struct site *site, uint8_t successor[SHA256_SIZE])
 {
 	struct unpacker unpacker;
+
 	unpack_init(&unpacker, body);
-	uint8_t count = unpack_u8(&unpacker);
-	site->tag_count = 0;
-	if (count > TAGS_MAX)
-		return STATUS_INVALID;
-	for (; site->tag_count < count; site->tag_count++)
-		unpack_text(&unpacker, site->tags[site->tag_count], TAG_TEXT_MAX);
-	struct bytes pinned = unpack_raw(&unpacker, SHA256_SIZE);
-	if (!unpack_end(&unpacker))
-		return STATUS_INVALID;
-	memcpy(successor, pinned.data, SHA256_SIZE);
-	return STATUS_OK;
+	region_codec(codec_reader(&unpacker), site, successor);
+	return unpack_end(&unpacker) ? STATUS_OK : STATUS_INVALID;
 }
 
 /* --- the chain --------------------------------------------------------------------------------------- */
@@ -187,32 +165,17 @@ struct bytes ledger_head_text(const uint8_t cluster[16], uint64_t node, uint64_t
 	return pack_result(&packer);
 }
 
-void ledger_head_encode(const struct ledger_head *head, struct packer *packer)
+void ledger_head_codec(struct codec codec, struct ledger_head *head)
 {
-	assert(head->signature_size <= LEDGER_SIGNATURE_MAX);
-	pack_u64(packer, head->at.sequence);
+	CODEC_CLEAR(codec, head);
+	codec_u64(codec, &head->at.sequence);
 	if (head->at.sequence == 0)
 		return;
-	pack_raw(packer, head->at.hash, SHA256_SIZE);
-	pack_u64(packer, head->time_us);
-	pack_bytes(packer, bytes_of(head->signature, head->signature_size));
+	CODEC_RAW(codec, head->at.hash);
+	codec_u64(codec, &head->time_us);
+	CODEC_BLOB(codec, head->signature, head->signature_size);
+	if (codec_failed(codec))
+		CODEC_CLEAR(codec, head);
 }
-
-void ledger_head_decode(struct unpacker *unpacker, struct ledger_head *head)
-{
-	memset(head, 0, sizeof(*head));
-	head->at.sequence = unpack_u64(unpacker);
-	if (head->at.sequence == 0)
-		return;
-	struct bytes hash = unpack_raw(unpacker, SHA256_SIZE);
-	head->time_us = unpack_u64(unpacker);
-	struct bytes signature = unpack_bytes(unpacker, LEDGER_SIGNATURE_MAX);
-	if (unpacker->bad) {
-		memset(head, 0, sizeof(*head));
-		return;
-	}
-	memcpy(head->at.hash, hash.data, SHA256_SIZE);
-	head->signature_size = (uint16_t)signature.size;
-	if (signature.size > 0)
-		memcpy(head->signature, signature.data, signature.size);
-}
+CODEC_ENCODER(ledger_head_encode, ledger_head_codec, struct ledger_head)
+CODEC_DECODER(ledger_head_decode, ledger_head_codec, struct ledger_head)

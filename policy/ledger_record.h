@@ -10,7 +10,7 @@
 #ifndef DOMICILE_POLICY_LEDGER_RECORD_H
 #define DOMICILE_POLICY_LEDGER_RECORD_H
 
-#include "base/pack.h"
+#include "base/codec.h"
 #include "base/sha256.h"
 #include "base/status.h"
 #include "policy/place.h"
@@ -97,6 +97,7 @@ enum { LEDGER_HEAD_TEXT_MAX = 128 };
 /* The bytes that are signed. */
 struct bytes ledger_head_text(const uint8_t cluster[16], uint64_t node, uint64_t incarnation,
 	const struct ledger_head *head, uint8_t out[LEDGER_HEAD_TEXT_MAX]);
+void ledger_head_codec(struct codec codec, struct ledger_head *head);
 void ledger_head_encode(const struct ledger_head *head, struct packer *packer);
 void ledger_head_decode(struct unpacker *unpacker, struct ledger_head *head); /* bad: see the unpacker */
 

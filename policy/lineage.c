@@ -28,31 +28,15 @@ bool lineage_add(struct lineage *lineage, const struct ancestor *ancestor)
 	return true;
 }
 
-void lineage_encode(const struct lineage *lineage, struct packer *packer)
+void lineage_codec(struct codec codec, struct lineage *lineage)
 {
-	pack_u8(packer, (uint8_t)lineage->count);
-	for (const struct ancestor *at = lineage->at; at < lineage->at + lineage->count; at++) {
-		pack_raw(packer, at->cluster, sizeof(at->cluster));
-		pack_text(packer, at->name);
-		pack_u64(packer, at->restored_us);
-		pack_u64(packer, at->version);
-	}
-}
-
-void lineage_decode(struct unpacker *unpacker, struct lineage *lineage)
-{
-	const uint8_t count = unpack_u8(unpacker);
-
-	lineage->count = 0;
-	unpacker->bad |= count > LINEAGE_MAX;
-	while (!unpacker->bad && lineage->count < count) {
-		struct ancestor ancestor = { 0 };
-
-		unpack_little(unpacker, ancestor.cluster, sizeof(ancestor.cluster));
-		unpack_text(unpacker, ancestor.name, sizeof(ancestor.name));
-		ancestor.restored_us = unpack_u64(unpacker);
-		ancestor.version = unpack_u64(unpacker);
-		unpacker->bad |= lineage_find(lineage, ancestor.cluster) != NULL;
-		lineage->at[lineage->count++] = ancestor;
+	CODEC_COUNT(codec, uint8_t, lineage->count, LINEAGE_MAX);
+	for (struct ancestor *at = lineage->at; at < lineage->at + lineage->count; at++) {
+		CODEC_CLEAR(codec, at);
+		CODEC_RAW(codec, at->cluster);
+		CODEC_TEXT(codec, at->name);
+		codec_u64(codec, &at->restored_us);
+		codec_u64(codec, &at->version);
+		CODEC_CHECK(codec, lineage_find(lineage, at->cluster) == at);
 	}
 }

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "base/pack.h"
+#include "base/codec.h"
 
 enum { LINEAGE_MAX = 32, LINEAGE_ID_SIZE = 16, LINEAGE_NAME_MAX = 64 };
 
@@ -26,7 +26,6 @@ const struct ancestor *lineage_find(const struct lineage *lineage, const uint8_t
  * Returns whether the list changed. */
 bool lineage_add(struct lineage *lineage, const struct ancestor *ancestor);
 
-void lineage_encode(const struct lineage *lineage, struct packer *packer);
-void lineage_decode(struct unpacker *unpacker, struct lineage *lineage); /* Sets unpacker->bad if it is malformed. */
+void lineage_codec(struct codec codec, struct lineage *lineage);
 
 #endif

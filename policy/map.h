@@ -351,9 +351,6 @@ const struct map_region *map_region_of(const struct cluster_map *map, const stru
 bool map_authority_counts(
 	const struct cluster_map *map, const struct map_region *region, const uint8_t spki_sha256[32]) MUST;
 void map_authority_encode(const struct map_authority *authority, struct packer *packer);
-void map_authority_decode(struct unpacker *unpacker, struct map_authority *authority);
-void map_binding_encode(const struct cluster_map *map, const struct map_binding *binding, struct packer *packer);
-void map_binding_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_binding *binding);
 const struct map_node *map_node_find(const struct cluster_map *map, uint64_t id);
 /* May a new replica come to it; may it lead. By its own state and its region's; what a policy says comes on top. */
 bool map_node_takes_replicas(const struct cluster_map *map, const struct map_node *node);

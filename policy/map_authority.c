@@ -1,6 +1,4 @@
-/* policy/map_authority.c: whose signatures count, by the cluster map (policy/map.h has the states), and an authority's
- * bytes, in the map and in changes of it. */
-#include <assert.h>
+/* policy/map_authority.c: whose signatures count, by the cluster map (policy/map.h has the states). */
 #include <string.h>
 
 #include "policy/map.h"
@@ -17,24 +15,4 @@ bool map_authority_counts(const struct cluster_map *map, const struct map_region
 	if (memcmp(in_force, spki_sha256, sizeof(region->spki_sha256)) == 0)
 		return true;
 	return successor->since_epoch != 0 && is(&successor->authority, spki_sha256);
-}
-
-void map_authority_encode(const struct map_authority *authority, struct packer *packer)
-{
-	assert(authority->ca_size <= CERTIFICATE_SIZE_MAX);
-	pack_raw(packer, authority->spki_sha256, sizeof(authority->spki_sha256));
-	pack_bytes(packer, bytes_of(authority->ca_der, authority->ca_size));
-}
-
-void map_authority_decode(struct unpacker *unpacker, struct map_authority *authority)
-{
-	struct bytes pinned = unpack_raw(unpacker, sizeof(authority->spki_sha256));
-	struct bytes ca = unpack_bytes(unpacker, sizeof(authority->ca_der));
-	memset(authority, 0, sizeof(*authority));
-	if (unpacker->bad)
-		return;
-	memcpy(authority->spki_sha256, pinned.data, pinned.size);
-	authority->ca_size = (uint32_t)ca.size;
-	if (ca.size > 0)
-		memcpy(authority->ca_der, ca.data, ca.size);
 }

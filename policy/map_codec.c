@@ -1,710 +1,286 @@
-/* policy/map_codec.c: the cluster map and address lists as bytes. The map comes from the network, so decoding asserts
- * nothing about it: bounds, forms and the order that lookups rely on are asked, and what fails is an empty map. */
-#include "policy/map.h"
+/* The encoding of the cluster map. Its first byte is the feature level, which selects the fields that follow. Maps
+ * come from the network, so decoding checks bounds, forms and the order that lookups rely on, and leaves an empty map
+ * if one of them fails. Pure. */
+#include "policy/map_codec.h"
 
-#include <assert.h>
-#include <string.h>
-
-#include "policy/map_delta.h"
 #include "policy/restore_table.h"
-#include "policy/subject_binding.h"
+#include "policy/subject.h"
 
-static void pack_double(struct packer *packer, double value)
+/* One encoding or decoding of a whole map. */
+struct pass {
+	struct cluster_map *map;
+	struct map_cutter *cutter; /* NULL when reading, and may be when writing. */
+	enum status refusal;	   /* What to return if reading fails. Only the first error may change it. */
+};
+
+/* --- regions and nodes -------------------------------------------------------------------------------------- */
+
+void address_list_codec(struct codec codec, struct address_list *list)
 {
-	uint64_t bits;
-	static_assert(sizeof(bits) == sizeof(value), "a double travels as its bits");
-	memcpy(&bits, &value, sizeof(bits));
-	pack_u64(packer, bits);
-}
-
-static double unpack_double(struct unpacker *unpacker)
-{
-	uint64_t bits = unpack_u64(unpacker);
-	double value;
-	memcpy(&value, &bits, sizeof(value));
-	return value;
-}
-
-static void unpack_into(struct unpacker *unpacker, void *out, size_t size)
-{
-	struct bytes bytes = unpack_raw(unpacker, size);
-	if (bytes.size == size && size > 0)
-		memcpy(out, bytes.data, size);
-}
-
-static void unpack_place(struct unpacker *unpacker, struct place *place)
-{
-	char text[PLACE_TEXT_MAX];
-	unpack_text(unpacker, text, sizeof(text));
-	if (unpacker->bad || !place_parse(text, place, NULL))
-		unpacker->bad = true;
-}
-
-static bool unpack_flag(struct unpacker *unpacker)
-{
-	uint8_t flag = unpack_u8(unpacker);
-	if (flag > 1)
-		unpacker->bad = true;
-	return flag == 1;
-}
-
-static uint8_t unpack_bounded(struct unpacker *unpacker, uint8_t first, uint8_t last)
-{
-	uint8_t value = unpack_u8(unpacker);
-	if (value < first || value > last)
-		unpacker->bad = true;
-	return unpacker->bad ? first : value;
-}
-
-/* --- addresses ------------------------------------------------------------------------------------- */
-
-void address_list_encode(const struct address_list *list, struct packer *packer)
-{
-	assert(list->count <= ADDRESSES_MAX);
-	pack_u8(packer, list->count);
-	for (unsigned i = 0; i < list->count; i++) {
-		pack_text(packer, list->at[i].from);
-		pack_text(packer, list->at[i].address);
+	CODEC_CLEAR(codec, list);
+	CODEC_COUNT(codec, uint8_t, list->count, ADDRESSES_MAX);
+	for (struct address_from *at = list->at; at < list->at + list->count; at++) {
+		CODEC_TEXT(codec, at->from);
+		CODEC_TEXT(codec, at->address);
+		CODEC_CHECK(codec, at->address[0] != 0 && (at->from[0] == 0 || place_is_valid(at->from)));
 	}
+	if (codec_failed(codec))
+		CODEC_CLEAR(codec, list);
 }
+CODEC_ENCODER(address_list_encode, address_list_codec, struct address_list)
 
 enum status address_list_decode(struct unpacker *unpacker, struct address_list *list)
 {
-	*list = (struct address_list){ 0 };
-	uint8_t count = unpack_bounded(unpacker, 0, ADDRESSES_MAX);
-	for (; !unpacker->bad && list->count < count; list->count++) {
-		struct address_from *at = &list->at[list->count];
-		struct place place;
-		unpack_text(unpacker, at->from, sizeof(at->from));
-		unpack_text(unpacker, at->address, sizeof(at->address));
-		if (at->address[0] == 0 || (at->from[0] != 0 && !place_parse(at->from, &place, NULL)))
-			unpacker->bad = true;
-	}
-	if (!unpacker->bad)
-		return STATUS_OK;
-	*list = (struct address_list){ 0 };
-	return STATUS_INVALID;
+	address_list_codec(codec_reader(unpacker), list);
+	return unpacker->bad ? STATUS_INVALID : STATUS_OK;
 }
 
-/* --- items of the map, each with its decoder below it -------------------------------------------------- */
-
-static void successor_encode(const struct map_successor *successor, struct packer *packer)
+void map_authority_codec(struct codec codec, struct map_authority *authority)
 {
-	assert((successor->since_epoch == 0) == (successor->authority.ca_size == 0));
-	pack_u64(packer, successor->since_epoch);
+	CODEC_CLEAR(codec, authority);
+	CODEC_RAW(codec, authority->spki_sha256);
+	CODEC_BLOB(codec, authority->ca_der, authority->ca_size);
+}
+CODEC_ENCODER(map_authority_encode, map_authority_codec, struct map_authority)
+
+static void successor_codec(struct codec codec, struct map_successor *successor)
+{
+	codec_u64(codec, &successor->since_epoch);
 	if (successor->since_epoch != 0)
-		map_authority_encode(&successor->authority, packer);
+		map_authority_codec(codec, &successor->authority);
+	CODEC_REQUIRE(codec, (successor->since_epoch == 0) == (successor->authority.ca_size == 0));
 }
 
-static void successor_decode(struct unpacker *unpacker, struct map_successor *successor)
+void map_region_codec(struct codec codec, struct map_region *region)
 {
-	successor->since_epoch = unpack_u64(unpacker);
-	if (successor->since_epoch == 0)
-		return;
-	map_authority_decode(unpacker, &successor->authority);
-	if (successor->authority.ca_size == 0)
-		unpacker->bad = true;
+	CODEC_TEXT(codec, region->name);
+	CODEC_TEXT(codec, region->site.place.text);
+	tags_codec(codec, region->site.tags, &region->site.tag_count);
+	codec_double(codec, &region->latitude);
+	codec_double(codec, &region->longitude);
+	CODEC_RAW(codec, region->spki_sha256);
+	CODEC_BLOB(codec, region->ca_der, region->ca_size);
 }
 
-static void region_encode(const struct map_region *region, struct packer *packer)
+static void region_codec(struct codec codec, struct map_region *region)
 {
-	assert(region->site.tag_count <= TAGS_MAX);
-	assert(region->ca_size <= CERTIFICATE_SIZE_MAX);
-	pack_text(packer, region->name);
-	pack_text(packer, region->site.place.text);
-	pack_u8(packer, region->site.tag_count);
-	for (unsigned i = 0; i < region->site.tag_count; i++)
-		pack_text(packer, region->site.tags[i]);
-	pack_double(packer, region->latitude);
-	pack_double(packer, region->longitude);
-	pack_raw(packer, region->spki_sha256, sizeof(region->spki_sha256));
-	pack_bytes(packer, bytes_of(region->ca_der, region->ca_size));
-	successor_encode(&region->successor, packer);
-	pack_u8(packer, region->state);
+	map_region_codec(codec, region);
+	CODEC_CHECK(codec, place_is_valid(region->site.place.text));
+	successor_codec(codec, &region->successor);
+	codec_enum(codec, &region->state, REGION_ACTIVE, REGION_FENCED);
 }
-
-static void region_decode(struct unpacker *unpacker, struct map_region *region)
-{
-	unpack_text(unpacker, region->name, sizeof(region->name));
-	unpack_place(unpacker, &region->site.place);
-	uint8_t tag_count = unpack_bounded(unpacker, 0, TAGS_MAX);
-	for (; region->site.tag_count < tag_count; region->site.tag_count++)
-		unpack_text(unpacker, region->site.tags[region->site.tag_count], TAG_TEXT_MAX);
-	region->latitude = unpack_double(unpacker);
-	region->longitude = unpack_double(unpacker);
-	unpack_into(unpacker, region->spki_sha256, sizeof(region->spki_sha256));
-	struct bytes ca = unpack_bytes(unpacker, sizeof(region->ca_der));
-	region->ca_size = (uint32_t)ca.size;
-	if (ca.size > 0)
-		memcpy(region->ca_der, ca.data, ca.size);
-	successor_decode(unpacker, &region->successor);
-	region->state = unpack_bounded(unpacker, REGION_ACTIVE, REGION_FENCED);
-}
-
-enum { NODE_LOST_BIT = 0x80 };
 
 /* Level 1 has no lost nodes. Its clients see them as draining. */
-static uint8_t node_state_byte(const struct cluster_map *map, const struct map_node *node)
+static void node_state_codec(struct codec codec, const struct cluster_map *map, struct map_node *node)
 {
-	if (node->lost && map_feature(map, FEATURE_REBUILD))
-		return node->state | NODE_LOST_BIT;
-	return node->lost && node->state < NODE_DRAINING ? NODE_DRAINING : node->state;
+	enum { LOST_BIT = 0x80 };
+	const bool has_bit = map_feature(map, FEATURE_REBUILD);
+	uint8_t state = node->state;
+
+	if (node->lost && has_bit)
+		state |= LOST_BIT;
+	else if (node->lost && state < NODE_DRAINING)
+		state = NODE_DRAINING;
+	codec_u8(codec, &state);
+	CODEC_SET(codec, node->lost, has_bit && (state & LOST_BIT) != 0);
+	CODEC_SET(codec, node->state, node->lost ? state ^ LOST_BIT : state);
+	CODEC_CHECK(codec, node->state <= NODE_GONE);
 }
 
-static void node_encode(const struct cluster_map *map, const struct map_node *node, struct packer *packer)
+static void node_codec(struct codec codec, const struct cluster_map *map, struct map_node *node)
 {
-	pack_u64(packer, node->id);
-	pack_u64(packer, node->incarnation);
-	pack_text(packer, node->place.text);
-	pack_u16(packer, node->region);
-	pack_raw(packer, node->issuer_spki_sha256, sizeof(node->issuer_spki_sha256));
-	pack_u8(packer, node->features.oldest);
-	pack_u8(packer, node->features.newest);
-	address_list_encode(&node->addresses, packer);
-	pack_u64(packer, node->meta_replica);
-	pack_u8(packer, node->meta_voter);
-	pack_u8(packer, node->meta_voting);
-	ledger_head_encode(&node->ledger, packer);
+	codec_u64(codec, &node->id);
+	codec_u64(codec, &node->incarnation);
+	place_codec(codec, &node->place);
+	codec_u16(codec, &node->region);
+	CODEC_CHECK(codec, node->region < map->region_count);
+	CODEC_RAW(codec, node->issuer_spki_sha256);
+	codec_u8(codec, &node->features.oldest);
+	codec_u8(codec, &node->features.newest);
+	address_list_codec(codec, &node->addresses);
+	codec_u64(codec, &node->meta_replica);
+	codec_bool(codec, &node->meta_voter);
+	codec_bool(codec, &node->meta_voting);
+	ledger_head_codec(codec, &node->ledger);
 	if (map_feature(map, FEATURE_ACCESS_LOG))
-		ledger_head_encode(&node->access_log, packer);
-	pack_u8(packer, node_state_byte(map, node));
+		ledger_head_codec(codec, &node->access_log);
+	node_state_codec(codec, map, node);
 }
 
-static void node_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_node *node)
+static void former_codec(struct codec codec, const struct cluster_map *map, struct map_former *former)
 {
-	node->id = unpack_u64(unpacker);
-	node->incarnation = unpack_u64(unpacker);
-	unpack_place(unpacker, &node->place);
-	node->region = unpack_u16(unpacker);
-	unpack_into(unpacker, node->issuer_spki_sha256, sizeof(node->issuer_spki_sha256));
-	node->features.oldest = unpack_u8(unpacker);
-	node->features.newest = unpack_u8(unpacker);
-	if (address_list_decode(unpacker, &node->addresses) != STATUS_OK || node->region >= map->region_count)
-		unpacker->bad = true;
-	node->meta_replica = unpack_u64(unpacker);
-	node->meta_voter = unpack_flag(unpacker);
-	node->meta_voting = unpack_flag(unpacker);
-	ledger_head_decode(unpacker, &node->ledger);
+	codec_u64(codec, &former->id);
+	codec_u64(codec, &former->incarnation);
+	place_codec(codec, &former->place);
+	ledger_head_codec(codec, &former->ledger);
+	codec_u64(codec, &former->gone_us);
 	if (map_feature(map, FEATURE_ACCESS_LOG))
-		ledger_head_decode(unpacker, &node->access_log);
-	const uint8_t state = unpack_u8(unpacker);
-	node->lost = map_feature(map, FEATURE_REBUILD) && (state & NODE_LOST_BIT) != 0;
-	node->state = node->lost ? state ^ NODE_LOST_BIT : state;
-	if (node->state > NODE_GONE)
-		unpacker->bad = true;
+		ledger_head_codec(codec, &former->access_log);
 }
 
-void map_binding_encode(const struct cluster_map *map, const struct map_binding *binding, struct packer *packer)
+static void retired_codec(struct codec codec, struct map_retired *retired)
 {
-	const bool filtered = binding->filter.present && map_feature(map, FEATURE_PREFIX_FILTER);
-	const bool subject = binding->subject != SUBJECT_NONE && map_feature(map, FEATURE_SUBJECTS);
-	assert(binding->prefix_size <= BINDING_PREFIX_MAX);
-	pack_u64(packer, binding->policy);
-	pack_u64(packer, binding->pending_operation);
-	pack_u8(packer, subject ? BINDING_SUBJECT : filtered ? BINDING_EXACT_FILTERED : binding->exact);
-	if (binding->exact) {
-		pack_u64(packer, binding->hash.high);
-		pack_u64(packer, binding->hash.low);
-		if (filtered)
-			prefix_filter_encode(&binding->filter, packer);
-	} else {
-		pack_bytes(packer, bytes_of(binding->prefix, binding->prefix_size));
-	}
-	if (subject)
-		map_subject_encode(binding, packer);
+	place_codec(codec, &retired->region);
+	map_authority_codec(codec, &retired->authority);
+	codec_u64(codec, &retired->until_epoch);
 }
 
-void map_binding_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_binding *binding)
+/* --- policies and bindings ---------------------------------------------------------------------------------- */
+
+static void rules_codec(struct codec codec, struct pass *pass, struct policy *policy)
 {
-	binding->policy = unpack_u64(unpacker);
-	binding->pending_operation = unpack_u64(unpacker);
-	const uint8_t kind = unpack_bounded(unpacker, 0, map_feature(map, FEATURE_SUBJECTS) ? BINDING_SUBJECT : 1);
-	binding->exact = kind != 0 && kind != BINDING_SUBJECT;
+	if (policy_codec(codec, policy, !map_feature(pass->map, FEATURE_SCALE)) == STATUS_UNSUPPORTED)
+		pass->refusal = STATUS_UNSUPPORTED;
+}
+
+static void version_codec(struct codec codec, struct pass *pass, struct policy_version *version)
+{
+	rules_codec(codec, pass, &version->rules);
+	codec_u64(codec, &version->since_us);
+	codec_u64(codec, &version->until_epoch);
+	codec_u64(codec, &version->until_us);
+	CODEC_CHECK(codec, version->until_epoch > version->rules.epoch);
+}
+
+static void subject_codec(struct codec codec, struct map_binding *binding)
+{
+	codec_enum(codec, &binding->subject, SUBJECT_BY_SEGMENT, SUBJECT_BY_KEY);
+	codec_u64(codec, &binding->directory);
+	codec_u64(codec, &binding->default_home);
+	CODEC_COUNT(codec, uint8_t, binding->among_count, SUBJECT_HOMES_MAX);
+	codec_ids(codec, binding->among, binding->among_count);
+	CODEC_CHECK(codec, binding->policy == 0 && binding->among_count > 0);
+	CODEC_CHECK(codec, binding->default_home == 0 || subject_may_live_in(binding, binding->default_home));
+}
+
+void map_binding_codec(struct codec codec, const struct cluster_map *map, struct map_binding *binding)
+{
+	const bool has_filters = map_feature(map, FEATURE_PREFIX_FILTER),
+		   has_subjects = map_feature(map, FEATURE_SUBJECTS);
+	uint8_t kind = binding_kind_of(binding->exact, binding->filter.present && has_filters,
+		binding->subject != SUBJECT_NONE && has_subjects);
+
+	codec_u64(codec, &binding->policy);
+	codec_u64(codec, &binding->pending_operation);
+	codec_enum(codec, &kind, BINDING_PREFIX, BINDING_SUBJECT);
+	CODEC_CHECK(
+		codec, (kind != BINDING_EXACT_FILTERED || has_filters) && (kind != BINDING_SUBJECT || has_subjects));
+	CODEC_SET(codec, binding->exact, kind == BINDING_EXACT || kind == BINDING_EXACT_FILTERED);
 	if (binding->exact) {
-		binding->hash.high = unpack_u64(unpacker);
-		binding->hash.low = unpack_u64(unpacker);
+		codec_u64(codec, &binding->hash.high);
+		codec_u64(codec, &binding->hash.low);
 		if (kind == BINDING_EXACT_FILTERED)
-			prefix_filter_decode(unpacker, &binding->filter);
-		return;
+			prefix_filter_codec(codec, &binding->filter);
+	} else {
+		CODEC_BLOB(codec, binding->prefix, binding->prefix_size);
 	}
-	struct bytes prefix = unpack_bytes(unpacker, sizeof(binding->prefix));
-	binding->prefix_size = (uint16_t)prefix.size;
-	if (prefix.size > 0)
-		memcpy(binding->prefix, prefix.data, prefix.size);
 	if (kind == BINDING_SUBJECT)
-		map_subject_decode(unpacker, binding);
+		subject_codec(codec, binding);
 }
+
+/* --- shards ------------------------------------------------------------------------------------------------- */
 
 /* Shards are most of a large map, so from level 2 on they are `compact`: numbers are LEB128 varints, `wanted` is
  * omitted if it equals `replicas`, and trailing zeros of `birth_areas` are dropped. */
 enum { WANTED_AS_REPLICAS = 0xff }; /* In place of the count. */
 
-static void pack_number(struct packer *packer, bool compact, uint64_t value)
+static void pack_varint(struct packer *packer, uint64_t value)
 {
-	if (!compact) {
-		pack_u64(packer, value);
-		return;
-	}
 	for (; value >= 0x80; value >>= 7)
 		pack_u8(packer, (uint8_t)(value | 0x80));
 	pack_u8(packer, (uint8_t)value);
 }
 
-static uint64_t unpack_number(struct unpacker *unpacker, bool compact)
+static uint64_t unpack_varint(struct unpacker *unpacker)
 {
 	uint64_t value = 0;
-	if (!compact)
-		return unpack_u64(unpacker);
+
 	for (unsigned shift = 0;; shift += 7) {
-		const uint8_t byte = shift < 63 ? unpack_u8(unpacker) : unpack_bounded(unpacker, 0, 1);
+		const uint8_t byte = unpack_u8(unpacker);
+
+		unpacker->bad |= shift == 63 && byte > 1;
 		value |= (uint64_t)(byte & 0x7f) << shift;
-		if (byte < 0x80)
+		if (byte < 0x80 || unpacker->bad)
 			return value;
 	}
 }
 
-static void replicas_encode(const struct map_replica *replicas, uint8_t count, bool compact, struct packer *packer)
+static void number_codec(struct codec codec, bool compact, uint64_t *value)
+{
+	if (!compact)
+		codec_u64(codec, value);
+	else if (codec.in)
+		*value = unpack_varint(codec.in);
+	else
+		pack_varint(codec.out, *value);
+}
+
+void map_replicas_codec(struct codec codec, bool compact, struct map_replica replicas[], unsigned count)
 {
 	assert(count <= REPLICAS_MAX);
-	pack_u8(packer, count);
 	for (unsigned i = 0; i < count; i++) {
-		pack_number(packer, compact, replicas[i].replica);
-		pack_number(packer, compact, replicas[i].node);
-		pack_u8(packer, replicas[i].role);
+		number_codec(codec, compact, &replicas[i].replica);
+		number_codec(codec, compact, &replicas[i].node);
+		codec_enum(codec, &replicas[i].role, ROLE_NONE, ROLE_WITNESS);
 	}
 }
 
-static uint8_t replicas_decode(struct unpacker *unpacker, uint8_t count, bool compact, struct map_replica *replicas)
-{
-	if (count > REPLICAS_MAX) {
-		unpacker->bad = true;
-		return 0;
-	}
-	for (unsigned i = 0; i < count; i++) {
-		replicas[i].replica = unpack_number(unpacker, compact);
-		replicas[i].node = unpack_number(unpacker, compact);
-		replicas[i].role = unpack_bounded(unpacker, ROLE_NONE, ROLE_WITNESS);
-	}
-	return count;
-}
-
-static void wanted_encode(const struct map_shard *shard, bool compact, struct packer *packer)
+static void wanted_codec(struct codec codec, bool compact, struct map_shard *shard)
 {
 	bool same = compact && shard->wanted_count == shard->replica_count;
+
 	for (unsigned i = 0; same && i < shard->wanted_count; i++) {
 		const struct map_replica *a = &shard->wanted[i], *b = &shard->replicas[i];
+
 		same = a->replica == b->replica && a->node == b->node && a->role == b->role;
 	}
-	if (same)
-		pack_u8(packer, WANTED_AS_REPLICAS);
-	else
-		replicas_encode(shard->wanted, shard->wanted_count, compact, packer);
-}
+	uint8_t count = same ? WANTED_AS_REPLICAS : shard->wanted_count;
 
-static void wanted_decode(struct unpacker *unpacker, bool compact, struct map_shard *shard)
-{
-	const uint8_t count = unpack_u8(unpacker);
-	if (compact && count == WANTED_AS_REPLICAS) {
+	codec_u8(codec, &count);
+	if (!compact || count != WANTED_AS_REPLICAS) {
+		CODEC_CHECK(codec, count <= REPLICAS_MAX);
+		CODEC_SET(codec, shard->wanted_count, codec_failed(codec) ? 0 : count);
+		map_replicas_codec(codec, compact, shard->wanted, shard->wanted_count);
+	} else if (codec.in) {
 		shard->wanted_count = shard->replica_count;
 		memcpy(shard->wanted, shard->replicas, shard->replica_count * sizeof(shard->wanted[0]));
-	} else {
-		shard->wanted_count = replicas_decode(unpacker, count, compact, shard->wanted);
 	}
 }
 
-static void areas_encode(const struct map_shard *shard, bool compact, struct packer *packer)
+static void areas_codec(struct codec codec, bool compact, struct map_shard *shard)
 {
-	uint8_t size = sizeof(shard->birth_areas);
+	uint32_t size = sizeof(shard->birth_areas);
+
 	while (compact && size > 0 && shard->birth_areas[size - 1] == 0)
 		size--;
-	if (compact)
-		pack_u8(packer, size);
-	else
-		pack_u32(packer, size);
-	pack_raw(packer, shard->birth_areas, size);
+	size = codec_count(codec, compact ? sizeof(uint8_t) : sizeof(uint32_t), size, sizeof(shard->birth_areas));
+	CODEC_CHECK(codec, compact || size == sizeof(shard->birth_areas));
+	codec_raw(codec, shard->birth_areas, size);
 }
 
-static void areas_decode(struct unpacker *unpacker, bool compact, struct map_shard *shard)
+static void shard_codec(struct codec codec, bool compact, struct map_shard *shard)
 {
-	const uint32_t size = compact ? unpack_u8(unpacker) : unpack_u32(unpacker);
-	if (compact ? size > sizeof(shard->birth_areas) : size != sizeof(shard->birth_areas))
-		unpacker->bad = true;
-	else
-		unpack_into(unpacker, shard->birth_areas, size);
-}
-
-static void shard_encode(const struct map_shard *shard, bool compact, struct packer *packer)
-{
-	pack_number(packer, compact, shard->id);
-	pack_number(packer, compact, shard->policy);
-	pack_u64(packer, shard->hash_first);
-	pack_u64(packer, shard->hash_last);
-	pack_number(packer, compact, shard->range_epoch);
-	pack_number(packer, compact, shard->generation);
-	pack_number(packer, compact, shard->membership_index);
-	pack_number(packer, compact, shard->wanted_epoch);
-	replicas_encode(shard->replicas, shard->replica_count, compact, packer);
-	wanted_encode(shard, compact, packer);
-	pack_u8(packer, shard->birth_rule.voters);
-	pack_u8(packer, shard->birth_rule.regions);
-	pack_u8(packer, shard->birth_rule.copies);
-	pack_u8(packer, shard->birth_rule.areas);
-	pack_u8(packer, shard->birth_rule.degrade);
-	pack_u8(packer, shard->member_count);
-	areas_encode(shard, compact, packer);
-	pack_number(packer, compact, shard->lead_wanted);
-	pack_number(packer, compact, shard->operation);
-}
-
-static void shard_decode(struct unpacker *unpacker, bool compact, struct map_shard *shard)
-{
-	shard->id = unpack_number(unpacker, compact);
-	shard->policy = unpack_number(unpacker, compact);
-	shard->hash_first = unpack_u64(unpacker);
-	shard->hash_last = unpack_u64(unpacker);
-	if (map_shard_empty(shard) && (shard->hash_first != UINT64_MAX || shard->hash_last != 0))
-		unpacker->bad = true;
-	shard->range_epoch = unpack_number(unpacker, compact);
-	shard->generation = unpack_number(unpacker, compact);
-	shard->membership_index = unpack_number(unpacker, compact);
-	shard->wanted_epoch = unpack_number(unpacker, compact);
-	shard->replica_count = replicas_decode(unpacker, unpack_u8(unpacker), compact, shard->replicas);
-	wanted_decode(unpacker, compact, shard);
-	shard->birth_rule.voters = unpack_u8(unpacker);
-	shard->birth_rule.regions = unpack_u8(unpacker);
-	shard->birth_rule.copies = unpack_u8(unpacker);
-	shard->birth_rule.areas = unpack_u8(unpacker);
-	shard->birth_rule.degrade = unpack_bounded(unpacker, DEGRADE_NEVER, DEGRADE_MAY);
-	shard->member_count = unpack_bounded(unpacker, 0, shard->replica_count);
-	areas_decode(unpacker, compact, shard);
-	shard->lead_wanted = unpack_number(unpacker, compact);
-	shard->operation = unpack_number(unpacker, compact);
-}
-
-static void policies_encode(const uint64_t policies[], uint8_t count, struct packer *packer)
-{
-	assert(count <= OPERATION_POLICIES_MAX);
-	pack_u8(packer, count);
-	for (unsigned i = 0; i < count; i++)
-		pack_u64(packer, policies[i]);
-}
-
-static uint8_t policies_decode(struct unpacker *unpacker, uint64_t policies[])
-{
-	uint8_t count = unpack_bounded(unpacker, 0, OPERATION_POLICIES_MAX);
-	for (unsigned i = 0; i < count; i++)
-		policies[i] = unpack_u64(unpacker);
-	return count;
-}
-
-static void move_encode(const struct map_operation *operation, struct packer *packer)
-{
-	pack_u8(packer, operation->phase);
-	pack_u64(packer, operation->phase_epoch);
-	pack_u64(packer, operation->keys);
-	pack_u64(packer, operation->version);
-	if (operation_of_range(operation->kind)) {
-		pack_u64(packer, operation->shard_from);
-		pack_u64(packer, operation->shard_to);
-		pack_u64(packer, operation->hash_first);
-		pack_u64(packer, operation->hash_last);
-		return;
-	}
-	policies_encode(operation->sources, operation->source_count, packer);
-	policies_encode(operation->targets, operation->target_count, packer);
-	pack_u8(packer, operation->exact ? 1 : 0);
-	pack_u64(packer, operation->hash.high);
-	pack_u64(packer, operation->hash.low);
-	assert(operation->prefix_size <= BINDING_PREFIX_MAX);
-	pack_bytes(packer, bytes_of(operation->prefix, operation->prefix_size));
-}
-
-static void move_decode(struct unpacker *unpacker, struct map_operation *operation)
-{
-	operation->phase =
-		unpack_bounded(unpacker, operation->kind == OPERATION_SPLIT ? PHASE_BIRTH : PHASE_FENCE, PHASE_ABORT);
-	operation->phase_epoch = unpack_u64(unpacker);
-	operation->keys = unpack_u64(unpacker);
-	operation->version = unpack_u64(unpacker);
-	if (operation_of_range(operation->kind)) {
-		operation->shard_from = unpack_u64(unpacker);
-		operation->shard_to = unpack_u64(unpacker);
-		operation->hash_first = unpack_u64(unpacker);
-		operation->hash_last = unpack_u64(unpacker);
-		if (operation->hash_first > operation->hash_last)
-			unpacker->bad = true;
-		return;
-	}
-	operation->source_count = policies_decode(unpacker, operation->sources);
-	operation->target_count = policies_decode(unpacker, operation->targets);
-	operation->exact = unpack_bounded(unpacker, 0, 1) == 1;
-	operation->hash.high = unpack_u64(unpacker);
-	operation->hash.low = unpack_u64(unpacker);
-	struct bytes prefix = unpack_bytes(unpacker, BINDING_PREFIX_MAX);
-	operation->prefix_size = (uint16_t)prefix.size;
-	if (prefix.size > 0)
-		memcpy(operation->prefix, prefix.data, prefix.size);
-}
-
-/* Level 1 has no wide operations. Its clients get the step counts without the shards, which they do not use. */
-static void steps_encode(const struct cluster_map *map, const struct map_operation *operation, struct packer *packer)
-{
-	const bool wide = map_operation_is_wide(operation), omitted = wide && !map_feature(map, FEATURE_SCALE);
-	uint16_t words = omitted ? 0 : OPERATION_SHARDS_MAX;
-	while (words > 0 && operation->shards_done[words - 1] == 0)
-		words--;
-	pack_u16(packer, words);
-	for (unsigned i = 0; i < words; i++)
-		pack_u64(packer, operation->shards_done[i]);
-	if (!wide || omitted)
-		return;
-	pack_u8(packer, operation->step_policy_count);
-	for (unsigned i = 0; i < operation->step_policy_count; i++)
-		pack_u64(packer, operation->step_policies[i]);
-}
-
-static void steps_decode(struct unpacker *unpacker, struct map_operation *operation)
-{
-	const uint16_t words = unpack_u16(unpacker);
-	if (words > OPERATION_SHARDS_MAX)
-		unpacker->bad = true;
-	for (unsigned i = 0; !unpacker->bad && i < words; i++)
-		operation->shards_done[i] = unpack_u64(unpacker);
-	if (!map_operation_is_wide(operation) || !map_feature(operation->map, FEATURE_SCALE))
-		return;
-	operation->step_policy_count = unpack_bounded(unpacker, 0, OPERATION_STEP_POLICIES_MAX);
-	for (unsigned i = 0; i < operation->step_policy_count; i++)
-		operation->step_policies[i] = unpack_u64(unpacker);
-}
-
-static void operation_encode(
-	const struct cluster_map *map, const struct map_operation *operation, struct packer *packer)
-{
-	pack_u64(packer, operation->id);
-	pack_u8(packer, operation->kind);
-	pack_u8(packer, operation->state);
-	pack_u64(packer, operation->policy);
-	pack_u64(packer, operation->binding_policy);
-	pack_u32(packer, operation->steps);
-	pack_u32(packer, operation->steps_done);
-	pack_u64(packer, operation->started_us);
-	pack_u64(packer, operation->ended_us);
-	pack_text(packer, operation->text);
-	pack_u8(packer, operation->cancelled);
-	pack_u64(packer, operation->node);
-	pack_u16(packer, operation->region);
-	steps_encode(map, operation, packer);
-	if (operation_moves_keys(operation->kind))
-		move_encode(operation, packer);
-	if (operation_moves_keys(operation->kind) && map_feature(map, FEATURE_ONLINE_MOVES)) {
-		pack_u8(packer, operation->stage);
-		pack_u64(packer, operation->copy_epoch);
-		pack_u32(packer, operation->batch_size);
-	}
-}
-
-static void operation_decode(struct unpacker *unpacker, struct map_operation *operation)
-{
-	operation->id = unpack_u64(unpacker);
-	operation->kind = unpack_bounded(unpacker, OPERATION_POLICY, OPERATION_REBALANCE);
-	operation->state = unpack_bounded(unpacker, OPERATION_RUNNING, OPERATION_FAILED);
-	operation->policy = unpack_u64(unpacker);
-	operation->binding_policy = unpack_u64(unpacker);
-	operation->steps = unpack_u32(unpacker);
-	operation->steps_done = unpack_u32(unpacker);
-	operation->started_us = unpack_u64(unpacker);
-	operation->ended_us = unpack_u64(unpacker);
-	unpack_text(unpacker, operation->text, sizeof(operation->text));
-	operation->cancelled = unpack_bounded(unpacker, 0, 1) == 1;
-	operation->node = unpack_u64(unpacker);
-	operation->region = unpack_u16(unpacker);
-	steps_decode(unpacker, operation);
-	if (operation_moves_keys(operation->kind))
-		move_decode(unpacker, operation);
-	if (operation_moves_keys(operation->kind) && map_feature(operation->map, FEATURE_ONLINE_MOVES)) {
-		operation->stage = unpack_bounded(unpacker, STAGE_OFFLINE, STAGE_RESET);
-		operation->copy_epoch = unpack_u64(unpacker);
-		operation->batch_size = unpack_u32(unpacker);
-	}
-}
-
-static void rules_encode(const struct cluster_map *map, const struct policy *policy, struct packer *packer)
-{
-	if (map_feature(map, FEATURE_SCALE))
-		policy_encode(policy, packer);
-	else
-		policy_encode_level1(policy, packer);
-}
-
-static void version_encode(const struct cluster_map *map, const struct policy_version *version, struct packer *packer)
-{
-	rules_encode(map, &version->rules, packer);
-	pack_u64(packer, version->since_us);
-	pack_u64(packer, version->until_epoch);
-	pack_u64(packer, version->until_us);
-}
-
-static enum status version_decode(struct unpacker *unpacker, struct policy_version *version)
-{
-	*version = (struct policy_version){ 0 };
-	enum status status = policy_decode(unpacker, &version->rules);
-	version->since_us = unpack_u64(unpacker);
-	version->until_epoch = unpack_u64(unpacker);
-	version->until_us = unpack_u64(unpacker);
-	if (version->until_epoch <= version->rules.epoch)
-		unpacker->bad = true;
-	return status;
-}
-
-static void former_encode(const struct cluster_map *map, const struct map_former *former, struct packer *packer)
-{
-	pack_u64(packer, former->id);
-	pack_u64(packer, former->incarnation);
-	pack_text(packer, former->place.text);
-	ledger_head_encode(&former->ledger, packer);
-	pack_u64(packer, former->gone_us);
-	if (map_feature(map, FEATURE_ACCESS_LOG))
-		ledger_head_encode(&former->access_log, packer);
-}
-
-static void former_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_former *former)
-{
-	*former = (struct map_former){ .id = unpack_u64(unpacker) };
-	former->incarnation = unpack_u64(unpacker);
-	unpack_place(unpacker, &former->place);
-	ledger_head_decode(unpacker, &former->ledger);
-	former->gone_us = unpack_u64(unpacker);
-	if (map_feature(map, FEATURE_ACCESS_LOG))
-		ledger_head_decode(unpacker, &former->access_log);
-}
-
-static void retired_encode(const struct map_retired *retired, struct packer *packer)
-{
-	pack_text(packer, retired->region.text);
-	map_authority_encode(&retired->authority, packer);
-	pack_u64(packer, retired->until_epoch);
-}
-
-static void retired_decode(struct unpacker *unpacker, struct map_retired *retired)
-{
-	*retired = (struct map_retired){ 0 };
-	unpack_place(unpacker, &retired->region);
-	map_authority_decode(unpacker, &retired->authority);
-	retired->until_epoch = unpack_u64(unpacker);
-}
-
-/* --- the map ---------------------------------------------------------------------------------------------- */
-
-static void end_piece(struct map_cutter *cutter, struct packer *packer)
-{
-	if (cutter)
-		cutter->end_piece(cutter, packer);
-}
-
-/* Ends the current piece and writes the element count of the next section. */
-static void begin_section(struct map_cutter *cutter, struct packer *packer, uint32_t count, bool unversioned)
-{
-	end_piece(cutter, packer);
-	if (cutter) {
-		cutter->section++;
-		cutter->unversioned = unversioned;
-	}
-	pack_u32(packer, count);
-}
-
-/* Each element starts a piece, so whatever is appended to an element or a section is covered by deltas. */
-#define ENCODE_SECTION(count, unversioned, encode_element)                                                             \
-	do {                                                                                                           \
-		begin_section(cutter, packer, count, unversioned);                                                     \
-		for (uint32_t i = 0; i < (count); i++) {                                                               \
-			end_piece(cutter, packer);                                                                     \
-			encode_element;                                                                                \
-		}                                                                                                      \
-		end_piece(cutter, packer);                                                                             \
-	} while (0)
-
-/* A record can be far larger than a piece may be. */
-static void access_encode(const struct access_table *table, struct packer *packer, struct map_cutter *cutter)
-{
-	enum { PIECE_SIZE = 2048 };
-	const bool withhold = cutter && cutter->withholds_access;
-
-	access_table_encode_head(table, withhold, packer);
-	for (uint32_t i = 0; !withhold && i < table->principal_count; i++) {
-		const struct bytes record = access_table_slice(table, i, 1);
-		for (size_t at = 0; at < record.size; at += PIECE_SIZE) {
-			end_piece(cutter, packer);
-			pack_raw(packer, (const uint8_t *)record.data + at,
-				record.size - at < PIECE_SIZE ? record.size - at : PIECE_SIZE);
-		}
-	}
-}
-
-void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *packer, struct map_cutter *cutter)
-{
-	const bool compact = map_feature(map, FEATURE_SCALE);
-	assert(feature_range_has(feature_range_own, map->feature_level));
-	pack_u8(packer, map->feature_level);
-	pack_u64(packer, map->epoch);
-	end_piece(cutter, packer);
-	pack_raw(packer, map->cluster, sizeof(map->cluster));
-	pack_text(packer, map->name);
-	pack_raw(packer, map->hash_secret, sizeof(map->hash_secret));
-	map_authority_encode(&map->admin, packer);
-	successor_encode(&map->admin_successor, packer);
-	end_piece(cutter, packer);
-	pack_u64(packer, map->id_next);
-	ENCODE_SECTION(map->region_count, false, region_encode(&map->regions[i], packer));
-	ENCODE_SECTION(map->node_count, true, node_encode(map, &map->nodes[i], packer));
-	ENCODE_SECTION(map->former_count, false, former_encode(map, &map->formers[i], packer));
-	ENCODE_SECTION(map->retired_count, false, retired_encode(&map->retired[i], packer));
-	ENCODE_SECTION(map->policy_count, false, rules_encode(map, &map->policies[i], packer));
-	for (uint32_t i = 0; i < map->policy_count; i++)
-		pack_u64(packer, map->policies[i].changed_us);
-	ENCODE_SECTION(map->version_count, false, version_encode(map, &map->versions[i], packer));
-	ENCODE_SECTION(map->binding_count, false, map_binding_encode(map, &map->bindings[i], packer));
-	ENCODE_SECTION(map->shard_count, false, shard_encode(&map->shards[i], compact, packer));
-	ENCODE_SECTION(map->operation_count, false, operation_encode(map, &map->operations[i], packer));
-	if (map_feature(map, FEATURE_SIGNED_RULES))
-		signed_rules_encode(map, packer, cutter);
-	if (map_feature(map, FEATURE_CONSENT)) {
-		consent_records_encode(&map->consent, packer);
-		end_piece(cutter, packer);
-	}
-	/* Fields added here form the last piece. */
-	if (map_feature(map, FEATURE_AUTOPILOT)) {
-		struct controller_state controller = map->controller;
-		if (!map_feature(map, FEATURE_CAPACITY))
-			controller_forget_level3(&controller);
-		controller_state_encode(&controller, packer);
-	}
-	if (map_feature(map, FEATURE_BACKUP))
-		backup_state_encode(&map->backup, packer);
-	if (map_feature(map, FEATURE_ACCESS))
-		access_encode(&map->access, packer, cutter);
-	if (map_feature(map, FEATURE_LINEAGE)) {
-		backup_read_only_encode(&map->backup, packer);
-		lineage_encode(&map->lineage, packer);
-	}
-	if (map_feature(map, FEATURE_RESTORE_PLAN))
-		restore_table_encode(map->restores, packer, cutter);
-	end_piece(cutter, packer);
-}
-
-void cluster_map_encode(const struct cluster_map *map, struct packer *packer)
-{
-	cluster_map_encode_pieces(map, packer, NULL);
-}
-
-/* The map's limits are this node's own; a count beyond them may be honest, so it has its own status. */
-static uint32_t unpack_count(struct unpacker *unpacker, uint32_t max, bool *too_large)
-{
-	uint32_t count = unpack_u32(unpacker);
-	if (count > max && !unpacker->bad) {
-		*too_large = true;
-		unpacker->bad = true;
-	}
-	return unpacker->bad ? 0 : count;
+	number_codec(codec, compact, &shard->id);
+	number_codec(codec, compact, &shard->policy);
+	codec_u64(codec, &shard->hash_first);
+	codec_u64(codec, &shard->hash_last);
+	CODEC_CHECK(codec, !map_shard_empty(shard) || (shard->hash_first == UINT64_MAX && shard->hash_last == 0));
+	number_codec(codec, compact, &shard->range_epoch);
+	number_codec(codec, compact, &shard->generation);
+	number_codec(codec, compact, &shard->membership_index);
+	number_codec(codec, compact, &shard->wanted_epoch);
+	CODEC_COUNT(codec, uint8_t, shard->replica_count, REPLICAS_MAX);
+	map_replicas_codec(codec, compact, shard->replicas, shard->replica_count);
+	wanted_codec(codec, compact, shard);
+	codec_u8(codec, &shard->birth_rule.voters);
+	codec_u8(codec, &shard->birth_rule.regions);
+	codec_u8(codec, &shard->birth_rule.copies);
+	codec_u8(codec, &shard->birth_rule.areas);
+	codec_enum(codec, &shard->birth_rule.degrade, DEGRADE_NEVER, DEGRADE_MAY);
+	codec_enum(codec, &shard->member_count, 0, shard->replica_count);
+	areas_codec(codec, compact, shard);
+	number_codec(codec, compact, &shard->lead_wanted);
+	number_codec(codec, compact, &shard->operation);
 }
 
 static bool shards_in_order(const struct map_shard *before, const struct map_shard *after)
@@ -716,83 +292,264 @@ static bool shards_in_order(const struct map_shard *before, const struct map_sha
 	return map_shard_empty(after) || before->hash_last < after->hash_first;
 }
 
-/* The newest, as many as there is room for: nothing else hangs on them. */
-static void formers_decode(struct unpacker *unpacker, struct cluster_map *map)
+/* --- operations --------------------------------------------------------------------------------------------- */
+
+static void move_codec(struct codec codec, struct map_operation *operation)
 {
-	struct map_former surplus;
-	uint32_t count = unpack_u32(unpacker);
-	if (count > MAP_FORMERS_MAX)
-		unpacker->bad = true;
-	for (uint32_t i = 0; !unpacker->bad && i < count; i++) {
-		bool kept = count - i <= map->former_max;
-		former_decode(unpacker, map, kept ? &map->formers[map->former_count] : &surplus);
-		map->former_count += kept && !unpacker->bad;
+	codec_enum(
+		codec, &operation->phase, operation->kind == OPERATION_SPLIT ? PHASE_BIRTH : PHASE_FENCE, PHASE_ABORT);
+	codec_u64(codec, &operation->phase_epoch);
+	codec_u64(codec, &operation->keys);
+	codec_u64(codec, &operation->version);
+	if (operation_of_range(operation->kind)) {
+		codec_u64(codec, &operation->shard_from);
+		codec_u64(codec, &operation->shard_to);
+		codec_u64(codec, &operation->hash_first);
+		codec_u64(codec, &operation->hash_last);
+		CODEC_CHECK(codec, operation->hash_first <= operation->hash_last);
+		return;
+	}
+	CODEC_COUNT(codec, uint8_t, operation->source_count, OPERATION_POLICIES_MAX);
+	codec_u64s(codec, operation->sources, operation->source_count);
+	CODEC_COUNT(codec, uint8_t, operation->target_count, OPERATION_POLICIES_MAX);
+	codec_u64s(codec, operation->targets, operation->target_count);
+	codec_bool(codec, &operation->exact);
+	codec_u64(codec, &operation->hash.high);
+	codec_u64(codec, &operation->hash.low);
+	CODEC_BLOB(codec, operation->prefix, operation->prefix_size);
+}
+
+/* Level 1 has no wide operations. Its clients get the step counts without the shards, which they do not use. */
+static void steps_codec(struct codec codec, const struct cluster_map *map, struct map_operation *operation)
+{
+	const bool wide = map_operation_is_wide(operation), omitted = wide && !map_feature(map, FEATURE_SCALE);
+	uint16_t words = omitted || codec.in ? 0 : OPERATION_SHARDS_MAX;
+
+	while (words > 0 && operation->shards_done[words - 1] == 0)
+		words--;
+	CODEC_COUNT(codec, uint16_t, words, OPERATION_SHARDS_MAX);
+	codec_u64s(codec, operation->shards_done, words);
+	if (!wide || omitted)
+		return;
+	CODEC_COUNT(codec, uint8_t, operation->step_policy_count, OPERATION_STEP_POLICIES_MAX);
+	codec_u64s(codec, operation->step_policies, operation->step_policy_count);
+}
+
+static void operation_codec(struct codec codec, const struct cluster_map *map, struct map_operation *operation)
+{
+	CODEC_SET(codec, operation->map, map);
+	codec_u64(codec, &operation->id);
+	codec_enum(codec, &operation->kind, OPERATION_POLICY, OPERATION_REBALANCE);
+	codec_enum(codec, &operation->state, OPERATION_RUNNING, OPERATION_FAILED);
+	codec_u64(codec, &operation->policy);
+	codec_u64(codec, &operation->binding_policy);
+	codec_u32(codec, &operation->steps);
+	codec_u32(codec, &operation->steps_done);
+	codec_u64(codec, &operation->started_us);
+	codec_u64(codec, &operation->ended_us);
+	CODEC_TEXT(codec, operation->text);
+	codec_bool(codec, &operation->cancelled);
+	codec_u64(codec, &operation->node);
+	codec_u16(codec, &operation->region);
+	steps_codec(codec, map, operation);
+	if (!operation_moves_keys(operation->kind))
+		return;
+	move_codec(codec, operation);
+	if (map_feature(map, FEATURE_ONLINE_MOVES)) {
+		codec_enum(codec, &operation->stage, STAGE_OFFLINE, STAGE_RESET);
+		codec_u64(codec, &operation->copy_epoch);
+		codec_u32(codec, &operation->batch_size);
 	}
 }
 
-static void regions_and_nodes_decode(struct unpacker *unpacker, struct cluster_map *map, bool *too_large)
+/* --- sections ----------------------------------------------------------------------------------------------- */
+
+/* Ends the current piece, and starts the next with the number of elements in a section. */
+static uint32_t section_count(struct codec codec, struct pass *pass, uint32_t count)
 {
-	uint32_t count = unpack_count(unpacker, map->region_max, too_large);
-	for (; !unpacker->bad && map->region_count < count; map->region_count++) {
-		map->regions[map->region_count] = (struct map_region){ 0 };
-		region_decode(unpacker, &map->regions[map->region_count]);
+	map_end_piece(codec, pass->cutter);
+	if (pass->cutter != NULL) {
+		pass->cutter->section++;
+		pass->cutter->unversioned = false;
 	}
-	count = unpack_count(unpacker, map->node_max, too_large);
-	for (; !unpacker->bad && map->node_count < count; map->node_count++) {
-		map->nodes[map->node_count] = (struct map_node){ 0 };
-		node_decode(unpacker, map, &map->nodes[map->node_count]);
-	}
-	formers_decode(unpacker, map);
-	count = unpack_count(unpacker, MAP_RETIRED_MAX, too_large);
-	for (; !unpacker->bad && map->retired_count < count; map->retired_count++)
-		retired_decode(unpacker, &map->retired[map->retired_count]);
+	codec_u32(codec, &count);
+	return count;
 }
 
-/* Likewise. */
-static void versions_decode(struct unpacker *unpacker, struct cluster_map *map, enum status *status)
+/* `room` is this map's own limit. A larger count may be honest, so it has its own status. */
+static void begin_section(struct codec codec, struct pass *pass, uint32_t *count, uint32_t room)
 {
-	struct policy_version surplus;
-	uint32_t count = unpack_u32(unpacker);
-	if (count > MAP_VERSIONS_MAX)
-		unpacker->bad = true;
-	for (uint32_t i = 0; !unpacker->bad && i < count; i++) {
-		bool kept = count - i <= map->version_max;
-		*status = version_decode(unpacker, kept ? &map->versions[map->version_count] : &surplus);
-		map->version_count += kept && !unpacker->bad;
-	}
+	const uint32_t total = section_count(codec, pass, *count);
+
+	if (codec.in && total > room)
+		pass->refusal = STATUS_TOO_LARGE;
+	CODEC_CHECK(codec, total <= room);
+	CODEC_SET(codec, *count, codec_failed(codec) ? 0 : total);
 }
 
-static void rules_decode(struct unpacker *unpacker, struct cluster_map *map, bool *too_large, enum status *status)
+/* For a section of which only the newest elements need to be kept. Returns how many come before those. */
+static uint32_t begin_history(struct codec codec, struct pass *pass, uint32_t *count, uint32_t room, uint32_t max)
 {
-	uint32_t count = unpack_count(unpacker, map->policy_max, too_large);
-	for (; !unpacker->bad && map->policy_count < count; map->policy_count++)
-		*status = policy_decode(unpacker, &map->policies[map->policy_count]);
+	const uint32_t total = section_count(codec, pass, *count);
+
+	CODEC_CHECK(codec, total <= max);
+	if (codec_failed(codec))
+		return 0;
+	CODEC_SET(codec, *count, total < room ? total : room);
+	return total - *count;
+}
+
+/* Runs `describe` for each array[i]. Each starts a piece, so deltas cover whatever is added to an element. */
+#define ELEMENTS(array, count, describe)                                                                               \
+	do {                                                                                                           \
+		for (uint32_t i = 0; i < (count) && !codec_failed(codec); i++) {                                       \
+			map_end_piece(codec, pass->cutter);                                                            \
+			CODEC_CLEAR(codec, &(array)[i]);                                                               \
+			describe;                                                                                      \
+		}                                                                                                      \
+		map_end_piece(codec, pass->cutter);                                                                    \
+	} while (0)
+
+static void topology_sections(struct codec codec, struct pass *pass)
+{
+	struct cluster_map *map = pass->map;
+	struct map_former dropped;
+
+	begin_section(codec, pass, &map->region_count, map->region_max);
+	ELEMENTS(map->regions, map->region_count, region_codec(codec, &map->regions[i]));
+
+	begin_section(codec, pass, &map->node_count, map->node_max);
+	if (pass->cutter != NULL)
+		pass->cutter->unversioned = true;
+	ELEMENTS(map->nodes, map->node_count, node_codec(codec, map, &map->nodes[i]));
+
+	for (uint32_t left = begin_history(codec, pass, &map->former_count, map->former_max, MAP_FORMERS_MAX);
+		left > 0 && !codec_failed(codec); left--)
+		former_codec(codec, map, &dropped);
+	ELEMENTS(map->formers, map->former_count, former_codec(codec, map, &map->formers[i]));
+
+	begin_section(codec, pass, &map->retired_count, MAP_RETIRED_MAX);
+	ELEMENTS(map->retired, map->retired_count, retired_codec(codec, &map->retired[i]));
+}
+
+static void rule_sections(struct codec codec, struct pass *pass)
+{
+	struct cluster_map *map = pass->map;
+	struct policy_version dropped;
+
+	begin_section(codec, pass, &map->policy_count, map->policy_max);
+	ELEMENTS(map->policies, map->policy_count, rules_codec(codec, pass, &map->policies[i]));
 	for (uint32_t i = 0; i < map->policy_count; i++)
-		map->policies[i].changed_us = unpack_u64(unpacker);
-	versions_decode(unpacker, map, status);
-	count = unpack_count(unpacker, map->binding_max, too_large);
-	for (uint32_t i = 0; !unpacker->bad && i < count; map->binding_count = ++i) {
-		map->bindings[i] = (struct map_binding){ 0 };
-		map_binding_decode(unpacker, map, &map->bindings[i]);
-		if (i > 0 && map_binding_compare(&map->bindings[i - 1], &map->bindings[i]) >= 0)
-			unpacker->bad = true;
+		codec_u64(codec, &map->policies[i].changed_us);
+
+	for (uint32_t left = begin_history(codec, pass, &map->version_count, map->version_max, MAP_VERSIONS_MAX);
+		left > 0 && !codec_failed(codec); left--)
+		version_codec(codec, pass, &dropped);
+	ELEMENTS(map->versions, map->version_count, version_codec(codec, pass, &map->versions[i]));
+
+	begin_section(codec, pass, &map->binding_count, map->binding_max);
+	ELEMENTS(map->bindings, map->binding_count, map_binding_codec(codec, map, &map->bindings[i]));
+	for (uint32_t i = 1; i < map->binding_count; i++)
+		CODEC_CHECK(codec, map_binding_compare(&map->bindings[i - 1], &map->bindings[i]) < 0);
+}
+
+static void shard_sections(struct codec codec, struct pass *pass)
+{
+	struct cluster_map *map = pass->map;
+	const bool compact = map_feature(map, FEATURE_SCALE);
+
+	begin_section(codec, pass, &map->shard_count, map_shard_limit(map));
+	ELEMENTS(map->shards, map->shard_count, shard_codec(codec, compact, &map->shards[i]));
+	for (uint32_t i = 1; i < map->shard_count; i++)
+		CODEC_CHECK(codec, shards_in_order(&map->shards[i - 1], &map->shards[i]));
+
+	begin_section(codec, pass, &map->operation_count, map->operation_max);
+	ELEMENTS(map->operations, map->operation_count, operation_codec(codec, map, &map->operations[i]));
+}
+
+static void controller_codec(struct codec codec, struct cluster_map *map)
+{
+	if (codec.in || map_feature(map, FEATURE_CAPACITY)) {
+		controller_state_codec(codec, &map->controller);
+		return;
+	}
+	struct controller_state older = map->controller;
+
+	controller_forget_level3(&older);
+	controller_state_codec(codec, &older);
+}
+
+/* A writer cuts the records, which can be far larger than a piece may be. A reader validates and indexes them. */
+static void access_codec(struct codec codec, struct access_table *table, struct map_cutter *cutter)
+{
+	enum { PIECE_SIZE = 2048 };
+	const bool withhold = cutter && cutter->withholds_access;
+
+	if (codec.in) {
+		access_table_decode(codec.in, table);
+		return;
+	}
+	access_table_encode_head(table, withhold, codec.out);
+	for (uint32_t i = 0; !withhold && i < table->principal_count; i++) {
+		const struct bytes record = access_table_slice(table, i, 1);
+		for (size_t at = 0; at < record.size; at += PIECE_SIZE) {
+			map_end_piece(codec, cutter);
+			pack_raw(codec.out, (const uint8_t *)record.data + at,
+				record.size - at < PIECE_SIZE ? record.size - at : PIECE_SIZE);
+		}
 	}
 }
 
-static void shards_decode(struct unpacker *unpacker, struct cluster_map *map, bool *too_large)
+/* --- the map ------------------------------------------------------------------------------------------------ */
+
+static void map_codec(struct codec codec, struct pass *pass)
 {
-	uint32_t count = unpack_count(unpacker, map_shard_limit(map), too_large);
-	for (uint32_t i = 0; !unpacker->bad && i < count; map->shard_count = ++i) {
-		map->shards[i] = (struct map_shard){ 0 };
-		shard_decode(unpacker, map_feature(map, FEATURE_SCALE), &map->shards[i]);
-		if (i > 0 && !shards_in_order(&map->shards[i - 1], &map->shards[i]))
-			unpacker->bad = true;
+	struct cluster_map *map = pass->map;
+
+	codec_u8(codec, &map->feature_level);
+	codec_u64(codec, &map->epoch);
+	map_end_piece(codec, pass->cutter);
+	CODEC_RAW(codec, map->cluster);
+	CODEC_TEXT(codec, map->name);
+	CODEC_RAW(codec, map->hash_secret);
+	map_authority_codec(codec, &map->admin);
+	successor_codec(codec, &map->admin_successor);
+	map_end_piece(codec, pass->cutter);
+	codec_u64(codec, &map->id_next);
+	topology_sections(codec, pass);
+	rule_sections(codec, pass);
+	shard_sections(codec, pass);
+	if (map_feature(map, FEATURE_SIGNED_RULES))
+		signed_rules_codec(codec, map, pass->cutter);
+	if (map_feature(map, FEATURE_CONSENT)) {
+		consent_records_codec(codec, &map->consent);
+		map_end_piece(codec, pass->cutter);
 	}
-	count = unpack_count(unpacker, map->operation_max, too_large);
-	for (; !unpacker->bad && map->operation_count < count; map->operation_count++) {
-		map->operations[map->operation_count] = (struct map_operation){ .map = map };
-		operation_decode(unpacker, &map->operations[map->operation_count]);
+	if (map_feature(map, FEATURE_AUTOPILOT))
+		controller_codec(codec, map);
+	if (map_feature(map, FEATURE_BACKUP))
+		backup_state_codec(codec, &map->backup);
+	if (map_feature(map, FEATURE_ACCESS))
+		access_codec(codec, &map->access, pass->cutter);
+	if (map_feature(map, FEATURE_LINEAGE)) {
+		backup_read_only_codec(codec, &map->backup);
+		lineage_codec(codec, &map->lineage);
 	}
+	if (map_feature(map, FEATURE_RESTORE_PLAN))
+		restore_table_codec(codec, map->restores, pass->cutter);
+	/* Fields added here form the last piece. */
+	map_end_piece(codec, pass->cutter);
+}
+
+void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *packer, struct map_cutter *cutter)
+{
+	assert(feature_range_has(feature_range_own, map->feature_level));
+	map_codec(codec_writer(packer), &(struct pass){ .map = (struct cluster_map *)map, .cutter = cutter });
+}
+
+void cluster_map_encode(const struct cluster_map *map, struct packer *packer)
+{
+	cluster_map_encode_pieces(map, packer, NULL);
 }
 
 /* The identity is gone too: an empty map has no secret. Limits and arrays stay. */
@@ -819,49 +576,19 @@ static void map_empty(struct cluster_map *map)
 
 enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)
 {
+	const uint8_t level = bytes.size > 0 ? *(const uint8_t *)bytes.data : 0;
+	struct pass pass = { .map = map, .refusal = STATUS_INVALID };
 	struct unpacker unpacker;
-	enum status status = STATUS_OK;
-	bool too_large = false;
+
 	map_empty(map);
-	unpack_init(&unpacker, bytes);
-	uint8_t level = unpack_u8(&unpacker);
-	if (unpacker.bad || level == 0)
-		return STATUS_INVALID;
 	if (!feature_range_has(feature_range_own, level))
-		return STATUS_UNSUPPORTED;
-	map->feature_level = level;
-	map->epoch = unpack_u64(&unpacker);
-	unpack_into(&unpacker, map->cluster, sizeof(map->cluster));
-	unpack_text(&unpacker, map->name, sizeof(map->name));
-	unpack_into(&unpacker, map->hash_secret, sizeof(map->hash_secret));
-	map_authority_decode(&unpacker, &map->admin);
-	successor_decode(&unpacker, &map->admin_successor);
-	map->id_next = unpack_u64(&unpacker);
-	regions_and_nodes_decode(&unpacker, map, &too_large);
-	rules_decode(&unpacker, map, &too_large, &status);
-	shards_decode(&unpacker, map, &too_large);
-	if (map_feature(map, FEATURE_SIGNED_RULES))
-		signed_rules_decode(&unpacker, map);
-	if (map_feature(map, FEATURE_CONSENT))
-		consent_records_decode(&unpacker, &map->consent);
-	if (map_feature(map, FEATURE_AUTOPILOT))
-		controller_state_decode(&unpacker, &map->controller);
-	if (map_feature(map, FEATURE_BACKUP))
-		backup_state_decode(&unpacker, &map->backup);
-	if (map_feature(map, FEATURE_ACCESS))
-		access_table_decode(&unpacker, &map->access);
-	if (map_feature(map, FEATURE_LINEAGE)) {
-		backup_read_only_decode(&unpacker, &map->backup);
-		lineage_decode(&unpacker, &map->lineage);
+		return level == 0 ? STATUS_INVALID : STATUS_UNSUPPORTED;
+	unpack_init(&unpacker, bytes);
+	map_codec(codec_reader(&unpacker), &pass);
+	if (!unpack_end(&unpacker)) {
+		map_empty(map);
+		return pass.refusal;
 	}
-	if (map_feature(map, FEATURE_RESTORE_PLAN))
-		restore_table_decode(&unpacker, map->restores);
-	if (status == STATUS_OK && unpack_end(&unpacker)) {
-		map_index_shards(map);
-		return STATUS_OK;
-	}
-	map_empty(map);
-	if (status == STATUS_OK)
-		status = too_large ? STATUS_TOO_LARGE : STATUS_INVALID;
-	return status;
+	map_index_shards(map);
+	return STATUS_OK;
 }

@@ -50,6 +50,20 @@ bool place_parse(const char *text, struct place *place, const char **why)
 	return !flaw;
 }
 
+bool place_is_valid(const char *text)
+{
+	struct place place;
+
+	return place_parse(text, &place, NULL);
+}
+
+void place_codec(struct codec codec, struct place *place)
+{
+	CODEC_CLEAR(codec, place);
+	CODEC_TEXT(codec, place->text);
+	CODEC_CHECK(codec, place_is_valid(place->text));
+}
+
 bool place_within(const struct place *place, const char *prefix)
 {
 	assert(place);
@@ -133,6 +147,13 @@ bool tag_parse(const char *text, char tag[TAG_TEXT_MAX], const char **why)
 	else if (why)
 		*why = flaw;
 	return !flaw;
+}
+
+void tags_codec(struct codec codec, char tags[TAGS_MAX][TAG_TEXT_MAX], uint8_t *count)
+{
+	CODEC_COUNT(codec, uint8_t, *count, TAGS_MAX);
+	for (unsigned i = 0; i < *count; i++)
+		CODEC_TEXT(codec, tags[i]);
 }
 
 bool selector_parse(const char *text, struct selector *selector, const char **why)

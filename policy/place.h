@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/codec.h"
+
 enum { PLACE_TEXT_MAX = 256, PLACE_DEPTH_MAX = 8, TAG_TEXT_MAX = 64, TAGS_MAX = 8, SELECTOR_TEXT_MAX = 128 };
 
 struct place {
@@ -16,6 +18,8 @@ struct place {
 
 /* False: not a place; *why then is a text for people. */
 bool place_parse(const char *text, struct place *place, const char **why);
+bool place_is_valid(const char *text); /* Whether place_parse() accepts it. */
+void place_codec(struct codec codec, struct place *place);
 bool place_within(const struct place *place, const char *prefix); /* prefix "" contains nothing; "*" everything */
 bool place_equal(const struct place *a, const struct place *b);
 void place_copy(struct place *to, const struct place *from); /* the text, and nothing behind its end */
@@ -32,6 +36,7 @@ struct selector {
 };
 /* A region's tag: key of [a-z0-9_-], value of [A-Za-z0-9._-], below TAG_TEXT_MAX together. Zeroes what is unused. */
 bool tag_parse(const char *text, char tag[TAG_TEXT_MAX], const char **why);
+void tags_codec(struct codec codec, char tags[TAGS_MAX][TAG_TEXT_MAX], uint8_t *count); /* Does not parse them. */
 bool selector_parse(const char *text, struct selector *selector, const char **why);
 /* tags: of the region in which the place lies. */
 bool selector_matches(const struct selector *selector, const struct place *place, const char (*tags)[TAG_TEXT_MAX],

@@ -54,16 +54,11 @@ bool prefix_filter_matches(const struct prefix_filter *filter, const struct pref
 	return true;
 }
 
-void prefix_filter_encode(const struct prefix_filter *filter, struct packer *packer)
+void prefix_filter_codec(struct codec codec, struct prefix_filter *filter)
 {
+	CODEC_SET(codec, filter->present, true);
 	assert(filter->present);
 	for (unsigned i = 0; i < PREFIX_FILTER_SEGMENTS; i++)
-		pack_u32(packer, filter->words[i]);
+		codec_u32(codec, &filter->words[i]);
 }
-
-void prefix_filter_decode(struct unpacker *unpacker, struct prefix_filter *filter)
-{
-	filter->present = true;
-	for (unsigned i = 0; i < PREFIX_FILTER_SEGMENTS; i++)
-		filter->words[i] = unpack_u32(unpacker);
-}
+CODEC_ENCODER(prefix_filter_encode, prefix_filter_codec, struct prefix_filter)

@@ -8,13 +8,11 @@
 #ifndef DOMICILE_POLICY_PREFIX_FILTER_H
 #define DOMICILE_POLICY_PREFIX_FILTER_H
 
+#include "base/codec.h"
 #include "base/feature.h"
 #include "base/hash.h"
-#include "base/pack.h"
 
 enum { PREFIX_FILTER_SEGMENTS = 4 };
-/* In the map and in changes, a binding's kind byte has this value if a hash and then a filter follow. */
-enum { BINDING_EXACT_FILTERED = 2 };
 
 struct prefix_filter {
 	bool present; /* False for bindings made by a level 1 client or cluster. Such a filter matches every prefix. */
@@ -32,6 +30,6 @@ struct prefix_probe prefix_probe_of(struct bytes prefix, const uint8_t secret[HA
 bool prefix_filter_matches(const struct prefix_filter *filter, const struct prefix_probe *probe);
 
 void prefix_filter_encode(const struct prefix_filter *filter, struct packer *packer); /* It must be present. */
-void prefix_filter_decode(struct unpacker *unpacker, struct prefix_filter *filter);
+void prefix_filter_codec(struct codec codec, struct prefix_filter *filter);
 
 #endif

@@ -101,7 +101,9 @@ struct restore_rehash {
 	struct prefix_filter filter;
 };
 
-uint8_t restore_unpack_between(struct unpacker *unpacker, unsigned first, unsigned last); /* Inclusive. */
+void restore_source_codec(struct codec codec, struct restore_source *source);
+void restore_request_codec(struct codec codec, struct restore_request *request);
+void restore_progress_codec(struct codec codec, struct restore_progress *progress);
 void restore_source_encode(const struct restore_source *source, struct packer *packer);
 void restore_source_decode(struct unpacker *unpacker, struct restore_source *source);
 void restore_point_encode(const struct restore_point *point, struct packer *packer);

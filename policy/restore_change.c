@@ -23,20 +23,28 @@ static bool has_task(uint8_t action)
 	return action == RESTORE_ADOPT || action == RESTORE_REPORT || action == RESTORE_RESUME;
 }
 
+static void body_codec(struct codec codec, struct restore_change *restore)
+{
+	codec_enum(codec, &restore->action, RESTORE_SUBMIT, RESTORE_ACTION_LAST);
+	CODEC_REQUIRE(codec, is_of_node(restore->action) == (restore->node != 0));
+	codec_u64(codec, &restore->id);
+	codec_u64(codec, &restore->token);
+	if (has_request(restore->action)) {
+		restore_options_codec(codec, &restore->request);
+		CODEC_CHECK(codec,
+			restore->request.mode == (restore->action == RESTORE_SUBMIT ? RESTORE_CHECK : RESTORE_WRITE));
+	}
+	if (has_task(restore->action))
+		restore_task_codec(codec, &restore->task);
+	if (restore->action == RESTORE_CANCEL)
+		CODEC_TEXT(codec, restore->task.progress.cause);
+	codec_bytes(codec, &restore->tasks, UINT32_MAX);
+	codec_bytes(codec, &restore->signature, RESTORE_SIGNATURE_MAX);
+}
+
 void restore_change_wrap(const struct restore_change *restore, struct packer *packer, struct change *change)
 {
-	assert(is_of_node(restore->action) == (restore->node != 0));
-	pack_u8(packer, restore->action);
-	pack_u64(packer, restore->id);
-	pack_u64(packer, restore->token);
-	if (has_request(restore->action))
-		restore_options_encode(&restore->request, packer);
-	if (has_task(restore->action))
-		restore_task_encode(&restore->task, packer);
-	if (restore->action == RESTORE_CANCEL)
-		pack_text(packer, restore->task.progress.cause);
-	pack_bytes(packer, restore->tasks);
-	pack_bytes(packer, restore->signature);
+	body_codec(codec_writer(packer), (struct restore_change *)restore);
 	assert(!packer->overflow);
 	memset(change, 0, sizeof(*change));
 	change->kind = kind_of(restore->action);
@@ -50,19 +58,6 @@ bool restore_change_unwrap(const struct change *change, struct restore_change *r
 
 	unpack_init(&unpacker, change->backup);
 	*restore = (struct restore_change){ .node = change->target_node };
-	restore->action = restore_unpack_between(&unpacker, RESTORE_SUBMIT, RESTORE_ACTION_LAST);
-	restore->id = unpack_u64(&unpacker);
-	restore->token = unpack_u64(&unpacker);
-	if (has_request(restore->action))
-		restore_options_decode(&unpacker, &restore->request);
-	if (has_task(restore->action))
-		restore_task_decode(&unpacker, &restore->task);
-	if (restore->action == RESTORE_CANCEL)
-		unpack_text(&unpacker, restore->task.progress.cause, sizeof(restore->task.progress.cause));
-	restore->tasks = unpack_bytes(&unpacker, unpacker.size);
-	restore->signature = unpack_bytes(&unpacker, RESTORE_SIGNATURE_MAX);
-	return unpack_end(&unpacker) && kind_of(restore->action) == change->kind &&
-	       is_of_node(restore->action) == (restore->node != 0) &&
-	       (!has_request(restore->action) ||
-		       restore->request.mode == (restore->action == RESTORE_SUBMIT ? RESTORE_CHECK : RESTORE_WRITE));
+	body_codec(codec_reader(&unpacker), restore);
+	return unpack_end(&unpacker) && kind_of(restore->action) == change->kind;
 }

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/sha256.h"
-#include "policy/map_delta.h"
+#include "policy/map_codec.h"
 #include "policy/signed/verify.h"
 
 static uint32_t records_max(const struct map_limits *limits)
@@ -55,131 +55,83 @@ void restore_table_copy(const struct restore_table *table, struct restore_table 
 
 /* --- bytes -------------------------------------------------------------------------------------------------- */
 
-void restore_options_encode(const struct restore_request *request, struct packer *packer)
+void restore_options_codec(struct codec codec, struct restore_request *request)
 {
-	restore_request_encode(request, packer);
-	pack_u8(packer, request->ancestors.count > 0);
-	history_ids_encode(&request->ancestors, packer);
-}
+	restore_request_codec(codec, request);
+	bool has_ancestors = request->ancestors.count > 0;
 
-void restore_options_decode(struct unpacker *unpacker, struct restore_request *request)
-{
-	restore_request_decode(unpacker, request);
-	if (restore_unpack_between(unpacker, 0, 1) == 0)
-		return;
-	history_ids_decode(unpacker, &request->ancestors);
-	unpacker->bad |= request->ancestors.count == 0;
-}
-
-void restore_task_encode(const struct restore_task *task, struct packer *packer)
-{
-	assert(task->candidate_count <= RESTORE_CANDIDATES_MAX);
-	restore_source_encode(&task->source, packer);
-	pack_u64(packer, task->node);
-	pack_u64(packer, task->epoch);
-	pack_u64(packer, task->first_node);
-	pack_u8(packer, task->verified);
-	pack_u8(packer, task->cancelling);
-	pack_u8(packer, task->candidate_count);
-	for (unsigned i = 0; i < task->candidate_count; i++)
-		pack_u64(packer, task->candidates[i]);
-	restore_progress_encode(&task->progress, packer);
-}
-
-void restore_task_decode(struct unpacker *unpacker, struct restore_task *task)
-{
-	*task = (struct restore_task){ 0 };
-	restore_source_decode(unpacker, &task->source);
-	task->node = unpack_u64(unpacker);
-	task->epoch = unpack_u64(unpacker);
-	task->first_node = unpack_u64(unpacker);
-	task->verified = restore_unpack_between(unpacker, 0, 1);
-	task->cancelling = restore_unpack_between(unpacker, 0, 1);
-	const uint8_t count = restore_unpack_between(unpacker, 0, RESTORE_CANDIDATES_MAX);
-
-	while (!unpacker->bad && task->candidate_count < count)
-		task->candidates[task->candidate_count++] = unpack_u64(unpacker);
-	restore_progress_decode(unpacker, &task->progress);
-	unpacker->bad |= task->source.version == 0;
-}
-
-static void end_piece(struct map_cutter *cutter, struct packer *packer)
-{
-	if (cutter != NULL)
-		cutter->end_piece(cutter, packer);
-}
-
-void restore_table_encode(const struct restore_table *table, struct packer *packer, struct map_cutter *cutter)
-{
-	end_piece(cutter, packer);
-	pack_u8(packer, (uint8_t)table->claim_count);
-	for (const struct prune_claim *claim = table->claims; claim < table->claims + table->claim_count; claim++) {
-		pack_u64(packer, claim->target);
-		pack_u64(packer, claim->node);
-		pack_u64(packer, claim->token);
+	codec_bool(codec, &has_ancestors);
+	if (has_ancestors) {
+		history_ids_codec(codec, &request->ancestors);
+		CODEC_CHECK(codec, request->ancestors.count > 0);
 	}
-	pack_u8(packer, (uint8_t)table->count);
-	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
-		end_piece(cutter, packer);
-		restore_options_encode(&record->request, packer);
-		pack_u8(packer, record->adopted);
-		pack_u32(packer, record->task_count);
-		pack_bytes(packer, bytes_of(record->signature, record->signature_size));
-		for (uint32_t i = 0; i < record->task_count; i++) {
-			end_piece(cutter, packer);
-			restore_task_encode(&table->tasks[record->first + i], packer);
-		}
+}
+
+void restore_task_codec(struct codec codec, struct restore_task *task)
+{
+	CODEC_CLEAR(codec, task);
+	restore_source_codec(codec, &task->source);
+	CODEC_CHECK(codec, task->source.version != 0);
+	codec_u64(codec, &task->node);
+	codec_u64(codec, &task->epoch);
+	codec_u64(codec, &task->first_node);
+	codec_bool(codec, &task->verified);
+	codec_bool(codec, &task->cancelling);
+	CODEC_COUNT(codec, uint8_t, task->candidate_count, RESTORE_CANDIDATES_MAX);
+	codec_u64s(codec, task->candidates, task->candidate_count);
+	restore_progress_codec(codec, &task->progress);
+}
+CODEC_ENCODER(restore_task_encode, restore_task_codec, struct restore_task)
+CODEC_DECODER(restore_task_decode, restore_task_codec, struct restore_task)
+
+/* Returns false if a reader's table has no room for the record, which is read all the same. */
+static bool record_codec(struct codec codec, struct restore_table *table, uint32_t position, struct map_cutter *cutter)
+{
+	struct restore_record spare_record;
+	struct restore_task spare_task;
+	bool fits = !codec.in || table->count < table->max;
+	struct restore_record *record = fits ? &table->records[codec.in ? table->count : position] : &spare_record;
+
+	map_end_piece(codec, cutter);
+	CODEC_CLEAR(codec, &record->request);
+	restore_options_codec(codec, &record->request);
+	codec_bool(codec, &record->adopted);
+	codec_u32(codec, &record->task_count);
+	CODEC_BLOB(codec, record->signature, record->signature_size);
+	CODEC_CHECK(codec, record->task_count > 0 && record->request.mode != RESTORE_COMPARE);
+	CODEC_CHECK(codec, restore_record_find(table, record->request.id) == NULL);
+	CODEC_SET(codec, record->first, table->task_count);
+	CODEC_SET(codec, fits, fits && record->task_count <= table->task_max - table->task_count);
+	for (uint32_t i = 0; i < record->task_count && !codec_failed(codec); i++) {
+		map_end_piece(codec, cutter);
+		restore_task_codec(codec, fits ? &table->tasks[record->first + i] : &spare_task);
 	}
-	end_piece(cutter, packer);
+	if (codec.in && fits && !codec.in->bad) {
+		table->count++;
+		table->task_count += record->task_count;
+	}
+	return fits;
 }
 
-/* Returns false if the table has no room for the record, which is read all the same. */
-static bool record_decode(struct unpacker *unpacker, struct restore_table *table)
+void restore_table_codec(struct codec codec, struct restore_table *table, struct map_cutter *cutter)
 {
-	struct restore_request request = { 0 };
-	struct restore_task surplus;
-
-	restore_options_decode(unpacker, &request);
-	const bool adopted = restore_unpack_between(unpacker, 0, 1);
-	const uint32_t count = unpack_u32(unpacker);
-	const struct bytes signature = unpack_bytes(unpacker, RESTORE_SIGNATURE_MAX);
-	const bool fits = table->count < table->max && count <= table->task_max - table->task_count;
-
-	unpacker->bad |=
-		count == 0 || request.mode == RESTORE_COMPARE || restore_record_find(table, request.id) != NULL;
-	for (uint32_t i = 0; !unpacker->bad && i < count; i++)
-		restore_task_decode(unpacker, fits ? &table->tasks[table->task_count + i] : &surplus);
-	if (unpacker->bad || !fits)
-		return false;
-	struct restore_record *record = &table->records[table->count++];
-
-	record->request = request;
-	record->adopted = adopted;
-	record->first = table->task_count;
-	record->task_count = count;
-	record->signature_size = (uint32_t)signature.size;
-	if (signature.size > 0)
-		memcpy(record->signature, signature.data, signature.size);
-	table->task_count += count;
-	return true;
-}
-
-void restore_table_decode(struct unpacker *unpacker, struct restore_table *table)
-{
-	const uint8_t claims = restore_unpack_between(unpacker, 0, PRUNE_CLAIMS_MAX);
+	if (codec.in)
+		restore_table_clear(table);
+	uint32_t count = table->count;
 	bool fits = true;
 
-	restore_table_clear(table);
-	while (!unpacker->bad && table->claim_count < claims) {
-		struct prune_claim *claim = &table->claims[table->claim_count++];
-
-		claim->target = unpack_u64(unpacker);
-		claim->node = unpack_u64(unpacker);
-		claim->token = unpack_u64(unpacker);
+	map_end_piece(codec, cutter);
+	CODEC_COUNT(codec, uint8_t, table->claim_count, PRUNE_CLAIMS_MAX);
+	for (uint32_t i = 0; i < table->claim_count; i++) {
+		codec_u64(codec, &table->claims[i].target);
+		codec_u64(codec, &table->claims[i].node);
+		codec_u64(codec, &table->claims[i].token);
 	}
-	for (unsigned left = restore_unpack_between(unpacker, 0, RESTORES_MAX); !unpacker->bad && left > 0; left--)
-		fits &= record_decode(unpacker, table);
-	if (!fits)
+	CODEC_COUNT(codec, uint8_t, count, RESTORES_MAX);
+	for (uint32_t i = 0; i < count && !codec_failed(codec); i++)
+		fits &= record_codec(codec, table, i, cutter);
+	map_end_piece(codec, cutter);
+	if (!fits || codec_failed(codec))
 		table->count = table->task_count = 0;
 }
 
@@ -191,7 +143,7 @@ uint64_t restore_table_digest(const struct restore_table *table)
 
 	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
 		pack_init(&packer, bytes, sizeof(bytes));
-		restore_options_encode(&record->request, &packer);
+		restore_options_codec(codec_writer(&packer), (struct restore_request *)&record->request);
 		digest = hash64_seeded(pack_result(&packer), digest + record->task_count);
 		digest = hash64_seeded(bytes_of(record->signature, record->signature_size), digest + record->adopted);
 	}
@@ -265,7 +217,7 @@ bool restore_same_options(const struct restore_request *a, const struct restore_
 	other.source = a->source;
 	for (unsigned i = 0; i < 2; i++) {
 		pack_init(&packers[i], bytes[i], sizeof(bytes[i]));
-		restore_options_encode(i == 0 ? a : &other, &packers[i]);
+		restore_options_codec(codec_writer(&packers[i]), (struct restore_request *)(i == 0 ? a : &other));
 		assert(!packers[i].overflow);
 	}
 	return bytes_equal(pack_result(&packers[0]), pack_result(&packers[1]));
@@ -350,7 +302,7 @@ struct bytes restore_signed_text(const struct cluster_map *map, const struct res
 		job.source = tasks[i].source;
 		pack_init(&packer, bytes, sizeof(bytes));
 		pack_raw(&packer, digest, sizeof(digest));
-		restore_options_encode(&job, &packer);
+		restore_options_codec(codec_writer(&packer), (struct restore_request *)&job);
 		assert(!packer.overflow);
 		sha256_of(pack_result(&packer), digest);
 	}

@@ -61,14 +61,13 @@ struct restore_table *restore_table_init(void *memory, const struct map_limits *
 void restore_table_clear(struct restore_table *table);
 void restore_table_copy(const struct restore_table *table, struct restore_table *to);
 
-/* The decoders report malformed input in unpacker->bad. `cutter` may be NULL. */
+/* `cutter` may be NULL. */
 struct map_cutter;
-void restore_table_encode(const struct restore_table *table, struct packer *packer, struct map_cutter *cutter);
-void restore_table_decode(struct unpacker *unpacker, struct restore_table *table);
+void restore_table_codec(struct codec codec, struct restore_table *table, struct map_cutter *cutter);
 uint64_t restore_table_digest(const struct restore_table *table);
 /* Every field of the request, including those that restore_request_encode() leaves out. */
-void restore_options_encode(const struct restore_request *request, struct packer *packer);
-void restore_options_decode(struct unpacker *unpacker, struct restore_request *request);
+void restore_options_codec(struct codec codec, struct restore_request *request);
+void restore_task_codec(struct codec codec, struct restore_task *task);
 void restore_task_encode(const struct restore_task *task, struct packer *packer);
 void restore_task_decode(struct unpacker *unpacker, struct restore_task *task);
 

@@ -7,8 +7,8 @@
 #define DOMICILE_POLICY_RULES_H
 
 #include "base/bytes.h"
+#include "base/codec.h"
 #include "base/feature.h"
-#include "base/pack.h"
 #include "base/status.h"
 #include "base/text.h"
 #include "policy/place.h"
@@ -142,6 +142,8 @@ void policy_encode(const struct policy *policy, struct packer *packer);
 /* Omits the fields that feature level 1 cannot decode. For anything that released clients read or recompute. */
 void policy_encode_level1(const struct policy *policy, struct packer *packer);
 enum status policy_decode(struct unpacker *unpacker, struct policy *policy) MUST;
+/* With `level1`, a writer leaves out the fields of later levels. A status other than OK also marks the input as bad. */
+enum status policy_codec(struct codec codec, struct policy *policy, bool level1);
 /* One line for people: "store_in eu; 3 copies, no two in one zone; ack majority; ..." */
 void policy_describe(const struct policy *policy, struct text *text);
 /* Buffer sizes for the longest selector list and policy description. A policy has eight selector lists, plus

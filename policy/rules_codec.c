@@ -11,185 +11,133 @@
  * version of its own that is refused now, so no other one is met. */
 enum { POLICY_VERSION = 5 };
 enum { POLICY_VERSION_SHARDS = 6 }; /* Appends `shards`. Written only if that differs from the default. */
-/* Version 6, then a byte of `enum policy_extension` and the fields that it names. Written only if one is set. */
+/* Version 6, then a byte of flags and the fields that they announce. Written only if one is set. */
 enum { POLICY_VERSION_EXTENDED = 7 };
-enum policy_extension { EXTENSION_OWNERS = 1 << 0, EXTENSION_ACCESS_LOG = 1 << 1, EXTENSION_LOCAL_IN = 1 << 2 };
-
-static void selectors_encode(const struct selectors *selectors, struct packer *packer)
-{
-	assert(selectors->count <= SELECTORS_MAX);
-	pack_u8(packer, selectors->count);
-	for (unsigned i = 0; i < selectors->count; i++)
-		pack_text(packer, selectors->at[i].text);
-}
 
 /* The kind follows from the text. Unused room stays zero, so equal policies are equal bytes in memory too. */
-static void selector_decode(struct unpacker *unpacker, struct selector *selector)
+static void selector_codec(struct codec codec, struct selector *selector)
 {
-	char text[SELECTOR_TEXT_MAX];
-	unpack_text(unpacker, text, sizeof(text));
-	if (unpacker->bad || !selector_parse(text, selector, NULL))
-		unpacker->bad = true;
+	CODEC_TEXT(codec, selector->text);
+	if (codec.in) {
+		const struct selector unparsed = *selector;
+
+		codec.in->bad |= !selector_parse(unparsed.text, selector, NULL);
+	}
 }
 
-static void selectors_decode(struct unpacker *unpacker, struct selectors *selectors)
+static void selectors_codec(struct codec codec, struct selectors *selectors)
 {
-	uint8_t count = unpack_u8(unpacker);
-	if (count > SELECTORS_MAX)
-		unpacker->bad = true;
-	for (; !unpacker->bad && selectors->count < count; selectors->count++)
-		selector_decode(unpacker, &selectors->at[selectors->count]);
+	CODEC_COUNT(codec, uint8_t, selectors->count, SELECTORS_MAX);
+	for (unsigned i = 0; i < selectors->count; i++)
+		selector_codec(codec, &selectors->at[i]);
 }
 
-/* The rules, without what meta gives. */
-static void rules_encode(const struct policy *policy, struct packer *packer)
+/* The rules of version 5, without what meta assigns. */
+static void rules_codec(struct codec codec, struct policy *policy)
 {
-	assert(policy->copy_in_count <= COPY_RULES_MAX);
-	pack_text(packer, policy->name);
-	selectors_encode(&policy->store_in, packer);
-	selectors_encode(&policy->never_in, packer);
-	selectors_encode(&policy->lead_in, packer);
-	selectors_encode(&policy->read_from, packer);
-	selectors_encode(&policy->write_from, packer);
-	pack_u8(packer, policy->copy_in_count);
+	CODEC_TEXT(codec, policy->name);
+	selectors_codec(codec, &policy->store_in);
+	selectors_codec(codec, &policy->never_in);
+	selectors_codec(codec, &policy->lead_in);
+	selectors_codec(codec, &policy->read_from);
+	selectors_codec(codec, &policy->write_from);
+	CODEC_COUNT(codec, uint8_t, policy->copy_in_count, COPY_RULES_MAX);
 	for (unsigned i = 0; i < policy->copy_in_count; i++) {
-		pack_text(packer, policy->copy_in[i].in.text);
-		pack_u8(packer, policy->copy_in[i].copies);
+		selector_codec(codec, &policy->copy_in[i].in);
+		codec_u8(codec, &policy->copy_in[i].copies);
 	}
-	pack_u8(packer, policy->copies);
-	pack_u8(packer, policy->spread);
-	pack_u8(packer, policy->survive);
-	pack_u8(packer, policy->ack);
-	pack_u8(packer, policy->ack_count);
-	selectors_encode(&policy->ack_areas, packer);
-	pack_u8(packer, policy->reads);
-	pack_u8(packer, policy->transit);
-	pack_u8(packer, policy->follow);
-	pack_u32(packer, policy->isolated_stale_ms);
-	selectors_encode(&policy->witness_in, packer);
-	pack_u32(packer, policy->erase_within_s);
-	pack_u64(packer, policy->ttl_ms);
+	codec_u8(codec, &policy->copies);
+	codec_u8(codec, &policy->spread);
+	codec_u8(codec, &policy->survive);
+	codec_u8(codec, &policy->ack);
+	codec_u8(codec, &policy->ack_count);
+	selectors_codec(codec, &policy->ack_areas);
+	codec_u8(codec, &policy->reads);
+	codec_u8(codec, &policy->transit);
+	codec_bool(codec, &policy->follow);
+	codec_u32(codec, &policy->isolated_stale_ms);
+	selectors_codec(codec, &policy->witness_in);
+	codec_u32(codec, &policy->erase_within_s);
+	codec_u64(codec, &policy->ttl_ms);
 }
 
-static uint8_t extensions_of(const struct policy *policy)
+/* The default is encoded as 0. */
+static void shards_codec(struct codec codec, struct policy *policy)
 {
-	return (policy->owners.count > 0 ? EXTENSION_OWNERS : 0) |
-	       (policy->access_log_keep_s > 0 ? EXTENSION_ACCESS_LOG : 0) |
-	       (policy->local_in.count > 0 ? EXTENSION_LOCAL_IN : 0);
+	uint16_t shards = policy->shards == SHARDS_PER_POLICY ? 0 : policy->shards;
+
+	codec_u16(codec, &shards);
+	CODEC_CHECK(codec, shards != SHARDS_PER_POLICY);
+	CODEC_SET(codec, policy->shards, shards);
 }
 
-static void extensions_encode(const struct policy *policy, struct packer *packer)
+/* A new field needs a flag here, and a term in version_of(). */
+static void extensions_codec(struct codec codec, struct policy *policy)
 {
-	pack_u8(packer, extensions_of(policy));
-	if (policy->owners.count > 0)
-		selectors_encode(&policy->owners, packer);
-	if (policy->access_log_keep_s > 0) {
-		pack_u32(packer, policy->access_log_keep_s);
-		pack_u32(packer, policy->access_log_mib);
+	bool has_owners = policy->owners.count > 0, has_access_log = policy->access_log_keep_s > 0;
+	bool has_local_in = policy->local_in.count > 0;
+
+	CODEC_FLAGS(codec, &has_owners, &has_access_log, &has_local_in);
+	if (has_owners) {
+		selectors_codec(codec, &policy->owners);
+		CODEC_CHECK(codec, policy->owners.count > 0);
 	}
-	if (policy->local_in.count > 0)
-		selectors_encode(&policy->local_in, packer);
-}
-
-static void extensions_decode(struct unpacker *unpacker, struct policy *policy)
-{
-	const uint8_t extensions = unpack_u8(unpacker);
-
-	if (extensions & EXTENSION_OWNERS)
-		selectors_decode(unpacker, &policy->owners);
-	if (extensions & EXTENSION_ACCESS_LOG) {
-		policy->access_log_keep_s = unpack_u32(unpacker);
-		policy->access_log_mib = unpack_u32(unpacker);
+	if (has_access_log) {
+		codec_u32(codec, &policy->access_log_keep_s);
+		codec_u32(codec, &policy->access_log_mib);
+		CODEC_CHECK(codec, policy->access_log_keep_s > 0);
 	}
-	if (extensions & EXTENSION_LOCAL_IN)
-		selectors_decode(unpacker, &policy->local_in);
-	unpacker->bad |= extensions == 0 || extensions != extensions_of(policy);
+	if (has_local_in) {
+		selectors_codec(codec, &policy->local_in);
+		CODEC_CHECK(codec, policy->local_in.count > 0);
+	}
 }
 
-static void encode_version(const struct policy *policy, uint8_t version, struct packer *packer)
+/* The oldest version that can hold the policy. */
+static uint8_t version_of(const struct policy *policy)
 {
-	pack_u8(packer, version);
-	pack_u64(packer, policy->id);
-	pack_u64(packer, policy->epoch);
-	rules_encode(policy, packer);
+	if (policy->owners.count > 0 || policy->access_log_keep_s > 0 || policy->local_in.count > 0)
+		return POLICY_VERSION_EXTENDED;
+	return policy_shards(policy) == SHARDS_PER_POLICY ? POLICY_VERSION : POLICY_VERSION_SHARDS;
+}
+
+enum status policy_codec(struct codec codec, struct policy *policy, bool level1)
+{
+	CODEC_CLEAR(codec, policy);
+	uint8_t version = level1 ? POLICY_VERSION : version_of(policy);
+
+	codec_u8(codec, &version);
+	if (codec.in && !codec.in->bad && (version < POLICY_VERSION || version > POLICY_VERSION_EXTENDED)) {
+		codec.in->bad = true;
+		return STATUS_UNSUPPORTED;
+	}
+	codec_u64(codec, &policy->id);
+	codec_u64(codec, &policy->epoch);
+	rules_codec(codec, policy);
 	if (version >= POLICY_VERSION_SHARDS)
-		pack_u16(packer, policy_shards(policy) == SHARDS_PER_POLICY ? 0 : policy->shards);
+		shards_codec(codec, policy);
 	if (version == POLICY_VERSION_EXTENDED)
-		extensions_encode(policy, packer);
+		extensions_codec(codec, policy);
+	CODEC_CHECK(codec, version == version_of(policy) && !policy_malformed(policy));
+	if (!codec_failed(codec))
+		return STATUS_OK;
+	CODEC_CLEAR(codec, policy);
+	return STATUS_INVALID;
 }
 
 void policy_encode(const struct policy *policy, struct packer *packer)
 {
-	uint8_t version = policy_shards(policy) == SHARDS_PER_POLICY ? POLICY_VERSION : POLICY_VERSION_SHARDS;
-
-	if (extensions_of(policy) != 0)
-		version = POLICY_VERSION_EXTENDED;
-	encode_version(policy, version, packer);
+	policy_codec(codec_writer(packer), (struct policy *)policy, false);
 }
 
 void policy_encode_level1(const struct policy *policy, struct packer *packer)
 {
-	encode_version(policy, POLICY_VERSION, packer);
-}
-
-static void rules_decode(struct unpacker *unpacker, struct policy *policy)
-{
-	unpack_text(unpacker, policy->name, sizeof(policy->name));
-	selectors_decode(unpacker, &policy->store_in);
-	selectors_decode(unpacker, &policy->never_in);
-	selectors_decode(unpacker, &policy->lead_in);
-	selectors_decode(unpacker, &policy->read_from);
-	selectors_decode(unpacker, &policy->write_from);
-	uint8_t count = unpack_u8(unpacker);
-	if (count > COPY_RULES_MAX)
-		unpacker->bad = true;
-	for (; !unpacker->bad && policy->copy_in_count < count; policy->copy_in_count++) {
-		struct copy_rule *rule = &policy->copy_in[policy->copy_in_count];
-		selector_decode(unpacker, &rule->in);
-		rule->copies = unpack_u8(unpacker);
-	}
-	policy->copies = unpack_u8(unpacker);
-	policy->spread = unpack_u8(unpacker);
-	policy->survive = unpack_u8(unpacker);
-	policy->ack = unpack_u8(unpacker);
-	policy->ack_count = unpack_u8(unpacker);
-	selectors_decode(unpacker, &policy->ack_areas);
-	policy->reads = unpack_u8(unpacker);
-	policy->transit = unpack_u8(unpacker);
-	uint8_t follow = unpack_u8(unpacker);
-	if (follow > 1)
-		unpacker->bad = true;
-	policy->follow = follow == 1;
-	policy->isolated_stale_ms = unpack_u32(unpacker);
-	selectors_decode(unpacker, &policy->witness_in);
-	policy->erase_within_s = unpack_u32(unpacker);
-	policy->ttl_ms = unpack_u64(unpacker);
+	policy_codec(codec_writer(packer), (struct policy *)policy, true);
 }
 
 enum status policy_decode(struct unpacker *unpacker, struct policy *policy)
 {
-	*policy = (struct policy){ 0 };
-	uint8_t version = unpack_u8(unpacker);
-	if (!unpacker->bad && (version < POLICY_VERSION || version > POLICY_VERSION_EXTENDED)) {
-		unpacker->bad = true;
-		return STATUS_UNSUPPORTED;
-	}
-	policy->id = unpack_u64(unpacker);
-	policy->epoch = unpack_u64(unpacker);
-	rules_decode(unpacker, policy);
-	if (version == POLICY_VERSION_SHARDS) {
-		policy->shards = unpack_u16(unpacker);
-		unpacker->bad |= policy_shards(policy) == SHARDS_PER_POLICY;
-	} else if (version == POLICY_VERSION_EXTENDED) {
-		policy->shards = unpack_u16(unpacker);
-		unpacker->bad |= policy->shards == SHARDS_PER_POLICY;
-		extensions_decode(unpacker, policy);
-	}
-	if (!unpacker->bad && !policy_malformed(policy))
-		return STATUS_OK;
-	unpacker->bad = true;
-	*policy = (struct policy){ 0 };
-	return STATUS_INVALID;
+	return policy_codec(codec_reader(unpacker), policy, false);
 }
 
 static bool selectors_equal(const struct selectors *a, const struct selectors *b)

@@ -5,36 +5,28 @@
 
 enum { SETTINGS_FORMAT = 1 };
 
-void settings_record_encode(const struct settings_record *record, struct packer *packer)
+static void record_codec(struct codec codec, struct settings_record *record)
 {
-	pack_u8(packer, SETTINGS_FORMAT);
-	pack_u32(packer, record->crl_count);
-	for (uint32_t i = 0; i < record->crl_count; i++) {
-		pack_raw(packer, record->crls[i].ca, SHA256_SIZE);
-		pack_text(packer, record->crls[i].number);
+	codec_constant(codec, SETTINGS_FORMAT);
+	CODEC_COUNT(codec, uint32_t, record->crl_count, SETTINGS_CRLS_MAX);
+	for (struct settings_crl *crl = record->crls; crl < record->crls + record->crl_count; crl++) {
+		CODEC_CLEAR(codec, crl);
+		CODEC_RAW(codec, crl->ca);
+		CODEC_TEXT(codec, crl->number);
+		CODEC_CHECK(
+			codec, settings_crl_number_valid(crl->number) && settings_record_find(record, crl->ca) == crl);
 	}
-	pack_bytes(packer, record->map);
+	codec_bytes(codec, &record->map, UINT32_MAX);
 }
+CODEC_ENCODER(settings_record_encode, record_codec, struct settings_record)
 
 bool settings_record_decode(struct bytes bytes, struct settings_record *record)
 {
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, bytes);
-	const uint8_t format = unpack_u8(&unpacker);
-
-	record->crl_count = 0;
-	for (uint32_t left = unpack_u32(&unpacker); left > 0; left--) {
-		struct settings_crl crl = { 0 };
-
-		unpack_little(&unpacker, crl.ca, SHA256_SIZE);
-		unpack_text(&unpacker, crl.number, sizeof(crl.number));
-		if (unpacker.bad || !settings_crl_number_valid(crl.number) ||
-			settings_record_find(record, crl.ca) != NULL || !settings_record_add(record, &crl))
-			return false;
-	}
-	record->map = unpack_bytes(&unpacker, bytes.size);
-	return unpack_end(&unpacker) && format == SETTINGS_FORMAT;
+	record_codec(codec_reader(&unpacker), record);
+	return unpack_end(&unpacker);
 }
 
 bool settings_crl_number_valid(const char *number)

@@ -4,8 +4,6 @@
 
 #include "policy/change.h"
 
-enum { BINDING_SUBJECT = 3 }; /* The kind byte of an encoded subject binding. */
-
 /* "segment", "tag" or "key". */
 const char *subject_kind_name(enum subject_kind kind);
 
@@ -36,11 +34,5 @@ struct home_names {
 };
 /* Splits change_binding.among. False if a name is empty or too long, or if there are too many. */
 bool home_names_parse(struct bytes among, struct home_names *names) MUST;
-
-/* These follow the prefix. Decoding sets unpacker->bad if the form is invalid. */
-void map_subject_encode(const struct map_binding *binding, struct packer *packer);
-void map_subject_decode(struct unpacker *unpacker, struct map_binding *binding);
-void change_subject_encode(const struct change_binding *binding, struct packer *packer);
-void change_subject_decode(struct unpacker *unpacker, struct change_binding *binding);
 
 #endif

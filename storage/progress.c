@@ -18,7 +18,7 @@ static void pack_progress(struct packer *packer, const struct progress *progress
 	pack_u32(packer, progress->peer_count);
 	for (uint32_t i = 0; i < progress->peer_count; i++) {
 		pack_u64(packer, progress->peers[i].node);
-		disk_mark_pack(packer, progress->peers[i].mark);
+		disk_mark_codec(codec_writer(packer), (struct disk_mark *)&progress->peers[i].mark);
 	}
 	pack_u32(packer, progress->suspects.all);
 	pack_u32(packer, progress->suspects.count);
@@ -61,7 +61,7 @@ enum status progress_decode(struct bytes bytes, struct progress *progress)
 	progress->peer_count = unpack_at_most(&unpacker, MAP_NODES_MAX);
 	for (uint32_t i = 0; i < progress->peer_count; i++) {
 		progress->peers[i].node = unpack_u64(&unpacker);
-		progress->peers[i].mark = disk_mark_unpack(&unpacker);
+		disk_mark_codec(codec_reader(&unpacker), &progress->peers[i].mark);
 	}
 	progress->suspects.all = unpack_at_most(&unpacker, 1);
 	progress->suspects.count = unpack_at_most(&unpacker, PROGRESS_SUSPECTS_MAX);

@@ -1,142 +1,77 @@
 /* See check.h. */
 #include "wire/check.h"
 
+#include "base/codec.h"
+
 enum { ITEMS_SIZE_MAX = 1 << 20 };
 
-static bool unpack_flag(struct unpacker *unpacker)
+static void request_codec(struct codec codec, struct check_request *request)
 {
-	const uint8_t flag = unpack_u8(unpacker);
+	codec_enum(codec, &request->step, CHECK_SHARD, CHECK_WRITE);
+	codec_u8(codec, &request->deletes);
+	codec_u64(codec, &request->shard);
+	codec_u64(codec, &request->range_epoch);
+	codec_u64(codec, &request->ticket);
+	codec_u32(codec, &request->pass);
+	codec_bytes(codec, &request->key, CHECK_KEY_MAX);
+	codec_bytes(codec, &request->items, ITEMS_SIZE_MAX);
+	CODEC_CHECK(codec, request->deletes >> ROW_FAULTS == 0 && request->pass != 0);
+}
+CODEC_ENCODER(check_request_encode, request_codec, struct check_request)
+CODEC_DECODER(check_request_decode, request_codec, struct check_request)
 
-	unpacker->bad |= flag > 1;
-	return flag == 1;
+static void txns_codec(struct codec codec, struct check_txns *txns)
+{
+	codec_u64(codec, &txns->oldest);
+	codec_u32(codec, &txns->stuck);
+	codec_u64(codec, &txns->stuck_version);
+	codec_u64(codec, &txns->awaited);
+	codec_u32(codec, &txns->partial_count);
+	codec_u64s(codec, txns->partial,
+		txns->partial_count < CHECK_PARTIAL_MAX ? txns->partial_count : CHECK_PARTIAL_MAX);
 }
 
-void check_request_encode(const struct check_request *request, struct packer *packer)
+static void answer_codec(struct codec codec, struct check_answer *answer)
 {
-	pack_u8(packer, request->step);
-	pack_u8(packer, request->deletes);
-	pack_u64(packer, request->shard);
-	pack_u64(packer, request->range_epoch);
-	pack_u64(packer, request->ticket);
-	pack_u32(packer, request->pass);
-	pack_bytes(packer, request->key);
-	pack_bytes(packer, request->items);
-}
-
-void check_request_decode(struct unpacker *unpacker, struct check_request *request)
-{
-	request->step = unpack_u8(unpacker);
-	request->deletes = unpack_u8(unpacker);
-	request->shard = unpack_u64(unpacker);
-	request->range_epoch = unpack_u64(unpacker);
-	request->ticket = unpack_u64(unpacker);
-	request->pass = unpack_u32(unpacker);
-	request->key = unpack_bytes(unpacker, CHECK_KEY_MAX);
-	request->items = unpack_bytes(unpacker, ITEMS_SIZE_MAX);
-	unpacker->bad |= request->step < CHECK_SHARD || request->step > CHECK_WRITE ||
-			 request->deletes >> ROW_FAULTS != 0 || request->pass == 0;
-}
-
-static void txns_encode(const struct check_txns *txns, struct packer *packer)
-{
-	pack_u64(packer, txns->oldest);
-	pack_u32(packer, txns->stuck);
-	pack_u64(packer, txns->stuck_version);
-	pack_u64(packer, txns->awaited);
-	pack_u32(packer, txns->partial_count);
-	for (uint32_t i = 0; i < txns->partial_count && i < CHECK_PARTIAL_MAX; i++)
-		pack_u64(packer, txns->partial[i]);
-}
-
-static void txns_decode(struct unpacker *unpacker, struct check_txns *txns)
-{
-	txns->oldest = unpack_u64(unpacker);
-	txns->stuck = unpack_u32(unpacker);
-	txns->stuck_version = unpack_u64(unpacker);
-	txns->awaited = unpack_u64(unpacker);
-	txns->partial_count = unpack_u32(unpacker);
-	for (uint32_t i = 0; i < txns->partial_count && i < CHECK_PARTIAL_MAX; i++)
-		txns->partial[i] = unpack_u64(unpacker);
-}
-
-void check_answer_encode(const struct check_answer *answer, struct packer *packer)
-{
-	pack_u8(packer, answer->state);
-	pack_u64(packer, answer->map_epoch);
-	pack_u64(packer, answer->leader);
-	pack_u64(packer, answer->loss.survived);
-	pack_u64(packer, answer->loss.resumed);
-	pack_u64(packer, answer->loss.earlier);
-	pack_u8(packer, answer->erasures_unread);
-	txns_encode(&answer->txns, packer);
-	pack_u8(packer, answer->ended);
+	CODEC_CLEAR(codec, answer);
+	codec_enum(codec, &answer->state, CHECK_READY, CHECK_OTHER_RANGE);
+	codec_u64(codec, &answer->map_epoch);
+	codec_u64(codec, &answer->leader);
+	codec_u64(codec, &answer->loss.survived);
+	codec_u64(codec, &answer->loss.resumed);
+	codec_u64(codec, &answer->loss.earlier);
+	codec_bool(codec, &answer->erasures_unread);
+	txns_codec(codec, &answer->txns);
+	codec_bool(codec, &answer->ended);
 	for (unsigned i = 0; i < ROW_FAULTS; i++) {
-		pack_u64(packer, answer->rows[i]);
-		pack_u64(packer, answer->deleted[i]);
+		codec_u64(codec, &answer->rows[i]);
+		codec_u64(codec, &answer->deleted[i]);
 	}
-	pack_u64(packer, answer->written_since);
-	pack_bytes(packer, answer->items);
+	codec_u64(codec, &answer->written_since);
+	codec_bytes(codec, &answer->items, ITEMS_SIZE_MAX);
 }
+CODEC_ENCODER(check_answer_encode, answer_codec, struct check_answer)
+CODEC_DECODER(check_answer_decode, answer_codec, struct check_answer)
 
-void check_answer_decode(struct unpacker *unpacker, struct check_answer *answer)
+static void row_codec(struct codec codec, struct check_row *row)
 {
-	*answer = (struct check_answer){ .state = unpack_u8(unpacker) };
-	answer->map_epoch = unpack_u64(unpacker);
-	answer->leader = unpack_u64(unpacker);
-	answer->loss.survived = unpack_u64(unpacker);
-	answer->loss.resumed = unpack_u64(unpacker);
-	answer->loss.earlier = unpack_u64(unpacker);
-	answer->erasures_unread = unpack_flag(unpacker);
-	txns_decode(unpacker, &answer->txns);
-	answer->ended = unpack_flag(unpacker);
-	for (unsigned i = 0; i < ROW_FAULTS; i++) {
-		answer->rows[i] = unpack_u64(unpacker);
-		answer->deleted[i] = unpack_u64(unpacker);
-	}
-	answer->written_since = unpack_u64(unpacker);
-	answer->items = unpack_bytes(unpacker, ITEMS_SIZE_MAX);
-	unpacker->bad |= answer->state < CHECK_READY || answer->state > CHECK_OTHER_RANGE;
+	codec_u64(codec, &row->subject.low);
+	codec_u64(codec, &row->subject.high);
+	codec_u64(codec, &row->version);
+	codec_bool(codec, &row->erased);
+	codec_bytes(codec, &row->value, CHECK_VALUE_MAX);
+	CODEC_CHECK(codec, row->version != 0);
 }
+CODEC_ENCODER(check_row_encode, row_codec, struct check_row)
+CODEC_ITERATOR(check_row_next, row_codec, struct check_row)
 
-void check_row_encode(const struct check_row *row, struct packer *packer)
+static void write_codec(struct codec codec, struct check_write *write)
 {
-	pack_u64(packer, row->subject.low);
-	pack_u64(packer, row->subject.high);
-	pack_u64(packer, row->version);
-	pack_u8(packer, row->erased);
-	pack_bytes(packer, row->value);
+	codec_bytes(codec, &write->key, CHECK_KEY_MAX);
+	codec_bytes(codec, &write->value, CHECK_VALUE_MAX);
+	codec_u64(codec, &write->version);
+	codec_u64(codec, &write->job_version);
+	codec_bool(codec, &write->excludes);
 }
-
-bool check_row_next(struct unpacker *items, struct check_row *row)
-{
-	if (items->bad || items->at == items->size)
-		return false;
-	row->subject.low = unpack_u64(items);
-	row->subject.high = unpack_u64(items);
-	row->version = unpack_u64(items);
-	row->erased = unpack_flag(items);
-	row->value = unpack_bytes(items, CHECK_VALUE_MAX);
-	items->bad |= row->version == 0;
-	return !items->bad;
-}
-
-void check_write_encode(const struct check_write *write, struct packer *packer)
-{
-	pack_bytes(packer, write->key);
-	pack_bytes(packer, write->value);
-	pack_u64(packer, write->version);
-	pack_u64(packer, write->job_version);
-	pack_u8(packer, write->excludes);
-}
-
-bool check_write_next(struct unpacker *items, struct check_write *write)
-{
-	if (items->bad || items->at == items->size)
-		return false;
-	write->key = unpack_bytes(items, CHECK_KEY_MAX);
-	write->value = unpack_bytes(items, CHECK_VALUE_MAX);
-	write->version = unpack_u64(items);
-	write->job_version = unpack_u64(items);
-	write->excludes = unpack_flag(items);
-	return !items->bad;
-}
+CODEC_ENCODER(check_write_encode, write_codec, struct check_write)
+CODEC_ITERATOR(check_write_next, write_codec, struct check_write)

@@ -102,26 +102,11 @@ static void check_records(struct record_check *check, struct bytes encoded)
 		check->flaw = malformed;
 }
 
-static void settings_encode(const struct access_settings *settings, struct packer *packer)
+static void settings_codec(struct codec codec, struct access_settings *settings)
 {
-	pack_u8(packer, settings->enabled);
-	pack_u32(packer, settings->rate);
-	pack_u32(packer, settings->burst);
-}
-
-static bool unpack_bool(struct unpacker *unpacker)
-{
-	const uint8_t value = unpack_u8(unpacker);
-
-	unpacker->bad |= value > 1;
-	return value == 1;
-}
-
-static void settings_decode(struct unpacker *unpacker, struct access_settings *settings)
-{
-	settings->enabled = unpack_bool(unpacker);
-	settings->rate = unpack_u32(unpacker);
-	settings->burst = unpack_u32(unpacker);
+	codec_bool(codec, &settings->enabled);
+	codec_u32(codec, &settings->rate);
+	codec_u32(codec, &settings->burst);
 }
 
 static void digest_of(
@@ -133,7 +118,7 @@ static void digest_of(
 	struct sha256 sha256;
 
 	pack_init(&packer, head, sizeof(head));
-	settings_encode(settings, &packer);
+	settings_codec(codec_writer(&packer), (struct access_settings *)settings);
 	sha256_init(&sha256);
 	sha256_add(&sha256, pack_result(&packer));
 	for (unsigned i = 0; i < count; i++) {
@@ -282,18 +267,27 @@ struct bytes access_table_slice(const struct access_table *table, uint32_t first
 
 /* --- in the map ---------------------------------------------------------------------------------------------- */
 
+/* Returns whether the records follow. */
+static bool head_codec(struct codec codec, struct access_table *table, bool withhold)
+{
+	bool withheld = withhold || table->withheld;
+
+	codec_u64(codec, &table->changed_epoch);
+	if (table->changed_epoch == 0)
+		return false;
+	settings_codec(codec, &table->settings);
+	CODEC_RAW(codec, table->digest);
+	codec_bool(codec, &withheld);
+	CODEC_SET(codec, table->withheld, withheld);
+	if (!withheld)
+		CODEC_TEXT(codec, table->changed_by);
+	return !withheld;
+}
+
 void access_table_encode_head(const struct access_table *table, bool withhold, struct packer *packer)
 {
-	pack_u64(packer, table->changed_epoch);
-	if (table->changed_epoch == 0)
-		return;
-	settings_encode(&table->settings, packer);
-	pack_raw(packer, table->digest, sizeof(table->digest));
-	pack_u8(packer, withhold || table->withheld);
-	if (withhold || table->withheld)
-		return;
-	pack_text(packer, table->changed_by);
-	pack_u32(packer, table->size);
+	if (head_codec(codec_writer(packer), (struct access_table *)table, withhold))
+		pack_u32(packer, table->size);
 }
 
 static void encode_redacted_records(const struct access_table *table, struct packer *packer)
@@ -324,26 +318,14 @@ void access_table_encode_redacted(const struct access_table *table, struct packe
 	access_table_encode_head(&head, false, &head_packer); /* Overwrites the first one, which has the same size. */
 }
 
-static void unpack_digest(struct unpacker *unpacker, uint8_t digest[SHA256_SIZE])
-{
-	unpack_little(unpacker, digest, SHA256_SIZE);
-}
-
 void access_table_decode(struct unpacker *unpacker, struct access_table *table)
 {
 	struct record_check check = { 0 };
 	uint8_t digest[SHA256_SIZE];
 
 	access_table_clear(table);
-	table->changed_epoch = unpack_u64(unpacker);
-	if (table->changed_epoch == 0)
+	if (!head_codec(codec_reader(unpacker), table, false))
 		return;
-	settings_decode(unpacker, &table->settings);
-	unpack_digest(unpacker, table->digest);
-	table->withheld = unpack_bool(unpacker);
-	if (table->withheld)
-		return;
-	unpack_text(unpacker, table->changed_by, sizeof(table->changed_by));
 	const struct bytes records = unpack_bytes(unpacker, ACCESS_TABLE_SIZE_MAX);
 	check_records(&check, records);
 	digest_of(&table->settings, &records, 1, digest);
@@ -354,25 +336,15 @@ void access_table_decode(struct unpacker *unpacker, struct access_table *table)
 
 /* --- changes ------------------------------------------------------------------------------------------------- */
 
-void access_change_encode(const struct access_change *change, struct packer *packer)
+void access_change_codec(struct codec codec, struct access_change *change)
 {
-	pack_raw(packer, change->base_digest, sizeof(change->base_digest));
-	settings_encode(&change->settings, packer);
-	pack_u32(packer, change->first);
-	pack_u32(packer, change->removed);
-	pack_bytes(packer, change->records);
-	pack_text(packer, change->changed_by);
-}
-
-void access_change_decode(struct unpacker *unpacker, struct access_change *change)
-{
-	*change = (struct access_change){ 0 };
-	unpack_digest(unpacker, change->base_digest);
-	settings_decode(unpacker, &change->settings);
-	change->first = unpack_u32(unpacker);
-	change->removed = unpack_u32(unpacker);
-	change->records = unpack_bytes(unpacker, unpacker->size);
-	unpack_text(unpacker, change->changed_by, sizeof(change->changed_by));
+	CODEC_CLEAR(codec, change);
+	CODEC_RAW(codec, change->base_digest);
+	settings_codec(codec, &change->settings);
+	codec_u32(codec, &change->first);
+	codec_u32(codec, &change->removed);
+	codec_bytes(codec, &change->records, UINT32_MAX);
+	CODEC_TEXT(codec, change->changed_by);
 }
 
 /* Whole records that start the encoding are also whole records of anything that starts with the same bytes. The same

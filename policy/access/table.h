@@ -8,9 +8,9 @@
 #ifndef DOMICILE_POLICY_ACCESS_TABLE_H
 #define DOMICILE_POLICY_ACCESS_TABLE_H
 
+#include "base/codec.h"
 #include "base/feature.h"
 #include "base/hash_index.h"
-#include "base/pack.h"
 #include "base/sha256.h"
 #include "base/status.h"
 #include "policy/access/principal.h"
@@ -102,8 +102,7 @@ bool access_principal_is_empty(const struct access_principal *principal);
 void access_grant_encode(struct access_grant grant, struct packer *packer);
 bool access_grant_next(struct unpacker *grants, struct access_grant *grant); /* False at the end. */
 
-void access_change_encode(const struct access_change *change, struct packer *packer);
-void access_change_decode(struct unpacker *unpacker, struct access_change *change);
+void access_change_codec(struct codec codec, struct access_change *change);
 /* The smallest change after which the table has these settings and records. It borrows from `records`. */
 struct access_change access_change_to(
 	const struct access_table *table, struct access_settings settings, struct bytes records);

@@ -5,73 +5,45 @@
 
 enum { INDEX_VERSION = 1, PART_MAX = 1024 };
 
-static void encode_start(const struct log_index *index, struct packer *packer)
+static void start_codec(struct codec codec, struct log_index *index)
 {
-	pack_u8(packer, INDEX_VERSION);
-	pack_raw(packer, index->cluster, sizeof(index->cluster));
-	pack_u64(packer, index->node);
-	pack_u64(packer, index->incarnation);
-	pack_text(packer, index->place.text);
-	pack_u64(packer, index->map_epoch);
-	pack_u64(packer, index->altered_us);
-	ledger_head_encode(&index->ledger, packer);
-	pack_u32(packer, index->count);
+	codec_constant(codec, INDEX_VERSION);
+	CODEC_RAW(codec, index->cluster);
+	codec_u64(codec, &index->node);
+	codec_u64(codec, &index->incarnation);
+	place_codec(codec, &index->place);
+	codec_u64(codec, &index->map_epoch);
+	codec_u64(codec, &index->altered_us);
+	ledger_head_codec(codec, &index->ledger);
+	CODEC_COUNT(codec, uint32_t, index->count, LOG_INDEX_MAX);
 }
 
-static void encode_log(const struct archived_log *log, struct packer *packer)
+static void log_codec(struct codec codec, struct archived_log *log)
 {
-	log_anchor_encode(&log->end, packer);
-	pack_u64(packer, log->base);
-	pack_u64(packer, log->through_us);
-	pack_u32(packer, log->keep_s);
-	pack_text(packer, log->policy);
+	CODEC_CLEAR(codec, log);
+	log_anchor_codec(codec, &log->end);
+	CODEC_CHECK(codec, log->end.policy != CHECKPOINT_LOG);
+	codec_u64(codec, &log->base);
+	codec_u64(codec, &log->through_us);
+	codec_u32(codec, &log->keep_s);
+	CODEC_TEXT(codec, log->policy);
 }
 
-void log_index_encode(const struct log_index *index, struct packer *packer)
+static void index_codec(struct codec codec, struct log_index *index)
 {
-	encode_start(index, packer);
+	start_codec(codec, index);
 	for (uint32_t i = 0; i < index->count; i++)
-		encode_log(&index->logs[i], packer);
-	pack_bytes(packer, bytes_of(index->signature, index->signature_size));
+		log_codec(codec, &index->logs[i]);
+	CODEC_BLOB(codec, index->signature, index->signature_size);
 }
-
-static bool decode_log(struct unpacker *unpacker, struct archived_log *log)
-{
-	*log = (struct archived_log){ 0 };
-	if (!log_checkpoint_next(unpacker, &log->end))
-		return false;
-	log->base = unpack_u64(unpacker);
-	log->through_us = unpack_u64(unpacker);
-	log->keep_s = unpack_u32(unpacker);
-	unpack_text(unpacker, log->policy, sizeof(log->policy));
-	return !unpacker->bad && log->end.policy != CHECKPOINT_LOG;
-}
+CODEC_ENCODER(log_index_encode, index_codec, struct log_index)
 
 bool log_index_decode(struct bytes bytes, struct log_index *index)
 {
-	char place[PLACE_TEXT_MAX];
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, bytes);
-	const uint8_t version = unpack_u8(&unpacker);
-	unpack_little(&unpacker, index->cluster, sizeof(index->cluster));
-	index->node = unpack_u64(&unpacker);
-	index->incarnation = unpack_u64(&unpacker);
-	unpack_text(&unpacker, place, sizeof(place));
-	index->map_epoch = unpack_u64(&unpacker);
-	index->altered_us = unpack_u64(&unpacker);
-	ledger_head_decode(&unpacker, &index->ledger);
-	const uint32_t count = unpack_u32(&unpacker);
-	if (unpacker.bad || version != INDEX_VERSION || count > LOG_INDEX_MAX ||
-		!place_parse(place, &index->place, NULL))
-		return false;
-	for (index->count = 0; index->count < count; index->count++)
-		if (!decode_log(&unpacker, &index->logs[index->count]))
-			return false;
-	const struct bytes signature = unpack_bytes(&unpacker, sizeof(index->signature));
-	index->signature_size = (uint16_t)signature.size;
-	if (signature.size > 0)
-		memcpy(index->signature, signature.data, signature.size);
+	index_codec(codec_reader(&unpacker), index);
 	return unpack_end(&unpacker);
 }
 
@@ -86,9 +58,9 @@ struct bytes log_index_text(const struct log_index *index, uint8_t out[SHA256_SI
 	for (uint32_t i = 0; i <= index->count; i++) {
 		pack_init(&packer, part, sizeof(part));
 		if (i == 0)
-			encode_start(index, &packer);
+			start_codec(codec_writer(&packer), (struct log_index *)index);
 		else
-			encode_log(&index->logs[i - 1], &packer);
+			log_codec(codec_writer(&packer), (struct archived_log *)&index->logs[i - 1]);
 		assert(!packer.overflow);
 		sha256_add(&sha256, pack_result(&packer));
 	}
@@ -135,28 +107,23 @@ enum log_verdict log_archive_verdict(
 	return LOG_INTACT;
 }
 
-void log_archive_request_encode(const struct log_archive_request *request, struct packer *packer)
+static void request_codec(struct codec codec, struct log_archive_request *request)
 {
-	pack_u64(packer, request->target);
-	pack_raw(packer, request->cluster, sizeof(request->cluster));
-	pack_u64(packer, request->node);
-	pack_u64(packer, request->policy);
-	pack_text(packer, request->policy_name);
-	pack_u64(packer, request->sequence);
-	pack_u64(packer, request->since_us);
+	codec_u64(codec, &request->target);
+	CODEC_RAW(codec, request->cluster);
+	codec_u64(codec, &request->node);
+	codec_u64(codec, &request->policy);
+	CODEC_TEXT(codec, request->policy_name);
+	codec_u64(codec, &request->sequence);
+	codec_u64(codec, &request->since_us);
 }
+CODEC_ENCODER(log_archive_request_encode, request_codec, struct log_archive_request)
 
 bool log_archive_request_decode(struct bytes bytes, struct log_archive_request *request)
 {
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, bytes);
-	request->target = unpack_u64(&unpacker);
-	unpack_little(&unpacker, request->cluster, sizeof(request->cluster));
-	request->node = unpack_u64(&unpacker);
-	request->policy = unpack_u64(&unpacker);
-	unpack_text(&unpacker, request->policy_name, sizeof(request->policy_name));
-	request->sequence = unpack_u64(&unpacker);
-	request->since_us = unpack_u64(&unpacker);
+	request_codec(codec_reader(&unpacker), request);
 	return unpack_end(&unpacker);
 }

@@ -5,16 +5,27 @@
 
 enum { BLOCK_MAGIC = 0x31414c44 }; /* "DLA1"; the digit is the format version. */
 
-static void pack_position(struct packer *packer, const struct ledger_position *position)
+static void header_codec(struct codec codec, struct log_header *header, uint32_t *body_size)
 {
-	pack_u64(packer, position->sequence);
-	pack_raw(packer, position->hash, SHA256_SIZE);
-}
+	uint32_t magic = BLOCK_MAGIC;
 
-static void unpack_position(struct unpacker *unpacker, struct ledger_position *position)
-{
-	position->sequence = unpack_u64(unpacker);
-	unpack_little(unpacker, position->hash, SHA256_SIZE);
+	CODEC_CLEAR(codec, header);
+	codec_u32(codec, &magic);
+	codec_u32(codec, body_size);
+	CODEC_CHECK(codec, magic == BLOCK_MAGIC && *body_size <= LOG_BODY_MAX);
+	codec_u64(codec, &header->policy);
+	codec_u64(codec, &header->before.sequence);
+	CODEC_RAW(codec, header->before.hash);
+	codec_u64(codec, &header->time_us);
+	codec_u64(codec, &header->previous_us);
+	codec_u64(codec, &header->base);
+	codec_u64(codec, &header->map_epoch);
+	codec_u32(codec, &header->keep_s);
+	codec_u32(codec, &header->size_mib);
+	codec_enum(codec, &header->state, LOG_OPEN, LOG_AWAY);
+	codec_bool(codec, &header->handed_over);
+	CODEC_CHECK(codec, header->before.sequence < INT64_MAX && header->base <= header->before.sequence + 1);
+	CODEC_CHECK(codec, header->previous_us < header->time_us && header->time_us < INT64_MAX);
 }
 
 static struct ledger_position position_after(const struct log_block *block, const uint8_t header[LOG_HEADER_SIZE])
@@ -33,23 +44,12 @@ static struct ledger_position position_after(const struct log_block *block, cons
 
 void log_block_seal(struct log_block *block, uint8_t header[LOG_HEADER_SIZE])
 {
-	const struct log_header *fields = &block->header;
+	uint32_t body_size = (uint32_t)block->body.size;
 	struct packer packer;
 
 	assert(block->body.size <= LOG_BODY_MAX);
 	pack_init(&packer, header, LOG_HEADER_SIZE);
-	pack_u32(&packer, BLOCK_MAGIC);
-	pack_u32(&packer, (uint32_t)block->body.size);
-	pack_u64(&packer, fields->policy);
-	pack_position(&packer, &fields->before);
-	pack_u64(&packer, fields->time_us);
-	pack_u64(&packer, fields->previous_us);
-	pack_u64(&packer, fields->base);
-	pack_u64(&packer, fields->map_epoch);
-	pack_u32(&packer, fields->keep_s);
-	pack_u32(&packer, fields->size_mib);
-	pack_u8(&packer, fields->state);
-	pack_u8(&packer, fields->handed_over);
+	header_codec(codec_writer(&packer), &block->header, &body_size);
 	assert(packer.size == LOG_HEADER_SIZE);
 	block->after = position_after(block, header);
 }
@@ -58,25 +58,9 @@ bool log_header_decode(struct bytes bytes, struct log_header *header, uint32_t *
 {
 	struct unpacker unpacker;
 
-	*header = (struct log_header){ 0 };
 	unpack_init(&unpacker, bytes);
-	const uint32_t magic = unpack_u32(&unpacker);
-	*body_size = unpack_u32(&unpacker);
-	header->policy = unpack_u64(&unpacker);
-	unpack_position(&unpacker, &header->before);
-	header->time_us = unpack_u64(&unpacker);
-	header->previous_us = unpack_u64(&unpacker);
-	header->base = unpack_u64(&unpacker);
-	header->map_epoch = unpack_u64(&unpacker);
-	header->keep_s = unpack_u32(&unpacker);
-	header->size_mib = unpack_u32(&unpacker);
-	header->state = unpack_u8(&unpacker);
-	const uint8_t handed_over = unpack_u8(&unpacker);
-	header->handed_over = handed_over == 1;
-	return !unpacker.bad && magic == BLOCK_MAGIC && *body_size <= LOG_BODY_MAX && handed_over <= 1 &&
-	       header->state >= LOG_OPEN && header->state <= LOG_AWAY && header->before.sequence < INT64_MAX &&
-	       header->previous_us < header->time_us && header->time_us < INT64_MAX &&
-	       header->base <= header->before.sequence + 1;
+	header_codec(codec_reader(&unpacker), header, body_size);
+	return !unpacker.bad;
 }
 
 static bool continues(const struct log_header *next, const struct log_block *block)
@@ -107,27 +91,20 @@ bool log_block_next(struct bytes segment, size_t *offset, struct log_block *bloc
 	return true;
 }
 
-void log_anchor_encode(const struct log_anchor *anchor, struct packer *packer)
+void log_anchor_codec(struct codec codec, struct log_anchor *anchor)
 {
-	pack_u64(packer, anchor->policy);
-	pack_position(packer, &anchor->at);
-	pack_u64(packer, anchor->time_us);
+	codec_u64(codec, &anchor->policy);
+	codec_u64(codec, &anchor->at.sequence);
+	CODEC_RAW(codec, anchor->at.hash);
+	codec_u64(codec, &anchor->time_us);
 }
+CODEC_ENCODER(log_anchor_encode, log_anchor_codec, struct log_anchor)
+CODEC_ITERATOR(log_checkpoint_next, log_anchor_codec, struct log_anchor)
 
 uint64_t log_checkpoint_open(struct bytes body, struct unpacker *anchors)
 {
 	unpack_init(anchors, body);
 	return unpack_u64(anchors);
-}
-
-bool log_checkpoint_next(struct unpacker *anchors, struct log_anchor *anchor)
-{
-	if (anchors->at == anchors->size)
-		return false;
-	anchor->policy = unpack_u64(anchors);
-	unpack_position(anchors, &anchor->at);
-	anchor->time_us = unpack_u64(anchors);
-	return !anchors->bad;
 }
 
 /* A digest of the ledger's text under another label, so that neither signature can stand for the other. */

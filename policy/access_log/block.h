@@ -57,6 +57,7 @@ struct log_anchor {
 	struct ledger_position at; /* Sequence 0: there is no anchor. */
 	uint64_t time_us;
 };
+void log_anchor_codec(struct codec codec, struct log_anchor *anchor);
 void log_anchor_encode(const struct log_anchor *anchor, struct packer *packer);
 
 /* A checkpoint is a u64 and then anchors. The u64 is when the node last found that its logs had been altered, or 0. */

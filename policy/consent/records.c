@@ -10,97 +10,56 @@
 /* Kind, sequence, time, statement and the change's length. */
 enum { PROPOSAL_HEAD_SIZE = 1 + 8 + 8 + SHA256_SIZE + 4 };
 
-static void encode_proposal_head(const struct consent_record *record, struct packer *packer)
+/* The fields before a proposal's change, or before an approval's proposal. */
+static void head_codec(struct codec codec, struct consent_record *record)
 {
-	pack_u8(packer, CONSENT_PROPOSAL);
-	pack_u64(packer, record->sequence);
-	pack_u64(packer, record->proposed_us);
-	pack_raw(packer, record->statement, sizeof(record->statement));
-	pack_u32(packer, (uint32_t)record->change.size);
-}
+	uint8_t kind = (uint8_t)record->kind;
 
-void consent_record_encode(const struct consent_record *record, struct packer *packer)
-{
-	if (record->kind == CONSENT_PROPOSAL) {
-		encode_proposal_head(record, packer);
-		pack_raw(packer, record->change.data, record->change.size);
-		return;
-	}
-	assert(record->kind == CONSENT_APPROVAL);
-	pack_u8(packer, CONSENT_APPROVAL);
-	pack_u64(packer, record->sequence);
-	pack_raw(packer, record->proposal.bytes, sizeof(record->proposal.bytes));
-	pack_text(packer, record->region.text);
-	pack_raw(packer, record->holdings, sizeof(record->holdings));
-	signature_encode(&record->signature, packer);
-}
-
-static void unpack_array(struct unpacker *unpacker, void *array, size_t size)
-{
-	const struct bytes bytes = unpack_raw(unpacker, size);
-
-	if (bytes.data != NULL)
-		memcpy(array, bytes.data, size);
-}
-
-void consent_record_decode(struct unpacker *unpacker, struct consent_record *record)
-{
-	char region[PLACE_TEXT_MAX];
-	const uint8_t kind = unpack_u8(unpacker);
-
-	*record = (struct consent_record){ .kind = CONSENT_PROPOSAL, .sequence = unpack_u64(unpacker) };
+	codec_enum(codec, &kind, CONSENT_PROPOSAL, CONSENT_APPROVAL);
+	CODEC_SET(codec, record->kind, kind);
+	assert(kind == CONSENT_PROPOSAL || kind == CONSENT_APPROVAL);
+	codec_u64(codec, &record->sequence);
 	if (kind == CONSENT_PROPOSAL) {
-		record->proposed_us = unpack_u64(unpacker);
-		unpack_array(unpacker, record->statement, sizeof(record->statement));
-		record->change = unpack_bytes(unpacker, PROPOSAL_SIZE_MAX);
-		unpacker->bad |= record->change.size == 0;
-		record->proposal = proposal_id_of(record->change);
+		codec_u64(codec, &record->proposed_us);
+		CODEC_RAW(codec, record->statement);
+	}
+}
+
+static void record_codec(struct codec codec, struct consent_record *record)
+{
+	CODEC_CLEAR(codec, record);
+	head_codec(codec, record);
+	if (record->kind == CONSENT_PROPOSAL) {
+		codec_bytes(codec, &record->change, PROPOSAL_SIZE_MAX);
+		CODEC_CHECK(codec, record->change.size > 0);
+		CODEC_SET(codec, record->proposal, proposal_id_of(record->change));
 		return;
 	}
-	record->kind = CONSENT_APPROVAL;
-	unpack_array(unpacker, record->proposal.bytes, sizeof(record->proposal.bytes));
-	unpack_text(unpacker, region, sizeof(region));
-	unpack_array(unpacker, record->holdings, sizeof(record->holdings));
-	signature_decode(unpacker, &record->signature);
-	if (unpacker->bad || kind != CONSENT_APPROVAL || !place_parse(region, &record->region, NULL))
-		unpacker->bad = true;
+	CODEC_RAW(codec, record->proposal.bytes);
+	place_codec(codec, &record->region);
+	CODEC_RAW(codec, record->holdings);
+	signature_codec(codec, &record->signature);
 }
 
-void consent_action_encode(uint8_t action, const struct consent_record *record, struct packer *packer)
+void consent_action_codec(struct codec codec, uint8_t *action, struct consent_record *record)
 {
-	pack_u8(packer, action);
-	if (action == CONSENT_APPROVE)
-		consent_record_encode(record, packer);
-	else
-		pack_raw(packer, record->proposal.bytes, sizeof(record->proposal.bytes));
-}
-
-uint8_t consent_action_decode(struct unpacker *unpacker, struct consent_record *record)
-{
-	const uint8_t action = unpack_u8(unpacker);
-
-	if (action == CONSENT_APPROVE)
-		consent_record_decode(unpacker, record);
-	else
-		unpack_array(unpacker, record->proposal.bytes, sizeof(record->proposal.bytes));
-	if (action == CONSENT_APPROVE ? record->kind != CONSENT_APPROVAL : action != CONSENT_WITHDRAW)
-		unpacker->bad = true;
-	return action;
+	codec_enum(codec, action, CONSENT_WITHDRAW, CONSENT_APPROVE);
+	if (*action == CONSENT_APPROVE) {
+		record_codec(codec, record);
+		CODEC_CHECK(codec, record->kind == CONSENT_APPROVAL);
+	} else {
+		CODEC_RAW(codec, record->proposal.bytes);
+	}
 }
 
 /* Returns the record's size, or 0 if it is malformed. */
 static uint32_t decode_at(struct bytes all, uint32_t offset, struct consent_record *record)
 {
 	struct unpacker unpacker;
-	struct packer counter;
 
 	unpack_init(&unpacker, bytes_of((const uint8_t *)all.data + offset, all.size - offset));
-	consent_record_decode(&unpacker, record);
-	if (unpacker.bad)
-		return 0;
-	pack_init(&counter, NULL, 0);
-	consent_record_encode(record, &counter);
-	return (uint32_t)counter.size;
+	record_codec(codec_reader(&unpacker), record);
+	return unpacker.bad ? 0 : (uint32_t)unpacker.at;
 }
 
 bool consent_next(const struct consent_records *records, struct consent_cursor *cursor, struct consent_record *record)
@@ -145,7 +104,7 @@ bool consent_append(struct consent_records *records, const struct consent_record
 
 	pack_init(&packer, records->data + records->size, records->capacity - records->size);
 	if (record->kind == CONSENT_APPROVAL) {
-		consent_record_encode(record, &packer);
+		record_codec(codec_writer(&packer), (struct consent_record *)record);
 		records->size += packer.overflow ? 0 : (uint32_t)packer.size;
 		return !packer.overflow;
 	}
@@ -154,7 +113,8 @@ bool consent_append(struct consent_records *records, const struct consent_record
 	if (space == NULL)
 		return false;
 	memmove(space, record->change.data, record->change.size);
-	encode_proposal_head(record, &packer);
+	head_codec(codec_writer(&packer), (struct consent_record *)record);
+	pack_u32(&packer, (uint32_t)record->change.size);
 	assert(packer.size == PROPOSAL_HEAD_SIZE);
 	records->size += PROPOSAL_HEAD_SIZE + (uint32_t)record->change.size;
 	return true;
@@ -181,25 +141,23 @@ const char *proposal_id_text(const struct proposal_id *id, char text[PROPOSAL_ID
 	return text;
 }
 
-void consent_records_encode(const struct consent_records *records, struct packer *packer)
+static bool records_are_valid(struct bytes all)
 {
-	pack_bytes(packer, bytes_of(records->data, records->size));
-}
-
-void consent_records_decode(struct unpacker *unpacker, struct consent_records *records)
-{
-	const struct bytes all = unpack_bytes(unpacker, records->capacity);
 	struct consent_record record;
 
-	records->size = 0;
-	for (uint32_t offset = 0; !unpacker->bad && offset < all.size;) {
-		const uint32_t size = decode_at(all, offset, &record);
-
-		unpacker->bad |= size == 0;
-		offset += size;
+	for (uint32_t offset = 0, size; offset < all.size; offset += size) {
+		size = decode_at(all, offset, &record);
+		if (size == 0)
+			return false;
 	}
-	if (unpacker->bad || all.size == 0)
-		return;
-	memcpy(records->data, all.data, all.size);
-	records->size = (uint32_t)all.size;
+	return true;
+}
+
+void consent_records_codec(struct codec codec, struct consent_records *records)
+{
+	CODEC_COUNT(codec, uint32_t, records->size, records->capacity);
+	codec_raw(codec, records->data, records->size);
+	CODEC_CHECK(codec, records_are_valid(bytes_of(records->data, records->size)));
+	if (codec_failed(codec))
+		records->size = 0;
 }

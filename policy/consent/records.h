@@ -3,8 +3,8 @@
 #ifndef DOMICILE_POLICY_CONSENT_RECORDS_H
 #define DOMICILE_POLICY_CONSENT_RECORDS_H
 
+#include "base/codec.h"
 #include "base/feature.h"
-#include "base/pack.h"
 #include "base/sha256.h"
 #include "base/signature.h"
 #include "policy/place.h"
@@ -70,13 +70,8 @@ struct proposal_id proposal_id_of(struct bytes change);
 bool proposal_id_equal(const struct proposal_id *a, const struct proposal_id *b);
 const char *proposal_id_text(const struct proposal_id *id, char text[PROPOSAL_ID_TEXT_SIZE]);
 
-/* The decoders report malformed input in unpacker->bad. */
-void consent_record_encode(const struct consent_record *record, struct packer *packer);
-void consent_record_decode(struct unpacker *unpacker, struct consent_record *record);
-/* The body of CHANGE_CONSENT. Decoding returns the action. */
-void consent_action_encode(uint8_t action, const struct consent_record *record, struct packer *packer);
-uint8_t consent_action_decode(struct unpacker *unpacker, struct consent_record *record);
-void consent_records_encode(const struct consent_records *records, struct packer *packer);
-void consent_records_decode(struct unpacker *unpacker, struct consent_records *records);
+/* The body of CHANGE_CONSENT. */
+void consent_action_codec(struct codec codec, uint8_t *action, struct consent_record *record);
+void consent_records_codec(struct codec codec, struct consent_records *records);
 
 #endif

@@ -88,89 +88,41 @@ void controller_forget_level3(struct controller_state *state)
 	state->decision_count = kept;
 }
 
-void decision_encode(const struct decision *decision, struct packer *packer)
+void decision_codec(struct codec codec, struct decision *decision)
 {
-	pack_u8(packer, decision->kind);
-	pack_u64(packer, decision->epoch);
-	pack_u64(packer, decision->time_us);
-	pack_u64(packer, decision->operation);
-	pack_u64(packer, decision->shard);
-	pack_u64(packer, decision->other);
-	pack_u64(packer, decision->from);
-	pack_u64(packer, decision->to);
-	pack_u64(packer, decision->value);
-	pack_u64(packer, decision->limit);
+	codec_u8(codec, &decision->kind);
+	codec_u64(codec, &decision->epoch);
+	codec_u64(codec, &decision->time_us);
+	codec_u64(codec, &decision->operation);
+	codec_u64(codec, &decision->shard);
+	codec_u64(codec, &decision->other);
+	codec_u64(codec, &decision->from);
+	codec_u64(codec, &decision->to);
+	codec_u64(codec, &decision->value);
+	codec_u64(codec, &decision->limit);
 }
 
-void decision_decode(struct unpacker *unpacker, struct decision *decision)
+void controller_state_codec(struct codec codec, struct controller_state *state)
 {
-	decision->kind = unpack_u8(unpacker);
-	decision->epoch = unpack_u64(unpacker);
-	decision->time_us = unpack_u64(unpacker);
-	decision->operation = unpack_u64(unpacker);
-	decision->shard = unpack_u64(unpacker);
-	decision->other = unpack_u64(unpacker);
-	decision->from = unpack_u64(unpacker);
-	decision->to = unpack_u64(unpacker);
-	decision->value = unpack_u64(unpacker);
-	decision->limit = unpack_u64(unpacker);
-}
-
-void controller_state_encode(const struct controller_state *state, struct packer *packer)
-{
-	pack_u8(packer, state->paused);
-	pack_u8(packer, state->holding);
-	pack_u64(packer, state->pin_evicted_us);
-	pack_u16(packer, state->dead_count);
+	CODEC_CLEAR(codec, state);
+	codec_bool(codec, &state->paused);
+	codec_bool(codec, &state->holding);
+	codec_u64(codec, &state->pin_evicted_us);
+	CODEC_COUNT(codec, uint16_t, state->dead_count, DEAD_NODES_MAX);
 	for (unsigned i = 0; i < state->dead_count; i++) {
-		pack_u64(packer, state->dead[i].node);
-		pack_u64(packer, state->dead[i].since_us);
+		codec_u64(codec, &state->dead[i].node);
+		codec_u64(codec, &state->dead[i].since_us);
+		CODEC_CHECK(codec, i == 0 || state->dead[i - 1].node < state->dead[i].node);
 	}
-	pack_u16(packer, state->pin_count);
+	CODEC_COUNT(codec, uint16_t, state->pin_count, PINS_MAX);
 	for (unsigned i = 0; i < state->pin_count; i++) {
-		pack_u64(packer, state->pins[i].id);
-		pack_u64(packer, state->pins[i].since_us);
+		codec_u64(codec, &state->pins[i].id);
+		codec_u64(codec, &state->pins[i].since_us);
 	}
-	pack_u16(packer, state->decision_count);
-	for (unsigned i = 0; i < state->decision_count; i++)
-		decision_encode(&state->decisions[i], packer);
-}
-
-static bool unpack_flag(struct unpacker *unpacker)
-{
-	const uint8_t flag = unpack_u8(unpacker);
-	unpacker->bad |= flag > 1;
-	return flag == 1;
-}
-
-static uint16_t unpack_count(struct unpacker *unpacker, uint16_t max)
-{
-	const uint16_t count = unpack_u16(unpacker);
-	unpacker->bad |= count > max;
-	return unpacker->bad ? 0 : count;
-}
-
-void controller_state_decode(struct unpacker *unpacker, struct controller_state *state)
-{
-	memset(state, 0, sizeof(*state));
-	state->paused = unpack_flag(unpacker);
-	state->holding = unpack_flag(unpacker);
-	state->pin_evicted_us = unpack_u64(unpacker);
-	state->dead_count = unpack_count(unpacker, DEAD_NODES_MAX);
-	for (unsigned i = 0; i < state->dead_count; i++) {
-		state->dead[i].node = unpack_u64(unpacker);
-		state->dead[i].since_us = unpack_u64(unpacker);
-		unpacker->bad |= i > 0 && state->dead[i - 1].node >= state->dead[i].node;
-	}
-	state->pin_count = unpack_count(unpacker, PINS_MAX);
-	for (unsigned i = 0; i < state->pin_count; i++) {
-		state->pins[i].id = unpack_u64(unpacker);
-		state->pins[i].since_us = unpack_u64(unpacker);
-	}
-	state->decision_count = unpack_count(unpacker, DECISIONS_MAX);
+	CODEC_COUNT(codec, uint16_t, state->decision_count, DECISIONS_MAX);
 	for (unsigned i = 0; i < state->decision_count; i++) {
-		decision_decode(unpacker, &state->decisions[i]);
-		unpacker->bad |= state->decisions[i].kind == 0 || state->decisions[i].kind > DECISION_KIND_LAST;
+		decision_codec(codec, &state->decisions[i]);
+		CODEC_CHECK(codec, state->decisions[i].kind != 0 && state->decisions[i].kind <= DECISION_KIND_LAST);
 	}
 }
 
@@ -179,7 +131,7 @@ uint64_t controller_state_digest(const struct controller_state *state)
 	uint8_t bytes[sizeof(*state) + 16];
 	struct packer packer;
 	pack_init(&packer, bytes, sizeof(bytes));
-	controller_state_encode(state, &packer);
+	controller_state_codec(codec_writer(&packer), (struct controller_state *)state);
 	assert(!packer.overflow);
 	return hash64(pack_result(&packer));
 }

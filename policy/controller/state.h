@@ -3,8 +3,8 @@
 #ifndef DOMICILE_POLICY_CONTROLLER_STATE_H
 #define DOMICILE_POLICY_CONTROLLER_STATE_H
 
+#include "base/codec.h"
 #include "base/feature.h"
-#include "base/pack.h"
 
 #define PIN_US (UINT64_C(3600) * 1000000)
 
@@ -72,11 +72,9 @@ bool controller_pinned(const struct controller_state *state, uint64_t id, uint64
 void controller_record(struct controller_state *state, const struct decision *decision);
 void controller_forget_level3(struct controller_state *state); /* Drops what a level 2 client cannot decode. */
 
-/* The decoders report malformed input in unpacker->bad. A decision's kind is for the caller to check. */
-void decision_encode(const struct decision *decision, struct packer *packer);
-void decision_decode(struct unpacker *unpacker, struct decision *decision);
-void controller_state_encode(const struct controller_state *state, struct packer *packer);
-void controller_state_decode(struct unpacker *unpacker, struct controller_state *state);
+/* A decision's kind is for the caller to check. */
+void decision_codec(struct codec codec, struct decision *decision);
+void controller_state_codec(struct codec codec, struct controller_state *state);
 uint64_t controller_state_digest(const struct controller_state *state);
 
 #endif

@@ -3,8 +3,8 @@
 #ifndef DOMICILE_POLICY_SIGNED_SEAL_H
 #define DOMICILE_POLICY_SIGNED_SEAL_H
 
+#include "base/codec.h"
 #include "base/feature.h"
-#include "base/pack.h"
 #include "base/sha256.h"
 #include "base/signature.h"
 
@@ -75,6 +75,7 @@ struct signature rules_seal_signature(const struct rules_seal *seal); /* Borrows
 bool rules_seal_set_signature(struct rules_seal *seal, const struct signature *signature) MUST;
 
 void rules_statement_encode(const struct rules_statement *statement, struct packer *packer);
+void signature_codec(struct codec codec, struct signature *signature);
 void signature_encode(const struct signature *signature, struct packer *packer);
 void signature_decode(struct unpacker *unpacker, struct signature *signature); /* Borrows. */
 
@@ -82,7 +83,6 @@ struct cluster_map;
 struct map_cutter;
 void signed_rules_clear(struct signed_rules *rules);
 void signed_rules_copy(const struct signed_rules *rules, struct signed_rules *to); /* `to` is clear and has room. */
-void signed_rules_encode(const struct cluster_map *map, struct packer *packer, struct map_cutter *cutter);
-void signed_rules_decode(struct unpacker *unpacker, struct cluster_map *map); /* Errors set unpacker->bad. */
+void signed_rules_codec(struct codec codec, struct cluster_map *map, struct map_cutter *cutter);
 
 #endif

@@ -10,24 +10,21 @@ struct strip {
 	uint64_t resumes; /* The lowest `after` above `reach`; UINT64_MAX if there is none. */
 };
 
-void backup_rect_encode(const struct backup_rect *rect, struct packer *packer)
+void backup_rect_codec(struct codec codec, struct backup_rect *rect)
 {
-	pack_u64(packer, rect->first);
-	pack_u64(packer, rect->last);
-	pack_u64(packer, rect->after);
-	pack_u64(packer, rect->through);
+	codec_u64(codec, &rect->first);
+	codec_u64(codec, &rect->last);
+	codec_u64(codec, &rect->after);
+	codec_u64(codec, &rect->through);
+	CODEC_CHECK(codec, backup_rect_valid(rect));
 }
+CODEC_ENCODER(backup_rect_encode, backup_rect_codec, struct backup_rect)
 
 struct backup_rect backup_rect_decode(struct unpacker *unpacker)
 {
 	struct backup_rect rect;
 
-	rect.first = unpack_u64(unpacker);
-	rect.last = unpack_u64(unpacker);
-	rect.after = unpack_u64(unpacker);
-	rect.through = unpack_u64(unpacker);
-	if (!backup_rect_valid(&rect))
-		unpacker->bad = true;
+	backup_rect_codec(codec_reader(unpacker), &rect);
 	return rect;
 }
 

@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "base/pack.h"
+#include "base/codec.h"
 #include "base/status.h"
 
 /* The hashes first..last, inclusive, in the stamp interval (after, through]. */
@@ -23,6 +23,7 @@ static inline bool backup_rect_shares_hashes(const struct backup_rect *a, const 
 }
 
 enum { BACKUP_RECT_SIZE = 32 }; /* Encoded bytes. */
+void backup_rect_codec(struct codec codec, struct backup_rect *rect);
 void backup_rect_encode(const struct backup_rect *rect, struct packer *packer);
 struct backup_rect backup_rect_decode(struct unpacker *unpacker); /* An invalid one makes the unpacker bad. */
 

@@ -16,27 +16,6 @@ void exclusion_batch_set_cluster(struct exclusion_batch *batch, const struct clu
 	batch->lineage = map->lineage;
 }
 
-void exclusion_batch_encode(const struct exclusion_batch *batch, struct packer *packer)
-{
-	pack_u8(packer, batch->names_cluster ? FORMAT_WITH_CLUSTER : FORMAT);
-	if (batch->names_cluster) {
-		pack_raw(packer, batch->cluster, sizeof(batch->cluster));
-		pack_text(packer, batch->cluster_name);
-		lineage_encode(&batch->lineage, packer);
-	}
-	pack_raw(packer, batch->hash_secret, sizeof(batch->hash_secret));
-	pack_u32(packer, batch->count);
-	for (const struct exclusion *item = batch->items; item < batch->items + batch->count; item++) {
-		pack_u8(packer, item->kind);
-		pack_u8(packer, item->subject_by);
-		pack_u32(packer, item->prefix_size);
-		pack_u64(packer, item->hash.low);
-		pack_u64(packer, item->hash.high);
-		pack_u64(packer, item->version);
-		pack_bytes(packer, bytes_text(item->policy));
-	}
-}
-
 static bool is_subject_binding(const struct exclusion *item)
 {
 	return item->prefix_size <= BINDING_PREFIX_MAX &&
@@ -44,24 +23,48 @@ static bool is_subject_binding(const struct exclusion *item)
 		       item->subject_by == SUBJECT_BY_TAG);
 }
 
-static bool decode_item(struct unpacker *unpacker, struct exclusion *item)
+static bool is_prefix_valid(const struct exclusion *item)
 {
-	item->kind = unpack_u8(unpacker);
-	item->subject_by = unpack_u8(unpacker);
-	item->prefix_size = unpack_u32(unpacker);
-	item->hash.low = unpack_u64(unpacker);
-	item->hash.high = unpack_u64(unpacker);
-	item->version = unpack_u64(unpacker);
-	const struct bytes policy = unpack_bytes(unpacker, POLICY_NAME_MAX - 1);
+	return item->subject_by == SUBJECT_NONE && item->prefix_size <= EXCLUSION_PREFIX_MAX &&
+	       (item->prefix_size > 0) == (item->kind == EXCLUSION_PREFIX);
+}
 
-	if (policy.size > 0)
-		memcpy(item->policy, policy.data, policy.size);
-	return !unpacker->bad && strlen(item->policy) == policy.size && item->kind >= EXCLUSION_KEY &&
-	       item->kind <= EXCLUSION_MOVE &&
-	       (item->kind >= EXCLUSION_SUBJECT
-			       ? is_subject_binding(item)
-			       : item->subject_by == SUBJECT_NONE && item->prefix_size <= EXCLUSION_PREFIX_MAX &&
-					 (item->prefix_size > 0) == (item->kind == EXCLUSION_PREFIX));
+static void head_codec(struct codec codec, struct exclusion_batch *batch)
+{
+	CODEC_CLEAR(codec, batch);
+	uint8_t format = batch->names_cluster ? FORMAT_WITH_CLUSTER : FORMAT;
+
+	codec_enum(codec, &format, FORMAT, FORMAT_WITH_CLUSTER);
+	CODEC_SET(codec, batch->names_cluster, format == FORMAT_WITH_CLUSTER);
+	if (batch->names_cluster) {
+		CODEC_RAW(codec, batch->cluster);
+		CODEC_TEXT(codec, batch->cluster_name);
+		lineage_codec(codec, &batch->lineage);
+	}
+	CODEC_RAW(codec, batch->hash_secret);
+	codec_u32(codec, &batch->count);
+	CODEC_CHECK(codec, batch->count > 0 && batch->count <= EXCLUSION_BATCH_MAX);
+}
+
+static void items_codec(struct codec codec, struct exclusion *items, uint32_t count)
+{
+	for (struct exclusion *item = items; item < items + count; item++) {
+		codec_enum(codec, &item->kind, EXCLUSION_KEY, EXCLUSION_MOVE);
+		codec_u8(codec, &item->subject_by);
+		codec_u32(codec, &item->prefix_size);
+		codec_u64(codec, &item->hash.low);
+		codec_u64(codec, &item->hash.high);
+		codec_u64(codec, &item->version);
+		CODEC_TEXT(codec, item->policy);
+		CODEC_CHECK(codec, item->kind >= EXCLUSION_SUBJECT ? is_subject_binding(item) : is_prefix_valid(item));
+		CODEC_CHECK(codec, item == items || item[-1].version <= item->version);
+	}
+}
+
+void exclusion_batch_encode(const struct exclusion_batch *batch, struct packer *packer)
+{
+	head_codec(codec_writer(packer), (struct exclusion_batch *)batch);
+	items_codec(codec_writer(packer), batch->items, batch->count);
 }
 
 enum status exclusion_batch_decode(struct bytes bytes, struct exclusion_batch *batch)
@@ -69,29 +72,14 @@ enum status exclusion_batch_decode(struct bytes bytes, struct exclusion_batch *b
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, bytes);
-	const uint8_t format = unpack_u8(&unpacker);
-
-	*batch = (struct exclusion_batch){ .names_cluster = format == FORMAT_WITH_CLUSTER };
-	if (batch->names_cluster) {
-		unpack_little(&unpacker, batch->cluster, sizeof(batch->cluster));
-		unpack_text(&unpacker, batch->cluster_name, sizeof(batch->cluster_name));
-		lineage_decode(&unpacker, &batch->lineage);
-	}
-	const struct bytes secret = unpack_raw(&unpacker, sizeof(batch->hash_secret));
-
-	batch->count = unpack_u32(&unpacker);
-	if (unpacker.bad || (format != FORMAT && !batch->names_cluster) || batch->count == 0 ||
-		batch->count > EXCLUSION_BATCH_MAX)
+	head_codec(codec_reader(&unpacker), batch);
+	if (unpacker.bad)
 		return STATUS_CORRUPT;
-	memcpy(batch->hash_secret, secret.data, secret.size);
 	batch->items = calloc(batch->count, sizeof(*batch->items));
 	if (batch->items == NULL)
 		return STATUS_NO_MEMORY;
-	bool valid = true;
-	for (uint32_t i = 0; valid && i < batch->count; i++)
-		valid = decode_item(&unpacker, &batch->items[i]) &&
-			(i == 0 || batch->items[i - 1].version <= batch->items[i].version);
-	if (valid && unpack_end(&unpacker))
+	items_codec(codec_reader(&unpacker), batch->items, batch->count);
+	if (unpack_end(&unpacker))
 		return STATUS_OK;
 	free(batch->items);
 	batch->items = NULL;

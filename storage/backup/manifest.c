@@ -12,172 +12,133 @@ enum {
 	ELSEWHERE_SIZE_MIN = 2 * 4,
 };
 
-static void encode_piece(const struct backup_piece *piece, struct packer *packer)
-{
-	backup_rect_encode(&piece->rect, packer);
-	pack_u32(packer, piece->chunk_count);
-	for (uint32_t i = 0; i < piece->chunk_count; i++) {
-		const struct backup_chunk *chunk = &piece->chunks[i];
-
-		backup_rect_encode(&chunk->rect, packer);
-		pack_u64(packer, chunk->attempt);
-		pack_u64(packer, chunk->from);
-		pack_u64(packer, chunk->to);
-		pack_u64(packer, chunk->size);
-	}
-}
-
-static void encode_policy(const struct backup_manifest_policy *policy, struct packer *packer)
-{
-	pack_text(packer, policy->stream.policy);
-	pack_u64(packer, policy->stream.number);
-	pack_u64(packer, policy->base);
-	pack_u64(packer, policy->parent);
-	pack_u64(packer, policy->base_cut);
-	pack_u64(packer, policy->size);
-	pack_u64(packer, policy->total_size);
-	pack_u32(packer, policy->piece_count);
-	for (uint32_t i = 0; i < policy->piece_count; i++)
-		encode_piece(&policy->pieces[i], packer);
-	pack_u32(packer, policy->idle_count);
-	for (uint32_t i = 0; i < policy->idle_count; i++)
-		backup_rect_encode(&policy->idle[i], packer);
-}
-
-void backup_manifest_encode(const struct backup_manifest *manifest, struct packer *packer)
-{
-	pack_u32(packer, MANIFEST_VERSION);
-	pack_raw(packer, manifest->cluster, sizeof(manifest->cluster));
-	pack_text(packer, manifest->cluster_name);
-	pack_u64(packer, manifest->id);
-	pack_u64(packer, manifest->cut);
-	pack_u64(packer, manifest->started_us);
-	pack_u64(packer, manifest->ended_us);
-	pack_u64(packer, manifest->epoch);
-	pack_u32(packer, manifest->policy_count);
-	for (uint32_t i = 0; i < manifest->policy_count; i++)
-		encode_policy(&manifest->policies[i], packer);
-	pack_u32(packer, manifest->elsewhere_count);
-	for (uint32_t i = 0; i < manifest->elsewhere_count; i++) {
-		pack_text(packer, manifest->elsewhere[i].policy);
-		pack_text(packer, manifest->elsewhere[i].target);
-	}
-	pack_bytes(packer, buffer_bytes(manifest->rules));
-}
-
-struct decoder {
-	struct unpacker in;
+/* One encoding or decoding of a manifest. */
+struct pass {
+	struct backup_manifest *manifest;
+	struct bytes rules;
 	bool out_of_memory;
 };
 
-static void expect(struct decoder *decoder, bool condition)
+/* Returns *count zeroed items, if the rest of the input can hold that many. *count is 0 if it returns NULL. */
+static void *allocate(
+	struct unpacker *in, struct pass *pass, uint32_t *count, size_t item_size, size_t encoded_size_min)
 {
-	if (!condition)
-		decoder->in.bad = true;
-}
+	void *items = NULL;
 
-/* Reads a count and returns that many zeroed items. *count is 0 if it returns NULL. */
-static void *decode_array(struct decoder *decoder, uint32_t *count, size_t item_size, size_t encoded_size_min)
-{
-	uint32_t wanted = unpack_u32(&decoder->in);
-
-	*count = 0;
-	expect(decoder, wanted <= (decoder->in.size - decoder->in.at) / encoded_size_min);
-	if (decoder->in.bad || wanted == 0)
-		return NULL;
-	void *items = calloc(wanted, item_size);
-
-	if (items)
-		*count = wanted;
-	else
-		decoder->out_of_memory = decoder->in.bad = true;
+	in->bad |= *count > (in->size - in->at) / encoded_size_min;
+	if (!in->bad && *count > 0 && (items = calloc(*count, item_size)) == NULL)
+		pass->out_of_memory = in->bad = true;
+	if (items == NULL)
+		*count = 0;
 	return items;
 }
 
-static void decode_piece(struct decoder *decoder, uint64_t base, struct backup_piece *piece)
+/* The length of an array that a reader allocates. */
+#define ARRAY_COUNT(items, count, encoded_size_min)                                                                    \
+	do {                                                                                                           \
+		codec_u32(codec, &(count));                                                                            \
+		CODEC_SET(codec, items, allocate(codec.in, pass, &(count), sizeof(*(items)), encoded_size_min));       \
+	} while (0)
+
+static void piece_codec(struct codec codec, struct pass *pass, uint64_t base, struct backup_piece *piece)
 {
 	uint64_t cursor = BACKUP_CURSOR_START;
 
-	piece->rect = backup_rect_decode(&decoder->in);
-	piece->chunks = decode_array(decoder, &piece->chunk_count, sizeof(*piece->chunks), CHUNK_SIZE);
+	backup_rect_codec(codec, &piece->rect);
+	ARRAY_COUNT(piece->chunks, piece->chunk_count, CHUNK_SIZE);
 	for (uint32_t i = 0; i < piece->chunk_count; i++) {
 		struct backup_chunk *chunk = &piece->chunks[i];
 
-		chunk->base = base;
-		chunk->rect = backup_rect_decode(&decoder->in);
-		chunk->attempt = unpack_u64(&decoder->in);
-		chunk->from = unpack_u64(&decoder->in);
-		chunk->to = unpack_u64(&decoder->in);
-		chunk->size = unpack_u64(&decoder->in);
-		expect(decoder, chunk->from == cursor && chunk->rect.first <= piece->rect.first &&
-					chunk->rect.last >= piece->rect.last);
+		CODEC_SET(codec, chunk->base, base);
+		backup_rect_codec(codec, &chunk->rect);
+		codec_u64(codec, &chunk->attempt);
+		codec_u64(codec, &chunk->from);
+		codec_u64(codec, &chunk->to);
+		codec_u64(codec, &chunk->size);
+		CODEC_CHECK(codec, chunk->from == cursor);
+		CODEC_CHECK(codec, chunk->rect.first <= piece->rect.first && chunk->rect.last >= piece->rect.last);
 		cursor = chunk->to;
 	}
-	expect(decoder, cursor == BACKUP_CURSOR_END);
+	CODEC_CHECK(codec, cursor == BACKUP_CURSOR_END);
 }
 
-static void decode_policy(struct decoder *decoder, uint64_t cut, struct backup_manifest_policy *policy)
+static void manifest_policy_codec(struct codec codec, struct pass *pass, struct backup_manifest_policy *policy)
 {
 	const char *name = policy->stream.policy;
 	uint64_t next_hash = 0;
 
-	unpack_text(&decoder->in, policy->stream.policy, sizeof(policy->stream.policy));
-	policy->stream.number = unpack_u64(&decoder->in);
-	policy->base = unpack_u64(&decoder->in);
-	policy->parent = unpack_u64(&decoder->in);
-	policy->base_cut = unpack_u64(&decoder->in);
-	policy->size = unpack_u64(&decoder->in);
-	policy->total_size = unpack_u64(&decoder->in);
-	policy->pieces = decode_array(decoder, &policy->piece_count, sizeof(*policy->pieces), PIECE_SIZE_MIN);
-	expect(decoder, name[0] != '\0' && backup_policy_name_length(name) == strlen(name) && policy->base_cut <= cut &&
-				policy->piece_count > 0);
+	if (codec.in)
+		memcpy(policy->stream.cluster, pass->manifest->cluster, sizeof(policy->stream.cluster));
+	CODEC_TEXT(codec, policy->stream.policy);
+	CODEC_CHECK(codec, name[0] != '\0' && backup_policy_name_length(name) == strlen(name));
+	codec_u64(codec, &policy->stream.number);
+	codec_u64(codec, &policy->base);
+	codec_u64(codec, &policy->parent);
+	codec_u64(codec, &policy->base_cut);
+	codec_u64(codec, &policy->size);
+	codec_u64(codec, &policy->total_size);
+	ARRAY_COUNT(policy->pieces, policy->piece_count, PIECE_SIZE_MIN);
+	CODEC_CHECK(codec, policy->base_cut <= pass->manifest->cut && policy->piece_count > 0);
 	for (uint32_t i = 0; i < policy->piece_count; i++) {
 		const struct backup_rect *rect = &policy->pieces[i].rect;
 
-		decode_piece(decoder, policy->base, &policy->pieces[i]);
-		expect(decoder, rect->first == next_hash && rect->through <= policy->base_cut &&
-					(rect->last == UINT64_MAX) == (i + 1 == policy->piece_count));
+		piece_codec(codec, pass, policy->base, &policy->pieces[i]);
+		CODEC_CHECK(codec, rect->first == next_hash && rect->through <= policy->base_cut);
+		CODEC_CHECK(codec, (rect->last == UINT64_MAX) == (i + 1 == policy->piece_count));
 		next_hash = rect->last + 1;
 	}
-	policy->idle = decode_array(decoder, &policy->idle_count, sizeof(*policy->idle), BACKUP_RECT_SIZE);
+	ARRAY_COUNT(policy->idle, policy->idle_count, BACKUP_RECT_SIZE);
 	for (uint32_t i = 0; i < policy->idle_count; i++)
-		policy->idle[i] = backup_rect_decode(&decoder->in);
+		backup_rect_codec(codec, &policy->idle[i]);
+}
+
+/* What follows the version. */
+static void manifest_codec(struct codec codec, struct pass *pass)
+{
+	struct backup_manifest *manifest = pass->manifest;
+
+	CODEC_RAW(codec, manifest->cluster);
+	CODEC_TEXT(codec, manifest->cluster_name);
+	codec_u64(codec, &manifest->id);
+	codec_u64(codec, &manifest->cut);
+	codec_u64(codec, &manifest->started_us);
+	codec_u64(codec, &manifest->ended_us);
+	codec_u64(codec, &manifest->epoch);
+	ARRAY_COUNT(manifest->policies, manifest->policy_count, POLICY_SIZE_MIN);
+	for (uint32_t i = 0; i < manifest->policy_count; i++)
+		manifest_policy_codec(codec, pass, &manifest->policies[i]);
+	ARRAY_COUNT(manifest->elsewhere, manifest->elsewhere_count, ELSEWHERE_SIZE_MIN);
+	for (uint32_t i = 0; i < manifest->elsewhere_count; i++) {
+		CODEC_TEXT(codec, manifest->elsewhere[i].policy);
+		CODEC_TEXT(codec, manifest->elsewhere[i].target);
+	}
+	codec_bytes(codec, &pass->rules, BACKUP_BLOB_MAX);
+}
+
+void backup_manifest_encode(const struct backup_manifest *manifest, struct packer *packer)
+{
+	struct pass pass = { .manifest = (struct backup_manifest *)manifest, .rules = buffer_bytes(manifest->rules) };
+
+	pack_u32(packer, MANIFEST_VERSION);
+	manifest_codec(codec_writer(packer), &pass);
 }
 
 enum status backup_manifest_decode(struct bytes bytes, struct backup_manifest *manifest)
 {
-	struct decoder decoder = { 0 };
-	struct unpacker *in = &decoder.in;
+	struct pass pass = { .manifest = manifest };
+	struct unpacker unpacker;
 
 	*manifest = (struct backup_manifest){ 0 };
-	unpack_init(in, bytes);
-	uint32_t version = unpack_u32(in);
+	unpack_init(&unpacker, bytes);
+	const uint32_t version = unpack_u32(&unpacker);
 
 	if (version != MANIFEST_VERSION)
 		return version > MANIFEST_VERSION ? STATUS_UNSUPPORTED : STATUS_CORRUPT;
-	unpack_little(in, manifest->cluster, sizeof(manifest->cluster));
-	unpack_text(in, manifest->cluster_name, sizeof(manifest->cluster_name));
-	manifest->id = unpack_u64(in);
-	manifest->cut = unpack_u64(in);
-	manifest->started_us = unpack_u64(in);
-	manifest->ended_us = unpack_u64(in);
-	manifest->epoch = unpack_u64(in);
-	manifest->policies =
-		decode_array(&decoder, &manifest->policy_count, sizeof(*manifest->policies), POLICY_SIZE_MIN);
-	for (uint32_t i = 0; i < manifest->policy_count; i++) {
-		memcpy(manifest->policies[i].stream.cluster, manifest->cluster, sizeof(manifest->cluster));
-		decode_policy(&decoder, manifest->cut, &manifest->policies[i]);
-	}
-	manifest->elsewhere =
-		decode_array(&decoder, &manifest->elsewhere_count, sizeof(*manifest->elsewhere), ELSEWHERE_SIZE_MIN);
-	for (uint32_t i = 0; i < manifest->elsewhere_count; i++) {
-		unpack_text(in, manifest->elsewhere[i].policy, sizeof(manifest->elsewhere[i].policy));
-		unpack_text(in, manifest->elsewhere[i].target, sizeof(manifest->elsewhere[i].target));
-	}
-	manifest->rules = buffer_copy(unpack_bytes(in, BACKUP_BLOB_MAX));
-	if (manifest->rules && unpack_end(in))
+	manifest_codec(codec_reader(&unpacker), &pass);
+	manifest->rules = buffer_copy(pass.rules);
+	if (manifest->rules && unpack_end(&unpacker))
 		return STATUS_OK;
-	enum status status = !manifest->rules || decoder.out_of_memory ? STATUS_NO_MEMORY : STATUS_CORRUPT;
+	const enum status status = !manifest->rules || pass.out_of_memory ? STATUS_NO_MEMORY : STATUS_CORRUPT;
 
 	backup_manifest_clear(manifest);
 	return status;

@@ -106,7 +106,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	access_table_clear(&table);
 	try_change((struct access_change){ .records = input });
 	unpack_init(&unpacker, input);
-	access_change_decode(&unpacker, &change);
+	access_change_codec(codec_reader(&unpacker), &change);
 	try_change(change);
 	for (unpack_init(&unpacker, input); access_refusal_next(&unpacker, &refusal);)
 		assert(strlen(refusal.principal) < PRINCIPAL_TEXT_MAX);

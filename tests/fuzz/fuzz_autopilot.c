@@ -30,11 +30,11 @@ static void fuzz_state(struct bytes input)
 	struct packer packer;
 	struct text text;
 	unpack_init(&unpacker, input);
-	controller_state_decode(&unpacker, &map.controller);
+	controller_state_codec(codec_reader(&unpacker), &map.controller);
 	if (unpacker.bad)
 		return;
 	pack_init(&packer, encoded, sizeof(encoded));
-	controller_state_encode(&map.controller, &packer);
+	controller_state_codec(codec_writer(&packer), &map.controller);
 	assert(bytes_equal(pack_result(&packer), bytes_of(input.data, unpacker.at)));
 	for (unsigned i = 0; i < map.controller.decision_count; i++) {
 		text_init(&text, words, sizeof(words));

@@ -16,11 +16,11 @@ static void fuzz_state(struct bytes input)
 	struct packer packer;
 
 	unpack_init(&unpacker, input);
-	backup_state_decode(&unpacker, &state);
+	backup_state_codec(codec_reader(&unpacker), &state);
 	if (unpacker.bad)
 		return;
 	pack_init(&packer, encoded, sizeof(encoded));
-	backup_state_encode(&state, &packer);
+	backup_state_codec(codec_writer(&packer), &state);
 	assert(bytes_equal(pack_result(&packer), bytes_of(input.data, unpacker.at)));
 	assert(backup_targets_to_commit(&state) >> state.target_count == 0);
 }

@@ -16,12 +16,14 @@ static void fuzz_action(struct bytes input)
 	struct packer packer;
 
 	unpack_init(&unpacker, input);
-	const uint8_t action = consent_action_decode(&unpacker, &record);
+	uint8_t action;
+
+	consent_action_codec(codec_reader(&unpacker), &action, &record);
 
 	if (!unpack_end(&unpacker))
 		return;
 	pack_init(&packer, encoded, sizeof(encoded));
-	consent_action_encode(action, &record, &packer);
+	consent_action_codec(codec_writer(&packer), &action, &record);
 	assert(bytes_equal(pack_result(&packer), input));
 }
 
@@ -35,7 +37,7 @@ static void fuzz_records(struct bytes input)
 	pack_init(&packer, encoded, sizeof(encoded));
 	pack_bytes(&packer, input);
 	unpack_init(&unpacker, pack_result(&packer));
-	consent_records_decode(&unpacker, &records);
+	consent_records_codec(codec_reader(&unpacker), &records);
 	if (unpacker.bad)
 		return;
 	for (struct consent_cursor cursor = { 0 }; consent_next(&records, &cursor, &record);) {

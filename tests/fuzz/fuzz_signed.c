@@ -61,11 +61,11 @@ static void fuzz_seal(struct bytes input)
 	assert(copied);
 	signed_rules_clear(&scratch->signed_rules);
 	unpack_init(&unpacker, input);
-	signed_rules_decode(&unpacker, scratch);
+	signed_rules_codec(codec_reader(&unpacker), scratch, NULL);
 	if (unpacker.bad)
 		return;
 	pack_init(&packer, encoded, sizeof(encoded));
-	signed_rules_encode(scratch, &packer, NULL);
+	signed_rules_codec(codec_writer(&packer), scratch, NULL);
 	assert(packer.overflow || bytes_equal(pack_result(&packer), bytes_of(input.data, unpacker.at)));
 }
 
