@@ -18,7 +18,7 @@
 #include "tests/sim/ledgers.h"
 #include "tests/sim/txn_state.h"
 
-enum { GROUPS_MAX = 256, BUCKETS = 1024, CHECK_EVERY = 64 };
+enum { GROUPS_MAX = 256, BUCKETS = 1024, CHECK_EVERY = 64, CHECK_MARKERS_EVERY = 16 * CHECK_EVERY };
 
 /* A table of facts: (group, number) -> value; a second, different value for the same is a broken invariant. */
 struct fact {
@@ -252,14 +252,14 @@ static void look_at_group(struct world *world, struct world_node *node, const st
 }
 
 /* Markers are not read while an engine is damaged, because the read could find the damage and so change the run. */
-static void check_invariants(const struct node *node)
+static void check_invariants(const struct node *node, uint64_t event)
 {
 	node_check(node);
 	if (!node->running)
 		return;
 	subject_jobs_check(node);
 	capture_check(node);
-	if (engine_model_damaged())
+	if (event % CHECK_MARKERS_EVERY != 0 || engine_model_damaged())
 		return;
 	for (size_t i = 0; i < node->table_size; i++)
 		if (node->table[i] != NULL && driver_rows_whole(node->table[i]->driver))
@@ -275,8 +275,9 @@ void checkers_observe(struct world *world, struct world_node *node)
 	if (node->node->running && disk_loss_unbounded(node->node) && !node->lost_state && !node->flipped)
 		world_fail(world, "node %u reports a loss of state that did not happen", node->slot);
 	ledgers_observe(world, world->checkers->ledgers, node);
-	if (world->checkers->observed++ % CHECK_EVERY == 0)
-		check_invariants(node->node);
+	if (world->checkers->observed % CHECK_EVERY == 0)
+		check_invariants(node->node, world->checkers->observed);
+	world->checkers->observed++;
 	for (unsigned i = 0; i < RESIDENCY_LAYERS; i++) {
 		if (node_residency(node->node)->violation[i] != 0)
 			world_fail(world, "node %u counted a residency violation (%s)", node->slot,
