@@ -184,7 +184,7 @@ static bool may_relay_call(const struct dom_call *call)
 		unsigned count = map_policies_under(router_map(router), call->key, policies, MAP_POLICIES_MAX);
 		for (unsigned i = 0; allowed && i < count; i++)
 			allowed = router_may_relay(router, policies[i]);
-	} else if (call->operation == OPERATION_TXN) {
+	} else if (operation_has_parts(call->operation)) {
 		struct unpacker parts;
 		struct txn_part part;
 		unpack_init(&parts, call->value);

@@ -18,7 +18,7 @@ dom_call *client_restore_call(dom_client *client, const struct restore_call *req
 	call->expires_us = request->expires_us;
 	call->restore_ticket = request->ticket;
 	call->limit = request->hides_value;
-	if (request->operation != OPERATION_GET && request->expires_us == 0)
+	if (operation_is_write(request->operation) && request->expires_us == 0)
 		call->life_us = request->life_us != 0 ? request->life_us : LIFE_FOR_EVER;
 	return call_submit(call);
 }

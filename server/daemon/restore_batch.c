@@ -15,9 +15,9 @@ dom_call *restore_start_call(
 		request.directory = route->policy;
 	else if (route->policy != 0)
 		request.policy = policy != NULL ? policy->name : "(deleted)";
-	if (route->shard == 0 && request.operation != OPERATION_GET)
+	if (route->shard == 0 && operation_is_write(request.operation))
 		request.home = request.policy;
-	if (request.operation != OPERATION_GET && map_feature(writer->map, FEATURE_RESTORE_FENCE))
+	if (operation_is_write(request.operation) && map_feature(writer->map, FEATURE_RESTORE_FENCE))
 		request.ticket = ticket;
 	pthread_mutex_lock(&writer->gate->lock);
 	dom_call *call = writer->gate->client != NULL ? client_restore_call(writer->gate->client, &request) : NULL;

@@ -33,5 +33,5 @@ bool restore_access_allows(const struct node *node, const struct policy *policy,
 	if (route->subject.binding != NULL && subject_may_be_at(map, route->subject.binding, &site))
 		return true;
 	/* The keys of a part may have been bound to any policy since the backup. */
-	return restore_rosters_admit(node, sender, ask->operation != OPERATION_GET);
+	return restore_rosters_admit(node, sender, operation_is_write(ask->operation));
 }

@@ -23,7 +23,7 @@ void leading_wrote_at(
 	region = map_region_of(map, place->text[0] == '\0' ? &node->site.place : place);
 	if (region != NULL)
 		leading_wrote(&hosted->leading, (uint32_t)(region - map->regions),
-			ask->operation == OPERATION_TXN ? txn_write_count(ask->value) : 1);
+			operation_has_parts(ask->operation) ? txn_write_count(ask->value) : 1);
 }
 
 void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin, struct bytes body)
