@@ -19,7 +19,7 @@
 #include "server/daemon/long_polls.h"
 #include "server/daemon/old_client.h"
 #include "server/daemon/peers.h"
-#include "server/daemon/restore_jobs.h"
+#include "server/daemon/restore/jobs.h"
 #include "server/daemon/server_internal.h"
 #include "server/node/verbs.h"
 #include "wire/frame.h"

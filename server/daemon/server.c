@@ -39,7 +39,7 @@
 #include "server/redis/redis.h"
 #include "server/daemon/redis_door.h"
 #include "server/daemon/resources.h"
-#include "server/daemon/restore_jobs.h"
+#include "server/daemon/restore/jobs.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/shell_metrics.h"
 #include "server/daemon/trace_sender.h"

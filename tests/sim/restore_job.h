@@ -1,4 +1,4 @@
-/* A restore job in the simulator. It takes tickets as server/daemon/restore_ticket.c does, and keeps writing every name
+/* A restore job in the simulator. It takes tickets as server/daemon/restore/ticket.c does, and keeps writing every name
  * that the target's exclusions allow. One at a time. */
 #ifndef DOMICILE_TESTS_SIM_RESTORE_JOB_H
 #define DOMICILE_TESTS_SIM_RESTORE_JOB_H

@@ -1,4 +1,4 @@
-/* What the daemon's restore jobs (server/daemon/restore_jobs.h) need from the node. These are entry points, like those
+/* What the daemon's restore jobs (server/daemon/restore/jobs.h) need from the node. These are entry points, like those
  * of node.h. */
 #ifndef DOMICILE_SERVER_NODE_BACKUP_RESTORE_H
 #define DOMICILE_SERVER_NODE_BACKUP_RESTORE_H

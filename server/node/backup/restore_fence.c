@@ -1,4 +1,4 @@
-/* See restore_fence.h. A job takes a ticket in four steps (server/daemon/restore_ticket.c): the nodes *register* it,
+/* See restore_fence.h. A job takes a ticket in four steps (server/daemon/restore/ticket.c): the nodes *register* it,
  * they store their queued exclusions in the target, the job *opens* it at the nodes that it saw do both, and it loads
  * the target's exclusions. A ticket vouches that its rows were judged by what the job loaded then.
  *

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "server/daemon/restore_run.h"
+#include "server/daemon/restore/run.h"
 #include "storage/small_file.h"
 
 static struct restore_job job, loaded;

@@ -11,8 +11,8 @@
 
 #include "client/admin.h"
 #include "client/restore.h"
-#include "server/daemon/restore_outage.h"
-#include "server/daemon/restore_writer_internal.h"
+#include "server/daemon/restore/outage.h"
+#include "server/daemon/restore/writer_internal.h"
 #include "server/node/backup/restore_fence.h"
 #include "storage/backup/commit.h"
 #include "storage/backup/exclusion_index.h"

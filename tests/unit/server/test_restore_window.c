@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "server/daemon/restore_window.h"
+#include "server/daemon/restore/window.h"
 
 enum { MS = 1000000, SAMPLES = 1000 };
 

@@ -1,11 +1,11 @@
-/* What the files behind restore_jobs.h share: restore_jobs.c has the queue and the threads, restore_follow.c keeps the
- * queue in line with the map, and restore_verbs.c answers domctl. Runs on the event loop. */
+/* What the files behind jobs.h share: jobs.c has the queue and the threads, follow.c keeps the queue in line with the map,
+ * and verbs.c answers domctl. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_DAEMON_RESTORE_QUEUE_H
 #define DOMICILE_SERVER_DAEMON_RESTORE_QUEUE_H
 
 #include "base/list.h"
-#include "server/daemon/restore_jobs.h"
-#include "server/daemon/restore_run.h"
+#include "server/daemon/restore/jobs.h"
+#include "server/daemon/restore/run.h"
 
 enum { RESTORE_THREADS_MAX = 3 };
 

@@ -1,10 +1,10 @@
-/* See restore_run.h. A job's file has its request and its progress at the last checkpoint, and no user data.
+/* See run.h. A job's file has its request and its progress at the last checkpoint, and no user data.
  * Version 2 appends the epoch of its assignment, which only a job at feature level 3 has. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "server/daemon/restore_run.h"
+#include "server/daemon/restore/run.h"
 #include "storage/small_file.h"
 
 #define SUFFIX ".job"

@@ -1,5 +1,5 @@
-/* See restore_ticket.h. Each step goes to all nodes at once, and only to those that have completed the earlier ones. */
-#include "server/daemon/restore_ticket.h"
+/* See ticket.h. Each step goes to all nodes at once, and only to those that have completed the earlier ones. */
+#include "server/daemon/restore/ticket.h"
 
 #include <unistd.h>
 

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "server/daemon/restore_writer_internal.h"
+#include "server/daemon/restore/writer_internal.h"
 #include "wire/large.h"
 
 enum {

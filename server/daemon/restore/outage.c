@@ -1,5 +1,5 @@
-/* See restore_outage.h. */
-#include "server/daemon/restore_outage.h"
+/* See outage.h. */
+#include "server/daemon/restore/outage.h"
 
 #include <stdio.h>
 #include <unistd.h>

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/large_key.h"
 #include "client/routing/router.h"
-#include "server/daemon/restore_writer_internal.h"
+#include "server/daemon/restore/writer_internal.h"
 #include "storage/backup/rules.h"
 #include "wire/subject.h"
 #include "wire/txn.h"

@@ -1,11 +1,11 @@
-/* Keeps this node's jobs in line with the restores in the map, from feature level 3 on. See restore_queue.h.
+/* Keeps this node's jobs in line with the restores in the map, from feature level 3 on. See queue.h.
  *
  * A job runs from its own copy of the request, which either came from an administrator or passed RP8 when the job was
  * created. Later maps can only stop it. */
 #include <stdio.h>
 
 #include "policy/backup_secrets.h"
-#include "server/daemon/restore_queue.h"
+#include "server/daemon/restore/queue.h"
 #include "server/daemon/server_internal.h"
 #include "server/node/backup/restore.h"
 

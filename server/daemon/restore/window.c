@@ -1,5 +1,5 @@
-/* See restore_window.h. */
-#include "server/daemon/restore_window.h"
+/* See window.h. */
+#include "server/daemon/restore/window.h"
 
 enum {
 	BATCH_MIN = 32 << 10,

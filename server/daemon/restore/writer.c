@@ -1,11 +1,11 @@
-/* See restore_writer.h. */
-#include "server/daemon/restore_writer.h"
+/* See writer.h. */
+#include "server/daemon/restore/writer.h"
 
 #include "base/large_key.h"
 #include "base/random.h"
 #include "client/admin.h"
-#include "server/daemon/restore_ticket.h"
-#include "server/daemon/restore_writer_internal.h"
+#include "server/daemon/restore/ticket.h"
+#include "server/daemon/restore/writer_internal.h"
 #include "storage/backup/rules.h"
 
 enum { ROWS_IN_FLIGHT_MAX = 8192, BATCHES_IN_FLIGHT_MAX = 512, MAP_TIMEOUT_MS = 10000 };

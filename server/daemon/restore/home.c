@@ -2,7 +2,7 @@
  * docs/internals/restore.md. A dry run decides in the same way. Runs on the restore's thread. */
 #include "policy/consent/reach.h"
 #include "policy/subject_binding.h"
-#include "server/daemon/restore_writer_internal.h"
+#include "server/daemon/restore/writer_internal.h"
 
 /* domctl creates the bindings that another cluster lacks, but in the backup's own cluster only those whose keys would
  * have none (tools/backup/restore_rules.c). */

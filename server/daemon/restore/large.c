@@ -3,7 +3,7 @@
  * only an upload whose manifest is restored is touched (LV15). See docs/internals/large-values.md. Runs on the
  * restore's thread. */
 #include "base/clock.h"
-#include "server/daemon/restore_writer_internal.h"
+#include "server/daemon/restore/writer_internal.h"
 #include "wire/large.h"
 
 enum { LEASE_CALLS_MAX = 64, LEASE_TICKETS_MAX = 3 }; /* Calls in flight, and attempts that the fence refuses. */

@@ -8,8 +8,8 @@
 #include "base/hash_table.h"
 #include "base/list.h"
 #include "client/restore.h"
-#include "server/daemon/restore_window.h"
-#include "server/daemon/restore_writer.h"
+#include "server/daemon/restore/window.h"
+#include "server/daemon/restore/writer.h"
 
 /* What a row needs, besides its key and value, to be judged and routed again. */
 struct restore_history {
@@ -88,7 +88,7 @@ struct restore_writer {
 	struct restore_large large;
 };
 
-/* restore_batch.c */
+/* batch.c */
 enum dom_status restore_await(dom_call *call);
 /* NULL if there is no memory or no client. A subject's request goes to the route's home or nowhere. */
 dom_call *restore_start_call(
@@ -105,13 +105,13 @@ void restore_send_reads(struct restore_writer *writer, struct restore_batch *bat
 void restore_send_open(struct restore_writer *writer, size_t slot);
 void restore_send_all_open(struct restore_writer *writer);
 
-/* restore_route.c */
+/* route.c */
 enum status restore_refresh_map(struct restore_writer *writer);
 /* Both judge the row by the exclusions, and put it into a batch or count why they do not. */
 enum status restore_route_new(struct restore_writer *writer, const struct backup_row *row);
 enum status restore_route_again(struct restore_writer *writer, const struct restore_row *row, bool entry);
 
-/* restore_home.c */
+/* home.c */
 /* The binding that a key of the backup has when it is written. In a dry run it may be one of the rules, which the real
  * run would create first: then *planned is set. NULL if there is none. */
 const struct map_binding *restore_binding_of(const struct restore_writer *writer, struct bytes key, bool *planned);
@@ -126,7 +126,7 @@ const struct policy *restore_listed_home(
 const struct policy *restore_choose_policy(struct restore_writer *writer, const struct map_binding *binding,
 	bool planned, const struct restore_row *row, const char *moved_to);
 
-/* restore_large.c */
+/* large.c */
 void restore_large_init(struct restore_large *large);
 /* Takes a manifest or an internal row. */
 enum status restore_large_add(struct restore_writer *writer, const struct backup_row *row);
@@ -139,7 +139,7 @@ struct buffer *restore_large_parts(const struct restore_row *chunk); /* Its tran
 /* Deletes the leases, as far as the cluster answers; the others expire. Frees what was held. */
 void restore_large_end(struct restore_writer *writer);
 
-/* restore_outcome.c */
+/* outcome.c */
 /* `format` is the cause, as for printf(). */
 __attribute__((format(printf, 3, 4))) void restore_count_refused(
 	struct restore_writer *writer, const struct restore_row *row, const char *format, ...);
@@ -147,7 +147,7 @@ void restore_count_written(struct restore_writer *writer, bool entry, const stru
 enum status restore_finish_oldest(struct restore_writer *writer);
 void restore_drop_sent(struct restore_writer *writer); /* Waits for the batches that were sent, and retries none. */
 
-/* restore_writer.c */
+/* writer.c */
 enum status restore_renew_ticket(struct restore_writer *writer); /* Also loads the new exclusions. */
 enum status restore_make_room(struct restore_writer *writer);	 /* Waits until the window has room. */
 

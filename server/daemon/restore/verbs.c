@@ -1,9 +1,9 @@
 /* The admin verbs that start, list and cancel this node's restore jobs. Below feature level 3 they are all that domctl
- * has. From level 3 on they serve dry runs, live progress and a domctl of level 2. See restore_queue.h. */
+ * has. From level 3 on they serve dry runs, live progress and a domctl of level 2. See queue.h. */
 #include "policy/restore_table.h"
 #include "server/daemon/listener.h"
-#include "server/daemon/restore_outage.h"
-#include "server/daemon/restore_queue.h"
+#include "server/daemon/restore/outage.h"
+#include "server/daemon/restore/queue.h"
 #include "server/daemon/server_internal.h"
 
 static enum status start(struct restore_jobs *jobs, struct bytes body, const char **why)

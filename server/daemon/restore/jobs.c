@@ -1,14 +1,14 @@
-/* See restore_jobs.h. The directory restore/ exists only on a node that has run a job. A timer runs only while a job
+/* See jobs.h. The directory restore/ exists only on a node that has run a job. A timer runs only while a job
  * is queued or running, or has something to tell meta. */
 #define _GNU_SOURCE /* pthread_timedjoin_np */
-#include "server/daemon/restore_jobs.h"
+#include "server/daemon/restore/jobs.h"
 
 #include <event2/event.h>
 #include <stdio.h>
 
 #include "base/log.h"
 #include "server/daemon/own_client.h"
-#include "server/daemon/restore_queue.h"
+#include "server/daemon/restore/queue.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/worker_thread.h"
 #include "server/node/backup/restore.h"

@@ -2,7 +2,7 @@
  * to be absent, or to have the version that was read. Runs on the restore's thread. */
 #include "base/array.h"
 #include "base/clock.h"
-#include "server/daemon/restore_writer_internal.h"
+#include "server/daemon/restore/writer_internal.h"
 #include "server/node/compliance/residency.h"
 #include "wire/large.h"
 

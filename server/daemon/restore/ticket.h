@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_DAEMON_RESTORE_TICKET_H
 #define DOMICILE_SERVER_DAEMON_RESTORE_TICKET_H
 
-#include "server/daemon/restore_writer.h"
+#include "server/daemon/restore/writer.h"
 
 /* Has the nodes store their queued exclusions in the target with this ID, unless it is read-only, and open the ticket.
  * The caller then loads the exclusions. Below level 3 the nodes only store. A node that does not answer is left out,

@@ -1,6 +1,6 @@
-/* See restore_run.h. A checkpoint counts the rows of the replay that are durable. The replay's order is fixed, so a job
+/* See run.h. A checkpoint counts the rows of the replay that are durable. The replay's order is fixed, so a job
  * resumes by skipping that many, and finds those that it wrote after the checkpoint unchanged. */
-#include "server/daemon/restore_run.h"
+#include "server/daemon/restore/run.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/large_key.h"
 #include "base/log.h"
-#include "server/daemon/restore_outage.h"
+#include "server/daemon/restore/outage.h"
 #include "server/node/backup/restore_formats.h"
 #include "server/node/compliance/residency.h"
 #include "storage/backup/exclusion_index.h"

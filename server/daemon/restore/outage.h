@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_DAEMON_RESTORE_OUTAGE_H
 #define DOMICILE_SERVER_DAEMON_RESTORE_OUTAGE_H
 
-#include "server/daemon/restore_run.h"
+#include "server/daemon/restore/run.h"
 
 /* Borrows the job and its store, and cannot write. NULL: out of memory. */
 struct backup_store *restore_outage_store_open(struct restore_job *job) MUST;

@@ -3,7 +3,7 @@
 #define DOMICILE_SERVER_DAEMON_RESTORE_RUN_H
 
 #include "policy/restore_roster.h"
-#include "server/daemon/restore_writer.h"
+#include "server/daemon/restore/writer.h"
 #include "server/node/backup/access.h"
 #include "storage/disk.h"
 
