@@ -23,6 +23,7 @@ static size_t resize(void *items, size_t item_size, size_t count, size_t more, s
 		return 0;
 	const size_t capacity = larger(count + more, wanted < limit ? wanted : limit);
 
+	assert(capacity > 0);
 	memcpy(&array, items, sizeof(array));
 	array = realloc(array, capacity * item_size);
 	if (array == NULL)
