@@ -8,7 +8,22 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "server/node/access/gate.h"
+#include "server/node/access_log/access_log.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/control/admin.h"
+#include "server/node/control/map_gate.h"
+#include "server/node/control/outside.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
+#include "server/node/health/fitness.h"
+#include "server/node/health/probes.h"
+#include "server/node/placement/mover.h"
+#include "server/node/placement/split.h"
+#include "server/node/recovery/fence.h"
 #include "server/node/verbs.h"
 
 /* --- maps -----------------------------------------------------------------------------------------------------------
@@ -16,8 +31,8 @@
 
 const struct cluster_map *node_map_in_force(const struct node *node)
 {
-	if (node->gate.active)
-		return node->gate.verified;
+	if (node->map_gate->active)
+		return node->map_gate->verified;
 	return node->bootstrap ? node->bootstrap_map : node->map;
 }
 
@@ -39,7 +54,7 @@ const struct cluster_map *node_map(const struct node *node)
 
 struct bytes node_map_bytes(struct node *node)
 {
-	return map_feed_full(&node->map_feed, node_map_in_force(node));
+	return map_feed_full(node->map_feed, node_map_in_force(node));
 }
 
 void node_map_noticed(struct node *node)
@@ -55,13 +70,8 @@ void node_map_noticed(struct node *node)
 	if (map->epoch == node->map_epoch_seen)
 		return;
 	node->map_epoch_seen = map->epoch;
-	outside_map_noticed(node);
 	node->stranger_ns = 0; /* who is still none knocks again */
 	node->mover_wanted = true;
-	node_ledger_map(node);
-	node_access_map_changed(node);
-	fence_map_noticed(node);
-	node->erasure.next_ns = node->time.now_ns; /* it may be promised sooner now */
 	/* Who was away for long may have missed a switch that the map does not tell any more. */
 	if (map_switches(map) != node->switches || !map_operations_since(map, node->operation_seen)) {
 		node->switches = map_switches(map);
@@ -80,10 +90,8 @@ void node_map_noticed(struct node *node)
 
 		if (shard != NULL)
 			hosted->policy = shard->policy;
-		if (hosted != NULL)
-			gateway_changes_look(node, hosted);
 	}
-	node_backup_map_changed(node);
+	services_map_changed(node);
 	node->io.map_changed(node->io.arg, map);
 }
 
@@ -135,8 +143,7 @@ static uint64_t turn_take(struct node *node, struct list *turns)
 	list_remove(&hosted->turns);
 	hosted->queued = false;
 	driver_turn(hosted->driver, node->time);
-	collector_notice(node, hosted);
-	txn_notice(node, hosted);
+	services_replica_turned(node, hosted);
 	node_touch(node, hosted);
 	if (driver_applied(hosted->driver) != applied)
 		gateway_changes_look(node, hosted);
@@ -205,19 +212,7 @@ void node_turn(struct node *node)
 		if (list_empty(&node->turns))
 			break;
 	}
-	if (node->moves.wake_ns <= node->time.now_ns && !node->failed)
-		moves_run(node);
-	if (node->subject_jobs.wake_ns <= node->time.now_ns && !node->failed)
-		subject_jobs_run(node);
-	if (node->collectors.wake_ns <= node->time.now_ns && !node->failed)
-		collectors_run(node);
-	if (node->txns.wake_ns <= node->time.now_ns && !node->failed)
-		txn_run(node);
-	node_backup_run(node);
-	access_log_run(node);
-	if (node->erasure.next_ns <= node->time.now_ns)
-		erasure_run(node);
-	admin_init_continue(node);
+	services_run(node);
 	/* What the mover's own effects changed is looked at in its next period. */
 	if (node->mover_wanted) {
 		uint64_t soon = node->time.now_ns + (uint64_t)MOVER_PERIOD_MS * 1000000;
@@ -237,7 +232,7 @@ static void peer_changed(struct node *node, uint64_t peer, enum liveness_change 
 		[LIVENESS_LENDING] = "lending" };
 
 	log_info("peer", LOG_U("node", peer), LOG_S("change", words[change]));
-	node->counts.lease_expired += change == LIVENESS_DOWN;
+	node->counts->lease_expired += change == LIVENESS_DOWN;
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
 		const struct membership *membership;
@@ -415,10 +410,6 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 		if (probes_admit(node, from))
 			group_received(node, from, message);
 		break;
-	case MESSAGE_HEALTH:
-	case MESSAGE_HEALTH_REPLY:
-		probes_received(node, from, message);
-		break;
 	case MESSAGE_PING:
 	case MESSAGE_PONG:
 		outside_heard(node, message->kind == MESSAGE_PING ? message->ping.map_epoch : message->pong.map_epoch);
@@ -426,25 +417,12 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 			node->liveness_out);
 		liveness_carry_out(node);
 		break;
-	case MESSAGE_MAP_REQUEST:
-		outside_asked(node, from, message);
-		break;
-	case MESSAGE_MAP_REPLY:
-		outside_told(node, from, message);
-		break;
-	case MESSAGE_ADOPT:
-	case MESSAGE_ADOPT_REPLY:
-	case MESSAGE_SUBJECT_STEP:
-	case MESSAGE_SUBJECT_REPLY:
-	case MESSAGE_TXN_QUERY:
-	case MESSAGE_TXN_ANSWER:
-		shard_message_received(node, from, message);
-		break;
 	case MESSAGE_ADMIN:
 		verb_received(node, from, message->admin.verb, message->admin.body);
 		break;
 	default:
-		node->dropped++;
+		if (!services_received(node, from, message))
+			node->dropped++;
 		break;
 	}
 	if (turn_can_wait(node, message))
@@ -549,18 +527,10 @@ void node_expired(struct node *node, struct node_time time)
 		liveness_expired(node->liveness, time.now_ns, node_map_in_force(node)->epoch, node->liveness_out);
 		liveness_carry_out(node);
 	}
-	outside_expired(node);
-	probes_expired(node);
-	autopilot_expired(node);
+	services_expired(node);
 	if (node->tick_ns <= time.now_ns) {
 		node->tick_ns = time.now_ns + (uint64_t)TICK_MS * 1000000;
-		disk_space_check(node);
-		rtt_tick(node);
-		lag_tick(node);
-		map_gate_tick(node);
-		node_ledger_tick(node);
-		gateway_changes_tick(node);
-		node->mover_wanted = node->mover_wanted || node->leads_move;
+		services_tick(node);
 	}
 	for (unsigned i = 0; i < 4096;
 		i++) { /* bounded: a driver whose deadline does not move on is met again next time */
@@ -573,11 +543,7 @@ void node_expired(struct node *node, struct node_time time)
 		driver_expired(hosted->driver, node->time);
 		node_touch(node, hosted);
 	}
-	if (node->probe_ns <= time.now_ns) {
-		disk_space_check(node);
-		journal_probe(node->journal);
-		node->io.flush_wanted(node->io.arg);
-	}
+	disk_space_probe(node);
 	later_turns(node);
 	node_turn(node);
 }
@@ -595,30 +561,12 @@ uint64_t node_deadline(const struct node *node)
 	first = heap_min(&node->timers);
 	if (first != NULL && first->key < deadline)
 		deadline = first->key;
-	if (node->probe_ns < deadline)
-		deadline = node->probe_ns;
-	if (autopilot_deadline(node) < deadline)
-		deadline = autopilot_deadline(node);
-	if (node_backup_deadline(node) < deadline)
-		deadline = node_backup_deadline(node);
-	if (access_log_deadline(node) < deadline)
-		deadline = access_log_deadline(node);
-	if (probes_deadline(node) < deadline)
-		deadline = probes_deadline(node);
 	if (node->tick_ns < deadline)
 		deadline = node->tick_ns;
-	if (node->outside.next_ns < deadline)
-		deadline = node->outside.next_ns;
-	if (node->txns.wake_ns < deadline)
-		deadline = node->txns.wake_ns;
-	if (node->moves.wake_ns < deadline)
-		deadline = node->moves.wake_ns;
-	if (node->collectors.wake_ns < deadline)
-		deadline = node->collectors.wake_ns;
-	if (node->subject_jobs.wake_ns < deadline)
-		deadline = node->subject_jobs.wake_ns;
-	if (node->erasure.next_ns < deadline)
-		deadline = node->erasure.next_ns;
+	const uint64_t services_ns = services_deadline(node);
+
+	if (services_ns < deadline)
+		deadline = services_ns;
 	return node->mover_ns < deadline ? node->mover_ns : deadline;
 }
 
@@ -658,8 +606,7 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 		node->io.fatal(node->io.arg, ended, "the journal could not be synced");
 		return;
 	}
-	if (node->erasure.awaits_journal)
-		node->erasure.next_ns = node->time.now_ns;
+	erasure_journal_flushed(node);
 	LIST_EACH_SAFE(link, &node->writing)
 	{
 		struct hosted *hosted = LIST_ENTRY(link, struct hosted, writing);

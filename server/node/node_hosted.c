@@ -1,17 +1,31 @@
 /* server/node_hosted.c: the replicas of a node: a table by group, their options and callbacks, one made, one removed.
  */
-#include "server/node/compliance/erase_search.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
-#include "server/node/recovery/check_verbs.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/log.h"
+#include "server/node/backup/capture.h"
 #include "server/node/backup/restore_fence.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/control/map_gate.h"
+#include "server/node/control/outside.h"
+#include "server/node/directory/subject_jobs.h"
+#include "server/node/gateway/fairness.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/health/disk_loss.h"
+#include "server/node/health/probes.h"
 #include "server/node/node_job.h"
+#include "server/node/placement/leading.h"
+#include "server/node/placement/mover.h"
+#include "server/node/placement/rebind.h"
+#include "server/node/placement/split.h"
+#include "server/node/txn/txn.h"
 #include "server/replica/split_point.h"
 
 static void host_members_watch(struct node *node, uint64_t peer, bool watch);
@@ -154,7 +168,7 @@ static void leader_noticed(struct node *node, struct hosted *hosted)
 	if (leader == 0 || leader == hosted->leader_seen)
 		return;
 	hosted->leader_seen = leader;
-	node->counts.leader_changes++;
+	node->counts->leader_changes++;
 }
 
 static uint64_t on_read_key_hash(void *arg, struct driver *driver, uint64_t token)
@@ -235,8 +249,8 @@ static void on_decided(void *arg, const struct command *command, const struct dr
 
 	if (outcome->status == STATUS_OK)
 		restore_fence_applied(node, command);
-	node->fairness.all_clients = map_feature(node_map_in_force(node), FEATURE_WATCH_TURNS);
-	fairness_note(&node->fairness, command,
+	node->fairness->all_clients = map_feature(node_map_in_force(node), FEATURE_WATCH_TURNS);
+	fairness_note(node->fairness, command,
 		(struct fairness_result){ outcome->status, outcome->part, outcome->version }, node->time.now_ns);
 }
 
@@ -244,7 +258,7 @@ static bool on_holds_write(void *arg, const struct command *command, uint64_t si
 {
 	const struct node *node = arg;
 
-	return fairness_holds(&node->fairness, command, since_ns, node->time.now_ns);
+	return fairness_holds(node->fairness, command, since_ns, node->time.now_ns);
 }
 
 static void on_flush_wanted(void *arg)
@@ -377,7 +391,7 @@ void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct 
 	options->drift_ppm = node->options.drift_ppm;
 	options->inflight_max = 16384;
 	options->tail_size_max = node->options.memory_size / 16;
-	options->txn_memory = &node->txns.memory.held;
+	options->txn_memory = &node->txns->memory.held;
 	options->snapshots = snapshot_options_default(&node->snapshots, node->options.memory_size);
 	options->effects = node->effects;
 	options->scratch = node->scratch;
@@ -391,7 +405,7 @@ void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct 
 
 struct hosted *hosted_add(struct node *node, uint64_t group, uint64_t policy, struct driver *driver)
 {
-	struct hosted *hosted = calloc(1, sizeof(*hosted));
+	struct hosted *hosted = services_new_replica();
 
 	if (hosted == NULL)
 		return NULL;
@@ -400,33 +414,25 @@ struct hosted *hosted_add(struct node *node, uint64_t group, uint64_t policy, st
 	hosted->policy = policy;
 	list_init(&hosted->turns);
 	list_init(&hosted->writing);
-	list_init(&hosted->awaiting);
 	if (!table_insert(node, hosted)) {
 		free(hosted);
 		return NULL;
 	}
 	if (group == META_GROUP)
 		node->meta = hosted;
-	node->erasure.next_ns = node->time.now_ns;
+	services_replica_open(node, hosted);
 	return hosted;
 }
 
 void hosted_free(struct hosted *hosted)
 {
-	rebind_forget(hosted);
-	moves_drop(hosted);
-	capture_drop(hosted);
-	subject_jobs_drop(hosted);
-	collector_drop(hosted);
-	erase_search_drop(hosted);
-	check_drop(hosted);
-	free(hosted->keys.at);
+	services_replica_close(hosted);
 	free(hosted);
 }
 
 bool hosted_recovering(const struct node *node, const struct hosted *hosted)
 {
-	return driver_recovering(hosted->driver) && !hosted->doomed && !(hosted == node->meta && node->outside.is);
+	return driver_recovering(hosted->driver) && !hosted->doomed && !(hosted == node->meta && node->outside->is);
 }
 
 void node_touch(struct node *node, struct hosted *hosted)
@@ -445,12 +451,12 @@ void node_touch(struct node *node, struct hosted *hosted)
 	}
 	if (driver_awaits_durable(hosted->driver) && !list_linked(&hosted->writing))
 		list_push_back(&node->writing, &hosted->writing);
-	if (hosted->split.wake_index != 0 && driver_applied(hosted->driver) >= hosted->split.wake_index) {
-		hosted->split.wake_index = 0;
+	if (hosted->split->wake_index != 0 && driver_applied(hosted->driver) >= hosted->split->wake_index) {
+		hosted->split->wake_index = 0;
 		mover_soon(node);
 	}
 	if (erasure_goes_on(hosted))
-		node->erasure.next_ns = node->time.now_ns;
+		erasure_wake(node);
 	if (driver_needs_turn(hosted->driver) && !hosted->queued) {
 		hosted->queued = true;
 		list_push_back(&node->turns, &hosted->turns);
@@ -521,7 +527,7 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 		driver_close(driver);
 		return STATUS_NO_MEMORY;
 	}
-	hosted->clean.newcomer = birth == NULL;
+	hosted->clean->newcomer = birth == NULL;
 	log_info("replica created", LOG_H("group", group), LOG_U("replica", replica), LOG_B("learns", birth == NULL),
 		LOG_B("witness", witness));
 	node_touch(node, hosted);

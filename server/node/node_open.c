@@ -10,7 +10,11 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "replication/group/hlc.h"
+#include "server/node/control/map_gate.h"
+#include "server/node/control/outside.h"
+#include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
+#include "server/node/recovery/fence.h"
 #include "storage/engine/engine_checkpoint.h"
 #include "storage/engine/engine_writer.h"
 #include "wire/codec.h"
@@ -188,7 +192,7 @@ enum status node_begin(struct node *node, const char **why)
 		liveness.support_max_us = node->identity.support_max_us;
 	status = fence_load(node, why);
 	if (status == STATUS_OK)
-		status = node_ledger_begin(node, why);
+		status = services_open(node, SERVICE_ADMITTED, why);
 	if (status != STATUS_OK)
 		return status;
 	node->identity.support_max_us = liveness.support_max_us;
@@ -229,19 +233,10 @@ enum status node_begin(struct node *node, const char **why)
 		*why = "a shard engine could not be opened";
 		return status;
 	}
-	status = disk_loss_open(node, &journal.first_flush, why);
+	status = services_open(node, SERVICE_ENGINES_OPEN, why);
 	if (status != STATUS_OK)
 		return status;
-	status = node_backup_open(node, why);
-	if (status == STATUS_OK)
-		status = access_log_open(node, why);
-	if (status != STATUS_OK)
-		return status;
-	node->probes = probes_new(disk_loss_enabled(node));
-	if (node->probes == NULL) {
-		*why = "out of memory";
-		return STATUS_NO_MEMORY;
-	}
+	journal.first_flush = disk_loss_first_flush(node);
 	status = journal_open(&journal, &callbacks, &node->journal);
 	if (recovery.status != STATUS_OK) {
 		*why = recovery.refusal;
@@ -270,9 +265,7 @@ enum status node_begin(struct node *node, const char **why)
 		if (node->table[i] != NULL)
 			driver_set_journal(node->table[i]->driver, node->journal);
 	}
-	status = node_ledger_reconcile(node, why);
-	if (status == STATUS_OK)
-		status = erasure_begin(node, why);
+	status = services_recovered(node, why);
 	if (status == STATUS_OK)
 		status = outside_begin(node, why);
 	if (status != STATUS_OK)
@@ -350,7 +343,6 @@ static bool allocate(struct node *node)
 	node->effects = calloc(1, sizeof(*node->effects));
 	node->scratch = calloc(1, sizeof(*node->scratch));
 	node->pending = calloc(PENDING_MAX, sizeof(*node->pending));
-	node->rtt = calloc(1, sizeof(*node->rtt));
 	if (map != NULL)
 		node->map = cluster_map_init(map, limits);
 	if (bootstrap != NULL)
@@ -358,8 +350,7 @@ static bool allocate(struct node *node)
 	if (directory != NULL)
 		node->directory_map = cluster_map_init(directory, limits);
 	if (map == NULL || bootstrap == NULL || directory == NULL || node->liveness == NULL ||
-		node->liveness_out == NULL || node->effects == NULL || node->scratch == NULL || node->pending == NULL ||
-		node->rtt == NULL)
+		node->liveness_out == NULL || node->effects == NULL || node->scratch == NULL || node->pending == NULL)
 		return false;
 	return hosted_grow(node);
 }
@@ -370,19 +361,22 @@ static bool allocate(struct node *node)
 static void unbegin(struct node *node)
 {
 	assert(node->hosted_count == 0);
-	node_ledger_end(node);
-	erasure_end(node);
-	node_backup_close(node);
-	access_log_close(node);
-	disk_loss_close(node);
-	free(node->probes);
+	services_close(node, SERVICE_ADMITTED);
 	journal_close(node->journal);
 	engine_shared_close(node->engines);
 	node->journal = NULL;
 	node->engines = NULL;
-	node->probes = NULL;
 	node->identity.node = 0;
 	node->running = false;
+}
+
+static void encode_addresses(struct node *node)
+{
+	struct packer packer = { .data = node->addresses, .capacity = sizeof(node->addresses) };
+
+	address_list_encode(&node->options.addresses, &packer);
+	assert(!packer.overflow);
+	node->addresses_size = packer.size;
 }
 
 enum status node_open(const struct node_options *options, const struct node_io *io, struct node **out, const char **why)
@@ -396,19 +390,15 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	node->options = *options;
 	node->region = place_prefix(&options->place, place_depth(&options->place) - 2);
 	node->io = *io;
-	node->mover_ns = node->probe_ns = node->erasure.next_ns = UINT64_MAX;
+	node->mover_ns = UINT64_MAX;
 	node->time = (struct node_time){ options->now_ns, options->wall_us };
 	cluster_clock_init(&node->clock, options->now_ns, options->wall_us);
 	node->boot = io->random(io->arg) | 1;
-	node->adopt_number = node->boot; /* no answer to what an earlier process asked passes for one to us */
 	node->owner = hosted_callbacks;
 	node->owner.arg = node;
 	list_init(&node->turns);
 	list_init(&node->later);
 	list_init(&node->writing);
-	moves_init(&node->moves);
-	subject_jobs_init(&node->subject_jobs);
-	collectors_init(&node->collectors);
 	heap_init(&node->timers, NULL, 0);
 	size_t data_size = strlen(options->data) + 1, name_size = strlen(options->cluster) + 1;
 
@@ -419,6 +409,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	}
 	memcpy(node->data, options->data, data_size);
 	memcpy(node->cluster_name, options->cluster, name_size);
+	encode_addresses(node);
 	node->site.place = options->place;
 	node->options.certificate = bytes_of(NULL, 0); /* the caller's: kept as a copy */
 	if (options->certificate.size > 0)
@@ -429,9 +420,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	}
 	status = take_identity(node, why);
 	if (status == STATUS_OK)
-		status = disk_space_open(node);
-	if (status == STATUS_OK)
-		status = map_gate_open(node, why);
+		status = services_open(node, SERVICE_LOCKED, why);
 	if (status == STATUS_OK && node->identity.node != 0)
 		status = node_begin(node, why);
 	if (status == STATUS_OK && node->running && node->hosted_count == 0)
@@ -462,25 +451,13 @@ void node_close(struct node *node)
 		if (node->table[i] != NULL)
 			hosted_free(node->table[i]);
 	}
-	node_backup_close(node);
-	access_log_close(node);
-	subject_jobs_close(node);
-	node_ledger_end(node);
-	erasure_end(node);
-	autopilot_close(node);
-	disk_loss_close(node);
-	free(node->probes);
+	services_close(node, SERVICE_LOCKED);
 	if (node->journal != NULL)
 		journal_close(node->journal);
 	if (node->engines != NULL)
 		engine_shared_close(node->engines);
 	if (node->lock != NULL)
 		identity_unlock(node->lock);
-	disk_space_close(node);
-	map_gate_close(node);
-	map_feed_free(&node->map_feed);
-	map_feed_free(&node->access.public_feed);
-	node_rate_free(node);
 	free(node->table);
 	free(node->timer_nodes);
 	free(node->map);
@@ -491,8 +468,6 @@ void node_close(struct node *node)
 	free(node->effects);
 	free(node->scratch);
 	free(node->pending);
-	free(node->rtt);
-	free(node->slow.at);
 	buffer_unref(node->certificate);
 	free(node);
 }
@@ -502,16 +477,11 @@ void node_close(struct node *node)
 
 void node_join_message(const struct node *node, struct message *message)
 {
-	static uint8_t addresses[ADDRESSES_MAX * (SELECTOR_TEXT_MAX + ADDRESS_TEXT_MAX + 16)];
-	struct packer packer = { .data = addresses, .capacity = sizeof(addresses) };
-
 	memset(message, 0, sizeof(*message));
 	message->kind = MESSAGE_JOIN;
 	message->join.place = bytes_text(node->options.place.text);
 	message->join.incarnation = node->identity.incarnation;
-	address_list_encode(&node->options.addresses, &packer);
-	assert(!packer.overflow);
-	message->join.addresses = bytes_of(addresses, packer.size);
+	message->join.addresses = bytes_of(node->addresses, node->addresses_size);
 	message->join.features = feature_range_own;
 }
 
@@ -539,7 +509,7 @@ static enum status bootstrap_take(struct node *node, struct bytes map, uint64_t 
 	if (map_gate_update(node))
 		return STATUS_OK;
 	node->bootstrap = false;
-	*why = node->gate.rejection.reason;
+	*why = node->map_gate->rejection.reason;
 	return STATUS_DENIED;
 }
 
@@ -599,7 +569,7 @@ static enum status directory_take(struct node *node, struct bytes bytes, const c
 		return STATUS_NOT_FOUND;
 	}
 	if (!map_gate_accepts_directory(node, map)) {
-		*why = node->gate.rejection.reason;
+		*why = node->map_gate->rejection.reason;
 		return STATUS_DENIED;
 	}
 	node->directory = true;

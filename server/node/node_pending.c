@@ -6,6 +6,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "server/node/access_log/access_log.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/txn/txn.h"
 
 struct pending *pending_take(struct node *node, enum pending_kind kind, uint64_t *token)
 {
@@ -48,16 +51,14 @@ void pending_release(struct node *node, struct pending *pending)
 	access_log_released(node, pending);
 	if (pending->answered && pending->operation != 0)
 		counts_answered(node, pending);
-	if (pending->kind == PENDING_CHANGES && list_linked(&pending->awaiting)) {
-		list_remove(&pending->awaiting);
-		node->awaiting_count--;
-	}
+	if (pending->kind == PENDING_CHANGES)
+		gateway_changes_released(node, pending);
 	if (pending->key != NULL)
 		buffer_unref(pending->key);
 	if (pending->after != NULL)
 		buffer_unref(pending->after);
 	buffer_unref(pending->txn.keys);
-	node->txns.memory.proposed -= pending->txn.size;
+	node->txns->memory.proposed -= pending->txn.size;
 	memset(pending, 0, offsetof(struct pending, place));
 	pending->place.text[0] = '\0';
 	actor_clear(&pending->actor);

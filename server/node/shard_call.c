@@ -4,7 +4,12 @@
 #include <assert.h>
 
 #include "base/time_units.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/control/map_gate.h"
+#include "server/node/core.h"
+#include "server/node/services.h"
+#include "server/node/telemetry/node_status.h"
 
 enum {
 	TIMEOUT_DOUBLINGS_MAX = 3,
@@ -51,7 +56,7 @@ uint64_t shard_call_route(
 		residency_adopt_send(node, shard->policy, hint->node))
 		return hint->node;
 	if (hosted != NULL && !hosted->doomed && driver_leads(hosted->driver))
-		return node->identity.node;
+		return node_self(node);
 	for (unsigned i = 0; i < shard->replica_count; i++) {
 		const struct map_replica *replica = &shard->replicas[(attempts + i) % shard->replica_count];
 
@@ -108,32 +113,10 @@ bool shard_call_record_arrival(
 
 /* --- delivery ----------------------------------------------------------------------------------------------- */
 
-void shard_message_received(struct node *node, uint64_t from, const struct message *message)
-{
-	switch (message->kind) {
-	case MESSAGE_ADOPT:
-		rebind_adopt(node, from, message);
-		break;
-	case MESSAGE_ADOPT_REPLY:
-		rebind_adopted(node, from, message);
-		break;
-	case MESSAGE_SUBJECT_STEP:
-		subject_step_received(node, from, &message->subject_step);
-		break;
-	case MESSAGE_SUBJECT_REPLY:
-		subject_reply_received(node, from, &message->subject_reply);
-		break;
-	default:
-		assert(message->kind == MESSAGE_TXN_QUERY || message->kind == MESSAGE_TXN_ANSWER);
-		txn_received(node, from, message);
-		break;
-	}
-}
-
 static void deliver(struct node *node, uint64_t to, const struct message *message)
 {
-	if (to == node->identity.node)
-		shard_message_received(node, to, message);
+	if (to == node_self(node))
+		(void)services_received(node, to, message);
 	else if (to != 0)
 		map_gate_send(node, to, message);
 }
@@ -145,7 +128,7 @@ void shard_call_send(struct node *node, struct shard_call *call, uint64_t to, co
 	const struct map_shard *shard = map_shard_find(
 		map, message->kind == MESSAGE_ADOPT ? message->adopt.shard : message->subject_step.shard);
 
-	assert(shard != NULL && (to == node->identity.node || residency_allows_peer(map, shard->policy, to)));
+	assert(shard != NULL && (to == node_self(node) || residency_allows_peer(map, shard->policy, to)));
 	call->node = to;
 	deliver(node, to, message);
 }

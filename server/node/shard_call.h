@@ -69,9 +69,7 @@ uint64_t shard_query_route(
 /* Sends a query or any reply, which have no rows, to a node that may be this one. */
 void shard_message_send(struct node *node, uint64_t to, const struct message *message);
 
-/* For the called side. */
-void shard_message_received(struct node *node, uint64_t from, const struct message *message);
-/* True once the ledger of `hosted` durably records that rows come from `source` through `from`. */
+/* For the called side. True once the ledger of `hosted` durably records that rows come from `source` through `from`. */
 bool shard_call_record_arrival(struct node *node, struct hosted *hosted, uint64_t operation,
 	const struct map_shard *source, uint64_t from) MUST;
 

@@ -5,7 +5,8 @@
 
 #include "policy/access/admin_rules.h"
 #include "server/node/access/gate.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
 
 /* Which certificates may use a verb, also while access control is off. */
 enum certificates {
@@ -207,7 +208,7 @@ void verb_requested(
 
 	if (node_access_refuses_verb(node, &call, verb->callers))
 		return;
-	if (verb->requested == NULL || (needs_backups && !node->running))
+	if (verb->requested == NULL || (needs_backups && !node_running(node)))
 		verb_reply_unknown(node, &call);
 	else if (guard != NULL && !guard_admits(guard, node, who))
 		verb_reply(node, &call, STATUS_DENIED, guard->refusal);
@@ -222,7 +223,7 @@ void verb_received(struct node *node, uint64_t from, struct bytes verb, struct b
 {
 	verb_peer_fn *received = find(verb)->received;
 
-	assert(node->running);
+	assert(node_running(node));
 	if (received != NULL)
 		received(node, from, body);
 }
@@ -232,5 +233,5 @@ void verb_send(struct node *node, uint64_t to, const char *verb, struct bytes bo
 	const struct message message = { .kind = MESSAGE_ADMIN, .admin = { .verb = bytes_text(verb), .body = body } };
 
 	assert(find(message.admin.verb)->received != NULL);
-	node->io.send(node->io.arg, to, &message);
+	node_send(node, to, &message);
 }

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "server/node/control/outside.h"
+#include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
 #include "storage/disk.h"
 #include "storage/journal/journal_record.h"
@@ -124,7 +126,7 @@ bool accidents_recovered(const struct world *world)
 		const struct world_node *node = &world->nodes[i];
 		if (node->node == NULL || !node->node->running || !read_progress(node->dir, &progress))
 			continue;
-		const uint32_t idle = node->node->outside.is && suspects_contain(&progress.suspects, META_GROUP);
+		const uint32_t idle = node->node->outside->is && suspects_contain(&progress.suspects, META_GROUP);
 		if (progress.suspects.all || progress.suspects.count > idle || disk_loss_unbounded(node->node))
 			return false;
 	}
@@ -172,7 +174,7 @@ static bool last_accident_is_over(struct world *world)
 static bool may_lose_disk(const struct world *world, const struct world_node *node)
 {
 	return is_running(node) && node->node->identity.feature_level >= FEATURE_RECOVERY &&
-	       driver_applied(node->node->meta->driver) + node->node->outside.kept_epoch > 0 &&
+	       driver_applied(node->node->meta->driver) + node->node->outside->kept_epoch > 0 &&
 	       !(world->knobs.witness && place_within(&node->who.place, "eu"));
 }
 

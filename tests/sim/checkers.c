@@ -8,10 +8,12 @@
 #include "base/hash.h"
 #include "replication/group/group_internal.h" /* read on every event: group_status would cost more than the run */
 #include "replication/group/hlc.h"
-#include "server/replica/group_driver.h"
 #include "server/node/backup/capture_check.h"
+#include "server/node/control/outside.h"
 #include "server/node/directory/job_check.h"
+#include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
+#include "server/replica/group_driver.h"
 #include "server/replica/invariants.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
@@ -412,7 +414,7 @@ bool checkers_converged(struct world *world)
 
 			if (hosted == NULL || driver_is_witness(hosted->driver)) /* it has no state to compare */
 				continue;
-			if (group == META_GROUP && world->nodes[i].node->outside.is) {
+			if (group == META_GROUP && world->nodes[i].node->outside->is) {
 				if (node_map(world->nodes[i].node)->epoch != world_newest_map(world)->epoch)
 					return false;
 				continue;

@@ -8,6 +8,7 @@
 
 #include "policy/audit.h"
 #include "policy/ledger_segment.h"
+#include "server/node/compliance/node_ledger.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/erased.h"

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "replication/meta/meta_signed.h"
+#include "server/node/control/map_gate.h"
 #include "server/node/node_internal.h"
 #include "tests/lib/toy_signature.h"
 #include "tests/sim/found.h"
@@ -75,7 +76,7 @@ void signing_set_io(struct node_io *io)
 
 void signing_observe(struct world *world, const struct world_node *node)
 {
-	const struct rules_verdict *rejection = &node->node->gate.rejection;
+	const struct rules_verdict *rejection = &node->node->map_gate->rejection;
 	if (rejection->fault != RULES_OK && !world->forging)
 		world_fail(world, "node %u rejected an honest map: %s", node->slot, rejection->reason);
 }

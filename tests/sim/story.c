@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "policy/change.h"
+#include "server/node/control/outside.h"
 #include "server/node/node_internal.h"
+#include "server/node/placement/mover.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"
 #include "tests/sim/load.h"
@@ -259,7 +261,7 @@ uint64_t story_epoch_at(const struct world *world, unsigned slot)
 
 bool story_is_outside(const struct world *world, unsigned slot)
 {
-	return world->nodes[slot].node != NULL && world->nodes[slot].node->outside.is;
+	return world->nodes[slot].node != NULL && world->nodes[slot].node->outside->is;
 }
 
 const struct map_node *story_in_map(const struct world *world, unsigned slot)

@@ -4,8 +4,10 @@
 #include <string.h>
 
 #include "policy/change.h"
-#include "server/replica/group_driver.h"
 #include "server/node/node_internal.h"
+#include "server/node/placement/mover.h"
+#include "server/node/placement/rebind.h"
+#include "server/replica/group_driver.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"
@@ -283,7 +285,7 @@ static void answer_for_others(struct world *world)
 			struct message message = { .kind = MESSAGE_ADOPT_REPLY };
 
 			if (hosted == NULL || hosted->group != to->last_adopt.source || to->last_adopt.to == from->id ||
-				(hosted->rebind.number == 0 && hosted->move_tasks == NULL) ||
+				(hosted->rebind->number == 0 && hosted->move_tasks == NULL) ||
 				to->paused_until_ns > world->now_ns)
 				continue;
 			message.adopt_reply.source = hosted->group;

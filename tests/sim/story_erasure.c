@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "policy/change.h"
+#include "server/node/compliance/erasure.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/erased.h"
 #include "tests/sim/found.h"
@@ -43,12 +44,12 @@ static void all_cleaned(struct world *world, uint64_t within_ns)
 
 			if (policy == NULL || strcmp(policy->name, "world") != 0)
 				continue;
-			if (!hosted->clean.known ||
-				(int64_t)node->time.now_ns - hosted->clean.since_ns > (int64_t)within_ns)
+			if (!hosted->clean->known ||
+				(int64_t)node->time.now_ns - hosted->clean->since_ns > (int64_t)within_ns)
 				world_fail(world,
 					"node %u has kept what was deleted in shard %llx for %lld ms (within %u s)", i,
 					(unsigned long long)hosted->group,
-					((long long)node->time.now_ns - (long long)hosted->clean.since_ns) / 1000000,
+					((long long)node->time.now_ns - (long long)hosted->clean->since_ns) / 1000000,
 					policy->erase_within_s);
 		}
 	}
@@ -133,7 +134,7 @@ static unsigned count_replicas(const struct node *node, const char *name, unsign
 		if (node->table[i] == NULL || node->table[i]->policy != policy)
 			continue;
 		count++;
-		*late += node->table[i]->clean.late;
+		*late += node->table[i]->clean->late;
 	}
 	return count;
 }

@@ -2,7 +2,9 @@
  * each hears of it, erases what it has, and stops. */
 #include <stdlib.h>
 
+#include "server/node/compliance/erasure.h"
 #include "server/node/node_internal.h"
+#include "server/node/placement/mover.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/story.h"
 
@@ -55,7 +57,7 @@ static void play_forgotten_untold(struct world *world)
 	story_insist(world, CHANGE_NODE_REMOVE, world->nodes[out[0]].id, 0);
 	for (unsigned ms = 0; ms < 20000; ms += 5) {
 		const int slot = story_leader_slot_of(world, META_GROUP);
-		const struct outside *told = slot < 0 ? NULL : &world->nodes[slot].node->outside;
+		const struct mover *told = slot < 0 ? NULL : world->nodes[slot].node->mover;
 
 		if (told != NULL && told->gone != 0 &&
 			node_now(&world->nodes[slot]).now_ns - told->gone_ns >
@@ -126,11 +128,11 @@ static void search_for_long(struct world *world, unsigned slot)
 	struct node *node = world->nodes[slot].node;
 	struct erasure *erasure;
 
-	if (erasures_get(&node->erasure.owed, 4711, &erasure) != STATUS_OK)
+	if (erasures_get(&node->erasure->owed, 4711, &erasure) != STATUS_OK)
 		abort();
 	*erasure =
 		(struct erasure){ .replica = 4711, .group = 4711, .since_us = 1, .within_s = UINT32_MAX, .left = true };
-	node->erasure.checking = true;
+	node->erasure->checking = true;
 }
 
 /* All members of meta that do not vote are decommissioned; `busy` ones purge their disks for longer than this takes.

@@ -4,8 +4,9 @@
 #include <string.h>
 
 #include "policy/paths.h"
-#include "server/replica/group_driver.h"
 #include "server/node/node_internal.h"
+#include "server/node/placement/leading.h"
+#include "server/replica/group_driver.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/load.h"
 
@@ -149,8 +150,8 @@ static unsigned led_near(struct world *world, unsigned region)
 		struct latency_group group;
 		uint64_t weight = 0;
 
-		for (unsigned r = 0; hosted != NULL && r < hosted->leading.count; r++)
-			weight += hosted->leading.regions[r].weight;
+		for (unsigned r = 0; hosted != NULL && r < hosted->leading->writers.count; r++)
+			weight += hosted->leading->writers.regions[r].weight;
 		if (weight < (uint64_t)LEADING_WRITES_MIN * 1024)
 			continue;
 		membership = group_membership(driver_group(hosted->driver));

@@ -2,6 +2,8 @@
  * subject must end up whole, in one home. */
 #include <string.h>
 
+#include "server/node/directory/subject_jobs.h"
+#include "server/node/gateway/subject_gateway.h"
 #include "tests/sim/found.h"
 #include "tests/sim/operator.h"
 #include "tests/sim/story.h"

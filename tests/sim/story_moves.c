@@ -4,8 +4,9 @@
 #include <string.h>
 
 #include "policy/change.h"
-#include "server/replica/group_driver.h"
+#include "server/node/compliance/residency.h"
 #include "server/node/node_internal.h"
+#include "server/replica/group_driver.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/drains.h"

@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "server/node/node_internal.h"
+#include "server/node/placement/mover.h"
+#include "server/node/placement/moves.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
@@ -192,7 +194,7 @@ static void delay_scans(struct world *world)
 {
 	for (unsigned i = 0; i < world->node_count; i++)
 		if (world->nodes[i].node != NULL)
-			world->nodes[i].node->moves.paced_ns = node_now(&world->nodes[i]).now_ns + WORLD_SECOND / 10;
+			world->nodes[i].node->moves->paced_ns = node_now(&world->nodes[i]).now_ns + WORLD_SECOND / 10;
 }
 
 /* A source cannot know when the switch happens, so its fast read path must decline from the fence on. */

@@ -3,6 +3,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/control/map_feed.h"
+#include "server/node/control/outside.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/found.h"
@@ -91,12 +94,12 @@ static void forge(struct world *world, unsigned slot)
 	node_received(victim->node, liar->id, &liar->who, &ping, node_now(victim));
 	node_kick(victim);
 	story_wait_ms(world, 500);
-	reply.request = victim->node->outside.asked;
+	reply.request = victim->node->outside->asked;
 	node_received(victim->node, liar->id, &liar->who, &reply, node_now(victim));
 	node_kick(victim);
 	story_wait_ms(world, 500);
 	for (unsigned i = 0; i < OUTSIDE_QUESTIONS; i++)
-		if (victim->node->outside.whom[i] == liar->id)
+		if (victim->node->outside->whom[i] == liar->id)
 			world_fail(world, "node %u asked node %u, who is no member of meta", slot, liar->slot);
 	if (story_epoch_at(world, slot) > before + 500)
 		world_fail(world, "node %u took a map from node %u, whom it had not asked", slot, liar->slot);
@@ -151,7 +154,7 @@ static uint64_t map_bytes_sent(const struct world *world, enum map_form form)
 	uint64_t total = 0;
 
 	for (unsigned i = 0; i < world->node_count; i++)
-		total += world->nodes[i].node->map_feed.sent_bytes[form];
+		total += world->nodes[i].node->map_feed->sent_bytes[form];
 	return total;
 }
 
@@ -340,9 +343,9 @@ static void play_false_directory(struct world *world)
 	node_kick(victim);
 	story_wait_ms(world, 3000);
 	for (unsigned i = 0; i < OUTSIDE_QUESTIONS; i++)
-		if (victim->node->outside.whom[i] == liar->id) {
-			reply.request = victim->node->outside.asked;
-			while (victim->node->outside.whom[reply.request % OUTSIDE_QUESTIONS] != liar->id)
+		if (victim->node->outside->whom[i] == liar->id) {
+			reply.request = victim->node->outside->asked;
+			while (victim->node->outside->whom[reply.request % OUTSIDE_QUESTIONS] != liar->id)
 				reply.request--;
 			node_received(victim->node, liar->id, &liar->who, &reply, node_now(victim));
 			node_kick(victim);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "policy/change.h"
+#include "server/node/compliance/node_ledger.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/drains.h"

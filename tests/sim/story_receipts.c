@@ -9,6 +9,7 @@
 
 #include "policy/erase_scope.h"
 #include "server/node/node_internal.h"
+#include "server/node/placement/moves.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/found.h"
@@ -348,7 +349,7 @@ static void delay_purge(struct world *world)
 		if (!world_step(world))
 			return;
 	for (unsigned i = 0; i < world->node_count; i++)
-		world->nodes[i].node->moves.paced_ns = node_now(&world->nodes[i]).now_ns + (uint64_t)HOLD_MS * 1000000;
+		world->nodes[i].node->moves->paced_ns = node_now(&world->nodes[i]).now_ns + (uint64_t)HOLD_MS * 1000000;
 }
 
 static void slow_disks(struct world *world, bool slow)

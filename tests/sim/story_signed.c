@@ -4,7 +4,11 @@
 #include <string.h>
 
 #include "client/routing/router.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/control/map_gate.h"
+#include "server/node/control/outside.h"
 #include "server/node/node_internal.h"
+#include "server/node/placement/mover.h"
 #include "tests/lib/toy_approval.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/forgeries.h"
@@ -63,7 +67,7 @@ static void send_snapshot(struct world_node *to, struct bytes forged)
 	struct node *node = to->node;
 	struct buffer *honest = map_packed(node->map);
 	node_enter(node, node_now(to));
-	node->gate.rejected_epoch = 0;
+	node->map_gate->rejected_epoch = 0;
 	if (cluster_map_decode(forged, node->map) != STATUS_OK)
 		world_fail(to->world, "a forged map does not decode");
 	node_map_noticed(node);
@@ -77,7 +81,7 @@ static void answer_poll(const struct world_node *attacker, struct world_node *to
 {
 	struct world *world = to->world;
 	for (unsigned waited = 0; waited < 200 && going(world); waited++) {
-		const struct outside *outside = &to->node->outside;
+		const struct outside *outside = to->node->outside;
 		for (uint64_t age = 0; age < OUTSIDE_QUESTIONS && !outside->keeping; age++) {
 			const uint64_t request = outside->asked - age;
 			if (outside->whom[request % OUTSIDE_QUESTIONS] != attacker->id)
@@ -87,7 +91,7 @@ static void answer_poll(const struct world_node *attacker, struct world_node *to
 				.map_reply = { .epoch = epoch, .map = forged } };
 			node_received(to->node, attacker->id, &attacker->who, &reply, node_now(to));
 			node_kick(to);
-			while (to->node->outside.keeping && world_step(world))
+			while (to->node->outside->keeping && world_step(world))
 				continue;
 			return;
 		}
@@ -113,7 +117,7 @@ static void check_client_refuses(struct world *world, const char *name, struct b
 static void exploit(struct world_node *attacker, const struct cluster_map *forged, const char *name)
 {
 	struct world *world = attacker->world;
-	if (!cluster_map_copy(forged, attacker->node->gate.verified))
+	if (!cluster_map_copy(forged, attacker->node->map_gate->verified))
 		abort();
 	story_wait_ms(world, 10000);
 	world_fail(world, "a node accepted this map: %s", name);
@@ -130,11 +134,11 @@ static void attack(struct world_node *attacker, struct cluster_map *forged, cons
 	world_log(world, "forgery: %s", name);
 	for (unsigned i = 0; i < world->node_count && going(world); i++) {
 		struct world_node *victim = &world->nodes[i];
-		const struct map_gate *gate = &victim->node->gate;
+		const struct map_gate *gate = victim->node->map_gate;
 		const uint64_t before = gate->rejections[fault];
 		if (victim == attacker)
 			continue;
-		if (victim->node->outside.is)
+		if (victim->node->outside->is)
 			answer_poll(attacker, victim, buffer_bytes(bytes), forged->epoch);
 		else
 			send_snapshot(victim, buffer_bytes(bytes));
@@ -363,7 +367,7 @@ static struct hosted *find_follower(struct world *world, struct world_node **nod
 		for (unsigned i = 0; i < world->node_count; i++) {
 			struct hosted *hosted = node_hosted(world->nodes[i].node, map->shards[at].id);
 			*node = &world->nodes[i];
-			if (hosted != NULL && !driver_leads(hosted->driver) && (*node)->node->outside.is)
+			if (hosted != NULL && !driver_leads(hosted->driver) && (*node)->node->outside->is)
 				return hosted;
 		}
 	}
@@ -388,7 +392,7 @@ static bool drops(struct world_node *node, uint64_t shard, const char *policy, u
 static void check_stamps(struct world_node *node, struct hosted *hosted, const struct world_node *attacker)
 {
 	struct world *world = node->world;
-	const uint64_t revision = node->node->gate.verified->signed_rules.revisions[0].latest;
+	const uint64_t revision = node->node->map_gate->verified->signed_rules.revisions[0].latest;
 	if (drops(node, hosted->group, "eu-only", revision) || !drops(node, hosted->group, "world", revision) ||
 		!drops(node, hosted->group, "eu-only", revision + 1))
 		world_fail(world, "a node takes data from a peer that knows the shard by other rules");
@@ -399,10 +403,10 @@ static void check_stamps(struct world_node *node, struct hosted *hosted, const s
 	const struct message append = { .kind = MESSAGE_APPEND,
 		.append = { .first = 1, .last = 1, .entries = &entry, .bodies = &body } };
 	const bool evacuates = residency_evacuates(node->node, hosted);
-	hosted->evacuates = true;
+	hosted->evacuation->needed = true;
 	if (residency_send(node->node, hosted, attacker->id, &append))
 		world_fail(world, "a shard's log would go to a node that the map never listed");
-	hosted->evacuates = evacuates;
+	hosted->evacuation->needed = evacuates;
 }
 
 /* The attacker keeps one node on the old rules. */
@@ -422,9 +426,9 @@ static void play_split_view(struct world *world)
 		abort();
 	change = (struct change){ .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 };
 	change = *signing_sign(world, &change);
-	while (frozen->node->outside.keeping && world_step(world))
+	while (frozen->node->outside->keeping && world_step(world))
 		continue;
-	frozen->node->outside.keeping = true; /* It ignores every map that it is sent. */
+	frozen->node->outside->keeping = true; /* It ignores every map that it is sent. */
 	node_enter(attacker->node, node_now(attacker));
 	mover_send_change(attacker->node, &change);
 	node_kick(attacker);
@@ -433,7 +437,7 @@ static void play_split_view(struct world *world)
 	story_wait_ms(world, 4000);
 	if (going(world) && frozen->node->dropped == dropped)
 		world_fail(world, "a node that missed a change of places still takes data");
-	frozen->node->outside.keeping = false;
+	frozen->node->outside->keeping = false;
 	check_recovery(world);
 }
 

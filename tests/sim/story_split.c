@@ -3,6 +3,7 @@
 
 #include "policy/change.h"
 #include "policy/quorum.h"
+#include "server/node/compliance/erasure.h"
 #include "server/node/node_internal.h"
 #include "server/replica/split_point.h"
 #include "tests/sim/engine_model.h"
@@ -341,7 +342,7 @@ static void check_erased(struct world *world, unsigned slot, uint64_t marked_ns,
 
 	for (size_t i = 0; i < node->table_size; i++) {
 		const struct hosted *hosted = node->table[i];
-		if (hosted == NULL || hosted == node->meta || !(due || hosted->clean.since_ns > (int64_t)marked_ns))
+		if (hosted == NULL || hosted == node->meta || !(due || hosted->clean->since_ns > (int64_t)marked_ns))
 			continue;
 		if (engine_model_stale(world->nodes[slot].dir, driver_replica_id(hosted->driver), false) > 0)
 			world_fail(world, "shard %llx on node %u still has rows that were deleted before a split",

@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "client/routing/operation.h"
+#include "server/node/directory/subject_jobs.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
 #include "tests/sim/subject_rig.h"

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "replication/group/hlc.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
 #include "tests/sim/subject_rig.h"
@@ -576,7 +577,8 @@ static void play_queue(struct world *world)
 	}
 	story_wait_ms(world, 2000);
 	for (unsigned i = 0; i < world->node_count; i++)
-		if (world->nodes[i].node != NULL && world->nodes[i].node->subject_jobs.wake_ns != UINT64_MAX)
+		if (world->nodes[i].node != NULL &&
+			world->nodes[i].node->services.wake_ns[SERVICE_ID(subject_jobs)] != UINT64_MAX)
 			world_fail(world, "node %u keeps a timer although no job is left", i);
 	end(world);
 }

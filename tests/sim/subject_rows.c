@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "server/node/control/outside.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/subjects_internal.h"
 
@@ -100,7 +101,7 @@ static void take_census(struct subjects *run, struct census *census)
 
 		for (size_t i = 0; node != NULL && i < node->table_size; i++)
 			if (node->table[i] != NULL && !driver_is_witness(node->table[i]->driver) &&
-				(node->table[i]->group != META_GROUP || !node->outside.is))
+				(node->table[i]->group != META_GROUP || !node->outside->is))
 				count_replica(census, node->table[i]);
 	}
 }

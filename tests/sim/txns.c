@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "server/node/node_internal.h"
+#include "server/node/txn/txn.h"
 #include "server/replica/intents.h"
 #include "tests/sim/accidents.h"
 #include "tests/sim/backups.h"
@@ -72,7 +73,7 @@ static bool txn_remains(const struct node *node)
 			return true;
 		tombstones = tombstones || driver_has_txn_records(node->table[i]->driver);
 	}
-	return node->txns.memory.proposed > 0 || (node->txns.memory.held > 0) != tombstones;
+	return node->txns->memory.proposed > 0 || (node->txns->memory.held > 0) != tombstones;
 }
 
 static const char *unsettled(struct txn_run *run)

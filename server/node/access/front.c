@@ -4,7 +4,7 @@
 #include "policy/resolve.h"
 #include "policy/subject_binding.h"
 #include "server/node/access/gate.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 
 const struct access_table *node_front_table(const struct node *node)
 {

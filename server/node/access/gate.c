@@ -2,8 +2,11 @@
 #include "server/node/access/gate.h"
 
 #include "base/buffer.h"
+#include "server/node/access/rate.h"
 #include "server/node/access/request_rules.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/txn/txn.h"
 #include "wire/txn.h"
 
 #define PRINCIPAL_RESTORE "system:restore" /* Not a valid name, so it never has a record. */
@@ -42,7 +45,7 @@ static void copy_text(char *to, size_t capacity, struct bytes text)
 
 void node_access_identify(struct node *node, const struct peer_identity *who, const struct message_request *ask)
 {
-	struct dom_actor *actor = &node->access.actor;
+	struct dom_actor *actor = &access_state(node)->actor;
 
 	actor_clear(actor);
 	if (ask->restore_version != 0) {
@@ -63,17 +66,17 @@ void node_access_record(struct node *node, const char *principal, uint8_t missin
 	assert(missing != 0 && missing <= ACCESS_NEEDS_ROLE);
 	while ((missing & (1U << counter)) == 0)
 		counter++;
-	node->access.refused[enabled][counter]++;
-	access_refusals_add(&node->access.refusals, principal, missing, node->time.wall_us);
+	access_state(node)->refused[enabled][counter]++;
+	access_refusals_add(&access_state(node)->refusals, principal, missing, node_time(node).wall_us);
 }
 
-void node_access_map_changed(struct node *node)
+static void node_access_map_changed(struct node *node)
 {
 	const struct access_table *table = &node_map_in_force(node)->access;
 
-	if (table->changed_epoch != node->access.refusals_epoch)
-		access_refusals_forget(&node->access.refusals, table);
-	node->access.refusals_epoch = table->changed_epoch;
+	if (table->changed_epoch != access_state(node)->refusals_epoch)
+		access_refusals_forget(&access_state(node)->refusals, table);
+	access_state(node)->refusals_epoch = table->changed_epoch;
 }
 
 static struct request_verdict judge(const struct node *node, const char *principal, const struct message_request *ask)
@@ -102,7 +105,7 @@ bool node_access_refuses(
 {
 	const struct message_request *ask = &message->ask;
 	const struct cluster_map *map = node_map_in_force(node);
-	const char *principal = node->access.actor.principal;
+	const char *principal = access_state(node)->actor.principal;
 	char why[320];
 
 	assert(ask->restore_version == 0 || who->role == PEER_NODE);
@@ -143,7 +146,7 @@ bool node_access_may_write_parts(const struct node *node, struct bytes parts)
 
 	if (!table->settings.enabled)
 		return true;
-	const struct access_caller caller = access_caller_of(table, bytes_text(node->access.actor.principal));
+	const struct access_caller caller = access_caller_of(table, bytes_text(access_state(node)->actor.principal));
 	for (unpack_init(&unpacker, parts); txn_part_next(&unpacker, &part);)
 		if ((access_rights(&caller, key_owner(part.key)) & ACCESS_WRITE) == 0)
 			return false;
@@ -220,3 +223,15 @@ bool node_access_passes(
 	return node_rate_is_unlimited(node, principal) &&
 	       (*missing == 0 || (!map->access.settings.enabled && map->epoch >= ask->map_epoch));
 }
+
+static void access_close(struct node *node)
+{
+	map_feed_free(&access_state(node)->public_feed);
+}
+
+const struct service access_service = {
+	.state_size = sizeof(struct node_access),
+	.close = access_close,
+	.map_changed = node_access_map_changed,
+	.metrics = node_access_metrics,
+};

@@ -47,7 +47,6 @@ bool node_access_shows(const struct node *node, const struct pending *pending, s
 bool node_access_reads_at_once(const struct node *node, const struct dom_actor *actor, struct bytes key);
 /* Counts a refusal. `missing` is as in struct access_refusal. */
 void node_access_record(struct node *node, const char *principal, uint8_t missing);
-void node_access_map_changed(struct node *node);
 
 /* roles.c */
 /* Whether the caller may see this node's ledger, metrics and slow log. */

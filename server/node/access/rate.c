@@ -3,9 +3,18 @@
 
 #include <stdlib.h>
 
+#include "policy/access/evaluate.h"
 #include "server/metrics/metrics.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
 #include "wire/txn.h"
+
+struct node_rate {
+	struct rate_limiter *limiter; /* NULL until a principal with a limit makes a request. */
+	uint64_t refused[RATE_PORTS];
+	uint64_t scanned_epoch; /* The table's changed_epoch that `has_limits` describes. */
+	bool has_limits;
+};
 
 /* Spares each request a lookup in a table that sets no limit. */
 static bool has_limits(struct node_rate *rate, const struct access_table *table)
@@ -36,14 +45,14 @@ struct rate_limit node_rate_limit(struct node *node, const char *principal)
 {
 	const struct access_table *table = &node_map_in_force(node)->access;
 
-	return has_limits(&node->rate, table) ? limit_of(table, principal) : (struct rate_limit){ 0 };
+	return has_limits(rate_state(node), table) ? limit_of(table, principal) : (struct rate_limit){ 0 };
 }
 
 bool node_rate_is_unlimited(const struct node *node, const char *principal)
 {
 	const struct access_table *table = &node_map_in_force(node)->access;
 
-	return (node->rate.scanned_epoch == table->changed_epoch && !node->rate.has_limits) ||
+	return (rate_state(node)->scanned_epoch == table->changed_epoch && !rate_state(node)->has_limits) ||
 	       limit_of(table, principal).rate == 0;
 }
 
@@ -68,9 +77,9 @@ static uint64_t take_tokens(
 uint64_t node_rate_admit(
 	struct node *node, const struct rate_request *request, struct rate_limit limit, uint64_t now_ns)
 {
-	const uint64_t wait_ns = take_tokens(&node->rate, request, limit, now_ns);
+	const uint64_t wait_ns = take_tokens(rate_state(node), request, limit, now_ns);
 
-	node->rate.refused[request->port] += wait_ns != 0;
+	rate_state(node)->refused[request->port] += wait_ns != 0;
 	return wait_ns;
 }
 
@@ -96,7 +105,7 @@ bool node_rate_refuses(struct node *node, uint64_t connection, const char *princ
 	if (limit.rate == 0)
 		return false;
 	const struct rate_request request = { principal, RATE_PORT_NATIVE, cost_of(&message->ask), false };
-	const uint64_t wait_ns = node_rate_admit(node, &request, limit, node->time.now_ns);
+	const uint64_t wait_ns = node_rate_admit(node, &request, limit, node_now_ns(node));
 	if (wait_ns == 0)
 		return false;
 	text_init(&text, why, sizeof(why));
@@ -105,17 +114,22 @@ bool node_rate_refuses(struct node *node, uint64_t connection, const char *princ
 	return true;
 }
 
-void node_rate_metrics(const struct node *node, struct metrics *metrics)
+static void node_rate_metrics(const struct node *node, struct metrics *metrics)
 {
 	static const char *const ports[RATE_PORTS] = { "native", "redis", "http" };
 
 	metrics_family(metrics, METRIC_RATE_LIMITED);
 	for (unsigned i = 0; i < RATE_PORTS; i++)
-		metrics_add(metrics, (double)node->rate.refused[i], "port", ports[i], NULL);
+		metrics_add(metrics, (double)rate_state(node)->refused[i], "port", ports[i], NULL);
 }
 
-void node_rate_free(struct node *node)
+static void node_rate_free(struct node *node)
 {
-	free(node->rate.limiter);
-	node->rate.limiter = NULL;
+	free(rate_state(node)->limiter);
 }
+
+const struct service rate_service = {
+	.state_size = sizeof(struct node_rate),
+	.close = node_rate_free,
+	.metrics = node_rate_metrics,
+};

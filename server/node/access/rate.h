@@ -9,13 +9,6 @@
 
 struct metrics;
 
-struct node_rate {
-	struct rate_limiter *limiter; /* NULL until a principal with a limit makes a request. */
-	uint64_t refused[RATE_PORTS];
-	uint64_t scanned_epoch; /* The table's changed_epoch that `has_limits` describes. */
-	bool has_limits;
-};
-
 /* The principal's own limit, else that of client:NAME, else the table's default. */
 struct rate_limit node_rate_limit(struct node *node, const char *principal);
 bool node_rate_is_unlimited(const struct node *node, const char *principal);
@@ -24,7 +17,5 @@ uint64_t node_rate_admit(
 	struct node *node, const struct rate_request *request, struct rate_limit limit, uint64_t now_ns);
 /* Charges a REQUEST on the native port. True: it has been answered with BUSY. */
 bool node_rate_refuses(struct node *node, uint64_t connection, const char *principal, const struct message *message);
-void node_rate_metrics(const struct node *node, struct metrics *metrics);
-void node_rate_free(struct node *node);
 
 #endif

@@ -3,7 +3,8 @@
 #include "policy/access/admin_rules.h"
 #include "server/metrics/metrics.h"
 #include "server/node/access/gate.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/verbs.h"
 
 static void encode_table(const struct node *node, struct packer *packer)
@@ -13,7 +14,7 @@ static void encode_table(const struct node *node, struct packer *packer)
 
 static void encode_refusals(const struct node *node, struct packer *packer)
 {
-	access_refusals_encode(&node->access.refusals, packer);
+	access_refusals_encode(&access_state(node)->refusals, packer);
 }
 
 static void answer(
@@ -34,8 +35,7 @@ static void answer(
 	gateway_reply_begin(node, &reply, request, STATUS_OK);
 	reply.reply.detail = buffer_bytes(body);
 	reply.reply.version = node_map_in_force(node)->access.changed_epoch;
-	node->replies++;
-	node->io.reply(node->io.arg, connection, &reply);
+	node_reply(node, connection, &reply);
 	buffer_unref(body);
 }
 
@@ -63,7 +63,7 @@ void node_access_metrics(const struct node *node, struct metrics *metrics)
 	for (unsigned enabled = 0; enabled < 2; enabled++) {
 		metrics_family(metrics, families[enabled]);
 		for (unsigned i = 0; i < ACCESS_COUNTERS; i++)
-			metrics_add(metrics, (double)node->access.refused[enabled][i], "missing",
+			metrics_add(metrics, (double)access_state(node)->refused[enabled][i], "missing",
 				i < ACCESS_FLAG_COUNT ? access_right_names[i] : "role", NULL);
 	}
 }

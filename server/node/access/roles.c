@@ -2,7 +2,7 @@
 #include "policy/access/admin_rules.h"
 #include "policy/consent/operator.h"
 #include "server/node/access/gate.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/verbs.h"
 
 /* The roles that the caller has once access control is enabled. */
@@ -31,7 +31,7 @@ bool node_access_may_inspect(const struct node *node, const struct peer_identity
 {
 	const uint8_t roles = node_access_roles(node, who);
 
-	return roles == ACCESS_ROLE_OPERATOR ? place_within(&node->options.place, who->place.text) : roles != 0;
+	return roles == ACCESS_ROLE_OPERATOR ? place_within(&node_options(node)->place, who->place.text) : roles != 0;
 }
 
 static bool rule_admits(const struct node *node, const struct peer_identity *who, uint8_t callers)
@@ -89,7 +89,7 @@ struct map_feed *node_access_feed(struct node *node, const struct peer_identity 
 {
 	if (node_map_in_force(node)->access.changed_epoch == 0 || who->role == PEER_NODE ||
 		(node_access_roles(node, who) & ACCESS_ROLE_ADMIN) != 0)
-		return &node->map_feed;
-	node->access.public_feed.withholds_access = true;
-	return &node->access.public_feed;
+		return map_feed_state(node);
+	access_state(node)->public_feed.withholds_access = true;
+	return &access_state(node)->public_feed;
 }

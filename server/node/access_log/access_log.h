@@ -15,12 +15,6 @@ struct pending;
 
 extern const char access_log_busy[]; /* The detail of its BUSY answers. */
 
-enum status access_log_open(struct node *node, const char **why) MUST;
-void access_log_close(struct node *node); /* Writes what is buffered. */
-void access_log_run(struct node *node);	  /* At the end of each event-loop iteration. */
-uint64_t access_log_deadline(const struct node *node);
-void access_log_metrics(const struct node *node, struct metrics *metrics);
-
 /* False if the policy's requests are recorded, or if the logs have not caught up with the map. */
 bool access_log_is_off(const struct node *node, uint64_t policy);
 

@@ -7,6 +7,8 @@
 #include "base/log.h"
 #include "policy/access_log/verify.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/control/outside.h"
+#include "server/node/placement/mover.h"
 #include "server/node/verbs.h"
 
 enum { CHECKPOINT_PERIOD_S = 5, CHECKPOINT_LOG_MIB = 4 };
@@ -18,27 +20,27 @@ static bool is_kept(const struct log_anchoring *anchoring)
 
 static void take_head(struct node *node, const struct ledger_head *head)
 {
-	struct log_anchoring *anchoring = &node->access_logs->anchoring;
+	struct log_anchoring *anchoring = &access_logs_state(node)->anchoring;
 
 	if (anchoring->stage == ANCHOR_CHECK)
 		return;
 	anchoring->kept = (struct log_anchor){ CHECKPOINT_LOG, head->at, head->time_us };
 	if (anchoring->stage == ANCHOR_ASK) {
 		anchoring->stage = ANCHOR_CHECK;
-		logs_wake(node, node->time.now_ns);
+		logs_wake(node, node_now_ns(node));
 	}
 }
 
 void anchor_asked(struct node *node, uint64_t from, struct bytes question)
 {
-	const struct map_node *asker = map_node_find(node->map, from);
+	const struct map_node *asker = map_node_find(node_meta_map(node), from);
 	uint8_t body[LEDGER_HEAD_TEXT_MAX + LEDGER_SIGNATURE_MAX];
 	struct packer packer;
 
 	(void)question;
-	if (asker == NULL || node->meta == NULL || !driver_leads(node->meta->driver))
+	if (asker == NULL || node_meta(node) == NULL || !driver_leads(node_meta(node)->driver))
 		return;
-	if (from == node->identity.node) {
+	if (from == node_self(node)) {
 		take_head(node, &asker->access_log);
 		return;
 	}
@@ -60,18 +62,18 @@ void anchor_told(struct node *node, uint64_t from, struct bytes body)
 
 static void send_head(struct node *node)
 {
-	const struct log_anchor *wanted = &node->access_logs->anchoring.wanted;
+	const struct log_anchor *wanted = &access_logs_state(node)->anchoring.wanted;
 	struct change change = { .kind = CHANGE_LEDGER_HEAD, .state = HEAD_OF_ACCESS_LOG };
 	struct ledger_head *head = &change.node.ledger;
 	uint8_t digest[SHA256_SIZE];
 	size_t size = 0;
 
-	change.node.id = node->identity.node;
+	change.node.id = node_self(node);
 	head->at = wanted->at;
 	head->time_us = wanted->time_us;
-	const struct bytes text =
-		log_head_text(node->identity.cluster, node->identity.node, node->identity.incarnation, head, digest);
-	if (!node->io.sign(node->io.arg, text, head->signature, sizeof(head->signature), &size)) {
+	const struct bytes text = log_head_text(
+		node_identity(node)->cluster, node_self(node), node_identity(node)->incarnation, head, digest);
+	if (!node_io(node)->sign(node_io(node)->arg, text, head->signature, sizeof(head->signature), &size)) {
 		log_error("cannot sign the access log's head", LOG_S("cure", "check node.key"));
 		return;
 	}
@@ -81,14 +83,14 @@ static void send_head(struct node *node)
 
 void anchor_tick(struct node *node)
 {
-	struct log_anchoring *anchoring = &node->access_logs->anchoring;
+	struct log_anchoring *anchoring = &access_logs_state(node)->anchoring;
 	const uint64_t leader = outside_meta_leader(node);
 
-	if (node->io.sign == NULL || leader == 0 || node->time.now_ns < anchoring->ask_ns ||
+	if (node_io(node)->sign == NULL || leader == 0 || node_now_ns(node) < anchoring->ask_ns ||
 		(anchoring->stage != ANCHOR_ASK && is_kept(anchoring)))
 		return;
-	anchoring->ask_ns = node->time.now_ns + SECOND_NS;
-	if (leader == node->identity.node)
+	anchoring->ask_ns = node_now_ns(node) + SECOND_NS;
+	if (leader == node_self(node))
 		anchor_asked(node, leader, bytes_of(NULL, 0));
 	else
 		verb_send(node, leader, VERB_ASK_HEAD, bytes_of(NULL, 0));
@@ -99,7 +101,7 @@ void anchor_tick(struct node *node)
 /* At most one checkpoint of a process is ahead of meta, so trimming never removes the one that meta has. */
 bool anchor_plan(const struct node *node, struct anchor_work *work)
 {
-	const struct access_logs *logs = node->access_logs;
+	const struct access_logs *logs = access_logs_state(node);
 	const struct log_anchoring *anchoring = &logs->anchoring;
 	bool any_stored = false;
 
@@ -107,8 +109,8 @@ bool anchor_plan(const struct node *node, struct anchor_work *work)
 		any_stored |= logs->logs[i]->stored.state != 0;
 	*work = (struct anchor_work){ .state = *anchoring, .check = anchoring->stage == ANCHOR_CHECK };
 	work->checkpoint = anchoring->stage == ANCHOR_CHECKED && anchoring->stale && any_stored && is_kept(anchoring) &&
-			   node->time.now_ns >= anchoring->checkpoint_ns;
-	work->header = (struct log_header){ .time_us = node->time.wall_us,
+			   node_now_ns(node) >= anchoring->checkpoint_ns;
+	work->header = (struct log_header){ .time_us = node_time(node).wall_us,
 		.keep_s = ACCESS_LOG_KEEP_S_MAX,
 		.size_mib = CHECKPOINT_LOG_MIB,
 		.state = LOG_CLOSED };
@@ -222,14 +224,14 @@ void anchor_run(struct anchor_work *work, const struct log_store *const *stores,
 
 void anchor_finish(struct node *node, const struct anchor_work *work)
 {
-	struct log_anchoring *anchoring = &node->access_logs->anchoring;
+	struct log_anchoring *anchoring = &access_logs_state(node)->anchoring;
 
 	if (work->checkpoint)
-		anchoring->checkpoint_ns = node->time.now_ns + (uint64_t)CHECKPOINT_PERIOD_S * SECOND_NS;
+		anchoring->checkpoint_ns = node_now_ns(node) + (uint64_t)CHECKPOINT_PERIOD_S * SECOND_NS;
 	if (work->status == STATUS_CORRUPT) {
 		log_error("the access logs differ from their signed head in meta",
 			LOG_S("cure", "run `domctl audit access`, and find out who changed the data directory"));
-		anchoring->altered_us = node->time.wall_us;
+		anchoring->altered_us = node_time(node).wall_us;
 		anchoring->stage = ANCHOR_CHECKED;
 	} else if (work->status != STATUS_OK) {
 		log_error("cannot anchor the access logs", LOG_S("status", status_name(work->status)));
@@ -242,6 +244,6 @@ void anchor_finish(struct node *node, const struct anchor_work *work)
 		anchoring->wanted = (struct log_anchor){ CHECKPOINT_LOG, last->after, last->header.time_us };
 		anchoring->stale = false;
 		anchoring->ask_ns = 0;
-		logs_wake(node, node->time.now_ns);
+		logs_wake(node, node_now_ns(node));
 	}
 }

@@ -5,18 +5,18 @@
 
 uint32_t access_log_count(const struct node *node)
 {
-	return node->access_logs != NULL ? node->access_logs->count : 0;
+	return access_logs_state(node) != NULL ? access_logs_state(node)->count : 0;
 }
 
 bool access_log_extent(const struct node *node, uint32_t position, struct log_extent *extent)
 {
 	assert(position < access_log_count(node));
-	const struct policy_log *log = node->access_logs->logs[position];
+	const struct policy_log *log = access_logs_state(node)->logs[position];
 
 	*extent = (struct log_extent){ .policy = log->policy,
 		.base = log->stored.base,
 		.last = log->stored.before.sequence + 1,
-		.through_us = node->time.wall_us,
+		.through_us = node_time(node).wall_us,
 		.keep_s = log->keep_s };
 	if (log->chunk_count > 0) {
 		/* A buffered gap starts at the last block, whose time stays ahead after the clock was set back. */
@@ -34,6 +34,6 @@ bool access_log_checked(const struct node *node, uint64_t *altered_us)
 	*altered_us = 0;
 	if (access_log_count(node) == 0)
 		return true;
-	*altered_us = node->access_logs->anchoring.altered_us;
-	return node->access_logs->anchoring.stage == ANCHOR_CHECKED;
+	*altered_us = access_logs_state(node)->anchoring.altered_us;
+	return access_logs_state(node)->anchoring.stage == ANCHOR_CHECKED;
 }

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/compliance/residency.h"
 #include "server/node/verbs.h"
 
 enum { RESEND_NS = 2 * SECOND_NS };
@@ -18,7 +19,7 @@ static uint64_t choose_target(const struct node *node, struct policy_log *log)
 	for (uint32_t i = 0; i < map->node_count && policy != NULL; i++, log->forwarding.target++) {
 		const struct map_node *peer = &map->nodes[log->forwarding.target % map->node_count];
 
-		if (peer->id != node->identity.node && residency_allows_peer(map, log->policy, peer->id))
+		if (peer->id != node_self(node) && residency_allows_peer(map, log->policy, peer->id))
 			return peer->id;
 	}
 	return 0;
@@ -33,24 +34,24 @@ static void discard(struct node *node, struct policy_log *log)
 	while (log->chunk_count > 0)
 		policy_log_release_chunk(log);
 	log->dropped_from_ms = log->dropped_ms = 0;
-	log->forwarding = (struct log_forwarding){ .abandoned = true, .evict_at_us = node->time.wall_us };
+	log->forwarding = (struct log_forwarding){ .abandoned = true, .evict_at_us = node_time(node).wall_us };
 }
 
 void forward_tick(struct node *node, struct policy_log *log)
 {
-	static uint8_t body[2 * sizeof(uint64_t) + CHUNK_SIZE];
+	uint8_t body[2 * sizeof(uint64_t) + CHUNK_SIZE];
 	struct log_forwarding *forwarding = &log->forwarding;
 	struct packer packer;
 
 	if (forwarding->abandoned)
 		discard(node, log);
-	if (log->chunk_count == 0 || (forwarding->number != 0 && node->time.now_ns - forwarding->sent_ns < RESEND_NS))
+	if (log->chunk_count == 0 || (forwarding->number != 0 && node_now_ns(node) - forwarding->sent_ns < RESEND_NS))
 		return;
 	if (forwarding->number != 0)
 		forwarding->target++;
 	else
-		forwarding->number = ++node->access_logs->message_number;
-	forwarding->sent_ns = node->time.now_ns;
+		forwarding->number = ++access_logs_state(node)->message_number;
+	forwarding->sent_ns = node_now_ns(node);
 	const uint64_t target = choose_target(node, log);
 	if (target == 0)
 		return;
@@ -101,7 +102,7 @@ void forward_copy(struct node *node, struct policy_log *log, const struct log_se
 	forwarding->copied = segment->next == 0;
 	if (forwarding->copied && forwarding->copied_to.time_us < log->stored.time_us)
 		policy_log_append_gap(node, log, GAP_TRIMMED, forwarding->copied_to.time_us, log->stored.time_us);
-	logs_wake(node, node->time.now_ns);
+	logs_wake(node, node_now_ns(node));
 }
 
 static void acknowledge(struct node *node, const struct policy_log *log, uint64_t sender, uint64_t number)
@@ -139,7 +140,7 @@ void forward_received(struct node *node, uint64_t from, struct bytes body)
 	last->sealed = true;
 	last->sender = from;
 	last->number = number;
-	logs_wake(node, node->time.now_ns);
+	logs_wake(node, node_now_ns(node));
 }
 
 void forward_acknowledge(struct node *node, const struct policy_log *log, const struct log_chunk *chunk)
@@ -154,11 +155,11 @@ void forward_acknowledged(struct node *node, uint64_t from, struct bytes body)
 
 	(void)from;
 	unpack_init(&unpacker, body);
-	struct policy_log *log = logs_find(node->access_logs, unpack_u64(&unpacker));
+	struct policy_log *log = logs_find(access_logs_state(node), unpack_u64(&unpacker));
 	const uint64_t number = unpack_u64(&unpacker);
 	if (!unpack_end(&unpacker) || log == NULL || number == 0 || number != log->forwarding.number)
 		return;
 	log->forwarding.number = 0;
 	policy_log_release_chunk(log);
-	logs_wake(node, node->time.now_ns);
+	logs_wake(node, node_now_ns(node));
 }

@@ -4,7 +4,7 @@
 #define DOMICILE_SERVER_NODE_ACCESS_LOG_INTERNAL_H
 
 #include "policy/access_log/record.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/verbs.h"
 #include "storage/log_store.h"
 

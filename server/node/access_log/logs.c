@@ -5,6 +5,7 @@
 #include "base/array.h"
 #include "server/metrics/metrics.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/compliance/residency.h"
 
 static uint32_t position_of(const struct access_logs *logs, uint64_t policy)
 {
@@ -30,11 +31,11 @@ struct policy_log *logs_find(const struct access_logs *logs, uint64_t policy)
 
 static struct policy_log *add_log(struct node *node, uint64_t policy)
 {
-	struct access_logs *logs = node->access_logs;
+	struct access_logs *logs = access_logs_state(node);
 	struct policy_log *log = calloc(1, sizeof(*log));
 
 	if (log == NULL || !ARRAY_MAKE_ROOM(logs->logs, logs->count) ||
-		(log->store = log_store_new(node->data, policy)) == NULL) {
+		(log->store = log_store_new(node_data_path(node), policy)) == NULL) {
 		free(log);
 		return NULL;
 	}
@@ -52,10 +53,10 @@ static struct policy_log *add_log(struct node *node, uint64_t policy)
 
 void logs_wake(struct node *node, uint64_t at_ns)
 {
-	if (at_ns >= node->access_logs->wake_ns)
+	if (at_ns >= access_logs_state(node)->wake_ns)
 		return;
-	node->access_logs->wake_ns = at_ns;
-	node->io.flush_wanted(node->io.arg); /* Makes the event loop read the deadline again. */
+	access_logs_state(node)->wake_ns = at_ns;
+	node_flush_wanted(node); /* Makes the event loop read the deadline again. */
 }
 
 /* Half of erase_within after the policy changed. A node that learns of the change later still gets a short time. */
@@ -63,7 +64,7 @@ static uint64_t eviction_us(const struct node *node, const struct policy *policy
 {
 	enum { GRACE_US_MAX = 60 * 1000 * 1000 };
 	const uint64_t half_us = (uint64_t)policy->erase_within_s * 1000000 / 2;
-	const uint64_t earliest_us = node->time.wall_us + (half_us < GRACE_US_MAX ? half_us : GRACE_US_MAX);
+	const uint64_t earliest_us = node_time(node).wall_us + (half_us < GRACE_US_MAX ? half_us : GRACE_US_MAX);
 
 	return policy->changed_us + half_us > earliest_us ? policy->changed_us + half_us : earliest_us;
 }
@@ -81,7 +82,7 @@ static void follow_policy(
 	}
 	if (policy == NULL && before == LOG_AWAY) {
 		log->forwarding.abandoned = true;
-		logs_wake(node, node->time.now_ns);
+		logs_wake(node, node_now_ns(node));
 		return;
 	}
 	log->state = log->enabled ? LOG_OPEN : LOG_OFF;
@@ -90,12 +91,12 @@ static void follow_policy(
 	if (log->state != before) {
 		log->forwarding = (struct log_forwarding){ .evict_at_us = UINT64_MAX };
 		log->ready = false;
-		logs_wake(node, node->time.now_ns);
+		logs_wake(node, node_now_ns(node));
 	}
 	if (log->state == LOG_AWAY && eviction_us(node, policy) < log->forwarding.evict_at_us)
 		log->forwarding.evict_at_us = eviction_us(node, policy);
 	if (log->state == LOG_OPEN && before == LOG_OFF && log->stored.state != 0)
-		policy_log_append_gap(node, log, GAP_OFF, log->stored.time_us, node->time.wall_us);
+		policy_log_append_gap(node, log, GAP_OFF, log->stored.time_us, node_time(node).wall_us);
 }
 
 static void mark_subjects(const struct access_logs *logs, const struct map_binding *binding)
@@ -112,13 +113,13 @@ static void mark_subjects(const struct access_logs *logs, const struct map_bindi
 bool logs_follow_map(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct access_logs *logs = node->access_logs;
+	struct access_logs *logs = access_logs_state(node);
 
 	if (map->epoch == logs->map_epoch)
 		return true;
 	struct site site; /* node->site follows the map only at the end of the iteration. */
-	if (!map_site(map, &node->options.place, &site))
-		site = (struct site){ .place = node->options.place };
+	if (!map_site(map, &node_options(node)->place, &site))
+		site = (struct site){ .place = node_options(node)->place };
 	for (uint32_t i = 0; i < map->policy_count; i++) {
 		const struct policy *policy = &map->policies[i];
 
@@ -143,7 +144,7 @@ struct policy_log *logs_for_forwarded(struct node *node, uint64_t policy)
 {
 	if (!logs_follow_map(node) || !residency_hold(node, policy, false))
 		return NULL;
-	struct policy_log *log = logs_find(node->access_logs, policy);
+	struct policy_log *log = logs_find(access_logs_state(node), policy);
 	if (log == NULL)
 		log = add_log(node, policy);
 	return log != NULL && log->state != LOG_AWAY ? log : NULL;
@@ -165,7 +166,7 @@ void policy_log_drop(struct node *node, struct policy_log *log, uint64_t time_ms
 		log->dropped_from_ms = time_ms;
 	if (time_ms > log->dropped_ms)
 		log->dropped_ms = time_ms;
-	node->access_logs->dropped++;
+	access_logs_state(node)->dropped++;
 }
 
 void policy_log_append(struct node *node, struct policy_log *log, const struct log_record *record)
@@ -184,14 +185,14 @@ void policy_log_append(struct node *node, struct policy_log *log, const struct l
 		return;
 	}
 	chunk->sealed = false;
-	chunk->begun_us = node->time.wall_us;
+	chunk->begun_us = node_time(node).wall_us;
 	chunk->sender = chunk->number = 0;
 	log_encoder_init(&chunk->encoder, chunk->data, sizeof(chunk->data));
 	const bool added = log_encoder_add(&chunk->encoder, record);
 	assert(added);
 	list_push_back(&log->chunks, &chunk->link);
 	log->chunk_count++;
-	logs_wake(node, node->time.now_ns + (log->chunk_count == FLUSH_CHUNKS ? 0 : FLUSH_NS));
+	logs_wake(node, node_now_ns(node) + (log->chunk_count == FLUSH_CHUNKS ? 0 : FLUSH_NS));
 }
 
 void policy_log_append_gap(
@@ -212,7 +213,7 @@ static void append_overflow_gap(struct node *node, struct policy_log *log)
 	if (log->dropped_ms == 0 || policy_log_is_full(log))
 		return;
 	log->dropped_from_ms = log->dropped_ms = 0;
-	log->overflow_gap_ns = node->time.now_ns + (uint64_t)INTERVAL_S * SECOND_NS;
+	log->overflow_gap_ns = node_now_ns(node) + (uint64_t)INTERVAL_S * SECOND_NS;
 	policy_log_append_gap(node, log, GAP_OVERFLOW, from_us, until_us);
 }
 
@@ -233,7 +234,7 @@ static bool open_log(void *arg, uint64_t policy)
 	struct node *node = opening->node;
 
 	if (policy == CHECKPOINT_LOG) {
-		opening->status = log_store_open(node->access_logs->anchoring.store);
+		opening->status = log_store_open(access_logs_state(node)->anchoring.store);
 		return opening->status == STATUS_OK;
 	}
 	struct policy_log *log = add_log(node, policy);
@@ -251,38 +252,33 @@ static bool open_log(void *arg, uint64_t policy)
 	log->forwarding.evict_at_us = UINT64_MAX;
 	/* A buffer spans at most a flush, but the time of the crash is not known. */
 	if (log->stored.state == LOG_OPEN)
-		policy_log_append_gap(node, log, GAP_CRASH, log->stored.time_us, node->time.wall_us);
+		policy_log_append_gap(node, log, GAP_CRASH, log->stored.time_us, node_time(node).wall_us);
 	return true;
 }
 
-enum status access_log_open(struct node *node, const char **why)
+static enum status access_log_open(struct node *node, const char **why)
 {
 	struct opening opening = { node, STATUS_OK };
-	struct access_logs *logs = calloc(1, sizeof(*logs));
+	struct access_logs *logs = access_logs_state(node);
 
 	*why = "out of memory";
-	node->access_logs = logs;
-	if (logs == NULL)
-		return STATUS_NO_MEMORY;
 	list_init(&logs->fetches);
-	logs->message_number = node->boot >> 1;
+	logs->message_number = node_boot(node) >> 1;
 	logs->anchoring.stale = true;
-	logs->anchoring.store = log_store_new(node->data, CHECKPOINT_LOG);
+	logs->anchoring.store = log_store_new(node_data_path(node), CHECKPOINT_LOG);
 	logs->current = request_scratch_new();
 	if (logs->anchoring.store == NULL || logs->current == NULL)
 		return STATUS_NO_MEMORY;
 	*why = "the access logs could not be opened; check the permissions of access/ in the data directory";
-	const enum status status = log_store_list(node->data, open_log, &opening);
-	logs->wake_ns = logs->count > 0 ? node->time.now_ns : UINT64_MAX;
+	const enum status status = log_store_list(node_data_path(node), open_log, &opening);
+	logs->wake_ns = logs->count > 0 ? node_now_ns(node) : UINT64_MAX;
 	return status == STATUS_OK ? opening.status : status;
 }
 
-void access_log_close(struct node *node)
+static void access_log_close(struct node *node)
 {
-	struct access_logs *logs = node->access_logs;
+	struct access_logs *logs = access_logs_state(node);
 
-	if (logs == NULL)
-		return;
 	logs->wake_ns = 0; /* Keeps logs_wake() from calling the event loop, which has stopped. */
 	for (uint32_t i = 0; i < logs->count; i++)
 		append_overflow_gap(node, logs->logs[i]);
@@ -298,21 +294,19 @@ void access_log_close(struct node *node)
 	log_store_free(logs->anchoring.store);
 	free(logs->current);
 	free(logs->logs);
-	free(logs);
-	node->access_logs = NULL;
 }
 
-void access_log_run(struct node *node)
+static void access_log_run(struct node *node)
 {
-	struct access_logs *logs = node->access_logs;
+	struct access_logs *logs = access_logs_state(node);
 
-	if (!logs_follow_map(node) || logs->busy || logs->wake_ns > node->time.now_ns)
+	if (!logs_follow_map(node) || logs->busy || logs->wake_ns > node_now_ns(node))
 		return;
-	logs->wake_ns = logs->count > 0 ? node->time.now_ns + SECOND_NS : UINT64_MAX;
+	logs->wake_ns = logs->count > 0 ? node_now_ns(node) + SECOND_NS : UINT64_MAX;
 	for (uint32_t i = 0; i < logs->count; i++) {
 		struct policy_log *log = logs->logs[i];
 
-		if (node->time.now_ns >= log->overflow_gap_ns)
+		if (node_now_ns(node) >= log->overflow_gap_ns)
 			append_overflow_gap(node, log);
 		if (log->state == LOG_AWAY)
 			forward_tick(node, log);
@@ -321,15 +315,15 @@ void access_log_run(struct node *node)
 	writer_start(node);
 }
 
-uint64_t access_log_deadline(const struct node *node)
+static uint64_t access_log_deadline(const struct node *node)
 {
-	return node->access_logs->busy ? UINT64_MAX : node->access_logs->wake_ns;
+	return access_logs_state(node)->busy ? UINT64_MAX : access_logs_state(node)->wake_ns;
 }
 
-void access_log_metrics(const struct node *node, struct metrics *metrics)
+static void access_log_metrics(const struct node *node, struct metrics *metrics)
 {
 	static const struct access_logs none;
-	const struct access_logs *logs = node->access_logs != NULL ? node->access_logs : &none;
+	const struct access_logs *logs = access_logs_state(node) != NULL ? access_logs_state(node) : &none;
 	uint64_t size = 0;
 
 	for (uint32_t i = 0; i < logs->count; i++)
@@ -343,3 +337,13 @@ void access_log_metrics(const struct node *node, struct metrics *metrics)
 	metrics_family(metrics, METRIC_ACCESS_LOG_SIZE);
 	metrics_add(metrics, (double)size, NULL);
 }
+
+const struct service access_logs_service = {
+	.stage = SERVICE_ENGINES_OPEN,
+	.state_size = sizeof(struct access_logs),
+	.open = access_log_open,
+	.close = access_log_close,
+	.run = access_log_run,
+	.deadline = access_log_deadline,
+	.metrics = access_log_metrics,
+};

@@ -11,10 +11,10 @@ static bool has_budget(const struct node *node, struct policy_log *log)
 {
 	struct refusal_budget *budget = &log->refusals;
 	const double size = (double)((uint64_t)log->size_mib << 20) / BUDGET_DIVISOR;
-	const double refill = size * ((double)(node->time.now_ns - budget->updated_ns) / SECOND_NS) / log->keep_s;
+	const double refill = size * ((double)(node_now_ns(node) - budget->updated_ns) / SECOND_NS) / log->keep_s;
 
 	budget->spent = budget->spent > refill ? budget->spent - refill : 0;
-	budget->updated_ns = node->time.now_ns;
+	budget->updated_ns = node_now_ns(node);
 	return budget->spent < size;
 }
 

@@ -3,7 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "policy/subject.h"
+#include "server/node/access/gate.h"
+#include "server/node/access_log/access_log.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/gateway/gateway.h"
 #include "wire/large.h"
 
 enum { REQUEST_KEYS_MAX = 2 * TXN_KEYS_MAX, PREFIX_POLICIES_MAX = MAP_POLICIES_MAX };
@@ -27,11 +31,11 @@ struct request_scratch *request_scratch_new(void)
 static bool find_log(struct node *node, uint64_t policy, struct policy_log **log)
 {
 	*log = NULL;
-	if (node->access_logs == NULL)
+	if (access_logs_state(node) == NULL)
 		return true;
 	if (!logs_follow_map(node))
 		return false;
-	struct policy_log *found = logs_find(node->access_logs, policy);
+	struct policy_log *found = logs_find(access_logs_state(node), policy);
 	if (found != NULL && found->enabled)
 		*log = found;
 	return true;
@@ -39,10 +43,10 @@ static bool find_log(struct node *node, uint64_t policy, struct policy_log **log
 
 bool access_log_is_off(const struct node *node, uint64_t policy)
 {
-	if (node->access_logs == NULL)
+	if (access_logs_state(node) == NULL)
 		return true;
-	const struct policy_log *log = logs_find(node->access_logs, policy);
-	return node->access_logs->map_epoch == node_map_in_force(node)->epoch && (log == NULL || !log->enabled);
+	const struct policy_log *log = logs_find(access_logs_state(node), policy);
+	return access_logs_state(node)->map_epoch == node_map_in_force(node)->epoch && (log == NULL || !log->enabled);
 }
 
 static bool takes_records(const struct policy_log *log)
@@ -166,7 +170,7 @@ static void record_key(struct node *node, const struct logged_request *request, 
 		policy_log_append(node, request->log, &record);
 	else if (!refusal_append(node, request->log, &record))
 		return;
-	node->access_logs->records++;
+	access_logs_state(node)->records++;
 }
 
 static void record_request(struct node *node, const struct logged_request *request, enum status status)
@@ -174,7 +178,7 @@ static void record_request(struct node *node, const struct logged_request *reque
 	const uint8_t outcome = outcome_of(request, status);
 
 	for (uint32_t i = 0; i < request->count && outcome != 0; i++)
-		record_key(node, request, request->keys[i], outcome, node->time.wall_us);
+		record_key(node, request, request->keys[i], outcome, node_time(node).wall_us);
 }
 
 bool access_log_begin(
@@ -188,16 +192,16 @@ bool access_log_begin(
 		return true;
 	if (!find_log(node, ask->policy, &log) ||
 		(log != NULL && !takes_records(log) && node_hosted(node, ask->shard) != NULL)) {
-		node->access_logs->deferred++;
+		access_logs_state(node)->deferred++;
 		gateway_reply(node, connection, message->request, STATUS_BUSY, access_log_busy);
 		return false;
 	}
 	if (log == NULL)
 		return true;
-	struct request_scratch *current = node->access_logs->current;
+	struct request_scratch *current = access_logs_state(node)->current;
 	node_access_identify(node, who, ask);
 	current->request = (struct logged_request){
-		.log = log, .actor = describe_actor(who, &node->access.actor), .keys = current->keys
+		.log = log, .actor = describe_actor(who, &access_state(node)->actor), .keys = current->keys
 	};
 	current->number = message->request;
 	current->status = STATUS_BUSY;
@@ -207,7 +211,7 @@ bool access_log_begin(
 
 void access_log_replied(const struct node *node, uint64_t request, enum status status)
 {
-	struct request_scratch *current = node->access_logs != NULL ? node->access_logs->current : NULL;
+	struct request_scratch *current = access_logs_state(node) != NULL ? access_logs_state(node)->current : NULL;
 
 	if (current != NULL && current->number == request)
 		current->status = status;
@@ -215,7 +219,7 @@ void access_log_replied(const struct node *node, uint64_t request, enum status s
 
 void access_log_end(struct node *node)
 {
-	struct request_scratch *current = node->access_logs != NULL ? node->access_logs->current : NULL;
+	struct request_scratch *current = access_logs_state(node) != NULL ? access_logs_state(node)->current : NULL;
 
 	if (current == NULL || current->request.log == NULL)
 		return;
@@ -233,7 +237,8 @@ static struct bytes copy_text(uint8_t **to, struct bytes text)
 
 void access_log_deferred(struct node *node, struct pending *pending)
 {
-	struct logged_request *request = node->access_logs != NULL ? &node->access_logs->current->request : NULL;
+	struct logged_request *request =
+		access_logs_state(node) != NULL ? &access_logs_state(node)->current->request : NULL;
 
 	if (request == NULL || request->log == NULL || pending->kind > PENDING_CHANGES)
 		return;
@@ -250,7 +255,7 @@ void access_log_deferred(struct node *node, struct pending *pending)
 		copy->actor.place = copy_text(&text, actor->place);
 		copy->actor.address = copy_text(&text, actor->address);
 	} else {
-		policy_log_drop(node, request->log, node->time.wall_us / 1000);
+		policy_log_drop(node, request->log, node_time(node).wall_us / 1000);
 	}
 	pending->logged = copy;
 	request->log = NULL;
@@ -274,20 +279,20 @@ bool access_log_rows(struct node *node, const struct pending *pending, const str
 		return true;
 	/* Without `request`, it arrived before the log was switched on. */
 	if (!find_log(node, pending->policy, &log) || (log != NULL && (request == NULL || !takes_records(log)))) {
-		node->access_logs->deferred++;
+		access_logs_state(node)->deferred++;
 		return false;
 	}
 	for (uint32_t i = 0; i < count && log != NULL; i++)
 		record_key(node, request,
 			describe_key(node_map_in_force(node), log, rows[i].key, request->keys[0].action), OUTCOME_OK,
-			node->time.wall_us);
+			node_time(node).wall_us);
 	return true;
 }
 
 /* The node's own time is that of its last event, which a front end's calls do not advance. */
 static uint64_t wall_us_at(const struct node *node, uint64_t now_ns)
 {
-	return node->time.wall_us + (now_ns - node->time.now_ns) / 1000;
+	return node_time(node).wall_us + (now_ns - node_now_ns(node)) / 1000;
 }
 
 bool access_log_direct(struct node *node, const struct direct_read *read)
@@ -335,16 +340,16 @@ void node_log_refusal(
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	struct logged_request request = { .actor = { .principal = bytes_text(actor->principal),
-						  .place = bytes_text(node->options.place.text),
+						  .place = bytes_text(node_options(node)->place.text),
 						  .address = bytes_text(actor->origin) } };
 	const uint8_t outcome = status == STATUS_RESIDENCY_REFUSED ? OUTCOME_RESIDENCY : OUTCOME_DENIED;
 	uint64_t policies[PREFIX_POLICIES_MAX];
 	struct subject subject;
 	bool anonymous;
 
-	if (node->access_logs == NULL || node->access_logs->count == 0)
+	if (access_logs_state(node) == NULL || access_logs_state(node)->count == 0)
 		return;
-	const uint64_t time_us = wall_us_at(node, node->io.now(node->io.arg));
+	const uint64_t time_us = wall_us_at(node, node_clock_ns(node));
 	if (!prefix || subject_of_prefix(map, key, &subject)) {
 		request.log = log_of_key(node, key, &anonymous);
 		if (request.log == NULL)

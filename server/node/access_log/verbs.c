@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "server/node/access_log/internal.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/verbs.h"
 
 enum { FETCHES_MAX = 8 };
@@ -28,7 +29,7 @@ static void answer(struct node *node, uint64_t connection, uint64_t request, pac
 	pack(node, arg, &packer);
 	gateway_reply_begin(node, &reply, request, STATUS_OK);
 	reply.reply.detail = pack_result(&packer);
-	node->io.reply(node->io.arg, connection, &reply);
+	node_reply(node, connection, &reply);
 	buffer_unref(buffer);
 }
 
@@ -49,7 +50,7 @@ static void pack_heads(const struct node *node, const void *arg, struct packer *
 
 static void pack_policies(const struct node *node, const void *arg, struct packer *packer)
 {
-	const struct access_logs *logs = node->access_logs;
+	const struct access_logs *logs = access_logs_state(node);
 
 	(void)arg;
 	for (uint32_t i = 0; i < logs->count; i++) {
@@ -80,12 +81,12 @@ void verbs_answer_fetch(struct node *node, struct log_fetch *fetch)
 			node, fetch->connection, fetch->request, STATUS_BUSY, "the node cannot read its access log");
 	buffer_unref(fetch->segment.bytes);
 	free(fetch);
-	node->access_logs->fetch_count--;
+	access_logs_state(node)->fetch_count--;
 }
 
 static void queue_fetch(struct node *node, const struct verb_call *call)
 {
-	struct access_logs *logs = node->access_logs;
+	struct access_logs *logs = access_logs_state(node);
 	struct log_fetch wanted = { .connection = call->connection, .request = call->request };
 	struct unpacker unpacker;
 
@@ -113,14 +114,14 @@ static void queue_fetch(struct node *node, const struct verb_call *call)
 	*fetch = wanted;
 	list_push_back(&logs->fetches, &fetch->link);
 	logs->fetch_count++;
-	logs_wake(node, node->time.now_ns);
+	logs_wake(node, node_now_ns(node));
 }
 
 static bool is_open(struct node *node, const struct verb_call *call)
 {
-	if (node->access_logs == NULL)
+	if (access_logs_state(node) == NULL)
 		verb_reply(node, call, STATUS_BUSY, "this node belongs to no cluster yet");
-	return node->access_logs != NULL;
+	return access_logs_state(node) != NULL;
 }
 
 void access_log_heads_requested(struct node *node, const struct verb_call *call)

@@ -43,7 +43,7 @@ static bool plan_departure(const struct node *node, struct log_work *work)
 	if (log->stored_size <= EMPTY_LOG_MAX)
 		return false;
 	work->append.header.handed_over = forwarding->copied && log->chunk_count == 0;
-	work->append.trim_all = work->append.header.handed_over || node->time.wall_us >= forwarding->evict_at_us;
+	work->append.trim_all = work->append.header.handed_over || node_time(node).wall_us >= forwarding->evict_at_us;
 	work->copies = !work->append.trim_all && !forwarding->copied && log->chunk_count == 0;
 	work->copy_from = forwarding->copy_from;
 	return work->append.trim_all;
@@ -53,20 +53,21 @@ static bool needs_block(const struct node *node, const struct policy_log *log, u
 {
 	if (log->chunk_count > 0 || (state == LOG_OPEN && !log->ready))
 		return true;
-	return log->stored.state != 0 && (log->stored.state != state || log->stored.keep_s != log->keep_s ||
-						 log->stored.size_mib != log->size_mib ||
-						 log_store_expiry_us(log->store, log->keep_s) <= node->time.wall_us);
+	return log->stored.state != 0 &&
+	       (log->stored.state != state || log->stored.keep_s != log->keep_s ||
+		       log->stored.size_mib != log->size_mib ||
+		       log_store_expiry_us(log->store, log->keep_s) <= node_time(node).wall_us);
 }
 
 /* Returns whether there is anything to do. */
 static bool plan_log(const struct node *node, struct policy_log *log, uint8_t state, struct log_work *work)
 {
 	static const struct bytes empty_body;
-	const uint64_t epoch = node->access_logs->map_epoch;
+	const uint64_t epoch = access_logs_state(node)->map_epoch;
 
 	*work = (struct log_work){ .log = log };
 	work->append.header = (struct log_header){ /* The node's time is stale after direct reads. */
-		.time_us = node->time.wall_us + (node->io.now(node->io.arg) - node->time.now_ns) / 1000,
+		.time_us = node_time(node).wall_us + (node_clock_ns(node) - node_now_ns(node)) / 1000,
 		.map_epoch = epoch > log->stored.map_epoch ? epoch : log->stored.map_epoch,
 		.keep_s = log->keep_s,
 		.size_mib = log->size_mib,
@@ -134,11 +135,11 @@ static void finish_log(struct node *node, struct log_work *work)
 	log->stored = log_store_last(log->store)->header;
 	log->stored_size = log_store_size(log->store);
 	log->ready = log->state == LOG_OPEN && log->stored.state == LOG_OPEN;
-	node->access_logs->anchoring.stale = true;
+	access_logs_state(node)->anchoring.stale = true;
 	if (work->append.trim_all && !log->stored.handed_over)
 		log_warn("deleted an access log that no permitted node took in time", LOG_U("policy", log->policy));
 	if (log->state == LOG_AWAY)
-		logs_wake(node, node->time.now_ns);
+		logs_wake(node, node_now_ns(node));
 }
 
 static enum status job_run(void *arg)
@@ -169,15 +170,15 @@ static void job_done(void *arg)
 	verbs_answer_fetch(node, LIST_ENTRY(link, struct log_fetch, link));
 	free(job->stores);
 	free(job);
-	node->access_logs->busy = false;
-	node->io.flush_wanted(node->io.arg);
+	access_logs_state(node)->busy = false;
+	node_flush_wanted(node);
 }
 
 static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
 
 void writer_start(struct node *node)
 {
-	struct access_logs *logs = node->access_logs;
+	struct access_logs *logs = access_logs_state(node);
 	struct writer_job *job = calloc(1, sizeof(*job) + logs->count * sizeof(job->work[0]));
 	const struct log_store **stores = calloc(logs->count + 1, sizeof(const struct log_store *));
 	bool needed = job != NULL && stores != NULL;
@@ -207,10 +208,10 @@ void writer_start(struct node *node)
 /* Only the last block may say LOG_CLOSED, so it follows the records in a write of its own. */
 void writer_close(struct node *node)
 {
-	const struct access_logs *logs = node->access_logs;
+	const struct access_logs *logs = access_logs_state(node);
 	struct log_work work;
 
-	for (uint32_t i = 0; i < logs->count && !logs->busy && !node->failed; i++) {
+	for (uint32_t i = 0; i < logs->count && !logs->busy && !node_failed(node); i++) {
 		struct policy_log *log = logs->logs[i];
 
 		if (log->state == LOG_AWAY && log->chunk_count > 0)

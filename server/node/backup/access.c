@@ -5,9 +5,11 @@
 
 #include "base/io_error.h"
 #include "policy/backup_users.h"
+#include "server/node/backup/backup.h"
 #include "server/node/backup/link.h"
 #include "server/node/backup/targets.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/core.h"
 
 #define KEY_WAIT_NS	   ((uint64_t)3 * 1000000000)
 #define KEY_WAIT_FORGET_NS ((uint64_t)120 * 1000000000)
@@ -19,8 +21,8 @@ struct handle {
 
 static struct key_wait *find_wait(struct node *node, uint64_t target, const char *policy)
 {
-	struct key_wait *waits = node->backup->targets->waits, *oldest = waits;
-	uint64_t now_ns = node->time.now_ns;
+	struct key_wait *waits = backup_targets_state(node)->waits, *oldest = waits;
+	uint64_t now_ns = node_now_ns(node);
 
 	for (struct key_wait *wait = waits; wait < waits + KEY_WAITS_MAX; wait++) {
 		if (wait->target == target && strcmp(wait->policy, policy) == 0 &&
@@ -39,7 +41,7 @@ static enum status await_key(
 {
 	struct key_wait *wait = find_wait(node, target->id, policy ? policy : "");
 
-	wait->last_ns = node->time.now_ns;
+	wait->last_ns = node_now_ns(node);
 	key_exchange_ask_soon(node);
 	if (wait->last_ns < wait->first_ns + KEY_WAIT_NS)
 		return backup_fail(error, STATUS_BUSY, "waiting for a key of target %s from other nodes", target->name);
@@ -47,7 +49,7 @@ static enum status await_key(
 		"node %s lacks the key of %s%s%starget %s, and no other node supplied it; run `domctl backup target "
 		"add "
 		"%s` again with the same URL and key file",
-		node->options.place.text, policy ? "policy " : "", policy ? policy : "", policy ? " for " : "",
+		node_options(node)->place.text, policy ? "policy " : "", policy ? policy : "", policy ? " for " : "",
 		target->name, target->name);
 }
 
@@ -83,7 +85,7 @@ static void add_successors(const struct keyring *keyring, const struct backup_ta
 bool backup_access_needed(const struct node *node, const struct backup_target *target)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct map_node *own = map_node_find(map, node->identity.node);
+	const struct map_node *own = map_node_find(map, node_self(node));
 
 	return own != NULL && backup_target_used_by(map, target, own);
 }
@@ -99,12 +101,12 @@ static enum status open_target(struct node *node, const char *target, const char
 	if (!listed)
 		return backup_fail(error, STATUS_NOT_FOUND,
 			"there is no backup target %s; see `domctl backup target list`", target);
-	struct keyring_entry *entry = keyring_find(&node->backup->targets->keyring, listed);
+	struct keyring_entry *entry = keyring_find(&backup_targets_state(node)->keyring, listed);
 
 	if (!entry && !backup_access_needed(node, listed))
 		return backup_fail(error, STATUS_RESIDENCY_REFUSED,
 			"node %s has no credentials for target %s, which holds none of its policies",
-			node->options.place.text, target);
+			node_options(node)->place.text, target);
 	if (!entry || (policy && !keyring_policy_key(&entry->secrets, policy, &key)))
 		return await_key(node, listed, entry ? policy : NULL, error);
 	if (!entry->link)
@@ -115,7 +117,7 @@ static enum status open_target(struct node *node, const char *target, const char
 		entry->link ? make_handle(entry->link, &entry->secrets.catalog, &key, access, error) : STATUS_IO;
 
 	if (status == STATUS_OK)
-		add_successors(&node->backup->targets->keyring, listed, policy, *access);
+		add_successors(&backup_targets_state(node)->keyring, listed, policy, *access);
 	backup_wipe(&key, sizeof(key));
 	return status;
 }
@@ -152,7 +154,7 @@ enum status backup_access_open_download(struct node *node, const char *target, c
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct policy *rules = map_policy_by_name(map, policy);
-	const struct place *place = &node->options.place;
+	const struct place *place = &node_options(node)->place;
 
 	*access = NULL;
 	if (rules != NULL ? !residency_allows(map, rules, place, RESIDENCY_STORE) : map_region_of(map, place) == NULL)
@@ -199,27 +201,28 @@ struct backup_salt backup_access_salt(struct node *node)
 
 	pack_init(&packer, salt.bytes, sizeof(salt.bytes));
 	while (packer.size < sizeof(salt.bytes))
-		pack_u64(&packer, node->io.random(node->io.arg));
+		pack_u64(&packer, node_random(node));
 	return salt;
 }
 
 enum status backup_access_install(struct node *node, const struct backup_secrets *secrets, struct backup_error *error)
 {
-	struct backup_targets *targets = node->backup->targets;
-	enum status status = keyring_put(&targets->keyring, secrets, node->time.now_ns);
+	struct backup_targets *targets = backup_targets_state(node);
+	enum status status = keyring_put(&targets->keyring, secrets, node_now_ns(node));
 
 	targets->checked_rules = 0;
-	backup_wake(node, BACKUP_PART_STORE, 0);
+	node_wake(node, SERVICE_ID(backup_targets), 0);
 	if (status == STATUS_TOO_LARGE)
 		return backup_fail(error, status, "too many targets are being added; try again in 10 minutes");
 	if (status != STATUS_OK)
-		return backup_fail(error, status, "cannot save the keys in %s: %s", node->data, io_error_text(status));
+		return backup_fail(
+			error, status, "cannot save the keys in %s: %s", node_data_path(node), io_error_text(status));
 	return STATUS_OK;
 }
 
 void node_cancel_transfers(struct node *node)
 {
-	struct backup_targets *targets = node->backup ? node->backup->targets : NULL;
+	struct backup_targets *targets = backup_targets_state(node);
 
 	if (!targets)
 		return;

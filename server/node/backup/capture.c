@@ -4,7 +4,10 @@
 
 #include "base/log.h"
 #include "replication/group/hlc.h"
+#include "server/node/backup/capture.h"
 #include "server/node/backup/capture_internal.h"
+#include "server/node/placement/mover.h"
+#include "server/node/placement/moves.h"
 #include "server/node/verbs.h"
 
 enum {
@@ -17,7 +20,7 @@ enum {
 
 void capture_wake(struct node *node)
 {
-	backup_wake(node, BACKUP_PART_CAPTURE, node->backup->capture->rested_ns);
+	node_wake(node, SERVICE_ID(backup_capture), backup_capture_state(node)->rested_ns);
 }
 
 void capture_fail(const struct capture_context *context, struct capture_fault *fault, enum status status,
@@ -26,8 +29,8 @@ void capture_fail(const struct capture_context *context, struct capture_fault *f
 	struct node *node = context->node;
 
 	fault->retry_ns =
-		node->time.now_ns + (status == STATUS_BUSY ? BUSY_RETRY_MS : CAPTURE_RETRY_MS) * CAPTURE_MS_NS;
-	backup_wake(node, BACKUP_PART_CAPTURE, fault->retry_ns);
+		node_now_ns(node) + (status == STATUS_BUSY ? BUSY_RETRY_MS : CAPTURE_RETRY_MS) * CAPTURE_MS_NS;
+	node_wake(node, SERVICE_ID(backup_capture), fault->retry_ns);
 	if (status == STATUS_BUSY)
 		return;
 	if (fault->text[0] == '\0')
@@ -43,9 +46,9 @@ void capture_fail(const struct capture_context *context, struct capture_fault *f
 
 bool capture_may_try(struct node *node, const struct capture_fault *fault)
 {
-	if (node->time.now_ns >= fault->retry_ns)
+	if (node_now_ns(node) >= fault->retry_ns)
 		return true;
-	backup_wake(node, BACKUP_PART_CAPTURE, fault->retry_ns);
+	node_wake(node, SERVICE_ID(backup_capture), fault->retry_ns);
 	return false;
 }
 
@@ -65,7 +68,7 @@ void capture_propose(const struct capture_context *context, struct archive_step 
 	uint64_t token;
 
 	if (capture->proposed_ns != 0 && capture->proposed_count == driver_archive_commands(context->driver) &&
-		node->time.now_ns - capture->proposed_ns < CAPTURE_RETRY_MS * CAPTURE_MS_NS)
+		node_now_ns(node) - capture->proposed_ns < CAPTURE_RETRY_MS * CAPTURE_MS_NS)
 		return;
 	struct pending *pending = pending_take(node, PENDING_INTERNAL, &token);
 	if (pending == NULL)
@@ -77,7 +80,7 @@ void capture_propose(const struct capture_context *context, struct archive_step 
 	}
 	pack_init(&packer, bytes, sizeof(bytes));
 	archive_step_encode(&step, &packer);
-	capture->proposed_ns = node->time.now_ns;
+	capture->proposed_ns = node_now_ns(node);
 	capture->proposed_count = driver_archive_commands(context->driver);
 	moves_propose_unread(node, capture->hosted,
 		&(struct command){
@@ -181,7 +184,7 @@ static void start_stream(const struct capture_context *context)
 
 static bool has_tried_for(const struct node *node, const struct capture_changes *changes, uint64_t ms)
 {
-	return changes->trying_ns != 0 && node->time.now_ns - changes->trying_ns >= ms * CAPTURE_MS_NS;
+	return changes->trying_ns != 0 && node_now_ns(node) - changes->trying_ns >= ms * CAPTURE_MS_NS;
 }
 
 static bool is_merge_source(const struct cluster_map *map, uint64_t shard)
@@ -245,7 +248,7 @@ static void stop_streams(struct capture_context context)
 
 static uint64_t term_of(const struct node *node, const struct hosted *hosted)
 {
-	return group_status(driver_group(hosted->driver), node->time.now_ns).term;
+	return group_status(driver_group(hosted->driver), node_now_ns(node)).term;
 }
 
 static bool has_work(const struct node *node, const struct hosted *hosted)
@@ -268,7 +271,7 @@ void capture_drop(struct hosted *hosted)
 
 void capture_plan(struct node *node, struct hosted *hosted)
 {
-	if (hosted->capture != NULL || node->backup == NULL || !has_work(node, hosted))
+	if (hosted->capture != NULL || backup_capture_state(node) == NULL || !has_work(node, hosted))
 		return;
 	hosted->capture = calloc(1, sizeof(*hosted->capture));
 	if (hosted->capture == NULL) {
@@ -277,16 +280,16 @@ void capture_plan(struct node *node, struct hosted *hosted)
 	}
 	hosted->capture->hosted = hosted;
 	hosted->capture->term = term_of(node, hosted);
-	node->backup->capture->active_ns = node->time.now_ns;
+	backup_capture_state(node)->active_ns = node_now_ns(node);
 	list_init(&hosted->capture->link);
-	list_push_back(&node->backup->capture->shards, &hosted->capture->link);
+	list_push_back(&backup_capture_state(node)->shards, &hosted->capture->link);
 	capture_wake(node);
 }
 
 static void run_shard(struct node *node, struct hosted *hosted)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct capture_context context = { node, node->backup->capture, map, map_shard_find(map, hosted->group),
+	struct capture_context context = { node, backup_capture_state(node), map, map_shard_find(map, hosted->group),
 		hosted->capture, hosted->driver, .marks = driver_archive(hosted->driver) };
 	uint32_t count;
 
@@ -314,10 +317,10 @@ static void run_shard(struct node *node, struct hosted *hosted)
 
 static void run(struct node *node)
 {
-	struct backup_capture *all = node->backup->capture;
+	struct backup_capture *all = backup_capture_state(node);
 
 	list_init(&all->served);
-	all->rested_ns = node->time.now_ns + REST_NS * node->hosted_count;
+	all->rested_ns = node_now_ns(node) + REST_NS * node_hosted_count(node);
 	LIST_EACH_SAFE(at, &all->shards)
 	{
 		run_shard(node, LIST_ENTRY(at, struct shard_capture, link)->hosted);
@@ -333,7 +336,7 @@ static void run(struct node *node)
 		return;
 	capture_clock_run(node);
 	capture_announce_activity(node);
-	backup_wake(node, BACKUP_PART_CAPTURE, node->time.now_ns + PERIOD_MS * CAPTURE_MS_NS);
+	node_wake(node, SERVICE_ID(backup_capture), node_now_ns(node) + PERIOD_MS * CAPTURE_MS_NS);
 }
 
 bool capture_allows_merge(const struct node *node, const struct hosted *source)
@@ -380,7 +383,7 @@ bool backup_capture_report(
 		.bytes = applied->scan.bytes,
 		.highest = driver_version_max(hosted->driver),
 		.archived = hash_range_equal(changes->stored.range, marks->range) ? changes->stored.version : 0,
-		.lag_us = changes->pending_ns != 0 ? (node->time.now_ns - changes->pending_ns) / 1000 : 0,
+		.lag_us = changes->pending_ns != 0 ? (node_now_ns(node) - changes->pending_ns) / 1000 : 0,
 		.permanent = fault->permanent };
 	snprintf(report->error, sizeof(report->error), "%s",
 		engine_damaged(driver_engine(hosted->driver)) ? "the shard's data on its leader is damaged"
@@ -392,37 +395,29 @@ bool backup_capture_report(
 
 static enum status open_capture(struct node *node, const char **why)
 {
-	node->backup->capture = calloc(1, sizeof(*node->backup->capture));
-	if (node->backup->capture == NULL) {
-		*why = "out of memory";
-		return STATUS_NO_MEMORY;
-	}
-	list_init(&node->backup->capture->shards);
-	list_init(&node->backup->capture->writers);
+	(void)why;
+	list_init(&backup_capture_state(node)->shards);
+	list_init(&backup_capture_state(node)->writers);
 	return STATUS_OK;
 }
 
 static void close_capture(struct node *node)
 {
-	if (node->backup->capture != NULL) {
-		capture_writers_close(node->backup->capture);
-		backup_writer_free(node->backup->capture->spare);
-	}
-	free(node->backup->capture);
-	node->backup->capture = NULL;
+	capture_writers_close(backup_capture_state(node));
+	backup_writer_free(backup_capture_state(node)->spare);
 }
 
 void capture_activity_heard(struct node *node, uint64_t from, struct bytes body)
 {
 	(void)from;
 	(void)body;
-	node->backup->capture->active_ns = node->time.now_ns;
+	backup_capture_state(node)->active_ns = node_now_ns(node);
 }
 
 static void map_changed(struct node *node)
 {
-	node->backup->capture->active_ns = node->time.now_ns;
-	if (!list_empty(&node->backup->capture->shards))
+	backup_capture_state(node)->active_ns = node_now_ns(node);
+	if (!list_empty(&backup_capture_state(node)->shards))
 		capture_wake(node);
 }
 
@@ -454,18 +449,21 @@ static bool flush_is_pending(struct backup_capture *all, bool restart)
  * asks how far that is. The answer is "pending" or empty, which also holds for versions that are ahead of the clock. */
 void capture_flush_requested(struct node *node, const struct verb_call *call)
 {
-	struct backup_capture *all = node->backup->capture;
+	struct backup_capture *all = backup_capture_state(node);
 	const bool restart = call->body.size == 0;
 
 	if (restart)
-		all->flush_version = node->time.wall_us << HLC_COUNTER_BITS;
+		all->flush_version = node_time(node).wall_us << HLC_COUNTER_BITS;
 	capture_wake(node);
 	verb_reply(node, call, STATUS_OK, flush_is_pending(all, restart) ? "pending" : "");
 }
 
-const struct backup_hooks backup_capture_hooks = {
+const struct service backup_capture_service = {
+	.stage = SERVICE_ENGINES_OPEN,
+	.state_size = sizeof(struct backup_capture),
 	.open = open_capture,
 	.close = close_capture,
-	.run = run,
+	.woken = run,
 	.map_changed = map_changed,
+	.replica_close = capture_drop,
 };

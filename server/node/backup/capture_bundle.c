@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "server/node/backup/capture.h"
 #include "server/node/backup/capture_internal.h"
 
 enum { QUEUE_BYTES = 2 * BACKUP_BUNDLE_FINAL_BYTES }; /* Further segments are stored alone. */
@@ -25,7 +26,7 @@ struct bundle_job {
 
 struct stream_writer *capture_writer_of(struct node *node, const struct backup_stream *stream)
 {
-	struct list *writers = &node->backup->capture->writers;
+	struct list *writers = &backup_capture_state(node)->writers;
 	struct stream_writer *writer = NULL;
 
 	for (struct list *at = writers->next; at != writers && writer == NULL; at = at->next)
@@ -33,7 +34,7 @@ struct stream_writer *capture_writer_of(struct node *node, const struct backup_s
 			writer = LIST_ENTRY(at, struct stream_writer, link);
 	if (writer == NULL && (writer = calloc(1, sizeof(*writer))) != NULL) {
 		writer->stream = stream->id;
-		writer->merged_ns = node->time.now_ns;
+		writer->merged_ns = node_now_ns(node);
 		list_init(&writer->link);
 		list_push_back(writers, &writer->link);
 	}
@@ -106,7 +107,7 @@ static void put_done(void *arg)
 	free(job->segments);
 	free(job);
 	capture_wake(node);
-	node->io.flush_wanted(node->io.arg); /* Makes the event loop look at the deadline again. */
+	node_flush_wanted(node); /* Makes the event loop look at the deadline again. */
 }
 
 static enum status prepare(struct bundle_job *job, const struct backup_stream *stream)
@@ -125,16 +126,16 @@ static enum status prepare(struct bundle_job *job, const struct backup_stream *s
 		return STATUS_CANCELLED;
 	if (!capture_idle_claims(node, stream, &job->segments, &job->segment_count))
 		return backup_no_memory(&job->error);
-	writer->claim_ns = node->time.now_ns;
+	writer->claim_ns = node_now_ns(node);
 	writer->fan_in = job->access->store->fan_in;
 	if (stream->role == BACKUP_ROLE_FULL)
 		end_series_at(writer, &writer->announced_base, node_map_in_force(node)->backup.run.id);
 	job->salt = backup_access_salt(node);
 	if (writer->series == 0) {
-		writer->series = node->io.random(node->io.arg) | 1;
+		writer->series = node_random(node) | 1;
 		writer->next_number = 0;
 	}
-	job->bundle = (struct backup_bundle){ .node = node->identity.node, .series = writer->series };
+	job->bundle = (struct backup_bundle){ .node = node_self(node), .series = writer->series };
 	job->bundle.first = job->bundle.last = writer->next_number++;
 	return STATUS_OK;
 }
@@ -183,7 +184,7 @@ static void run_writer(struct node *node, const struct backup_stream *stream, st
 static const struct backup_stream *led_stream(const struct node *node, uint64_t id)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct list *shards = &node->backup->capture->shards;
+	const struct list *shards = &backup_capture_state(node)->shards;
 
 	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
 		const struct backup_stream *stream = &map->backup.streams[i];
@@ -203,7 +204,7 @@ static void free_writer(struct stream_writer *writer)
 
 void capture_writers_run(struct node *node)
 {
-	LIST_EACH_SAFE(at, &node->backup->capture->writers)
+	LIST_EACH_SAFE(at, &backup_capture_state(node)->writers)
 	{
 		struct stream_writer *writer = LIST_ENTRY(at, struct stream_writer, link);
 		const struct backup_stream *stream = led_stream(node, writer->stream);

@@ -1,6 +1,7 @@
 /* Follows a shard's log and stores its changes as segments. A segment ends at each change of the shard's range, and
  * none passes a handoff whose outcome is unknown. A transaction's changes have its commit version as their stamp, so
  * a segment also takes the *late commits* from entries behind its last one. */
+#include "server/node/backup/capture.h"
 #include "server/node/backup/capture_internal.h"
 
 enum {
@@ -58,7 +59,7 @@ static bool begin_segment(const struct capture_context *context)
 
 	assert(changes->upload == NULL);
 	if (changes->trying_ns == 0)
-		changes->trying_ns = context->node->time.now_ns;
+		changes->trying_ns = node_now_ns(context->node);
 	if (*slots >= SEGMENTS_MAX)
 		return false;
 	changes->upload = capture_upload_new(context, slots, &changes->fault);
@@ -243,7 +244,7 @@ static bool segment_is_due(const struct capture_context *context)
 	if (handoff || changes->fault.text[0] != '\0' || (changes->stored.version < cut && cut <= limit.version))
 		return true;
 	return changes->pending_ns != 0 &&
-	       (context->node->time.now_ns - changes->pending_ns >= segment_period_ms(context) * CAPTURE_MS_NS ||
+	       (node_now_ns(context->node) - changes->pending_ns >= segment_period_ms(context) * CAPTURE_MS_NS ||
 		       context->writer->gathering || driver_archive_is_urgent(context->driver));
 }
 
@@ -261,7 +262,7 @@ void capture_changes_run(const struct capture_context *context)
 {
 	struct capture_changes *changes = &context->stream->changes;
 	const struct archive_position *applied = &context->applied->position;
-	const uint64_t now_ns = context->node->time.now_ns;
+	const uint64_t now_ns = node_now_ns(context->node);
 
 	if (changes->upload != NULL && changes->upload->done)
 		finish_segment(context);

@@ -53,7 +53,7 @@ static void check_shard(const struct node *node, const struct shard_capture *cap
 
 	assert(capture->hosted->capture == capture);
 	if (!driver_leads(driver) || !driver_archive_is_current(driver) ||
-		group_status(driver_group(driver), node->time.now_ns).term != capture->term)
+		group_status(driver_group(driver), node_now_ns(node)).term != capture->term)
 		return;
 	for (unsigned i = 0; i < ARCHIVE_STREAMS_MAX; i++) {
 		const struct stream_capture *stream = &capture->streams[i];
@@ -90,7 +90,7 @@ static size_t sum_over_targets(const uint32_t counts[BACKUP_TARGETS_MAX])
 
 void capture_check(const struct node *node)
 {
-	const struct backup_capture *all = node->backup != NULL ? node->backup->capture : NULL;
+	const struct backup_capture *all = backup_capture_state(node);
 	size_t queued = 0, watermarks = 0, merges = 0;
 	bool sending = false;
 

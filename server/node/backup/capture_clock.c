@@ -88,23 +88,23 @@ static void note(struct capture_clock *clock, struct clock_doubt doubt)
 static void run_target(struct node *node, const struct backup_target *target, struct clock_doubt step)
 {
 	const struct backup_state *state = &node_map_in_force(node)->backup;
-	struct capture_clock *clock = &node->backup->capture->clocks[target - state->targets];
+	struct capture_clock *clock = &backup_capture_state(node)->clocks[target - state->targets];
 	const struct backup_stream *end = state->streams + state->stream_count;
 	uint64_t version;
 
-	if (!clock->unstored && clock->uploads == 0 && node->time.wall_us > clock->doubt.through_us)
+	if (!clock->unstored && clock->uploads == 0 && node_time(node).wall_us > clock->doubt.through_us)
 		clock->doubt = (struct clock_doubt){ 0 };
 	note(clock, step);
-	if (clock->uploads > 0 || (step.through_us == 0 && node->time.now_ns < clock->due_ns))
+	if (clock->uploads > 0 || (step.through_us == 0 && node_now_ns(node) < clock->due_ns))
 		return;
-	clock->due_ns = node->time.now_ns + MARK_PERIOD_MS * CAPTURE_MS_NS;
+	clock->due_ns = node_now_ns(node) + MARK_PERIOD_MS * CAPTURE_MS_NS;
 	uint64_t streams = 0;
 
 	for (const struct backup_stream *stream = state->streams; stream < end; stream++) {
 		if (stream->target != target->id || !highest_version(node, stream, &version))
 			continue;
 		streams = hash64_seeded(bytes_of(&stream->id, sizeof(stream->id)), streams);
-		note(clock, clock_doubt_of_version(hlc_wall_us(version), node->time.wall_us));
+		note(clock, clock_doubt_of_version(hlc_wall_us(version), node_time(node).wall_us));
 	}
 	if (clock->doubt.through_us == 0 || (!clock->unstored && streams == clock->streams))
 		return;
@@ -118,8 +118,8 @@ static void run_target(struct node *node, const struct backup_target *target, st
 void capture_clock_run(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct clock_doubt step = clock_doubt_of_step(
-		&node->backup->capture->reading, (struct clock_pair){ node->time.now_ns / 1000, node->time.wall_us });
+	const struct clock_doubt step = clock_doubt_of_step(&backup_capture_state(node)->reading,
+		(struct clock_pair){ node_now_ns(node) / 1000, node_time(node).wall_us });
 
 	for (uint32_t i = 0; map_feature(map, FEATURE_TIME_MARKS) && i < map->backup.target_count; i++)
 		run_target(node, &map->backup.targets[i], step);

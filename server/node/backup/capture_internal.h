@@ -14,7 +14,7 @@
 
 #include "server/node/backup/access.h"
 #include "server/node/backup/backup.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/replica/archive_log.h"
 #include "storage/backup/bundle.h"
 

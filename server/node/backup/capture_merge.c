@@ -39,7 +39,7 @@ static void merge_done(void *arg)
 			LOG_S("cause", job->error.text));
 	--*job->rounds;
 	job->writer->merging = false;
-	job->writer->merged_ns = job->node->time.now_ns;
+	job->writer->merged_ns = node_now_ns(job->node);
 	job->writer->merge_unfinished = job->merged.unfinished;
 	backup_access_close(job->access);
 	free(job);
@@ -70,8 +70,8 @@ static bool is_due(const struct stream_writer *writer, uint64_t now_ns)
 
 void capture_merge_run(struct node *node, const struct backup_stream *stream, struct stream_writer *writer)
 {
-	struct backup_capture *all = node->backup->capture;
-	const uint64_t now_ns = node->time.now_ns;
+	struct backup_capture *all = backup_capture_state(node);
+	const uint64_t now_ns = node_now_ns(node);
 
 	if (writer->merging || !is_due(writer, now_ns) || !map_feature(node_map_in_force(node), FEATURE_BUNDLES))
 		return;
@@ -92,8 +92,8 @@ void capture_merge_run(struct node *node, const struct backup_stream *stream, st
 	++*rounds;
 	job->merge = (struct backup_merge){ .access = capture_stream_access(job->access, &job->stream),
 		.salt = backup_access_salt(node),
-		.node = node->identity.node,
-		.now_us = node->time.wall_us,
+		.node = node_self(node),
+		.now_us = node_time(node).wall_us,
 		.thorough = writer->thorough_ns == 0 || now_ns - writer->thorough_ns >= THOROUGH_NS,
 		.caretaker = leads_first_shard(node, stream->policy) };
 	if (job->merge.thorough)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "policy/subject.h"
+#include "server/node/backup/capture.h"
 #include "server/node/backup/capture_internal.h"
 #include "server/node/node_job.h"
 #include "server/replica/row_reader.h"
@@ -138,7 +139,7 @@ static void chunk_free(void *arg)
 	struct chunk_job *job = arg;
 
 	if (job->copy != NULL)
-		release_map(job->upload->node->backup->capture, job->copy);
+		release_map(backup_capture_state(job->upload->node), job->copy);
 	capture_upload_free(job->upload);
 	row_reader_clear(&job->slice);
 	free(job);
@@ -177,13 +178,13 @@ static size_t chunk_goal(uint64_t rate)
 /* Returns the slice's budget, or 0 if the rate limit allows none now. */
 static size_t take_budget(const struct capture_context *context)
 {
-	const uint64_t rate = context->map->backup.run.rate, now_ns = context->node->time.now_ns;
+	const uint64_t rate = context->map->backup.run.rate, now_ns = node_now_ns(context->node);
 	struct backup_capture *all = context->all;
 
 	if (rate == 0)
 		return SLICE_BYTES;
 	if (all->paced_ns > now_ns) {
-		backup_wake(context->node, BACKUP_PART_CAPTURE, all->paced_ns);
+		node_wake(context->node, SERVICE_ID(backup_capture), all->paced_ns);
 		return 0;
 	}
 	return rate / SLICES_PER_SECOND < SLICE_BYTES ? (size_t)(rate / SLICES_PER_SECOND) + 1 : SLICE_BYTES;
@@ -191,7 +192,7 @@ static size_t take_budget(const struct capture_context *context)
 
 static void charge(const struct capture_context *context, size_t bytes)
 {
-	const uint64_t rate = context->map->backup.run.rate, now_ns = context->node->time.now_ns;
+	const uint64_t rate = context->map->backup.run.rate, now_ns = node_now_ns(context->node);
 	struct backup_capture *all = context->all;
 
 	if (rate == 0 || bytes == 0)

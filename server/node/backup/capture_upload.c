@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "server/node/backup/capture.h"
 #include "server/node/backup/capture_internal.h"
 #include "server/node/backup/ledger.h"
 #include "server/node/backup/rules_archive.h"
@@ -44,7 +45,7 @@ unsigned capture_slot_of(struct backup_capture *all, uint64_t target)
 
 static bool is_chunk(const struct capture_upload *upload)
 {
-	struct backup_capture *all = upload->node->backup->capture;
+	struct backup_capture *all = backup_capture_state(upload->node);
 
 	return upload->slots == &all->chunks[capture_slot_of(all, upload->target)];
 }
@@ -151,7 +152,7 @@ static void put_done(void *arg)
 
 	capture_upload_finish(arg);
 	capture_wake(node);
-	node->io.flush_wanted(node->io.arg); /* Makes the event loop look at the deadline again. */
+	node_flush_wanted(node); /* Makes the event loop look at the deadline again. */
 }
 
 void capture_upload_start(struct capture_upload *upload)
@@ -178,7 +179,7 @@ void capture_upload_free(struct capture_upload *upload)
 	}
 	assert(*upload->slots > 0);
 	--*upload->slots;
-	return_writer(upload->node->backup->capture, upload->writer);
+	return_writer(backup_capture_state(upload->node), upload->writer);
 	free(upload->records);
 	backup_access_close(upload->access);
 	free(upload);

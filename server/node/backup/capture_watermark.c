@@ -5,11 +5,12 @@
 
 #include "base/array.h"
 #include "base/log.h"
+#include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_internal.h"
 #include "server/node/backup/rules_archive.h"
-#include "server/replica/intents.h"
 #include "server/node/verbs.h"
+#include "server/replica/intents.h"
 #include "storage/backup/archive.h"
 
 enum {
@@ -76,7 +77,7 @@ static bool extend_idle(struct node *node, struct driver *driver, struct capture
 {
 	const struct archive_marks *marks = driver_archive(driver);
 	const struct archive_position *stored = &changes->stored;
-	const uint64_t through = (node->time.wall_us - MARGIN_US) << HLC_COUNTER_BITS;
+	const uint64_t through = (node_time(node).wall_us - MARGIN_US) << HLC_COUNTER_BITS;
 
 	if (marks == NULL || marks->open.index != 0 || stored->index < marks->forgotten || through <= stored->version ||
 		(marks->resize_count > 0 && marks->resizes[marks->resize_count - 1].index > stored->index) ||
@@ -85,7 +86,7 @@ static bool extend_idle(struct node *node, struct driver *driver, struct capture
 	if (driver_next_change(driver, stored->index) != UINT64_MAX || driver_oldest_intent(driver) <= through ||
 		!driver_rows_whole(driver) ||
 		group_last_position(driver_group(driver)).index != driver_applied(driver) ||
-		!driver_may_read(driver, node->time.now_ns))
+		!driver_may_read(driver, node_now_ns(node)))
 		return false;
 	driver_raise_versions(driver, through);
 	changes->idle = (struct backup_rect){ stored->range.first, stored->range.last, stored->version, through };
@@ -137,8 +138,8 @@ bool capture_idle_claims(
 void capture_announce_activity(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct backup_capture *all = node->backup->capture;
-	const uint64_t now_ns = node->time.now_ns;
+	struct backup_capture *all = backup_capture_state(node);
+	const uint64_t now_ns = node_now_ns(node);
 
 	if (!map_feature(map, FEATURE_BUNDLES) || all->changed_ns == 0 ||
 		now_ns - all->changed_ns > ANNOUNCE_FOR_MS * CAPTURE_MS_NS ||
@@ -153,32 +154,32 @@ void capture_announce_activity(struct node *node)
 /* In an idle cluster all nodes claim at the same times, so that no policy seems to lag behind another. */
 static bool is_due(const struct node *node, const struct stream_writer *writer)
 {
-	if (writer->claim_ns != 0 && node->time.now_ns - writer->claim_ns < WATERMARK_PERIOD_MS * CAPTURE_MS_NS)
+	if (writer->claim_ns != 0 && node_now_ns(node) - writer->claim_ns < WATERMARK_PERIOD_MS * CAPTURE_MS_NS)
 		return false;
 	return !map_feature(node_map_in_force(node), FEATURE_BUNDLES) ||
-	       writer->all_idle_ns < node->backup->capture->active_ns + AWAKE_MS * CAPTURE_MS_NS ||
-	       writer->all_idle_us / IDLE_PERIOD_US != node->time.wall_us / IDLE_PERIOD_US;
+	       writer->all_idle_ns < backup_capture_state(node)->active_ns + AWAKE_MS * CAPTURE_MS_NS ||
+	       writer->all_idle_us / IDLE_PERIOD_US != node_time(node).wall_us / IDLE_PERIOD_US;
 }
 
 void capture_watermark_run(struct node *node, const struct backup_stream *stream, struct stream_writer *writer)
 {
-	struct backup_capture *all = node->backup->capture;
+	struct backup_capture *all = backup_capture_state(node);
 	struct watermark *watermark =
 		writer->watermarks == 0 && is_due(node, writer) ? calloc(1, sizeof(*watermark)) : NULL;
 	struct backup_error error;
 
 	if (watermark == NULL)
 		return;
-	writer->claim_ns = node->time.now_ns;
+	writer->claim_ns = node_now_ns(node);
 	if (!collect(node, stream, false, &watermark->claims) || watermark->claims.count == 0 ||
 		capture_target_open(node, stream, &watermark->access, &watermark->stream, &error) != STATUS_OK) {
 		watermark_free(watermark);
 		return;
 	}
 	watermark->writer = writer;
-	watermark->time = node->time;
+	watermark->time = node_time(node);
 	watermark->uploads = &all->watermarks[capture_slot_of(all, stream->target)];
-	watermark->node_id = node->identity.node;
+	watermark->node_id = node_self(node);
 	watermark->rules_epoch = backup_rules_epoch(node, stream->target);
 	watermark->salt = backup_access_salt(node);
 	++*watermark->uploads;

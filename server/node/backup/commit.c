@@ -7,7 +7,7 @@
 
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/verbs.h"
 #include "storage/backup/rules.h"
 
@@ -52,7 +52,7 @@ void backup_commits_close(struct backup_control *control)
 /* The request may arrive before the map that it refers to, so it waits in a slot. */
 void backup_commit_received(struct node *node, uint64_t from, struct bytes body)
 {
-	struct backup_commit_slot *slots = node->backup->control->commits, *slot = NULL;
+	struct backup_commit_slot *slots = backup_control_state(node)->commits, *slot = NULL;
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, body);
@@ -63,13 +63,13 @@ void backup_commit_received(struct node *node, uint64_t from, struct bytes body)
 			slot = &slots[i];
 	}
 	if (!unpack_end(&unpacker) || target == 0 || slot == NULL || stage_epoch < slot->stage_epoch) {
-		node->dropped++;
+		node_count_dropped(node);
 		return;
 	}
 	if (stage_epoch != slot->stage_epoch)
 		clear_slot(slot);
 	*slot = (struct backup_commit_slot){ stage_epoch, target, from, slot->job };
-	backup_wake(node, BACKUP_PART_CONTROL, 0);
+	node_wake(node, SERVICE_ID(backup_control), 0);
 }
 
 static void add_policy(const struct cluster_map *map, const struct backup_stream *stream, uint64_t target,
@@ -101,7 +101,7 @@ static bool begin_manifest(const struct node *node, uint64_t target, struct back
 	*manifest = (struct backup_manifest){ .id = state->run.id,
 		.cut = state->run.cut,
 		.started_us = state->run.started_us,
-		.ended_us = node->time.wall_us,
+		.ended_us = node_time(node).wall_us,
 		.epoch = map->epoch,
 		.policies = calloc(map->policy_count, sizeof(*manifest->policies)),
 		.elsewhere = calloc(map->policy_count, sizeof(*manifest->elsewhere)),
@@ -145,7 +145,7 @@ static void manifest_written(void *arg)
 	if (job->node == NULL)
 		free_job(job);
 	else
-		backup_wake(job->node, BACKUP_PART_CONTROL, 0);
+		node_wake(job->node, SERVICE_ID(backup_control), 0);
 }
 
 static void start_job(struct node *node, struct backup_commit_slot *slot, const struct backup_target *target)
@@ -160,7 +160,7 @@ static void start_job(struct node *node, struct backup_commit_slot *slot, const 
 		(job->status == STATUS_OK &&
 			!(begin_manifest(node, target->id, &job->manifest) && capture_settings(node, job)))) {
 		free_job(job);
-		backup_wake(node, BACKUP_PART_CONTROL, node->time.now_ns + KEY_RETRY_MS * BACKUP_MS_NS);
+		node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + KEY_RETRY_MS * BACKUP_MS_NS);
 		return;
 	}
 	slot->job = job;
@@ -199,7 +199,7 @@ static void tell_outcome(struct node *node, struct backup_commit_slot *slot, con
 void backup_commits_run(struct node *node)
 {
 	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++) {
-		struct backup_commit_slot *slot = &node->backup->control->commits[i];
+		struct backup_commit_slot *slot = &backup_control_state(node)->commits[i];
 		const struct cluster_map *map = node_map_in_force(node);
 		const struct backup_target *target = backup_target_find(&map->backup, slot->target);
 

@@ -4,15 +4,14 @@
 #include <stdlib.h>
 
 #include "server/node/backup/log_archiver.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/verbs.h"
 
 enum { TICK_PERIOD_MS = 500 };
 
 static enum status control_open(struct node *node, const char **why)
 {
-	node->backup->control = calloc(1, sizeof(*node->backup->control));
-	if (node->backup->control != NULL && log_archiver_open(node))
+	if (log_archiver_open(node))
 		return STATUS_OK;
 	*why = "out of memory";
 	return STATUS_NO_MEMORY;
@@ -20,18 +19,14 @@ static enum status control_open(struct node *node, const char **why)
 
 static void control_close(struct node *node)
 {
-	struct backup_control *control = node->backup->control;
+	struct backup_control *control = backup_control_state(node);
 
-	if (control == NULL)
-		return;
 	backup_coordination_close(&control->coordination);
 	backup_commits_close(control);
 	backup_rules_archive_close(control->rules);
 	backup_settings_archive_close(&control->settings);
 	log_archiver_close(control->logs);
 	free(control->recorded);
-	free(control);
-	node->backup->control = NULL;
 }
 
 static void control_run(struct node *node)
@@ -43,7 +38,7 @@ static void control_run(struct node *node)
 	backup_coordination_run(node);
 	backup_commits_run(node);
 	if (node_map_in_force(node)->backup.target_count > 0)
-		backup_wake(node, BACKUP_PART_CONTROL, node->time.now_ns + TICK_PERIOD_MS * BACKUP_MS_NS);
+		node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + TICK_PERIOD_MS * BACKUP_MS_NS);
 }
 
 static void control_map_changed(struct node *node)
@@ -53,21 +48,23 @@ static void control_map_changed(struct node *node)
 	if (state->run.id != 0)
 		backup_report_soon(node);
 	else if (state->target_count > 0)
-		backup_wake(node, BACKUP_PART_CONTROL, 0);
+		node_wake(node, SERVICE_ID(backup_control), 0);
 }
 
 void backup_control_send(struct node *node, uint64_t to, const char *verb, struct bytes body)
 {
-	if (to == node->identity.node)
+	if (to == node_self(node))
 		verb_received(node, to, bytes_text(verb), body);
 	else if (to != 0)
 		verb_send(node, to, verb, body);
 }
 
-const struct backup_hooks backup_control_hooks = {
+const struct service backup_control_service = {
+	.stage = SERVICE_ENGINES_OPEN,
+	.state_size = sizeof(struct backup_control),
 	.open = control_open,
 	.close = control_close,
-	.run = control_run,
+	.woken = control_run,
 	.map_changed = control_map_changed,
 	.metrics = backup_control_metrics,
 };

@@ -7,7 +7,12 @@
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/backup/retention.h"
-#include "server/node/node_internal.h"
+#include "server/node/control/admin.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/health/probes.h"
+#include "server/node/placement/mover.h"
+#include "server/node/placement/rtt.h"
 #include "server/node/verbs.h"
 
 enum {
@@ -28,13 +33,14 @@ void backup_coordination_close(struct backup_coordination *coordination)
 /* NULL unless this node leads meta and there is a target. */
 static struct backup_coordinator *coordinator_of(struct node *node)
 {
-	struct backup_coordination *coordination = &node->backup->control->coordination;
+	struct backup_coordination *coordination = &backup_control_state(node)->coordination;
 
-	if (node->meta == NULL || !driver_leads(node->meta->driver) || node->map->backup.target_count == 0) {
+	if (node_meta(node) == NULL || !driver_leads(node_meta(node)->driver) ||
+		node_meta_map(node)->backup.target_count == 0) {
 		backup_coordination_close(coordination);
 		return NULL;
 	}
-	const uint32_t need = backup_coordinator_need(node->map);
+	const uint32_t need = backup_coordinator_need(node_meta_map(node));
 
 	if (coordination->coordinator == NULL || need > coordination->capacity) {
 		free(coordination->coordinator);
@@ -61,13 +67,14 @@ void backup_reports_received(struct node *node, uint64_t from, struct bytes body
 
 		backup_report_decode(&unpacker, &report);
 		if (unpacker.bad) {
-			node->dropped++;
+			node_count_dropped(node);
 			break;
 		}
-		backup_coordinator_report(coordinator, node->map, reporter, &report, node->time.now_ns / 1000);
+		backup_coordinator_report(
+			coordinator, node_meta_map(node), reporter, &report, node_now_ns(node) / 1000);
 	}
-	if (node->map->backup.run.id != 0)
-		backup_wake(node, BACKUP_PART_CONTROL, node->time.now_ns + BACKUP_MS_NS);
+	if (node_meta_map(node)->backup.run.id != 0)
+		node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + BACKUP_MS_NS);
 }
 
 static void log_step(const struct backup_change *step)
@@ -90,7 +97,7 @@ static void propose(struct node *node, const struct backup_change *step)
 
 	backup_change_wrap(step, &storage, &change);
 	change.dry_run = true;
-	meta_apply(node->map, &change, &result);
+	meta_apply(node_meta_map(node), &change, &result);
 	if (result.status != STATUS_OK)
 		return;
 	change.dry_run = false;
@@ -100,7 +107,7 @@ static void propose(struct node *node, const struct backup_change *step)
 
 void backup_committed_received(struct node *node, uint64_t from, struct bytes body)
 {
-	struct backup_change step = { .run = node->map->backup.run.id };
+	struct backup_change step = { .run = node_meta_map(node)->backup.run.id };
 	struct unpacker unpacker;
 
 	(void)from;
@@ -115,29 +122,29 @@ void backup_committed_received(struct node *node, uint64_t from, struct bytes bo
 	if (status == STATUS_OK || status == STATUS_NOT_FOUND || status == STATUS_CORRUPT)
 		step.target.id = target;
 	if (!unpack_end(&unpacker))
-		node->dropped++;
+		node_count_dropped(node);
 	else if (coordinator_of(node) != NULL)
 		propose(node, &step);
 }
 
 static void ask_for_manifests(struct node *node, struct backup_coordination *coordination)
 {
-	const struct backup_state *state = &node->map->backup;
+	const struct backup_state *state = &node_meta_map(node)->backup;
 	const uint32_t lacking = backup_targets_to_commit(state);
 
 	if (coordination->asked_epoch == state->run.stage_epoch &&
-		node->time.now_ns < coordination->asked_ns + REPEAT_MS * BACKUP_MS_NS)
+		node_now_ns(node) < coordination->asked_ns + REPEAT_MS * BACKUP_MS_NS)
 		return;
 	coordination->asked_epoch = state->run.stage_epoch;
-	coordination->asked_ns = node->time.now_ns;
+	coordination->asked_ns = node_now_ns(node);
 	for (uint32_t i = 0; i < state->target_count; i++) {
 		uint8_t bytes[2 * sizeof(uint64_t)];
 		struct packer packer;
 
 		if ((lacking & (1U << i)) == 0)
 			continue;
-		const uint64_t writer = backup_coordinator_writer(coordination->coordinator, node->map,
-			state->targets[i].id, node->identity.node, node->time.now_ns / 1000);
+		const uint64_t writer = backup_coordinator_writer(coordination->coordinator, node_meta_map(node),
+			state->targets[i].id, node_self(node), node_now_ns(node) / 1000);
 
 		pack_init(&packer, bytes, sizeof(bytes));
 		pack_u64(&packer, state->run.stage_epoch);
@@ -148,17 +155,17 @@ static void ask_for_manifests(struct node *node, struct backup_coordination *coo
 
 static void prune_when_due(struct node *node, struct backup_coordination *coordination)
 {
-	for (uint32_t i = 0; i < node->map->backup.target_count; i++) {
-		const struct backup_target *target = &node->map->backup.targets[i];
+	for (uint32_t i = 0; i < node_meta_map(node)->backup.target_count; i++) {
+		const struct backup_target *target = &node_meta_map(node)->backup.targets[i];
 		uint64_t period_s = target->schedule.keep_s / PRUNES_PER_RETENTION + 1;
 
 		if (period_s > PRUNE_PERIOD_MAX_S)
 			period_s = PRUNE_PERIOD_MAX_S;
 		const uint64_t due_ns = coordination->pruned_ns[i] + period_s * 1000 * BACKUP_MS_NS;
 
-		if (target->schedule.keep_s == 0 || (coordination->pruned_ns[i] != 0 && node->time.now_ns < due_ns))
+		if (target->schedule.keep_s == 0 || (coordination->pruned_ns[i] != 0 && node_now_ns(node) < due_ns))
 			continue;
-		coordination->pruned_ns[i] = node->time.now_ns;
+		coordination->pruned_ns[i] = node_now_ns(node);
 		backup_retention_start(node, target);
 	}
 }
@@ -170,11 +177,12 @@ static uint64_t notice_us(const struct node *node)
 	uint64_t farthest_us = 0;
 
 	rtt_own_row(node, row_us);
-	for (uint32_t i = 0; i < node->map->region_count; i++) {
+	for (uint32_t i = 0; i < node_meta_map(node)->region_count; i++) {
 		if (row_us[i] != LATENCY_UNKNOWN && row_us[i] > farthest_us)
 			farthest_us = row_us[i];
 	}
-	const bool polled = group_membership(driver_group(node->meta->driver))->count < node->map->node_count;
+	const bool polled =
+		group_membership(driver_group(node_meta(node)->driver))->count < node_meta_map(node)->node_count;
 
 	return NOTICE_MIN_US + probes_clock_skew(node).behind_us + NOTICE_ROUND_TRIPS * farthest_us +
 	       (polled ? NOTICE_POLL_US : 0);
@@ -182,33 +190,33 @@ static uint64_t notice_us(const struct node *node)
 
 void backup_coordination_run(struct node *node)
 {
-	struct backup_coordination *coordination = &node->backup->control->coordination;
+	struct backup_coordination *coordination = &backup_control_state(node)->coordination;
 	struct backup_coordinator *coordinator = coordinator_of(node);
 	struct backup_change step;
 
 	if (coordinator == NULL)
 		return;
 	prune_when_due(node, coordination);
-	if (node->map->backup.run.stage == BACKUP_COMMIT && log_archiver_settled(node))
+	if (node_meta_map(node)->backup.run.stage == BACKUP_COMMIT && log_archiver_settled(node))
 		ask_for_manifests(node, coordination);
-	if (coordination->proposed_epoch == node->map->epoch &&
-		node->time.now_ns < coordination->proposed_ns + REPEAT_MS * BACKUP_MS_NS)
+	if (coordination->proposed_epoch == node_meta_map(node)->epoch &&
+		node_now_ns(node) < coordination->proposed_ns + REPEAT_MS * BACKUP_MS_NS)
 		return;
-	const struct backup_clock clock = { node->time.now_ns / 1000, node->time.wall_us, notice_us(node) };
+	const struct backup_clock clock = { node_now_ns(node) / 1000, node_time(node).wall_us, notice_us(node) };
 
-	if (!backup_coordinator_decide(coordinator, node->map, clock, &step))
+	if (!backup_coordinator_decide(coordinator, node_meta_map(node), clock, &step))
 		return;
-	coordination->proposed_epoch = node->map->epoch;
-	coordination->proposed_ns = node->time.now_ns;
+	coordination->proposed_epoch = node_meta_map(node)->epoch;
+	coordination->proposed_ns = node_now_ns(node);
 	propose(node, &step);
 }
 
 static void pack_progress(const struct node *node, const struct backup_coordinator *coordinator, struct packer *packer)
 {
-	for (uint32_t i = 0; coordinator != NULL && i < node->map->backup.stream_count; i++) {
-		const struct backup_stream *stream = &node->map->backup.streams[i];
+	for (uint32_t i = 0; coordinator != NULL && i < node_meta_map(node)->backup.stream_count; i++) {
+		const struct backup_stream *stream = &node_meta_map(node)->backup.streams[i];
 		const struct backup_progress progress =
-			backup_coordinator_progress(coordinator, node->map, stream, node->time.now_ns / 1000);
+			backup_coordinator_progress(coordinator, node_meta_map(node), stream, node_now_ns(node) / 1000);
 
 		if (stream->id != 0)
 			backup_progress_encode(stream->id, &progress, packer);
@@ -220,7 +228,7 @@ void backup_progress_requested(struct node *node, const struct verb_call *call)
 	struct message reply;
 	struct packer packer;
 
-	if (node->meta == NULL || !driver_leads(node->meta->driver)) {
+	if (node_meta(node) == NULL || !driver_leads(node_meta(node)->driver)) {
 		admin_not_leader(node, call->connection, call->request);
 		return;
 	}
@@ -238,7 +246,6 @@ void backup_progress_requested(struct node *node, const struct verb_call *call)
 	pack_progress(node, coordinator, &packer);
 	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = buffer_bytes(answer);
-	node->replies++;
-	node->io.reply(node->io.arg, call->connection, &reply);
+	node_reply(node, call->connection, &reply);
 	buffer_unref(answer);
 }

@@ -3,7 +3,7 @@
  * It is written on the event loop, but only while a target fails or is slow. See exclusions.h. */
 #include "base/log.h"
 #include "server/node/backup/exclusions.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "storage/small_file.h"
 
 enum { SAVE_DELAY_MS = 500, BATCH_SIZE_MAX = 64 + POLICY_NAME_MAX };
@@ -12,7 +12,8 @@ static const struct small_file format = { "EXCLUSIONS", "EXCLUSIONS.new", "DOMEX
 
 enum status exclusion_file_load(struct node *node, const char **why)
 {
-	const enum status status = small_file_load(&format, node->data, &node->backup->exclusions->file.loaded);
+	const enum status status =
+		small_file_load(&format, node_data_path(node), &backup_exclusions_state(node)->file.loaded);
 
 	if (status == STATUS_OK || status == STATUS_NOT_FOUND)
 		return STATUS_OK;
@@ -84,7 +85,7 @@ static enum status store(struct node *node, size_t size)
 		return STATUS_NO_MEMORY;
 	pack_init(&packer, content->data, content->size);
 	(void)encode(node, &packer);
-	const enum status status = small_file_store(&format, node->data, buffer_bytes(content));
+	const enum status status = small_file_store(&format, node_data_path(node), buffer_bytes(content));
 
 	buffer_unref(content);
 	return status;
@@ -92,16 +93,16 @@ static enum status store(struct node *node, size_t size)
 
 void exclusion_file_touch(struct node *node)
 {
-	struct exclusion_file *file = &node->backup->exclusions->file;
+	struct exclusion_file *file = &backup_exclusions_state(node)->file;
 
 	if (file->due_ns == 0)
-		file->due_ns = node->time.now_ns + SAVE_DELAY_MS * EXCLUSION_MS_NS;
-	backup_wake(node, BACKUP_PART_EXCLUSIONS, file->due_ns);
+		file->due_ns = node_now_ns(node) + SAVE_DELAY_MS * EXCLUSION_MS_NS;
+	node_wake(node, SERVICE_ID(backup_exclusions), file->due_ns);
 }
 
 void exclusion_file_save(struct node *node)
 {
-	struct exclusion_file *file = &node->backup->exclusions->file;
+	struct exclusion_file *file = &backup_exclusions_state(node)->file;
 	struct packer measured;
 
 	if (file->due_ns == 0 || file->loaded != NULL)
@@ -122,12 +123,12 @@ void exclusion_file_save(struct node *node)
 
 void exclusion_file_run(struct node *node)
 {
-	struct exclusion_file *file = &node->backup->exclusions->file;
+	struct exclusion_file *file = &backup_exclusions_state(node)->file;
 
 	if (file->loaded != NULL)
 		adopt(node, file);
-	if (file->due_ns > node->time.now_ns)
-		backup_wake(node, BACKUP_PART_EXCLUSIONS, file->due_ns);
+	if (file->due_ns > node_now_ns(node))
+		node_wake(node, SERVICE_ID(backup_exclusions), file->due_ns);
 	else
 		exclusion_file_save(node);
 }

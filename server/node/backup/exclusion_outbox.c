@@ -5,8 +5,8 @@
 
 #include "base/time_units.h"
 #include "server/node/backup/exclusions.h"
+#include "server/node/core.h"
 #include "server/node/directory/subject_rows.h"
-#include "server/node/node_internal.h"
 #include "wire/txn.h"
 
 enum { ROW_TYPES = 2, PASS_GAP_MS = 20, RECHECK_MS = 500, RETRY_MS = 5000, IDLE_MS = 120000 };
@@ -38,7 +38,7 @@ struct outbox {
 
 static struct delivery *delivery_of(struct node *node, struct outbox *outbox, const struct exclusion_target *target)
 {
-	struct delivery *delivery = &outbox->deliveries[target - node->backup->exclusions->targets];
+	struct delivery *delivery = &outbox->deliveries[target - backup_exclusions_state(node)->targets];
 
 	if (delivery->target != target->id) /* A target that is new during a pass has missed a part of it. */
 		*delivery = (struct delivery){ .target = target->id, .failed = outbox->running };
@@ -54,7 +54,7 @@ static struct exclusion_target *target_at(struct node *node, uint32_t position)
 
 static struct outbox *outbox_of(struct node *node, uint64_t group)
 {
-	struct list *outboxes = &node->backup->exclusions->outboxes;
+	struct list *outboxes = &backup_exclusions_state(node)->outboxes;
 
 	for (struct list *at = outboxes->next; at != outboxes; at = at->next)
 		if (LIST_ENTRY(at, struct outbox, link)->group == group)
@@ -82,7 +82,7 @@ static void schedule(struct node *node, struct outbox *outbox, uint64_t at_ns)
 
 	at_ns = at_ns > earliest_ns ? at_ns : earliest_ns;
 	outbox->due_ns = at_ns < outbox->due_ns ? at_ns : outbox->due_ns;
-	backup_wake(node, BACKUP_PART_EXCLUSIONS, outbox->due_ns);
+	node_wake(node, SERVICE_ID(backup_exclusions), outbox->due_ns);
 }
 
 static bool is_home(struct node *node, const struct hosted *hosted)
@@ -157,7 +157,7 @@ static void queue_slice(struct node *node, struct outbox *outbox, const struct h
 	struct exclusion_target *target;
 	struct exclusion item;
 
-	outbox->queued_ns = node->time.now_ns;
+	outbox->queued_ns = node_now_ns(node);
 	for (uint32_t i = 0; i < read->count; i++) {
 		if (!read_row(node, hosted, &read->rows[i], &item))
 			continue;
@@ -202,7 +202,7 @@ static enum exclusion_outcome slice_outcome(struct node *node, struct outbox *ou
 /* The next pass shows whether it took effect. */
 static void delete_slice(struct node *node, const struct outbox *outbox, struct hosted *hosted)
 {
-	static uint8_t packed[2 * EXCLUSION_ROWS_MAX * (TXN_PART_HEAD_MAX + SUBJECT_ROW_KEY_MAX)];
+	uint8_t packed[2 * EXCLUSION_ROWS_MAX * (TXN_PART_HEAD_MAX + SUBJECT_ROW_KEY_MAX)];
 	const struct row_reader *read = outbox->scan.read;
 	struct exclusion item;
 	struct packer parts;
@@ -218,8 +218,7 @@ static void delete_slice(struct node *node, const struct outbox *outbox, struct 
 	}
 	assert(!parts.overflow);
 	if (parts.size > 0)
-		subject_propose(node, hosted,
-			&(struct step_origin){ .node = node->identity.node, .shard = hosted->group },
+		subject_propose(node, hosted, &(struct step_origin){ .node = node_self(node), .shard = hosted->group },
 			&(struct command){ .kind = COMMAND_TXN,
 				.map_epoch = node_map_in_force(node)->epoch,
 				.value = pack_result(&parts),
@@ -241,7 +240,7 @@ static void begin_pass(struct node *node, struct outbox *outbox, const struct ma
 	outbox->covered_version = outbox->seen_version;
 	outbox->range_epoch = shard->range_epoch;
 	outbox->map_epoch = node_map_in_force(node)->epoch;
-	outbox->began_ns = node->time.now_ns;
+	outbox->began_ns = node_now_ns(node);
 	outbox->due_ns = UINT64_MAX;
 	outbox->position = 0;
 	outbox->running = true;
@@ -266,7 +265,7 @@ static void end_pass(struct node *node, struct outbox *outbox, const struct host
 	}
 	outbox->running = false;
 	if (outbox->found && driver_leads(hosted->driver))
-		schedule(node, outbox, node->time.now_ns + (failed ? RETRY_MS : RECHECK_MS) * MS_NS);
+		schedule(node, outbox, node_now_ns(node) + (failed ? RETRY_MS : RECHECK_MS) * MS_NS);
 }
 
 static void abandon_pass(struct node *node, struct outbox *outbox, uint64_t pause_ms)
@@ -275,7 +274,7 @@ static void abandon_pass(struct node *node, struct outbox *outbox, uint64_t paus
 	outbox->queued_ns = 0;
 	outbox->running = false;
 	outbox->due_ns = UINT64_MAX;
-	schedule(node, outbox, node->time.now_ns + pause_ms * MS_NS);
+	schedule(node, outbox, node_now_ns(node) + pause_ms * MS_NS);
 }
 
 /* Returns false at the end of the pass. */
@@ -338,21 +337,21 @@ static void run_outbox(struct node *node, struct outbox *outbox)
 	const bool idle = !outbox->running && outbox->due_ns == UINT64_MAX;
 
 	if (shard == NULL || hosted == NULL || hosted->doomed || map->backup.target_count == 0 ||
-		(idle && node->time.now_ns > outbox->began_ns + IDLE_MS * MS_NS)) {
+		(idle && node_now_ns(node) > outbox->began_ns + IDLE_MS * MS_NS)) {
 		free_outbox(outbox);
 		return;
 	}
-	if (!outbox->running && outbox->due_ns <= node->time.now_ns)
+	if (!outbox->running && outbox->due_ns <= node_now_ns(node))
 		begin_pass(node, outbox, shard);
 	if (outbox->running)
 		run_pass(node, outbox, hosted, shard);
 	if (!outbox->running)
-		backup_wake(node, BACKUP_PART_EXCLUSIONS, outbox->due_ns);
+		node_wake(node, SERVICE_ID(backup_exclusions), outbox->due_ns);
 }
 
 void exclusion_outboxes_run(struct node *node)
 {
-	LIST_EACH_SAFE(at, &node->backup->exclusions->outboxes)
+	LIST_EACH_SAFE(at, &backup_exclusions_state(node)->outboxes)
 	{
 		run_outbox(node, LIST_ENTRY(at, struct outbox, link));
 	}
@@ -360,7 +359,7 @@ void exclusion_outboxes_run(struct node *node)
 
 void exclusion_outboxes_close(struct node *node)
 {
-	LIST_EACH_SAFE(at, &node->backup->exclusions->outboxes)
+	LIST_EACH_SAFE(at, &backup_exclusions_state(node)->outboxes)
 	{
 		free_outbox(LIST_ENTRY(at, struct outbox, link));
 	}

@@ -1,8 +1,9 @@
 /* See exclusions.h. */
+#include "policy/subject.h"
 #include "policy/subject_binding.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/exclusions.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 
 static bool names_a_home(const struct erase_request *request, const struct map_binding *binding)
 {
@@ -64,7 +65,7 @@ bool exclusion_request_report(struct node *node, const struct erase_request *req
 		return false;
 	if (entry.listed) {
 		backup_holders_find(&state->listing, &state->leftovers, map, listed, request,
-			node->time.wall_us - (node->time.now_ns - since_ns) / 1000, &holders);
+			node_time(node).wall_us - (node_now_ns(node) - since_ns) / 1000, &holders);
 		entry.count = holders.count;
 		entry.until_us = holders.until_us;
 		for (uint32_t i = 0; i < erase_backups_named(&entry); i++)

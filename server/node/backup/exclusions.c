@@ -5,7 +5,8 @@
 #include "base/array.h"
 #include "base/log.h"
 #include "server/node/backup/access.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/verbs.h"
 #include "storage/backup/exclusion_index.h"
 
@@ -50,7 +51,7 @@ static void clear_target(struct exclusion_target *target)
 static struct exclusion_target *slot_of(struct node *node, uint64_t id)
 {
 	const struct backup_state *state = &node_map_in_force(node)->backup;
-	struct exclusion_target *targets = node->backup->exclusions->targets, *unused = NULL;
+	struct exclusion_target *targets = backup_exclusions_state(node)->targets, *unused = NULL;
 
 	for (struct exclusion_target *target = targets; target < targets + BACKUP_TARGETS_MAX; target++) {
 		if (target->id == id)
@@ -71,14 +72,14 @@ struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id)
 
 	if (target->revision != listed->revision) {
 		target->revision = listed->revision;
-		target->known_ns = node->time.now_ns;
+		target->known_ns = node_now_ns(node);
 	}
 	return target;
 }
 
 bool exclusion_enqueue(struct node *node, struct exclusion_target *target, const struct exclusion *item)
 {
-	backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
+	node_wake(node, SERVICE_ID(backup_exclusions), 0);
 	if (!item->in_outbox)
 		exclusion_file_touch(node);
 	return target->queued < QUEUE_MAX && ARRAY_APPEND(target->queue, target->queued, *item);
@@ -92,7 +93,7 @@ enum exclusion_outcome exclusion_rounds_ask(struct node *node, struct exclusion_
 		return EXCLUSION_FAILED;
 	if (rounds->wanted_ns < since_ns) {
 		rounds->wanted_ns = since_ns;
-		backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
+		node_wake(node, SERVICE_ID(backup_exclusions), 0);
 	}
 	return EXCLUSION_PENDING;
 }
@@ -118,7 +119,7 @@ static void fail_store(struct node *node, struct exclusion_target *target, uint6
 		log_warn("cannot store exclusions in a backup target; retrying", LOG_H("target", target->id),
 			LOG_S("cause", target->error.text));
 	target->stores.failed_ns = began_ns;
-	target->retry_ns = node->time.now_ns + RETRY_MS * EXCLUSION_MS_NS;
+	target->retry_ns = node_now_ns(node) + RETRY_MS * EXCLUSION_MS_NS;
 }
 
 static void work(void *arg)
@@ -142,7 +143,7 @@ static void work(void *arg)
 /* An update lists every batch, so it gets a small fraction of the time. */
 static void note_index(const struct exclusion_job *job, struct exclusion_target *target)
 {
-	const uint64_t now_ns = job->node->time.now_ns;
+	const uint64_t now_ns = node_now_ns(job->node);
 
 	if (job->indexes) {
 		target->unindexed = job->indexed != STATUS_OK;
@@ -156,7 +157,7 @@ static void note_index(const struct exclusion_job *job, struct exclusion_target 
  * come only from a backup that is running or has ended since, or from a prune, which changes the manifests. */
 static void take_leftovers(struct exclusion_job *job, struct exclusion_target *target)
 {
-	const uint64_t now_ns = job->node->time.now_ns;
+	const uint64_t now_ns = node_now_ns(job->node);
 
 	free(target->leftovers.at);
 	target->leftovers = job->leftovers;
@@ -200,8 +201,8 @@ static void job_ended(void *arg)
 
 	if (job->target != NULL) {
 		take_result(job, job->target);
-		backup_wake(job->node, BACKUP_PART_EXCLUSIONS, 0);
-		job->node->io.flush_wanted(job->node->io.arg); /* The deadline has changed. */
+		node_wake(job->node, SERVICE_ID(backup_exclusions), 0);
+		node_flush_wanted(job->node); /* The deadline has changed. */
 	}
 	backup_listing_clear(&job->listing);
 	free(job->leftovers.at);
@@ -223,21 +224,21 @@ static struct exclusion_job *new_job(struct node *node, struct exclusion_target 
 	}
 	*job = (struct exclusion_job){ .node = node,
 		.target = target,
-		.began_ns = node->time.now_ns,
+		.began_ns = node_now_ns(node),
 		.known_manifests = target->leftovers.manifests,
 		.batch = { .items = items, .count = (uint32_t)count },
 		.drains = count == target->queued,
 		.lists = is_wanted(&target->listings),
-		.indexes = target->unindexed && node->time.now_ns >= target->index_ns,
+		.indexes = target->unindexed && node_now_ns(node) >= target->index_ns,
 		.index_salt = backup_access_salt(node),
-		.version = node->time.wall_us << BACKUP_VERSION_SHIFT,
+		.version = node_time(node).wall_us << BACKUP_VERSION_SHIFT,
 		.indexed = STATUS_CANCELLED,
 		.stored = STATUS_CANCELLED,
 		.listed = STATUS_CANCELLED };
 	const struct backup_state *state = &node_map_in_force(node)->backup;
 
 	job->last_result = state->result_count > 0 ? state->results[state->result_count - 1].id : 0;
-	job->lists_leftovers = job->lists && (node->time.now_ns >= target->leftovers_until_ns ||
+	job->lists_leftovers = job->lists && (node_now_ns(node) >= target->leftovers_until_ns ||
 						     job->last_result != target->leftovers_result);
 	if (count > 0)
 		memcpy(items, target->queue, count * sizeof(*items));
@@ -260,23 +261,23 @@ static void run_target(struct node *node, const struct backup_target *listed)
 {
 	struct exclusion_target *target = exclusion_target_of(node, listed->id);
 	const bool asked = is_wanted(&target->stores) || is_wanted(&target->listings);
-	const uint64_t now_ns = node->time.now_ns;
+	const uint64_t now_ns = node_now_ns(node);
 
 	if (listed->read_only && target->job == NULL)
 		drop_queue(node, target);
 	if (target->job != NULL || (!asked && target->queued == 0 && !target->unindexed))
 		return;
 	if (!asked && target->queued == 0 && now_ns < target->index_ns) {
-		backup_wake(node, BACKUP_PART_EXCLUSIONS, target->index_ns);
+		node_wake(node, SERVICE_ID(backup_exclusions), target->index_ns);
 		return;
 	}
 	/* A round must begin in a later event than the requests that it serves. */
 	if (now_ns <= target->stores.wanted_ns || now_ns <= target->listings.wanted_ns) {
-		backup_wake(node, BACKUP_PART_EXCLUSIONS, now_ns + 1);
+		node_wake(node, SERVICE_ID(backup_exclusions), now_ns + 1);
 		return;
 	}
 	if (!asked && now_ns < target->retry_ns) {
-		backup_wake(node, BACKUP_PART_EXCLUSIONS, target->retry_ns);
+		node_wake(node, SERVICE_ID(backup_exclusions), target->retry_ns);
 		return;
 	}
 	struct exclusion_job *job = new_job(node, target);
@@ -289,7 +290,7 @@ static void run_target(struct node *node, const struct backup_target *listed)
 		return;
 	}
 	if (status == STATUS_BUSY) {
-		backup_wake(node, BACKUP_PART_EXCLUSIONS, now_ns + KEY_WAIT_MS * EXCLUSION_MS_NS);
+		node_wake(node, SERVICE_ID(backup_exclusions), now_ns + KEY_WAIT_MS * EXCLUSION_MS_NS);
 		if (job != NULL)
 			job->target = NULL;
 	}
@@ -309,24 +310,24 @@ static void run(struct node *node)
 
 static void map_changed(struct node *node)
 {
-	if (node->backup->exclusions->file.loaded != NULL)
-		backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
+	if (backup_exclusions_state(node)->file.loaded != NULL)
+		node_wake(node, SERVICE_ID(backup_exclusions), 0);
 }
 
 /* Asks for everything that this node holds to be stored in the target, as of `since_ns`. */
 static enum exclusion_outcome flush(struct node *node, struct exclusion_target *target, uint64_t since_ns)
 {
-	if (node->backup->exclusions->file.loaded != NULL)
+	if (backup_exclusions_state(node)->file.loaded != NULL)
 		return EXCLUSION_PENDING;
 	if (target->queued == 0 &&
 		!backup_access_needed(node, backup_target_find(&node_map_in_force(node)->backup, target->id)))
 		return EXCLUSION_DONE;
 	enum exclusion_outcome worst = exclusion_rounds_ask(node, &target->stores, since_ns);
 
-	for (size_t i = 0; i < node->table_size; i++) {
-		const struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted == NULL || hosted == node->meta || hosted->doomed || !driver_rows_whole(hosted->driver))
+		if (hosted == NULL || hosted == node_meta(node) || hosted->doomed || !driver_rows_whole(hosted->driver))
 			continue;
 		const enum exclusion_outcome outcome = exclusion_outbox_flush(node, hosted, target, since_ns);
 		worst = outcome > worst ? outcome : worst;
@@ -345,8 +346,9 @@ void exclusions_flush_requested(struct node *node, const struct verb_call *call)
 	const struct backup_target *listed =
 		backup_target_find(&node_map_in_force(node)->backup, unpack_u64(&unpacker));
 	const uint64_t boot = unpack_u64(&unpacker), given_ns = unpack_u64(&unpacker);
-	const uint64_t since_ns =
-		boot == node->boot && given_ns != 0 && given_ns <= node->time.now_ns ? given_ns : node->time.now_ns;
+	const uint64_t since_ns = boot == node_boot(node) && given_ns != 0 && given_ns <= node_now_ns(node)
+					  ? given_ns
+					  : node_now_ns(node);
 
 	if (!unpack_end(&unpacker)) {
 		verb_reply(node, call, STATUS_INVALID,
@@ -362,44 +364,36 @@ void exclusions_flush_requested(struct node *node, const struct verb_call *call)
 	}
 	pack_init(&packer, answer, sizeof(answer));
 	if (outcome == EXCLUSION_PENDING) {
-		pack_u64(&packer, node->boot);
+		pack_u64(&packer, node_boot(node));
 		pack_u64(&packer, since_ns);
 	}
 	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = pack_result(&packer);
-	node->replies++;
-	node->io.reply(node->io.arg, call->connection, &reply);
+	node_reply(node, call->connection, &reply);
 }
 
 static enum status open_part(struct node *node, const char **why)
 {
-	node->backup->exclusions = calloc(1, sizeof(*node->backup->exclusions));
-	if (node->backup->exclusions == NULL) {
-		*why = "out of memory";
-		return STATUS_NO_MEMORY;
-	}
-	list_init(&node->backup->exclusions->outboxes);
-	backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
+	list_init(&backup_exclusions_state(node)->outboxes);
+	node_wake(node, SERVICE_ID(backup_exclusions), 0);
 	return exclusion_file_load(node, why);
 }
 
 static void close_part(struct node *node)
 {
-	struct backup_exclusions_state *state = node->backup->exclusions;
+	struct backup_exclusions_state *state = backup_exclusions_state(node);
 
-	if (state == NULL)
-		return;
 	exclusion_outboxes_close(node);
 	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++)
 		clear_target(&state->targets[i]);
 	buffer_unref(state->file.loaded);
-	free(state);
-	node->backup->exclusions = NULL;
 }
 
-const struct backup_hooks backup_exclusion_hooks = {
+const struct service backup_exclusions_service = {
+	.stage = SERVICE_ENGINES_OPEN,
+	.state_size = sizeof(struct backup_exclusions_state),
 	.open = open_part,
 	.close = close_part,
-	.run = run,
+	.woken = run,
 	.map_changed = map_changed,
 };

@@ -4,8 +4,9 @@
 
 #include "base/log.h"
 #include "policy/backup_users.h"
+#include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/verbs.h"
 
 #define ASK_PAUSE_MIN_NS ((uint64_t)200 * 1000000)
@@ -56,7 +57,7 @@ static void draft_merge(struct draft *draft, const struct node *node, struct byt
 	while (backup_policy_key_next(&unpacker, &key)) {
 		const struct policy *policy = map_policy_by_name(map, key.policy);
 
-		if ((!policy || backup_may_hold_key(map, &node->options.place, policy)) &&
+		if ((!policy || backup_may_hold_key(map, &node_options(node)->place, policy)) &&
 			!keyring_policy_key(&draft->secrets, key.policy, &key.key))
 			draft_add(draft, &key);
 	}
@@ -75,7 +76,8 @@ static void update(struct node *node, const struct backup_target *target, const 
 	if (!draft_begin(&draft, other->revision > own->revision ? other : own,
 		    own->policy_keys.size + other->policy_keys.size))
 		return;
-	draft.secrets.has_master = master->has_master && backup_may_hold_master(&node->options.place, &target->place);
+	draft.secrets.has_master =
+		master->has_master && backup_may_hold_master(&node_options(node)->place, &target->place);
 	draft.secrets.master = master->master;
 	assert(backup_key_equal(&own->catalog, &other->catalog));
 	draft_merge(&draft, node, own->policy_keys);
@@ -120,7 +122,7 @@ static void take_offer(struct node *node, const struct map_node *peer, const str
 				      backup_may_hold_key(map, &peer->place, policy)))
 			draft_add(&draft, &key);
 	}
-	update(node, target, keyring_find(&node->backup->targets->keyring, target), &draft.secrets);
+	update(node, target, keyring_find(&backup_targets_state(node)->keyring, target), &draft.secrets);
 	backup_wipe(&key, sizeof(key));
 	draft_end(&draft);
 }
@@ -134,7 +136,7 @@ void key_exchange_received(struct node *node, uint64_t from, struct bytes body)
 	if (peer && backup_node_is_trusted(map, peer) && backup_secrets_decode(body, &secrets)) {
 		const struct backup_target *target = backup_target_by_name(&map->backup, secrets.target);
 		const struct keyring_entry *entry =
-			target ? keyring_find(&node->backup->targets->keyring, target) : NULL;
+			target ? keyring_find(&backup_targets_state(node)->keyring, target) : NULL;
 
 		if (target && belongs_to(&secrets, target) &&
 			(!entry || backup_key_equal(&entry->secrets.catalog, &secrets.catalog)))
@@ -170,7 +172,7 @@ void key_exchange_wanted(struct node *node, uint64_t from, struct bytes body)
 
 	unpack_init(&unpacker, body);
 	const struct backup_target *target = backup_target_find(&map->backup, unpack_u64(&unpacker));
-	const struct keyring_entry *entry = target ? keyring_find(&node->backup->targets->keyring, target) : NULL;
+	const struct keyring_entry *entry = target ? keyring_find(&backup_targets_state(node)->keyring, target) : NULL;
 
 	if (!peer || !entry || !backup_target_used_by(map, target, peer) ||
 		!draft_begin(&draft, &entry->secrets, (size_t)map->policy_count * BACKUP_POLICY_KEY_SIZE_MAX))
@@ -191,7 +193,7 @@ void key_exchange_wanted(struct node *node, uint64_t from, struct bytes body)
 static void ask_peers(struct node *node, const struct backup_target *target)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	uint32_t start = node->backup->targets->ask_round * PEERS_PER_ROUND, asked[2] = { 0, 0 };
+	uint32_t start = backup_targets_state(node)->ask_round * PEERS_PER_ROUND, asked[2] = { 0, 0 };
 	uint8_t body[8];
 	struct packer packer;
 
@@ -208,9 +210,9 @@ static void ask_peers(struct node *node, const struct backup_target *target)
 
 bool key_exchange_is_complete(const struct node *node, const struct backup_target *target)
 {
-	const struct keyring_entry *entry = keyring_find(&node->backup->targets->keyring, target);
+	const struct keyring_entry *entry = keyring_find(&backup_targets_state(node)->keyring, target);
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct place *place = &node->options.place;
+	const struct place *place = &node_options(node)->place;
 	struct backup_key key;
 	bool complete = entry && entry->secrets.revision >= target->revision;
 
@@ -243,17 +245,17 @@ static uint64_t rules_digest(const struct node *node)
 
 void key_exchange_ask_soon(struct node *node)
 {
-	struct backup_targets *targets = node->backup->targets;
+	struct backup_targets *targets = backup_targets_state(node);
 
 	targets->ask_pause_ns = ASK_PAUSE_MIN_NS;
-	backup_wake(node, BACKUP_PART_STORE, targets->asked_ns + ASK_PAUSE_MIN_NS);
+	node_wake(node, SERVICE_ID(backup_targets), targets->asked_ns + ASK_PAUSE_MIN_NS);
 }
 
 /* Returns whether any key is missing. */
 static bool check_targets(struct node *node, bool may_ask)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct keyring *keyring = &node->backup->targets->keyring;
+	struct keyring *keyring = &backup_targets_state(node)->keyring;
 	bool missing = false;
 
 	for (uint32_t i = 0; i < map->backup.target_count; i++) {
@@ -278,11 +280,11 @@ static bool check_targets(struct node *node, bool may_ask)
 void key_exchange_run(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct backup_targets *targets = node->backup->targets;
-	uint64_t now_ns = node->time.now_ns, digest = rules_digest(node);
+	struct backup_targets *targets = backup_targets_state(node);
+	uint64_t now_ns = node_now_ns(node), digest = rules_digest(node);
 	bool due = now_ns >= targets->asked_ns + targets->ask_pause_ns;
 
-	backup_wake(node, BACKUP_PART_STORE, keyring_forget_removed(&targets->keyring, map, now_ns));
+	node_wake(node, SERVICE_ID(backup_targets), keyring_forget_removed(&targets->keyring, map, now_ns));
 	if (digest == targets->checked_rules)
 		return;
 	if (!check_targets(node, due)) {
@@ -297,5 +299,5 @@ void key_exchange_run(struct node *node)
 		targets->asked_ns = now_ns;
 		targets->ask_pause_ns = pause_ns < ASK_PAUSE_MAX_NS ? pause_ns : ASK_PAUSE_MAX_NS;
 	}
-	backup_wake(node, BACKUP_PART_STORE, targets->asked_ns + targets->ask_pause_ns);
+	node_wake(node, SERVICE_ID(backup_targets), targets->asked_ns + targets->ask_pause_ns);
 }

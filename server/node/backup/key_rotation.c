@@ -1,9 +1,11 @@
 /* A node's part in the rotation of a master key; see server/node/backup/targets.h. The rules are in
  * docs/internals/backup-keys.md. Runs on the event loop. */
 #include "policy/ledger_key.h"
+#include "server/node/backup/backup.h"
 #include "server/node/backup/link.h"
 #include "server/node/backup/targets.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/core.h"
 
 #define LEDGER_POLL_NS ((uint64_t)100 * 1000000)
 
@@ -17,7 +19,7 @@ static bool keeps_generations(const struct backup_key *fresh, const struct backu
 static enum status inherit(struct node *node, bool whole, struct backup_secrets *secrets, struct backup_error *error)
 {
 	const struct backup_target *target = backup_target_by_name(&node_map_in_force(node)->backup, secrets->target);
-	const struct keyring_entry *held = target ? keyring_find(&node->backup->targets->keyring, target) : NULL;
+	const struct keyring_entry *held = target ? keyring_find(&backup_targets_state(node)->keyring, target) : NULL;
 
 	/* Credentials that have since been replaced must not get the new revision. */
 	if (!held || strcmp(target->url, secrets->url) != 0 || held->secrets.revision < target->revision ||
@@ -64,13 +66,13 @@ static void retire(struct node *node, struct keyring_entry *entry, const struct 
 	}
 	entry->retired = entry->ledger_sequence != 0 && entry->ledger_sequence <= node_ledger_durable(node);
 	if (!entry->retired)
-		backup_wake(node, BACKUP_PART_STORE, node->time.now_ns + LEDGER_POLL_NS);
+		node_wake(node, SERVICE_ID(backup_targets), node_now_ns(node) + LEDGER_POLL_NS);
 }
 
 void key_rotation_run(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct keyring *keyring = &node->backup->targets->keyring;
+	struct keyring *keyring = &backup_targets_state(node)->keyring;
 
 	for (struct keyring_entry *entry = keyring->entries; entry < keyring->entries + keyring->count; entry++) {
 		const struct backup_target *target = backup_target_by_name(&map->backup, entry->secrets.target);
@@ -84,7 +86,7 @@ void key_rotation_run(struct node *node)
 const char *key_rotation_obstacle(struct node *node, struct bytes body)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct backup_targets *targets = node->backup->targets;
+	struct backup_targets *targets = backup_targets_state(node);
 	uint8_t fingerprint[BACKUP_FINGERPRINT_SIZE];
 	struct unpacker unpacker;
 

@@ -7,7 +7,8 @@
 #include "policy/ledger_backup.h"
 #include "policy/ledger_restore.h"
 #include "server/node/backup/control.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/core.h"
 
 /* The latest record of one policy and target. */
 struct backup_recorded {
@@ -20,7 +21,7 @@ struct backup_recorded {
 static struct backup_recorded *slot_for(struct node *node, const struct backup_recorded *wanted)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct backup_control *control = node->backup->control;
+	struct backup_control *control = backup_control_state(node);
 	uint32_t at = 0;
 
 	for (uint32_t i = 0; i < control->recorded_count; i++) {
@@ -43,9 +44,9 @@ static struct ledger_record transfer_record(const struct node *node, enum ledger
 {
 	return (struct ledger_record){ .kind = (uint8_t)kind,
 		.shard = LEDGER_BACKUP_SHARD,
-		.replica = driver_replica_id(node->meta->driver),
+		.replica = driver_replica_id(node_meta(node)->driver),
 		.policy_epoch = rules->epoch,
-		.node = node->identity.node,
+		.node = node_self(node),
 		.place = target->place,
 		.first = rules->id,
 		.last = id };
@@ -55,7 +56,7 @@ enum status backup_ledger_record(struct node *node, uint64_t policy, const struc
 {
 	const struct policy *rules = map_policy_find(node_map_in_force(node), policy);
 
-	if (rules == NULL || node->meta == NULL)
+	if (rules == NULL || node_meta(node) == NULL)
 		return STATUS_BUSY;
 	struct backup_recorded *slot =
 		slot_for(node, &(struct backup_recorded){ .policy = policy, .target = target->id });
@@ -82,7 +83,7 @@ enum status backup_ledger_restore(
 	uint8_t body[sizeof(struct site) + SHA256_SIZE];
 	struct packer packer;
 
-	if (node->meta == NULL)
+	if (node_meta(node) == NULL)
 		return STATUS_BUSY;
 	if (*sequence == 0) {
 		pack_init(&packer, body, sizeof(body));

@@ -4,8 +4,9 @@
 #include <stdlib.h>
 
 #include "policy/backup_fence.h"
+#include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/node_job.h"
 #include "storage/backup/cache.h"
 #include "storage/backup/identity.h"
@@ -29,13 +30,14 @@ struct backup_link *backup_link_open(
 	struct node *node, const struct backup_secrets *secrets, struct backup_error *error)
 {
 	static const uint8_t unchecked[BACKUP_IDENTITY_SIZE];
-	struct backup_targets *targets = node->backup->targets;
+	struct backup_targets *targets = backup_targets_state(node);
 
-	if (!node->io.open_store) {
+	if (!node_io(node)->open_store) {
 		backup_fail(error, STATUS_UNSUPPORTED, "this node cannot open backup targets");
 		return NULL;
 	}
-	struct backup_store *store = node->io.open_store(node->io.arg, secrets->url, &secrets->credentials, error);
+	struct backup_store *store =
+		node_io(node)->open_store(node_io(node)->arg, secrets->url, &secrets->credentials, error);
 
 	if (!store)
 		return NULL;

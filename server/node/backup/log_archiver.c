@@ -7,8 +7,9 @@
 #include "policy/log_archive_rules.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
+#include "server/node/control/outside.h"
+#include "server/node/core.h"
 #include "server/node/health/probes.h"
-#include "server/node/node_internal.h"
 #include "server/node/verbs.h"
 
 enum {
@@ -20,8 +21,8 @@ enum {
 
 bool log_archiver_open(struct node *node)
 {
-	node->backup->control->logs = calloc(1, sizeof(struct log_archiver));
-	return node->backup->control->logs != NULL;
+	backup_control_state(node)->logs = calloc(1, sizeof(struct log_archiver));
+	return backup_control_state(node)->logs != NULL;
 }
 
 void log_archiver_close(struct log_archiver *archiver)
@@ -62,10 +63,10 @@ static void report(struct node *node, struct log_archiver *archiver, uint64_t ep
 	struct packer packer;
 
 	if (epoch == archiver->reported_epoch &&
-		node->time.now_ns < archiver->reported_ns + REPORT_PERIOD_MS * BACKUP_MS_NS)
+		node_now_ns(node) < archiver->reported_ns + REPORT_PERIOD_MS * BACKUP_MS_NS)
 		return;
 	archiver->reported_epoch = epoch;
-	archiver->reported_ns = node->time.now_ns;
+	archiver->reported_ns = node_now_ns(node);
 	pack_init(&packer, body, sizeof(body));
 	pack_u64(&packer, epoch);
 	backup_control_send(node, outside_meta_leader(node), LOG_ARCHIVE_VERB_REPORT, pack_result(&packer));
@@ -75,7 +76,7 @@ void log_archiver_run(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct backup_run *run = &map->backup.run;
-	struct log_archiver *archiver = node->backup->control->logs;
+	struct log_archiver *archiver = backup_control_state(node)->logs;
 	const uint64_t commit_epoch = run->stage == BACKUP_COMMIT ? run->stage_epoch : 0;
 	const uint32_t to_commit = commit_epoch != 0 ? backup_targets_to_commit(&map->backup) : 0;
 	bool uploaded = true;
@@ -85,8 +86,8 @@ void log_archiver_run(struct node *node)
 	forget_removed(map, archiver);
 	if (commit_epoch > archiver->commit_epoch) {
 		archiver->commit_epoch = commit_epoch;
-		archiver->commit_ns = node->time.now_ns;
-		archiver->commit_us = node->time.wall_us;
+		archiver->commit_ns = node_now_ns(node);
+		archiver->commit_us = node_time(node).wall_us;
 	}
 	for (uint32_t i = 0; i < map->backup.target_count; i++) {
 		const struct backup_target *target = &map->backup.targets[i];
@@ -101,30 +102,30 @@ void log_archiver_run(struct node *node)
 
 void log_archiver_reported(struct node *node, uint64_t from, struct bytes body)
 {
-	const struct map_node *sender = map_node_find(node->map, from);
+	const struct map_node *sender = map_node_find(node_meta_map(node), from);
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, body);
 	const uint64_t epoch = unpack_u64(&unpacker);
 
 	if (sender == NULL || !unpack_end(&unpacker)) {
-		node->dropped++;
+		node_count_dropped(node);
 		return;
 	}
-	struct log_report *report = &node->backup->control->logs->reports[sender - node->map->nodes];
+	struct log_report *report = &backup_control_state(node)->logs->reports[sender - node_meta_map(node)->nodes];
 
 	if (report->node != from || report->epoch < epoch)
 		*report = (struct log_report){ .node = from, .epoch = epoch };
-	report->heard_ns = node->time.now_ns;
-	if (epoch != 0 && from != node->identity.node)
-		backup_wake(node, BACKUP_PART_CONTROL, 0);
+	report->heard_ns = node_now_ns(node);
+	if (epoch != 0 && from != node_self(node))
+		node_wake(node, SERVICE_ID(backup_control), 0);
 }
 
 bool log_archiver_settled(const struct node *node)
 {
-	const struct log_archiver *archiver = node->backup->control->logs;
-	const struct cluster_map *map = node->map;
-	const uint64_t now_ns = node->time.now_ns;
+	const struct log_archiver *archiver = backup_control_state(node)->logs;
+	const struct cluster_map *map = node_meta_map(node);
+	const uint64_t now_ns = node_now_ns(node);
 
 	if (!map_feature(map, FEATURE_FULL_BACKUP) || now_ns >= archiver->commit_ns + WAIT_MAX_MS * BACKUP_MS_NS)
 		return true;

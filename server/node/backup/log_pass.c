@@ -12,7 +12,8 @@
 #include "server/node/backup/ledger.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/compliance/ledger_head.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/core.h"
 #include "storage/backup/rules.h"
 
 enum {
@@ -46,7 +47,7 @@ struct log_pass {
 	bool behind; /* The last pass failed, so its index may be older than this one. */
 	uint64_t ledger_sequence, map_digest;
 	struct log_index index;
-	char data[sizeof(((struct node *)NULL)->data)];
+	char data[NODE_DATA_PATH_MAX];
 
 	struct backup_access *access;
 	struct log_uploader uploader;
@@ -67,11 +68,11 @@ struct log_pass *log_pass_new(struct node *node, uint64_t target)
 		return NULL;
 	pass->node = node;
 	pass->target = target;
-	memcpy(pass->data, node->data, sizeof(pass->data));
-	memcpy(pass->index.cluster, node->identity.cluster, sizeof(pass->index.cluster));
-	pass->index.node = node->identity.node;
-	pass->index.incarnation = node->identity.incarnation;
-	pass->index.place = node->options.place;
+	memcpy(pass->data, node_data_path(node), sizeof(pass->data));
+	memcpy(pass->index.cluster, node_identity(node)->cluster, sizeof(pass->index.cluster));
+	pass->index.node = node_self(node);
+	pass->index.incarnation = node_identity(node)->incarnation;
+	pass->index.place = node_options(node)->place;
 	return pass;
 }
 
@@ -115,7 +116,7 @@ static void end_pass(struct log_pass *pass, enum status status)
 	release(pass);
 	pass->behind = failed;
 	pass->stage = PASS_IDLE;
-	pass->ended_ns = pass->node->time.now_ns;
+	pass->ended_ns = node_now_ns(pass->node);
 	if (pass->for_epoch != 0)
 		pass->ended_epoch = pass->for_epoch;
 }
@@ -197,16 +198,16 @@ static void job_done(void *arg)
 	}
 	if (pass->stage == PASS_LOGS && pass->status == STATUS_OK) {
 		pass->stage = PASS_SIGN;
-		pass->stage_ns = node->time.now_ns;
+		pass->stage_ns = node_now_ns(node);
 	} else {
 		end_pass(pass, pass->status);
 	}
-	backup_wake(node, BACKUP_PART_CONTROL, 0);
+	node_wake(node, SERVICE_ID(backup_control), 0);
 }
 
 static bool is_patient(const struct log_pass *pass)
 {
-	return pass->node->time.now_ns < pass->stage_ns + PATIENCE_MS * BACKUP_MS_NS;
+	return node_now_ns(pass->node) < pass->stage_ns + PATIENCE_MS * BACKUP_MS_NS;
 }
 
 /* NOT_FOUND: the log does not go to this target. */
@@ -217,14 +218,15 @@ static enum status plan_log(
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct backup_stream *stream =
 		access_log_extent(node, position, &log->extent)
-			? log_archive_stream(map, &node->options.place, log->extent.policy, target)
+			? log_archive_stream(map, &node_options(node)->place, log->extent.policy, target)
 			: NULL;
 	struct backup_access *access;
 
 	if (stream == NULL)
 		return STATUS_NOT_FOUND;
 	assert(!target->read_only);
-	if (pass->for_epoch != 0 && log->extent.through_us < node->backup->control->logs->commit_us && is_patient(pass))
+	if (pass->for_epoch != 0 && log->extent.through_us < backup_control_state(node)->logs->commit_us &&
+		is_patient(pass))
 		return STATUS_BUSY;
 	memcpy(log->policy, map_policy_find(map, stream->policy)->name, sizeof(log->policy));
 	enum status status = backup_ledger_record(node, stream->policy, target, stream->id);
@@ -297,8 +299,8 @@ static enum status sign(struct log_pass *pass)
 		if (pass->map == NULL)
 			return backup_no_memory(&pass->error);
 	}
-	if (!node->io.sign(
-		    node->io.arg, log_index_text(index, digest), index->signature, sizeof(index->signature), &size))
+	if (!node_io(node)->sign(node_io(node)->arg, log_index_text(index, digest), index->signature,
+		    sizeof(index->signature), &size))
 		return backup_fail(&pass->error, STATUS_DENIED, "cannot sign the index; check node.key");
 	index->signature_size = (uint16_t)size;
 	pass->uploader.stop = false;
@@ -315,7 +317,7 @@ static bool has_news(const struct log_pass *pass, const struct backup_target *ta
 
 	for (uint32_t i = 0; i < access_log_count(node); i++) {
 		if (!access_log_extent(node, i, &extent) ||
-			log_archive_stream(map, &node->options.place, extent.policy, target) == NULL)
+			log_archive_stream(map, &node_options(node)->place, extent.policy, target) == NULL)
 			continue;
 		const struct archived_log *log = log_index_find(&pass->index, extent.policy);
 
@@ -330,12 +332,12 @@ static bool is_due(struct log_pass *pass, const struct backup_target *target)
 {
 	const struct node *node = pass->node;
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct map_node *own = map_node_find(map, node->identity.node);
-	const uint64_t rested_ns = node->time.now_ns - pass->ended_ns;
+	const struct map_node *own = map_node_find(map, node_self(node));
+	const uint64_t rested_ns = node_now_ns(node) - pass->ended_ns;
 
-	if (node->time.now_ns < pass->check_ns)
+	if (node_now_ns(node) < pass->check_ns)
 		return false;
-	pass->check_ns = node->time.now_ns + CHECK_PERIOD_MS * BACKUP_MS_NS;
+	pass->check_ns = node_now_ns(node) + CHECK_PERIOD_MS * BACKUP_MS_NS;
 	if (pass->ended_ns == 0 || rested_ns >= PERIOD_MS * BACKUP_MS_NS)
 		return has_news(pass, target);
 	return own != NULL && !map_node_takes_replicas(map, own) && !pass->behind &&
@@ -348,14 +350,15 @@ static void stop_if_forbidden(struct log_pass *pass, const struct backup_target 
 	const struct node *node = pass->node;
 
 	for (const struct planned_log *log = pass->logs; log < pass->logs + pass->log_count; log++)
-		if (!log_archive_stream(node_map_in_force(node), &node->options.place, log->extent.policy, target))
+		if (!log_archive_stream(
+			    node_map_in_force(node), &node_options(node)->place, log->extent.policy, target))
 			pass->uploader.stop = true;
 }
 
 bool log_pass_run(struct log_pass *pass, const struct backup_target *target, uint64_t commit_epoch)
 {
 	struct node *node = pass->node;
-	const bool taken = node->io.sign != NULL && log_archive_takes_ledgers(node_map_in_force(node), target);
+	const bool taken = node_io(node)->sign != NULL && log_archive_takes_ledgers(node_map_in_force(node), target);
 	const bool owed = commit_epoch != 0 && pass->ended_epoch != commit_epoch;
 
 	if (pass->stage == PASS_LOGS)
@@ -370,7 +373,7 @@ bool log_pass_run(struct log_pass *pass, const struct backup_target *target, uin
 			return true;
 		}
 		pass->stage = PASS_PLAN;
-		pass->stage_ns = node->time.now_ns;
+		pass->stage_ns = node_now_ns(node);
 	}
 	if (pass->stage == PASS_PLAN || pass->stage == PASS_SIGN) {
 		const enum status status = !taken		      ? STATUS_CANCELLED
@@ -380,7 +383,7 @@ bool log_pass_run(struct log_pass *pass, const struct backup_target *target, uin
 		if (status == STATUS_BUSY && is_patient(pass)) {
 			if (pass->stage == PASS_PLAN)
 				release(pass);
-			backup_wake(node, BACKUP_PART_CONTROL, node->time.now_ns + RETRY_MS * BACKUP_MS_NS);
+			node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + RETRY_MS * BACKUP_MS_NS);
 		} else if (status != STATUS_OK) {
 			end_pass(pass, status);
 		}

@@ -12,7 +12,8 @@
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/verbs.h"
 #include "storage/backup/log_objects.h"
 
@@ -172,8 +173,8 @@ static void finish_read(void *arg)
 	}
 	gateway_reply_begin(node, &reply, read->request, STATUS_OK);
 	reply.reply.detail = pack_result(&read->answer);
-	node->io.reply(node->io.arg, read->connection, &reply);
-	node->backup->control->logs->reads--;
+	node_reply(node, read->connection, &reply);
+	backup_control_state(node)->logs->reads--;
 	backup_access_close(read->access);
 	free(read->answer.data);
 	free(read);
@@ -193,7 +194,7 @@ static enum status open_archive(struct archive_read *read, struct bytes body)
 	if (target == NULL || (memcmp(wanted->cluster, map->cluster, sizeof(map->cluster)) != 0 &&
 				      lineage_find(&map->lineage, wanted->cluster) == NULL))
 		return backup_fail(&read->error, STATUS_STALE_MAP, "the node's map has no such target or ancestor");
-	if (policy != NULL && !log_archive_may_read(map, &node->options.place, policy, target))
+	if (policy != NULL && !log_archive_may_read(map, &node_options(node)->place, policy, target))
 		return backup_fail(&read->error, STATUS_RESIDENCY_REFUSED,
 			"no node that answers may hold the data of policy %s", policy);
 	const enum status status =
@@ -204,14 +205,14 @@ static enum status open_archive(struct archive_read *read, struct bytes body)
 		return status;
 	read->archive =
 		(struct log_archive){ read->access->store, &read->access->catalog, wanted->cluster, &read->error };
-	log_retention_init(&read->retention, map, node->time.wall_us);
+	log_retention_init(&read->retention, map, node_time(node).wall_us);
 	return STATUS_OK;
 }
 
 static void start_read(
 	struct node *node, const struct verb_call *call, enum status (*reader)(struct archive_read *read))
 {
-	struct log_archiver *archiver = node->backup->control->logs;
+	struct log_archiver *archiver = backup_control_state(node)->logs;
 
 	struct archive_read *read = archiver->reads < READS_MAX ? calloc(1, sizeof(*read)) : NULL;
 	void *answer = read != NULL ? malloc(REPLY_MAX) : NULL;

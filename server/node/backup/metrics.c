@@ -3,7 +3,7 @@
 
 #include "policy/backup_summary.h"
 #include "server/node/backup/control.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 
 static double value_of(const struct node *node, enum metric metric, uint32_t position)
 {
@@ -12,7 +12,7 @@ static double value_of(const struct node *node, enum metric metric, uint32_t pos
 
 	switch (metric) {
 	case METRIC_BACKUP_AGE:
-		return (double)backup_summary_age_s(&summary, node->time.wall_us);
+		return (double)backup_summary_age_s(&summary, node_time(node).wall_us);
 	case METRIC_BACKUP_INTERVAL:
 		return summary.every_s;
 	case METRIC_BACKUP_FAILURES:
@@ -20,7 +20,7 @@ static double value_of(const struct node *node, enum metric metric, uint32_t pos
 	case METRIC_BACKUP_GAP:
 		return summary.gap;
 	default:
-		return node->backup->control->reporting.lag_s[position];
+		return backup_control_state(node)->reporting.lag_s[position];
 	}
 }
 

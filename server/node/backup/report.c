@@ -1,7 +1,8 @@
 /* Tells meta's leader about the shards that this node leads. "backup.report" holds the map's epoch and then reports
  * up to its end. See control.h. */
 #include "server/node/backup/control.h"
-#include "server/node/node_internal.h"
+#include "server/node/control/outside.h"
+#include "server/node/core.h"
 
 enum {
 	IDLE_PERIOD_MS = 2000,
@@ -39,7 +40,7 @@ static void send_batch(struct pass *pass)
 static void note_health(struct pass *pass, const struct backup_stream *stream, const struct backup_report *report)
 {
 	const ptrdiff_t position = map_policy_find(pass->map, stream->policy) - pass->map->policies;
-	uint32_t *lag_s = &pass->node->backup->control->reporting.lag_s[position];
+	uint32_t *lag_s = &backup_control_state(pass->node)->reporting.lag_s[position];
 	struct text text;
 
 	if (report->lag_us / 1000000 > *lag_s)
@@ -73,16 +74,16 @@ static void report_shard(struct pass *pass, struct hosted *hosted)
 
 void backup_report_soon(struct node *node)
 {
-	if (node->backup->control == NULL) /* The node is closing. */
+	if (backup_control_state(node) == NULL) /* The node is closing. */
 		return;
-	node->backup->control->reporting.wanted = true;
-	backup_wake(node, BACKUP_PART_CONTROL, 0);
+	backup_control_state(node)->reporting.wanted = true;
+	node_wake(node, SERVICE_ID(backup_control), 0);
 }
 
 static uint64_t next_pass_ns(const struct node *node, const struct backup_reporting *reporting)
 {
 	if (reporting->wanted)
-		return reporting->sent_ns + REST_MS * BACKUP_MS_NS + REST_NS_PER_REPLICA * node->hosted_count;
+		return reporting->sent_ns + REST_MS * BACKUP_MS_NS + REST_NS_PER_REPLICA * node_hosted_count(node);
 	if (node_map_in_force(node)->backup.run.id != 0)
 		return reporting->sent_ns + RUNNING_PERIOD_MS * BACKUP_MS_NS;
 	return reporting->sent_ns + IDLE_PERIOD_MS * BACKUP_MS_NS;
@@ -90,23 +91,23 @@ static uint64_t next_pass_ns(const struct node *node, const struct backup_report
 
 void backup_reporting_run(struct node *node)
 {
-	struct backup_reporting *reporting = &node->backup->control->reporting;
+	struct backup_reporting *reporting = &backup_control_state(node)->reporting;
 	const uint64_t due_ns = next_pass_ns(node, reporting);
 	struct pass pass;
 
-	if (due_ns > node->time.now_ns) {
-		backup_wake(node, BACKUP_PART_CONTROL, due_ns);
+	if (due_ns > node_now_ns(node)) {
+		node_wake(node, SERVICE_ID(backup_control), due_ns);
 		return;
 	}
-	*reporting = (struct backup_reporting){ .sent_ns = node->time.now_ns };
+	*reporting = (struct backup_reporting){ .sent_ns = node_now_ns(node) };
 	pass.node = node;
 	pass.map = node_map_in_force(node);
 	pass.trouble[0] = '\0';
 	begin_batch(&pass);
-	for (size_t i = 0; i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted != NULL && hosted != node->meta && driver_leads(hosted->driver))
+		if (hosted != NULL && hosted != node_meta(node) && driver_leads(hosted->driver))
 			report_shard(&pass, hosted);
 	}
 	send_batch(&pass);

@@ -24,9 +24,11 @@
 #include "base/large_key.h"
 #include "server/node/backup/backup.h"
 #include "server/node/compliance/erase_search.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/verbs.h"
 #include "wire/command_keys.h"
+#include "wire/subject.h"
 #include "wire/txn.h"
 
 enum { TICKETS_MAX = 1024, SHAPES_MAX = 256 };
@@ -79,11 +81,6 @@ struct restore_fence {
 	size_t write_count;
 };
 
-static struct restore_fence *fence_of(const struct node *node)
-{
-	return node->backup != NULL ? node->backup->fence : NULL;
-}
-
 /* --- tickets ------------------------------------------------------------------------------------------------ */
 
 static struct ticket *find_ticket(const struct restore_fence *fence, uint64_t id)
@@ -126,12 +123,12 @@ static struct ticket *least_recently_used(const struct restore_fence *fence)
 
 static bool leadership_of(const struct node *node, const struct hosted *hosted, struct leadership *leadership)
 {
-	if (hosted == NULL || hosted == node->meta || !driver_leads(hosted->driver))
+	if (hosted == NULL || hosted == node_meta(node) || !driver_leads(hosted->driver))
 		return false;
 	const struct map_shard *shard = map_shard_find(node_map_in_force(node), hosted->group);
 
 	*leadership = (struct leadership){ .group = hosted->group,
-		.term = group_status(driver_group(hosted->driver), node->time.now_ns).term,
+		.term = group_status(driver_group(hosted->driver), node_now_ns(node)).term,
 		.range_epoch = shard != NULL ? shard->range_epoch : 0 };
 	return shard != NULL;
 }
@@ -139,23 +136,23 @@ static bool leadership_of(const struct node *node, const struct hosted *hosted, 
 /* Returns the registration, or 0 without memory. */
 static uint64_t register_ticket(struct node *node, uint64_t id)
 {
-	struct restore_fence *fence = fence_of(node);
+	struct restore_fence *fence = restore_fence_state(node);
 	struct ticket *earlier = find_ticket(fence, id);
-	struct ticket ticket = { .id = id, .sequence = ++fence->sequence, .used_ns = node->time.now_ns };
+	struct ticket ticket = { .id = id, .sequence = ++fence->sequence, .used_ns = node_now_ns(node) };
 	struct leadership leadership;
 	bool stored = true;
 
 	if (earlier != NULL || fence->ticket_count == TICKETS_MAX)
 		drop_ticket(fence, earlier != NULL ? earlier : least_recently_used(fence));
-	ticket.registration = (node->boot + 2 * ticket.sequence) | 1;
-	for (size_t i = 0; i < node->table_size && stored; i++)
-		if (leadership_of(node, node->table[i], &leadership))
+	ticket.registration = (node_boot(node) + 2 * ticket.sequence) | 1;
+	for (size_t i = 0; i < node_hosted_slots(node) && stored; i++)
+		if (leadership_of(node, node_hosted_at(node, i), &leadership))
 			stored = ARRAY_APPEND(ticket.led, ticket.led_count, leadership);
 	if (!stored || !ARRAY_APPEND(fence->tickets, fence->ticket_count, ticket)) {
 		free(ticket.led);
 		return 0;
 	}
-	backup_wake(node, BACKUP_PART_FENCE, ticket.used_ns + TICKET_IDLE_NS);
+	node_wake(node, SERVICE_ID(restore_fence), ticket.used_ns + TICKET_IDLE_NS);
 	return ticket.registration;
 }
 
@@ -200,7 +197,7 @@ static bool add_shape(struct restore_fence *fence, struct shape shape)
 
 void restore_fence_note(struct node *node, const struct exclusion *item)
 {
-	struct restore_fence *fence = fence_of(node);
+	struct restore_fence *fence = restore_fence_state(node);
 
 	if (fence == NULL || fence->ticket_count == 0)
 		return;
@@ -243,7 +240,7 @@ static bool hash_as(const struct shape *shape, const uint8_t *secret, struct byt
 
 static bool was_noted_since(const struct node *node, const struct ticket *ticket, struct bytes key)
 {
-	const struct restore_fence *fence = fence_of(node);
+	const struct restore_fence *fence = restore_fence_state(node);
 	struct hash128 hash;
 
 	for (size_t i = 0; i < fence->shape_count; i++)
@@ -270,7 +267,7 @@ static bool ends_subject(const struct txn_part *part)
 
 void restore_fence_applied(struct node *node, const struct command *command)
 {
-	const struct restore_fence *fence = fence_of(node);
+	const struct restore_fence *fence = restore_fence_state(node);
 	struct unpacker parts;
 	struct txn_part part;
 	struct subject subject;
@@ -303,7 +300,7 @@ static bool has_noted_name(const struct node *node, const struct ticket *ticket,
 static const char *find_refusal(
 	struct node *node, const struct hosted *hosted, const struct command *command, uint64_t id)
 {
-	struct ticket *ticket = find_ticket(fence_of(node), id);
+	struct ticket *ticket = find_ticket(restore_fence_state(node), id);
 	struct leadership leadership;
 
 	if (!map_feature(node_map_in_force(node), FEATURE_RESTORE_FENCE))
@@ -312,7 +309,7 @@ static const char *find_refusal(
 		return "the shard's leader does not know the restore's ticket";
 	if (!leadership_of(node, hosted, &leadership) || !has_led_since(ticket, &leadership))
 		return "the shard or its leader has changed since the restore took its ticket";
-	ticket->used_ns = node->time.now_ns;
+	ticket->used_ns = node_now_ns(node);
 	return has_noted_name(node, ticket, command) ? "a name was erased or moved since the restore took its ticket"
 						     : NULL;
 }
@@ -320,9 +317,9 @@ static const char *find_refusal(
 void restore_fence_propose(
 	struct node *node, struct hosted *hosted, const struct command *command, uint64_t key_hash, uint64_t token)
 {
-	struct restore_fence *fence = fence_of(node);
+	struct restore_fence *fence = restore_fence_state(node);
 	struct pending *pending = pending_find(node, token);
-	const struct admitted_write write = { token, hosted->group, node->time.now_ns, 0 };
+	const struct admitted_write write = { token, hosted->group, node_now_ns(node), 0 };
 
 	assert(command->guard.version_floor != 0); /* So it is never forwarded to another leader. */
 	if (!driver_leads(hosted->driver)) {
@@ -334,7 +331,7 @@ void restore_fence_propose(
 	const char *why = find_refusal(node, hosted, command, pending->restore_ticket);
 
 	if (why == NULL && ARRAY_APPEND(fence->writes, fence->write_count, write)) {
-		driver_propose(hosted->driver, command, key_hash, token, node->time);
+		driver_propose(hosted->driver, command, key_hash, token, node_time(node));
 		return;
 	}
 	const enum status status = why != NULL ? STATUS_ACCESS_DENIED : STATUS_BUSY;
@@ -346,7 +343,7 @@ void restore_fence_propose(
 
 void restore_fence_decided(struct node *node, uint64_t token, enum status status)
 {
-	struct restore_fence *fence = fence_of(node);
+	struct restore_fence *fence = restore_fence_state(node);
 
 	for (size_t i = 0; fence != NULL && i < fence->write_count; i++) {
 		if (fence->writes[i].token != token || fence->writes[i].unknown_ns != 0)
@@ -356,7 +353,7 @@ void restore_fence_decided(struct node *node, uint64_t token, enum status status
 		if (!map_feature(node_map_in_force(node), FEATURE_RESTORE_FENCE))
 			erase_search_outdate(node, node_hosted(node, fence->writes[i].group));
 		if (status_maybe_applied(status))
-			fence->writes[i].unknown_ns = node->time.now_ns;
+			fence->writes[i].unknown_ns = node_now_ns(node);
 		else
 			fence->writes[i] = fence->writes[--fence->write_count];
 		return;
@@ -366,7 +363,7 @@ void restore_fence_decided(struct node *node, uint64_t token, enum status status
 /* A write with an unknown outcome is applied here, or lost for good, after a ReadIndex round that began later. */
 static void drop_resolved_writes(struct node *node)
 {
-	struct restore_fence *fence = fence_of(node);
+	struct restore_fence *fence = restore_fence_state(node);
 
 	for (size_t i = fence->write_count; i-- > 0;) {
 		const struct admitted_write *write = &fence->writes[i];
@@ -383,7 +380,7 @@ static void drop_resolved_writes(struct node *node)
 
 bool restore_fence_is_pending(struct node *node, uint64_t noted_ns)
 {
-	const struct restore_fence *fence = fence_of(node);
+	const struct restore_fence *fence = restore_fence_state(node);
 
 	if (fence == NULL)
 		return false;
@@ -405,7 +402,7 @@ void restore_ticket_requested(struct node *node, const struct verb_call *call)
 
 	unpack_init(&unpacker, call->body);
 	const uint64_t id = unpack_u64(&unpacker), given = unpack_u64(&unpacker);
-	struct ticket *ticket = find_ticket(fence_of(node), id);
+	struct ticket *ticket = find_ticket(restore_fence_state(node), id);
 
 	if (!unpack_end(&unpacker) || id == 0 || (given != 0 && (ticket == NULL || ticket->registration != given))) {
 		verb_reply(node, call, STATUS_INVALID, "the ticket is not registered here");
@@ -419,46 +416,33 @@ void restore_ticket_requested(struct node *node, const struct verb_call *call)
 	pack_u64(&packer, registration);
 	gateway_reply_begin(node, &reply, call->request, registration != 0 ? STATUS_OK : STATUS_BUSY);
 	reply.reply.detail = registration != 0 ? pack_result(&packer) : bytes_text("this node is out of memory");
-	node->replies++;
-	node->io.reply(node->io.arg, call->connection, &reply);
+	node_reply(node, call->connection, &reply);
 }
 
 static void run(struct node *node)
 {
-	struct restore_fence *fence = fence_of(node);
+	struct restore_fence *fence = restore_fence_state(node);
 	struct ticket *oldest;
 
 	drop_resolved_writes(node);
-	while ((oldest = least_recently_used(fence)) != NULL && oldest->used_ns + TICKET_IDLE_NS <= node->time.now_ns)
+	while ((oldest = least_recently_used(fence)) != NULL && oldest->used_ns + TICKET_IDLE_NS <= node_now_ns(node))
 		drop_ticket(fence, oldest);
 	if (oldest != NULL)
-		backup_wake(node, BACKUP_PART_FENCE, oldest->used_ns + TICKET_IDLE_NS);
-}
-
-static enum status open_part(struct node *node, const char **why)
-{
-	node->backup->fence = calloc(1, sizeof(*node->backup->fence));
-	if (node->backup->fence != NULL)
-		return STATUS_OK;
-	*why = "out of memory";
-	return STATUS_NO_MEMORY;
+		node_wake(node, SERVICE_ID(restore_fence), oldest->used_ns + TICKET_IDLE_NS);
 }
 
 static void close_part(struct node *node)
 {
-	struct restore_fence *fence = fence_of(node);
+	struct restore_fence *fence = restore_fence_state(node);
 
-	if (fence == NULL)
-		return;
 	drop_all_tickets(fence);
 	free(fence->tickets);
 	free(fence->writes);
-	free(fence);
-	node->backup->fence = NULL;
 }
 
-const struct backup_hooks backup_fence_hooks = {
-	.open = open_part,
+const struct service restore_fence_service = {
+	.stage = SERVICE_ENGINES_OPEN,
+	.state_size = sizeof(struct restore_fence),
 	.close = close_part,
-	.run = run,
+	.woken = run,
 };

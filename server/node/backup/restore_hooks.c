@@ -6,6 +6,7 @@
 #include "server/node/backup/restore.h"
 #include "server/node/backup/restore_rosters.h"
 #include "server/node/backup/restore_watch.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
 #include "storage/backup/clusters.h"
@@ -152,26 +153,14 @@ void restore_crl_requested(struct node *node, const struct verb_call *call)
 	inquire(node, call, ASK_CRL);
 }
 
-static enum status restore_open(struct node *node, const char **why)
-{
-	node->backup->restore = calloc(1, sizeof(*node->backup->restore));
-	if (node->backup->restore != NULL)
-		return STATUS_OK;
-	*why = "out of memory";
-	return STATUS_NO_MEMORY;
-}
-
 static void restore_close(struct node *node)
 {
-	if (node->backup->restore != NULL)
-		restore_rosters_clear(&node->backup->restore->rosters);
-	free(node->backup->restore);
-	node->backup->restore = NULL;
+	restore_rosters_clear(&node->backup_restore->rosters);
 }
 
 static void restore_run(struct node *node)
 {
-	restore_watch_run(node, &node->backup->restore->watch);
+	restore_watch_run(node, &node->backup_restore->watch);
 }
 
 static void restore_map_changed(struct node *node)
@@ -179,47 +168,48 @@ static void restore_map_changed(struct node *node)
 	const struct restore_table *table = node_map_in_force(node)->restores;
 
 	if (table->count + table->claim_count > 0)
-		backup_wake(node, BACKUP_PART_RESTORE, node->time.now_ns + MAP_PAUSE_NS);
+		node_wake(node, SERVICE_ID(backup_restore), node->time.now_ns + MAP_PAUSE_NS);
 }
 
 void restore_alive_heard(struct node *node, uint64_t from, struct bytes body)
 {
 	(void)body;
-	restore_watch_heard(node, &node->backup->restore->watch, from);
+	restore_watch_heard(node, &node->backup_restore->watch, from);
 }
 
-const struct backup_hooks backup_restore_hooks = {
-	.open = restore_open,
+const struct service backup_restore_service = {
+	.stage = SERVICE_ENGINES_OPEN,
+	.state_size = sizeof(struct backup_restore),
 	.close = restore_close,
-	.run = restore_run,
+	.woken = restore_run,
 	.map_changed = restore_map_changed,
 };
 
 struct restore_rosters *node_restore_rosters(const struct node *node)
 {
-	return &node->backup->restore->rosters;
+	return &node->backup_restore->rosters;
 }
 
 static void note_unfenced(struct node *node)
 {
-	if (node->backup->restore->writing && !map_feature(node_map_in_force(node), FEATURE_RESTORE_FENCE))
-		node->backup->restore->unfenced_ns = node->time.now_ns;
+	if (node->backup_restore->writing && !map_feature(node_map_in_force(node), FEATURE_RESTORE_FENCE))
+		node->backup_restore->unfenced_ns = node->time.now_ns;
 }
 
 void node_restore_set_writing(struct node *node, bool writing)
 {
-	if (node->backup == NULL)
+	if (node->backup_restore == NULL)
 		return;
 	note_unfenced(node);
-	node->backup->restore->writing = writing;
+	node->backup_restore->writing = writing;
 }
 
 bool node_restore_ran_unfenced(struct node *node, uint64_t since_ns)
 {
-	if (node->backup == NULL)
+	if (node->backup_restore == NULL)
 		return false;
 	note_unfenced(node);
-	return node->backup->restore->unfenced_ns >= since_ns;
+	return node->backup_restore->unfenced_ns >= since_ns;
 }
 
 static enum status begin(struct node *node, const struct restore_request *request, uint64_t *ledger_sequence,

@@ -2,7 +2,7 @@
 #include "server/node/backup/restore_rosters.h"
 
 #include "server/node/backup/restore.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/verbs.h"
 
 #define DRY_RUN_IDLE_NS (UINT64_C(3600) * 1000000000)
@@ -67,8 +67,8 @@ bool restore_rosters_admit(const struct node *node, const struct map_node *sende
 	if (rosters->writes[sender - map->nodes])
 		return true;
 	for (struct dry_run *run = rosters->dry_runs; !write && run < rosters->dry_runs + DRY_RUNS_MAX; run++) {
-		if (run->until_ns > node->time.now_ns && has_node(run->roster, sender->id)) {
-			run->until_ns = node->time.now_ns + DRY_RUN_IDLE_NS;
+		if (run->until_ns > node_now_ns(node) && has_node(run->roster, sender->id)) {
+			run->until_ns = node_now_ns(node) + DRY_RUN_IDLE_NS;
 			return true;
 		}
 	}
@@ -83,7 +83,7 @@ static void keep(struct node *node, struct restore_roster *roster)
 	for (struct dry_run *run = dry_runs; run < dry_runs + DRY_RUNS_MAX; run++)
 		oldest = run->until_ns < oldest->until_ns ? run : oldest;
 	free(oldest->roster);
-	*oldest = (struct dry_run){ roster, node->time.now_ns + DRY_RUN_IDLE_NS };
+	*oldest = (struct dry_run){ roster, node_now_ns(node) + DRY_RUN_IDLE_NS };
 }
 
 void restore_roster_requested(struct node *node, const struct verb_call *call)

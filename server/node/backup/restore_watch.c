@@ -2,8 +2,12 @@
 #include "server/node/backup/restore_watch.h"
 
 #include "base/log.h"
+#include "server/node/backup/backup.h"
 #include "server/node/backup/tasks.h"
-#include "server/node/node_internal.h"
+#include "server/node/control/admin.h"
+#include "server/node/control/outside.h"
+#include "server/node/core.h"
+#include "server/node/placement/mover.h"
 #include "server/node/verbs.h"
 
 #define SECOND_NS UINT64_C(1000000000)
@@ -36,12 +40,12 @@ void restore_watch_heard(const struct node *node, struct restore_watch *watch, u
 	struct watched_node *watched = find_watched(watch, from);
 
 	if (watched != NULL)
-		watched->heard_ns = node->time.now_ns;
+		watched->heard_ns = node_now_ns(node);
 }
 
 static void choose_watched(const struct node *node, struct restore_watch *watch)
 {
-	const struct cluster_map *map = node->map;
+	const struct cluster_map *map = node_meta_map(node);
 	uint32_t kept = 0;
 
 	for (uint32_t i = 0; i < watch->count; i++)
@@ -49,17 +53,17 @@ static void choose_watched(const struct node *node, struct restore_watch *watch)
 			watch->nodes[kept++] = watch->nodes[i];
 	watch->count = kept;
 	for (const struct map_node *at = map->nodes; at < map->nodes + map->node_count; at++) {
-		if (at->id == node->identity.node || find_watched(watch, at->id) != NULL ||
+		if (at->id == node_self(node) || find_watched(watch, at->id) != NULL ||
 			!restore_table_uses_node(map->restores, at->id))
 			continue;
 		assert(watch->count < MAP_NODES_MAX);
-		watch->nodes[watch->count++] = (struct watched_node){ .id = at->id, .heard_ns = node->time.now_ns };
+		watch->nodes[watch->count++] = (struct watched_node){ .id = at->id, .heard_ns = node_now_ns(node) };
 	}
 }
 
 static void watch_nodes(struct node *node, struct restore_watch *watch)
 {
-	const uint64_t now_ns = node->time.now_ns;
+	const uint64_t now_ns = node_now_ns(node);
 
 	choose_watched(node, watch);
 	for (struct watched_node *at = watch->nodes; at < watch->nodes + watch->count; at++) {
@@ -78,15 +82,15 @@ static void watch_nodes(struct node *node, struct restore_watch *watch)
 
 static void watch_domctl(struct node *node, struct restore_watch *watch)
 {
-	const struct restore_table *table = node->map->restores;
+	const struct restore_table *table = node_meta_map(node)->restores;
 	uint64_t id = 0;
 
 	for (uint32_t i = 0; id == 0 && i < table->count; i++)
 		id = restore_record_waits(table, &table->records[i]) ? table->records[i].request.id : 0;
 	if (id != watch->idle_restore)
-		watch->idle_ns = node->time.now_ns;
+		watch->idle_ns = node_now_ns(node);
 	watch->idle_restore = id;
-	if (id != 0 && node->time.now_ns >= watch->idle_ns + RESTORE_IDLE_S * SECOND_NS)
+	if (id != 0 && node_now_ns(node) >= watch->idle_ns + RESTORE_IDLE_S * SECOND_NS)
 		restore_send_step(node, &(struct restore_change){ .action = RESTORE_EXPIRE, .id = id });
 }
 
@@ -98,7 +102,7 @@ static void release_claims(struct node *node)
 	for (uint32_t i = 0; i < table->claim_count; i++) {
 		const struct prune_claim claim = table->claims[i];
 
-		if (claim.node == node->identity.node && !backup_tasks_need_claim(node, claim.token))
+		if (claim.node == node_self(node) && !backup_tasks_need_claim(node, claim.token))
 			restore_send_step(node,
 				&(struct restore_change){ RESTORE_RELEASE_PRUNE, claim.node, .token = claim.token });
 	}
@@ -115,7 +119,7 @@ static bool is_idle(const struct restore_table *table)
 void restore_watch_run(struct node *node, struct restore_watch *watch)
 {
 	const struct restore_table *table = node_map_in_force(node)->restores;
-	const bool idle = is_idle(table), leads = node->meta != NULL && driver_leads(node->meta->driver);
+	const bool idle = is_idle(table), leads = node_meta(node) != NULL && driver_leads(node_meta(node)->driver);
 	const uint64_t leader = outside_meta_leader(node);
 
 	if (idle || !leads) {
@@ -127,10 +131,9 @@ void restore_watch_run(struct node *node, struct restore_watch *watch)
 	if (leads) {
 		watch_nodes(node, watch);
 		watch_domctl(node, watch);
-	} else if (leader != 0 && leader != node->identity.node &&
-		   restore_table_uses_node(table, node->identity.node)) {
+	} else if (leader != 0 && leader != node_self(node) && restore_table_uses_node(table, node_self(node))) {
 		verb_send(node, leader, RESTORE_VERB_ALIVE, bytes_of(NULL, 0));
 	}
 	release_claims(node);
-	backup_wake(node, BACKUP_PART_RESTORE, node->time.now_ns + SECOND_NS);
+	node_wake(node, SERVICE_ID(backup_restore), node_now_ns(node) + SECOND_NS);
 }

@@ -5,7 +5,7 @@
 
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "storage/backup/object.h"
 #include "storage/backup/rules.h"
 
@@ -50,7 +50,7 @@ void backup_rules_archive_close(struct backup_rules_queue queues[BACKUP_TARGETS_
 
 static struct backup_rules_queue *queue_of(struct node *node, const struct backup_target *target)
 {
-	struct backup_rules_queue *queues = node->backup->control->rules, *unused = NULL;
+	struct backup_rules_queue *queues = backup_control_state(node)->rules, *unused = NULL;
 
 	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++) {
 		if (queues[i].target == target->id)
@@ -90,7 +90,7 @@ static void enqueue(struct node *node, struct backup_rules_queue *queue)
 		map->cluster, map->backup.rules_us << BACKUP_VERSION_SHIFT, map->backup.rules_epoch, queue->epoch);
 	*end = job;
 	queue->epoch = map->backup.rules_epoch;
-	backup_wake(node, BACKUP_PART_CONTROL, 0);
+	node_wake(node, SERVICE_ID(backup_control), 0);
 }
 
 static void write_rules(void *arg)
@@ -108,8 +108,8 @@ static void retry_later(struct rules_job *job)
 	queue->status = job->status;
 	queue->error = job->error;
 	queue->retry_ns =
-		job->node->time.now_ns + (job->status == STATUS_BUSY ? KEY_RETRY_MS : RETRY_MS) * BACKUP_MS_NS;
-	backup_wake(job->node, BACKUP_PART_CONTROL, queue->retry_ns);
+		node_now_ns(job->node) + (job->status == STATUS_BUSY ? KEY_RETRY_MS : RETRY_MS) * BACKUP_MS_NS;
+	node_wake(job->node, SERVICE_ID(backup_control), queue->retry_ns);
 }
 
 static void rules_written(void *arg)
@@ -125,7 +125,7 @@ static void rules_written(void *arg)
 	if (job->queue != NULL) {
 		job->queue->jobs = job->next;
 		job->queue->status = STATUS_OK;
-		backup_wake(job->node, BACKUP_PART_CONTROL, 0);
+		node_wake(job->node, SERVICE_ID(backup_control), 0);
 	}
 	free_job(job);
 }
@@ -134,7 +134,7 @@ static void start_first(struct node *node, struct backup_rules_queue *queue, con
 {
 	struct rules_job *job = queue->jobs;
 
-	if (job == NULL || job->access != NULL || queue->retry_ns > node->time.now_ns)
+	if (job == NULL || job->access != NULL || queue->retry_ns > node_now_ns(node))
 		return;
 	job->status = backup_access_open(node, target->name, &job->access, &job->error);
 	if (job->status != STATUS_OK) {
@@ -148,8 +148,8 @@ static void start_first(struct node *node, struct backup_rules_queue *queue, con
 
 static bool leads_a_stream(const struct node *node, const struct cluster_map *map, uint64_t target)
 {
-	for (size_t i = 0; i < node->table_size; i++) {
-		const struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
 		const struct backup_stream *stream =
 			hosted == NULL ? NULL : backup_stream_find(&map->backup, hosted->policy, target);
 

@@ -6,7 +6,8 @@
 #include "base/log.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/verbs.h"
 #include "storage/backup/rules.h"
 
@@ -52,9 +53,9 @@ static uint32_t copy_crls(struct backup_crl *to, const struct backup_crl *from, 
 
 void node_backup_set_crls(struct node *node, const struct backup_crl *crls, uint32_t count)
 {
-	if (node->backup == NULL || node->backup->control == NULL)
+	if (backup_control_state(node) == NULL)
 		return;
-	struct backup_settings_archive *archive = &node->backup->control->settings;
+	struct backup_settings_archive *archive = &backup_control_state(node)->settings;
 	bool same = count == archive->crl_count;
 
 	for (uint32_t i = 0; same && i < count; i++)
@@ -64,12 +65,12 @@ void node_backup_set_crls(struct node *node, const struct backup_crl *crls, uint
 	clear_crls(archive);
 	archive->crl_count = copy_crls(archive->crls, crls, count);
 	archive->crl_changes++;
-	backup_wake(node, BACKUP_PART_CONTROL, 0);
+	node_wake(node, SERVICE_ID(backup_control), 0);
 }
 
 struct backup_settings *backup_settings_capture(struct node *node)
 {
-	const struct backup_settings_archive *archive = &node->backup->control->settings;
+	const struct backup_settings_archive *archive = &backup_control_state(node)->settings;
 	const struct cluster_map *map = node_map_in_force(node);
 	struct backup_settings *settings = calloc(1, sizeof(*settings));
 
@@ -86,12 +87,12 @@ struct backup_settings *backup_settings_capture(struct node *node)
 
 static uint64_t current_digest(const struct node *node)
 {
-	return settings_digest(node_map_in_force(node)) + node->backup->control->settings.crl_changes;
+	return settings_digest(node_map_in_force(node)) + backup_control_state(node)->settings.crl_changes;
 }
 
 static struct backup_settings_slot *slot_of(struct node *node, const struct backup_target *target)
 {
-	struct backup_settings_slot *slots = node->backup->control->settings.slots, *unused = NULL;
+	struct backup_settings_slot *slots = backup_control_state(node)->settings.slots, *unused = NULL;
 
 	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++) {
 		if (slots[i].target == target->id)
@@ -125,8 +126,8 @@ static void note_outcome(const struct settings_job *job)
 	if (job->status == STATUS_OK)
 		slot->stored_digest = job->digest;
 	else
-		slot->retry_ns = job->node->time.now_ns + (failed ? RETRY_MS : KEY_RETRY_MS) * BACKUP_MS_NS;
-	backup_wake(job->node, BACKUP_PART_CONTROL, slot->retry_ns);
+		slot->retry_ns = node_now_ns(job->node) + (failed ? RETRY_MS : KEY_RETRY_MS) * BACKUP_MS_NS;
+	node_wake(job->node, SERVICE_ID(backup_control), slot->retry_ns);
 }
 
 static void finish_job(void *arg)
@@ -159,8 +160,8 @@ static void start_job(struct node *node, struct backup_settings_slot *slot, cons
 
 static bool leads_a_shard_of(const struct node *node, const struct backup_target *target)
 {
-	for (size_t i = 0; i < node->table_size; i++) {
-		const struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
 
 		if (hosted != NULL && driver_leads(hosted->driver) &&
 			backup_stream_find(&node_map_in_force(node)->backup, hosted->policy, target->id) != NULL)
@@ -177,7 +178,7 @@ void backup_settings_archive_run(struct node *node)
 		const struct backup_target *target = &map->backup.targets[i];
 		struct backup_settings_slot *slot = slot_of(node, target);
 
-		if (slot->job == NULL && slot->retry_ns <= node->time.now_ns &&
+		if (slot->job == NULL && slot->retry_ns <= node_now_ns(node) &&
 			slot->stored_digest != current_digest(node) && settings_belong_in(map, target) &&
 			leads_a_shard_of(node, target))
 			start_job(node, slot, target);
@@ -186,7 +187,7 @@ void backup_settings_archive_run(struct node *node)
 
 void backup_settings_requested(struct node *node, const struct verb_call *call)
 {
-	const struct backup_settings_slot *slots = node->backup->control->settings.slots;
+	const struct backup_settings_slot *slots = backup_control_state(node)->settings.slots;
 	uint8_t bytes[(1 + BACKUP_TARGETS_MAX) * sizeof(uint64_t)];
 	struct message reply;
 	struct packer packer;
@@ -199,6 +200,5 @@ void backup_settings_requested(struct node *node, const struct verb_call *call)
 	}
 	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = pack_result(&packer);
-	node->replies++;
-	node->io.reply(node->io.arg, call->connection, &reply);
+	node_reply(node, call->connection, &reply);
 }

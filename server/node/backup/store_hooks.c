@@ -1,23 +1,19 @@
 /* Connects target access, the key exchange and tasks to the node; see server/node/backup/backup.h. */
 #include "base/log.h"
 #include "policy/backup_task.h"
+#include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
 #include "server/node/backup/tasks.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/verbs.h"
 
 static enum status store_open(struct node *node, const char **why)
 {
-	struct backup_targets *targets = calloc(1, sizeof(*targets));
+	struct backup_targets *targets = backup_targets_state(node);
 
-	node->backup->targets = targets;
-	if (targets)
-		list_init(&targets->links);
-	if (!targets || !backup_tasks_open(node)) {
-		*why = "out of memory";
-		return STATUS_NO_MEMORY;
-	}
-	enum status status = keyring_load(&targets->keyring, node->data, node->time.now_ns);
+	(void)why;
+	list_init(&targets->links);
+	enum status status = keyring_load(&targets->keyring, node_data_path(node), node_now_ns(node));
 
 	if (status != STATUS_OK)
 		log_warn("cannot read BACKUP_KEYS; the keys will be fetched from other nodes",
@@ -27,16 +23,11 @@ static enum status store_open(struct node *node, const char **why)
 
 static void store_close(struct node *node)
 {
-	struct backup_targets *targets = node->backup->targets;
+	struct backup_targets *targets = backup_targets_state(node);
 
-	backup_tasks_close(node);
-	if (!targets)
-		return;
 	keyring_clear(&targets->keyring);
 	while (list_pop_front(&targets->links)) /* These are held by abandoned jobs. */
 		continue;
-	free(targets);
-	node->backup->targets = NULL;
 }
 
 static void store_run(struct node *node)
@@ -48,8 +39,8 @@ static void store_run(struct node *node)
 
 static void store_map_changed(struct node *node)
 {
-	if (node_map_in_force(node)->backup.target_count > 0 || node->backup->targets->keyring.count > 0)
-		backup_wake(node, BACKUP_PART_STORE, 0);
+	if (node_map_in_force(node)->backup.target_count > 0 || backup_targets_state(node)->keyring.count > 0)
+		node_wake(node, SERVICE_ID(backup_targets), 0);
 }
 
 void backup_keys_requested(struct node *node, const struct verb_call *call)
@@ -72,9 +63,11 @@ void backup_switched_requested(struct node *node, const struct verb_call *call)
 	verb_reply(node, call, obstacle ? STATUS_CONFLICT : STATUS_OK, obstacle ? obstacle : "");
 }
 
-const struct backup_hooks backup_store_hooks = {
+const struct service backup_targets_service = {
+	.stage = SERVICE_ENGINES_OPEN,
+	.state_size = sizeof(struct backup_targets),
 	.open = store_open,
 	.close = store_close,
-	.run = store_run,
+	.woken = store_run,
 	.map_changed = store_map_changed,
 };

@@ -8,11 +8,14 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "server/node/backup/backup.h"
 #include "server/node/backup/restore_watch.h"
 #include "server/node/backup/retention.h"
 #include "server/node/backup/targets.h"
 #include "server/node/backup/task_work.h"
-#include "server/node/node_internal.h"
+#include "server/node/control/outside.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/verbs.h"
 
 #define HOLD_NS	     ((uint64_t)1000000000)
@@ -43,12 +46,6 @@ struct backup_tasks {
 	struct task *slots[TASKS_MAX];
 };
 
-bool backup_tasks_open(struct node *node)
-{
-	node->backup->tasks = calloc(1, sizeof(struct backup_tasks));
-	return node->backup->tasks != NULL;
-}
-
 static void task_free(struct task **slot)
 {
 	task_work_clear(&(*slot)->work);
@@ -56,16 +53,14 @@ static void task_free(struct task **slot)
 	*slot = NULL;
 }
 
-void backup_tasks_close(struct node *node)
+static void backup_tasks_close(struct node *node)
 {
-	struct backup_tasks *tasks = node->backup->tasks;
+	struct backup_tasks *tasks = backup_tasks_state(node);
 
 	/* A task that still runs was abandoned, and its thread may yet write to it. */
-	for (unsigned i = 0; tasks && i < TASKS_MAX; i++)
+	for (unsigned i = 0; i < TASKS_MAX; i++)
 		if (tasks->slots[i] && tasks->slots[i]->state != TASK_RUNNING)
 			task_free(&tasks->slots[i]);
-	free(tasks);
-	node->backup->tasks = NULL;
 }
 
 static void reply(struct node *node, uint64_t connection, uint64_t request, enum status status, struct bytes text)
@@ -82,7 +77,7 @@ static void reply(struct node *node, uint64_t connection, uint64_t request, enum
 	memcpy(detail->data + 1, text.data, text.size);
 	gateway_reply_begin(node, &message, request, STATUS_OK);
 	message.reply.detail = buffer_bytes(detail);
-	node->io.reply(node->io.arg, connection, &message);
+	node_reply(node, connection, &message);
 	buffer_unref(detail);
 }
 
@@ -115,28 +110,28 @@ static void await_claim(struct task *task)
 	task_work_clear(&task->work);
 	task->work = (struct task_work){ .request = request };
 	task->state = TASK_AWAITS_CLAIM;
-	task->claim = task->node->io.random(task->node->io.arg) | 1;
-	task->claim_ns = task->node->time.now_ns;
-	backup_wake(task->node, BACKUP_PART_STORE, 0);
+	task->claim = node_random(task->node) | 1;
+	task->claim_ns = node_now_ns(task->node);
+	node_wake(task->node, SERVICE_ID(backup_targets), 0);
 }
 
 static void release_claim(struct task *task)
 {
 	if (task->claim != 0)
-		backup_wake(task->node, BACKUP_PART_RESTORE, 0);
+		node_wake(task->node, SERVICE_ID(backup_restore), 0);
 	task->claim = 0;
 }
 
 static bool has_claim(const struct task *task)
 {
-	return task->claim != 0 && prune_claim_find(node_map_in_force(task->node)->restores, task->node->identity.node,
-					   task->claim) != NULL;
+	return task->claim != 0 &&
+	       prune_claim_find(node_map_in_force(task->node)->restores, node_self(task->node), task->claim) != NULL;
 }
 
 bool backup_tasks_need_claim(const struct node *node, uint64_t token)
 {
 	for (unsigned i = 0; i < TASKS_MAX; i++)
-		if (node->backup->tasks->slots[i] && node->backup->tasks->slots[i]->claim == token)
+		if (backup_tasks_state(node)->slots[i] && backup_tasks_state(node)->slots[i]->claim == token)
 			return true;
 	return false;
 }
@@ -155,7 +150,7 @@ static void task_done(void *arg)
 	task->state = TASK_ENDED;
 	if (task->held)
 		answer(task);
-	backup_wake(task->node, BACKUP_PART_STORE, 0);
+	node_wake(task->node, SERVICE_ID(backup_targets), 0);
 }
 
 static void pin_backups(const struct restore_table *table, struct backup_prune *prune)
@@ -184,7 +179,7 @@ static enum status prepare_prune(struct task *task)
 	struct backup_prune *prune = &work->prune;
 
 	*prune = (struct backup_prune){
-		.now_us = task->node->time.wall_us,
+		.now_us = node_time(task->node).wall_us,
 		.keep_us = work->request.keep_us,
 		.label = work->request.label[0] != '\0' ? work->request.label : NULL,
 		.dry_run = work->request.dry_run,
@@ -219,7 +214,8 @@ static enum status prepare_verify(struct task *task)
 	struct node *node = task->node;
 	struct task_work *work = &task->work;
 
-	(void)map_site(node_map_in_force(node), &node->options.place, &work->site); /* Without a site, this fails: */
+	(void)map_site(
+		node_map_in_force(node), &node_options(node)->place, &work->site); /* Without a site, this fails: */
 	return backup_access_open_download(
 		node, work->request.target, work->request.policy, &work->access, &work->error);
 }
@@ -252,7 +248,7 @@ static enum status prepare(struct task *task, struct bytes encoded_secrets)
 
 	if (backup_task_has_secrets(kind))
 		return prepare_probe(task, encoded_secrets);
-	log_retention_init(&work->logs, node_map_in_force(task->node), task->node->time.wall_us);
+	log_retention_init(&work->logs, node_map_in_force(task->node), node_time(task->node).wall_us);
 	const enum status status = kind == BACKUP_TASK_VERIFY ? prepare_verify(task)
 							      : backup_access_open(task->node, work->request.target,
 									&work->access, &work->error);
@@ -278,7 +274,7 @@ static void try_start(struct task *task, struct bytes encoded_secrets)
 
 static struct task *task_new(struct node *node, const struct backup_task *request)
 {
-	struct task **slots = node->backup->tasks->slots, **chosen = NULL;
+	struct task **slots = backup_tasks_state(node)->slots, **chosen = NULL;
 
 	/* An answered task is kept only in case its reply was lost. */
 	for (struct task **slot = slots; slot < slots + TASKS_MAX; slot++)
@@ -291,18 +287,18 @@ static struct task *task_new(struct node *node, const struct backup_task *reques
 	if (!task)
 		return NULL;
 	task->node = node;
-	task->asked_ns = node->time.now_ns;
+	task->asked_ns = node_now_ns(node);
 	task->work.request = *request;
-	task->work.now_us = node->time.wall_us;
+	task->work.now_us = node_time(node).wall_us;
 	task->work.request.secrets = bytes_of(NULL, 0);
-	backup_wake(node, BACKUP_PART_STORE, node->time.now_ns + KEY_RETRY_NS);
+	node_wake(node, SERVICE_ID(backup_targets), node_now_ns(node) + KEY_RETRY_NS);
 	return *chosen = task;
 }
 
 static struct task *find_task(const struct node *node, uint64_t id)
 {
 	for (unsigned i = 0; i < TASKS_MAX; i++) {
-		struct task *task = node->backup->tasks->slots[i];
+		struct task *task = backup_tasks_state(node)->slots[i];
 
 		if (task && task->work.request.id == id)
 			return task;
@@ -334,8 +330,8 @@ void backup_task_requested(struct node *node, const struct verb_call *call)
 	task->held = true;
 	task->connection = call->connection;
 	task->request = call->request;
-	task->asked_ns = node->time.now_ns;
-	backup_wake(node, BACKUP_PART_STORE, task->asked_ns + HOLD_NS);
+	task->asked_ns = node_now_ns(node);
+	node_wake(node, SERVICE_ID(backup_targets), task->asked_ns + HOLD_NS);
 	if (is_new)
 		try_start(task, request.secrets);
 	else if (task->state == TASK_ENDED)
@@ -383,8 +379,8 @@ static bool delegate_retention(struct node *node, uint64_t target_id)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct backup_target *target = backup_target_find(&map->backup, target_id);
-	uint32_t start = (uint32_t)node->io.random(node->io.arg) % MAP_NODES_MAX;
-	const struct place *best = &node->options.place;
+	uint32_t start = (uint32_t)node_random(node) % MAP_NODES_MAX;
+	const struct place *best = &node_options(node)->place;
 	uint64_t chosen = 0;
 	uint8_t body[8];
 	struct packer packer;
@@ -424,14 +420,14 @@ static void ask_for_claim(struct task *task)
 
 	if (has_claim(task) || target == NULL) {
 		try_start(task, bytes_of(NULL, 0));
-	} else if (node->time.now_ns >= task->claim_ns + CLAIM_NS) {
+	} else if (node_now_ns(node) >= task->claim_ns + CLAIM_NS) {
 		task->work.status = backup_fail(&task->work.error, STATUS_QUORUM_UNAVAILABLE,
 			"cannot record the prune in meta, so no backup was deleted; check `domctl status` and try "
 			"again");
 		task_done(task);
-	} else if (task->claimed_ns == 0 || node->time.now_ns >= task->claimed_ns + HOLD_NS) {
-		task->claimed_ns = node->time.now_ns;
-		restore_send_step(node, &(struct restore_change){ RESTORE_CLAIM_PRUNE, node->identity.node,
+	} else if (task->claimed_ns == 0 || node_now_ns(node) >= task->claimed_ns + HOLD_NS) {
+		task->claimed_ns = node_now_ns(node);
+		restore_send_step(node, &(struct restore_change){ RESTORE_CLAIM_PRUNE, node_self(node),
 						.id = target->id, .token = task->claim });
 	}
 }
@@ -439,7 +435,7 @@ static void ask_for_claim(struct task *task)
 /* Meta takes the claim from a node that it does not hear, so such a node stops deleting before that. */
 static void keep_claim(struct task *task)
 {
-	const uint64_t now_ns = task->node->time.now_ns;
+	const uint64_t now_ns = node_now_ns(task->node);
 
 	if (outside_meta_leader(task->node) != 0)
 		task->claim_ns = now_ns;
@@ -453,7 +449,7 @@ static void keep_claim(struct task *task)
 static uint64_t step(struct task **slot)
 {
 	struct task *task = *slot;
-	uint64_t now_ns = task->node->time.now_ns;
+	uint64_t now_ns = node_now_ns(task->node);
 	bool forgotten = !task->automatic && now_ns >= task->asked_ns + FORGET_NS;
 
 	if (task->state == TASK_AWAITS_KEY && !forgotten)
@@ -483,9 +479,15 @@ static uint64_t step(struct task **slot)
 
 void backup_tasks_run(struct node *node)
 {
-	struct task **slots = node->backup->tasks->slots;
+	struct task **slots = backup_tasks_state(node)->slots;
 
 	for (struct task **slot = slots; slot < slots + TASKS_MAX; slot++)
 		if (*slot)
-			backup_wake(node, BACKUP_PART_STORE, step(slot));
+			node_wake(node, SERVICE_ID(backup_targets), step(slot));
 }
+
+const struct service backup_tasks_service = {
+	.stage = SERVICE_ENGINES_OPEN,
+	.state_size = sizeof(struct backup_tasks),
+	.close = backup_tasks_close,
+};

@@ -6,8 +6,6 @@
 
 #define BACKUP_VERB_RETENTION "backup.retention" /* Between nodes. The body is the target's ID. */
 
-bool backup_tasks_open(struct node *node) MUST; /* False: out of memory. */
-void backup_tasks_close(struct node *node);
 void backup_tasks_run(struct node *node);
 /* Whether a prune of this node waits for the claim with this token, or still deletes manifests under it. */
 bool backup_tasks_need_claim(const struct node *node, uint64_t token);

@@ -6,10 +6,15 @@
 #include "base/buffer.h"
 #include "base/text.h"
 #include "server/node/access/erase_rights.h"
+#include "server/node/access/gate.h"
 #include "server/node/backup/restore.h"
 #include "server/node/backup/restore_fence.h"
+#include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erase_poll.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/verbs.h"
 #include "wire/rebuild.h"
 
@@ -108,7 +113,7 @@ static bool has_rights(struct node *node, const struct peer_identity *who, struc
 /* After a restart, the policy of a replica whose shard has left the map is unknown. */
 bool erase_poll_covers(const struct node *node, const struct erase_poll *poll, const struct hosted *hosted)
 {
-	if (hosted == NULL || hosted == node->meta || driver_is_witness(hosted->driver))
+	if (hosted == NULL || hosted == node_meta(node) || driver_is_witness(hosted->driver))
 		return false;
 	return hosted->policy == 0 || erase_covers_shard(&poll->request, &poll->shards, hosted->policy, hosted->group);
 }
@@ -117,8 +122,8 @@ bool erase_poll_covers(const struct node *node, const struct erase_poll *poll, c
  * are in the shards' logs once the move has ended. */
 static void await_moves(const struct node *node, struct erase_poll *poll)
 {
-	for (size_t i = 0; i < node->table_size && poll->request.last_move != 0; i++) {
-		const struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node) && poll->request.last_move != 0; i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
 
 		if (!erase_poll_covers(node, poll, hosted))
 			continue;
@@ -131,13 +136,13 @@ static void await_moves(const struct node *node, struct erase_poll *poll)
 
 static void survey_replicas(const struct node *node, struct erase_poll *poll)
 {
-	for (size_t i = 0; i < node->table_size; i++) {
-		const struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
 
 		if (!erase_poll_covers(node, poll, hosted))
 			continue;
 		const uint64_t applied = driver_version_max(hosted->driver);
-		const uint64_t now = node->time.wall_us << BACKUP_VERSION_SHIFT;
+		const uint64_t now = node_time(node).wall_us << BACKUP_VERSION_SHIFT;
 		const uint64_t latest =
 			applied > now ? applied : now; /* The leader's is that of the deletions at least. */
 
@@ -145,7 +150,7 @@ static void survey_replicas(const struct node *node, struct erase_poll *poll)
 		poll->version = latest > poll->version ? latest : poll->version;
 		poll->has_home |= hosted->policy == poll->query.home;
 		poll->recovered |=
-			group_status(driver_group(hosted->driver), node->time.now_ns).term >= REBUILD_TERM_JUMP;
+			group_status(driver_group(hosted->driver), node_now_ns(node)).term >= REBUILD_TERM_JUMP;
 	}
 }
 
@@ -231,8 +236,8 @@ static void erase_replicas(struct node *node, struct erase_poll *poll)
 			"a home was recovered from a lost quorum, and this client is too old to have it searched", 0,
 			"; repeat the erasure with a current domctl or library");
 	identify_search(poll, id);
-	for (size_t i = 0; i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 
 		if (!erase_poll_covers(node, poll, hosted))
 			continue;
@@ -251,8 +256,8 @@ static void erase_replicas(struct node *node, struct erase_poll *poll)
 
 static void await_purges(const struct node *node, struct erase_poll *poll)
 {
-	for (uint32_t i = 0; i < node->erasure.owed.count; i++) {
-		const struct erasure *owed = &node->erasure.owed.at[i];
+	for (uint32_t i = 0; i < erasure_state(node)->owed.count; i++) {
+		const struct erasure *owed = &erasure_state(node)->owed.at[i];
 
 		if (erasure_pending(node, owed) &&
 			(owed->policy == 0 || erase_request_policy(&poll->request, owed->policy) != NULL))
@@ -266,13 +271,13 @@ static void sign(struct node *node, struct erase_poll *poll)
 	uint8_t statement[ERASE_STATEMENT_MAX];
 	size_t size = 0;
 
-	confirmation->erased_us = node->time.wall_us;
-	confirmation->started_us = node->time.wall_us - (node->time.now_ns - poll->answer.start.ns) / 1000;
-	confirmation->certificate = buffer_bytes(node->certificate);
-	if (node->io.sign == NULL || confirmation->certificate.size == 0 ||
+	confirmation->erased_us = node_time(node).wall_us;
+	confirmation->started_us = node_time(node).wall_us - (node_now_ns(node) - poll->answer.start.ns) / 1000;
+	confirmation->certificate = buffer_bytes(node_certificate(node));
+	if (node_io(node)->sign == NULL || confirmation->certificate.size == 0 ||
 		confirmation->certificate.size > ERASE_CERTIFICATE_MAX ||
-		!node->io.sign(node->io.arg,
-			erase_statement(poll->encoded, node->identity.node, confirmation, statement), poll->signature,
+		!node_io(node)->sign(node_io(node)->arg,
+			erase_statement(poll->encoded, node_self(node), confirmation, statement), poll->signature,
 			sizeof(poll->signature), &size)) {
 		erase_poll_wait(poll, "it cannot sign with its certificate", 0, "");
 		return;
@@ -286,7 +291,7 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	const struct cluster_map *map = node_map_in_force(node);
 
 	if (!erase_request_matches(map, &poll->request) ||
-		erase_request_node(&poll->request, node->identity.node) == NULL) {
+		erase_request_node(&poll->request, node_self(node)) == NULL) {
 		erase_poll_wait(poll, "the request does not match its cluster map of epoch ", map->epoch, "");
 		return;
 	}
@@ -296,14 +301,14 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 		return;
 	survey_replicas(node, poll);
 	/* A node without a replica queues no exclusion, so it starts again if it gets one. */
-	const uint64_t boot = node->boot ^ (poll->version == 0);
-	const bool resumes = given.boot == boot && given.ns != 0 && given.ns <= node->time.now_ns &&
+	const uint64_t boot = node_boot(node) ^ (poll->version == 0);
+	const bool resumes = given.boot == boot && given.ns != 0 && given.ns <= node_now_ns(node) &&
 			     erase_exclude_is_queued(node, poll, given.ns);
 	if (!resumes && !erase_exclude(node, poll)) {
 		erase_poll_wait(poll, "too many erasures are waiting for a backup target", 0, "");
 		return;
 	}
-	poll->answer.start = resumes ? given : (struct erase_start){ boot, node->time.now_ns };
+	poll->answer.start = resumes ? given : (struct erase_start){ boot, node_now_ns(node) };
 	erase_replicas(node, poll);
 	await_purges(node, poll);
 	if (node_restore_ran_unfenced(node, poll->answer.start.ns))
@@ -326,8 +331,7 @@ static void send_answer(struct node *node, uint64_t connection, uint64_t request
 	assert(!packer.overflow);
 	gateway_reply_begin(node, &reply, request, STATUS_OK);
 	reply.reply.detail = pack_result(&packer);
-	node->replies++;
-	node->io.reply(node->io.arg, connection, &reply);
+	node_reply(node, connection, &reply);
 }
 
 static bool names_requester(const struct erase_request *request, const struct peer_identity *who)
@@ -352,7 +356,7 @@ static void serve(struct node *node, const struct verb_call *call, struct erase_
 	}
 	poll->answer.evidence = poll->query.evidence;
 	poll->named = erase_is_named(map, &poll->request, poll->query.known);
-	if (!node->running || map->epoch == 0 || map->epoch < poll->request.map_epoch) {
+	if (!node_running(node) || map->epoch == 0 || map->epoch < poll->request.map_epoch) {
 		erase_poll_wait(poll, "it has not received the cluster map of epoch ", poll->request.map_epoch, "");
 	} else if (!map_feature(map, poll->query.evidence ? FEATURE_ERASE_EVIDENCE : FEATURE_ERASE_ON_DEMAND)) {
 		verb_reply(node, call, STATUS_INVALID, ERASE_NEEDS_LEVEL);

@@ -1,20 +1,21 @@
 /* See erase_debt.h. */
 #include "server/node/compliance/erase_debt.h"
 
-#include "server/node/node_internal.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/core.h"
 #include "server/replica/obsolete.h"
 
 static bool outlasts_pass(const struct hosted *hosted)
 {
-	return hosted->clean.state != CLEANING_IDLE &&
-	       driver_obsolete(hosted->driver)->last > hosted->clean.marked_index;
+	return hosted->clean->state != CLEANING_IDLE &&
+	       driver_obsolete(hosted->driver)->last > hosted->clean->marked_index;
 }
 
 bool erase_debt_is_stale(const struct hosted *hosted)
 {
-	const struct erase_debt *debt = &hosted->clean.debt;
+	const struct erase_debt *debt = &hosted->clean->debt;
 
-	if (!hosted->clean.known || hosted->doomed || driver_obsolete(hosted->driver)->last <= debt->seen_index)
+	if (!hosted->clean->known || hosted->doomed || driver_obsolete(hosted->driver)->last <= debt->seen_index)
 		return false;
 	return !debt->owed || (!debt->owed_next && outlasts_pass(hosted));
 }
@@ -22,15 +23,15 @@ bool erase_debt_is_stale(const struct hosted *hosted)
 bool erase_debt_update(struct hosted *hosted, int64_t now_ns)
 {
 	const struct obsolete *obsolete = driver_obsolete(hosted->driver);
-	struct erase_debt *debt = &hosted->clean.debt;
+	struct erase_debt *debt = &hosted->clean->debt;
 	const bool was_owed = debt->owed;
 
 	if (obsolete->last <= debt->seen_index)
 		return false;
 	/* An earlier process may have applied this entry and crashed before it stored the debt. */
-	const bool replayed = debt->seen_index == 0 && obsolete->first <= hosted->clean.found_index;
+	const bool replayed = debt->seen_index == 0 && obsolete->first <= hosted->clean->found_index;
 	if (!debt->owed)
-		debt->since_ns = replayed ? hosted->clean.since_ns : now_ns;
+		debt->since_ns = replayed ? hosted->clean->since_ns : now_ns;
 	debt->owed = true;
 	if (!debt->owed_next && outlasts_pass(hosted)) {
 		debt->owed_next = true;
@@ -42,17 +43,17 @@ bool erase_debt_update(struct hosted *hosted, int64_t now_ns)
 
 void erase_debt_settle(struct hosted *hosted, int64_t now_ns)
 {
-	struct erase_debt *debt = &hosted->clean.debt;
+	struct erase_debt *debt = &hosted->clean->debt;
 
 	(void)erase_debt_update(hosted, now_ns);
 	debt->owed = outlasts_pass(hosted);
-	debt->since_ns = debt->owed_next ? debt->next_ns : hosted->clean.marked_ns;
+	debt->since_ns = debt->owed_next ? debt->next_ns : hosted->clean->marked_ns;
 	debt->owed_next = false;
 }
 
 int64_t erase_debt_start_ns(const struct hosted *hosted)
 {
-	const struct cleanliness *clean = &hosted->clean;
+	const struct cleanliness *clean = hosted->clean;
 
 	return clean->debt.owed && clean->debt.since_ns > clean->since_ns ? clean->debt.since_ns : clean->since_ns;
 }

@@ -1,7 +1,8 @@
 #include "server/node/compliance/erase_demand.h"
 
 #include "server/node/compliance/erase_search.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/core.h"
 
 enum {
 	MS_NS = 1000000,
@@ -15,7 +16,7 @@ enum {
 
 static bool cleaned_through(const struct hosted *hosted, uint64_t index)
 {
-	return hosted->clean.known && hosted->clean.clean_index != UINT64_MAX && hosted->clean.clean_index >= index;
+	return hosted->clean->known && hosted->clean->clean_index != UINT64_MAX && hosted->clean->clean_index >= index;
 }
 
 /* Trimming the log would cost a follower that lacks these entries a snapshot. */
@@ -25,15 +26,16 @@ static bool awaits_followers(const struct node *node, const struct hosted *hoste
 	const struct membership *membership = group_membership(group);
 
 	if (!driver_leads(hosted->driver) ||
-		node->time.now_ns >= hosted->demand.pass_ns + (uint64_t)FOLLOWER_WAIT_MS * MS_NS)
+		node_now_ns(node) >= hosted->demand->pass_ns + (uint64_t)FOLLOWER_WAIT_MS * MS_NS)
 		return false;
 	for (unsigned i = 0; i < membership->count; i++) {
 		const struct member *member = &membership->at[i];
 		struct group_progress progress;
 
-		if (member->node != node->identity.node &&
-			liveness_alive(node->liveness, member->node, node->time.now_ns) &&
-			group_progress(group, member->replica, &progress) && progress.match < hosted->demand.pass_index)
+		if (member->node != node_self(node) &&
+			liveness_alive(node_liveness(node), member->node, node_now_ns(node)) &&
+			group_progress(group, member->replica, &progress) &&
+			progress.match < hosted->demand->pass_index)
 			return true;
 	}
 	return false;
@@ -43,19 +45,19 @@ static bool awaits_followers(const struct node *node, const struct hosted *hoste
 static uint64_t rest_until(const struct node *node, const struct erase_demand *demand)
 {
 	const uint64_t since_ns = demand->pass_ns > demand->rest_until_ns ? demand->pass_ns : demand->rest_until_ns;
-	const uint64_t took_ns = node->time.now_ns > since_ns ? node->time.now_ns - since_ns : 0;
+	const uint64_t took_ns = node_now_ns(node) > since_ns ? node_now_ns(node) - since_ns : 0;
 
-	return node->time.now_ns + (took_ns < (uint64_t)REST_MAX_MS * MS_NS ? took_ns : (uint64_t)REST_MAX_MS * MS_NS);
+	return node_now_ns(node) + (took_ns < (uint64_t)REST_MAX_MS * MS_NS ? took_ns : (uint64_t)REST_MAX_MS * MS_NS);
 }
 
 static void ask_leader_for_commit(struct node *node, struct hosted *hosted)
 {
-	struct erase_demand *demand = &hosted->demand;
+	struct erase_demand *demand = hosted->demand;
 
 	if (demand->asked_ns >= demand->wanted_ns &&
-		node->time.now_ns < demand->asked_ns + (uint64_t)ASK_AGAIN_MS * MS_NS)
+		node_now_ns(node) < demand->asked_ns + (uint64_t)ASK_AGAIN_MS * MS_NS)
 		return;
-	demand->asked_ns = node->time.now_ns;
+	demand->asked_ns = node_now_ns(node);
 	driver_refresh(hosted->driver);
 	node_touch(node, hosted);
 }
@@ -65,12 +67,12 @@ static void ask_leader_for_commit(struct node *node, struct hosted *hosted)
  * The pass covers the uncommitted end of the log too, where a retry of a deletion may repeat its key. */
 static void advance(struct node *node, struct hosted *hosted)
 {
-	struct erase_demand *demand = &hosted->demand;
+	struct erase_demand *demand = hosted->demand;
 	const uint64_t fresh_ns = driver_fresh_ns(hosted->driver);
-	const uint64_t last = group_status(driver_group(hosted->driver), node->time.now_ns).last;
+	const uint64_t last = group_status(driver_group(hosted->driver), node_now_ns(node)).last;
 
 	if (demand->pass_index == 0 && demand->erased_ns < demand->needed_ns && fresh_ns >= demand->needed_ns &&
-		node->time.now_ns >= demand->rest_until_ns) {
+		node_now_ns(node) >= demand->rest_until_ns) {
 		demand->pass_index = last;
 		demand->pass_ns = fresh_ns;
 	}
@@ -91,12 +93,12 @@ static void advance(struct node *node, struct hosted *hosted)
 
 static bool is_pending(const struct hosted *hosted)
 {
-	return hosted->demand.erased_ns < hosted->demand.wanted_ns;
+	return hosted->demand->erased_ns < hosted->demand->wanted_ns;
 }
 
 enum erase_progress erase_demand(struct node *node, struct hosted *hosted, uint64_t before_ns)
 {
-	struct erase_demand *demand = &hosted->demand;
+	struct erase_demand *demand = hosted->demand;
 
 	if (demand->erased_ns >= before_ns)
 		return ERASE_DONE;
@@ -104,12 +106,12 @@ enum erase_progress erase_demand(struct node *node, struct hosted *hosted, uint6
 		demand->needed_ns = before_ns;
 	if (demand->wanted_ns < before_ns) {
 		demand->wanted_ns = before_ns;
-		node->erasure.next_ns = node->time.now_ns;
+		erasure_state(node)->next_ns = node_now_ns(node);
 	}
 	advance(node, hosted);
 	if (demand->erased_ns >= before_ns)
 		return ERASE_DONE;
-	if (node->time.now_ns < demand->rest_until_ns)
+	if (node_now_ns(node) < demand->rest_until_ns)
 		return ERASE_REWRITING;
 	return demand->pass_index == 0 || driver_applied(hosted->driver) < demand->pass_index ? ERASE_CATCHING_UP
 											      : ERASE_REWRITING;
@@ -119,8 +121,8 @@ uint64_t erase_demand_run(struct node *node)
 {
 	uint64_t next_ns = UINT64_MAX;
 
-	for (size_t i = 0; i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 
 		if (hosted == NULL || hosted->doomed)
 			continue;
@@ -130,8 +132,8 @@ uint64_t erase_demand_run(struct node *node)
 		if (!is_pending(hosted))
 			continue;
 		advance(node, hosted);
-		const bool recent = node->time.now_ns < hosted->demand.wanted_ns + (uint64_t)FAST_FOR_MS * MS_NS;
-		const uint64_t at_ns = node->time.now_ns + (uint64_t)(recent ? POLL_MS : SLOW_POLL_MS) * MS_NS;
+		const bool recent = node_now_ns(node) < hosted->demand->wanted_ns + (uint64_t)FAST_FOR_MS * MS_NS;
+		const uint64_t at_ns = node_now_ns(node) + (uint64_t)(recent ? POLL_MS : SLOW_POLL_MS) * MS_NS;
 		if (at_ns < next_ns)
 			next_ns = at_ns;
 	}
@@ -142,10 +144,10 @@ struct erase_backlog erase_backlog(const struct node *node)
 {
 	struct erase_backlog backlog = { 0 };
 
-	for (size_t i = 0; i < node->table_size; i++) {
-		const struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted == NULL || hosted == node->meta || driver_is_witness(hosted->driver))
+		if (hosted == NULL || hosted == node_meta(node) || driver_is_witness(hosted->driver))
 			continue;
 		const uint64_t deleted = driver_last_deletion(hosted->driver);
 		backlog.deletions += deleted != 0 && !cleaned_through(hosted, deleted);
@@ -153,3 +155,8 @@ struct erase_backlog erase_backlog(const struct node *node)
 	}
 	return backlog;
 }
+
+const struct service erase_demand_service = {
+	.replica_size = sizeof(struct erase_demand),
+	.replica_close = erase_search_drop,
+};

@@ -9,7 +9,7 @@
 #include "server/node/backup/exclusions.h"
 #include "server/node/backup/restore_fence.h"
 #include "server/node/compliance/erase_poll.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 
 static const char read_only[] = "it is read-only, so it cannot take the exclusion; remove it with `domctl backup "
 				"target remove`, or add it again without --read-only";
@@ -148,7 +148,7 @@ bool erase_exclude_vouch(
 		restore_fence_note(node, &item);
 		if (!queue(node, poll, &item))
 			return false;
-		finding->vouched_ns = node->time.now_ns;
+		finding->vouched_ns = node_now_ns(node);
 	}
 	if (finding->vouched_ns > poll->vouched_ns)
 		poll->vouched_ns = finding->vouched_ns;
@@ -195,10 +195,11 @@ static enum exclusion_outcome store(struct node *node, const struct erase_poll *
 							 poll->vouched_ns > start_ns ? poll->vouched_ns : start_ns)
 					       : EXCLUSION_DONE;
 
-	for (size_t i = 0; !erase_is_of_keys(poll->request.kind) && i < node->table_size; i++) {
-		if (!erase_poll_covers(node, poll, node->table[i]))
+	for (size_t i = 0; !erase_is_of_keys(poll->request.kind) && i < node_hosted_slots(node); i++) {
+		if (!erase_poll_covers(node, poll, node_hosted_at(node, i)))
 			continue;
-		const enum exclusion_outcome outcome = exclusion_outbox_flush(node, node->table[i], target, start_ns);
+		const enum exclusion_outcome outcome =
+			exclusion_outbox_flush(node, node_hosted_at(node, i), target, start_ns);
 		worst = outcome > worst ? outcome : worst;
 	}
 	return worst;

@@ -6,8 +6,10 @@
 
 #include "base/large_key.h"
 #include "policy/erase_scope.h"
+#include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erase_lookup.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/core.h"
 #include "server/node/node_job.h"
 #include "server/replica/intents.h"
 
@@ -90,10 +92,10 @@ static void end_search(const struct round *round, struct search *search)
 
 	search->reading = false;
 	search->repeat_ns =
-		node->time.now_ns + REPEAT_MS * MS_NS + REPEAT_PAUSES * (node->time.now_ns - round->began_ns);
+		node_now_ns(node) + REPEAT_MS * MS_NS + REPEAT_PAUSES * (node_now_ns(node) - round->began_ns);
 	finding->presence =
 		round->reader.job.status == STATUS_OK ? presence_of(node, round->hosted, search) : ERASE_UNREADABLE;
-	finding->ended_ns = node->time.now_ns;
+	finding->ended_ns = node_now_ns(node);
 	finding->subject_open = search->lookup.open;
 	finding->erased = search->lookup.erased;
 	if (finding->presence == ERASE_ABSENT) { /* It never reads again, and the name need not stay in memory. */
@@ -112,7 +114,7 @@ static void end_round(struct erase_searches *searches)
 		if (LIST_ENTRY(at, struct search, link)->reading)
 			end_search(round, LIST_ENTRY(at, struct search, link));
 	}
-	(void)erase_demand(round->node, round->hosted, round->node->time.now_ns);
+	(void)erase_demand(round->node, round->hosted, node_now_ns(round->node));
 	row_reader_clear(&round->reader);
 	free(round);
 	searches->round = NULL;
@@ -157,7 +159,7 @@ static void read_ended(void *arg)
 {
 	const struct round *round = arg;
 
-	round->node->erasure.next_ns = round->node->time.now_ns;
+	erasure_state(round->node)->next_ns = node_now_ns(round->node);
 }
 
 static const struct pool_job_type read_type = { .run = read_rows, .done = read_ended };
@@ -187,8 +189,8 @@ static void begin_round(struct node *node, struct hosted *hosted, struct erase_s
 		return;
 	round->node = node;
 	round->hosted = hosted;
-	round->began_ns = node->time.now_ns;
-	round->now_us = node->time.wall_us;
+	round->began_ns = node_now_ns(node);
+	round->now_us = node_time(node).wall_us;
 	LIST_EACH_SAFE(at, &searches->all)
 	{
 		struct search *search = LIST_ENTRY(at, struct search, link);
@@ -225,17 +227,17 @@ static void run_rounds(struct node *node, struct hosted *hosted, struct erase_se
 static void catch_up(struct node *node, struct hosted *hosted, struct erase_searches *searches, uint64_t wanted_ns)
 {
 	if (driver_fresh_ns(hosted->driver) >= wanted_ns ||
-		(searches->asked_ns >= wanted_ns && node->time.now_ns < searches->asked_ns + ASK_AGAIN_MS * MS_NS))
+		(searches->asked_ns >= wanted_ns && node_now_ns(node) < searches->asked_ns + ASK_AGAIN_MS * MS_NS))
 		return;
-	searches->asked_ns = node->time.now_ns;
+	searches->asked_ns = node_now_ns(node);
 	driver_refresh(hosted->driver);
 	node_touch(node, hosted);
 }
 
 uint64_t erase_search_run(struct node *node, struct hosted *hosted)
 {
-	struct erase_searches *searches = hosted->demand.searches;
-	const uint64_t now_ns = node->time.now_ns;
+	struct erase_searches *searches = hosted->demand->searches;
+	const uint64_t now_ns = node_now_ns(node);
 	uint64_t wanted_ns = 0;
 
 	if (searches == NULL)
@@ -328,10 +330,10 @@ static struct search *add(struct erase_searches *searches, const uint8_t id[SHA2
 struct erase_finding *erase_search(struct node *node, struct hosted *hosted, const uint8_t id[SHA256_SIZE],
 	const struct erase_request *request, const struct erase_query *query)
 {
-	struct erase_searches *searches = hosted->demand.searches;
+	struct erase_searches *searches = hosted->demand->searches;
 
 	if (searches == NULL) {
-		searches = hosted->demand.searches = calloc(1, sizeof(*searches));
+		searches = hosted->demand->searches = calloc(1, sizeof(*searches));
 		if (searches == NULL)
 			return NULL;
 		list_init(&searches->all);
@@ -346,22 +348,22 @@ struct erase_finding *erase_search(struct node *node, struct hosted *hosted, con
 		return NULL;
 	list_remove(&search->link);
 	list_push_back(&searches->all, &search->link);
-	search->polled_ns = node->time.now_ns;
+	search->polled_ns = node_now_ns(node);
 	if (search->finding.presence != ERASE_ABSENT && search->wanted_ns == 0 && !search->reading &&
-		node->time.now_ns >= search->repeat_ns)
-		search->wanted_ns = node->erasure.next_ns = node->time.now_ns;
+		node_now_ns(node) >= search->repeat_ns)
+		search->wanted_ns = erasure_state(node)->next_ns = node_now_ns(node);
 	return &search->finding;
 }
 
 void erase_search_outdate(const struct node *node, struct hosted *hosted)
 {
-	if (hosted != NULL && hosted->demand.searches != NULL)
-		hosted->demand.searches->outdated_ns = node->time.now_ns;
+	if (hosted != NULL && hosted->demand->searches != NULL)
+		hosted->demand->searches->outdated_ns = node_now_ns(node);
 }
 
 bool erase_search_is_pending(const struct hosted *hosted)
 {
-	struct erase_searches *searches = hosted->demand.searches;
+	struct erase_searches *searches = hosted->demand->searches;
 
 	if (searches == NULL)
 		return false;
@@ -375,7 +377,7 @@ bool erase_search_is_pending(const struct hosted *hosted)
 
 void erase_search_drop(struct hosted *hosted)
 {
-	struct erase_searches *searches = hosted->demand.searches;
+	struct erase_searches *searches = hosted->demand->searches;
 
 	if (searches == NULL)
 		return;
@@ -387,5 +389,5 @@ void erase_search_drop(struct hosted *hosted)
 		free_search(searches, LIST_ENTRY(at, struct search, link));
 	}
 	free(searches);
-	hosted->demand.searches = NULL;
+	hosted->demand->searches = NULL;
 }

@@ -8,7 +8,9 @@
 
 #include "base/log.h"
 #include "base/text.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/erase_demand.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/core.h"
 #include "server/node/node_job.h"
 #include "server/replica/obsolete.h"
 #include "server/replica/split_point.h"
@@ -20,7 +22,7 @@ static const int64_t second_ns = 1000000000;
 
 static int64_t now_of(const struct node *node)
 {
-	return (int64_t)node->time.now_ns;
+	return (int64_t)node_now_ns(node);
 }
 
 /* By the rules in force; of a policy that is gone, or while the map of before a start is not back yet or comes back by
@@ -38,22 +40,21 @@ static uint32_t within_s(const struct node *node, uint64_t policy_id)
 
 static void look_by(struct node *node, int64_t at_ns)
 {
-	uint64_t at = at_ns < now_of(node) ? node->time.now_ns : (uint64_t)at_ns;
+	uint64_t at = at_ns < now_of(node) ? node_now_ns(node) : (uint64_t)at_ns;
 
-	if (at < node->erasure.next_ns)
-		node->erasure.next_ns = at;
+	if (at < erasure_state(node)->next_ns)
+		erasure_state(node)->next_ns = at;
 }
 
 static void store(struct node *node)
 {
-	enum status status = erasures_store(node->data, &node->erasure.owed);
+	enum status status = erasures_store(node_data_path(node), &erasure_state(node)->owed);
 
-	node->erasure.stored_ns = node->time.now_ns;
-	node->erasure.dirty = status != STATUS_OK;
+	erasure_state(node)->stored_ns = node_now_ns(node);
+	erasure_state(node)->dirty = status != STATUS_OK;
 	if (status == STATUS_OK || status == STATUS_NO_SPACE)
 		return; /* without room: tried again; what is owed is done meanwhile */
-	node->failed = true;
-	node->io.fatal(node->io.arg, status, "cannot write the list of pending erasures (file ERASURES)");
+	node_fail(node, status, "cannot write the list of pending erasures (file ERASURES)");
 }
 
 /* --- replicas that left ---------------------------------------------------------------------------------------------
@@ -64,7 +65,7 @@ void erasure_leaving(struct node *node, const struct hosted *hosted)
 	struct erasure *erasure;
 	uint64_t replica = driver_replica_id(hosted->driver);
 
-	if (erasures_get(&node->erasure.owed, replica, &erasure) != STATUS_OK) {
+	if (erasures_get(&erasure_state(node)->owed, replica, &erasure) != STATUS_OK) {
 		log_warn("cannot record a replica's removal: too many erasures are pending", LOG_U("replica", replica));
 		return;
 	}
@@ -73,7 +74,7 @@ void erasure_leaving(struct node *node, const struct hosted *hosted)
 	*erasure = (struct erasure){ .replica = replica,
 		.group = hosted->group,
 		.policy = hosted->policy,
-		.since_us = node->time.wall_us,
+		.since_us = node_time(node).wall_us,
 		.within_s = within_s(node, hosted->policy),
 		.size = engine_size(driver_engine(hosted->driver)),
 		.left = true };
@@ -89,10 +90,10 @@ void erasure_take_gone(struct node *node)
 	bool taken = false;
 
 	for (uint32_t at = 0; node_ledger_gone(node, &at, &gone);) {
-		erasure = erasures_find(&node->erasure.owed, gone.replica);
+		erasure = erasures_find(&erasure_state(node)->owed, gone.replica);
 		if (erasure != NULL && erasure->left)
 			continue;
-		if (erasures_get(&node->erasure.owed, gone.replica, &erasure) != STATUS_OK)
+		if (erasures_get(&erasure_state(node)->owed, gone.replica, &erasure) != STATUS_OK)
 			continue; /* the next start takes it */
 		*erasure = (struct erasure){ .replica = gone.replica,
 			.group = gone.group,
@@ -104,37 +105,38 @@ void erasure_take_gone(struct node *node)
 	}
 	if (!taken)
 		return;
-	node->erasure.dirty = true;
+	erasure_state(node)->dirty = true;
 	look_by(node, now_of(node));
 }
 
 bool erasure_owed(const struct node *node)
 {
-	for (uint32_t i = 0; i < node->erasure.owed.count; i++)
-		if (node->erasure.owed.at[i].left)
+	for (uint32_t i = 0; i < erasure_state(node)->owed.count; i++)
+		if (erasure_state(node)->owed.at[i].left)
 			return true;
 	return false;
 }
 
 void erasure_left(struct node *node, uint64_t replica)
 {
-	struct erasure *erasure = erasures_find(&node->erasure.owed, replica);
+	struct erasure *erasure = erasures_find(&erasure_state(node)->owed, replica);
 
 	if (erasure == NULL)
 		return;
-	erasure->removed = journal_erase(node->journal, &erasure->mark) == STATUS_OK;
-	node->io.flush_wanted(node->io.arg);
+	erasure->removed = journal_erase(node_journal(node), &erasure->mark) == STATUS_OK;
+	node_flush_wanted(node);
 	look_by(node, now_of(node));
 }
 
 /* The one place where a purge ends: searched for, and not found. */
 static void purge_finished(struct node *node, const struct erasure *erasure)
 {
-	uint64_t took_us = node->time.wall_us > erasure->since_us ? node->time.wall_us - erasure->since_us : 0;
+	uint64_t took_us =
+		node_time(node).wall_us > erasure->since_us ? node_time(node).wall_us - erasure->since_us : 0;
 
-	node->erasure.finished++;
-	node->erasure.last_us = node->time.wall_us;
-	node->erasure.last_ms = took_us / 1000;
+	erasure_state(node)->finished++;
+	erasure_state(node)->last_us = node_time(node).wall_us;
+	erasure_state(node)->last_ms = took_us / 1000;
 	log_info("purge finished", LOG_H("group", erasure->group), LOG_U("replica", erasure->replica),
 		LOG_U("took_ms", took_us / 1000));
 	node_ledger_purged(node, erasure->group, erasure->replica);
@@ -175,7 +177,7 @@ static uint64_t records_found(const struct purge_search *search, uint64_t group)
 
 static void search_judge(struct node *node, const struct purge_search *search, uint32_t at)
 {
-	struct erasure *erasure = erasures_find(&node->erasure.owed, search->replicas[at]);
+	struct erasure *erasure = erasures_find(&erasure_state(node)->owed, search->replicas[at]);
 	uint64_t records;
 
 	if (erasure == NULL)
@@ -183,7 +185,7 @@ static void search_judge(struct node *node, const struct purge_search *search, u
 	records = records_found(search, erasure->group);
 	if (search->pool.status == STATUS_OK && search->files[at] == 0 && records == 0) {
 		purge_finished(node, erasure);
-		erasures_drop(&node->erasure.owed, search->replicas[at]);
+		erasures_drop(&erasure_state(node)->owed, search->replicas[at]);
 		return;
 	}
 	log_warn("data of a removed replica is still on disk", LOG_H("group", erasure->group),
@@ -198,21 +200,21 @@ static void search_done(void *arg)
 	struct purge_search *search = arg;
 	struct node *node = search->pool.node;
 
-	node->erasure.ended = search;
-	node->erasure.next_ns = 0;
-	node->io.flush_wanted(node->io.arg); /* whoever owns the loop looks at the deadline anew */
+	erasure_state(node)->ended = search;
+	erasure_state(node)->next_ns = 0;
+	node_flush_wanted(node); /* whoever owns the loop looks at the deadline anew */
 }
 
 static const struct pool_job_type search_type = { .run = search_run, .done = search_done };
 
 static void search_end(struct node *node)
 {
-	struct purge_search *search = node->erasure.ended;
+	struct purge_search *search = erasure_state(node)->ended;
 
 	if (search == NULL)
 		return;
-	node->erasure.checking = false;
-	node->erasure.ended = NULL;
+	erasure_state(node)->checking = false;
+	erasure_state(node)->ended = NULL;
 	for (uint32_t i = 0; i < search->count; i++)
 		search_judge(node, search, i);
 	free(search);
@@ -233,33 +235,33 @@ static void search_add(struct node *node, struct purge_search *search, const str
 	/* While the group lives here again, what was written since is another replica's. */
 	search->traces[at] = (struct journal_trace){ .group = erasure->group,
 		.upto = node_hosted(node, erasure->group) == NULL ? UINT64_MAX
-								  : journal_erased_segment(node->journal) };
+								  : journal_erased_segment(node_journal(node)) };
 	search->trace_count++;
 }
 
 /* For all whose segments are gone, as the journal says. */
 static void search_begin(struct node *node)
 {
-	const struct erasures *owed = &node->erasure.owed;
+	const struct erasures *owed = &erasure_state(node)->owed;
 	struct purge_search *search = calloc(1, sizeof(*search));
 	struct text path;
 
 	if (search == NULL)
 		return;
-	search->engines = node->engines;
-	search->incarnation = node->identity.incarnation;
+	search->engines = node_engines(node);
+	search->incarnation = node_identity(node)->incarnation;
 	text_init(&path, search->journal, sizeof(search->journal));
-	text_add(&path, node->data);
+	text_add(&path, node_data_path(node));
 	text_add(&path, "/journal");
 	for (uint32_t i = 0; i < owed->count && search->count < SEARCH_MAX; i++) {
-		if (owed->at[i].left && owed->at[i].removed && journal_erased(node->journal, owed->at[i].mark))
+		if (owed->at[i].left && owed->at[i].removed && journal_erased(node_journal(node), owed->at[i].mark))
 			search_add(node, search, &owed->at[i]);
 	}
 	if (search->count == 0) {
 		free(search);
 		return;
 	}
-	node->erasure.checking = true;
+	erasure_state(node)->checking = true;
 	node_job_start(&search->pool, node, NULL, &search_type, search);
 }
 
@@ -277,27 +279,27 @@ bool erasure_pending(const struct node *node, const struct erasure *erasure)
 
 static void look_at_left(struct node *node)
 {
-	struct erasures *owed = &node->erasure.owed;
+	struct erasures *owed = &erasure_state(node)->owed;
 
 	search_end(node);
-	for (uint32_t i = 0; i < owed->count && !node->failed; i++) {
+	for (uint32_t i = 0; i < owed->count && !node_failed(node); i++) {
 		struct erasure *erasure = &owed->at[i];
 		uint64_t due_us = erasure->since_us + (uint64_t)erasure->within_s * 1000000;
 
 		if (!erasure_pending(node, erasure))
 			continue;
 		look_by(node, now_of(node) + LOOK_MS * (second_ns / 1000));
-		if (!erasure->late && node->time.wall_us > due_us) {
+		if (!erasure->late && node_time(node).wall_us > due_us) {
 			erasure->late = true;
-			node->erasure.late++;
+			erasure_state(node)->late++;
 			log_warn("purge is overdue", LOG_H("group", erasure->group), LOG_U("replica", erasure->replica),
 				LOG_U("within_s", erasure->within_s));
 		}
-		node->erasure.awaits_journal = true;
+		erasure_state(node)->awaits_journal = true;
 		if (!erasure->removed)
 			erasure_left(node, erasure->replica); /* without memory before, or by an earlier process */
 	}
-	if (!node->erasure.checking)
+	if (!erasure_state(node)->checking)
 		search_begin(node);
 }
 
@@ -306,7 +308,7 @@ static void look_at_left(struct node *node)
 
 static uint64_t last_of(const struct node *node, const struct hosted *hosted)
 {
-	return group_status(driver_group(hosted->driver), node->time.now_ns).last;
+	return group_status(driver_group(hosted->driver), node_now_ns(node)).last;
 }
 
 /* What is there was deleted under rules that left it longer: until then it may stay, or as long as it may by the new
@@ -321,33 +323,33 @@ static void shorten(struct node *node, struct cleanliness *clean, uint32_t befor
 	const int64_t owed_ns = clean->debt.since_ns + (since_ns - clean->since_ns);
 	clean->debt.since_ns = owed_ns < now_of(node) ? owed_ns : now_of(node);
 	clean->since_ns = since_ns < now_of(node) ? since_ns : now_of(node);
-	node->erasure.dirty = true;
+	erasure_state(node)->dirty = true;
 }
 
 static void clean_begin(struct node *node, struct hosted *hosted)
 {
-	const struct erasure *erasure = erasures_find(&node->erasure.owed, driver_replica_id(hosted->driver));
+	const struct erasure *erasure = erasures_find(&erasure_state(node)->owed, driver_replica_id(hosted->driver));
 	uint64_t ago_us = 0;
 
-	if (erasure != NULL && !erasure->left && node->time.wall_us > erasure->since_us)
-		ago_us = node->time.wall_us - erasure->since_us;
+	if (erasure != NULL && !erasure->left && node_time(node).wall_us > erasure->since_us)
+		ago_us = node_time(node).wall_us - erasure->since_us;
 	if (ago_us > (uint64_t)ERASE_WITHIN_S_MAX * 1000000)
 		ago_us = (uint64_t)ERASE_WITHIN_S_MAX * 1000000;
-	hosted->clean = (struct cleanliness){ .known = true,
+	*hosted->clean = (struct cleanliness){ .known = true,
 		.since_ns = now_of(node) - (int64_t)ago_us * 1000,
 		.clean_index = UINT64_MAX,
 		.found_index = last_of(node, hosted),
-		.newcomer = hosted->clean.newcomer };
-	hosted->clean.debt =
-		(struct erase_debt){ .owed = erasure != NULL ? !erasure->owes_nothing : node->erasure.records_lost,
-			.since_ns = hosted->clean.since_ns };
-	shorten(node, &hosted->clean, erasure != NULL && !erasure->left ? erasure->within_s : 0,
+		.newcomer = hosted->clean->newcomer };
+	hosted->clean->debt = (struct erase_debt){ .owed = erasure != NULL ? !erasure->owes_nothing
+									   : erasure_state(node)->records_lost,
+		.since_ns = hosted->clean->since_ns };
+	shorten(node, hosted->clean, erasure != NULL && !erasure->left ? erasure->within_s : 0,
 		within_s(node, hosted->policy));
 	/* A debt that a crash kept out of ERASURES matters only if it would be overdue. */
-	if (!hosted->clean.debt.owed && now_of(node) > hosted->clean.since_ns + hosted->clean.within_s * second_ns)
-		hosted->clean.debt.owed = driver_tail_makes_obsolete(hosted->driver, hosted->clean.found_index);
+	if (!hosted->clean->debt.owed && now_of(node) > hosted->clean->since_ns + hosted->clean->within_s * second_ns)
+		hosted->clean->debt.owed = driver_tail_makes_obsolete(hosted->driver, hosted->clean->found_index);
 	if (erasure == NULL)
-		node->erasure.dirty = true; /* from now on there is a record of it */
+		erasure_state(node)->dirty = true; /* from now on there is a record of it */
 }
 
 /* Since when it is clean, as a record for the next process. */
@@ -356,39 +358,39 @@ static void clean_record(struct node *node, const struct hosted *hosted)
 	struct erasure *erasure;
 	int64_t ago_us = (now_of(node) - erase_debt_start_ns(hosted)) / 1000;
 
-	if (erasures_get(&node->erasure.owed, driver_replica_id(hosted->driver), &erasure) != STATUS_OK ||
+	if (erasures_get(&erasure_state(node)->owed, driver_replica_id(hosted->driver), &erasure) != STATUS_OK ||
 		erasure->left)
 		return;
 	erasure->group = hosted->group;
 	erasure->policy = hosted->policy;
-	erasure->within_s = hosted->clean.within_s;
-	erasure->owes_nothing = !hosted->clean.debt.owed && node->identity.feature_level >= FEATURE_ERASE_DEBT;
-	erasure->since_us = node->time.wall_us > (uint64_t)ago_us ? node->time.wall_us - (uint64_t)ago_us : 0;
+	erasure->within_s = hosted->clean->within_s;
+	erasure->owes_nothing = !hosted->clean->debt.owed && node_identity(node)->feature_level >= FEATURE_ERASE_DEBT;
+	erasure->since_us = node_time(node).wall_us > (uint64_t)ago_us ? node_time(node).wall_us - (uint64_t)ago_us : 0;
 }
 
 /* Any cleaning of the child that is under way concerns its empty engine, and must not count. */
 bool erasure_inherit(struct node *node, struct hosted *child, struct hosted *parent)
 {
-	if (!parent->clean.known)
+	if (!parent->clean->known)
 		clean_begin(node, parent);
-	node->erasure.dirty |= erase_debt_update(parent, now_of(node));
-	child->clean = (struct cleanliness){ .known = true,
-		.since_ns = parent->clean.since_ns,
-		.within_s = parent->clean.within_s,
-		.debt = { .owed = parent->clean.debt.owed, .since_ns = parent->clean.debt.since_ns },
+	erasure_state(node)->dirty |= erase_debt_update(parent, now_of(node));
+	*child->clean = (struct cleanliness){ .known = true,
+		.since_ns = parent->clean->since_ns,
+		.within_s = parent->clean->within_s,
+		.debt = { .owed = parent->clean->debt.owed, .since_ns = parent->clean->debt.since_ns },
 		.clean_index = UINT64_MAX };
 	clean_record(node, child);
-	const bool others_dirty = node->erasure.dirty;
+	const bool others_dirty = erasure_state(node)->dirty;
 	store(node);
-	const bool stored = !node->erasure.dirty;
-	node->erasure.dirty = others_dirty || !stored;
+	const bool stored = !erasure_state(node)->dirty;
+	erasure_state(node)->dirty = others_dirty || !stored;
 	look_by(node, now_of(node));
 	return stored;
 }
 
 static void clean_ended(struct node *node, struct hosted *hosted)
 {
-	struct cleanliness *clean = &hosted->clean;
+	struct cleanliness *clean = hosted->clean;
 
 	if (!clean->doubtful)
 		erase_debt_settle(hosted, now_of(node));
@@ -396,19 +398,19 @@ static void clean_ended(struct node *node, struct hosted *hosted)
 	clean->clean_index = clean->marked_index;
 	clean->state = CLEANING_IDLE;
 	clean->hurry = false;
-	node->erasure.cleaned++;
+	erasure_state(node)->cleaned++;
 	if (clean->doubtful)
 		return; /* not all that had been deleted before the mark */
 	clean->since_ns = clean->marked_ns;
 	clean->late = false;
 	node_ledger_erased(node, hosted->group, driver_replica_id(hosted->driver));
-	node->erasure.dirty = true;
+	erasure_state(node)->dirty = true;
 }
 
 /* The end of a log at rest may not be known to be committed: whoever leads is asked. */
 static void ask_leader(struct node *node, struct hosted *hosted)
 {
-	hosted->clean.asking = true;
+	hosted->clean->asking = true;
 	driver_refresh(hosted->driver);
 	node_touch(node, hosted);
 }
@@ -417,7 +419,7 @@ static void ask_leader(struct node *node, struct hosted *hosted)
  * they are applied once more. */
 static bool in_doubt(const struct node *node, const struct hosted *hosted)
 {
-	uint64_t last = last_of(node, hosted), found = hosted->clean.found_index;
+	uint64_t last = last_of(node, hosted), found = hosted->clean->found_index;
 
 	return driver_applied(hosted->driver) < (found < last ? found : last);
 }
@@ -427,7 +429,7 @@ static bool in_doubt(const struct node *node, const struct hosted *hosted)
  * owed from when it was. */
 static bool clean_engine(struct node *node, struct hosted *hosted, int64_t patience_ends_ns)
 {
-	struct cleanliness *clean = &hosted->clean;
+	struct cleanliness *clean = hosted->clean;
 	uint64_t applied = driver_applied(hosted->driver), last = last_of(node, hosted);
 
 	if (clean->marked_index > last)
@@ -448,7 +450,7 @@ static bool clean_engine(struct node *node, struct hosted *hosted, int64_t patie
 
 static void mark(struct node *node, struct hosted *hosted)
 {
-	struct cleanliness *clean = &hosted->clean;
+	struct cleanliness *clean = hosted->clean;
 
 	clean->marked_ns = now_of(node);
 	clean->marked_index = last_of(node, hosted);
@@ -462,7 +464,7 @@ static void mark(struct node *node, struct hosted *hosted)
  * up; by then it has little. What came as a snapshot has nothing of the kind. */
 static void newcomer_look(struct node *node, struct hosted *hosted)
 {
-	struct cleanliness *clean = &hosted->clean;
+	struct cleanliness *clean = hosted->clean;
 
 	if (driver_installed(hosted->driver)) {
 		clean->newcomer = false;
@@ -478,7 +480,7 @@ static void newcomer_look(struct node *node, struct hosted *hosted)
 
 void erasure_hurry(struct node *node, struct hosted *hosted, uint64_t index, uint64_t before_ns)
 {
-	struct cleanliness *clean = &hosted->clean;
+	struct cleanliness *clean = hosted->clean;
 
 	if (!clean->known || (clean->state != CLEANING_IDLE && clean->state != CLEANING_MARKED))
 		return;
@@ -500,7 +502,7 @@ static bool engine_clean(const struct hosted *hosted)
 
 bool erasure_goes_on(const struct hosted *hosted)
 {
-	const struct cleanliness *clean = &hosted->clean;
+	const struct cleanliness *clean = hosted->clean;
 
 	if (!clean->reclaim_queued && engine_reclaim_due(driver_engine(hosted->driver)))
 		return true;
@@ -515,13 +517,13 @@ bool erasure_goes_on(const struct hosted *hosted)
 /* True: from now on this one is being compacted. */
 static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 {
-	struct cleanliness *clean = &hosted->clean;
+	struct cleanliness *clean = hosted->clean;
 	int64_t within_ns, due_ns;
 	bool begun = false;
 
 	if (!clean->known)
 		clean_begin(node, hosted);
-	node->erasure.dirty |= erase_debt_update(hosted, now_of(node));
+	erasure_state(node)->dirty |= erase_debt_update(hosted, now_of(node));
 	if (erasure_goes_on(hosted))
 		clean->asking = false;
 	if (within_s(node, hosted->policy) != clean->within_s)
@@ -535,7 +537,7 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 			clean->since_ns = now_of(node); /* nothing was written: nothing was deleted */
 			clean->debt.owed = false;
 			due_ns = clean->since_ns + within_ns;
-			node->erasure.dirty = true;
+			erasure_state(node)->dirty = true;
 		} else {
 			mark(node, hosted);
 		}
@@ -548,7 +550,7 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 		driver_obsolete_watch(hosted->driver, clean->marked_index);
 	if (!clean->late && clean->debt.owed && now_of(node) > erase_debt_start_ns(hosted) + within_ns) {
 		clean->late = true;
-		node->erasure.late++;
+		erasure_state(node)->late++;
 		log_warn("deleted values have stayed on disk for longer than the policy's erase_within",
 			LOG_H("group", hosted->group), LOG_U("within_s", (uint64_t)(within_ns / second_ns)));
 		node_ledger_overdue(node, hosted->group, driver_replica_id(hosted->driver));
@@ -566,7 +568,7 @@ static bool pressed(const struct node *node, const struct hosted *hosted)
 {
 	int64_t within_ns = (int64_t)within_s(node, hosted->policy) * second_ns;
 
-	return now_of(node) >= hosted->clean.since_ns + within_ns - within_ns / 8;
+	return now_of(node) >= hosted->clean->since_ns + within_ns - within_ns / 8;
 }
 
 /* Once for all whose engines and logs are clean, when no other is being compacted, or one of them has no more time:
@@ -575,38 +577,39 @@ static void empty_journal(struct node *node, unsigned compacting)
 {
 	bool wanted = false, waits = false, now = compacting == 0;
 
-	for (size_t i = 0; i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 
 		if (hosted == NULL)
 			continue;
-		if (hosted->clean.state == CLEANING_JOURNAL && journal_erased(node->journal, node->erasure.mark))
+		if (hosted->clean->state == CLEANING_JOURNAL &&
+			journal_erased(node_journal(node), erasure_state(node)->mark))
 			clean_ended(node, hosted);
-		waits = waits || hosted->clean.state == CLEANING_JOURNAL;
-		if (hosted->clean.state != CLEANING_LOG_DONE)
+		waits = waits || hosted->clean->state == CLEANING_JOURNAL;
+		if (hosted->clean->state != CLEANING_LOG_DONE)
 			continue;
 		wanted = true;
 		now = now || pressed(node, hosted);
 	}
-	node->erasure.awaits_journal = node->erasure.awaits_journal || waits;
-	if (!wanted || waits || !now || journal_erase(node->journal, &node->erasure.mark) != STATUS_OK)
+	erasure_state(node)->awaits_journal = erasure_state(node)->awaits_journal || waits;
+	if (!wanted || waits || !now || journal_erase(node_journal(node), &erasure_state(node)->mark) != STATUS_OK)
 		return;
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] != NULL && node->table[i]->clean.state == CLEANING_LOG_DONE)
-			node->table[i]->clean.state = CLEANING_JOURNAL;
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		if (node_hosted_at(node, i) != NULL && node_hosted_at(node, i)->clean->state == CLEANING_LOG_DONE)
+			node_hosted_at(node, i)->clean->state = CLEANING_JOURNAL;
 	}
-	node->erasure.awaits_journal = true;
-	node->io.flush_wanted(node->io.arg);
+	erasure_state(node)->awaits_journal = true;
+	node_flush_wanted(node);
 }
 
 static void look_at_hosted(struct node *node)
 {
-	unsigned compacting = 0, reclaiming = pool_job_running(&node->erasure.reclaim.job);
+	unsigned compacting = 0, reclaiming = pool_job_running(&erasure_state(node)->reclaim.job);
 
-	for (size_t i = 0; i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted == NULL || hosted->clean.state != CLEANING_ENGINE)
+		if (hosted == NULL || hosted->clean->state != CLEANING_ENGINE)
 			continue;
 		if (pressed(node, hosted))
 			driver_erase_urgently(hosted->driver);
@@ -615,14 +618,14 @@ static void look_at_hosted(struct node *node)
 			node_touch(node, hosted);
 		}
 		if (engine_clean(hosted))
-			hosted->clean.state = CLEANING_LOG_DONE;
+			hosted->clean->state = CLEANING_LOG_DONE;
 		else if (!driver_erase_deferred(hosted->driver))
 			compacting++;
 	}
-	for (size_t i = 0; i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted == NULL || hosted == node->meta || hosted->doomed || hosted->policy == 0)
+		if (hosted == NULL || hosted == node_meta(node) || hosted->doomed || hosted->policy == 0)
 			continue;
 		if (driver_is_witness(hosted->driver))
 			continue; /* nothing was ever written that could be deleted (docs/witness.md) */
@@ -633,51 +636,61 @@ static void look_at_hosted(struct node *node)
 
 static void records_store(struct node *node)
 {
-	int64_t at_ns = (int64_t)node->erasure.stored_ns + STORE_MS * (second_ns / 1000);
+	int64_t at_ns = (int64_t)erasure_state(node)->stored_ns + STORE_MS * (second_ns / 1000);
 
-	if (!node->erasure.dirty)
+	if (!erasure_state(node)->dirty)
 		return;
-	if (node->erasure.stored_ns != 0 && !node->resigning && now_of(node) < at_ns) {
+	if (erasure_state(node)->stored_ns != 0 && !node_resigning(node) && now_of(node) < at_ns) {
 		look_by(node, at_ns);
 		return;
 	}
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] != NULL && node->table[i]->clean.known)
-			clean_record(node, node->table[i]);
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		if (node_hosted_at(node, i) != NULL && node_hosted_at(node, i)->clean->known)
+			clean_record(node, node_hosted_at(node, i));
 	}
-	for (uint32_t i = node->erasure.owed.count; i-- > 0;) {
-		const struct erasure *erasure = &node->erasure.owed.at[i];
+	for (uint32_t i = erasure_state(node)->owed.count; i-- > 0;) {
+		const struct erasure *erasure = &erasure_state(node)->owed.at[i];
 		const struct hosted *hosted = node_hosted(node, erasure->group);
 
 		if (!erasure->left && (hosted == NULL || driver_replica_id(hosted->driver) != erasure->replica))
-			erasures_drop(&node->erasure.owed, erasure->replica); /* its birth was never durable */
+			erasures_drop(&erasure_state(node)->owed, erasure->replica); /* its birth was never durable */
 	}
 	store(node);
-	if (node->erasure.dirty)
+	if (erasure_state(node)->dirty)
 		look_by(node, at_ns);
 }
 
-void erasure_run(struct node *node)
+static void erasure_run(struct node *node)
 {
-	if (node->failed || !node->running)
+	if (node_failed(node) || erasure_state(node)->next_ns > node_now_ns(node))
 		return;
-	node->erasure.next_ns = reclaim_run(node);
-	node->erasure.awaits_journal = false;
+	erasure_state(node)->next_ns = reclaim_run(node);
+	erasure_state(node)->awaits_journal = false;
 	look_at_left(node);
 	look_at_hosted(node);
 	const uint64_t demand_ns = erase_demand_run(node);
-	if (demand_ns < node->erasure.next_ns)
-		node->erasure.next_ns = demand_ns;
+	if (demand_ns < erasure_state(node)->next_ns)
+		erasure_state(node)->next_ns = demand_ns;
 	records_store(node);
 }
 
 /* --- life -----------------------------------------------------------------------------------------------------------
  */
 
-enum status erasure_begin(struct node *node, const char **why)
+static void erasure_end(struct node *node)
 {
-	struct erasures *owed = &node->erasure.owed;
-	enum status status = erasures_load(node->data, owed);
+	free(erasure_state(node)->ended);
+	erasure_state(node)->ended = NULL;
+	erasures_deinit(&erasure_state(node)->owed);
+}
+
+/* Resumes the erasures that an earlier process owed. */
+static enum status erasure_begin(struct node *node, const char **why)
+{
+	struct erasures *owed = &erasure_state(node)->owed;
+
+	erasure_end(node); /* This may be the second attempt at admission. */
+	enum status status = erasures_load(node_data_path(node), owed);
 	bool unknown = status == STATUS_CORRUPT;
 	uint64_t mark;
 
@@ -690,30 +703,23 @@ enum status erasure_begin(struct node *node, const char **why)
 						    : "the file ERASURES could not be read";
 		return status;
 	}
-	node->erasure.records_lost = unknown;
-	node->erasure.next_ns = node->time.now_ns;
+	erasure_state(node)->records_lost = unknown;
+	erasure_state(node)->next_ns = node_now_ns(node);
 	erasure_take_gone(node);
 	if (unknown)
-		status = journal_erase(node->journal, &mark); /* leftovers of engines went when they were opened */
+		status = journal_erase(node_journal(node), &mark); /* leftovers of engines went when they were opened */
 	if (status != STATUS_OK)
 		*why = "out of memory";
 	return status;
-}
-
-void erasure_end(struct node *node)
-{
-	free(node->erasure.ended);
-	node->erasure.ended = NULL;
-	erasures_deinit(&node->erasure.owed);
 }
 
 void erasure_cancel(struct node *node)
 {
 	reclaim_cancel(node);
 	records_store(node); /* Closing flushes the engines, after which a replay would not find a new debt. */
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] != NULL && node->table[i]->clean.state == CLEANING_ENGINE)
-			driver_erase_cancel(node->table[i]->driver);
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		if (node_hosted_at(node, i) != NULL && node_hosted_at(node, i)->clean->state == CLEANING_ENGINE)
+			driver_erase_cancel(node_hosted_at(node, i)->driver);
 	}
 }
 
@@ -734,8 +740,8 @@ void erasure_numbers(const struct node *node, struct erasure_numbers *numbers)
 	int64_t deleted_ns = 0;
 
 	*numbers = (struct erasure_numbers){ 0 };
-	for (uint32_t i = 0; i < node->erasure.owed.count; i++) {
-		const struct erasure *erasure = &node->erasure.owed.at[i];
+	for (uint32_t i = 0; i < erasure_state(node)->owed.count; i++) {
+		const struct erasure *erasure = &erasure_state(node)->owed.at[i];
 
 		if (!erasure_pending(node, erasure))
 			continue;
@@ -744,17 +750,17 @@ void erasure_numbers(const struct node *node, struct erasure_numbers *numbers)
 		if (oldest_us == 0 || erasure->since_us < oldest_us)
 			oldest_us = erasure->since_us;
 	}
-	for (size_t i = 0; i < node->table_size; i++) {
-		const struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted == NULL || !hosted->clean.known)
+		if (hosted == NULL || !hosted->clean->known)
 			continue;
-		numbers->late += hosted->clean.late;
-		if (now_of(node) - hosted->clean.since_ns > deleted_ns)
-			deleted_ns = now_of(node) - hosted->clean.since_ns;
+		numbers->late += hosted->clean->late;
+		if (now_of(node) - hosted->clean->since_ns > deleted_ns)
+			deleted_ns = now_of(node) - hosted->clean->since_ns;
 	}
-	if (numbers->pending > 0 && node->time.wall_us > oldest_us)
-		numbers->oldest_s = (node->time.wall_us - oldest_us) / 1000000;
+	if (numbers->pending > 0 && node_time(node).wall_us > oldest_us)
+		numbers->oldest_s = (node_time(node).wall_us - oldest_us) / 1000000;
 	numbers->oldest_deletion_s = (uint64_t)deleted_ns / 1000000000;
 }
 
@@ -775,14 +781,55 @@ void erasure_json(const struct node *node, struct text *text)
 	text_add(text, ",");
 	json_number(text, "late", numbers.late);
 	text_add(text, ",");
-	json_number(text, "late_total", node->erasure.late);
+	json_number(text, "late_total", erasure_state(node)->late);
 	text_add(text, ",");
-	json_number(text, "purges_total", node->erasure.finished);
+	json_number(text, "purges_total", erasure_state(node)->finished);
 	text_add(text, ",");
-	json_number(text, "last_purge_ms", node->erasure.last_ms);
+	json_number(text, "last_purge_ms", erasure_state(node)->last_ms);
 	text_add(text, ",");
-	json_number(text, "cleanings_total", node->erasure.cleaned);
+	json_number(text, "cleanings_total", erasure_state(node)->cleaned);
 	text_add(text, ",");
 	json_number(text, "oldest_deletion_s", numbers.oldest_deletion_s);
 	text_add(text, "}");
 }
+
+void erasure_wake(struct node *node)
+{
+	erasure_state(node)->next_ns = node_now_ns(node);
+}
+
+void erasure_journal_flushed(struct node *node)
+{
+	if (erasure_state(node)->awaits_journal)
+		erasure_wake(node);
+}
+
+static enum status erasure_open(struct node *node, const char **why)
+{
+	(void)why;
+	erasure_state(node)->next_ns = UINT64_MAX;
+	return STATUS_OK;
+}
+
+static uint64_t erasure_deadline(const struct node *node)
+{
+	return erasure_state(node)->next_ns;
+}
+
+static void erasure_replica_open(struct node *node, struct hosted *hosted)
+{
+	(void)hosted;
+	erasure_wake(node);
+}
+
+const struct service erasure_service = {
+	.state_size = sizeof(struct node_erasure),
+	.replica_size = sizeof(struct cleanliness),
+	.open = erasure_open,
+	.recovered = erasure_begin,
+	.close = erasure_end,
+	.run = erasure_run,
+	.deadline = erasure_deadline,
+	.map_changed = erasure_wake, /* A policy may now promise an earlier erasure. */
+	.replica_open = erasure_replica_open,
+};

@@ -55,9 +55,6 @@ struct node_erasure {
 	uint64_t last_us, last_ms;  /* the last purge that finished: when, and what it took */
 };
 
-/* With journal and replicas open: what an earlier process owes is taken up. */
-enum status erasure_begin(struct node *node, const char **why) MUST;
-void erasure_end(struct node *node);
 /* Around a replica's removal: before, so that it is never forgotten; and when engine and log are told. */
 void erasure_leaving(struct node *node, const struct hosted *hosted);
 void erasure_left(struct node *node, uint64_t replica);
@@ -67,10 +64,11 @@ bool erasure_inherit(struct node *node, struct hosted *child, struct hosted *par
 void erasure_take_gone(struct node *node);	   /* the ledger has removals that did not come by node_unhost */
 bool erasure_owed(const struct node *node);	   /* replicas left, and are not known to be gone */
 bool erasure_goes_on(const struct hosted *hosted); /* what it waited for has come: a look is due */
-void erasure_run(struct node *node);		   /* a look, when it is time or something may have ended */
 /* Cleans the replica up to the applied `index` now, which covers everything deleted before `before_ns`. Has no effect
  * while a pass is running; call it again until clean_index has reached `index`. */
 void erasure_hurry(struct node *node, struct hosted *hosted, uint64_t index, uint64_t before_ns);
+void erasure_wake(struct node *node); /* Checks all erasures at the end of this event. */
+void erasure_journal_flushed(struct node *node);
 void erasure_cancel(struct node *node);
 struct erasure_numbers {
 	uint64_t pending, late;	    /* replicas that left; promises that are not kept, of those that stay too */

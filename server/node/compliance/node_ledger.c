@@ -14,13 +14,43 @@
 #include "base/array.h"
 #include "base/buffer.h"
 #include "base/log.h"
-#include "server/node/compliance/ledger_head.h"
-#include "server/node/node_internal.h"
-#include "server/node/verbs.h"
 #include "policy/access/ledger_access.h"
 #include "policy/signed/ledger_rejection.h"
+#include "server/node/compliance/ledger_head.h"
+#include "server/node/control/outside.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/health/disk_loss.h"
+#include "server/node/node_internal.h"
 #include "server/node/node_job.h"
+#include "server/node/placement/mover.h"
+#include "server/node/verbs.h"
 #include "storage/ledger.h"
+
+/* The last transfers of a replica that are in the ledger: what is sent again is not recorded again. */
+enum { SNAPSHOTS_TOLD_MAX = 8 };
+struct snapshot_told {
+	uint32_t next;
+	struct {
+		uint64_t peer, index;
+		bool sent;
+	} at[SNAPSHOTS_TOLD_MAX];
+	uint64_t rebuilt_index, rebuilt_sequence; /* Of the last node_ledger_rebuilt() record; 0 if none. */
+};
+
+struct keys_recorded {
+	struct keys_moved moved;
+	uint64_t sequence; /* Of the ledger record; 0 if the slot is free. */
+	uint64_t time_ns;  /* When the record was appended. */
+};
+struct keys_told {
+	uint32_t count;
+	struct keys_recorded *at; /* Grows with the transfers of running operations. */
+};
+
+struct ledger_replica {
+	struct snapshot_told snapshots;
+	struct keys_told keys;
+};
 
 enum {
 	HEAD_PERIOD_MS = 10000,
@@ -62,6 +92,8 @@ struct node_ledger {
 	uint64_t head_max;		  /* No head of this chain with a higher sequence was ever reported to meta. */
 	uint8_t body[LEDGER_BODY_MAX];
 };
+
+static void node_ledger_map(struct node *node);
 
 /* --- what is recorded -------------------------------------------------------------------------------- */
 
@@ -369,7 +401,8 @@ void node_ledger_certificate(struct node *node, struct bytes certificate)
 
 /* --- the beginning and the end ----------------------------------------------------------------------- */
 
-enum status node_ledger_begin(struct node *node, const char **why)
+/* Opens the ledger and durably records the start. */
+static enum status node_ledger_begin(struct node *node, const char **why)
 {
 	struct ledger_options options = {
 		.dir = node->data, .incarnation = node->identity.incarnation, .place = node->options.place
@@ -381,11 +414,6 @@ enum status node_ledger_begin(struct node *node, const char **why)
 	const char *what = NULL;
 	enum status status;
 
-	assert(node->ledger == NULL);
-	*why = "out of memory";
-	node->ledger = calloc(1, sizeof(*node->ledger));
-	if (node->ledger == NULL)
-		return STATUS_NO_MEMORY;
 	status = ledger_open(&options, found, node->ledger, &node->ledger->ledger, &what);
 	*why = "the ledger could not be opened";
 	if (status == STATUS_CONFLICT)
@@ -406,19 +434,17 @@ enum status node_ledger_begin(struct node *node, const char **why)
 		status = write_all(node);
 		*why = "the ledger could not be written";
 	}
-	if (status != STATUS_OK) {
+	if (status != STATUS_OK) { /* Closing must not write to it. */
 		ledger_close(node->ledger->ledger);
-		free(node->ledger->replicas);
-		free(node->ledger->policies);
-		free(node->ledger);
-		node->ledger = NULL;
+		node->ledger->ledger = NULL;
 	}
 	return status;
 }
 
 /* A crash came between a replica's files and its record: what is on the disk is true, and the record says that it was
  * found so. A replica without any record of its creation cannot come about by that; an audit asks about it. */
-enum status node_ledger_reconcile(struct node *node, const char **why)
+/* Records where the replicas on the disk differ from those in the ledger. */
+static enum status node_ledger_reconcile(struct node *node, const char **why)
 {
 	struct node_ledger *ledger = node->ledger;
 	struct ledger_record record = { .flags = LEDGER_RECONCILED };
@@ -460,20 +486,16 @@ uint64_t node_ledger_durable(const struct node *node)
 	return node->ledger == NULL ? 0 : ledger_durable(node->ledger->ledger).sequence;
 }
 
-void node_ledger_end(struct node *node)
+static void node_ledger_end(struct node *node)
 {
 	enum status status;
 
-	if (node->ledger == NULL)
-		return;
-	status = node->failed ? STATUS_OK : write_all(node);
+	status = node->failed || node->ledger->ledger == NULL ? STATUS_OK : write_all(node);
 	if (status != STATUS_OK)
 		log_warn("cannot write the last ledger records at shutdown", LOG_S("status", status_name(status)));
 	ledger_close(node->ledger->ledger);
 	free(node->ledger->replicas);
 	free(node->ledger->policies);
-	free(node->ledger);
-	node->ledger = NULL;
 }
 
 /* --- replicas ---------------------------------------------------------------------------------------- */
@@ -606,7 +628,7 @@ void node_ledger_erased(struct node *node, uint64_t group, uint64_t replica)
 void node_ledger_snapshot(
 	struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message, bool sent)
 {
-	struct snapshot_told *told = &hosted->snapshots;
+	struct snapshot_told *told = &hosted->ledger->snapshots;
 	const struct map_node *there;
 	struct ledger_record record = { .kind = sent ? LEDGER_SNAPSHOT_SENT : LEDGER_SNAPSHOT_TAKEN };
 
@@ -644,7 +666,7 @@ enum status node_ledger_rebuilt(struct node *node, struct hosted *hosted, uint64
 		.place = node->options.place,
 		.first = last_index + 1,
 		.last = base_index };
-	struct snapshot_told *told = &hosted->snapshots;
+	struct snapshot_told *told = &hosted->ledger->snapshots;
 
 	if (told->rebuilt_index != base_index) {
 		const enum status status = append(node, &record);
@@ -696,7 +718,7 @@ enum status node_ledger_append(struct node *node, const struct policy *rules, st
 enum status node_ledger_keys(struct node *node, struct hosted *hosted, const struct keys_moved *moved)
 {
 	struct node_ledger *ledger = node->ledger;
-	struct keys_told *told = &hosted->keys;
+	struct keys_told *told = &hosted->ledger->keys;
 	const struct policy *rules = map_policy_find(node_map_in_force(node), moved->policy);
 	const struct map_node *there = map_node_find(node_map_in_force(node), moved->peer);
 	const struct recorded_policy *known;
@@ -812,7 +834,8 @@ static void regions_forget(struct node_ledger *ledger, const struct cluster_map 
 	ledger->region_count = kept;
 }
 
-void node_ledger_map(struct node *node)
+/* Records the policies and regions that are new in the active map. */
+static void node_ledger_map(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	bool whole = true;
@@ -839,10 +862,10 @@ void node_ledger_map(struct node *node)
 uint64_t node_ledger_kept(const struct node *node, uint64_t *time_us)
 {
 	const struct map_node *own = map_node_find(node_map_in_force(node), node->identity.node);
-	const bool by_map = own != NULL && own->ledger.at.sequence >= node->outside.head_sequence;
+	const bool by_map = own != NULL && own->ledger.at.sequence >= node->outside->head_sequence;
 
-	*time_us = by_map ? own->ledger.time_us : node->outside.head_us;
-	return by_map ? own->ledger.at.sequence : node->outside.head_sequence;
+	*time_us = by_map ? own->ledger.time_us : node->outside->head_us;
+	return by_map ? own->ledger.at.sequence : node->outside->head_sequence;
 }
 
 bool node_ledger_behind_head(const struct node *node)
@@ -943,7 +966,7 @@ static void head_tell(struct node *node)
 		mover_send_change(node, &change);
 }
 
-void node_ledger_tick(struct node *node)
+static void node_ledger_tick(struct node *node)
 {
 	if (node->ledger == NULL || node->failed)
 		return;
@@ -1052,3 +1075,20 @@ void ledger_read_requested(struct node *node, const struct verb_call *call)
 {
 	answer_reader(node, call, false);
 }
+
+static void ledger_replica_close(struct hosted *hosted)
+{
+	free(hosted->ledger->keys.at);
+}
+
+const struct service ledger_service = {
+	.stage = SERVICE_ADMITTED,
+	.state_size = sizeof(struct node_ledger),
+	.replica_size = sizeof(struct ledger_replica),
+	.open = node_ledger_begin,
+	.recovered = node_ledger_reconcile,
+	.close = node_ledger_end,
+	.tick = node_ledger_tick,
+	.map_changed = node_ledger_map,
+	.replica_close = ledger_replica_close,
+};

@@ -14,37 +14,12 @@ struct ledger_record;
 struct node_ledger;
 struct policy;
 
-/* The last transfers of a replica that are in the ledger: what is sent again is not recorded again. */
-enum { SNAPSHOTS_TOLD_MAX = 8 };
-struct snapshot_told {
-	uint32_t next;
-	struct {
-		uint64_t peer, index;
-		bool sent;
-	} at[SNAPSHOTS_TOLD_MAX];
-	uint64_t rebuilt_index, rebuilt_sequence; /* Of the last node_ledger_rebuilt() record; 0 if none. */
-};
-
 /* Keys that go to, or come from, a shard of another policy; the last that are in the ledger. */
 struct keys_moved {
 	uint64_t operation, shard, policy, peer; /* shard, policy: the other ones */
 	bool sent;
 };
-struct keys_recorded {
-	struct keys_moved moved;
-	uint64_t sequence; /* Of the ledger record; 0 if the slot is free. */
-	uint64_t time_ns;  /* When the record was appended. */
-};
-struct keys_told {
-	uint32_t count;
-	struct keys_recorded *at; /* Grows with the transfers of running operations. The replica's owner frees it. */
-};
 
-/* With an identity, before engines and journal: opens it and records the start, durably. */
-enum status node_ledger_begin(struct node *node, const char **why) MUST;
-/* When the replicas that are on the disk are known: says so where the ledger says otherwise. */
-enum status node_ledger_reconcile(struct node *node, const char **why) MUST;
-void node_ledger_end(struct node *node);	       /* what is pending is written first */
 uint64_t node_ledger_durable(const struct node *node); /* sequence of the last record that is; 0: none */
 /* Of the head that meta keeps, as far as it is known here; 0: it keeps none. *time_us: when that was signed. */
 uint64_t node_ledger_kept(const struct node *node, uint64_t *time_us);
@@ -88,8 +63,6 @@ enum status node_ledger_keys(struct node *node, struct hosted *hosted, const str
 /* Appends a record that refers to these rules, which may be NULL, and sets its sequence. BUSY: they are not in the
  * ledger yet. */
 enum status node_ledger_append(struct node *node, const struct policy *rules, struct ledger_record *record) MUST;
-void node_ledger_map(struct node *node); /* policies and regions that are new with the map in force */
 void node_ledger_certificate(struct node *node, struct bytes certificate);
-void node_ledger_tick(struct node *node);
 
 #endif

@@ -1,8 +1,9 @@
 /* A failed compaction leaves the engine due, so it is retried after the other replicas. */
 #include "server/node/compliance/reclaim.h"
 
+#include "server/node/compliance/erasure.h"
+#include "server/node/core.h"
 #include "server/node/health/disk_space.h"
-#include "server/node/node_internal.h"
 #include "server/node/node_job.h"
 #include "server/replica/sweep.h"
 #include "storage/engine/engine_deletions.h"
@@ -23,33 +24,33 @@ static void job_done(void *arg)
 {
 	struct reclaim *reclaim = arg;
 	struct node *node = reclaim->job.node;
-	uint64_t now_ns = node->io.now(node->io.arg);
+	uint64_t now_ns = node_clock_ns(node);
 
 	engine_compact_end(reclaim->job.engine);
 	*reclaim = (struct reclaim){ .rest_until_ns = now_ns + REST_FACTOR * (now_ns - reclaim->start_ns),
 		.start_ns = now_ns + PAUSE_NS,
 		.slot = reclaim->slot };
-	node->erasure.next_ns = 0;
+	erasure_state(node)->next_ns = 0;
 }
 
 static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
 
 static bool start_next_job(struct node *node)
 {
-	struct reclaim *reclaim = &node->erasure.reclaim;
+	struct reclaim *reclaim = &erasure_state(node)->reclaim;
 
-	for (size_t i = 0; i < node->table_size; i++) {
-		reclaim->slot = (reclaim->slot + 1) % node->table_size;
-		struct hosted *hosted = node->table[reclaim->slot];
-		if (hosted == NULL || !hosted->clean.reclaim_queued || hosted->doomed ||
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		reclaim->slot = (reclaim->slot + 1) % node_hosted_slots(node);
+		struct hosted *hosted = node_hosted_at(node, reclaim->slot);
+		if (hosted == NULL || !hosted->clean->reclaim_queued || hosted->doomed ||
 			!driver_rows_whole(hosted->driver) || !driver_erased(hosted->driver))
 			continue;
-		if (driver_is_sweeping(hosted->driver, node->time.now_ns))
+		if (driver_is_sweeping(hosted->driver, node_now_ns(node)))
 			continue; /* It would rewrite rows that are about to be deleted. */
 		struct engine *engine = driver_engine(hosted->driver);
 		if (engine_install_pending(engine) || engine_compact_begin(engine) != STATUS_OK)
 			continue;
-		reclaim->start_ns = node->time.now_ns;
+		reclaim->start_ns = node_now_ns(node);
 		node_job_start(&reclaim->job, node, hosted, &job_type, reclaim);
 		return true;
 	}
@@ -58,17 +59,17 @@ static bool start_next_job(struct node *node)
 
 uint64_t reclaim_run(struct node *node)
 {
-	struct reclaim *reclaim = &node->erasure.reclaim;
+	struct reclaim *reclaim = &erasure_state(node)->reclaim;
 	const bool full = disk_space_level(node) != DISK_HAS_SPACE;
 	bool queued = false;
 
-	for (size_t i = 0; i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 		if (hosted == NULL)
 			continue;
 		const struct engine *engine = driver_engine(hosted->driver);
-		hosted->clean.reclaim_queued = full ? engine_has_deletions(engine) : engine_reclaim_due(engine);
-		queued = queued || hosted->clean.reclaim_queued;
+		hosted->clean->reclaim_queued = full ? engine_has_deletions(engine) : engine_reclaim_due(engine);
+		queued = queued || hosted->clean->reclaim_queued;
 	}
 	if (pool_job_running(&reclaim->job))
 		return UINT64_MAX;
@@ -76,18 +77,18 @@ uint64_t reclaim_run(struct node *node)
 		reclaim->start_ns = 0;
 		return UINT64_MAX;
 	}
-	if (node->time.now_ns < reclaim->rest_until_ns)
+	if (node_now_ns(node) < reclaim->rest_until_ns)
 		return reclaim->rest_until_ns;
-	if (node->time.now_ns < reclaim->start_ns)
+	if (node_now_ns(node) < reclaim->start_ns)
 		return reclaim->start_ns;
 	if (reclaim->start_ns != 0 && start_next_job(node))
 		return UINT64_MAX;
-	reclaim->start_ns = node->time.now_ns + DELAY_NS;
+	reclaim->start_ns = node_now_ns(node) + DELAY_NS;
 	return reclaim->start_ns;
 }
 
 void reclaim_cancel(struct node *node)
 {
-	if (pool_job_running(&node->erasure.reclaim.job))
-		engine_compact_cancel(node->erasure.reclaim.job.engine);
+	if (pool_job_running(&erasure_state(node)->reclaim.job))
+		engine_compact_cancel(erasure_state(node)->reclaim.job.engine);
 }

@@ -6,7 +6,19 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "server/node/node_internal.h"
+#include "server/node/control/map_gate.h"
+#include "server/node/core.h"
+
+/* Whom residency_reader said yes to: what the same asks again by the same map needs no second judgement. */
+struct let_in {
+	uint64_t map_epoch, policy; /* 0: nobody */
+	bool gateway;
+	struct place place;
+};
+
+struct residency_cache {
+	struct let_in let_in[2]; /* The last reader, then the last writer. */
+};
 
 const char *residency_layer_name(enum residency_layer layer)
 {
@@ -23,16 +35,6 @@ const char *residency_layer_name(enum residency_layer layer)
 	};
 	assert(layer < RESIDENCY_LAYERS);
 	return names[layer];
-}
-
-void node_count_refusal(struct node *node, enum residency_layer layer)
-{
-	node->residency.refused[layer]++;
-}
-
-const struct residency_counters *node_residency(const struct node *node)
-{
-	return &node->residency;
 }
 
 /* --- the check ---------------------------------------------------------------------------------------------- */
@@ -165,20 +167,20 @@ bool residency_evacuates(const struct node *node, struct hosted *hosted)
 
 	if (hosted->group == META_GROUP)
 		return false;
-	if (hosted->evacuates_epoch == epoch && hosted->evacuates_index == membership->index + 1 &&
-		hosted->evacuates_term == term)
-		return hosted->evacuates;
+	if (hosted->evacuation->epoch == epoch && hosted->evacuation->index == membership->index + 1 &&
+		hosted->evacuation->term == term)
+		return hosted->evacuation->needed;
 	for (unsigned i = 0; i < membership->count; i++) {
 		const struct member *member = &membership->at[i];
 
 		if (node_may_hold(node, hosted->policy, member->node, member_is_witness(member)))
 			allowed |= (member_set)1 << i;
 	}
-	hosted->evacuates = membership->count > 0 && !quorum_commits(membership, allowed);
-	hosted->evacuates_epoch = epoch;
-	hosted->evacuates_index = membership->index + 1; /* 0: never judged */
-	hosted->evacuates_term = term;
-	return hosted->evacuates;
+	hosted->evacuation->needed = membership->count > 0 && !quorum_commits(membership, allowed);
+	hosted->evacuation->epoch = epoch;
+	hosted->evacuation->index = membership->index + 1; /* 0: never judged */
+	hosted->evacuation->term = term;
+	return hosted->evacuation->needed;
 }
 
 bool residency_send(struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message)
@@ -189,7 +191,7 @@ bool residency_send(struct node *node, struct hosted *hosted, uint64_t peer, con
 		return true;
 	witness = is_witness(group_membership(driver_group(hosted->driver)), peer);
 	if (witness && !bare(message)) {
-		node->residency.violation[RESIDENCY_REPLICATION_SEND]++;
+		node_count_violation(node, RESIDENCY_REPLICATION_SEND);
 		return false;
 	}
 	if (node_may_hold(node, hosted->policy, peer, witness))
@@ -199,7 +201,7 @@ bool residency_send(struct node *node, struct hosted *hosted, uint64_t peer, con
 		return true;
 	/* A tightened policy evacuates its places through this very group: until the move is done the old member is
 	 * still in the membership, and gets nothing more. */
-	node->residency.refused[RESIDENCY_REPLICATION_SEND]++;
+	node_count_refusal(node, RESIDENCY_REPLICATION_SEND);
 	return false;
 }
 
@@ -210,20 +212,20 @@ bool residency_receive(struct node *node, struct hosted *hosted, uint64_t peer, 
 	if (hosted->group == META_GROUP || !carries_data(message))
 		return true;
 	if (witness ? !bare(message) : hollow(message)) {
-		node->residency.violation[RESIDENCY_REPLICATION_RECEIVE]++;
+		node_count_violation(node, RESIDENCY_REPLICATION_RECEIVE);
 		return false;
 	}
 	if (!residency_hold(node, hosted->policy, witness)) {
 		if (message->kind == MESSAGE_APPEND && residency_evacuates(node, hosted))
 			return true;
-		node->residency.refused[RESIDENCY_REPLICATION_RECEIVE]++;
+		node_count_refusal(node, RESIDENCY_REPLICATION_RECEIVE);
 		return false;
 	}
 	/* A witness never leads. If it could pose as the leader, it could log a job that moves a subject abroad. */
 	if (is_witness(group_membership(driver_group(hosted->driver)), peer) &&
 		!(message->kind == MESSAGE_REPAIR_REPLY && bare(message)) &&
 		!node_may_hold(node, hosted->policy, peer, false)) {
-		node->residency.refused[RESIDENCY_REPLICATION_RECEIVE]++;
+		node_count_refusal(node, RESIDENCY_REPLICATION_RECEIVE);
 		return false;
 	}
 	return true;
@@ -236,7 +238,7 @@ bool residency_adopt_send(struct node *node, uint64_t policy, uint64_t peer)
 	if (residency_allows_peer(map, policy, peer))
 		return true;
 	if (!map_node_fenced(map, peer)) /* The counter is for the rules of policies. */
-		node->residency.refused[RESIDENCY_REPLICATION_SEND]++;
+		node_count_refusal(node, RESIDENCY_REPLICATION_SEND);
 	return false;
 }
 
@@ -244,7 +246,7 @@ bool residency_adopt_receive(struct node *node, uint64_t policy, enum status che
 {
 	if (checked != STATUS_RESIDENCY_REFUSED && residency_hold(node, policy, false))
 		return true;
-	node->residency.refused[RESIDENCY_REPLICATION_RECEIVE]++;
+	node_count_refusal(node, RESIDENCY_REPLICATION_RECEIVE);
 	return false;
 }
 
@@ -252,7 +254,7 @@ bool residency_hold(struct node *node, uint64_t policy_id, bool witness)
 {
 	const struct policy *policy = map_policy_find(node_map_in_force(node), policy_id);
 
-	return policy != NULL && residency_allows_site(policy, &node->site, replica_use(witness));
+	return policy != NULL && residency_allows_site(policy, node_site(node), replica_use(witness));
 }
 
 /* --- clients ------------------------------------------------------------------------------------------------ */
@@ -273,7 +275,7 @@ bool residency_reader(struct node *node, const struct policy *policy, const stru
 	bool write, char *why, size_t why_size)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct let_in *last = &node->let_in[write];
+	struct let_in *last = &residency_cache_state(node)->let_in[write];
 	struct text text;
 
 	if (was_let_in(last, map->epoch, policy->id, place, gateway))
@@ -281,7 +283,7 @@ bool residency_reader(struct node *node, const struct policy *policy, const stru
 	if (gateway && !residency_allows_gateway(map, policy, place, RESIDENCY_RELAY)) {
 		if (why == NULL)
 			return false;
-		node->residency.refused[RESIDENCY_TRANSIT]++;
+		node_count_refusal(node, RESIDENCY_TRANSIT);
 		text_init(&text, why, why_size);
 		text_add(&text, "policy ");
 		text_add(&text, policy->name);
@@ -296,7 +298,7 @@ bool residency_reader(struct node *node, const struct policy *policy, const stru
 	}
 	if (why == NULL) /* The caller only probes; the request is refused, and counted, later. */
 		return false;
-	node->residency.refused[write ? RESIDENCY_WRITER : RESIDENCY_READER]++;
+	node_count_refusal(node, write ? RESIDENCY_WRITER : RESIDENCY_READER);
 	text_init(&text, why, why_size);
 	text_add(&text, "policy ");
 	text_add(&text, policy->name);
@@ -306,3 +308,8 @@ bool residency_reader(struct node *node, const struct policy *policy, const stru
 			      : "; use a client in a place listed in read_from");
 	return false;
 }
+
+const struct service residency_cache_service = {
+	.state_size = sizeof(struct residency_cache),
+	.replica_size = sizeof(struct evacuation),
+};

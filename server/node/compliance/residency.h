@@ -13,6 +13,12 @@
 struct hosted;
 struct node;
 
+/* For each replica: the result of residency_evacuates(), and the map and membership for which it holds. */
+struct evacuation {
+	uint64_t epoch, index, term;
+	bool needed;
+};
+
 /* Uses can be combined; the policy must then allow all of them. */
 enum residency_use {
 	RESIDENCY_STORE = 1 << 0,   /* store_in and never_in */

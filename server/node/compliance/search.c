@@ -5,15 +5,21 @@
  * One slice at a time, whoever asks, and so many bytes a second at most: in between the node answers BUSY, and each
  * answer says when the next one is welcome. Nothing is remembered from one slice to the next, so who goes away leaves
  * nothing behind. */
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/verbs.h"
 
 #include <stdlib.h>
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/node_job.h"
 #include "storage/search.h"
+
+struct disk_search {
+	bool running;	    /* A slice is on the block pool. */
+	uint64_t rested_ns; /* No slice starts before this time. */
+};
 
 enum {
 	SLICE_SIZE = 32 << 20,		   /* bytes */
@@ -32,21 +38,21 @@ static enum status search_run(void *arg)
 {
 	struct search_job *job = arg;
 
-	return search_files(
-		job->pool.node->data, job->pool.node->options.log, &job->from, &job->needles, SLICE_SIZE, &job->slice);
+	return search_files(node_data_path(job->pool.node), node_options(job->pool.node)->log, &job->from,
+		&job->needles, SLICE_SIZE, &job->slice);
 }
 
 /* No more bytes a second than that, and no more than half of a core. */
 static void pace(struct search_job *job)
 {
 	struct node *node = job->pool.node;
-	uint64_t now_ns = node->io.now(node->io.arg);
+	uint64_t now_ns = node_clock_ns(node);
 
-	node->search_ns = job->began_ns + job->slice.size * 1000 / (SEARCH_BYTES_A_SECOND / 1000000);
-	if (node->search_ns < now_ns + (now_ns - job->began_ns))
-		node->search_ns = now_ns + (now_ns - job->began_ns);
-	if (node->search_ns > now_ns && job->slice.next.stage != SEARCH_ENDED)
-		job->slice.pause_ms = (uint32_t)((node->search_ns - now_ns) / 1000000) + 1;
+	disk_search_state(node)->rested_ns = job->began_ns + job->slice.size * 1000 / (SEARCH_BYTES_A_SECOND / 1000000);
+	if (disk_search_state(node)->rested_ns < now_ns + (now_ns - job->began_ns))
+		disk_search_state(node)->rested_ns = now_ns + (now_ns - job->began_ns);
+	if (disk_search_state(node)->rested_ns > now_ns && job->slice.next.stage != SEARCH_ENDED)
+		job->slice.pause_ms = (uint32_t)((disk_search_state(node)->rested_ns - now_ns) / 1000000) + 1;
 }
 
 static void search_done(void *arg)
@@ -57,7 +63,7 @@ static void search_done(void *arg)
 	struct message reply;
 	struct packer packer;
 
-	node->searching = false;
+	disk_search_state(node)->running = false;
 	pace(job);
 	if (buffer == NULL || job->pool.status != STATUS_OK) {
 		gateway_reply(node, job->connection, job->request, STATUS_BUSY, "this node is out of memory");
@@ -67,7 +73,7 @@ static void search_done(void *arg)
 		assert(!packer.overflow);
 		gateway_reply_begin(node, &reply, job->request, STATUS_OK);
 		reply.reply.detail = pack_result(&packer);
-		node->io.reply(node->io.arg, job->connection, &reply);
+		node_reply(node, job->connection, &reply);
 	}
 	buffer_unref(buffer);
 	free(job);
@@ -80,7 +86,7 @@ void search_requested(struct node *node, const struct verb_call *call)
 	struct search_job *job;
 	enum status status;
 
-	if (node->searching || node->time.now_ns < node->search_ns) {
+	if (disk_search_state(node)->running || node_now_ns(node) < disk_search_state(node)->rested_ns) {
 		verb_reply(node, call, STATUS_BUSY,
 			"a disk search is running on this node or has just finished; retry shortly");
 		return;
@@ -97,9 +103,13 @@ void search_requested(struct node *node, const struct verb_call *call)
 	}
 	job->connection = call->connection;
 	job->request = call->request;
-	job->began_ns = node->time.now_ns;
-	node->searching = true;
+	job->began_ns = node_now_ns(node);
+	disk_search_state(node)->running = true;
 	if (job->from.stage == SEARCH_FILES && job->from.path[0] == '\0')
 		log_info("disk search started", LOG_S("for", call->who->name), LOG_U("needles", job->needles.count));
 	node_job_start(&job->pool, node, NULL, &search_type, job);
 }
+
+const struct service disk_search_service = {
+	.state_size = sizeof(struct disk_search),
+};

@@ -8,8 +8,20 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "server/node/access/gate.h"
+#include "server/node/control/admin.h"
 #include "server/node/control/attest.h"
+#include "server/node/control/outside.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/placement/autopilot.h"
 #include "server/node/verbs.h"
+
+/* A `cluster init` that waits for this node to become meta's first leader. */
+struct cluster_init {
+	bool pending;
+	struct change change;
+	uint64_t connection, request;
+};
 
 enum { POLICY_BYTES_MIN = 32, BINDING_BYTES_MIN = 8 }; /* Lower bounds of their encoded sizes. */
 
@@ -282,19 +294,20 @@ void cluster_init_requested(struct node *node, const struct verb_call *call)
 	/* The only voter elects itself within the first event; the change is gathered until then. */
 	driver_expired(node->meta->driver, node->time);
 	node_touch(node, node->meta);
-	node->init_change = change;
-	node->init_connection = call->connection;
-	node->init_request = call->request;
-	node->init_pending = true;
+	node->cluster_init->change = change;
+	node->cluster_init->connection = call->connection;
+	node->cluster_init->request = call->request;
+	node->cluster_init->pending = true;
 }
 
 /* Called at the end of each turn until meta's first leader, this node, can take the first change. */
-void admin_init_continue(struct node *node)
+static void admin_init_continue(struct node *node)
 {
-	if (!node->init_pending || !driver_leads(node->meta->driver))
+	if (!node->cluster_init->pending || !driver_leads(node->meta->driver))
 		return;
-	node->init_pending = false;
-	propose(node, node->init_connection, node->init_request, PENDING_CHANGE, &node->init_change);
+	node->cluster_init->pending = false;
+	propose(node, node->cluster_init->connection, node->cluster_init->request, PENDING_CHANGE,
+		&node->cluster_init->change);
 }
 
 /* --- admission ------------------------------------------------------------------------------------------------------
@@ -425,7 +438,11 @@ void metrics_requested(struct node *node, const struct verb_call *call)
 	}
 	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = buffer_bytes(page);
-	node->replies++;
 	node->io.reply(node->io.arg, call->connection, &reply);
 	buffer_unref(page);
 }
+
+const struct service cluster_init_service = {
+	.state_size = sizeof(struct cluster_init),
+	.run = admin_init_continue,
+};

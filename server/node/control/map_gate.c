@@ -9,6 +9,8 @@
 #include "base/text.h"
 #include "policy/signed/report.h"
 #include "server/metrics/metrics.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
 #include "storage/small_file.h"
@@ -34,7 +36,7 @@ static const char *refuses_signer(void *arg, const struct signature *signature, 
 	const struct node *node = arg;
 	if (node->io.signer_revoked != NULL && node->io.signer_revoked(node->io.arg, signature))
 		return "whose certificate is revoked";
-	if (node->gate.verified->epoch != 0 &&
+	if (node->map_gate->verified->epoch != 0 &&
 		signer->expires_s < (int64_t)(node->time.wall_us / 1000000) - EXPIRY_GRACE_S)
 		return "whose certificate expired more than 7 days ago";
 	return NULL;
@@ -42,7 +44,7 @@ static const char *refuses_signer(void *arg, const struct signature *signature, 
 
 static void report_rejection(struct node *node, const struct cluster_map *map, const struct rules_verdict *verdict)
 {
-	struct map_gate *gate = &node->gate;
+	struct map_gate *gate = node->map_gate;
 	char detail[CONDITION_DETAIL_MAX];
 	struct text text;
 	gate->rejection = *verdict;
@@ -67,7 +69,7 @@ static bool verify(struct node *node, const struct cluster_map *map)
 		.refuses_signer = refuses_signer,
 		.sequence_min = node->options.min_rules_sequence };
 	struct rules_verdict verdict;
-	if (rules_verify(node->gate.verified, map, &verifier, &verdict))
+	if (rules_verify(node->map_gate->verified, map, &verifier, &verdict))
 		return true;
 	char reason[sizeof(verdict.reason)];
 	text_escape(reason, sizeof(reason), bytes_text(verdict.reason)); /* It may quote the rejected map. */
@@ -103,7 +105,7 @@ static bool must_save(const struct cluster_map *before, const struct cluster_map
 /* On a full disk the map is used all the same, since it may be what makes room. The tick tries again. */
 static void save(struct node *node)
 {
-	struct map_gate *gate = &node->gate;
+	struct map_gate *gate = node->map_gate;
 	struct buffer *bytes = gate->active ? map_packed(gate->verified) : NULL;
 	enum status status = STATUS_NO_MEMORY;
 	if (bytes != NULL || !gate->active)
@@ -122,9 +124,9 @@ static void forget(struct map_gate *gate)
 	assert(status != STATUS_OK); /* That leaves it empty. */
 }
 
-enum status map_gate_open(struct node *node, const char **why)
+static enum status map_gate_open(struct node *node, const char **why)
 {
-	struct map_gate *gate = &node->gate;
+	struct map_gate *gate = node->map_gate;
 	struct buffer *bytes = NULL;
 	void *memory = calloc(1, cluster_map_size(&map_limits_default));
 	*why = "out of memory";
@@ -148,9 +150,9 @@ enum status map_gate_open(struct node *node, const char **why)
 	return status;
 }
 
-void map_gate_close(struct node *node)
+static void map_gate_close(struct node *node)
 {
-	free(node->gate.verified);
+	free(node->map_gate->verified);
 }
 
 /* --- taking maps -------------------------------------------------------------------------------------------- */
@@ -158,11 +160,11 @@ void map_gate_close(struct node *node)
 /* Ledger heads change within an epoch. They carry their own signatures. */
 static void copy_ledger_heads(struct node *node)
 {
-	struct cluster_map *verified = node->gate.verified;
+	struct cluster_map *verified = node->map_gate->verified;
 	if (node->meta == NULL || node->map->epoch != verified->epoch ||
-		node->gate.heads_index == driver_applied(node->meta->driver))
+		node->map_gate->heads_index == driver_applied(node->meta->driver))
 		return;
-	node->gate.heads_index = driver_applied(node->meta->driver);
+	node->map_gate->heads_index = driver_applied(node->meta->driver);
 	for (uint32_t i = 0; i < verified->node_count && i < node->map->node_count; i++) {
 		if (verified->nodes[i].id != node->map->nodes[i].id)
 			continue;
@@ -173,7 +175,7 @@ static void copy_ledger_heads(struct node *node)
 
 static void take(struct node *node, const struct cluster_map *map)
 {
-	struct map_gate *gate = &node->gate;
+	struct map_gate *gate = node->map_gate;
 	const uint64_t sequence = map->signed_rules.seal->statement.sequence;
 	const bool durable = must_save(gate->verified, map);
 	gate->active = signed_rules_required(&map->signed_rules);
@@ -191,7 +193,7 @@ static void take(struct node *node, const struct cluster_map *map)
 
 bool map_gate_update(struct node *node)
 {
-	struct map_gate *gate = &node->gate;
+	struct map_gate *gate = node->map_gate;
 	const struct cluster_map *map = node->bootstrap ? node->bootstrap_map : node->map;
 	const bool concerned = gate->active || signed_rules_required(&map->signed_rules);
 	if (concerned && map->epoch <= gate->verified->epoch) {
@@ -217,10 +219,10 @@ bool map_gate_update(struct node *node)
 	return true;
 }
 
-void map_gate_tick(struct node *node)
+static void map_gate_tick(struct node *node)
 {
-	node->gate.rejected_epoch = 0; /* cas.pem or the map may have changed. */
-	if (node->gate.unsaved)
+	node->map_gate->rejected_epoch = 0; /* cas.pem or the map may have changed. */
+	if (node->map_gate->unsaved)
 		save(node);
 }
 
@@ -228,14 +230,14 @@ void map_gate_tick(struct node *node)
 
 void map_gate_status_requested(struct node *node, const struct verb_call *call)
 {
-	const struct cluster_map *map = node->gate.verified;
+	const struct cluster_map *map = node->map_gate->verified;
 	const struct signed_rules *rules = &map->signed_rules;
 	uint8_t states[MAP_BINDINGS_MAX], bytes[MAP_BINDINGS_MAX + sizeof(struct rules_report)];
 	struct message reply;
 	struct packer packer;
 	struct rules_report report = { .sequence = rules->seal->statement.sequence,
 		.trusts_asker = trusts_ca(node, call->who->issuer_spki_sha256),
-		.rejection = node->gate.rejection,
+		.rejection = node->map_gate->rejection,
 		.moves = bytes_of(states, rules->move_count) };
 	rules_statement_digest(&rules->seal->statement, report.digest);
 	for (uint32_t i = 0; i < rules->move_count; i++)
@@ -245,13 +247,12 @@ void map_gate_status_requested(struct node *node, const struct verb_call *call)
 	assert(!packer.overflow);
 	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = pack_result(&packer);
-	node->replies++;
 	node->io.reply(node->io.arg, call->connection, &reply);
 }
 
 void map_gate_metrics(const struct node *node, struct metrics *metrics)
 {
-	const struct map_gate *gate = &node->gate;
+	const struct map_gate *gate = node->map_gate;
 	metrics_family(metrics, METRIC_RULES_SEQUENCE);
 	metrics_add(metrics, gate->active ? (double)gate->verified->signed_rules.seal->statement.sequence : 0, NULL);
 	metrics_family(metrics, METRIC_MAPS_REJECTED);
@@ -259,3 +260,10 @@ void map_gate_metrics(const struct node *node, struct metrics *metrics)
 		metrics_add(
 			metrics, (double)gate->rejections[i], "reason", rules_fault_name((enum rules_fault)i), NULL);
 }
+
+const struct service map_gate_service = {
+	.state_size = sizeof(struct map_gate),
+	.open = map_gate_open,
+	.close = map_gate_close,
+	.tick = map_gate_tick,
+};

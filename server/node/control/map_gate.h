@@ -25,11 +25,8 @@ struct map_gate {
 	uint64_t rejections[RULES_FAULTS];
 };
 
-enum status map_gate_open(struct node *node, const char **why) MUST; /* After the identity is loaded. */
-void map_gate_close(struct node *node);
 /* Verifies the newest received map, if there is a new one. Returns false if it was rejected. */
 bool map_gate_update(struct node *node);
-void map_gate_tick(struct node *node);
 /* For a map that only tells which peers to talk to. */
 bool map_gate_accepts_directory(struct node *node, const struct cluster_map *map) MUST;
 

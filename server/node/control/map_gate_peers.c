@@ -2,7 +2,7 @@
  * is valid by itself, so verifying maps is not enough. See map_gate.h. */
 #include "server/node/control/map_gate.h"
 
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 
 /* The shard that stores the keys and values in the message; 0 if it has none. */
 static uint64_t receiving_shard(const struct message *message)
@@ -37,28 +37,28 @@ static const struct policy *receiving_policy(const struct node *node, const stru
 
 static struct rules_stamp stamp_of(const struct node *node, const struct policy *policy)
 {
-	const struct cluster_map *map = node->gate.verified;
+	const struct cluster_map *map = map_gate_state(node)->verified;
 	return (struct rules_stamp){ .policy = hash64(bytes_text(policy->name)),
 		.revision = map->signed_rules.revisions[policy - map->policies].latest };
 }
 
 void map_gate_send(struct node *node, uint64_t to, const struct message *message)
 {
-	const struct policy *policy = node->gate.active ? receiving_policy(node, message) : NULL;
+	const struct policy *policy = map_gate_state(node)->active ? receiving_policy(node, message) : NULL;
 	if (policy == NULL) {
-		node->io.send(node->io.arg, to, message);
+		node_send(node, to, message);
 		return;
 	}
 	struct message stamped = *message;
 	stamped.stamp = stamp_of(node, policy);
-	node->io.send(node->io.arg, to, &stamped);
+	node_send(node, to, &stamped);
 }
 
 bool map_gate_accepts_stamp(const struct node *node, const struct message *message)
 {
 	if (message->stamp.revision == 0)
 		return true;
-	if (!node->gate.active)
+	if (!map_gate_state(node)->active)
 		return false;
 	const struct policy *policy = receiving_policy(node, message);
 	if (policy == NULL)
@@ -70,9 +70,9 @@ bool map_gate_accepts_stamp(const struct node *node, const struct message *messa
 /* The Raft membership is not enough here: any member, even a witness, can forge one. */
 bool map_gate_may_evacuate(const struct node *node, const struct hosted *hosted, uint64_t peer)
 {
-	if (!node->gate.active)
+	if (!map_gate_state(node)->active)
 		return true;
-	const struct map_shard *shard = map_shard_find(node->gate.verified, hosted->group);
+	const struct map_shard *shard = map_shard_find(map_gate_state(node)->verified, hosted->group);
 	const struct map_replica *replica =
 		shard == NULL ? NULL : map_replica_on(shard->replicas, shard->replica_count, peer);
 	return replica != NULL && replica->role != ROLE_WITNESS;

@@ -21,7 +21,10 @@
 #include "base/log.h"
 #include "policy/map_delta.h"
 #include "replication/meta/meta.h"
+#include "server/node/control/map_feed.h"
+#include "server/node/control/outside.h"
 #include "server/node/node_job.h"
+#include "server/node/telemetry/node_status.h"
 #include "storage/last_map.h"
 
 enum {
@@ -43,40 +46,40 @@ static void members_of(const struct node *node, const struct cluster_map *map, s
 	meta_membership_wanted(map, node->options.meta_voters_only ? 0 : META_LEARNERS_MAX, members);
 }
 
-void outside_map_noticed(struct node *node)
+static void outside_map_noticed(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_node *own = map_node_find(map, node->identity.node);
-	const bool was = node->outside.is;
+	const bool was = node->outside->is;
 	struct membership members;
 
 	members_of(node, map, &members);
 	if (own != NULL && own->state != NODE_GONE)
-		node->outside.is = membership_find(&members, own->meta_replica) < 0;
+		node->outside->is = membership_find(&members, own->meta_replica) < 0;
 	else if (own != NULL) /* who is gone and hears so through meta's log learns the rest there too */
-		node->outside.is = node->bootstrap;
-	if (node->outside.is && !was)
-		node->outside.next_ns = node->time.now_ns;
+		node->outside->is = node->bootstrap;
+	if (node->outside->is && !was)
+		node->outside->next_ns = node->time.now_ns;
 	/* The first one came with the answer to JOIN. Without it here the next start asks for another. Who is gone may
 	 * have no place in meta at its next start, and nobody to ask. */
-	if (((node->outside.is && node->bootstrap) || (own != NULL && own->state == NODE_GONE)) &&
-		node->outside.kept_epoch < map->epoch && !node->outside.keeping &&
+	if (((node->outside->is && node->bootstrap) || (own != NULL && own->state == NODE_GONE)) &&
+		node->outside->kept_epoch < map->epoch && !node->outside->keeping &&
 		last_map_store(node->data, node_map_bytes(node)) == STATUS_OK)
-		node->outside.kept_epoch = map->epoch;
+		node->outside->kept_epoch = map->epoch;
 }
 
 uint64_t outside_meta_leader(const struct node *node)
 {
-	if (!node->outside.is || (node->meta != NULL && driver_leads(node->meta->driver)))
+	if (!node->outside->is || (node->meta != NULL && driver_leads(node->meta->driver)))
 		return node->meta == NULL ? 0 : driver_leader_node(node->meta->driver);
-	return elapsed(node, node->outside.leader_ns, LEADER_KNOWN_MS) ? 0 : node->outside.leader;
+	return elapsed(node, node->outside->leader_ns, LEADER_KNOWN_MS) ? 0 : node->outside->leader;
 }
 
 /* --- asking ------------------------------------------------------------------------------------------- */
 
 static void ask(struct node *node, uint64_t to)
 {
-	struct outside *outside = &node->outside;
+	struct outside *outside = node->outside;
 	struct message message = { .kind = MESSAGE_MAP_REQUEST, .request = ++outside->asked };
 
 	message.map_request.epoch = node_map_in_force(node)->epoch;
@@ -91,9 +94,9 @@ static void ask(struct node *node, uint64_t to)
 /* Whose turn it is. A directory is anybody's word: it counts when no member that we know by a map in force answers. */
 static uint64_t source(struct node *node)
 {
-	const bool silent = node->outside.silent_ns != 0 && elapsed(node, node->outside.silent_ns, SILENT_MS);
+	const bool silent = node->outside->silent_ns != 0 && elapsed(node, node->outside->silent_ns, SILENT_MS);
 	const struct cluster_map *map = silent ? node_directory(node) : node_map_in_force(node);
-	uint32_t turn = node->outside.turn++;
+	uint32_t turn = node->outside->turn++;
 	struct membership members;
 
 	if (silent && turn % 2 == 1)
@@ -102,13 +105,13 @@ static uint64_t source(struct node *node)
 	return members.count == 0 ? 0 : members.at[(silent ? turn / 2 : turn) % members.count].node;
 }
 
-void outside_expired(struct node *node)
+static void outside_expired(struct node *node)
 {
 	uint64_t to;
 
-	if (node->outside.next_ns > node->time.now_ns)
+	if (node->outside->next_ns > node->time.now_ns)
 		return;
-	node->outside.next_ns = node->time.now_ns + (uint64_t)ASK_PERIOD_MEMBER_MS * 1000000;
+	node->outside->next_ns = node->time.now_ns + (uint64_t)ASK_PERIOD_MEMBER_MS * 1000000;
 	if (node->meta == NULL || driver_leads(node->meta->driver))
 		return;
 	to = source(node);
@@ -117,24 +120,24 @@ void outside_expired(struct node *node)
 	if (to == 0 || to == node->identity.node)
 		return;
 	ask(node, to);
-	node->outside.next_ns = node->time.now_ns + (uint64_t)ASK_AGAIN_MS * 1000000; /* an answer puts it off */
+	node->outside->next_ns = node->time.now_ns + (uint64_t)ASK_AGAIN_MS * 1000000; /* an answer puts it off */
 }
 
 void outside_heard(struct node *node, uint64_t map_epoch)
 {
-	uint64_t soon_ns = node->outside.asked_ns + (uint64_t)ASK_AGAIN_MS * 1000000;
+	uint64_t soon_ns = node->outside->asked_ns + (uint64_t)ASK_AGAIN_MS * 1000000;
 
-	if (node->outside.is && map_epoch > node_map_in_force(node)->epoch && node->outside.next_ns > soon_ns)
-		node->outside.next_ns = soon_ns;
+	if (node->outside->is && map_epoch > node_map_in_force(node)->epoch && node->outside->next_ns > soon_ns)
+		node->outside->next_ns = soon_ns;
 }
 
-void outside_asked(struct node *node, uint64_t from, const struct message *message)
+static void outside_asked(struct node *node, uint64_t from, const struct message *message)
 {
 	struct message reply = { .kind = MESSAGE_MAP_REPLY, .request = message->request };
 	const struct map_node *there = map_node_find(node_map_in_force(node), from);
 
 	/* Only who hears the leader itself names it: two outside would tell each other for ever. */
-	if (node->meta != NULL && !node->outside.is && node_leader_heard(node, node->meta))
+	if (node->meta != NULL && !node->outside->is && node_leader_heard(node, node->meta))
 		reply.map_reply.leader_node = driver_leader_node(node->meta->driver);
 	if (there != NULL) {
 		reply.map_reply.head_sequence = there->ledger.at.sequence;
@@ -142,11 +145,11 @@ void outside_asked(struct node *node, uint64_t from, const struct message *messa
 	}
 	const struct message_map_request *request = &message->map_request;
 	const struct cluster_map *map = node_map_in_force(node);
-	if (map->epoch > request->epoch && map_feed_throttled(&node->map_feed, map, node->time.now_ns))
+	if (map->epoch > request->epoch && map_feed_throttled(node->map_feed, map, node->time.now_ns))
 		map = NULL;
-	reply.map_reply.epoch = map != NULL ? map->epoch : node->map_feed.epoch;
+	reply.map_reply.epoch = map != NULL ? map->epoch : node->map_feed->epoch;
 	if (reply.map_reply.epoch > request->epoch)
-		reply.map_reply.map = map_feed_reply(&node->map_feed, map, request->delta ? request->epoch : 0);
+		reply.map_reply.map = map_feed_reply(node->map_feed, map, request->delta ? request->epoch : 0);
 	node->io.send(node->io.arg, from, &reply);
 }
 
@@ -164,7 +167,7 @@ static bool is_news(const struct node *node, const struct cluster_map *map)
 		own->incarnation != node->identity.incarnation)
 		return false;
 	members_of(node, map, &members);
-	return node->outside.is || membership_find(&members, own->meta_replica) < 0;
+	return node->outside->is || membership_find(&members, own->meta_replica) < 0;
 }
 
 static enum status decoded(struct bytes bytes, struct cluster_map **map)
@@ -190,7 +193,7 @@ static void take(struct node *node, const struct cluster_map *map)
 
 	assert(copied); /* their limits are the same */
 	node->bootstrap = true;
-	node->outside.kept_epoch = map->epoch;
+	node->outside->kept_epoch = map->epoch;
 }
 
 /* A map on its way to the disk, where a thread may wait for it. */
@@ -213,16 +216,16 @@ static void keep_done(void *arg)
 	struct node *node = keeping->pool.node;
 	const enum status status = keeping->pool.status;
 
-	node->outside.keeping = false;
+	node->outside->keeping = false;
 	/* On a full disk it is in force all the same, as at a member of meta: it may say what makes room. */
 	if (status != STATUS_OK && status != STATUS_NO_SPACE) { /* it is asked for again */
 		log_warn("cannot save the new cluster map", LOG_S("status", status_text(status)));
 	} else if (is_news(node, keeping->map)) {
-		const uint64_t kept = node->outside.kept_epoch;
+		const uint64_t kept = node->outside->kept_epoch;
 
 		take(node, keeping->map);
 		if (status != STATUS_OK)
-			node->outside.kept_epoch = kept;
+			node->outside->kept_epoch = kept;
 		node_map_noticed(node);
 		node->io.flush_wanted(node->io.arg); /* whoever owns the loop looks at the deadline anew */
 	}
@@ -245,7 +248,7 @@ static enum status keep(struct node *node, struct cluster_map *map, struct bytes
 		return STATUS_NO_MEMORY;
 	}
 	*keeping = (struct keeping){ .map = map, .bytes = copy };
-	node->outside.keeping = true;
+	node->outside->keeping = true;
 	node_job_start(&keeping->pool, node, NULL, &keep_type, keeping);
 	return STATUS_OK;
 }
@@ -270,7 +273,7 @@ static bool is_source(const struct node *node, uint64_t from)
 
 static void answered(struct node *node, uint64_t from, const struct message_map_reply *reply)
 {
-	struct outside *outside = &node->outside;
+	struct outside *outside = node->outside;
 	const uint64_t leader = reply->leader_node;
 	uint64_t period_ms = outside->is ? ASK_PERIOD_MS : ASK_PERIOD_MEMBER_MS;
 
@@ -297,8 +300,8 @@ bool outside_left_out(const struct node *node)
 {
 	const struct map_node *own = map_node_find(node_map_in_force(node), node->identity.node);
 
-	return node->outside.is && own != NULL && !own->meta_voting && node->outside.unheard_ns != 0 &&
-	       driver_leader_node(node->meta->driver) == 0 && elapsed(node, node->outside.unheard_ns, LEFT_OUT_MS);
+	return node->outside->is && own != NULL && !own->meta_voting && node->outside->unheard_ns != 0 &&
+	       driver_leader_node(node->meta->driver) == 0 && elapsed(node, node->outside->unheard_ns, LEFT_OUT_MS);
 }
 
 /* A full map, as received or as built from a delta. */
@@ -307,7 +310,7 @@ static enum status received_map(struct node *node, struct bytes bytes)
 	struct cluster_map *map;
 	enum status status = decoded(bytes, &map);
 
-	node->outside.needs_full = false;
+	node->outside->needs_full = false;
 	if (status == STATUS_OK && is_news(node, map))
 		return keep(node, map, bytes);
 	free(map);
@@ -326,24 +329,24 @@ static enum status received_delta(struct node *node, struct bytes delta)
 	if (status == STATUS_OK) {
 		status = received_map(node, bytes);
 	} else {
-		node->outside.needs_full = true;
-		node->outside.next_ns = node->time.now_ns;
+		node->outside->needs_full = true;
+		node->outside->next_ns = node->time.now_ns;
 	}
 	free(memory);
 	return status == STATUS_CONFLICT ? STATUS_OK : status;
 }
 
-void outside_told(struct node *node, uint64_t from, const struct message *message)
+static void outside_told(struct node *node, uint64_t from, const struct message *message)
 {
 	const struct message_map_reply *reply = &message->map_reply;
 	enum status status;
 
-	if (!was_asked(&node->outside, from, message->request)) {
+	if (!was_asked(node->outside, from, message->request)) {
 		node->dropped++;
 		return;
 	}
 	answered(node, from, reply);
-	if (reply->map.size == 0 || reply->epoch <= node_map_in_force(node)->epoch || node->outside.keeping)
+	if (reply->map.size == 0 || reply->epoch <= node_map_in_force(node)->epoch || node->outside->keeping)
 		return;
 	status = map_is_delta(reply->map) ? received_delta(node, reply->map) : received_map(node, reply->map);
 	if (status == STATUS_UNSUPPORTED) {
@@ -363,11 +366,11 @@ enum status outside_begin(struct node *node, const char **why)
 	enum status status = last_map_load(node->data, &bytes);
 
 	/* A random start: an answer to an earlier process is none to this one. */
-	node->outside.asked = node->boot;
+	node->outside->asked = node->boot;
 	if (status == STATUS_OK)
 		status = decoded(buffer_bytes(bytes), &map);
 	if (status == STATUS_OK) {
-		node->outside.is = true; /* as when it was given: what it is now the map will say */
+		node->outside->is = true; /* as when it was given: what it is now the map will say */
 		if (is_news(node, map))
 			take(node, map);
 	}
@@ -380,3 +383,37 @@ enum status outside_begin(struct node *node, const char **why)
 	*why = "cannot read the saved cluster map (file MAP)";
 	return status;
 }
+
+static bool outside_received(struct node *node, uint64_t from, const struct message *message)
+{
+	if (message->kind == MESSAGE_MAP_REQUEST)
+		outside_asked(node, from, message);
+	else if (message->kind == MESSAGE_MAP_REPLY)
+		outside_told(node, from, message);
+	else
+		return false;
+	return true;
+}
+
+static uint64_t outside_deadline(const struct node *node)
+{
+	return node->outside->next_ns;
+}
+
+const struct service outside_service = {
+	.state_size = sizeof(struct outside),
+	.deadline = outside_deadline,
+	.expired = outside_expired,
+	.map_changed = outside_map_noticed,
+	.received = outside_received,
+};
+
+static void close_feed(struct node *node)
+{
+	map_feed_free(node->map_feed);
+}
+
+const struct service map_feed_service = {
+	.state_size = sizeof(struct map_feed),
+	.close = close_feed,
+};

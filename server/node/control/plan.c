@@ -4,12 +4,14 @@
  * would change. Refused: the reply of a refused change. Nothing enters the log, and nothing is kept.
  *
  * The copy is as large as a map may be, rare, and freed at once; untouched pages of it cost nothing. */
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/verbs.h"
 
 #include <stdlib.h>
 
 #include "base/buffer.h"
+#include "server/node/control/admin.h"
+#include "server/node/placement/autopilot.h"
 
 /* The kinds that are judged by the map alone, and by who answers. */
 static bool plannable(uint8_t kind)
@@ -35,7 +37,7 @@ static bool answer_map(struct node *node, uint64_t connection, uint64_t request,
 		return false;
 	reply.map_reply.epoch = map->epoch;
 	reply.map_reply.map = buffer_bytes(bytes);
-	node->io.reply(node->io.arg, connection, &reply);
+	node_reply(node, connection, &reply);
 	buffer_unref(bytes);
 	return true;
 }
@@ -46,11 +48,11 @@ static bool plan(struct node *node, uint64_t connection, uint64_t request, struc
 	struct meta_result result;
 	void *memory = calloc(1, cluster_map_size(&map_limits_default));
 	struct cluster_map *map = memory == NULL ? NULL : cluster_map_init(memory, &map_limits_default);
-	bool done = map != NULL && cluster_map_copy(node->map, map);
+	bool done = map != NULL && cluster_map_copy(node_meta_map(node), map);
 
 	if (done) {
 		change->dry_run = false;
-		change->now_us = node->time.wall_us;
+		change->now_us = node_time(node).wall_us;
 		admin_name_away(node, change);
 		if (meta_prepare(map, change, &result) && autopilot_check_room(node, change, &result))
 			meta_apply(map, change, &result);
@@ -69,7 +71,7 @@ void plan_requested(struct node *node, const struct verb_call *call)
 	void *memory = NULL;
 	enum status status;
 
-	if (node->meta == NULL || !driver_leads(node->meta->driver)) {
+	if (node_meta(node) == NULL || !driver_leads(node_meta(node)->driver)) {
 		admin_not_leader(node, call->connection, call->request);
 		return;
 	}

@@ -1,6 +1,8 @@
 /* Takes a job through the phases of replication/directory/progress.h. A phase makes calls and ends when all are
  * acknowledged. Copying and deleting do so once per round. The rule numbers are those of docs/internals/subjects.md. */
 #include "server/node/directory/runner.h"
+#include "server/node/directory/subject_jobs.h"
+#include "server/node/placement/moves.h"
 #include "wire/txn.h"
 
 enum {
@@ -40,7 +42,7 @@ struct job *job_add(struct subject_runner *runner, struct hash128 hash, struct b
 	*bucket_of(runner, hash) = job;
 	list_push_back(&runner->jobs, &job->link);
 	runner->job_count++;
-	runner->node->subject_jobs.job_count++;
+	subject_jobs_state(runner->node)->job_count++;
 	return job;
 }
 
@@ -65,7 +67,7 @@ void job_free(struct job *job)
 	*at = job->next;
 	list_remove(&job->link);
 	runner->job_count--;
-	runner->node->subject_jobs.job_count--;
+	subject_jobs_state(runner->node)->job_count--;
 	subject_jobs_wake(runner->node, 0);
 	buffer_unref(job->key);
 	buffer_unref(job->name);
@@ -78,10 +80,10 @@ static void end_job(struct job *job)
 	const bool finished = job->progress.phase == JOB_DONE;
 
 	stop_work(job);
-	node->subject_jobs.finished += finished;
-	node->subject_jobs.retried += !finished;
+	subject_jobs_state(node)->finished += finished;
+	subject_jobs_state(node)->retried += !finished;
 	job->last_sweep_read = job->runner->sweep_reads;
-	job->ended_ns = node->time.now_ns + (finished ? 0 : RETRY_MS * MS_NS);
+	job->ended_ns = node_now_ns(node) + (finished ? 0 : RETRY_MS * MS_NS);
 	subject_jobs_wake(node, job->ended_ns);
 }
 
@@ -96,7 +98,7 @@ static void free_when_due(struct job *job)
 	struct subject_runner *runner = job->runner;
 	const enum job_phase phase = job->progress.phase;
 
-	if (job->ended_ns > runner->node->time.now_ns) {
+	if (job->ended_ns > node_now_ns(runner->node)) {
 		subject_jobs_wake(runner->node, job->ended_ns);
 		return;
 	}
@@ -135,7 +137,7 @@ static void begin_command(struct job *job, const struct subject *subject)
 	struct packer parts;
 
 	pack_init(&parts, packed, sizeof(packed));
-	job->writes_marker = job_next_marker(&job->progress, node->time.wall_us, &job->written);
+	job->writes_marker = job_next_marker(&job->progress, node_time(node).wall_us, &job->written);
 	if (job->writes_marker)
 		subject_marker_pack(node, job->runner->hosted, subject_row_key(subject, SUBJECT_ROW_MARKER, key),
 			&job->written, &parts);
@@ -162,13 +164,13 @@ static void end_phase(struct job *job)
 		job->backlog = (struct copy_backlog){ 0 };
 	}
 	if (phase == JOB_FREEZE)
-		job->frozen_ns = job->runner->node->time.now_ns;
+		job->frozen_ns = node_now_ns(job->runner->node);
 	if (phase == JOB_COPY_FROZEN || phase == JOB_DELETE_KEYS)
 		job_keys_end(job);
 	if (job->progress.phase == JOB_DONE || job->gave_up)
 		end_job(job);
 	else if (phase == JOB_ABANDON)
-		job->runner->node->subject_jobs.retried++;
+		subject_jobs_state(job->runner->node)->retried++;
 }
 
 /* Packs parts into calls. */
@@ -180,10 +182,10 @@ struct batcher {
 
 static void batcher_init(struct batcher *batcher, struct job *job)
 {
-	static uint8_t packed[TXN_SIZE_MAX];
+	struct subject_jobs *jobs = subject_jobs_state(job->runner->node);
 
 	*batcher = (struct batcher){ .job = job };
-	pack_init(&batcher->parts, packed, sizeof(packed));
+	pack_init(&batcher->parts, jobs->sent_parts, sizeof(jobs->sent_parts));
 }
 
 static void batcher_flush(struct batcher *batcher)
@@ -214,11 +216,11 @@ static bool may_start_round(const struct job *job)
 {
 	struct node *node = job->runner->node;
 
-	if (node->moves.paced_ns > node->time.now_ns) {
-		subject_jobs_wake(node, node->moves.paced_ns);
+	if (moves_state(node)->paced_ns > node_now_ns(node)) {
+		subject_jobs_wake(node, moves_state(node)->paced_ns);
 		return false;
 	}
-	return node->subject_jobs.batch_bytes < NODE_BATCH_BYTES_MAX;
+	return subject_jobs_state(node)->batch_bytes < NODE_BATCH_BYTES_MAX;
 }
 
 /* The last round begins after the scan has ended, even if it is empty. Its success shows that the scan saw all rows. */
@@ -320,7 +322,7 @@ static bool run_copy(struct job *job)
 	}
 	if (job_may_freeze(&job->backlog))
 		return true;
-	if (job_keys_wait_for_scan(job) || job->runner->node->subject_jobs.reads >= JOB_READS_MAX ||
+	if (job_keys_wait_for_scan(job) || subject_jobs_state(job->runner->node)->reads >= JOB_READS_MAX ||
 		!may_start_round(job))
 		return false;
 	start_reading_values(job);
@@ -399,7 +401,7 @@ void job_run(struct job *job)
 		return;
 	}
 	const bool scans = job->scan_state == SCAN_WANTED || job->scan_state == SCAN_OWN;
-	if (job->call_count > 0 && !job->failed && !scans && job->idle_until_ns > job->runner->node->time.now_ns) {
+	if (job->call_count > 0 && !job->failed && !scans && job->idle_until_ns > node_now_ns(job->runner->node)) {
 		subject_jobs_wake(job->runner->node, job->idle_until_ns);
 		return;
 	}

@@ -2,6 +2,7 @@
  * proposed until it enters the log. Either fails if the job makes no progress for too long. */
 #include "policy/consent/reach.h"
 #include "server/node/directory/runner.h"
+#include "server/node/directory/subject_jobs.h"
 #include "wire/txn.h"
 
 enum {
@@ -22,8 +23,8 @@ void job_calls_add(struct job *job, struct buffer *data)
 {
 	assert(job->call_count < JOB_CALLS_MAX);
 	job->calls[job->call_count++] = (struct job_call){ .data = data, .attempts.rules = &call_rules };
-	job->runner->node->subject_jobs.batch_bytes += buffer_bytes(data).size;
-	job->progress_ns = job->runner->node->time.now_ns;
+	subject_jobs_state(job->runner->node)->batch_bytes += buffer_bytes(data).size;
+	job->progress_ns = node_now_ns(job->runner->node);
 }
 
 void job_calls_clear(struct job *job)
@@ -31,7 +32,7 @@ void job_calls_clear(struct job *job)
 	while (job->call_count > 0) {
 		struct buffer *data = job->calls[--job->call_count].data;
 
-		job->runner->node->subject_jobs.batch_bytes -= buffer_bytes(data).size;
+		subject_jobs_state(job->runner->node)->batch_bytes -= buffer_bytes(data).size;
 		buffer_unref(data);
 		if (data != NULL) /* Other jobs may be waiting for the memory. */
 			subject_jobs_wake(job->runner->node, 0);
@@ -47,7 +48,7 @@ static bool is_local(const struct job *job)
 static uint64_t new_number(const struct job *job)
 {
 	struct node *node = job->runner->node;
-	const uint64_t serial = (node->boot >> 16) + ++node->subject_jobs.last_number;
+	const uint64_t serial = (node_boot(node) >> 16) + ++subject_jobs_state(node)->last_number;
 
 	return serial * RUNNER_BUCKETS + job->hash.low % RUNNER_BUCKETS;
 }
@@ -78,10 +79,10 @@ static void propose(struct job *job, struct job_call *call, const struct subject
 		&parts);
 	pack_raw(&parts, data.data, data.size);
 	call->number = new_number(job);
-	call->attempts.node = node->identity.node;
+	call->attempts.node = node_self(node);
 	call->in_flight = true;
 	call->resend_ns = UINT64_MAX; /* The driver always reports an outcome. */
-	const struct step_origin origin = { node->identity.node, job->runner->hosted->group, call->number, STATUS_OK };
+	const struct step_origin origin = { node_self(node), job->runner->hosted->group, call->number, STATUS_OK };
 	const struct command command = { .kind = COMMAND_TXN,
 		.map_epoch = job->map_epoch,
 		.value = pack_result(&parts),
@@ -130,7 +131,7 @@ static void send_step(struct job *job, struct job_call *call, const struct subje
 	uint8_t key[SUBJECT_ROW_KEY_MAX];
 	const struct map_shard *shard = address_step(job, subject, step, key);
 
-	call->resend_ns = node->time.now_ns + TIMEOUT_MS * MS_NS;
+	call->resend_ns = node_now_ns(node) + TIMEOUT_MS * MS_NS;
 	if (shard == NULL)
 		return;
 	struct leader_hint *hint = hint_for(job, shard->id);
@@ -146,7 +147,7 @@ static void send_step(struct job *job, struct job_call *call, const struct subje
 		step->until_us = 0;
 	if (step->data.size > 0 &&
 		!shard_call_record_rows(node, &call->attempts, hint, shard, to, job->runner->hosted, 0)) {
-		call->resend_ns = node->time.now_ns + RETRY_MS * MS_NS;
+		call->resend_ns = node_now_ns(node) + RETRY_MS * MS_NS;
 		return;
 	}
 	if (call->number == 0) /* Kept, so that a late acknowledgement of an earlier send counts. */
@@ -154,7 +155,7 @@ static void send_step(struct job *job, struct job_call *call, const struct subje
 	step->number = call->number;
 	call->shard = step->shard = shard->id;
 	call->in_flight = true;
-	call->resend_ns = node->time.now_ns + shard_call_timeout_ns(&call->attempts);
+	call->resend_ns = node_now_ns(node) + shard_call_timeout_ns(&call->attempts);
 	message.bulk = job->progress.phase == JOB_COPY && step->data.size >= BULK_BYTES_MIN;
 	shard_call_send(node, &call->attempts, to, &message);
 }
@@ -173,7 +174,7 @@ static void send_due_calls(struct job *job, const struct subject *subject)
 	struct node *node = job->runner->node;
 	const uint64_t limit_ns = deadline_ns(job);
 
-	if (node->time.now_ns >= limit_ns) {
+	if (node_now_ns(node) >= limit_ns) {
 		job->failed = true;
 		return;
 	}
@@ -182,7 +183,7 @@ static void send_due_calls(struct job *job, const struct subject *subject)
 	for (uint32_t i = 0; i < job->call_count && (i == 0 || is_local(job) || job->calls[0].acknowledged); i++) {
 		struct job_call *call = &job->calls[i];
 
-		if (!call->acknowledged && call->resend_ns <= node->time.now_ns)
+		if (!call->acknowledged && call->resend_ns <= node_now_ns(node))
 			(is_local(job) ? propose : send_step)(job, call, subject);
 		if (!call->acknowledged && call->resend_ns < job->idle_until_ns)
 			job->idle_until_ns = call->resend_ns;
@@ -211,19 +212,19 @@ static void answered(struct job *job, struct job_call *call, uint64_t from, cons
 	if (reply->status == STATUS_OK || (reply->status == STATUS_END && may_decline)) {
 		job->progress.declined = reply->status == STATUS_END;
 		call->acknowledged = true;
-		job->progress_ns = node->time.now_ns;
+		job->progress_ns = node_now_ns(node);
 		job->answer_version = reply->version;
 		if (!is_local(job))
 			shard_call_succeeded(&call->attempts, hint_for(job, call->shard), from);
 	} else if (is_local(job) && reply->status == STATUS_BUSY) { /* It never entered the log. */
-		call->resend_ns = node->time.now_ns + shard_call_refused(&call->attempts, NULL, from, STATUS_BUSY, 0);
+		call->resend_ns = node_now_ns(node) + shard_call_refused(&call->attempts, NULL, from, STATUS_BUSY, 0);
 	} else if (is_local(job)) {
 		job->failed = true;
 	} else if (call->in_flight && call->attempts.node == from) {
 		struct leader_hint *hint = hint_for(job, call->shard);
 
 		call->in_flight = false;
-		call->resend_ns = node->time.now_ns +
+		call->resend_ns = node_now_ns(node) +
 				  shard_call_refused(&call->attempts, hint, from, reply->status, reply->leader_node);
 	}
 	job->idle_until_ns = 0;

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "server/node/directory/runner.h"
+#include "server/node/directory/subject_jobs.h"
 
 enum {
 	IS_OPEN = 1 << SUBJECT_OPEN,
@@ -135,7 +136,7 @@ static void check_runner(const struct subject_runner *runner, struct totals *tot
 
 void subject_jobs_check(const struct node *node)
 {
-	const struct subject_jobs *jobs = &node->subject_jobs;
+	const struct subject_jobs *jobs = subject_jobs_state(node);
 	struct totals totals = { 0 };
 
 	LIST_EACH_SAFE(at, &jobs->runners)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "server/node/directory/runner.h"
+#include "server/node/directory/subject_jobs.h"
 
 enum {
 	SCAN_BYTES_LIMIT = 16 << 20, /* Of waiting keys on the node; scans pause above it. */
@@ -14,7 +15,7 @@ enum {
 
 static void release_key(struct job *job, struct buffer *key)
 {
-	job->runner->node->subject_jobs.key_bytes -= key->size + KEY_OVERHEAD;
+	subject_jobs_state(job->runner->node)->key_bytes -= key->size + KEY_OVERHEAD;
 	buffer_unref(key);
 }
 
@@ -65,7 +66,7 @@ static bool make_room(struct job *job)
 	if (job->key_count < job->key_capacity / 2)
 		return true;
 	const uint32_t capacity = 2 * job->key_capacity + 16;
-	if (job->key_count > COPY_ROUND_KEYS && job->runner->node->subject_jobs.key_bytes > KEY_BYTES_LIMIT)
+	if (job->key_count > COPY_ROUND_KEYS && subject_jobs_state(job->runner->node)->key_bytes > KEY_BYTES_LIMIT)
 		return false;
 	struct buffer **keys = realloc(job->keys, capacity * sizeof(struct buffer *));
 	if (keys == NULL)
@@ -84,7 +85,7 @@ void job_keys_add(struct job *job, struct bytes key)
 		return;
 	}
 	job->keys[job->key_count++] = copy;
-	job->runner->node->subject_jobs.key_bytes += key.size + KEY_OVERHEAD;
+	subject_jobs_state(job->runner->node)->key_bytes += key.size + KEY_OVERHEAD;
 }
 
 static struct job *job_of_key(const struct subject_runner *runner, struct bytes key)
@@ -148,7 +149,7 @@ static bool distribute(struct subject_runner *runner, struct key_scan *scan, con
 /* A job without keys always may, since it cannot free any memory. */
 static bool wants_keys(const struct job *job)
 {
-	const size_t bytes = job->runner->node->subject_jobs.key_bytes;
+	const size_t bytes = subject_jobs_state(job->runner->node)->key_bytes;
 
 	return job->key_count < COPY_ROUND_KEYS && (job->key_count == 0 || bytes < SCAN_BYTES_LIMIT);
 }
@@ -160,7 +161,8 @@ bool job_keys_wait_for_scan(const struct job *job)
 
 static bool may_read(const struct node *node)
 {
-	return node->subject_jobs.reads < JOB_READS_MAX && node->subject_jobs.key_bytes < 2 * (size_t)SCAN_BYTES_LIMIT;
+	return subject_jobs_state(node)->reads < JOB_READS_MAX &&
+	       subject_jobs_state(node)->key_bytes < 2 * (size_t)SCAN_BYTES_LIMIT;
 }
 
 /* The subject's name is one of its keys. Those of a `segment` subject also include all under the name and a slash. */

@@ -2,6 +2,7 @@
  * pauses while the runner is full, so a job that keeps failing is tried again only after all the others. */
 #include "base/log.h"
 #include "server/node/directory/runner.h"
+#include "server/node/directory/subject_jobs.h"
 #include "server/replica/rebuild.h"
 
 enum {
@@ -17,7 +18,7 @@ static uint32_t room_for(const struct subject_runner *runner, const struct job_s
 	const bool urgent = sweep == &runner->urgent;
 	const uint32_t limit = urgent ? 2 * RUNNER_JOBS_MAX : RUNNER_JOBS_MAX;
 
-	if (runner->job_count >= limit || (!urgent && runner->node->subject_jobs.job_count >= NODE_JOBS_MAX))
+	if (runner->job_count >= limit || (!urgent && subject_jobs_state(runner->node)->job_count >= NODE_JOBS_MAX))
 		return 0;
 	return limit - runner->job_count;
 }
@@ -67,7 +68,7 @@ static void load_job(struct subject_runner *runner, const struct subject *subjec
 static bool is_urgent(const struct subject_runner *runner, const struct job_rows *rows)
 {
 	if (job_may_supersede(runner, &rows->job) && runner->job_count < RUNNER_JOBS_MAX + RUNNER_JOBS_MAX / 4 &&
-		runner->node->subject_jobs.job_count < NODE_JOBS_MAX + RUNNER_JOBS_MAX)
+		subject_jobs_state(runner->node)->job_count < NODE_JOBS_MAX + RUNNER_JOBS_MAX)
 		return true;
 	return rows->marker.state == SUBJECT_FROZEN || rows->marker.state == SUBJECT_LEFT ||
 	       job_is_in_doubt(&rows->marker, driver_recovery_stamp(runner->hosted->driver));
@@ -111,7 +112,7 @@ static void finish_read(struct subject_runner *runner, struct job_sweep *sweep)
 	if (read->job.status != STATUS_OK) {
 		key_scan_reset(&sweep->scan);
 		*sweep = (struct job_sweep){ .wanted = true,
-			.start_ns = runner->node->time.now_ns + FAILED_GAP_MS * MS_NS };
+			.start_ns = node_now_ns(runner->node) + FAILED_GAP_MS * MS_NS };
 		return;
 	}
 	while (taken < read->count && take_row(runner, sweep, &read->rows[taken]))
@@ -138,7 +139,7 @@ static void start_read(struct subject_runner *runner, struct job_sweep *sweep, c
 	sweep->read_number = ++runner->sweep_reads;
 	sweep->scan.read = subject_read_new(READ_JOBS);
 	if (sweep->scan.read == NULL)
-		subject_jobs_wake(runner->node, runner->node->time.now_ns + FAILED_GAP_MS * MS_NS);
+		subject_jobs_wake(runner->node, node_now_ns(runner->node) + FAILED_GAP_MS * MS_NS);
 	else
 		subject_read_start(sweep->scan.read, runner->node, runner->hosted, &prefix,
 			bytes_starts_with(after, prefix) ? after : bytes_of(NULL, 0));
@@ -167,15 +168,16 @@ void job_sweep_run(struct subject_runner *runner, struct job_sweep *sweep)
 		key_scan_reset(&sweep->scan);
 		sweep->running = false;
 	}
-	if (!sweep->running && sweep->wanted && sweep->start_ns > node->time.now_ns) {
+	if (!sweep->running && sweep->wanted && sweep->start_ns > node_now_ns(node)) {
 		subject_jobs_wake(node, sweep->start_ns);
 	} else if (!sweep->running && sweep->wanted) {
 		const uint64_t gap_ns = PASS_GAP_MS * MS_NS + (uint64_t)runner->job_count * JOB_GAP_US * 1000;
 
-		*sweep = (struct job_sweep){ .start_ns = node->time.now_ns + gap_ns };
+		*sweep = (struct job_sweep){ .start_ns = node_now_ns(node) + gap_ns };
 		sweep->running = current_binding(runner, sweep) != NULL;
 	}
 	/* A job that ends, or a read that does, wakes the runners. */
-	if (sweep->running && room_for(runner, sweep) >= ROOM_MIN && node->subject_jobs.reads < 2 * JOB_READS_MAX)
+	if (sweep->running && room_for(runner, sweep) >= ROOM_MIN &&
+		subject_jobs_state(node)->reads < 2 * JOB_READS_MAX)
 		start_read(runner, sweep, current_binding(runner, sweep));
 }

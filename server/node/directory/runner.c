@@ -5,30 +5,22 @@
 #include "base/hash.h"
 #include "server/metrics/metrics.h"
 #include "server/node/backup/exclusions.h"
+#include "server/node/directory/subject_jobs.h"
+#include "server/node/placement/mover.h"
 #include "wire/command_keys.h"
 #include "wire/txn.h"
 
 enum { UNREADY_POLL_MS = 20 };
 
-void subject_jobs_init(struct subject_jobs *jobs)
-{
-	*jobs = (struct subject_jobs){ .wake_ns = UINT64_MAX };
-	list_init(&jobs->runners);
-	list_init(&jobs->steps);
-}
-
-void subject_jobs_close(struct node *node)
+static void subject_jobs_close(struct node *node)
 {
 	subject_steps_drop(node);
-	free(node->subject_jobs.bindings);
+	free(subject_jobs_state(node)->bindings);
 }
 
 void subject_jobs_wake(struct node *node, uint64_t at_ns)
 {
-	const uint64_t due_ns = at_ns > node->time.now_ns ? at_ns : node->time.now_ns;
-
-	if (due_ns < node->subject_jobs.wake_ns)
-		node->subject_jobs.wake_ns = due_ns;
+	node_wake(node, SERVICE_ID(subject_jobs), at_ns);
 }
 
 static void index_bindings(struct subject_jobs *jobs, const struct cluster_map *map)
@@ -46,7 +38,7 @@ static void index_bindings(struct subject_jobs *jobs, const struct cluster_map *
 const struct map_binding *subject_jobs_binding(struct node *node, uint32_t position)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct subject_jobs *jobs = &node->subject_jobs;
+	struct subject_jobs *jobs = subject_jobs_state(node);
 
 	if (jobs->map_epoch != map->epoch)
 		index_bindings(jobs, map);
@@ -77,7 +69,7 @@ bool key_scan_advance(struct key_scan *scan)
 
 static struct group_status status_of(const struct node *node, const struct hosted *hosted)
 {
-	return group_status(driver_group(hosted->driver), node->time.now_ns);
+	return group_status(driver_group(hosted->driver), node_now_ns(node));
 }
 
 static void drop_work(struct subject_runner *runner)
@@ -100,7 +92,7 @@ static void stop_runner(struct subject_runner *runner)
 	list_remove(&runner->link);
 }
 
-void subject_jobs_drop(struct hosted *hosted)
+static void subject_jobs_drop(struct hosted *hosted)
 {
 	if (hosted->subject_runner == NULL)
 		return;
@@ -114,7 +106,7 @@ void runner_sweep_again(struct subject_runner *runner, bool urgent)
 	runner->sweep.wanted = true;
 	runner->urgent.wanted = runner->urgent.wanted || urgent;
 	if (!list_linked(&runner->link))
-		list_push_back(&runner->node->subject_jobs.runners, &runner->link);
+		list_push_back(&subject_jobs_state(runner->node)->runners, &runner->link);
 	subject_jobs_wake(runner->node, 0);
 }
 
@@ -199,7 +191,7 @@ static void note_write(
 		exclusion_outbox_notice(runner->node, runner->hosted);
 	if (may_be_job && subject_job_decode(value, &job) == STATUS_OK &&
 		subject_of_key(node_map_in_force(runner->node), key, &subject) == SUBJECT_KEY_RESERVED) {
-		runner->node->subject_jobs.queued++;
+		subject_jobs_state(runner->node)->queued++;
 		runner_sweep_again(runner, job_may_supersede(runner, &job) && runner->job_count > 0);
 	} else if (runner->job_count > 0 && !guard_is_job_step(&command->guard)) {
 		job_keys_written(runner, key, value.size);
@@ -239,7 +231,7 @@ static bool check_runner(struct subject_runner *runner)
 		if (runner->buckets != NULL)
 			return true;
 	}
-	subject_jobs_wake(node, node->time.now_ns + UNREADY_POLL_MS * MS_NS);
+	subject_jobs_wake(node, node_now_ns(node) + UNREADY_POLL_MS * MS_NS);
 	return false;
 }
 
@@ -269,11 +261,10 @@ static void run_jobs(struct subject_runner *runner)
 		stop_runner(runner);
 }
 
-void subject_jobs_run(struct node *node)
+static void subject_jobs_run(struct node *node)
 {
-	struct subject_jobs *jobs = &node->subject_jobs;
+	struct subject_jobs *jobs = subject_jobs_state(node);
 
-	jobs->wake_ns = UINT64_MAX;
 	subject_steps_resume(node);
 	LIST_EACH_SAFE(at, &jobs->runners)
 	{
@@ -286,7 +277,7 @@ void subject_jobs_run(struct node *node)
 
 void subject_jobs_metrics(const struct node *node, struct metrics *metrics)
 {
-	const struct subject_jobs *jobs = &node->subject_jobs;
+	const struct subject_jobs *jobs = subject_jobs_state(node);
 
 	metrics_family(metrics, METRIC_SUBJECT_JOBS_QUEUED);
 	metrics_add(metrics, (double)jobs->queued, NULL);
@@ -297,3 +288,31 @@ void subject_jobs_metrics(const struct node *node, struct metrics *metrics)
 	metrics_family(metrics, METRIC_SUBJECT_JOBS_RUNNING);
 	metrics_add(metrics, jobs->job_count, NULL);
 }
+
+static enum status subject_jobs_open(struct node *node, const char **why)
+{
+	(void)why;
+	list_init(&subject_jobs_state(node)->runners);
+	list_init(&subject_jobs_state(node)->steps);
+	return STATUS_OK;
+}
+
+static bool subject_jobs_received(struct node *node, uint64_t from, const struct message *message)
+{
+	if (message->kind == MESSAGE_SUBJECT_STEP)
+		subject_step_received(node, from, &message->subject_step);
+	else if (message->kind == MESSAGE_SUBJECT_REPLY)
+		subject_reply_received(node, from, &message->subject_reply);
+	else
+		return false;
+	return true;
+}
+
+const struct service subject_jobs_service = {
+	.state_size = sizeof(struct subject_jobs),
+	.open = subject_jobs_open,
+	.close = subject_jobs_close,
+	.woken = subject_jobs_run,
+	.received = subject_jobs_received,
+	.replica_close = subject_jobs_drop,
+};

@@ -14,7 +14,8 @@
 #include "policy/subject.h"
 #include "replication/directory/progress.h"
 #include "server/node/directory/subject_rows.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/shard_call.h"
 
 #define MS_NS ((uint64_t)1000000)
 

@@ -4,7 +4,10 @@
 #include "replication/directory/step.h"
 
 #include "replication/group/hlc.h"
+#include "server/node/compliance/residency.h"
 #include "server/node/directory/runner.h"
+#include "server/node/directory/subject_jobs.h"
+#include "server/node/gateway/gateway.h"
 #include "server/replica/rebuild.h"
 #include "wire/txn.h"
 
@@ -51,7 +54,7 @@ void subject_propose(
 	pending->group = origin->shard;
 	pending->request = origin->number;
 	pending->status = (uint8_t)origin->answer;
-	driver_propose(hosted->driver, command, 0, token, node->time);
+	driver_propose(hosted->driver, command, 0, token, node_time(node));
 	node_touch(node, hosted);
 }
 
@@ -72,7 +75,7 @@ void subject_marker_pack(const struct node *node, const struct hosted *hosted, s
 	const struct subject_marker *marker, struct packer *parts)
 {
 	const uint64_t expires_us =
-		step_marker_expiry_us(marker, node->time.wall_us, driver_version_max(hosted->driver));
+		step_marker_expiry_us(marker, node_time(node).wall_us, driver_version_max(hosted->driver));
 	uint8_t value[SUBJECT_MARKER_SIZE];
 
 	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,
@@ -132,7 +135,8 @@ static enum status check_route(
 		!map_shard_has(shard, checked->subject.hash.low))
 		return STATUS_STALE_MAP;
 	const struct map_binding *binding = checked->subject.binding;
-	if (step->id == 0 || step->generation == 0 || hlc_wall_us(step->version) > node->time.wall_us + AHEAD_US_MAX ||
+	if (step->id == 0 || step->generation == 0 ||
+		hlc_wall_us(step->version) > node_time(node).wall_us + AHEAD_US_MAX ||
 		subject_row_of(binding, step->key) != (for_directory ? SUBJECT_ROW_ENTRY : SUBJECT_ROW_MARKER) ||
 		(step->kind == SUBJECT_STEP_SET_HOME && !subject_may_live_in(binding, step->home)))
 		return STATUS_INVALID;
@@ -152,7 +156,7 @@ static enum status check_step(
 	struct hosted *hosted = node_hosted(node, step->shard);
 
 	checked->awaits_ledger = false;
-	if (hosted == NULL || hosted == node->meta || !subject_shard_is_usable(hosted))
+	if (hosted == NULL || hosted == node_meta(node) || !subject_shard_is_usable(hosted))
 		return STATUS_NOT_LEADER;
 	checked->hosted = hosted;
 	const enum status status = check_route(node, from, step, checked);
@@ -239,7 +243,7 @@ static struct command_guard guard_of(
 static void take_step(struct node *node, uint64_t from, const struct message_subject_step *step,
 	const struct checked_step *checked, const struct buffer *row)
 {
-	static uint8_t packed[TXN_SIZE_MAX + SUBJECT_ROW_KEY_MAX + TXN_PART_HEAD_MAX + SUBJECT_MARKER_SIZE];
+	struct subject_jobs *jobs = subject_jobs_state(node);
 	struct stored_value stored = { 0 };
 	struct packer parts;
 
@@ -252,7 +256,7 @@ static void take_step(struct node *node, uint64_t from, const struct message_sub
 		refuse(node, from, step, verdict.answer);
 		return;
 	}
-	pack_init(&parts, packed, sizeof(packed));
+	pack_init(&parts, jobs->taken_parts, sizeof(jobs->taken_parts));
 	if (step->data.size == 0 ||
 		step->kind != SUBJECT_STEP_COPY) /* An entry's only guard; also, a transaction needs a part. */
 		txn_part_pack(
@@ -272,7 +276,7 @@ static void take_step(struct node *node, uint64_t from, const struct message_sub
 
 static void free_waiting(struct node *node, struct waiting_step *waiting)
 {
-	node->subject_jobs.step_bytes -= waiting->step.data.size + WAITING_OVERHEAD;
+	subject_jobs_state(node)->step_bytes -= waiting->step.data.size + WAITING_OVERHEAD;
 	list_remove(&waiting->link);
 	subject_read_free(waiting->read);
 	buffer_unref(waiting->data);
@@ -282,13 +286,13 @@ static void free_waiting(struct node *node, struct waiting_step *waiting)
 static bool wait_for_row(
 	struct node *node, uint64_t from, const struct message_subject_step *step, struct hosted *hosted)
 {
-	struct subject_jobs *jobs = &node->subject_jobs;
+	struct subject_jobs *jobs = subject_jobs_state(node);
 	struct waiting_step *waiting = jobs->step_bytes < WAITING_BYTES_MAX ? calloc(1, sizeof(*waiting)) : NULL;
 
 	if (waiting == NULL)
 		return false;
 	*waiting = (struct waiting_step){ .from = from,
-		.arrived_ns = node->time.now_ns,
+		.arrived_ns = node_now_ns(node),
 		.step = *step,
 		.data = buffer_copy(step->data),
 		.read = subject_read_new(READ_ROW) };
@@ -325,7 +329,7 @@ void subject_step_received(struct node *node, uint64_t from, const struct messag
 
 void subject_steps_resume(struct node *node)
 {
-	LIST_EACH_SAFE(at, &node->subject_jobs.steps)
+	LIST_EACH_SAFE(at, &subject_jobs_state(node)->steps)
 	{
 		struct waiting_step *waiting = LIST_ENTRY(at, struct waiting_step, link);
 		struct checked_step checked = { 0 };
@@ -335,8 +339,8 @@ void subject_steps_resume(struct node *node)
 		const enum status status = waiting->read->job.status == STATUS_OK
 						   ? check_step(node, waiting->from, &waiting->step, &checked)
 						   : STATUS_BUSY;
-		if (checked.awaits_ledger && node->time.now_ns < waiting->arrived_ns + LEDGER_WAIT_MS * MS_NS) {
-			subject_jobs_wake(node, node->time.now_ns + LEDGER_POLL_MS * MS_NS);
+		if (checked.awaits_ledger && node_now_ns(node) < waiting->arrived_ns + LEDGER_WAIT_MS * MS_NS) {
+			subject_jobs_wake(node, node_now_ns(node) + LEDGER_POLL_MS * MS_NS);
 			continue;
 		}
 		if (status == STATUS_OK)
@@ -349,7 +353,7 @@ void subject_steps_resume(struct node *node)
 
 void subject_steps_drop(struct node *node)
 {
-	LIST_EACH_SAFE(at, &node->subject_jobs.steps)
+	LIST_EACH_SAFE(at, &subject_jobs_state(node)->steps)
 	{
 		free_waiting(node, LIST_ENTRY(at, struct waiting_step, link));
 	}

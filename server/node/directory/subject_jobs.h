@@ -6,8 +6,11 @@
 
 #include "base/list.h"
 #include "policy/map.h"
+#include "policy/subject.h"
 #include "wire/command.h"
 #include "wire/message.h"
+#include "wire/subject.h"
+#include "wire/txn.h"
 
 struct node;
 struct hosted;
@@ -18,7 +21,6 @@ struct driver_outcome;
 struct subject_jobs {
 	struct list runners; /* Of shards with work to do. */
 	struct list steps;   /* Requests whose row is being read. */
-	uint64_t wake_ns;    /* UINT64_MAX if nothing is due. */
 	uint64_t last_number;
 	uint64_t map_epoch; /* Of `bindings`. */
 	uint32_t *bindings; /* Positions of the subject bindings in the map. */
@@ -29,16 +31,15 @@ struct subject_jobs {
 	size_t batch_bytes; /* Of batches that are not acknowledged. */
 	size_t step_bytes;  /* Of `steps`. */
 	uint64_t queued, finished, retried;
+	/* Scratch space for the parts of a step that is being sent, and of one that is being taken. */
+	uint8_t sent_parts[TXN_SIZE_MAX];
+	uint8_t taken_parts[TXN_SIZE_MAX + SUBJECT_ROW_KEY_MAX + TXN_PART_HEAD_MAX + SUBJECT_MARKER_SIZE];
 };
 
-void subject_jobs_init(struct subject_jobs *jobs);
-void subject_jobs_close(struct node *node); /* After all replicas are freed. */
 /* For a shard that is led here. Looks for job rows if the term or the hash range is new. */
 void subject_jobs_plan(struct node *node, struct hosted *hosted, const struct map_shard *shard);
 /* The leader has applied a guarded command or an EXPIRE. Does not call the driver. */
 void subject_jobs_applied(struct hosted *hosted, const struct command *command);
-void subject_jobs_run(struct node *node); /* When wake_ns is reached. */
-void subject_jobs_drop(struct hosted *hosted);
 void subject_jobs_metrics(const struct node *node, struct metrics *metrics);
 
 void subject_step_received(struct node *node, uint64_t from, const struct message_subject_step *step);

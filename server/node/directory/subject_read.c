@@ -6,6 +6,7 @@
 #include "base/large_key.h"
 #include "server/node/backup/backup.h"
 #include "server/node/directory/runner.h"
+#include "server/node/directory/subject_jobs.h"
 #include "server/node/node_job.h"
 
 enum {
@@ -180,12 +181,12 @@ static void read_ended(void *arg)
 	struct node *node = reader->read.job.node;
 
 	close_owner_iter(reader); /* Still open if the job never ran. */
-	node->subject_jobs.reads -= reader->kind != READ_ROW;
+	subject_jobs_state(node)->reads -= reader->kind != READ_ROW;
 	subject_jobs_wake(node, 0);
 	if (pool_job_released(&reader->read.job))
 		return;
 	if (reader->kind == READ_EXCLUSIONS)
-		backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
+		node_wake(node, SERVICE_ID(backup_exclusions), 0);
 	if (reader->notify != NULL)
 		reader->notify(reader->notify_arg);
 }
@@ -214,7 +215,7 @@ void subject_read_start(struct row_reader *read, struct node *node, struct hoste
 	if (status == STATUS_OK && reader->owner != NULL)
 		status = open_internal_rows(reader, engine, after);
 	reader->scans = prefix != NULL;
-	node->subject_jobs.reads += reader->kind != READ_ROW;
+	subject_jobs_state(node)->reads += reader->kind != READ_ROW;
 	if (status == STATUS_OK)
 		node_job_start(&read->job, node, hosted, &read_type, reader);
 	else

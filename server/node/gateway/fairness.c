@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "replication/group/hlc.h"
+#include "server/node/service.h"
 #include "wire/command_keys.h"
 #include "wire/command_txn.h"
 #include "wire/txn.h"
@@ -523,3 +524,7 @@ bool fairness_refuses_prepare(const struct fairness *fairness, const struct comm
 	return step.start_us - step.first_us < hold_max_ns / 1000 &&
 	       writes_taken_key(fairness, command, now_ns, now_ns);
 }
+
+const struct service fairness_service = {
+	.state_size = sizeof(struct fairness),
+};

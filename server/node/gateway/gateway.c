@@ -11,10 +11,25 @@
 
 #include "base/buffer.h"
 #include "base/text.h"
+#include "server/node/access/gate.h"
+#include "server/node/access_log/access_log.h"
 #include "server/node/backup/restore_fence.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/control/map_gate.h"
+#include "server/node/directory/subject_jobs.h"
+#include "server/node/gateway/fairness.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/gateway/request.h"
 #include "server/node/gateway/restore_access.h"
+#include "server/node/gateway/subject_gateway.h"
 #include "server/node/gateway/subject_places.h"
+#include "server/node/large/collector.h"
+#include "server/node/large/sharing.h"
+#include "server/node/placement/autopilot.h"
+#include "server/node/placement/leading.h"
+#include "server/node/placement/moves.h"
+#include "server/node/placement/rebind.h"
+#include "server/node/txn/txn.h"
 #include "server/replica/disk_pressure.h"
 #include "server/replica/upload_tracker.h"
 #include "wire/large.h"
@@ -36,13 +51,12 @@ void gateway_reply(struct node *node, uint64_t connection, uint64_t request, enu
 	gateway_reply_begin(node, &reply, request, status);
 	if (detail != NULL)
 		reply.reply.detail = bytes_text(detail);
-	node->replies++;
 	node->io.reply(node->io.arg, connection, &reply);
 }
 
 void gateway_busy(struct node *node, uint64_t connection, uint64_t request, enum busy reason, const char *detail)
 {
-	node->counts.busy[reason]++;
+	node->counts->busy[reason]++;
 	gateway_reply(node, connection, request, STATUS_BUSY, detail);
 }
 
@@ -63,7 +77,6 @@ void gateway_not_leader(struct node *node, uint64_t connection, uint64_t request
 	reply.reply.leader_node = leader_node;
 	reply.reply.detail = bytes_text(leader_node == 0 ? "no leader is known: the shard has no quorum at the moment"
 							 : "this replica is not the leader");
-	node->replies++;
 	node->io.reply(node->io.arg, connection, &reply);
 }
 
@@ -259,8 +272,7 @@ static void reply_wait_for_turn(
 	gateway_reply_begin(node, &reply, request, STATUS_BUSY);
 	reply.reply.more = true;
 	reply.reply.detail = bytes_text(detail);
-	node->counts.busy[reason]++;
-	node->replies++;
+	node->counts->busy[reason]++;
 	node->io.reply(node->io.arg, connection, &reply);
 }
 
@@ -340,9 +352,9 @@ static void serve_write(struct node *node, const struct client_request *request)
 		return;
 	}
 	const bool takes_turns = who->role == PEER_NODE ||
-				 (node->fairness.all_clients && !command_has_trait(command.kind, COMMAND_COMPARES));
-	if ((takes_turns && fairness_must_wait(&node->fairness, &command, ask->timeout_ms, node->time.now_ns)) ||
-		fairness_refuses_prepare(&node->fairness, &command, node->time.now_ns)) {
+				 (node->fairness->all_clients && !command_has_trait(command.kind, COMMAND_COMPARES));
+	if ((takes_turns && fairness_must_wait(node->fairness, &command, ask->timeout_ms, node->time.now_ns)) ||
+		fairness_refuses_prepare(node->fairness, &command, node->time.now_ns)) {
 		reply_wait_for_turn(node, connection, message->request, BUSY_CONTENTION,
 			"other clients have waited longer to update this key; retry shortly");
 		return;
@@ -370,7 +382,7 @@ static void serve_write(struct node *node, const struct client_request *request)
 	pending->yields = yields;
 	pending->path = driver_leads(hosted->driver) ? PATH_LOCAL : PATH_ORIGIN;
 	place_copy(&pending->place, &who->place);
-	actor_copy(&pending->actor, &node->access.actor);
+	actor_copy(&pending->actor, &node->access->actor);
 	command_live(&command, ask, request->policy);
 	txn_track_write(node, pending, &command);
 	const uint64_t key_hash = command_key_hash(&command);
@@ -488,7 +500,7 @@ void gateway_request(
 			"this node's replica of the shard has diverged; run domctl doctor");
 		return;
 	}
-	hosted->load.reads += !operation_is_write(ask->operation);
+	hosted->load->reads += !operation_is_write(ask->operation);
 	handler.serve(node, &request);
 }
 
@@ -500,15 +512,16 @@ static uint32_t copies_of(struct hosted *hosted, const struct driver_outcome *ou
 
 	if (outcome->degraded || membership->index > outcome->index)
 		return 1;
-	if (hosted->copies == 0 || hosted->copies_index != membership->index) {
-		hosted->copies = quorum_copies_min(membership);
-		hosted->copies_index = membership->index;
+	if (hosted->gateway->copies == 0 || hosted->gateway->copies_index != membership->index) {
+		hosted->gateway->copies = quorum_copies_min(membership);
+		hosted->gateway->copies_index = membership->index;
 	}
-	return hosted->copies;
+	return hosted->gateway->copies;
 }
 
 void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome)
 {
+	char text[sizeof(outcome->meta->flaw.reason) + sizeof(outcome->meta->flaw.cure) + 64];
 	struct pending *pending = pending_find(node, token);
 	struct reply_row differs = { .key = outcome->key, .version = outcome->version };
 	const bool locked = outcome->status == STATUS_LOCKED;
@@ -570,7 +583,6 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 	reply.reply.rows = &differs;
 	if (outcome->meta != NULL) {
 		/* A change of the map: the id it made, and why not when it was refused. */
-		static char text[sizeof(outcome->meta->flaw.reason) + sizeof(outcome->meta->flaw.cure) + 64];
 		struct text line;
 
 		text_init(&line, text, sizeof(text));
@@ -592,7 +604,7 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 		reply.reply.detail = bytes_text(text);
 		if (pending->kind == PENDING_JOIN && outcome->meta->status == STATUS_OK && !map_gate_update(node))
 			reply.reply.status = STATUS_DENIED,
-			reply.reply.detail = bytes_text(node->gate.rejection.reason);
+			reply.reply.detail = bytes_text(node->map_gate->rejection.reason);
 		else if (pending->kind == PENDING_JOIN && outcome->meta->status == STATUS_OK)
 			reply.reply.detail = node_map_bytes(node);
 	} else if (locked) {
@@ -600,7 +612,10 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 	} else if (outcome->status == STATUS_QUORUM_UNAVAILABLE) {
 		reply.reply.detail = bytes_text("the shard has no quorum at the moment; nothing was proposed");
 	}
-	node->replies++;
 	node->io.reply(node->io.arg, pending->connection, &reply);
 	pending_release(node, pending);
 }
+
+const struct service gateway_service = {
+	.replica_size = sizeof(struct gateway_replica),
+};

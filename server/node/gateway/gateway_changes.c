@@ -11,9 +11,13 @@
  *                  | no     ^
  *                  v        | applied, or another map
  *                 waits ----+----> a tick: OK without rows, and how far it was looked */
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 
 #include "base/buffer.h"
+#include "server/node/access/gate.h"
+#include "server/node/access_log/access_log.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/subject_gateway.h"
 #include "server/node/placement/sweep_plan.h"
 
 enum {
@@ -22,7 +26,7 @@ enum {
 	ENTRIES_BYTES = 4 << 20,	/* which may come from the disk */
 };
 
-/* What one answer tells; one thread. */
+/* What one answer tells. */
 struct told {
 	struct reply_row rows[SCAN_ROWS_MAX];
 	struct buffer *bodies[SCAN_ROWS_MAX]; /* what they borrow from */
@@ -31,6 +35,12 @@ struct told {
 	uint64_t index; /* up to here */
 	bool gap, full;
 	bool unclaimed; /* The watched subject has no marker here. */
+};
+
+struct node_watches {
+	uint32_t waiting;	       /* Requests in all replicas' `awaiting` lists. */
+	struct driver_changes changes; /* Scratch space for one log entry. */
+	struct told told;	       /* Scratch space for one answer. */
 };
 
 /* The row is a copy that an online move has brought here ahead of its switch. It expires here too. */
@@ -107,7 +117,7 @@ static void take(struct node *node, struct hosted *hosted, const struct pending 
 
 static void gather(struct node *node, struct hosted *hosted, const struct pending *pending, struct told *told)
 {
-	static struct driver_changes changes;
+	struct driver_changes *changes = &watches_state(node)->changes;
 	const uint64_t applied = driver_applied(hosted->driver);
 	uint64_t read = 0;
 
@@ -116,12 +126,12 @@ static void gather(struct node *node, struct hosted *hosted, const struct pendin
 	told->gap = told->full = false;
 	told->index = pending->session_index;
 	for (uint32_t looked = 0; told->index < applied && looked < ENTRIES_MAX && read < ENTRIES_BYTES; looked++) {
-		if (driver_changes(hosted->driver, told->index + 1, &changes) != STATUS_OK)
+		if (driver_changes(hosted->driver, told->index + 1, changes) != STATUS_OK)
 			told->gap = true;
 		else
-			take(node, hosted, pending, &changes, told);
-		read += changes.size;
-		buffer_unref(changes.body);
+			take(node, hosted, pending, changes, told);
+		read += changes->size;
+		buffer_unref(changes->body);
 		if (told->gap || told->full)
 			break;
 		told->index++;
@@ -148,14 +158,13 @@ static void answer(struct node *node, const struct hosted *hosted, const struct 
 	reply.reply.index = told->index;
 	reply.reply.row_count = told->count;
 	reply.reply.rows = told->rows;
-	node->replies++;
-	node->io.reply(node->io.arg, pending->connection, &reply);
+	node_reply(node, pending->connection, &reply);
 }
 
 /* True: answered, and the slot is free. due: whatever there is. */
 static bool look(struct node *node, struct hosted *hosted, struct pending *pending, bool due)
 {
-	static struct told told;
+	struct told *told = &watches_state(node)->told;
 	const uint64_t applied = driver_applied(hosted->driver);
 	const enum watch_verdict verdict = gateway_refused(node, hosted, pending)
 						   ? WATCH_REFUSED
@@ -165,69 +174,77 @@ static bool look(struct node *node, struct hosted *hosted, struct pending *pendi
 		pending_release(node, pending);
 	if (verdict == WATCH_REFUSED || verdict == WATCH_WAIT)
 		return verdict == WATCH_REFUSED;
-	told.unclaimed = verdict == WATCH_UNCLAIMED;
+	told->unclaimed = verdict == WATCH_UNCLAIMED;
 	if (pending->session_index == 0 && applied > 0) { /* from now on */
-		told.index = applied;
-		told.count = told.body_count = 0;
-		answer(node, hosted, pending, STATUS_OK, &told);
+		told->index = applied;
+		told->count = told->body_count = 0;
+		answer(node, hosted, pending, STATUS_OK, told);
 		pending_release(node, pending);
 		return true;
 	}
-	gather(node, hosted, pending, &told);
+	gather(node, hosted, pending, told);
 	/* Also when there is more to look at: it asks on at once, and others have their turn. */
-	due |= told.count > 0 || told.gap || told.index < applied;
+	due |= told->count > 0 || told->gap || told->index < applied;
 	if (due)
-		answer(node, hosted, pending, told.gap ? STATUS_END : STATUS_OK, &told);
-	for (uint32_t i = 0; i < told.body_count; i++)
-		buffer_unref(told.bodies[i]);
+		answer(node, hosted, pending, told->gap ? STATUS_END : STATUS_OK, told);
+	for (uint32_t i = 0; i < told->body_count; i++)
+		buffer_unref(told->bodies[i]);
 	if (due) {
 		pending_release(node, pending);
 		return true;
 	}
-	pending->session_index = told.index;
+	pending->session_index = told->index;
 	return false;
 }
 
 void gateway_changes(struct node *node, struct hosted *hosted, struct pending *pending)
 {
-	if (node->awaiting_count == AWAITING_MAX) {
+	if (watches_state(node)->waiting == AWAITING_MAX) {
 		gateway_busy(node, pending->connection, pending->request, BUSY_REQUESTS,
 			"too many watches are pending on this node; retry shortly");
 		pending_release(node, pending);
 	} else if (!look(node, hosted, pending, false)) {
-		list_push_back(&hosted->awaiting, &pending->awaiting);
-		node->awaiting_count++;
+		list_push_back(hosted->awaiting, &pending->awaiting);
+		watches_state(node)->waiting++;
 	}
 }
 
 void gateway_changes_look(struct node *node, struct hosted *hosted)
 {
-	LIST_EACH_SAFE(link, &hosted->awaiting)
+	LIST_EACH_SAFE(link, hosted->awaiting)
 	look(node, hosted, LIST_ENTRY(link, struct pending, awaiting), false);
 }
 
-void gateway_changes_tick(struct node *node)
+static void gateway_changes_tick(struct node *node)
 {
 	const uint64_t wait_ns = (uint64_t)(CHANGES_WAIT_MS - TICK_MS) * 1000000;
 
-	for (size_t i = 0; i < node->table_size && node->awaiting_count > 0; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node) && watches_state(node)->waiting > 0; i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 
 		if (hosted == NULL)
 			continue;
-		LIST_EACH_SAFE(link, &hosted->awaiting)
+		LIST_EACH_SAFE(link, hosted->awaiting)
 		{
 			struct pending *pending = LIST_ENTRY(link, struct pending, awaiting);
 
-			if (pending->arrived_ns + wait_ns <= node->time.now_ns)
+			if (pending->arrived_ns + wait_ns <= node_now_ns(node))
 				look(node, hosted, pending, true);
 		}
 	}
 }
 
+void gateway_changes_released(struct node *node, struct pending *pending)
+{
+	if (!list_linked(&pending->awaiting))
+		return;
+	list_remove(&pending->awaiting);
+	watches_state(node)->waiting--;
+}
+
 void gateway_changes_end(struct node *node, struct hosted *hosted)
 {
-	LIST_EACH_SAFE(link, &hosted->awaiting)
+	LIST_EACH_SAFE(link, hosted->awaiting)
 	{
 		struct pending *pending = LIST_ENTRY(link, struct pending, awaiting);
 
@@ -236,3 +253,24 @@ void gateway_changes_end(struct node *node, struct hosted *hosted)
 		pending_release(node, pending);
 	}
 }
+
+static void watches_map_changed(struct node *node)
+{
+	for (size_t i = 0; i < node_hosted_slots(node); i++)
+		if (node_hosted_at(node, i) != NULL)
+			gateway_changes_look(node, node_hosted_at(node, i));
+}
+
+static void watches_replica_open(struct node *node, struct hosted *hosted)
+{
+	(void)node;
+	list_init(hosted->awaiting);
+}
+
+const struct service watches_service = {
+	.state_size = sizeof(struct node_watches),
+	.replica_size = sizeof(struct list),
+	.tick = gateway_changes_tick,
+	.map_changed = watches_map_changed,
+	.replica_open = watches_replica_open,
+};

@@ -18,11 +18,20 @@
 #include "base/hash.h"
 #include "base/large_key.h"
 #include "policy/access/key_filter.h"
-#include "server/node/gateway/restore_access.h"
+#include "server/node/access/gate.h"
+#include "server/node/access_log/access_log.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/gateway/read_at_once.h"
 #include "server/node/gateway/request.h"
+#include "server/node/gateway/restore_access.h"
 #include "server/node/gateway/scan_page.h"
+#include "server/node/gateway/subject_gateway.h"
+#include "server/node/large/sharing.h"
 #include "server/node/node_job.h"
+#include "server/node/placement/autopilot.h"
+#include "server/node/placement/mover.h"
+#include "server/node/txn/txn.h"
 #include "wire/txn.h"
 
 enum {
@@ -160,7 +169,6 @@ static void reply_value(struct node *node, const struct hosted *hosted, uint64_t
 		reply->reply.row_count = 1;
 		reply->reply.rows = &answer;
 	}
-	node->replies++;
 	node->io.reply(node->io.arg, connection, reply);
 }
 
@@ -374,7 +382,6 @@ static void reply_page(struct node *node, struct hosted *hosted, struct pending 
 	reply.reply.more = page->more;
 	reply.reply.row_count = page->count;
 	reply.reply.rows = page->rows;
-	node->replies++;
 	node->io.reply(node->io.arg, pending->connection, &reply);
 }
 
@@ -481,11 +488,14 @@ static bool scan_job_start(
 static bool answer_scan(
 	struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token, uint64_t index)
 {
-	static struct scan_page page;
+	struct scan_page page;
 	/* Jobs would keep an incoming snapshot from replacing the engine. */
 	bool may_defer = !engine_install_pending(driver_engine(hosted->driver));
 	struct scan_query query;
 
+	page.count = 0; /* Its rows are too many to zero. */
+	page.size = 0;
+	page.more = false;
 	if (!still_allowed(node, pending))
 		return true;
 	enum status status = scan_open(node, hosted, pending, may_defer, &query);
@@ -721,8 +731,7 @@ bool node_read(struct node *node, const struct peer_identity *who, const struct 
 		return false;
 	}
 	node->requests++;
-	node->replies++;
-	hosted->load.reads++;
+	hosted->load->reads++;
 	counts_read_at_once(node, hosted, &who->place, 0);
 	*out = (struct row_read){
 		.status = read.status, .owner = read.row, .shard = hosted->group, .index = read.index
@@ -755,7 +764,7 @@ static struct pending *read_take(
 	pending->group = hosted->group;
 	pending->policy = hosted->policy;
 	place_copy(&pending->place, &who->place);
-	actor_copy(&pending->actor, &node->access.actor);
+	actor_copy(&pending->actor, &node->access->actor);
 	pending->gateway = who->role == PEER_NODE;
 	pending->restore_version = ask->restore_version;
 	pending->limit = ask->limit;

@@ -2,6 +2,8 @@
 #include "server/node/gateway/restore_access.h"
 
 #include "server/node/backup/restore_rosters.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/gateway/subject_route.h"
 
 /* Whether the reply says no more than that to a conditional write: a version, or the rows that locate a subject. */
 static bool reveals_no_data(const struct message_request *ask, const struct subject_route *route)

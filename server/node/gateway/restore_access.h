@@ -3,7 +3,9 @@
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_RESTORE_ACCESS_H
 #define DOMICILE_SERVER_NODE_GATEWAY_RESTORE_ACCESS_H
 
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+
+struct subject_route;
 
 /* A restore's GET with a limit of 1 is answered with the key's version only. */
 static inline bool restore_hides_value(uint8_t operation, uint64_t restore_version, uint32_t limit)

@@ -3,7 +3,14 @@
 #include "server/node/gateway/shared_read.h"
 
 #include "base/hash.h"
+#include "server/node/access/gate.h"
+#include "server/node/access/rate.h"
+#include "server/node/access_log/access_log.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/gateway/read_at_once.h"
+#include "server/node/gateway/subject_gateway.h"
+#include "server/node/placement/autopilot.h"
 
 static bool is_plain_get(const struct peer_identity *who, const struct message *request)
 {
@@ -181,9 +188,8 @@ static void count_read(
 	struct hosted *hosted = node_hosted(node, cost.shard); /* It may have been removed since. */
 
 	node->requests++;
-	node->replies++;
 	if (hosted != NULL)
-		hosted->load.reads++;
+		hosted->load->reads++;
 	counts_read_at_once(node, hosted, place, cost.took_us);
 	if (cost.missing != 0 &&
 		!node_map_in_force(node)->access.settings.enabled) /* Else it would count as refused. */

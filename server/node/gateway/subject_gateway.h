@@ -10,19 +10,6 @@ struct node;
 struct hosted;
 struct pending;
 
-/* The part of a pending request that concerns its subject. */
-struct pending_subject {
-	struct request_subject expected; /* Its id is 0 if no marker applies to the request. */
-	struct hash128 hash;		 /* Reads: with the first `prefix_size` bytes of the key, names the marker. */
-	uint16_t prefix_size;
-	uint8_t failures; /* Writes: how often the guard has failed. */
-	uint8_t cancels;  /* Jobs: how often it has tried to replace a move. */
-	bool confirmed;	  /* Writes: a ReadIndex round has ended since the request arrived or its guard last failed. */
-	bool admitted;	  /* Reads: the marker was as expected before the rows were read. */
-	bool loading;	  /* Watches: the marker is being loaded. */
-	bool hint;	  /* A NEAREST read of an entry, which any replica answers whatever its age. */
-};
-
 /* subject_marker.c */
 bool marker_is_open(const struct marker_row *row, const struct request_subject *expected);
 /* The marker can never again be what the request expects, so even a replica that lags may refuse. */

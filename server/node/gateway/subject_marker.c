@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "replication/directory/progress.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/subject_gateway.h"
 #include "server/node/node_job.h"
 #include "server/replica/rebuild.h"
 
@@ -47,8 +49,7 @@ void marker_refuse(struct node *node, const struct hosted *hosted, struct pendin
 		reply.reply.version = driver_version_max(hosted->driver);
 	reply.reply.row_count = row->version != 0;
 	reply.reply.rows = &marker;
-	node->replies++;
-	node->io.reply(node->io.arg, pending->connection, &reply);
+	node_reply(node, pending->connection, &reply);
 }
 
 enum status marker_in_effect(const struct hosted *hosted, struct bytes key, bool may_block, struct marker_row *row)

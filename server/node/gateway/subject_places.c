@@ -1,6 +1,9 @@
 /* See subject_places.h. */
 #include "server/node/gateway/subject_places.h"
 
+#include "server/node/compliance/residency.h"
+#include "server/node/gateway/subject_route.h"
+
 bool subject_job_is_allowed(struct node *node, const struct policy *home, const struct peer_identity *who,
 	const struct message_request *ask, char *why, size_t why_size)
 {
@@ -15,7 +18,7 @@ bool subject_job_is_allowed(struct node *node, const struct policy *home, const 
 
 	if (!gateway || !leaves || residency_allows(node_map_in_force(node), home, &who->place, RESIDENCY_STORE))
 		return true;
-	node->residency.refused[RESIDENCY_TRANSIT]++;
+	node_count_refusal(node, RESIDENCY_TRANSIT);
 	text_init(&text, why, why_size);
 	text_add(&text, "policy ");
 	text_add(&text, home->name);

@@ -3,7 +3,9 @@
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_PLACES_H
 #define DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_PLACES_H
 
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+
+struct subject_route;
 
 /* For a move or an erasure whose sender may write to `home`. If not, `why` has the reason. */
 bool subject_job_is_allowed(struct node *node, const struct policy *home, const struct peer_identity *who,

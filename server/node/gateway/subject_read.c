@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/subject_gateway.h"
 
 void subject_read_begin(struct pending *pending, const struct message_request *ask, const struct subject_route *route)
 {
@@ -96,9 +98,8 @@ bool subject_read_admit(struct node *node, struct hosted *hosted, struct pending
 	pending->subject.admitted = status == STATUS_OK && marker_is_open(&row, &pending->subject.expected);
 	if (pending->subject.admitted)
 		return true;
-	const bool current =
-		pending->by == READ_BY_ROUND ||
-		(pending->by == READ_BY_LEASE && driver_may_read(hosted->driver, node->io.now(node->io.arg)));
+	const bool current = pending->by == READ_BY_ROUND ||
+			     (pending->by == READ_BY_LEASE && driver_may_read(hosted->driver, node_clock_ns(node)));
 	if (status != STATUS_OK) {
 		refuse_unreadable(node, pending);
 	} else if (current || marker_is_past(&row, &pending->subject.expected)) {
@@ -106,7 +107,7 @@ bool subject_read_admit(struct node *node, struct hosted *hosted, struct pending
 	} else {
 		pending->by = READ_BY_ROUND;
 		pending->path = PATH_READINDEX;
-		driver_read(hosted->driver, token, node->time);
+		driver_read(hosted->driver, token, node_time(node));
 		return false;
 	}
 	pending_release(node, pending);
@@ -133,7 +134,7 @@ bool subject_rows_under(const struct node *node, struct hosted *hosted, struct b
 	const struct cluster_map *map = node_map_in_force(node);
 	bool stores = false;
 
-	if (hosted->no_subjects_epoch == map->epoch)
+	if (hosted->gateway->no_subjects_epoch == map->epoch)
 		return false;
 	for (uint32_t i = map->binding_count; i-- > 0 && !map->bindings[i].exact;) {
 		const struct map_binding *binding = &map->bindings[i];
@@ -147,6 +148,6 @@ bool subject_rows_under(const struct node *node, struct hosted *hosted, struct b
 		stores = true;
 	}
 	if (!stores)
-		hosted->no_subjects_epoch = map->epoch;
+		hosted->gateway->no_subjects_epoch = map->epoch;
 	return false;
 }

@@ -1,12 +1,14 @@
 /* What watches see of subjects. Reserved rows and the rows that a job copies or deletes are not changes. Instead there
  * is a gap where a subject leaves or arrives, because changes from two shards have no common order. */
 #include "base/buffer.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/subject_gateway.h"
 
 static void look_again(struct node *node, struct hosted *hosted, uint64_t token)
 {
 	(void)token;
-	LIST_EACH_SAFE(link, &hosted->awaiting)
+	LIST_EACH_SAFE(link, hosted->awaiting)
 	{
 		LIST_ENTRY(link, struct pending, awaiting)->subject.loading = false;
 	}

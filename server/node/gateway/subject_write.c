@@ -8,7 +8,9 @@
 #include "base/buffer.h"
 #include "replication/group/hlc.h"
 #include "server/node/backup/restore_fence.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/subject_gateway.h"
 #include "wire/txn.h"
 
 enum {
@@ -27,7 +29,7 @@ static bool may_claim(const struct node *node, const struct hosted *hosted, cons
 {
 	const bool vacant =
 		row->version == 0 || (row->marker.state == SUBJECT_TOMBSTONE && row->marker.id < expected->id);
-	const uint64_t next_version = hlc_next(driver_version_max(hosted->driver), node->time.wall_us);
+	const uint64_t next_version = hlc_next(driver_version_max(hosted->driver), node_time(node).wall_us);
 
 	return vacant && expected->generation == 1 && hlc_wall_us(next_version) < expected->claim_until_us;
 }
@@ -41,7 +43,7 @@ static void propose(struct node *node, struct hosted *hosted, uint64_t token, co
 	if (floored.guard.version_floor != 0)
 		restore_fence_propose(node, hosted, &floored, key_hash, token);
 	else
-		driver_propose(hosted->driver, &floored, key_hash, token, node->time);
+		driver_propose(hosted->driver, &floored, key_hash, token, node_time(node));
 }
 
 static void propose_guarded(
@@ -133,7 +135,7 @@ static void decide(struct node *node, struct hosted *hosted, uint64_t token, str
 	else if (subject->confirmed || (!command->retry && marker_is_past(&row, &subject->expected)))
 		refuse(node, hosted, token, command, &row);
 	else if (keep(pending, command))
-		driver_read(hosted->driver, token, node->time);
+		driver_read(hosted->driver, token, node_time(node));
 	else
 		finish(node, hosted, token, STATUS_BUSY);
 }

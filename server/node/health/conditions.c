@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "server/metrics/metrics.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 
 /* These names are an interface: client/view/ and the alert rules match them. */
 static const char *const names[CONDITION_COUNT] = {
@@ -26,14 +26,14 @@ void node_condition_set(struct node *node, enum node_condition condition, const 
 {
 	bool was_active = node_condition_active(node, condition);
 
-	node->conditions.active[condition] = detail != NULL;
+	conditions_state(node)->active[condition] = detail != NULL;
 	if (detail == NULL) {
 		if (was_active)
 			log_info("node condition cleared", LOG_S("condition", names[condition]));
 		return;
 	}
 	/* A detail may quote outside text, such as a collector's error, and ends up on terminals. */
-	text_escape(node->conditions.detail[condition], CONDITION_DETAIL_MAX, bytes_text(detail));
+	text_escape(conditions_state(node)->detail[condition], CONDITION_DETAIL_MAX, bytes_text(detail));
 	if (!was_active)
 		log_warn("node condition raised", LOG_S("condition", names[condition]), LOG_S("detail", detail));
 }
@@ -41,7 +41,7 @@ void node_condition_set(struct node *node, enum node_condition condition, const 
 bool node_condition_active(const struct node *node, enum node_condition condition)
 {
 	assert(condition < CONDITION_COUNT);
-	return node->conditions.active[condition];
+	return conditions_state(node)->active[condition];
 }
 
 static void add_json_escaped(struct text *text, const char *printable)
@@ -59,13 +59,13 @@ void node_conditions_json(const struct node *node, struct text *text)
 
 	text_add(text, "\"conditions\":[");
 	for (unsigned i = 0; i < CONDITION_COUNT; i++) {
-		if (!node->conditions.active[i])
+		if (!conditions_state(node)->active[i])
 			continue;
 		text_add(text, separator);
 		text_add(text, "{\"name\":\"");
 		text_add(text, names[i]);
 		text_add(text, "\",\"detail\":\"");
-		add_json_escaped(text, node->conditions.detail[i]);
+		add_json_escaped(text, conditions_state(node)->detail[i]);
 		text_add(text, "\"}");
 		separator = ",";
 	}
@@ -76,5 +76,9 @@ void node_conditions_metrics(const struct node *node, struct metrics *metrics)
 {
 	metrics_family(metrics, METRIC_CONDITION);
 	for (unsigned i = 0; i < CONDITION_COUNT; i++)
-		metrics_add(metrics, node->conditions.active[i], "condition", names[i], NULL);
+		metrics_add(metrics, conditions_state(node)->active[i], "condition", names[i], NULL);
 }
+
+const struct service conditions_service = {
+	.state_size = sizeof(struct node_conditions),
+};

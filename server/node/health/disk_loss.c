@@ -6,7 +6,8 @@
 
 #include "base/io_error.h"
 #include "base/log.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/core.h"
 #include "server/node/node_job.h"
 #include "storage/progress.h"
 
@@ -17,6 +18,7 @@ enum { FLUSHES_PER_GENERATION_BITS = 40 };
 
 struct disk_loss {
 	struct progress progress;
+	uint64_t first_flush;	    /* The number for an empty journal's first flush. */
 	bool enabled;		    /* The cluster has FEATURE_RECOVERY. */
 	bool on_disk;		    /* PROGRESS exists and is readable. */
 	bool detected;		    /* This process has found a loss. */
@@ -35,26 +37,26 @@ struct disk_loss {
 
 static bool write_begin(struct node *node)
 {
-	struct disk_loss *loss = node->disk_loss;
+	struct disk_loss *loss = disk_loss_state(node);
 	if (loss->write.bytes != NULL)
 		return false;
 	loss->write.bytes = progress_encode(&loss->progress);
 	loss->write.generation = loss->progress.generation;
 	loss->dirty = loss->write.bytes == NULL;
-	loss->store_ns = node->time.now_ns + STORE_PERIOD_NS;
+	loss->store_ns = node_now_ns(node) + STORE_PERIOD_NS;
 	return loss->write.bytes != NULL;
 }
 
 static enum status write_run(void *arg)
 {
 	const struct node *node = arg;
-	struct disk_loss *loss = node->disk_loss;
-	return small_file_store(&progress_file, node->data, buffer_bytes(loss->write.bytes));
+	struct disk_loss *loss = disk_loss_state(node);
+	return small_file_store(&progress_file, node_data_path(node), buffer_bytes(loss->write.bytes));
 }
 
 static void write_end(void *arg)
 {
-	struct disk_loss *loss = ((struct node *)arg)->disk_loss;
+	struct disk_loss *loss = disk_loss_state(arg);
 	buffer_unref(loss->write.bytes);
 	loss->write.bytes = NULL;
 	if (loss->write.job.status == STATUS_OK) {
@@ -74,51 +76,51 @@ static enum status store_now(struct node *node)
 {
 	if (!write_begin(node))
 		return STATUS_BUSY;
-	pool_job_end(&node->disk_loss->write.job, write_run(node));
+	pool_job_end(&disk_loss_state(node)->write.job, write_run(node));
 	write_end(node);
-	return node->disk_loss->write.job.status;
+	return disk_loss_state(node)->write.job.status;
 }
 
 static void store_when_due(struct node *node)
 {
-	if (!node->disk_loss->dirty || node->time.now_ns < node->disk_loss->store_ns)
+	if (!disk_loss_state(node)->dirty || node_now_ns(node) < disk_loss_state(node)->store_ns)
 		return;
 	if (write_begin(node))
-		node_job_start(&node->disk_loss->write.job, node, NULL, &write_type, node);
+		node_job_start(&disk_loss_state(node)->write.job, node, NULL, &write_type, node);
 }
 
 static void store_soon(struct node *node)
 {
-	node->disk_loss->dirty = true;
-	node->disk_loss->store_ns = 0;
+	disk_loss_state(node)->dirty = true;
+	disk_loss_state(node)->store_ns = 0;
 	store_when_due(node);
 }
 
 static void note_flushes(struct node *node)
 {
-	struct disk_loss *loss = node->disk_loss;
-	loss->dirty = loss->dirty || loss->progress.flushes != journal_flushes(node->journal);
-	loss->progress.flushes = journal_flushes(node->journal);
+	struct disk_loss *loss = disk_loss_state(node);
+	loss->dirty = loss->dirty || loss->progress.flushes != journal_flushes(node_journal(node));
+	loss->progress.flushes = journal_flushes(node_journal(node));
 }
 
 /* --- detection ---------------------------------------------------------------------------------------- */
 
 static void enable_replicas(struct node *node)
 {
-	node->disk_loss->enabled = true;
-	for (size_t i = 0; i < node->table_size; i++)
-		if (node->table[i] != NULL)
-			driver_enable_recovery(node->table[i]->driver);
+	disk_loss_state(node)->enabled = true;
+	for (size_t i = 0; i < node_hosted_slots(node); i++)
+		if (node_hosted_at(node, i) != NULL)
+			driver_enable_recovery(node_hosted_at(node, i)->driver);
 }
 
 static void recover_suspects(struct node *node)
 {
-	for (size_t i = 0; i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 		if (hosted == NULL || !disk_loss_suspects(node, hosted->group))
 			continue;
-		driver_state_lost(hosted->driver, node->time);
-		if (node->running)
+		driver_state_lost(hosted->driver, node_time(node));
+		if (node_running(node))
 			node_touch(node, hosted);
 	}
 }
@@ -132,28 +134,26 @@ static void record_loss(struct disk_loss *loss, uint64_t generation_seen, const 
 	loss->current_epoch = 0;
 }
 
-enum status disk_loss_open(struct node *node, uint64_t *first_flush, const char **why)
+static enum status disk_loss_open(struct node *node, const char **why)
 {
-	if (node->meta == NULL && node->identity.map_epoch != 0) {
+	if (node_meta(node) == NULL && node_identity(node)->map_epoch != 0) {
 		*why = "the replica of the meta group is missing from the data directory; mount or restore its files, "
 		       "or replace this node";
 		return STATUS_CORRUPT;
 	}
-	struct disk_loss *loss = node->disk_loss = calloc(1, sizeof(*loss));
+	struct disk_loss *loss = disk_loss_state(node);
 	struct buffer *bytes = NULL;
 	*why = "cannot read PROGRESS in the data directory";
-	if (loss == NULL)
-		return STATUS_NO_MEMORY;
-	enum status status = small_file_load(&progress_file, node->data, &bytes);
+	enum status status = small_file_load(&progress_file, node_data_path(node), &bytes);
 	if (status == STATUS_OK)
 		status = progress_decode(buffer_bytes(bytes), &loss->progress);
 	buffer_unref(bytes);
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND && status != STATUS_CORRUPT)
 		return status;
 	loss->on_disk = status == STATUS_OK;
-	if (status != STATUS_NOT_FOUND || node->identity.feature_level >= FEATURE_RECOVERY) {
+	if (status != STATUS_NOT_FOUND || node_identity(node)->feature_level >= FEATURE_RECOVERY) {
 		enable_replicas(node);
-		*first_flush = (loss->progress.generation + 1) << FLUSHES_PER_GENERATION_BITS;
+		loss->first_flush = (loss->progress.generation + 1) << FLUSHES_PER_GENERATION_BITS;
 	}
 	return STATUS_OK;
 }
@@ -161,8 +161,8 @@ enum status disk_loss_open(struct node *node, uint64_t *first_flush, const char 
 /* What in the data directory itself shows a loss; NULL if nothing does. */
 static const char *local_evidence(const struct node *node, uint64_t flushes)
 {
-	const struct disk_loss *loss = node->disk_loss;
-	if (flushes == 0 && node->hosted_count > 0)
+	const struct disk_loss *loss = disk_loss_state(node);
+	if (flushes == 0 && node_hosted_count(node) > 0)
 		return "there are replicas but no journal";
 	if (flushes < loss->progress.flushes)
 		return "the journal ends before the point recorded in PROGRESS";
@@ -172,9 +172,9 @@ static const char *local_evidence(const struct node *node, uint64_t flushes)
 enum status disk_loss_check(
 	struct node *node, uint64_t flushes, const uint64_t orphans[], uint32_t count, const char **why)
 {
-	struct disk_loss *loss = node->disk_loss;
+	struct disk_loss *loss = disk_loss_state(node);
 	const char *evidence = local_evidence(node, flushes);
-	progress_add_start(&loss->progress, node->boot, flushes);
+	progress_add_start(&loss->progress, node_boot(node), flushes);
 	if (!loss->enabled) {
 		*why = "the journal is missing, and recovery from peers needs feature level 2; mount or restore "
 		       "journal/, or replace this node";
@@ -197,46 +197,45 @@ enum status disk_loss_check(
 void disk_loss_stopping(struct node *node)
 {
 	note_flushes(node);
-	if (node->disk_loss->enabled && node->disk_loss->dirty)
+	if (disk_loss_state(node)->enabled && disk_loss_state(node)->dirty)
 		(void)store_now(node);
 }
 
-void disk_loss_close(struct node *node)
+uint64_t disk_loss_first_flush(const struct node *node)
 {
-	free(node->disk_loss);
-	node->disk_loss = NULL;
+	return disk_loss_state(node)->first_flush;
 }
 
 bool disk_loss_enable(struct node *node)
 {
-	if (!node->disk_loss->enabled)
+	if (!disk_loss_state(node)->enabled)
 		enable_replicas(node);
-	return node->disk_loss->on_disk || store_now(node) == STATUS_OK;
+	return disk_loss_state(node)->on_disk || store_now(node) == STATUS_OK;
 }
 
 bool disk_loss_enabled(const struct node *node)
 {
-	return node->disk_loss != NULL && node->disk_loss->enabled;
+	return disk_loss_state(node) != NULL && disk_loss_state(node)->enabled;
 }
 
 bool disk_loss_suspects(const struct node *node, uint64_t group)
 {
-	return suspects_contain(&node->disk_loss->progress.suspects, group);
+	return suspects_contain(&disk_loss_state(node)->progress.suspects, group);
 }
 
 bool disk_loss_unbounded(const struct node *node)
 {
-	return node->disk_loss->progress.suspects.all;
+	return disk_loss_state(node)->progress.suspects.all;
 }
 
 /* --- evidence kept by peers --------------------------------------------------------------------------- */
 
 struct disk_mark disk_loss_own_mark(const struct node *node)
 {
-	const struct disk_loss *loss = node->disk_loss;
+	const struct disk_loss *loss = disk_loss_state(node);
 	if (!loss->on_disk || loss->stored_generation != loss->progress.generation)
 		return (struct disk_mark){ 0 };
-	return (struct disk_mark){ loss->progress.generation, node->boot, journal_flushes(node->journal) };
+	return (struct disk_mark){ loss->progress.generation, node_boot(node), journal_flushes(node_journal(node)) };
 }
 
 static struct progress_peer *find_peer(struct progress *progress, uint64_t peer)
@@ -260,16 +259,16 @@ static struct progress_peer *free_slot(const struct node *node, struct progress 
 
 struct disk_mark disk_loss_peer_mark(const struct node *node, uint64_t peer)
 {
-	const struct progress_peer *found = find_peer(&node->disk_loss->progress, peer);
+	const struct progress_peer *found = find_peer(&disk_loss_state(node)->progress, peer);
 	return found == NULL ? (struct disk_mark){ 0 } : found->mark;
 }
 
 void disk_loss_compare(struct node *node, struct disk_mark held_by_peer)
 {
 	note_flushes(node);
-	if (progress_covers(&node->disk_loss->progress, held_by_peer))
+	if (progress_covers(&disk_loss_state(node)->progress, held_by_peer))
 		return;
-	record_loss(node->disk_loss, held_by_peer.generation, "a peer has seen a later state of this disk");
+	record_loss(disk_loss_state(node), held_by_peer.generation, "a peer has seen a later state of this disk");
 	node_ledger_rolled_back(node);
 	recover_suspects(node);
 	store_soon(node);
@@ -277,7 +276,7 @@ void disk_loss_compare(struct node *node, struct disk_mark held_by_peer)
 
 void disk_loss_replied(struct node *node, uint64_t peer, const struct message_health_reply *reply)
 {
-	struct disk_loss *loss = node->disk_loss;
+	struct disk_loss *loss = disk_loss_state(node);
 	const struct disk_mark held = disk_loss_peer_mark(node, peer);
 	disk_loss_compare(node, reply->own.held);
 	if (loss->current_epoch == 0)
@@ -296,35 +295,36 @@ void disk_loss_replied(struct node *node, uint64_t peer, const struct message_he
 
 uint64_t disk_loss_current_epoch(const struct node *node)
 {
-	const struct driver *meta = node->meta == NULL ? NULL : node->meta->driver;
-	if (meta == NULL || !driver_leads(meta) || !driver_may_read(meta, node->time.now_ns))
+	const struct driver *meta = node_meta(node) == NULL ? NULL : node_meta(node)->driver;
+	if (meta == NULL || !driver_leads(meta) || !driver_may_read(meta, node_now_ns(node)))
 		return 0;
-	return driver_applied(meta) >= group_committed_position(driver_group(meta)).index ? node->map->epoch : 0;
+	return driver_applied(meta) >= group_committed_position(driver_group(meta)).index ? node_meta_map(node)->epoch
+											  : 0;
 }
 
 /* Whether the map names a replica of the shard here that has not been created, or not again. */
 static bool replica_missing(const struct node *node, const struct map_shard *shard)
 {
-	const struct map_replica *own = map_replica_on(shard->replicas, shard->replica_count, node->identity.node);
+	const struct map_replica *own = map_replica_on(shard->replicas, shard->replica_count, node_self(node));
 	const struct hosted *hosted = node_hosted(node, shard->id);
 	if (own == NULL)
-		own = map_replica_on(shard->wanted, shard->wanted_count, node->identity.node);
+		own = map_replica_on(shard->wanted, shard->wanted_count, node_self(node));
 	return own != NULL && (hosted == NULL || driver_replica_id(hosted->driver) != own->replica);
 }
 
 /* The disk may have forgotten whole replicas. Only a current map tells which ones. */
 static void narrow_suspects(struct node *node)
 {
-	struct disk_loss *loss = node->disk_loss;
+	struct disk_loss *loss = disk_loss_state(node);
 	const struct cluster_map *map = node_map_in_force(node);
 	if (loss->current_epoch == 0)
 		loss->current_epoch = disk_loss_current_epoch(node);
 	if (loss->current_epoch == 0 || map->epoch < loss->current_epoch)
 		return;
 	struct suspects left = { 0 };
-	for (size_t i = 0; i < node->table_size; i++)
-		if (node->table[i] != NULL && driver_recovering(node->table[i]->driver))
-			suspects_add(&left, node->table[i]->group);
+	for (size_t i = 0; i < node_hosted_slots(node); i++)
+		if (node_hosted_at(node, i) != NULL && driver_recovering(node_hosted_at(node, i)->driver))
+			suspects_add(&left, node_hosted_at(node, i)->group);
 	for (uint32_t i = 0; i < map->shard_count; i++)
 		if (replica_missing(node, &map->shards[i]) && disk_loss_suspects(node, map->shards[i].id))
 			suspects_add(&left, map->shards[i].id);
@@ -336,7 +336,7 @@ static void narrow_suspects(struct node *node)
 
 void disk_loss_tick(struct node *node)
 {
-	struct disk_loss *loss = node->disk_loss;
+	struct disk_loss *loss = disk_loss_state(node);
 	if (!loss->enabled)
 		return;
 	note_flushes(node);
@@ -353,3 +353,9 @@ void disk_loss_tick(struct node *node)
 		narrow_suspects(node);
 	store_when_due(node);
 }
+
+const struct service disk_loss_service = {
+	.stage = SERVICE_ENGINES_OPEN,
+	.state_size = sizeof(struct disk_loss),
+	.open = disk_loss_open,
+};

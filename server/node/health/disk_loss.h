@@ -8,14 +8,11 @@
 struct node;
 struct disk_loss;
 
-/* At start, after the engines are open and before the journal is. Sets the number for an empty journal's first flush.
- */
-enum status disk_loss_open(struct node *node, uint64_t *first_flush, const char **why) MUST;
-/* Then, before anything is written to the journal. `orphans` are the groups that have a log but no engine. */
+uint64_t disk_loss_first_flush(const struct node *node); /* The number for an empty journal's first flush. */
+/* At start, before anything is written to the journal. `orphans` are the groups that have a log but no engine. */
 enum status disk_loss_check(
 	struct node *node, uint64_t flushes, const uint64_t orphans[], uint32_t count, const char **why) MUST;
 void disk_loss_stopping(struct node *node); /* Stores the latest marks before an orderly stop. */
-void disk_loss_close(struct node *node);
 
 /* The cluster has FEATURE_RECOVERY. Returns whether PROGRESS exists, which IDENTITY's feature level then vouches for.
  */

@@ -5,7 +5,8 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/core.h"
 #include "server/replica/disk_pressure.h"
 #include "storage/disk.h"
 #include "storage/engine/engine_deletions.h"
@@ -22,12 +23,13 @@ struct disk_space {
 	enum disk_level level;
 	bool journal_full; /* At the last check. */
 	uint64_t checked_ns;
-	size_t next_slot; /* Of the node's table: where the next round of flushes begins. */
+	uint64_t probe_ns; /* Next check of a disk that is short of space; UINT64_MAX if it is not. */
+	size_t next_slot;  /* Of the node's table: where the next round of flushes begins. */
 };
 
 static void reserve_path(const struct node *node, const char *name, char path[DISK_PATH_MAX])
 {
-	snprintf(path, DISK_PATH_MAX, "%s/%s", node->data, name);
+	snprintf(path, DISK_PATH_MAX, "%s/%s", node_data_path(node), name);
 }
 
 /* After a failure, *held differs from `size` and the next check tries again. */
@@ -45,7 +47,7 @@ static void reserve_resize(const struct node *node, const char *name, uint64_t s
 	const enum status status = disk_remove(path);
 	if (status == STATUS_OK || status == STATUS_NOT_FOUND)
 		*held = 0;
-	(void)!disk_sync_dir(node->data); /* Some file systems reuse the blocks only after this. */
+	(void)!disk_sync_dir(node_data_path(node)); /* Some file systems reuse the blocks only after this. */
 }
 
 static uint64_t reserve_held(const struct node *node, const char *name)
@@ -60,14 +62,14 @@ static uint64_t reserve_held(const struct node *node, const char *name)
 /* A file system that reports no size counts as unlimited; a failed write still shows that it is full. */
 static struct disk_usage measure_disk(const struct node *node)
 {
-	const struct disk_space *space = node->disk_space;
-	struct disk_usage usage = { .segment_size = node->options.journal_segment_size,
+	const struct disk_space *space = disk_space_state(node);
+	struct disk_usage usage = { .segment_size = node_options(node)->journal_segment_size,
 		.reserve = space->reserve,
 		.start_reserve = space->start_reserve,
 		.was = space->level };
 
-	if (disk_total_bytes(node->data, &usage.size) != STATUS_OK || usage.size == 0 ||
-		disk_free_bytes(node->data, &usage.free) != STATUS_OK)
+	if (disk_total_bytes(node_data_path(node), &usage.size) != STATUS_OK || usage.size == 0 ||
+		disk_free_bytes(node_data_path(node), &usage.free) != STATUS_OK)
 		usage.size = usage.free = UINT64_MAX / 4;
 	return usage;
 }
@@ -76,31 +78,32 @@ static struct disk_usage measure(const struct node *node)
 {
 	struct disk_usage usage = measure_disk(node);
 
-	usage.journal = journal_size(node->journal);
-	usage.journal_full = journal_full(node->journal);
-	usage.memtables = engine_shared_memory(node->engines).memtables;
+	usage.journal = journal_size(node_journal(node));
+	usage.journal_full = journal_full(node_journal(node));
+	usage.memtables = engine_shared_memory(node_engines(node)).memtables;
 	if (usage.free > AMPLE_BYTES + usage.memtables) { /* Saves asking thousands of engines. */
 		usage.largest_engine = DISK_COMPACTION_MAX;
 		return usage;
 	}
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] == NULL)
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		if (node_hosted_at(node, i) == NULL)
 			continue;
-		struct engine *engine = driver_engine(node->table[i]->driver);
+		struct engine *engine = driver_engine(node_hosted_at(node, i)->driver);
 		const uint64_t size = engine_size(engine);
 
 		usage.largest_engine = size > usage.largest_engine ? size : usage.largest_engine;
-		usage.has_deletions |= engine_has_deletions(engine) || !driver_erased(node->table[i]->driver);
+		usage.has_deletions |= engine_has_deletions(engine) || !driver_erased(node_hosted_at(node, i)->driver);
 	}
 	return usage;
 }
 
-enum status disk_space_open(struct node *node)
+/* Frees space for the files that a start writes, so this service opens first. */
+static enum status disk_space_open(struct node *node, const char **why)
 {
-	struct disk_space *space = node->disk_space = calloc(1, sizeof(*space));
+	struct disk_space *space = disk_space_state(node);
 
-	if (space == NULL)
-		return STATUS_NO_MEMORY;
+	(void)why;
+	space->probe_ns = UINT64_MAX;
 	space->reserve = reserve_held(node, RESERVE);
 	space->start_reserve = reserve_held(node, START_RESERVE);
 	const struct disk_usage usage = measure_disk(node);
@@ -115,41 +118,35 @@ void disk_space_opened(struct node *node)
 {
 	const struct disk_usage usage = measure_disk(node);
 
-	reserve_resize(node, START_RESERVE, disk_budget(&usage).start_reserve, &node->disk_space->start_reserve);
-}
-
-void disk_space_close(struct node *node)
-{
-	free(node->disk_space);
-	node->disk_space = NULL;
+	reserve_resize(node, START_RESERVE, disk_budget(&usage).start_reserve, &disk_space_state(node)->start_reserve);
 }
 
 static void shed_logs(struct node *node, const struct disk_budget *budget)
 {
-	struct disk_space *space = node->disk_space;
+	struct disk_space *space = disk_space_state(node);
 	const unsigned flushes_max = budget->level == DISK_HAS_SPACE ? FLUSHES_MAX : FLUSHES_MAX_WHEN_FULL;
 	const bool has_space = !space->journal_full; /* Under a quota, an engine would find out only by failing. */
 	const size_t first = space->next_slot;
 	unsigned flushes = 0;
 
-	for (size_t i = 0; i < node->table_size && !node->failed; i++) {
-		const size_t slot = (first + i) % node->table_size;
-		struct hosted *hosted = node->table[slot];
+	for (size_t i = 0; i < node_hosted_slots(node) && !node_failed(node); i++) {
+		const size_t slot = (first + i) % node_hosted_slots(node);
+		struct hosted *hosted = node_hosted_at(node, slot);
 
 		if (hosted == NULL)
 			continue;
-		if (driver_shed_log(hosted->driver, budget, has_space && flushes < flushes_max, node->time) &&
+		if (driver_shed_log(hosted->driver, budget, has_space && flushes < flushes_max, node_time(node)) &&
 			flushes++ == 0)
 			space->next_slot = slot;
 		node_touch(node, hosted);
 	}
 	if (flushes > 0)
-		node->probe_ns = node->time.now_ns + BUSY_PERIOD_NS;
+		disk_space_state(node)->probe_ns = node_now_ns(node) + BUSY_PERIOD_NS;
 }
 
 static void set_level(struct node *node, enum disk_level level, uint64_t free_bytes)
 {
-	struct disk_space *space = node->disk_space;
+	struct disk_space *space = disk_space_state(node);
 
 	if (level != DISK_HAS_SPACE && space->level == DISK_HAS_SPACE)
 		log_warn("the disk is full", LOG_U("free_bytes", free_bytes),
@@ -161,7 +158,7 @@ static void set_level(struct node *node, enum disk_level level, uint64_t free_by
 
 void disk_space_check(struct node *node)
 {
-	struct disk_space *space = node->disk_space;
+	struct disk_space *space = disk_space_state(node);
 	struct disk_usage usage = measure(node);
 	struct disk_budget budget = disk_budget(&usage);
 
@@ -174,38 +171,59 @@ void disk_space_check(struct node *node)
 	reserve_resize(node, RESERVE, budget.reserve, &space->reserve);
 	set_level(node, budget.level, usage.free);
 	space->journal_full = usage.journal_full;
-	space->checked_ns = node->time.now_ns;
+	space->checked_ns = node_now_ns(node);
 
-	const bool over_limit = journal_set_limit(node->journal, budget.journal_limit);
-	node->probe_ns =
-		over_limit || budget.level != DISK_HAS_SPACE ? node->time.now_ns + SHORT_PERIOD_NS : UINT64_MAX;
+	const bool over_limit = journal_set_limit(node_journal(node), budget.journal_limit);
+	disk_space_state(node)->probe_ns =
+		over_limit || budget.level != DISK_HAS_SPACE ? node_now_ns(node) + SHORT_PERIOD_NS : UINT64_MAX;
 	if (over_limit) {
 		shed_logs(node, &budget);
-		node->io.flush_wanted(node->io.arg);
+		node_flush_wanted(node);
 	}
 	if (budget.level != DISK_HAS_SPACE && usage.has_deletions)
-		node->erasure.next_ns = node->time.now_ns; /* See reclaim_run(). */
+		erasure_wake(node); /* See reclaim_run(). */
 }
 
 void disk_space_flushed(struct node *node)
 {
-	const struct disk_space *space = node->disk_space;
+	const struct disk_space *space = disk_space_state(node);
 
-	if (node->time.now_ns - space->checked_ns >= BUSY_PERIOD_NS ||
-		journal_full(node->journal) != space->journal_full)
+	if (node_now_ns(node) - space->checked_ns >= BUSY_PERIOD_NS ||
+		journal_full(node_journal(node)) != space->journal_full)
 		disk_space_check(node);
 }
 
 enum disk_level disk_space_level(const struct node *node)
 {
-	return node->disk_space->level;
+	return disk_space_state(node)->level;
 }
 
 uint64_t disk_space_usable(const struct node *node, uint64_t free_bytes)
 {
 	struct disk_usage usage = measure_disk(node);
 
-	usage.memtables = engine_shared_memory(node->engines).memtables;
+	usage.memtables = engine_shared_memory(node_engines(node)).memtables;
 	const uint64_t overhead = disk_budget(&usage).overhead;
 	return free_bytes > overhead ? free_bytes - overhead : 0;
 }
+
+void disk_space_probe(struct node *node)
+{
+	if (disk_space_state(node)->probe_ns > node_now_ns(node))
+		return;
+	disk_space_check(node);
+	journal_probe(node_journal(node));
+	node_flush_wanted(node);
+}
+
+static uint64_t disk_space_deadline(const struct node *node)
+{
+	return disk_space_state(node)->probe_ns;
+}
+
+const struct service disk_space_service = {
+	.state_size = sizeof(struct disk_space),
+	.open = disk_space_open,
+	.deadline = disk_space_deadline,
+	.tick = disk_space_check,
+};

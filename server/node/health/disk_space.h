@@ -8,14 +8,13 @@
 
 struct node;
 
-/* Frees space for the files that a start writes. Call it with the directory locked, before any of them. */
-enum status disk_space_open(struct node *node) MUST;
-/* Takes that space back, for the next start, before the journal can use it up. */
+/* Takes back the space that was freed for this start, before the journal can use it up. */
 void disk_space_opened(struct node *node);
-void disk_space_close(struct node *node);
 
-/* Measures the disk and acts on it. Sets node->probe_ns if the next call should not wait for the tick. */
+/* Measures the disk and acts on it. */
 void disk_space_check(struct node *node);
+/* The same between ticks, if the disk is short of space and a check is due. Also retries the journal. */
+void disk_space_probe(struct node *node);
 /* The same after a journal flush, unless the last check is recent and still holds. */
 void disk_space_flushed(struct node *node);
 enum disk_level disk_space_level(const struct node *node);

@@ -4,8 +4,18 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
+#include "server/node/placement/mover.h"
+
+struct fitness {
+	uint64_t flush_began_ns;  /* Of the journal flush under way. */
+	unsigned slow_flushes;	  /* How many of the latest flushes were slow, without a fast one between. */
+	uint64_t slow_flush_ms;	  /* Duration of the last slow flush. */
+	uint64_t slow_until_ns;	  /* The disk counts as slow until then. */
+	uint64_t clock_agreed_ns; /* When the system clock was last seen in use. */
+};
 
 static const uint64_t NS_PER_MS = 1000000;
 enum {
@@ -17,12 +27,12 @@ enum {
 
 void fitness_flush_began(struct node *node)
 {
-	node->fitness.flush_began_ns = node->io.now(node->io.arg);
+	node->fitness->flush_began_ns = node->io.now(node->io.arg);
 }
 
 void fitness_flush_ended(struct node *node)
 {
-	struct fitness *fitness = &node->fitness;
+	struct fitness *fitness = node->fitness;
 	const uint64_t now_ns = node->time.now_ns;
 	if (now_ns < fitness->flush_began_ns + SLOW_FLUSH_MS * NS_PER_MS) {
 		fitness->slow_flushes = 0;
@@ -82,8 +92,8 @@ static bool check_disk(struct node *node, struct replica_counts counts)
 {
 	char detail[CONDITION_DETAIL_MAX];
 	const bool full = disk_space_level(node) != DISK_HAS_SPACE || counts.full > 0;
-	const bool slow = node->time.now_ns < node->fitness.slow_until_ns;
-	snprintf(detail, sizeof(detail), "journal syncs take %" PRIu64 " ms", node->fitness.slow_flush_ms);
+	const bool slow = node->time.now_ns < node->fitness->slow_until_ns;
+	snprintf(detail, sizeof(detail), "journal syncs take %" PRIu64 " ms", node->fitness->slow_flush_ms);
 	node_condition_set(node, CONDITION_DISK_SLOW, slow ? detail : NULL);
 	node_condition_set(node, CONDITION_DISK_FULL, full ? "no space left in the data directory" : NULL);
 	return full || slow;
@@ -94,8 +104,8 @@ static bool check_clock(struct node *node, bool rate_differs)
 	char detail[CONDITION_DETAIL_MAX] = "the clock's rate differs from the other nodes' by more than leases allow";
 	const int64_t ahead_ms = (node->clock.system_offset_us - node->clock.offset_us) / 1000;
 	if (node->clock.follows_system)
-		node->fitness.clock_agreed_ns = node->time.now_ns;
-	const bool skewed = node->time.now_ns - node->fitness.clock_agreed_ns > SKEW_GRACE_MS * NS_PER_MS;
+		node->fitness->clock_agreed_ns = node->time.now_ns;
+	const bool skewed = node->time.now_ns - node->fitness->clock_agreed_ns > SKEW_GRACE_MS * NS_PER_MS;
 	if (skewed)
 		snprintf(detail, sizeof(detail), "the system clock is %" PRId64 " ms %s the cluster's time",
 			ahead_ms < 0 ? -ahead_ms : ahead_ms, ahead_ms < 0 ? "behind" : "ahead of");
@@ -120,3 +130,7 @@ bool fitness_impaired(const struct node *node)
 {
 	return liveness_impaired(node->liveness, node->identity.node);
 }
+
+const struct service fitness_service = {
+	.state_size = sizeof(struct fitness),
+};

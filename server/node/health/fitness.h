@@ -8,14 +8,6 @@
 
 struct node;
 
-struct fitness {
-	uint64_t flush_began_ns;  /* Of the journal flush under way. */
-	unsigned slow_flushes;	  /* How many of the latest flushes were slow, without a fast one between. */
-	uint64_t slow_flush_ms;	  /* Duration of the last slow flush. */
-	uint64_t slow_until_ns;	  /* The disk counts as slow until then. */
-	uint64_t clock_agreed_ns; /* When the system clock was last seen in use. */
-};
-
 void fitness_flush_began(struct node *node);
 void fitness_flush_ended(struct node *node);
 /* Raises and clears the node's conditions. `rate_differs`: the clock's rate disagrees with the majority. */

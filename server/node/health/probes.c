@@ -3,8 +3,13 @@
 
 #include <stdlib.h>
 
+#include "replication/cluster_clock.h"
+#include "server/node/control/outside.h"
+#include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
+#include "server/node/health/fitness.h"
 #include "server/node/node_internal.h"
+#include "server/node/txn/txn.h"
 
 enum { PERIOD_MAX_US = 500000 };
 
@@ -21,20 +26,12 @@ struct probed_peer {
 };
 
 struct probes {
-	bool restarted;
+	bool restarted;		     /* Peers may hold marks of an earlier process. */
 	uint64_t next_ns;	     /* When the next round is due. */
 	uint64_t disk_full_until_ns; /* No peer's disk counts as full after this. */
 	uint32_t count;
 	struct probed_peer peers[MAP_NODES_MAX];
 };
-
-struct probes *probes_new(bool restarted)
-{
-	struct probes *probes = calloc(1, sizeof(*probes));
-	if (probes != NULL)
-		probes->restarted = restarted;
-	return probes;
-}
 
 /* Adds the peer if it is new. A full table gives up the peer that was probed longest ago. */
 static struct probed_peer *peer_entry(struct probes *probes, uint64_t node)
@@ -179,7 +176,7 @@ static void send_reply(struct node *node, uint64_t peer, const struct message_he
 		.confirmed_us = node->clock.confirmed ? node->time.wall_us : 0,
 		.current_epoch = disk_loss_current_epoch(node),
 		.impaired = fitness_impaired(node) || node->resigning,
-		.txn_room = (uint8_t)txn_memory_room(node->txns.memory.held, node->options.memory_size),
+		.txn_room = (uint8_t)txn_memory_room(node->txns->memory.held, node->options.memory_size),
 	};
 	message.health_reply.disk_full = message.health_reply.impaired && disk_space_level(node) != DISK_HAS_SPACE &&
 					 map_feature(node_map_in_force(node), FEATURE_CAPACITY);
@@ -234,7 +231,7 @@ void probes_received(struct node *node, uint64_t peer, const struct message *mes
 		take_reply(node, peer, &message->health_reply);
 }
 
-void probes_expired(struct node *node)
+static void probes_expired(struct node *node)
 {
 	const uint64_t period_us = node->options.support_us / 2;
 	if (node->probes->next_ns > node->time.now_ns)
@@ -248,7 +245,31 @@ void probes_expired(struct node *node)
 			send_probe(node, peer_entry(node->probes, map->nodes[i].id));
 }
 
-uint64_t probes_deadline(const struct node *node)
+static uint64_t probes_deadline(const struct node *node)
 {
 	return node->probes->next_ns;
 }
+
+static enum status probes_open(struct node *node, const char **why)
+{
+	(void)why;
+	node->probes->restarted = disk_loss_enabled(node);
+	return STATUS_OK;
+}
+
+static bool take_message(struct node *node, uint64_t from, const struct message *message)
+{
+	if (message->kind != MESSAGE_HEALTH && message->kind != MESSAGE_HEALTH_REPLY)
+		return false;
+	probes_received(node, from, message);
+	return true;
+}
+
+const struct service probes_service = {
+	.stage = SERVICE_ENGINES_OPEN,
+	.state_size = sizeof(struct probes),
+	.open = probes_open,
+	.deadline = probes_deadline,
+	.expired = probes_expired,
+	.received = take_message,
+};

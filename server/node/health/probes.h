@@ -10,8 +10,6 @@
 struct node;
 struct probes;
 
-/* `restarted`: peers may hold marks of an earlier process. Returns NULL if out of memory; release with free(). */
-struct probes *probes_new(bool restarted);
 void probes_connected(struct node *node, uint64_t peer);
 void probes_received(struct node *node, uint64_t peer, const struct message *message);
 /* Whether Raft messages from the peer may be handled. After a restart they are dropped until the peer has answered a
@@ -29,7 +27,5 @@ struct clock_skew {
 	uint64_t ahead_us, behind_us;
 };
 struct clock_skew probes_clock_skew(const struct node *node);
-void probes_expired(struct node *node);
-uint64_t probes_deadline(const struct node *node);
 
 #endif

@@ -3,7 +3,8 @@
 #include "server/node/large/collector.h"
 
 #include "policy/subject.h"
-#include "server/node/node_internal.h"
+#include "server/metrics/metrics.h"
+#include "server/node/core.h"
 #include "server/node/node_job.h"
 #include "server/replica/markers.h"
 #include "server/replica/row_reader.h"
@@ -44,12 +45,6 @@ struct collector_job {
 	struct inspection inspection;
 };
 
-void collectors_init(struct collectors *collectors)
-{
-	*collectors = (struct collectors){ .wake_ns = UINT64_MAX };
-	list_init(&collectors->waiting);
-}
-
 void collectors_metrics(const struct collectors *collectors, struct metrics *metrics)
 {
 	metrics_family(metrics, METRIC_UPLOADS_COLLECTED);
@@ -66,12 +61,11 @@ static struct upload_tracker *tracker_of(const struct collector *collector)
 static void wake(struct node *node, struct collector *collector, uint64_t at_ns)
 {
 	if (!list_linked(&collector->link))
-		list_push_back(&node->collectors.waiting, &collector->link);
-	if (at_ns < node->collectors.wake_ns)
-		node->collectors.wake_ns = at_ns;
+		list_push_back(&collectors_state(node)->waiting, &collector->link);
+	node_wake(node, SERVICE_ID(collectors), at_ns);
 }
 
-void collector_notice(struct node *node, struct hosted *hosted)
+static void collector_notice(struct node *node, struct hosted *hosted)
 {
 	struct upload_tracker *tracker = driver_upload_tracker(hosted->driver);
 	struct collector *collector = hosted->collector;
@@ -91,10 +85,10 @@ void collector_notice(struct node *node, struct hosted *hosted)
 		tracker->missed = tracker->active;
 	}
 	if (tracker->queued > 0 || (tracker->missed && !list_linked(&collector->link)))
-		wake(node, collector, node->time.now_ns);
+		wake(node, collector, node_now_ns(node));
 }
 
-void collector_drop(struct hosted *hosted)
+static void collector_drop(struct hosted *hosted)
 {
 	struct collector *collector = hosted->collector;
 
@@ -140,7 +134,7 @@ static enum status run_job(void *arg)
 static void page_read(const struct collector_job *job)
 {
 	struct collector *collector = job->collector;
-	const uint64_t now_ns = job->reader.job.node->time.now_ns;
+	const uint64_t now_ns = node_now_ns(job->reader.job.node);
 	const size_t skip = upload_index_prefix().size;
 
 	for (uint32_t i = 0; i < job->reader.count && can_work(collector); i++) {
@@ -178,7 +172,7 @@ static bool propose(const struct collector_job *job)
 		return false;
 	pending->request = job->inspection.reason;
 	job->collector->steps++;
-	driver_propose(hosted->driver, &command, 0, token, node->time);
+	driver_propose(hosted->driver, &command, 0, token, node_time(node));
 	return true;
 }
 
@@ -201,12 +195,12 @@ static void end_job(void *arg)
 
 	list_remove(&job->link);
 	collector->steps--;
-	node->collectors.reads--;
+	collectors_state(node)->reads--;
 	if (job->key == NULL)
 		page_read(job);
 	if (job->key == NULL ? job->reader.job.status != STATUS_OK : !inspected(job))
 		tracker_of(collector)->missed = true;
-	wake(node, collector, node->time.now_ns);
+	wake(node, collector, node_now_ns(node));
 	row_reader_clear(&job->reader);
 	buffer_unref(job->inspection.parts);
 	buffer_unref(job->key);
@@ -243,7 +237,7 @@ static void start_job(struct node *node, struct collector *collector, struct buf
 	list_push_back(&collector->jobs, &job->link);
 	collector->steps++;
 	collector->reading_page |= key == NULL;
-	node->collectors.reads++;
+	collectors_state(node)->reads++;
 	struct engine *engine = driver_engine(collector->hosted->driver);
 	struct pool_job *pool = &job->reader.job;
 	const enum status status = key != NULL ? inspect_open(engine, buffer_bytes(key), &pool->iter)
@@ -261,11 +255,11 @@ void collector_proposed(struct node *node, struct hosted *hosted, uint64_t reaso
 
 	collector->steps--;
 	if (status == STATUS_OK && reason != COLLECT_NONE)
-		node->collectors.collected[reason]++;
+		collectors_state(node)->collected[reason]++;
 	/* After a conflict, the write that caused it has queued the key, or the end of its lease will. */
 	if (status != STATUS_OK && status != STATUS_CONFLICT)
 		tracker_of(collector)->missed = true;
-	wake(node, collector, node->time.now_ns);
+	wake(node, collector, node_now_ns(node));
 }
 
 /* --- scheduling --------------------------------------------------------------------------------------------- */
@@ -287,7 +281,7 @@ static void check_next_key(struct node *node, struct collector *collector)
 
 static bool has_room(const struct node *node, const struct collector *collector)
 {
-	return collector->steps < STEPS_MAX && node->collectors.reads < NODE_READS_MAX;
+	return collector->steps < STEPS_MAX && collectors_state(node)->reads < NODE_READS_MAX;
 }
 
 static void run_collector(struct node *node, struct collector *collector)
@@ -296,13 +290,13 @@ static void run_collector(struct node *node, struct collector *collector)
 	struct driver *driver = collector->hosted->driver;
 
 	if (!driver_rows_whole(driver) || engine_install_pending(driver_engine(driver))) {
-		wake(node, collector, node->time.now_ns + (uint64_t)UNREADY_POLL_MS * MS_NS);
+		wake(node, collector, node_now_ns(node) + (uint64_t)UNREADY_POLL_MS * MS_NS);
 		return;
 	}
-	if (tracker->missed && !collector->listing && collector->listing_ns <= node->time.now_ns) {
+	if (tracker->missed && !collector->listing && collector->listing_ns <= node_now_ns(node)) {
 		tracker->missed = false;
 		collector->listing = true;
-		collector->listing_ns = node->time.now_ns;
+		collector->listing_ns = node_now_ns(node);
 	}
 	if (collector->listing && !collector->reading_page && tracker->queued < PAGE_KEYS && has_room(node, collector))
 		start_job(node, collector, NULL);
@@ -310,20 +304,19 @@ static void run_collector(struct node *node, struct collector *collector)
 		check_next_key(node, collector);
 	if (tracker->queued > 0 || collector->listing) /* Without room, the end of a job wakes the collectors. */
 		wake(node, collector,
-			tracker->queued > 0 && has_room(node, collector) ? node->time.now_ns : UINT64_MAX);
+			tracker->queued > 0 && has_room(node, collector) ? node_now_ns(node) : UINT64_MAX);
 	if (tracker->missed && !collector->listing)
 		wake(node, collector, collector->listing_ns);
 }
 
-void collectors_run(struct node *node)
+static void collectors_run(struct node *node)
 {
-	struct collectors *collectors = &node->collectors;
+	struct collectors *collectors = collectors_state(node);
 	struct list due;
 
 	list_init(&due);
 	while (!list_empty(&collectors->waiting))
 		list_push_back(&due, list_pop_front(&collectors->waiting));
-	collectors->wake_ns = UINT64_MAX;
 	while (!list_empty(&due)) {
 		struct collector *collector = LIST_ENTRY(list_pop_front(&due), struct collector, link);
 
@@ -333,3 +326,18 @@ void collectors_run(struct node *node)
 	if (!list_empty(&collectors->waiting)) /* Shards take turns at the pool. */
 		list_push_back(&collectors->waiting, list_pop_front(&collectors->waiting));
 }
+
+static enum status collectors_open(struct node *node, const char **why)
+{
+	(void)why;
+	list_init(&collectors_state(node)->waiting);
+	return STATUS_OK;
+}
+
+const struct service collectors_service = {
+	.state_size = sizeof(struct collectors),
+	.open = collectors_open,
+	.woken = collectors_run,
+	.replica_turned = collector_notice,
+	.replica_close = collector_drop,
+};

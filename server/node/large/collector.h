@@ -15,18 +15,12 @@ struct metrics;
 
 struct collectors {
 	struct list waiting;		     /* Collectors that may have work. */
-	uint64_t wake_ns;		     /* When collectors_run() is due; UINT64_MAX: never. */
 	uint32_t reads;			     /* Jobs on the block pool. */
 	uint64_t collected[COLLECT_REASONS]; /* Uploads whose collection this node began. */
 };
 
-void collectors_init(struct collectors *collectors);
-void collectors_run(struct node *node);
 void collectors_metrics(const struct collectors *collectors, struct metrics *metrics);
-/* After each turn of a replica. */
-void collector_notice(struct node *node, struct hosted *hosted);
 /* The outcome of a PENDING_COLLECTION, whose `request` is the reason. */
 void collector_proposed(struct node *node, struct hosted *hosted, uint64_t reason, enum status status);
-void collector_drop(struct hosted *hosted);
 
 #endif

@@ -1,9 +1,16 @@
 /* See sharing.h. All the work is done for the requests of transfers. */
 #include "server/node/large/sharing.h"
 
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/replica/upload_tracker.h"
 #include "wire/large.h"
+
+struct sharing {
+	uint64_t begin_ns;	  /* Of the current period. */
+	uint64_t requests_before; /* node_request_count(node) at that time, plus the requests of transfers since. */
+	uint64_t writes;	  /* Of applications' keys, since then. */
+	bool shared;		  /* The result of the previous period. */
+};
 
 enum {
 	PERIOD_NS = 100 * 1000 * 1000,
@@ -18,22 +25,26 @@ static bool is_of_transfer(const struct message_request *ask)
 
 bool sharing_note(struct node *node, struct hosted *hosted, const struct message_request *ask)
 {
-	struct sharing *sharing = &node->sharing;
+	struct sharing *sharing = sharing_state(node);
 
 	if (!is_of_transfer(ask))
 		return false;
 	struct upload_tracker *tracker = driver_upload_tracker(hosted->driver);
-	const uint64_t elapsed_ns = node->time.now_ns - sharing->begin_ns;
+	const uint64_t elapsed_ns = node_now_ns(node) - sharing->begin_ns;
 
 	sharing->requests_before++;
 	sharing->writes += tracker->key_writes;
 	tracker->key_writes = 0;
 	if (elapsed_ns >= PERIOD_NS) {
-		const uint64_t others = node->requests - sharing->requests_before + sharing->writes;
+		const uint64_t others = node_request_count(node) - sharing->requests_before + sharing->writes;
 
-		*sharing = (struct sharing){ .begin_ns = node->time.now_ns,
-			.requests_before = node->requests,
+		*sharing = (struct sharing){ .begin_ns = node_now_ns(node),
+			.requests_before = node_request_count(node),
 			.shared = others > elapsed_ns / OTHER_GAP_NS };
 	}
 	return sharing->shared;
 }
+
+const struct service sharing_service = {
+	.state_size = sizeof(struct sharing),
+};

@@ -8,14 +8,8 @@
 struct node;
 struct hosted;
 
-struct sharing {
-	uint64_t begin_ns;	  /* Of the current period. */
-	uint64_t requests_before; /* node->requests at that time, plus the requests of transfers since. */
-	uint64_t writes;	  /* Of applications' keys, since then. */
-	bool shared;		  /* The result of the previous period. */
-};
-
-/* For each request of a key, after node->requests has counted it. True if it is part of a transfer that should yield.
+/* For each request of a key, after node_request_count() has counted it. True if it is part of a transfer that should
+ * yield.
  */
 bool sharing_note(struct node *node, struct hosted *hosted, const struct message_request *ask);
 

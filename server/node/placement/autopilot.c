@@ -11,11 +11,23 @@
 #include "policy/controller/room.h"
 #include "replication/meta/meta_room.h"
 #include "server/metrics/metrics.h"
+#include "server/node/core.h"
 #include "server/node/health/disk_space.h"
-#include "server/node/node_internal.h"
-#include "server/replica/upload_tracker.h"
+#include "server/node/placement/mover.h"
 #include "server/node/verbs.h"
+#include "server/replica/upload_tracker.h"
 #include "storage/disk.h"
+
+/* Per node; all zeros is the initial state. */
+struct autopilot {
+	struct controller *controller;		    /* NULL unless this node leads meta. */
+	uint64_t term;				    /* Meta's term in which the controller was started. */
+	uint64_t tick_ns;			    /* The next tick; valid while there is a controller. */
+	bool proposed;				    /* The last tick added entries to meta's log. */
+	uint64_t barrier;			    /* No decisions until meta has applied this index. */
+	uint64_t reported_ns;			    /* When this node last answered a poll. */
+	uint64_t decisions[DECISION_KIND_LAST + 1]; /* Proposed by this process, by kind. */
+};
 
 /* Rates are never taken over a shorter time, which polls that were delayed and arrive together would give. */
 enum { RATE_INTERVAL_MIN_MS = 200 };
@@ -30,16 +42,16 @@ static uint32_t saturate(uint64_t value)
 static struct shard_load take_load(struct hosted *hosted, uint64_t interval_ms)
 {
 	struct shard_load load = { .shard = hosted->group, .leader = driver_leads(hosted->driver) };
-	const uint64_t applied = load.leader ? driver_applied(hosted->driver) : 0, before = hosted->load.applied;
+	const uint64_t applied = load.leader ? driver_applied(hosted->driver) : 0, before = hosted->load->applied;
 	const uint64_t writes = before != 0 && applied > before ? applied - before : 0;
 
-	load.rate = saturate((hosted->load.reads + writes) * 1000 / interval_ms);
+	load.rate = saturate((hosted->load->reads + writes) * 1000 / interval_ms);
 	if (load.leader)
 		load.size_kib = saturate((engine_size(driver_engine(hosted->driver)) + 512) >> 10);
 	load.bloated = engine_reclaim_due(driver_engine(hosted->driver));
 	load.indivisible =
 		upload_tracker_dominates(driver_upload_tracker(hosted->driver), (uint64_t)load.size_kib << 10);
-	hosted->load = (struct load_counter){ .applied = applied };
+	*hosted->load = (struct load_counter){ .applied = applied };
 	return load;
 }
 
@@ -53,18 +65,18 @@ static struct disk_report measure_disk(struct node *node)
 	struct disk_report disk = { .full = node_condition_active(node, CONDITION_DISK_FULL) };
 
 	disk.measured = map_feature(map, FEATURE_CAPACITY) &&
-			disk_free_bytes(node->options.data, &disk.free_bytes) == STATUS_OK;
+			disk_free_bytes(node_options(node)->data, &disk.free_bytes) == STATUS_OK;
 	disk.free_bytes = disk_space_usable(node, disk.free_bytes);
-	for (size_t i = 0; disk.measured && i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; disk.measured && i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted == NULL || hosted == node->meta || hosted->doomed)
+		if (hosted == NULL || hosted == node_meta(node) || hosted->doomed)
 			continue;
 		const struct map_shard *shard = map_shard_find(map, hosted->group);
 		const uint64_t bytes = engine_size(driver_engine(hosted->driver));
 
 		disk.data_bytes += bytes;
-		if (shard != NULL && !shard_has_member(shard, node->identity.node))
+		if (shard != NULL && !shard_has_member(shard, node_self(node)))
 			disk.learner_bytes += bytes;
 	}
 	return disk;
@@ -74,9 +86,9 @@ static struct disk_report measure_disk(struct node *node)
 static struct buffer *make_report(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const uint64_t elapsed_ms = (node->time.now_ns - node->autopilot.reported_ns) / 1000000;
+	const uint64_t elapsed_ms = (node_now_ns(node) - autopilot_state(node)->reported_ns) / 1000000;
 	const struct disk_report disk = measure_disk(node);
-	struct buffer *report = buffer_new(load_report_size(disk.measured, map->node_count, node->hosted_count));
+	struct buffer *report = buffer_new(load_report_size(disk.measured, map->node_count, node_hosted_count(node)));
 	uint64_t heard[MAP_NODES_MAX];
 	uint16_t heard_count = 0;
 	struct packer packer;
@@ -84,15 +96,15 @@ static struct buffer *make_report(struct node *node)
 	if (report == NULL)
 		return NULL;
 	for (uint32_t i = 0; i < map->node_count; i++) {
-		if (liveness_alive(node->liveness, map->nodes[i].id, node->time.now_ns))
+		if (liveness_alive(node_liveness(node), map->nodes[i].id, node_now_ns(node)))
 			heard[heard_count++] = map->nodes[i].id;
 	}
 	pack_init(&packer, report->data, report->size);
 	load_report_begin(&packer, &disk, heard, heard_count);
-	for (size_t i = 0; i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted == NULL || hosted == node->meta || hosted->doomed || driver_is_witness(hosted->driver))
+		if (hosted == NULL || hosted == node_meta(node) || hosted->doomed || driver_is_witness(hosted->driver))
 			continue;
 		const struct shard_load load =
 			take_load(hosted, elapsed_ms < RATE_INTERVAL_MIN_MS ? RATE_INTERVAL_MIN_MS : elapsed_ms);
@@ -101,19 +113,19 @@ static struct buffer *make_report(struct node *node)
 	}
 	assert(!packer.overflow);
 	report->size = packer.size;
-	node->autopilot.reported_ns = node->time.now_ns;
+	autopilot_state(node)->reported_ns = node_now_ns(node);
 	return report;
 }
 
 void autopilot_load_reported(struct node *node, uint64_t from, struct bytes body)
 {
-	struct controller *controller = node->autopilot.controller;
+	struct controller *controller = autopilot_state(node)->controller;
 	struct load_report report;
 	struct shard_load load;
 	uint64_t heard;
 
 	if (controller == NULL || !load_report_open(body, &report)) {
-		node->dropped++;
+		node_count_dropped(node);
 		return;
 	}
 	controller_disk_reported(controller, from, &report.disk);
@@ -121,7 +133,7 @@ void autopilot_load_reported(struct node *node, uint64_t from, struct bytes body
 	while (load_report_next_heard(&report, &heard))
 		controller_heard(controller, heard, false);
 	while (load_report_next_shard(&report, &load))
-		controller_measured(controller, node->map, from, &load);
+		controller_measured(controller, node_meta_map(node), from, &load);
 }
 
 void autopilot_load_polled(struct node *node, uint64_t leader, struct bytes body)
@@ -131,7 +143,7 @@ void autopilot_load_polled(struct node *node, uint64_t leader, struct bytes body
 	(void)body;
 	if (report == NULL)
 		return;
-	if (leader == node->identity.node)
+	if (leader == node_self(node))
 		autopilot_load_reported(node, leader, buffer_bytes(report));
 	else
 		verb_send(node, leader, "load.report", buffer_bytes(report));
@@ -142,11 +154,11 @@ void autopilot_load_polled(struct node *node, uint64_t leader, struct bytes body
 
 static void poll_nodes(struct node *node)
 {
-	for (uint32_t i = 0; i < node->map->node_count; i++) {
-		if (node->map->nodes[i].id != node->identity.node)
-			verb_send(node, node->map->nodes[i].id, "load.poll", bytes_of(NULL, 0));
+	for (uint32_t i = 0; i < node_meta_map(node)->node_count; i++) {
+		if (node_meta_map(node)->nodes[i].id != node_self(node))
+			verb_send(node, node_meta_map(node)->nodes[i].id, "load.poll", bytes_of(NULL, 0));
 	}
-	autopilot_load_polled(node, node->identity.node, bytes_of(NULL, 0));
+	autopilot_load_polled(node, node_self(node), bytes_of(NULL, 0));
 }
 
 static void log_decision(const struct node *node, const struct decision *decision)
@@ -155,9 +167,9 @@ static void log_decision(const struct node *node, const struct decision *decisio
 	struct text text;
 
 	text_init(&text, action, sizeof(action));
-	decision_action(node->map, decision, &text);
+	decision_action(node_meta_map(node), decision, &text);
 	text_init(&text, reason, sizeof(reason));
-	decision_reason(node->map, decision, &text);
+	decision_reason(node_meta_map(node), decision, &text);
 	log_info("autopilot", LOG_S("decision", decision_name(decision->kind)), LOG_S("action", action),
 		LOG_S("reason", reason));
 }
@@ -168,7 +180,7 @@ static void propose(struct node *node, const struct decision *decision)
 	struct change change = { .kind = CHANGE_AUTOPILOT_DECISION, .dry_run = true, .decision = *decision };
 	struct meta_result result;
 
-	meta_apply(node->map, &change, &result);
+	meta_apply(node_meta_map(node), &change, &result);
 	if (result.status != STATUS_OK) {
 		log_debug("autopilot decision refused", LOG_S("decision", decision_name(decision->kind)),
 			LOG_U("shard", decision->shard), LOG_S("reason", result.flaw.reason));
@@ -177,31 +189,31 @@ static void propose(struct node *node, const struct decision *decision)
 	change.dry_run = false;
 	mover_send_change(node, &change);
 	log_decision(node, decision);
-	node->autopilot.decisions[decision->kind]++;
-	node->autopilot.proposed = true;
+	autopilot_state(node)->decisions[decision->kind]++;
+	autopilot_state(node)->proposed = true;
 }
 
 static void tick(struct node *node, uint64_t last_index)
 {
-	struct autopilot *autopilot = &node->autopilot;
-	const struct cluster_map *map = node->map;
+	struct autopilot *autopilot = autopilot_state(node);
+	const struct cluster_map *map = node_meta_map(node);
 	struct decision_batch batch;
 
-	autopilot->tick_ns = node->time.now_ns + controller_tick_us(autopilot->controller) * 1000;
+	autopilot->tick_ns = node_now_ns(node) + controller_tick_us(autopilot->controller) * 1000;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const uint64_t id = map->nodes[i].id;
 
-		if (id == node->identity.node || liveness_alive(node->liveness, id, node->time.now_ns))
+		if (id == node_self(node) || liveness_alive(node_liveness(node), id, node_now_ns(node)))
 			controller_heard(autopilot->controller, id, true);
 	}
-	if (controller_observe(autopilot->controller, map, node->time.now_ns / 1000))
+	if (controller_observe(autopilot->controller, map, node_now_ns(node) / 1000))
 		poll_nodes(node);
 	if (autopilot->proposed)
 		autopilot->barrier = last_index;
 	autopilot->proposed = false;
-	if (driver_applied(node->meta->driver) < autopilot->barrier || node->resigning)
+	if (driver_applied(node_meta(node)->driver) < autopilot->barrier || node_resigning(node))
 		return;
-	controller_decide(autopilot->controller, map, node->time.wall_us, &batch);
+	controller_decide(autopilot->controller, map, node_time(node).wall_us, &batch);
 	for (unsigned i = 0; i < batch.count; i++)
 		propose(node, &batch.at[i]);
 }
@@ -209,42 +221,43 @@ static void tick(struct node *node, uint64_t last_index)
 /* Evidence from an earlier term has a gap of unknown length, so each term gets a new controller. */
 static bool start(struct node *node, uint64_t term)
 {
-	struct autopilot *autopilot = &node->autopilot;
-	void *memory = malloc(controller_size(node->map->shard_max));
+	struct autopilot *autopilot = autopilot_state(node);
+	void *memory = malloc(controller_size(node_meta_map(node)->shard_max));
 
 	if (memory == NULL)
 		return false;
-	autopilot->controller =
-		controller_init(memory, node->map->shard_max, &node->options.autopilot, node->time.now_ns / 1000);
+	autopilot->controller = controller_init(
+		memory, node_meta_map(node)->shard_max, &node_options(node)->autopilot, node_now_ns(node) / 1000);
 	autopilot->term = term;
-	autopilot->tick_ns = node->time.now_ns;
+	autopilot->tick_ns = node_now_ns(node);
 	autopilot->proposed = true; /* The last leader may have. */
 	return true;
 }
 
-void autopilot_close(struct node *node)
+static void autopilot_close(struct node *node)
 {
-	free(node->autopilot.controller);
-	node->autopilot.controller = NULL;
+	free(autopilot_state(node)->controller);
+	autopilot_state(node)->controller = NULL;
 }
 
 static bool should_run(const struct node *node)
 {
-	return node->meta != NULL && driver_leads(node->meta->driver) && node->map->epoch != 0 &&
-	       map_feature(node->map, FEATURE_AUTOPILOT);
+	return node_meta(node) != NULL && driver_leads(node_meta(node)->driver) && node_meta_map(node)->epoch != 0 &&
+	       map_feature(node_meta_map(node), FEATURE_AUTOPILOT);
 }
 
-void autopilot_expired(struct node *node)
+/* Also starts and stops the controller as leadership changes. */
+static void autopilot_expired(struct node *node)
 {
-	struct autopilot *autopilot = &node->autopilot;
+	struct autopilot *autopilot = autopilot_state(node);
 
 	if (!should_run(node)) {
 		autopilot_close(node);
 		return;
 	}
-	if (autopilot->controller != NULL && autopilot->tick_ns > node->time.now_ns)
+	if (autopilot->controller != NULL && autopilot->tick_ns > node_now_ns(node))
 		return;
-	const struct group_status status = group_status(driver_group(node->meta->driver), node->time.now_ns);
+	const struct group_status status = group_status(driver_group(node_meta(node)->driver), node_now_ns(node));
 
 	if (status.term != autopilot->term)
 		autopilot_close(node);
@@ -254,32 +267,32 @@ void autopilot_expired(struct node *node)
 
 bool autopilot_check_room(struct node *node, struct change *change, struct meta_result *result)
 {
-	const struct controller *controller = node->autopilot.controller;
+	const struct controller *controller = autopilot_state(node)->controller;
 
-	if (controller == NULL || !map_feature(node->map, FEATURE_CAPACITY) ||
-		!meta_room_in_doubt(controller, node->map, change))
+	if (controller == NULL || !map_feature(node_meta_map(node), FEATURE_CAPACITY) ||
+		!meta_room_in_doubt(controller, node_meta_map(node), change))
 		return true;
 	void *memory = calloc(1, cluster_map_size(&map_limits_default));
 
 	if (memory == NULL) {
 		*result = (struct meta_result){ .status = STATUS_BUSY,
-			.epoch = node->map->epoch,
+			.epoch = node_meta_map(node)->epoch,
 			.flaw = { .reason = "meta's leader is out of memory", .cure = "try again" } };
 		return false;
 	}
-	const bool fits =
-		meta_check_room(controller, node->map, cluster_map_init(memory, &map_limits_default), change, result);
+	const bool fits = meta_check_room(
+		controller, node_meta_map(node), cluster_map_init(memory, &map_limits_default), change, result);
 
 	free(memory);
 	return fits;
 }
 
-uint64_t autopilot_deadline(const struct node *node)
+static uint64_t autopilot_deadline(const struct node *node)
 {
-	return node->autopilot.controller != NULL ? node->autopilot.tick_ns : UINT64_MAX;
+	return autopilot_state(node)->controller != NULL ? autopilot_state(node)->tick_ns : UINT64_MAX;
 }
 
-void autopilot_metrics(const struct node *node, struct metrics *metrics)
+static void autopilot_metrics(const struct node *node, struct metrics *metrics)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	uint32_t damaged = 0;
@@ -297,7 +310,16 @@ void autopilot_metrics(const struct node *node, struct metrics *metrics)
 	metrics_family(metrics, METRIC_AUTOPILOT_DECISIONS);
 	for (unsigned kind = 1; kind <= DECISION_KIND_LAST; kind++) {
 		if (kind != DECISION_PAUSE && kind != DECISION_RESUME)
-			metrics_add(metrics, (double)node->autopilot.decisions[kind], "kind",
+			metrics_add(metrics, (double)autopilot_state(node)->decisions[kind], "kind",
 				decision_name((uint8_t)kind), NULL);
 	}
 }
+
+const struct service autopilot_service = {
+	.state_size = sizeof(struct autopilot),
+	.replica_size = sizeof(struct load_counter),
+	.close = autopilot_close,
+	.deadline = autopilot_deadline,
+	.expired = autopilot_expired,
+	.metrics = autopilot_metrics,
+};

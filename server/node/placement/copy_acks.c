@@ -3,7 +3,9 @@
  * its clients would wait for that backlog at the switch. Affects timing only. Runs on the event loop. */
 #include <stdlib.h>
 
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/placement/moves.h"
+#include "server/node/shard_call.h"
 #include "wire/command_copy.h"
 
 enum {
@@ -50,8 +52,8 @@ static bool acks_run(struct node *node, struct move_task *task, const struct map
 	{
 		struct held_ack *ack = LIST_ENTRY(at, struct held_ack, link);
 
-		if (ack->index > replicated && ack->until_ns > node->time.now_ns) {
-			moves_wake(node, node->time.now_ns + (uint64_t)POLL_MS * 1000000);
+		if (ack->index > replicated && ack->until_ns > node_now_ns(node)) {
+			moves_wake(node, node_now_ns(node) + (uint64_t)POLL_MS * 1000000);
 			return true;
 		}
 		shard_message_send(
@@ -106,7 +108,7 @@ bool copy_acks_hold(struct node *node, const struct pending *pending, uint64_t s
 	if (ack == NULL)
 		return false;
 	*ack = (struct held_ack){ .index = index,
-		.until_ns = node->time.now_ns + (uint64_t)HOLD_MAX_MS * 1000000,
+		.until_ns = node_now_ns(node) + (uint64_t)HOLD_MAX_MS * 1000000,
 		.to = pending->connection,
 		.reply = { .source = pending->group, .number = pending->request, .status = STATUS_OK } };
 	list_init(&ack->link);

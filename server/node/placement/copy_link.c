@@ -5,7 +5,8 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/placement/rebind.h"
 #include "server/replica/archive_marks.h"
 #include "wire/command_copy.h"
 
@@ -144,32 +145,31 @@ static void start_over(struct node *node, struct copy_link *link, uint64_t pause
 	LIST_ENTRY(at, struct copy_batch, link)->number = 0;
 	link->reached = false;
 	link->deadline_ns = 0;
-	link->resume_ns = node->time.now_ns + pause_ns;
+	link->resume_ns = node_now_ns(node) + pause_ns;
 	moves_wake(node, link->resume_ns);
 }
 
 static void arm_timeout(struct node *node, struct copy_link *link)
 {
-	link->deadline_ns = node->time.now_ns + shard_call_timeout_ns(&link->call);
+	link->deadline_ns = node_now_ns(node) + shard_call_timeout_ns(&link->call);
 }
 
 /* The reply may be handled before this returns, if the destination is led here. */
 static void send_batch(struct node *node, struct copy_link *link, struct copy_batch *batch, uint64_t to,
 	const struct copy_sender *sender)
 {
-	static uint8_t payload[COMMAND_ROWS_BYTES_MAX];
 	const struct hosted *hosted = sender->task->hosted;
 	struct message message = { .kind = MESSAGE_ADOPT, .bulk = !sender->urgent };
 	struct packer packer;
 
-	batch->number = ++node->adopt_number;
+	batch->number = ++rebind_state(node)->last_batch;
 	batch->node = to;
-	batch->sent_ns = node->time.now_ns;
+	batch->sent_ns = node_now_ns(node);
 	batch->queued_bytes = link->queued_bytes;
 	batch->stage_epoch = sender->stage_epoch;
 	/* Only when every earlier batch has been acknowledged. */
 	batch->closes = sender->drained && link->batches.next == link->batches.prev;
-	pack_init(&packer, payload, sizeof(payload));
+	pack_init(&packer, moves_state(node)->payload, sizeof(moves_state(node)->payload));
 	import_batch_encode(&(struct import_batch){ .source = hosted->group,
 				    .position = batch->position,
 				    .stage_epoch = batch->stage_epoch,
@@ -194,11 +194,11 @@ static void send_batch(struct node *node, struct copy_link *link, struct copy_ba
 
 void copy_link_send(struct node *node, struct copy_link *link, const struct copy_sender *sender)
 {
-	if (link->deadline_ns != 0 && link->deadline_ns <= node->time.now_ns)
+	if (link->deadline_ns != 0 && link->deadline_ns <= node_now_ns(node))
 		start_over(node, link, shard_call_timed_out(&link->call, &link->hint));
 	if (list_empty(&link->batches))
 		return;
-	if (link->resume_ns > node->time.now_ns) {
+	if (link->resume_ns > node_now_ns(node)) {
 		moves_wake(node, link->resume_ns);
 		return;
 	}
@@ -221,7 +221,7 @@ void copy_link_send(struct node *node, struct copy_link *link, const struct copy
 
 		if (to == 0 || (batch->row_count > 0 && !shard_call_record_rows(node, &link->call, &link->hint, shard,
 								to, task->hosted, task->operation))) {
-			moves_wake(node, node->time.now_ns + (uint64_t)RETRY_MS * 1000000);
+			moves_wake(node, node_now_ns(node) + (uint64_t)RETRY_MS * 1000000);
 			return;
 		}
 		send_batch(node, link, batch, to, sender);
@@ -236,7 +236,7 @@ static void acknowledged(struct node *node, struct copy_link *link, struct copy_
 	link->reached = true;
 	link->closed = batch->closes;
 	if (batch->row_count > 0)
-		measure_delay(link, batch, node->time.now_ns);
+		measure_delay(link, batch, node_now_ns(node));
 	if (&batch->link == link->batches.next) { /* Later batches must not keep a lost one from timing out. */
 		struct list *next = batch->link.next;
 		bool ends_round =
@@ -248,7 +248,7 @@ static void acknowledged(struct node *node, struct copy_link *link, struct copy_
 			if (LIST_ENTRY(next, struct copy_batch, link)->number != 0)
 				arm_timeout(node, link);
 	}
-	drop_batch(link, &node->moves, batch);
+	drop_batch(link, moves_state(node), batch);
 }
 
 enum copy_answer copy_link_answered(struct node *node, struct copy_link *link, uint64_t from,
@@ -265,7 +265,7 @@ enum copy_answer copy_link_answered(struct node *node, struct copy_link *link, u
 		acknowledged(node, link, batch);
 	} else if (reply->status == STATUS_CLOSED && batch->stage_epoch == handover_epoch) {
 		link->closed = true; /* By an earlier send, or an earlier leader. */
-		copy_link_clear(link, &node->moves);
+		copy_link_clear(link, moves_state(node));
 	} else {
 		start_over(node, link,
 			shard_call_refused(&link->call, &link->hint, from, reply->status, reply->leader_node));

@@ -5,7 +5,8 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "server/node/node_internal.h"
+#include "server/node/backup/capture.h"
+#include "server/node/core.h"
 #include "server/node/placement/copy_stream.h"
 #include "server/replica/move_marks.h"
 
@@ -41,11 +42,11 @@ struct move_task *copy_task_new(struct node *node, const struct map_operation *o
 		return NULL;
 	}
 	source->task.type = &copy_task_type;
-	source->moves = &node->moves;
+	source->moves = moves_state(node);
 	source->copy_epoch = operation->copy_epoch;
 	source->stage_epoch = operation->phase_epoch;
 	source->stage = operation->stage;
-	source->stage_ns = node->time.now_ns;
+	source->stage_ns = node_now_ns(node);
 	return &source->task;
 }
 
@@ -59,7 +60,7 @@ static void source_free(struct move_task *task)
 
 static bool elapsed(const struct node *node, uint64_t since_ns, uint64_t ms)
 {
-	return since_ns == 0 || node->time.now_ns - since_ns >= ms * 1000000;
+	return since_ns == 0 || node_now_ns(node) - since_ns >= ms * 1000000;
 }
 
 /* Progress made during a handover may rest on closed destinations, so it does not survive into another stage. */
@@ -73,7 +74,7 @@ static bool follow_stage(struct node *node, struct copy_source *source, const st
 		return false;
 	source->stage = operation->stage;
 	source->stage_epoch = operation->phase_epoch;
-	source->stage_ns = node->time.now_ns;
+	source->stage_ns = node_now_ns(node);
 	source->task.reported_ns = 0;
 	return true;
 }
@@ -132,7 +133,7 @@ static void propose_checkpoint(struct node *node, struct copy_source *source, co
 	pack_init(&packer, bytes, sizeof(bytes));
 	copy_checkpoint_encode(checkpoint, &packer);
 	assert(!packer.overflow);
-	source->checkpoint_ns = node->time.now_ns;
+	source->checkpoint_ns = node_now_ns(node);
 	(void)moves_propose(
 		node, &source->task, &(struct command){ .kind = COMMAND_CHECKPOINT, .value = pack_result(&packer) });
 }
@@ -214,7 +215,7 @@ static enum copy_result start_round(
 		moves_wake(node, source->round_ns + (uint64_t)LOG_PERIOD_MS * 1000000);
 		return COPY_FINE;
 	}
-	source->round_ns = node->time.now_ns;
+	source->round_ns = node_now_ns(node);
 	return copy_stream_read(&source->stream, node, source->task.hosted, operation, scan);
 }
 
@@ -300,7 +301,7 @@ static void run_stream(struct node *node, struct copy_source *source, const stru
 
 static void run_handover(struct node *node, struct copy_source *source, const struct map_operation *operation)
 {
-	if (elapsed(node, source->stage_ns, HANDOVER_MS + 2 * node->options.support_us / 1000))
+	if (elapsed(node, source->stage_ns, HANDOVER_MS + 2 * node_options(node)->support_us / 1000))
 		moves_report(node, &source->task, operation, COPY_STALLED, 0);
 	if (!await_fence(node, source, operation) || (!source->resumed && !resume(node, source)) ||
 		!advance_stream(node, source, operation))

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "server/node/core.h"
 #include "server/node/placement/rebind.h"
 #include "server/replica/move_marks.h"
 #include "wire/command_keys.h"
@@ -319,9 +320,9 @@ enum copy_result copy_stream_queue(
 	struct copy_stream *stream, struct node *node, struct hosted *hosted, const struct map_operation *operation)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct queueing queueing = { stream, &node->moves, map, operation, map_shard_find(map, hosted->group),
-		hosted->driver };
-	const size_t bytes_before = node->moves.queued_bytes;
+	const struct queueing queueing = { stream, moves_state(node), map, operation,
+		map_shard_find(map, hosted->group), hosted->driver };
+	const size_t bytes_before = moves_state(node)->queued_bytes;
 	const struct row_reader *read = &stream->read->reader;
 	const enum engine_space space = stream->read->scan.space;
 	const uint32_t count = read->truncated ? read->named : read->count;
@@ -341,7 +342,7 @@ enum copy_result copy_stream_queue(
 	stream->queued.caught_up = stream->queued.at.position >= stream->read_position;
 	if (space != 0) {
 		advance_scan(stream);
-		moves_charge(node, node->moves.queued_bytes - bytes_before);
+		moves_charge(node, moves_state(node)->queued_bytes - bytes_before);
 	}
 	round->number = stream->last_round;
 	progress_set(&round->end, &stream->queued);

@@ -4,12 +4,16 @@
  *
  * A write that a client hands to this node counts for the client's region; one that another replica forwards counts for
  * that replica's. */
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 
 #include <assert.h>
 #include <limits.h>
 
 #include "base/log.h"
+#include "server/node/health/fitness.h"
+#include "server/node/placement/leading.h"
+#include "server/node/placement/mover.h"
+#include "server/node/placement/rtt.h"
 #include "wire/txn.h"
 
 void leading_wrote_at(
@@ -18,11 +22,11 @@ void leading_wrote_at(
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_region *region;
 
-	if (!hosted->follows)
+	if (!hosted->leading->follows)
 		return;
-	region = map_region_of(map, place->text[0] == '\0' ? &node->site.place : place);
+	region = map_region_of(map, place->text[0] == '\0' ? &node_site(node)->place : place);
 	if (region != NULL)
-		leading_wrote(&hosted->leading, (uint32_t)(region - map->regions),
+		leading_wrote(&hosted->leading->writers, (uint32_t)(region - map->regions),
 			operation_has_parts(ask->operation) ? txn_write_count(ask->value) : 1);
 }
 
@@ -30,14 +34,14 @@ void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin
 {
 	const struct membership *membership = group_membership(driver_group(hosted->driver));
 
-	for (unsigned i = 0; hosted->follows && i < membership->count; i++) {
+	for (unsigned i = 0; hosted->leading->follows && i < membership->count; i++) {
 		const struct map_node *there;
 
 		if ((uint16_t)membership->at[i].replica != origin)
 			continue;
 		there = map_node_find(node_map_in_force(node), membership->at[i].node);
 		if (there != NULL)
-			leading_wrote(&hosted->leading, there->region, command_rows(body));
+			leading_wrote(&hosted->leading->writers, there->region, command_rows(body));
 		return;
 	}
 }
@@ -47,13 +51,13 @@ bool leading_able(const struct node *node, const struct hosted *hosted, const st
 	const struct group *group = driver_group(hosted->driver);
 	struct group_progress progress;
 
-	return member->role_new == ROLE_VOTER && liveness_alive(node->liveness, member->node, node->time.now_ns) &&
-	       liveness_may_be_elected(node->liveness, member->node, node->time.now_ns) &&
-	       (node->resigning || !liveness_impaired(node->liveness, member->node)) &&
-	       !driver_peer_damaged(hosted->driver, member->replica, node->time.now_ns) &&
+	return member->role_new == ROLE_VOTER && liveness_alive(node_liveness(node), member->node, node_now_ns(node)) &&
+	       liveness_may_be_elected(node_liveness(node), member->node, node_now_ns(node)) &&
+	       (node_resigning(node) || !liveness_impaired(node_liveness(node), member->node)) &&
+	       !driver_peer_damaged(hosted->driver, member->replica, node_now_ns(node)) &&
 	       group_progress(group, member->replica, &progress) &&
 	       (progress.keeps_up ||
-		       progress.match + LEADER_LAG_ENTRIES >= group_status(group, node->time.now_ns).last);
+		       progress.match + LEADER_LAG_ENTRIES >= group_status(group, node_now_ns(node)).last);
 }
 
 static unsigned rank_of(const struct node *node, const struct policy *policy, const struct member *member)
@@ -77,10 +81,10 @@ static void expect(struct node *node, const struct hosted *hosted, const struct 
 
 	paths_group(map, matrix, membership, there, policy->reads == READS_LOCAL, &group);
 	for (unsigned i = 0; i < membership->count; i++) {
-		for (unsigned r = 0; r < hosted->leading.count; r++) {
+		for (unsigned r = 0; r < hosted->leading->writers.count; r++) {
 			struct latency_estimate estimate;
 
-			paths_from(map, matrix, &group, hosted->leading.regions[r].region, i, &estimate);
+			paths_from(map, matrix, &group, hosted->leading->writers.regions[r].region, i, &estimate);
 			candidates[i].write_us[r] = estimate.write_us;
 			candidates[i].to_leader_us[r] = estimate.to_leader_us;
 		}
@@ -117,7 +121,7 @@ static bool better_later(const struct node *node, const struct membership *membe
 
 		if (!candidates[i].able && member->role_new == ROLE_VOTER &&
 			candidates[i].rank < candidates[own].rank &&
-			liveness_alive(node->liveness, member->node, node->time.now_ns))
+			liveness_alive(node_liveness(node), member->node, node_now_ns(node)))
 			return true;
 	}
 	return false;
@@ -154,29 +158,29 @@ struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, c
 		candidates[i] = (struct leading_candidate){ .replica = member->replica,
 			.rank = rank_of(node, policy, member),
 			.able = is_own || leading_able(node, hosted, member) };
-		if (is_own || liveness_alive(node->liveness, member->node, node->time.now_ns))
+		if (is_own || liveness_alive(node_liveness(node), member->node, node_now_ns(node)))
 			there |= (member_set)1 << i;
 	}
-	if (node->resigning || fitness_impaired(node)) { /* whoever else may, and at once */
+	if (node_resigning(node) || fitness_impaired(node)) { /* whoever else may, and at once */
 		candidates[own].rank = UINT_MAX;
 		to = leading_best_rank(candidates, membership->count, (unsigned)own);
 		return (struct leading_choice){ (int)to == own ? 0 : candidates[to].replica, false };
 	}
-	if (node_named(node, shard) == node->identity.node)
+	if (node_named(node, shard) == node_self(node))
 		return (struct leading_choice){ 0, false };
 	if (node_named(node, shard) != 0) { /* not taken back while that node is only slow */
 		choice.to = named(shard, membership, candidates);
 		choice.waits = choice.to == 0;
 		return choice;
 	}
-	leading_decay(&hosted->leading, node->time.now_ns);
+	leading_decay(&hosted->leading->writers, node_now_ns(node));
 	if (policy->follow && !membership->joint)
 		expect(node, hosted, policy, membership, there, candidates);
-	choice = leading_choose(&hosted->leading, candidates, membership->count, (unsigned)own,
-		policy->follow && !membership->joint, node->time.now_ns);
+	choice = leading_choose(&hosted->leading->writers, candidates, membership->count, (unsigned)own,
+		policy->follow && !membership->joint, node_now_ns(node));
 	if (choice.to != 0 && candidates[own].rank != UINT_MAX && snapshot_under_way(hosted, membership))
 		return (struct leading_choice){ 0, true };
-	if (choice.to != 0 && group_drains_backlog(driver_group(hosted->driver), node->time.now_ns))
+	if (choice.to != 0 && group_drains_backlog(driver_group(hosted->driver), node_now_ns(node)))
 		return (struct leading_choice){ 0, true };
 	choice.waits = choice.waits || (choice.to == 0 && better_later(node, membership, candidates, (unsigned)own));
 	return choice;
@@ -189,14 +193,14 @@ void leading_offer(struct node *node, struct hosted *hosted, const struct map_sh
 
 	assert(driver_leads(hosted->driver));
 	log_info("transferring leadership", LOG_H("group", hosted->group), LOG_U("replica", to),
-		LOG_S("why", node->resigning	      ? "resigning"
-			     : fitness_impaired(node) ? "impaired"
-			     : asked		      ? "requested"
-			     : hosted->follows	      ? "follow"
-						      : "rank"));
-	if (!asked && !node->resigning && !fitness_impaired(node))
-		leading_tried(&hosted->leading, policy != NULL && policy->follow, node->time.now_ns);
-	driver_transfer(hosted->driver, to, node->time);
+		LOG_S("why", node_resigning(node)	? "resigning"
+			     : fitness_impaired(node)	? "impaired"
+			     : asked			? "requested"
+			     : hosted->leading->follows ? "follow"
+							: "rank"));
+	if (!asked && !node_resigning(node) && !fitness_impaired(node))
+		leading_tried(&hosted->leading->writers, policy != NULL && policy->follow, node_now_ns(node));
+	driver_transfer(hosted->driver, to, node_time(node));
 	node_touch(node, hosted);
 }
 
@@ -206,7 +210,11 @@ bool leading_noticed(struct node *node, struct hosted *hosted, const struct map_
 	const struct policy *policy = map_policy_find(node_map_in_force(node), shard->policy);
 	const bool leads = driver_leads(hosted->driver);
 
-	leading_role(&hosted->leading, leads, node->time.now_ns);
-	hosted->follows = leads && policy != NULL && policy->follow;
-	return hosted->follows;
+	leading_role(&hosted->leading->writers, leads, node_now_ns(node));
+	hosted->leading->follows = leads && policy != NULL && policy->follow;
+	return hosted->leading->follows;
 }
+
+const struct service leading_service = {
+	.replica_size = sizeof(struct leading_replica),
+};

@@ -7,8 +7,9 @@
 
 #include "base/large_key.h"
 #include "policy/subject_binding.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/node_job.h"
+#include "server/node/placement/moves.h"
 
 enum {
 	RETURNED_BYTES_MAX = 512 << 10,
@@ -105,7 +106,7 @@ static void read_ended(void *arg)
 	const struct read_job *job = arg;
 	struct node *node = job->read.reader.job.node;
 
-	node->moves.scans -= job->read.scan.space != 0;
+	moves_state(node)->scans -= job->read.scan.space != 0;
 	moves_wake(node, 0);
 }
 
@@ -140,6 +141,6 @@ void move_read_start(
 		node_touch(node, hosted);
 		return;
 	}
-	node->moves.scans += read->scan.space != 0;
+	moves_state(node)->scans += read->scan.space != 0;
 	node_job_start(pool, node, hosted, &read_type, job);
 }

@@ -26,6 +26,26 @@
 #include "base/buffer.h"
 #include "base/hash.h"
 #include "policy/placement.h"
+#include "server/node/backup/capture.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/control/outside.h"
+#include "server/node/directory/subject_jobs.h"
+#include "server/node/health/disk_loss.h"
+#include "server/node/health/fitness.h"
+#include "server/node/placement/leading.h"
+#include "server/node/placement/mover.h"
+#include "server/node/placement/moves.h"
+#include "server/node/placement/rebind.h"
+#include "server/node/placement/split.h"
+
+struct mover_replica {
+	uint64_t named_epoch;		      /* Of the last map that was seen to have the shard. */
+	uint64_t reported_index, reported_ns; /* The last membership that was reported to meta, and when. */
+	uint64_t transfer_ns;		      /* When a leadership transfer was last requested. */
+	uint64_t fence_ns;		      /* When a fence was last proposed or reported. */
+};
 
 enum {
 	REPORT_PERIOD_MS = 1000, /* an unanswered report is sent again */
@@ -53,7 +73,7 @@ void mover_send_change(struct node *node, struct change *change)
 		driver_propose_change(node->meta->driver, change, token, node->time);
 		node_touch(node, node->meta);
 	} else if (leader != 0) {
-		static uint8_t bytes[8192];
+		uint8_t bytes[8192];
 		struct packer packer = { .data = bytes, .capacity = sizeof(bytes) };
 		struct message message = { .kind = MESSAGE_ADMIN };
 
@@ -249,10 +269,11 @@ static void report_shard(struct node *node, struct hosted *hosted, const struct 
 	const struct membership *membership = group_membership(driver_group(hosted->driver));
 	struct change change;
 
-	if (!elapsed(node, hosted->reported_ns, REPORT_PERIOD_MS) && hosted->reported_index == membership->index)
+	if (!elapsed(node, hosted->mover->reported_ns, REPORT_PERIOD_MS) &&
+		hosted->mover->reported_index == membership->index)
 		return;
-	hosted->reported_ns = node->time.now_ns;
-	hosted->reported_index = membership->index;
+	hosted->mover->reported_ns = node->time.now_ns;
+	hosted->mover->reported_index = membership->index;
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_SHARD_REPORT;
 	change.shard = shard->id;
@@ -280,7 +301,7 @@ static bool replicas_equal(const struct map_replica *a, unsigned a_count, const 
 static bool fence_shard(struct node *node, struct hosted *hosted, const struct map_shard *shard)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	bool settled = true, due = elapsed(node, hosted->fence_ns, REPORT_PERIOD_MS);
+	bool settled = true, due = elapsed(node, hosted->mover->fence_ns, REPORT_PERIOD_MS);
 
 	for (uint32_t i = 0; i < map->operation_count; i++) {
 		const struct map_operation *operation = &map->operations[i];
@@ -300,7 +321,7 @@ static bool fence_shard(struct node *node, struct hosted *hosted, const struct m
 		if (driver_fence_of(hosted->driver, operation->id) || !due ||
 			pending_take(node, PENDING_INTERNAL, &token) == NULL)
 			continue;
-		hosted->fence_ns = node->time.now_ns;
+		hosted->mover->fence_ns = node->time.now_ns;
 		fence.kind = COMMAND_FENCE;
 		fence.operation = operation->id;
 		fence.map_epoch = map->epoch;
@@ -358,10 +379,10 @@ static bool unfence(struct node *node, struct hosted *hosted)
 		if (mover_fence_moved(node, hosted, &fence) && !keys_return(node_map_in_force(node), hosted, &fence))
 			continue; /* its keys live elsewhere now: whoever still comes here has an old map */
 		settled = false;
-		if (!elapsed(node, hosted->fence_ns, REPORT_PERIOD_MS) ||
+		if (!elapsed(node, hosted->mover->fence_ns, REPORT_PERIOD_MS) ||
 			pending_take(node, PENDING_INTERNAL, &token) == NULL)
 			continue;
-		hosted->fence_ns = node->time.now_ns;
+		hosted->mover->fence_ns = node->time.now_ns;
 		fence.kind = COMMAND_UNFENCE;
 		fence.map_epoch = node_map_in_force(node)->epoch;
 		driver_propose(hosted->driver, &fence, 0, token, node->time);
@@ -407,11 +428,11 @@ static bool move_shard(struct node *node, struct hosted *hosted, const struct ma
 	capture_plan(node, hosted);
 	lead = leading_wanted(node, hosted, shard);
 	if (lead.waits)
-		node->leads_move = true;
+		node->mover->leads_move = true;
 	if (lead.to != 0) {
 		settled = false;
-		if (elapsed(node, hosted->transfer_ns, TRANSFER_PERIOD_MS)) {
-			hosted->transfer_ns = node->time.now_ns;
+		if (elapsed(node, hosted->mover->transfer_ns, TRANSFER_PERIOD_MS)) {
+			hosted->mover->transfer_ns = node->time.now_ns;
 			leading_offer(node, hosted, shard, lead.to);
 		}
 	}
@@ -474,24 +495,24 @@ static bool gone_told(struct node *node, const struct membership *membership)
 	for (uint32_t i = 0; i < map->node_count; i++)
 		if (map->nodes[i].state == NODE_GONE && membership_find(membership, map->nodes[i].meta_replica) < 0)
 			gone = hash64_seeded(bytes_of(&map->nodes[i].id, sizeof(map->nodes[i].id)), gone);
-	if (gone != node->outside.gone) /* who comes late has its time too */
-		node->outside.gone_ns = node->time.now_ns;
-	node->outside.gone = gone;
-	return gone == 0 || elapsed(node, node->outside.gone_ns, GONE_TOLD_MS);
+	if (gone != node->mover->gone) /* who comes late has its time too */
+		node->mover->gone_ns = node->time.now_ns;
+	node->mover->gone = gone;
+	return gone == 0 || elapsed(node, node->mover->gone_ns, GONE_TOLD_MS);
 }
 
 static void report_meta(struct node *node, const struct membership *membership)
 {
 	struct change change;
 
-	if (!elapsed(node, node->meta->reported_ns, REPORT_PERIOD_MS) &&
-		node->meta->reported_index == membership->index)
+	if (!elapsed(node, node->meta->mover->reported_ns, REPORT_PERIOD_MS) &&
+		node->meta->mover->reported_index == membership->index)
 		return;
-	node->meta->reported_ns = node->time.now_ns;
-	node->meta->reported_index = membership->index;
+	node->meta->mover->reported_ns = node->time.now_ns;
+	node->meta->mover->reported_index = membership->index;
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_META_REPORT;
-	if (node->outside.gone != 0) /* it forgets who is gone: nobody who went since we looked */
+	if (node->mover->gone != 0) /* it forgets who is gone: nobody who went since we looked */
 		change.epoch = node_map_in_force(node)->epoch;
 	fill_replicas(&change, membership);
 	mover_send_change(node, &change);
@@ -675,7 +696,7 @@ static bool leave_gone(struct node *node)
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
 
-		if (hosted == NULL || hosted == node->meta || hosted->named_epoch == map->epoch)
+		if (hosted == NULL || hosted == node->meta || hosted->mover->named_epoch == map->epoch)
 			continue;
 		settled = false;
 		if (hosted->doomed || take_epoch(node))
@@ -697,17 +718,17 @@ static bool addresses_settled(struct node *node)
 	struct packer packer[2];
 	struct change change;
 
-	if (own == NULL || node->addresses_agreed)
+	if (own == NULL || node->mover->addresses_agreed)
 		return true;
 	for (unsigned i = 0; i < 2; i++) {
 		pack_init(&packer[i], bytes[i], sizeof(bytes[i]));
 		address_list_encode(i == 0 ? &own->addresses : &node->options.addresses, &packer[i]);
 	}
-	node->addresses_agreed = bytes_equal(pack_result(&packer[0]), pack_result(&packer[1]));
-	if (node->addresses_agreed)
+	node->mover->addresses_agreed = bytes_equal(pack_result(&packer[0]), pack_result(&packer[1]));
+	if (node->mover->addresses_agreed)
 		return true;
-	if (node->meta != NULL && elapsed(node, node->addresses_ns, REPORT_PERIOD_MS)) {
-		node->addresses_ns = node->time.now_ns;
+	if (node->meta != NULL && elapsed(node, node->mover->addresses_ns, REPORT_PERIOD_MS)) {
+		node->mover->addresses_ns = node->time.now_ns;
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_NODE_ADDRESSES;
 		change.node.id = node->identity.node;
@@ -728,8 +749,8 @@ static bool issuer_settled(struct node *node)
 	if (own == NULL || memcmp(own->issuer_spki_sha256, issuer, sizeof(own->issuer_spki_sha256)) == 0 ||
 		!map_authority_counts(map, &map->regions[own->region], issuer))
 		return true;
-	if (node->meta != NULL && elapsed(node, node->issuer_ns, REPORT_PERIOD_MS)) {
-		node->issuer_ns = node->time.now_ns;
+	if (node->meta != NULL && elapsed(node, node->mover->issuer_ns, REPORT_PERIOD_MS)) {
+		node->mover->issuer_ns = node->time.now_ns;
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_NODE_ISSUER;
 		change.node.id = own->id;
@@ -748,8 +769,8 @@ static bool features_settled(struct node *node)
 	if (own == NULL ||
 		(own->features.oldest == feature_range_own.oldest && own->features.newest == feature_range_own.newest))
 		return true;
-	if (node->meta != NULL && elapsed(node, node->features_ns, REPORT_PERIOD_MS)) {
-		node->features_ns = node->time.now_ns;
+	if (node->meta != NULL && elapsed(node, node->mover->features_ns, REPORT_PERIOD_MS)) {
+		node->mover->features_ns = node->time.now_ns;
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_NODE_FEATURES;
 		change.node.id = own->id;
@@ -798,12 +819,17 @@ static void withdraw(struct node *node)
 
 /* A run looks at every shard. One for each election of a thousand shards takes longer than a lease, and so brings about
  * the next thousand elections, without end. */
+void mover_now(struct node *node)
+{
+	node->mover_wanted = true;
+}
+
 void mover_soon(struct node *node)
 {
 	const uint64_t rest_ns = (uint64_t)node_map_in_force(node)->shard_count * MOVER_REST_US * 1000;
 
-	if (node->mover_ns > node->mover_ran_ns + rest_ns)
-		node->mover_ns = node->mover_ran_ns + rest_ns;
+	if (node->mover_ns > node->mover->ran_ns + rest_ns)
+		node->mover_ns = node->mover->ran_ns + rest_ns;
 }
 
 void mover_run(struct node *node)
@@ -812,11 +838,11 @@ void mover_run(struct node *node)
 	bool settled = true, gone;
 
 	node->mover_wanted = false;
-	node->leads_move = false;
+	node->mover->leads_move = false;
 	if (!node->running || node->failed)
 		return;
 	node->mover_ns = UINT64_MAX;
-	node->mover_ran_ns = node->time.now_ns;
+	node->mover->ran_ns = node->time.now_ns;
 	if (map->epoch < node->identity.map_epoch)
 		return; /* meta's log is still coming back */
 	if (!take_feature_level(node))
@@ -830,11 +856,11 @@ void mover_run(struct node *node)
 			settled = false;
 		hosted = node_hosted(node, shard->id);
 		if (hosted != NULL)
-			hosted->named_epoch = map->epoch;
+			hosted->mover->named_epoch = map->epoch;
 		if (hosted == NULL || hosted->doomed)
 			continue;
 		if (leading_noticed(node, hosted, shard))
-			node->leads_move = true;
+			node->mover->leads_move = true;
 		if (driver_leads(hosted->driver) && !move_shard(node, hosted, shard))
 			settled = false;
 	}
@@ -877,9 +903,21 @@ void mover_hand_over(struct node *node, struct hosted *hosted)
 
 	if (heir == 0 && node->resigning)
 		heir = heir_of(node, hosted, false);
-	if (heir == 0 || !elapsed(node, hosted->transfer_ns, TRANSFER_PERIOD_MS))
+	if (heir == 0 || !elapsed(node, hosted->mover->transfer_ns, TRANSFER_PERIOD_MS))
 		return;
-	hosted->transfer_ns = node->time.now_ns;
+	hosted->mover->transfer_ns = node->time.now_ns;
 	driver_transfer(hosted->driver, heir, node->time);
 	node_touch(node, hosted);
 }
+
+static void mover_tick(struct node *node)
+{
+	if (node->mover->leads_move)
+		node->mover_wanted = true;
+}
+
+const struct service mover_service = {
+	.state_size = sizeof(struct mover),
+	.replica_size = sizeof(struct mover_replica),
+	.tick = mover_tick,
+};

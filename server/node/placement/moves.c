@@ -1,7 +1,8 @@
 /* Schedules the tasks described in moves.h. */
 #include "server/node/placement/moves.h"
 
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/placement/mover.h"
 
 enum {
 	SCANS_MAX = 2, /* Leaves the rest of the block pool to clients' reads and to flushes. */
@@ -12,23 +13,14 @@ enum {
 	UNREAD_KEY_HASH = 1, /* An entry without a key hash would hold every local read of the shard. */
 };
 
-void moves_init(struct moves *moves)
-{
-	*moves = (struct moves){ .wake_ns = UINT64_MAX };
-	list_init(&moves->tasks);
-}
-
 void moves_wake(struct node *node, uint64_t at_ns)
 {
-	if (at_ns < node->time.now_ns)
-		at_ns = node->time.now_ns;
-	if (at_ns < node->moves.wake_ns)
-		node->moves.wake_ns = at_ns;
+	node_wake(node, SERVICE_ID(moves), at_ns);
 }
 
 static uint64_t term_of(const struct node *node, const struct hosted *hosted)
 {
-	return group_status(driver_group(hosted->driver), node->time.now_ns).term;
+	return group_status(driver_group(hosted->driver), node_now_ns(node)).term;
 }
 
 static void end_task(struct move_task *task)
@@ -42,7 +34,7 @@ static void end_task(struct move_task *task)
 	task->type->free(task);
 }
 
-void moves_drop(struct hosted *hosted)
+static void moves_drop(struct hosted *hosted)
 {
 	while (hosted->move_tasks != NULL)
 		end_task(hosted->move_tasks);
@@ -61,13 +53,13 @@ void moves_add_task(struct node *node, struct hosted *hosted, uint64_t operation
 	if (task == NULL)
 		return; /* The mover tries again. */
 	task->hosted = hosted;
-	task->id = ++node->moves.last_id;
+	task->id = ++moves_state(node)->last_id;
 	task->operation = operation;
 	task->term = term_of(node, hosted);
 	task->next = hosted->move_tasks;
 	hosted->move_tasks = task;
 	list_init(&task->link);
-	list_push_back(&node->moves.tasks, &task->link);
+	list_push_back(&moves_state(node)->tasks, &task->link);
 }
 
 bool moves_plan(struct node *node, struct hosted *hosted, const struct map_shard *shard)
@@ -102,37 +94,36 @@ static bool run_task(struct node *node, struct move_task *task)
 	/* After a full disk or damage, the engine lacks rows that the applied index implies. */
 	if (!driver_rows_whole(hosted->driver))
 		return false;
-	moves_wake(node, node->time.now_ns + (uint64_t)MOVER_PERIOD_MS * 1000000);
+	moves_wake(node, node_now_ns(node) + (uint64_t)MOVER_PERIOD_MS * 1000000);
 	return task->type->run(node, task, operation);
 }
 
-void moves_run(struct node *node)
+static void moves_run(struct node *node)
 {
 	struct list scanned; /* These go to the back, so that tasks take turns at the rate limit. */
 
-	node->moves.wake_ns = UINT64_MAX;
 	list_init(&scanned);
-	LIST_EACH_SAFE(at, &node->moves.tasks)
+	LIST_EACH_SAFE(at, &moves_state(node)->tasks)
 	{
 		struct move_task *task = LIST_ENTRY(at, struct move_task, link);
-		const uint32_t scans_before = node->moves.scans;
+		const uint32_t scans_before = moves_state(node)->scans;
 
 		if (!run_task(node, task)) {
 			end_task(task);
-		} else if (node->moves.scans > scans_before) {
+		} else if (moves_state(node)->scans > scans_before) {
 			list_remove(&task->link);
 			list_push_back(&scanned, &task->link);
 		}
 	}
 	while (!list_empty(&scanned))
-		list_push_back(&node->moves.tasks, list_pop_front(&scanned));
+		list_push_back(&moves_state(node)->tasks, list_pop_front(&scanned));
 }
 
 bool moves_may_scan(struct node *node)
 {
-	struct moves *moves = &node->moves;
+	struct moves *moves = moves_state(node);
 
-	if (moves->paced_ns > node->time.now_ns) {
+	if (moves->paced_ns > node_now_ns(node)) {
 		moves_wake(node, moves->paced_ns);
 		return false;
 	}
@@ -141,17 +132,17 @@ bool moves_may_scan(struct node *node)
 
 uint64_t moves_rate(const struct node *node)
 {
-	return node->options.move_rate != 0 ? node->options.move_rate : MOVE_RATE_DEFAULT;
+	return node_options(node)->move_rate != 0 ? node_options(node)->move_rate : MOVE_RATE_DEFAULT;
 }
 
 void moves_charge(struct node *node, size_t bytes)
 {
 	const uint64_t rate = moves_rate(node);
 	const uint64_t burst_ns = (uint64_t)BURST_MS * 1000000;
-	struct moves *moves = &node->moves;
+	struct moves *moves = moves_state(node);
 
-	if (moves->paced_ns + burst_ns < node->time.now_ns)
-		moves->paced_ns = node->time.now_ns - burst_ns;
+	if (moves->paced_ns + burst_ns < node_now_ns(node))
+		moves->paced_ns = node_now_ns(node) - burst_ns;
 	moves->paced_ns += (uint64_t)bytes * 1000000000 / rate;
 }
 
@@ -165,7 +156,7 @@ uint64_t moves_operation_floor(const struct cluster_map *map)
 
 void moves_propose_unread(struct node *node, struct hosted *hosted, const struct command *command, uint64_t token)
 {
-	driver_propose(hosted->driver, command, UNREAD_KEY_HASH, token, node->time);
+	driver_propose(hosted->driver, command, UNREAD_KEY_HASH, token, node_time(node));
 }
 
 bool moves_propose(struct node *node, struct move_task *task, struct command *command)
@@ -184,7 +175,7 @@ bool moves_propose(struct node *node, struct move_task *task, struct command *co
 		command->range = operation_of_range(map_operation_find(map, task->operation)->kind);
 	task->proposals++;
 	if (command->kind == COMMAND_FENCE)
-		driver_propose(task->hosted->driver, command, 0, token, node->time);
+		driver_propose(task->hosted->driver, command, 0, token, node_time(node));
 	else
 		moves_propose_unread(node, task->hosted, command, token);
 	node_touch(node, task->hosted);
@@ -212,9 +203,9 @@ void moves_report(struct node *node, struct move_task *task, const struct map_op
 		.phase = operation->phase,
 		.keys_found = keys };
 
-	if (task->reported_ns != 0 && node->time.now_ns - task->reported_ns < (uint64_t)REPORT_PERIOD_MS * 1000000)
+	if (task->reported_ns != 0 && node_now_ns(node) - task->reported_ns < (uint64_t)REPORT_PERIOD_MS * 1000000)
 		return;
-	task->reported_ns = node->time.now_ns;
+	task->reported_ns = node_now_ns(node);
 	if (map_operation_copies_online(operation)) {
 		change.generation = operation->phase_epoch;
 		change.state = (uint8_t)outcome;
@@ -222,3 +213,17 @@ void moves_report(struct node *node, struct move_task *task, const struct map_op
 	}
 	mover_send_change(node, &change);
 }
+
+static enum status moves_open(struct node *node, const char **why)
+{
+	(void)why;
+	list_init(&moves_state(node)->tasks);
+	return STATUS_OK;
+}
+
+const struct service moves_service = {
+	.state_size = sizeof(struct moves),
+	.open = moves_open,
+	.woken = moves_run,
+	.replica_close = moves_drop,
+};

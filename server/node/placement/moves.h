@@ -36,20 +36,18 @@ struct move_task {
 
 struct moves {
 	struct list tasks; /* The one that has waited longest for the rate limit comes first. */
-	uint64_t wake_ns;  /* When the tasks run next; UINT64_MAX if nothing is due. */
 	uint64_t paced_ns; /* The rate limit allows no scan before this time. */
 	uint64_t last_id;
-	uint64_t sweeper, sweeper_until_ns; /* The task whose turn it is to sweep, unless it pauses until then. */
-	uint32_t scans;			    /* Running on the block pool. */
-	size_t queued_bytes;		    /* Of batches that destinations have not acknowledged. */
+	uint64_t sweeper, sweeper_until_ns;	 /* The task whose turn it is to sweep, unless it pauses until then. */
+	uint32_t scans;				 /* Running on the block pool. */
+	size_t queued_bytes;			 /* Of batches that destinations have not acknowledged. */
+	uint8_t payload[COMMAND_ROWS_BYTES_MAX]; /* Scratch space for a batch that is being sent. */
+	uint8_t removals[COMMAND_ROWS_BYTES];	 /* Scratch space for a PURGE that is being proposed. */
 };
 
-void moves_init(struct moves *moves);
 /* Starts the tasks that the map wants of a shard led here. Returns false while it has any. */
 bool moves_plan(struct node *node, struct hosted *hosted, const struct map_shard *shard);
-void moves_run(struct node *node);
 void moves_wake(struct node *node, uint64_t at_ns); /* Runs the tasks at that time or earlier. */
-void moves_drop(struct hosted *hosted);
 void moves_proposed(struct node *node, struct hosted *hosted, uint64_t task_id, enum status status);
 
 struct move_task *moves_find_task(const struct hosted *hosted, uint64_t operation, const struct move_task_type *type);

@@ -4,8 +4,9 @@
  * PURGE commands. Those carry the rows' versions, so a late one cannot remove anything written since. */
 #include <stdlib.h>
 
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "server/node/placement/move_read.h"
+#include "server/node/placement/moves.h"
 #include "server/node/placement/sweep_plan.h"
 #include "server/replica/sweep.h"
 
@@ -67,13 +68,12 @@ static bool propose_rows(struct node *node, struct purge *purge, struct packer *
 
 static bool propose_removals(struct node *node, struct purge *purge)
 {
-	static uint8_t packed[COMMAND_ROWS_BYTES];
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_shard *shard = map_shard_find(map, purge->task.hosted->group);
 	struct packer rows;
 	unsigned count = 0;
 
-	pack_init(&rows, packed, sizeof(packed));
+	pack_init(&rows, moves_state(node)->removals, sizeof(moves_state(node)->removals));
 	for (uint32_t i = 0; i < purge->read->reader.count; i++) {
 		struct command_row row = { .key = buffer_bytes(purge->read->reader.rows[i].key) };
 		struct stored_value stored;
@@ -119,22 +119,22 @@ static bool start_read(struct node *node, struct purge *purge, const struct map_
 /* One shard of a node sweeps at a time. Several would fill their memtables together, and then compact together. */
 static bool is_turn_of(const struct node *node, const struct move_task *task)
 {
-	return node->moves.sweeper == task->id || node->moves.sweeper_until_ns <= node->time.now_ns;
+	return moves_state(node)->sweeper == task->id || moves_state(node)->sweeper_until_ns <= node_now_ns(node);
 }
 
 /* Most sweeps end with their first step, which therefore goes alone, out of turn and free of charge. */
 static bool run_sweep(
 	struct node *node, struct purge *purge, const struct map_operation *operation, struct sweep_step *step)
 {
-	static uint8_t packed[SWEEP_STEP_SIZE_MAX];
+	uint8_t packed[SWEEP_STEP_SIZE_MAX];
 	struct move_task *task = &purge->task;
 	const struct driver *driver = task->hosted->driver;
 	const uint64_t budget = moves_rate(node) / STEPS_PER_SECOND + 1;
 	struct packer packer;
 
 	if (driver_swept(driver, operation->id, operation->phase_epoch)) {
-		if (node->moves.sweeper == task->id) {
-			node->moves.sweeper = node->moves.sweeper_until_ns = 0;
+		if (moves_state(node)->sweeper == task->id) {
+			moves_state(node)->sweeper = moves_state(node)->sweeper_until_ns = 0;
 			moves_wake(node, 0);
 		}
 		moves_report(node, task, operation, COPY_STEP_DONE, 0);
@@ -148,8 +148,8 @@ static bool run_sweep(
 	sweep_step_encode(step, &packer);
 	if (purge->steps++ > 0) {
 		moves_charge(node, step->budget);
-		node->moves.sweeper = task->id;
-		node->moves.sweeper_until_ns = node->time.now_ns + (uint64_t)SWEEP_PAUSE_MAX_MS * 1000000;
+		moves_state(node)->sweeper = task->id;
+		moves_state(node)->sweeper_until_ns = node_now_ns(node) + (uint64_t)SWEEP_PAUSE_MAX_MS * 1000000;
 	}
 	moves_wake(node, 0);
 	return moves_propose(node, task, &(struct command){ .kind = COMMAND_SWEEP, .value = pack_result(&packer) });

@@ -24,6 +24,11 @@
 
 #include "base/buffer.h"
 #include "replication/group/hlc.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/placement/mover.h"
+#include "server/node/placement/moves.h"
 #include "wire/command_copy.h"
 
 enum {
@@ -39,20 +44,20 @@ static const struct shard_call_rules call_rules = { .hint_from_refusals = true }
 
 static bool elapsed(const struct node *node, uint64_t since_ns, uint64_t ms)
 {
-	return since_ns == 0 || node->time.now_ns - since_ns >= ms * 1000000;
+	return since_ns == 0 || node_now_ns(node) - since_ns >= ms * 1000000;
 }
 
 /* All versions to come where keys are taken over are above this one: a node elsewhere has no power over them. */
 static bool far_ahead(const struct node *node, uint64_t version)
 {
-	return hlc_wall_us(version) > node->time.wall_us + CLOCK_AHEAD_US;
+	return hlc_wall_us(version) > node_time(node).wall_us + CLOCK_AHEAD_US;
 }
 
-void rebind_forget(struct hosted *hosted)
+static void rebind_forget(struct hosted *hosted)
 {
-	buffer_unref(hosted->rebind.after);
-	buffer_unref(hosted->rebind.next);
-	hosted->rebind = (struct rebind){ .call.rules = &call_rules };
+	buffer_unref(hosted->rebind->after);
+	buffer_unref(hosted->rebind->next);
+	*hosted->rebind = (struct rebind){ .call.rules = &call_rules };
 }
 
 /* --- which rows ---------------------------------------------------------------------------------------- */
@@ -134,17 +139,16 @@ static enum status looked_at(struct gathered *gathered, struct bytes key)
 
 /* Rows of the operation's that this shard is to count or to hand over, behind where the last round ended.
  * The packed ones last until the next call. Not OK: the engine could not be read. */
-static enum status gather(const struct cluster_map *map, struct hosted *hosted, const struct map_shard *shard,
-	const struct map_operation *operation, struct gathered *gathered)
+static enum status gather(struct node *node, const struct cluster_map *map, struct hosted *hosted,
+	const struct map_shard *shard, const struct map_operation *operation, struct gathered *gathered)
 {
-	static uint8_t packed[COMMAND_ROWS_BYTES_MAX];
 	struct engine_iter *iter = NULL;
 	struct bytes key, value;
 	enum status status = engine_iter_open(driver_engine(hosted->driver), ENGINE_SPACE_KEYS,
-		bytes_of(operation->prefix, operation->prefix_size), buffer_bytes(hosted->rebind.after), &iter);
+		bytes_of(operation->prefix, operation->prefix_size), buffer_bytes(hosted->rebind->after), &iter);
 
 	*gathered = (struct gathered){ 0 };
-	pack_init(&gathered->rows, packed, sizeof(packed));
+	pack_init(&gathered->rows, rebind_state(node)->rows, COMMAND_ROWS_BYTES_MAX);
 	for (unsigned looked = 0; status == STATUS_OK && looked < ROWS_LOOKED_AT; looked++) {
 		struct stored_value stored;
 		struct command_row row;
@@ -171,16 +175,15 @@ static enum status gather(const struct cluster_map *map, struct hosted *hosted, 
 /* The session records of a shard whose hashes go, all of them: which key each is of nobody knows. Behind the fence none
  * of a key that goes is added. */
 static enum status gather_records(
-	struct hosted *hosted, const struct map_operation *operation, struct gathered *gathered)
+	struct node *node, struct hosted *hosted, const struct map_operation *operation, struct gathered *gathered)
 {
-	static uint8_t packed[COMMAND_ROWS_BYTES];
 	struct engine_iter *iter = NULL;
 	struct bytes key, row;
 	enum status status = engine_iter_open(driver_engine(hosted->driver), ENGINE_SPACE_SESSIONS, bytes_of(NULL, 0),
-		buffer_bytes(hosted->rebind.after), &iter);
+		buffer_bytes(hosted->rebind->after), &iter);
 
 	*gathered = (struct gathered){ .records = true, .shard = operation->shard_to };
-	pack_init(&gathered->rows, packed, sizeof(packed));
+	pack_init(&gathered->rows, rebind_state(node)->rows, COMMAND_ROWS_BYTES);
 	while (status == STATUS_OK) {
 		struct session_result result = { 0 };
 		struct command_record record;
@@ -226,9 +229,9 @@ static void report(struct node *node, struct hosted *hosted, const struct map_op
 		change.kind = CHANGE_FENCE_REPORT;
 		change.version = driver_version_max(hosted->driver);
 	}
-	if (!elapsed(node, hosted->rebind.reported_ns, REPORT_MS))
+	if (!elapsed(node, hosted->rebind->reported_ns, REPORT_MS))
 		return;
-	hosted->rebind.reported_ns = node->time.now_ns;
+	hosted->rebind->reported_ns = node_now_ns(node);
 	mover_send_change(node, &change);
 }
 
@@ -243,15 +246,15 @@ static void propose(
 		return;
 	command->operation = operation->id;
 	command->map_epoch = node_map_in_force(node)->epoch;
-	hosted->rebind.sent_ns = node->time.now_ns;
-	driver_propose(hosted->driver, command, 0, token, node->time);
+	hosted->rebind->sent_ns = node_now_ns(node);
+	driver_propose(hosted->driver, command, 0, token, node_time(node));
 	node_touch(node, hosted);
 }
 
 void rebind_applied(struct hosted *hosted, const struct command *command)
 {
-	if (command->operation == hosted->rebind.operation && command->kind != COMMAND_ADOPT)
-		hosted->rebind.sent_ns = 0;
+	if (command->operation == hosted->rebind->operation && command->kind != COMMAND_ADOPT)
+		hosted->rebind->sent_ns = 0;
 }
 
 /* --- FENCE --------------------------------------------------------------------------------------------- */
@@ -261,12 +264,12 @@ void rebind_applied(struct hosted *hosted, const struct command *command)
 static void count(
 	struct node *node, struct hosted *hosted, const struct map_shard *shard, const struct map_operation *operation)
 {
-	struct rebind *rebind = &hosted->rebind;
+	struct rebind *rebind = hosted->rebind;
 	struct gathered gathered = { 0 };
 
 	if (!driver_fence_of(hosted->driver, operation->id))
 		return;
-	if (!rebind->ended && gather(node_map_in_force(node), hosted, shard, operation, &gathered) == STATUS_OK) {
+	if (!rebind->ended && gather(node, node_map_in_force(node), hosted, shard, operation, &gathered) == STATUS_OK) {
 		go_on_behind(rebind, &gathered);
 		rebind->counted += gathered.count;
 		rebind->ended = gathered.ended || rebind->counted >= FENCE_SCAN_ROWS;
@@ -283,7 +286,7 @@ static void hand_over(
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_shard *shard = map_shard_find(map, gathered->shard);
-	struct rebind *rebind = &hosted->rebind;
+	struct rebind *rebind = hosted->rebind;
 	struct message message = { .kind = MESSAGE_ADOPT };
 	struct leader_hint *hint = leader_hint_of(&rebind->hint, 1, shard->id);
 	const uint64_t to = shard_call_route(node, &rebind->call, hint, shard);
@@ -295,12 +298,12 @@ static void hand_over(
 		.shard = shard->id,
 		.map_epoch = map->epoch,
 		.version = driver_version_max(hosted->driver),
-		.number = ++node->adopt_number,
+		.number = ++rebind_state(node)->last_batch,
 		.records = gathered->records,
 		.evicted = gathered->records && driver_evicted_ever(hosted->driver),
 		.rows = pack_result(&gathered->rows) };
 	rebind->number = message.adopt.number;
-	rebind->sent_ns = node->time.now_ns;
+	rebind->sent_ns = node_now_ns(node);
 	rebind->last = gathered->ended;
 	rebind->records = gathered->records;
 	buffer_unref(rebind->next);
@@ -321,7 +324,7 @@ static bool fenced_anew(struct node *node, struct hosted *hosted, const struct m
 			continue;
 		if (fence.map_epoch >= operation->phase_epoch)
 			return true;
-		if (elapsed(node, hosted->rebind.sent_ns, ANSWER_MS))
+		if (elapsed(node, hosted->rebind->sent_ns, ANSWER_MS))
 			propose(node, hosted, operation, &fence);
 		return false;
 	}
@@ -331,7 +334,7 @@ static bool fenced_anew(struct node *node, struct hosted *hosted, const struct m
 static void copy(
 	struct node *node, struct hosted *hosted, const struct map_shard *shard, const struct map_operation *operation)
 {
-	struct rebind *rebind = &hosted->rebind;
+	struct rebind *rebind = hosted->rebind;
 	struct gathered gathered = { 0 };
 	enum status status = STATUS_OK;
 
@@ -348,9 +351,9 @@ static void copy(
 		return;
 	}
 	if (operation_of_range(operation->kind) && !rebind->inherited)
-		status = gather_records(hosted, operation, &gathered);
+		status = gather_records(node, hosted, operation, &gathered);
 	else if (!rebind->ended)
-		status = gather(node_map_in_force(node), hosted, shard, operation, &gathered);
+		status = gather(node, node_map_in_force(node), hosted, shard, operation, &gathered);
 	if (status != STATUS_OK) {
 		buffer_unref(gathered.last);
 		return; /* another copy may lead soon, or this one is mended: later */
@@ -366,11 +369,11 @@ static void copy(
 	buffer_unref(gathered.last);
 }
 
-void rebind_adopted(struct node *node, uint64_t from, const struct message *message)
+static void rebind_adopted(struct node *node, uint64_t from, const struct message *message)
 {
 	const struct message_adopt_reply *reply = &message->adopt_reply;
 	struct hosted *hosted = node_hosted(node, reply->source);
-	struct rebind *rebind = hosted == NULL ? NULL : &hosted->rebind;
+	struct rebind *rebind = hosted == NULL ? NULL : hosted->rebind;
 
 	if (hosted != NULL)
 		copy_acknowledged(node, hosted, from, reply);
@@ -388,13 +391,13 @@ void rebind_adopted(struct node *node, uint64_t from, const struct message *mess
 			rebind->after = NULL;
 		}
 		shard_call_succeeded(&rebind->call, &rebind->hint, from);
-		node->mover_wanted = true;
+		mover_now(node);
 		return;
 	}
 	rebind->refused = reply->status == STATUS_INVALID;
 	shard_call_refused(&rebind->call, &rebind->hint, from, reply->status, reply->leader_node);
 	if (reply->status == STATUS_NOT_LEADER && rebind->call.refusals + rebind->call.timeouts < TRIES_AT_ONCE)
-		node->mover_wanted = true;
+		mover_now(node);
 }
 
 /* --- COPY: who takes ----------------------------------------------------------------------------------- */
@@ -479,7 +482,7 @@ static enum status judge(const struct node *node, uint64_t from, const struct me
 	return rows.bad || count > COMMAND_ROWS_MAX ? STATUS_INVALID : STATUS_OK;
 }
 
-void rebind_adopt(struct node *node, uint64_t from, const struct message *message)
+static void rebind_adopt(struct node *node, uint64_t from, const struct message *message)
 {
 	const struct message_adopt *adopt = &message->adopt;
 	const struct map_shard *shard = map_shard_find(node_map_in_force(node), adopt->shard);
@@ -539,7 +542,7 @@ void rebind_adopt(struct node *node, uint64_t from, const struct message *messag
 	if (adopt->online && !import.closes)
 		moves_propose_unread(node, hosted, &command, token);
 	else
-		driver_propose(hosted->driver, &command, 0, token, node->time);
+		driver_propose(hosted->driver, &command, 0, token, node_time(node));
 	node_touch(node, hosted);
 }
 
@@ -564,7 +567,7 @@ static void close_copies(struct node *node, struct hosted *hosted, const struct 
 		report(node, hosted, operation, 1);
 	else if (driver_closed_at(hosted->driver, operation->phase_epoch, close.version, close.retry))
 		report(node, hosted, operation, 0);
-	else if (elapsed(node, hosted->rebind.sent_ns, ANSWER_MS))
+	else if (elapsed(node, hosted->rebind->sent_ns, ANSWER_MS))
 		propose(node, hosted, operation, &close);
 }
 
@@ -594,8 +597,8 @@ bool rebind_run(struct node *node, struct hosted *hosted, const struct map_shard
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_operation *operation = operation_awaiting(map, shard);
-	struct rebind *rebind = &hosted->rebind;
-	uint64_t term = group_status(driver_group(hosted->driver), node->time.now_ns).term;
+	struct rebind *rebind = hosted->rebind;
+	uint64_t term = group_status(driver_group(hosted->driver), node_now_ns(node)).term;
 
 	if (operation == NULL || rebind->operation != operation->id || rebind->phase != operation->phase ||
 		rebind->term != term)
@@ -631,3 +634,30 @@ bool rebind_run(struct node *node, struct hosted *hosted, const struct map_shard
 	node_touch(node, hosted); /* its rows may have been found damaged, and nothing else may look here for long */
 	return false;
 }
+
+static enum status rebind_open(struct node *node, const char **why)
+{
+	(void)why;
+	rebind_state(node)->last_batch =
+		node_boot(node); /* Replies to an earlier process must not match our batches. */
+	return STATUS_OK;
+}
+
+static bool rebind_received(struct node *node, uint64_t from, const struct message *message)
+{
+	if (message->kind == MESSAGE_ADOPT)
+		rebind_adopt(node, from, message);
+	else if (message->kind == MESSAGE_ADOPT_REPLY)
+		rebind_adopted(node, from, message);
+	else
+		return false;
+	return true;
+}
+
+const struct service rebind_service = {
+	.state_size = sizeof(struct rebinds),
+	.replica_size = sizeof(struct rebind),
+	.open = rebind_open,
+	.received = rebind_received,
+	.replica_close = rebind_forget,
+};

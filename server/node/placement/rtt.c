@@ -5,7 +5,8 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/placement/leading.h"
 #include "server/node/verbs.h"
 
 enum { RTT_VERSION = 2, RTT_CHANGE_US = 1000, RTT_BODY_MAX = 11 + 6 * MAP_REGIONS_MAX };
@@ -24,7 +25,7 @@ static uint64_t digest_of(const struct cluster_map *map, uint32_t count)
 static void regions_look(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct rtt_rows *rtt = node->rtt;
+	struct rtt_rows *rtt = rtt_state(node);
 	uint64_t digest;
 
 	if (map->epoch == rtt->map_epoch)
@@ -35,9 +36,9 @@ static void regions_look(struct node *node)
 		return;
 	if (map->region_count < rtt->region_count || digest_of(map, rtt->region_count) != rtt->regions) {
 		memset(rtt->heard, 0, sizeof(rtt->heard));
-		for (size_t i = 0; i < node->table_size; i++) {
-			if (node->table[i] != NULL)
-				node->table[i]->leading.count = 0; /* who writes, by region */
+		for (size_t i = 0; i < node_hosted_slots(node); i++) {
+			if (node_hosted_at(node, i) != NULL)
+				node_hosted_at(node, i)->leading->writers.count = 0; /* who writes, by region */
 		}
 	}
 	rtt->regions = digest;
@@ -47,7 +48,7 @@ static void regions_look(struct node *node)
 
 static bool over(const struct node *node, uint64_t since_ns, uint64_t ms)
 {
-	return since_ns == 0 || node->time.now_ns - since_ns >= ms * 1000000;
+	return since_ns == 0 || node_now_ns(node) - since_ns >= ms * 1000000;
 }
 
 /* The least to any node there. */
@@ -58,10 +59,10 @@ void rtt_own_row(const struct node *node, uint32_t row_us[MAP_REGIONS_MAX])
 	memset(row_us, 0xff, MAP_REGIONS_MAX * sizeof(row_us[0]));
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const struct map_node *there = &map->nodes[i];
-		uint32_t us = liveness_rtt_us(node->liveness, there->id);
+		uint32_t us = liveness_rtt_us(node_liveness(node), there->id);
 
 		if (us != 0 && us < row_us[there->region] &&
-			liveness_alive(node->liveness, there->id, node->time.now_ns))
+			liveness_alive(node_liveness(node), there->id, node_now_ns(node)))
 			row_us[there->region] = us;
 	}
 }
@@ -75,12 +76,12 @@ static bool differs(uint32_t a_us, uint32_t b_us)
 
 static bool worth_telling(const struct node *node, const uint32_t row_us[MAP_REGIONS_MAX])
 {
-	if (over(node, node->rtt->told_ns, RTT_REPEAT_MS))
+	if (over(node, rtt_state(node)->told_ns, RTT_REPEAT_MS))
 		return true;
-	if (!over(node, node->rtt->told_ns, RTT_TELL_MS))
+	if (!over(node, rtt_state(node)->told_ns, RTT_TELL_MS))
 		return false;
 	for (unsigned i = 0; i < MAP_REGIONS_MAX; i++) {
-		if (row_us[i] != LATENCY_UNKNOWN && differs(row_us[i], node->rtt->told_us[i]))
+		if (row_us[i] != LATENCY_UNKNOWN && differs(row_us[i], rtt_state(node)->told_us[i]))
 			return true;
 	}
 	return false;
@@ -105,7 +106,7 @@ void rtt_tick(struct node *node)
 		return;
 	pack_init(&packer, body, sizeof(body));
 	pack_u8(&packer, RTT_VERSION);
-	pack_u64(&packer, node->rtt->regions);
+	pack_u64(&packer, rtt_state(node)->regions);
 	pack_u16(&packer, count);
 	for (uint16_t i = 0; i < MAP_REGIONS_MAX; i++) {
 		if (row_us[i] == LATENCY_UNKNOWN)
@@ -117,11 +118,11 @@ void rtt_tick(struct node *node)
 	message.admin.verb = bytes_text("rtt");
 	message.admin.body = pack_result(&packer);
 	for (uint32_t i = 0; i < map->node_count; i++) {
-		if (map->nodes[i].id != node->identity.node)
-			node->io.send(node->io.arg, map->nodes[i].id, &message);
+		if (map->nodes[i].id != node_self(node))
+			node_send(node, map->nodes[i].id, &message);
 	}
-	memcpy(node->rtt->told_us, row_us, sizeof(row_us));
-	node->rtt->told_ns = node->time.now_ns;
+	memcpy(rtt_state(node)->told_us, row_us, sizeof(row_us));
+	rtt_state(node)->told_ns = node_now_ns(node);
 }
 
 /* A node speaks for its own region only. */
@@ -135,8 +136,8 @@ void rtt_received(struct node *node, uint64_t from, struct bytes body)
 	regions_look(node);
 	unpack_init(&unpacker, body);
 	if (sender == NULL || unpack_u8(&unpacker) != RTT_VERSION ||
-		unpack_u64(&unpacker) != node->rtt->regions) { /* or it speaks of another list */
-		node->dropped++;
+		unpack_u64(&unpacker) != rtt_state(node)->regions) { /* or it speaks of another list */
+		node_count_dropped(node);
 		return;
 	}
 	count = unpack_u16(&unpacker);
@@ -147,24 +148,24 @@ void rtt_received(struct node *node, uint64_t from, struct bytes body)
 
 		if (unpacker.bad || region >= map->region_count || us == 0 || us == LATENCY_UNKNOWN)
 			break;
-		heard = &node->rtt->heard[sender->region][region];
+		heard = &rtt_state(node)->heard[sender->region][region];
 		/* Of several nodes of a region the least counts, and each may take its own word back. */
 		if (us <= heard->us || heard->from == from || over(node, heard->heard_ns, RTT_FRESH_MS / 2))
-			*heard = (struct rtt_heard){ us, from, node->time.now_ns };
+			*heard = (struct rtt_heard){ us, from, node_now_ns(node) };
 	}
 }
 
 const struct rtt_matrix *rtt_matrix_now(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct rtt_rows *rtt = node->rtt;
-	const struct map_node *own = map_node_find(map, node->identity.node);
+	struct rtt_rows *rtt = rtt_state(node);
+	const struct map_node *own = map_node_find(map, node_self(node));
 	uint32_t row_us[MAP_REGIONS_MAX];
 
 	regions_look(node);
 	if (!over(node, rtt->matrix_ns, RTT_MATRIX_MS) && rtt->matrix.count == map->region_count)
 		return &rtt->matrix;
-	rtt->matrix_ns = node->time.now_ns;
+	rtt->matrix_ns = node_now_ns(node);
 	rtt_matrix_init(&rtt->matrix, map->region_count);
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		for (uint32_t j = 0; j < map->region_count; j++) {
@@ -177,3 +178,8 @@ const struct rtt_matrix *rtt_matrix_now(struct node *node)
 		rtt_matrix_add(&rtt->matrix, own->region, i, row_us[i]);
 	return &rtt->matrix;
 }
+
+const struct service rtt_service = {
+	.state_size = sizeof(struct rtt_rows),
+	.tick = rtt_tick,
+};

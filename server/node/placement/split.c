@@ -3,7 +3,11 @@
 
 #include "base/log.h"
 #include "policy/placement.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/control/outside.h"
+#include "server/node/core.h"
+#include "server/node/placement/mover.h"
 #include "server/replica/split_point.h"
 
 static const uint64_t RESEND_NS = 1000000000;
@@ -14,7 +18,7 @@ enum { TIMEOUT_LEASES = 5 };
 
 static bool elapsed(const struct node *node, uint64_t since_ns, uint64_t duration_ns)
 {
-	return since_ns == 0 || node->time.now_ns - since_ns >= duration_ns;
+	return since_ns == 0 || node_now_ns(node) - since_ns >= duration_ns;
 }
 
 static const struct map_operation *split_of_child(const struct node *node, uint64_t shard)
@@ -54,9 +58,9 @@ bool split_defers(struct node *node, struct hosted *child, uint64_t from, const 
 	if (driver_fence_of(parent->driver, operation->id) &&
 		driver_split_stage(parent->driver, operation->id) == SPLIT_NONE)
 		return false; /* The parent is past the split point and has no checkpoint. */
-	struct split_progress *progress = &child->split;
+	struct split_progress *progress = child->split;
 	if (progress->deferred_ns == 0)
-		progress->deferred_ns = node->time.now_ns;
+		progress->deferred_ns = node_now_ns(node);
 	if (elapsed(node, progress->deferred_ns, DEFER_MAX_NS))
 		return false;
 	if (message->kind == MESSAGE_APPEND) {
@@ -73,7 +77,7 @@ bool split_defers(struct node *node, struct hosted *child, uint64_t from, const 
 /* Delivers the deferred append without its entries, so that the leader need not wait for its retransmission timer. */
 static void deliver_deferred(struct node *node, struct hosted *child)
 {
-	const struct split_progress *progress = &child->split;
+	const struct split_progress *progress = child->split;
 	const struct message message = { .kind = MESSAGE_APPEND,
 		.group = child->group,
 		.from = progress->append.from,
@@ -86,13 +90,13 @@ static void deliver_deferred(struct node *node, struct hosted *child)
 			.probe = progress->append.probe } };
 
 	if (message.from != 0)
-		driver_received(child->driver, progress->append.node, &message, node->time);
+		driver_received(child->driver, progress->append.node, &message, node_time(node));
 }
 
 /* Records in the ledger that keys pass between the two replicas. Returns true once both records are durable. */
 static bool record_transfer(struct node *node, uint64_t operation, struct hosted *parent, struct hosted *child)
 {
-	struct keys_moved moved = { operation, child->group, child->policy, node->identity.node, .sent = true };
+	struct keys_moved moved = { operation, child->group, child->policy, node_self(node), .sent = true };
 	const enum status sent = node_ledger_keys(node, parent, &moved);
 
 	moved.shard = parent->group;
@@ -114,7 +118,7 @@ static bool seed_child(struct node *node, const struct map_operation *operation,
 	/* The map knows the first members only until the child reports others. */
 	if (shard == NULL || shard->policy != parent->policy || shard->membership_index != 0 ||
 		!placement_birth(map, shard, &members) ||
-		map_replica_on(shard->replicas, shard->replica_count, node->identity.node) == NULL ||
+		map_replica_on(shard->replicas, shard->replica_count, node_self(node)) == NULL ||
 		(child != NULL && !driver_is_empty(child->driver))) {
 		driver_split_discard(parent->driver);
 	} else if (child == NULL || !record_transfer(node, operation->id, parent, child)) {
@@ -122,7 +126,7 @@ static bool seed_child(struct node *node, const struct map_operation *operation,
 	} else if (stage == SPLIT_LINKED) {
 		driver_split_prepare(parent->driver, child->driver, &members);
 	} else if (child->reading == 0 && erasure_inherit(node, child, parent)) {
-		driver_split_seed(parent->driver, child->driver, node->time);
+		driver_split_seed(parent->driver, child->driver, node_time(node));
 		log_info("replica split in place", LOG_H("group", parent->group), LOG_H("child", child->group),
 			LOG_U("index", driver_applied(child->driver)));
 		deliver_deferred(node, child);
@@ -142,9 +146,9 @@ static void report(struct node *node, struct hosted *hosted, const struct map_op
 		.phase = operation->phase,
 		.keys_found = failed };
 
-	if (!elapsed(node, hosted->split.sent_ns, RESEND_NS))
+	if (!elapsed(node, hosted->split->sent_ns, RESEND_NS))
 		return;
-	hosted->split.sent_ns = node->time.now_ns;
+	hosted->split->sent_ns = node_now_ns(node);
 	mover_send_change(node, &change);
 }
 
@@ -155,13 +159,13 @@ static bool ready_to_fence(struct node *node, const struct map_operation *operat
 	const struct map_shard *shard = map_shard_find(map, operation->shard_to);
 	struct hosted *child = local_copy(node, operation->shard_to);
 
-	if (map_replica_on(shard->wanted, shard->wanted_count, node->identity.node) != NULL && child == NULL)
+	if (map_replica_on(shard->wanted, shard->wanted_count, node_self(node)) != NULL && child == NULL)
 		return false;
 	if (child != NULL && !record_transfer(node, operation->id, parent, child))
 		return false;
-	const bool all_in_meta =
-		!node->outside.is && group_membership(driver_group(node->meta->driver))->count >= map->node_count;
-	return all_in_meta || elapsed(node, parent->split.since_ns, MAP_POLL_NS);
+	const bool all_in_meta = !outside_state(node)->is &&
+				 group_membership(driver_group(node_meta(node)->driver))->count >= map->node_count;
+	return all_in_meta || elapsed(node, parent->split->since_ns, MAP_POLL_NS);
 }
 
 static void propose_fence(struct node *node, const struct map_operation *operation, struct hosted *parent)
@@ -175,19 +179,19 @@ static void propose_fence(struct node *node, const struct map_operation *operati
 		.hash_last = operation->hash_last };
 	uint64_t token;
 
-	if (!elapsed(node, parent->split.sent_ns, RESEND_NS) || pending_take(node, PENDING_INTERNAL, &token) == NULL)
+	if (!elapsed(node, parent->split->sent_ns, RESEND_NS) || pending_take(node, PENDING_INTERNAL, &token) == NULL)
 		return;
-	parent->split.sent_ns = node->time.now_ns;
-	driver_propose(parent->driver, &fence, 0, token, node->time);
+	parent->split->sent_ns = node_now_ns(node);
+	driver_propose(parent->driver, &fence, 0, token, node_time(node));
 	node_touch(node, parent);
 }
 
 /* Followers keep the time too, so that a change of leader does not extend the fence. */
 static void step_parent(struct node *node, const struct map_operation *operation, struct hosted *parent)
 {
-	struct split_progress *progress = &parent->split;
+	struct split_progress *progress = parent->split;
 	const bool fenced = driver_fence_of(parent->driver, operation->id);
-	const uint64_t leases_ns = node->options.support_us * 1000 * TIMEOUT_LEASES;
+	const uint64_t leases_ns = node_options(node)->support_us * 1000 * TIMEOUT_LEASES;
 
 	if (progress->operation != operation->id && !fenced) {
 		driver_split_expect(parent->driver);
@@ -196,7 +200,7 @@ static void step_parent(struct node *node, const struct map_operation *operation
 	if (progress->operation != operation->id || progress->fenced != fenced) {
 		progress->operation = operation->id;
 		progress->fenced = fenced;
-		progress->since_ns = node->time.now_ns;
+		progress->since_ns = node_now_ns(node);
 		progress->sent_ns = 0;
 	}
 	if (!driver_leads(parent->driver))
@@ -211,14 +215,14 @@ static void step_parent(struct node *node, const struct map_operation *operation
 static void step_child(struct node *node, const struct map_operation *operation, struct hosted *child)
 {
 	const struct group *group = driver_group(child->driver);
-	const struct group_status status = group_status(group, node->time.now_ns);
+	const struct group_status status = group_status(group, node_now_ns(node));
 
 	if (!driver_leads(child->driver))
 		return;
 	if (group_term_of(group, status.applied) == status.term)
 		report(node, child, operation, false);
 	else
-		child->split.wake_index = status.applied + 1;
+		child->split->wake_index = status.applied + 1;
 }
 
 bool split_run(struct node *node)
@@ -226,7 +230,7 @@ bool split_run(struct node *node)
 	const struct cluster_map *map = node_map_in_force(node);
 	bool settled = true;
 
-	for (uint32_t i = 0; i < map->operation_count && !node->failed; i++) {
+	for (uint32_t i = 0; i < map->operation_count && !node_failed(node); i++) {
 		const struct map_operation *operation = &map->operations[i];
 		if (operation->kind != OPERATION_SPLIT)
 			continue;
@@ -247,3 +251,7 @@ bool split_run(struct node *node)
 	}
 	return settled;
 }
+
+const struct service split_service = {
+	.replica_size = sizeof(struct split_progress),
+};

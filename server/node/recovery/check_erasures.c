@@ -60,7 +60,7 @@ struct lost_erasures *lost_erasures_new(const struct check_session *session)
 	*erasures = (struct lost_erasures){ .node = session->node,
 		.policy = policy->id,
 		.filter.loss = session->loss,
-		.since_ns = session->node->time.now_ns };
+		.since_ns = node_now_ns(session->node) };
 	memcpy(erasures->filter.cluster, map->cluster, LINEAGE_ID_SIZE);
 	memcpy(erasures->filter.hash_secret, map->hash_secret, HASH_SECRET_SIZE);
 	snprintf(erasures->filter.policy, sizeof(erasures->filter.policy), "%s", policy->name);
@@ -155,7 +155,7 @@ static void end_target(struct lost_erasures *erasures, const char *problem)
 	erasures->read = NULL;
 	erasures->unread = erasures->unread || problem != NULL;
 	erasures->target++;
-	erasures->since_ns = erasures->node->time.now_ns;
+	erasures->since_ns = node_now_ns(erasures->node);
 }
 
 static void read_ended(void *arg)
@@ -217,7 +217,7 @@ bool lost_erasures_load(struct lost_erasures *erasures)
 		start_read(erasures, target);
 	if (erasures->read == NULL && next_target(erasures) == NULL)
 		return true;
-	if (erasures->node->time.now_ns > erasures->since_ns + TARGET_WAIT_MS * MS_NS)
+	if (node_now_ns(erasures->node) > erasures->since_ns + TARGET_WAIT_MS * MS_NS)
 		end_target(erasures, "it does not answer in time");
 	return false;
 }

@@ -153,7 +153,7 @@ static void end_slice(struct check_session *session, bool proposed)
 	session->rows->last = NULL;
 	session->totals.ended = session->scanned == NULL;
 	if (proposed || session->totals.ended || ++session->slices == SLICES_MAX ||
-		node->time.now_ns > session->used_ns + REQUEST_MS * MS_NS) {
+		node_now_ns(node) > session->used_ns + REQUEST_MS * MS_NS) {
 		check_proposals_made(session);
 		return;
 	}

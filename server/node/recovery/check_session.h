@@ -11,7 +11,7 @@
 
 #include "base/time_units.h"
 #include "server/node/directory/subject_rows.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
 #include "wire/check.h"
 
 struct lost_erasures;

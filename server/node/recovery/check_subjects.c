@@ -37,7 +37,7 @@ static bool list_row(const struct check_session *session, const struct map_shard
 
 static void list_rows(void *arg)
 {
-	static uint8_t packed[HEAD_ROWS_MAX * ITEM_SIZE_MAX];
+	uint8_t packed[HEAD_ROWS_MAX * ITEM_SIZE_MAX];
 	struct check_session *session = arg;
 	const struct row_reader *read = session->rows;
 	const struct map_shard *shard = check_shard(session);
@@ -119,8 +119,8 @@ static struct command_guard pack_marker(const struct node *node, const struct ho
 	const struct bytes job = subject_row_key(&checked->subject, SUBJECT_ROW_JOB, key);
 	struct command_guard guard = { .kind = GUARD_LEAVES, .marker = write->key, .version = write->version };
 
-	if (marker->keep_until_us < node->time.wall_us + SUBJECT_CLAIM_US) /* J8 */
-		marker->keep_until_us = node->time.wall_us + SUBJECT_CLAIM_US;
+	if (marker->keep_until_us < node_time(node).wall_us + SUBJECT_CLAIM_US) /* J8 */
+		marker->keep_until_us = node_time(node).wall_us + SUBJECT_CLAIM_US;
 	txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = job, .version = write->job_version }, parts);
 	if (write->job_version != 0)
 		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = job }, parts);

@@ -1,9 +1,11 @@
 /* Admits the requests of a check, keeps its sessions and answers; see check_session.h. */
 #include "server/node/recovery/check_verbs.h"
 
+#include "server/node/gateway/gateway.h"
+#include "server/node/placement/moves.h"
 #include "server/node/recovery/check_session.h"
-#include "server/replica/rebuild.h"
 #include "server/node/verbs.h"
+#include "server/replica/rebuild.h"
 
 enum { SESSIONS_MAX = 4 }; /* Of one replica. */
 
@@ -16,7 +18,7 @@ static void free_session(struct check_session *session)
 	free(session);
 }
 
-void check_drop(struct hosted *hosted)
+static void check_drop(struct hosted *hosted)
 {
 	while (hosted->checks != NULL) {
 		struct check_session *session = hosted->checks;
@@ -105,8 +107,7 @@ static void send_answer(struct node *node, uint64_t connection, uint64_t request
 	check_answer_encode(answer, &packer);
 	gateway_reply_begin(node, &reply, request, STATUS_OK);
 	reply.reply.detail = pack_result(&packer);
-	node->replies++;
-	node->io.reply(node->io.arg, connection, &reply);
+	node_reply(node, connection, &reply);
 	buffer_unref(encoded);
 }
 
@@ -121,7 +122,7 @@ void check_reply(struct check_session *session, enum check_state state, bool end
 	answer.ended = ended;
 	answer.items = items;
 	if (session->step == CHECK_SHARD)
-		driver_check_txns(session->hosted->driver, session->node->time.now_ns, &answer.txns);
+		driver_check_txns(session->hosted->driver, node_now_ns(session->node), &answer.txns);
 	send_answer(session->node, session->connection, session->request, &answer);
 	subject_read_free(session->rows);
 	subject_read_free(session->markers);
@@ -158,7 +159,7 @@ void check_propose(struct check_session *session, struct command *command, uint3
 	if (command->kind == COMMAND_PURGE)
 		moves_propose_unread(node, session->hosted, command, token);
 	else
-		driver_propose(session->hosted->driver, command, 0, token, node->time);
+		driver_propose(session->hosted->driver, command, 0, token, node_time(node));
 	node_touch(node, session->hosted);
 }
 
@@ -218,13 +219,13 @@ static struct check_session *admit(struct node *node, const struct check_request
 	if (hosted == NULL)
 		return NULL;
 	answer->leader = driver_leader_node(hosted->driver);
-	if (!subject_shard_is_usable(hosted) || !driver_may_read(hosted->driver, node->time.now_ns))
+	if (!subject_shard_is_usable(hosted) || !driver_may_read(hosted->driver, node_now_ns(node)))
 		return NULL;
 	answer->state = CHECK_WAIT;
 	struct check_session *session = open_session(node, hosted, request->ticket);
 	if (session == NULL || session->busy)
 		return NULL;
-	session->used_ns = node->time.now_ns;
+	session->used_ns = node_now_ns(node);
 	if (session->pass != request->pass)
 		begin_pass(session, request->pass);
 	if (session->erasures != NULL && !lost_erasures_load(session->erasures))
@@ -244,7 +245,7 @@ static void serve(struct node *node, const struct verb_call *call, bool may_chan
 	struct check_answer answer;
 	struct unpacker body;
 
-	if (!node->running || !map_feature(node_map_in_force(node), FEATURE_RECONCILE)) { /* Its map may be old. */
+	if (!node_running(node) || !map_feature(node_map_in_force(node), FEATURE_RECONCILE)) { /* Its map may be old. */
 		send_answer(node, call->connection, call->request, &(struct check_answer){ .state = CHECK_NOT_LEADER });
 		return;
 	}
@@ -277,3 +278,7 @@ void check_repair_requested(struct node *node, const struct verb_call *call)
 {
 	serve(node, call, true);
 }
+
+const struct service cluster_check_service = {
+	.replica_close = check_drop,
+};

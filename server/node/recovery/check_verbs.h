@@ -10,6 +10,5 @@ struct driver_outcome;
 
 /* The outcome of a PENDING_REPAIR. */
 void check_proposed(struct hosted *hosted, const struct pending *pending, const struct driver_outcome *outcome);
-void check_drop(struct hosted *hosted);
 
 #endif

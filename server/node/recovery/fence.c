@@ -4,8 +4,10 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "replication/cluster_clock.h"
+#include "server/node/core.h"
+#include "server/node/health/disk_loss.h"
 #include "server/node/health/probes.h"
-#include "server/node/node_internal.h"
 #include "storage/small_file.h"
 
 static const struct small_file fence_file = { "FENCES", "FENCES.new", "DOMIFNC\n", 1 };
@@ -18,11 +20,11 @@ static_assert((int)NODE_SET_MAX > (int)MAP_NODES_MAX, "a full set has a node tha
 
 enum status fence_load(struct node *node, const char **why)
 {
-	struct node_fence *fence = &node->fence;
+	struct node_fence *fence = fence_state(node);
 	struct buffer *content = NULL;
 	struct unpacker unpacker;
-	enum status status = small_file_load(&fence_file, node->data, &content);
-	fence->since_ns = node->time.now_ns;
+	enum status status = small_file_load(&fence_file, node_data_path(node), &content);
+	fence->since_ns = node_now_ns(node);
 	if (status == STATUS_NOT_FOUND)
 		return STATUS_OK;
 	if (status == STATUS_OK) {
@@ -35,7 +37,7 @@ enum status fence_load(struct node *node, const char **why)
 		*why = "cannot read FENCES in the data directory; copy that file from another running node";
 		return status;
 	}
-	if (!node_set_has(&fence->nodes, node->identity.node))
+	if (!node_set_has(&fence->nodes, node_self(node)))
 		return STATUS_OK;
 	*why = FENCED_TEXT;
 	return STATUS_CONFLICT;
@@ -45,12 +47,12 @@ static enum status store(struct node *node)
 {
 	uint8_t content[sizeof(struct node_set)];
 	struct packer packer;
-	if (!node->fence.dirty)
+	if (!fence_state(node)->dirty)
 		return STATUS_OK;
 	pack_init(&packer, content, sizeof(content));
-	node_set_encode(&node->fence.nodes, &packer);
-	const enum status status = small_file_store(&fence_file, node->data, pack_result(&packer));
-	node->fence.dirty = status != STATUS_OK;
+	node_set_encode(&fence_state(node)->nodes, &packer);
+	const enum status status = small_file_store(&fence_file, node_data_path(node), pack_result(&packer));
+	fence_state(node)->dirty = status != STATUS_OK;
 	if (status != STATUS_OK)
 		log_warn("cannot write FENCES in the data directory", LOG_S("status", status_text(status)));
 	return status;
@@ -59,7 +61,7 @@ static enum status store(struct node *node)
 /* A full set gives up its oldest decommissioned node, whose connections are refused anyway. */
 static void insert(struct node *node, uint64_t id)
 {
-	struct node_set *nodes = &node->fence.nodes;
+	struct node_set *nodes = &fence_state(node)->nodes;
 	if (node_set_has(nodes, id))
 		return;
 	for (unsigned i = 0; nodes->count == NODE_SET_MAX; i++) {
@@ -67,8 +69,8 @@ static void insert(struct node *node, uint64_t id)
 			memmove(&nodes->ids[i], &nodes->ids[i + 1], (--nodes->count - i) * sizeof(nodes->ids[0]));
 	}
 	nodes->ids[nodes->count++] = id;
-	node->fence.dirty = true;
-	node->fence.since_ns = node->time.now_ns;
+	fence_state(node)->dirty = true;
+	fence_state(node)->since_ns = node_now_ns(node);
 	log_warn("node fenced as lost", LOG_U("node", id));
 }
 
@@ -83,35 +85,34 @@ enum status fence_add(struct node *node, const struct node_set *lost)
  * new versions are above those that a lost leader with a fast clock assigned. */
 bool fence_has_settled(const struct node *node, const struct node_set *lost)
 {
-	const uint64_t lease_us = node->identity.support_max_us;
+	const uint64_t lease_us = node_identity(node)->support_max_us;
 	const uint64_t wait_us =
-		lease_us + 2 * lease_us * node->options.drift_ppm / 1000000 + 2 * (uint64_t)CLOCK_TOLERANCE_US;
+		lease_us + 2 * lease_us * node_options(node)->drift_ppm / 1000000 + 2 * (uint64_t)CLOCK_TOLERANCE_US;
 	for (unsigned i = 0; i < lost->count; i++) {
-		if (!node_set_has(&node->fence.nodes, lost->ids[i]))
+		if (!node_set_has(&fence_state(node)->nodes, lost->ids[i]))
 			return false;
 	}
-	return !node->fence.dirty && node->time.now_ns - node->fence.since_ns >= wait_us * 1000;
+	return !fence_state(node)->dirty && node_now_ns(node) - fence_state(node)->since_ns >= wait_us * 1000;
 }
 
 /* Q4. If the file cannot be written, the next start ends the same way. */
 static void stop_for_good(struct node *node)
 {
-	insert(node, node->identity.node);
+	insert(node, node_self(node));
 	(void)store(node);
-	node->failed = true;
-	node->io.fatal(node->io.arg, STATUS_DENIED, FENCED_TEXT);
+	node_fail(node, STATUS_DENIED, FENCED_TEXT);
 }
 
-void fence_map_noticed(struct node *node)
+static void fence_map_noticed(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	if (!node->running || node->failed)
+	if (!node_running(node) || node_failed(node))
 		return;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		if (map->nodes[i].lost)
 			insert(node, map->nodes[i].id);
 	}
-	if (node_set_has(&node->fence.nodes, node->identity.node))
+	if (node_set_has(&fence_state(node)->nodes, node_self(node)))
 		stop_for_good(node);
 	else
 		(void)store(node); /* Tried again with the next map. */
@@ -120,9 +121,9 @@ void fence_map_noticed(struct node *node)
 /* Only a peer that could already disrupt one of this node's groups, or its map, is believed. */
 static void notice_received(struct node *node, uint64_t from)
 {
-	if (!disk_loss_enabled(node) || !(liveness_watches(node->liveness, from) || probes_sent_to(node, from)) ||
+	if (!disk_loss_enabled(node) || !(liveness_watches(node_liveness(node), from) || probes_sent_to(node, from)) ||
 		map_node_fenced(node_directory(node), from)) {
-		node->dropped++;
+		node_count_dropped(node);
 		return;
 	}
 	log_warn("a peer has fenced this node", LOG_U("peer", from));
@@ -131,7 +132,7 @@ static void notice_received(struct node *node, uint64_t from)
 
 bool node_fence_notice(const struct node *node, uint64_t peer, struct message *notice)
 {
-	if (!node_set_has(&node->fence.nodes, peer))
+	if (!node_set_has(&fence_state(node)->nodes, peer))
 		return false;
 	*notice = (struct message){ .kind = MESSAGE_ADMIN, .admin.verb = bytes_text(NOTICE_VERB) };
 	return true;
@@ -147,8 +148,8 @@ bool fence_intercepts(struct node *node, uint64_t from, const struct message *me
 	struct message notice;
 	if (node_fence_notice(node, from, &notice)) { /* Q2 */
 		if (message->kind == MESSAGE_PING || message->kind == MESSAGE_HEALTH)
-			node->io.send(node->io.arg, from, &notice);
-		node->dropped++;
+			node_send(node, from, &notice);
+		node_count_dropped(node);
 		return true;
 	}
 	if (!node_is_fence_notice(message))
@@ -156,3 +157,8 @@ bool fence_intercepts(struct node *node, uint64_t from, const struct message *me
 	notice_received(node, from);
 	return true;
 }
+
+const struct service fence_service = {
+	.state_size = sizeof(struct node_fence),
+	.map_changed = fence_map_noticed,
+};

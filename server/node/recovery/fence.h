@@ -21,7 +21,6 @@ enum status fence_load(struct node *node, const char **why) MUST;
 enum status fence_add(struct node *node, const struct node_set *lost) MUST;
 /* True if all of `lost` are durably fenced, and every lease that this node supported for them has expired. */
 bool fence_has_settled(const struct node *node, const struct node_set *lost);
-void fence_map_noticed(struct node *node);
 /* Returns true if the message needs no further handling: it comes from a fenced node, or says that this one is. */
 bool fence_intercepts(struct node *node, uint64_t from, const struct message *message);
 

@@ -4,10 +4,15 @@
 
 #include "base/log.h"
 #include "replication/meta/meta_lost.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/health/disk_loss.h"
+#include "server/node/recovery/fence.h"
 #include "server/node/recovery/survey.h"
-#include "server/replica/rebuild.h"
 #include "server/node/verbs.h"
+#include "server/replica/rebuild.h"
 
 struct outcome {
 	enum status status;
@@ -33,7 +38,7 @@ static struct outcome fence(struct node *node, struct unpacker *body)
 	node_set_decode(body, &lost);
 	if (!unpack_end(body))
 		return malformed();
-	if (node_set_has(&lost, node->identity.node))
+	if (node_set_has(&lost, node_self(node)))
 		return refusal(STATUS_INVALID, "this node is running, so it is not lost");
 	const enum status status = fence_add(node, &lost);
 	if (status != STATUS_OK)
@@ -43,12 +48,12 @@ static struct outcome fence(struct node *node, struct unpacker *body)
 
 static struct buffer *rebuilt_map(struct node *node, const struct rebuild_order *order)
 {
-	const struct meta_rebuild rebuild = { .survivor = node->identity.node,
+	const struct meta_rebuild rebuild = { .survivor = node_self(node),
 		.lost = order->lost.ids,
 		.lost_count = order->lost.count,
 		.epoch = order->map_epoch,
 		.id_next = order->id_next,
-		.now_us = node->time.wall_us };
+		.now_us = node_time(node).wall_us };
 	struct buffer *encoded = NULL;
 	void *memory = calloc(1, cluster_map_size(&map_limits_default));
 	struct cluster_map *map = memory == NULL ? NULL : cluster_map_init(memory, &map_limits_default);
@@ -73,11 +78,11 @@ static struct outcome record_and_rebuild(struct node *node, struct hosted *hoste
 	enum status status = node_ledger_rebuilt(node, hosted, last, order->base.index);
 	if (status != STATUS_OK)
 		return status == STATUS_BUSY ? PENDING : refusal(status, "cannot write the ledger; check the disk");
-	struct buffer *map = hosted == node->meta ? rebuilt_map(node, order) : NULL;
-	if (hosted == node->meta && map == NULL)
+	struct buffer *map = hosted == node_meta(node) ? rebuilt_map(node, order) : NULL;
+	if (hosted == node_meta(node) && map == NULL)
 		return refusal(STATUS_NO_MEMORY, "this node is out of memory");
 	rebuild.map = buffer_bytes(map);
-	status = driver_rebuild(hosted->driver, &rebuild, node->time);
+	status = driver_rebuild(hosted->driver, &rebuild, node_time(node));
 	buffer_unref(map);
 	if (status != STATUS_OK)
 		return refusal(status, "cannot write the replica's state; check the disk");
@@ -94,23 +99,23 @@ static struct outcome rebuild_shard(struct node *node, struct hosted *hosted, co
 		if (lost != NULL && !lost->lost)
 			return PENDING; /* With this older map, the mover would invite the lost nodes back. */
 	}
-	return driver_replay_log(hosted->driver, node->time) ? record_and_rebuild(node, hosted, order) : PENDING;
+	return driver_replay_log(hosted->driver, node_time(node)) ? record_and_rebuild(node, hosted, order) : PENDING;
 }
 
 static struct outcome rebuild_meta(struct node *node, const struct rebuild_order *order)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct map_node *own = map_node_find(map, node->identity.node);
+	const struct map_node *own = map_node_find(map, node_self(node));
 	if (own == NULL || own->state == NODE_GONE)
 		return refusal(STATUS_CONFLICT, "this node was decommissioned; stop it and run the command again");
 	if (order->map_epoch <= map->epoch || order->id_next <= map->id_next)
 		return refusal(STATUS_CONFLICT, "this node's map has changed since the plan; run the command again");
-	return record_and_rebuild(node, node->meta, order);
+	return record_and_rebuild(node, node_meta(node), order);
 }
 
 static bool is_blank(struct node *node, const struct hosted *hosted)
 {
-	return hosted != node->meta && survey_condition(node, hosted) == REPLICA_IS_EMPTY &&
+	return hosted != node_meta(node) && survey_condition(node, hosted) == REPLICA_IS_EMPTY &&
 	       group_last_position(driver_group(hosted->driver)).index == 0 &&
 	       residency_hold(node, hosted->policy, false);
 }
@@ -122,10 +127,10 @@ static struct outcome check_order(struct node *node, const struct hosted *hosted
 		return refusal(STATUS_CONFLICT, "this replica is not empty, or not permitted; run the command again");
 	if (!order->empty && survey_condition(node, hosted) != REPLICA_USABLE)
 		return refusal(STATUS_CONFLICT, "this replica is not a usable copy; run the command again");
-	if (order->lost.count == 0 || driver_may_read(hosted->driver, node->time.now_ns))
+	if (order->lost.count == 0 || driver_may_read(hosted->driver, node_now_ns(node)))
 		return refusal(STATUS_CONFLICT, "the group has a leader or has lost no member, and needs no recovery");
 	for (unsigned i = 0; i < order->lost.count; i++) {
-		if (!node_set_has(&node->fence.nodes, order->lost.ids[i]))
+		if (!node_set_has(&fence_state(node)->nodes, order->lost.ids[i]))
 			return refusal(STATUS_CONFLICT, "a lost node is not fenced here; run the command again");
 	}
 	return fence_has_settled(node, &order->lost) ? DONE : PENDING;
@@ -134,17 +139,17 @@ static struct outcome check_order(struct node *node, const struct hosted *hosted
 static struct outcome carry_out(
 	struct node *node, struct hosted *hosted, const struct rebuild_order *order, bool replay_only)
 {
-	const struct group_status status = group_status(driver_group(hosted->driver), node->time.now_ns);
+	const struct group_status status = group_status(driver_group(hosted->driver), node_now_ns(node));
 	if (!replay_only && order->base.index != 0 && status.snapshot_index == order->base.index)
 		return DONE; /* A repeated request. */
 	const struct outcome checked = check_order(node, hosted, order);
 	if (!checked.done)
 		return checked;
 	if (replay_only)
-		return driver_replay_log(hosted->driver, node->time) ? DONE : PENDING;
+		return driver_replay_log(hosted->driver, node_time(node)) ? DONE : PENDING;
 	if (order->base.index <= status.last || order->base.term <= status.term)
 		return refusal(STATUS_CONFLICT, "this replica's log has changed since the plan; run the command again");
-	return hosted == node->meta ? rebuild_meta(node, order) : rebuild_shard(node, hosted, order);
+	return hosted == node_meta(node) ? rebuild_meta(node, order) : rebuild_shard(node, hosted, order);
 }
 
 static struct outcome order_received(struct node *node, struct unpacker *body, bool replay_only)
@@ -166,8 +171,7 @@ static void reply_with(struct node *node, uint64_t connection, uint64_t request,
 	struct message reply;
 	gateway_reply_begin(node, &reply, request, STATUS_OK);
 	reply.reply.detail = detail;
-	node->replies++;
-	node->io.reply(node->io.arg, connection, &reply);
+	node_reply(node, connection, &reply);
 }
 
 static void survey_requested(struct node *node, uint64_t connection, uint64_t request)
@@ -183,7 +187,7 @@ static void survey_requested(struct node *node, uint64_t connection, uint64_t re
 /* Returns false if it has answered the call. */
 static bool can_recover(struct node *node, const struct verb_call *call)
 {
-	if (!node->running)
+	if (!node_running(node))
 		verb_reply(node, call, STATUS_NOT_FOUND, "this node belongs to no cluster");
 	else if (!disk_loss_enabled(node))
 		verb_reply(node, call, STATUS_UNSUPPORTED, "recovery from a lost quorum needs feature level 2");

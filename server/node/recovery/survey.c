@@ -1,8 +1,10 @@
 /* See survey.h. */
 #include "server/node/recovery/survey.h"
 
+#include "server/node/compliance/residency.h"
+#include "server/node/core.h"
 #include "server/node/health/probes.h"
-#include "server/node/node_internal.h"
+#include "server/node/recovery/fence.h"
 #include "server/replica/rebuild.h"
 
 enum replica_condition survey_condition(struct node *node, const struct hosted *hosted)
@@ -14,7 +16,7 @@ enum replica_condition survey_condition(struct node *node, const struct hosted *
 		return REPLICA_IS_WITNESS;
 	if (driver_is_damaged(driver))
 		return REPLICA_IS_DAMAGED;
-	if (hosted == node->meta) /* A node outside meta has no log, but its map will do. */
+	if (hosted == node_meta(node)) /* A node outside meta has no log, but its map will do. */
 		return node_map_in_force(node)->epoch != 0 || group_last_position(driver_group(driver)).index != 0
 			       ? REPLICA_USABLE
 			       : REPLICA_IS_EMPTY;
@@ -32,14 +34,15 @@ static void raise_to(uint64_t *value, uint64_t least)
 static void describe_node(const struct node *node, struct survey_node *survey)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	*survey = (struct survey_node){
-		.map_epoch = map->epoch, .epoch_seen = map->epoch, .id_next = map->id_next, .fenced = node->fence.nodes
-	};
-	raise_to(&survey->epoch_seen, node->identity.map_epoch);
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] == NULL)
+	*survey = (struct survey_node){ .map_epoch = map->epoch,
+		.epoch_seen = map->epoch,
+		.id_next = map->id_next,
+		.fenced = fence_state(node)->nodes };
+	raise_to(&survey->epoch_seen, node_identity(node)->map_epoch);
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		if (node_hosted_at(node, i) == NULL)
 			continue;
-		const struct driver *driver = node->table[i]->driver;
+		const struct driver *driver = node_hosted_at(node, i)->driver;
 		raise_to(&survey->epoch_seen, group_membership(driver_group(driver))->map_epoch);
 		raise_to(&survey->epoch_seen, driver_move_epoch(driver));
 		raise_to(&survey->epoch_seen, driver_write_epoch(driver));
@@ -47,9 +50,9 @@ static void describe_node(const struct node *node, struct survey_node *survey)
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const uint64_t id = map->nodes[i].id;
 		(void)node_set_add(&survey->known, id);
-		const bool beats =
-			liveness_watches(node->liveness, id) && liveness_alive(node->liveness, id, node->time.now_ns);
-		if (id != node->identity.node && (beats || probes_heard_from(node, id)))
+		const bool beats = liveness_watches(node_liveness(node), id) &&
+				   liveness_alive(node_liveness(node), id, node_now_ns(node));
+		if (id != node_self(node) && (beats || probes_heard_from(node, id)))
 			(void)node_set_add(&survey->heard, id);
 	}
 }
@@ -57,18 +60,18 @@ static void describe_node(const struct node *node, struct survey_node *survey)
 static void encode(struct node *node, const struct survey_node *survey, struct packer *packer)
 {
 	survey_node_encode(survey, packer);
-	for (size_t i = 0; i < node->table_size; i++) {
-		const struct hosted *hosted = node->table[i];
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
 		if (hosted == NULL || hosted->doomed)
 			continue;
 		const struct group *group = driver_group(hosted->driver);
 		const struct survey_replica replica = { .group = hosted->group,
 			.replica = driver_replica_id(hosted->driver),
-			.term = group_status(group, node->time.now_ns).term,
+			.term = group_status(group, node_now_ns(node)).term,
 			.last = group_last_position(group),
 			.version = group_version_max(group),
 			.condition = (uint8_t)survey_condition(node, hosted),
-			.serving = driver_may_read(hosted->driver, node->time.now_ns),
+			.serving = driver_may_read(hosted->driver, node_now_ns(node)),
 			.recovering = driver_recovering(hosted->driver),
 			.membership = *group_membership(group) };
 		survey_replica_encode(&replica, packer);

@@ -11,13 +11,6 @@
 struct hosted;
 struct node;
 
-struct lag_samples {
-	uint64_t term;	   /* Term in which this replica took the samples as leader. */
-	uint64_t latest;   /* Commit index at the last tick. */
-	uint64_t previous; /* Commit index at the tick before; 0 if that was in another term. */
-};
-
-void lag_tick(struct node *node);
 /* For a leader: the log index that every follower should have by now. 0 early in a term. */
 uint64_t lag_due_index(const struct node *node, const struct hosted *hosted);
 /* For a leader: whether `replica` has yet to acknowledge the due index. */

@@ -5,7 +5,8 @@
 #include <string.h>
 
 #include "policy/paths.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/placement/rtt.h"
 
 enum { ESTIMATE_FRESH_MS = 5000, FLOOR_LEAST_US = 1000 };
 
@@ -47,19 +48,19 @@ const struct latency_estimate *counts_estimate(struct node *node, struct hosted 
 	const struct map_region *region;
 	struct path path;
 
-	if (hosted->estimated_ns != 0 &&
-		node->time.now_ns - hosted->estimated_ns <= (uint64_t)ESTIMATE_FRESH_MS * 1000000)
-		return &hosted->estimate;
+	if (hosted->estimate->computed_ns != 0 &&
+		node_now_ns(node) - hosted->estimate->computed_ns <= (uint64_t)ESTIMATE_FRESH_MS * 1000000)
+		return &hosted->estimate->latency;
 	shard = map_shard_find(map, hosted->group);
-	region = map_region_of(map, &node->options.place);
-	memset(&hosted->estimate, 0xff, sizeof(hosted->estimate)); /* nothing is known */
+	region = map_region_of(map, &node_options(node)->place);
+	memset(&hosted->estimate->latency, 0xff, sizeof(hosted->estimate->latency)); /* nothing is known */
 	if (shard == NULL || region == NULL)
-		return &hosted->estimate;
+		return &hosted->estimate->latency;
 	path_of(map, rtt_matrix_now(node), shard, (uint32_t)(region - map->regions), driver_leader_node(hosted->driver),
 		&path);
-	hosted->estimated_ns = node->time.now_ns;
-	hosted->estimate = path.estimate;
-	return &hosted->estimate;
+	hosted->estimate->computed_ns = node_now_ns(node);
+	hosted->estimate->latency = path.estimate;
+	return &hosted->estimate->latency;
 }
 
 /* How long it took, also as a multiple of what distance asks for: for a client of our region, since from elsewhere the
@@ -67,19 +68,19 @@ const struct latency_estimate *counts_estimate(struct node *node, struct hosted 
 static void add_time(
 	struct node *node, struct hosted *hosted, const struct place *place, unsigned op, bool write, uint64_t us)
 {
-	struct samples *samples = &node->counts.samples[op];
+	struct samples *samples = &counts_state(node)->samples[op];
 	const struct latency_estimate *estimate;
 	const uint32_t clamped_us = us < UINT32_MAX ? (uint32_t)us : UINT32_MAX;
 	uint32_t floor_us;
 
 	samples->us[samples->count++ % SAMPLES_MAX] = clamped_us;
-	latency_history_add(&node->counts.history[op], node->time.now_ns, clamped_us);
-	if (hosted == NULL || !place_within(place, node->region.text))
+	latency_history_add(&counts_state(node)->history[op], node_now_ns(node), clamped_us);
+	if (hosted == NULL || !place_within(place, node_region(node)->text))
 		return;
 	estimate = counts_estimate(node, hosted);
 	floor_us = write ? estimate->write_floor_us : estimate->read_floor_us;
 	if (floor_us != LATENCY_UNKNOWN && floor_us >= FLOOR_LEAST_US)
-		histogram_add(&node->counts.ratios[op], &histogram_ratios, us * 1000 / floor_us);
+		histogram_add(&counts_state(node)->ratios[op], &histogram_ratios, us * 1000 / floor_us);
 }
 
 static enum count_result result_of(enum status status)
@@ -92,12 +93,12 @@ static enum count_result result_of(enum status status)
 
 void counts_answered(struct node *node, const struct pending *pending)
 {
-	struct node_counts *counts = &node->counts;
+	struct node_counts *counts = counts_state(node);
 	struct hosted *hosted = node_hosted(node, pending->group);
 	const unsigned op = pending->operation - 1u;
 	const bool write = pending->kind == PENDING_WRITE;
 	const enum count_result result = result_of((enum status)pending->status);
-	uint64_t now_ns = pending->read_ns != 0 ? pending->read_ns : node->io.now(node->io.arg);
+	uint64_t now_ns = pending->read_ns != 0 ? pending->read_ns : node_clock_ns(node);
 	uint64_t us = now_ns > pending->arrived_ns ? (now_ns - pending->arrived_ns) / 1000 : 0;
 
 	assert(counts_op_name(op) != NULL);
@@ -116,7 +117,7 @@ void counts_read_at_once(struct node *node, struct hosted *hosted, const struct 
 {
 	const unsigned op = OPERATION_GET - 1;
 
-	histogram_add(&node->counts.ops[op][READ_STRONG][PATH_LOCAL][RESULT_OK], &histogram_times, us);
+	histogram_add(&counts_state(node)->ops[op][READ_STRONG][PATH_LOCAL][RESULT_OK], &histogram_times, us);
 	add_time(node, hosted, place, op, false, us);
 }
 
@@ -124,20 +125,25 @@ void counts_stale(struct node *node, const struct pending *pending, uint32_t sta
 {
 	unsigned at = 0;
 
-	while (at + 1 < METRICS_POLICIES_MAX && node->counts.staleness[at].policy != 0 &&
-		node->counts.staleness[at].policy != pending->policy)
+	while (at + 1 < METRICS_POLICIES_MAX && counts_state(node)->staleness[at].policy != 0 &&
+		counts_state(node)->staleness[at].policy != pending->policy)
 		at++;
 	if (at + 1 < METRICS_POLICIES_MAX)
-		node->counts.staleness[at].policy = pending->policy;
-	histogram_add(&node->counts.staleness[at].histogram, &histogram_times, (uint64_t)staleness_ms * 1000);
+		counts_state(node)->staleness[at].policy = pending->policy;
+	histogram_add(&counts_state(node)->staleness[at].histogram, &histogram_times, (uint64_t)staleness_ms * 1000);
 }
 
 void counts_held(struct node *node, struct pending *pending)
 {
 	phases_upto(&pending->phases, pending->held_ns == 0 ? PHASE_FORWARD : PHASE_HOLD,
-		(node->time.now_ns - pending->arrived_ns) / 1000);
+		(node_now_ns(node) - pending->arrived_ns) / 1000);
 	if (pending->held_ns == 0)
 		return;
-	histogram_add(&node->counts.hold, &histogram_times, (node->time.now_ns - pending->held_ns) / 1000);
+	histogram_add(&counts_state(node)->hold, &histogram_times, (node_now_ns(node) - pending->held_ns) / 1000);
 	pending->held_ns = 0;
 }
+
+const struct service counts_service = {
+	.state_size = sizeof(struct node_counts),
+	.replica_size = sizeof(struct cached_estimate),
+};

@@ -1,16 +1,16 @@
 /* server/node_counts.h: what a node counts while it works, for its metrics. It has no clock: times come with the
- * events, or from node_io.now. Fixed size, no allocation. Part of struct node; its thread. */
+ * events, or from node_io.now. Fixed size, no allocation. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_COUNTS_H
 #define DOMICILE_SERVER_NODE_COUNTS_H
 
 #include "base/status.h"
+#include "policy/paths.h"
 #include "server/metrics/latency_history.h"
 #include "server/metrics/metrics.h"
 #include "wire/message.h"
 
 struct node;
 struct hosted;
-struct latency_estimate;
 struct pending;
 
 enum { COUNTS_OPS = OPERATION_LAST, COUNTS_LEVELS = READ_NEAREST + 1, SAMPLES_MAX = 512 };
@@ -48,6 +48,12 @@ struct node_counts {
 	uint64_t failed; /* answers that were neither OK nor a rule's refusal */
 	uint64_t busy[COUNTS_BUSY];
 	uint64_t leader_changes, lease_expired;
+};
+
+/* For each replica: the last result of counts_estimate(). */
+struct cached_estimate {
+	uint64_t computed_ns; /* 0 if there is none. */
+	struct latency_estimate latency;
 };
 
 const char *counts_op_name(unsigned op);       /* "get"; NULL if it is not counted */

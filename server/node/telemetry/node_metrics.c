@@ -7,13 +7,27 @@
 #include <string.h>
 
 #include "policy/latency.h"
+#include "server/node/access/gate.h"
+#include "server/node/compliance/erase_demand.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/compliance/node_ledger.h"
+#include "server/node/control/map_gate.h"
+#include "server/node/control/outside.h"
+#include "server/node/directory/subject_jobs.h"
+#include "server/node/large/collector.h"
+#include "server/node/placement/rtt.h"
+#include "server/node/telemetry/lag.h"
+#include "server/node/telemetry/node_counts.h"
+#include "server/node/telemetry/node_status.h"
+#include "server/node/telemetry/trace.h"
+#include "server/node/txn/txn.h"
 
 enum { US_PER_S = 1000000, ELECTION_MS = 600 };
 
 static void operations(const struct node *node, struct metrics *metrics)
 {
 	static const char *const results[COUNTS_RESULTS] = { "ok", "refused", "failed" };
-	const struct node_counts *counts = &node->counts;
+	const struct node_counts *counts = node->counts;
 	const unsigned rows = COUNTS_LEVELS * COUNTS_PATHS * COUNTS_RESULTS;
 
 	metrics_family(metrics, METRIC_OP);
@@ -44,8 +58,8 @@ static void operations(const struct node *node, struct metrics *metrics)
 	metrics_family(metrics, METRIC_HOLD);
 	metrics_histogram(metrics, &counts->hold, &histogram_times, NULL);
 	metrics_family(metrics, METRIC_SPANS);
-	metrics_add(metrics, (double)(node->spans.all - node->spans.lost), "state", "kept", NULL);
-	metrics_add(metrics, (double)node->spans.lost, "state", "lost", NULL);
+	metrics_add(metrics, (double)(node->spans->all - node->spans->lost), "state", "kept", NULL);
+	metrics_add(metrics, (double)node->spans->lost, "state", "lost", NULL);
 }
 
 /* --- replicas -------------------------------------------------------------------------------------------- */
@@ -135,7 +149,7 @@ static void replicas(const struct node *node, struct metrics *metrics)
 	metrics_family(metrics, METRIC_LEADERLESS);
 	metrics_add(metrics, leaderless, NULL);
 	metrics_family(metrics, METRIC_LEADER_CHANGES);
-	metrics_add(metrics, (double)node->counts.leader_changes, NULL);
+	metrics_add(metrics, (double)node->counts->leader_changes, NULL);
 	metrics_family(metrics, METRIC_BEHIND);
 	metrics_add(metrics, behind, NULL);
 	by_policy(node, metrics, METRIC_UNDER_COPIED, under);
@@ -144,7 +158,7 @@ static void replicas(const struct node *node, struct metrics *metrics)
 	metrics_add(metrics, leads, "kind", "lead", NULL);
 	metrics_add(metrics, reads, "kind", "read", NULL);
 	metrics_family(metrics, METRIC_LEASE_EXPIRED);
-	metrics_add(metrics, (double)node->counts.lease_expired, NULL);
+	metrics_add(metrics, (double)node->counts->lease_expired, NULL);
 }
 
 /* --- the rest -------------------------------------------------------------------------------------------- */
@@ -212,8 +226,8 @@ static void erasure(const struct node *node, struct metrics *metrics)
 	struct erasure_numbers numbers;
 
 	erasure_numbers(node, &numbers);
-	for (uint32_t i = 0; i < node->erasure.owed.count; i++) {
-		const struct erasure *owed = &node->erasure.owed.at[i];
+	for (uint32_t i = 0; i < node->erasure->owed.count; i++) {
+		const struct erasure *owed = &node->erasure->owed.at[i];
 		unsigned slot;
 
 		if (!erasure_pending(node, owed))
@@ -234,7 +248,7 @@ static void erasure(const struct node *node, struct metrics *metrics)
 	metrics_family(metrics, METRIC_ERASE_LATE);
 	metrics_add(metrics, (double)numbers.late, NULL);
 	metrics_family(metrics, METRIC_ERASED);
-	metrics_add(metrics, (double)node->erasure.finished, NULL);
+	metrics_add(metrics, (double)node->erasure->finished, NULL);
 }
 
 static void disk(const struct node *node, struct metrics *metrics)
@@ -309,7 +323,7 @@ struct storage_counts node_storage_counts(const struct node *node)
 
 const struct node_counts *node_counts(const struct node *node)
 {
-	return &node->counts;
+	return node->counts;
 }
 
 void node_metrics(struct node *node, struct node_time time, struct metrics *metrics)
@@ -320,11 +334,12 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	map_gate_metrics(node, metrics);
 	metrics_family(metrics, METRIC_MAP_SENT);
 	metrics_add(metrics,
-		(double)(node->map_feed.sent_bytes[MAP_FORM_FULL] + node->access.public_feed.sent_bytes[MAP_FORM_FULL]),
+		(double)(node->map_feed->sent_bytes[MAP_FORM_FULL] +
+			 node->access->public_feed.sent_bytes[MAP_FORM_FULL]),
 		"form", "full", NULL);
 	metrics_add(metrics,
-		(double)(node->map_feed.sent_bytes[MAP_FORM_DELTA] +
-			 node->access.public_feed.sent_bytes[MAP_FORM_DELTA]),
+		(double)(node->map_feed->sent_bytes[MAP_FORM_DELTA] +
+			 node->access->public_feed.sent_bytes[MAP_FORM_DELTA]),
 		"form", "delta", NULL);
 	node_conditions_metrics(node, metrics);
 	operations(node, metrics);
@@ -338,14 +353,11 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	disk(node, metrics);
 	snapshots(node, metrics);
 	ledger(node, metrics);
-	autopilot_metrics(node, metrics);
-	node_backup_metrics(node, metrics);
-	node_access_metrics(node, metrics);
-	access_log_metrics(node, metrics);
-	node_rate_metrics(node, metrics);
+	services_metrics(node, metrics);
+	/* The page has these three last, and not in the order of the services' table. */
 	txn_metrics(node, metrics);
 	subject_jobs_metrics(node, metrics);
-	collectors_metrics(&node->collectors, metrics);
+	collectors_metrics(node->collectors, metrics);
 }
 
 /* --- whether it serves ----------------------------------------------------------------------------------- */
@@ -380,8 +392,8 @@ struct node_service node_service(struct node *node, struct node_time time, const
 	service.epoch = node_map_in_force(node)->epoch;
 	if (!node->running || node->meta == NULL)
 		return service;
-	service.meta = node->outside.is && !driver_leads(node->meta->driver) ? outside_meta_leader(node) != 0
-									     : leader_of_late(node, node->meta);
+	service.meta = node->outside->is && !driver_leads(node->meta->driver) ? outside_meta_leader(node) != 0
+									      : leader_of_late(node, node->meta);
 	for (size_t i = 0; i < node->table_size; i++) {
 		const struct hosted *hosted = node->table[i];
 

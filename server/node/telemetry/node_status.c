@@ -8,6 +8,12 @@
 #include "base/buffer.h"
 #include "base/text.h"
 #include "base/units.h"
+#include "server/node/access/gate.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/control/outside.h"
+#include "server/node/placement/moves.h"
+#include "server/node/telemetry/lag.h"
+#include "server/node/telemetry/node_counts.h"
 #include "storage/disk.h"
 
 enum { STATUS_JSON_MAX = 1 << 20 };
@@ -73,7 +79,7 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 	text_add(text, ",\"role\":\"");
 	text_add(text, roles[status.role]);
 	text_add(text, "\",\"member\":\"");
-	text_add(text, own < 0 || (hosted == node->meta && node->outside.is)
+	text_add(text, own < 0 || (hosted == node->meta && node->outside->is)
 			       ? "none"
 			       : member_role_name(membership->at[own].role_new));
 	text_add(text, "\",");
@@ -202,7 +208,7 @@ static void status_latency(const struct node *node, struct text *text)
 		text_add(text, op == 0 ? "\"" : ",\"");
 		text_add(text, counts_op_name(op));
 		text_add(text, "\":");
-		latency_history_json(&node->counts.history[op], node->time.now_ns, text);
+		latency_history_json(&node->counts->history[op], node->time.now_ns, text);
 	}
 	text_add(text, "}");
 }

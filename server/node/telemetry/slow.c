@@ -8,9 +8,12 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "base/text.h"
-#include "server/replica/write_times.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/placement/rtt.h"
+#include "server/node/telemetry/node_counts.h"
+#include "server/node/telemetry/trace.h"
 #include "server/node/verbs.h"
+#include "server/replica/write_times.h"
 
 enum {
 	SAY_MS = 1000,	      /* between two lines of the log */
@@ -74,8 +77,9 @@ static void say(struct node *node, const struct slow_operation *slow)
 	const struct policy *policy = map_policy_find(node_map_in_force(node), slow->policy);
 	unsigned longest = 0;
 
-	if (node->slow.said_ns != 0 && node->time.now_ns - node->slow.said_ns < (uint64_t)SAY_MS * 1000000) {
-		node->slow.unsaid++;
+	if (slow_state(node)->said_ns != 0 &&
+		node_now_ns(node) - slow_state(node)->said_ns < (uint64_t)SAY_MS * 1000000) {
+		slow_state(node)->unsaid++;
 		return;
 	}
 	for (unsigned i = 1; i < PHASES; i++)
@@ -86,24 +90,24 @@ static void say(struct node *node, const struct slow_operation *slow)
 		LOG_S("region", slow->region), LOG_U("took_us", phases_total(slow->us)),
 		LOG_U("expected_us", slow->expected_us == LATENCY_UNKNOWN ? 0 : slow->expected_us),
 		LOG_S("phase", phase_name((enum phase)longest)), LOG_U("phase_us", slow->us[longest]),
-		LOG_U("unsaid", node->slow.unsaid));
-	node->slow.said_ns = node->time.now_ns;
-	node->slow.unsaid = 0;
+		LOG_U("unsaid", slow_state(node)->unsaid));
+	slow_state(node)->said_ns = node_now_ns(node);
+	slow_state(node)->unsaid = 0;
 }
 
 static void keep(struct node *node, const struct slow_operation *slow)
 {
-	if (node->slow.at == NULL)
-		node->slow.at = calloc(SLOW_KEPT, sizeof(*node->slow.at));
-	if (node->slow.at != NULL)
-		node->slow.at[node->slow.count++ % SLOW_KEPT] = *slow;
+	if (slow_state(node)->at == NULL)
+		slow_state(node)->at = calloc(SLOW_KEPT, sizeof(*slow_state(node)->at));
+	if (slow_state(node)->at != NULL)
+		slow_state(node)->at[slow_state(node)->count++ % SLOW_KEPT] = *slow;
 }
 
 /* The client's region, and how far it is. */
 static void of_client(struct node *node, const struct pending *pending, struct slow_operation *slow)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct map_region *own = map_region_of(map, &node->options.place),
+	const struct map_region *own = map_region_of(map, &node_options(node)->place),
 				*region = map_region_of(map, &pending->place);
 
 	slow->client_rtt_us = LATENCY_UNKNOWN;
@@ -120,7 +124,7 @@ void slow_judge(struct node *node, struct hosted *hosted, const struct pending *
 	const bool write = pending->kind == PENDING_WRITE;
 	const bool strong = write || pending->level == READ_STRONG || pending->by != READ_BY_AGE;
 	const bool traced = span_wanted(node, pending);
-	bool long_one = node->options.slow_us != 0 && took_us > node->options.slow_us;
+	bool long_one = node_options(node)->slow_us != 0 && took_us > node_options(node)->slow_us;
 	struct slow_operation slow = { .expected_us = LATENCY_UNKNOWN, .floor_us = LATENCY_UNKNOWN };
 	struct phases phases = pending->phases;
 
@@ -132,13 +136,14 @@ void slow_judge(struct node *node, struct hosted *hosted, const struct pending *
 		slow.floor_us = write ? estimate->write_floor_us : estimate->read_floor_us;
 		slow.expected_us = write ? estimate->write_us : strong ? estimate->read_us : estimate->read_floor_us;
 	}
-	if (slow.expected_us != LATENCY_UNKNOWN && took_us <= (uint64_t)node->options.slow_factor * slow.expected_us)
+	if (slow.expected_us != LATENCY_UNKNOWN &&
+		took_us <= (uint64_t)node_options(node)->slow_factor * slow.expected_us)
 		long_one = false; /* it was that far */
 	if (!long_one && !traced)
 		return;
 	phases_upto(&phases, write ? (enum phase)phases.last : PHASE_READ, took_us);
 	memcpy(slow.us, phases.us, sizeof(slow.us));
-	slow.wall_us = node->time.wall_us;
+	slow.wall_us = node_time(node).wall_us;
 	slow.shard = pending->group;
 	slow.policy = pending->policy;
 	slow.operation = pending->operation;
@@ -212,7 +217,7 @@ static void operation_json(const struct slow_operation *slow, struct text *text)
 
 void slow_json(const struct node *node, uint32_t most, struct text *text)
 {
-	const struct slow_log *log = &node->slow;
+	const struct slow_log *log = slow_state(node);
 	const uint64_t kept = log->count < SLOW_KEPT ? log->count : SLOW_KEPT;
 
 	text_add(text, "\"slow\":[");
@@ -240,6 +245,16 @@ void slow_requested(struct node *node, const struct verb_call *call)
 	buffer->size = text.size; /* it is nobody else's yet */
 	reply.reply.map_epoch = node_map_in_force(node)->epoch;
 	reply.reply.detail = buffer_bytes(buffer);
-	node->io.reply(node->io.arg, call->connection, &reply);
+	node_reply(node, call->connection, &reply);
 	buffer_unref(buffer);
 }
+
+static void slow_close(struct node *node)
+{
+	free(slow_state(node)->at);
+}
+
+const struct service slow_service = {
+	.state_size = sizeof(struct slow_log),
+	.close = slow_close,
+};

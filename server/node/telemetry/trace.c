@@ -6,30 +6,31 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/telemetry/node_counts.h"
 
 enum { KIND_INTERNAL = 1, KIND_SERVER = 2, STATUS_CODE_ERROR = 2 };
 
 static uint64_t random_id(const struct node *node)
 {
-	return node->io.random(node->io.arg) | 1; /* 0 is none */
+	return node_random(node) | 1; /* 0 is none */
 }
 
 bool span_wanted(struct node *node, const struct pending *pending)
 {
-	const uint32_t every = node->options.trace_every;
+	const uint32_t every = node_options(node)->trace_every;
 
-	if (!node->options.traces)
+	if (!node_options(node)->traces)
 		return false;
-	return trace_is_recorded(&pending->trace) || (every != 0 && ++node->spans.asked % every == 0);
+	return trace_is_recorded(&pending->trace) || (every != 0 && ++spans_state(node)->asked % every == 0);
 }
 
 void span_keep(struct node *node, const struct slow_operation *of, const struct trace_context *trace, bool slow)
 {
-	struct spans *spans = &node->spans;
+	struct spans *spans = spans_state(node);
 	struct span *span;
 
-	if (!node->options.traces)
+	if (!node_options(node)->traces)
 		return;
 	if (spans->at == NULL)
 		spans->at = calloc(SPANS_KEPT, sizeof(*spans->at));
@@ -143,17 +144,17 @@ static void add_request(struct node *node, const struct span *span, struct text 
 
 uint32_t spans_take(struct node *node, struct text *text)
 {
-	struct spans *spans = &node->spans;
+	struct spans *spans = spans_state(node);
 	const uint32_t count = spans->count;
 
 	if (count == 0)
 		return 0;
 	text_add(text, "{\"resourceSpans\":[{\"resource\":{\"attributes\":[");
 	add_attribute(text, "service.name", "domicile");
-	add_attribute(text, "service.namespace", node->options.cluster);
+	add_attribute(text, "service.namespace", node_options(node)->cluster);
 	add_attribute(text, "service.version", DOMICILE_VERSION);
-	add_attribute(text, "service.instance.id", node->options.place.text);
-	add_attribute(text, "cloud.region", place_last(&node->region));
+	add_attribute(text, "service.instance.id", node_options(node)->place.text);
+	add_attribute(text, "cloud.region", place_last(node_region(node)));
 	end_list(text, "]},\"scopeSpans\":[{\"scope\":{\"name\":\"domiciled\"},\"spans\":[");
 	for (uint32_t i = 0; i < count; i++)
 		add_request(node, &spans->at[i], text);
@@ -165,5 +166,15 @@ uint32_t spans_take(struct node *node, struct text *text)
 
 void spans_lost(struct node *node, uint32_t count)
 {
-	node->spans.lost += count;
+	spans_state(node)->lost += count;
 }
+
+static void spans_close(struct node *node)
+{
+	free(spans_state(node)->at);
+}
+
+const struct service spans_service = {
+	.state_size = sizeof(struct spans),
+	.close = spans_close,
+};

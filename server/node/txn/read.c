@@ -4,9 +4,13 @@
  * acknowledged when it began, so it may precede them, and a stream of them cannot starve it. */
 #include <stdlib.h>
 
+#include "policy/subject.h"
+#include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/node_job.h"
+#include "server/node/txn/txn.h"
 #include "server/replica/prefetch.h"
 #include "wire/txn.h"
 
@@ -40,7 +44,7 @@ static bool meets_intent(const struct hosted *hosted, const struct pending *pend
 
 void txn_read_timed_out(struct node *node, struct pending *pending)
 {
-	node->txns.wait_timeouts++;
+	txns_state(node)->wait_timeouts++;
 	pending_answered(pending, STATUS_BUSY);
 	gateway_reply(node, pending->connection, pending->request, STATUS_BUSY, txn_locked_text);
 	pending_release(node, pending);
@@ -53,8 +57,8 @@ static bool accepts_staleness(const struct node *node, const struct hosted *host
 	if (pending->level != READ_NEAREST && pending->level != READ_BOUNDED)
 		return false;
 	const uint64_t prepared_us = hlc_wall_us(driver_oldest_intent(hosted->driver));
-	const uint64_t age_us =
-		(node->time.wall_us > prepared_us ? node->time.wall_us - prepared_us : 0) + CLOCK_TOLERANCE_US;
+	const uint64_t age_us = (node_time(node).wall_us > prepared_us ? node_time(node).wall_us - prepared_us : 0) +
+				CLOCK_TOLERANCE_US;
 	/* The reply adds 1% for drift, and rounds up. */
 	if (pending->level == READ_BOUNDED && (age_us + age_us / 100) / 1000 >= pending->staleness_max_ms)
 		return false;
@@ -69,11 +73,11 @@ bool txn_read_waits(struct node *node, struct hosted *hosted, struct pending *pe
 {
 	if (pending->txn.until_ns == 0) {
 		pending->txn.version = driver_version_max(hosted->driver);
-		pending->txn.until_ns = node->time.now_ns + (uint64_t)LOCK_WAIT_MS * 1000000;
+		pending->txn.until_ns = node_now_ns(node) + (uint64_t)LOCK_WAIT_MS * 1000000;
 	}
 	if (!meets_intent(hosted, pending, pending->txn.version) || accepts_staleness(node, hosted, pending))
 		return false;
-	if (pending->txn.until_ns <= node->time.now_ns ||
+	if (pending->txn.until_ns <= node_now_ns(node) ||
 		!driver_await_intents(hosted->driver, token, pending->txn.until_ns))
 		txn_read_timed_out(node, pending);
 	return true;
@@ -192,8 +196,7 @@ static void reply_rows(struct node *node, const struct hosted *hosted, struct pe
 	reply.reply.more = rows->more;
 	reply.reply.row_count = rows->count;
 	reply.reply.rows = rows->rows;
-	node->replies++;
-	node->io.reply(node->io.arg, pending->connection, &reply);
+	node_reply(node, pending->connection, &reply);
 }
 
 bool txn_answer_get_many(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)

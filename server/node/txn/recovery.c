@@ -4,20 +4,22 @@
 
 #include "base/array.h"
 #include "base/time_units.h"
-#include "server/node/node_internal.h"
+#include "server/node/core.h"
+#include "server/node/txn/txn.h"
 
 enum { FIRST_RUN_MS = 100, RUN_GAP_MS = 10 };
 
 static void wake_by(struct node *node, uint64_t at_ns)
 {
-	if (at_ns < node->txns.wake_ns)
-		node->txns.wake_ns = at_ns;
+	if (at_ns < txns_state(node)->wake_ns)
+		txns_state(node)->wake_ns = at_ns;
 }
 
-void txn_notice(struct node *node, const struct hosted *hosted)
+/* A new leader has a turn too. */
+static void txn_notice(struct node *node, struct hosted *hosted)
 {
 	if (driver_has_txn_records(hosted->driver) && driver_leads(hosted->driver))
-		wake_by(node, node->time.now_ns + (uint64_t)FIRST_RUN_MS * MS_NS);
+		wake_by(node, node_now_ns(node) + (uint64_t)FIRST_RUN_MS * MS_NS);
 }
 
 /* --- asking ------------------------------------------------------------------------------------------------- */
@@ -73,7 +75,8 @@ static void send_query(struct node *node, struct hosted *hosted, const struct qu
 	}
 	if (shard != NULL)
 		shard_message_send(node,
-			shard_query_route(node, node->txns.hints, TXN_LEADER_HINTS, shard, &node->txns.turn),
+			shard_query_route(
+				node, txns_state(node)->hints, TXN_LEADER_HINTS, shard, &txns_state(node)->turn),
 			&(struct message){ .kind = MESSAGE_TXN_QUERY,
 				.txn_query = { questions->kind, hosted->group, shard->id, 0, pack_result(&packer) } });
 	else if (questions->shard < map->id_next)
@@ -83,7 +86,8 @@ static void send_query(struct node *node, struct hosted *hosted, const struct qu
 static void maintain(struct node *node, struct hosted *hosted, struct questions *questions)
 {
 	questions->count = 0;
-	wake_by(node, driver_txn_maintain(hosted->driver, node->time, collect, questions, &node->txns.recovered));
+	wake_by(node,
+		driver_txn_maintain(hosted->driver, node_time(node), collect, questions, &txns_state(node)->recovered));
 	if (questions->count > 1)
 		qsort(questions->at, questions->count, sizeof(*questions->at), compare_questions);
 	for (size_t first = 0, end = 0; first < questions->count; first = end) {
@@ -99,16 +103,18 @@ static void maintain(struct node *node, struct hosted *hosted, struct questions 
 
 void txn_run(struct node *node)
 {
-	const uint64_t earliest_ns = node->time.now_ns + (uint64_t)RUN_GAP_MS * MS_NS;
+	const uint64_t earliest_ns = node_now_ns(node) + (uint64_t)RUN_GAP_MS * MS_NS;
 	struct questions questions = { 0 };
 
-	node->txns.wake_ns = UINT64_MAX;
-	for (size_t i = 0; i < node->table_size; i++)
-		if (node->table[i] != NULL && driver_has_txn_records(node->table[i]->driver))
-			maintain(node, node->table[i], &questions);
+	if (txns_state(node)->wake_ns > node_now_ns(node) || node_failed(node))
+		return;
+	txns_state(node)->wake_ns = UINT64_MAX;
+	for (size_t i = 0; i < node_hosted_slots(node); i++)
+		if (node_hosted_at(node, i) != NULL && driver_has_txn_records(node_hosted_at(node, i)->driver))
+			maintain(node, node_hosted_at(node, i), &questions);
 	free(questions.at);
-	if (node->txns.wake_ns < earliest_ns)
-		node->txns.wake_ns = earliest_ns;
+	if (txns_state(node)->wake_ns < earliest_ns)
+		txns_state(node)->wake_ns = earliest_ns;
 }
 
 /* --- answering ---------------------------------------------------------------------------------------------- */
@@ -122,7 +128,7 @@ static void answer(struct node *node, uint64_t to, struct hosted *hosted, const 
 	if (driver_is_witness(hosted->driver) || !driver_rows_whole(hosted->driver) || driver_diverged(hosted->driver))
 		return;
 	pack_init(&packer, items, sizeof(items));
-	driver_txn_asked(hosted->driver, query, node->time, &packer);
+	driver_txn_asked(hosted->driver, query, node_time(node), &packer);
 	node_touch(node, hosted);
 	reply.txn_query.leader_node = driver_leader_node(hosted->driver);
 	reply.txn_query.items = pack_result(&packer);
@@ -138,15 +144,36 @@ void txn_received(struct node *node, uint64_t from, const struct message *messag
 	const struct map_shard *sender = map_shard_find(map, asks ? query->source : query->shard);
 	struct hosted *hosted = node_hosted(node, asks ? query->shard : query->source);
 
-	if (hosted == NULL || hosted == node->meta || sender == NULL || !map_feature(map, FEATURE_TRANSACTIONS) ||
-		(from != node->identity.node && !shard_has_copy_on(sender, from))) {
-		node->dropped++;
+	if (hosted == NULL || hosted == node_meta(node) || sender == NULL || !map_feature(map, FEATURE_TRANSACTIONS) ||
+		(from != node_self(node) && !shard_has_copy_on(sender, from))) {
+		node_count_dropped(node);
 	} else if (asks) {
 		answer(node, from, hosted, query);
 	} else {
-		*leader_hint_of(node->txns.hints, TXN_LEADER_HINTS, query->shard) =
+		*leader_hint_of(txns_state(node)->hints, TXN_LEADER_HINTS, query->shard) =
 			(struct leader_hint){ .shard = query->shard, .node = query->leader_node };
 		if (driver_txn_answered(hosted->driver, query->shard, query->items))
-			wake_by(node, node->time.now_ns + (uint64_t)RUN_GAP_MS * MS_NS);
+			wake_by(node, node_now_ns(node) + (uint64_t)RUN_GAP_MS * MS_NS);
 	}
 }
+
+static uint64_t txn_deadline(const struct node *node)
+{
+	return txns_state(node)->wake_ns;
+}
+
+static bool take_message(struct node *node, uint64_t from, const struct message *message)
+{
+	if (message->kind != MESSAGE_TXN_QUERY && message->kind != MESSAGE_TXN_ANSWER)
+		return false;
+	txn_received(node, from, message);
+	return true;
+}
+
+const struct service txns_service = {
+	.state_size = sizeof(struct node_txns),
+	.run = txn_run,
+	.deadline = txn_deadline,
+	.received = take_message,
+	.replica_turned = txn_notice,
+};

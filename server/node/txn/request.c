@@ -1,7 +1,12 @@
 /* A client's transaction steps at the gateway. They take the path of any write; this file has the differences. */
+#include "policy/subject.h"
 #include "replication/group/hlc.h"
 #include "server/metrics/metrics.h"
-#include "server/node/node_internal.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/core.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/health/probes.h"
+#include "server/node/txn/txn.h"
 #include "wire/txn.h"
 
 enum { COMMIT_AHEAD_MAX_US = 250 * 1000 };
@@ -64,7 +69,7 @@ enum status txn_check_step(const struct node *node, const struct message_request
 	if (step.kind != TXN_STEP_PREPARE)
 		return STATUS_OK;
 	const struct hosted *hosted = node_hosted(node, ask->shard);
-	if (hosted != NULL && driver_txn_would_stall(hosted->driver, &step, node->time.now_ns))
+	if (hosted != NULL && driver_txn_would_stall(hosted->driver, &step, node_now_ns(node)))
 		return refuse(why, STATUS_QUORUM_UNAVAILABLE,
 			"an earlier transaction is waiting for one of these shards; run domctl doctor");
 	return check_prepare(map, ask, &step, why);
@@ -103,28 +108,28 @@ static uint32_t piece_size(const struct command *command)
 
 bool txn_has_room(struct node *node, const struct hosted *hosted, const struct command *command)
 {
-	struct txn_memory *memory = &node->txns.memory;
+	struct txn_memory *memory = &txns_state(node)->memory;
 	const uint32_t size = piece_size(command);
 	struct txn_step step;
 
 	if (size == 0 || !txn_step_decode(command->txn_step, &step) || driver_holds_piece(hosted->driver, &step))
 		return true;
 	const struct membership *membership = group_membership(driver_group(hosted->driver));
-	enum txn_room room = txn_memory_room(memory->held + memory->proposed + size, node->options.memory_size);
+	enum txn_room room = txn_memory_room(memory->held + memory->proposed + size, node_options(node)->memory_size);
 	for (unsigned i = 0; i < membership->count; i++) {
 		const enum txn_room there = probes_txn_room(node, membership->at[i].node);
 
 		if (there > room && membership->at[i].role_new != ROLE_WITNESS)
 			room = there;
 	}
-	return txn_memory_admits(memory, &step, size, room, node->time.now_ns);
+	return txn_memory_admits(memory, &step, size, room, node_now_ns(node));
 }
 
 void txn_track_write(struct node *node, struct pending *pending, const struct command *command)
 {
 	pending->txn.step = txn_step_kind(command->txn_step);
 	pending->txn.size = piece_size(command);
-	node->txns.memory.proposed += pending->txn.size;
+	txns_state(node)->memory.proposed += pending->txn.size;
 }
 
 /* A commit raises the shard's versions, and with them the time by which its keys expire. A client therefore has to wait
@@ -136,14 +141,14 @@ void txn_propose_resolve(struct node *node, struct hosted *hosted, uint64_t toke
 	pending_find(node, token)->operation = 0; /* No caller waits for it, so it is not counted. */
 	if (!txn_step_decode(command->txn_step, &step) ||
 		(step.version > driver_version_max(hosted->driver) &&
-			hlc_wall_us(step.version) > node->time.wall_us + COMMIT_AHEAD_MAX_US)) {
+			hlc_wall_us(step.version) > node_time(node).wall_us + COMMIT_AHEAD_MAX_US)) {
 		gateway_proposed(node, hosted, token, &(struct driver_outcome){ .status = STATUS_BUSY });
 		return;
 	}
 	if (step.kind == TXN_STEP_COMMIT)
-		txn_memory_committed(&node->txns.memory, step.id);
+		txn_memory_committed(&txns_state(node)->memory, step.id);
 	driver_complete_resolve(hosted->driver, &step, command);
-	driver_propose(hosted->driver, command, 0, token, node->time);
+	driver_propose(hosted->driver, command, 0, token, node_time(node));
 }
 
 void txn_metrics(const struct node *node, struct metrics *metrics)
@@ -151,10 +156,10 @@ void txn_metrics(const struct node *node, struct metrics *metrics)
 	static const char *const results[TXN_RESULTS] = { "prepared", "conflict", "aborted", "read_lock" };
 	struct txn_counts sum = { .oldest = UINT64_MAX };
 
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] == NULL)
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		if (node_hosted_at(node, i) == NULL)
 			continue;
-		const struct txn_counts counts = driver_txn_counts(node->table[i]->driver);
+		const struct txn_counts counts = driver_txn_counts(node_hosted_at(node, i)->driver);
 		sum.pieces += counts.pieces;
 		sum.commits += counts.commits;
 		sum.tombstones += counts.tombstones;
@@ -163,22 +168,24 @@ void txn_metrics(const struct node *node, struct metrics *metrics)
 	}
 	metrics_family(metrics, METRIC_TXN_PIECES);
 	for (unsigned i = 0; i < TXN_RESULTS; i++)
-		metrics_add(metrics, (double)node->txns.results[i], "result", results[i], NULL);
+		metrics_add(metrics, (double)txns_state(node)->results[i], "result", results[i], NULL);
 	metrics_family(metrics, METRIC_TXN_RECOVERIES);
-	metrics_add(metrics, (double)node->txns.recovered.committed, "outcome", "committed", NULL);
-	metrics_add(metrics, (double)node->txns.recovered.aborted, "outcome", "aborted", NULL);
+	metrics_add(metrics, (double)txns_state(node)->recovered.committed, "outcome", "committed", NULL);
+	metrics_add(metrics, (double)txns_state(node)->recovered.aborted, "outcome", "aborted", NULL);
 	metrics_family(metrics, METRIC_TXN_LOCK_TIMEOUTS);
-	metrics_add(metrics, (double)node->txns.wait_timeouts, NULL);
+	metrics_add(metrics, (double)txns_state(node)->wait_timeouts, NULL);
 	metrics_family(metrics, METRIC_TXN_HELD);
 	metrics_add(metrics, (double)sum.pieces, "kind", "piece", NULL);
 	metrics_add(metrics, (double)sum.commits, "kind", "commit", NULL);
 	metrics_add(metrics, (double)sum.tombstones, "kind", "abort", NULL);
 	metrics_family(metrics, METRIC_TXN_MEMORY);
-	metrics_add(metrics, (double)(node->txns.memory.held + node->txns.memory.proposed), "kind", "used", NULL);
-	metrics_add(metrics, (double)txn_memory_limit(node->options.memory_size), "kind", "limit", NULL);
+	metrics_add(metrics, (double)(txns_state(node)->memory.held + txns_state(node)->memory.proposed), "kind",
+		"used", NULL);
+	metrics_add(metrics, (double)txn_memory_limit(node_options(node)->memory_size), "kind", "limit", NULL);
 	metrics_family(metrics, METRIC_TXN_OLDEST_LOCK);
 	const uint64_t since_us = hlc_wall_us(sum.oldest);
-	metrics_add(metrics, since_us < node->time.wall_us ? (double)(node->time.wall_us - since_us) / 1e6 : 0, NULL);
+	metrics_add(metrics,
+		since_us < node_time(node).wall_us ? (double)(node_time(node).wall_us - since_us) / 1e6 : 0, NULL);
 }
 
 struct driver_outcome txn_outcome_for_client(
@@ -188,15 +195,16 @@ struct driver_outcome txn_outcome_for_client(
 	const uint8_t step = pending->txn.step;
 
 	if (outcome->status == STATUS_LOCKED) {
-		node->txns.wait_timeouts++;
+		txns_state(node)->wait_timeouts++;
 		told.status = STATUS_BUSY;
 	} else if (txn_step_resolves(step)) {
 		if (outcome->status == STATUS_NOT_HOME) /* A repeated COMMIT, after the subject has left. */
 			told = (struct driver_outcome){ .status = STATUS_OK, .duplicate = true };
 	} else if (outcome->status == STATUS_OK) {
-		node->txns.results[step == TXN_STEP_LOCK ? TXN_RESULT_LOCKED : TXN_RESULT_PREPARED]++;
+		txns_state(node)->results[step == TXN_STEP_LOCK ? TXN_RESULT_LOCKED : TXN_RESULT_PREPARED]++;
 	} else if (outcome->status == STATUS_CONFLICT || outcome->status == STATUS_TXN_ABORTED) {
-		node->txns.results[outcome->status == STATUS_CONFLICT ? TXN_RESULT_CONFLICT : TXN_RESULT_ABORTED]++;
+		txns_state(node)
+			->results[outcome->status == STATUS_CONFLICT ? TXN_RESULT_CONFLICT : TXN_RESULT_ABORTED]++;
 	}
 	return told;
 }

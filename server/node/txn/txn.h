@@ -18,23 +18,13 @@ enum { TXN_LEADER_HINTS = 256 };
 enum txn_result { TXN_RESULT_PREPARED, TXN_RESULT_CONFLICT, TXN_RESULT_ABORTED, TXN_RESULT_LOCKED, TXN_RESULTS };
 
 struct node_txns {
-	uint64_t wake_ns; /* When txn_run() is due. */
+	uint64_t wake_ns; /* When recovery.c runs next. */
 	uint32_t turn;	  /* Picks a replica where no leader is known. */
 	struct leader_hint hints[TXN_LEADER_HINTS];
 	struct txn_recovered recovered;
 	uint64_t results[TXN_RESULTS]; /* Of the PREPAREs and LOCKs that this node has answered. */
 	uint64_t wait_timeouts;
 	struct txn_memory memory;
-};
-
-/* The part of a pending request that concerns transactions. */
-struct pending_txn {
-	struct buffer *keys; /* GET_MANY: its parts. NULL for any other request. */
-	uint64_t version; /* Reads: they wait for the intents up to this version. 0 until they could first be served. */
-	uint64_t until_ns; /* Reads: when that wait ends. */
-	uint32_t size;	   /* PREPARE, LOCK: its share of `memory.proposed`. */
-	uint8_t step;	   /* Writes: enum txn_step_kind, or 0. */
-	bool loaded;	   /* GET_MANY: a pool job has brought its rows into the cache. */
 };
 
 /* request.c */
@@ -67,7 +57,6 @@ bool txn_read_next_key(const struct pending *pending, size_t *at, struct bytes *
 bool txn_answer_get_many(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
 
 /* recovery.c */
-void txn_notice(struct node *node, const struct hosted *hosted); /* After its turn. A new leader has one too. */
 void txn_run(struct node *node);
 void txn_received(struct node *node, uint64_t from, const struct message *message);
 

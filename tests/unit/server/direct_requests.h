@@ -3,6 +3,7 @@
 #ifndef DOMICILE_TESTS_UNIT_SERVER_DIRECT_REQUESTS_H
 #define DOMICILE_TESTS_UNIT_SERVER_DIRECT_REQUESTS_H
 
+#include "server/node/gateway/gateway.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/server/birth.h"
 

@@ -12,10 +12,13 @@
 #include <stdlib.h>
 
 #include "server/node/access_log/internal.h"
+#include "server/node/control/map_gate.h"
+#include "server/node/node_internal.h"
 
 enum { EU = 1, US, DIRECTORY, PEER = 9, MIB = 1 << 20 };
 
 static struct node node;
+static struct map_gate inactive_gate;
 static struct cluster_map map;
 static struct policy policies[3];
 static struct map_binding bindings[2];
@@ -44,7 +47,7 @@ static void run_seconds(unsigned seconds)
 	for (unsigned i = 0; i < seconds; i++) {
 		node.time.now_ns += SECOND_NS;
 		node.time.wall_us += 1000000;
-		access_log_run(&node);
+		access_logs_service.run(&node);
 	}
 }
 
@@ -84,12 +87,13 @@ static int set_up(void **state)
 	};
 	memset(&node, 0, sizeof(node));
 	node.map = &map;
+	node.map_gate = &inactive_gate;
 	snprintf(node.data, sizeof(node.data), "%s", data);
 	node.io = (struct node_io){ .send = on_send, .flush_wanted = on_flush_wanted, .now = on_now };
 	node.time.wall_us = UINT64_C(1700000000) * 1000000;
 	assert_true(place_parse("us/us-east-1/a/n1", &node.options.place, NULL));
 	node.site.place = node.options.place;
-	assert_int_equal(access_log_open(&node, &why), STATUS_OK);
+	assert_int_equal(service_open(&node, SERVICE_ID(access_logs), &why), STATUS_OK);
 	map_changed();
 	return 0;
 }
@@ -103,7 +107,7 @@ static int remove_entry(const char *path, const struct stat *about, int kind, st
 static int tear_down(void **state)
 {
 	(void)state;
-	access_log_close(&node);
+	services_close(&node, SERVICE_LOCKED);
 	return nftw(data, remove_entry, 4, FTW_DEPTH | FTW_PHYS);
 }
 

@@ -13,12 +13,14 @@
 #include "policy/access/admin_rules.h"
 #include "policy/subject.h"
 #include "server/node/access/erase_rights.h"
+#include "server/node/access/gate.h"
 #include "server/node/access/request_rules.h"
+#include "server/node/gateway/fairness.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
 #include "tests/unit/server/birth.h"
-#include "wire/subject.h"
 #include "tests/unit/server/txn_parts.h"
+#include "wire/subject.h"
 #include "wire/txn.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -317,7 +319,7 @@ static bool has_lost_a_key(uint64_t client)
 	const uint64_t key_hash = hash64(bytes_text("app/hot"));
 
 	for (unsigned i = 0; i < FAIRNESS_WAYS; i++)
-		if (server->node->fairness.streaks[key_hash % FAIRNESS_BUCKETS][i].client == client)
+		if (server->node->fairness->streaks[key_hash % FAIRNESS_BUCKETS][i].client == client)
 			return true;
 	return false;
 }

@@ -9,9 +9,11 @@
 
 #include "client/view/conditions.h"
 #include "client/view/json.h"
+#include "server/metrics/metrics.h"
 #include "server/node/node_internal.h"
 
-static struct node node;
+static struct node_conditions conditions;
+static struct node node = { .conditions = &conditions };
 
 static json_t *reported_conditions(void)
 {

@@ -11,6 +11,8 @@
 #include "client/embed.h"
 #include "client/purge.h"
 #include "server/daemon/own_client.h"
+#include "server/node/compliance/erase_demand.h"
+#include "server/node/compliance/erasure.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/server/birth.h"
 
@@ -80,12 +82,12 @@ static void concurrent_erasures_share_passes(void **state)
 	}
 	for (unsigned i = 0; i < KEYS; i++)
 		assert_int_equal(outcome(calls[i]), DOM_OK);
-	const uint64_t passes = server->node->erasure.cleaned;
+	const uint64_t passes = server->node->erasure->cleaned;
 	for (unsigned i = 0; i < KEYS; i++)
 		calls[i] = dom_erase(own(), text(keys[i]), 0, NULL);
 	for (unsigned i = 0; i < KEYS; i++)
 		expect_receipt(calls[i], "\"keys_deleted\": 1,");
-	assert_in_range(server->node->erasure.cleaned - passes, 1, 3);
+	assert_in_range(server->node->erasure->cleaned - passes, 1, 3);
 	assert_int_equal(outcome(dom_get(own(), text("a/0"), NULL)), DOM_NOT_FOUND);
 	assert_int_equal(outcome(dom_get(own(), text("a/kept"), NULL)), DOM_OK);
 }
@@ -101,9 +103,9 @@ static void a_purge_erases_earlier_deletions_once(void **state)
 	expect_receipt(purge(own(), "all"), "\"kind\": \"subject\"");
 	assert_int_equal(erase_backlog(server->node).deletions, 0);
 	assert_int_equal(erase_backlog(server->node).demands, 0);
-	const uint64_t passes = server->node->erasure.cleaned;
+	const uint64_t passes = server->node->erasure->cleaned;
 	expect_receipt(purge(own(), "all"), "\"complete\": true");
-	assert_int_equal(server->node->erasure.cleaned, passes);
+	assert_int_equal(server->node->erasure->cleaned, passes);
 }
 
 static void only_writers_and_administrators_may_purge(void **state)

@@ -18,6 +18,7 @@
 #include "server/daemon/own_client.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/backup/restore.h"
+#include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erase_search.h"
 #include "server/node/node_internal.h"
 #include "server/replica/intents.h"

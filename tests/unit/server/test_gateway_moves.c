@@ -10,6 +10,8 @@
 
 #include "server/daemon/own_client.h"
 #include "server/node/node_internal.h"
+#include "server/node/placement/moves.h"
+#include "server/replica/markers.h"
 #include "server/replica/move_marks.h"
 #include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"
@@ -143,7 +145,7 @@ static void test_a_watch_ignores_the_expiry_of_an_imported_row(void **state)
 	(void)state;
 	bind_prefix("in/resident/", "b"); /* So that the prefix can be watched there. */
 	UNTIL(is_idle());
-	server->node->moves.paced_ns = UINT64_MAX / 2; /* No scan runs, so the move stays in its stream stage. */
+	server->node->moves->paced_ns = UINT64_MAX / 2; /* No scan runs, so the move stays in its stream stage. */
 	bind_prefix("in/", "b");
 	const uint64_t operation = moves_operation_floor(map());
 	UNTIL(driver_copy_checkpoint(replica_of("a", "in/k")->driver, operation) != NULL);
@@ -162,14 +164,14 @@ static void test_a_watch_ignores_the_expiry_of_an_imported_row(void **state)
 	assert_int_equal(watch_from(shard_of("b", "in/k"), "in/", index), STATUS_END);
 	assert_int_equal(watch_from(shard_of("b", "in/k"), "in/", driver_applied(replica_of("b", "in/k")->driver) - 1),
 		NO_ANSWER);
-	server->node->moves.paced_ns = 0;
+	server->node->moves->paced_ns = 0;
 	UNTIL(is_idle());
 }
 
 static void test_the_answer_to_a_prepare_moves_with_its_keys(void **state)
 {
 	(void)state;
-	server->node->moves.paced_ns = UINT64_MAX / 2; /* No scan runs, so only the log can bring the record. */
+	server->node->moves->paced_ns = UINT64_MAX / 2; /* No scan runs, so only the log can bring the record. */
 	bind_prefix("checked/", "b");
 	struct hosted *source = replica_of("a", "checked/k");
 	const uint64_t operation = moves_operation_floor(map());
@@ -186,7 +188,7 @@ static void test_the_answer_to_a_prepare_moves_with_its_keys(void **state)
 	node_touch(server->node, source);
 	UNTIL(driver_recorded_outcome(replica_of("b", "checked/k")->driver, &prepare, &recorded));
 	assert_int_equal(recorded.status, STATUS_CONFLICT);
-	server->node->moves.paced_ns = 0;
+	server->node->moves->paced_ns = 0;
 	UNTIL(is_idle());
 }
 
@@ -198,7 +200,7 @@ static void test_a_write_that_its_move_would_miss_is_refused(void **state)
 		.operation = OPERATION_PUT, .client = 8, .sequence = 1, .key = bytes_text("missed/k")
 	};
 
-	server->node->moves.paced_ns = UINT64_MAX / 2; /* The move stays in its stream stage. */
+	server->node->moves->paced_ns = UINT64_MAX / 2; /* The move stays in its stream stage. */
 	bind_prefix("missed/", "b");
 	struct map_operation *operation =
 		(struct map_operation *)map_operation_find(map(), moves_operation_floor(map()));
@@ -207,7 +209,7 @@ static void test_a_write_that_its_move_would_miss_is_refused(void **state)
 	const int without_source = ask(shard_of("a", "missed/k"), write);
 	operation->source_count = source_count;
 	const int with_source = ask(shard_of("a", "missed/k"), write);
-	server->node->moves.paced_ns = 0;
+	server->node->moves->paced_ns = 0;
 	UNTIL(is_idle());
 	assert_int_equal(without_source, STATUS_STALE_MAP);
 	assert_int_equal(with_source, NO_ANSWER);

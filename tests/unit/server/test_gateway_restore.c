@@ -11,6 +11,7 @@
 #include "server/daemon/own_client.h"
 #include "server/node/backup/restore_fence.h"
 #include "server/node/backup/restore_rosters.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/server/birth.h"
 

@@ -11,7 +11,11 @@
 
 #include "replication/group/hlc.h"
 #include "server/daemon/own_client.h"
+#include "server/node/gateway/fairness.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/health/probes.h"
 #include "server/node/node_internal.h"
+#include "server/node/txn/txn.h"
 #include "tests/unit/server/birth.h"
 #include "tests/unit/server/txn_parts.h"
 
@@ -243,7 +247,7 @@ static bool loss_counts(const char *policy, const char *key)
 	assert_int_equal(
 		reply_to(send_step(policy, attempt(TXN_STEP_PREPARE), TXN(expecting(key, 1)))).status, STATUS_CONFLICT);
 	for (unsigned i = 0; i < FAIRNESS_WAYS; i++)
-		if (server->node->fairness.streaks[key_hash % FAIRNESS_BUCKETS][i].key_hash == key_hash)
+		if (server->node->fairness->streaks[key_hash % FAIRNESS_BUCKETS][i].key_hash == key_hash)
 			return true;
 	return false;
 }
@@ -273,7 +277,7 @@ static bool is_admitted(size_t size, uint64_t first_us)
 		assert_true(prepare->reply.status == STATUS_BUSY && prepare->reply.more);
 		return false;
 	}
-	assert_true(server->node->txns.memory.proposed > size);
+	assert_true(server->node->txns->memory.proposed > size);
 	assert_int_equal(reply_to(prepare).status, STATUS_OK);
 	step.kind = TXN_STEP_ABORT;
 	assert_int_equal(reply_to(send_step("rw", step, TXN(expecting(key, 0)))).status, STATUS_OK);
@@ -285,7 +289,7 @@ static void test_pieces_are_refused_as_memory_fills(void **state)
 {
 	(void)state;
 	enum { LARGE = 64 << 10, SMALL = 100, OLDER = 1, YOUNGER = 2 };
-	struct txn_memory *memory = &server->node->txns.memory;
+	struct txn_memory *memory = &server->node->txns->memory;
 	const uint64_t limit = txn_memory_limit(server->node->options.memory_size);
 
 	assert_true(is_admitted(LARGE, YOUNGER));

@@ -9,14 +9,16 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
+#include "server/node/control/map_gate.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/store_memory.h"
 
 #define HOUR_NS ((uint64_t)3600 * 1000000000)
 
 static struct node node;
-static struct node_backup backup;
+static struct map_gate inactive_gate;
 static struct backup_targets targets;
 static struct cluster_map map;
 static struct map_region region;
@@ -86,9 +88,9 @@ static int set_up(void **state)
 	strcpy(directory, "/tmp/keyring.XXXXXX");
 	targets.keyring.directory = mkdtemp(directory);
 	list_init(&targets.links);
-	backup.targets = &targets;
-	node.backup = &backup;
+	node.backup_targets = &targets;
 	node.map = &map;
+	node.map_gate = &inactive_gate;
 	node.io.open_store = open_store;
 	first.inherits = false;
 	first.credentials.access_key = bytes_text("id");

@@ -11,8 +11,10 @@
 #include "client/restore.h"
 #include "policy/subject.h"
 #include "server/daemon/own_client.h"
+#include "server/node/large/collector.h"
 #include "server/node/large/inspect.h"
 #include "server/node/node_internal.h"
+#include "server/node/placement/moves.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/upload_tracker.h"
 #include "tests/unit/server/birth.h"
@@ -130,13 +132,13 @@ static void propose(struct bytes transaction)
 /* The collector starts no read while the pool seems to be full. */
 static void stop_collector(void)
 {
-	server->node->collectors.reads += 100;
+	server->node->collectors->reads += 100;
 }
 
 static void resume_collector(void)
 {
-	server->node->collectors.reads -= 100;
-	server->node->collectors.wake_ns = 0;
+	server->node->collectors->reads -= 100;
+	node_wake(server->node, SERVICE_ID(collectors), 0);
 	assert_int_equal(put("k"), DOM_OK);
 }
 
@@ -288,7 +290,7 @@ static void test_every_end_of_a_value_is_collected(void **state)
 	struct upload idle = begin("idle", 1), aborted = begin("aborted", FLUSH_CHUNKS + 1);
 	UNTIL(engine_flushed(engine()) > before); /* So many chunks do not stay in memory. */
 	await_collector();
-	const uint64_t *collected = server->node->collectors.collected;
+	const uint64_t *collected = server->node->collectors->collected;
 	const uint64_t abandoned = collected[COLLECT_ABANDONED], replaced = collected[COLLECT_REPLACED];
 	assert_int_equal(put("put"), DOM_OK);
 	assert_int_equal(outcome(dom_delete(client(), text("deleted"), NULL)), DOM_OK);

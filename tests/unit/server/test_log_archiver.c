@@ -11,6 +11,7 @@
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/backup/log_serve.c" // NOLINT(bugprone-suspicious-include)
+#include "server/node/control/map_gate.h"
 #include "server/node/health/probes.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
@@ -20,7 +21,7 @@
 enum { STAGE_EPOCH = 20, FAST = 1, SLOW, DOWN };
 
 static struct node node;
-static struct node_backup backup;
+static struct map_gate inactive_gate;
 static struct backup_control control;
 static struct cluster_map map;
 static struct map_node nodes[] = { { .id = FAST }, { .id = SLOW }, { .id = DOWN } };
@@ -40,10 +41,10 @@ static int set_up(void **state)
 	(void)state;
 	map = (struct cluster_map){ .feature_level = FEATURE_FULL_BACKUP, .nodes = nodes, .node_count = 3 };
 	map.backup.run = (struct backup_run){ .id = 9, .stage = BACKUP_COMMIT, .stage_epoch = STAGE_EPOCH };
-	backup.control = &control;
-	node.backup = &backup;
+	node.backup_control = &control;
 	node.map = &map;
-	node.probes = probes_new(false);
+	node.map_gate = &inactive_gate;
+	node.probes = calloc(1, probes_service.state_size);
 	assert_true(log_archiver_open(&node));
 	control.logs->commit_ns = node.time.now_ns = 1000 * BACKUP_MS_NS;
 	report(FAST, STAGE_EPOCH);

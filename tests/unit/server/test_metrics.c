@@ -11,6 +11,7 @@
 #include "tests/unit/server/birth.h"
 
 #include "server/daemon/shell_metrics.h"
+#include "server/node/telemetry/node_counts.h"
 
 enum { SERIES_MAX = 3000, REGIONS = 10, POLICIES = 20 };
 
@@ -83,7 +84,7 @@ static void series_stay_within_their_budget(void **state)
 	begin_cluster(admin);
 	dom_close(admin);
 	UNTIL(node_map(server->node)->epoch > 0);
-	counts = &server->node->counts;
+	counts = server->node->counts;
 	count_everything(counts);
 	fill_map(server->node->map);
 	for (unsigned i = 0; i < POLICIES; i++) {

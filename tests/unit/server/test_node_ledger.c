@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "server/node/compliance/node_ledger.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/server/birth.h"
 

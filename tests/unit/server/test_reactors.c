@@ -10,7 +10,10 @@
 #include "tests/unit/server/reactors_fixture.h"
 
 #include "base/clock.h"
+#include "policy/subject.h"
+#include "server/node/access/gate.h"
 #include "server/node/node_internal.h"
+#include "server/replica/markers.h"
 
 enum { REQUESTS_MAX = 4096 };
 
@@ -257,8 +260,8 @@ static void missing_rights_are_counted_while_access_control_is_off(void **state)
 	connect_client(&guest);
 	const uint64_t answered = answered_by_reactors(), first = requests;
 	UNTIL(ask(&guest, request_of(OPERATION_GET, "k")).status == STATUS_OK && answered_by_reactors() > answered);
-	UNTIL(server->node->access.refused[false][0] == requests - first);
-	assert_non_null(strstr(server->node->access.refusals.at[0].principal, "client:"));
+	UNTIL(server->node->access->refused[false][0] == requests - first);
+	assert_non_null(strstr(server->node->access->refusals.at[0].principal, "client:"));
 	guest_end(&guest);
 
 	struct front_read_cache cache = { 0 };
@@ -268,7 +271,7 @@ static void missing_rights_are_counted_while_access_control_is_off(void **state)
 		map()->epoch, &read, &cost));
 	buffer_unref(read.owner);
 	node_count_shared_key_read(server_node(server), "redis:a", cost);
-	assert_string_equal(server->node->access.refusals.at[1].principal, "redis:a");
+	assert_string_equal(server->node->access->refusals.at[1].principal, "redis:a");
 }
 
 static void rights_and_rate_limits_apply(void **state)

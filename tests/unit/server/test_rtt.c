@@ -13,9 +13,14 @@
 
 #include "base/hash.h"
 #include "base/prng.h"
+#include "server/node/control/map_gate.h"
 #include "server/node/node_internal.h"
+#include "server/node/placement/leading.h"
+#include "server/node/placement/rtt.h"
 #include "server/node/verbs.h"
 #include "wire/txn.h"
+
+static struct map_gate inactive_gate;
 
 enum { NODES = 4, REGIONS = 3, ROW_MAX = 512 };
 #define MS UINT64_C(1000000)
@@ -60,6 +65,7 @@ static struct node *node_of(uint64_t id, struct told *told)
 	node->rtt = calloc(1, sizeof(*node->rtt));
 	node->liveness = liveness_init(calloc(1, liveness_size()), &config);
 	node->liveness_out = calloc(1, sizeof(*node->liveness_out));
+	node->map_gate = &inactive_gate;
 	node->identity.node = id;
 	node->time.now_ns = 1000 * MS;
 	node->io = (struct node_io){ .arg = told, .send = send };
@@ -233,10 +239,12 @@ static void test_a_transaction_weighs_its_keys(void **state)
 	static struct node node;
 	static struct map_region region = { .site.place.text = "eu" };
 	struct cluster_map map = { .regions = &region, .region_count = 1 };
-	struct hosted together = { .follows = true }, apart = { .follows = true };
+	struct hosted together = { .leading = &(struct leading_replica){ .follows = true } };
+	struct hosted apart = { .leading = &(struct leading_replica){ .follows = true } };
 	uint8_t bytes[64];
 	struct packer parts;
 	node.map = &map;
+	node.map_gate = &inactive_gate;
 	pack_init(&parts, bytes, sizeof(bytes));
 	for (unsigned i = 0; i < 3; i++) {
 		txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = bytes_text("k") }, &parts);
@@ -245,8 +253,8 @@ static void test_a_transaction_weighs_its_keys(void **state)
 	}
 	leading_wrote_at(&node, &together, &region.site.place,
 		&(struct message_request){ .operation = OPERATION_TXN, .value = pack_result(&parts) });
-	assert_int_equal(together.leading.count, 1);
-	assert_int_equal(together.leading.regions[0].weight, apart.leading.regions[0].weight);
+	assert_int_equal(together.leading->writers.count, 1);
+	assert_int_equal(together.leading->writers.regions[0].weight, apart.leading->writers.regions[0].weight);
 }
 
 /* Positions mean regions only by the same list. */
@@ -255,7 +263,7 @@ static void test_regions_that_go(void **state)
 	(void)state;
 	struct told told, told_by;
 	struct node *node = node_of(1, &told), *other = node_of(2, &told_by);
-	struct hosted hosted = { 0 }, *table[] = { NULL, &hosted };
+	struct hosted hosted = { .leading = &(struct leading_replica){ .follows = false } }, *table[] = { NULL, &hosted };
 	node->table = table;
 	node->table_size = 2;
 	for (unsigned i = 0; i < REGIONS; i++) {
@@ -264,13 +272,13 @@ static void test_regions_that_go(void **state)
 	}
 	row(node, 2, 2, 175000);
 	assert_int_equal(rtt_matrix_now(node)->us[1][2], 175000);
-	leading_wrote(&hosted.leading, 2, 1);
+	leading_wrote(&hosted.leading->writers, 2, 1);
 	/* One more behind them changes nothing; and is not believed of who does not know of it. */
 	snprintf(node->map->regions[REGIONS].name, sizeof(node->map->regions[REGIONS].name), "region-new");
 	node->map->region_count++;
 	node->map->epoch++;
 	assert_int_equal(rtt_matrix_now(node)->us[1][2], 175000);
-	assert_int_equal(hosted.leading.count, 1);
+	assert_int_equal(hosted.leading->writers.count, 1);
 	live(other, 1, (const uint32_t[]){ 0, 68000, 0, 1000, 160000 });
 	assert_int_equal(told_by.count, NODES - 1);
 	rtt_received(node, 2, bytes_of(told_by.body, told_by.size));
@@ -283,7 +291,7 @@ static void test_regions_that_go(void **state)
 	for (unsigned i = 0; i < REGIONS; i++)
 		for (unsigned j = 0; j < REGIONS; j++)
 			assert_true(rtt_matrix_now(node)->us[i][j] == LATENCY_UNKNOWN);
-	assert_int_equal(hosted.leading.count, 0);
+	assert_int_equal(hosted.leading->writers.count, 0);
 	rtt_received(node, 2, bytes_of(told_by.body, told_by.size));
 	assert_int_equal(node->dropped, 2);
 	row(node, 4, 1, 90000);

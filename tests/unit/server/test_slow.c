@@ -10,9 +10,10 @@
 #include <cmocka.h>
 
 #include "base/text.h"
-#include "server/replica/group_driver_queue.h"
-#include "server/node/node_internal.h"
 #include "server/daemon/own_client.h"
+#include "server/node/node_internal.h"
+#include "server/node/telemetry/node_counts.h"
+#include "server/replica/group_driver_queue.h"
 #include "tests/unit/server/birth.h"
 
 #define CANARY "canary-7c1e"
@@ -110,7 +111,7 @@ static void an_operation_is_divided_without_a_rest(void **state)
 	dom_options nearest = DOM_OPTIONS;
 	dom_client *client;
 	const struct slow_operation *slow;
-	const struct slow_log *log = &server->node->slow;
+	const struct slow_log *log = server->node->slow;
 
 	(void)state;
 	begin();
@@ -146,9 +147,10 @@ static void judge(struct hosted *hosted, uint64_t took_us)
 
 static void what_is_far_is_not_slow(void **state)
 {
-	struct slow_log *log = &server->node->slow;
-	struct hosted hosted = { .estimated_ns = server->node->time.now_ns,
-		.estimate = { .write_us = 80000, .write_floor_us = 70000 } };
+	struct slow_log *log = server->node->slow;
+	struct cached_estimate estimate = { .computed_ns = server->node->time.now_ns,
+		.latency = { .write_us = 80000, .write_floor_us = 70000 } };
+	struct hosted hosted = { .estimate = &estimate };
 	const uint64_t before = log->count;
 
 	(void)state;
@@ -158,11 +160,11 @@ static void what_is_far_is_not_slow(void **state)
 	assert_int_equal(log->count, before);
 	judge(&hosted, 160001);
 	assert_int_equal(log->count, before + 1);
-	hosted.estimate.write_us = 200;
+	estimate.latency.write_us = 200;
 	judge(&hosted, 100000); /* five hundred times what was to be expected, and nobody minds */
 	assert_int_equal(log->count, before + 1);
 	judge(&hosted, 100001);
-	hosted.estimate.write_us = LATENCY_UNKNOWN;
+	estimate.latency.write_us = LATENCY_UNKNOWN;
 	judge(&hosted, 100001);
 	assert_int_equal(log->count, before + 3);
 	assert_int_equal(log->at[before].expected_us, 80000);
@@ -170,7 +172,7 @@ static void what_is_far_is_not_slow(void **state)
 
 static void the_newest_are_kept(void **state)
 {
-	const struct slow_log *log = &server->node->slow;
+	const struct slow_log *log = server->node->slow;
 	const char *json, *at;
 	unsigned count = 0;
 

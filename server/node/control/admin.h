@@ -1,0 +1,22 @@
+/* Administrators' changes, cluster creation and the admission of nodes. Runs on the event loop. */
+#ifndef DOMICILE_SERVER_NODE_CONTROL_ADMIN_H
+#define DOMICILE_SERVER_NODE_CONTROL_ADMIN_H
+
+#include "server/node/node.h"
+#include "server/node/pending.h"
+
+struct change;
+struct meta_result;
+
+void admin_join(struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
+/* Answers NOT_LEADER, naming meta's leader. */
+void admin_not_leader(struct node *node, uint64_t connection, uint64_t request);
+/* On success the caller frees *memory; otherwise that is NULL. */
+enum status admin_change_decode(struct bytes body, struct change *change, void **memory) MUST;
+/* Lists the unreachable nodes in a change that needs them. */
+void admin_name_away(const struct node *node, struct change *change);
+/* Answers as if the change had been applied. */
+void admin_answer_judged(struct node *node, uint64_t connection, uint64_t request, enum pending_kind kind,
+	const struct meta_result *result);
+
+#endif

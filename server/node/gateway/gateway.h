@@ -1,0 +1,45 @@
+/* Answers clients' requests for keys: writes in gateway.c, reads in gateway_read.c and watches in gateway_changes.c.
+ * Runs on the event loop. */
+#ifndef DOMICILE_SERVER_NODE_GATEWAY_GATEWAY_H
+#define DOMICILE_SERVER_NODE_GATEWAY_GATEWAY_H
+
+#include "server/node/node.h"
+#include "server/node/telemetry/node_counts.h"
+
+struct driver_outcome;
+struct hosted;
+struct pending;
+struct subject_route;
+
+/* What the gateway caches for each replica. */
+struct gateway_replica {
+	uint64_t copies_index;	    /* Log index of the membership that `copies` describes. */
+	uint32_t copies;	    /* The fewest that a commit needs; 0 if not computed yet. */
+	uint64_t no_subjects_epoch; /* The map of this epoch has no subject binding that uses the policy. */
+};
+
+/* gateway.c */
+bool gateway_keys_fit(const struct cluster_map *map, const struct map_shard *shard, const struct message_request *ask);
+void gateway_request(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
+void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome);
+void gateway_reply_begin(const struct node *node, struct message *reply, uint64_t request, enum status status);
+void gateway_busy(struct node *node, uint64_t connection, uint64_t request, enum busy reason, const char *detail);
+void gateway_not_leader(struct node *node, uint64_t connection, uint64_t request, uint64_t leader_node);
+
+/* gateway_read.c */
+/* Checks the request against the current rules and map. True if it was refused, and has been answered. */
+bool gateway_refused(struct node *node, const struct hosted *hosted, struct pending *pending);
+/* Call it after reading rows. False: the lease has expired, and the read returns after a ReadIndex round. */
+bool gateway_lease_stood(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
+void gateway_readable(struct node *node, struct hosted *hosted, uint64_t token, enum status status, uint64_t leader);
+void gateway_reply(struct node *node, uint64_t connection, uint64_t request, enum status status, const char *detail);
+uint64_t gateway_leader_node(const struct node *node, const struct hosted *hosted, uint64_t leader_replica);
+
+/* gateway_changes.c */
+void gateway_changes(struct node *node, struct hosted *hosted, struct pending *pending); /* Takes over the slot. */
+void gateway_changes_look(struct node *node, struct hosted *hosted);	   /* Its log or the map has changed. */
+void gateway_changes_released(struct node *node, struct pending *pending); /* It waits no longer. */
+void gateway_changes_end(struct node *node, struct hosted *hosted);	   /* The replica is being removed. */
+
+#endif

@@ -1,0 +1,38 @@
+/* The replicas that this node hosts. Implemented in node_hosted.c; runs on the event loop. */
+#ifndef DOMICILE_SERVER_NODE_HOSTED_H
+#define DOMICILE_SERVER_NODE_HOSTED_H
+
+#include "base/heap.h"
+#include "base/list.h"
+#include "server/node/service_table.h"
+#include "server/replica/group_driver.h"
+
+struct node;
+
+#define HOSTED_MEMBER(service, type, member) type *member;
+
+struct hosted {
+	struct driver *driver;
+	uint64_t group, policy; /* Meta's policy is 0. */
+	struct heap_node timer;
+	struct list turns;   /* In node->turns or node->later while `queued`. */
+	struct list writing; /* In node->writing while it awaits the journal. */
+	uint32_t reading;    /* Pool jobs that pin it. */
+	bool queued;
+	bool doomed;		      /* It is to be destroyed at the end of the event. */
+	bool gone;		      /* Its shard has left the map. */
+	uint64_t leader_seen;	      /* The last node that was known to lead; 0 before the first. */
+	REPLICA_STATES(HOSTED_MEMBER) /* Each belongs to its service. */
+};
+
+struct hosted *node_hosted(const struct node *node, uint64_t group); /* NULL if the group has no replica here. */
+/* Must follow any call that changes the replica's driver, to schedule its timer and its turn. */
+void node_touch(struct node *node, struct hosted *hosted);
+/* Creates a replica. BUSY: try again later. */
+enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,
+	const struct membership *birth) MUST;
+bool node_may_block(const struct node *node); /* False while the loop rests from creating and removing replicas. */
+/* Recovering, and expected to finish: no leader feeds a removed replica, or meta's on a node outside meta. */
+bool hosted_recovering(const struct node *node, const struct hosted *hosted);
+
+#endif

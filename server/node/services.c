@@ -1,0 +1,220 @@
+/* Owns the services' states and timers, and calls their hooks in the order of service_table.h. A service has its state
+ * exactly while it is open. Runs on the event loop. */
+#include "server/node/services.h"
+
+#include <assert.h>
+#include <stdalign.h>
+#include <stdlib.h>
+
+#include "server/metrics/metrics.h"
+#include "server/node/node_internal.h"
+
+#define SERVICE_ADDRESS(name, type) &name##_service,
+static const struct service *const services[SERVICE_COUNT] = { NODE_SERVICES(SERVICE_ADDRESS) };
+
+static bool is_open(const struct node *node, enum service_id id)
+{
+	return node->services.is_open[id];
+}
+
+/* Sets the service's member of struct node, and frees the state that it had. */
+static void replace_state(struct node *node, enum service_id id, void *state)
+{
+#define REPLACE(name, type)                                                                                            \
+	case SERVICE_ID(name):                                                                                         \
+		free(node->name);                                                                                      \
+		node->name = state;                                                                                    \
+		break;
+
+	switch (id) {
+		NODE_SERVICES(REPLACE)
+	case SERVICE_COUNT:
+		abort();
+	}
+}
+
+enum status service_open(struct node *node, enum service_id id, const char **why)
+{
+	const struct service *service = services[id];
+
+	assert(!is_open(node, id));
+	if (service->state_size > 0) {
+		void *state = calloc(1, service->state_size);
+
+		if (state == NULL) {
+			*why = "out of memory";
+			return STATUS_NO_MEMORY;
+		}
+		replace_state(node, id, state);
+	}
+	node->services.is_open[id] = true;
+	node->services.wake_ns[id] = UINT64_MAX;
+	return service->open != NULL ? service->open(node, why) : STATUS_OK;
+}
+
+enum status services_open(struct node *node, enum service_stage stage, const char **why)
+{
+	enum status status = STATUS_OK;
+
+	for (unsigned id = 0; id < SERVICE_COUNT && status == STATUS_OK; id++) {
+		assert(services[id]->stage >= stage || is_open(node, id));
+		if (services[id]->stage == stage)
+			status = service_open(node, id, why);
+	}
+	return status;
+}
+
+enum status services_recovered(struct node *node, const char **why)
+{
+	enum status status = STATUS_OK;
+
+	for (unsigned id = 0; id < SERVICE_COUNT && status == STATUS_OK; id++) {
+		assert(is_open(node, id));
+		if (services[id]->recovered != NULL)
+			status = services[id]->recovered(node, why);
+	}
+	return status;
+}
+
+void services_close(struct node *node, enum service_stage stage)
+{
+	for (unsigned id = SERVICE_COUNT; id-- > 0;) {
+		if (!is_open(node, id) || services[id]->stage < stage)
+			continue;
+		if (services[id]->close != NULL)
+			services[id]->close(node);
+		node->services.is_open[id] = false;
+		replace_state(node, id, NULL);
+	}
+}
+
+void node_wake(struct node *node, enum service_id service, uint64_t at_ns)
+{
+	assert(services[service]->woken != NULL);
+	if (at_ns < node->time.now_ns)
+		at_ns = node->time.now_ns;
+	if (at_ns < node->services.wake_ns[service])
+		node->services.wake_ns[service] = at_ns;
+}
+
+/* This and the other hooks of a running node find every service open. */
+void services_run(struct node *node)
+{
+	assert(node->running);
+	for (unsigned id = 0; id < SERVICE_COUNT; id++) {
+		if (node->services.wake_ns[id] <= node->time.now_ns && !node->failed) {
+			node->services.wake_ns[id] = UINT64_MAX;
+			services[id]->woken(node);
+		}
+		if (services[id]->run != NULL)
+			services[id]->run(node);
+	}
+}
+
+uint64_t services_deadline(const struct node *node)
+{
+	uint64_t earliest_ns = UINT64_MAX;
+
+	assert(node->running);
+	for (unsigned id = 0; id < SERVICE_COUNT; id++) {
+		const uint64_t due_ns = services[id]->deadline != NULL ? services[id]->deadline(node) : UINT64_MAX;
+
+		if (due_ns < earliest_ns)
+			earliest_ns = due_ns;
+		if (node->services.wake_ns[id] < earliest_ns)
+			earliest_ns = node->services.wake_ns[id];
+	}
+	return earliest_ns;
+}
+
+void services_expired(struct node *node)
+{
+	assert(node->running);
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->expired != NULL)
+			services[id]->expired(node);
+}
+
+void services_tick(struct node *node)
+{
+	assert(node->running);
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->tick != NULL)
+			services[id]->tick(node);
+}
+
+void services_map_changed(struct node *node)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->map_changed != NULL && is_open(node, id))
+			services[id]->map_changed(node);
+}
+
+bool services_received(struct node *node, uint64_t from, const struct message *message)
+{
+	assert(node->running);
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->received != NULL && services[id]->received(node, from, message))
+			return true;
+	return false;
+}
+
+void services_metrics(const struct node *node, struct metrics *metrics)
+{
+	assert(node->running);
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->metrics != NULL)
+			services[id]->metrics(node, metrics);
+}
+
+static size_t aligned(size_t size)
+{
+	return (size + alignof(max_align_t) - 1) / alignof(max_align_t) * alignof(max_align_t);
+}
+
+/* Takes a state of `size` bytes from the memory at *next. */
+static void *carve(uint8_t **next, size_t size)
+{
+	uint8_t *state = *next;
+
+	*next += aligned(size);
+	return size > 0 ? state : NULL;
+}
+
+struct hosted *services_new_replica(void)
+{
+#define ADD_SIZE(name, type, member) size += aligned(name##_service.replica_size);
+#define CARVE(name, type, member)    hosted->member = carve(&next, name##_service.replica_size);
+	size_t size = aligned(sizeof(struct hosted));
+
+	REPLICA_STATES(ADD_SIZE)
+	uint8_t *next = calloc(1, size);
+
+	if (next == NULL)
+		return NULL;
+	struct hosted *hosted = carve(&next, sizeof(*hosted));
+
+	REPLICA_STATES(CARVE)
+	return hosted;
+}
+
+void services_replica_open(struct node *node, struct hosted *hosted)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->replica_open != NULL)
+			services[id]->replica_open(node, hosted);
+}
+
+void services_replica_turned(struct node *node, struct hosted *hosted)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->replica_turned != NULL)
+			services[id]->replica_turned(node, hosted);
+}
+
+void services_replica_close(struct hosted *hosted)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->replica_close != NULL)
+			services[id]->replica_close(hosted);
+}

@@ -1,0 +1,33 @@
+/* Calls the hooks of all services, for the node's core. See service.h for when each hook is due. */
+#ifndef DOMICILE_SERVER_NODE_SERVICES_H
+#define DOMICILE_SERVER_NODE_SERVICES_H
+
+#include "server/node/service.h"
+
+struct services {
+	bool is_open[SERVICE_COUNT];
+	uint64_t wake_ns[SERVICE_COUNT]; /* When `woken` is due; UINT64_MAX if it is not. Valid while open. */
+};
+
+/* Opens one service, or those of one stage up to the first failure. services_close() must follow in either case. */
+enum status service_open(struct node *node, enum service_id id, const char **why) MUST;
+enum status services_open(struct node *node, enum service_stage stage, const char **why) MUST;
+enum status services_recovered(struct node *node, const char **why) MUST;
+void services_close(struct node *node, enum service_stage stage); /* Closes this stage and the later ones. */
+
+void services_run(struct node *node);
+uint64_t services_deadline(const struct node *node);
+void services_expired(struct node *node);
+void services_tick(struct node *node);
+void services_map_changed(struct node *node);
+/* Returns false if no service knows the message's kind. */
+bool services_received(struct node *node, uint64_t from, const struct message *message);
+void services_metrics(const struct node *node, struct metrics *metrics);
+
+/* A zeroed replica and its services' states, in one allocation for free(). NULL if out of memory. */
+struct hosted *services_new_replica(void) MUST;
+void services_replica_open(struct node *node, struct hosted *hosted);
+void services_replica_turned(struct node *node, struct hosted *hosted);
+void services_replica_close(struct hosted *hosted);
+
+#endif
