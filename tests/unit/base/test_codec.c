@@ -91,7 +91,7 @@ static void test_writes_a_const_record(void **state)
 
 static void test_reads_what_it_wrote(void **state)
 {
-	struct record record, expected;
+	struct record record = { 0 }, expected;
 
 	(void)state;
 	memcpy(&expected, &sample, sizeof(sample));
@@ -109,7 +109,7 @@ static void test_refuses_each_broken_rule(void **state)
 	static const uint8_t cases[][2] = { { 0, 6 }, { AT_KIND, KIND_FIRST - 1 }, { AT_KIND, KIND_LAST + 1 },
 		{ AT_FLAGS, 4 }, { AT_SMALL, 0 }, { AT_ID, 0 }, { AT_ID, 2 }, { AT_NAME, 0 }, { SIZE - 1, 0 },
 		{ SIZE - 1, 2 } };
-	struct record record;
+	struct record record = { 0 };
 
 	(void)state;
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
@@ -139,7 +139,7 @@ static void test_random_damage(void **state)
 	prng_seed(&prng, 1);
 	for (unsigned round = 0; round < 20000; round++) {
 		uint8_t input[SIZE], out[SIZE];
-		struct record record;
+		struct record record = { 0 };
 		struct packer packer;
 
 		memcpy(input, encoded, SIZE);
