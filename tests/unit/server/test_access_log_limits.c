@@ -13,12 +13,14 @@
 
 #include "server/node/access_log/internal.h"
 #include "server/node/control/map_gate.h"
+#include "server/node/control/outside.h"
 #include "server/node/node_internal.h"
 
 enum { EU = 1, US, DIRECTORY, PEER = 9, MIB = 1 << 20 };
 
 static struct node node;
 static struct map_gate inactive_gate;
+static struct outside in_meta;
 static struct cluster_map map;
 static struct policy policies[3];
 static struct map_binding bindings[2];
@@ -88,6 +90,7 @@ static int set_up(void **state)
 	memset(&node, 0, sizeof(node));
 	node.map = &map;
 	node.map_gate = &inactive_gate;
+	node.outside = &in_meta;
 	snprintf(node.data, sizeof(node.data), "%s", data);
 	node.io = (struct node_io){ .send = on_send, .flush_wanted = on_flush_wanted, .now = on_now };
 	node.time.wall_us = UINT64_C(1700000000) * 1000000;

@@ -8,6 +8,7 @@
 
 #include "base/prng.h"
 #include "base/time_units.h"
+#include "server/node/control/map_gate.h"
 #include "server/node/node_internal.h"
 #include "server/node/shard_call.h"
 #include "tests/unit/policy/policies.h"
@@ -16,7 +17,8 @@ enum { POLICY = 50, SHARD = 60 };
 enum { BERLIN = 2, PARIS, WITNESS, ABROAD, UNLISTED }; /* In the order in which the map numbers them. */
 
 static const struct shard_call_rules rules = { .timeout_ms = 1000, .pause_ms = 5 };
-static struct node node;
+static struct map_gate inactive_gate;
+static struct node node = { .map_gate = &inactive_gate };
 static struct cluster_map *map;
 static struct map_shard *shard;
 static struct shard_call call;
