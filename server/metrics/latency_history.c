@@ -56,29 +56,27 @@ void latency_history_add(struct latency_history *history, uint64_t now_ns, uint3
 	history->buckets[bucket_of(latency_us)]++;
 }
 
-void latency_history_json(const struct latency_history *history, uint64_t now_ns, struct text *text)
+void latency_history_json(
+	const struct latency_history *history, uint64_t now_ns, struct json_writer *json, const char *name)
 {
 	const uint64_t now_ms = now_ns / MS_NS;
 	const uint64_t newest = now_ms / LATENCY_WINDOW_MS;
-	const char *opening = "[";
 
-	text_add(text, "[");
+	json_begin_array(json, name);
 	for (uint64_t number = newest < LATENCY_WINDOWS ? 0 : newest - LATENCY_WINDOWS + 1; number <= newest;
 		number++) {
 		struct latency_window window = number == history->open.number
 						       ? summarize_open_window(history)
 						       : history->closed[number % LATENCY_WINDOWS];
-		const uint64_t fields[] = { now_ms - number * LATENCY_WINDOW_MS, window.count, window.p50_us,
-			window.p99_us };
 
 		if (window.number != number || window.count == 0)
 			continue;
-		for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
-			text_add(text, i == 0 ? opening : ",");
-			text_add_u64(text, fields[i]);
-		}
-		text_add(text, "]");
-		opening = ",[";
+		json_begin_array(json, NULL);
+		json_write_u64(json, NULL, now_ms - number * LATENCY_WINDOW_MS);
+		json_write_u64(json, NULL, window.count);
+		json_write_u64(json, NULL, window.p50_us);
+		json_write_u64(json, NULL, window.p99_us);
+		json_end(json);
 	}
-	text_add(text, "]");
+	json_end(json);
 }

@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#include "base/text.h"
+#include "base/json_writer.h"
 
 enum {
 	LATENCY_WINDOW_MS = 5000,
@@ -28,6 +28,7 @@ struct latency_history {
 /* `now_ns` must not decrease between calls. */
 void latency_history_add(struct latency_history *history, uint64_t now_ns, uint32_t latency_us);
 /* Appends a JSON array of the windows that have samples, oldest first, each as [age_ms, count, p50_us, p99_us]. */
-void latency_history_json(const struct latency_history *history, uint64_t now_ns, struct text *text);
+void latency_history_json(
+	const struct latency_history *history, uint64_t now_ns, struct json_writer *json, const char *name);
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_writer.h"
 #include "base/log.h"
 #include "base/text.h"
 #include "server/node/compliance/erase_demand.h"
@@ -726,14 +727,6 @@ void erasure_cancel(struct node *node)
 /* --- for people ------------------------------------------------------------------------------------------------------
  */
 
-static void json_number(struct text *text, const char *name, uint64_t value)
-{
-	text_add(text, "\"");
-	text_add(text, name);
-	text_add(text, "\":");
-	text_add_u64(text, value);
-}
-
 void erasure_numbers(const struct node *node, struct erasure_numbers *numbers)
 {
 	uint64_t oldest_us = 0;
@@ -764,33 +757,24 @@ void erasure_numbers(const struct node *node, struct erasure_numbers *numbers)
 	numbers->oldest_deletion_s = (uint64_t)deleted_ns / 1000000000;
 }
 
-void erasure_json(const struct node *node, struct text *text)
+void erasure_json(const struct node *node, struct json_writer *json)
 {
 	struct erasure_numbers numbers;
 
 	erasure_numbers(node, &numbers);
 	const struct erase_backlog backlog = erase_backlog(node);
-	text_add(text, "\"erasure\":{");
-	json_number(text, "deletions_pending", backlog.deletions);
-	text_add(text, ",");
-	json_number(text, "requests_pending", backlog.demands);
-	text_add(text, ",");
-	json_number(text, "purges_pending", numbers.pending);
-	text_add(text, ",");
-	json_number(text, "oldest_purge_s", numbers.oldest_s);
-	text_add(text, ",");
-	json_number(text, "late", numbers.late);
-	text_add(text, ",");
-	json_number(text, "late_total", erasure_state(node)->late);
-	text_add(text, ",");
-	json_number(text, "purges_total", erasure_state(node)->finished);
-	text_add(text, ",");
-	json_number(text, "last_purge_ms", erasure_state(node)->last_ms);
-	text_add(text, ",");
-	json_number(text, "cleanings_total", erasure_state(node)->cleaned);
-	text_add(text, ",");
-	json_number(text, "oldest_deletion_s", numbers.oldest_deletion_s);
-	text_add(text, "}");
+	json_begin_object(json, "erasure");
+	json_write_u64(json, "deletions_pending", backlog.deletions);
+	json_write_u64(json, "requests_pending", backlog.demands);
+	json_write_u64(json, "purges_pending", numbers.pending);
+	json_write_u64(json, "oldest_purge_s", numbers.oldest_s);
+	json_write_u64(json, "late", numbers.late);
+	json_write_u64(json, "late_total", erasure_state(node)->late);
+	json_write_u64(json, "purges_total", erasure_state(node)->finished);
+	json_write_u64(json, "last_purge_ms", erasure_state(node)->last_ms);
+	json_write_u64(json, "cleanings_total", erasure_state(node)->cleaned);
+	json_write_u64(json, "oldest_deletion_s", numbers.oldest_deletion_s);
+	json_end(json);
 }
 
 void erasure_wake(struct node *node)

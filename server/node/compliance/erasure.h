@@ -18,7 +18,7 @@
 
 struct node;
 struct hosted;
-struct text;
+struct json_writer;
 
 enum cleaning { CLEANING_IDLE = 0, CLEANING_MARKED, CLEANING_ENGINE, CLEANING_LOG_DONE, CLEANING_JOURNAL };
 
@@ -77,6 +77,6 @@ struct erasure_numbers {
 };
 void erasure_numbers(const struct node *node, struct erasure_numbers *numbers);
 bool erasure_pending(const struct node *node, const struct erasure *erasure); /* of one that left */
-void erasure_json(const struct node *node, struct text *text);
+void erasure_json(const struct node *node, struct json_writer *json);
 
 #endif

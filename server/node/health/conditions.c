@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "base/json_writer.h"
 #include "base/log.h"
 #include "base/text.h"
 #include "server/metrics/metrics.h"
@@ -44,32 +45,18 @@ bool node_condition_active(const struct node *node, enum node_condition conditio
 	return conditions_state(node)->active[condition];
 }
 
-static void add_json_escaped(struct text *text, const char *printable)
+void node_conditions_json(const struct node *node, struct json_writer *json)
 {
-	for (const char *at = printable; *at != '\0'; at++) {
-		if (*at == '"' || *at == '\\')
-			text_add(text, "\\");
-		text_add_bytes(text, bytes_of(at, 1));
-	}
-}
-
-void node_conditions_json(const struct node *node, struct text *text)
-{
-	const char *separator = "";
-
-	text_add(text, "\"conditions\":[");
+	json_begin_array(json, "conditions");
 	for (unsigned i = 0; i < CONDITION_COUNT; i++) {
 		if (!conditions_state(node)->active[i])
 			continue;
-		text_add(text, separator);
-		text_add(text, "{\"name\":\"");
-		text_add(text, names[i]);
-		text_add(text, "\",\"detail\":\"");
-		add_json_escaped(text, conditions_state(node)->detail[i]);
-		text_add(text, "\"}");
-		separator = ",";
+		json_begin_object(json, NULL);
+		json_write_string(json, "name", names[i]);
+		json_write_string(json, "detail", conditions_state(node)->detail[i]);
+		json_end(json);
 	}
-	text_add(text, "]");
+	json_end(json);
 }
 
 void node_conditions_metrics(const struct node *node, struct metrics *metrics)

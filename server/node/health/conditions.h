@@ -7,7 +7,7 @@
 
 struct metrics;
 struct node;
-struct text;
+struct json_writer;
 
 enum node_condition {
 	CONDITION_RECOVERING,	    /* Lost part of its disk state; does not vote until it has caught up. */
@@ -36,7 +36,7 @@ void node_condition_set(struct node *node, enum node_condition condition, const 
 bool node_condition_active(const struct node *node, enum node_condition condition);
 
 /* Appends the "conditions" member of the node status. */
-void node_conditions_json(const struct node *node, struct text *text);
+void node_conditions_json(const struct node *node, struct json_writer *json);
 void node_conditions_metrics(const struct node *node, struct metrics *metrics);
 
 #endif

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "base/text.h"
+#include "base/json_writer.h"
 #include "base/units.h"
 #include "server/node/access/gate.h"
 #include "server/node/compliance/erasure.h"
@@ -18,51 +18,59 @@
 
 enum { STATUS_JSON_MAX = 1 << 20 };
 
-static void json_u64(struct text *text, const char *name, uint64_t value)
-{
-	text_add(text, "\"");
-	text_add(text, name);
-	text_add(text, "\":");
-	text_add_u64(text, value);
-}
-
-static void json_id(struct text *text, const char *name, uint64_t value)
-{
-	/* Ids may exceed 2^53: text, as the JSON rules say. */
-	text_add(text, "\"");
-	text_add(text, name);
-	text_add(text, "\":\"");
-	text_add_u64(text, value);
-	text_add(text, "\"");
-}
-
 static const char *member_role_name(uint8_t role)
 {
 	return role == ROLE_VOTER ? "voter" : role == ROLE_WITNESS ? "witness" : "learner";
 }
 
-static void status_copies(const struct node *node, const struct hosted *hosted, struct text *text)
+static void status_copies(const struct node *node, const struct hosted *hosted, struct json_writer *json)
 {
-	bool first = true;
+	bool any = false;
 
 	for (const struct move_task *task = hosted->move_tasks; task != NULL; task = task->next) {
 		uint64_t sent, left;
 
 		if (!copy_task_progress(node, task, &sent, &left))
 			continue;
-		text_add(text, first ? ",\"copies\":[{" : ",{");
-		json_id(text, "operation", task->operation);
-		text_add(text, ",");
-		json_u64(text, "sent_bytes", sent);
-		text_add(text, ",");
-		json_u64(text, "left_bytes", left);
-		text_add(text, "}");
-		first = false;
+		if (!any)
+			json_begin_array(json, "copies");
+		any = true;
+		json_begin_object(json, NULL);
+		json_write_id(json, "operation", task->operation);
+		json_write_u64(json, "sent_bytes", sent);
+		json_write_u64(json, "left_bytes", left);
+		json_end(json);
 	}
-	text_add(text, first ? "" : "]");
+	if (any)
+		json_end(json);
 }
 
-static void status_replica(const struct node *node, const struct hosted *hosted, struct text *text)
+/* The leader itself has no progress, and reports what is durable. */
+static void status_members(const struct hosted *hosted, uint64_t durable, struct json_writer *json)
+{
+	const struct group *group = driver_group(hosted->driver);
+	const struct membership *membership = group_membership(group);
+
+	json_begin_array(json, "members");
+	for (unsigned i = 0; i < membership->count; i++) {
+		const uint64_t replica = membership->at[i].replica;
+		struct group_progress progress = { 0 };
+		struct snapshot_progress snapshot;
+
+		json_begin_object(json, NULL);
+		json_write_id(json, "node", membership->at[i].node);
+		json_write_u64(json, "match", group_progress(group, replica, &progress) ? progress.match : durable);
+		if (driver_snapshot_progress(hosted->driver, replica, &snapshot)) {
+			json_write_u64(json, "snapshot_sent_bytes", snapshot.sent);
+			json_write_u64(json, "snapshot_total_bytes", snapshot.total);
+		}
+		json_write_string(json, "role", member_role_name(membership->at[i].role_new));
+		json_end(json);
+	}
+	json_end(json);
+}
+
+static void status_replica(const struct node *node, const struct hosted *hosted, struct json_writer *json)
 {
 	static const char *const roles[] = { "none", "follower", "precandidate", "candidate", "leader" };
 	const struct group *group = driver_group(hosted->driver);
@@ -70,117 +78,85 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 	const struct membership *membership = group_membership(group);
 	int own = membership_find(membership, driver_replica_id(hosted->driver));
 
-	text_add(text, "{");
-	json_id(text, "shard", hosted->group);
-	text_add(text, ",");
-	json_id(text, "policy", hosted->policy);
-	text_add(text, ",");
-	json_id(text, "replica", driver_replica_id(hosted->driver));
-	text_add(text, ",\"role\":\"");
-	text_add(text, roles[status.role]);
-	text_add(text, "\",\"member\":\"");
-	text_add(text, own < 0 || (hosted == node->meta && node->outside->is)
-			       ? "none"
-			       : member_role_name(membership->at[own].role_new));
-	text_add(text, "\",");
-	json_u64(text, "term", status.term);
-	text_add(text, ",");
-	json_u64(text, "last", status.last);
-	text_add(text, ",");
-	json_u64(text, "commit", status.commit);
-	text_add(text, ",");
-	json_u64(text, "applied", driver_applied(hosted->driver));
-	text_add(text, ",");
-	json_u64(text, "size", engine_size(driver_engine(hosted->driver)));
-	text_add(text, ",");
-	json_id(text, "leader_node", driver_leader_node(hosted->driver));
-	text_add(text, ",\"lease\":");
-	text_add(text, status.lead_until_ns > node->time.now_ns ? "true" : "false");
+	json_begin_object(json, NULL);
+	json_write_id(json, "shard", hosted->group);
+	json_write_id(json, "policy", hosted->policy);
+	json_write_id(json, "replica", driver_replica_id(hosted->driver));
+	json_write_string(json, "role", roles[status.role]);
+	json_write_string(json, "member",
+		own < 0 || (hosted == node->meta && node->outside->is)
+			? "none"
+			: member_role_name(membership->at[own].role_new));
+	json_write_u64(json, "term", status.term);
+	json_write_u64(json, "last", status.last);
+	json_write_u64(json, "commit", status.commit);
+	json_write_u64(json, "applied", driver_applied(hosted->driver));
+	json_write_u64(json, "size", engine_size(driver_engine(hosted->driver)));
+	json_write_id(json, "leader_node", driver_leader_node(hosted->driver));
+	json_write_bool(json, "lease", status.lead_until_ns > node->time.now_ns);
 	if (hosted_recovering(node, hosted))
-		text_add(text, ",\"state\":\"recovering\"");
+		json_write_string(json, "state", "recovering");
 	if (driver_diverged(hosted->driver))
-		text_add(text, ",\"state\":\"diverged\"");
+		json_write_string(json, "state", "diverged");
 	if (status.role == GROUP_LEADER) {
-		status_copies(node, hosted, text);
-		text_add(text, status.degraded ? ",\"degraded\":true" : "");
-		text_add(text, ",");
-		json_u64(text, "due_index", lag_due_index(node, hosted));
-		text_add(text, ",\"members\":[");
-		for (unsigned i = 0; i < membership->count; i++) {
-			struct group_progress progress = { 0 };
-			struct snapshot_progress snapshot;
-
-			text_add(text, i == 0 ? "{" : ",{");
-			json_id(text, "node", membership->at[i].node);
-			text_add(text, ",");
-			json_u64(text, "match",
-				group_progress(group, membership->at[i].replica, &progress) ? progress.match
-											    : status.durable);
-			if (driver_snapshot_progress(hosted->driver, membership->at[i].replica, &snapshot)) {
-				text_add(text, ",");
-				json_u64(text, "snapshot_sent_bytes", snapshot.sent);
-				text_add(text, ",");
-				json_u64(text, "snapshot_total_bytes", snapshot.total);
-			}
-			text_add(text, ",\"role\":\"");
-			text_add(text, member_role_name(membership->at[i].role_new));
-			text_add(text, "\"}");
-		}
-		text_add(text, "]");
+		status_copies(node, hosted, json);
+		if (status.degraded)
+			json_write_bool(json, "degraded", true);
+		json_write_u64(json, "due_index", lag_due_index(node, hosted));
+		status_members(hosted, status.durable, json);
 	}
-	text_add(text, "}");
+	json_end(json);
 }
 
-static void status_residency(const struct node *node, struct text *text)
+static void status_layers(
+	const char *name, const char *total_name, const uint64_t counts[RESIDENCY_LAYERS], struct json_writer *json)
 {
-	for (unsigned pass = 0; pass < 2; pass++) {
-		uint64_t total = 0;
+	uint64_t total = 0;
 
-		text_add(text, pass == 0 ? "\"residency\":{\"refused\":{" : ",\"violation\":{");
-		for (unsigned i = 0; i < RESIDENCY_LAYERS; i++) {
-			uint64_t count = pass == 0 ? node->residency.refused[i] : node->residency.violation[i];
-
-			if (i > 0)
-				text_add(text, ",");
-			json_u64(text, residency_layer_name((enum residency_layer)i), count);
-			total += count;
-		}
-		text_add(text, pass == 0 ? "}," : "},");
-		json_u64(text, pass == 0 ? "refused_total" : "violation_total", total);
+	json_begin_object(json, name);
+	for (unsigned i = 0; i < RESIDENCY_LAYERS; i++) {
+		json_write_u64(json, residency_layer_name((enum residency_layer)i), counts[i]);
+		total += counts[i];
 	}
-	text_add(text, "}");
+	json_end(json);
+	json_write_u64(json, total_name, total);
+}
+
+static void status_residency(const struct node *node, struct json_writer *json)
+{
+	json_begin_object(json, "residency");
+	status_layers("refused", "refused_total", node->residency.refused, json);
+	status_layers("violation", "violation_total", node->residency.violation, json);
+	json_end(json);
 }
 
 /* Of the disk that the data is on; null when it does not tell. */
-static void status_disk(const struct node *node, struct text *text)
+static void status_disk(const struct node *node, struct json_writer *json)
 {
 	uint64_t bytes;
 
-	text_add(text, ",\"disk_free_bytes\":");
 	if (disk_free_bytes(node->options.data, &bytes) == STATUS_OK)
-		text_add_u64(text, bytes);
+		json_write_u64(json, "disk_free_bytes", bytes);
 	else
-		text_add(text, "null");
+		json_write_null(json, "disk_free_bytes");
 }
 
 /* Whole days; negative: over. */
-static void status_certificate(const struct node *node, struct text *text)
+static void status_certificate(const struct node *node, struct json_writer *json)
 {
-	text_add(text, ",\"certificate_days_left\":");
 	if (node->options.certificate_ends_s == 0)
-		text_add(text, "null");
+		json_write_null(json, "certificate_days_left");
 	else
-		text_add_i64(
-			text, days_until(node->options.certificate_ends_s, (int64_t)(node->time.wall_us / 1000000)));
+		json_write_i64(json, "certificate_days_left",
+			days_until(node->options.certificate_ends_s, (int64_t)(node->time.wall_us / 1000000)));
 }
 
 /* While an authority's key is replaced: how many connections here still hang on the one that is to go. */
-static void status_old_authorities(const struct node *node, struct text *text)
+static void status_old_authorities(const struct node *node, struct json_writer *json)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	bool first = true;
 
-	text_add(text, ",\"old_authorities\":[");
+	json_begin_array(json, "old_authorities");
 	for (uint32_t i = 0; i <= map->region_count; i++) {
 		const struct map_region *region = i < map->region_count ? &map->regions[i] : NULL;
 		const struct map_successor *successor = region == NULL ? &map->admin_successor : &region->successor;
@@ -188,29 +164,49 @@ static void status_old_authorities(const struct node *node, struct text *text)
 
 		if (successor->since_epoch == 0)
 			continue;
-		text_add(text, first ? "{\"region\":\"" : ",{\"region\":\"");
-		text_add(text, region == NULL ? "" : region->name);
-		text_add(text, "\",");
-		json_u64(text, "connections",
+		json_begin_object(json, NULL);
+		json_write_string(json, "region", region == NULL ? "" : region->name);
+		json_write_u64(json, "connections",
 			node->io.connections_by == NULL ? 0 : node->io.connections_by(node->io.arg, old));
-		text_add(text, "}");
-		first = false;
+		json_end(json);
 	}
-	text_add(text, "]");
+	json_end(json);
 }
 
-static void status_latency(const struct node *node, struct text *text)
+static void status_latency(const struct node *node, struct json_writer *json)
 {
-	text_add(text, ",\"latency\":{");
+	json_begin_object(json, "latency");
 	for (unsigned op = 0; op < COUNTS_OPS; op++) {
 		if (counts_op_name(op) == NULL)
 			continue;
-		text_add(text, op == 0 ? "\"" : ",\"");
-		text_add(text, counts_op_name(op));
-		text_add(text, "\":");
-		latency_history_json(&node->counts->history[op], node->time.now_ns, text);
+		latency_history_json(&node->counts->history[op], node->time.now_ns, json, counts_op_name(op));
 	}
-	text_add(text, "}");
+	json_end(json);
+}
+
+static void status_peers(const struct node *node, struct json_writer *json)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+
+	json_begin_object(json, "rtt_us");
+	for (uint32_t i = 0; i < map->node_count && node->running; i++) {
+		const uint64_t peer = map->nodes[i].id;
+		const uint32_t rtt_us = peer == node->identity.node ? 0 : liveness_rtt_us(node->liveness, peer);
+		char digits[24];
+		struct text name;
+
+		text_init(&name, digits, sizeof(digits));
+		text_add_u64(&name, peer);
+		if (rtt_us != 0)
+			json_write_u64(json, digits, rtt_us);
+	}
+	json_end(json);
+	json_begin_array(json, "alive");
+	for (uint32_t i = 0; i < map->node_count && node->running; i++)
+		if (map->nodes[i].id == node->identity.node ||
+			liveness_alive(node->liveness, map->nodes[i].id, node->time.now_ns))
+			json_write_id(json, NULL, map->nodes[i].id);
+	json_end(json);
 }
 
 static struct buffer *status_make(const struct node *node, bool slow)
@@ -218,72 +214,35 @@ static struct buffer *status_make(const struct node *node, bool slow)
 	const struct cluster_map *map = node_map_in_force(node);
 	struct buffer *buffer = buffer_new(STATUS_JSON_MAX);
 	struct text text;
-	bool first = true;
+	struct json_writer *json = &(struct json_writer){ .text = &text };
 
 	if (buffer == NULL)
 		return NULL;
 	text_init(&text, (char *)buffer->data, buffer->size);
-	text_add(&text, "{");
-	json_id(&text, "node", node->identity.node);
-	text_add(&text, ",\"place\":\"");
-	text_add(&text, node->options.place.text);
-	text_add(&text, "\",");
-	json_u64(&text, "map_epoch", map->epoch);
-	text_add(&text, ",");
-	json_u64(&text, "requests", node->requests);
-	text_add(&text, ",");
-	node_conditions_json(node, &text);
+	json_begin_object(json, NULL);
+	json_write_id(json, "node", node->identity.node);
+	json_write_string(json, "place", node->options.place.text);
+	json_write_u64(json, "map_epoch", map->epoch);
+	json_write_u64(json, "requests", node->requests);
+	node_conditions_json(node, json);
 	if (slow)
-		status_latency(node, &text);
-	text_add(&text, ",\"rtt_us\":{");
-	for (uint32_t i = 0; i < map->node_count; i++) {
-		uint32_t rtt = map->nodes[i].id == node->identity.node || !node->running
-				       ? 0
-				       : liveness_rtt_us(node->liveness, map->nodes[i].id);
-
-		if (rtt == 0)
-			continue;
-		text_add(&text, first ? "\"" : ",\"");
-		text_add_u64(&text, map->nodes[i].id);
-		text_add(&text, "\":");
-		text_add_u64(&text, rtt);
-		first = false;
-	}
-	text_add(&text, "},\"alive\":[");
-	first = true;
-	for (uint32_t i = 0; i < map->node_count && node->running; i++) {
-		if (map->nodes[i].id != node->identity.node &&
-			!liveness_alive(node->liveness, map->nodes[i].id, node->time.now_ns))
-			continue;
-		text_add(&text, first ? "\"" : ",\"");
-		text_add_u64(&text, map->nodes[i].id);
-		text_add(&text, "\"");
-		first = false;
-	}
-	text_add(&text, "],\"replicas\":[");
-	first = true;
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] == NULL || text.size + 4096 > text.capacity)
-			continue;
-		if (!first)
-			text_add(&text, ",");
-		status_replica(node, node->table[i], &text);
-		first = false;
-	}
-	text_add(&text, "],");
-	status_residency(node, &text);
-	text_add(&text, ",");
-	erasure_json(node, &text);
-	status_old_authorities(node, &text);
-	status_certificate(node, &text);
-	status_disk(node, &text);
-	text_add(&text, ",");
-	json_u64(&text, "old_clients", node->io.old_clients == NULL ? 0 : node->io.old_clients(node->io.arg));
-	text_add(&text, ",");
-	json_u64(&text, "wall_us", node_wall_us(node, node->clock.system_offset_us));
-	text_add(&text, ",");
-	slow_json(node, slow ? SLOW_TOLD : 0, &text);
-	text_add(&text, ",\"version\":\"" DOMICILE_VERSION "\"}");
+		status_latency(node, json);
+	status_peers(node, json);
+	json_begin_array(json, "replicas");
+	for (size_t i = 0; i < node->table_size; i++)
+		if (node->table[i] != NULL && text.size + 4096 <= text.capacity)
+			status_replica(node, node->table[i], json);
+	json_end(json);
+	status_residency(node, json);
+	erasure_json(node, json);
+	status_old_authorities(node, json);
+	status_certificate(node, json);
+	status_disk(node, json);
+	json_write_u64(json, "old_clients", node->io.old_clients == NULL ? 0 : node->io.old_clients(node->io.arg));
+	json_write_u64(json, "wall_us", node_wall_us(node, node->clock.system_offset_us));
+	slow_json(node, slow ? SLOW_TOLD : 0, json);
+	json_write_string(json, "version", DOMICILE_VERSION);
+	json_end(json);
 	buffer->size = text.size; /* it is nobody else's yet */
 	return buffer;
 }

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/json_writer.h"
 #include "base/log.h"
-#include "base/text.h"
 #include "server/node/core.h"
 #include "server/node/placement/rtt.h"
 #include "server/node/telemetry/node_counts.h"
@@ -160,72 +160,42 @@ void slow_judge(struct node *node, struct hosted *hosted, const struct pending *
 
 /* --- telling --------------------------------------------------------------------------------------------- */
 
-static void add_text(struct text *text, const char *name, const char *value)
+static void write_us(struct json_writer *json, const char *name, uint32_t us)
 {
-	text_add(text, "\"");
-	text_add(text, name);
-	text_add(text, "\":\"");
-	text_add(text, value);
-	text_add(text, "\",");
+	if (us != LATENCY_UNKNOWN)
+		json_write_u64(json, name, us);
 }
 
-static void add_us(struct text *text, const char *name, uint32_t us)
+static void write_operation(struct json_writer *json, const struct slow_operation *slow)
 {
-	if (us == LATENCY_UNKNOWN)
-		return;
-	text_add(text, "\"");
-	text_add(text, name);
-	text_add(text, "\":");
-	text_add_u64(text, us);
-	text_add(text, ",");
+	json_begin_object(json, NULL);
+	json_write_u64(json, "at_us", slow->wall_us);
+	json_write_string(json, "op", counts_op_name(slow->operation - 1u));
+	json_write_string(json, "read", counts_level_name(slow->level));
+	json_write_string(json, "path", counts_path_name((enum count_path)slow->path));
+	json_write_string(json, "result", status_name((enum status)slow->status));
+	json_write_id(json, "policy", slow->policy);
+	json_write_id(json, "shard", slow->shard);
+	json_write_string(json, "region", slow->region);
+	write_us(json, "client_rtt_us", slow->client_rtt_us);
+	write_us(json, "expected_us", slow->expected_us);
+	write_us(json, "floor_us", slow->floor_us);
+	json_begin_object(json, "phases_us");
+	for (unsigned i = 0; i < PHASES; i++)
+		json_write_u64(json, phase_name((enum phase)i), slow->us[i]);
+	json_end(json);
+	json_end(json);
 }
 
-static void add_id(struct text *text, const char *name, uint64_t id)
-{
-	char digits[24];
-	struct text number;
-
-	text_init(&number, digits, sizeof(digits));
-	text_add_u64(&number, id);
-	add_text(text, name, digits); /* ids may exceed 2^53 */
-}
-
-static void operation_json(const struct slow_operation *slow, struct text *text)
-{
-	text_add(text, "{\"at_us\":");
-	text_add_u64(text, slow->wall_us);
-	text_add(text, ",");
-	add_text(text, "op", counts_op_name(slow->operation - 1u));
-	add_text(text, "read", counts_level_name(slow->level));
-	add_text(text, "path", counts_path_name((enum count_path)slow->path));
-	add_text(text, "result", status_name((enum status)slow->status));
-	add_id(text, "policy", slow->policy);
-	add_id(text, "shard", slow->shard);
-	add_text(text, "region", slow->region);
-	add_us(text, "client_rtt_us", slow->client_rtt_us);
-	add_us(text, "expected_us", slow->expected_us);
-	add_us(text, "floor_us", slow->floor_us);
-	text_add(text, "\"phases_us\":{");
-	for (unsigned i = 0; i < PHASES; i++) {
-		text_add(text, i == 0 ? "\"" : ",\"");
-		text_add(text, phase_name((enum phase)i));
-		text_add(text, "\":");
-		text_add_u64(text, slow->us[i]);
-	}
-	text_add(text, "}}");
-}
-
-void slow_json(const struct node *node, uint32_t most, struct text *text)
+void slow_json(const struct node *node, uint32_t most, struct json_writer *json)
 {
 	const struct slow_log *log = slow_state(node);
 	const uint64_t kept = log->count < SLOW_KEPT ? log->count : SLOW_KEPT;
 
-	text_add(text, "\"slow\":[");
-	for (uint64_t i = 0; i < kept && i < most && text->size + SLOW_TEXT_MAX < text->capacity; i++) {
-		text_add(text, i == 0 ? "" : ",");
-		operation_json(&log->at[(log->count - 1 - i) % SLOW_KEPT], text);
-	}
-	text_add(text, "]");
+	json_begin_array(json, "slow");
+	for (uint64_t i = 0; i < kept && i < most && json->text->size + SLOW_TEXT_MAX < json->text->capacity; i++)
+		write_operation(json, &log->at[(log->count - 1 - i) % SLOW_KEPT]);
+	json_end(json);
 }
 
 void slow_requested(struct node *node, const struct verb_call *call)
@@ -233,15 +203,16 @@ void slow_requested(struct node *node, const struct verb_call *call)
 	struct message reply = { .kind = MESSAGE_REPLY, .request = call->request };
 	struct buffer *buffer = buffer_new(ANSWER_MAX);
 	struct text text;
+	struct json_writer json = { .text = &text };
 
 	if (buffer == NULL) {
 		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
 		return;
 	}
 	text_init(&text, (char *)buffer->data, buffer->size);
-	text_add(&text, "{");
-	slow_json(node, SLOW_KEPT, &text);
-	text_add(&text, "}");
+	json_begin_object(&json, NULL);
+	slow_json(node, SLOW_KEPT, &json);
+	json_end(&json);
 	buffer->size = text.size; /* it is nobody else's yet */
 	reply.reply.map_epoch = node_map_in_force(node)->epoch;
 	reply.reply.detail = buffer_bytes(buffer);

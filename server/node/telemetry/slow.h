@@ -17,7 +17,7 @@ enum { SLOW_KEPT = 2048, /* what one answer has room for */ SLOW_TOLD = 32 /* to
 struct hosted;
 struct node;
 struct pending;
-struct text;
+struct json_writer;
 struct write_times;
 
 enum phase {
@@ -59,6 +59,6 @@ struct slow_log {
 /* A client's request has its answer, after so long. hosted NULL: the replica has gone. */
 void slow_judge(struct node *node, struct hosted *hosted, const struct pending *pending, uint64_t took_us);
 /* "slow":[...], the newest first, at most `most` and what there is room for. */
-void slow_json(const struct node *node, uint32_t most, struct text *text);
+void slow_json(const struct node *node, uint32_t most, struct json_writer *json);
 
 #endif

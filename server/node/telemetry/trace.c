@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/text.h"
+#include "base/json_writer.h"
 #include "server/node/core.h"
 #include "server/node/telemetry/node_counts.h"
 
@@ -49,96 +49,95 @@ void span_keep(struct node *node, const struct slow_operation *of, const struct 
 
 /* --- JSON ------------------------------------------------------------------------------------------------ */
 
-static void add_attribute(struct text *text, const char *name, const char *value)
+/* Opens the attribute and its value. */
+static void begin_attribute(struct json_writer *json, const char *name)
+{
+	json_begin_object(json, NULL);
+	json_write_string(json, "key", name);
+	json_begin_object(json, "value");
+}
+
+static void add_attribute(struct json_writer *json, const char *name, const char *value)
 {
 	if (value[0] == '\0')
 		return;
-	text_add(text, "{\"key\":\"");
-	text_add(text, name);
-	text_add(text, "\",\"value\":{\"stringValue\":\"");
-	text_add(text, value);
-	text_add(text, "\"}},");
+	begin_attribute(json, name);
+	json_write_string(json, "stringValue", value);
+	json_end(json);
+	json_end(json);
 }
 
-static void add_number(struct text *text, const char *name, uint64_t value)
+/* OTLP has 64-bit integers in strings. `type` is "intValue" or "stringValue". */
+static void add_number(struct json_writer *json, const char *name, const char *type, uint64_t value)
 {
-	text_add(text, "{\"key\":\"");
-	text_add(text, name);
-	text_add(text, "\",\"value\":{\"intValue\":\"");
-	text_add_u64(text, value);
-	text_add(text, "\"}},");
+	begin_attribute(json, name);
+	json_write_id(json, type, value);
+	json_end(json);
+	json_end(json);
 }
 
-/* The comma behind the last one. */
-static void end_list(struct text *text, const char *end)
+static void write_hex_id(struct json_writer *json, const char *name, const uint64_t *words, size_t count)
 {
-	if (text->size > 0 && text->data[text->size - 1] == ',')
-		text->size--;
-	text_add(text, end);
+	char digits[2 * 16 + 1];
+	struct text text;
+
+	text_init(&text, digits, sizeof(digits));
+	for (size_t i = 0; i < count; i++)
+		text_add_hex64(&text, words[i]);
+	json_write_string(json, name, digits);
 }
 
-/* Of that trace, below `parent`, from so many microseconds on; its attributes follow. */
-static void begin_span(struct text *text, const struct trace_context *trace, uint64_t id, uint64_t parent,
+/* Opens the span and its array of attributes. `parent` is 0 for a root span. */
+static void begin_span(struct json_writer *json, const struct trace_context *trace, uint64_t id, uint64_t parent,
 	const char *name, unsigned kind, uint64_t from_us, uint64_t took_us)
 {
-	text_add(text, "{\"traceId\":\"");
-	text_add_hex64(text, trace->id[0]);
-	text_add_hex64(text, trace->id[1]);
-	text_add(text, "\",\"spanId\":\"");
-	text_add_hex64(text, id);
-	if (parent != 0) {
-		text_add(text, "\",\"parentSpanId\":\"");
-		text_add_hex64(text, parent);
-	}
-	text_add(text, "\",\"name\":\"");
-	text_add(text, name);
-	text_add(text, "\",\"kind\":");
-	text_add_u64(text, kind);
-	text_add(text, ",\"startTimeUnixNano\":\"");
-	text_add_u64(text, from_us * 1000);
-	text_add(text, "\",\"endTimeUnixNano\":\"");
-	text_add_u64(text, (from_us + took_us) * 1000);
-	text_add(text, "\",\"attributes\":[");
+	json_begin_object(json, NULL);
+	write_hex_id(json, "traceId", trace->id, 2);
+	write_hex_id(json, "spanId", &id, 1);
+	if (parent != 0)
+		write_hex_id(json, "parentSpanId", &parent, 1);
+	json_write_string(json, "name", name);
+	json_write_u64(json, "kind", kind);
+	json_write_id(json, "startTimeUnixNano", from_us * 1000);
+	json_write_id(json, "endTimeUnixNano", (from_us + took_us) * 1000);
+	json_begin_array(json, "attributes");
 }
 
-static void add_request(struct node *node, const struct span *span, struct text *text)
+static void add_request(struct node *node, const struct span *span, struct json_writer *json)
 {
 	const struct slow_operation *of = &span->of;
 	const struct policy *policy = map_policy_find(node_map_in_force(node), of->policy);
 	const enum status status = (enum status)of->status;
 	const uint64_t id = random_id(node), took_us = phases_total(of->us);
 	uint64_t from_us = of->wall_us - took_us;
-	char shard[24];
-	struct text number;
 
-	begin_span(text, &span->trace, id, span->trace.span, counts_op_name(of->operation - 1u), KIND_SERVER, from_us,
+	begin_span(json, &span->trace, id, span->trace.span, counts_op_name(of->operation - 1u), KIND_SERVER, from_us,
 		took_us);
-	text_init(&number, shard, sizeof(shard));
-	text_add_u64(&number, of->shard);
-	add_attribute(text, "db.system.name", "domicile");
-	add_attribute(text, "db.operation.name", counts_op_name(of->operation - 1u));
-	add_attribute(text, "db.response.status_code", status_name(status));
-	add_attribute(text, "domicile.policy", policy == NULL ? "" : policy->name);
-	add_attribute(text, "domicile.shard", shard);
-	add_attribute(text, "domicile.read", counts_level_name(of->level));
-	add_attribute(text, "domicile.path", counts_path_name((enum count_path)of->path));
-	add_attribute(text, "domicile.client.region", of->region);
+	add_attribute(json, "db.system.name", "domicile");
+	add_attribute(json, "db.operation.name", counts_op_name(of->operation - 1u));
+	add_attribute(json, "db.response.status_code", status_name(status));
+	add_attribute(json, "domicile.policy", policy == NULL ? "" : policy->name);
+	add_number(json, "domicile.shard", "stringValue", of->shard);
+	add_attribute(json, "domicile.read", counts_level_name(of->level));
+	add_attribute(json, "domicile.path", counts_path_name((enum count_path)of->path));
+	add_attribute(json, "domicile.client.region", of->region);
 	if (of->expected_us != LATENCY_UNKNOWN)
-		add_number(text, "domicile.expected_us", of->expected_us);
-	add_attribute(text, "domicile.slow", span->slow ? "true" : "");
-	end_list(text, "]");
+		add_number(json, "domicile.expected_us", "intValue", of->expected_us);
+	add_attribute(json, "domicile.slow", span->slow ? "true" : "");
+	json_end(json);
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND && status != STATUS_CONFLICT) {
-		text_add(text, ",\"status\":{\"code\":");
-		text_add_u64(text, STATUS_CODE_ERROR);
-		text_add(text, "}");
+		json_begin_object(json, "status");
+		json_write_u64(json, "code", STATUS_CODE_ERROR);
+		json_end(json);
 	}
-	text_add(text, "},");
+	json_end(json);
 	for (unsigned i = 0; i < PHASES; from_us += of->us[i++]) {
 		if (of->us[i] == 0)
 			continue;
-		begin_span(text, &span->trace, random_id(node), id, phase_name((enum phase)i), KIND_INTERNAL, from_us,
+		begin_span(json, &span->trace, random_id(node), id, phase_name((enum phase)i), KIND_INTERNAL, from_us,
 			of->us[i]);
-		text_add(text, "]},");
+		json_end(json);
+		json_end(json);
 	}
 }
 
@@ -146,19 +145,32 @@ uint32_t spans_take(struct node *node, struct text *text)
 {
 	struct spans *spans = spans_state(node);
 	const uint32_t count = spans->count;
+	struct json_writer *json = &(struct json_writer){ .text = text };
 
 	if (count == 0)
 		return 0;
-	text_add(text, "{\"resourceSpans\":[{\"resource\":{\"attributes\":[");
-	add_attribute(text, "service.name", "domicile");
-	add_attribute(text, "service.namespace", node_options(node)->cluster);
-	add_attribute(text, "service.version", DOMICILE_VERSION);
-	add_attribute(text, "service.instance.id", node_options(node)->place.text);
-	add_attribute(text, "cloud.region", place_last(node_region(node)));
-	end_list(text, "]},\"scopeSpans\":[{\"scope\":{\"name\":\"domiciled\"},\"spans\":[");
+	json_begin_object(json, NULL);
+	json_begin_array(json, "resourceSpans");
+	json_begin_object(json, NULL);
+	json_begin_object(json, "resource");
+	json_begin_array(json, "attributes");
+	add_attribute(json, "service.name", "domicile");
+	add_attribute(json, "service.namespace", node_options(node)->cluster);
+	add_attribute(json, "service.version", DOMICILE_VERSION);
+	add_attribute(json, "service.instance.id", node_options(node)->place.text);
+	add_attribute(json, "cloud.region", place_last(node_region(node)));
+	json_end(json);
+	json_end(json);
+	json_begin_array(json, "scopeSpans");
+	json_begin_object(json, NULL);
+	json_begin_object(json, "scope");
+	json_write_string(json, "name", "domiciled");
+	json_end(json);
+	json_begin_array(json, "spans");
 	for (uint32_t i = 0; i < count; i++)
-		add_request(node, &spans->at[i], text);
-	end_list(text, "]}]}]}");
+		add_request(node, &spans->at[i], json);
+	while (json->depth > 0)
+		json_end(json);
 	assert(!text_full(text)); /* SPANS_TEXT_MAX has room for as many */
 	spans->count = 0;
 	return count;

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "base/json_writer.h"
 #include "client/view/conditions.h"
 #include "client/view/json.h"
 #include "server/metrics/metrics.h"
@@ -19,13 +20,14 @@ static json_t *reported_conditions(void)
 {
 	char data[8192];
 	struct text text;
+	struct json_writer json = { .text = &text };
 	json_t *status;
 	json_t *items;
 
 	text_init(&text, data, sizeof(data));
-	text_add(&text, "{");
-	node_conditions_json(&node, &text);
-	text_add(&text, "}");
+	json_begin_object(&json, NULL);
+	node_conditions_json(&node, &json);
+	json_end(&json);
 	status = json_loads(data, 0, NULL);
 	assert_non_null(status);
 	items = condition_items(status);

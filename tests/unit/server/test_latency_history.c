@@ -17,7 +17,7 @@ static const char *json_at(const struct latency_history *history, uint64_t secon
 	struct text text;
 
 	text_init(&text, json, sizeof(json));
-	latency_history_json(history, seconds * second_ns, &text);
+	latency_history_json(history, seconds * second_ns, &(struct json_writer){ .text = &text }, NULL);
 	return json;
 }
 

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "base/json_writer.h"
 #include "base/text.h"
 #include "server/daemon/own_client.h"
 #include "server/node/node_internal.h"
@@ -99,9 +100,11 @@ static const char *told(uint32_t most)
 {
 	static char json[1 << 20];
 	struct text text;
+	struct json_writer writer = { .text = &text };
 
 	text_init(&text, json, sizeof(json));
-	slow_json(server->node, most, &text);
+	json_begin_object(&writer, NULL);
+	slow_json(server->node, most, &writer);
 	assert_false(text_full(&text));
 	return json;
 }
