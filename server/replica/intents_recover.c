@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/rebuild.h"
@@ -20,7 +21,6 @@ enum {
 	TOMBSTONES_MANY = 1 << 16,  /* With more, they are kept only for TOMBSTONE_SHORT_US. */
 	TOMBSTONE_SHORT_US = 5 * 1000 * 1000,
 	PARTIAL_MAX = 4096, /* Further ones are only logged. */
-	MS_NS = 1000 * 1000,
 };
 
 static uint64_t ms_since(uint64_t then_ns, uint64_t now_ns)

@@ -2,6 +2,7 @@
  * subject must end up whole, in one home. */
 #include <string.h>
 
+#include "base/time_units.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/node/gateway/subject_gateway.h"
 #include "tests/sim/found.h"

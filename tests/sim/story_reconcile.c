@@ -2,6 +2,7 @@
  * transactions, and the repair must make the others agree with it. A healthy cluster must give no finding. */
 #include <string.h>
 
+#include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "storage/backup/exclusion.h"
 #include "tests/sim/backups.h"

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/time_units.h"
 #include "client/routing/operation.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/node/node_internal.h"

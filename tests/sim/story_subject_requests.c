@@ -1,6 +1,7 @@
 /* Interleavings of a subject's requests that random runs rarely produce. Requests go straight to a chosen node. */
 #include <string.h>
 
+#include "base/time_units.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/story.h"

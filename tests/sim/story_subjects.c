@@ -3,6 +3,7 @@
  * nothing may remain elsewhere. Steps are recorded and delivered again much later. */
 #include <string.h>
 
+#include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/found.h"

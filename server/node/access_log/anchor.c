@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "policy/access_log/verify.h"
 #include "server/node/access_log/internal.h"
 #include "server/node/control/outside.h"

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/access_log/internal.h"
 #include "server/node/compliance/residency.h"
 #include "server/node/verbs.h"

@@ -12,7 +12,6 @@ enum {
 	CHUNK_SIZE = 64 << 10,
 	LOG_BUFFER_MAX = 8 << 20, /* Bytes per log. Requests that were already admitted may exceed it. */
 	FLUSH_NS = 200 * 1000 * 1000,
-	SECOND_NS = 1000 * 1000 * 1000,
 };
 
 /* Buffered records, which become one block or one message. */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/time_units.h"
 #include "server/metrics/metrics.h"
 #include "server/node/access_log/internal.h"
 #include "server/node/compliance/residency.h"

@@ -1,6 +1,7 @@
 /* Limits the records of refused requests. Anyone who can connect can cause them, and back pressure does not slow them,
  * so they must neither fill the buffer nor make the size limit trim other records. Those beyond the limits are
  * dropped, and an overflow gap covers them. */
+#include "base/time_units.h"
 #include "server/node/access_log/internal.h"
 
 /* The budget is this fraction of the log's size, and refills once per `keep`. So within any `keep`, one process

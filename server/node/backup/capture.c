@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture.h"
 #include "server/node/backup/capture_internal.h"
@@ -28,8 +29,7 @@ void capture_fail(const struct capture_context *context, struct capture_fault *f
 {
 	struct node *node = context->node;
 
-	fault->retry_ns =
-		node_now_ns(node) + (status == STATUS_BUSY ? BUSY_RETRY_MS : CAPTURE_RETRY_MS) * CAPTURE_MS_NS;
+	fault->retry_ns = node_now_ns(node) + (status == STATUS_BUSY ? BUSY_RETRY_MS : CAPTURE_RETRY_MS) * MS_NS;
 	node_wake(node, SERVICE_ID(backup_capture), fault->retry_ns);
 	if (status == STATUS_BUSY)
 		return;
@@ -68,7 +68,7 @@ void capture_propose(const struct capture_context *context, struct archive_step 
 	uint64_t token;
 
 	if (capture->proposed_ns != 0 && capture->proposed_count == driver_archive_commands(context->driver) &&
-		node_now_ns(node) - capture->proposed_ns < CAPTURE_RETRY_MS * CAPTURE_MS_NS)
+		node_now_ns(node) - capture->proposed_ns < CAPTURE_RETRY_MS * MS_NS)
 		return;
 	struct pending *pending = pending_take(node, PENDING_INTERNAL, &token);
 	if (pending == NULL)
@@ -184,7 +184,7 @@ static void start_stream(const struct capture_context *context)
 
 static bool has_tried_for(const struct node *node, const struct capture_changes *changes, uint64_t ms)
 {
-	return changes->trying_ns != 0 && node_now_ns(node) - changes->trying_ns >= ms * CAPTURE_MS_NS;
+	return changes->trying_ns != 0 && node_now_ns(node) - changes->trying_ns >= ms * MS_NS;
 }
 
 static bool is_merge_source(const struct cluster_map *map, uint64_t shard)
@@ -336,7 +336,7 @@ static void run(struct node *node)
 		return;
 	capture_clock_run(node);
 	capture_announce_activity(node);
-	node_wake(node, SERVICE_ID(backup_capture), node_now_ns(node) + PERIOD_MS * CAPTURE_MS_NS);
+	node_wake(node, SERVICE_ID(backup_capture), node_now_ns(node) + PERIOD_MS * MS_NS);
 }
 
 bool capture_allows_merge(const struct node *node, const struct hosted *source)

@@ -1,6 +1,7 @@
 /* Follows a shard's log and stores its changes as segments. A segment ends at each change of the shard's range, and
  * none passes a handoff whose outcome is unknown. A transaction's changes have its commit version as their stamp, so
  * a segment also takes the *late commits* from entries behind its last one. */
+#include "base/time_units.h"
 #include "server/node/backup/capture.h"
 #include "server/node/backup/capture_internal.h"
 
@@ -244,7 +245,7 @@ static bool segment_is_due(const struct capture_context *context)
 	if (handoff || changes->fault.text[0] != '\0' || (changes->stored.version < cut && cut <= limit.version))
 		return true;
 	return changes->pending_ns != 0 &&
-	       (node_now_ns(context->node) - changes->pending_ns >= segment_period_ms(context) * CAPTURE_MS_NS ||
+	       (node_now_ns(context->node) - changes->pending_ns >= segment_period_ms(context) * MS_NS ||
 		       context->writer->gathering || driver_archive_is_urgent(context->driver));
 }
 

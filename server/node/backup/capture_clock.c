@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_internal.h"
 #include "storage/backup/clock_marks.h"
@@ -97,7 +98,7 @@ static void run_target(struct node *node, const struct backup_target *target, st
 	note(clock, step);
 	if (clock->uploads > 0 || (step.through_us == 0 && node_now_ns(node) < clock->due_ns))
 		return;
-	clock->due_ns = node_now_ns(node) + MARK_PERIOD_MS * CAPTURE_MS_NS;
+	clock->due_ns = node_now_ns(node) + MARK_PERIOD_MS * MS_NS;
 	uint64_t streams = 0;
 
 	for (const struct backup_stream *stream = state->streams; stream < end; stream++) {

@@ -18,7 +18,6 @@
 #include "server/replica/archive_log.h"
 #include "storage/backup/bundle.h"
 
-#define CAPTURE_MS_NS UINT64_C(1000000)
 enum { CAPTURE_RETRY_MS = 500 };
 
 /* What one target has to learn about this node's clock. */

@@ -2,10 +2,10 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/backup/capture_internal.h"
 #include "storage/backup/merge.h"
 
-#define SECOND_NS	 (1000 * CAPTURE_MS_NS)
 #define UNFINISHED_NS	 (BACKUP_SERIES_QUIET_US * 1000)     /* Between rounds, if some work is left. */
 #define PERIOD_NS	 (3600 * SECOND_NS)		     /* Otherwise. */
 #define THOROUGH_NS	 (BACKUP_SERIES_ABANDONED_US * 1000) /* Between rounds that list all bundles. */

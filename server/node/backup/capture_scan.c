@@ -2,6 +2,7 @@
  * thread, each with an iterator of its own, so that a scan pins no files. */
 #include <stdlib.h>
 
+#include "base/time_units.h"
 #include "policy/subject.h"
 #include "server/node/backup/capture.h"
 #include "server/node/backup/capture_internal.h"
@@ -197,9 +198,9 @@ static void charge(const struct capture_context *context, size_t bytes)
 
 	if (rate == 0 || bytes == 0)
 		return;
-	if (all->paced_ns + BURST_MS * CAPTURE_MS_NS < now_ns)
-		all->paced_ns = now_ns - BURST_MS * CAPTURE_MS_NS;
-	all->paced_ns += (uint64_t)bytes * 1000 * CAPTURE_MS_NS / rate;
+	if (all->paced_ns + BURST_MS * MS_NS < now_ns)
+		all->paced_ns = now_ns - BURST_MS * MS_NS;
+	all->paced_ns += (uint64_t)bytes * 1000 * MS_NS / rate;
 }
 
 static void start_slice(const struct capture_context *context, struct chunk_job *job)

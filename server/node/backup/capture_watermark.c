@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_internal.h"
@@ -142,8 +143,8 @@ void capture_announce_activity(struct node *node)
 	const uint64_t now_ns = node_now_ns(node);
 
 	if (!map_feature(map, FEATURE_BUNDLES) || all->changed_ns == 0 ||
-		now_ns - all->changed_ns > ANNOUNCE_FOR_MS * CAPTURE_MS_NS ||
-		(all->announced_ns != 0 && now_ns - all->announced_ns < WATERMARK_PERIOD_MS * CAPTURE_MS_NS))
+		now_ns - all->changed_ns > ANNOUNCE_FOR_MS * MS_NS ||
+		(all->announced_ns != 0 && now_ns - all->announced_ns < WATERMARK_PERIOD_MS * MS_NS))
 		return;
 	all->announced_ns = now_ns;
 	for (uint32_t i = 0; i < map->node_count; i++)
@@ -154,10 +155,10 @@ void capture_announce_activity(struct node *node)
 /* In an idle cluster all nodes claim at the same times, so that no policy seems to lag behind another. */
 static bool is_due(const struct node *node, const struct stream_writer *writer)
 {
-	if (writer->claim_ns != 0 && node_now_ns(node) - writer->claim_ns < WATERMARK_PERIOD_MS * CAPTURE_MS_NS)
+	if (writer->claim_ns != 0 && node_now_ns(node) - writer->claim_ns < WATERMARK_PERIOD_MS * MS_NS)
 		return false;
 	return !map_feature(node_map_in_force(node), FEATURE_BUNDLES) ||
-	       writer->all_idle_ns < backup_capture_state(node)->active_ns + AWAKE_MS * CAPTURE_MS_NS ||
+	       writer->all_idle_ns < backup_capture_state(node)->active_ns + AWAKE_MS * MS_NS ||
 	       writer->all_idle_us / IDLE_PERIOD_US != node_time(node).wall_us / IDLE_PERIOD_US;
 }
 

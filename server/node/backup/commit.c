@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/time_units.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/core.h"
@@ -160,7 +161,7 @@ static void start_job(struct node *node, struct backup_commit_slot *slot, const 
 		(job->status == STATUS_OK &&
 			!(begin_manifest(node, target->id, &job->manifest) && capture_settings(node, job)))) {
 		free_job(job);
-		node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + KEY_RETRY_MS * BACKUP_MS_NS);
+		node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + KEY_RETRY_MS * MS_NS);
 		return;
 	}
 	slot->job = job;

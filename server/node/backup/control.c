@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/time_units.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/core.h"
 #include "server/node/verbs.h"
@@ -38,7 +39,7 @@ static void control_run(struct node *node)
 	backup_coordination_run(node);
 	backup_commits_run(node);
 	if (node_map_in_force(node)->backup.target_count > 0)
-		node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + TICK_PERIOD_MS * BACKUP_MS_NS);
+		node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + TICK_PERIOD_MS * MS_NS);
 }
 
 static void control_map_changed(struct node *node)

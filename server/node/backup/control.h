@@ -9,8 +9,6 @@
 #include "server/node/backup/rules_archive.h"
 #include "server/node/backup/settings_archive.h"
 
-#define BACKUP_MS_NS UINT64_C(1000000)
-
 struct backup_reporting {
 	bool wanted;			  /* Something changed since the last pass. */
 	uint64_t sent_ns;		  /* The last pass. */

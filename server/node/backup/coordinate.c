@@ -4,6 +4,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/backup/retention.h"
@@ -74,7 +75,7 @@ void backup_reports_received(struct node *node, uint64_t from, struct bytes body
 			coordinator, node_meta_map(node), reporter, &report, node_now_ns(node) / 1000);
 	}
 	if (node_meta_map(node)->backup.run.id != 0)
-		node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + BACKUP_MS_NS);
+		node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + MS_NS);
 }
 
 static void log_step(const struct backup_change *step)
@@ -133,7 +134,7 @@ static void ask_for_manifests(struct node *node, struct backup_coordination *coo
 	const uint32_t lacking = backup_targets_to_commit(state);
 
 	if (coordination->asked_epoch == state->run.stage_epoch &&
-		node_now_ns(node) < coordination->asked_ns + REPEAT_MS * BACKUP_MS_NS)
+		node_now_ns(node) < coordination->asked_ns + REPEAT_MS * MS_NS)
 		return;
 	coordination->asked_epoch = state->run.stage_epoch;
 	coordination->asked_ns = node_now_ns(node);
@@ -161,7 +162,7 @@ static void prune_when_due(struct node *node, struct backup_coordination *coordi
 
 		if (period_s > PRUNE_PERIOD_MAX_S)
 			period_s = PRUNE_PERIOD_MAX_S;
-		const uint64_t due_ns = coordination->pruned_ns[i] + period_s * 1000 * BACKUP_MS_NS;
+		const uint64_t due_ns = coordination->pruned_ns[i] + period_s * 1000 * MS_NS;
 
 		if (target->schedule.keep_s == 0 || (coordination->pruned_ns[i] != 0 && node_now_ns(node) < due_ns))
 			continue;
@@ -200,7 +201,7 @@ void backup_coordination_run(struct node *node)
 	if (node_meta_map(node)->backup.run.stage == BACKUP_COMMIT && log_archiver_settled(node))
 		ask_for_manifests(node, coordination);
 	if (coordination->proposed_epoch == node_meta_map(node)->epoch &&
-		node_now_ns(node) < coordination->proposed_ns + REPEAT_MS * BACKUP_MS_NS)
+		node_now_ns(node) < coordination->proposed_ns + REPEAT_MS * MS_NS)
 		return;
 	const struct backup_clock clock = { node_now_ns(node) / 1000, node_time(node).wall_us, notice_us(node) };
 

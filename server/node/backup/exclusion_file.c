@@ -2,6 +2,7 @@
  * shard's outbox. The file has a map epoch, and then a target's ID and a batch of one for each exclusion.
  * It is written on the event loop, but only while a target fails or is slow. See exclusions.h. */
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/core.h"
 #include "storage/small_file.h"
@@ -96,7 +97,7 @@ void exclusion_file_touch(struct node *node)
 	struct exclusion_file *file = &backup_exclusions_state(node)->file;
 
 	if (file->due_ns == 0)
-		file->due_ns = node_now_ns(node) + SAVE_DELAY_MS * EXCLUSION_MS_NS;
+		file->due_ns = node_now_ns(node) + SAVE_DELAY_MS * MS_NS;
 	node_wake(node, SERVICE_ID(backup_exclusions), file->due_ns);
 }
 

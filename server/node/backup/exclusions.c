@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/backup/access.h"
 #include "server/node/core.h"
 #include "server/node/gateway/gateway.h"
@@ -119,7 +120,7 @@ static void fail_store(struct node *node, struct exclusion_target *target, uint6
 		log_warn("cannot store exclusions in a backup target; retrying", LOG_H("target", target->id),
 			LOG_S("cause", target->error.text));
 	target->stores.failed_ns = began_ns;
-	target->retry_ns = node_now_ns(node) + RETRY_MS * EXCLUSION_MS_NS;
+	target->retry_ns = node_now_ns(node) + RETRY_MS * MS_NS;
 }
 
 static void work(void *arg)
@@ -147,7 +148,7 @@ static void note_index(const struct exclusion_job *job, struct exclusion_target 
 
 	if (job->indexes) {
 		target->unindexed = job->indexed != STATUS_OK;
-		target->index_ns = now_ns + INDEX_PAUSE_MS * EXCLUSION_MS_NS + INDEX_PAUSES * (now_ns - job->began_ns);
+		target->index_ns = now_ns + INDEX_PAUSE_MS * MS_NS + INDEX_PAUSES * (now_ns - job->began_ns);
 	} else if (job->stored == STATUS_OK && job->batch.count > 0) {
 		target->unindexed = true;
 	}
@@ -290,7 +291,7 @@ static void run_target(struct node *node, const struct backup_target *listed)
 		return;
 	}
 	if (status == STATUS_BUSY) {
-		node_wake(node, SERVICE_ID(backup_exclusions), now_ns + KEY_WAIT_MS * EXCLUSION_MS_NS);
+		node_wake(node, SERVICE_ID(backup_exclusions), now_ns + KEY_WAIT_MS * MS_NS);
 		if (job != NULL)
 			job->target = NULL;
 	}

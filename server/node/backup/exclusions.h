@@ -14,8 +14,6 @@
 #include "storage/backup/exclusion.h"
 #include "storage/backup/holders.h"
 
-#define EXCLUSION_MS_NS UINT64_C(1000000)
-
 /* Ordered so that the outcome of several things is the highest of theirs. */
 enum exclusion_outcome { EXCLUSION_DONE, EXCLUSION_FAILED, EXCLUSION_PENDING };
 

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/time_units.h"
 #include "policy/log_archive_rules.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
@@ -62,8 +63,7 @@ static void report(struct node *node, struct log_archiver *archiver, uint64_t ep
 	uint8_t body[sizeof(epoch)];
 	struct packer packer;
 
-	if (epoch == archiver->reported_epoch &&
-		node_now_ns(node) < archiver->reported_ns + REPORT_PERIOD_MS * BACKUP_MS_NS)
+	if (epoch == archiver->reported_epoch && node_now_ns(node) < archiver->reported_ns + REPORT_PERIOD_MS * MS_NS)
 		return;
 	archiver->reported_epoch = epoch;
 	archiver->reported_ns = node_now_ns(node);
@@ -127,7 +127,7 @@ bool log_archiver_settled(const struct node *node)
 	const struct cluster_map *map = node_meta_map(node);
 	const uint64_t now_ns = node_now_ns(node);
 
-	if (!map_feature(map, FEATURE_FULL_BACKUP) || now_ns >= archiver->commit_ns + WAIT_MAX_MS * BACKUP_MS_NS)
+	if (!map_feature(map, FEATURE_FULL_BACKUP) || now_ns >= archiver->commit_ns + WAIT_MAX_MS * MS_NS)
 		return true;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const struct log_report *report = &archiver->reports[i];
@@ -135,9 +135,9 @@ bool log_archiver_settled(const struct node *node)
 
 		if (report->node == peer && report->epoch == map->backup.run.stage_epoch)
 			continue;
-		if (report->node == peer && now_ns < report->heard_ns + REPORT_FRESH_MS * BACKUP_MS_NS)
+		if (report->node == peer && now_ns < report->heard_ns + REPORT_FRESH_MS * MS_NS)
 			return false;
-		if (now_ns < archiver->commit_ns + FIRST_REPORT_MS * BACKUP_MS_NS && probes_heard_from(node, peer))
+		if (now_ns < archiver->commit_ns + FIRST_REPORT_MS * MS_NS && probes_heard_from(node, peer))
 			return false;
 	}
 	return true;

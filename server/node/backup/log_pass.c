@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "policy/log_archive_rules.h"
 #include "server/node/access_log/extent.h"
 #include "server/node/backup/access.h"
@@ -207,7 +208,7 @@ static void job_done(void *arg)
 
 static bool is_patient(const struct log_pass *pass)
 {
-	return node_now_ns(pass->node) < pass->stage_ns + PATIENCE_MS * BACKUP_MS_NS;
+	return node_now_ns(pass->node) < pass->stage_ns + PATIENCE_MS * MS_NS;
 }
 
 /* NOT_FOUND: the log does not go to this target. */
@@ -337,11 +338,11 @@ static bool is_due(struct log_pass *pass, const struct backup_target *target)
 
 	if (node_now_ns(node) < pass->check_ns)
 		return false;
-	pass->check_ns = node_now_ns(node) + CHECK_PERIOD_MS * BACKUP_MS_NS;
-	if (pass->ended_ns == 0 || rested_ns >= PERIOD_MS * BACKUP_MS_NS)
+	pass->check_ns = node_now_ns(node) + CHECK_PERIOD_MS * MS_NS;
+	if (pass->ended_ns == 0 || rested_ns >= PERIOD_MS * MS_NS)
 		return has_news(pass, target);
 	return own != NULL && !map_node_takes_replicas(map, own) && !pass->behind &&
-	       rested_ns >= LEAVING_PERIOD_MS * BACKUP_MS_NS && pass->ledger_sequence != node_ledger_durable(node);
+	       rested_ns >= LEAVING_PERIOD_MS * MS_NS && pass->ledger_sequence != node_ledger_durable(node);
 }
 
 /* A long upload must not go on after a policy has forbidden the target. */
@@ -383,7 +384,7 @@ bool log_pass_run(struct log_pass *pass, const struct backup_target *target, uin
 		if (status == STATUS_BUSY && is_patient(pass)) {
 			if (pass->stage == PASS_PLAN)
 				release(pass);
-			node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + RETRY_MS * BACKUP_MS_NS);
+			node_wake(node, SERVICE_ID(backup_control), node_now_ns(node) + RETRY_MS * MS_NS);
 		} else if (status != STATUS_OK) {
 			end_pass(pass, status);
 		}

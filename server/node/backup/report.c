@@ -1,5 +1,6 @@
 /* Tells meta's leader about the shards that this node leads. "backup.report" holds the map's epoch and then reports
  * up to its end. See control.h. */
+#include "base/time_units.h"
 #include "server/node/backup/control.h"
 #include "server/node/control/outside.h"
 #include "server/node/core.h"
@@ -83,10 +84,10 @@ void backup_report_soon(struct node *node)
 static uint64_t next_pass_ns(const struct node *node, const struct backup_reporting *reporting)
 {
 	if (reporting->wanted)
-		return reporting->sent_ns + REST_MS * BACKUP_MS_NS + REST_NS_PER_REPLICA * node_hosted_count(node);
+		return reporting->sent_ns + REST_MS * MS_NS + REST_NS_PER_REPLICA * node_hosted_count(node);
 	if (node_map_in_force(node)->backup.run.id != 0)
-		return reporting->sent_ns + RUNNING_PERIOD_MS * BACKUP_MS_NS;
-	return reporting->sent_ns + IDLE_PERIOD_MS * BACKUP_MS_NS;
+		return reporting->sent_ns + RUNNING_PERIOD_MS * MS_NS;
+	return reporting->sent_ns + IDLE_PERIOD_MS * MS_NS;
 }
 
 void backup_reporting_run(struct node *node)

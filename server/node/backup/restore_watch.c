@@ -2,6 +2,7 @@
 #include "server/node/backup/restore_watch.h"
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/tasks.h"
 #include "server/node/control/admin.h"
@@ -10,7 +11,6 @@
 #include "server/node/placement/mover.h"
 #include "server/node/verbs.h"
 
-#define SECOND_NS UINT64_C(1000000000)
 enum { REPEAT_S = 5 }; /* Of a proposal about a silent node. */
 
 void restore_send_step(struct node *node, const struct restore_change *step)

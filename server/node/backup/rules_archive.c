@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/time_units.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/core.h"
@@ -107,8 +108,7 @@ static void retry_later(struct rules_job *job)
 
 	queue->status = job->status;
 	queue->error = job->error;
-	queue->retry_ns =
-		node_now_ns(job->node) + (job->status == STATUS_BUSY ? KEY_RETRY_MS : RETRY_MS) * BACKUP_MS_NS;
+	queue->retry_ns = node_now_ns(job->node) + (job->status == STATUS_BUSY ? KEY_RETRY_MS : RETRY_MS) * MS_NS;
 	node_wake(job->node, SERVICE_ID(backup_control), queue->retry_ns);
 }
 

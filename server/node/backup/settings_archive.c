@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/core.h"
@@ -126,7 +127,7 @@ static void note_outcome(const struct settings_job *job)
 	if (job->status == STATUS_OK)
 		slot->stored_digest = job->digest;
 	else
-		slot->retry_ns = node_now_ns(job->node) + (failed ? RETRY_MS : KEY_RETRY_MS) * BACKUP_MS_NS;
+		slot->retry_ns = node_now_ns(job->node) + (failed ? RETRY_MS : KEY_RETRY_MS) * MS_NS;
 	node_wake(job->node, SERVICE_ID(backup_control), slot->retry_ns);
 }
 

@@ -1,11 +1,11 @@
 #include "server/node/compliance/erase_demand.h"
 
+#include "base/time_units.h"
 #include "server/node/compliance/erase_search.h"
 #include "server/node/compliance/erasure.h"
 #include "server/node/core.h"
 
 enum {
-	MS_NS = 1000000,
 	POLL_MS = 20,
 	SLOW_POLL_MS = 500, /* Once a demand is older than FAST_FOR_MS. */
 	FAST_FOR_MS = 5000,

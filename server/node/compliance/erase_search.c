@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/large_key.h"
+#include "base/time_units.h"
 #include "policy/erase_scope.h"
 #include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erase_lookup.h"
@@ -12,8 +13,6 @@
 #include "server/node/core.h"
 #include "server/node/node_job.h"
 #include "server/replica/intents.h"
-
-#define MS_NS UINT64_C(1000000)
 
 enum {
 	SEARCHES_MAX = 16384,

@@ -9,6 +9,7 @@
 #include "base/json_writer.h"
 #include "base/log.h"
 #include "base/text.h"
+#include "base/time_units.h"
 #include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/core.h"
@@ -19,7 +20,6 @@
 #include "storage/journal/journal.h"
 
 enum { LOOK_MS = 500, STORE_MS = 1000, COMPACTING_MAX = 2 };
-static const int64_t second_ns = 1000000000;
 
 static int64_t now_of(const struct node *node)
 {
@@ -289,7 +289,7 @@ static void look_at_left(struct node *node)
 
 		if (!erasure_pending(node, erasure))
 			continue;
-		look_by(node, now_of(node) + LOOK_MS * (second_ns / 1000));
+		look_by(node, now_of(node) + LOOK_MS * SIGNED_MS_NS);
 		if (!erasure->late && node_time(node).wall_us > due_us) {
 			erasure->late = true;
 			erasure_state(node)->late++;
@@ -316,7 +316,7 @@ static uint64_t last_of(const struct node *node, const struct hosted *hosted)
  * ones if that is sooner. */
 static void shorten(struct node *node, struct cleanliness *clean, uint32_t before_s, uint32_t after_s)
 {
-	int64_t since_ns = clean->since_ns + ((int64_t)before_s - (int64_t)after_s) * second_ns;
+	int64_t since_ns = clean->since_ns + ((int64_t)before_s - (int64_t)after_s) * SIGNED_SECOND_NS;
 
 	clean->within_s = after_s;
 	if (after_s >= before_s)
@@ -347,7 +347,8 @@ static void clean_begin(struct node *node, struct hosted *hosted)
 	shorten(node, hosted->clean, erasure != NULL && !erasure->left ? erasure->within_s : 0,
 		within_s(node, hosted->policy));
 	/* A debt that a crash kept out of ERASURES matters only if it would be overdue. */
-	if (!hosted->clean->debt.owed && now_of(node) > hosted->clean->since_ns + hosted->clean->within_s * second_ns)
+	if (!hosted->clean->debt.owed &&
+		now_of(node) > hosted->clean->since_ns + hosted->clean->within_s * SIGNED_SECOND_NS)
 		hosted->clean->debt.owed = driver_tail_makes_obsolete(hosted->driver, hosted->clean->found_index);
 	if (erasure == NULL)
 		erasure_state(node)->dirty = true; /* from now on there is a record of it */
@@ -529,7 +530,7 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 		clean->asking = false;
 	if (within_s(node, hosted->policy) != clean->within_s)
 		shorten(node, clean, clean->within_s, within_s(node, hosted->policy));
-	within_ns = (int64_t)within_s(node, hosted->policy) * second_ns;
+	within_ns = (int64_t)within_s(node, hosted->policy) * SIGNED_SECOND_NS;
 	due_ns = clean->since_ns + within_ns;
 	if (clean->state == CLEANING_IDLE && clean->newcomer)
 		newcomer_look(node, hosted);
@@ -553,7 +554,7 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 		clean->late = true;
 		erasure_state(node)->late++;
 		log_warn("deleted values have stayed on disk for longer than the policy's erase_within",
-			LOG_H("group", hosted->group), LOG_U("within_s", (uint64_t)(within_ns / second_ns)));
+			LOG_H("group", hosted->group), LOG_U("within_s", (uint64_t)(within_ns / SIGNED_SECOND_NS)));
 		node_ledger_overdue(node, hosted->group, driver_replica_id(hosted->driver));
 	}
 	if (clean->state == CLEANING_IDLE && !clean->newcomer)
@@ -561,13 +562,13 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 	else if (clean->state == CLEANING_MARKED && !clean->hurry && now_of(node) < due_ns - within_ns / 4)
 		look_by(node, due_ns - within_ns / 4);
 	else
-		look_by(node, now_of(node) + LOOK_MS * (second_ns / 1000));
+		look_by(node, now_of(node) + LOOK_MS * SIGNED_MS_NS);
 	return begun;
 }
 
 static bool pressed(const struct node *node, const struct hosted *hosted)
 {
-	int64_t within_ns = (int64_t)within_s(node, hosted->policy) * second_ns;
+	int64_t within_ns = (int64_t)within_s(node, hosted->policy) * SIGNED_SECOND_NS;
 
 	return now_of(node) >= hosted->clean->since_ns + within_ns - within_ns / 8;
 }
@@ -637,7 +638,7 @@ static void look_at_hosted(struct node *node)
 
 static void records_store(struct node *node)
 {
-	int64_t at_ns = (int64_t)erasure_state(node)->stored_ns + STORE_MS * (second_ns / 1000);
+	int64_t at_ns = (int64_t)erasure_state(node)->stored_ns + STORE_MS * SIGNED_MS_NS;
 
 	if (!erasure_state(node)->dirty)
 		return;

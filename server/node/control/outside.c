@@ -19,6 +19,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "policy/map_delta.h"
 #include "replication/meta/meta.h"
 #include "server/node/control/map_feed.h"
@@ -35,11 +36,6 @@ enum {
 	SILENT_MS = 5000,	/* without any answer: more of them than can be down */
 	LEFT_OUT_MS = 3000,	/* a leader tells its members that it leads several times in it */
 };
-
-static bool elapsed(const struct node *node, uint64_t since_ns, uint64_t ms)
-{
-	return since_ns == 0 || node->time.now_ns - since_ns >= ms * 1000000;
-}
 
 static void members_of(const struct node *node, const struct cluster_map *map, struct membership *members)
 {
@@ -72,7 +68,9 @@ uint64_t outside_meta_leader(const struct node *node)
 {
 	if (!node->outside->is || (node->meta != NULL && driver_leads(node->meta->driver)))
 		return node->meta == NULL ? 0 : driver_leader_node(node->meta->driver);
-	return elapsed(node, node->outside->leader_ns, LEADER_KNOWN_MS) ? 0 : node->outside->leader;
+	return period_elapsed(node->time.now_ns, node->outside->leader_ns, LEADER_KNOWN_MS * MS_NS)
+		       ? 0
+		       : node->outside->leader;
 }
 
 /* --- asking ------------------------------------------------------------------------------------------- */
@@ -94,7 +92,8 @@ static void ask(struct node *node, uint64_t to)
 /* Whose turn it is. A directory is anybody's word: it counts when no member that we know by a map in force answers. */
 static uint64_t source(struct node *node)
 {
-	const bool silent = node->outside->silent_ns != 0 && elapsed(node, node->outside->silent_ns, SILENT_MS);
+	const bool silent = node->outside->silent_ns != 0 &&
+			    period_elapsed(node->time.now_ns, node->outside->silent_ns, SILENT_MS * MS_NS);
 	const struct cluster_map *map = silent ? node_directory(node) : node_map_in_force(node);
 	uint32_t turn = node->outside->turn++;
 	struct membership members;
@@ -301,7 +300,8 @@ bool outside_left_out(const struct node *node)
 	const struct map_node *own = map_node_find(node_map_in_force(node), node->identity.node);
 
 	return node->outside->is && own != NULL && !own->meta_voting && node->outside->unheard_ns != 0 &&
-	       driver_leader_node(node->meta->driver) == 0 && elapsed(node, node->outside->unheard_ns, LEFT_OUT_MS);
+	       driver_leader_node(node->meta->driver) == 0 &&
+	       period_elapsed(node->time.now_ns, node->outside->unheard_ns, LEFT_OUT_MS * MS_NS);
 }
 
 /* A full map, as received or as built from a delta. */

@@ -1,5 +1,6 @@
 /* Takes a job through the phases of replication/directory/progress.h. A phase makes calls and ends when all are
  * acknowledged. Copying and deleting do so once per round. The rule numbers are those of docs/internals/subjects.md. */
+#include "base/time_units.h"
 #include "server/node/directory/runner.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/node/placement/moves.h"

@@ -1,6 +1,7 @@
 /* Passes over a shard's job rows and loads as many jobs as there is room for. The rows on disk are the queue. A pass
  * pauses while the runner is full, so a job that keeps failing is tried again only after all the others. */
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/directory/runner.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/replica/rebuild.h"

@@ -3,6 +3,7 @@
 
 #include "base/array.h"
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "server/metrics/metrics.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/directory/subject_jobs.h"

@@ -17,8 +17,6 @@
 #include "server/node/core.h"
 #include "server/node/shard_call.h"
 
-#define MS_NS ((uint64_t)1000000)
-
 enum {
 	RUNNER_JOBS_MAX = 512, /* Twice as many if their subjects are blocked. */
 	RUNNER_BUCKETS = 256,  /* A call's number holds its job's bucket in the low bits. */

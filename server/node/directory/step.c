@@ -3,6 +3,7 @@
 #include "policy/consent/reach.h"
 #include "replication/directory/step.h"
 
+#include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/node/compliance/residency.h"
 #include "server/node/directory/runner.h"

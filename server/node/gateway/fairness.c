@@ -2,20 +2,21 @@
 #include "server/node/gateway/fairness.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/node/service.h"
 #include "wire/command_keys.h"
 #include "wire/command_txn.h"
 #include "wire/txn.h"
 
-#define MS UINT64_C(1000000)
-static const uint64_t starved_after_ns = 50 * MS; /* Conflicts within one data centre resolve sooner by themselves. */
+static const uint64_t starved_after_ns =
+	50 * MS_NS; /* Conflicts within one data centre resolve sooner by themselves. */
 /* Library clients in one data centre may be many, and polling for turns would slow them all down. */
-static const uint64_t nearby_starved_after_ns = 1000 * MS;
-static const uint64_t turn_slack_ns = 50 * MS;
-static const uint64_t turn_max_ns = 3000 * MS;
-static const uint64_t remembered_ns = 4000 * MS;
-static const uint64_t hold_max_ns = 2000 * MS;
+static const uint64_t nearby_starved_after_ns = 1000 * MS_NS;
+static const uint64_t turn_slack_ns = 50 * MS_NS;
+static const uint64_t turn_max_ns = 3000 * MS_NS;
+static const uint64_t remembered_ns = 4000 * MS_NS;
+static const uint64_t hold_max_ns = 2000 * MS_NS;
 
 enum {
 	DISTANT_US =

@@ -17,6 +17,7 @@
 #include "base/buffer.h"
 #include "base/hash.h"
 #include "base/large_key.h"
+#include "base/time_units.h"
 #include "policy/access/key_filter.h"
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
@@ -35,9 +36,8 @@
 #include "wire/txn.h"
 
 enum {
-	REFRESH_MS = 250,  /* reads of any age: a state older than that is asked about in the background */
-	DRIFT_PERCENT = 1, /* our clock against true time */
-	MS_NS = 1000 * 1000,
+	REFRESH_MS = 250,      /* reads of any age: a state older than that is asked about in the background */
+	DRIFT_PERCENT = 1,     /* our clock against true time */
 	REPLICA_JOBS_MAX = 64, /* A replica with this many pool jobs accepts no further scan job. */
 	LOOP_PAGE_BYTES =
 		64 << 10, /* Larger pages are read on the pool: one iteration may receive hundreds of scans. */

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/time_units.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
@@ -17,7 +18,6 @@ struct fitness {
 	uint64_t clock_agreed_ns; /* When the system clock was last seen in use. */
 };
 
-static const uint64_t NS_PER_MS = 1000000;
 enum {
 	SLOW_FLUSH_MS = 200,
 	SLOW_FLUSHES = 5,     /* In a row: a single stall is no reason to move every leader. */
@@ -34,13 +34,13 @@ void fitness_flush_ended(struct node *node)
 {
 	struct fitness *fitness = node->fitness;
 	const uint64_t now_ns = node->time.now_ns;
-	if (now_ns < fitness->flush_began_ns + SLOW_FLUSH_MS * NS_PER_MS) {
+	if (now_ns < fitness->flush_began_ns + SLOW_FLUSH_MS * MS_NS) {
 		fitness->slow_flushes = 0;
 		return;
 	}
-	fitness->slow_flush_ms = (now_ns - fitness->flush_began_ns) / NS_PER_MS;
+	fitness->slow_flush_ms = (now_ns - fitness->flush_began_ns) / MS_NS;
 	if (++fitness->slow_flushes >= SLOW_FLUSHES)
-		fitness->slow_until_ns = now_ns + SLOW_HOLD_MS * NS_PER_MS;
+		fitness->slow_until_ns = now_ns + SLOW_HOLD_MS * MS_NS;
 }
 
 struct replica_counts {
@@ -105,7 +105,7 @@ static bool check_clock(struct node *node, bool rate_differs)
 	const int64_t ahead_ms = (node->clock.system_offset_us - node->clock.offset_us) / 1000;
 	if (node->clock.follows_system)
 		node->fitness->clock_agreed_ns = node->time.now_ns;
-	const bool skewed = node->time.now_ns - node->fitness->clock_agreed_ns > SKEW_GRACE_MS * NS_PER_MS;
+	const bool skewed = node->time.now_ns - node->fitness->clock_agreed_ns > SKEW_GRACE_MS * MS_NS;
 	if (skewed)
 		snprintf(detail, sizeof(detail), "the system clock is %" PRId64 " ms %s the cluster's time",
 			ahead_ms < 0 ? -ahead_ms : ahead_ms, ahead_ms < 0 ? "behind" : "ahead of");

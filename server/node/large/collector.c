@@ -2,6 +2,7 @@
  * done now is found by the next listing. */
 #include "server/node/large/collector.h"
 
+#include "base/time_units.h"
 #include "policy/subject.h"
 #include "server/metrics/metrics.h"
 #include "server/node/core.h"
@@ -12,7 +13,6 @@
 #include "wire/row.h"
 
 enum {
-	MS_NS = 1000000,
 	STEPS_MAX = 4,	    /* Reads and proposals in progress, per shard. */
 	NODE_READS_MAX = 2, /* The pool also serves clients. */
 	PAGE_KEYS = 256,

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/backup/capture.h"
 #include "server/node/core.h"
 #include "server/node/placement/copy_stream.h"
@@ -56,11 +57,6 @@ static void source_free(struct move_task *task)
 
 	copy_stream_free(&source->stream, source->moves);
 	free(source);
-}
-
-static bool elapsed(const struct node *node, uint64_t since_ns, uint64_t ms)
-{
-	return since_ns == 0 || node_now_ns(node) - since_ns >= ms * 1000000;
 }
 
 /* Progress made during a handover may rest on closed destinations, so it does not survive into another stage. */
@@ -174,7 +170,8 @@ static void checkpoint_when_due(struct node *node, struct copy_source *source)
 	if (last == NULL || source->task.proposals > 0)
 		return;
 	bool advanced = !hash128_equal(now.cursor, last->cursor) || now.position > last->position;
-	if (now.part != last->part || (advanced && elapsed(node, source->checkpoint_ns, CHECKPOINT_MS)))
+	if (now.part != last->part ||
+		(advanced && period_elapsed(node_now_ns(node), source->checkpoint_ns, CHECKPOINT_MS * MS_NS)))
 		propose_checkpoint(node, source, &now);
 }
 
@@ -211,7 +208,7 @@ static enum copy_result start_round(
 	if (!scan && !behind)
 		return COPY_FINE;
 	if (!scan && queued->caught_up && source->fenced_index == 0 &&
-		!elapsed(node, source->round_ns, LOG_PERIOD_MS)) {
+		!period_elapsed(node_now_ns(node), source->round_ns, LOG_PERIOD_MS * MS_NS)) {
 		moves_wake(node, source->round_ns + (uint64_t)LOG_PERIOD_MS * 1000000);
 		return COPY_FINE;
 	}
@@ -301,7 +298,8 @@ static void run_stream(struct node *node, struct copy_source *source, const stru
 
 static void run_handover(struct node *node, struct copy_source *source, const struct map_operation *operation)
 {
-	if (elapsed(node, source->stage_ns, HANDOVER_MS + 2 * node_options(node)->support_us / 1000))
+	if (period_elapsed(node_now_ns(node), source->stage_ns,
+		    (HANDOVER_MS + 2 * node_options(node)->support_us / 1000) * MS_NS))
 		moves_report(node, &source->task, operation, COPY_STALLED, 0);
 	if (!await_fence(node, source, operation) || (!source->resumed && !resume(node, source)) ||
 		!advance_stream(node, source, operation))

@@ -25,6 +25,7 @@
 
 #include "base/buffer.h"
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "policy/placement.h"
 #include "server/node/backup/capture.h"
 #include "server/node/compliance/erasure.h"
@@ -52,11 +53,6 @@ enum {
 	TRANSFER_PERIOD_MS = 3000,
 	GONE_TOLD_MS = 6000, /* who is outside of meta has asked for the map a few times */
 };
-
-static bool elapsed(const struct node *node, uint64_t since_ns, uint64_t ms)
-{
-	return since_ns == 0 || node->time.now_ns - since_ns >= ms * 1000000;
-}
 
 void mover_send_change(struct node *node, struct change *change)
 {
@@ -269,7 +265,7 @@ static void report_shard(struct node *node, struct hosted *hosted, const struct 
 	const struct membership *membership = group_membership(driver_group(hosted->driver));
 	struct change change;
 
-	if (!elapsed(node, hosted->mover->reported_ns, REPORT_PERIOD_MS) &&
+	if (!period_elapsed(node->time.now_ns, hosted->mover->reported_ns, REPORT_PERIOD_MS * MS_NS) &&
 		hosted->mover->reported_index == membership->index)
 		return;
 	hosted->mover->reported_ns = node->time.now_ns;
@@ -301,7 +297,7 @@ static bool replicas_equal(const struct map_replica *a, unsigned a_count, const 
 static bool fence_shard(struct node *node, struct hosted *hosted, const struct map_shard *shard)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	bool settled = true, due = elapsed(node, hosted->mover->fence_ns, REPORT_PERIOD_MS);
+	bool settled = true, due = period_elapsed(node->time.now_ns, hosted->mover->fence_ns, REPORT_PERIOD_MS * MS_NS);
 
 	for (uint32_t i = 0; i < map->operation_count; i++) {
 		const struct map_operation *operation = &map->operations[i];
@@ -379,7 +375,7 @@ static bool unfence(struct node *node, struct hosted *hosted)
 		if (mover_fence_moved(node, hosted, &fence) && !keys_return(node_map_in_force(node), hosted, &fence))
 			continue; /* its keys live elsewhere now: whoever still comes here has an old map */
 		settled = false;
-		if (!elapsed(node, hosted->mover->fence_ns, REPORT_PERIOD_MS) ||
+		if (!period_elapsed(node->time.now_ns, hosted->mover->fence_ns, REPORT_PERIOD_MS * MS_NS) ||
 			pending_take(node, PENDING_INTERNAL, &token) == NULL)
 			continue;
 		hosted->mover->fence_ns = node->time.now_ns;
@@ -431,7 +427,7 @@ static bool move_shard(struct node *node, struct hosted *hosted, const struct ma
 		node->mover->leads_move = true;
 	if (lead.to != 0) {
 		settled = false;
-		if (elapsed(node, hosted->mover->transfer_ns, TRANSFER_PERIOD_MS)) {
+		if (period_elapsed(node->time.now_ns, hosted->mover->transfer_ns, TRANSFER_PERIOD_MS * MS_NS)) {
 			hosted->mover->transfer_ns = node->time.now_ns;
 			leading_offer(node, hosted, shard, lead.to);
 		}
@@ -498,14 +494,14 @@ static bool gone_told(struct node *node, const struct membership *membership)
 	if (gone != node->mover->gone) /* who comes late has its time too */
 		node->mover->gone_ns = node->time.now_ns;
 	node->mover->gone = gone;
-	return gone == 0 || elapsed(node, node->mover->gone_ns, GONE_TOLD_MS);
+	return gone == 0 || period_elapsed(node->time.now_ns, node->mover->gone_ns, GONE_TOLD_MS * MS_NS);
 }
 
 static void report_meta(struct node *node, const struct membership *membership)
 {
 	struct change change;
 
-	if (!elapsed(node, node->meta->mover->reported_ns, REPORT_PERIOD_MS) &&
+	if (!period_elapsed(node->time.now_ns, node->meta->mover->reported_ns, REPORT_PERIOD_MS * MS_NS) &&
 		node->meta->mover->reported_index == membership->index)
 		return;
 	node->meta->mover->reported_ns = node->time.now_ns;
@@ -727,7 +723,8 @@ static bool addresses_settled(struct node *node)
 	node->mover->addresses_agreed = bytes_equal(pack_result(&packer[0]), pack_result(&packer[1]));
 	if (node->mover->addresses_agreed)
 		return true;
-	if (node->meta != NULL && elapsed(node, node->mover->addresses_ns, REPORT_PERIOD_MS)) {
+	if (node->meta != NULL &&
+		period_elapsed(node->time.now_ns, node->mover->addresses_ns, REPORT_PERIOD_MS * MS_NS)) {
 		node->mover->addresses_ns = node->time.now_ns;
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_NODE_ADDRESSES;
@@ -749,7 +746,7 @@ static bool issuer_settled(struct node *node)
 	if (own == NULL || memcmp(own->issuer_spki_sha256, issuer, sizeof(own->issuer_spki_sha256)) == 0 ||
 		!map_authority_counts(map, &map->regions[own->region], issuer))
 		return true;
-	if (node->meta != NULL && elapsed(node, node->mover->issuer_ns, REPORT_PERIOD_MS)) {
+	if (node->meta != NULL && period_elapsed(node->time.now_ns, node->mover->issuer_ns, REPORT_PERIOD_MS * MS_NS)) {
 		node->mover->issuer_ns = node->time.now_ns;
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_NODE_ISSUER;
@@ -769,7 +766,8 @@ static bool features_settled(struct node *node)
 	if (own == NULL ||
 		(own->features.oldest == feature_range_own.oldest && own->features.newest == feature_range_own.newest))
 		return true;
-	if (node->meta != NULL && elapsed(node, node->mover->features_ns, REPORT_PERIOD_MS)) {
+	if (node->meta != NULL &&
+		period_elapsed(node->time.now_ns, node->mover->features_ns, REPORT_PERIOD_MS * MS_NS)) {
 		node->mover->features_ns = node->time.now_ns;
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_NODE_FEATURES;
@@ -903,7 +901,7 @@ void mover_hand_over(struct node *node, struct hosted *hosted)
 
 	if (heir == 0 && node->resigning)
 		heir = heir_of(node, hosted, false);
-	if (heir == 0 || !elapsed(node, hosted->mover->transfer_ns, TRANSFER_PERIOD_MS))
+	if (heir == 0 || !period_elapsed(node->time.now_ns, hosted->mover->transfer_ns, TRANSFER_PERIOD_MS * MS_NS))
 		return;
 	hosted->mover->transfer_ns = node->time.now_ns;
 	driver_transfer(hosted->driver, heir, node->time);

@@ -23,6 +23,7 @@
 #include <assert.h>
 
 #include "base/buffer.h"
+#include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/node/compliance/residency.h"
 #include "server/node/core.h"
@@ -41,11 +42,6 @@ enum {
 
 /* The mover's runs pace the attempts, so there is no back-off. */
 static const struct shard_call_rules call_rules = { .hint_from_refusals = true };
-
-static bool elapsed(const struct node *node, uint64_t since_ns, uint64_t ms)
-{
-	return since_ns == 0 || node_now_ns(node) - since_ns >= ms * 1000000;
-}
 
 /* All versions to come where keys are taken over are above this one: a node elsewhere has no power over them. */
 static bool far_ahead(const struct node *node, uint64_t version)
@@ -229,7 +225,7 @@ static void report(struct node *node, struct hosted *hosted, const struct map_op
 		change.kind = CHANGE_FENCE_REPORT;
 		change.version = driver_version_max(hosted->driver);
 	}
-	if (!elapsed(node, hosted->rebind->reported_ns, REPORT_MS))
+	if (!period_elapsed(node_now_ns(node), hosted->rebind->reported_ns, REPORT_MS * MS_NS))
 		return;
 	hosted->rebind->reported_ns = node_now_ns(node);
 	mover_send_change(node, &change);
@@ -324,7 +320,7 @@ static bool fenced_anew(struct node *node, struct hosted *hosted, const struct m
 			continue;
 		if (fence.map_epoch >= operation->phase_epoch)
 			return true;
-		if (elapsed(node, hosted->rebind->sent_ns, ANSWER_MS))
+		if (period_elapsed(node_now_ns(node), hosted->rebind->sent_ns, ANSWER_MS * MS_NS))
 			propose(node, hosted, operation, &fence);
 		return false;
 	}
@@ -341,7 +337,7 @@ static void copy(
 	if (!fenced_anew(node, hosted, operation))
 		return;
 	if (rebind->number != 0) {
-		if (!elapsed(node, rebind->sent_ns, ANSWER_MS))
+		if (!period_elapsed(node_now_ns(node), rebind->sent_ns, ANSWER_MS * MS_NS))
 			return;
 		rebind->number = 0;
 		shard_call_timed_out(&rebind->call, &rebind->hint);
@@ -567,7 +563,7 @@ static void close_copies(struct node *node, struct hosted *hosted, const struct 
 		report(node, hosted, operation, 1);
 	else if (driver_closed_at(hosted->driver, operation->phase_epoch, close.version, close.retry))
 		report(node, hosted, operation, 0);
-	else if (elapsed(node, hosted->rebind->sent_ns, ANSWER_MS))
+	else if (period_elapsed(node_now_ns(node), hosted->rebind->sent_ns, ANSWER_MS * MS_NS))
 		propose(node, hosted, operation, &close);
 }
 

@@ -2,6 +2,7 @@
 #include "server/node/placement/split.h"
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "policy/placement.h"
 #include "server/node/compliance/erasure.h"
 #include "server/node/compliance/node_ledger.h"
@@ -15,11 +16,6 @@ static const uint64_t MAP_POLL_NS = 1200000000;	  /* Nodes outside meta ask for 
 static const uint64_t DEFER_MAX_NS = 10000000000; /* After this a snapshot is better than waiting for the parent. */
 static const uint64_t TIMEOUT_MIN_NS = 5000000000;
 enum { TIMEOUT_LEASES = 5 };
-
-static bool elapsed(const struct node *node, uint64_t since_ns, uint64_t duration_ns)
-{
-	return since_ns == 0 || node_now_ns(node) - since_ns >= duration_ns;
-}
 
 static const struct map_operation *split_of_child(const struct node *node, uint64_t shard)
 {
@@ -61,7 +57,7 @@ bool split_defers(struct node *node, struct hosted *child, uint64_t from, const 
 	struct split_progress *progress = child->split;
 	if (progress->deferred_ns == 0)
 		progress->deferred_ns = node_now_ns(node);
-	if (elapsed(node, progress->deferred_ns, DEFER_MAX_NS))
+	if (period_elapsed(node_now_ns(node), progress->deferred_ns, DEFER_MAX_NS))
 		return false;
 	if (message->kind == MESSAGE_APPEND) {
 		progress->append.node = from;
@@ -146,7 +142,7 @@ static void report(struct node *node, struct hosted *hosted, const struct map_op
 		.phase = operation->phase,
 		.keys_found = failed };
 
-	if (!elapsed(node, hosted->split->sent_ns, RESEND_NS))
+	if (!period_elapsed(node_now_ns(node), hosted->split->sent_ns, RESEND_NS))
 		return;
 	hosted->split->sent_ns = node_now_ns(node);
 	mover_send_change(node, &change);
@@ -165,7 +161,7 @@ static bool ready_to_fence(struct node *node, const struct map_operation *operat
 		return false;
 	const bool all_in_meta = !outside_state(node)->is &&
 				 group_membership(driver_group(node_meta(node)->driver))->count >= map->node_count;
-	return all_in_meta || elapsed(node, parent->split->since_ns, MAP_POLL_NS);
+	return all_in_meta || period_elapsed(node_now_ns(node), parent->split->since_ns, MAP_POLL_NS);
 }
 
 static void propose_fence(struct node *node, const struct map_operation *operation, struct hosted *parent)
@@ -179,7 +175,8 @@ static void propose_fence(struct node *node, const struct map_operation *operati
 		.hash_last = operation->hash_last };
 	uint64_t token;
 
-	if (!elapsed(node, parent->split->sent_ns, RESEND_NS) || pending_take(node, PENDING_INTERNAL, &token) == NULL)
+	if (!period_elapsed(node_now_ns(node), parent->split->sent_ns, RESEND_NS) ||
+		pending_take(node, PENDING_INTERNAL, &token) == NULL)
 		return;
 	parent->split->sent_ns = node_now_ns(node);
 	driver_propose(parent->driver, &fence, 0, token, node_time(node));
@@ -205,7 +202,8 @@ static void step_parent(struct node *node, const struct map_operation *operation
 	}
 	if (!driver_leads(parent->driver))
 		return;
-	if (elapsed(node, progress->since_ns, leases_ns > TIMEOUT_MIN_NS ? leases_ns : TIMEOUT_MIN_NS))
+	if (period_elapsed(
+		    node_now_ns(node), progress->since_ns, leases_ns > TIMEOUT_MIN_NS ? leases_ns : TIMEOUT_MIN_NS))
 		report(node, parent, operation, true); /* S7 */
 	else if (!fenced && ready_to_fence(node, operation, parent))
 		propose_fence(node, operation, parent);

@@ -5,6 +5,7 @@
 #include "base/array.h"
 #include "base/large_key.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/backup/access.h"
 #include "server/node/recovery/check_session.h"
 #include "storage/backup/exclusion.h"

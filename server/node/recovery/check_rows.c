@@ -1,5 +1,6 @@
 /* Scans all rows of a shard for a check, and deletes those with a fault that the request names; see check_session.h.
  * A slice reads rows, and then the markers of their subjects. Only counts leave the node (K7). */
+#include "base/time_units.h"
 #include "policy/strays.h"
 #include "replication/group/hlc.h"
 #include "server/node/recovery/check_session.h"

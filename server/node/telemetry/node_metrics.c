@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#include "base/time_units.h"
 #include "policy/latency.h"
 #include "server/node/access/gate.h"
 #include "server/node/compliance/erase_demand.h"
@@ -22,7 +23,7 @@
 #include "server/node/telemetry/trace.h"
 #include "server/node/txn/txn.h"
 
-enum { US_PER_S = 1000000, ELECTION_MS = 600 };
+enum { ELECTION_MS = 600 };
 
 static void operations(const struct node *node, struct metrics *metrics)
 {
@@ -173,7 +174,7 @@ static void round_trips(struct node *node, struct metrics *metrics)
 	metrics_family(metrics, METRIC_RTT);
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		if (row_us[i] != LATENCY_UNKNOWN)
-			metrics_add(metrics, (double)row_us[i] / US_PER_S, "peer_region", map->regions[i].name, NULL);
+			metrics_add(metrics, (double)row_us[i] / SECOND_US, "peer_region", map->regions[i].name, NULL);
 	}
 	metrics_family(metrics, METRIC_RTT_EXPECTED);
 	for (uint32_t i = 0; i < map->region_count && own != NULL; i++) {
@@ -183,7 +184,7 @@ static void round_trips(struct node *node, struct metrics *metrics)
 				      : latency_fibre(own->latitude, own->longitude, other->latitude, other->longitude);
 
 		if (us != LATENCY_UNKNOWN)
-			metrics_add(metrics, (double)us / US_PER_S, "peer_region", other->name, NULL);
+			metrics_add(metrics, (double)us / SECOND_US, "peer_region", other->name, NULL);
 	}
 }
 
@@ -300,8 +301,8 @@ static double uncovered_s(const struct node *node)
 	if (kept >= node_ledger_durable(node) || map_node_find(node_map_in_force(node), node->identity.node) == NULL)
 		return 0;
 	if (kept == 0)
-		return (double)((node->time.now_ns - node->options.now_ns) / 1000) / US_PER_S;
-	return kept_us < node->time.wall_us ? (double)(node->time.wall_us - kept_us) / US_PER_S : 0;
+		return (double)((node->time.now_ns - node->options.now_ns) / 1000) / SECOND_US;
+	return kept_us < node->time.wall_us ? (double)(node->time.wall_us - kept_us) / SECOND_US : 0;
 }
 
 static void ledger(const struct node *node, struct metrics *metrics)

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/time_units.h"
 #include "server/node/access_log/internal.h"
 #include "server/node/control/map_gate.h"
 #include "server/node/control/outside.h"

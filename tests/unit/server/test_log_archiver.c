@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "base/time_units.h"
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/backup/log_serve.c" // NOLINT(bugprone-suspicious-include)
@@ -46,7 +47,7 @@ static int set_up(void **state)
 	node.map_gate = &inactive_gate;
 	node.probes = calloc(1, probes_service.state_size);
 	assert_true(log_archiver_open(&node));
-	control.logs->commit_ns = node.time.now_ns = 1000 * BACKUP_MS_NS;
+	control.logs->commit_ns = node.time.now_ns = 1000 * MS_NS;
 	report(FAST, STAGE_EPOCH);
 	report(SLOW, STAGE_EPOCH - 5);
 	return 0;
@@ -65,7 +66,7 @@ static void test_it_waits_for_a_node_that_is_uploading(void **state)
 	(void)state;
 	for (unsigned second = 0; second < 60; second++) {
 		report(SLOW, 0);
-		node.time.now_ns += 1000 * BACKUP_MS_NS;
+		node.time.now_ns += 1000 * MS_NS;
 		assert_false(log_archiver_settled(&node));
 	}
 	report(SLOW, STAGE_EPOCH);
@@ -77,14 +78,14 @@ static void test_it_does_not_wait_for_a_node_that_fell_silent(void **state)
 {
 	(void)state;
 	assert_false(log_archiver_settled(&node));
-	node.time.now_ns += 2000 * BACKUP_MS_NS;
+	node.time.now_ns += 2000 * MS_NS;
 	assert_true(log_archiver_settled(&node));
 }
 
 static void test_it_gives_up_on_a_node_that_hangs(void **state)
 {
 	(void)state;
-	node.time.now_ns += BACKUP_MS_NS * 1000 * BACKUP_STALL_S;
+	node.time.now_ns += MS_NS * 1000 * BACKUP_STALL_S;
 	report(SLOW, 0);
 	assert_true(log_archiver_settled(&node));
 }
