@@ -8,12 +8,14 @@
 
 #include "server/node/backup/access.h"
 #include "server/node/compliance/residency.h"
+#include "server/node/control/map_gate.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/policy/policies.h"
 
 enum { POLICY = 50, TARGET_EU, TARGET_US };
 
-static struct node node;
+static struct map_gate inactive_gate;
+static struct node node = { .map_gate = &inactive_gate };
 static struct cluster_map *map;
 static struct policy *policy;
 static struct map_node *berlin, *virginia;
