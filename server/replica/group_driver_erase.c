@@ -65,7 +65,10 @@ bool driver_erase_deferred(const struct driver *driver)
 bool driver_erase_excludes_snapshots(const struct driver *driver)
 {
 	const struct erasing *erase = &driver->erase;
-	return erase->urgent && !erase->compacted && erase->job.status != STATUS_NO_SPACE && !driver->flush.no_space;
+	/* The status belongs to the pool thread while the job runs. */
+	const bool found_no_space = !pool_job_running(&erase->job) && erase->job.status == STATUS_NO_SPACE;
+
+	return erase->urgent && !erase->compacted && !found_no_space && !driver->flush.no_space;
 }
 
 bool driver_installed(const struct driver *driver)
