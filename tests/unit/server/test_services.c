@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -60,6 +61,34 @@ static void test_closing_a_stage_keeps_the_earlier_ones(void **state)
 	free(node);
 }
 
+/* The process ended after it stored its ID, and before it created meta's replica. */
+static void test_a_node_whose_admission_was_cut_short_opens_again(void **state)
+{
+	struct node_options options = server->node->options;
+	const char *why = NULL;
+	struct node *node;
+	char data[NODE_DATA_PATH_MAX + 8];
+
+	(void)state;
+	snprintf(data, sizeof(data), "%s-cut", node_data_path(server->node));
+	options.data = data;
+	assert_int_equal(node_open(&options, node_io(server->node), &node, &why), STATUS_OK);
+	node->identity.node = 5;
+	assert_int_equal(identity_store(data, &node->identity), STATUS_OK);
+	node_close(node);
+
+	assert_int_equal(node_open(&options, node_io(server->node), &node, &why), STATUS_OK);
+	assert_int_equal(node_id(node), 0);
+	assert_null(ledger_state(node));
+	assert_null(backup_targets_state(node));
+	node->identity.node = 5;
+	assert_int_equal(node_begin(node, &why), STATUS_OK);
+	assert_int_equal(node_id(node), 5);
+	assert_non_null(ledger_state(node));
+	assert_non_null(backup_targets_state(node));
+	node_close(node);
+}
+
 /* The idle collectors never wake themselves, so their timer shows only what the test asks for. */
 static void test_a_timer_keeps_its_earliest_time_and_fires_once(void **state)
 {
@@ -98,6 +127,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_replica_states_are_zeroed_and_disjoint),
 		cmocka_unit_test(test_closing_a_stage_keeps_the_earlier_ones),
+		cmocka_unit_test(test_a_node_whose_admission_was_cut_short_opens_again),
 		cmocka_unit_test(test_a_timer_keeps_its_earliest_time_and_fires_once),
 	};
 
