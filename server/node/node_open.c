@@ -519,6 +519,10 @@ enum status node_joined(struct node *node, const struct message *message, struct
 	enum status status;
 
 	node_enter(node, time);
+	if (node->failed) {
+		*why = "this node is stopping";
+		return STATUS_CLOSED;
+	}
 	if (node->running)
 		return STATUS_OK;
 	status = bootstrap_take(node, message->reply.detail, message->reply.version, why);
@@ -528,7 +532,11 @@ enum status node_joined(struct node *node, const struct message *message, struct
 	node->identity.node = own->id;
 	memcpy(node->identity.cluster, node->bootstrap_map->cluster, 16);
 	status = node_begin(node, why);
-	if (status == STATUS_OK && node->meta == NULL) {
+	if (status != STATUS_OK) { /* Services and engines are half open, so the node cannot try again. */
+		node_fail(node, status, *why);
+		return status;
+	}
+	if (node->meta == NULL) {
 		status = node_host(node, META_GROUP, own->meta_replica, false, 0, NULL);
 		*why = "meta's replica could not be created";
 	}

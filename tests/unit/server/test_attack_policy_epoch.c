@@ -20,6 +20,8 @@ static uint64_t randoms;
 static struct message last_reply;
 static char last_detail[200];
 static struct change change;
+static bool ledger_is_blocked; /* A file stands where the ledger's directory belongs. */
+static unsigned fatal_count;
 
 static void on_send(void *arg, uint64_t node, const struct message *message)
 {
@@ -47,7 +49,10 @@ static void on_map_changed(void *arg, const struct cluster_map *map)
 static void on_fatal(void *arg, enum status status, const char *what)
 {
 	(void)arg;
-	fail_msg("%s: %s", status_name(status), what);
+	if (!ledger_is_blocked)
+		fail_msg("%s: %s", status_name(status), what);
+	assert_non_null(strstr(what, "ledger"));
+	fatal_count++;
 }
 static uint64_t on_random(void *arg)
 {
@@ -158,8 +163,16 @@ static struct node *member(struct cluster_map *map)
 	pack_init(&packer, bytes, packer.size);
 	cluster_map_encode(map, &packer);
 	reply.reply.detail = pack_result(&packer);
-	if (node_joined(node, &reply, time, &why) != STATUS_OK)
+	if (ledger_is_blocked) {
+		char path[sizeof(directory) + 8];
+
+		snprintf(path, sizeof(path), "%s/ledger", directory);
+		assert_int_equal(fclose(fopen(path, "w")), 0);
+		assert_int_not_equal(node_joined(node, &reply, time, &why), STATUS_OK);
+		assert_int_equal(node_joined(node, &reply, time, &why), STATUS_CLOSED);
+	} else if (node_joined(node, &reply, time, &why) != STATUS_OK) {
 		fail_msg("%s", why);
+	}
 	free(bytes);
 	return node;
 }
@@ -209,11 +222,25 @@ static void test_a_node_that_lags_takes_nothing_under_rules_it_does_not_know(voi
 	free(map);
 }
 
+static void test_a_joining_node_without_a_ledger_stops(void **state)
+{
+	(void)state;
+	struct cluster_map *map =
+		cluster_map_init(calloc(1, cluster_map_size(&map_limits_default)), &map_limits_default);
+
+	ledger_is_blocked = true;
+	node_close(member(map));
+	ledger_is_blocked = false;
+	assert_int_equal(fatal_count, 1);
+	free(map);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
 			test_a_node_that_lags_takes_nothing_under_rules_it_does_not_know, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_joining_node_without_a_ledger_stops, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
