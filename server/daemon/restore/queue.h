@@ -1,5 +1,5 @@
-/* What the files behind jobs.h share: jobs.c has the queue and the threads, follow.c keeps the queue in line with the map,
- * and verbs.c answers domctl. Runs on the event loop. */
+/* What the files behind jobs.h share: jobs.c has the queue and the threads, follow.c keeps the queue in line with the
+ * map, and verbs.c answers domctl. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_DAEMON_RESTORE_QUEUE_H
 #define DOMICILE_SERVER_DAEMON_RESTORE_QUEUE_H
 

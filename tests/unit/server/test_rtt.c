@@ -263,7 +263,8 @@ static void test_regions_that_go(void **state)
 	(void)state;
 	struct told told, told_by;
 	struct node *node = node_of(1, &told), *other = node_of(2, &told_by);
-	struct hosted hosted = { .leading = &(struct leading_replica){ .follows = false } }, *table[] = { NULL, &hosted };
+	struct hosted hosted = { .leading = &(struct leading_replica){ .follows = false } },
+		      *table[] = { NULL, &hosted };
 	node->table = table;
 	node->table_size = 2;
 	for (unsigned i = 0; i < REGIONS; i++) {
