@@ -38,10 +38,12 @@ void hash_table_remove(struct hash_table *table, struct hash_link *link);
 /* Frees the buckets, but not the items, and leaves an empty table. */
 void hash_table_deinit(struct hash_table *table);
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): `link` is declared. */
 /* Visits every link. The body may remove or free the one that it is at, but no other, and must add none. */
 #define HASH_TABLE_EACH_SAFE(link, table)                                                                              \
 	for (struct hash_link *link = hash_table_after((table), NULL), *link##_next = NULL;                            \
 		(link) != NULL && (link##_next = hash_table_after((table), (link)), true); (link) = link##_next)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 /* The link that a walk visits after `link`, or its first for NULL. NULL at the end. */
 struct hash_link *hash_table_after(const struct hash_table *table, const struct hash_link *link);

@@ -185,6 +185,7 @@ static void drop_own_without_backups(const struct cluster_map *map, struct clust
 {
 	struct history_cluster *own = find(clusters, map->cluster);
 
+	assert(own == NULL || clusters->at != NULL);
 	if (own != NULL && own->last_cut == 0 && map->lineage.count == 0)
 		*own = clusters->at[--clusters->count];
 }
