@@ -237,7 +237,13 @@ static void mend(uint64_t numbers[], size_t *count)
 		++*count;
 		return;
 	}
-	assert_int_equal(engine_reopen(engine), STATUS_OK);
+	/* BUSY until the compaction that is filling the disk has failed and removed its output. */
+	enum status status = engine_reopen(engine);
+	for (unsigned waited_ms = 0; status == STATUS_BUSY && waited_ms < 60000; waited_ms += 10) {
+		usleep(10000);
+		status = engine_reopen(engine);
+	}
+	assert_int_equal(status, STATUS_OK);
 	engine_applied(engine, &index, &term);
 	for (applied = index; applied < last;)
 		assert_int_equal(put(numbers[applied]), STATUS_OK);
