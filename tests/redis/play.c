@@ -93,6 +93,9 @@ static bool answers_alike(
 
 	if (queued)
 		player->queued[step->other][(*queued_count)++] = at;
+	else if (step_is(step, "EXEC") && !same && player->valkey && reply_is_null(got) &&
+		 valkey_may_skip_set(script, at))
+		same = player->diverged = true;
 	else if (step_is(step, "EXEC") && !same && expected.size > 0 && got.size > 0)
 		same = same_results(player, script, step->other, expected, got);
 	else if (!same)

@@ -45,8 +45,18 @@ const struct valkey_change *valkey_change_find(const struct step *step, struct b
 	return NULL;
 }
 
+bool valkey_may_skip_set(const struct script *script, size_t end)
+{
+	for (const struct step *step = script->steps; step < script->steps + end; step++)
+		if (has_word(step, "SET") && (has_word(step, "EXAT") || has_word(step, "PXAT")) &&
+			(has_word(step, "1") || has_word(step, "1000000000")))
+			return true;
+	return false;
+}
+
 void valkey_changes_print(FILE *out)
 {
 	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++)
 		fprintf(out, "%-12s %s\n", "(Valkey)", changes[i].reason);
+	fprintf(out, "%-12s %s\n", "(Valkey)", "WATCH of an absent key ignores a SET whose time has passed");
 }

@@ -14,6 +14,8 @@ struct valkey_change {
 
 /* The change that explains why these replies differ, or NULL. */
 const struct valkey_change *valkey_change_find(const struct step *step, struct bytes valkey, struct bytes redis);
+/* Whether a step before `end` is a SET with a time in the past. On an absent key, Valkey's WATCH does not see it. */
+bool valkey_may_skip_set(const struct script *script, size_t end);
 void valkey_changes_print(FILE *out);
 
 #endif
