@@ -2,6 +2,7 @@
 import contextlib
 import json
 import os
+import re
 import subprocess
 import sys
 import time
@@ -100,6 +101,8 @@ def test_object_lock() -> None:
         assert first not in domctl("backup", "list", "-q").split()
         assert "(Object Lock)" in domctl("backup", "prune")
         domctl("backup", "schedule", "s3", "--every", "1d", "--full-every", "1d", "--keep", "7d")
+        # The schedule starts a backup at once, and a target cannot be removed during one.
+        wait_for(lambda: re.search("schedule .*complete", domctl("backup", "status")))
         held = receipt()
         assert f"{first}-versions" in held["ids"] and 90 < days_from_now(held["held_until"]) < 93, held
         with s3.lock:

@@ -1,5 +1,6 @@
 """Steps on the nodes' disks. In runs that preload tests/lib/sick.c, every disk has only DISK_BYTES."""
 import contextlib
+import os
 from pathlib import Path
 
 from administration import insist, settle
@@ -11,9 +12,10 @@ from world import World
 
 def bytes_under(directory: Path) -> int:
     total = 0
-    for path in directory.rglob("*"):
-        with contextlib.suppress(FileNotFoundError):
-            total += path.stat().st_blocks * 512 if path.is_file() else 0
+    for folder, _, names in os.walk(directory):  # Unlike rglob, it skips a directory that vanishes.
+        for name in names:
+            with contextlib.suppress(FileNotFoundError):
+                total += Path(folder, name).stat().st_blocks * 512
     return total
 
 

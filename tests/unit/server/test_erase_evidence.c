@@ -98,6 +98,18 @@ static int with_cluster(void **state)
 }
 
 /* Applies a command without a gateway's checks, as a lost quorum or a restore could have. */
+/* Like wait_for(), but only the call's own timeout ends the wait. */
+static dom_call *wait_for_erasure(dom_call *call)
+{
+	bool done = false;
+
+	assert_non_null(call);
+	dom_call_on_done(call, on_done, &done);
+	while (!done)
+		event_base_loop(server->base, EVLOOP_ONCE);
+	return call;
+}
+
 static void apply(const char *policy, struct command command)
 {
 	struct hosted *hosted = replica_of(policy);
@@ -292,7 +304,9 @@ static void a_subject_without_an_entry_is_erased_where_it_is_found(void **state)
 	expect_refusal(ERASE_KEY, "cust/lost/k", "cust/", "still has the name");
 	dom_options options = DOM_OPTIONS;
 	options.timeout_ms = 60000;
-	assert_int_equal(outcome(dom_subject_receipt(own(), text("cust/lost"), NULL, &options)), DOM_OK);
+	dom_call *call = wait_for_erasure(dom_subject_receipt(own(), text("cust/lost"), NULL, &options));
+	assert_int_equal(dom_call_status(call), DOM_OK);
+	dom_call_free(call);
 	assert_int_equal(engine_get(driver_engine(replica_of("near")->driver), ENGINE_SPACE_KEYS,
 				 bytes_text("cust/lost/k"), &row),
 		STATUS_NOT_FOUND);
@@ -322,7 +336,7 @@ static void a_key_that_comes_back_is_deleted_again(void **state)
 	dom_call *call = dom_erase(own(), text("a/back"), 0, &options);
 	UNTIL(driver_last_deletion(hosted->driver) > deleted);
 	apply_part("near", TXN_PUT, bytes_text("a/back"), (struct command){ 0 });
-	assert_int_equal(dom_call_status(wait_for(call)), DOM_OK);
+	assert_int_equal(dom_call_status(wait_for_erasure(call)), DOM_OK);
 	const dom_bytes receipt = dom_call_receipt(call);
 	assert_non_null(memmem(receipt.data, receipt.size, "\"keys_deleted\": 2,", 18));
 	dom_call_free(call);

@@ -178,7 +178,7 @@ static void test_a_process_that_cannot_be_killed_does_not_block_renewals(void **
 	ms_per_reading = 0;
 	assert_fails(status, STATUS_CANNOT_CONNECT, "did not end within 30 s");
 	assert_true(survivor > 1);
-	assert_int_equal(kill(survivor, 0), 0);
+	assert_int_equal(kill(survivor, SIGSTOP), 0); /* It may not have read the script yet, which changes now. */
 	assert_gets(get_at(1000, PRINTS(KEYS("a", ""))), "a");
 	assert_int_equal(kill(survivor, SIGKILL), 0);
 	/* A zombie still accepts signals. */
