@@ -7,12 +7,14 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "base/time_units.h"
 #include "client/client_internal.h"
 #include "client/composite.h"
 #include "client/coordination.h"
 #include "client/subject.h"
 
 enum { STRIPES = 64, ANSWER_SIZE_MIN = 256, READ_ANSWER_SIZE = 2048 };
+static const uint64_t RESEND_MARGIN_NS = 500 * MS_NS;
 
 static struct stripe {
 	pthread_mutex_t lock;
@@ -314,6 +316,7 @@ void call_start(struct dom_call *call)
 	spec.map_epoch_min = call_map_epoch_min(call);
 	uint64_t now_ns = client_now();
 	spec.deadline_ns = now_ns + call->timeout_ns;
+	spec.resend_margin_ns = call->timeout_ns / 8 < RESEND_MARGIN_NS ? call->timeout_ns / 8 : RESEND_MARGIN_NS;
 	if (operation_is_write(call->operation)) {
 		call->has_ticket = lanes_take(&client->lanes, &call->ticket);
 		if (!call->has_ticket) {

@@ -308,6 +308,14 @@ static struct operation_action fail(struct operation_machine *operation, enum st
 	return give_up(operation, status);
 }
 
+/* If the deadline fell during another send, the write would end as an unknown outcome and its refusal would be lost. */
+static bool is_too_late_to_resend(const struct operation_machine *operation, uint64_t now_ns)
+{
+	return is_write(operation) && operation->round > 0 && weight(operation->refused) >= weight(STATUS_BUSY) &&
+	       !operation_may_have_been_proposed(operation) &&
+	       operation->spec.deadline_ns - now_ns < operation->spec.resend_margin_ns;
+}
+
 static struct operation_action go_on(struct operation_machine *operation, uint64_t now_ns)
 {
 	struct subject_next step;
@@ -315,6 +323,8 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 	operation->attempt_current = 0;
 	if (now_ns >= operation->spec.deadline_ns)
 		return out_of_time(operation);
+	if (is_too_late_to_resend(operation, now_ns))
+		return until(operation, STATE_WAITING, OPERATION_WAIT, operation->spec.deadline_ns);
 	if (operation->map_wanted > router_epoch(operation->router))
 		return until(operation, STATE_FETCHING, OPERATION_FETCH_MAP, now_ns + (uint64_t)MAP_WAIT_MS * 1000000);
 	if (operation->step != STEP_NONE && subject_interrupts(operation, now_ns, &step))

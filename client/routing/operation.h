@@ -73,6 +73,7 @@ struct operation_spec {
 	const struct place *written_for; /* that write_from must allow too, or NULL; likewise */
 	const char *home;		 /* Policy for a subject that has no home, or NULL. Borrowed until DONE. */
 	uint64_t deadline_ns;
+	uint64_t resend_margin_ns; /* A write that nodes keep refusing is not resent this close to the deadline. */
 	/* With `policy` 0, SCAN and CHANGES go to the home of the one subject under their prefix. Other operations name
 	 * a policy only to read or write directory entries there. */
 	uint64_t policy, shard, map_epoch; /* SCAN, CHANGES: one shard of a plan made with the map of that epoch */

@@ -596,6 +596,41 @@ static void test_deadlines(void **state)
 	}
 }
 
+/* Every send gets `says` after 200 ms, unless the deadline comes first. */
+static enum status end_of_slow_refusals(enum status says, uint64_t timeout_ns, uint64_t margin_ns)
+{
+	struct bench bench;
+
+	bench_start(&bench, OPERATION_PUT, "eu/k");
+	bench.operation.spec.deadline_ns = bench.now_ns + timeout_ns;
+	bench.operation.spec.resend_margin_ns = margin_ns;
+	while (bench.action.kind != OPERATION_FINISHED) {
+		if (bench.action.kind == OPERATION_SEND && bench.now_ns + 200 * MS < bench.operation.spec.deadline_ns) {
+			bench.now_ns += 200 * MS;
+			reply(&bench, bench.action.attempt, says, 0, 7);
+		} else {
+			expire(&bench);
+		}
+	}
+	assert_int_equal(bench.now_ns, bench.operation.spec.deadline_ns);
+	bench_end(&bench);
+	return (enum status)bench.action.status;
+}
+
+static void test_a_refused_write_keeps_its_reason(void **state)
+{
+	unsigned lost = 0;
+
+	(void)state;
+	for (uint64_t timeout_ns = 3000 * MS; timeout_ns < 4000 * MS; timeout_ns += 37 * MS) {
+		assert_int_equal(end_of_slow_refusals(STATUS_BUSY, timeout_ns, 250 * MS), STATUS_BUSY);
+		assert_int_equal(end_of_slow_refusals(STATUS_QUORUM_UNAVAILABLE, timeout_ns, 250 * MS),
+			STATUS_QUORUM_UNAVAILABLE);
+		lost += end_of_slow_refusals(STATUS_BUSY, timeout_ns, 0) == STATUS_UNKNOWN_OUTCOME;
+	}
+	assert_true(lost > 0); /* Without the margin, some of these deadlines fall during a send. */
+}
+
 static void test_scan_of_one_shard(void **state)
 {
 	(void)state;
@@ -1229,6 +1264,7 @@ int main(void)
 		cmocka_unit_test(test_whose_answer_it_is),
 		cmocka_unit_test(test_refused_before_a_byte_leaves),
 		cmocka_unit_test(test_deadlines),
+		cmocka_unit_test(test_a_refused_write_keeps_its_reason),
 		cmocka_unit_test(test_scan_of_one_shard),
 		cmocka_unit_test(test_a_held_read_is_asked_elsewhere),
 		cmocka_unit_test(test_a_replica_beside_is_asked_earlier),
