@@ -38,6 +38,21 @@ scratch() {
 	fi
 }
 
+# Ports for servers that start later. They are below the ranges of demos and of the kernel, so neither takes one first.
+free_ports() { # count
+	/usr/bin/python3 -IS -c '
+import random, socket, sys
+found = []
+for port in random.sample(range(1100, 7000), 1000):
+    with socket.socket() as probe:
+        try:
+            probe.bind(("127.0.0.1", port))
+            found.append(port)
+        except OSError:
+            pass
+print(*found[:int(sys.argv[1])])' "$1"
+}
+
 # --- demo -----------------------------------------------------------------------------------------------------
 
 inside_demo() { [ -n "${DEMO_DIR:-}" ]; }

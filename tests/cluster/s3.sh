@@ -24,21 +24,6 @@ s3_ready() {
 	s3_curl backups/ready -X PUT --data-binary ready
 } >/dev/null 2>&1
 
-# Ports below the kernel's ephemeral range, so that no outgoing connection takes one before the server does.
-free_ports() { # count
-	/usr/bin/python3 -IS -c '
-import random, socket, sys
-found = []
-for port in random.sample(range(10000, 20000), 1000):
-    with socket.socket() as probe:
-        try:
-            probe.bind(("127.0.0.1", port))
-            found.append(port)
-        except OSError:
-            pass
-print(*found[:int(sys.argv[1])])' "$1"
-}
-
 start_s3() {
 	local dir=$SCRATCH/s3 port
 	find_weed

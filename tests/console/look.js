@@ -144,20 +144,19 @@ async function look_at_life(page) {
 	})();
 	await within(8000, 'writes are not seen', (timeout) => page.waitForSelector('.pulse', { timeout, state: 'attached' }));
 	await within(8000, 'the rate of writes does not move', (timeout) =>
-		page.waitForFunction('Number(document.querySelector(".rate b").textContent) > 0', null, { timeout }),
+		page.waitForFunction(() => Number(globalThis.document.querySelector('.rate b').textContent) > 0, null, { timeout }),
 	);
 	seen = true;
 	await writes;
 
+	// Polls in the page, because waitForSelector looks only every 500 ms.
+	const shows = (selector) => (timeout) =>
+		page.waitForFunction((wanted) => globalThis.document.querySelector(wanted) !== null, selector, { timeout, polling: 20 });
 	wire('cut', 'eu-west-1', 'ap-southeast-1');
-	const cut = await within(SEEN_MS, 'a cut link is not on the chart', (timeout) =>
-		page.waitForSelector(`${link}.cut`, { timeout, state: 'attached' }),
-	);
+	const cut = await within(SEEN_MS, 'a cut link is not on the chart', shows(`${link}.cut`));
 	await page.screenshot({ path: join(out, 'world-cut.png') });
 	wire('heal', 'eu-west-1', 'ap-southeast-1');
-	const healed = await within(HEALED_MS, 'a healed link stays cut', (timeout) =>
-		page.waitForSelector(`${link}:not(.cut)`, { timeout, state: 'attached' }),
-	);
+	const healed = await within(HEALED_MS, 'a healed link stays cut', shows(`${link}:not(.cut)`));
 
 	const node = Number(readFileSync(join(demo, 'us-east-1-n1', 'pid'), 'utf8'));
 	process.kill(node, 'SIGSTOP');
