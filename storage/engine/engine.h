@@ -72,7 +72,8 @@ enum status engine_open_damaged(struct engine_shared *shared, uint64_t id, struc
 bool engine_damaged(const struct engine *engine); /* something that was read is not what was written; sticks */
 void engine_close(struct engine *engine);	  /* does not flush; its iterators and snapshots are closed */
 /* Its state is what was flushed last, its position that of it or a later one up to what was applied: all above is to be
- * applied again, by this thread; until then engine_get says BUSY to others. BUSY: iterators or snapshots are open. */
+ * applied again, by this thread; until then engine_get says BUSY to others. BUSY: iterators or snapshots are open, or
+ * the disk has no space for the files that an open writes. */
 enum status engine_reopen(struct engine *engine) MUST;
 uint64_t engine_id(const struct engine *engine);
 enum status engine_health(
