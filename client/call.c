@@ -14,7 +14,6 @@
 #include "client/subject.h"
 
 enum { STRIPES = 64, ANSWER_SIZE_MIN = 256, READ_ANSWER_SIZE = 2048 };
-static const uint64_t RESEND_MARGIN_NS = 500 * MS_NS;
 
 static struct stripe {
 	pthread_mutex_t lock;
@@ -247,6 +246,11 @@ dom_call *call_submit(struct dom_call *call)
 	return call;
 }
 
+uint64_t call_resend_margin_ns(const struct dom_call *call)
+{
+	return call->timeout_ns / 8 < 500 * MS_NS ? call->timeout_ns / 8 : 500 * MS_NS;
+}
+
 uint64_t call_map_epoch_min(const struct dom_call *call)
 {
 	bool reads = call->kind == CALL_SCAN || !operation_is_write(call->operation);
@@ -316,7 +320,7 @@ void call_start(struct dom_call *call)
 	spec.map_epoch_min = call_map_epoch_min(call);
 	uint64_t now_ns = client_now();
 	spec.deadline_ns = now_ns + call->timeout_ns;
-	spec.resend_margin_ns = call->timeout_ns / 8 < RESEND_MARGIN_NS ? call->timeout_ns / 8 : RESEND_MARGIN_NS;
+	spec.resend_margin_ns = call_resend_margin_ns(call);
 	if (operation_is_write(call->operation)) {
 		call->has_ticket = lanes_take(&client->lanes, &call->ticket);
 		if (!call->has_ticket) {

@@ -226,7 +226,8 @@ dom_call *call_submit(struct dom_call *call);
 void call_start(struct dom_call *call);	 /* on the loop */
 void call_notify(struct dom_call *call); /* on the loop: the callback of a call that was done before it had one */
 void call_end(struct dom_call *call, enum status status, const char *message);
-uint64_t call_map_epoch_min(const struct dom_call *call); /* a session read: of what its session has seen */
+uint64_t call_map_epoch_min(const struct dom_call *call);    /* a session read: of what its session has seen */
+uint64_t call_resend_margin_ns(const struct dom_call *call); /* See struct operation_spec. */
 /* Puts a single row with this value into the result; false: no memory. */
 bool call_set_value(struct dom_call *call, struct bytes value, uint64_t version);
 /* Likewise a row that names a key and its version, and no value. */

@@ -170,6 +170,7 @@ void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 						       .written_for = call->written_for,
 						       .home = call->home[0] != '\0' ? call->home : NULL,
 						       .deadline_ns = deadline_ns,
+						       .resend_margin_ns = call_resend_margin_ns(call),
 						       .trace = call->trace },
 		.part_count = call->part_count,
 		.keep = reads ? keep_row : NULL,

@@ -330,6 +330,8 @@ void coordinator_request(struct coordinator *coordinator, const struct coordinat
 		spec->guard = request->guard;
 		spec->written_for = request->written_for;
 	}
+	if (piece->step == PIECE_WHOLE || piece->step == PIECE_PREPARE)
+		spec->resend_margin_ns = request->resend_margin_ns;
 	if (piece->step == PIECE_LOCK && lock_deadline_ns < spec->deadline_ns)
 		spec->deadline_ns = lock_deadline_ns;
 	if (piece->step == PIECE_WHOLE || piece->step == PIECE_LOCATE || piece->step == PIECE_PREPARE) {

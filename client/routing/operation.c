@@ -146,6 +146,7 @@ static struct operation_action back_off(struct operation_machine *operation, uin
 	wait_ns = wait_ns / 2 + jitter(operation, wait_ns / 2);
 	if (operation->round < UINT8_MAX)
 		operation->round++;
+	operation->waited = true;
 	operation->tried_count = 0;
 	operation->hints_left = HINTS_MAX;
 	operation->overloaded = false;
@@ -285,7 +286,7 @@ static struct operation_action take_step(struct operation_machine *operation, st
 	operation->tried_count = operation->round = operation->seconds = 0;
 	operation->switch_polls = operation->unknowns = 0;
 	operation->hints_left = HINTS_MAX;
-	operation->overloaded = operation->has_nobody = false;
+	operation->overloaded = operation->has_nobody = operation->waited = false;
 	if (next.delay_ms == 0)
 		return go_on(operation, now_ns);
 	const uint64_t wait_ns = (uint64_t)next.delay_ms * 1000000;
@@ -311,7 +312,7 @@ static struct operation_action fail(struct operation_machine *operation, enum st
 /* If the deadline fell during another send, the write would end as an unknown outcome and its refusal would be lost. */
 static bool is_too_late_to_resend(const struct operation_machine *operation, uint64_t now_ns)
 {
-	return is_write(operation) && operation->round > 0 && weight(operation->refused) >= weight(STATUS_BUSY) &&
+	return is_write(operation) && operation->waited && weight(operation->refused) >= weight(STATUS_BUSY) &&
 	       !operation_may_have_been_proposed(operation) &&
 	       operation->spec.deadline_ns - now_ns < operation->spec.resend_margin_ns;
 }
@@ -531,6 +532,7 @@ static struct operation_action wait_for_turn(struct operation_machine *operation
 	operation->yielded = may_unpin(operation);
 	if (operation->yielded)
 		return give_up(operation, STATUS_BUSY);
+	operation->waited = true;
 	operation->tried_count = 0;
 	operation->attempt_current = 0;
 	return until(operation, STATE_WAITING, OPERATION_WAIT, now_ns + wait_ns + jitter(operation, wait_ns));

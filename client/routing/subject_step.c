@@ -180,6 +180,7 @@ static void spec_entry_write(struct operation_machine *operation, bool creates, 
 	spec->life_us = LIFE_FOR_EVER;
 	spec->lanes = flow->asked.lanes;
 	spec->ticket = flow->asked.ticket;
+	spec->resend_margin_ns = flow->asked.resend_margin_ns;
 	flow->entry_writes++;
 	subject_cached(operation, true)->writing_until_ns = now_ns + WRITING_MS * MS_NS;
 }

@@ -597,7 +597,7 @@ static void test_deadlines(void **state)
 }
 
 /* Every send gets `says` after 200 ms, unless the deadline comes first. */
-static enum status end_of_slow_refusals(enum status says, uint64_t timeout_ns, uint64_t margin_ns)
+static enum status end_of_slow_refusals(struct message_reply says, uint64_t timeout_ns, uint64_t margin_ns)
 {
 	struct bench bench;
 
@@ -607,7 +607,8 @@ static enum status end_of_slow_refusals(enum status says, uint64_t timeout_ns, u
 	while (bench.action.kind != OPERATION_FINISHED) {
 		if (bench.action.kind == OPERATION_SEND && bench.now_ns + 200 * MS < bench.operation.spec.deadline_ns) {
 			bench.now_ns += 200 * MS;
-			reply(&bench, bench.action.attempt, says, 0, 7);
+			bench.action = operation_replied(&bench.operation, bench.action.attempt, &says, bench.now_ns);
+			operation_check(&bench.operation);
 		} else {
 			expire(&bench);
 		}
@@ -619,16 +620,22 @@ static enum status end_of_slow_refusals(enum status says, uint64_t timeout_ns, u
 
 static void test_a_refused_write_keeps_its_reason(void **state)
 {
-	unsigned lost = 0;
+	static const struct message_reply refusals[] = {
+		{ .status = STATUS_BUSY, .map_epoch = 7 },
+		{ .status = STATUS_BUSY, .map_epoch = 7, .more = true }, /* Another client has its turn. */
+		{ .status = STATUS_QUORUM_UNAVAILABLE, .map_epoch = 7 },
+	};
 
 	(void)state;
-	for (uint64_t timeout_ns = 3000 * MS; timeout_ns < 4000 * MS; timeout_ns += 37 * MS) {
-		assert_int_equal(end_of_slow_refusals(STATUS_BUSY, timeout_ns, 250 * MS), STATUS_BUSY);
-		assert_int_equal(end_of_slow_refusals(STATUS_QUORUM_UNAVAILABLE, timeout_ns, 250 * MS),
-			STATUS_QUORUM_UNAVAILABLE);
-		lost += end_of_slow_refusals(STATUS_BUSY, timeout_ns, 0) == STATUS_UNKNOWN_OUTCOME;
+	for (size_t i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++) {
+		unsigned lost = 0;
+
+		for (uint64_t timeout_ns = 3000 * MS; timeout_ns < 4000 * MS; timeout_ns += 37 * MS) {
+			assert_int_equal(end_of_slow_refusals(refusals[i], timeout_ns, 250 * MS), refusals[i].status);
+			lost += end_of_slow_refusals(refusals[i], timeout_ns, 0) == STATUS_UNKNOWN_OUTCOME;
+		}
+		assert_true(lost > 0); /* Without the margin, some of these deadlines fall during a send. */
 	}
-	assert_true(lost > 0); /* Without the margin, some of these deadlines fall during a send. */
 }
 
 static void test_scan_of_one_shard(void **state)
