@@ -18,7 +18,7 @@
 #include "server/node/gateway/fairness.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
-#include "tests/unit/server/birth.h"
+#include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
@@ -218,6 +218,7 @@ static int set_up_cluster(void **state)
 	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
 	UNTIL(subject_of_key(node_map(server->node), bytes_text("cust/1"), &subject) == SUBJECT_KEY_USER);
 	install_rights();
+	UNTIL(direct_leads_all_shards());
 	real_io = server->node->io;
 	server->node->io.reply = hear;
 	return 0;
