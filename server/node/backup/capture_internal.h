@@ -59,6 +59,7 @@ struct backup_capture {
 	struct list served;  /* During a run: those that took a slot, and go to the back. */
 	struct backup_writer *spare; /* While a backup runs. Fresh memory costs as much as encrypting it. */
 	uint64_t paced_ns;	     /* The rate limit allows no read before this time. */
+	uint64_t paced_run;	     /* ID of the backup that `paced_ns` belongs to. */
 	struct map_copy *map;	     /* The latest one that a scan uses, or NULL. */
 	uint64_t flush_version;	     /* Every shard is to be archived through this version. */
 	uint64_t changed_ns;	     /* When a shard led here last had changes to archive. */

@@ -184,6 +184,10 @@ static size_t take_budget(const struct capture_context *context)
 
 	if (rate == 0)
 		return SLICE_BYTES;
+	if (all->paced_run != context->map->backup.run.id) {
+		all->paced_run = context->map->backup.run.id;
+		all->paced_ns = 0;
+	}
 	if (all->paced_ns > now_ns) {
 		node_wake(context->node, SERVICE_ID(backup_capture), all->paced_ns);
 		return 0;
