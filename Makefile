@@ -83,9 +83,9 @@ USES_bench       := client config wire policy base
 # Files below directory $(1) whose names match $(2), at any depth.
 below = $(wildcard $(1)/$(2)) $(foreach d,$(filter %/,$(wildcard $(1)/*/)),$(call below,$(d:/=),$(2)))
 # Subfolders that are built separately from their parent.
-APART_client := $(DIR_view)/%
+APART_client := $(DIR_view)/% client/drivers/%
 APART_server := $(DIR_http)/% $(DIR_redis)/%
-APART_bench  := bench/wan/% bench/backup/%
+APART_bench  := bench/wan/% bench/backup/% bench/drivers/%
 sources = $(sort $(filter-out $(APART_$(1)),$(call below,$(call path,$(1)),*.c)))
 objects = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
 archives = $(foreach f,$(1),$(OUT)/lib/lib$(f).a)
@@ -192,6 +192,7 @@ unit: $(UNIT_BINS)
 -include mk/tests.mk
 -include mk/console.mk
 -include mk/lint.mk
+-include mk/drivers.mk
 -include mk/compat.mk
 -include mk/scale.mk
 -include $(call below,$(OUT)/obj,*.d)

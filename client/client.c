@@ -19,6 +19,7 @@
 #include "client/scan_subjects.h"
 #include "client/composite.h"
 #include "client/coordination.h"
+#include "client/credentials.h"
 
 enum { TICK_MS = 1000, TICK_MS_FIRST = 200, BOOTSTRAP_STAGGER_MS = 300 };
 
@@ -217,68 +218,6 @@ void client_resolved(struct dom_client *client, bool connected, const char *why)
 	arm(client->tick, TICK_MS_FIRST * MS_NS);
 }
 
-static enum status parse_endpoints(struct dom_client *client, const char *text, const char **why)
-{
-	*why = "endpoints must be a comma-separated list of 1 to 64 host:port addresses";
-	if (!text)
-		return STATUS_INVALID;
-	for (;;) {
-		while (*text == ' ')
-			text++;
-		size_t size = strcspn(text, ",");
-		size_t end = size;
-		while (end > 0 && text[end - 1] == ' ')
-			end--;
-		if (end == 0 || end >= ADDRESS_SIZE_MAX || client->bootstrap_count == BOOTSTRAPS_MAX)
-			return STATUS_INVALID;
-		memcpy(client->bootstraps[client->bootstrap_count++], text, end);
-		if (text[size] == '\0')
-			return STATUS_OK;
-		text += size + 1;
-	}
-}
-
-/* "" or a region: its last component, or the whole path, of the certificate's place or of a place around it. */
-static bool region_agrees(const char *place, const char *region)
-{
-	size_t size = strlen(region);
-	for (const char *at = place; at && *at;) {
-		const char *slash = strchr(at, '/');
-		size_t component = slash ? (size_t)(slash - at) : strlen(at);
-		bool whole = (size_t)(at + component - place) == size && strncmp(place, region, size) == 0;
-		bool last = component == size && strncmp(at, region, size) == 0 && !slash;
-		if (whole || last)
-			return true;
-		at = slash ? slash + 1 : NULL;
-	}
-	return false;
-}
-
-static enum status open_identity(struct dom_client *client, const dom_connect_options *options, const char **why)
-{
-	if (!options->ca_file || !options->cert_file || !options->key_file) {
-		*why = "ca_file, cert_file and key_file are required: connections use mutual TLS";
-		return STATUS_INVALID;
-	}
-	enum status status =
-		tls_context_new(options->cert_file, options->key_file, options->ca_file, &client->tls, why);
-	if (status != STATUS_OK)
-		return status == STATUS_NO_MEMORY ? status : STATUS_CANNOT_CONNECT;
-	status = certificate_name_of(tls_context_certificate(client->tls), &client->who, why);
-	if (status != STATUS_OK)
-		return STATUS_CANNOT_CONNECT;
-	if (options->region && !region_agrees(client->who.place, options->region)) {
-		*why = "region does not match the place in the certificate; leave it unset, or use a certificate for "
-		       "that region";
-		return STATUS_INVALID;
-	}
-	if (client->who.role == CERTIFICATE_NODE) {
-		*why = "this is a node certificate; use a client or admin certificate";
-		return STATUS_INVALID;
-	}
-	return STATUS_OK;
-}
-
 enum status client_open_router(struct dom_client *client)
 {
 	uint64_t seeds[2];
@@ -369,28 +308,28 @@ struct dom_client *client_new(const dom_connect_options *options)
 	client->connect_timeout_ms = options->connect_timeout_ms ? options->connect_timeout_ms : CONNECT_TIMEOUT_MS;
 	client->in_flight_max = options->in_flight_max ? options->in_flight_max : IN_FLIGHT_MAX;
 	client->timeout_ms = options->timeout_ms ? options->timeout_ms : TIMEOUT_MS;
+	client->connect_flags = options->flags;
+	client->observer.log = options->log;
+	client->observer.log_arg = options->log_arg;
 	return client;
 }
 
 enum dom_status dom_connect(const dom_connect_options *given, dom_client **out)
 {
 	dom_connect_options options = { 0 };
-	const char *why = "";
 	*out = NULL;
 	connect_message[0] = '\0';
 	memcpy(&options, given, given->size < sizeof(options) ? given->size : sizeof(options));
 	struct dom_client *client = client_new(&options);
 	if (!client)
 		return DOM_NO_MEMORY;
-	enum status status = parse_endpoints(client, options.endpoints, &why);
-	if (status == STATUS_OK)
-		status = open_identity(client, &options, &why);
+	enum status status = credentials_open(client, &options);
 	if (status == STATUS_OK)
 		status = client_open_router(client);
 	if (status == STATUS_OK)
 		status = client_open_loop(client, options.base);
 	if (status != STATUS_OK) {
-		set_connect_message(why && *why ? why : status_text(status));
+		set_connect_message(client->why[0] != '\0' ? client->why : status_text(status));
 		client_destroy(client, false);
 		return (enum dom_status)(status == STATUS_UNSUPPORTED ? STATUS_INVALID : status);
 	}

@@ -21,6 +21,7 @@
 #include "client/admin.h"
 #include "client/domicile.h"
 #include "client/embed.h"
+#include "client/observe.h"
 #include "client/routing/coordinator.h"
 #include "client/timers.h"
 #include "wire/connection.h"
@@ -342,6 +343,8 @@ struct dom_client {
 	struct list calls;    /* open */
 	_Atomic uint32_t in_flight;
 	uint32_t in_flight_max, timeout_ms, connect_timeout_ms;
+	uint64_t connect_flags; /* DOM_CONNECT_* */
+	struct observer observer;
 
 	struct tls_context *tls;
 	struct certificate_name who; /* ours */

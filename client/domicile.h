@@ -7,7 +7,11 @@
  * place the policy allows, and routes strong reads to the nearest of them. A key that no binding covers is refused.
  *
  * Inputs are structs with `size` first (use the initialisers below): old callers and new libraries understand each
- * other both ways, and zero means the default. Outputs are opaque with accessors. */
+ * other both ways, and zero means the default. A `size` of 0 stands for the fields of the first release. Outputs are
+ * opaque with accessors.
+ *
+ * Objects may be freed in any order and on any thread: each keeps alive what it needs. In a forked child, the parent's
+ * handles count as closed and its queues as empty, and freeing them does not affect the parent. */
 #ifndef DOMICILE_H
 #define DOMICILE_H
 
@@ -41,7 +45,7 @@ enum dom_status {
 	DOM_CONFLICT = 16,	 /* a version is not the expected one; dom_call_version gives the current one, and
 				    after a transaction dom_call_key whose it is */
 	DOM_NO_MEMORY = 17,
-	DOM_CANCELLED = 18,
+	DOM_CANCELLED = 18,    /* Nothing happened. */
 	DOM_ACCESS_DENIED = 19 /* Access control is on, and this client lacks the right; the message names it. */
 };
 
@@ -64,8 +68,19 @@ typedef struct dom_txn dom_txn;
 typedef struct dom_watch dom_watch;
 typedef struct dom_upload dom_upload;
 typedef struct dom_download dom_download;
+typedef struct dom_queue dom_queue;
 struct dom_actor;
 struct event_base; /* libevent's, for callers that bring their own loop */
+
+enum dom_log_level { DOM_LOG_DEBUG = 1, DOM_LOG_INFO = 2, DOM_LOG_WARNING = 3, DOM_LOG_ERROR = 4 };
+/* Receives one line about connections, certificates or the cluster map, never with a key or value. It runs on the
+ * loop's thread, and must neither block nor use the client. */
+typedef void dom_log_fn(void *arg, enum dom_log_level level, const char *message);
+
+/* Endpoints and credentials that are not given come from the variables that `domctl dev` and `domctl demo` set. */
+#define DOM_CONNECT_ENVIRONMENT 1U
+/* Keep trying until connect_timeout_ms, instead of failing once every endpoint has been tried. */
+#define DOM_CONNECT_WAIT 2U
 
 typedef struct {
 	size_t size;
@@ -77,6 +92,11 @@ typedef struct {
 	uint32_t connect_timeout_ms;		    /* 0: 3000 */
 	uint32_t in_flight_max;			    /* calls; 0: 4096; above it: DOM_BUSY */
 	uint32_t timeout_ms;			    /* default of an operation; 0: 10000 */
+	/* PEM text, each instead of its file. Files are read again when they change; for text, see dom_client_renew. */
+	const char *ca_pem, *cert_pem, *key_pem;
+	dom_log_fn *log; /* May be NULL. Not called after dom_shutdown or dom_close has returned. */
+	void *log_arg;
+	uint64_t flags; /* DOM_CONNECT_* */
 } dom_connect_options;
 
 typedef struct {
@@ -103,7 +123,7 @@ typedef struct {
  * -Wextra warns about omitted fields. */
 /* clang-format off */
 #if defined(__cplusplus) && __cplusplus >= 201103L
-#define DOM_CONNECT_OPTIONS { sizeof(dom_connect_options), {}, {}, {}, {}, {}, {}, {}, {}, {} }
+#define DOM_CONNECT_OPTIONS { sizeof(dom_connect_options), {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {} }
 #define DOM_OPTIONS { sizeof(dom_options), {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {} }
 #else
 #define DOM_CONNECT_OPTIONS { .size = sizeof(dom_connect_options) }
@@ -121,7 +141,27 @@ DOM_API bool dom_status_maybe_applied(enum dom_status status); /* it may have ha
  * NULL; dom_connect_message says why, for this thread, until the next dom_connect. */
 DOM_MUST enum dom_status dom_connect(const dom_connect_options *options, dom_client **client);
 DOM_API const char *dom_connect_message(void);
-DOM_API void dom_close(dom_client *client); /* open calls end as DOM_CLOSED */
+/* Connects without waiting for the network; the call ends as dom_connect returns, with the reason in its message.
+ * Unless the call is NULL (no memory), *client is set at once and must be closed whatever the result. Operations that
+ * start before the call has ended with DOM_OK end with DOM_CANNOT_CONNECT. */
+DOM_MUST dom_call *dom_connect_start(const dom_connect_options *options, dom_client **client);
+/* Replaces the credentials with PEM text for the same cluster and place. A NULL `ca_pem` keeps the CAs. If the call
+ * fails, the previous credentials stay. */
+DOM_MUST dom_call *dom_client_renew(dom_client *client, const char *ca_pem, const char *cert_pem, const char *key_pem);
+/* Ends open calls with DOM_CLOSED, and releases the thread, the connections and nearly all memory. It waits up to 2 s
+ * for transactions to release their locks. The handle stays valid until dom_close, and its operations end with
+ * DOM_CLOSED. It may be repeated, also by several threads at once. With a base of the caller's: only on its thread. */
+DOM_API void dom_shutdown(dom_client *client);
+/* Shuts down and releases the handle. Threads that are still submitting get DOM_CLOSED, and must then stop using it. */
+DOM_API void dom_close(dom_client *client);
+DOM_API bool dom_client_forked(const dom_client *client); /* The handle was inherited through fork(). */
+
+typedef struct {
+	const char *name; /* Static, such as "calls_started". Later versions may add names. */
+	uint64_t value;
+} dom_stat;
+/* Copies up to `capacity` of the handle's statistics, and returns how many it has. */
+DOM_API size_t dom_client_stats(const dom_client *client, dom_stat *stats, size_t capacity);
 
 /* A session may move to another process by its token. */
 DOM_MUST dom_session *dom_session_new(dom_bytes token); /* empty: a fresh session; NULL: bad token or no memory */
@@ -130,7 +170,13 @@ DOM_API const char *dom_session_message(void); /* why not, for this thread, unti
  * changed. */
 DOM_MUST enum dom_status dom_session_merge(dom_session *session, dom_bytes token);
 DOM_API dom_bytes dom_session_token(const dom_session *session); /* valid until the session is next used */
-DOM_API void dom_session_free(dom_session *session);		 /* not while a call that names it is open */
+DOM_API void dom_session_free(dom_session *session);
+/* Like dom_session_merge, with the reason in `message`. It also explains a token that dom_watch_new refuses. */
+#define DOM_MESSAGE_SIZE 320
+DOM_MUST enum dom_status dom_session_import(dom_session *session, dom_bytes token, char message[DOM_MESSAGE_SIZE]);
+/* Like dom_session_token, but safe while other threads use the session. Returns the token's size, and writes it only if
+ * that is at most `capacity`. 0: the session ran out of memory, and has no token. */
+DOM_MUST size_t dom_session_export(const dom_session *session, void *token, size_t capacity);
 
 /* Operations. Options may be NULL. A NULL call means no memory; every other failure is in the call. */
 DOM_MUST dom_call *dom_get(dom_client *client, dom_bytes key, const dom_options *options);
@@ -147,8 +193,8 @@ DOM_MUST dom_call *dom_scan(
 /* Large values: up to 5 GiB, streamed. Those above 1 MiB need feature level 2. dom_get answers DOM_TOO_LARGE for one,
  * with its version, expiry time and size in row 0. Scans and watches give its row without the value.
  *
- * An upload or download has one call at a time, and is finished or freed before its client is closed. The options are
- * copied, and their timeout applies to each request. NULL: no memory. */
+ * An upload or download has one call at a time. The options are copied, and their timeout applies to each request.
+ * NULL: no memory. */
 #define DOM_VALUE_SIZE_MAX ((uint64_t)5 << 30)
 DOM_MUST dom_upload *dom_upload_new(dom_client *client, dom_bytes key, const dom_options *options);
 /* Before the first write: the upload fails with DOM_CONFLICT unless the key has this version (0: absent) at the commit.
@@ -284,9 +330,18 @@ DOM_MUST dom_call *dom_watch_next(dom_watch *watch, const dom_options *options);
 DOM_API dom_bytes dom_watch_token(const dom_watch *watch);
 DOM_API void dom_watch_free(dom_watch *watch); /* an open call goes on to its end */
 
-/* Calls: wait or set a callback, read, free. Freeing early forgets the answer, not the effect. */
+/* Calls: wait, set a callback or use a queue; then read, and free. */
 typedef void dom_done_fn(dom_call *call, void *arg);
-DOM_API void dom_call_on_done(dom_call *call, dom_done_fn *fn, void *arg); /* once, on the loop's thread */
+/* `fn` runs once, on the loop's thread, or on this one if the client is closed. A later callback replaces one that has
+ * not started, and NULL removes it. */
+DOM_API void dom_call_on_done(dom_call *call, dom_done_fn *fn, void *arg);
+/* Whether the call has ended within `timeout_ms`. With 0, or on the client's own loop, it does not wait. */
+DOM_MUST bool dom_call_wait_for(dom_call *call, uint32_t timeout_ms);
+/* Ends the call without waiting for the network: with DOM_CANCELLED if it certainly has no effect, with
+ * DOM_UNKNOWN_OUTCOME if a write may have been applied or may yet be, or with its own result if that came first. It
+ * returns before that, so wait for the call as usual. Any thread, any number of times. A watch or download can go on
+ * after DOM_CANCELLED and misses nothing; an upload can only be aborted. */
+DOM_API void dom_call_cancel(dom_call *call);
 DOM_MUST enum dom_status dom_call_wait(dom_call *call); /* not on the client's own loop: DOM_INVALID */
 DOM_API enum dom_status dom_call_status(const dom_call *call);
 DOM_API const char *dom_call_message(const dom_call *call); /* for people; "" when DOM_OK */
@@ -306,7 +361,62 @@ DOM_API bool dom_call_gap(const dom_call *call); /* watch: there may have been c
 DOM_API bool dom_call_degraded(const dom_call *call);
 DOM_API uint32_t dom_call_staleness_ms(const dom_call *call); /* at most so old; 0 for a strong read */
 DOM_API const char *dom_call_served_by(const dom_call *call); /* "eu/ie/eu-west-1/a/n1"; "" unknown */
+/* Freeing an open call forgets its answer, not its effect. Once this returns, the call's callback will not start and is
+ * not running on another thread. */
 DOM_API void dom_call_free(dom_call *call);
+
+/* A whole result in two calls, for languages in which each call into C is slow. The fields are those of the accessors
+ * above, and no string is NULL. These layouts are final. */
+#define DOM_RESULT_MORE		 1U
+#define DOM_RESULT_GAP		 2U
+#define DOM_RESULT_DEGRADED	 4U
+#define DOM_RESULT_MAYBE_APPLIED 8U /* The call failed, but it may have changed data or may yet do so. */
+typedef struct {
+	enum dom_status status;
+	uint32_t flags; /* DOM_RESULT_* */
+	size_t rows;
+	uint64_t version; /* dom_call_version of row 0. */
+	uint32_t staleness_ms;
+	enum dom_subject_state subject_state;
+	const char *message, *served_by, *home, *destination;
+	dom_bytes receipt;
+} dom_result;
+#define DOM_ROW_GONE  1U
+#define DOM_ROW_LARGE 2U
+typedef struct {
+	dom_bytes key, value;
+	uint64_t version, size;
+	int64_t written_us, expires_ms;
+	uint32_t flags; /* DOM_ROW_* */
+} dom_row;
+DOM_API void dom_call_result(const dom_call *call, dom_result *result);
+/* Fills in up to `capacity` rows from row `first` on, and returns how many. Keys and values still belong to the call.
+ */
+DOM_API size_t dom_call_read_rows(const dom_call *call, size_t first, dom_row *rows, size_t capacity);
+
+/* Completion queues hand ended calls to the caller's event loop or thread, so that none of its code runs on the
+ * library's. A queue may serve several clients and threads. */
+typedef struct {
+	dom_call *call; /* Has ended. Whoever takes it frees it. */
+	uint64_t tag;
+	enum dom_log_level log_level; /* 0, or this is a line from dom_queue_log: see dom_call_message. `tag` is 0. */
+} dom_completion;
+DOM_MUST dom_queue *dom_queue_new(void); /* NULL: no memory or no file descriptor. */
+/* Readable while completions wait, and rarely also when none does. Only poll it: do not read or close it. With an
+ * edge-triggered poll, take until fewer completions come than were asked for. */
+DOM_API int dom_queue_fd(const dom_queue *queue);
+/* The call appears in the queue exactly once: when it ends for any reason, or now if it has ended. Until it is taken,
+ * it belongs to the queue, and may be cancelled but not freed. False, with no effect: it was added to a queue before.
+ */
+DOM_API bool dom_queue_add(dom_queue *queue, dom_call *call, uint64_t tag);
+/* Takes up to `capacity` completions, oldest first, and returns how many. It waits up to `timeout_ms` for the first,
+ * and may return 0 sooner. */
+DOM_MUST size_t dom_queue_take(dom_queue *queue, dom_completion *completions, size_t capacity, uint32_t timeout_ms);
+DOM_API void dom_queue_wake(dom_queue *queue); /* Makes the descriptor readable, and one dom_queue_take return. */
+/* A dom_log_fn whose argument is a queue, which the client keeps alive. It drops lines while 256 are waiting. */
+DOM_API void dom_queue_log(void *queue, enum dom_log_level level, const char *message);
+/* Also frees the calls that were added and not taken. Not while another thread uses the queue. */
+DOM_API void dom_queue_free(dom_queue *queue);
 
 #ifdef __cplusplus
 }

@@ -1,0 +1,26 @@
+# The language drivers. Each client/drivers/NAME/driver.mk defines `driver-NAME`, which puts a package in $(DRIVERS_OUT).
+DRIVERS_OUT := $(BUILD)/drivers
+# Intermediate files, in a subfolder for each driver.
+DRIVERS_WORK := $(OUT)/drivers
+
+# The client library with OpenSSL, libevent, LZ4 and xxHash, as one object that needs only libc. Only the public API is
+# global, so it works beside any other copy of those libraries. Code that the API does not reach is left out.
+DRIVER_CORE := $(DRIVERS_WORK)/libdomicile_core.a
+$(DRIVER_CORE): $(OUT)/lib/libdomicile.a client/domicile.map $(call objects,client/drivers/bundle.c)
+	@mkdir -p $(@D)
+	@$(if $(filter 1,$(V)),,echo "  BUNDLE  $@")
+	$(Q)grep -o 'dom_[a-z_]*' client/domicile.map > $(@D)/core.symbols
+	$(Q)$(CC) -r -nostdlib -Wl,-d,--force-group-allocation -o $(@D)/linked.o $$(sed 's/^/-Wl,-u,/' $(@D)/core.symbols) $< \
+	  -Wl,-Bstatic $(call PKG,libevent libssl libcrypto liblz4 libxxhash)
+	$(Q)objcopy --strip-debug --redefine-sym stderr=bundled_stderr $(@D)/linked.o
+	$(Q)$(CC) -r -nostdlib -o $(@D)/core.o $(@D)/linked.o $(filter %.o,$^)
+	$(Q)objcopy --strip-debug --keep-global-symbols=$(@D)/core.symbols $(@D)/core.o
+	$(Q)rm -f $@ && $(AR) rcsD $@ $(@D)/core.o
+# For a shared object with the core. It exports none of the core, and stays loaded because the core has threads.
+DRIVER_LDFLAGS := -shared -Wl,--exclude-libs,ALL,-z,nodelete,-z,noexecstack $(DRIVER_CORE) -lpthread -lm
+
+DRIVERS := $(patsubst client/drivers/%/driver.mk,%,$(wildcard client/drivers/*/driver.mk))
+.PHONY: drivers driver-core
+driver-core: $(DRIVER_CORE)
+drivers: $(addprefix driver-,$(DRIVERS))
+include $(DRIVERS:%=client/drivers/%/driver.mk)
