@@ -38,6 +38,7 @@ void client_destroy(struct dom_client *client, bool in_callback)
 	assert(list_empty(&client->calls));
 	endpoints_free(client, in_callback);
 	slots_free(&client->slots);
+	credentials_close(client);
 	if (client->tick)
 		event_free(client->tick);
 	if (client->timer)

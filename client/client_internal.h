@@ -346,6 +346,7 @@ struct dom_client {
 	uint64_t connect_flags; /* DOM_CONNECT_* */
 	struct observer observer;
 
+	struct credentials *credentials;
 	struct tls_context *tls;
 	struct certificate_name who; /* ours */
 	struct router *router;
@@ -368,7 +369,7 @@ struct dom_client {
 	uint64_t epoch_heard;	  /* newest that any answer told of */
 	uint64_t own_epoch;	  /* embedded: of our own node's map, until we have asked for it */
 	uint32_t fetch_node;	  /* rotates over nodes */
-	uint64_t trusted_epoch;	  /* of the map whose regions' authorities are trusted */
+	uint64_t seeds_due_ns;	  /* The seeds are not tried again before this. */
 
 	pthread_mutex_t lock; /* of connected and why: dom_connect waits for them */
 	pthread_cond_t resolved_cond;
@@ -393,6 +394,7 @@ void client_resolved(struct dom_client *client, bool connected, const char *why)
 
 void fetch_map(struct dom_client *client, struct endpoint *prefer);
 void fetch_answered(struct dom_client *client, struct endpoint *from, const struct message_map_reply *reply);
+void fetch_trust_regions(const struct dom_client *client, struct tls_context *tls);
 void fetch_lost(struct dom_client *client);
 void fetch_heard(struct dom_client *client, struct endpoint *from, uint64_t epoch);
 void fetch_doubted(struct dom_client *client); /* our map forbids something: is there a newer one? */

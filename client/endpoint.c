@@ -14,6 +14,7 @@
 
 #include "base/text.h"
 #include "base/time_units.h"
+#include "client/credentials.h"
 #include "wire/certificate_fault.h"
 #include "wire/frame.h"
 
@@ -698,6 +699,7 @@ void endpoints_tend(struct dom_client *client)
 	struct endpoint *silent[CLOSED_AT_ONCE_MAX], *quiet[CLOSED_AT_ONCE_MAX];
 	unsigned silent_count = 0, quiet_count = 0;
 	client->tick_ns = now_ns;
+	credentials_tend(client);
 	LIST_EACH_SAFE(link, &client->endpoints)
 	{
 		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);

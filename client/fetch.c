@@ -6,6 +6,8 @@
 #include <stdlib.h>
 
 #include "base/time_units.h"
+#include "client/credentials.h"
+#include "client/seeds.h"
 #include "policy/map_delta.h"
 
 enum {
@@ -56,25 +58,22 @@ void fetch_map(struct dom_client *client, struct endpoint *prefer)
 	client->fetch_ns = now_ns;
 }
 
-static void trust(struct dom_client *client, const uint8_t *der, uint32_t size)
+static void trust(struct tls_context *tls, const uint8_t *der, uint32_t size)
 {
-	enum status status = size > 0 ? tls_context_trust(client->tls, bytes_of(der, size)) : STATUS_OK;
+	enum status status = size > 0 ? tls_context_trust(tls, bytes_of(der, size)) : STATUS_OK;
 	(void)status; /* not to be used: its nodes will not be reached, which their dialling will tell */
 }
 
 /* Trust the authorities of regions that came, or came to have another key, after our files were written: the map pins
  * them. */
-static void trust_regions(struct dom_client *client)
+void fetch_trust_regions(const struct dom_client *client, struct tls_context *tls)
 {
 	const struct cluster_map *map = router_map(client->router);
-	if (client->trusted_epoch == map->epoch)
-		return;
-	client->trusted_epoch = map->epoch;
 	for (uint32_t i = 0; i < map->region_count; i++) { /* again is harmless */
 		const struct map_region *region = &map->regions[i];
 		const struct map_authority *successor = &region->successor.authority;
-		trust(client, region->ca_der, region->ca_size);
-		trust(client, successor->ca_der, successor->ca_size);
+		trust(tls, region->ca_der, region->ca_size);
+		trust(tls, successor->ca_der, successor->ca_size);
 	}
 }
 
@@ -133,7 +132,7 @@ void fetch_answered(struct dom_client *client, struct endpoint *from, const stru
 		return;
 	}
 	if (router_epoch(client->router) > before) {
-		trust_regions(client);
+		fetch_trust_regions(client, client->tls);
 		endpoints_map_changed(client);
 	}
 	if (!client->resolved) {
@@ -224,6 +223,11 @@ void fetch_next_bootstrap(struct dom_client *client)
 	bool waiting = false;
 	if (client->resolved)
 		return;
+	const bool keeps_trying = client->connect_flags & DOM_CONNECT_WAIT;
+	if (keeps_trying) {
+		credentials_tend(client);
+		seeds_retry(client);
+	}
 	while (!waiting && client->bootstrap_next < client->bootstrap_count) {
 		const struct endpoint *next = endpoint_of_address(client, client->bootstraps[client->bootstrap_next++]);
 		waiting = next && !next->unmapped;
@@ -238,6 +242,6 @@ void fetch_next_bootstrap(struct dom_client *client)
 		if (endpoint->state == ENDPOINT_READY && (!client->fetch || client->fetch->endpoint != endpoint))
 			fetch_map(client, endpoint);
 	}
-	if (!waiting)
+	if (!waiting && !keeps_trying)
 		fetch_end_bootstrap(client);
 }

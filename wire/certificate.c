@@ -295,10 +295,20 @@ enum status certificate_spki_sha256(X509 *certificate, uint8_t digest[32])
 	return made == 1 ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
-int64_t certificate_ends_s(X509 *certificate)
+static int64_t seconds_of(const ASN1_TIME *instant)
 {
 	struct tm end;
-	return ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) == 1 ? (int64_t)timegm(&end) : 0;
+	return ASN1_TIME_to_tm(instant, &end) == 1 ? (int64_t)timegm(&end) : 0;
+}
+
+int64_t certificate_starts_s(X509 *certificate)
+{
+	return seconds_of(X509_get0_notBefore(certificate));
+}
+
+int64_t certificate_ends_s(X509 *certificate)
+{
+	return seconds_of(X509_get0_notAfter(certificate));
 }
 
 /* --- a region's authority --------------------------------------------------------------------------- */

@@ -32,6 +32,7 @@ bool certificate_dns_of(const struct certificate_name *name, char *dns, size_t c
 bool certificate_subtree_of(const char *place, const char *cluster, char *dns, size_t capacity);
 enum status certificate_spki_sha256(struct x509_st *certificate, uint8_t digest[32]) MUST;
 int64_t certificate_ends_s(struct x509_st *certificate); /* since 1970; 0: not to be read */
+int64_t certificate_starts_s(struct x509_st *certificate);
 /* True for a DNS name or subtree below place.CLUSTER or admin.CLUSTER of any cluster, well-formed or not. */
 bool certificate_is_place_name(const char *dns);
 /* A region's CA: is a CA, and of all place names its critical name constraint permits exactly this place's subtree.

@@ -52,34 +52,49 @@ static bool ended_cleanly(void)
 	return true;
 }
 
-bool pem_load_cas(X509_STORE *store, const char *path)
+/* Without a callback, OpenSSL takes this as the passphrase instead of prompting for one. */
+static char no_passphrase[] = "";
+
+bool pem_take_cas(X509_STORE *store, BIO *file)
 {
-	BIO *file = pem_open(path);
 	bool good = file != NULL, found = false;
-	for (X509 *ca; good && (ca = PEM_read_bio_X509_AUX(file, NULL, NULL, NULL)) != NULL; X509_free(ca))
+	for (X509 *ca; good && (ca = PEM_read_bio_X509_AUX(file, NULL, NULL, no_passphrase)) != NULL; X509_free(ca))
 		found = good = X509_STORE_add_cert(store, ca) == 1;
 	BIO_free(file);
 	return found && ended_cleanly();
 }
 
-bool pem_use_chain(SSL_CTX *context, const char *path)
+bool pem_take_chain(SSL_CTX *context, BIO *file)
 {
-	BIO *file = pem_open(path);
-	X509 *leaf = file ? PEM_read_bio_X509_AUX(file, NULL, NULL, NULL) : NULL;
+	X509 *leaf = file ? PEM_read_bio_X509_AUX(file, NULL, NULL, no_passphrase) : NULL;
 	bool good = leaf && SSL_CTX_use_certificate(context, leaf) == 1 && SSL_CTX_clear_chain_certs(context) == 1;
-	for (X509 *ca; good && (ca = PEM_read_bio_X509(file, NULL, NULL, NULL)) != NULL; X509_free(ca))
+	for (X509 *ca; good && (ca = PEM_read_bio_X509(file, NULL, NULL, no_passphrase)) != NULL; X509_free(ca))
 		good = SSL_CTX_add1_chain_cert(context, ca) == 1;
 	X509_free(leaf);
 	BIO_free(file);
 	return good && ended_cleanly();
 }
 
-bool pem_use_key(SSL_CTX *context, const char *path)
+bool pem_take_key(SSL_CTX *context, BIO *file, bool may_prompt)
 {
-	BIO *file = pem_open(path);
-	EVP_PKEY *key = file ? PEM_read_bio_PrivateKey(file, NULL, NULL, NULL) : NULL;
+	EVP_PKEY *key = file ? PEM_read_bio_PrivateKey(file, NULL, NULL, may_prompt ? NULL : no_passphrase) : NULL;
 	const bool good = key && SSL_CTX_use_PrivateKey(context, key) == 1;
 	EVP_PKEY_free(key);
 	BIO_free(file);
 	return good;
+}
+
+bool pem_load_cas(X509_STORE *store, const char *path)
+{
+	return pem_take_cas(store, pem_open(path));
+}
+
+bool pem_use_chain(SSL_CTX *context, const char *path)
+{
+	return pem_take_chain(context, pem_open(path));
+}
+
+bool pem_use_key(SSL_CTX *context, const char *path)
+{
+	return pem_take_key(context, pem_open(path), true);
 }

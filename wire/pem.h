@@ -19,5 +19,9 @@ struct x509_st *pem_load_certificate(const char *path) MUST; /* The first one; N
 bool pem_load_cas(struct x509_store_st *store, const char *path) MUST;
 bool pem_use_chain(struct ssl_ctx_st *context, const char *path) MUST; /* The leaf, then its intermediates. */
 bool pem_use_key(struct ssl_ctx_st *context, const char *path) MUST;
+/* The same from a BIO, which they free. They fail if it is NULL. */
+bool pem_take_cas(struct x509_store_st *store, struct bio_st *file) MUST;
+bool pem_take_chain(struct ssl_ctx_st *context, struct bio_st *file) MUST;
+bool pem_take_key(struct ssl_ctx_st *context, struct bio_st *file, bool may_prompt) MUST;
 
 #endif

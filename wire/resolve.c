@@ -50,6 +50,11 @@ static bool split(const char *address, struct resolve *resolve)
 	return true;
 }
 
+bool resolve_well_formed(const char *address)
+{
+	return split(address, &(struct resolve){ 0 });
+}
+
 static int look_up(struct resolve *resolve, int flags)
 {
 	struct addrinfo hints = {

@@ -13,6 +13,7 @@ struct resolve;
 /* INVALID: not host:port or [v6]:port. BUSY: too many lookups run. CANNOT_CONNECT: no thread or descriptor to be had.
  */
 enum status resolve_start(const char *address, bool passive, struct resolve **resolve) MUST;
+bool resolve_well_formed(const char *address); /* resolve_start() would not answer INVALID. */
 int resolve_fd(const struct resolve *resolve); /* readable once the answer is there; borrowed */
 /* NULL with *why (static text) when the name has no address; borrowed from the lookup. Call once resolve_fd is
  * readable. */

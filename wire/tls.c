@@ -6,6 +6,7 @@
  * SSL_shutdown is called once and never after a failure; a failure is kept and is final.
  * Any one thread at a time per connection; a context is only read after it was made, but for tls_context_trust and
  * tls_context_revoke. */
+#define _GNU_SOURCE
 #include "wire/tls.h"
 
 #include <assert.h>
@@ -261,32 +262,39 @@ static bool set_profile(SSL_CTX *ssl, bool guests)
 	return SSL_CTX_set_session_id_context(ssl, session_context, sizeof(session_context) - 1) == 1;
 }
 
-static enum status load_files(
-	SSL_CTX *ssl, const char *cert_file, const char *key_file, const char *ca_file, const char **why)
+static const char *key_flaw(const struct tls_pem *pem)
 {
-	if (!pem_use_chain(ssl, cert_file)) {
+	if (pem->may_prompt || !pem->key)
+		return "the private key cannot be read";
+	if (memmem(pem->key->data, pem->key->size, "ENCRYPTED", strlen("ENCRYPTED")))
+		return "the private key is encrypted; decrypt it first, for example with `openssl pkey`";
+	return "the private key cannot be read, or is not valid PEM";
+}
+
+static enum status load_pem(SSL_CTX *ssl, const struct tls_pem *pem, bool guests, const char **why)
+{
+	if (!pem_take_chain(ssl, pem_open_text(buffer_bytes(pem->certificate)))) {
 		*why = "the certificate cannot be read, or is not valid PEM";
 		return STATUS_NOT_FOUND;
 	}
-	if (!pem_use_key(ssl, key_file)) {
+	if (!pem_take_key(ssl, pem_open_text(buffer_bytes(pem->key)), pem->may_prompt)) {
 		bool mismatch = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH;
-		*why = mismatch ? "the private key does not match the certificate" : "the private key cannot be read";
+		*why = mismatch ? "the private key does not match the certificate" : key_flaw(pem);
 		return mismatch ? STATUS_INVALID : STATUS_NOT_FOUND;
 	}
 	if (SSL_CTX_check_private_key(ssl) != 1) {
 		*why = "the private key does not match the certificate";
 		return STATUS_INVALID;
 	}
-	if (ca_file && !pem_load_cas(SSL_CTX_get_cert_store(ssl), ca_file)) {
+	if (!guests && !pem_take_cas(SSL_CTX_get_cert_store(ssl), pem_open_text(buffer_bytes(pem->cas)))) {
 		*why = "the CA certificates cannot be read, or are not valid PEM";
 		return STATUS_NOT_FOUND;
 	}
 	return STATUS_OK;
 }
 
-/* ca_file: NULL for guests. */
-static enum status make_context(const char *cert_file, const char *key_file, const char *ca_file,
-	struct tls_context **context, const char **why)
+static enum status context_of_pem(
+	const struct tls_pem *pem, bool guests, struct tls_context **context, const char **why)
 {
 	enum status status = STATUS_NO_MEMORY;
 	*context = NULL;
@@ -296,7 +304,7 @@ static enum status make_context(const char *cert_file, const char *key_file, con
 	if (!made)
 		return status;
 	made->refs = 1;
-	made->guests = ca_file == NULL;
+	made->guests = guests;
 	made->method = method_new();
 	made->ssl = SSL_CTX_new(TLS_method());
 	if (!made->method || !made->ssl)
@@ -306,7 +314,7 @@ static enum status make_context(const char *cert_file, const char *key_file, con
 		status = STATUS_UNSUPPORTED;
 		goto undo;
 	}
-	status = load_files(made->ssl, cert_file, key_file, ca_file, why);
+	status = load_pem(made->ssl, pem, guests, why);
 	if (status != STATUS_OK)
 		goto undo;
 	ERR_clear_error();
@@ -317,6 +325,25 @@ undo:
 	ERR_clear_error();
 	tls_context_free(made);
 	return status;
+}
+
+/* ca_file: NULL for guests. */
+static enum status make_context(const char *cert_file, const char *key_file, const char *ca_file,
+	struct tls_context **context, const char **why)
+{
+	struct buffer *certificate = pem_read_file(cert_file), *key = pem_read_file(key_file);
+	struct buffer *cas = ca_file ? pem_read_file(ca_file) : NULL;
+	const struct tls_pem pem = { certificate, key, cas, .may_prompt = true };
+	enum status status = context_of_pem(&pem, ca_file == NULL, context, why);
+	pem_free(certificate);
+	pem_free(key);
+	pem_free(cas);
+	return status;
+}
+
+enum status tls_context_from_pem(const struct tls_pem *pem, struct tls_context **context, const char **why)
+{
+	return context_of_pem(pem, false, context, why);
 }
 
 enum status tls_context_new(const char *cert_file, const char *key_file, const char *ca_file,

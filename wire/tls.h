@@ -29,6 +29,12 @@ enum {
 /* PEM files. *why: static or per-thread text for people. CANNOT_CONNECT never; INVALID, NOT_FOUND, DENIED. */
 enum status tls_context_new(const char *cert_file, const char *key_file, const char *ca_file,
 	struct tls_context **context, const char **why) MUST;
+struct buffer;
+struct tls_pem {
+	const struct buffer *certificate, *key, *cas;
+	bool may_prompt; /* OpenSSL may ask on the terminal for the passphrase of an encrypted key. */
+};
+enum status tls_context_from_pem(const struct tls_pem *pem, struct tls_context **context, const char **why) MUST;
 /* For guests. One file may hold both certificate and key. For tls_new(context, true, TLS_ALPN_NONE) only. */
 enum status tls_context_new_for_guests(
 	const char *cert_file, const char *key_file, struct tls_context **context, const char **why) MUST;

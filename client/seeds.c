@@ -1,0 +1,59 @@
+/* See seeds.h. */
+#include "client/seeds.h"
+
+#include "base/time_units.h"
+#include "wire/resolve.h"
+
+enum { ROUND_PAUSE_MS = 250 };
+
+/* Takes the first address from the list, which becomes NULL after the last. False: it is empty or too long. */
+static bool next_address(const char **list, char address[ADDRESS_SIZE_MAX])
+{
+	const char *text = *list + strspn(*list, " ");
+	size_t size = strcspn(text, ",");
+
+	*list = text[size] == ',' ? text + size + 1 : NULL;
+	while (size > 0 && text[size - 1] == ' ')
+		size--;
+	if (size == 0 || size >= ADDRESS_SIZE_MAX)
+		return false;
+	memcpy(address, text, size);
+	address[size] = '\0';
+	return true;
+}
+
+bool seeds_parse(struct dom_client *client, const char *list)
+{
+	while (list)
+		if (client->bootstrap_count == BOOTSTRAPS_MAX ||
+			!next_address(&list, client->bootstraps[client->bootstrap_count++]))
+			return false;
+	return client->bootstrap_count > 0;
+}
+
+bool seeds_well_formed(const char *list)
+{
+	char address[ADDRESS_SIZE_MAX];
+
+	for (unsigned count = 0; list; count++)
+		if (count == BOOTSTRAPS_MAX || !next_address(&list, address) || !resolve_well_formed(address))
+			return false;
+	return true;
+}
+
+void seeds_retry(struct dom_client *client)
+{
+	const uint64_t now_ns = client_now();
+
+	if (client->bootstrap_next < client->bootstrap_count || now_ns < client->seeds_due_ns)
+		return;
+	client->bootstrap_next = 0;
+	client->seeds_due_ns = now_ns + ROUND_PAUSE_MS * MS_NS;
+	LIST_EACH_SAFE(link, &client->endpoints)
+	{
+		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);
+
+		if (endpoint->unmapped)
+			endpoint_ping(endpoint); /* The reply shows whether it has a map by now. */
+	}
+}
