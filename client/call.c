@@ -1,9 +1,6 @@
 /* client/call.c: a call from its making, on any thread, to its end, on the loop's; and what it hands out. One
  * allocation holds the call, its key and its value, and as a rule the value that comes back. Everything the caller
- * reads is written before `done` is set, and never after.
- *
- * Waiting and callbacks are under one of a few mutexes that calls share by their address, so that a call is made
- * without making a mutex. Lock order: nothing else is taken while a stripe is held. */
+ * reads is written before `done` is set, and never after. */
 #include <stdlib.h>
 
 #include "base/text.h"
@@ -13,31 +10,7 @@
 #include "client/coordination.h"
 #include "client/subject.h"
 
-enum { STRIPES = 64, ANSWER_SIZE_MIN = 256, READ_ANSWER_SIZE = 2048 };
-
-static struct stripe {
-	pthread_mutex_t lock;
-	pthread_cond_t done;
-} stripes[STRIPES];
-static pthread_once_t stripes_once = PTHREAD_ONCE_INIT;
-
-static void stripes_init(void)
-{
-	for (unsigned i = 0; i < STRIPES; i++) {
-		pthread_mutex_init(&stripes[i].lock, NULL);
-		pthread_cond_init(&stripes[i].done, NULL);
-	}
-}
-
-void calls_init(void)
-{
-	pthread_once(&stripes_once, stripes_init);
-}
-
-static struct stripe *stripe_of(const struct dom_call *call)
-{
-	return &stripes[((uintptr_t)call >> 8) % STRIPES];
-}
+enum { ANSWER_SIZE_MIN = 256, READ_ANSWER_SIZE = 2048 };
 
 static struct bytes area_copy(struct dom_call *call, struct bytes bytes)
 {
@@ -70,8 +43,8 @@ struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct
 	atomic_init(&call->refs, 2);
 	atomic_init(&call->done, false);
 	call->client = client;
-	call->queue = client->queue;
-	queue_ref(call->queue);
+	call->handle = client_ref(client);
+	call->completion.generation = fork_generation();
 	list_init(&call->link);
 	run_init(&call->run, call);
 	call->kind = (uint8_t)kind;
@@ -81,6 +54,11 @@ struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct
 	call->value = area_copy(call, value);
 	call->after = area_copy(call, after);
 	return call;
+}
+
+void call_ref(struct dom_call *call)
+{
+	atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
 }
 
 void call_unref(struct dom_call *call)
@@ -95,7 +73,8 @@ void call_unref(struct dom_call *call)
 	composite_free(call->composite);
 	coordination_free(call->coordination);
 	subject_call_free(call->subject);
-	queue_unref(call->queue);
+	dom_session_free(call->session);
+	client_unref(call->handle);
 	if (call->rows != &call->row)
 		free(call->rows);
 	free(call->owned);
@@ -105,24 +84,6 @@ void call_unref(struct dom_call *call)
 }
 
 /* --- start and end ---------------------------------------------------------------------------------------- */
-
-static void finish(struct dom_call *call)
-{
-	struct stripe *stripe = stripe_of(call);
-	pthread_mutex_lock(&stripe->lock);
-	assert(!call->done);
-	call->client = NULL;
-	atomic_store_explicit(&call->done, true, memory_order_release);
-	dom_done_fn *fn = call->fn;
-	void *arg = call->arg;
-	const bool waited = call->waited;
-	pthread_mutex_unlock(&stripe->lock);
-	if (waited) /* After the unlock, or the waiter would wake only to block on the mutex. */
-		pthread_cond_broadcast(&stripe->done);
-	if (fn)
-		fn(call, arg);
-	call_unref(call);
-}
 
 /* What never leaves the product becomes what it means to a caller. */
 static enum dom_status public_status(enum status status)
@@ -158,6 +119,23 @@ static void set_message(struct dom_call *call, enum status status, const char *m
 		text_add(&text, status_text(status));
 }
 
+/* A composite call appears in the statistics as its children. */
+static void count(const struct dom_call *call, enum client_stat stat)
+{
+	if (call->counted && !call->composite)
+		observer_count(&call->client->observer, stat);
+}
+
+static void count_end(const struct dom_call *call, enum status status)
+{
+	if (status != STATUS_OK && status != STATUS_NOT_FOUND && status != STATUS_CONFLICT)
+		count(call, CLIENT_STAT_CALLS_FAILED);
+	if (status == STATUS_UNKNOWN_OUTCOME)
+		count(call, CLIENT_STAT_UNKNOWN_OUTCOMES);
+	if (status == STATUS_RESIDENCY_REFUSED)
+		count(call, CLIENT_STAT_RESIDENCY_REFUSALS);
+}
+
 void call_end(struct dom_call *call, enum status status, const char *message)
 {
 	struct dom_client *client = call->client;
@@ -167,6 +145,7 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 		embed_classify_refusal(call);
 	if (status == STATUS_INVALID && (call->subject || call->home[0] != '\0'))
 		fetch_doubted(client); /* The binding or the home may be new. */
+	count_end(call, status);
 	run_abandon(&call->run);
 	if (call->parts)
 		parts_stop(call->parts);
@@ -176,6 +155,10 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 		coordination_stop(call);
 	if (call->has_ticket)
 		lanes_return(&client->lanes, &call->ticket);
+	if (call->has_permit)
+		backlog_pass_permit(client);
+	if (call->connects)
+		client->connecting = NULL;
 	if (call->counted)
 		atomic_fetch_sub_explicit(&client->in_flight, 1, memory_order_relaxed);
 	list_remove(&call->link);
@@ -184,14 +167,17 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 		fetch_doubted(client);
 	if (call->watch)
 		watch_call_ended(call, status, call->message);
-	finish(call);
+	call_finish(call);
 }
 
 static dom_call *end_unsubmitted(struct dom_call *call, enum dom_status status, const char *message)
 {
+	if (call->counted)
+		atomic_fetch_sub_explicit(&call->client->in_flight, 1, memory_order_relaxed);
+	call->effect = EFFECT_NONE;
 	call->status = status;
 	set_message(call, (enum status)status, message);
-	finish(call);
+	call_finish(call);
 	return call;
 }
 
@@ -226,21 +212,23 @@ dom_call *call_submit(struct dom_call *call)
 {
 	struct dom_client *client = call->client;
 	if (call->message[0] != '\0') { /* refused while it was made */
-		finish(call);
+		call_finish(call);
 		return call;
 	}
+	if (dom_client_forked(client))
+		return end_unsubmitted(call, DOM_CLOSED, CLIENT_FORKED);
 	call->counted = call->kind != CALL_NEXT; /* who waits for changes keeps nobody busy */
 	if (call->counted &&
-		atomic_fetch_add_explicit(&client->in_flight, 1, memory_order_relaxed) >= client->in_flight_max) {
-		atomic_fetch_sub_explicit(&client->in_flight, 1, memory_order_relaxed);
+		atomic_fetch_add_explicit(&client->in_flight, 1, memory_order_relaxed) >= client->in_flight_max &&
+		!(client->connect_flags & DOM_CONNECT_BACKLOG) && !client->closing) {
 		return end_unsubmitted(call, DOM_BUSY,
 			"this client has reached in_flight_max; wait for calls to complete, or raise the limit");
 	}
-	if (queue_on_loop(call->queue) && !client->closing) {
+	if (queue_on_loop(&client->queue) && !client->closing) {
 		client_enter(client);
 		call_start(call);
 		client_leave(client);
-	} else if (!queue_push(call->queue, call)) {
+	} else if (!queue_push(&client->queue, call)) {
 		return end_unsubmitted(call, DOM_CLOSED, "the client is closed");
 	}
 	return call;
@@ -257,15 +245,32 @@ uint64_t call_map_epoch_min(const struct dom_call *call)
 	return reads && call->session && call->level == READ_SESSION ? session_map_epoch(call->session) : 0;
 }
 
+/* False: the call has ended, or waits in the backlog. */
+static bool may_start(struct dom_call *call)
+{
+	const struct dom_client *client = call->client;
+	if (client->closing)
+		call_close(call);
+	else if (call->cancelled)
+		call_cancel(call);
+	else if (!client->connected && !call->connects)
+		call_end(
+			call, STATUS_CANNOT_CONNECT, client->resolved ? client->why : "the client is still connecting");
+	else
+		return backlog_admit(call);
+	return false;
+}
+
 void call_start(struct dom_call *call)
 {
 	struct dom_client *client = call->client;
 	struct operation_spec spec;
 	list_push_back(&client->calls, &call->link);
-	if (client->closing) {
-		call_end(call, STATUS_CLOSED, "the client was closed");
+	if (call->stage == CALL_NEW)
+		count(call, CLIENT_STAT_CALLS_STARTED);
+	if (!may_start(call))
 		return;
-	}
+	call->stage = CALL_STARTED;
 	if (call->session && router_epoch(client->router) != 0 &&
 		!session_join(call->session, router_map(client->router)->cluster)) {
 		call_end(call, STATUS_INVALID, "the session belongs to another cluster; start a new session");
@@ -401,60 +406,6 @@ static bool is_done(const struct dom_call *call)
 	return atomic_load_explicit(&call->done, memory_order_acquire);
 }
 
-void call_notify(struct dom_call *call)
-{
-	struct stripe *stripe = stripe_of(call);
-	assert(is_done(call));
-	pthread_mutex_lock(&stripe->lock);
-	dom_done_fn *fn = call->fn;
-	pthread_mutex_unlock(&stripe->lock);
-	if (fn) /* else it was freed meanwhile */
-		fn(call, call->arg);
-	call_unref(call);
-}
-
-void dom_call_on_done(dom_call *call, dom_done_fn *fn, void *arg)
-{
-	struct stripe *stripe = stripe_of(call);
-	pthread_mutex_lock(&stripe->lock);
-	bool late = is_done(call);
-	assert(!call->fn);
-	call->fn = fn;
-	call->arg = arg;
-	pthread_mutex_unlock(&stripe->lock);
-	if (!late)
-		return;
-	atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
-	if (!queue_push(call->queue, call))
-		call_notify(call); /* there is no loop any more */
-}
-
-enum dom_status dom_call_wait(dom_call *call)
-{
-	struct stripe *stripe = stripe_of(call);
-	if (!is_done(call)) {
-		if (queue_on_loop(call->queue))
-			return DOM_INVALID;
-		pthread_mutex_lock(&stripe->lock);
-		call->waited = true;
-		while (!is_done(call))
-			pthread_cond_wait(&stripe->done, &stripe->lock);
-		pthread_mutex_unlock(&stripe->lock);
-	}
-	return call->status;
-}
-
-void dom_call_free(dom_call *call)
-{
-	if (!call)
-		return;
-	struct stripe *stripe = stripe_of(call);
-	pthread_mutex_lock(&stripe->lock);
-	call->fn = NULL; /* forgotten, also where it is due */
-	pthread_mutex_unlock(&stripe->lock);
-	call_unref(call);
-}
-
 enum dom_status dom_call_status(const dom_call *call)
 {
 	return is_done(call) ? call->status : DOM_INVALID;
@@ -464,7 +415,7 @@ const char *dom_call_message(const dom_call *call)
 {
 	if (!is_done(call))
 		return "the call has not completed";
-	return call->status == DOM_OK ? "" : call->message;
+	return call->status == DOM_OK && call->log_level == 0 ? "" : call->message;
 }
 
 size_t dom_call_rows(const dom_call *call)
@@ -542,4 +493,45 @@ uint32_t dom_call_staleness_ms(const dom_call *call)
 const char *dom_call_served_by(const dom_call *call)
 {
 	return is_done(call) ? call->served_by : "";
+}
+
+static bool maybe_applied(const dom_call *call)
+{
+	if (!is_done(call) || call->effect == EFFECT_NONE)
+		return false;
+	return call->effect == EFFECT_POSSIBLE || call->status == DOM_UNKNOWN_OUTCOME ||
+	       (call->status == DOM_CLOSED && operation_is_write(call->operation));
+}
+
+void dom_call_result(const dom_call *call, dom_result *result)
+{
+	*result = (dom_result){ .status = dom_call_status(call),
+		.flags = (dom_call_more(call) ? DOM_RESULT_MORE : 0) | (dom_call_gap(call) ? DOM_RESULT_GAP : 0) |
+			 (dom_call_degraded(call) ? DOM_RESULT_DEGRADED : 0) |
+			 (maybe_applied(call) ? DOM_RESULT_MAYBE_APPLIED : 0),
+		.rows = dom_call_rows(call),
+		.version = dom_call_version(call, 0),
+		.staleness_ms = dom_call_staleness_ms(call),
+		.subject_state = dom_call_subject_state(call),
+		.message = dom_call_message(call),
+		.served_by = dom_call_served_by(call),
+		.home = dom_call_home(call, 0),
+		.destination = dom_call_destination(call) };
+	if (is_done(call) && call->operation == OPERATION_DELETE)
+		result->receipt = dom_call_receipt(call);
+}
+
+size_t dom_call_read_rows(const dom_call *call, size_t first, dom_row *rows, size_t capacity)
+{
+	size_t count = 0;
+	for (size_t row = first; count < capacity && row < dom_call_rows(call); row++)
+		rows[count++] = (dom_row){ .key = dom_call_key(call, row),
+			.value = dom_call_value(call, row),
+			.version = dom_call_version(call, row),
+			.size = dom_call_size(call, row),
+			.written_us = dom_call_written_us(call, row),
+			.expires_ms = dom_call_expires_ms(call, row),
+			.flags = (dom_call_gone(call, row) ? DOM_ROW_GONE : 0) |
+				 (dom_call_is_large(call, row) ? DOM_ROW_LARGE : 0) };
+	return count;
 }

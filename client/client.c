@@ -1,11 +1,11 @@
-/* client/client.c: the handle: connect and close, the loop and its timers, one function per operation.
+/* client/client.c: the handle: the loop and its timers, one function per operation.
  *
  * A client lives on one libevent loop: the caller's, or one that it runs on a thread of its own. Calls come in from any
  * thread through the queue; on the loop's own thread they start at once. There is one libevent timer for all deadlines,
  * armed for the smallest of a heap, and one tick a second for probes.
  *
- * Closing: every open call ends first, then connections go. Within a callback the handle itself is freed only when the
- * last callback of it has returned (depth), because that one still stands on it. */
+ * Closing: every open call ends first, then connections go. Within a callback they are released only when the
+ * last callback of it has returned (depth), because that one still stands on them. */
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,8 +23,6 @@
 
 enum { TICK_MS = 1000, TICK_MS_FIRST = 200, BOOTSTRAP_STAGGER_MS = 300 };
 
-static _Thread_local char connect_message[MESSAGE_SIZE];
-
 uint64_t client_now(void)
 {
 	return clock_boot_ns();
@@ -32,10 +30,27 @@ uint64_t client_now(void)
 
 /* --- life ------------------------------------------------------------------------------------------------- */
 
-/* What open() made so far; the queue outlives it as long as calls refer to it. */
-void client_destroy(struct dom_client *client, bool in_callback)
+struct dom_client *client_ref(struct dom_client *client)
 {
-	assert(list_empty(&client->calls));
+	atomic_fetch_add_explicit(&client->refs, 1, memory_order_relaxed);
+	return client;
+}
+
+void client_unref(struct dom_client *client)
+{
+	if (!client || atomic_fetch_sub_explicit(&client->refs, 1, memory_order_acq_rel) != 1)
+		return;
+	assert(client->released);
+	monitor_destroy(&client->release);
+	pthread_mutex_destroy(&client->map_lock);
+	pthread_mutex_destroy(&client->queue.lock);
+	free(client);
+}
+
+void client_release(struct dom_client *client, bool in_callback)
+{
+	assert(list_empty(&client->calls) && list_empty(&client->backlog));
+	client->closing = true;
 	endpoints_free(client, in_callback);
 	slots_free(&client->slots);
 	credentials_close(client);
@@ -43,23 +58,27 @@ void client_destroy(struct dom_client *client, bool in_callback)
 		event_free(client->tick);
 	if (client->timer)
 		event_free(client->timer);
-	if (client->queue) {
-		if (client->queue->wake)
-			event_free(client->queue->wake);
-		queue_unref(client->queue);
-	}
+	queue_release(&client->queue);
 	if (client->own_thread && client->base)
 		event_base_free(client->base);
 	if (!client->embed.ask) /* else it is the node's */
 		tls_context_free(client->tls);
-	pthread_mutex_destroy(&client->lock);
-	pthread_mutex_destroy(&client->map_lock);
-	pthread_cond_destroy(&client->resolved_cond);
 	timers_deinit(&client->timers);
+	pthread_mutex_lock(&client->map_lock);
 	free(client->router);
+	client->router = NULL;
+	pthread_mutex_unlock(&client->map_lock);
 	free(client->subject_slots);
+	free(client->slots.blocks);
+	free(client->lane_memory);
+	free(client->bootstraps);
 	scan_cursors_free(client->scan_cursors);
-	free(client);
+	completion_queue_unref(client->log_queue);
+	pthread_mutex_lock(&client->release.lock);
+	client->released = true;
+	pthread_cond_broadcast(&client->release.changed);
+	pthread_mutex_unlock(&client->release.lock);
+	client_unref(client);
 }
 
 void client_enter(struct dom_client *client)
@@ -71,39 +90,15 @@ void client_enter(struct dom_client *client)
 void client_leave(struct dom_client *client)
 {
 	assert(client->depth > 0);
-	if (--client->depth == 0 && client->free_when_left)
-		client_destroy(client, true);
+	if (--client->depth == 0 && client->release_when_left)
+		client_release(client, true);
 }
 
-/* Every open call ends; none can begin. */
-static void end_calls(struct dom_client *client)
+/* A call is queued before its cancellation, so it has reached the loop by then. True: the loop is to stop. */
+static bool drain_queue(struct dom_client *client)
 {
-	struct list calls;
-	client->closing = true;
-	queue_close(client->queue);
-	for (struct list *link; (link = list_first(&client->calls));)
-		call_end(LIST_ENTRY(link, struct dom_call, link), STATUS_CLOSED, "the client was closed");
-	queue_take(client->queue, &calls);
-	for (struct list *link; (link = list_pop_front(&calls));) {
-		struct dom_call *call = LIST_ENTRY(link, struct dom_call, link);
-		if (call->done) /* queued once more: its callback came after its end */
-			call_notify(call);
-		else
-			call_start(call); /* ends at once: closing */
-	}
-}
-
-/* --- the loop ------------------------------------------------------------------------------------------------ */
-
-static void on_wake(evutil_socket_t fd, short what, void *arg)
-{
-	struct dom_client *client = arg;
-	struct list calls;
-	(void)fd;
-	(void)what;
-	client_enter(client);
-	if (queue_take(client->queue, &calls))
-		event_base_loopbreak(client->base);
+	struct list calls, cancels;
+	const bool stop = queue_take(&client->queue, &calls, &cancels);
 	for (struct list *link; (link = list_pop_front(&calls));) {
 		struct dom_call *call = LIST_ENTRY(link, struct dom_call, link);
 		if (call->done) /* queued once more: its callback came after its end */
@@ -111,6 +106,36 @@ static void on_wake(evutil_socket_t fd, short what, void *arg)
 		else
 			call_start(call);
 	}
+	for (struct list *link; (link = list_pop_front(&cancels));) {
+		struct dom_call *call = LIST_ENTRY(link, struct dom_call, cancel_link);
+		if (!call->done && !client->closing)
+			call_cancel(call);
+		call_unref(call);
+	}
+	return stop;
+}
+
+void client_end_calls(struct dom_client *client)
+{
+	client->closing = true;
+	queue_close(&client->queue);
+	for (struct list *link; (link = list_first(&client->calls));) /* The backlog moves up as they end. */
+		call_close(LIST_ENTRY(link, struct dom_call, link));
+	drain_queue(client);
+}
+
+/* --- the loop ------------------------------------------------------------------------------------------------ */
+
+static void on_wake(evutil_socket_t fd, short what, void *arg)
+{
+	struct dom_client *client = arg;
+	(void)fd;
+	(void)what;
+	client_enter(client);
+	if (drain_queue(client))
+		event_base_loopbreak(client->base);
+	if (client->own_thread)
+		fork_guard_yield(&client->fork_guard);
 	client_leave(client);
 }
 
@@ -145,7 +170,9 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	while (!client->closing && (first = timers_first(&client->timers)) && first->at_ns <= now_ns) {
 		struct run *run = LIST_ENTRY(first, struct run, timer);
 		timers_cancel(&client->timers, first);
-		if (run->is_ask)
+		if (run->call->stage == CALL_WAITING)
+			backlog_timer_fired(run->call);
+		else if (run->is_ask)
 			ask_expired(run);
 		else if (run->call->coordination && run == &run->call->run)
 			coordination_step(run->call);
@@ -186,25 +213,10 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 	client_leave(client);
 }
 
-static void *loop_main(void *arg)
-{
-	struct dom_client *client = arg;
-	/* Before anybody else has the client: the thread that made it waits. */
-	client->queue->loop_thread = pthread_self();
-	fetch_next_bootstrap(client);
-	event_base_loop(client->base, EVLOOP_NO_EXIT_ON_EMPTY);
-	coordination_flush(client);
-	end_calls(client);
-	if (client->free_when_left)
-		client_destroy(client, false);
-	return NULL;
-}
-
 /* --- connect --------------------------------------------------------------------------------------------------- */
 
 void client_resolved(struct dom_client *client, bool connected, const char *why)
 {
-	pthread_mutex_lock(&client->lock);
 	if (!client->resolved) {
 		struct text text;
 		char copy[MESSAGE_SIZE];
@@ -213,9 +225,9 @@ void client_resolved(struct dom_client *client, bool connected, const char *why)
 		memcpy(client->why, copy, sizeof(copy));
 		client->resolved = true;
 		client->connected = connected;
-		pthread_cond_broadcast(&client->resolved_cond);
+		if (client->connecting)
+			composite_wake_at(client->connecting, client_now());
 	}
-	pthread_mutex_unlock(&client->lock);
 	arm(client->tick, TICK_MS_FIRST * MS_NS);
 }
 
@@ -245,52 +257,20 @@ enum status client_open_loop(struct dom_client *client, struct event_base *base)
 {
 	client->own_thread = base == NULL;
 	client->base = base ? base : event_base_new();
-	client->queue = queue_new();
-	if (!client->base || !client->queue)
+	if (base)
+		client->queue.loop_thread = pthread_self();
+	if (!client->base || !queue_open(&client->queue))
 		return STATUS_NO_MEMORY;
-	client->queue->wake = event_new(client->base, client->queue->wake_fd, EV_READ | EV_PERSIST, on_wake, client);
+	client->queue.wake = event_new(client->base, client->queue.wake_fd, EV_READ | EV_PERSIST, on_wake, client);
 	client->tick = event_new(client->base, -1, 0, on_tick, client);
 	client->timer = event_new(client->base, -1, 0, on_timer, client);
-	if (!client->queue->wake || !client->tick || !client->timer)
+	if (!client->queue.wake || !client->tick || !client->timer)
 		return STATUS_NO_MEMORY;
-	event_add(client->queue->wake, NULL);
+	event_add(client->queue.wake, NULL);
 	client->tick_ns = client_now();
 	client->connect_deadline_ns = client->tick_ns + client->connect_timeout_ms * MS_NS;
 	arm(client->tick, BOOTSTRAP_STAGGER_MS * MS_NS);
 	return STATUS_OK;
-}
-
-/* Until the first map is there, or cannot be had. */
-static enum status wait_connected(struct dom_client *client)
-{
-	if (client->own_thread) {
-		if (pthread_create(&client->thread, NULL, loop_main, client) != 0)
-			return STATUS_NO_MEMORY;
-		pthread_mutex_lock(&client->lock);
-		while (!client->resolved)
-			pthread_cond_wait(&client->resolved_cond, &client->lock);
-		pthread_mutex_unlock(&client->lock);
-		return client->connected ? STATUS_OK : STATUS_CANNOT_CONNECT;
-	}
-	client_enter(client);
-	fetch_next_bootstrap(client);
-	client_leave(client);
-	while (!client->resolved)
-		if (event_base_loop(client->base, EVLOOP_ONCE) < 0)
-			return STATUS_INVALID;
-	return client->connected ? STATUS_OK : STATUS_CANNOT_CONNECT;
-}
-
-static void set_connect_message(const char *text)
-{
-	struct text out;
-	text_init(&out, connect_message, sizeof(connect_message));
-	text_add(&out, text);
-}
-
-const char *dom_connect_message(void)
-{
-	return connect_message;
 }
 
 struct dom_client *client_new(const dom_connect_options *options)
@@ -298,81 +278,32 @@ struct dom_client *client_new(const dom_connect_options *options)
 	struct dom_client *client = calloc(1, sizeof(*client));
 	if (!client)
 		return NULL;
-	calls_init();
+	fork_init();
+	client->generation = fork_generation();
+	client->refs = 2; /* The caller's and the loop's. */
+	queue_init(&client->queue);
+	list_init(&client->backlog);
 	list_init(&client->calls);
 	list_init(&client->endpoints);
 	list_init(&client->awaiting_map);
 	timers_init(&client->timers);
-	pthread_mutex_init(&client->lock, NULL);
 	pthread_mutex_init(&client->map_lock, NULL);
-	pthread_cond_init(&client->resolved_cond, NULL);
+	monitor_init(&client->release);
 	client->connect_timeout_ms = options->connect_timeout_ms ? options->connect_timeout_ms : CONNECT_TIMEOUT_MS;
 	client->in_flight_max = options->in_flight_max ? options->in_flight_max : IN_FLIGHT_MAX;
 	client->timeout_ms = options->timeout_ms ? options->timeout_ms : TIMEOUT_MS;
 	client->connect_flags = options->flags;
 	client->observer.log = options->log;
 	client->observer.log_arg = options->log_arg;
-	return client;
-}
-
-enum dom_status dom_connect(const dom_connect_options *given, dom_client **out)
-{
-	dom_connect_options options = { 0 };
-	*out = NULL;
-	connect_message[0] = '\0';
-	memcpy(&options, given, given->size < sizeof(options) ? given->size : sizeof(options));
-	struct dom_client *client = client_new(&options);
-	if (!client)
-		return DOM_NO_MEMORY;
-	enum status status = credentials_open(client, &options);
-	if (status == STATUS_OK)
-		status = client_open_router(client);
-	if (status == STATUS_OK)
-		status = client_open_loop(client, options.base);
-	if (status != STATUS_OK) {
-		set_connect_message(client->why[0] != '\0' ? client->why : status_text(status));
-		client_destroy(client, false);
-		return (enum dom_status)(status == STATUS_UNSUPPORTED ? STATUS_INVALID : status);
-	}
-	status = wait_connected(client);
-	if (status == STATUS_OK) {
-		*out = client;
-		return DOM_OK;
-	}
-	set_connect_message(client->why[0] != '\0' ? client->why : status_text(status));
-	if (!client->own_thread || client->resolved)
-		dom_close(client);
-	else
-		client_destroy(client, false); /* its thread never began */
-	return (enum dom_status)status;
-}
-
-void dom_close(dom_client *client)
-{
-	if (!client)
-		return;
-	if (!client->own_thread) {
-		bool in_callback = client->depth > 0;
-		client_enter(client);
-		end_calls(client);
-		client->depth--;
-		if (in_callback)
-			client->free_when_left = true;
-		else
-			client_destroy(client, false);
-		return;
-	}
-	if (queue_on_loop(client->queue)) {
-		client->closing = true;
-		client->free_when_left = true;
-		client->depth++; /* the thread's end frees it, no callback does */
-		pthread_detach(client->thread);
-		event_base_loopbreak(client->base);
-		return;
-	}
-	queue_stop(client->queue);
-	pthread_join(client->thread, NULL);
-	client_destroy(client, false);
+	if (options->log == dom_queue_log && completion_queue_ref(options->log_arg))
+		client->log_queue = options->log_arg;
+	client->slots.blocks = calloc(SLOT_BLOCKS_MAX, sizeof(struct slot *));
+	client->lane_memory = calloc(LANES_MAX, sizeof(*client->lane_memory));
+	client->bootstraps = calloc(BOOTSTRAPS_MAX, sizeof(*client->bootstraps));
+	if (client->slots.blocks && client->lane_memory && client->bootstraps)
+		return client;
+	dom_close(client);
+	return NULL;
 }
 
 /* --- operations ----------------------------------------------------------------------------------------------------
@@ -445,7 +376,7 @@ static void with_options(struct dom_call *call, const dom_options *options)
 	const char *flaw = read_flaw(options);
 	if (!flaw)
 		flaw = life_flaw(options);
-	call->session = options->session;
+	call->session = session_ref(options->session);
 	call->level = (uint8_t)(options->read == 0 ? READ_STRONG : (int)options->read);
 	call->staleness_max_ms = options->staleness_max_ms;
 	call->life_us = options->ttl_ms == DOM_TTL_NONE ? LIFE_FOR_EVER : options->ttl_ms * 1000;
@@ -467,12 +398,22 @@ static void with_options(struct dom_call *call, const dom_options *options)
 		read_for(call, options->read_for);
 }
 
+dom_options client_options(const dom_options *given)
+{
+	dom_options options = { 0 };
+	if (given) {
+		/* Without a size, only the fields that every release has are known to be there. */
+		const size_t size = given->size != 0 ? given->size : offsetof(dom_options, home);
+		memcpy(&options, given, size < sizeof(options) ? size : sizeof(options));
+	}
+	options.size = sizeof(options);
+	return options;
+}
+
 dom_call *client_call(dom_client *client, enum operation operation, struct bytes key, struct bytes value,
 	struct bytes after, const dom_options *given)
 {
-	dom_options options = { 0 };
-	if (given)
-		memcpy(&options, given, given->size < sizeof(options) ? given->size : sizeof(options));
+	const dom_options options = client_options(given);
 	struct dom_call *call = call_new(client, operation == OPERATION_SCAN ? CALL_SCAN : CALL_OPERATION, key, value,
 		after, options.timeout_ms);
 	if (!call)

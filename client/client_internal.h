@@ -3,7 +3,7 @@
  *
  *   call.c      dom_call: made on any thread, ended on the loop's; results
  *   queue.c     from any thread to the loop: calls to start, callbacks to give
- *   client.c    connect and close; the loop, its thread, its timers
+ *   client.c    the handle, its loop and its timers; connect.c opens and closes it
  *   endpoint.c  one connection per node: dialled on demand, checked, probed; requests and their answers
  *   embed.c     a client that lives in a node, which it reaches without a connection
  *   fetch.c     the cluster map: first contact, newer epochs
@@ -21,6 +21,8 @@
 #include "client/admin.h"
 #include "client/domicile.h"
 #include "client/embed.h"
+#include "client/fork.h"
+#include "client/monitor.h"
 #include "client/observe.h"
 #include "client/routing/coordinator.h"
 #include "client/timers.h"
@@ -37,29 +39,32 @@ enum {
 	SUBJECTS_CACHED = 1 << 18, /* 17 MiB of address space, touched only by keys that have subjects. */
 	BOOTSTRAPS_MAX = 64,
 	NODES_PROBED_MAX = 16,
-	MESSAGE_SIZE = 320,
+	MESSAGE_SIZE = DOM_MESSAGE_SIZE,
 	OUTPUT_SIZE_MAX = 16 << 20, /* bytes queued per connection */
 };
 
 /* --- queue.c: shared with calls, which may outlive the client ------------------------------------------- */
 
 struct queue {
-	_Atomic uint32_t refs;
+	_Atomic pthread_t loop_thread; /* 0 while there is no loop. */
+	_Atomic uint32_t fd_users; /* The loop, and each thread that is about to write. The last closes `wake_fd`. */
+	int wake_fd;
+	struct event *wake;
 	pthread_mutex_t lock; /* of what follows */
 	struct list calls;    /* to start, or whose callback is due */
+	struct list cancels;  /* Calls to cancel, each with a reference. */
 	bool woken, closed, stop;
-	struct event *wake; /* valid while not closed */
-	int wake_fd;
-	pthread_t loop_thread; /* set before any call exists */
 };
-struct queue *queue_new(void);
-void queue_ref(struct queue *queue);
-void queue_unref(struct queue *queue);
+void queue_init(struct queue *queue); /* It starts out closed. */
+bool queue_open(struct queue *queue) MUST;
+void queue_release(struct queue *queue); /* The loop is gone. */
 bool queue_on_loop(const struct queue *queue);
-bool queue_push(struct queue *queue, struct dom_call *call); /* any thread; false: closed */
-bool queue_take(struct queue *queue, struct list *calls);    /* all of them; true: stop the loop */
-void queue_stop(struct queue *queue);			     /* any thread */
-void queue_close(struct queue *queue);			     /* nothing enters from now on */
+bool queue_push(struct queue *queue, struct dom_call *call);			/* any thread; false: closed */
+bool queue_push_cancel(struct queue *queue, struct dom_call *call);		/* Any thread. False: closed. */
+bool queue_take(struct queue *queue, struct list *calls, struct list *cancels); /* all of them; true: stop the loop */
+void queue_wake(struct queue *queue);						/* any thread */
+void queue_stop(struct queue *queue);						/* any thread */
+void queue_close(struct queue *queue);						/* nothing enters from now on */
 
 /* --- requests on connections ------------------------------------------------------------------------------ */
 
@@ -76,7 +81,7 @@ struct slot { /* an unanswered request */
 };
 enum { SLOT_BLOCK = 256, SLOT_BLOCKS_MAX = 4096 };
 struct slots {
-	struct slot *blocks[SLOT_BLOCKS_MAX];
+	struct slot **blocks;		  /* Room for SLOT_BLOCKS_MAX. */
 	uint32_t block_count, free_first; /* index + 1; 0: none */
 };
 
@@ -162,16 +167,32 @@ struct call_row {
 };
 struct parts;
 struct ask;
+enum call_stage { CALL_NEW, CALL_WAITING /* In the backlog. */, CALL_STARTED };
+/* Whether a failed call may have changed data. */
+enum call_effect { EFFECT_BY_STATUS, EFFECT_NONE, EFFECT_POSSIBLE };
+/* Any thread, under the lock of completion.c. */
+struct completion {
+	dom_done_fn *fn; /* NULL once it has started. */
+	void *arg;
+	dom_queue *queue; /* The call was added to it. A reference until the call has ended. */
+	uint64_t tag;
+	struct list link; /* Among that queue's ended calls, under its lock. */
+	pthread_t callback_thread;
+	uint32_t generation; /* See fork.h. */
+	uint16_t callbacks_running;
+	bool waited;	/* A thread may be waiting for a change. */
+	bool notifying; /* The ended call is on its way to the loop, for its callback. */
+};
 struct dom_call {
 	_Atomic uint32_t refs;
 	_Atomic bool done;
-	bool waited; /* lock: the call's stripe, as of fn and arg */
-	dom_done_fn *fn;
-	void *arg;
+	_Atomic bool cancelled;
+	struct completion completion;
 	struct dom_client *client; /* valid on the loop's thread until done */
-	struct queue *queue;
-	struct list link; /* in the queue; then among the client's open calls */
-	dom_session *session;
+	struct dom_client *handle; /* The same, as a reference for any thread. NULL in a log line. */
+	struct list link;	   /* in the queue; then among the client's open calls */
+	struct list cancel_link;   /* In the queue's `cancels`. */
+	dom_session *session;	   /* A reference, or NULL. */
 	struct run run;
 	struct parts *parts;	 /* SCAN, FEED */
 	struct dom_watch *watch; /* NEXT, FEED */
@@ -179,6 +200,7 @@ struct dom_call {
 	struct ask *ask;
 	struct composite *composite;	   /* COMPOSITE */
 	struct coordination *coordination; /* Only in the internal call of client/coordination.h. */
+	struct coordinator *coordinator;   /* Runs this call, or NULL. Valid while the call is open. */
 	uint64_t refused_policy;	   /* COORDINATED: as in struct coordinator_outcome. */
 	uint32_t part_count;		   /* In `value`, if a coordinator may run the call; otherwise 0. */
 	struct key_absence *absences;	   /* Owned. As in struct coordinator_spec. */
@@ -188,6 +210,12 @@ struct dom_call {
 	uint64_t directory;	      /* If not 0, the keys are directory entries in the policy with this ID. */
 	uint64_t restore_ticket;      /* As in a request. */
 	uint64_t timeout_ns;
+	uint64_t waiting_since_ns; /* When it entered the backlog. */
+	uint8_t stage;		   /* enum call_stage */
+	uint8_t effect;		   /* enum call_effect */
+	uint8_t log_level;	   /* If not 0, this only carries a log line in `message`. */
+	bool has_permit;	   /* See backlog.c. */
+	bool connects;		   /* The call of dom_connect_start(). */
 	uint8_t kind, operation, level;
 	uint8_t task; /* enum subject_task */
 	bool counted, has_ticket, more, degraded, gap, separable;
@@ -214,7 +242,6 @@ struct dom_call {
 	size_t area_size, area_used;
 	uint8_t area[];
 };
-void calls_init(void); /* Must precede the first call_new() of the process. May be repeated. */
 /* References: one for the caller, one until it is done. NULL: no memory. */
 struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct bytes key, struct bytes value,
 	struct bytes after, uint32_t timeout_ms);
@@ -224,8 +251,7 @@ void call_guard(struct dom_call *call, const char *policy); /* as options have i
 void call_home(struct dom_call *call, const char *policy);
 /* To the loop, or at once when on it; or ended, when the client is closed or has too many. */
 dom_call *call_submit(struct dom_call *call);
-void call_start(struct dom_call *call);	 /* on the loop */
-void call_notify(struct dom_call *call); /* on the loop: the callback of a call that was done before it had one */
+void call_start(struct dom_call *call); /* on the loop */
 void call_end(struct dom_call *call, enum status status, const char *message);
 uint64_t call_map_epoch_min(const struct dom_call *call);    /* a session read: of what its session has seen */
 uint64_t call_resend_margin_ns(const struct dom_call *call); /* See struct operation_spec. */
@@ -236,11 +262,30 @@ bool call_set_key(struct dom_call *call, struct bytes key, uint64_t version);
 void call_set_served_by(struct dom_call *call, uint64_t node);
 /* That node's answer for the shard holds what its log has up to `index`, by the map of that epoch. */
 void call_saw(struct dom_call *call, uint64_t node, uint64_t shard, uint64_t index, uint64_t map_epoch);
+void call_ref(struct dom_call *call);
 void call_unref(struct dom_call *call);
 /* embed.c: our own node told the value there and then. True: the call is done. */
 bool embed_read(struct dom_call *call);
 void embed_classify_refusal(struct dom_call *call); /* For a call that ends with RESIDENCY_REFUSED. */
 
+/* completion.c and completion_queue.c, any thread. */
+void completion_init_locks(void);
+void call_finish(struct dom_call *call); /* Publishes the result, and drops the loop's reference. */
+void call_notify(struct dom_call *call); /* Runs a callback that was set after the end, and drops a reference. */
+bool completion_queue_ref(dom_queue *queue) MUST; /* False: it is the parent process's. */
+void completion_queue_unref(dom_queue *queue);
+void completion_queue_push(dom_queue *queue, struct dom_call *call); /* Takes over a reference to each. */
+
+/* cancel.c. Both end an open call. */
+void call_cancel(struct dom_call *call);
+void call_close(struct dom_call *call);
+
+/* backlog.c */
+bool backlog_admit(struct dom_call *call) MUST; /* False: the call waits, or has ended. */
+void backlog_pass_permit(struct dom_client *client);
+void backlog_timer_fired(struct dom_call *call);
+
+dom_session *session_ref(dom_session *session); /* Accepts NULL. dom_session_free() drops the reference. */
 /* session.c, any thread. False: the session is of another cluster than the client. */
 bool session_join(dom_session *session, const uint8_t cluster[16]);
 uint64_t session_index(dom_session *session, uint64_t shard);
@@ -328,23 +373,35 @@ void ask_free(struct ask *ask);
 
 /* --- client.c, fetch.c -------------------------------------------------------------------------------------- */
 
+#define CLIENT_FORKED "this client belongs to the parent process; connect again after a fork"
+
 struct dom_client {
-	struct queue *queue;
+	_Atomic uint32_t refs; /* See connect.c. */
+	uint32_t generation;   /* See fork.h. */
+	struct queue queue;
 	struct event_base *base;
-	bool own_thread, closing, free_when_left;
+	bool own_thread, release_when_left;
+	_Atomic bool closing;
 	struct client_embed_options embed; /* ask: NULL when it lives in no node */
 	struct endpoint *own;		   /* then: that node */
 	pthread_t thread;
+	_Atomic bool joinable;	      /* Nobody has taken on joining or detaching `thread`. */
+	struct fork_guard fork_guard; /* Of `thread`. */
+	struct monitor release;	      /* Protects `released`. */
+	bool released;
 	unsigned depth; /* of loop callbacks under way: what they stand on is not freed */
 	struct event *tick, *timer;
 	uint64_t timer_armed_ns, tick_ns;
 	uint64_t seed;
 	struct timers timers; /* of run.timer */
 	struct list calls;    /* open */
+	struct list backlog;  /* Calls that wait for a permit; empty unless all are taken. */
+	uint32_t permits_taken;
 	_Atomic uint32_t in_flight;
 	uint32_t in_flight_max, timeout_ms, connect_timeout_ms;
 	uint64_t connect_flags; /* DOM_CONNECT_* */
 	struct observer observer;
+	dom_queue *log_queue; /* A reference, if the log hook is dom_queue_log(). */
 
 	struct credentials *credentials;
 	struct tls_context *tls;
@@ -356,11 +413,11 @@ struct dom_client {
 	struct scan_cursors *scan_cursors; /* NULL until a scan across subjects has more rows. */
 	struct coordinator_client coordinators;
 	struct lanes lanes;
-	struct lane lane_memory[LANES_MAX];
+	struct lane *lane_memory; /* Room for LANES_MAX. */
 	struct list endpoints;
 	struct slots slots;
 
-	char bootstraps[BOOTSTRAPS_MAX][ADDRESS_SIZE_MAX];
+	char (*bootstraps)[ADDRESS_SIZE_MAX]; /* Room for BOOTSTRAPS_MAX. */
 	uint32_t bootstrap_count, bootstrap_next;
 	struct list awaiting_map; /* runs */
 	struct slot *fetch;	  /* the map request under way */
@@ -371,18 +428,22 @@ struct dom_client {
 	uint32_t fetch_node;	  /* rotates over nodes */
 	uint64_t seeds_due_ns;	  /* The seeds are not tried again before this. */
 
-	pthread_mutex_t lock; /* of connected and why: dom_connect waits for them */
-	pthread_cond_t resolved_cond;
+	struct dom_call *connecting; /* The open call that waits for `resolved`, or NULL. */
 	bool resolved, connected;
 	uint64_t connect_deadline_ns;
 	char why[MESSAGE_SIZE];
 };
 
-/* What a client needs beside its identity; on failure destroy it. */
+/* What a client needs beside its identity; on failure close it. */
 struct dom_client *client_new(const dom_connect_options *options); /* NULL: no memory */
 enum status client_open_router(struct dom_client *client) MUST;
 enum status client_open_loop(struct dom_client *client, struct event_base *base) MUST;
-void client_destroy(struct dom_client *client, bool in_callback);
+void client_end_calls(struct dom_client *client); /* No call can start afterwards. */
+/* Frees all but the handle itself, and drops the loop's reference to that. */
+void client_release(struct dom_client *client, bool in_callback);
+struct dom_client *client_ref(struct dom_client *client); /* Any thread. */
+void client_unref(struct dom_client *client);		  /* Any thread. Accepts NULL. */
+dom_options client_options(const dom_options *given);	  /* From NULL, or from the struct of any release. */
 /* A call with its options, not submitted yet. NULL: no memory. */
 dom_call *client_call(dom_client *client, enum operation operation, struct bytes key, struct bytes value,
 	struct bytes after, const dom_options *options);

@@ -79,10 +79,21 @@ bool composite_has_feature(struct dom_call *call, enum feature feature, const ch
 
 void composite_step(struct dom_call *call)
 {
-	atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
+	call_ref(call);
 	call->composite->wake_ns = UINT64_MAX;
 	call->composite->step(call);
 	call_unref(call);
+}
+
+void composite_cancel(struct dom_call *call)
+{
+	struct composite *composite = call->composite;
+
+	for (uint32_t i = 0; i < COMPOSITE_CHILDREN_MAX; i++)
+		if (composite->children[i] != NULL)
+			dom_call_cancel(composite->children[i]);
+	if (composite->cancel != NULL)
+		composite->cancel(call);
 }
 
 void composite_stop(struct dom_call *call)

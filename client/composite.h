@@ -11,9 +11,12 @@ enum { COMPOSITE_CHILDREN_MAX = MAP_NODES_MAX };
 struct composite {
 	void (*step)(struct dom_call *call);
 	void (*release)(struct composite *composite); /* Frees what the state points to; may be NULL. */
-	uint64_t deadline_ns;			      /* From the call's timeout; the step function enforces it. */
-	uint64_t wake_ns;			      /* When the next step is due; UINT64_MAX if none is. */
-	bool refreshing;			      /* composite_has_feature() has asked for the map. */
+	void (*cancel)(struct dom_call *call);	      /* The call is about to end by dom_call_cancel(); may be NULL. */
+	/* Whether ending now could leave an effect. If NULL, that is assumed of every write. */
+	bool (*in_doubt)(const struct composite *composite);
+	uint64_t deadline_ns; /* From the call's timeout; the step function enforces it. */
+	uint64_t wake_ns;     /* When the next step is due; UINT64_MAX if none is. */
+	bool refreshing;      /* composite_has_feature() has asked for the map. */
 	dom_call *children[COMPOSITE_CHILDREN_MAX];
 };
 
@@ -28,8 +31,9 @@ uint32_t composite_left_ms(const struct dom_call *call); /* Until the deadline; 
 /* False: the step must return. Either the map is being refreshed in slot 0, or the call has ended with `refusal`. */
 bool composite_has_feature(struct dom_call *call, enum feature feature, const char *refusal) MUST;
 
-/* For call.c and client.c. */
+/* For call.c, cancel.c and client.c. */
 void composite_step(struct dom_call *call);
+void composite_cancel(struct dom_call *call);
 void composite_stop(struct dom_call *call);
 void composite_free(struct composite *composite);
 

@@ -93,7 +93,7 @@ void coordination_step(struct dom_call *call)
 	if (coordination->stepping)
 		return;
 	coordination->stepping = true;
-	atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
+	call_ref(call);
 	while (!call->done) { /* A callback may close the client. */
 		const uint64_t now_ns = client_now();
 		const struct coordinator_action action = coordinator_next(coordination->coordinator, now_ns);
@@ -178,10 +178,11 @@ void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 		.absences = call->absences,
 		.absence_count = call->absence_count };
 	*coordination = (struct coordination){ .caller = call };
-	atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
+	call_ref(call);
 	list_init(&coordination->runs);
 	coordination->coordinator =
 		coordinator_init(coordination->memory, &spec, &client->coordinators, client_now(), clock_wall_us());
+	call->coordinator = coordination->coordinator;
 	internal->coordination = coordination;
 	actor_copy(&internal->actor, &call->actor);
 	list_push_back(&client->calls, &internal->link);
@@ -252,7 +253,7 @@ void coordination_flush(struct dom_client *client)
 	const uint64_t until_ns = client_now() + FLUSH_S * (uint64_t)1000000000;
 
 	assert(client->own_thread);
-	queue_close(client->queue);
+	queue_close(&client->queue);
 	if (!cancel_all(client))
 		return;
 	if (client->closing) { /* In a callback. Timers no longer run, but the resolves that are queued can be sent. */

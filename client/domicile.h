@@ -81,6 +81,8 @@ typedef void dom_log_fn(void *arg, enum dom_log_level level, const char *message
 #define DOM_CONNECT_ENVIRONMENT 1U
 /* Keep trying until connect_timeout_ms, instead of failing once every endpoint has been tried. */
 #define DOM_CONNECT_WAIT 2U
+/* A call above in_flight_max waits its turn, and ends with DOM_BUSY only after half of its timeout. */
+#define DOM_CONNECT_BACKLOG 4U
 
 typedef struct {
 	size_t size;
@@ -152,7 +154,8 @@ DOM_MUST dom_call *dom_client_renew(dom_client *client, const char *ca_pem, cons
  * for transactions to release their locks. The handle stays valid until dom_close, and its operations end with
  * DOM_CLOSED. It may be repeated, also by several threads at once. With a base of the caller's: only on its thread. */
 DOM_API void dom_shutdown(dom_client *client);
-/* Shuts down and releases the handle. Threads that are still submitting get DOM_CLOSED, and must then stop using it. */
+/* Releases the handle. If it is not shut down yet, that happens first, and threads that are still submitting get
+ * DOM_CLOSED and must then stop. To share a handle for longer, call dom_shutdown, and this once nothing uses it. */
 DOM_API void dom_close(dom_client *client);
 DOM_API bool dom_client_forked(const dom_client *client); /* The handle was inherited through fork(). */
 
@@ -361,8 +364,9 @@ DOM_API bool dom_call_gap(const dom_call *call); /* watch: there may have been c
 DOM_API bool dom_call_degraded(const dom_call *call);
 DOM_API uint32_t dom_call_staleness_ms(const dom_call *call); /* at most so old; 0 for a strong read */
 DOM_API const char *dom_call_served_by(const dom_call *call); /* "eu/ie/eu-west-1/a/n1"; "" unknown */
-/* Freeing an open call forgets its answer, not its effect. Once this returns, the call's callback will not start and is
- * not running on another thread. */
+/* Freeing an open call forgets its answer, not its effect. Once this returns, the call's callback will not start. If
+ * that is running on another thread, this waits for it: for at most 1 s, in case it needs a lock that the caller holds.
+ */
 DOM_API void dom_call_free(dom_call *call);
 
 /* A whole result in two calls, for languages in which each call into C is slow. The fields are those of the accessors

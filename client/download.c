@@ -57,7 +57,7 @@ static bool read_row(struct dom_download *download, struct dom_call *call)
 	if (!(*child)->done)
 		return false;
 	if (dom_call_rows(*child) == 0) {
-		atomic_fetch_add_explicit(&(*child)->refs, 1, memory_order_relaxed); /* Ending the call drops it. */
+		call_ref(*child); /* Ending the call drops it. */
 		dom_call *failed = *child;
 		stream_end_like(call, failed);
 		call_unref(failed);
@@ -73,8 +73,7 @@ static bool read_row(struct dom_download *download, struct dom_call *call)
 	return true;
 }
 
-/* A chunk never changes, so any replica that has it will do. Only a strong read shows that it is gone. A read-ahead may
- * outlive the caller's session. */
+/* A chunk never changes, so any replica that has it will do. Only a strong read shows that it is gone. */
 static dom_call *chunk_request(const struct dom_download *download, uint32_t index, enum dom_read level)
 {
 	const struct stream *stream = &download->stream;
@@ -133,7 +132,7 @@ static bool open_chunk(struct dom_download *download, struct dom_call *call, str
 		return false;
 	}
 	if (!answered) { /* It leaves the window, so that the read can be repeated. */
-		atomic_fetch_add_explicit(&request->call->refs, 1, memory_order_relaxed);
+		call_ref(request->call);
 		dom_call *failed = request->call;
 		stream_pop(stream);
 		download->first++;

@@ -23,7 +23,7 @@ dom_client *client_embed(const struct client_embed_options *options)
 	client->who = options->who;
 	if (client_open_router(client) != STATUS_OK || client_open_loop(client, options->base) != STATUS_OK ||
 		!(client->own = endpoint_own(client))) {
-		client_destroy(client, false);
+		dom_close(client);
 		return NULL;
 	}
 	client_resolved(client, true, "");

@@ -55,6 +55,8 @@ static void fail(struct dom_call *call, const struct erase *erase, enum dom_stat
 	else
 		snprintf(message, sizeof(message), "stopped after deleting %" PRIu64 " key%s: %.240s", erase->deleted,
 			erase->deleted == 1 ? "" : "s", why);
+	if (erase->deleted > 0)
+		call->effect = EFFECT_POSSIBLE;
 	call_end(call, (enum status)status, message);
 }
 
@@ -315,7 +317,7 @@ static void purged(struct dom_call *call, const struct erase *erase)
 		call_end(call, STATUS_NO_MEMORY, NULL);
 }
 
-/* A child may use the caller's session, so none outlives the call. Each has the call's deadline. */
+/* Each child has the call's deadline. */
 static bool children_ended(const struct erase *erase)
 {
 	for (uint32_t i = 0; i <= SLOT_MAIN; i++)

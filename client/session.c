@@ -29,6 +29,7 @@ struct seen {
 	uint64_t shard, index;
 };
 struct dom_session {
+	_Atomic uint32_t refs; /* The owner's, and one for each call and stream that names it. */
 	pthread_mutex_t lock;
 	uint8_t cluster[16]; /* zeros: of none yet */
 	uint64_t map_epoch;  /* newest by which it was answered */
@@ -160,6 +161,7 @@ static dom_session *session_read(dom_bytes token, enum status *status)
 		*status = STATUS_NO_MEMORY;
 		return NULL;
 	}
+	atomic_init(&session->refs, 1);
 	pthread_mutex_init(&session->lock, NULL);
 	*status = token.size == 0 ? STATUS_OK : token_read(session, bytes_of(token.data, token.size));
 	if (*status != STATUS_OK) {
@@ -210,29 +212,58 @@ enum dom_status dom_session_merge(dom_session *session, dom_bytes token)
 	return (enum dom_status)status;
 }
 
+enum dom_status dom_session_import(dom_session *session, dom_bytes token, char message[DOM_MESSAGE_SIZE])
+{
+	const enum dom_status status = dom_session_merge(session, token);
+	memcpy(message, session_message, DOM_MESSAGE_SIZE);
+	return status;
+}
+
+/* This and token_write() need the lock. */
+static size_t token_size(const dom_session *session)
+{
+	return TOKEN_HEAD + session->count * PAIR + TOKEN_HASH;
+}
+
+static void token_write(const dom_session *session, void *token, size_t size)
+{
+	struct packer out;
+	pack_init(&out, token, size);
+	pack_u8(&out, TOKEN_VERSION);
+	pack_raw(&out, session->cluster, 16);
+	pack_u64(&out, session->map_epoch);
+	pack_u32(&out, (uint32_t)session->count);
+	for (size_t i = 0; i < session->count; i++) {
+		pack_u64(&out, session->at[i].shard);
+		pack_u64(&out, session->at[i].index);
+	}
+	pack_u64(&out, hash64(bytes_of(token, out.size)));
+	assert(!out.overflow);
+	assert(out.size == size);
+}
+
+size_t dom_session_export(const dom_session *session, void *token, size_t capacity)
+{
+	pthread_mutex_t *lock = (pthread_mutex_t *)(uintptr_t)&session->lock;
+	pthread_mutex_lock(lock);
+	const size_t size = session->lost ? 0 : token_size(session);
+	if (size > 0 && size <= capacity)
+		token_write(session, token, size);
+	pthread_mutex_unlock(lock);
+	return size;
+}
+
 dom_bytes dom_session_token(const dom_session *constant)
 {
 	/* The token lives in the session; making it changes nothing that anybody sees. */
 	dom_session *session = (dom_session *)(uintptr_t)constant;
-	struct packer out;
 	dom_bytes none = { NULL, 0 };
 	pthread_mutex_lock(&session->lock);
-	size_t size = TOKEN_HEAD + session->count * PAIR + TOKEN_HASH;
+	size_t size = token_size(session);
 	uint8_t *token = session->lost ? NULL : realloc(session->token, size);
 	if (token) {
 		session->token = token;
-		pack_init(&out, token, size);
-		pack_u8(&out, TOKEN_VERSION);
-		pack_raw(&out, session->cluster, 16);
-		pack_u64(&out, session->map_epoch);
-		pack_u32(&out, (uint32_t)session->count);
-		for (size_t i = 0; i < session->count; i++) {
-			pack_u64(&out, session->at[i].shard);
-			pack_u64(&out, session->at[i].index);
-		}
-		pack_u64(&out, hash64(bytes_of(token, out.size)));
-		assert(!out.overflow);
-		assert(out.size == size);
+		token_write(session, token, size);
 	}
 	pthread_mutex_unlock(&session->lock);
 	return token ? (dom_bytes){ token, size } : none;
@@ -248,9 +279,16 @@ bool session_join(dom_session *session, const uint8_t cluster[16])
 	return joined;
 }
 
+dom_session *session_ref(dom_session *session)
+{
+	if (session)
+		atomic_fetch_add_explicit(&session->refs, 1, memory_order_relaxed);
+	return session;
+}
+
 void dom_session_free(dom_session *session)
 {
-	if (!session)
+	if (!session || atomic_fetch_sub_explicit(&session->refs, 1, memory_order_acq_rel) != 1)
 		return;
 	pthread_mutex_destroy(&session->lock);
 	free(session->at);

@@ -21,16 +21,15 @@ bool stream_init(struct stream *stream, dom_client *client, dom_bytes key, const
 	void *name = fits ? malloc(key.size) : NULL;
 
 	atomic_init(&stream->refs, 1);
-	stream->client = client;
+	stream->client = client_ref(client);
 	stream_pace_init(&stream->pace);
 	if (name != NULL)
 		stream->key = bytes_of(memcpy(name, key.data, key.size), key.size);
 	if (!fits)
 		stream->key_flaw = key.size == 0 ? "the key is empty" : "the key exceeds 4 KiB";
 	stream->key_status = key.size == 0 ? DOM_INVALID : DOM_TOO_LARGE;
-	if (options != NULL)
-		memcpy(own, options, options->size < sizeof(*own) ? options->size : sizeof(*own));
-	own->size = sizeof(*own);
+	*own = client_options(options);
+	session_ref(own->session);
 	if (own->actor != NULL) {
 		actor_copy(&stream->actor, own->actor);
 		own->actor = &stream->actor;
@@ -60,6 +59,8 @@ void stream_unref(struct stream *stream)
 	while (stream->count > 0)
 		stream_pop(stream);
 	stream->release(stream);
+	dom_session_free(own->session);
+	client_unref(stream->client);
 	free(stream);
 }
 
@@ -185,7 +186,7 @@ void stream_wait(struct stream *stream, struct dom_call *call)
 	if (stream->waiter == call)
 		return;
 	wake_waiter(stream);
-	atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
+	call_ref(call);
 	stream->waiter = call;
 }
 

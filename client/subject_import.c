@@ -221,11 +221,10 @@ static void start_request(struct import_batch *batch, struct import_row *row, st
 	request->timeout_ns = import->deadline_ns - now_ns;
 	request->life_us = row ? 0 : LIFE_FOR_EVER;
 	request->level = batch->rounds <= 1 && row ? READ_NEAREST : READ_STRONG;
-	request->fn = row ? on_read : on_written;
-	request->arg = row ? (void *)row : batch;
+	dom_call_on_done(request, row ? on_read : on_written, row ? (void *)row : batch);
 	batch->open++;
 	import->open++;
-	atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
+	call_ref(call);
 	call_start(request);
 }
 

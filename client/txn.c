@@ -25,7 +25,7 @@ dom_txn *dom_txn_new(dom_client *client)
 {
 	struct dom_txn *txn = calloc(1, sizeof(*txn));
 	if (txn)
-		txn->client = client;
+		txn->client = client_ref(client);
 	return txn;
 }
 
@@ -35,6 +35,7 @@ void dom_txn_free(dom_txn *txn)
 		return;
 	free(txn->absences);
 	free(txn->parts.data);
+	client_unref(txn->client);
 	free(txn);
 }
 
@@ -158,8 +159,11 @@ dom_call *client_embed_commit_separable(dom_txn *txn, const dom_options *options
 
 bool dom_keys_together(dom_client *client, dom_bytes a, dom_bytes b)
 {
+	if (dom_client_forked(client))
+		return false;
 	pthread_mutex_lock(&client->map_lock);
-	bool together = router_together(client->router, bytes_of(a.data, a.size), bytes_of(b.data, b.size));
+	bool together =
+		client->router && router_together(client->router, bytes_of(a.data, a.size), bytes_of(b.data, b.size));
 	pthread_mutex_unlock(&client->map_lock);
 	return together;
 }

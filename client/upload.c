@@ -124,6 +124,24 @@ static void fail_like(struct dom_upload *upload, const dom_call *request)
 	}
 }
 
+static void cancel(struct dom_call *call)
+{
+	fail((struct dom_upload *)((struct stream_call *)call->composite)->stream, DOM_CANCELLED,
+		"a call of the upload was cancelled");
+}
+
+static bool commit_was_sent(const struct composite *composite)
+{
+	return ((const struct dom_upload *)((const struct stream_call *)composite)->stream)->phase == PHASE_COMMITTING;
+}
+
+static dom_call *submit(dom_upload *upload, void (*step)(struct dom_call *call), struct bytes data, uint64_t offset)
+{
+	return stream_submit(&upload->stream, OPERATION_PUT, data,
+		(struct stream_call){ .composite = { .step = step, .cancel = cancel, .in_doubt = commit_was_sent },
+			.offset = offset });
+}
+
 static void end_call(const struct dom_upload *upload, struct dom_call *call)
 {
 	call->version = upload->conflict_version;
@@ -141,7 +159,7 @@ static struct packer begin_parts(const struct dom_upload *upload)
 	return parts;
 }
 
-/* A transaction whose TTL is that of the lease. It may outlive the caller's session. */
+/* A transaction whose TTL is that of the lease. */
 static dom_call *lease_request(const struct dom_upload *upload, struct bytes parts)
 {
 	dom_options options = upload->stream.options;
@@ -368,8 +386,8 @@ dom_call *dom_upload_write(dom_upload *upload, dom_bytes data)
 	upload->submitted += data.size;
 	/* The step refuses the upload by the offset alone, so that the bytes need no copy. */
 	const bool fits = data.size <= LARGE_SIZE_MAX && upload->submitted <= LARGE_SIZE_MAX;
-	return stream_submit(&upload->stream, OPERATION_PUT, fits ? bytes_of(data.data, data.size) : none,
-		(struct stream_call){ .composite.step = write_step, .offset = fits ? offset : LARGE_SIZE_MAX + 1 });
+	return submit(
+		upload, write_step, fits ? bytes_of(data.data, data.size) : none, fits ? offset : LARGE_SIZE_MAX + 1);
 }
 
 /* --- the end ------------------------------------------------------------------------------------------------ */
@@ -453,8 +471,7 @@ static void abort_step(struct dom_call *call)
 
 static dom_call *finish(dom_upload *upload, void (*step)(struct dom_call *call))
 {
-	dom_call *call = stream_submit(&upload->stream, OPERATION_PUT, none,
-		(struct stream_call){ .composite.step = step, .offset = upload->submitted });
+	dom_call *call = submit(upload, step, none, upload->submitted);
 
 	stream_unref(&upload->stream);
 	return call;

@@ -51,6 +51,7 @@ void watch_unref(struct dom_watch *watch)
 	if (!watch || atomic_fetch_sub_explicit(&watch->refs, 1, memory_order_acq_rel) != 1)
 		return;
 	dom_session_free(watch->seen);
+	client_unref(watch->client);
 	free(watch);
 }
 
@@ -297,7 +298,7 @@ void watch_next_start(struct dom_call *call)
 	}
 	memcpy(feed->policy, call->policy, sizeof(feed->policy));
 	actor_copy(&feed->actor, &call->actor);
-	feed->session = watch->seen;
+	feed->session = session_ref(watch->seen);
 	watch->feed = feed;
 	call_start(feed);
 	dom_call_free(feed); /* it lives until it has ended */
@@ -337,7 +338,7 @@ dom_watch *dom_watch_new(dom_client *client, dom_bytes prefix, dom_bytes token)
 		dom_session_free(seen);
 		return NULL;
 	}
-	*watch = (struct dom_watch){ .client = client, .seen = seen, .prefix_size = prefix.size };
+	*watch = (struct dom_watch){ .client = client_ref(client), .seen = seen, .prefix_size = prefix.size };
 	atomic_init(&watch->refs, 1);
 	if (prefix.size > 0)
 		memcpy(watch->prefix, prefix.data, prefix.size);
@@ -346,9 +347,7 @@ dom_watch *dom_watch_new(dom_client *client, dom_bytes prefix, dom_bytes token)
 
 dom_call *dom_watch_next(dom_watch *watch, const dom_options *given)
 {
-	dom_options options = { 0 };
-	if (given)
-		memcpy(&options, given, given->size < sizeof(options) ? given->size : sizeof(options));
+	const dom_options options = client_options(given);
 	struct dom_call *call = call_of(watch, CALL_NEXT, options.timeout_ms);
 	if (!call)
 		return NULL;

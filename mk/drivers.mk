@@ -19,6 +19,14 @@ $(DRIVER_CORE): $(OUT)/lib/libdomicile.a client/domicile.map $(call objects,clie
 # For a shared object with the core. It exports none of the core, and stays loaded because the core has threads.
 DRIVER_LDFLAGS := -shared -Wl,--exclude-libs,ALL,-z,nodelete,-z,noexecstack $(DRIVER_CORE) -lpthread -lm
 
+# The licences of the bundled libraries, which each package includes.
+DRIVER_NOTICES := $(DRIVERS_WORK)/THIRD_PARTY_NOTICES
+$(DRIVER_NOTICES):
+	@mkdir -p $(@D)
+	$(Q)for package in libssl-dev libevent-dev liblz4-dev libxxhash-dev; do echo "==== $${package%-dev} ===="; \
+	  cat /usr/share/doc/$$package/copyright || echo "warning: add the licence of $$package to $@ before you distribute a driver" >&2; \
+	done > $@
+
 DRIVERS := $(patsubst client/drivers/%/driver.mk,%,$(wildcard client/drivers/*/driver.mk))
 .PHONY: drivers driver-core
 driver-core: $(DRIVER_CORE)

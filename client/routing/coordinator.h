@@ -97,7 +97,7 @@ void coordinator_ended(struct coordinator *coordinator, uint32_t piece, const st
 	const struct operation_action *finished, const struct message_reply *reply, uint64_t now_ns);
 /* Instead of coordinator_request(): the driver has no memory for the operation. */
 void coordinator_not_started(struct coordinator *coordinator, uint32_t piece, uint64_t now_ns);
-/* The client is closing: no further attempt begins, and the running one is finished or aborted. */
+/* The caller has given up: no further attempt begins, and the running one is finished or aborted. */
 void coordinator_cancel(struct coordinator *coordinator);
 /* Returns the tickets of the running operations, which the driver has abandoned. Only freeing may follow. */
 void coordinator_abandon(struct coordinator *coordinator);

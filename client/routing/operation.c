@@ -72,10 +72,15 @@ static struct operation_action finished(struct operation_machine *operation, enu
 	return (struct operation_action){ .kind = OPERATION_FINISHED, .status = status, .answered = answered };
 }
 
+bool operation_in_doubt(const struct operation_machine *operation)
+{
+	return operation->step != STEP_NONE ? subject_in_doubt(operation) : operation_may_have_been_proposed(operation);
+}
+
 /* Without an answer: what is certain of a write is only what no send of it can have brought about. */
 static struct operation_action give_up(struct operation_machine *operation, enum status status)
 {
-	if (operation->step != STEP_NONE ? subject_in_doubt(operation) : operation_may_have_been_proposed(operation)) {
+	if (operation_in_doubt(operation)) {
 		set_text(operation, bytes_text("the write was sent but not answered: it may have been applied, or may "
 					       "be later; read the key before you retry"));
 		return finished(operation, STATUS_UNKNOWN_OUTCOME, false);

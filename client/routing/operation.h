@@ -216,6 +216,8 @@ static inline bool operation_needs_write_access(const struct operation_spec *spe
 	return operation_is_write(spec->operation) && !spec->only_locks;
 }
 bool operation_may_have_been_proposed(const struct operation_machine *operation);
+/* If the operation were abandoned now, the caller's write might still be applied. */
+bool operation_in_doubt(const struct operation_machine *operation);
 void operation_check(const struct operation_machine *operation); /* asserts every invariant */
 
 #endif
