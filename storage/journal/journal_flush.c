@@ -11,6 +11,10 @@
  * to bring no more. When the reserve too is used up the flush says NO_SPACE and can be tried again, for nothing that
  * was durable has been touched. A probe is a flush that only takes space.
  *
+ * Erasure. A segment is unlinked once its live records have been copied behind the batches of later flushes. If a flush
+ * has no room for even one, the next starts a segment and writes only copies. Any admitted record fits there, so at
+ * least every second flush makes progress, and pending records wait for one flush at most.
+ *
  * After the sync the run writes an ACKED record behind the batch, without a sync: the next batch overwrites it, and if
  * none comes it soon tells a restart that this batch was durable. Then it removes the segments that the batch's MARK
  * has just declared free and that nobody wants back. */
@@ -46,6 +50,8 @@ struct journal_flush {
 	size_t record_count;
 	struct copy *copies;
 	size_t copy_count;
+	bool copies_only;  /* It starts a segment, and its first copy may use the reserve. */
+	bool copy_blocked; /* Out: the first copy did not fit. */
 	uint64_t number, needed;
 
 	bool roll;
@@ -260,7 +266,9 @@ static enum status plan(struct journal *journal, struct journal_flush *flush)
 	size_t count = records_that_fit(journal, room);
 	uint64_t least = flush->probe ? lower(journal->reserve, journal->flush_size_max) : RECORD_HEADER_SIZE;
 	bool large_enough = active && active->end >= journal->roll_size && !journal->full;
-	if (!active || journal->roll_wanted || large_enough || (pending > 0 && count == 0) || room < least) {
+	flush->copies_only = journal->copy_blocked && flush->copy_count > 0 && erasing(journal);
+	bool roll_wanted = journal->roll_wanted || flush->copies_only;
+	if (!active || roll_wanted || large_enough || (pending > 0 && count == 0) || room < least) {
 		plan_roll(journal, flush);
 		room = room_before_reserve(journal, JOURNAL_DATA_BEGIN);
 		count = records_that_fit(journal, lower(room, journal->flush_size_max));
@@ -276,6 +284,8 @@ static enum status plan(struct journal *journal, struct journal_flush *flush)
 		size_t sure = records_that_fit(journal, room_allocated(journal, active));
 		count = sure > 0 && sure < count ? sure : count;
 	}
+	if (flush->copies_only)
+		count = 0;
 	flush->number = journal->flush_next;
 	flush->needed = journal->needed;
 	if (count == pending)
@@ -331,9 +341,12 @@ bool journal_flush_begin(struct journal *journal, struct journal_flush **out)
 
 /* --- run: nothing below here looks at the journal -------------------------------------------------- */
 
-/* Reads what is to be copied, until `room` is used up. */
+/* Reads what is to be copied, until `room` is used up. The first record is exempt from COPY_SIZE_MAX, or a larger one
+ * would keep its segment for ever. */
 static enum status copies_read(struct journal_flush *flush, uint64_t room)
 {
+	const uint64_t before_reserve = room > flush->reserve ? room - flush->reserve : 0;
+	const uint64_t first_max = flush->copies_only ? room : before_reserve;
 	uint64_t size = 0;
 	for (size_t i = 0; i < flush->copy_count; i++) {
 		struct copy *copy = &flush->copies[i];
@@ -347,9 +360,12 @@ static enum status copies_read(struct journal_flush *flush, uint64_t room)
 			    record_size(copy->record.stored_size) > flush->segment_size;
 		if (copy->bad)
 			continue;
+		const bool first = size == 0;
 		size += record_size(copy->record.stored_size) + MARK_ITEM_SIZE;
-		if (size > room)
+		if (size > (first ? first_max : lower(before_reserve, COPY_SIZE_MAX))) {
+			flush->copy_blocked = first;
 			break;
+		}
 		size_t padded = (size_t)align_up(copy->record.stored_size, 8);
 		copy->stored = malloc(padded ? padded : 1);
 		if (!copy->stored)
@@ -592,9 +608,8 @@ enum status journal_flush_run(struct journal_flush *flush)
 	uint64_t size = 0;
 	uint8_t header[JOURNAL_DATA_BEGIN];
 	uint64_t room = flush->segment_size - JOURNAL_BLOCK - flush->target.end;
-	uint64_t used = encoded_size_max(flush, flush->record_count) + flush->reserve;
-	room = room > used ? room - used : 0;
-	enum status status = copies_read(flush, room < COPY_SIZE_MAX ? room : COPY_SIZE_MAX);
+	uint64_t used = encoded_size_max(flush, flush->record_count);
+	enum status status = copies_read(flush, room > used ? room - used : 0);
 	if (flush->probe)
 		return reach(flush, 0);
 	if (status == STATUS_OK)
@@ -782,6 +797,7 @@ enum status journal_flush_end(
 	assert(journal->flush == flush);
 	assert(flush);
 	journal->flush = NULL;
+	journal->copy_blocked = flush->copy_blocked && !flush->copies_only;
 	journal->encode = flush->encode;
 	journal->encode_capacity = flush->encode_capacity;
 	*durable_ticket = journal->durable;

@@ -23,7 +23,7 @@
 #include "storage/journal/journal_record.h"
 
 enum {
-	COPY_SIZE_MAX = 1 << 20, /* bytes moved out of the oldest segment by one flush */
+	COPY_SIZE_MAX = 1 << 20, /* bytes moved out of the oldest segment by one flush, unless one record has more */
 	COPY_COUNT_MAX = 4096,
 	RESERVE_MAX = 4 << 20,	  /* behind the last batch, allocated: for what must be written when the disk is full */
 	SEGMENTS_BEFORE_COPY = 3, /* so many hold what is needed: the oldest, if it holds little, is emptied */
@@ -71,6 +71,7 @@ struct journal {
 	uint64_t previous_sequence, previous_end; /* what the next segment's header says of the one before */
 	struct segment prepared;		  /* named and perhaps allocated for the next roll; file NULL: none */
 	bool roll_wanted, unknown_loss;
+	bool copy_blocked; /* The last flush had no room for the first record that it was to copy. */
 
 	struct tombstone *tombstones;
 	size_t tombstone_count, tombstone_capacity;

@@ -18,6 +18,7 @@
 #include "storage/engine/engine.h"
 #include "storage/erasures.h"
 #include "storage/journal/journal.h"
+#include "storage/journal/journal_record.h"
 
 #define CANARY "canary-5f2c9a7710bd"
 enum { GROUP = 0x1234567, OTHER = 9, INCARNATION = 77 };
@@ -220,15 +221,20 @@ static void leftovers_go(void **state)
 
 /* --- the journal --------------------------------------------------------------------------------- */
 
-static struct journal *open_journal(void)
+static struct journal *open_with_segments_of(uint64_t segment_size)
 {
 	struct journal_options options = {
-		.dir = segments, .cluster = { 1 }, .incarnation = INCARNATION, .segment_size = JOURNAL_SEGMENT_SIZE_MIN
+		.dir = segments, .cluster = { 1 }, .incarnation = INCARNATION, .segment_size = segment_size
 	};
 	struct journal_recovery recovery = { 0 };
 	struct journal *journal;
 	assert_int_equal(journal_open(&options, &recovery, &journal), STATUS_OK);
 	return journal;
+}
+
+static struct journal *open_journal(void)
+{
+	return open_with_segments_of(JOURNAL_SEGMENT_SIZE_MIN);
 }
 
 static bool flush(struct journal *journal)
@@ -251,7 +257,7 @@ static void flush_all(struct journal *journal)
 
 static void append(struct journal *journal, uint64_t group, uint64_t index, const char *text, size_t padding)
 {
-	static char body[128 << 10];
+	static char body[2 << 20];
 	size_t size = strlen(text);
 	struct prng prng;
 	assert_true(padding + size <= sizeof(body));
@@ -412,6 +418,67 @@ static void told_from_those_who_came_after(void **state)
 	journal_close(journal);
 }
 
+/* Erases a canary that shares the journal with `count` live entries of `size` incompressible bytes. With `busy`, every
+ * flush also has a new entry to write. Returns the number of flushes that the erasure took. */
+static unsigned erase_among(uint64_t segment_size, uint64_t count, size_t size, bool busy)
+{
+	struct journal *journal = open_with_segments_of(segment_size);
+	unsigned flushes = 0;
+	uint64_t mark;
+
+	for (uint64_t i = 1; i <= count; i++)
+		append(journal, OTHER, i, "kept", size - 4);
+	append(journal, GROUP, 1, CANARY, 0);
+	flush_all(journal);
+	assert_true(files_with_canary() > 0);
+	assert_int_equal(journal_trim(journal, GROUP, 1), STATUS_OK);
+	assert_int_equal(journal_erase(journal, &mark), STATUS_OK);
+	while (journal_erased_segment(journal) == 0) {
+		assert_true(++flushes < 100);
+		if (busy)
+			append(journal, GROUP, 1 + flushes, "new", 0);
+		assert_true(flush(journal));
+	}
+	assert_false(flush(journal));
+	assert_int_equal(files_with_canary(), 0);
+	journal_close(journal);
+
+	journal = open_with_segments_of(segment_size);
+	for (uint64_t i = 1; i <= count; i++) {
+		struct journal_entry entry;
+		struct buffer *body;
+
+		assert_int_equal(journal_read_entry(journal, OTHER, i, &entry, &body), STATUS_OK);
+		assert_int_equal(entry.body.size, size);
+		assert_memory_equal(entry.body.data + size - 4, "kept", 4);
+		buffer_unref(body);
+	}
+	journal_close(journal);
+	return flushes;
+}
+
+/* One flush writes the trim, one copies each entry, and the last one unlinks the segment. */
+static void entries_above_the_copy_limit_are_moved(void **state)
+{
+	(void)state;
+	assert_int_equal(erase_among(16 << 20, 3, (1 << 20) + 4096, false), 5);
+}
+
+static void a_copy_that_does_not_fit_starts_a_segment(void **state)
+{
+	(void)state;
+	assert_in_range(erase_among(JOURNAL_SEGMENT_SIZE_MIN, 3, 400 << 10, false), 4, 8);
+}
+
+static void the_largest_entry_is_moved_under_load(void **state)
+{
+	(void)state;
+	const size_t largest =
+		JOURNAL_SEGMENT_SIZE_MIN - JOURNAL_DATA_BEGIN - JOURNAL_BLOCK - 2 * RECORD_HEADER_SIZE - MARK_ITEM_SIZE;
+
+	assert_in_range(erase_among(JOURNAL_SEGMENT_SIZE_MIN, 2, largest, true), 3, 8);
+}
+
 /* --- what is remembered -------------------------------------------------------------------------- */
 
 static void remembered(void **state)
@@ -478,6 +545,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(recycled_segments_go, setup, teardown),
 		cmocka_unit_test_setup_teardown(again_after_a_restart, setup, teardown),
 		cmocka_unit_test_setup_teardown(told_from_those_who_came_after, setup, teardown),
+		cmocka_unit_test_setup_teardown(entries_above_the_copy_limit_are_moved, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_copy_that_does_not_fit_starts_a_segment, setup, teardown),
+		cmocka_unit_test_setup_teardown(the_largest_entry_is_moved_under_load, setup, teardown),
 		cmocka_unit_test_setup_teardown(remembered, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
