@@ -385,7 +385,8 @@ static uint64_t take_batch(
 	struct recover *recover, uint64_t offset, const struct record *mark, uint64_t limit, uint64_t proven)
 {
 	uint64_t size = mark->key_hash, end = offset + size;
-	bool sound = size >= RECORD_HEADER_SIZE && size <= recover->journal->segment_size;
+	/* The segment may have been written with a larger segment size than is configured now. */
+	bool sound = size >= RECORD_HEADER_SIZE && size <= UINT32_MAX;
 	bool truncated = !sound || end > limit;
 	if (truncated)
 		end = limit;

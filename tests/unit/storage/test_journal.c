@@ -296,6 +296,27 @@ static void unflushed_is_lost(void **state)
 	journal_close(journal);
 }
 
+/* The first batch is larger than a whole segment of the new size. */
+static void segment_size_may_shrink(void **state)
+{
+	(void)state;
+	struct journal_options options = options_of();
+	struct journal *journal;
+	options.segment_size = 4 * (uint64_t)JOURNAL_SEGMENT_SIZE_MIN;
+	assert_int_equal(journal_open(&options, &recovery, &journal), STATUS_OK);
+	for (uint64_t index = 1; index < ENTRIES; index++)
+		append(journal, 1, index, 1);
+	flush_all(journal);
+	append(journal, 2, 1, 1);
+	flush_all(journal);
+	journal_close(journal);
+	journal = open_journal();
+	assert_int_equal(seen.corrupt_count, 0);
+	assert_int_equal(seen.group[1].last, ENTRIES - 1);
+	assert_int_equal(seen.group[2].last, 1);
+	journal_close(journal);
+}
+
 static void tickets(void **state)
 {
 	(void)state;
@@ -923,6 +944,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(round_trip, setup, teardown),
 		cmocka_unit_test_setup_teardown(unflushed_is_lost, setup, teardown),
+		cmocka_unit_test_setup_teardown(segment_size_may_shrink, setup, teardown),
 		cmocka_unit_test_setup_teardown(tickets, setup, teardown),
 		cmocka_unit_test_setup_teardown(refusals, setup, teardown),
 		cmocka_unit_test_setup_teardown(foreign_directories, setup, teardown),
