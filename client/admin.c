@@ -46,6 +46,8 @@ static void note_unreachable(struct dom_call *call, const char *general)
 {
 	struct ask *ask = call->ask;
 	const char *refusal = ask->kind != ASK_CHANGE ? endpoint_bad_certificate(call->client, ask->node) : NULL;
+	if (!refusal)
+		refusal = endpoint_rejection(call->client, ask->node);
 	note(ask, STATUS_CANNOT_CONNECT, bytes_text(refusal ? refusal : general));
 }
 

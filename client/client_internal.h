@@ -86,6 +86,13 @@ struct slots {
 };
 
 enum endpoint_state { ENDPOINT_DOWN, ENDPOINT_DIALLING, ENDPOINT_READY };
+/* Only an active endpoint gets new requests, and a node has at most one. For the others, see handover.h. */
+enum endpoint_role { ENDPOINT_ACTIVE, ENDPOINT_STANDBY, ENDPOINT_RETIRED };
+struct endpoint_logged {
+	uint64_t pause_until_ns;
+	enum dom_log_level level; /* Of the last line about a failure. */
+	bool up;		  /* The last line said that it is connected. */
+};
 struct endpoint {
 	struct list link; /* of the client; the last used first */
 	struct dom_client *client;
@@ -103,11 +110,22 @@ struct endpoint {
 	uint32_t failures; /* dials in a row */
 	uint64_t heard_ns, dialled_ns, ready_ns, redial_ns;
 	struct list slots;
+
+	enum endpoint_role role;
+	bool outdated;	     /* The credentials were renewed after it was dialled. */
+	int64_t cutoff_s;    /* credentials_cutoff_s() when it was dialled. */
+	char rejection[224]; /* Why the node refused this client's certificate at the last attempt; otherwise "". */
+	uint64_t rejected_ns;
+	struct endpoint_logged logged;
 };
 
 /* The endpoint of a node, dialled when it is down. NULL: not in the map, no address for us, or it failed just now. */
 struct endpoint *endpoint_of_node(struct dom_client *client, uint64_t node);
 const char *endpoint_bad_certificate(struct dom_client *client, uint64_t node); /* The reason, or NULL. */
+/* Why this client's certificate is of no use at the node (0: at a seed) just now, or NULL. */
+const char *endpoint_rejection(struct dom_client *client, uint64_t node);
+struct endpoint *endpoint_find(struct dom_client *client, uint64_t node, enum endpoint_role role);
+void endpoint_dial_standby(const struct endpoint *active);
 struct endpoint *endpoint_of_address(struct dom_client *client, const char *address);
 struct endpoint *endpoint_any(struct dom_client *client, const struct endpoint *but); /* READY; NULL: none */
 /* Queues the message under a new request id. NULL: not queued; *status BUSY or CLOSED. */
@@ -142,7 +160,7 @@ struct run { /* one operation machine, or one question of admin.c */
 void run_init(struct run *run, struct dom_call *call);
 void run_start(struct run *run, const struct operation_spec *spec, uint64_t now_ns);
 void run_answered(struct run *run, struct slot *slot, const struct message *message, uint64_t now_ns);
-void run_lost(struct run *run, uint32_t attempt, bool delivered);
+void run_lost(struct run *run, uint32_t attempt, uint64_t node, bool delivered);
 void run_map_arrived(struct run *run);
 void run_expired(struct run *run);
 void run_timer(struct run *run, uint64_t until_ns);
@@ -426,6 +444,7 @@ struct dom_client {
 	uint64_t epoch_heard;	  /* newest that any answer told of */
 	uint64_t own_epoch;	  /* embedded: of our own node's map, until we have asked for it */
 	uint32_t fetch_node;	  /* rotates over nodes */
+	bool node_unreachable;	  /* Dialling an address of the map has failed since the last tick. */
 	uint64_t seeds_due_ns;	  /* The seeds are not tried again before this. */
 
 	struct dom_call *connecting; /* The open call that waits for `resolved`, or NULL. */

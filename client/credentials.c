@@ -10,6 +10,7 @@
 #include "base/pem_text.h"
 #include "client/composite.h"
 #include "client/environment.h"
+#include "client/handover.h"
 #include "client/seeds.h"
 #include "client/watched_file.h"
 
@@ -17,6 +18,7 @@ enum pem_kind { PEM_CERTIFICATE, PEM_KEY, PEM_CAS, PEM_KINDS };
 enum expiry { EXPIRY_FAR, EXPIRY_NEAR, EXPIRY_PAST };
 enum {
 	EXPIRY_NEAR_DIVISOR = 10,  /* The warning comes in the last tenth of the certificate's lifetime. */
+	CUTOFF_MARGIN_S = 1,	   /* Nodes hang up 1 s after the expiry, so the last request has 2 s to be answered. */
 	RELOAD_FAILURES_QUIET = 2, /* A renewal may be halfway through the files. */
 };
 
@@ -31,10 +33,17 @@ static const struct {
 struct credentials {
 	struct buffer *texts[PEM_KINDS]; /* In use. They are kept because a renewal may replace only some. */
 	struct watched_file files[PEM_KINDS];
-	uint64_t reload_failures;  /* Since the files last changed. */
-	int64_t warn_s, expires_s; /* Since 1970. */
+	uint64_t reload_failures;	     /* Since the files last changed. */
+	int64_t warn_s, cutoff_s, expires_s; /* Since 1970. */
 	enum expiry expiry_logged;
 };
+
+/* A process may exit while a handle's thread uses OpenSSL. This runs at load time, ahead of the host's own use of it.
+ */
+__attribute__((constructor)) static void prepare_for_exit(void)
+{
+	tls_disable_exit_cleanup();
+}
 
 static void free_texts(struct buffer *texts[PEM_KINDS])
 {
@@ -95,8 +104,20 @@ static void note_lifetime(struct dom_client *client)
 
 	credentials->expires_s = expires_s;
 	credentials->warn_s = expires_s - (expires_s - certificate_starts_s(certificate)) / EXPIRY_NEAR_DIVISOR;
+	/* If it seems expired already, the nodes decide: should they accept it, our clock is wrong. */
+	credentials->cutoff_s = wall_s() <= expires_s ? expires_s - CUTOFF_MARGIN_S : 0;
 	credentials->expiry_logged = EXPIRY_FAR;
 	observer_set(&client->observer, CLIENT_STAT_CERTIFICATE_EXPIRES_MS, (uint64_t)expires_s * 1000);
+}
+
+int64_t credentials_cutoff_s(const struct dom_client *client)
+{
+	return client->credentials ? client->credentials->cutoff_s : 0;
+}
+
+bool credentials_past(int64_t cutoff_s)
+{
+	return cutoff_s != 0 && wall_s() >= cutoff_s;
 }
 
 static void log_expiry(struct dom_client *client)
@@ -106,7 +127,7 @@ static void log_expiry(struct dom_client *client)
 
 	if (now_s >= credentials->expires_s && credentials->expiry_logged < EXPIRY_PAST) {
 		credentials->expiry_logged = EXPIRY_PAST;
-		observer_log(&client->observer, DOM_LOG_ERROR, "this client's certificate has expired; renew it");
+		observer_log(&client->observer, DOM_LOG_ERROR, CREDENTIALS_EXPIRED);
 	} else if (now_s >= credentials->warn_s && credentials->expiry_logged < EXPIRY_NEAR) {
 		credentials->expiry_logged = EXPIRY_NEAR;
 		observer_log(&client->observer, DOM_LOG_WARNING,
@@ -193,7 +214,8 @@ enum status credentials_open(struct dom_client *client, const dom_connect_option
 
 	if ((options->flags & DOM_CONNECT_ENVIRONMENT) && !environment_apply(&environment, &complete, client->why))
 		return STATUS_INVALID;
-	if (!seeds_parse(client, complete.endpoints))
+	if (!seeds_parse(client, complete.endpoints) ||
+		((options->flags & DOM_CONNECT_WAIT) && !seeds_well_formed(complete.endpoints)))
 		return explain(client->why, STATUS_INVALID, "endpoints must be " SEEDS_FORMAT);
 	client->credentials = calloc(1, sizeof(*client->credentials));
 	if (!client->credentials)
@@ -259,6 +281,7 @@ static void adopt(struct dom_client *client, const struct identity *next)
 	observer_log(&client->observer, DOM_LOG_INFO,
 		"renewed the credentials; the certificate expires in %" PRId64 " s",
 		client->credentials->expires_s - wall_s());
+	handover_start(client);
 }
 
 /* Replaces the texts for which `fresh` is not NULL, or none of them. The caller frees what is then in `fresh`. */

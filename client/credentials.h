@@ -13,4 +13,9 @@ void credentials_close(struct dom_client *client); /* Wipes the text of the key.
 /* On the loop: reloads files that have changed, and warns of expiry. */
 void credentials_tend(struct dom_client *client);
 
+#define CREDENTIALS_EXPIRED "this client's certificate has expired; renew it"
+/* From this time on, in seconds since 1970, no request may be sent with the current certificate. 0: no limit. */
+int64_t credentials_cutoff_s(const struct dom_client *client);
+bool credentials_past(int64_t cutoff_s);
+
 #endif

@@ -10,17 +10,23 @@
  *that comes twice, or was never asked for, meets no slot. */
 #include "client/client_internal.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/text.h"
 #include "base/time_units.h"
 #include "client/credentials.h"
+#include "client/endpoint_report.h"
+#include "client/handover.h"
+#include "client/seeds.h"
 #include "wire/certificate_fault.h"
 #include "wire/frame.h"
 
 enum {
 	REDIAL_MS_FIRST = 50,
 	REDIAL_DOUBLINGS_MAX = 5, /* 1.6 s */
+	REJECTION_MS = 2000,	  /* How long a node's rejection counts; longer than the pause between dials. */
+	WAITING_DIAL_MS_MAX = 10000,
 	PROBE_MS = 1000,
 	CLOSED_AT_ONCE_MAX = 64,
 	STUCK_MS_MAX = 1000,
@@ -107,13 +113,24 @@ static void went_down(struct endpoint *endpoint, uint64_t now_ns)
 {
 	unsigned doublings =
 		endpoint->failures < REDIAL_DOUBLINGS_MAX ? endpoint->failures : (unsigned)REDIAL_DOUBLINGS_MAX;
+	const bool was_up = endpoint->state == ENDPOINT_READY && was_let_in(endpoint);
 	/* One that was up is dialled again at once. */
-	endpoint->redial_ns = was_let_in(endpoint) ? now_ns : now_ns + ((uint64_t)REDIAL_MS_FIRST << doublings) * MS_NS;
-	endpoint->failures = was_let_in(endpoint) ? 0 : endpoint->failures + 1;
+	endpoint->redial_ns = was_up ? now_ns : now_ns + ((uint64_t)REDIAL_MS_FIRST << doublings) * MS_NS;
+	endpoint->failures = was_up ? 0 : endpoint->failures + 1;
+	if (!was_up && endpoint->node != 0 && endpoint->role == ENDPOINT_ACTIVE)
+		endpoint->client->node_unreachable = true;
 	endpoint->state = ENDPOINT_DOWN;
 	endpoint->connection = NULL;
 	endpoint->ping_open = false;
 	endpoint->unmapped = false;
+}
+
+/* A handle may wait minutes for its cluster. One attempt must not, since the name may lead elsewhere by then. */
+static uint32_t dial_timeout_ms(const struct dom_client *client)
+{
+	const bool waits = client->connect_flags & DOM_CONNECT_WAIT;
+	return waits && client->connect_timeout_ms > WAITING_DIAL_MS_MAX ? WAITING_DIAL_MS_MAX
+									 : client->connect_timeout_ms;
 }
 
 static bool dial(struct endpoint *endpoint)
@@ -127,7 +144,7 @@ static bool dial(struct endpoint *endpoint)
 		.alpn = TLS_ALPN_CLIENT,
 		.frame_size_max = FRAME_SIZE_MAX_GREETING,
 		.output_size_max = OUTPUT_SIZE_MAX,
-		.connect_timeout_ms = client->connect_timeout_ms,
+		.connect_timeout_ms = dial_timeout_ms(client),
 		.events = &events,
 		.arg = endpoint,
 	};
@@ -137,7 +154,12 @@ static bool dial(struct endpoint *endpoint)
 	endpoint->claim = 0;
 	if (now_ns < endpoint->redial_ns)
 		return false;
-	if (connection_dial(&options, endpoint->address, &endpoint->connection) != STATUS_OK) {
+	endpoint->outdated = false;
+	endpoint->cutoff_s = credentials_cutoff_s(client);
+	const enum status status = connection_dial(&options, endpoint->address, &endpoint->connection);
+	if (status != STATUS_OK) {
+		endpoint_report_down(
+			endpoint, status == STATUS_INVALID ? "not a host:port address" : "out of resources");
 		went_down(endpoint, now_ns);
 		return false;
 	}
@@ -179,26 +201,68 @@ struct endpoint *endpoint_own(struct dom_client *client)
 	return endpoint;
 }
 
-static struct endpoint *find_node(struct dom_client *client, uint64_t node)
+struct endpoint *endpoint_find(struct dom_client *client, uint64_t node, enum endpoint_role role)
 {
 	LIST_EACH_SAFE(link, &client->endpoints)
 	{
 		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);
-		if (endpoint->node == node)
+		if (endpoint->node == node && endpoint->role == role)
 			return endpoint;
 	}
 	return NULL;
+}
+
+/* The certificate of its connection has expired, but there is a newer one to dial with. */
+static bool is_superseded(const struct endpoint *endpoint)
+{
+	return endpoint->outdated && credentials_past(endpoint->cutoff_s);
+}
+
+static bool takes_requests(const struct endpoint *endpoint)
+{
+	return endpoint->role == ENDPOINT_ACTIVE && !is_superseded(endpoint);
+}
+
+static struct endpoint *find_node(struct dom_client *client, uint64_t node)
+{
+	return endpoint_find(client, node, ENDPOINT_ACTIVE);
+}
+
+static const char *address_in_map(const struct dom_client *client, uint64_t node_id)
+{
+	const struct map_node *node = map_node_find(router_map(client->router), node_id);
+	struct place place = { .text = "" };
+	memcpy(place.text, client->who.place, strlen(client->who.place) + 1);
+	return node ? address_for(&node->addresses, &place) : NULL;
+}
+
+void endpoint_dial_standby(const struct endpoint *active)
+{
+	struct endpoint *standby = endpoint_find(active->client, active->node, ENDPOINT_STANDBY);
+	if (!standby)
+		standby = endpoint_new(active->client, active->address);
+	if (!standby || standby->state != ENDPOINT_DOWN)
+		return;
+	standby->node = active->node;
+	standby->role = ENDPOINT_STANDBY;
+	/* The address in use may be a seed that leads to several nodes, or the only one that works. Try both in turn.
+	 */
+	const char *mapped = address_in_map(active->client, active->node);
+	const char *address = mapped && standby->failures % 2 == 0 ? mapped : active->address;
+	memcpy(standby->address, address, strlen(address) + 1);
+	dial(standby);
 }
 
 struct endpoint *endpoint_of_node(struct dom_client *client, uint64_t node_id)
 {
 	assert(node_id != 0);
 	struct endpoint *endpoint = find_node(client, node_id);
+	if (endpoint && is_superseded(endpoint)) {
+		endpoint->role = ENDPOINT_RETIRED;
+		endpoint = NULL;
+	}
 	if (!endpoint || endpoint->state == ENDPOINT_DOWN) {
-		const struct map_node *node = map_node_find(router_map(client->router), node_id);
-		struct place place = { .text = "" };
-		memcpy(place.text, client->who.place, strlen(client->who.place) + 1);
-		const char *address = node ? address_for(&node->addresses, &place) : NULL;
+		const char *address = address_in_map(client, node_id);
 		if (!address || client->closing)
 			return NULL;
 		if (!endpoint)
@@ -224,6 +288,9 @@ struct endpoint *endpoint_of_address(struct dom_client *client, const char *addr
 	LIST_EACH_SAFE(link, &client->endpoints)
 	{
 		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);
+		/* The address may lead to another node by now, which the endpoint of a known node would refuse. */
+		if (!takes_requests(endpoint) || (endpoint->node != 0 && endpoint->state != ENDPOINT_READY))
+			continue;
 		if (strcmp(endpoint->address, address) == 0 && (!found || endpoint->state == ENDPOINT_READY))
 			found = endpoint;
 	}
@@ -243,7 +310,8 @@ struct endpoint *endpoint_any(struct dom_client *client, const struct endpoint *
 	{
 		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);
 		bool measured;
-		if (endpoint->state != ENDPOINT_READY || (endpoint->unmapped && router_epoch(client->router) != 0))
+		if (endpoint->state != ENDPOINT_READY || !takes_requests(endpoint) ||
+			(endpoint->unmapped && router_epoch(client->router) != 0))
 			continue;
 		uint32_t rtt_us =
 			endpoint->node == 0 ? UINT32_MAX : router_rtt_us(client->router, endpoint->node, &measured);
@@ -262,6 +330,12 @@ struct slot *endpoint_send(
 {
 	struct dom_client *client = endpoint->client;
 	assert(endpoint->state != ENDPOINT_DOWN);
+	const bool of_call = kind == SLOT_RUN || kind == SLOT_ASK;
+	/* The node would close the connection without a reply, which leaves the outcome of a write unknown. */
+	if (of_call && credentials_past(endpoint->cutoff_s)) {
+		*status = STATUS_CLOSED;
+		return NULL;
+	}
 	struct slot *slot = slot_take(&client->slots);
 	if (!slot) {
 		*status = STATUS_BUSY;
@@ -276,6 +350,8 @@ struct slot *endpoint_send(
 		slot_release(client, slot);
 		return NULL;
 	}
+	if (of_call)
+		observer_count(&client->observer, CLIENT_STAT_REQUESTS_SENT);
 	slot->sent_ns = now_ns;
 	/* Silence counts from when there was something to answer. */
 	if (list_empty(&endpoint->slots))
@@ -398,8 +474,11 @@ static bool identify(struct endpoint *endpoint)
 	if (!is_node(endpoint, endpoint->claim))
 		return false;
 	struct endpoint *other = find_node(client, endpoint->claim);
-	if (!other)
-		endpoint->node = endpoint->claim;
+	if (endpoint->role != ENDPOINT_ACTIVE || (other && other->failures == 0))
+		return true;
+	if (other) /* The node answers at this seed, but not at its address in the map. */
+		other->role = ENDPOINT_RETIRED;
+	endpoint->node = endpoint->claim;
 	return true;
 }
 
@@ -410,6 +489,13 @@ static void heard_refusal(struct endpoint *endpoint, struct bytes detail)
 	if (size > 0)
 		memcpy(endpoint->refusal, detail.data, size);
 	endpoint->refusal[size] = '\0';
+}
+
+static void note_rejection(struct endpoint *endpoint)
+{
+	snprintf(endpoint->rejection, sizeof(endpoint->rejection),
+		"a node does not accept this client's certificate: %s", endpoint->refusal);
+	endpoint->rejected_ns = client_now();
 }
 
 static enum status heard_hello(struct endpoint *endpoint, const struct message_hello *hello)
@@ -435,6 +521,10 @@ static enum status heard_hello(struct endpoint *endpoint, const struct message_h
 	endpoint->unmapped = client->resolved && hello->map_epoch == 0;
 	endpoint->ready_ns = client_now();
 	endpoint->failures = 0;
+	endpoint->rejection[0] = '\0';
+	endpoint_report_up(endpoint);
+	if (endpoint->role == ENDPOINT_STANDBY)
+		handover_complete(endpoint);
 	connection_set_frame_size_max(endpoint->connection, FRAME_SIZE_MAX_PEER); /* Fits the largest map. */
 	if (endpoint->node != 0)
 		router_node_answered(client->router, endpoint->node);
@@ -460,6 +550,8 @@ enum status endpoint_heard(struct endpoint *endpoint, const struct message *mess
 		if (message->kind != MESSAGE_REPLY)
 			return STATUS_INVALID;
 		heard_refusal(endpoint, message->reply.detail); /* an answer to nothing, before anything was asked */
+		if (message->reply.status == STATUS_DENIED)
+			note_rejection(endpoint);
 		return STATUS_DENIED;
 	}
 	if (message->kind == MESSAGE_MAP_REPLY)
@@ -494,12 +586,13 @@ static void slot_lost(struct dom_client *client, struct slot *slot, bool deliver
 	struct run *run = slot->run;
 	uint32_t attempt = slot->attempt;
 	uint8_t kind = slot->kind;
+	uint64_t node = slot->endpoint->node;
 	bool fetching = client->fetch == slot;
 	if (fetching)
 		client->fetch = NULL;
 	slot_release(client, slot);
 	if (kind == SLOT_RUN && run)
-		run_lost(run, attempt, delivered);
+		run_lost(run, attempt, node, delivered);
 	else if (kind == SLOT_ASK && run)
 		ask_lost(run, delivered);
 	else if (fetching)
@@ -517,15 +610,31 @@ static void fail_slots(struct endpoint *endpoint, bool delivered)
 		slot_lost(endpoint->client, LIST_ENTRY(link, struct slot, of_endpoint), delivered);
 }
 
-static void lost(struct endpoint *endpoint)
+static void lost(struct endpoint *endpoint, const char *why)
 {
 	struct dom_client *client = endpoint->client;
 	bool delivered = was_let_in(endpoint);
 	bool missed = !delivered || !list_empty(&endpoint->slots); /* else it was only idle */
+	if (endpoint->rejected_ns < endpoint->dialled_ns)
+		endpoint->rejection[0] = '\0';
+	endpoint_report_down(endpoint, why);
 	went_down(endpoint, client_now());
-	if (endpoint->node != 0 && missed)
+	if (endpoint->node != 0 && missed && endpoint->role == ENDPOINT_ACTIVE)
 		router_node_lost(client->router, endpoint->node, client_now());
 	fail_slots(endpoint, delivered);
+}
+
+const char *endpoint_rejection(struct dom_client *client, uint64_t node)
+{
+	/* A node's own client keeps trying: nodes refuse each other for a moment while a new CA spreads. */
+	if (client->own)
+		return NULL;
+	if (credentials_past(credentials_cutoff_s(client)))
+		return CREDENTIALS_EXPIRED;
+	const struct endpoint *endpoint = find_node(client, node);
+	if (!endpoint || endpoint->rejection[0] == '\0' || client_now() - endpoint->rejected_ns > REJECTION_MS * MS_NS)
+		return NULL;
+	return endpoint->rejection;
 }
 
 const char *endpoint_bad_certificate(struct dom_client *client, uint64_t node)
@@ -541,6 +650,11 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 	(void)status;
 	client_enter(client);
 	if (endpoint->connection == connection) {
+		/* In TLS 1.3 our side of the handshake ends first. The node's failed, so it has read no request. */
+		if (endpoint->state == ENDPOINT_DIALLING && connection_certificate_rejected(connection)) {
+			heard_refusal(endpoint, bytes_text(why));
+			note_rejection(endpoint);
+		}
 		if (!client->resolved) {
 			struct text text;
 			text_init(&text, client->why, sizeof(client->why));
@@ -552,7 +666,7 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 		struct text reason;
 		text_init(&reason, endpoint->bad_certificate, sizeof(endpoint->bad_certificate));
 		text_add(&reason, refused ? why : "");
-		lost(endpoint);
+		lost(endpoint, why ? why : "closed");
 		if (!client->resolved)
 			fetch_next_bootstrap(client);
 	}
@@ -593,7 +707,7 @@ void endpoint_close(struct endpoint *endpoint, const char *why)
 		return;
 	connection_set_events(connection, &orphan, NULL);
 	connection_close(connection, why);
-	lost(endpoint);
+	lost(endpoint, why);
 }
 
 bool endpoint_is_stuck(const struct endpoint *endpoint)
@@ -700,6 +814,8 @@ void endpoints_tend(struct dom_client *client)
 	unsigned silent_count = 0, quiet_count = 0;
 	client->tick_ns = now_ns;
 	credentials_tend(client);
+	handover_tend(client);
+	seeds_tend(client);
 	LIST_EACH_SAFE(link, &client->endpoints)
 	{
 		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);

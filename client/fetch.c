@@ -2,6 +2,7 @@
  * any node that is connected, whenever somebody needs a newer one or an answer told of one. One request at a time. */
 #include "client/client_internal.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -132,6 +133,9 @@ void fetch_answered(struct dom_client *client, struct endpoint *from, const stru
 		return;
 	}
 	if (router_epoch(client->router) > before) {
+		const uint64_t epoch = router_epoch(client->router);
+		observer_set(&client->observer, CLIENT_STAT_MAP_EPOCH, epoch);
+		observer_log(&client->observer, DOM_LOG_DEBUG, "received the cluster map of epoch %" PRIu64, epoch);
 		fetch_trust_regions(client, client->tls);
 		endpoints_map_changed(client);
 	}

@@ -111,6 +111,13 @@ static void add_restore_fields(const struct run *run, struct message_request *as
 		ask->limit = run->call->limit;
 }
 
+static struct operation_action undelivered(struct run *run, uint32_t attempt, uint64_t node, uint64_t now_ns)
+{
+	const char *rejection = endpoint_rejection(run->call->client, node);
+	return rejection ? operation_rejected(&run->operation, attempt, rejection, now_ns)
+			 : operation_lost(&run->operation, attempt, false, now_ns);
+}
+
 /* False: it did not go out; *action is what to do now. */
 static bool send_attempt(struct run *run, struct operation_action *action, uint64_t now_ns)
 {
@@ -120,7 +127,7 @@ static bool send_attempt(struct run *run, struct operation_action *action, uint6
 	enum status status;
 	if (!endpoint) {
 		router_node_lost(client->router, action->node, now_ns);
-		*action = operation_lost(&run->operation, action->attempt, false, now_ns);
+		*action = undelivered(run, action->attempt, action->node, now_ns);
 		return false;
 	}
 	operation_message(&run->operation, action->node, now_ns, &message);
@@ -137,7 +144,7 @@ static bool send_attempt(struct run *run, struct operation_action *action, uint6
 		slot = endpoint_send(endpoint, SLOT_RUN, &message, now_ns, &status);
 	if (!slot) {
 		*action = status == STATUS_BUSY ? operation_refused(&run->operation, action->attempt, now_ns)
-						: operation_lost(&run->operation, action->attempt, false, now_ns);
+						: undelivered(run, action->attempt, action->node, now_ns);
 		return false;
 	}
 	slot->run = run;
@@ -188,10 +195,12 @@ void run_answered(struct run *run, struct slot *slot, const struct message *mess
 		now_ns);
 }
 
-void run_lost(struct run *run, uint32_t attempt, bool delivered)
+void run_lost(struct run *run, uint32_t attempt, uint64_t node, bool delivered)
 {
 	uint64_t now_ns = client_now();
-	act(run, operation_lost(&run->operation, attempt, delivered, now_ns), NULL, 0, now_ns);
+	struct operation_action action = delivered ? operation_lost(&run->operation, attempt, true, now_ns)
+						   : undelivered(run, attempt, node, now_ns);
+	act(run, action, NULL, 0, now_ns);
 }
 
 void run_map_arrived(struct run *run)

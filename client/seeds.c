@@ -4,7 +4,7 @@
 #include "base/time_units.h"
 #include "wire/resolve.h"
 
-enum { ROUND_PAUSE_MS = 250 };
+enum { ROUND_PAUSE_MS = 250, SEEDS_PER_TICK = 4 };
 
 /* Takes the first address from the list, which becomes NULL after the last. False: it is empty or too long. */
 static bool next_address(const char **list, char address[ADDRESS_SIZE_MAX])
@@ -55,5 +55,26 @@ void seeds_retry(struct dom_client *client)
 
 		if (endpoint->unmapped)
 			endpoint_ping(endpoint); /* The reply shows whether it has a map by now. */
+	}
+}
+
+void seeds_tend(struct dom_client *client)
+{
+	if (!client->node_unreachable || client->bootstrap_count == 0)
+		return;
+	client->node_unreachable = false;
+	endpoints_map_changed(client); /* A seed that is still connected may be the missing node. */
+	struct endpoint *connected = endpoint_any(client, NULL);
+
+	if (connected && connected->node != 0) {
+		endpoint_ping(connected); /* Every reply has the epoch of the node's map. */
+		return;
+	}
+	for (uint32_t i = 0; i < SEEDS_PER_TICK && i < client->bootstrap_count && !client->closing; i++) {
+		const char *address = client->bootstraps[client->bootstrap_next++ % client->bootstrap_count];
+		struct endpoint *seed = endpoint_of_address(client, address);
+
+		if (seed)
+			endpoint_ping(seed);
 	}
 }

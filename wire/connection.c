@@ -288,6 +288,14 @@ static void watch_writing(struct connection *connection, bool wanted)
 		event_del(connection->event_write);
 }
 
+/* A peer that refuses a new connection says why and hangs up, which can fail a send before the reason has been read.
+ * The socket is readable then, and reading ends the connection. */
+static bool may_have_unread_refusal(const struct connection *connection, int error)
+{
+	return (error == EPIPE || error == ECONNRESET) && connection->dialled && connection->reading &&
+	       connection->traffic.received == 0;
+}
+
 /* To the socket what TLS has made. False: it takes no more now, or the connection failed. */
 static bool write_pending(struct connection *connection, size_t *budget)
 {
@@ -299,7 +307,7 @@ static bool write_pending(struct connection *connection, size_t *budget)
 		if (sent < 0) {
 			if (errno == EAGAIN || errno == EWOULDBLOCK)
 				watch_writing(connection, true);
-			else
+			else if (!may_have_unread_refusal(connection, errno))
 				fail(connection, STATUS_CLOSED, strerror(errno));
 			return false;
 		}
@@ -895,6 +903,11 @@ const char *connection_address(const struct connection *connection)
 bool connection_revoked(const struct connection *connection, const struct revocations *revocations)
 {
 	return connection->tls && tls_peer_revoked(connection->tls, revocations);
+}
+
+bool connection_certificate_rejected(const struct connection *connection)
+{
+	return connection->tls && tls_certificate_rejected(connection->tls);
 }
 
 struct tls *connection_tls(struct connection *connection)

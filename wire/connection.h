@@ -82,7 +82,8 @@ struct connection_traffic { /* bytes of frames, since it was made */
 struct connection_traffic connection_traffic(const struct connection *connection);
 struct revocations;
 bool connection_revoked(const struct connection *connection, const struct revocations *revocations);
-const char *connection_address(const struct connection *connection); /* of the other side, for logs */
+bool connection_certificate_rejected(const struct connection *connection); /* See tls_certificate_rejected(). */
+const char *connection_address(const struct connection *connection);	   /* of the other side, for logs */
 struct tls *connection_tls(struct connection *connection);
 struct bytes connection_payload(const struct connection *connection); /* Within `received`: the encoded message. */
 

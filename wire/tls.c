@@ -56,6 +56,7 @@ struct tls {
 	enum status failure;  /* OK: alive */
 	uint8_t accepted;     /* of a server: bits of enum tls_alpn */
 	bool server, established, shutdown;
+	int alert; /* The fatal alert that the peer sent, or 0. */
 	struct key_usage send_key, receive_key;
 	enum tls_alpn alpn;
 	char why[192];
@@ -165,6 +166,11 @@ static BIO_METHOD *method_new(void)
 }
 
 /* --- context ----------------------------------------------------------------------------------- */
+
+void tls_disable_exit_cleanup(void)
+{
+	OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
 
 /* The peer protocol goes first: a node that offers both means it. */
 static int select_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_size, const unsigned char *in,
@@ -278,7 +284,9 @@ static enum status load_pem(SSL_CTX *ssl, const struct tls_pem *pem, bool guests
 		return STATUS_NOT_FOUND;
 	}
 	if (!pem_take_key(ssl, pem_open_text(buffer_bytes(pem->key)), pem->may_prompt)) {
-		bool mismatch = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH;
+		const unsigned long error = ERR_peek_last_error();
+		bool mismatch =
+			ERR_GET_LIB(error) == ERR_LIB_X509 && ERR_GET_REASON(error) == X509_R_KEY_VALUES_MISMATCH;
 		*why = mismatch ? "the private key does not match the certificate" : key_flaw(pem);
 		return mismatch ? STATUS_INVALID : STATUS_NOT_FOUND;
 	}
@@ -578,6 +586,8 @@ static enum status judge(struct tls *tls, int result)
 	long verified = SSL_get_verify_result(tls->ssl);
 	const char *reason = ERR_reason_error_string(error);
 	if (kind == SSL_ERROR_SSL && is_alert(error))
+		tls->alert = ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET;
+	if (tls->alert != 0)
 		fail(tls, STATUS_DENIED, "the peer refused: ", reason);
 	else if (kind == SSL_ERROR_SSL && !tls->established && verified != X509_V_OK)
 		fail(tls, STATUS_DENIED, TLS_CERTIFICATE_REFUSED, trust_error_text(verified));
@@ -638,6 +648,23 @@ enum status tls_status(const struct tls *tls, const char **why)
 {
 	*why = tls->failure == STATUS_OK ? "" : tls->why;
 	return tls->failure;
+}
+
+bool tls_certificate_rejected(const struct tls *tls)
+{
+	switch (tls->alert) {
+	case SSL_AD_BAD_CERTIFICATE:
+	case SSL_AD_UNSUPPORTED_CERTIFICATE:
+	case SSL_AD_CERTIFICATE_REVOKED:
+	case SSL_AD_CERTIFICATE_EXPIRED:
+	case SSL_AD_CERTIFICATE_UNKNOWN:
+	case SSL_AD_CERTIFICATE_REQUIRED:
+	case SSL_AD_UNKNOWN_CA:
+	case SSL_AD_DECRYPT_ERROR: /* A bad signature in the handshake. A damaged record is BAD_RECORD_MAC. */
+		return true;
+	default:
+		return false;
+	}
 }
 
 bool tls_established(const struct tls *tls)

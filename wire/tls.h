@@ -26,6 +26,9 @@ enum {
 	TLS_REKEY_AGE_S = 3600,
 };
 
+/* Stops OpenSSL from freeing its state in exit(). It has no effect once the process has used OpenSSL. */
+void tls_disable_exit_cleanup(void);
+
 /* PEM files. *why: static or per-thread text for people. CANNOT_CONNECT never; INVALID, NOT_FOUND, DENIED. */
 enum status tls_context_new(const char *cert_file, const char *key_file, const char *ca_file,
 	struct tls_context **context, const char **why) MUST;
@@ -66,6 +69,7 @@ void tls_free(struct tls *tls);
 enum status tls_feed(struct tls *tls, struct bytes wire, const char **why) MUST;
 /* OK while the connection lives; CLOSED after the peer's close_notify; else what tls_feed or tls_read ran into. */
 enum status tls_status(const struct tls *tls, const char **why) MUST;
+bool tls_certificate_rejected(const struct tls *tls); /* The peer ended its handshake because of our certificate. */
 bool tls_established(const struct tls *tls);
 enum tls_alpn tls_alpn(const struct tls *tls); /* once established */
 /* Plain bytes to the peer; returns how many were taken. Nothing before the handshake is done. */

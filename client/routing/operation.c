@@ -83,6 +83,11 @@ static struct operation_action give_up(struct operation_machine *operation, enum
 	if (operation_in_doubt(operation)) {
 		set_text(operation, bytes_text("the write was sent but not answered: it may have been applied, or may "
 					       "be later; read the key before you retry"));
+		if (operation->rejected)
+			set_text(operation,
+				bytes_text("the write was sent but not answered, and this client's certificate has "
+					   "expired or is refused: the write may have been applied; read the key "
+					   "before you retry"));
 		return finished(operation, STATUS_UNKNOWN_OUTCOME, false);
 	}
 	return finished(operation, status, false);
@@ -151,6 +156,7 @@ static struct operation_action back_off(struct operation_machine *operation, uin
 	wait_ns = wait_ns / 2 + jitter(operation, wait_ns / 2);
 	if (operation->round < UINT8_MAX)
 		operation->round++;
+	operation->rejections = 0;
 	operation->waited = true;
 	operation->tried_count = 0;
 	operation->hints_left = HINTS_MAX;
@@ -289,7 +295,7 @@ static struct operation_action take_step(struct operation_machine *operation, st
 	operation->attempt_current = 0;
 	operation->second_ns = operation->hint = 0;
 	operation->tried_count = operation->round = operation->seconds = 0;
-	operation->switch_polls = operation->unknowns = 0;
+	operation->switch_polls = operation->unknowns = operation->rejections = 0;
 	operation->hints_left = HINTS_MAX;
 	operation->overloaded = operation->has_nobody = operation->waited = false;
 	if (next.delay_ms == 0)
@@ -312,6 +318,14 @@ static struct operation_action fail(struct operation_machine *operation, enum st
 	if (status == STATUS_NOT_HOME && !operation_may_have_been_proposed(operation))
 		return take_step(operation, subject_begin(operation, now_ns), now_ns);
 	return give_up(operation, status);
+}
+
+/* At the end of a round. One node may be misconfigured, so it takes a majority, and no other kind of answer. The first
+ * round does not count, so that a caller who retries at once does not spin. A write in doubt waits for a renewal. */
+static bool is_locked_out(const struct operation_machine *operation)
+{
+	return operation->rejections > operation->tried_count / 2 && operation->refused == STATUS_CANNOT_CONNECT &&
+	       operation->round > 0 && operation->open_count == 0 && !operation_in_doubt(operation);
 }
 
 /* If the deadline fell during another send, the write would end as an unknown outcome and its refusal would be lost. */
@@ -350,6 +364,8 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 		 node = operation->open_count < OPERATION_OPEN_MAX ? attempt_choose(operation, now_ns, &next) : 0;
 	if (node != 0)
 		return send(operation, node, next, false, now_ns);
+	if (is_locked_out(operation))
+		return give_up(operation, STATUS_CANNOT_CONNECT);
 	if (operation->has_nobody)
 		remember(operation, STATUS_QUORUM_UNAVAILABLE,
 			bytes_text("no replica of the shard is in a place that the key's policy allows"));
@@ -671,11 +687,24 @@ struct operation_action operation_lost(
 	if (is_write(operation) && delivered)
 		operation->maybe_proposed = true;
 	router_forget_leader(operation->router, operation->target.shard, closed.node);
-	remember(operation, STATUS_CANNOT_CONNECT, bytes_text("no connection to a node that may serve this key"));
+	if (!operation->rejected)
+		remember(operation, STATUS_CANNOT_CONNECT,
+			bytes_text("no connection to a node that may serve this key"));
 	if (attempt != operation->attempt_current)
 		return keep_on(operation);
 	return attempt_falls_back(operation, &closed, now_ns) ? await(operation, OPERATION_WAIT)
 							      : go_on(operation, now_ns);
+}
+
+struct operation_action operation_rejected(
+	struct operation_machine *operation, uint32_t attempt, const char *why, uint64_t now_ns)
+{
+	if (operation->state == STATE_DONE || !attempt_find(operation, attempt))
+		return keep_on(operation);
+	operation->rejections++;
+	operation->rejected = true;
+	remember(operation, STATUS_CANNOT_CONNECT, bytes_text(why));
+	return operation_lost(operation, attempt, false, now_ns);
 }
 
 void operation_withdrawn(struct operation_machine *operation, uint32_t attempt)

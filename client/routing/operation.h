@@ -175,6 +175,8 @@ struct operation_machine {
 	uint8_t seconds;      /* asked so far */
 	uint8_t switch_polls; /* Attempts repeated because the key was switching shards. */
 	uint8_t unknowns;     /* answers "unknown outcome" so far */
+	uint8_t rejections;   /* Nodes that did not accept the client's certificate in this round. */
+	bool rejected;	      /* A node did so in any round, and `text` may give its reason. */
 	bool maybe_proposed;  /* a send that will never be answered may have been proposed */
 	bool has_nobody;      /* the policy allows no replica of the shard */
 	bool yielded;	      /* It ended as BUSY because another client has its turn on a hot key. */
@@ -202,6 +204,10 @@ struct operation_action operation_replied(
  */
 struct operation_action operation_lost(
 	struct operation_machine *operation, uint32_t attempt, bool delivered, uint64_t now_ns);
+/* The attempt was not delivered, because the node does not accept the client's certificate. If most replicas agree, the
+ * operation ends with CANNOT_CONNECT before its deadline, unless an earlier attempt may have been proposed. */
+struct operation_action operation_rejected(
+	struct operation_machine *operation, uint32_t attempt, const char *why, uint64_t now_ns);
 /* This side took the attempt back before any of it left; nothing is to be done about it now. */
 void operation_withdrawn(struct operation_machine *operation, uint32_t attempt);
 /* This side could not take it (its output is full): as a BUSY answer. */

@@ -1251,6 +1251,41 @@ static void test_applied_at_most_once(void **state)
 	assert_true(unknown > 0);
 }
 
+/* Runs a put to its end. Of the shard's three replicas, `rejecting` refuse the certificate, and the others are down. */
+static void reject_until_finished(struct bench *bench, unsigned rejecting)
+{
+	while (bench->action.kind != OPERATION_FINISHED) {
+		if (bench->action.kind != OPERATION_SEND)
+			expire(bench);
+		else if (bench->operation.tried_count > rejecting)
+			lose(bench, false);
+		else
+			bench->action = operation_rejected(
+				&bench->operation, bench->action.attempt, "certificate revoked", bench->now_ns);
+		operation_check(&bench->operation);
+	}
+	assert_non_null(strstr(bench->operation.text, "certificate"));
+}
+
+static void test_a_rejected_certificate(void **state)
+{
+	(void)state;
+	struct bench bench;
+	for (unsigned rejecting = 1; rejecting <= 3; rejecting++) {
+		bench_start(&bench, OPERATION_PUT, "eu/k");
+		reject_until_finished(&bench, rejecting);
+		expect_finished(&bench, STATUS_CANNOT_CONNECT);
+		assert_true(rejecting == 1 ? bench.now_ns == bench.spec.deadline_ns : bench.now_ns <= 1010 * MS);
+		bench_end(&bench);
+	}
+	bench_start(&bench, OPERATION_PUT, "eu/k");
+	lose(&bench, true);
+	reject_until_finished(&bench, 3);
+	expect_finished(&bench, STATUS_UNKNOWN_OUTCOME);
+	assert_int_equal(bench.now_ns, bench.spec.deadline_ns);
+	bench_end(&bench);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1283,6 +1318,7 @@ int main(void)
 		cmocka_unit_test(test_a_lost_origin),
 		cmocka_unit_test(test_an_origin_that_lost_track),
 		cmocka_unit_test(test_a_replica_that_is_no_origin),
+		cmocka_unit_test(test_a_rejected_certificate),
 		cmocka_unit_test(test_applied_at_most_once),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

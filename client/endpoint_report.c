@@ -1,0 +1,43 @@
+/* See endpoint_report.h. */
+#include "client/endpoint_report.h"
+
+#include "base/time_units.h"
+
+enum { LOG_PAUSE_MS = 60000 };
+
+void endpoint_report_up(struct endpoint *endpoint)
+{
+	struct observer *observer = &endpoint->client->observer;
+
+	observer_count(observer, CLIENT_STAT_CONNECTIONS_OPENED);
+	if (!endpoint->logged.up)
+		observer_log(observer, DOM_LOG_INFO, "connected to %s at %s",
+			connection_who(endpoint->connection)->place, endpoint->address);
+	endpoint->logged.up = true;
+}
+
+/* During the pause, only a more severe line gets through. */
+static void log_down(struct endpoint *endpoint, enum dom_log_level level, const char *what, const char *why)
+{
+	const uint64_t now_ns = client_now();
+
+	if (now_ns < endpoint->logged.pause_until_ns && level <= endpoint->logged.level)
+		return;
+	endpoint->logged = (struct endpoint_logged){ .pause_until_ns = now_ns + LOG_PAUSE_MS * MS_NS, .level = level };
+	observer_log(&endpoint->client->observer, level, "%s %s: %s", what, endpoint->address, why);
+}
+
+void endpoint_report_down(struct endpoint *endpoint, const char *why)
+{
+	if (endpoint->role == ENDPOINT_RETIRED)
+		return;
+	if (endpoint->refusal[0] != '\0')
+		why = endpoint->refusal;
+	if (endpoint->state != ENDPOINT_READY) {
+		log_down(endpoint, endpoint->rejection[0] ? DOM_LOG_ERROR : DOM_LOG_WARNING, "cannot connect to", why);
+		return;
+	}
+	observer_count(&endpoint->client->observer, CLIENT_STAT_CONNECTIONS_LOST);
+	log_down(
+		endpoint, list_empty(&endpoint->slots) ? DOM_LOG_INFO : DOM_LOG_WARNING, "lost the connection to", why);
+}
