@@ -200,6 +200,14 @@ $(OUT)/tests/redis/differ: $(call objects,$(sort $(wildcard tests/redis/*.c))) $
 $(OUT)/tests/cluster/hostile: $(call objects,$(sort $(wildcard tests/cluster/hostile*.c))) $(call archives,wire policy base)
 	$(link) $^ $(call libs,wire policy base)
 
+# Races between free, cancel, close and fork. Only the client is built as VARIANT; NODES_BIN has domctl and domiciled.
+NODES_BIN ?= $(BUILD)/release/bin
+.PHONY: client-stress
+client-stress: $(OUT)/tests/cluster/client_stress
+	$(Q)$(NODES_BIN)/domctl demo lan3 -- $< $$(tests/lib/run-seed) $(or $(ROUNDS),20)
+$(OUT)/tests/cluster/client_stress: $(call objects,tests/cluster/client_stress.c) $(call archives,$(USES_client))
+	$(link) $^ $(call libs,$(USES_client))
+
 # --- three real nodes under ThreadSanitizer -----------------------------------------------------------------
 .PHONY: tsan-lan3
 tsan-lan3:
