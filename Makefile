@@ -193,6 +193,7 @@ unit: $(UNIT_BINS)
 -include mk/console.mk
 -include mk/lint.mk
 -include mk/drivers.mk
+-include mk/driver_tests.mk
 -include mk/compat.mk
 -include mk/scale.mk
 -include $(call below,$(OUT)/obj,*.d)

@@ -1,0 +1,65 @@
+"""The conformance suite. tests/drivers/test_conformance runs it inside a demo, with the languages as arguments."""
+import asyncio
+import os
+import sys
+import time
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+import api
+import outages
+from adapter import Adapter
+from cluster import OUT
+from driver import Driver, describe, each
+from faults import histories_under_faults
+
+Test = Callable[[list[Driver]], Awaitable[None]]
+
+
+def select_tests(part: str) -> dict[str, Test]:
+    cheap: dict[str, Test] = {check.__name__: partial(each, check=check) for check in api.CHECKS}
+    cheap |= {test.__name__: test for test in (outages.replies_are_lost, outages.node_is_unreachable)}
+    faults = {"faults": histories_under_faults}
+    parts = {"all": cheap | faults, "api": cheap} | {name: {name: test} for name, test in (cheap | faults).items()}
+    return parts.get(part) or sys.exit(f"PART must be one of: {' '.join(parts)}")
+
+
+async def start_drivers(languages: list[str]) -> list[Driver]:
+    drivers = []
+    for language in languages:
+        for arguments in (["blocking"], ["asyncio"]) if language == "python" else ([],):
+            program = str(OUT / "drivers" / language / "adapter")
+            drivers.append(Driver(await Adapter.start("-".join([language, *arguments]), program, *arguments)))
+    for driver, peer in zip(drivers, drivers[1:] + drivers[:1]):
+        driver.peer = peer
+    return drivers
+
+
+async def passes(name: str, test: Awaitable[None]) -> bool:
+    began = time.monotonic()
+    try:
+        await test
+    except Exception as error:
+        print(f"  FAILED: {name}: {describe(error)}")
+        return False
+    print(f"  {name}: {time.monotonic() - began:.1f} s")
+    return True
+
+
+async def main() -> int:
+    tests = select_tests(os.environ.get("PART") or "all")
+    drivers = await start_drivers(sys.argv[1:])
+    try:
+        results = [await passes("start", each(drivers, Driver.connect_regions))]
+        if results[0]:
+            results += [await passes(name, test(drivers)) for name, test in tests.items()]
+        results.append(await passes("exit", each(drivers, lambda driver: driver.adapter.stop())))
+    finally:
+        for driver in drivers:
+            if driver.adapter.process.returncode is None:
+                driver.adapter.process.kill()
+    print(f"| {sum(results)} of {len(results)} checks hold for {', '.join(driver.name for driver in drivers)}")
+    return 0 if all(results) else 1
+
+
+sys.exit(asyncio.run(main()))
