@@ -3,6 +3,7 @@ import asyncio
 import itertools
 from dataclasses import dataclass
 
+from cluster import DEMO
 from expect import PATIENCE_S, Failure, require
 
 
@@ -92,7 +93,9 @@ class Adapter:
     @staticmethod
     async def start(name: str, *command: str) -> "Adapter":
         pipe = asyncio.subprocess.PIPE
-        return Adapter(name, await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe, limit=32 << 20))
+        with open(DEMO / f"{name}.log", "wb") as log:
+            process = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe, stderr=log, limit=2**25)
+        return Adapter(name, process)
 
     async def read_replies(self) -> None:
         try:
@@ -122,7 +125,8 @@ class Adapter:
         self.process.stdin.close()
         code = await asyncio.wait_for(self.process.wait(), PATIENCE_S)
         await self.reader
-        require(code == 0, f"the adapter exits with {code}")
+        log = (DEMO / f"{self.name}.log").read_text(errors="replace")
+        require(code == 0, f"the adapter exits with {code}: {log[-2000:]}")
 
 
 class Client:

@@ -32,7 +32,7 @@ async def token_of(client: Client, session: str) -> bytes | None:
 
 
 async def check_receipt(client: Client, name: bytes, operation: str, **fields: object) -> None:
-    """Nodes rewrite files at a low priority, which takes much longer on a busy machine."""
+    """Rewriting files takes much longer on a busy machine."""
     reply = await client.ok(operation, timeout_ms=3 * PATIENCE_S * 1000, **fields)
     await verify_receipt(reply.data("receipt"), name)
 

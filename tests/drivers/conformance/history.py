@@ -3,7 +3,7 @@ import subprocess
 from dataclasses import dataclass, field, replace
 
 from cluster import OUT
-from expect import require
+from expect import Failure, require
 
 ABSENT = 0
 
@@ -11,7 +11,7 @@ ABSENT = 0
 @dataclass
 class Operation:
     """A struct history_operation."""
-    driver: str
+    origin: str  # The request and its reply, for people.
     kind: str
     outcome: str
     key: int
@@ -29,7 +29,7 @@ class Operation:
 @dataclass
 class Transaction:
     """A struct list_txn. Its reads and appends are by key."""
-    driver: str
+    origin: str  # The request and its reply, for people.
     outcome: str
     invoked: int
     returned: int
@@ -49,7 +49,7 @@ def violation(checker: str, entries: list[Operation] | list[Transaction]) -> str
     if result.returncode == 0:
         return None
     reason, *positions = result.stdout.splitlines()
-    return "\n    ".join([reason, *(f"{position}: {entries[int(position)]!r}" for position in positions)])
+    return "\n    ".join([reason, *(f"{position}: {entries[int(position)].origin}" for position in positions)])
 
 
 @dataclass
@@ -65,8 +65,10 @@ class History:
     def check(self) -> None:
         for checker, entries in (("versions", self.without_deleted_keys()), ("search", self.operations),
                                  ("lists", self.transactions)):
-            found = violation(checker, entries)
-            require(found is None, f"the {checker} checker rejects the history: {found}")
+            if found := violation(checker, entries):
+                kept = OUT / "tests/drivers/rejected-history"
+                kept.write_text("".join(f"{entry}  # {entry.origin}\n" for entry in entries))
+                raise Failure(f"the {checker} checker rejects the history in {kept}: {found}")
 
     def check_that_corruption_fails(self) -> None:
         """Alters the history as a faulty driver would: it denies a write that was applied, or reads stale data."""

@@ -114,7 +114,7 @@ class Workload:
         if reply.status == "ok":
             found = reply.data("value")
             value, version = key.last_seen = (ABSENT, 0) if found is None else (int(found), reply.version)
-            self.history.operations.append(Operation(worker.driver.name, "read", "done", key.number, invoked,
+            self.history.operations.append(Operation(str(reply), "read", "done", key.number, invoked,
                                                      time.monotonic_ns(), value, ABSENT, version))
         return outcome_of(reply)
 
@@ -132,7 +132,7 @@ class Workload:
         version = reply.version if outcome == "done" and kind != "delete" else 0
         key.writes += 1
         key.unknown_writes += outcome == "unknown"
-        self.history.operations.append(Operation(worker.driver.name, kind, outcome, key.number, invoked,
+        self.history.operations.append(Operation(str(reply), kind, outcome, key.number, invoked,
                                                  time.monotonic_ns(), value, expected, version))
         return outcome
 
@@ -149,21 +149,21 @@ class Workload:
         require(outcome != "done" or len(reply.reads) == len(keys), f"reads are missing: {reply}")
         for key in keys:
             key.writes += key.number in appends
-        self.record(worker, outcome, invoked, keys, reply.reads, appends)
+        self.record(reply, invoked, keys, reply.reads, appends)
         return "commit" if appends else "snapshot", outcome
 
     async def get_many(self, worker: Worker, keys: list[Key], **options: object) -> str:
         invoked = time.monotonic_ns()
         reply = await worker.client.call("get_many", keys=[key.name for key in keys], **options)
         if reply.status == "ok":
-            self.record(worker, "done", invoked, keys, [decode(value) for value, _ in reply.items("rows")], {})
+            self.record(reply, invoked, keys, [decode(value) for value, _ in reply.items("rows")], {})
         return outcome_of(reply)
 
-    def record(self, worker: Worker, outcome: str, invoked: int, keys: list[Key], values: list[bytes | None],
+    def record(self, reply: Reply, invoked: int, keys: list[Key], values: list[bytes | None],
                appends: dict[int, int]) -> None:
         reads = {key.number: [int(word) for word in (value or b"").split()] for key, value in zip(keys, values)}
         self.history.transactions.append(
-            Transaction(worker.driver.name, outcome, invoked, time.monotonic_ns(), reads, appends))
+            Transaction(str(reply), outcome_of(reply), invoked, time.monotonic_ns(), reads, appends))
 
     async def require_progress(self, except_in: str | None = None) -> None:
         self.progress = Progress([worker for worker in self.workers if worker.region != except_in])
