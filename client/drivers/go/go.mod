@@ -1,0 +1,3 @@
+module domicile.example/domicile.git/client/drivers/go
+
+go 1.19

@@ -1,0 +1,256 @@
+package domicile
+
+// #include <domicile.h>
+import "C"
+
+import (
+	"context"
+	"errors"
+	"hash/maphash"
+	"sync"
+	"time"
+)
+
+const (
+	firstBackoff = 2 * time.Millisecond
+	maxBackoff   = 250 * time.Millisecond
+)
+
+// A Txn is one run of a transaction function. Its reads are strong and repeatable, and see its own writes. Writes stay
+// in the process until the commit, which also reports their errors. It is safe for concurrent use.
+type Txn struct {
+	ctx     context.Context
+	client  *Client
+	options *options
+
+	mu       sync.Mutex
+	ended    bool
+	reads    map[string][]byte // nil for an absent key.
+	expected map[expectation]bool
+	writes   map[string]txnWrite
+	err      error // A reason not to commit.
+}
+
+// A key that is both read and passed to Expect may have two expectations, and then conflicts.
+type expectation struct {
+	key     string
+	version uint64
+}
+
+type txnWrite struct {
+	value         []byte // nil for a deletion.
+	ownExpiry     bool   // expiresMillis replaces the transaction's options.
+	expiresMillis int64
+}
+
+// Transaction runs fn, then applies its writes atomically if nothing that it read has changed. After a conflict it runs
+// fn again, until the timeout has passed, so fn should have no other effects. No other failure causes a rerun. If fn
+// returns an error or panics, nothing is written.
+//
+// Reads are validated only at the commit, so a run that will be repeated may see keys from different instants.
+func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...Option) (WriteResult, error) {
+	o := collect(opts)
+	if o.err != nil {
+		return WriteResult{}, o.err
+	}
+	if o.timeout == 0 {
+		o.timeout = c.timeout
+	}
+	// Each commit gets the whole timeout. With only the remainder, contention would end in an unknown outcome.
+	deadline := time.Now().Add(o.timeout)
+	for backoff := firstBackoff; ; {
+		t := &Txn{
+			ctx:      ctx,
+			client:   c,
+			options:  o,
+			reads:    map[string][]byte{},
+			expected: map[expectation]bool{},
+			writes:   map[string]txnWrite{},
+		}
+		if err := t.run(fn); err != nil {
+			return WriteResult{}, err
+		}
+		result, err := t.commit()
+		pause := jitter(backoff)
+		if !errors.Is(err, ErrConflict) || time.Until(deadline) < pause {
+			return result, err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return WriteResult{}, &Error{Status: ErrCancelled, cause: ctx.Err()}
+		}
+		if backoff *= 2; backoff > maxBackoff {
+			backoff = maxBackoff
+		}
+	}
+}
+
+// jitter returns a random duration below limit. Before Go 1.20, math/rand gives every process the same sequence.
+func jitter(limit time.Duration) time.Duration {
+	return time.Duration(new(maphash.Hash).Sum64() % uint64(limit))
+}
+
+// Get returns a key's value, or ErrNotFound. In both cases the commit requires that the key has not changed.
+func (t *Txn) Get(key string) ([]byte, error) {
+	values, err := t.GetMany(key)
+	if err != nil {
+		return nil, err
+	}
+	if values[0] == nil {
+		return nil, &Error{Status: ErrNotFound}
+	}
+	return values[0], nil
+}
+
+// GetMany is like Get for several keys at once. The value of an absent key is nil.
+func (t *Txn) GetMany(keys ...string) ([][]byte, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.ended {
+		return nil, closedError("transaction")
+	}
+	var missing []string
+	for _, key := range keys {
+		if _, known := t.lookup(key); !known {
+			missing = append(missing, key)
+		}
+	}
+	entries, err := t.fetch(missing)
+	if err != nil {
+		return nil, err
+	}
+	for _, entry := range entries {
+		if entry.Large {
+			return nil, &Error{Status: ErrTooLarge, Message: "a value exceeds 1 MiB; use Download"}
+		}
+		t.reads[entry.Key] = entry.Value
+		t.expected[expectation{entry.Key, entry.Version}] = true
+	}
+	values := make([][]byte, len(keys))
+	for i, key := range keys {
+		value, _ := t.lookup(key)
+		values[i] = clone(value)
+	}
+	return values, nil
+}
+
+// Put writes a copy of value, which expires as the transaction's options say. Like PutExpiring, Delete and Expect, it
+// fails only if the transaction function has already returned.
+func (t *Txn) Put(key string, value []byte) error {
+	return t.update(func() { t.writes[key] = txnWrite{value: append([]byte{}, value...)} })
+}
+
+// PutExpiring is like Put with the value's own expiry time. With the zero time it never expires.
+func (t *Txn) PutExpiring(key string, value []byte, expiresAt time.Time) error {
+	var o options
+	if !expiresAt.IsZero() {
+		ExpiresAt(expiresAt)(&o)
+	}
+	return t.update(func() {
+		if o.err != nil {
+			t.err = o.err
+		}
+		t.writes[key] = txnWrite{append([]byte{}, value...), true, o.expiresMillis}
+	})
+}
+
+// Delete removes a key, whether or not it exists.
+func (t *Txn) Delete(key string) error {
+	return t.update(func() { t.writes[key] = txnWrite{} })
+}
+
+// Expect requires that a key has this version before the transaction, where 0 means absent.
+func (t *Txn) Expect(key string, version uint64) error {
+	return t.update(func() { t.expected[expectation{key, version}] = true })
+}
+
+func (t *Txn) update(change func()) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.ended {
+		return closedError("transaction")
+	}
+	change()
+	return nil
+}
+
+// run calls fn. Afterwards nothing can change t, so the commit needs no lock.
+func (t *Txn) run(fn func(*Txn) error) error {
+	defer t.update(func() { t.ended = true })
+	return fn(t)
+}
+
+func (t *Txn) lookup(key string) (value []byte, known bool) {
+	if write, ok := t.writes[key]; ok {
+		return write.value, true
+	}
+	value, known = t.reads[key]
+	return value, known
+}
+
+// forReads is an Option with those of the transaction's options that apply to its reads.
+func (t *Txn) forReads(o *options) {
+	o.timeout, o.session, o.traceparent = t.options.timeout, t.options.session, t.options.traceparent
+	o.policy, o.readFor = t.options.policy, t.options.readFor
+}
+
+// fetch reads a single key with a plain get, which the nearest replica can answer.
+func (t *Txn) fetch(keys []string) ([]Entry, error) {
+	if len(keys) != 1 {
+		return t.client.GetMany(t.ctx, keys, t.forReads)
+	}
+	entry, err := t.client.GetEntry(t.ctx, keys[0], t.forReads)
+	if errors.Is(err, ErrNotFound) {
+		err = nil
+	}
+	return []Entry{entry}, err
+}
+
+func (t *Txn) commit() (WriteResult, error) {
+	if t.err != nil {
+		return WriteResult{}, t.err
+	}
+	if len(t.writes) == 0 {
+		return WriteResult{}, t.validate()
+	}
+	return do(t.ctx, t.client, t.options, t.startCommit, (*reply).writeResult)
+}
+
+func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
+	txn := C.dom_txn_new(t.client.handle)
+	if txn == nil {
+		return nil
+	}
+	for e := range t.expected {
+		C.dom_txn_expect(txn, a.key(e.key), C.uint64_t(e.version))
+	}
+	for key, write := range t.writes {
+		switch {
+		case write.value == nil:
+			C.dom_txn_delete(txn, a.key(key))
+		case write.ownExpiry:
+			C.dom_txn_put_expiring(txn, a.key(key), a.bytes(write.value), C.int64_t(write.expiresMillis))
+		default:
+			C.dom_txn_put(txn, a.key(key), a.bytes(write.value))
+		}
+	}
+	return C.dom_txn_commit(txn, o)
+}
+
+// validate checks a read-only transaction by reading again, because a commit would need write access.
+func (t *Txn) validate() error {
+	var keys []string
+	var versions []uint64
+	for e := range t.expected {
+		keys, versions = append(keys, e.key), append(versions, e.version)
+	}
+	entries, err := t.client.GetMany(t.ctx, keys, t.forReads)
+	for i, entry := range entries {
+		if entry.Version != versions[i] {
+			const message = "a key does not have the expected version"
+			return &Error{Status: ErrConflict, Message: message, Key: entry.Key, Version: entry.Version}
+		}
+	}
+	return err
+}

@@ -1,0 +1,3 @@
+module domicile.example/domicile.git/tests/drivers/go
+
+go 1.19
