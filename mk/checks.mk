@@ -37,6 +37,7 @@ help:
 	  'make bench-throughput   writes per second, compared with etcd (etcd-server golang-go golang-etcd-server-dev)' \
 	  'make bench-txn          cross-shard transactions, compared with single writes and etcd; PARTS= ROUNDS=' \
 	  'make bench-redis        the Redis protocol, compared with redis-server (make test-deps); ROUNDS= READS=local' \
+	  'make bench-drivers      the language drivers, compared with C, redis-py and ioredis; ROUNDS=' \
 	  'make bench-data         gets and YCSB A to F on ten times more data than cache; RECORDS=' \
 	  'make bench-large        memory and small operations while a large value goes in and out; MIB=' \
 	  'make bench-access       the cost of access control and of the access log; ROUNDS=' \

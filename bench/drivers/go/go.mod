@@ -1,0 +1,3 @@
+module domicile.example/domicile.git/bench/drivers/go
+
+go 1.19
