@@ -113,9 +113,8 @@ func (c *Client) Close() error {
 		handle := c.handle
 		c.open, c.handle = false, nil
 		c.mu.Unlock()
-		if handle != nil {
-			C.dom_close(handle)
-		}
+		C.dom_shutdown(handle) // Without it, dom_close keeps the handle's memory for late callers.
+		C.dom_close(handle)
 		if c.queue != nil {
 			c.queue.close()
 		}

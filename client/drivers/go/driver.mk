@@ -4,7 +4,8 @@ GO_WORK := $(DRIVERS_WORK)/go
 GO_USERS := tests/drivers/go bench/drivers/go
 GO_ENV := GOPROXY=off GOTOOLCHAIN=local GOFLAGS=-buildvcs=false GOWORK=$(abspath $(GO_WORK)/go.work) \
 	GOPATH=$(abspath $(GO_WORK)/path) GOCACHE=$(abspath $(GO_WORK)/cache) STATICCHECK_CACHE=$(abspath $(GO_WORK)/lint)
-TEST_DEPS += golang-go=cmd:go go-staticcheck=cmd:staticcheck
+TEST_DEPS += golang-go=cmd:go go-staticcheck=cmd:go-staticcheck
+STATICCHECK ?= go-staticcheck
 
 .PHONY: driver-go driver-tests-go lint-driver-go
 ifeq ($(wildcard $(addsuffix /go,$(subst :, ,$(PATH)))),)
@@ -40,4 +41,4 @@ GO_PACKAGES := $(abspath $(GO_MODULE)) $(GO_USERS:%=./%/...)
 lint-driver-go: $(GO_WORK)/go.work
 	$(Q)! gofmt -s -d client/drivers/go $(GO_USERS) 2>&1 | grep .
 	$(Q)$(GO_ENV) go vet $(GO_PACKAGES)
-	$(Q)$(GO_ENV) staticcheck $(GO_PACKAGES)
+	$(Q)$(GO_ENV) $(STATICCHECK) $(GO_PACKAGES)

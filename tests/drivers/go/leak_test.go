@@ -89,6 +89,9 @@ func TestAMillionCallsLeakNothing(t *testing.T) {
 		for i := 0; i < rounds; i++ {
 			churn(t, client)
 		}
+		if open, _ := heapBytes(); open > 24<<20 { // One smallest block for each call would be 32 MB.
+			t.Errorf("the C heap has %d bytes while the client is open", open)
+		}
 		client.Close()
 		waitUntil(t, "descriptors, goroutines and threads are released", func() bool {
 			runtime.GC()
@@ -97,9 +100,12 @@ func TestAMillionCallsLeakNothing(t *testing.T) {
 		return heapBytes()
 	}
 	cBefore, goBefore := measure(2)
+	threadsBefore := threads()
 	cAfter, goAfter := measure(40)
-	t.Logf("the C heap grew by %d bytes, and the Go heap by %d; %d threads", cAfter-cBefore, goAfter-goBefore, threads())
-	if cAfter-cBefore > 64<<10 || goAfter-goBefore > 2<<20 {
+	cGrowth, goGrowth, newThreads := cAfter-cBefore, goAfter-goBefore, threads()-threadsBefore
+	t.Logf("the C heap grew by %d bytes, and the Go heap by %d; %d new threads", cGrowth, goGrowth, newThreads)
+	const perThread = 4 << 10 // glibc, OpenSSL and the runtime keep state for each thread.
+	if allowed := (threadsBefore + newThreads) * perThread; cGrowth > allowed+64<<10 || goGrowth > allowed+2<<20 {
 		t.Error("memory has leaked")
 	}
 }
