@@ -81,17 +81,21 @@ func churn(t *testing.T, client *domicile.Client) {
 }
 
 func TestAMillionCallsLeakNothing(t *testing.T) {
+	runtime.LockOSThread() // OpenSSL keeps state for each thread that connects.
+	defer runtime.UnlockOSThread()
 	connect(t).Close() // The runtime opens its poller.
 	fds, goroutines := descriptors(), runtime.NumGoroutine()
 	measure := func(rounds int) (c, golang int) {
 		client := connect(t) // Stays reachable, with whatever the driver keeps in it.
 		must(client.Put(ctx, "leak/key", value))
+		connected := mallocBytes()
 		for i := 0; i < rounds; i++ {
 			churn(t, client)
 		}
-		if open, _ := heapBytes(); open > 24<<20 { // One smallest block for each call would be 32 MB.
-			t.Errorf("the C heap has %d bytes while the client is open", open)
-		}
+		waitUntil(t, "the open client keeps no block for each call, which would make 32 MB", func() bool {
+			runtime.GC()
+			return mallocBytes() < connected+16<<20
+		})
 		client.Close()
 		waitUntil(t, "descriptors, goroutines and threads are released", func() bool {
 			runtime.GC()
@@ -104,8 +108,8 @@ func TestAMillionCallsLeakNothing(t *testing.T) {
 	cAfter, goAfter := measure(40)
 	cGrowth, goGrowth, newThreads := cAfter-cBefore, goAfter-goBefore, threads()-threadsBefore
 	t.Logf("the C heap grew by %d bytes, and the Go heap by %d; %d new threads", cGrowth, goGrowth, newThreads)
-	const perThread = 4 << 10 // glibc, OpenSSL and the runtime keep state for each thread.
-	if allowed := (threadsBefore + newThreads) * perThread; cGrowth > allowed+64<<10 || goGrowth > allowed+2<<20 {
+	const perThread = 8 << 10 // The state of glibc and the runtime.
+	if allowed := newThreads * perThread; cGrowth > allowed+64<<10 || goGrowth > allowed+2<<20 {
 		t.Error("memory has leaked")
 	}
 }
