@@ -76,7 +76,7 @@ class Request:
     words: "asyncio.Future[list[str]]"
 
     async def reply(self) -> Reply:
-        await asyncio.wait([self.words], timeout=4 * PATIENCE_S)
+        await asyncio.wait([self.words], timeout=2 * PATIENCE_S)
         require(self.words.done(), f"no reply to {self.description}")
         status, *fields = self.words.result()
         return Reply(self.description, status, dict(field.split("=", 1) for field in fields))

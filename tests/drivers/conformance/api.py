@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from adapter import Client, decode
 from cluster import PLACES, Credentials, domctl, node_place, verify_receipt
 from driver import TIMEOUTS, Driver, connect_options
-from expect import PATIENCE_S, equal, require, until
+from expect import equal, require, until
 
 Check = Callable[[Driver], Awaitable[None]]
 CHECKS: list[Check] = []
@@ -32,9 +32,7 @@ async def token_of(client: Client, session: str) -> bytes | None:
 
 
 async def check_receipt(client: Client, name: bytes, operation: str, **fields: object) -> None:
-    """Rewriting files takes much longer on a busy machine."""
-    reply = await client.ok(operation, timeout_ms=3 * PATIENCE_S * 1000, **fields)
-    await verify_receipt(reply.data("receipt"), name)
+    await verify_receipt((await client.ok(operation, **fields)).data("receipt"), name)
 
 
 async def subject_state(client: Client, operation: str, subject: bytes) -> tuple[str, str]:

@@ -128,7 +128,8 @@ class Workload:
             await asyncio.sleep(self.chance.choice([0, 0.002, 0.01]))
             await worker.driver.adapter.cancel(request)
         reply = await request.reply()
-        outcome = "refused" if reply.status == "conflict" or reply.fields.get("existed") == "0" else outcome_of(reply)
+        was_absent = kind == "delete" and reply.status == "ok" and not reply.number("existed")
+        outcome = "refused" if was_absent or reply.status == "conflict" else outcome_of(reply)
         version = reply.version if outcome == "done" and kind != "delete" else 0
         key.writes += 1
         key.unknown_writes += outcome == "unknown"
