@@ -54,14 +54,26 @@ static bool is_awaited(struct endpoint *endpoint)
 	return false;
 }
 
+/* A standby with nothing to replace, or a seed that has led to a node with a connection of its own. */
+static bool is_surplus(const struct endpoint *endpoint)
+{
+	if (endpoint->role == ENDPOINT_STANDBY)
+		return !needs_standby(endpoint_find(endpoint->client, endpoint->node, ENDPOINT_ACTIVE));
+	if (endpoint->node != 0 || endpoint->claim == 0 || endpoint->unmapped)
+		return false;
+	const struct endpoint *active = endpoint_find(endpoint->client, endpoint->claim, ENDPOINT_ACTIVE);
+
+	return active && active->state == ENDPOINT_READY;
+}
+
 void handover_tend(struct dom_client *client)
 {
+	dial_standbys(client);
 	LIST_EACH_SAFE(link, &client->endpoints)
 	{
 		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);
 
-		if (endpoint->role == ENDPOINT_STANDBY &&
-			!needs_standby(endpoint_find(client, endpoint->node, ENDPOINT_ACTIVE)))
+		if (is_surplus(endpoint))
 			endpoint->role = ENDPOINT_RETIRED;
 		if (endpoint->role != ENDPOINT_RETIRED || is_awaited(endpoint))
 			continue;
@@ -70,5 +82,4 @@ void handover_tend(struct dom_client *client)
 		list_remove(&endpoint->link);
 		free(endpoint);
 	}
-	dial_standbys(client);
 }

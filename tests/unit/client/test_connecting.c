@@ -304,6 +304,12 @@ static void test_returning_to_the_seeds(void **state)
 	expect(put(), DOM_OK, "");
 	RUN_UNTIL(statistic("map_epoch") == 2);
 	assert_true(statistic("connections_lost") >= 2);
+
+	const uint64_t opened = statistic("connections_opened");
+	node.ports[0].down = false;
+	RUN_UNTIL(endpoint_of_address(client, node.ports[0].address) && statistic("connections_opened") > opened);
+	tick();
+	RUN_UNTIL(node.open == 1); /* A second connection to the same node is closed. */
 }
 
 /* --- refusals -------------------------------------------------------------------------------------------------- */
