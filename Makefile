@@ -3,6 +3,9 @@
 # Each folder is one static archive, and the archives a thing may link are the folders it may use
 # (docs/internals/architecture.md has the graph): a wrong edge fails at link, a wrong include in `make check-layers`.
 
+# Searching the built-in rules for every source and header would take most of make's own time.
+MAKEFLAGS += --no-builtin-rules
+
 VERSION   := 0.1.0
 VARIANT   ?= release
 BUILD     ?= build

@@ -90,7 +90,7 @@ $(FUZZ_OUT)/obj/%.o: %.c
 define FUZZ_RULE
 $(FUZZ_OUT)/fuzz_$(1): $(patsubst %.c,$(FUZZ_OUT)/obj/%.o,$(FUZZ_SOURCES_$(1)))
 	@$$(if $$(filter 1,$$(V)),,echo "  FUZZ    $$@")
-	$$(Q)clang $(FUZZ_FLAGS) -o $$@ $$^ $(FUZZ_LIBS_$(1)) -lpthread
+	$$(Q)clang $(FUZZ_FLAGS) $(FAST_LINK) -o $$@ $$^ $(FUZZ_LIBS_$(1)) -lpthread
 endef
 $(foreach f,$(FUZZERS),$(eval $(call FUZZ_RULE,$(f))))
 # SLICE=2/5 selects every fifth word of a list, starting with the second.
