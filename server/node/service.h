@@ -22,8 +22,8 @@ struct hosted;
 
 enum { TICK_MS = 5000 }; /* The period of the `tick` hook. */
 
-/* When a service opens. Until then its state is NULL, and only its replica_* hooks are called. A node whose admission
- * was cut short closes the services of the later stages, and opens them again when it is admitted. */
+/* When a service opens. Until then its state is NULL, and only replica_open and replica_close are called. A node whose
+ * admission was cut short closes the services of the later stages, and opens them again when it is admitted. */
 enum service_stage {
 	SERVICE_LOCKED,	      /* The data directory is locked. The node may belong to no cluster yet. */
 	SERVICE_ADMITTED,     /* The node has an ID. Engines and journal are still closed. */

@@ -17,6 +17,32 @@ static bool is_open(const struct node *node, enum service_id id)
 	return node->services.is_open[id];
 }
 
+static service_set set_of(enum service_id id)
+{
+	return (service_set)1 << id;
+}
+
+static enum service_id first_of(service_set set)
+{
+	assert(set != 0);
+	return (enum service_id)__builtin_ctzll(set);
+}
+
+static service_set members_after(service_set set, enum service_id id)
+{
+	return set & (~(service_set)1 << id);
+}
+
+static void register_hooks(struct services *all, enum service_id id)
+{
+	if (services[id]->run != NULL)
+		all->with_run |= set_of(id);
+	if (services[id]->deadline != NULL)
+		all->with_deadline |= set_of(id);
+	if (services[id]->replica_turned != NULL)
+		all->with_replica_turned |= set_of(id);
+}
+
 /* Sets the service's member of struct node, and frees the state that it had. */
 static void replace_state(struct node *node, enum service_id id, void *state)
 {
@@ -49,6 +75,7 @@ enum status service_open(struct node *node, enum service_id id, const char **why
 	}
 	node->services.is_open[id] = true;
 	node->services.wake_ns[id] = UINT64_MAX;
+	register_hooks(&node->services, id);
 	return service->open != NULL ? service->open(node, why) : STATUS_OK;
 }
 
@@ -95,35 +122,44 @@ void node_wake(struct node *node, enum service_id service, uint64_t at_ns)
 		at_ns = node->time.now_ns;
 	if (at_ns < node->services.wake_ns[service])
 		node->services.wake_ns[service] = at_ns;
+	node->services.with_timer |= set_of(service);
 }
 
 /* This and the other hooks of a running node find every service open. */
 void services_run(struct node *node)
 {
+	struct services *all = &node->services;
+
 	assert(node->running);
-	for (unsigned id = 0; id < SERVICE_COUNT; id++) {
-		if (node->services.wake_ns[id] <= node->time.now_ns && !node->failed) {
-			node->services.wake_ns[id] = UINT64_MAX;
+	for (service_set left = all->with_run | all->with_timer; left != 0;) {
+		const enum service_id id = first_of(left);
+
+		if (all->wake_ns[id] <= node->time.now_ns && !node->failed) {
+			all->wake_ns[id] = UINT64_MAX;
+			all->with_timer &= ~set_of(id);
 			services[id]->woken(node);
 		}
 		if (services[id]->run != NULL)
 			services[id]->run(node);
+		left = members_after(all->with_run | all->with_timer, id); /* A hook may have woken a later service. */
 	}
 }
 
 uint64_t services_deadline(const struct node *node)
 {
+	const struct services *all = &node->services;
 	uint64_t earliest_ns = UINT64_MAX;
 
 	assert(node->running);
-	for (unsigned id = 0; id < SERVICE_COUNT; id++) {
-		const uint64_t due_ns = services[id]->deadline != NULL ? services[id]->deadline(node) : UINT64_MAX;
+	for (service_set left = all->with_deadline; left != 0; left &= left - 1) {
+		const uint64_t due_ns = services[first_of(left)]->deadline(node);
 
 		if (due_ns < earliest_ns)
 			earliest_ns = due_ns;
-		if (node->services.wake_ns[id] < earliest_ns)
-			earliest_ns = node->services.wake_ns[id];
 	}
+	for (service_set left = all->with_timer; left != 0; left &= left - 1)
+		if (all->wake_ns[first_of(left)] < earliest_ns)
+			earliest_ns = all->wake_ns[first_of(left)];
 	return earliest_ns;
 }
 
@@ -207,9 +243,9 @@ void services_replica_open(struct node *node, struct hosted *hosted)
 
 void services_replica_turned(struct node *node, struct hosted *hosted)
 {
-	for (unsigned id = 0; id < SERVICE_COUNT; id++)
-		if (services[id]->replica_turned != NULL)
-			services[id]->replica_turned(node, hosted);
+	assert(node->running);
+	for (service_set left = node->services.with_replica_turned; left != 0; left &= left - 1)
+		services[first_of(left)]->replica_turned(node, hosted);
 }
 
 void services_replica_close(struct hosted *hosted)

@@ -4,9 +4,16 @@
 
 #include "server/node/service.h"
 
+/* A set of services, one bit for each enum service_id. */
+typedef uint64_t service_set;
+_Static_assert(SERVICE_COUNT <= 64, "service_set needs more bits");
+
 struct services {
 	bool is_open[SERVICE_COUNT];
 	uint64_t wake_ns[SERVICE_COUNT]; /* When `woken` is due; UINT64_MAX if it is not. Valid while open. */
+	/* Every event calls these hooks and few services have them, so it visits only the members of these sets. */
+	service_set with_run, with_deadline, with_replica_turned;
+	service_set with_timer; /* Includes each service whose wake_ns is not UINT64_MAX. */
 };
 
 /* Opens one service, or those of one stage up to the first failure. services_close() must follow in either case. */
