@@ -2,9 +2,9 @@
  * operation lacks a row. The client's routing and retries follow the row, and so do the node's size checks, access
  * control, access log and metrics. Pure.
  *
- * To add an operation, append a row here and a case to handler_of() in server/node/gateway/gateway.c, which does not
- * compile without it. A released number keeps its meaning. An older node cannot decode an operation that it does not
- * know, so a new one names its feature level, and the code that sends it asks map_feature() first. */
+ * To add an operation, append a row here and define its handler (server/node/gateway/request.h); the node does not link
+ * without one. A released number keeps its meaning. An older node cannot decode an operation that it does not know, so
+ * a new one names its feature level, and the code that sends it asks map_feature() first. */
 #ifndef DOMICILE_WIRE_REQUEST_KIND_H
 #define DOMICILE_WIRE_REQUEST_KIND_H
 

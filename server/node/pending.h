@@ -9,6 +9,7 @@
 #include "wire/message.h"
 
 struct node;
+struct request_handler;
 
 enum { PENDING_MAX = 65536 }; /* Slots, for all connections together. */
 
@@ -81,6 +82,7 @@ struct pending {
 	uint8_t operation, path; /* Of a client's request: enum operation, enum count_path. */
 	uint8_t status;		 /* Valid once `answered` is set. */
 	struct phases phases;
+	const struct request_handler *handler; /* Set for reads and watches. */
 	struct pending_subject subject;
 	struct pending_txn txn;
 	struct logged_request *logged; /* NULL unless the policy has an access log. */

@@ -236,13 +236,6 @@ static enum status check_feature(const struct node *node, const struct message_r
 	return map->epoch < ask->map_epoch ? STATUS_BUSY : STATUS_INVALID;
 }
 
-static enum status check_scan(const struct node *node, const struct message_request *ask, const char **why)
-{
-	(void)node;
-	*why = "the scan limit must be between 1 and 1000";
-	return ask->limit >= 1 && ask->limit <= SCAN_ROWS_MAX ? STATUS_OK : STATUS_INVALID;
-}
-
 static enum status check_read_level(const struct message_request *ask, const char **why)
 {
 	if (operation_is_write(ask->operation) || operation_has_trait(ask->operation, REQUEST_LONG_POLL))
@@ -292,8 +285,7 @@ static void set_contention_flags(
 	command->knows_own_reservation = step == TXN_STEP_PREPARE && map_feature(map, FEATURE_WATCH_TURNS);
 }
 
-/* Proposes the command that the operation's row names. */
-static void serve_write(struct node *node, const struct client_request *request)
+void gateway_serve_write(struct node *node, const struct client_request *request)
 {
 	const struct message *message = request->message;
 	const struct message_request *ask = &message->ask;
@@ -403,41 +395,25 @@ static void serve_ping(struct node *node, const struct client_request *request)
 	gateway_reply(node, request->connection, request->message->request, STATUS_OK, NULL);
 }
 
-struct handler {
-	void (*serve)(struct node *node, const struct client_request *request);
-	/* Checks what only this operation demands of a request. Sets *why unless the result is OK. May be NULL. */
-	enum status (*check)(const struct node *node, const struct message_request *ask, const char **why);
-};
+const struct request_handler HANDLER_OF(OPERATION_PUT) = { .serve = gateway_serve_write };
+const struct request_handler HANDLER_OF(OPERATION_DELETE) = { .serve = gateway_serve_write };
+const struct request_handler HANDLER_OF(OPERATION_CAS) = { .serve = gateway_serve_write };
+const struct request_handler HANDLER_OF(OPERATION_SUBJECT_JOB) = { .serve = gateway_serve_write };
+const struct request_handler HANDLER_OF(OPERATION_TXN) = { .check = txn_check_step, .serve = gateway_serve_write };
+const struct request_handler HANDLER_OF(OPERATION_PING) = { .serve = serve_ping };
 
-/* The switch has no default, so that an operation without a handler fails the build. */
-#pragma GCC diagnostic error "-Wswitch"
-static struct handler handler_of(enum operation operation)
+/* NULL if the operation is unknown. */
+static const struct request_handler *handler_of(uint8_t operation)
 {
-	switch (operation) {
-	case OPERATION_GET:
-		return (struct handler){ .serve = gateway_serve_get };
-	case OPERATION_PUT:
-	case OPERATION_DELETE:
-	case OPERATION_CAS:
-	case OPERATION_SUBJECT_JOB:
-		return (struct handler){ .serve = serve_write };
-	case OPERATION_TXN:
-		return (struct handler){ .serve = serve_write, .check = txn_check_step };
-	case OPERATION_SCAN:
-		return (struct handler){ .serve = gateway_serve_scan, .check = check_scan };
-	case OPERATION_PING:
-		return (struct handler){ .serve = serve_ping };
-	case OPERATION_CHANGES:
-		return (struct handler){ .serve = gateway_serve_changes };
-	case OPERATION_GET_MANY:
-		return (struct handler){ .serve = gateway_serve_get_many, .check = txn_check_get_many };
-	}
-	return (struct handler){ 0 };
+#define HANDLER_ADDRESS(name, ...) [name] = &HANDLER_OF(name),
+	static const struct request_handler *const handlers[] = { OPERATION_LIST(HANDLER_ADDRESS) };
+
+	return operation_is_known(operation) ? handlers[operation] : NULL;
 }
 
 /* Everything that can be checked without resolving the keys. Sets *why unless the result is OK. */
-static enum status check_request(
-	const struct node *node, struct handler handler, const struct message_request *ask, const char **why)
+static enum status check_request(const struct node *node, const struct request_handler *handler,
+	const struct message_request *ask, const char **why)
 {
 	*why = "this node belongs to no cluster yet";
 	if (node_map_in_force(node)->epoch == 0)
@@ -445,8 +421,8 @@ static enum status check_request(
 	enum status status = check_limits(node, ask, why);
 	if (status == STATUS_OK)
 		status = check_feature(node, ask, why);
-	if (status == STATUS_OK && handler.check != NULL)
-		status = handler.check(node, ask, why);
+	if (status == STATUS_OK && handler->check != NULL)
+		status = handler->check(node, ask, why);
 	return status == STATUS_OK ? check_read_level(ask, why) : status;
 }
 
@@ -455,21 +431,23 @@ void gateway_request(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
 	const struct message_request *ask = &message->ask;
-	const struct handler handler = handler_of((enum operation)ask->operation);
-	struct client_request request = { .connection = connection, .who = who, .message = message };
+	const struct request_handler *handler = handler_of(ask->operation);
+	struct client_request request = {
+		.connection = connection, .who = who, .message = message, .handler = handler
+	};
 	struct message step;
 	struct hosted *hosted;
 	const char *why;
 
 	node->requests++;
-	if (handler.serve == NULL) {
+	if (handler == NULL) {
 		gateway_reply(node, connection, message->request, STATUS_INVALID,
 			"unknown operation; check whether the client is newer than the node");
 		return;
 	}
 	if (operation_scope(ask->operation) == REQUEST_ON_NODE) {
 		assert(request_info(ask->operation)->rights == RIGHTS_NONE);
-		handler.serve(node, &request);
+		handler->serve(node, &request);
 		return;
 	}
 	const enum status status = check_request(node, handler, ask, &why);
@@ -501,7 +479,7 @@ void gateway_request(
 		return;
 	}
 	hosted->load->reads += !operation_is_write(ask->operation);
-	handler.serve(node, &request);
+	handler->serve(node, &request);
 }
 
 /* On how many copies a committed write is for certain. It was committed by the last membership before it, or by a joint

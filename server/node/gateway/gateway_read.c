@@ -154,12 +154,11 @@ bool gateway_lease_stood(struct node *node, struct hosted *hosted, struct pendin
 	return lease_stood(node, hosted, pending, token);
 }
 
-static void reply_value(struct node *node, const struct hosted *hosted, uint64_t connection, struct message *reply,
-	const struct stored_value *stored)
+static void reply_value(
+	struct node *node, uint64_t connection, struct message *reply, const struct stored_value *stored)
 {
 	struct reply_row answer;
 
-	reply->reply.leader_node = driver_leader_node(hosted->driver);
 	if (reply->reply.status == STATUS_OK) {
 		answer = (struct reply_row){ .value = stored->value,
 			.version = stored->version,
@@ -192,7 +191,8 @@ static void answer_get(struct node *node, const struct hosted *hosted, struct pe
 	staleness_tell(node, pending, &reply.reply);
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
 		reply.reply.detail = bytes_text("the replica could not read its disk");
-	reply_value(node, hosted, pending->connection, &reply, &stored);
+	reply.reply.leader_node = driver_leader_node(hosted->driver);
+	pending->handler->reply(node, pending->connection, &reply, &stored);
 }
 
 static bool fenced_key_may_have_prefix(const struct cluster_map *map, const struct command *fence, struct bytes prefix)
@@ -485,9 +485,9 @@ static bool scan_job_start(
 }
 
 /* False: the scan continues, on a pool thread or after a ReadIndex round, and keeps its `pending`. */
-static bool answer_scan(
-	struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token, uint64_t index)
+static bool answer_scan(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
+	const uint64_t index = driver_applied(hosted->driver);
 	struct scan_page page;
 	/* Jobs would keep an incoming snapshot from replacing the engine. */
 	bool may_defer = !engine_install_pending(driver_engine(hosted->driver));
@@ -518,9 +518,9 @@ static bool answer_scan(
 	return stood;
 }
 
-/* False: it goes on, here or on another thread, and keeps its `pending`. */
-static bool read_get(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token, uint64_t index)
+bool gateway_read_key(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
+	const uint64_t index = driver_applied(hosted->driver);
 	struct buffer *row = NULL;
 	enum status got = engine_lookup(driver_engine(hosted->driver), buffer_bytes(pending->key), false, &row);
 	bool stood;
@@ -537,14 +537,6 @@ static bool read_get(struct node *node, struct hosted *hosted, struct pending *p
 	return stood;
 }
 
-static bool read_rows(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token, uint64_t index)
-{
-	if (pending->txn.keys != NULL)
-		return txn_answer_get_many(node, hosted, pending, token);
-	return pending->kind == PENDING_READ ? read_get(node, hosted, pending, token, index)
-					     : answer_scan(node, hosted, pending, token, index);
-}
-
 static void serve(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
 	uint64_t index = driver_applied(hosted->driver);
@@ -554,7 +546,8 @@ static void serve(struct node *node, struct hosted *hosted, struct pending *pend
 		answer_busy(node, pending, BUSY_BEHIND, "this replica has not caught up with the session yet");
 	else if (!refused(node, hosted, pending))
 		done = (pending->subject.expected.id == 0 || subject_read_admit(node, hosted, pending, token)) &&
-		       !txn_read_waits(node, hosted, pending, token) && read_rows(node, hosted, pending, token, index);
+		       !txn_read_waits(node, hosted, pending, token) &&
+		       pending->handler->read(node, hosted, pending, token);
 	if (done)
 		pending_release(node, pending);
 }
@@ -692,7 +685,8 @@ static bool answer_at_once(struct node *node, struct hosted *hosted, uint64_t co
 	counts_read_at_once(node, hosted, &who->place, read.read_ns > asked_ns ? (read.read_ns - asked_ns) / 1000 : 0);
 	gateway_reply_begin(node, &reply, message->request, read.status);
 	reply.reply.index = read.index;
-	reply_value(node, hosted, connection, &reply, &read.value);
+	reply.reply.leader_node = driver_leader_node(hosted->driver);
+	reply_value(node, connection, &reply, &read.value);
 	if (read.row != NULL)
 		buffer_unref(read.row);
 	return true;
@@ -759,6 +753,7 @@ static struct pending *read_take(
 			"too many requests are pending on this node; retry shortly");
 		return NULL;
 	}
+	pending->handler = request->handler;
 	pending->connection = request->connection;
 	pending->request = request->message->request;
 	pending->group = hosted->group;
@@ -798,12 +793,14 @@ static struct pending *read_take(
 	return pending;
 }
 
-static void read_start(struct node *node, const struct client_request *request, enum pending_kind kind)
+void gateway_serve_read(struct node *node, const struct client_request *request)
 {
+	const bool scans = operation_has_prefix(request->message->ask.operation);
 	struct hosted *hosted = request->hosted;
 	uint64_t token;
-	struct pending *pending = read_take(node, request, kind, &token);
+	struct pending *pending = read_take(node, request, scans ? PENDING_SCAN : PENDING_READ, &token);
 
+	assert(request->handler->read != NULL);
 	if (pending == NULL)
 		return;
 	/* Without this the refusal would come after a round trip to the leader. */
@@ -816,7 +813,7 @@ static void read_start(struct node *node, const struct client_request *request, 
 	node_touch(node, hosted);
 }
 
-void gateway_serve_get(struct node *node, const struct client_request *request)
+static void serve_get(struct node *node, const struct client_request *request)
 {
 	const struct message_request *ask = &request->message->ask;
 	const struct subject_route *route = &request->route;
@@ -828,20 +825,17 @@ void gateway_serve_get(struct node *node, const struct client_request *request)
 		(route->kind != ROUTE_SUBJECT || subject_open_at_once(hosted, &route->subject, &ask->subject)) &&
 		answer_at_once(node, hosted, request->connection, request->who, request->message))
 		return;
-	read_start(node, request, PENDING_READ);
+	gateway_serve_read(node, request);
 }
 
-void gateway_serve_get_many(struct node *node, const struct client_request *request)
+static enum status check_scan(const struct node *node, const struct message_request *ask, const char **why)
 {
-	read_start(node, request, PENDING_READ);
+	(void)node;
+	*why = "the scan limit must be between 1 and 1000";
+	return ask->limit >= 1 && ask->limit <= SCAN_ROWS_MAX ? STATUS_OK : STATUS_INVALID;
 }
 
-void gateway_serve_scan(struct node *node, const struct client_request *request)
-{
-	read_start(node, request, PENDING_SCAN);
-}
-
-void gateway_serve_changes(struct node *node, const struct client_request *request)
+static void serve_changes(struct node *node, const struct client_request *request)
 {
 	uint64_t token;
 	struct pending *pending = read_take(node, request, PENDING_CHANGES, &token);
@@ -849,3 +843,20 @@ void gateway_serve_changes(struct node *node, const struct client_request *reque
 	if (pending != NULL)
 		gateway_changes(node, request->hosted, pending);
 }
+
+const struct request_handler HANDLER_OF(OPERATION_GET) = {
+	.serve = serve_get,
+	.read = gateway_read_key,
+	.reply = reply_value,
+};
+const struct request_handler HANDLER_OF(OPERATION_GET_MANY) = {
+	.check = txn_check_get_many,
+	.serve = gateway_serve_read,
+	.read = txn_answer_get_many,
+};
+const struct request_handler HANDLER_OF(OPERATION_SCAN) = {
+	.check = check_scan,
+	.serve = gateway_serve_read,
+	.read = answer_scan,
+};
+const struct request_handler HANDLER_OF(OPERATION_CHANGES) = { .serve = serve_changes };
