@@ -34,5 +34,7 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 bool node_may_block(const struct node *node); /* False while the loop rests from creating and removing replicas. */
 /* Recovering, and expected to finish: no leader feeds a removed replica, or meta's on a node outside meta. */
 bool hosted_recovering(const struct node *node, const struct hosted *hosted);
+/* Whether the replica leads, or currently hears its leader. */
+bool node_leader_heard(const struct node *node, const struct hosted *hosted);
 
 #endif

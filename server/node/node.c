@@ -24,6 +24,7 @@
 #include "server/node/placement/mover.h"
 #include "server/node/placement/split.h"
 #include "server/node/recovery/fence.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 
 /* --- maps -----------------------------------------------------------------------------------------------------------

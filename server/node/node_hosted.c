@@ -562,3 +562,13 @@ void node_unhost(struct node *node, struct hosted *hosted)
 	node_ledger_removed(node, group, replica);
 	erasure_left(node, replica);
 }
+
+bool node_leader_heard(const struct node *node, const struct hosted *hosted)
+{
+	uint64_t leader = driver_leader_node(hosted->driver);
+
+	if (driver_leads(hosted->driver))
+		return group_status(driver_group(hosted->driver), node->time.now_ns).lead_until_ns > node->time.now_ns;
+	return leader != 0 &&
+	       (leader == node->identity.node || liveness_alive(node->liveness, leader, node->time.now_ns));
+}

@@ -9,7 +9,6 @@
 #include "server/node/control/map_gate.h"
 #include "server/node/core.h"
 #include "server/node/services.h"
-#include "server/node/telemetry/node_status.h"
 
 enum {
 	TIMEOUT_DOUBLINGS_MAX = 3,

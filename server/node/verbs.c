@@ -6,7 +6,7 @@
 #include "policy/access/admin_rules.h"
 #include "server/node/access/gate.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 
 /* Which certificates may use a verb, also while access control is off. */
 enum certificates {

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "policy/change.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
 #include "server/node/node_internal.h"
-#include "server/node/placement/mover.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"
 #include "tests/sim/load.h"
@@ -230,7 +230,7 @@ void story_one_cannot_go(struct world *world)
 			}
 			if (node_hosted(node, change.shard) == NULL)
 				continue;
-			mover_send_change(node, &change);
+			meta_send_change(node, &change);
 			node_kick(&world->nodes[i]);
 			return;
 		}

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "policy/change.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/node_internal.h"
-#include "server/node/placement/mover.h"
 #include "server/node/placement/rebind.h"
 #include "server/replica/group_driver.h"
 #include "tests/sim/checkers.h"
@@ -325,7 +325,7 @@ static void report_as_witness(struct world *world)
 				}
 				if (operation->phase == PHASE_FENCE)
 					change.kind = CHANGE_FENCE_REPORT;
-				mover_send_change(node, &change);
+				meta_send_change(node, &change);
 				node_kick(&world->nodes[i]);
 				world->stats.faults++;
 			}

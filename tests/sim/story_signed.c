@@ -6,9 +6,9 @@
 #include "client/routing/router.h"
 #include "server/node/compliance/residency.h"
 #include "server/node/control/map_gate.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
 #include "server/node/node_internal.h"
-#include "server/node/placement/mover.h"
 #include "tests/lib/toy_approval.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/forgeries.h"
@@ -200,7 +200,7 @@ static void propose(struct world_node *attacker, struct change *change, const ch
 	struct world *world = attacker->world;
 	const uint64_t index = driver_applied(attacker->node->meta->driver);
 	node_enter(attacker->node, node_now(attacker));
-	mover_send_change(attacker->node, change);
+	meta_send_change(attacker->node, change);
 	node_kick(attacker);
 	story_wait_ms(world, 2000);
 	if (going(world) && driver_applied(attacker->node->meta->driver) == index)
@@ -430,7 +430,7 @@ static void play_split_view(struct world *world)
 		continue;
 	frozen->node->outside->keeping = true; /* It ignores every map that it is sent. */
 	node_enter(attacker->node, node_now(attacker));
-	mover_send_change(attacker->node, &change);
+	meta_send_change(attacker->node, &change);
 	node_kick(attacker);
 	story_wait_ms(world, 4000);
 	const uint64_t dropped = frozen->node->dropped;

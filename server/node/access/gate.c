@@ -5,7 +5,7 @@
 #include "server/node/access/rate.h"
 #include "server/node/access/request_rules.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "server/node/txn/txn.h"
 #include "wire/txn.h"
 

@@ -6,7 +6,7 @@
 #include "policy/access/evaluate.h"
 #include "server/metrics/metrics.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "wire/txn.h"
 
 struct node_rate {

@@ -4,7 +4,7 @@
 #include "server/metrics/metrics.h"
 #include "server/node/access/gate.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 
 static void encode_table(const struct node *node, struct packer *packer)

@@ -8,8 +8,8 @@
 #include "base/time_units.h"
 #include "policy/access_log/verify.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
-#include "server/node/placement/mover.h"
 #include "server/node/verbs.h"
 
 enum { CHECKPOINT_PERIOD_S = 5, CHECKPOINT_LOG_MIB = 4 };
@@ -79,7 +79,7 @@ static void send_head(struct node *node)
 		return;
 	}
 	head->signature_size = (uint16_t)size;
-	mover_send_change(node, &change);
+	meta_send_change(node, &change);
 }
 
 void anchor_tick(struct node *node)

@@ -7,7 +7,7 @@
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/access_log/internal.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "wire/large.h"
 
 enum { REQUEST_KEYS_MAX = 2 * TXN_KEYS_MAX, PREFIX_POLICIES_MAX = MAP_POLICIES_MAX };

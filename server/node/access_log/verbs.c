@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "server/node/access_log/internal.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 
 enum { FETCHES_MAX = 8 };

@@ -9,11 +9,11 @@
 #include "server/node/backup/log_archiver.h"
 #include "server/node/backup/retention.h"
 #include "server/node/control/admin.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
 #include "server/node/health/probes.h"
-#include "server/node/placement/mover.h"
 #include "server/node/placement/rtt.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 
 enum {
@@ -103,7 +103,7 @@ static void propose(struct node *node, const struct backup_change *step)
 		return;
 	change.dry_run = false;
 	log_step(step);
-	mover_send_change(node, &change);
+	meta_send_change(node, &change);
 }
 
 void backup_committed_received(struct node *node, uint64_t from, struct bytes body)

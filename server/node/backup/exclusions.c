@@ -7,7 +7,7 @@
 #include "base/time_units.h"
 #include "server/node/backup/access.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 #include "storage/backup/exclusion_index.h"
 

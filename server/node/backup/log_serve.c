@@ -13,7 +13,7 @@
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 #include "storage/backup/log_objects.h"
 

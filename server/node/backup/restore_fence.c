@@ -25,7 +25,7 @@
 #include "server/node/backup/backup.h"
 #include "server/node/compliance/erase_search.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 #include "wire/command_keys.h"
 #include "wire/subject.h"

@@ -6,9 +6,9 @@
 #include "server/node/backup/backup.h"
 #include "server/node/backup/tasks.h"
 #include "server/node/control/admin.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
 #include "server/node/core.h"
-#include "server/node/placement/mover.h"
 #include "server/node/verbs.h"
 
 enum { REPEAT_S = 5 }; /* Of a proposal about a silent node. */
@@ -24,7 +24,7 @@ void restore_send_step(struct node *node, const struct restore_change *step)
 	restore_change_wrap(step, &packer, &change);
 	if (step->node == 0)
 		admin_name_away(node, &change);
-	mover_send_change(node, &change);
+	meta_send_change(node, &change);
 }
 
 static struct watched_node *find_watched(struct restore_watch *watch, uint64_t id)

@@ -15,7 +15,7 @@
 #include "server/node/backup/task_work.h"
 #include "server/node/control/outside.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 
 #define HOLD_NS	     ((uint64_t)1000000000)

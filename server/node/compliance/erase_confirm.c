@@ -14,7 +14,7 @@
 #include "server/node/compliance/erasure.h"
 #include "server/node/compliance/residency.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 #include "wire/rebuild.h"
 

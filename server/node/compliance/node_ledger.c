@@ -17,12 +17,12 @@
 #include "policy/access/ledger_access.h"
 #include "policy/signed/ledger_rejection.h"
 #include "server/node/compliance/ledger_head.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
-#include "server/node/gateway/gateway.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
 #include "server/node/node_job.h"
-#include "server/node/placement/mover.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 #include "storage/ledger.h"
 
@@ -963,7 +963,7 @@ static void head_tell(struct node *node)
 	if (head->at.sequence > node->ledger->head_max)
 		node->ledger->head_max = head->at.sequence;
 	if (head_sign(node, head))
-		mover_send_change(node, &change);
+		meta_send_change(node, &change);
 }
 
 static void node_ledger_tick(struct node *node)

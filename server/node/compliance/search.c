@@ -12,8 +12,8 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
-#include "server/node/gateway/gateway.h"
 #include "server/node/node_job.h"
+#include "server/node/reply.h"
 #include "storage/search.h"
 
 struct disk_search {

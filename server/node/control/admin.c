@@ -14,6 +14,7 @@
 #include "server/node/control/outside.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/placement/autopilot.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 
 /* A `cluster init` that waits for this node to become meta's first leader. */

@@ -10,8 +10,8 @@
 #include "policy/signed/report.h"
 #include "server/metrics/metrics.h"
 #include "server/node/compliance/node_ledger.h"
-#include "server/node/gateway/gateway.h"
 #include "server/node/node_internal.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 #include "storage/small_file.h"
 

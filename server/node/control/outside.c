@@ -25,7 +25,6 @@
 #include "server/node/control/map_feed.h"
 #include "server/node/control/outside.h"
 #include "server/node/node_job.h"
-#include "server/node/telemetry/node_status.h"
 #include "storage/last_map.h"
 
 enum {

@@ -8,7 +8,7 @@
 #include "server/node/compliance/residency.h"
 #include "server/node/directory/runner.h"
 #include "server/node/directory/subject_jobs.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/reply.h"
 #include "server/replica/rebuild.h"
 #include "wire/txn.h"
 

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/large_key.h"
-#include "server/node/backup/backup.h"
 #include "server/node/directory/runner.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/node/node_job.h"

@@ -23,9 +23,6 @@ bool gateway_keys_fit(const struct cluster_map *map, const struct map_shard *sha
 void gateway_request(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome);
-void gateway_reply_begin(const struct node *node, struct message *reply, uint64_t request, enum status status);
-void gateway_busy(struct node *node, uint64_t connection, uint64_t request, enum busy reason, const char *detail);
-void gateway_not_leader(struct node *node, uint64_t connection, uint64_t request, uint64_t leader_node);
 
 /* gateway_read.c */
 /* Checks the request against the current rules and map. True if it was refused, and has been answered. */
@@ -33,8 +30,6 @@ bool gateway_refused(struct node *node, const struct hosted *hosted, struct pend
 /* Call it after reading rows. False: the lease has expired, and the read returns after a ReadIndex round. */
 bool gateway_lease_stood(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
 void gateway_readable(struct node *node, struct hosted *hosted, uint64_t token, enum status status, uint64_t leader);
-void gateway_reply(struct node *node, uint64_t connection, uint64_t request, enum status status, const char *detail);
-uint64_t gateway_leader_node(const struct node *node, const struct hosted *hosted, uint64_t leader_replica);
 
 /* gateway_changes.c */
 void gateway_changes(struct node *node, struct hosted *hosted, struct pending *pending); /* Takes over the slot. */

@@ -19,6 +19,7 @@
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/subject_gateway.h"
 #include "server/node/placement/sweep_plan.h"
+#include "server/node/reply.h"
 
 enum {
 	AWAITING_MAX = PENDING_MAX / 4, /* the other slots are for who waits less long */

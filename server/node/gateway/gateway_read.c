@@ -32,6 +32,7 @@
 #include "server/node/node_job.h"
 #include "server/node/placement/autopilot.h"
 #include "server/node/placement/mover.h"
+#include "server/node/reply.h"
 #include "server/node/txn/txn.h"
 #include "wire/txn.h"
 

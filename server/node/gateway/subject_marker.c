@@ -4,9 +4,9 @@
 
 #include "replication/directory/progress.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
 #include "server/node/gateway/subject_gateway.h"
 #include "server/node/node_job.h"
+#include "server/node/reply.h"
 #include "server/replica/rebuild.h"
 
 enum { LOADS_MAX = 1024 }; /* Pool jobs of one replica. */

@@ -4,6 +4,7 @@
 #include "server/node/core.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/subject_gateway.h"
+#include "server/node/reply.h"
 
 static void look_again(struct node *node, struct hosted *hosted, uint64_t token)
 {

@@ -11,6 +11,7 @@
 #include "server/node/core.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/subject_gateway.h"
+#include "server/node/reply.h"
 #include "wire/txn.h"
 
 enum {

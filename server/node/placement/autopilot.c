@@ -11,9 +11,9 @@
 #include "policy/controller/room.h"
 #include "replication/meta/meta_room.h"
 #include "server/metrics/metrics.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/core.h"
 #include "server/node/health/disk_space.h"
-#include "server/node/placement/mover.h"
 #include "server/node/verbs.h"
 #include "server/replica/upload_tracker.h"
 #include "storage/disk.h"
@@ -187,7 +187,7 @@ static void propose(struct node *node, const struct decision *decision)
 		return;
 	}
 	change.dry_run = false;
-	mover_send_change(node, &change);
+	meta_send_change(node, &change);
 	log_decision(node, decision);
 	autopilot_state(node)->decisions[decision->kind]++;
 	autopilot_state(node)->proposed = true;

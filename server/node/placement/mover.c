@@ -31,6 +31,7 @@
 #include "server/node/compliance/erasure.h"
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/compliance/residency.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/node/health/disk_loss.h"
@@ -53,34 +54,6 @@ enum {
 	TRANSFER_PERIOD_MS = 3000,
 	GONE_TOLD_MS = 6000, /* who is outside of meta has asked for the map a few times */
 };
-
-void mover_send_change(struct node *node, struct change *change)
-{
-	uint64_t leader = outside_meta_leader(node);
-
-	change->now_us = node->time.wall_us;
-	if (node->meta != NULL && driver_leads(node->meta->driver)) {
-		uint64_t token;
-		struct pending *pending = pending_take(node, PENDING_INTERNAL, &token);
-
-		if (pending == NULL)
-			return;
-		pending->group = META_GROUP;
-		driver_propose_change(node->meta->driver, change, token, node->time);
-		node_touch(node, node->meta);
-	} else if (leader != 0) {
-		uint8_t bytes[8192];
-		struct packer packer = { .data = bytes, .capacity = sizeof(bytes) };
-		struct message message = { .kind = MESSAGE_ADMIN };
-
-		change_encode(change, &packer);
-		if (packer.overflow)
-			return; /* reports are small; nothing else is sent from here */
-		message.admin.verb = bytes_text("change");
-		message.admin.body = bytes_of(bytes, packer.size);
-		node->io.send(node->io.arg, leader, &message);
-	}
-}
 
 /* The wanted membership of a shard as the log should carry it. */
 static bool wanted_membership(const struct node *node, const struct map_shard *shard, struct membership *wanted)
@@ -276,7 +249,7 @@ static void report_shard(struct node *node, struct hosted *hosted, const struct 
 	change.operation = shard->operation;
 	change.generation = shard->generation + 1;
 	fill_replicas(&change, membership);
-	mover_send_change(node, &change);
+	meta_send_change(node, &change);
 }
 
 static bool replicas_equal(const struct map_replica *a, unsigned a_count, const struct membership *membership)
@@ -511,7 +484,7 @@ static void report_meta(struct node *node, const struct membership *membership)
 	if (node->mover->gone != 0) /* it forgets who is gone: nobody who went since we looked */
 		change.epoch = node_map_in_force(node)->epoch;
 	fill_replicas(&change, membership);
-	mover_send_change(node, &change);
+	meta_send_change(node, &change);
 }
 
 /* Another voter of meta takes leads. */
@@ -730,7 +703,7 @@ static bool addresses_settled(struct node *node)
 		change.kind = CHANGE_NODE_ADDRESSES;
 		change.node.id = node->identity.node;
 		change.node.addresses = node->options.addresses;
-		mover_send_change(node, &change);
+		meta_send_change(node, &change);
 	}
 	return false;
 }
@@ -752,7 +725,7 @@ static bool issuer_settled(struct node *node)
 		change.kind = CHANGE_NODE_ISSUER;
 		change.node.id = own->id;
 		memcpy(change.node.issuer_spki_sha256, issuer, sizeof(change.node.issuer_spki_sha256));
-		mover_send_change(node, &change);
+		meta_send_change(node, &change);
 	}
 	return false;
 }
@@ -773,7 +746,7 @@ static bool features_settled(struct node *node)
 		change.kind = CHANGE_NODE_FEATURES;
 		change.node.id = own->id;
 		change.node.features = feature_range_own;
-		mover_send_change(node, &change);
+		meta_send_change(node, &change);
 	}
 	return false;
 }

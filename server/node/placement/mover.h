@@ -31,6 +31,5 @@ void mover_run(struct node *node);
 /* Whether the map has moved all keys behind this fence. The fence stays for nodes with an older map. */
 bool mover_fence_moved(const struct node *node, const struct hosted *hosted, const struct command *fence);
 void mover_hand_over(struct node *node, struct hosted *hosted); /* Transfers leadership to a live, current voter. */
-void mover_send_change(struct node *node, struct change *change);
 
 #endif

@@ -1,6 +1,7 @@
 /* Schedules the tasks described in moves.h. */
 #include "server/node/placement/moves.h"
 
+#include "server/node/control/meta_change.h"
 #include "server/node/core.h"
 #include "server/node/placement/mover.h"
 
@@ -211,7 +212,7 @@ void moves_report(struct node *node, struct move_task *task, const struct map_op
 		change.state = (uint8_t)outcome;
 		change.version = driver_version_max(task->hosted->driver);
 	}
-	mover_send_change(node, &change);
+	meta_send_change(node, &change);
 }
 
 static enum status moves_open(struct node *node, const char **why)

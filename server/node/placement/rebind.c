@@ -26,10 +26,11 @@
 #include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/node/compliance/residency.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
 #include "server/node/placement/mover.h"
 #include "server/node/placement/moves.h"
+#include "server/node/reply.h"
 #include "wire/command_copy.h"
 
 enum {
@@ -228,7 +229,7 @@ static void report(struct node *node, struct hosted *hosted, const struct map_op
 	if (!period_elapsed(node_now_ns(node), hosted->rebind->reported_ns, REPORT_MS * MS_NS))
 		return;
 	hosted->rebind->reported_ns = node_now_ns(node);
-	mover_send_change(node, &change);
+	meta_send_change(node, &change);
 }
 
 /* It is applied when rebind_applied hears of it; until then, and a while after it may have been lost, nothing else is

@@ -6,9 +6,9 @@
 #include "policy/placement.h"
 #include "server/node/compliance/erasure.h"
 #include "server/node/compliance/node_ledger.h"
+#include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
 #include "server/node/core.h"
-#include "server/node/placement/mover.h"
 #include "server/replica/split_point.h"
 
 static const uint64_t RESEND_NS = 1000000000;
@@ -145,7 +145,7 @@ static void report(struct node *node, struct hosted *hosted, const struct map_op
 	if (!period_elapsed(node_now_ns(node), hosted->split->sent_ns, RESEND_NS))
 		return;
 	hosted->split->sent_ns = node_now_ns(node);
-	mover_send_change(node, &change);
+	meta_send_change(node, &change);
 }
 
 /* Whatever can be done before the fence goes up should be, because the keys are blocked from then on. */

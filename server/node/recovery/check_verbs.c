@@ -1,9 +1,9 @@
 /* Admits the requests of a check, keeps its sessions and answers; see check_session.h. */
 #include "server/node/recovery/check_verbs.h"
 
-#include "server/node/gateway/gateway.h"
 #include "server/node/placement/moves.h"
 #include "server/node/recovery/check_session.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 #include "server/replica/rebuild.h"
 

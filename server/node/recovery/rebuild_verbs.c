@@ -7,10 +7,10 @@
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/compliance/residency.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/recovery/fence.h"
 #include "server/node/recovery/survey.h"
+#include "server/node/reply.h"
 #include "server/node/verbs.h"
 #include "server/replica/rebuild.h"
 

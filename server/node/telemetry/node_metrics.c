@@ -19,7 +19,6 @@
 #include "server/node/placement/rtt.h"
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
-#include "server/node/telemetry/node_status.h"
 #include "server/node/telemetry/trace.h"
 #include "server/node/txn/txn.h"
 
@@ -362,15 +361,6 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 }
 
 /* --- whether it serves ----------------------------------------------------------------------------------- */
-
-bool node_leader_heard(const struct node *node, const struct hosted *hosted)
-{
-	uint64_t leader = driver_leader_node(hosted->driver);
-
-	if (driver_leads(hosted->driver))
-		return group_status(driver_group(hosted->driver), node->time.now_ns).lead_until_ns > node->time.now_ns;
-	return leader != 0 && heard(node, leader);
-}
 
 /* The leader is heard, or was until just now: where it is lost to all, the others have another one before that is over,
  * and need not all be taken for lost. Who led itself, and does not any more, is cut off. */

@@ -10,6 +10,7 @@
 #include "server/node/core.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/node_job.h"
+#include "server/node/reply.h"
 #include "server/node/txn/txn.h"
 #include "server/replica/prefetch.h"
 #include "wire/txn.h"
