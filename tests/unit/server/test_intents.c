@@ -385,6 +385,18 @@ static void test_waits_end(void **state)
 	assert_int_equal(status_of(write), STATUS_OK); /* The refusal was not recorded as its answer. */
 }
 
+/* Each transaction reads the key that the other writes. The second key is at the peer. */
+static void test_write_skew_is_refused(void **state)
+{
+	(void)state;
+	const struct txn_step reader = attempt(1);
+	const uint64_t version = prepare(reader, TXN(expecting("a", 0)));
+
+	assert_int_equal(status_of(piece_of(attempt(2), 1, TXN(putting("a", "1")))), STATUS_TXN_ABORTED);
+	resolve(reader, version);
+	assert_int_equal(status_of(piece_of(attempt(3), 1, TXN(putting("a", "1")))), STATUS_OK);
+}
+
 static void test_only_an_older_transaction_waits(void **state)
 {
 	(void)state;
@@ -636,6 +648,19 @@ static void test_recovery_commits_what_is_prepared_everywhere(void **state)
 	assert_converged(&cluster, SLOT_SHARD);
 }
 
+/* The times are virtual. */
+static void test_a_dead_client_blocks_its_keys_for_under_5_s(void **state)
+{
+	(void)state;
+	peer.version = prepare(attempt(1), TXN(putting("a", "1")));
+	peer.state = TXN_PREPARED;
+	maintain_for(1000);
+	assert_int_equal(counts().pieces, 1);
+	maintain_for(3900);
+	assert_int_equal(counts().pieces, 0);
+	assert_int_equal(version_of("a"), peer.version);
+}
+
 static void test_recovery_aborts_only_after_a_prevent(void **state)
 {
 	(void)state;
@@ -846,6 +871,7 @@ int main(void)
 		TEST(test_waiting_writes_are_bounded),
 		TEST(test_released_writes_do_not_overflow_the_journal),
 		TEST(test_waits_end),
+		TEST(test_write_skew_is_refused),
 		TEST(test_only_an_older_transaction_waits),
 		TEST(test_a_reader_locks_behind_intents_and_never_commits),
 		TEST(test_overlapping_locks_do_not_starve_a_writer),
@@ -855,6 +881,7 @@ int main(void)
 		TEST(test_prevent_aborts_only_what_is_incomplete),
 		TEST(test_a_prevented_transaction_stays_out_after_its_tombstone),
 		TEST(test_recovery_commits_what_is_prepared_everywhere),
+		TEST(test_a_dead_client_blocks_its_keys_for_under_5_s),
 		TEST(test_recovery_aborts_only_after_a_prevent),
 		TEST(test_a_trickle_of_pieces_does_not_hold_locks_for_ever),
 		TEST(test_younger_intents_do_not_starve_an_older_one),
