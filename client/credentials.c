@@ -38,13 +38,6 @@ struct credentials {
 	enum expiry expiry_logged;
 };
 
-/* A process may exit while a handle's thread uses OpenSSL. This runs at load time, ahead of the host's own use of it.
- */
-__attribute__((constructor)) static void prepare_for_exit(void)
-{
-	tls_disable_exit_cleanup();
-}
-
 static void free_texts(struct buffer *texts[PEM_KINDS])
 {
 	for (unsigned kind = 0; kind < PEM_KINDS; kind++) {
@@ -212,6 +205,7 @@ enum status credentials_open(struct dom_client *client, const dom_connect_option
 	dom_connect_options complete = *options;
 	struct environment environment;
 
+	tls_disable_exit_cleanup(); /* The process may exit while the handle's thread uses OpenSSL. */
 	if ((options->flags & DOM_CONNECT_ENVIRONMENT) && !environment_apply(&environment, &complete, client->why))
 		return STATUS_INVALID;
 	if (!seeds_parse(client, complete.endpoints) ||
