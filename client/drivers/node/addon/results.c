@@ -1,0 +1,110 @@
+#include "client/drivers/node/addon/results.h"
+
+napi_value make_number(napi_env env, int64_t number)
+{
+	napi_value value;
+
+	return napi_create_int64(env, number, &value) == napi_ok ? value : NULL;
+}
+
+napi_value make_string(napi_env env, const char *text)
+{
+	napi_value value;
+
+	return napi_create_string_utf8(env, text, NAPI_AUTO_LENGTH, &value) == napi_ok ? value : NULL;
+}
+
+napi_value make_buffer(napi_env env, dom_bytes bytes)
+{
+	const void *data = bytes.size > 0 ? bytes.data : "";
+	napi_value value;
+
+	return napi_create_buffer_copy(env, bytes.size, data, NULL, &value) == napi_ok ? value : NULL;
+}
+
+static napi_value make_bigint(napi_env env, uint64_t number)
+{
+	napi_value value;
+
+	return napi_create_bigint_uint64(env, number, &value) == napi_ok ? value : NULL;
+}
+
+static napi_value make_null(napi_env env)
+{
+	napi_value value;
+
+	return napi_get_null(env, &value) == napi_ok ? value : NULL;
+}
+
+/* Even an empty Buffer is expensive, and most results would have several. */
+static napi_value make_buffer_or_null(napi_env env, dom_bytes bytes)
+{
+	return bytes.size > 0 ? make_buffer(env, bytes) : make_null(env);
+}
+
+static napi_value construct(napi_env env, napi_value constructor, const napi_value *fields, size_t count)
+{
+	napi_value value;
+
+	for (size_t i = 0; i < count; i++)
+		if (fields[i] == NULL)
+			return NULL;
+	return napi_new_instance(env, constructor, count, fields, &value) == napi_ok ? value : NULL;
+}
+
+static napi_value make_row(napi_env env, napi_value constructor, const dom_call *call, size_t index, bool has_status)
+{
+	dom_row row = { 0 };
+
+	dom_call_read_rows(call, index, &row, 1);
+	const napi_value fields[] = {
+		make_buffer_or_null(env, row.key),
+		make_buffer_or_null(env, row.value),
+		make_bigint(env, row.version),
+		make_number(env, (int64_t)row.size),
+		make_number(env, row.written_us),
+		make_number(env, row.expires_ms),
+		make_number(env, row.flags),
+		make_number(env, has_status ? dom_call_row_status(call, index) : DOM_OK),
+		make_string(env, has_status ? dom_call_row_message(call, index) : ""),
+	};
+	return construct(env, constructor, fields, sizeof(fields) / sizeof(*fields));
+}
+
+static napi_value make_rows(napi_env env, napi_value constructor, const dom_call *call, bool have_status)
+{
+	const size_t count = dom_call_rows(call);
+	napi_value rows;
+
+	if (napi_create_array_with_length(env, count, &rows) != napi_ok)
+		return NULL;
+	for (uint32_t i = 0; i < count; i++)
+		if (napi_set_element(env, rows, i, make_row(env, constructor, call, i, have_status)) != napi_ok)
+			return NULL;
+	return rows;
+}
+
+napi_value make_result(napi_env env, const struct result_classes *classes, const dom_call *call, enum result_form form)
+{
+	dom_result result;
+
+	if (form == RESULT_VALUE && dom_call_status(call) == DOM_OK)
+		return make_buffer(env, dom_call_value(call, 0));
+	if (form == RESULT_VALUE && dom_call_status(call) == DOM_NOT_FOUND)
+		return make_null(env);
+	dom_call_result(call, &result);
+	const napi_value fields[] = {
+		make_number(env, result.status),
+		make_string(env, result.message),
+		make_number(env, result.flags),
+		make_rows(env, classes->row, call, form == RESULT_STATUSES),
+		make_bigint(env, result.version),
+		make_number(env, result.staleness_ms),
+		make_string(env, result.served_by),
+		make_number(env, result.subject_state),
+		make_string(env, result.home),
+		make_string(env, result.destination),
+		make_buffer_or_null(env, result.receipt),
+	};
+	return construct(env, classes->result, fields, sizeof(fields) / sizeof(*fields));
+}

@@ -1,0 +1,167 @@
+// connect() and the client. domicile.d.ts documents each method.
+'use strict';
+/** @import * as api from './domicile' */
+
+const { debuglog } = require('node:util');
+const { throwIfAborted } = require('./abort');
+const { Channel } = require('./channel');
+const { native, invoke } = require('./native');
+const { Result } = require('./results');
+const { download, upload } = require('./streams');
+const { Subjects } = require('./subjects');
+const { runTransaction } = require('./transaction');
+const validate = require('./validate');
+const { Watch } = require('./watch');
+
+const DEFAULT_TIMEOUT_MS = 10_000;
+const debug = debuglog('domicile');
+
+/** @implements {api.Client} */
+class Client {
+	#channel;
+	#timeoutMs;
+
+	/** @param {Channel} channel @param {number} timeoutMs */
+	constructor(channel, timeoutMs) {
+		this.#channel = channel;
+		this.#timeoutMs = timeoutMs;
+		this.subjects = new Subjects(channel);
+	}
+
+	/** @type {api.Client['get']} */
+	async get(key, options) {
+		const checked = validate.options(options, validate.GET);
+		const outcome = await this.#channel.start(native.getValue, checked, validate.bytes(key, 'key'));
+		if (outcome instanceof Result) throw outcome.toError();
+		return outcome;
+	}
+
+	/** @type {api.Client['getEntry']} */
+	async getEntry(key, options) {
+		const checked = validate.options(options, validate.GET);
+		const result = await this.#channel.call(native.get, checked, validate.bytes(key, 'key'));
+		return result.found() ? result.toEntry(result.rows[0]) : null;
+	}
+
+	/** @type {api.Client['getMany']} */
+	async getMany(keys, options) {
+		const checked = validate.options(options, validate.CALL);
+		const list = validate.keys(keys);
+		if (list.length === 0) return [];
+		const result = await this.#channel.call(native.getMany, checked, list);
+		return result.check().rows.map((row) => result.toEntry(row));
+	}
+
+	/** @type {api.Client['put']} */
+	async put(key, value, options) {
+		const result = await this.#channel.call(native.put, validate.options(options, validate.WRITE),
+			validate.bytes(key, 'key'), validate.bytes(value, 'value'));
+		return result.check().toWriteResult();
+	}
+
+	/** @type {api.Client['compareAndSet']} */
+	async compareAndSet(key, version, value, options) {
+		const result = await this.#channel.call(native.cas, validate.options(options, validate.WRITE),
+			validate.bytes(key, 'key'), validate.version(version, 'version'), validate.bytes(value, 'value'));
+		return result.check().toWriteResult();
+	}
+
+	/** @type {api.Client['delete']} */
+	async delete(key, options) {
+		const checked = validate.options(options, validate.DELETE);
+		const result = await this.#channel.call(native.delete, checked, validate.bytes(key, 'key'));
+		return { existed: result.found(), degraded: result.degraded, servedBy: result.servedBy };
+	}
+
+	/** @type {api.Client['scan']} */
+	scan(prefix, options) {
+		return this.#scan(validate.copy(prefix, 'prefix'), validate.options(options, validate.SCAN));
+	}
+
+	/** @param {Buffer} prefix @param {validate.Checked<typeof validate.SCAN>} options */
+	async *#scan(prefix, { after, pageSize, ...options } = {}) {
+		let page;
+		do {
+			page = (await this.#channel.call(native.scan, options, prefix, after, pageSize)).check();
+			const lastKey = page.rows.at(-1)?.key;
+			if (lastKey) after = Buffer.from(lastKey);
+			for (const row of page.rows) {
+				throwIfAborted(options.signal);
+				yield page.toRow(row);
+			}
+		} while (page.more);
+	}
+
+	/** @type {api.Client['watch']} */
+	watch(prefix, options) {
+		return new Watch(this.#channel, validate.bytes(prefix, 'prefix'), validate.options(options, validate.WATCH));
+	}
+
+	/** @type {api.Client['transaction']} */
+	async transaction(body, options) {
+		validate.callback(body, 'the transaction');
+		const checked = { timeoutMs: this.#timeoutMs, ...validate.options(options, validate.WRITE) };
+		return await runTransaction(this.#channel, body, checked);
+	}
+
+	/** @type {api.Client['keysTogether']} */
+	keysTogether(a, b) {
+		return invoke(native.keysTogether, this.#channel, validate.bytes(a, 'key'), validate.bytes(b, 'key')) !== 0;
+	}
+
+	/** @type {api.Client['upload']} */
+	upload(key, source, options) {
+		return upload(this.#channel, key, source, options);
+	}
+
+	/** @type {api.Client['download']} */
+	download(key, options) {
+		return download(this.#channel, key, options);
+	}
+
+	/** @type {api.Client['erase']} */
+	async erase(key, options) {
+		const { prefix = 0, wait = 1, ...checked } = validate.options(options, validate.ERASE) ?? {};
+		const result = await this.#channel.call(native.erase, checked, validate.bytes(key, 'key'), prefix, wait);
+		return result.check().receipt;
+	}
+
+	/** @type {api.Client['renew']} */
+	async renew(credentials) {
+		const { ca, cert, key } = validate.options(credentials, validate.CREDENTIALS) ?? {};
+		if (!cert || !key) throw new TypeError('renew needs cert and key');
+		(await this.#channel.call(native.renew, undefined, ca, cert, key)).check();
+	}
+
+	stats() {
+		return this.#channel.stats();
+	}
+
+	close() {
+		return this.#channel.close();
+	}
+
+	[Symbol.asyncDispose]() {
+		return this.close();
+	}
+}
+
+/** @param {api.LogLevel} level @param {string} message */
+function logToDebug(level, message) {
+	debug('%s: %s', level, message);
+}
+
+/** @type {typeof api.connect} */
+async function connect(options) {
+	const checked = { timeoutMs: DEFAULT_TIMEOUT_MS, ...validate.options(options, validate.CONNECT) };
+	const channel = new Channel(checked.log ?? logToDebug);
+	try {
+		(await channel.call(native.connect, { signal: checked.signal }, checked)).check();
+	} catch (error) {
+		await channel.close();
+		throw error;
+	}
+	return new Client(channel, checked.timeoutMs);
+}
+
+module.exports = { connect };

@@ -1,0 +1,276 @@
+// The public API. The implementation takes its signatures from here, and tsc checks that it provides all of it.
+/// <reference types="node" />
+import type { Readable } from 'node:stream';
+
+/** A key, value or token. Strings are encoded as UTF-8. */
+export type Bytes = string | Uint8Array;
+export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
+/** JSON text for `domctl audit check`. */
+export type Receipt = string;
+
+/** Endpoints and credentials that are not given come from the variables that `domctl dev` and `domctl demo` set. */
+export function connect(options?: ConnectOptions): Promise<Client>;
+
+/** PEM text. */
+export interface Credentials {
+	ca?: Bytes;
+	cert: Bytes;
+	key: Bytes;
+}
+
+export interface ConnectOptions extends Partial<Credentials> {
+	/** `host:port` of one or more nodes. The rest are discovered. */
+	endpoints?: string | readonly string[];
+	/** PEM files, instead of text. They are read again when they change. */
+	caFile?: string;
+	certFile?: string;
+	keyFile?: string;
+	/** Must agree with the certificate's place. */
+	region?: string;
+	/** Default 3,000. */
+	connectTimeoutMs?: number;
+	/** Keep trying until `connectTimeoutMs` while the cluster is down. */
+	wait?: boolean;
+	/** The default timeout of an operation. Default 10,000. */
+	timeoutMs?: number;
+	/** Further calls wait for room. Default 4,096. */
+	inFlightMax?: number;
+	/** Receives lines about connections and certificates. Without it, `NODE_DEBUG=domicile` prints them. */
+	log?: (level: LogLevel, message: string) => void;
+	/** Aborts the attempt to connect. It has no effect afterwards. */
+	signal?: AbortSignal;
+}
+
+export interface Options {
+	timeoutMs?: number;
+	/** Ends the call with CancelledError, or with UnknownOutcomeError if a write may apply. */
+	signal?: AbortSignal;
+	/** Records what the call has seen or written. */
+	session?: Session;
+	/** Fail with PolicyMismatchError unless the key is bound to this policy. */
+	policy?: string;
+	/** W3C Trace Context. */
+	traceparent?: string;
+}
+
+export interface ReadOptions extends Options {
+	/** Default `strong`. `session` needs a session, and `bounded` needs `stalenessMaxMs`. */
+	read?: 'strong' | 'session' | 'bounded' | 'nearest';
+	stalenessMaxMs?: number;
+}
+
+export interface ReadFor {
+	/** The place of the party that the read is for. `read_from` must allow it too. */
+	readFor?: string;
+}
+
+export interface DeleteOptions extends Options {
+	/** The place of the party that the write is for. `write_from` must allow it too. */
+	writtenFor?: string;
+}
+
+export interface WriteOptions extends DeleteOptions {
+	/** Default: the policy's TTL. `Infinity` never expires. */
+	ttlMs?: number;
+	/** Instead of `ttlMs`. A number is milliseconds since 1970. */
+	expiresAt?: Date | number;
+	/** The policy that becomes the home of the key's subject, if it has none. */
+	home?: string;
+}
+
+export interface ScanOptions extends ReadOptions {
+	/** Start after this key. */
+	after?: Bytes;
+	/** Rows per request. Default 1,000. */
+	pageSize?: number;
+}
+
+export interface WatchOptions extends Pick<Options, 'signal' | 'policy' | 'timeoutMs'> {
+	/** Resume from an earlier watch's token. Without one, the first event is a gap. */
+	token?: Bytes;
+}
+
+export interface UploadOptions extends WriteOptions {
+	/** Fail with ConflictError unless the key has this version (`0n`: absent) at the commit. */
+	ifVersion?: bigint;
+	/** The cluster discards an upload that sends nothing for this long. Default 10 minutes. */
+	idleTimeoutMs?: number;
+}
+
+export interface DownloadOptions extends ReadOptions, ReadFor {
+	offset?: number;
+	/** Default: to the end. With 0, only the metadata is read. */
+	length?: number;
+}
+
+export interface EraseOptions extends Options {
+	/** Erase every key with this prefix. */
+	prefix?: boolean;
+	/** With false, resolve once every node has started. */
+	wait?: boolean;
+}
+
+export interface Metadata {
+	version: bigint;
+	/** Bytes of the whole value. */
+	size: number;
+	writtenAt: Date;
+	expiresAt: Date | null;
+	/** An upper bound on the age of the result; 0 for a strong read. */
+	stalenessMs: number;
+	/** The node that replied, such as `eu/ie/eu-west-1/a/n1`. Empty if unknown. */
+	servedBy: string;
+}
+
+export interface Entry extends Metadata {
+	value: Buffer;
+}
+
+export interface Row extends Metadata {
+	key: Buffer;
+	/** Null for a large value, which only `download` can read. */
+	value: Buffer | null;
+}
+
+export interface WriteResult {
+	version: bigint;
+	/** Only one copy and the witness have acknowledged the write. */
+	degraded: boolean;
+	servedBy: string;
+}
+
+export interface DeleteResult extends Omit<WriteResult, 'version'> {
+	existed: boolean;
+}
+
+export interface Client {
+	/** Null if the key is absent. */
+	get(key: Bytes, options?: ReadOptions & ReadFor): Promise<Buffer | null>;
+	getEntry(key: Bytes, options?: ReadOptions & ReadFor): Promise<Entry | null>;
+	/** Reads the keys as of one instant. */
+	getMany(keys: readonly Bytes[], options?: Options): Promise<(Entry | null)[]>;
+	put(key: Bytes, value: Bytes, options?: WriteOptions): Promise<WriteResult>;
+	/** Fails with ConflictError unless the key has this version (`0n`: absent). */
+	compareAndSet(key: Bytes, version: bigint, value: Bytes, options?: WriteOptions): Promise<WriteResult>;
+	delete(key: Bytes, options?: DeleteOptions): Promise<DeleteResult>;
+	/** Keys in byte order. The timeout applies to each page. */
+	scan(prefix: Bytes, options?: ScanOptions): AsyncGenerator<Row, void, undefined>;
+	watch(prefix: Bytes, options?: WatchOptions): Watch;
+	/**
+	 * Runs `body`, commits its writes atomically, and resolves to its result. After a conflict it runs `body` again,
+	 * until the timeout. It never does so after an unknown outcome. If `body` throws, nothing is written.
+	 */
+	transaction<T>(body: (txn: Transaction) => T | Promise<T>, options?: WriteOptions): Promise<T>;
+	/** Whether both keys are in one shard or subject, which makes a transaction on them cheaper. */
+	keysTogether(a: Bytes, b: Bytes): boolean;
+	/** Stores up to 5 GiB, for example from a Readable. If `source` fails, the key keeps its value. */
+	upload(key: Bytes, source: UploadSource, options?: UploadOptions): Promise<WriteResult>;
+	/** Streams one version of a value. Fails with NotFoundError if the key is absent. */
+	download(key: Bytes, options?: DownloadOptions): Promise<Download>;
+	/** Deletes a key and removes its bytes from every node's files. An incomplete receipt is on the error. */
+	erase(key: Bytes, options?: EraseOptions): Promise<Receipt>;
+	readonly subjects: Subjects;
+	/** Replaces the credentials with others for the same cluster and place. Without `ca`, the CAs stay. */
+	renew(credentials: Credentials): Promise<void>;
+	/** Counters such as `calls_started`. */
+	stats(): Record<string, number>;
+	/** Ends open calls with ClosedError, and releases the thread and connections. It may be repeated. */
+	close(): Promise<void>;
+	[Symbol.asyncDispose](): Promise<void>;
+}
+
+export type UploadSource = Bytes | Iterable<Bytes> | AsyncIterable<Bytes>;
+
+export interface Download extends Readable {
+	readonly metadata: Metadata;
+}
+
+/** Reads are strong and repeatable, and see the transaction's own writes. The commit checks that they still hold. */
+export interface Transaction {
+	get(key: Bytes): Promise<Buffer | null>;
+	getMany(keys: readonly Bytes[]): Promise<(Buffer | null)[]>;
+	/** `expiresAt` overrides the transaction's expiry for this key. `Infinity` never expires. */
+	put(key: Bytes, value: Bytes, options?: { expiresAt?: Date | number }): void;
+	delete(key: Bytes): void;
+	/** Commit only if the key has this version (`0n`: absent). */
+	expect(key: Bytes, version: bigint): void;
+	/** Set once this run's writes have been committed. */
+	readonly committed: WriteResult | null;
+}
+
+/** `gone`: deleted or expired. `gap`: changes may have been missed, so read the keys again. */
+export type WatchEvent = ({ type: 'put' } & Row) | { type: 'gone'; key: Buffer; version: bigint } | { type: 'gap' };
+
+/** Waits for events without a time limit. Leaving a loop closes it. After an error it can go on, and misses nothing. */
+export interface Watch extends AsyncIterableIterator<WatchEvent> {
+	/** A watch resumed from here misses no event that was not yet yielded, but may repeat some that were. */
+	readonly token: Buffer;
+	/** Also ends a loop that is waiting. */
+	close(): void;
+}
+
+export interface Subject {
+	state: 'settled' | 'moving' | 'erasing' | 'unknown';
+	home: string;
+	/** Of a move in progress. */
+	destination: string | null;
+}
+
+/** `subject` is a subject's name or any of its keys. */
+export interface Subjects {
+	/** Null if the subject has no home. */
+	get(subject: Bytes, options?: Options & ReadFor): Promise<Subject | null>;
+	/** Gives a subject its first home. Fails with ConflictError if it has another. */
+	set(subject: Bytes, policy: string, options?: Options): Promise<void>;
+	/** The same for up to 10,000 pairs of subject and policy. Resolves to null or an error for each. */
+	setMany(homes: Iterable<readonly [Bytes, string]>, options?: Options): Promise<(DomicileError | null)[]>;
+	/** Queues a move, which the cluster finishes without the caller. */
+	move(subject: Bytes, policy: string, options?: Options): Promise<void>;
+	/** Queues an erasure, which the cluster finishes without the caller. */
+	erase(subject: Bytes, options?: Options): Promise<void>;
+	/** Waits until no move or erasure is in progress. */
+	wait(subject: Bytes, options?: Options & ReadFor): Promise<Subject | null>;
+	/** Waits, then removes the subject's bytes from its former homes. `home` is null after an erasure. */
+	receipt(subject: Bytes, home: string | null, options?: Options): Promise<Receipt>;
+}
+
+/** Gives `read: 'session'` read-your-writes and monotonic reads. Its token carries it to another process. */
+export class Session {
+	constructor(token?: Bytes);
+	readonly token: Buffer;
+	/** Adds what another session has seen. */
+	merge(token: Bytes): void;
+}
+
+export class DomicileError extends Error {
+	constructor(message?: string, options?: { cause?: unknown });
+	/** The C library's status, such as `DOM_CONFLICT`. */
+	code: string;
+	/** The call may have changed data, or may yet do so. */
+	maybeApplied: boolean;
+	/** Nothing happened, and the same call may succeed later. */
+	retryable: boolean;
+	/** Of an erasure that not every node has confirmed. */
+	receipt: Receipt | null;
+}
+export class NotFoundError extends DomicileError {}
+export class ResidencyRefusedError extends DomicileError {}
+export class PolicyMismatchError extends DomicileError {}
+export class QuorumUnavailableError extends DomicileError {}
+export class UnknownOutcomeError extends DomicileError {}
+export class TimedOutError extends DomicileError {}
+export class BusyError extends DomicileError {}
+export class TooLargeError extends DomicileError {}
+export class InvalidError extends DomicileError {}
+export class CannotConnectError extends DomicileError {}
+export class ClosedError extends DomicileError {}
+export class ConflictError extends DomicileError {
+	/** The current version; `0n` if the key is absent. */
+	version: bigint;
+	/** In a transaction, the key that differs. */
+	key: Buffer | null;
+}
+export class NoMemoryError extends DomicileError {}
+/** Nothing happened. After an abort, `name` is `AbortError` and `cause` is the signal's reason. */
+export class CancelledError extends DomicileError {}
+export class AccessDeniedError extends DomicileError {}

@@ -1,0 +1,69 @@
+// client.subjects. domicile.d.ts documents each method.
+'use strict';
+/** @import * as api from './domicile' */
+
+const { native } = require('./native');
+const validate = require('./validate');
+
+/** @implements {api.Subjects} */
+class Subjects {
+	#channel;
+
+	/** @param {import('./channel').Channel} channel */
+	constructor(channel) {
+		this.#channel = channel;
+	}
+
+	/** @type {api.Subjects['get']} */
+	async get(subject, options) {
+		const checked = validate.options(options, validate.SUBJECT_READ);
+		return (await this.#channel.call(native.subjectGet, checked, validate.bytes(subject, 'subject'))).toSubject();
+	}
+
+	/** @type {api.Subjects['set']} */
+	async set(subject, policy, options) {
+		const result = await this.#channel.call(native.subjectSet, validate.options(options, validate.CALL),
+			validate.bytes(subject, 'subject'), validate.text(policy, 'policy'));
+		result.check();
+	}
+
+	/** @type {api.Subjects['setMany']} */
+	async setMany(homes, options) {
+		const checked = validate.options(options, validate.CALL);
+		const pairs = [...homes].map((pair) => {
+			if (!Array.isArray(pair)) throw new TypeError('each home must be an array of subject and policy');
+			return [validate.bytes(pair[0], 'subject'), validate.text(pair[1], 'policy')];
+		});
+		if (pairs.length === 0) return [];
+		const result = await this.#channel.call(native.subjectSetMany, checked, pairs);
+		return result.check().rows.map((row) => row.toError());
+	}
+
+	/** @type {api.Subjects['move']} */
+	async move(subject, policy, options) {
+		const result = await this.#channel.call(native.subjectMove, validate.options(options, validate.CALL),
+			validate.bytes(subject, 'subject'), validate.text(policy, 'policy'));
+		result.check();
+	}
+
+	/** @type {api.Subjects['erase']} */
+	async erase(subject, options) {
+		const checked = validate.options(options, validate.CALL);
+		(await this.#channel.call(native.subjectErase, checked, validate.bytes(subject, 'subject'))).check();
+	}
+
+	/** @type {api.Subjects['wait']} */
+	async wait(subject, options) {
+		const checked = validate.options(options, validate.SUBJECT_READ);
+		return (await this.#channel.call(native.subjectWait, checked, validate.bytes(subject, 'subject'))).toSubject();
+	}
+
+	/** @type {api.Subjects['receipt']} */
+	async receipt(subject, home, options) {
+		const result = await this.#channel.call(native.subjectReceipt, validate.options(options, validate.CALL),
+			validate.bytes(subject, 'subject'), home === null ? undefined : validate.text(home, 'home'));
+		return result.check().receipt;
+	}
+}
+
+module.exports = { Subjects };

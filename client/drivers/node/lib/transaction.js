@@ -1,0 +1,169 @@
+// Optimistic transactions: reads record versions, writes are buffered, and the commit checks the versions.
+'use strict';
+/** @import * as api from './domicile' */
+/** @import { Step } from './addon' */
+/** @import { Channel } from './channel' */
+
+const { setTimeout: sleep } = require('node:timers/promises');
+const { throwIfAborted, unlessAborted } = require('./abort');
+const { ConflictError, InvalidError } = require('./errors');
+const { native } = require('./native');
+const validate = require('./validate');
+
+const BACKOFF_FIRST_MS = 4;
+const BACKOFF_MAX_MS = 250;
+
+/** A Map key that is distinct for distinct bytes. @param {Buffer} key */
+function idOf(key) {
+	return key.toString('latin1');
+}
+
+/** @param {Buffer} key @param {bigint} version */
+function conflict(key, version) {
+	return Object.assign(new ConflictError('a key does not have the expected version'), { key, version });
+}
+
+/** One run of the application's function. @implements {api.Transaction} */
+class Transaction {
+	/** @type {api.WriteResult | null} */
+	committed = null;
+	#channel;
+	#readOptions;
+	/** @type {Map<string, Buffer | null>} What each key's first read returned. */
+	#reads = new Map();
+	/** @type {Map<string, Step>} */
+	#writes = new Map();
+	/** @type {Map<string, Step>} */
+	#expectations = new Map();
+	/** @type {Buffer | undefined} A key that is expected to have two different versions. */
+	#contradicted;
+	#ended = false;
+
+	/** @param {Channel} channel @param {validate.CallOptions} options */
+	constructor(channel, { timeoutMs, signal, session, policy, traceparent }) {
+		this.#channel = channel;
+		this.#readOptions = { timeoutMs, signal, session, policy, traceparent };
+	}
+
+	/** @type {api.Transaction['get']} */
+	async get(key) {
+		return (await this.getMany([validate.bytes(key, 'key')]))[0];
+	}
+
+	/** @type {api.Transaction['getMany']} */
+	async getMany(keys) {
+		const copies = validate.keys(keys).map((key) => this.#useKey(key));
+		const writes = copies.map((key) => this.#writes.get(idOf(key)));
+		await this.#fetch(copies.filter((key, i) => !writes[i] && !this.#reads.has(idOf(key))));
+		return copies.map((key, i) => {
+			const value = writes[i] ? writes[i].value : this.#reads.get(idOf(key));
+			return value ? Buffer.from(value) : null;
+		});
+	}
+
+	/** @type {api.Transaction['put']} */
+	put(key, value, options) {
+		const { expiresAt } = validate.options(options, validate.TRANSACTION_PUT) ?? {};
+		const step = { key: this.#useKey(key), value: validate.copy(value, 'value'), expiresAt };
+		this.#writes.set(idOf(step.key), step);
+	}
+
+	/** @type {api.Transaction['delete']} */
+	delete(key) {
+		const step = { key: this.#useKey(key) };
+		this.#writes.set(idOf(step.key), step);
+	}
+
+	/** @type {api.Transaction['expect']} */
+	expect(key, version) {
+		this.#expect(this.#useKey(key), validate.version(version, 'version'));
+	}
+
+	/** @param {api.Bytes} key */
+	#useKey(key) {
+		if (this.#ended) throw new InvalidError('the transaction function has already returned; is an await missing?');
+		return validate.copy(key, 'key');
+	}
+
+	/** @param {Buffer} key @param {bigint} version */
+	#expect(key, version) {
+		const earlier = this.#expectations.get(idOf(key));
+		if (!earlier) this.#expectations.set(idOf(key), { key, version });
+		else if (earlier.version !== version) this.#contradicted = key;
+	}
+
+	/** Reads as of one instant. An absent key has no row, or one with version 0. @param {Buffer[]} keys */
+	async #read(keys) {
+		if (keys.length > 1) return (await this.#channel.call(native.getMany, this.#readOptions, keys)).check();
+		const result = await this.#channel.call(native.get, this.#readOptions, keys[0]);
+		if (!result.rows[0]?.large && !result.found()) result.rows = [];
+		return result;
+	}
+
+	/** @param {Buffer[]} keys */
+	async #fetch(keys) {
+		if (keys.length === 0) return;
+		const result = await this.#read(keys);
+		keys.forEach((key, i) => {
+			if (this.#reads.has(idOf(key))) return; // A concurrent read came first.
+			this.#expect(key, result.rows[i]?.version ?? 0n);
+			const entry = result.rows[i] && result.toEntry(result.rows[i]);
+			this.#reads.set(idOf(key), entry?.value ?? null);
+		});
+	}
+
+	/** Checks expectations with read access alone. @param {Step[]} expectations */
+	async #verify(expectations) {
+		const { rows } = await this.#read(expectations.map(({ key }) => key));
+		expectations.forEach(({ key, version }, i) => {
+			const current = rows[i]?.version ?? 0n;
+			if (current !== version) throw conflict(key, current);
+		});
+	}
+
+	/** @param {validate.CallOptions} options */
+	async #commit(options) {
+		const expectations = [...this.#expectations.values()];
+		if (this.#contradicted) {
+			const key = this.#contradicted;
+			throw conflict(key, (await this.#read([key])).rows[0]?.version ?? 0n);
+		}
+		if (this.#writes.size > 0) {
+			const steps = [...expectations, ...this.#writes.values()];
+			this.committed = (await this.#channel.call(native.commit, options, steps)).check().toWriteResult();
+		} else if (expectations.length > 0) {
+			await this.#verify(expectations);
+		}
+	}
+
+	/**
+	 * No run starts after the timeout. Each request still gets the whole of it, because cutting the last commit short
+	 * would turn a conflict into an unknown outcome.
+	 * @template T
+	 * @param {Channel} channel @param {(txn: api.Transaction) => T | Promise<T>} body
+	 * @param {validate.CallOptions & { timeoutMs: number }} options
+	 */
+	static async run(channel, body, options) {
+		const deadline = performance.now() + options.timeoutMs;
+		for (let backoffMs = BACKOFF_FIRST_MS; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MAX_MS)) {
+			throwIfAborted(options.signal);
+			const txn = new Transaction(channel, options);
+			let value;
+			try {
+				value = await body(txn);
+			} finally {
+				txn.#ended = true;
+			}
+			try {
+				await txn.#commit(options);
+				return value;
+			} catch (error) {
+				const pauseMs = Math.random() * backoffMs;
+				if (!(error instanceof ConflictError) || performance.now() + pauseMs >= deadline) throw error;
+				await unlessAborted(sleep(pauseMs), options.signal);
+			}
+		}
+	}
+}
+
+module.exports = { runTransaction: Transaction.run };

@@ -1,0 +1,218 @@
+// The parts of the API that the conformance suite cannot reach: JavaScript types, signals, iterators and streams.
+'use strict';
+
+const assert = require('node:assert/strict');
+const { AsyncLocalStorage } = require('node:async_hooks');
+const { randomBytes } = require('node:crypto');
+const { getEventListeners, once } = require('node:events');
+const fs = require('node:fs');
+const { PassThrough, Readable } = require('node:stream');
+const { buffer } = require('node:stream/consumers');
+const nodeTest = require('node:test');
+const tls = require('node:tls');
+const domicile = require('domicile');
+const { connect, times, until, withNodeStopped } = require('./support');
+
+const ABORTED = { name: 'AbortError', code: 'DOM_CANCELLED', maybeApplied: false, cause: 'reason' };
+const LARGE = randomBytes((2 << 20) + 1);
+
+function test(name, body) {
+	nodeTest(name, async () => {
+		const client = await connect();
+		await body(client).finally(() => client.close());
+	});
+}
+
+test('strings, views and empty values keep their bytes', async (client) => {
+	const view = new Uint8Array([1, 0, 255, 4]).subarray(1, 3);
+	const written = client.put('bytes/\0é😀', view);
+	view.fill(9);
+	await written;
+	assert.deepEqual(await client.get(Buffer.from('bytes/\0é😀')), Buffer.from([0, 255]));
+	await client.put('bytes/empty', new Uint8Array(0));
+	assert.deepEqual(await client.get('bytes/empty'), Buffer.alloc(0));
+	assert.equal(await client.get('bytes/absent'), null);
+	assert.deepEqual(await client.getMany([]), []);
+	assert.equal(client.keysTogether('{a}1', '{a}2'), true);
+});
+
+test('versions are bigints and times are Dates', async (client) => {
+	const expiresAt = new Date(Date.now() + 3_600_000);
+	const { version, servedBy } = await client.put('entry', 'abc', { expiresAt });
+	const writtenAt = new Date(Number((version >> 12n) / 1000n));
+	assert.deepEqual(await client.getEntry('entry'),
+		{ value: Buffer.from('abc'), version, size: 3, writtenAt, expiresAt, stalenessMs: 0, servedBy });
+	await assert.rejects(client.compareAndSet('entry', version + 1n, ''), { name: 'ConflictError', version });
+	await client.put('entry', 'abc', { ttlMs: 0.001 });
+	await until(async () => await client.get('entry') === null);
+});
+
+test('bad arguments are rejected before a call starts', async (client) => {
+	const before = client.stats().calls_started;
+	for (const key of [undefined, null, 1, {}, new Uint16Array(1)]) await assert.rejects(client.get(key), TypeError);
+	for (const options of [null, 5, { polcy: 'a' }, { policy: '' }, { policy: 'a\0' }, { session: {} }, { signal: {} }])
+		await assert.rejects(client.put('k', 'v', options), TypeError);
+	for (const ms of [0, -1, NaN, 2 ** 64]) await assert.rejects(client.put('k', 'v', { ttlMs: ms }), RangeError);
+	await assert.rejects(client.get('k', { timeoutMs: 2 ** 32 }), RangeError);
+	await assert.rejects(client.get('k', { read: 'fast' }), /read must be one of/);
+	await assert.rejects(client.compareAndSet('k', 0, 'v'), /must be a bigint/);
+	await assert.rejects(client.compareAndSet('k', 2n ** 64n, 'v'), RangeError);
+	await assert.rejects(client.getMany('keys'), TypeError);
+	await assert.rejects(client.subjects.setMany(['cust/1', 'de']), TypeError);
+	await assert.rejects(client.upload('k', 5), /source must be/);
+	await assert.rejects(connect({ endpoints: [] }), TypeError);
+	assert.throws(() => client.watch('k', { token: 'bad' }), domicile.InvalidError);
+	assert.throws(() => new domicile.Session('bad'), domicile.InvalidError);
+	assert.equal(client.stats().calls_started, before);
+});
+
+test('calls keep the async context and stack', async (client) => {
+	const storage = new AsyncLocalStorage();
+	const seen = times(3, (i) => storage.run(i, () => client.get('k').then(() => storage.getStore())));
+	assert.deepEqual(await Promise.all(seen), [0, 1, 2]);
+	async function caller() {
+		await client.get('k'.repeat(5000));
+	}
+	await assert.rejects(caller(), { name: 'TooLargeError', retryable: false, stack: /at async caller/ });
+});
+
+test('20,000 calls wait for room, get their own answers, and share one listener', async (client) => {
+	const { signal } = new AbortController();
+	await Promise.all(times(7, (i) => client.put(`many/${i}`, `${i}`)));
+	const calls = times(20_000, (i) => client.get(`many/${i % 7}`, { signal }));
+	assert.equal(getEventListeners(signal, 'abort').length, 1);
+	(await Promise.all(calls)).forEach((value, i) => assert.equal(String(value), `${i % 7}`));
+	assert.equal(getEventListeners(signal, 'abort').length, 0);
+});
+
+test('PEM text and logs work while Node.js uses its own TLS', async () => {
+	const [ca, cert, key] = ['cas.pem', 'client-local.crt', 'client-local.key']
+		.map((name) => fs.readFileSync(`${process.env.DOMCTL_CERTS}/${name}`));
+	const server = tls.createServer({ cert, key }, (socket) => socket.pipe(socket)).listen(0, '127.0.0.1').unref();
+	await once(server, 'listening');
+	const socket = tls.connect(server.address().port, '127.0.0.1', { rejectUnauthorized: false });
+	const lines = [];
+	const log = (level, message) => lines.push(`${level}: ${message}`);
+	const client = await connect({ endpoints: [process.env.DOMCTL_ENDPOINT], ca, cert, key, log });
+	await assert.rejects(client.renew({ cert: 'bad', key }), domicile.DomicileError);
+	await client.upload('tls', socket.end('echo'));
+	assert.equal(String(await client.get('tls')), 'echo');
+	await client.close();
+	assert.match(lines.join('\n'), /^info: connected to /m);
+});
+
+test('a transaction copies buffers, returns its result, and cannot be used afterwards', async (client) => {
+	const value = Buffer.from('a');
+	const expiresAt = new Date(Date.now() + 3_600_000);
+	const ended = await client.transaction(async (txn) => {
+		txn.put('txn/forever', value, { expiresAt: Infinity });
+		txn.put('txn/expiring', value);
+		value.fill('b');
+		(await txn.get('txn/forever')).fill('c');
+		return txn;
+	}, { expiresAt });
+	const entries = await client.getMany(['txn/forever', 'txn/expiring']);
+	const { version } = ended.committed;
+	assert.deepEqual(entries.map((entry) => [String(entry.value), entry.version, entry.expiresAt]),
+		[['a', version, null], ['a', version, expiresAt]]);
+	assert.throws(() => ended.put('txn/late', ''), /already returned/);
+});
+
+test('an expectation that contradicts a read is a conflict, and a signal ends the retries', async (client) => {
+	const controller = new AbortController();
+	let runs = 0;
+	await assert.rejects(client.transaction(async (txn) => {
+		await txn.get('txn/absent');
+		txn.expect('txn/absent', 1n);
+		txn.put('txn/absent', 'v');
+		if (++runs === 3) controller.abort('reason');
+	}, { signal: controller.signal }), ABORTED);
+	assert.equal(await client.get('txn/absent'), null);
+});
+
+test('a ConflictError of the function itself is not retried', async (client) => {
+	let runs = 0;
+	const body = () => ++runs === 1 && client.compareAndSet('txn/absent', 1n, '');
+	await assert.rejects(client.transaction(body), domicile.ConflictError);
+});
+
+test('a watch left in the middle of a batch resumes without a loss', async (client) => {
+	const keys = times(3, (i) => `watch/{a}${i}`);
+	const watch = client.watch('watch/');
+	for await (const event of watch) {
+		if (event.type !== 'gap') break;
+		await client.transaction((txn) => keys.forEach((key) => txn.put(key, 'v')));
+	}
+	assert.equal((await watch.next()).done, true);
+	for (const key of keys) await client.put(`${key}later`, 'v');
+	const resumed = client.watch('watch/', { token: watch.token });
+	const events = await Promise.all(keys.map(() => resumed.next()));
+	assert.deepEqual(events.map(({ value }) => String(value.key)).sort(), keys);
+});
+
+test('a waiting watch ends on close, abort and the closing of its client', async (client) => {
+	const controller = new AbortController();
+	const watches = [undefined, controller.signal, undefined].map((signal) => client.watch('quiet/', { signal }));
+	await Promise.all(watches.map((watch) => watch.next()));
+	const [closed, aborted, orphaned] = watches.map((watch) => watch.next());
+	watches[0].close();
+	assert.equal((await closed).done, true);
+	controller.abort('reason');
+	await assert.rejects(aborted, ABORTED);
+	await Promise.all([assert.rejects(orphaned, domicile.ClosedError), client.close()]);
+});
+
+test('a download is a Readable that can be uploaded, aborted and cut off', async (client) => {
+	await client.upload('large/a', LARGE);
+	const { version } = await client.upload('large/b', await client.download('large/a'));
+	const copy = await client.download('large/b');
+	assert.deepEqual([copy.metadata.version, copy.metadata.size], [version, LARGE.length]);
+	assert.ok(LARGE.equals(await buffer(copy)));
+	assert.equal((await buffer(await client.download('large/a', { length: 0 }))).length, 0);
+	await assert.rejects(client.transaction((txn) => txn.get('large/a')), domicile.TooLargeError);
+
+	const controller = new AbortController();
+	const aborted = buffer(await client.download('large/a', { signal: controller.signal }));
+	controller.abort('reason');
+	await assert.rejects(aborted, ABORTED);
+	await Promise.all([assert.rejects(buffer(await client.download('large/a')), domicile.ClosedError), client.close()]);
+});
+
+test('an upload whose source fails, closes early or stalls writes nothing', async (client) => {
+	const controller = new AbortController();
+	for (const [interrupt, expected] of [
+		[(source) => source.destroy(new Error('broken')), /broken/],
+		[(source) => source.destroy(), { code: 'ERR_STREAM_PREMATURE_CLOSE' }],
+		[() => controller.abort('reason'), ABORTED],
+	]) {
+		const source = new PassThrough();
+		const failed = assert.rejects(client.upload('unfinished', source, { signal: controller.signal }), expected);
+		source.write('a part');
+		await until(() => source.readableLength === 0);
+		interrupt(source);
+		await failed;
+		assert.ok(source.destroyed);
+	}
+	await assert.rejects(client.upload('unfinished', Readable.from([LARGE, 5])), TypeError);
+	assert.equal(await client.get('unfinished'), null);
+});
+
+test('an abort says whether a write may have been applied', async (client) => {
+	await assert.rejects(client.put('unsent', 'v', { signal: AbortSignal.abort('reason') }), ABORTED);
+	assert.equal(await client.get('unsent'), null);
+	await client.put('sent', 'v');
+	await withNodeStopped(async () => {
+		const controller = new AbortController();
+		const { signal } = controller;
+		const before = client.stats().requests_sent;
+		const write = client.put('sent', 'v', { signal });
+		await until(() => client.stats().requests_sent > before);
+		const checks = [
+			assert.rejects(write, { name: 'UnknownOutcomeError', maybeApplied: true, cause: 'reason' }),
+			assert.rejects(client.get('sent', { signal }), ABORTED),
+			assert.rejects(connect({ signal }), ABORTED),
+		];
+		controller.abort('reason');
+		await Promise.all(checks);
+	});
+});
