@@ -1,0 +1,260 @@
+"""The blocking API. Each class wraps its asyncio counterpart, whose connection has a BlockingWaiter."""
+from __future__ import annotations
+
+import functools
+import inspect
+import io
+from collections.abc import Callable, Coroutine, Iterator
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from . import _native
+from ._arguments import Data, Duration, as_bytes
+from ._client import AsyncClient, ScanPages
+from ._connection import Connection, ConnectOptions, Endpoints, parse_settings
+from ._options import GetOptions, PutOptions, ScanOptions, WriteOptions, encode_options
+from ._results import DeleteResult, Entry, WriteResult, delete_result_of, value_of, write_result_of
+from ._streams import AsyncDownload, AsyncUpload
+from ._transaction import AsyncTransaction
+from ._waiting import BlockingWaiter, block, run_blocking
+from ._watch import AsyncWatch, Event
+
+if TYPE_CHECKING:
+    from typing_extensions import Concatenate, ParamSpec, Unpack
+    P = ParamSpec("P")
+
+T = TypeVar("T")
+
+
+def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[Any, P], T]:
+    """Makes a method that runs a coroutine method of `self._inner`, with its signature and documentation."""
+    @functools.wraps(method)
+    def wrapper(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return run_blocking(method(self._inner, *args, **kwargs))
+    return wrapper
+
+
+def _forwarded(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], T]:
+    """Like _blocking(), for a method that never waits."""
+    @functools.wraps(method)
+    def wrapper(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return method(self._inner, *args, **kwargs)
+    return wrapper
+
+
+def connect(endpoints: Endpoints = None, **options: Unpack[ConnectOptions]) -> Client:
+    """Connects through any of the "host:port" endpoints.
+
+    Endpoints and credentials that are not given come from DOMCTL_ENDPOINT, DOMCTL_CERTS and DOMCTL_AS_REGION.
+    """
+    return Client(run_blocking(Connection.open(parse_settings(endpoints, options), BlockingWaiter())))
+
+
+class Client:
+    """A blocking client, from connect(). Threads and forked children may share it."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._inner = AsyncClient(connection)
+
+    get = _blocking(AsyncClient.get)
+    get_entry = _blocking(AsyncClient.get_entry)
+    get_many = _blocking(AsyncClient.get_many)
+    get_entries = _blocking(AsyncClient.get_entries)
+    put = _blocking(AsyncClient.put)
+    compare_and_set = _blocking(AsyncClient.compare_and_set)
+    delete = _blocking(AsyncClient.delete)
+    erase = _blocking(AsyncClient.erase)
+    subject_set = _blocking(AsyncClient.subject_set)
+    subject_set_many = _blocking(AsyncClient.subject_set_many)
+    subject_get = _blocking(AsyncClient.subject_get)
+    subject_move = _blocking(AsyncClient.subject_move)
+    subject_erase = _blocking(AsyncClient.subject_erase)
+    subject_wait = _blocking(AsyncClient.subject_wait)
+    subject_receipt = _blocking(AsyncClient.subject_receipt)
+    keys_together = _blocking(AsyncClient.keys_together)
+    renew = _blocking(AsyncClient.renew)
+    stats = _forwarded(AsyncClient.stats)
+
+    def _handle(self) -> _native.Client:
+        handle = self._connection.current
+        return run_blocking(self._connection.handle()) if _native.client_forked(handle) else handle
+
+    def start_get(self, key: Data, **options: Unpack[GetOptions]) -> Pending[bytes | None]:
+        """Starts get() without waiting, so that one thread can have many calls in flight."""
+        call = _native.get(self._handle(), as_bytes(key), encode_options(options, GetOptions))
+        return Pending(self, call, value_of)
+
+    def start_put(self, key: Data, value: Data, **options: Unpack[PutOptions]) -> Pending[WriteResult]:
+        """Starts put() without waiting."""
+        call = _native.put(self._handle(), as_bytes(key), as_bytes(value), encode_options(options, PutOptions))
+        return Pending(self, call, write_result_of, writes=True)
+
+    def start_delete(self, key: Data, **options: Unpack[WriteOptions]) -> Pending[DeleteResult]:
+        """Starts delete() without waiting."""
+        call = _native.delete_key(self._handle(), as_bytes(key), encode_options(options, WriteOptions))
+        return Pending(self, call, delete_result_of, writes=True)
+
+    def transaction(self, function: Callable[[Transaction], T], **options: Unpack[PutOptions]) -> T:
+        """Runs `function`, commits its writes and returns its result. Conflicts rerun it until the timeout."""
+        async def attempt(transaction: AsyncTransaction) -> T:
+            value = function(Transaction(transaction))
+            if inspect.iscoroutine(value):
+                value.close()
+                raise TypeError("an async transaction function needs a client from connect_async()")
+            return value
+        return run_blocking(self._inner.transaction(attempt, **options))
+
+    def scan(self, prefix: Data, *, after: Data = b"", page_size: int = 1000,
+             **options: Unpack[ScanOptions]) -> Iterator[Entry]:
+        """Yields the keys with a prefix in byte order. The timeout applies to each page."""
+        pages = ScanPages(self._connection, prefix, after, page_size, options)
+        while pages.more:
+            yield from run_blocking(pages.next())
+
+    def watch(self, prefix: Data, *, token: Data | None = None, policy: str | None = None) -> Watch:
+        """Watches the keys with a prefix. Without a token, the first event is a gap."""
+        return Watch(self._inner.watch(prefix, token=token, policy=policy))
+
+    def upload(self, key: Data, *, version: int | None = None, idle_timeout: Duration | None = None,
+               **options: Unpack[PutOptions]) -> Upload:
+        """Starts writing a value of up to 5 GiB. With `version`, the commit is a compare-and-set."""
+        return Upload(run_blocking(self._inner.upload(key, version=version, idle_timeout=idle_timeout, **options)))
+
+    def download(self, key: Data, *, offset: int = 0, length: int | None = None,
+                 **options: Unpack[GetOptions]) -> Download:
+        """Opens a value of any size, or a range of it. Raises NotFoundError if the key is absent."""
+        return Download(run_blocking(self._inner.download(key, offset=offset, length=length, **options)))
+
+    def close(self) -> None:
+        """Ends open and later calls with ClosedError. Waits up to 2 s for transactions to release their locks."""
+        self._connection.close()
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+
+class Pending(Generic[T]):
+    """A call in flight. Dropping it discards its result, not its effect."""
+
+    __slots__ = ("_client", "_call", "_decode", "_writes")
+
+    def __init__(self, client: Client, call: _native.Call, decode: Callable[[_native.Call], T],
+                 writes: bool = False) -> None:
+        self._client = client  # The garbage collector would otherwise close it under the call.
+        self._call = call
+        self._decode = decode
+        self._writes = writes
+
+    def result(self) -> T:
+        """Waits for the call, and returns its result or raises its error."""
+        return self._decode(block(self._call, self._writes))
+
+    def done(self) -> bool:
+        """Whether result() would not wait."""
+        return _native.call_ended(self._call)
+
+    def cancel(self) -> None:
+        """Makes result() raise CancelledError or UnknownOutcomeError, unless the call ends first."""
+        _native.call_cancel(self._call)
+
+
+class Transaction:
+    """One run of a transaction's function. Reads are strong and repeatable, and see the transaction's own writes."""
+
+    def __init__(self, inner: AsyncTransaction) -> None:
+        self._inner = inner
+
+    get = _blocking(AsyncTransaction.get)
+    get_many = _blocking(AsyncTransaction.get_many)
+    put = _forwarded(AsyncTransaction.put)
+    delete = _forwarded(AsyncTransaction.delete)
+    expect = _forwarded(AsyncTransaction.expect)
+
+    @property
+    def result(self) -> WriteResult | None:
+        """Set once writes have been committed."""
+        return self._inner.result
+
+
+class Watch:
+    """Iterates over the changes to a prefix. After an error it can go on, and misses nothing."""
+
+    def __init__(self, inner: AsyncWatch) -> None:
+        self._inner = inner
+
+    poll = _blocking(AsyncWatch.poll)
+    close = _forwarded(AsyncWatch.close)
+
+    @property
+    def token(self) -> bytes:
+        """Resumes after the events returned so far. In the middle of a batch, that batch is repeated."""
+        return self._inner.token
+
+    def __iter__(self) -> Watch:
+        return self
+
+    def __next__(self) -> Event:
+        try:
+            return run_blocking(self._inner.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    def __enter__(self) -> Watch:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+
+class Upload:
+    """Replaces a value at commit(), or when its `with` block ends normally. Any other end leaves the key unchanged."""
+
+    def __init__(self, inner: AsyncUpload) -> None:
+        self._inner = inner
+
+    write = _blocking(AsyncUpload.write)
+    commit = _blocking(AsyncUpload.commit)
+    abort = _blocking(AsyncUpload.abort)
+
+    @property
+    def result(self) -> WriteResult | None:
+        """Set once the upload has been committed."""
+        return self._inner.result
+
+    def flush(self) -> None:
+        """For writers such as zipfile, which call it. Nothing is visible before the commit."""
+
+    def __enter__(self) -> Upload:
+        return self
+
+    def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
+        run_blocking(self._inner.__aexit__(kind, exception, traceback))
+
+
+class Download(io.BufferedIOBase):
+    """One version of a value, as a seekable binary file."""
+
+    def __init__(self, inner: AsyncDownload) -> None:
+        self._inner = inner
+        self.entry = inner.entry  # The metadata, without the value.
+
+    read = _blocking(AsyncDownload.read)
+    read1 = _blocking(AsyncDownload.read1)
+    seek = _forwarded(AsyncDownload.seek)
+
+    def peek(self, size: int = 0) -> bytes:
+        """Returns some of the next bytes. readline() asks for one, and is slow unless it gets more."""
+        return run_blocking(self._inner.peek(max(size, io.DEFAULT_BUFFER_SIZE)))
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def close(self) -> None:
+        self._inner.close()
+        super().close()

@@ -1,0 +1,195 @@
+"""The API, as coroutines. The blocking client runs the same code with another Waiter."""
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from typing import TYPE_CHECKING, TypeVar
+
+from . import _native
+from ._arguments import (UINT32_MAX, UINT64_MAX, Data, Duration, as_bytes, as_integer, as_keys, as_optional_text,
+                         as_text, duration_ms)
+from ._connection import Connection, ConnectOptions, Endpoints, Pem, parse_settings
+from ._errors import Error, NotFoundError, make_error
+from ._options import CallOptions, GetOptions, PutOptions, ScanOptions, WriteOptions, encode_options
+from ._results import (DeleteResult, Entry, Subject, WriteResult, check, delete_result_of, entries_of, entry_of,
+                       receipt_of, result_of, small_value, subject_of, value_of, write_result_of)
+from ._streams import AsyncDownload, AsyncUpload
+from ._transaction import AsyncTransaction, read_entries, run_transaction
+from ._waiting import AsyncioWaiter
+from ._watch import AsyncWatch
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+T = TypeVar("T")
+_IDLE_TIMEOUT_MAX_MS = 24 * 3600 * 1000
+
+
+async def connect_async(endpoints: Endpoints = None, **options: Unpack[ConnectOptions]) -> AsyncClient:
+    """Like connect(), for asyncio."""
+    return AsyncClient(await Connection.open(parse_settings(endpoints, options), AsyncioWaiter()))
+
+
+class ScanPages:
+    def __init__(self, connection: Connection, prefix: Data, after: Data, size: int, options: ScanOptions) -> None:
+        self.more = True
+        self._connection = connection
+        self._prefix, self._after = as_bytes(prefix), as_bytes(after)
+        self._size = as_integer("page_size", size, 1, UINT32_MAX)
+        self._options = encode_options(options, ScanOptions)
+
+    async def next(self) -> list[Entry]:
+        call = _native.scan(await self._connection.handle(), self._prefix, self._after, self._size, self._options)
+        entries = entries_of(check(await self._connection.waiter.wait(call)))
+        self.more = result_of(call).more
+        if entries:
+            self._after = entries[-1].key
+        return entries
+
+
+class AsyncClient:
+    """A client for asyncio, from connect_async(). Tasks, event loops and forked children may share it."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._handle = connection.handle
+        self._wait = connection.waiter.wait
+
+    async def get(self, key: Data, **options: Unpack[GetOptions]) -> bytes | None:
+        """Returns the value, or None if the key is absent."""
+        call = _native.get(await self._handle(), as_bytes(key), encode_options(options, GetOptions))
+        return value_of(await self._wait(call))
+
+    async def get_entry(self, key: Data, **options: Unpack[GetOptions]) -> Entry | None:
+        """Like get(), with the version and other metadata."""
+        call = _native.get(await self._handle(), as_bytes(key), encode_options(options, GetOptions))
+        return entry_of(await self._wait(call))
+
+    async def get_many(self, keys: Iterable[Data], **options: Unpack[CallOptions]) -> list[bytes | None]:
+        """Returns the values of up to 10,000 keys as of one instant, with None for each absent key."""
+        return [small_value(entry) for entry in await self.get_entries(keys, **options)]
+
+    async def get_entries(self, keys: Iterable[Data], **options: Unpack[CallOptions]) -> list[Entry | None]:
+        """Like get_many(), with versions and other metadata."""
+        return await read_entries(self._connection, as_keys(keys), encode_options(options, CallOptions))
+
+    async def put(self, key: Data, value: Data, **options: Unpack[PutOptions]) -> WriteResult:
+        """Stores a value of up to 1 MiB."""
+        call = _native.put(await self._handle(), as_bytes(key), as_bytes(value), encode_options(options, PutOptions))
+        return write_result_of(await self._wait(call, writes=True))
+
+    async def compare_and_set(self, key: Data, version: int, value: Data, **options: Unpack[PutOptions]) -> WriteResult:
+        """Like put(), but raises ConflictError unless the key has this version; 0 means absent."""
+        call = _native.cas(await self._handle(), as_bytes(key), as_integer("version", version), as_bytes(value),
+                           encode_options(options, PutOptions))
+        return write_result_of(await self._wait(call, writes=True))
+
+    async def delete(self, key: Data, **options: Unpack[WriteOptions]) -> DeleteResult:
+        """Deletes the key. The result is true if it existed."""
+        call = _native.delete_key(await self._handle(), as_bytes(key), encode_options(options, WriteOptions))
+        return delete_result_of(await self._wait(call, writes=True))
+
+    async def transaction(self, function: Callable[[AsyncTransaction], Awaitable[T]],
+                          **options: Unpack[PutOptions]) -> T:
+        """Runs `function`, commits its writes and returns its result. Conflicts rerun it until the timeout."""
+        return await run_transaction(self._connection, function, options)
+
+    async def scan(self, prefix: Data, *, after: Data = b"", page_size: int = 1000,
+                   **options: Unpack[ScanOptions]) -> AsyncIterator[Entry]:
+        """Yields the keys with a prefix in byte order. The timeout applies to each page."""
+        pages = ScanPages(self._connection, prefix, after, page_size, options)
+        while pages.more:
+            for entry in await pages.next():
+                yield entry
+
+    def watch(self, prefix: Data, *, token: Data | None = None, policy: str | None = None) -> AsyncWatch:
+        """Watches the keys with a prefix. Without a token, the first event is a gap."""
+        return AsyncWatch(self._connection, prefix, token, policy)
+
+    async def upload(self, key: Data, *, version: int | None = None, idle_timeout: Duration | None = None,
+                     **options: Unpack[PutOptions]) -> AsyncUpload:
+        """Starts writing a value of up to 5 GiB. With `version`, the commit is a compare-and-set."""
+        expected = 0 if version is None else as_integer("version", version)
+        handle = _native.upload_new(await self._handle(), as_bytes(key), version is not None, expected,
+                                    duration_ms("idle_timeout", idle_timeout, _IDLE_TIMEOUT_MAX_MS),
+                                    encode_options(options, PutOptions))
+        return AsyncUpload(self._connection, handle)
+
+    async def download(self, key: Data, *, offset: int = 0, length: int | None = None,
+                       **options: Unpack[GetOptions]) -> AsyncDownload:
+        """Opens a value of any size, or a range of it. Raises NotFoundError if the key is absent."""
+        end = as_integer("offset", offset) + (UINT64_MAX if length is None else as_integer("length", length))
+        handle = _native.download_new(await self._handle(), as_bytes(key), encode_options(options, GetOptions))
+        call = check(await self._wait(_native.download_read(handle, offset, 0)))
+        entry = entries_of(call)[0]._replace(key=as_bytes(key), value=None)
+        return AsyncDownload(self._connection, handle, entry, offset, min(end, entry.size))
+
+    async def erase(self, key: Data, *, prefix: bool = False, wait: bool = True,
+                    **options: Unpack[WriteOptions]) -> str:
+        """Deletes a key or prefix and removes it from every node's files. Returns the receipt as JSON."""
+        call = _native.erase(await self._handle(), as_bytes(key), prefix, wait, encode_options(options, WriteOptions))
+        return receipt_of(await self._wait(call, writes=True))
+
+    async def subject_set(self, subject: Data, home: str, **options: Unpack[WriteOptions]) -> Subject:
+        """Gives a subject its first home. Raises ConflictError if it has another."""
+        call = _native.subject_set(await self._handle(), as_bytes(subject), as_text("home", home),
+                                   encode_options(options, WriteOptions))
+        return subject_of(await self._wait(call, writes=True))
+
+    async def subject_set_many(self, homes: Iterable[tuple[Data, str]],
+                               **options: Unpack[WriteOptions]) -> list[Error | None]:
+        """Like subject_set() for up to 10,000 (subject, home) pairs. Returns each pair's error, or None."""
+        pairs = homes.items() if isinstance(homes, Mapping) else homes
+        rows = [(as_bytes(subject), as_text("home", home)) for subject, home in pairs]
+        call = _native.subject_set_many(await self._handle(), rows, encode_options(options, WriteOptions))
+        statuses = _native.call_row_statuses(check(await self._wait(call, writes=True)))
+        return [make_error(status, message, applied) if status else None for status, message, applied in statuses]
+
+    async def subject_get(self, subject: Data, **options: Unpack[GetOptions]) -> Subject:
+        """Looks up a subject. Its state is "none" if it has no home."""
+        call = _native.subject_get(await self._handle(), as_bytes(subject), encode_options(options, GetOptions))
+        return subject_of(await self._wait(call), NotFoundError.status)
+
+    async def subject_move(self, subject: Data, home: str, **options: Unpack[WriteOptions]) -> Subject:
+        """Queues a move to another home, which the cluster then finishes."""
+        call = _native.subject_move(await self._handle(), as_bytes(subject), as_text("home", home),
+                                    encode_options(options, WriteOptions))
+        return subject_of(await self._wait(call, writes=True))
+
+    async def subject_erase(self, subject: Data, **options: Unpack[WriteOptions]) -> Subject:
+        """Queues the erasure of all the subject's keys, which the cluster then finishes."""
+        call = _native.subject_erase(await self._handle(), as_bytes(subject), encode_options(options, WriteOptions))
+        return subject_of(await self._wait(call, writes=True))
+
+    async def subject_wait(self, subject: Data, **options: Unpack[GetOptions]) -> Subject:
+        """Waits until no move or erasure is in progress."""
+        call = _native.subject_wait(await self._handle(), as_bytes(subject), encode_options(options, GetOptions))
+        return subject_of(await self._wait(call), NotFoundError.status)
+
+    async def subject_receipt(self, subject: Data, home: str | None = None, **options: Unpack[WriteOptions]) -> str:
+        """Waits for an erasure or the move to `home`, and purges the former homes. Returns the receipt as JSON."""
+        call = _native.subject_receipt(await self._handle(), as_bytes(subject), as_optional_text("home", home),
+                                       encode_options(options, WriteOptions))
+        return receipt_of(await self._wait(call, writes=True))
+
+    async def keys_together(self, a: Data, b: Data) -> bool:
+        """Whether both keys are in one shard or belong to one subject."""
+        return _native.keys_together(await self._handle(), as_bytes(a), as_bytes(b))
+
+    async def renew(self, *, cert_pem: Pem, key_pem: Pem, ca_pem: Pem | None = None) -> None:
+        """Replaces the credentials. Files need no such call: they are read again when they change."""
+        await self._connection.renew(cert_pem, key_pem, ca_pem)
+
+    def stats(self) -> dict[str, int]:
+        """Returns the library's counters by name."""
+        return dict(_native.client_stats(self._connection.current))
+
+    async def close(self) -> None:
+        """Ends open and later calls with ClosedError. Waits up to 2 s for transactions to release their locks."""
+        await asyncio.shield(asyncio.get_running_loop().run_in_executor(None, self._connection.close))
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()

@@ -1,0 +1,120 @@
+"""Optimistic transactions: writes are buffered, and the commit checks the versions of what was read."""
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Awaitable, Callable, Iterable
+from typing import TypeVar
+
+from . import _native
+from ._arguments import Data, Instant, as_bytes, as_integer, as_keys, duration_ms, expiry_ms
+from ._connection import Connection
+from ._errors import ConflictError, InvalidError
+from ._options import CallOptions, PutOptions, encode_options
+from ._results import Entry, WriteResult, check, entries_of, entry_of, small_value, write_result_of
+
+T = TypeVar("T")
+_BACKOFF_FIRST_SECONDS = 0.002
+_BACKOFF_MAX_SECONDS = 0.5
+_DEFAULT_EXPIRY = -1  # As the options of the commit say.
+_jitter = random.SystemRandom()  # Leaves the application's seeded sequence alone.
+
+
+async def read_entries(connection: Connection, keys: list[bytes], options: _native.Options) -> list[Entry | None]:
+    """Reads the keys as of one instant."""
+    if not keys:
+        return []
+    handle = await connection.handle()
+    if len(keys) == 1:
+        return [entry_of(await connection.waiter.wait(_native.get(handle, keys[0], options)))]
+    call = await connection.waiter.wait(_native.get_many(handle, keys, options))
+    return [entry if entry.version else None for entry in entries_of(check(call))]
+
+
+class AsyncTransaction:
+    """One run of a transaction's function. Reads are strong and repeatable, and see the transaction's own writes."""
+
+    def __init__(self, connection: Connection, read_options: _native.Options) -> None:
+        self.result: WriteResult | None = None  # Set once writes have been committed.
+        self._connection = connection
+        self._read_options = read_options
+        self._reads: dict[bytes, Entry | None] = {}
+        self._expectations: set[tuple[bytes, int]] = set()
+        self._writes: dict[bytes, tuple[bytes | None, int]] = {}  # Value (None deletes) and expiry in ms.
+        self._ended = False
+
+    async def get(self, key: Data) -> bytes | None:
+        """Returns the value or None. The transaction commits only if the key is unchanged."""
+        return (await self.get_many([key]))[0]
+
+    async def get_many(self, keys: Iterable[Data]) -> list[bytes | None]:
+        """Like get(), with one request for all keys."""
+        self._check_open()
+        wanted = as_keys(keys)
+        unread = [key for key in dict.fromkeys(wanted) if key not in self._reads and key not in self._writes]
+        for key, entry in zip(unread, await read_entries(self._connection, unread, self._read_options)):
+            first = self._reads.setdefault(key, entry)  # Another task may have read it meanwhile.
+            self.expect(key, first.version if first else 0)
+        return [self._writes[key][0] if key in self._writes else small_value(self._reads[key]) for key in wanted]
+
+    def put(self, key: Data, value: Data, *, expires_at: Instant | None = None) -> None:
+        """Writes at the commit. `expires_at` overrides the transaction's expiry options for this key."""
+        self._check_open()
+        self._writes[as_bytes(key)] = as_bytes(value), _DEFAULT_EXPIRY if expires_at is None else expiry_ms(expires_at)
+
+    def delete(self, key: Data) -> None:
+        """Deletes at the commit."""
+        self._check_open()
+        self._writes[as_bytes(key)] = None, _DEFAULT_EXPIRY
+
+    def expect(self, key: Data, version: int) -> None:
+        """The transaction commits only if the key has this version; 0 means absent."""
+        self._check_open()
+        self._expectations.add((as_bytes(key), as_integer("version", version)))
+
+    def _check_open(self) -> None:
+        if self._ended:
+            raise InvalidError("the transaction has ended; use it only inside its function")
+
+    async def _commit(self, options: _native.Options) -> None:
+        if not self._writes:
+            return await self._validate_reads()
+        writes = list(self._writes.items())
+        call = _native.commit(await self._connection.handle(), sorted(self._expectations), writes, options)
+        self.result = write_result_of(await self._connection.waiter.wait(call, writes=True))
+
+    async def _validate_reads(self) -> None:
+        """Unlike a commit, this needs no write access."""
+        expectations = sorted(self._expectations)
+        entries = await read_entries(self._connection, [key for key, _ in expectations], self._read_options)
+        for (key, expected), entry in zip(expectations, entries):
+            version = entry.version if entry else 0
+            if version != expected:
+                conflict = ConflictError(f"a key has version {version}, but the transaction expected {expected}")
+                conflict.key, conflict.version = key, version
+                raise conflict
+
+
+async def run_transaction(connection: Connection, function: Callable[[AsyncTransaction], Awaitable[T]],
+                          options: PutOptions) -> T:
+    """Each request gets the whole timeout: a commit with only what is left could end with an unknown outcome."""
+    commit_options = encode_options(options, PutOptions)
+    read_options = encode_options({name: options.get(name) for name in CallOptions.__annotations__}, CallOptions)
+    timeout_ms = duration_ms("timeout", options.get("timeout")) or connection.settings.timeout_ms
+    deadline = time.monotonic() + timeout_ms / 1000
+    backoff = _BACKOFF_FIRST_SECONDS
+    while True:
+        transaction = AsyncTransaction(connection, read_options)
+        try:
+            value = await function(transaction)
+        finally:
+            transaction._ended = True
+        try:
+            await transaction._commit(commit_options)
+            return value
+        except ConflictError:
+            left = deadline - time.monotonic()
+            if left <= 0:
+                raise
+        await connection.waiter.sleep(min(_jitter.uniform(0, backoff), left))
+        backoff = min(2 * backoff, _BACKOFF_MAX_SECONDS)

@@ -1,0 +1,248 @@
+/* Starts operations on keys and subjects. Each function returns a call without waiting. */
+#include "client/drivers/python/native/native.h"
+
+typedef dom_call *key_operation(dom_client *, dom_bytes key, const dom_options *);
+typedef dom_call *home_operation(dom_client *, dom_bytes subject, const char *home, const dom_options *);
+
+static PyObject *start_with_key(key_operation *start, PyObject *args)
+{
+	dom_client *client;
+	dom_bytes key;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(args, "O&O&O&", to_client, &client, to_bytes, &key, to_options, &options))
+		return NULL;
+	return wrap_call(start(client, key, &options));
+}
+
+static PyObject *start_with_home(home_operation *start, PyObject *args)
+{
+	dom_client *client;
+	dom_bytes subject;
+	const char *home;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(args, "O&O&zO&", to_client, &client, to_bytes, &subject, &home, to_options, &options))
+		return NULL;
+	return wrap_call(start(client, subject, home, &options));
+}
+
+static PyObject *get(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_key(dom_get, args);
+}
+
+static PyObject *delete_key(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_key(dom_delete, args);
+}
+
+static PyObject *put(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	dom_bytes key, value;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(
+		    args, "O&O&O&O&", to_client, &client, to_bytes, &key, to_bytes, &value, to_options, &options))
+		return NULL;
+	return wrap_call(dom_put(client, key, value, &options));
+}
+
+static PyObject *cas(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	dom_bytes key, value;
+	unsigned long long version;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(args, "O&O&KO&O&", to_client, &client, to_bytes, &key, &version, to_bytes, &value,
+		    to_options, &options))
+		return NULL;
+	return wrap_call(dom_cas(client, key, version, value, &options));
+}
+
+static PyObject *scan(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	dom_bytes prefix, after;
+	unsigned limit;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(args, "O&O&O&IO&", to_client, &client, to_bytes, &prefix, to_bytes, &after, &limit,
+		    to_options, &options))
+		return NULL;
+	return wrap_call(dom_scan(client, prefix, after, limit, &options));
+}
+
+static PyObject *erase(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	dom_bytes key;
+	int prefix, wait;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(
+		    args, "O&O&ppO&", to_client, &client, to_bytes, &key, &prefix, &wait, to_options, &options))
+		return NULL;
+	const unsigned flags = (prefix ? DOM_ERASE_PREFIX : 0) | (wait ? 0 : DOM_ERASE_NO_WAIT);
+	return wrap_call(dom_erase(client, key, flags, &options));
+}
+
+/* Converts each item of a list. The caller frees the array. NULL: an exception is set. */
+static void *to_array(PyObject *list, size_t item_size, int (*convert)(PyObject *, void *))
+{
+	const size_t count = (size_t)PyList_Size(list);
+	char *array = calloc(count + 1, item_size);
+
+	if (array == NULL)
+		return PyErr_NoMemory();
+	for (size_t i = 0; i < count; i++) {
+		if (!convert(PyList_GetItem(list, (Py_ssize_t)i), array + i * item_size)) {
+			free(array);
+			return NULL;
+		}
+	}
+	return array;
+}
+
+static PyObject *get_many(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	PyObject *list;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(args, "O&O!O&", to_client, &client, &PyList_Type, &list, to_options, &options))
+		return NULL;
+	dom_bytes *keys = to_array(list, sizeof(*keys), to_bytes);
+	if (keys == NULL)
+		return NULL;
+	dom_call *call = dom_get_many(client, keys, (size_t)PyList_Size(list), &options);
+	free(keys);
+	return wrap_call(call);
+}
+
+static bool add_expectations(dom_txn *txn, PyObject *list)
+{
+	for (Py_ssize_t i = 0; i < PyList_Size(list); i++) {
+		dom_bytes key;
+		unsigned long long version;
+
+		if (!PyArg_ParseTuple(PyList_GetItem(list, i), "O&K", to_bytes, &key, &version))
+			return false;
+		dom_txn_expect(txn, key, version);
+	}
+	return true;
+}
+
+/* A value of None deletes the key. A negative expiry time leaves the expiry to the commit's options. */
+static bool add_writes(dom_txn *txn, PyObject *list)
+{
+	for (Py_ssize_t i = 0; i < PyList_Size(list); i++) {
+		dom_bytes key, value;
+		PyObject *object;
+		long long expires_at_ms;
+
+		if (!PyArg_ParseTuple(PyList_GetItem(list, i), "O&(OL)", to_bytes, &key, &object, &expires_at_ms))
+			return false;
+		if (object == Py_None)
+			dom_txn_delete(txn, key);
+		else if (!to_bytes(object, &value))
+			return false;
+		else if (expires_at_ms < 0)
+			dom_txn_put(txn, key, value);
+		else
+			dom_txn_put_expiring(txn, key, value, expires_at_ms);
+	}
+	return true;
+}
+
+static PyObject *commit(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	PyObject *expectations, *writes;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(args, "O&O!O!O&", to_client, &client, &PyList_Type, &expectations, &PyList_Type, &writes,
+		    to_options, &options))
+		return NULL;
+	dom_txn *txn = dom_txn_new(client);
+	if (txn == NULL)
+		return PyErr_NoMemory();
+	if (add_expectations(txn, expectations) && add_writes(txn, writes))
+		return wrap_call(dom_txn_commit(txn, &options));
+	dom_txn_free(txn);
+	return NULL;
+}
+
+static int to_subject_home(PyObject *object, void *out)
+{
+	dom_subject_home *row = out;
+
+	return PyArg_ParseTuple(object, "O&s", to_bytes, &row->subject, &row->policy);
+}
+
+static PyObject *subject_set_many(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	PyObject *list;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(args, "O&O!O&", to_client, &client, &PyList_Type, &list, to_options, &options))
+		return NULL;
+	dom_subject_home *rows = to_array(list, sizeof(*rows), to_subject_home);
+	if (rows == NULL)
+		return NULL;
+	dom_call *call = dom_subject_set_many(client, rows, (size_t)PyList_Size(list), &options);
+	free(rows);
+	return wrap_call(call);
+}
+
+static PyObject *subject_set(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_home(dom_subject_set, args);
+}
+
+static PyObject *subject_get(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_key(dom_subject_get, args);
+}
+
+static PyObject *subject_move(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_home(dom_subject_move, args);
+}
+
+static PyObject *subject_erase(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_key(dom_subject_erase, args);
+}
+
+static PyObject *subject_wait(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_key(dom_subject_wait, args);
+}
+
+static PyObject *subject_receipt(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_home(dom_subject_receipt, args);
+}
+
+PyMethodDef operation_functions[] = {
+	{ "get", get, METH_VARARGS, NULL },
+	{ "delete_key", delete_key, METH_VARARGS, NULL },
+	{ "put", put, METH_VARARGS, NULL },
+	{ "cas", cas, METH_VARARGS, NULL },
+	{ "scan", scan, METH_VARARGS, NULL },
+	{ "erase", erase, METH_VARARGS, NULL },
+	{ "get_many", get_many, METH_VARARGS, NULL },
+	{ "commit", commit, METH_VARARGS, NULL },
+	{ "subject_set_many", subject_set_many, METH_VARARGS, NULL },
+	{ "subject_set", subject_set, METH_VARARGS, NULL },
+	{ "subject_get", subject_get, METH_VARARGS, NULL },
+	{ "subject_move", subject_move, METH_VARARGS, NULL },
+	{ "subject_erase", subject_erase, METH_VARARGS, NULL },
+	{ "subject_wait", subject_wait, METH_VARARGS, NULL },
+	{ "subject_receipt", subject_receipt, METH_VARARGS, NULL },
+	{ 0 },
+};

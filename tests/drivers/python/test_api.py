@@ -1,0 +1,144 @@
+"""Python's side of the API: argument types, pipelining, file objects and misuse."""
+import gzip
+import io
+import math
+import os
+import pickle
+import shutil
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
+
+import domicile
+from support import connect, node_stopped, wait_until
+
+
+class Api(unittest.TestCase):
+    def setUp(self) -> None:
+        self.db = connect()
+        self.addCleanup(self.db.close)
+        self.key = self.id() + "/"
+
+    def test_text_is_utf8_and_empty_differs_from_absent(self) -> None:
+        key = self.key + "ü\0"
+        for value, stored in [("é", b"\xc3\xa9"), (bytearray(b"\0"), b"\0"), (memoryview(b"ab")[1:], b"b"), ("", b"")]:
+            self.db.put(key, value)
+            self.assertEqual(self.db.get(key.encode()), stored)
+        self.assertEqual(self.db.get_many([key, self.key]), [b"", None])
+        self.assertEqual(self.db.get_many([]), [])
+        self.assertTrue(self.db.keys_together("{a}1", "{a}2"))
+
+    def test_bad_arguments_are_named_and_write_nothing(self) -> None:
+        cases = [(ValueError, "timeout", value) for value in (0, -1, math.nan, math.inf, 2**32 / 1000, 10**400)]
+        cases += [(ValueError, "ttl", timedelta(0)), (ValueError, "expires_at", datetime(2100, 1, 1)),
+                  (ValueError, "policy", "default\0x"), (TypeError, "ttl", "5"), (TypeError, "ttl", True),
+                  (TypeError, "expires_at", timedelta(1)), (TypeError, "session", b""), (TypeError, "read_for", "us")]
+        for error, name, value in cases:
+            with self.subTest(name=name, value=value), self.assertRaisesRegex(error, name):
+                self.db.put(self.key, "x", **{name: value})
+        for version in (-1, 2**64):
+            self.assertRaisesRegex(ValueError, "version", self.db.compare_and_set, self.key, version, "x")
+        self.assertRaises(TypeError, self.db.put, self.key, 5)
+        self.assertRaises(TypeError, self.db.get_many, self.key)
+        self.assertRaises(domicile.InvalidError, self.db.watch, self.key, token="nonsense")
+        self.assertRaisesRegex(TypeError, "cafile", connect, cafile="x")
+        self.assertIsNone(self.db.get(self.key))
+
+    def test_expiry_units(self) -> None:
+        self.db.put(self.key, "x", ttl=timedelta(hours=1))
+        entry = self.db.get_entry(self.key)
+        self.assertAlmostEqual(entry.expires_at - entry.written_at, 3600, delta=0.01)
+        for given, stored in [(datetime(2100, 1, 1, tzinfo=timezone.utc), 4102444800), (domicile.NEVER, None)]:
+            self.db.transaction(lambda txn: txn.put(self.key, "x", expires_at=given), ttl=3600)
+            self.assertEqual(self.db.get_entry(self.key).expires_at, stored)
+        self.db.put(self.key, "x", ttl=1e-9)
+        wait_until(lambda: self.db.get(self.key) is None)
+
+    def test_errors_survive_pickling(self) -> None:
+        version = self.db.put(self.key, "x").version
+        with self.assertRaises(domicile.ConflictError) as caught:
+            self.db.compare_and_set(self.key, 2**64 - 1, "y")
+        error = pickle.loads(pickle.dumps(caught.exception))
+        self.assertEqual((type(error), error.version, error.maybe_applied), (domicile.ConflictError, version, False))
+
+    def test_pipelined_calls_wait_for_room(self) -> None:
+        connect().start_put(self.key, "x").result()
+        calls = [self.db.start_get(self.key) for _ in range(20_000)]
+        self.assertEqual({call.result() for call in calls}, {b"x"})
+        self.assertTrue(self.db.start_delete(self.key).result())
+
+    def test_pipelined_call_can_be_cancelled(self) -> None:
+        with node_stopped():
+            call = self.db.start_get(self.key)
+            self.assertFalse(call.done())
+            call.cancel()
+            self.assertRaises(domicile.CancelledError, call.result)
+
+    def test_transaction_misuse(self) -> None:
+        async def coroutine(txn: domicile.Transaction) -> None:
+            txn.put(self.key, "x")
+
+        self.assertRaisesRegex(TypeError, "connect_async", self.db.transaction, coroutine)
+        escaped = self.db.transaction(lambda txn: txn.put(self.key, "x") or txn)
+        self.assertEqual(escaped.result.version, self.db.get_entry(self.key).version)
+        self.assertRaises(domicile.InvalidError, escaped.put, self.key, "y")
+
+    def test_streams_are_files(self) -> None:
+        content = os.urandom(1_500_000)
+        with self.db.upload(self.key) as upload, gzip.open(upload, "wb", compresslevel=0) as file:
+            shutil.copyfileobj(io.BytesIO(content), file)
+        with self.db.download(self.key) as download:
+            self.assertEqual(download.entry.version, upload.result.version)
+            self.assertEqual(gzip.open(download).read(), content)
+            self.assertEqual(download.seek(-4, os.SEEK_END), download.entry.size - 4)
+            self.assertEqual(download.read(), len(content).to_bytes(4, "little"))  # The gzip trailer.
+        self.assertRaises(domicile.ClosedError, download.read)
+        self.assertRaises(domicile.ClosedError, upload.commit)
+        self.assertRaises(domicile.TooLargeError, self.db.get_many, [self.key, "absent"])
+        self.assertEqual(self.db.get_entry(self.key).size, download.entry.size)
+        self.db.put(self.key, "one\ntwo\n")
+        self.assertEqual(list(self.db.download(self.key, offset=1, length=5)), [b"ne\n", b"tw"])
+        self.assertEqual(list(io.TextIOWrapper(self.db.download(self.key))), ["one\n", "two\n"])
+
+    def test_unfinished_upload_never_commits(self) -> None:
+        self.db.upload(self.key).write("abandoned")
+        for error in (RuntimeError, KeyboardInterrupt):
+            with self.assertRaises(error), self.db.upload(self.key) as upload:
+                upload.write("half")
+                raise error
+        with self.assertRaises(domicile.InvalidError), self.db.upload(self.key) as upload:
+            upload.write("half")
+            self.assertRaises(TypeError, upload.write, None)
+        self.assertIsNone(self.db.get(self.key))
+
+    def test_watch_token_stays_behind_a_partly_read_batch(self) -> None:
+        watch = self.db.watch(self.key)
+        self.assertEqual(next(watch).kind, "gap")
+        self.assertIsNone(watch.poll(0.01))
+        self.db.transaction(lambda txn: [txn.put(self.key + name, "x") for name in ("{a}1", "{a}2")])
+        self.db.delete(self.key + "{a}1")
+        first = next(watch)
+        resumed = self.db.watch(self.key, token=watch.token)
+        self.assertEqual(next(resumed), first)
+        self.assertEqual([next(resumed).kind, next(resumed).kind], ["put", "gone"])
+
+    def test_closing_a_watch_ends_another_threads_iteration(self) -> None:
+        with node_stopped(), ThreadPoolExecutor() as threads, self.db.watch(self.key) as watch:
+            events = threads.submit(list, watch)
+            wait_until(lambda: self.db.stats()["calls_in_flight"])
+            self.assertRaises(domicile.InvalidError, next, watch)
+        self.assertEqual(events.result(), [])
+
+    def test_concurrent_close_ends_everything(self) -> None:
+        self.db.put(self.key, "x")
+        watch, upload, download = self.db.watch(self.key), self.db.upload(self.key), self.db.download(self.key)
+        with node_stopped(), ThreadPoolExecutor(8) as threads:
+            gets = [threads.submit(self.db.get, self.key) for _ in range(4)]
+            wait_until(lambda: self.db.stats()["calls_in_flight"] >= 4)
+            list(threads.map(domicile.Client.close, [self.db] * 4))
+        for use in [watch.poll, upload.commit, download.read, lambda: self.db.get("a"), *(get.result for get in gets)]:
+            self.assertRaises(domicile.ClosedError, use)
+
+    def test_library_logs_reach_the_logging_module(self) -> None:
+        with self.assertLogs("domicile", "DEBUG") as logs, connect():
+            wait_until(lambda: any("connect" in line for line in logs.output))

@@ -1,0 +1,85 @@
+"""The asyncio client: cancellation, event loops and streams."""
+import asyncio
+import os
+import time
+import unittest
+
+import domicile
+from support import TIMEOUTS, connect, node_stopped, wait_until
+
+
+class Asyncio(unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self) -> None:
+        asyncio.get_running_loop().set_debug(False)
+        self.db = await domicile.connect_async(**TIMEOUTS)
+        self.addAsyncCleanup(self.db.close)
+        self.key = self.id() + "/"
+        await self.db.put(self.key, "old")
+
+    async def start(self, coroutine: object) -> asyncio.Task:
+        task = asyncio.create_task(coroutine)
+        await asyncio.sleep(0)
+        return task
+
+    async def cancel(self, task: asyncio.Task) -> bool:
+        """Cancels again and again, as anyio does. Returns whether the call may have applied."""
+        while task.cancel():
+            await asyncio.sleep(0)
+        with self.assertRaises(asyncio.CancelledError) as caught:
+            await task
+        return domicile.maybe_applied(caught.exception)
+
+    async def test_many_tasks_wait_for_room(self) -> None:
+        self.assertEqual(set(await asyncio.gather(*(self.db.get(self.key) for _ in range(20_000)))), {b"old"})
+
+    async def test_cancellation_says_whether_a_write_was_sent(self) -> None:
+        async with await domicile.connect_async(in_flight_max=1, **TIMEOUTS) as db:
+            await db.put(self.key, "old")
+            with node_stopped():
+                requests = db.stats()["requests_sent"]
+                sent = await self.start(db.put(self.key, "new"))
+                wait_until(lambda: db.stats()["requests_sent"] > requests)
+                self.assertFalse(await self.cancel(await self.start(db.put(self.key + "queued", "new"))))
+                self.assertTrue(await self.cancel(sent))
+            self.assertIsNone(await db.get(self.key + "queued"))
+
+    async def test_write_that_succeeds_just_before_its_cancellation(self) -> None:
+        task = await self.start(self.db.put(self.key, "new"))
+        wait_until(lambda: self.db.stats()["calls_in_flight"] == 0)  # Blocks the loop.
+        self.assertTrue(await self.cancel(task))
+
+    async def test_asyncio_timeouts_keep_their_type(self) -> None:
+        with node_stopped():
+            for coroutine in (self.db.get(self.key), domicile.connect_async(**TIMEOUTS)):
+                with self.assertRaises(asyncio.TimeoutError) as caught:
+                    await asyncio.wait_for(coroutine, 0.01)
+                self.assertFalse(domicile.maybe_applied(caught.exception))
+
+    async def test_cancelled_watch_misses_nothing(self) -> None:
+        async with self.db.watch(self.key) as watch:
+            self.assertEqual((await watch.poll()).kind, "gap")
+            await self.cancel(await self.start(watch.poll()))
+            token, task = watch.token, await self.start(watch.poll())
+            connect().put(self.key, "first")
+            time.sleep(0.2)  # The event usually arrives now, while the task cannot run.
+            await self.cancel(task)
+            self.assertEqual(watch.token, token)
+            await self.db.put(self.key, "second")
+            self.assertEqual((await watch.poll()).value, b"first")
+
+    async def test_streams(self) -> None:
+        content = os.urandom(1_500_000)
+        async with await self.db.upload(self.key) as upload:
+            await upload.write(content)
+        interrupted = await self.db.upload(self.key)
+        await self.cancel(await self.start(interrupted.write(content)))
+        with self.assertRaises(domicile.InvalidError):
+            await interrupted.commit()
+        async with await self.db.download(self.key) as download:
+            self.assertEqual(await download.read(10), content[:10])
+            await self.cancel(await self.start(download.read()))
+            self.assertEqual(b"".join([chunk async for chunk in download]), content[10:])
+
+    async def test_one_client_serves_several_loops(self) -> None:
+        values = await asyncio.gather(*(asyncio.to_thread(asyncio.run, self.db.get(self.key)) for _ in range(4)))
+        self.assertEqual(values, [b"old"] * 4)
