@@ -126,12 +126,11 @@ $(OUT)/docs/hello: docs/examples/hello.c all
 	$(Q)PKG_CONFIG_PATH=$(abspath $(OUT)/stage)/usr/lib/pkgconfig PKG_CONFIG_SYSROOT_DIR=$(abspath $(OUT)/stage) \
 	  sh -c '$(CC) -Wall -Wextra -Werror -o $@ $< $$(pkg-config --cflags --libs domicile)'
 
-# The applications in docs/examples/, with the programs and the library of this build.
+# The applications in docs/examples/, with the programs and the Python driver of this build.
 EXAMPLES := $(addprefix example-,bank patient factory retail)
 .PHONY: $(EXAMPLES)
-$(EXAMPLES): example-%: $(OUT)/docs/hello
-	$(Q)stage=$(abspath $(OUT)/stage); PATH=$(abspath $(OUT)/bin):$$PATH LD_LIBRARY_PATH=$$stage/usr/lib \
-	  PKG_CONFIG_PATH=$$stage/usr/lib/pkgconfig PKG_CONFIG_SYSROOT_DIR=$$stage docs/examples/$*/run
+$(EXAMPLES): example-%: all
+	$(Q)PATH=$(abspath $(OUT)/bin):$$PATH PYTHONPATH=$(abspath $(PYTHON_SITE)) docs/examples/$*/run
 
 # --- cluster tests: real processes through domctl demo ---------------------------------------------------
 .PHONY: cluster
