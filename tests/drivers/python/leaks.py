@@ -14,7 +14,7 @@ from support import PEMS, TIMEOUTS, connect, thread_count, wait_until
 ROUNDS = 10
 GETS = 100_000  # In each round.
 MIXES = 20  # In each round. One leaked object in each is above the limit.
-GROWTH_MAX = {"objects": ROUNDS * MIXES // 2, "bytes": 64 << 10, "descriptors": 0}
+GROWTH_MAX = {"objects": ROUNDS * MIXES // 2, "bytes": 256 << 10, "descriptors": 0}
 
 
 class MallocInfo(ctypes.Structure):

@@ -123,11 +123,12 @@ class Api(unittest.TestCase):
         self.assertEqual([next(resumed).kind, next(resumed).kind], ["put", "gone"])
 
     def test_closing_a_watch_ends_another_threads_iteration(self) -> None:
-        with node_stopped(), ThreadPoolExecutor() as threads, self.db.watch(self.key) as watch:
+        with ThreadPoolExecutor() as threads, self.db.watch(self.key) as watch:
+            self.assertEqual(next(watch).kind, "gap")
             events = threads.submit(list, watch)
-            wait_until(lambda: self.db.stats()["calls_in_flight"])
+            wait_until(lambda: watch._inner._call)
             self.assertRaises(domicile.InvalidError, next, watch)
-        self.assertEqual(events.result(), [])
+        self.assertEqual([event for event in events.result() if event.kind != "gap"], [])
 
     def test_concurrent_close_ends_everything(self) -> None:
         self.db.put(self.key, "x")

@@ -24,10 +24,18 @@ static PyObject *call_wait(PyObject *Py_UNUSED(module), PyObject *capsule)
 	return none();
 }
 
+/* The call was freed with the queue of a closed event loop, and never ends. Its task may still run cleanup code. */
+static bool is_abandoned(PyObject *capsule)
+{
+	return PyCapsule_IsValid(capsule, FREED);
+}
+
 static PyObject *call_ended(PyObject *Py_UNUSED(module), PyObject *capsule)
 {
 	dom_call *call;
 
+	if (is_abandoned(capsule))
+		return PyBool_FromLong(false);
 	return to_call(capsule, &call) ? PyBool_FromLong(dom_call_wait_for(call, 0)) : NULL;
 }
 
@@ -35,6 +43,8 @@ static PyObject *call_cancel(PyObject *Py_UNUSED(module), PyObject *capsule)
 {
 	dom_call *call;
 
+	if (is_abandoned(capsule))
+		return none();
 	if (!to_call(capsule, &call))
 		return NULL;
 	dom_call_cancel(call);

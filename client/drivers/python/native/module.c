@@ -46,7 +46,7 @@ CAPSULE(watch, WATCH, dom_watch_free)
 void disown(PyObject *capsule)
 {
 	PyCapsule_SetDestructor(capsule, NULL);
-	PyCapsule_SetName(capsule, "domicile.freed");
+	PyCapsule_SetName(capsule, FREED);
 }
 
 int to_bytes(PyObject *object, void *bytes)

@@ -12,6 +12,7 @@
 #define CALL	 "domicile.call"
 #define CLIENT	 "domicile.client"
 #define DOWNLOAD "domicile.download"
+#define FREED	 "domicile.freed"
 #define QUEUE	 "domicile.queue"
 #define SESSION	 "domicile.session"
 #define UPLOAD	 "domicile.upload"
