@@ -18,7 +18,7 @@ $(PYTHON_SITE)/.built: $(DRIVER_CORE) $(DRIVER_NOTICES) LICENSE $(if $(wildcard 
 	  echo "skipping the Python driver: it needs Python 3.9 or later with its headers (Debian: python3-dev)"; exit; fi; \
 	rm -rf $(PYTHON_SITE) $(PYTHON_WHEEL); mkdir -p $(DRIVERS_OUT); \
 	CC='$(CC)' $(PYTHON) $(PYTHON_DRIVER)/build_backend.py $(DRIVERS_OUT) $(DRIVER_NOTICES) \
-	  $(CFLAGS_ALL) -Iclient $(LDFLAGS_ALL) -Wl,--strip-debug $(DRIVER_LDFLAGS); \
+	  $(CFLAGS_ALL) $(LDFLAGS_ALL) -Wl,--strip-debug $(DRIVER_LDFLAGS); \
 	$(PYTHON) -m zipfile --extract $(PYTHON_WHEEL) $(PYTHON_SITE); touch $@
 
 # The staged installation in $(OUT)/stage comes with docs/hello.

@@ -241,9 +241,14 @@ class Download(io.BufferedIOBase):
         self._inner = inner
         self.entry = inner.entry  # The metadata, without the value.
 
-    read = _blocking(AsyncDownload.read)
-    read1 = _blocking(AsyncDownload.read1)
-    seek = _forwarded(AsyncDownload.seek)
+    def read(self, size: int | None = -1, /) -> bytes:
+        return run_blocking(self._inner.read(size))
+
+    def read1(self, size: int = -1, /) -> bytes:
+        return run_blocking(self._inner.read1(size))
+
+    def seek(self, offset: int, whence: int = io.SEEK_SET, /) -> int:
+        return self._inner.seek(offset, whence)
 
     def peek(self, size: int = 0) -> bytes:
         """Returns some of the next bytes. readline() asks for one, and is slow unless it gets more."""

@@ -6,7 +6,8 @@
 
 #define Py_LIMITED_API 0x03090000
 #include <Python.h>
-#include <domicile.h>
+
+#include "client/domicile.h"
 
 /* Capsule names. */
 #define CALL	 "domicile.call"
