@@ -1,0 +1,160 @@
+/* Native methods that start an operation on keys or subjects. */
+#include "bridge.h"
+
+jlong NATIVE(get, jlong client, jbyteArray key_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes key = copy_bytes(&args, key_array);
+
+	return arguments_end(&args, args.failed ? NULL : dom_get(to_pointer(client), key, &args.options));
+}
+
+jlong NATIVE(getMany, jlong client, jobjectArray key_arrays, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes *keys = copy_arrays(&args, key_arrays);
+	const size_t count = (size_t)(*env)->GetArrayLength(env, key_arrays);
+
+	return arguments_end(&args, args.failed ? NULL : dom_get_many(to_pointer(client), keys, count, &args.options));
+}
+
+jlong NATIVE(put, jlong client, jbyteArray key_array, jbyteArray value_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes key = copy_bytes(&args, key_array);
+	const dom_bytes value = copy_bytes(&args, value_array);
+
+	return arguments_end(&args, args.failed ? NULL : dom_put(to_pointer(client), key, value, &args.options));
+}
+
+jlong NATIVE(cas, jlong client, jbyteArray key_array, jlong version, jbyteArray value_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes key = copy_bytes(&args, key_array);
+	const dom_bytes value = copy_bytes(&args, value_array);
+
+	return arguments_end(
+		&args, args.failed ? NULL : dom_cas(to_pointer(client), key, (uint64_t)version, value, &args.options));
+}
+
+jlong NATIVE(delete, jlong client, jbyteArray key_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes key = copy_bytes(&args, key_array);
+
+	return arguments_end(&args, args.failed ? NULL : dom_delete(to_pointer(client), key, &args.options));
+}
+
+jlong NATIVE(scan, jlong client, jbyteArray prefix_array, jbyteArray after_array, jint limit, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes prefix = copy_bytes(&args, prefix_array);
+	const dom_bytes after = copy_bytes(&args, after_array);
+
+	return arguments_end(&args,
+		args.failed ? NULL : dom_scan(to_pointer(client), prefix, after, (uint32_t)limit, &args.options));
+}
+
+jlong NATIVE(erase, jlong client, jbyteArray key_array, jint flags, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes key = copy_bytes(&args, key_array);
+
+	return arguments_end(
+		&args, args.failed ? NULL : dom_erase(to_pointer(client), key, (unsigned)flags, &args.options));
+}
+
+jlong NATIVE(commit, jlong client, jobjectArray expected_arrays, jlongArray version_array, jobjectArray key_arrays,
+	jobjectArray value_arrays, jlongArray expiry_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes *expected = copy_arrays(&args, expected_arrays);
+	const jlong *versions = copy_longs(&args, version_array);
+	const dom_bytes *keys = copy_arrays(&args, key_arrays);
+	const dom_bytes *values = copy_arrays(&args, value_arrays);
+	const jlong *expiries_ms = copy_longs(&args, expiry_array);
+	dom_txn *txn = args.failed ? NULL : dom_txn_new(to_pointer(client));
+
+	if (txn == NULL)
+		return arguments_end(&args, NULL);
+	for (jsize i = 0, count = (*env)->GetArrayLength(env, expected_arrays); i < count; i++)
+		dom_txn_expect(txn, expected[i], (uint64_t)versions[i]);
+	for (jsize i = 0, count = (*env)->GetArrayLength(env, key_arrays); i < count; i++) {
+		if (values[i].data == NULL)
+			dom_txn_delete(txn, keys[i]);
+		else if (expiries_ms[i] < 0)
+			dom_txn_put(txn, keys[i], values[i]);
+		else
+			dom_txn_put_expiring(txn, keys[i], values[i], expiries_ms[i]);
+	}
+	return arguments_end(&args, dom_txn_commit(txn, &args.options));
+}
+
+jlong NATIVE(subjectGet, jlong client, jbyteArray subject_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes subject = copy_bytes(&args, subject_array);
+
+	return arguments_end(&args, args.failed ? NULL : dom_subject_get(to_pointer(client), subject, &args.options));
+}
+
+jlong NATIVE(subjectErase, jlong client, jbyteArray subject_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes subject = copy_bytes(&args, subject_array);
+
+	return arguments_end(&args, args.failed ? NULL : dom_subject_erase(to_pointer(client), subject, &args.options));
+}
+
+jlong NATIVE(subjectWait, jlong client, jbyteArray subject_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes subject = copy_bytes(&args, subject_array);
+
+	return arguments_end(&args, args.failed ? NULL : dom_subject_wait(to_pointer(client), subject, &args.options));
+}
+
+jlong NATIVE(subjectSet, jlong client, jbyteArray subject_array, jbyteArray home_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes subject = copy_bytes(&args, subject_array);
+	const char *home = copy_bytes(&args, home_array).data;
+
+	return arguments_end(
+		&args, args.failed ? NULL : dom_subject_set(to_pointer(client), subject, home, &args.options));
+}
+
+jlong NATIVE(subjectMove, jlong client, jbyteArray subject_array, jbyteArray home_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes subject = copy_bytes(&args, subject_array);
+	const char *home = copy_bytes(&args, home_array).data;
+
+	return arguments_end(
+		&args, args.failed ? NULL : dom_subject_move(to_pointer(client), subject, home, &args.options));
+}
+
+jlong NATIVE(subjectReceipt, jlong client, jbyteArray subject_array, jbyteArray home_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes subject = copy_bytes(&args, subject_array);
+	const char *home = copy_bytes(&args, home_array).data;
+
+	return arguments_end(
+		&args, args.failed ? NULL : dom_subject_receipt(to_pointer(client), subject, home, &args.options));
+}
+
+jlong NATIVE(subjectSetMany, jlong client, jobjectArray subject_arrays, jobjectArray home_arrays, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes *subjects = copy_arrays(&args, subject_arrays);
+	const dom_bytes *homes = copy_arrays(&args, home_arrays);
+	const size_t count = (size_t)(*env)->GetArrayLength(env, subject_arrays);
+	dom_subject_home *rows = arguments_allocate(&args, count * sizeof(*rows));
+
+	if (args.failed)
+		return arguments_end(&args, NULL);
+	for (size_t i = 0; i < count; i++)
+		rows[i] = (dom_subject_home){ subjects[i], homes[i].data };
+	return arguments_end(&args, dom_subject_set_many(to_pointer(client), rows, count, &args.options));
+}

@@ -1,0 +1,70 @@
+package domicile;
+
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+
+/** A copy of a dom_result, made by jni/replies.c. Text is UTF-8, and empty byte arrays are null. */
+record Reply(int status, int flags, long version, long stalenessMs, int subjectState,
+        byte[] message, byte[] servedBy, byte[] home, byte[] destination, byte[] receipt, Row[] rows) {
+    static final int MORE = 1;
+    static final int GAP = 2;
+    static final int DEGRADED = 4;
+    static final int MAYBE_APPLIED = 8;
+
+    static Reply failure(int status, int flags, String message) {
+        return new Reply(status, flags, 0, 0, 0, Bytes.of(message).array(), null, null, null, null, new Row[0]);
+    }
+
+    static String text(byte[] utf8) {
+        return Bytes.wrap(utf8).toString();
+    }
+
+    boolean has(int flag) {
+        return (flags & flag) != 0;
+    }
+
+    Reply orThrow() {
+        if (status != Status.OK) {
+            throw DomicileException.of(this);
+        }
+        return this;
+    }
+
+    /** For operations to which an absent key is no error. */
+    Optional<Reply> ifFound() {
+        return status == Status.NOT_FOUND ? Optional.empty() : Optional.of(orThrow());
+    }
+
+    Void toVoid() {
+        orThrow();
+        return null;
+    }
+
+    Optional<Bytes> toValue() {
+        return ifFound().map(found -> Bytes.wrap(rows[0].value()));
+    }
+
+    Optional<Entry> toEntry() {
+        return ifFound().map(found -> new Entry(this, rows[0]));
+    }
+
+    List<Optional<Entry>> toEntries() {
+        return Arrays.stream(orThrow().rows)
+                .map(row -> row.version() == 0 ? Optional.<Entry>empty() : Optional.of(new Entry(this, row)))
+                .toList();
+    }
+
+    WriteResult toWriteResult() {
+        return new WriteResult(orThrow().version, has(DEGRADED), text(servedBy));
+    }
+
+    String toReceipt() {
+        return text(orThrow().receipt);
+    }
+
+    Subject toSubject() {
+        return new Subject(Subject.State.values()[orThrow().subjectState], Optional.ofNullable(home).map(Reply::text),
+                Optional.ofNullable(destination).map(Reply::text));
+    }
+}

@@ -1,0 +1,208 @@
+package domicile;
+
+import java.time.Instant;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.Function;
+
+/**
+ * One attempt of {@link Client#transaction}, for use by one thread until the function returns.
+ *
+ * <p>Reads are strong and repeatable, and see the attempt's own writes. Separate reads may see different instants, but
+ * such an attempt never commits. Writes stay in the client until the commit.
+ */
+public final class Transaction {
+    private static final long BACKOFF_MIN_NS = TimeUnit.MILLISECONDS.toNanos(1);
+    private static final long BACKOFF_MAX_NS = TimeUnit.MILLISECONDS.toNanos(50);
+    private static final long EXPIRY_FROM_OPTIONS = -1;
+
+    private final Client owner;
+    private final CallOptions options;
+    private final Map<Bytes, Optional<Entry>> reads = new HashMap<>();
+    private final Map<Bytes, Long> expected = new LinkedHashMap<>();
+    private final Map<Bytes, Write> writes = new LinkedHashMap<>();
+    /** Set once a key is expected at two different versions, which no commit could satisfy. */
+    private DomicileException.Conflict contradiction;
+    private WriteResult result;
+    private boolean finished;
+
+    /** A null value deletes the key. */
+    private record Write(byte[] value, long expiresAtMs) { }
+
+    private Transaction(Client owner, CallOptions options) {
+        this.owner = owner;
+        this.options = options;
+    }
+
+    /** Each request has the whole timeout: a commit with only the remainder would often have an unknown outcome. */
+    static <T> T run(Client owner, Function<Transaction, T> function, CallOptions options) {
+        long deadline = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(options.timeoutMs);
+        for (long backoff = BACKOFF_MIN_NS;; backoff = Math.min(2 * backoff, BACKOFF_MAX_NS)) {
+            Transaction attempt = new Transaction(owner, options);
+            T value = attempt.apply(function);
+            try {
+                attempt.commit();
+                return value;
+            } catch (DomicileException.Conflict conflict) {
+                long pause = ThreadLocalRandom.current().nextLong(backoff);
+                if (deadline - System.nanoTime() <= pause) {
+                    throw conflict;
+                }
+                LockSupport.parkNanos(pause);
+            }
+        }
+    }
+
+    /** Reads a key. The transaction commits only if the key is still unchanged. */
+    public Optional<Bytes> get(Bytes key) {
+        requireActive();
+        if (isUnseen(key)) {
+            recordRead(key, owner.submit(client -> Native.get(client, key.array(), options.forReads()), Reply::toEntry)
+                    .await());
+        }
+        Write write = writes.get(key);
+        return write == null ? reads.get(key).map(Entry::value) : Optional.ofNullable(write.value()).map(Bytes::wrap);
+    }
+
+    /** Reads a text key. */
+    public Optional<Bytes> get(String key) {
+        return get(Bytes.of(key));
+    }
+
+    /** Reads several keys in one request. The result has one element for each key, in order. */
+    public List<Optional<Bytes>> getMany(List<Bytes> keys) {
+        requireActive();
+        List<Bytes> unseen = keys.stream().filter(this::isUnseen).distinct().toList();
+        List<Optional<Entry>> entries = fetch(unseen);
+        for (int i = 0; i < unseen.size(); i++) {
+            recordRead(unseen.get(i), entries.get(i));
+        }
+        return keys.stream().map(this::get).toList();
+    }
+
+    /** Writes a value, which expires as the transaction's options say. */
+    public void put(Bytes key, Bytes value) {
+        write(key, value.array(), EXPIRY_FROM_OPTIONS);
+    }
+
+    /** Writes text to a text key. */
+    public void put(String key, String value) {
+        put(Bytes.of(key), Bytes.of(value));
+    }
+
+    /** Writes a value with its own expiry time. With {@link Instant#MAX} it never expires. */
+    public void put(Bytes key, Bytes value, Instant expiresAt) {
+        write(key, value.array(), expiresAt.equals(Instant.MAX) ? 0 : Arguments.expiryMillis(expiresAt));
+    }
+
+    /** Deletes a key, whether or not it exists. */
+    public void delete(Bytes key) {
+        write(key, null, EXPIRY_FROM_OPTIONS);
+    }
+
+    /** Deletes a text key. */
+    public void delete(String key) {
+        delete(Bytes.of(key));
+    }
+
+    /** Commits only if the key has this version (0: absent) before the transaction. */
+    public void expect(Bytes key, long version) {
+        requireActive();
+        Long earlier = expected.putIfAbsent(Objects.requireNonNull(key, "key"), version);
+        if (earlier != null && earlier != version) {
+            Optional<Entry> read = reads.get(key);
+            if (read == null) {
+                throw new IllegalArgumentException("the key is already expected to have another version");
+            }
+            contradiction = new DomicileException.Conflict(key, versionOf(read));
+        }
+    }
+
+    /** Returns the commit's result once this attempt has written. To call it, return the attempt from the function. */
+    public Optional<WriteResult> result() {
+        return Optional.ofNullable(result);
+    }
+
+    private <T> T apply(Function<Transaction, T> function) {
+        try {
+            return function.apply(this);
+        } finally {
+            finished = true;
+        }
+    }
+
+    private void commit() {
+        if (Thread.currentThread().isInterrupted()) {
+            throw DomicileException.of(Status.CANCELLED, "the thread was interrupted before the commit");
+        }
+        if (contradiction != null) {
+            throw contradiction;
+        }
+        if (writes.isEmpty()) {
+            validateReads();
+        } else {
+            result = owner.submit(this::startCommit, Reply::toWriteResult).await();
+        }
+    }
+
+    private long startCommit(long client) {
+        return Native.commit(client,
+                Arguments.arrays(List.copyOf(expected.keySet())),
+                expected.values().stream().mapToLong(Long::longValue).toArray(),
+                Arguments.arrays(List.copyOf(writes.keySet())),
+                writes.values().stream().map(Write::value).toArray(byte[][]::new),
+                writes.values().stream().mapToLong(Write::expiresAtMs).toArray(),
+                options);
+    }
+
+    /** Reads the keys again, because a commit would need write access. */
+    private void validateReads() {
+        List<Bytes> keys = List.copyOf(expected.keySet());
+        List<Optional<Entry>> current = fetch(keys);
+        for (int i = 0; i < keys.size(); i++) {
+            long version = versionOf(current.get(i));
+            if (version != expected.get(keys.get(i))) {
+                throw new DomicileException.Conflict(keys.get(i), version);
+            }
+        }
+    }
+
+    private List<Optional<Entry>> fetch(List<Bytes> keys) {
+        if (keys.isEmpty()) {
+            return List.of();
+        }
+        byte[][] arrays = Arguments.arrays(keys);
+        return owner.submit(client -> Native.getMany(client, arrays, options.forReads()), Reply::toEntries).await();
+    }
+
+    private boolean isUnseen(Bytes key) {
+        return !writes.containsKey(key) && !reads.containsKey(key);
+    }
+
+    private void recordRead(Bytes key, Optional<Entry> entry) {
+        reads.put(key, entry);
+        expect(key, versionOf(entry));
+    }
+
+    private void write(Bytes key, byte[] value, long expiresAtMs) {
+        requireActive();
+        writes.put(Objects.requireNonNull(key, "key"), new Write(value, expiresAtMs));
+    }
+
+    private void requireActive() {
+        if (finished) {
+            throw new IllegalStateException("the transaction's function has returned");
+        }
+    }
+
+    private static long versionOf(Optional<Entry> entry) {
+        return entry.map(Entry::version).orElse(0L);
+    }
+}

@@ -1,0 +1,171 @@
+import domicile.Bytes;
+import domicile.Client;
+import domicile.DomicileException;
+import domicile.Download;
+import domicile.Entry;
+import domicile.Option;
+import domicile.Session;
+import domicile.Transaction;
+import domicile.Upload;
+import domicile.Watch;
+import domicile.WatchEvent;
+import domicile.WriteResult;
+import java.io.IOException;
+import java.lang.System.Logger;
+import java.lang.System.Logger.Level;
+import java.net.URL;
+import java.net.URLClassLoader;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+import java.util.Random;
+import java.util.ResourceBundle;
+
+/** The parts of the API that the conformance suite does not reach. */
+final class ApiTest {
+    private ApiTest() { }
+
+    public static void main(String[] args) throws Exception {
+        Check.runTests(ApiTest.class);
+    }
+
+    static void testBadArguments(Client client, Bytes key) {
+        List.<Check.Action>of(
+                () -> Option.timeout(Duration.ZERO),
+                () -> Option.timeout(Duration.ofMillis(1L << 32)),
+                () -> Option.ttl(Duration.ofMillis(-1)),
+                () -> Option.ttl(Duration.ofSeconds(Long.MAX_VALUE)),
+                () -> Option.expiresAt(Instant.EPOCH),
+                () -> Option.policy("default\0other"),
+                () -> Option.writtenFor(""),
+                () -> client.get("\ud800"),
+                () -> client.scan(key).pageSize(0),
+                () -> client.download(key, -1, 1)
+        ).forEach(action -> Check.fails(IllegalArgumentException.class, action));
+        Check.fails(NullPointerException.class, () -> client.put(key, null));
+        Check.fails(NullPointerException.class, () -> client.getMany(Arrays.asList(key, null)));
+        Check.fails(DomicileException.Invalid.class, () -> client.watch(key, Bytes.of("no token")));
+        Check.that(!Check.fails(DomicileException.Invalid.class, client.get("")::await).retryable(), "it is final");
+    }
+
+    static void testTinyTtlStillExpires(Client client, Bytes key) throws Exception {
+        client.put(key, key, Option.ttl(Duration.ofNanos(1))).await();
+        Check.eventually("the key expires", () -> client.get(key).await().isEmpty());
+    }
+
+    static void testMetadata(Client client, Bytes key) {
+        WriteResult written = client.put(key, Bytes.of("\0\ud83c\udfe0"), Option.ttl(Duration.ofDays(1))).await();
+        Entry entry = client.getEntry(key).await().orElseThrow();
+        Check.equal(key, entry.key());
+        Check.equal(5L, entry.size());
+        Check.equal(new WriteResult(entry.version(), false, entry.servedBy()), written);
+        Check.equal(entry.version() >>> 12, ChronoUnit.MICROS.between(Instant.EPOCH, entry.writtenAt()));
+        Check.that(client.keysTogether(Bytes.of("{a}1"), Bytes.of("{a}2")), "keys with one tag are together");
+    }
+
+    static void testTransactionExpiryAndResult(Client client, Bytes key) {
+        Instant expiry = Instant.now().plusSeconds(3600).truncatedTo(ChronoUnit.MILLIS);
+        List<Bytes> keys = List.of(key, Bytes.of(key + "forever"), Bytes.of(key + "default"));
+        Transaction finished = client.transaction(txn -> {
+            txn.getMany(keys);
+            txn.put(keys.get(0), key, expiry);
+            txn.put(keys.get(1), key, Instant.MAX);
+            txn.put(keys.get(2), Bytes.EMPTY);
+            return txn;
+        }, Option.expiresAt(expiry.plusSeconds(1)));
+        List<Entry> entries = client.getMany(keys).await().stream().map(Optional::orElseThrow).toList();
+        Check.equal(List.of(Optional.of(expiry), Optional.empty(), Optional.of(expiry.plusSeconds(1))),
+                entries.stream().map(Entry::expiresAt).toList());
+        Check.equal(entries.get(0).version(), finished.result().orElseThrow().version());
+        Check.fails(IllegalStateException.class, () -> finished.delete(key));
+    }
+
+    static void testStreams(Client client, Bytes key) throws IOException {
+        byte[] data = new byte[(2 << 20) + 1];
+        new Random(1).nextBytes(data);
+        data[0] = -1;
+        try (Upload upload = client.upload(key).idleTimeout(Check.LIMIT)) {
+            upload.write(data[0]);
+            upload.write(data, 1, data.length - 1);
+            Check.fails(IllegalStateException.class, () -> upload.expect(0));
+            upload.commit();
+            Check.fails(DomicileException.Closed.class, upload::commit);
+            Check.fails(IOException.class, () -> upload.write(0));
+        }
+        try (Download in = client.download(key)) {
+            Check.equal((long) data.length, in.size());
+            Check.equal(255, in.read());
+            Check.equal(999_999L, in.skip(999_999));
+            Check.equal(-1, Arrays.mismatch(Arrays.copyOfRange(data, 1_000_000, data.length), in.readAllBytes()));
+            Check.equal(0L, in.skip(1));
+            Check.equal(-1, in.read());
+        }
+        Check.fails(DomicileException.TooLarge.class, client.scan(key).iterator().next()::value);
+    }
+
+    static void testFailedUploadCannotCommit(Client client, Bytes key) throws Exception {
+        try (Upload upload = client.upload(key)) {
+            Check.withNodePaused(() -> {
+                Thread.currentThread().interrupt();
+                Check.fails(IOException.class, () -> upload.write(new byte[16 << 20]));
+                return Thread.interrupted();
+            });
+            Check.fails(DomicileException.Closed.class, upload::commit);
+        }
+        Check.equal(Optional.empty(), client.get(key).await());
+    }
+
+    static void testWatchTokenDoesNotPassAPeekedEvent(Client client, Bytes key) {
+        try (Watch watch = client.watch(key)) {
+            Check.equal(Optional.of(new WatchEvent.Gap()), watch.poll(Check.LIMIT));
+            Check.equal(Optional.empty(), watch.poll(Duration.ofMillis(1)));
+            Bytes before = watch.token();
+            client.put(key, key).await();
+            Check.that(watch.iterator().hasNext(), "an event comes");
+            Check.equal(before, watch.token());
+            Check.equal(key, ((WatchEvent.Put) watch.iterator().next()).entry().value());
+            Check.that(!before.equals(watch.token()), "the token advances");
+        }
+    }
+
+    static void testLoggerMayUseAClient(Client client, Bytes key) throws Exception {
+        Logger logger = new Logger() {
+            @Override
+            public String getName() {
+                return "test";
+            }
+
+            @Override
+            public boolean isLoggable(Level level) {
+                return true;
+            }
+
+            @Override
+            public void log(Level level, ResourceBundle bundle, String message, Throwable thrown) {
+                throw new AssertionError(thrown);
+            }
+
+            @Override
+            public void log(Level level, ResourceBundle bundle, String message, Object... parameters) {
+                client.put(key + message, level.name()).exceptionally(closedMeanwhile -> null).join();
+            }
+        };
+        try (Client logged = Check.builder().logger(logger).connect()) {
+            Check.eventually("a line is logged", () -> logged.scan(key).after(key).iterator().hasNext());
+        }
+    }
+
+    /** As in an application server, where each application has its own copy of the jar. */
+    static void testSecondClassLoader(Client client, Bytes key) throws Exception {
+        URL jar = Client.class.getProtectionDomain().getCodeSource().getLocation();
+        try (URLClassLoader loader = new URLClassLoader(new URL[] {jar}, null)) {
+            Class<?> type = loader.loadClass("domicile.Session");
+            Object token = type.getMethod("token").invoke(type.getConstructor().newInstance());
+            Check.equal(new Session().token().toString(), token.toString());
+        }
+        Check.equal(Optional.empty(), client.get(key).await());
+    }
+}
