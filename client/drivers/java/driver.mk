@@ -67,7 +67,7 @@ $(JAVA_WORK)/tests/Adapter.class: $(JAVA_TEST_SOURCES) $(JAVA_JAR)
 
 # Launchers. `run` takes the name of a test class.
 JAVA_ARGS_run := $(JAVA_QUICK) -Xcheck:jni
-JAVA_ARGS_adapter := $(JAVA_ARGS_run) Adapter
+JAVA_ARGS_adapter := $(JAVA_ARGS_run) -Djava.util.logging.config.file=/dev/null Adapter
 JAVA_ARGS_bench := Bench
 $(addprefix $(JAVA_WORK)/,adapter bench run): $(JAVA_WORK)/tests/Adapter.class
 	$(Q)printf '#!/bin/sh\nexec %s --enable-native-access=ALL-UNNAMED -XX:-UsePerfData -cp %s %s "$$@"\n' $(JDK)/bin/java \
