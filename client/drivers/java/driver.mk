@@ -18,8 +18,8 @@ DRIVER_LINT_CFLAGS += $(JNI_CFLAGS)
 
 # JAVA_CORE=system links the installed libdomicile instead of bundling it.
 JAVA_CORE ?= bundled
-JAVA_LINK_bundled = -Iclient $(DRIVER_LDFLAGS)
-JAVA_LINK_system = -shared $$(pkg-config --cflags --libs domicile)
+JAVA_LINK_bundled = $(DRIVER_LDFLAGS)
+JAVA_LINK_system = -shared $$(pkg-config --libs domicile)
 $(JAVA_WORK)/core-$(JAVA_CORE):
 	$(if $(JAVA_LINK_$(JAVA_CORE)),,$(error JAVA_CORE must be bundled or system))
 	@mkdir -p $(@D) && rm -f $(@D)/core-* && touch $@

@@ -1,7 +1,7 @@
 /* Copies Java arguments into native memory. */
 #include <stdlib.h>
 
-#include "bridge.h"
+#include "client/drivers/java/jni/bridge.h"
 
 struct allocation {
 	struct allocation *next;

@@ -3,8 +3,9 @@
 #ifndef DOMICILE_JAVA_BRIDGE_H
 #define DOMICILE_JAVA_BRIDGE_H
 
-#include <domicile.h>
 #include <jni.h>
+
+#include "client/domicile.h"
 
 #define NATIVE(name, ...)                                                                                              \
 	Java_domicile_Native_##name(                                                                                   \

@@ -1,5 +1,5 @@
 /* Native methods for clients, completion queues, calls and sessions. */
-#include "bridge.h"
+#include "client/drivers/java/jni/bridge.h"
 
 enum { TAKE_MAX = 256, STATS_MAX = 256 };
 

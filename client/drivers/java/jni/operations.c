@@ -1,5 +1,5 @@
 /* Native methods that start an operation on keys or subjects. */
-#include "bridge.h"
+#include "client/drivers/java/jni/bridge.h"
 
 jlong NATIVE(get, jlong client, jbyteArray key_array, jobject options)
 {

@@ -1,7 +1,7 @@
 /* Copies results into the Java records Reply and Row. */
 #include <string.h>
 
-#include "bridge.h"
+#include "client/drivers/java/jni/bridge.h"
 
 enum { ROW_REFERENCES = 5 }; /* A Row and its four arrays. */
 

@@ -1,5 +1,5 @@
 /* Native methods for watches, uploads and downloads. */
-#include "bridge.h"
+#include "client/drivers/java/jni/bridge.h"
 
 jlong NATIVE(watchNew, jlong client, jbyteArray prefix_array, jbyteArray token_array)
 {
