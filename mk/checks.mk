@@ -150,8 +150,9 @@ sim: $(OUT)/tests/sim/sim
 
 # --- the lifecycle model: an operator and an application against real processes -----------------------
 .PHONY: lifecycle
-lifecycle: $(BUILD)/sick.so $(if $(BIN),,$(OUT)/bin/domiciled $(OUT)/bin/domctl)
-	$(Q)tests/lifecycle/run --bin $(or $(BIN),$(OUT)/bin) --clock-shim $< --keep $(BUILD)/lifecycle $(if $(SEED),--seed $(SEED)) \
+lifecycle: $(BUILD)/sick.so driver-python $(if $(BIN),,$(OUT)/bin/domiciled $(OUT)/bin/domctl)
+	$(Q)PYTHONPATH=$(PYTHON_SITE) \
+	  tests/lifecycle/run --bin $(or $(BIN),$(OUT)/bin) --clock-shim $< --keep $(BUILD)/lifecycle $(if $(SEED),--seed $(SEED)) \
 	  $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(STEPS),--steps $(STEPS)) $(if $(SHRINK),--shrink $(SHRINK)) \
 	  $(if $(KEEP_GOING),--keep-going) $(if $(TARGETS),--targets $(TARGETS)) $(if $(REPLAY),--replay '$(REPLAY)')
 

@@ -1,7 +1,8 @@
-"""The application: one Redis connection in each region, logged in as a user of the cluster."""
+"""The application: one Redis connection in each region, logged in as a user of the cluster, and native clients."""
 import socket
 from typing import Any
 
+from native import NativeClients
 from processes import PATIENCE_S, PLACES, REDIS_PORT, Cluster, attempts
 from violation import Invariant, Violation
 
@@ -44,6 +45,13 @@ class Application:
         self.connections: dict[str, Connection] = {}
         # Whether the command that `call` last ran may take effect once more.
         self.left_in_doubt = False
+        self.native = NativeClients(cluster)
+        self.writes = 0
+
+    def next_write_is_native(self) -> bool:
+        """Alternates, so that the choice draws nothing from the seed."""
+        self.writes += 1
+        return self.writes % 2 == 0
 
     def reconnect(self) -> None:
         self.connections.clear()

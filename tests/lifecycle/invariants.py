@@ -95,18 +95,31 @@ def check_value(world: World, key: str, data: bytes | None, how: str) -> Value |
     return value
 
 
+def check_whole_value(world: World, key: str, data: bytes | None, how: str) -> Value | None:
+    value = check_value(world, key, data, how)
+    if value is not None and value.data != data:
+        world.report(Invariant.WHOLE, "a value is damaged", f"{value} has {len(data or b'')} of {value.size} bytes")
+    return value
+
+
 def check_reads(world: World) -> None:
     model = world.model
     for key in KEYS:
-        data = read_key(world, key) if model.rules.bindings else None
-        value = check_value(world, key, data, "read")
-        if value is not None and value.data != data:
-            world.report(Invariant.WHOLE, "a value is damaged", f"{value} has {len(data or b'')} of {value.size} bytes")
+        value = check_whole_value(world, key, read_key(world, key) if model.rules.bindings else None, "read")
         if value is not None and value.ttl != "short" and world.site.restore is None and not model.in_doubt[key]:
             left = world.site.application.call(model.regions_of(key), "PTTL", key)
             if isinstance(left, int) and (left > 0) != (value.ttl == "long"):
                 world.report(Invariant.WHOLE, "a value has the wrong TTL", f"{value} has {left} ms, not {value.ttl}")
         model.current[key] = frozenset({value})
+
+
+def check_native_reads(world: World) -> None:
+    """Includes subjects without a home, whose former home a client may still have cached."""
+    model = world.model
+    for key in KEYS:
+        if model.rules.write_from.get(model.policy_of(key) or "") or (subject_of(key) and model.rules.has_subjects):
+            data = world.site.application.native.get(model.regions_of(key), key)
+            check_whole_value(world, key, data, "read by the driver")
 
 
 def check_scan(world: World) -> None:
@@ -140,6 +153,7 @@ def check_restored_bindings(world: World) -> None:
 def check_all(world: World, scans: bool = True) -> None:
     read_homes(world)
     check_reads(world)
+    check_native_reads(world)
     if scans:
         check_scan(world)
     check_files(world)

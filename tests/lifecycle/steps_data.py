@@ -53,6 +53,9 @@ def put(world: World, key: str, size: str = "small", ttl: str = "none", home: st
         (world.home / "value").write_bytes(value.data)
         in_doubt = write_with_domctl(world, "key", "put", key, "@value", "--ttl", f"{TTL_MS.get(ttl, 0)}ms",
                                      "--as-region", writer_region(world, key))
+    elif application.next_write_is_native():
+        application.native.put(world.model.regions_of(key), key, value.data, TTL_MS.get(ttl))
+        in_doubt = application.native.left_in_doubt
     else:
         expiry = ["PX", str(TTL_MS[ttl])] if ttl in TTL_MS else []
         reply = application.call(world.model.regions_of(key), "SET", key, value.data, *expiry)
@@ -75,14 +78,19 @@ def delete(world: World, prefix: str) -> None:
 
 
 def transaction(world: World, first: str, second: str) -> None:
-    model = world.model
+    model, application = world.model, world.site.application
     values = [Value.new(key, SIZES["small"]) for key in {first, second} if give_home(world, key, "home-eu")]
     writers = set(PLACES).intersection(*(model.rules.write_from[model.policy_of(value.key) or ""] for value in values))
-    if values and writers:
+    if not values or not writers:
+        return
+    if application.next_write_is_native():
+        application.native.put_together(frozenset(writers), {value.key: value.data for value in values})
+        in_doubt = application.native.left_in_doubt
+    else:
         puts = [word for value in values for word in ("--put", f"{value.key}={value.data.decode()}")]
         in_doubt = write_with_domctl(world, "key", "txn", *puts, "--as-region", min(writers))
-        for value in values:
-            note_write(world, value.key, value, in_doubt, "transaction")
+    for value in values:
+        note_write(world, value.key, value, in_doubt, "transaction")
 
 
 def can_complete_receipts(world: World) -> bool:

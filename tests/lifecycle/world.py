@@ -80,6 +80,7 @@ class World:
         return self.site
 
     def close_site(self) -> Site:
+        self.site.application.native.close()
         self.site.cluster.close()
         return self.sites.pop()
 

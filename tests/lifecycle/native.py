@@ -1,0 +1,76 @@
+"""The application's clients of the native port: the Python driver, in each region.
+
+Unlike a Redis connection, a client is never reopened. It has to follow every change of nodes, rules and homes itself.
+"""
+import logging
+from collections.abc import Callable
+from typing import TypeVar
+
+import domicile
+
+from processes import PATIENCE_S, PLACES, PORT, Cluster, attempts
+from violation import Invariant, Violation
+
+Result = TypeVar("Result")
+
+# Lost connections are expected, and failed calls are in the transcript.
+logging.getLogger("domicile").addHandler(logging.NullHandler())
+
+
+class NativeClients:
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.clients: dict[str, domicile.Client] = {}
+        # Whether the operation that `call` last ran may take effect once more.
+        self.left_in_doubt = False
+
+    def client_in(self, region: str) -> domicile.Client:
+        if region not in self.clients:
+            certs = self.cluster.home / "certs"
+            self.clients[region] = domicile.connect(
+                [f"{node.host}:{PORT}" for node in self.cluster.running], connect_timeout=PATIENCE_S,
+                ca_file=certs / "cas.pem", cert_file=certs / f"client-{region}.crt",
+                key_file=certs / f"client-{region}.key")
+        return self.clients[region]
+
+    def call(self, first_choice: frozenset[str], verb: str, key: str,
+             operation: Callable[[domicile.Client], Result]) -> Result:
+        """For operations that some region may do. Even a refusal is retried, because a client's rules can be old."""
+        self.left_in_doubt = False
+        for _ in attempts():
+            self.cluster.check_alive()
+            for region in sorted(PLACES, key=lambda region: region not in first_choice):
+                try:
+                    return operation(self.client_in(region))
+                except domicile.Error as error:
+                    failure = error
+                self.cluster.note(f"the driver's {verb} of {key} in {region}: {failure!r}")
+                self.left_in_doubt |= failure.maybe_applied
+                if not isinstance(failure, domicile.ResidencyRefusedError):
+                    break
+        raise Violation(Invariant.WAY_OUT, f"the driver's {verb} keeps failing with {type(failure).__name__}",
+                        f"{key}: {failure}")
+
+    def get(self, first_choice: frozenset[str], key: str) -> bytes | None:
+        def read(client: domicile.Client) -> bytes | None:
+            try:
+                return client.get(key)
+            except domicile.TooLargeError:
+                with client.download(key) as download:
+                    return download.read()
+
+        return self.call(first_choice, "get", key, read)
+
+    def put(self, first_choice: frozenset[str], key: str, value: bytes, ttl_ms: int | None) -> None:
+        self.call(first_choice, "put", key, lambda client: client.put(key, value, ttl=ttl_ms and ttl_ms / 1000))
+
+    def put_together(self, first_choice: frozenset[str], values: dict[str, bytes]) -> None:
+        def write(transaction: domicile.Transaction) -> None:
+            for key, value in values.items():
+                transaction.put(key, value)
+
+        self.call(first_choice, "transaction", " and ".join(values), lambda client: client.transaction(write))
+
+    def close(self) -> None:
+        for client in self.clients.values():
+            client.close()
