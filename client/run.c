@@ -57,7 +57,8 @@ static void end_call(
 			call_set_served_by(call, node);
 		else
 			call_saw(call, node, action->shard, reply->index, run->operation.target.map_epoch);
-		if (status == STATUS_OK && call->operation == OPERATION_GET) {
+		if (status == STATUS_OK && operation_scope(call->operation) == REQUEST_ON_KEY &&
+			!operation_is_write(call->operation)) {
 			if (reply->row_count != 1) {
 				call_end(call, STATUS_INVALID, "the node's reply has no value");
 				return;
