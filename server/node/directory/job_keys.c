@@ -170,7 +170,7 @@ static void start_own_read(struct job *job, const struct map_binding *binding)
 {
 	uint8_t prefix[KEY_SIZE_MAX];
 	const bool has_prefix = binding->subject == SUBJECT_BY_SEGMENT && job->name->size < KEY_SIZE_MAX;
-	const struct bytes under = bytes_of(prefix, has_prefix ? job->name->size + 1 : 0);
+	const struct bytes under = { prefix, has_prefix ? job->name->size + 1 : 0 };
 
 	job->scan.read = subject_read_new(READ_KEYS);
 	if (job->scan.read == NULL ||
