@@ -43,6 +43,10 @@ void backlog_timer_fired(struct dom_call *call)
 {
 	const uint64_t waited_ns = client_now() - call->waiting_since_ns;
 
+	if (call->client->queue.closed) { /* A shutdown is waiting for transactions. Only this thread sets the flag. */
+		call_close(call);
+		return;
+	}
 	if (waited_ns >= call->timeout_ns / 2) {
 		call_end(call, STATUS_BUSY,
 			"the call waited behind others for half of its timeout; start fewer at once, or raise the "

@@ -497,7 +497,7 @@ const char *dom_call_served_by(const dom_call *call)
 
 static bool maybe_applied(const dom_call *call)
 {
-	if (!is_done(call) || call->effect == EFFECT_NONE)
+	if (!is_done(call) || call->status == DOM_OK || call->effect == EFFECT_NONE)
 		return false;
 	return call->effect == EFFECT_POSSIBLE || call->status == DOM_UNKNOWN_OUTCOME ||
 	       (call->status == DOM_CLOSED && operation_is_write(call->operation));

@@ -12,10 +12,17 @@ void dom_call_cancel(dom_call *call)
 		call_unref(call); /* The shutdown ends it. */
 }
 
+static bool may_have_set_home(const struct operation_machine *operation)
+{
+	return operation->step != 0 && operation->subject.entry_writes > 0;
+}
+
 static bool may_have_effect(const struct dom_call *call)
 {
 	if (call->stage != CALL_STARTED)
 		return false;
+	if (call->kind == CALL_OPERATION && may_have_set_home(&call->run.operation))
+		return true;
 	if (call->kind == CALL_OPERATION)
 		return operation_in_doubt(&call->run.operation);
 	if (call->composite && call->composite->in_doubt)

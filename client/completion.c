@@ -27,6 +27,8 @@ static struct monitor *stripe_of(const struct dom_call *call)
  * their state may have been copied in the middle of a change. */
 static void forget_parent(struct dom_call *call)
 {
+	if (call->handle && !call->handle->own_thread)
+		return;
 	call->completion = (struct completion){ .generation = fork_generation() };
 	if (call->done)
 		return;

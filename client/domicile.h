@@ -7,11 +7,12 @@
  * place the policy allows, and routes strong reads to the nearest of them. A key that no binding covers is refused.
  *
  * Inputs are structs with `size` first (use the initialisers below): old callers and new libraries understand each
- * other both ways, and zero means the default. A `size` of 0 stands for the fields of the first release. Outputs are
- * opaque with accessors.
+ * other both ways, and zero means the default. A `size` of 0 stands for the fields of the first release, which end
+ * before `home` and `ca_pem`. Outputs are opaque with accessors.
  *
  * Objects may be freed in any order and on any thread: each keeps alive what it needs. In a forked child, the parent's
- * handles count as closed and its queues as empty, and freeing them does not affect the parent. */
+ * handles count as closed and its queues as empty, and freeing them does not affect the parent. But a handle on
+ * the caller's event_base belongs to that loop: call event_reinit() before the child uses or closes it. */
 #ifndef DOMICILE_H
 #define DOMICILE_H
 
@@ -416,7 +417,8 @@ DOM_API bool dom_queue_add(dom_queue *queue, dom_call *call, uint64_t tag);
 /* Takes up to `capacity` completions, oldest first, and returns how many. It waits up to `timeout_ms` for the first,
  * and may return 0 sooner. */
 DOM_MUST size_t dom_queue_take(dom_queue *queue, dom_completion *completions, size_t capacity, uint32_t timeout_ms);
-DOM_API void dom_queue_wake(dom_queue *queue); /* Makes the descriptor readable, and one dom_queue_take return. */
+/* Makes the descriptor readable, and one dom_queue_take return. Several wakes before that count as one. */
+DOM_API void dom_queue_wake(dom_queue *queue);
 /* A dom_log_fn whose argument is a queue, which the client keeps alive. It drops lines while 256 are waiting. */
 DOM_API void dom_queue_log(void *queue, enum dom_log_level level, const char *message);
 /* Also frees the calls that were added and not taken. Not while another thread uses the queue. */

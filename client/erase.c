@@ -55,8 +55,6 @@ static void fail(struct dom_call *call, const struct erase *erase, enum dom_stat
 	else
 		snprintf(message, sizeof(message), "stopped after deleting %" PRIu64 " key%s: %.240s", erase->deleted,
 			erase->deleted == 1 ? "" : "s", why);
-	if (erase->deleted > 0)
-		call->effect = EFFECT_POSSIBLE;
 	call_end(call, (enum status)status, message);
 }
 
@@ -282,8 +280,11 @@ static void deleted(struct dom_call *call, struct erase *erase)
 	dom_call **children = erase->composite.children;
 	uint32_t count = 0;
 
-	for (; count < PAGE_KEYS && children[count] != NULL; count++)
+	for (; count < PAGE_KEYS && children[count] != NULL; count++) {
 		erase->deleted += erase->phase == ERASE_DELETING && children[count]->status == DOM_OK;
+		if (erase->deleted > 0 || dom_status_maybe_applied(children[count]->status))
+			call->effect = EFFECT_POSSIBLE;
+	}
 	for (uint32_t i = 0; i < count; i++) {
 		if (children[i]->status != DOM_OK && children[i]->status != DOM_NOT_FOUND) {
 			call->refused_by_node = children[i]->refused_by_node;

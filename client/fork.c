@@ -7,9 +7,10 @@
 /* A loop that takes longer is blocked in a callback, perhaps on a lock of the forking thread, and so not in OpenSSL. */
 enum { FORK_WAIT_MS = 500 };
 
-static struct monitor gate; /* Protects `guards`, and changes of `forks_waiting`. */
+static struct monitor gate; /* Protects `guards`, `threads_paused` and changes of `forks_waiting`. */
 static struct list guards;
 static _Atomic uint32_t forks_waiting;
+static uint32_t threads_paused;
 static uint32_t generation; /* Changes only while the process has one thread. */
 
 static bool others_are_guarded(void)
@@ -27,6 +28,9 @@ static void before_fork(void)
 	const struct timespec deadline = monitor_deadline(FORK_WAIT_MS);
 
 	pthread_mutex_lock(&gate.lock);
+	/* Overlapping forks would otherwise keep the threads paused for ever. */
+	while (threads_paused > 0 && monitor_wait(&gate, &deadline))
+		;
 	forks_waiting++;
 	LIST_EACH_SAFE(link, &guards)
 	{
@@ -50,7 +54,7 @@ static void after_fork_in_parent(void)
 static void begin_generation(void)
 {
 	generation++;
-	forks_waiting = 0;
+	forks_waiting = threads_paused = 0;
 	monitor_init(&gate);
 	list_init(&guards);
 	completion_init_locks();
@@ -79,8 +83,11 @@ void fork_guard_enter(struct fork_guard *guard, struct queue *queue)
 	guard->thread = pthread_self();
 	guard->queue = queue;
 	pthread_mutex_lock(&gate.lock);
+	threads_paused++;
 	while (forks_waiting > 0)
 		monitor_wait(&gate, NULL);
+	threads_paused--;
+	pthread_cond_broadcast(&gate.changed);
 	list_push_back(&guards, &guard->link);
 	pthread_mutex_unlock(&gate.lock);
 }
@@ -103,5 +110,5 @@ void fork_guard_yield(struct fork_guard *guard)
 
 bool dom_client_forked(const dom_client *client)
 {
-	return client->generation != generation;
+	return client->own_thread && client->generation != generation;
 }

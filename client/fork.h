@@ -2,6 +2,7 @@
  *
  * A child shares its parent's sockets, epoll sets and eventfds, but has none of its threads. So each handle and queue
  * records the generation in which it was created, and one from an earlier generation touches no descriptor or lock.
+ * A handle on the caller's event_base is exempt: it has no thread, and goes on wherever that loop runs.
  *
  * A child may also connect again, which would hang if a thread of the parent had held a lock of OpenSSL's. Threads use
  * OpenSSL inside a guard, and fork() waits until they have left it. Any thread. */

@@ -99,6 +99,7 @@ static void erased_again(struct dom_call *call, struct subject_receipt *receipt,
 		call_end(call, (enum status)erase->status, erase->message);
 		return;
 	}
+	call->effect = EFFECT_POSSIBLE;
 	composite_drop(call, SLOT_ERASE);
 	start_purge(call, receipt);
 }

@@ -319,6 +319,37 @@ static void test_a_forked_child_leaves_the_parent_alone(void **state)
 	dom_close(client);
 }
 
+static void test_a_daemon_keeps_a_handle_on_its_own_loop(void **state)
+{
+	(void)state;
+	dom_connect_options options = options_of("app");
+	dom_client *client;
+	int status;
+
+	options.base = event_base_new();
+	assert_int_equal(dom_connect(&options, &client), DOM_OK);
+	dom_call *get = dom_get(client, text("k/absent"), &patient);
+	while (!dom_call_wait_for(get, 0))
+		event_base_loop(options.base, EVLOOP_ONCE);
+	dom_call_free(get);
+	dom_call *put = dom_put(client, text("k/daemon"), text("v"), &patient);
+	pthread_mutex_lock(&node.lock); /* Keeps the node's thread out of OpenSSL and malloc. */
+	usleep(100000);
+	const pid_t child = fork();
+	pthread_mutex_unlock(&node.lock);
+	if (child == 0) {
+		event_reinit(options.base);
+		while (!dom_call_wait_for(put, 0))
+			event_base_loop(options.base, EVLOOP_ONCE);
+		_exit((int)dom_call_status(put));
+	}
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(status, 0);
+	dom_call_free(put);
+	dom_close(client);
+	event_base_free(options.base);
+}
+
 static void test_options_without_a_size_keep_their_guard(void **state)
 {
 	(void)state;
@@ -399,6 +430,7 @@ int main(void)
 		cmocka_unit_test_teardown(test_a_second_callback_replaces_the_first, answer_again),
 		cmocka_unit_test_teardown(test_objects_outlive_their_client, answer_again),
 		cmocka_unit_test_teardown(test_a_forked_child_leaves_the_parent_alone, answer_again),
+		cmocka_unit_test_teardown(test_a_daemon_keeps_a_handle_on_its_own_loop, answer_again),
 		cmocka_unit_test_teardown(test_options_without_a_size_keep_their_guard, answer_again),
 		cmocka_unit_test_teardown(test_connect_does_not_block, answer_again),
 		cmocka_unit_test_teardown(test_rows_and_tokens_in_bulk, answer_again),
