@@ -24,6 +24,7 @@ help:
 	  'make check-kubernetes   deploy/kubernetes against its schemas (npm)' \
 	  'make format          format the sources with clang-format' \
 	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, console, man pages, systemd unit' \
+	  'make drivers         packages for Python, Node.js, Go and Java in build/drivers; make driver-tests tests them' \
 	  'make deb             Debian packages in build/deb; needs debhelper' \
 	  'make demo            nine nodes in three regions with WAN delays, and a guided tour' \
 	  'make example-bank    a small application on its own cluster; also -patient, -factory, -retail' \
