@@ -333,10 +333,8 @@ static void test_a_daemon_keeps_a_handle_on_its_own_loop(void **state)
 		event_base_loop(options.base, EVLOOP_ONCE);
 	dom_call_free(get);
 	dom_call *put = dom_put(client, text("k/daemon"), text("v"), &patient);
-	pthread_mutex_lock(&node.lock); /* Keeps the node's thread out of OpenSSL and malloc. */
-	usleep(100000);
+	usleep(100000); /* The node's thread becomes idle, so the child inherits none of its locks. */
 	const pid_t child = fork();
-	pthread_mutex_unlock(&node.lock);
 	if (child == 0) {
 		event_reinit(options.base);
 		while (!dom_call_wait_for(put, 0))
