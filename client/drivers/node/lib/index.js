@@ -4,5 +4,7 @@
 const { connect } = require('./client');
 const { Session } = require('./session');
 
-/** @type {typeof import('./domicile')} */
 module.exports = { connect, Session, ...require('./errors') };
+
+// For tsc, which ignores a type on the assignment itself.
+/** @satisfies {typeof import('./domicile')} */ (module.exports);
