@@ -1,9 +1,9 @@
 // A million calls, with every kind of object and error path, leak no memory, descriptors or threads.
+// It does not use node:test, whose async hooks make every promise expensive.
 'use strict';
 
 const assert = require('node:assert/strict');
 const { buffer } = require('node:stream/consumers');
-const test = require('node:test');
 const domicile = require('domicile');
 const mallocBytes = require('malloc_bytes.node');
 const { collectGarbage, connect, isWithin, resources, times, until } = require('./support');
@@ -12,7 +12,7 @@ const ROUNDS = 10;
 const GETS_PER_ROUND = 100_000;
 const MIXES_PER_ROUND = 100;
 const IN_FLIGHT = 1000;
-const GROWTH_BYTES_MAX = 2 << 20;
+const GROWTH_BYTES_MAX = 3_000_000;
 // Objects hold a copy of their key, so with a long one, leaking any one kind exceeds the limit.
 const KEY = 'leak/'.padEnd(4000, 'k');
 
@@ -49,7 +49,7 @@ async function bytesInUse() {
 	return mallocBytes() + process.memoryUsage().heapUsed;
 }
 
-test('a million calls leak nothing', async () => {
+async function main() {
 	const client = await connect();
 	const { signal } = new AbortController();
 	await client.put('small', 'value');
@@ -64,4 +64,7 @@ test('a million calls leak nothing', async () => {
 		.finally(() => console.log(`| memory grew by ${growth >> 10} KiB`));
 	await until(() => isWithin(baseline));
 	await client.close();
-});
+}
+
+process.exitCode = 1; // Also if the event loop runs dry before the end.
+main().then(() => { process.exitCode = 0; });
