@@ -6,6 +6,9 @@ from dataclasses import dataclass
 from cluster import DEMO
 from expect import PATIENCE_S, Failure, require
 
+# How a request that certainly had no effect can end when its time runs out.
+UNAVAILABLE = ("timed_out", "quorum_unavailable", "cannot_connect", "busy")
+
 
 def encode(value: object) -> str:
     if isinstance(value, bytes):

@@ -6,7 +6,7 @@ import random
 import time
 from collections.abc import Awaitable, Callable
 
-from adapter import Client, decode
+from adapter import UNAVAILABLE, Client, decode
 from cluster import PLACES, Credentials, domctl, node_place, verify_receipt
 from driver import TIMEOUTS, Driver, connect_options
 from expect import equal, require, until
@@ -186,7 +186,7 @@ async def rate_limit(driver: Driver) -> None:
     client = await driver.connect(await Credentials.issue("dub", "limited"))
     async for timeout_ms in until("a request over the rate limit"):
         replies = await asyncio.gather(*(client.call("get", key=b"eu/none", timeout_ms=timeout_ms) for _ in range(8)))
-        if "busy" in [reply.failed("busy", "timed_out").status for reply in replies if reply.status != "ok"]:
+        if "busy" in [reply.failed(*UNAVAILABLE).status for reply in replies if reply.status != "ok"]:
             break
     await client.ok("close")
 
@@ -281,7 +281,7 @@ async def transaction_gives_up(driver: Driver) -> None:
     version = await client.put(key, b"1")
     async for timeout_ms in until("a transaction that ends with its conflict"):
         reply = await client.call("transaction", steps=[("expect", key, 0), ("put", key, b"x")], timeout_ms=timeout_ms)
-        if reply.status not in ("timed_out", "unknown_outcome"):  # The time ran out during a commit.
+        if reply.status not in (*UNAVAILABLE, "unknown_outcome"):  # The time ran out during a commit.
             break
     equal((reply.failed("conflict").data("key"), reply.version), (key, version))
 

@@ -82,9 +82,9 @@ async def histories_under_faults(drivers: list[Driver]) -> None:
     seed = os.environ.get("SEED") or os.environ.get("RUN_SEED") or "1"
     print(f"  SEED={seed}")
     scenario = Scenario(drivers, random.Random(seed))
-    phases = [scenario.move_subject, scenario.kill_leader, scenario.isolate_leader, scenario.renew_certificates]
-    phases *= 8 if os.environ.get("NIGHTLY") else 1
-    scenario.chance.shuffle(phases)
+    phases = [scenario.move_subject, scenario.isolate_leader, scenario.renew_certificates, scenario.kill_leader]
+    if os.environ.get("NIGHTLY"):
+        phases += scenario.chance.sample(phases * 7, len(phases) * 7)
     await drivers[0].dub.ok("subject_set", subject=SUBJECT, to="world")
     await each(drivers, outages.prepare_for_isolation)
     workload = Workload(await scenario.connect(), random.Random(seed))

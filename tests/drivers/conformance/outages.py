@@ -2,13 +2,11 @@
 import asyncio
 
 import cluster
-from adapter import Client, Request
+from adapter import UNAVAILABLE, Client, Request
 from api import token_of
 from cluster import PLACES, Credentials
 from driver import Driver, connect_options, each
 from expect import equal, require, until
-
-UNAVAILABLE = ("timed_out", "quorum_unavailable", "cannot_connect")
 
 
 async def wait_for_value(client: Client, key: bytes, value: bytes) -> None:
@@ -33,7 +31,7 @@ async def replies_are_lost(drivers: list[Driver]) -> None:
         commit, timed_read = await asyncio.gather(
             client.call("transaction", steps=[("put", late, b"1")], timeout_ms=1000),
             client.call("get", key=late, timeout_ms=1000))
-        timed_read.failed(*UNAVAILABLE)
+        timed_read.failed("timed_out", "cannot_connect")  # The latter once it has given up the silent connection.
         for key in puts:
             await wait_for_value(driver.fra, key, b"1")
         if await driver.fra.get(late) is not None:  # A starved client can run out of time before it sends.
@@ -59,8 +57,14 @@ async def node_is_unreachable(drivers: list[Driver]) -> None:
         waiting[driver] = patient, patient.start("connect", **only_dub, wait=True)
         await Client(driver.adapter).refused("cannot_connect", "connect", **only_dub)
         client = await driver.connect(Credentials("dub"))
-        put = client.start("put", key=key, value=b"1")
-        (await client.call("put", key=key, value=b"2", timeout_ms=300)).failed(*UNAVAILABLE)
+        # Until its first dial has failed, the client queues writes on that connection and counts them as sent.
+        async for timeout_ms in until("a write that certainly fails"):
+            reply = await client.call("put", key=key, value=b"1", timeout_ms=timeout_ms)
+            if reply.status != "unknown_outcome":
+                break
+        reply.failed(*UNAVAILABLE)
+        put = client.start("put", key=key, value=b"2")
+        (await client.call("get", key=key, timeout_ms=300)).failed(*UNAVAILABLE)
         if driver.can_cancel:
             (await driver.adapter.cancel(put)).failed("cancelled")
         await client.ok("close")
@@ -95,7 +99,7 @@ async def read_levels_differ_in_isolation(driver: Driver, region: str) -> None:
         (await inside.call("get", key=key, timeout_ms=200, **level)).failed(*UNAVAILABLE)
     async for timeout_ms in until("the isolated node to report that it has no quorum"):
         reply = await inside.call("put", key=driver.key("world", "isolated"), value=b"1", timeout_ms=timeout_ms)
-        if reply.status not in ("timed_out", "unknown_outcome", "cannot_connect"):
+        if reply.status == "quorum_unavailable" or reply.status not in (*UNAVAILABLE, "unknown_outcome"):
             break
     reply.failed("quorum_unavailable")
 

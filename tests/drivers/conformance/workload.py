@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from adapter import Client, Reply, decode
+from adapter import UNAVAILABLE, Client, Reply, decode
 from driver import Driver
 from expect import require, until
 from history import ABSENT, History, Operation, Transaction
@@ -15,7 +15,7 @@ from history import ABSENT, History, Operation, Transaction
 SUBJECT = b"roaming/1"
 PREFIXES = (b"world/", b"local/", SUBJECT + b"/")
 # What a fault can cause. Any other error fails the suite.
-FAILURES = ("timed_out", "quorum_unavailable", "busy", "cannot_connect", "cancelled", "conflict", "unknown_outcome")
+FAILURES = (*UNAVAILABLE, "cancelled", "conflict", "unknown_outcome")
 # What each client must complete in each phase.
 QUOTA = Counter({"read": 3, "write": 3, "commit": 3, "snapshot": 1})
 
