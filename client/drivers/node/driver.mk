@@ -6,9 +6,11 @@ NODE_OBJECTS := $(call objects,$(wildcard client/drivers/node/addon/*.c))
 NODE_INCLUDE ?= $(shell node -p 'path.resolve(process.execPath, "../../include/node")' 2>/dev/null)
 
 TEST_DEPS += libnode-dev=file:/usr/include/node/node_api.h
+# A Node.js that links a shared libuv has uv.h one folder up.
+node_includes = $(foreach folder,$(NODE_INCLUDE),$(1) $(folder) -idirafter $(dir $(folder)))
+CFLAGS_client_drivers_node_addon = $(call node_includes,-isystem) -DNAPI_VERSION=8 -fvisibility=hidden
 # Searched last, because the folder also has Node's own OpenSSL and zlib headers.
-DRIVER_LINT_CFLAGS += $(addprefix -idirafter,$(NODE_INCLUDE))
-CFLAGS_client_drivers_node_addon = $(addprefix -isystem,$(NODE_INCLUDE)) -DNAPI_VERSION=8 -fvisibility=hidden
+DRIVER_LINT_CFLAGS += $(call node_includes,-idirafter)
 
 $(NODE_WORK)/addon.node: $(NODE_OBJECTS) $(DRIVER_CORE)
 	$(link) $(NODE_OBJECTS) $(DRIVER_LDFLAGS)
