@@ -11,8 +11,8 @@ void endpoint_report_up(struct endpoint *endpoint)
 
 	observer_count(observer, CLIENT_STAT_CONNECTIONS_OPENED);
 	if (!endpoint->logged.up)
-		observer_log(observer, DOM_LOG_INFO, "connected to %s at %s",
-			connection_who(endpoint->connection)->place, endpoint->address);
+		observer_log(observer, endpoint->logged.level != 0 ? DOM_LOG_INFO : DOM_LOG_DEBUG,
+			"connected to %s at %s", connection_who(endpoint->connection)->place, endpoint->address);
 	endpoint->logged.up = true;
 }
 

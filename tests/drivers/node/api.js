@@ -98,7 +98,7 @@ test('PEM text and logs work while Node.js uses its own TLS', async () => {
 	await client.upload('tls', socket.end('echo'));
 	assert.equal(String(await client.get('tls')), 'echo');
 	await client.close();
-	assert.match(lines.join('\n'), /^info: connected to /m);
+	assert.match(lines.join('\n'), /^debug: connected to /m);
 });
 
 test('a transaction copies buffers, returns its result, and cannot be used afterwards', async (client) => {
