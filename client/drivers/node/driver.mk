@@ -32,10 +32,10 @@ $(NODE_TARBALL): $(NODE_PACKAGE)/package.json
 # ioredis, which the benchmark compares with. tsc needs its types.
 $(eval $(call PACKAGES_RULE,bench,bench/drivers/node))
 NODE_BENCH_MODULES := $(BUILD)/npm/bench/node_modules
-lint lint-packages: $(NODE_BENCH_MODULES)/.package-lock.json
+bench-drivers lint lint-packages: $(NODE_BENCH_MODULES)/.package-lock.json
 
 $(NODE_WORK)/adapter: tests/drivers/node/adapter.js
-$(NODE_WORK)/bench: bench/drivers/node/bench.js $(NODE_BENCH_MODULES)/.package-lock.json
+$(NODE_WORK)/bench: bench/drivers/node/bench.js
 $(NODE_WORK)/adapter $(NODE_WORK)/bench: $(NODE_PACKAGE)/package.json
 	$(Q)printf '#!/bin/sh\nNODE_PATH="%s:%s" exec node "%s" "$$@"\n' \
 	  $(abspath $(NODE_WORK)/node_modules $(NODE_BENCH_MODULES) $(filter %.js,$^)) > $@ && chmod +x $@

@@ -11,6 +11,7 @@ const { buffer } = require('node:stream/consumers');
 const nodeTest = require('node:test');
 const tls = require('node:tls');
 const domicile = require('domicile');
+const { Row } = require('domicile/results');
 const { connect, times, until, withNodeStopped } = require('./support');
 
 const ABORTED = { name: 'AbortError', code: 'DOM_CANCELLED', maybeApplied: false, cause: 'reason' };
@@ -52,6 +53,10 @@ test('bad arguments are rejected before a call starts', async (client) => {
 	for (const key of [undefined, null, 1, {}, new Uint16Array(1)]) await assert.rejects(client.get(key), TypeError);
 	for (const options of [null, 5, { polcy: 'a' }, { policy: '' }, { policy: 'a\0' }, { session: {} }, { signal: {} }])
 		await assert.rejects(client.put('k', 'v', options), TypeError);
+	for (const options of [new Map([['policy', 'a']]), new class { get policy() { return 'a'; } }()])
+		await assert.rejects(client.put('k', 'v', options), /plain object/);
+	for (const args of [['\ud800', 'v'], ['k', 'a\udc00'], ['k', 'v', { policy: '\ud800' }]])
+		await assert.rejects(client.put(...args), /lone surrogate/);
 	for (const ms of [0, -1, NaN, 2 ** 64]) await assert.rejects(client.put('k', 'v', { ttlMs: ms }), RangeError);
 	await assert.rejects(client.get('k', { timeoutMs: 2 ** 32 }), RangeError);
 	await assert.rejects(client.get('k', { read: 'fast' }), /read must be one of/);
@@ -123,7 +128,7 @@ test('an expectation that contradicts a read is a conflict, and a signal ends th
 	let runs = 0;
 	await assert.rejects(client.transaction(async (txn) => {
 		await txn.get('txn/absent');
-		txn.expect('txn/absent', 1n);
+		txn.expect('txn/absent', BigInt(runs + 1));
 		txn.put('txn/absent', 'v');
 		if (++runs === 3) controller.abort('reason');
 	}, { signal: controller.signal }), ABORTED);
@@ -134,6 +139,66 @@ test('a ConflictError of the function itself is not retried', async (client) => 
 	let runs = 0;
 	const body = () => ++runs === 1 && client.compareAndSet('txn/absent', 1n, '');
 	await assert.rejects(client.transaction(body), domicile.ConflictError);
+});
+
+test('an error after reads from different instants reruns the function', async (client) => {
+	let runs;
+	function fail(error, interfere = () => client.put('torn/a', 'v')) {
+		runs = 0;
+		return client.transaction(async (txn) => {
+			txn.expect('torn/unread', 1n);
+			await txn.get('torn/a');
+			await txn.get('torn/b');
+			if (++runs === 1) await interfere();
+			throw error;
+		}).catch((thrown) => thrown);
+	}
+	const ordinary = new Error('the books do not balance');
+	const unknown = Object.assign(new domicile.UnknownOutcomeError(), { maybeApplied: true });
+	const final = [unknown, new Error('', { cause: unknown }), AbortSignal.abort().reason, new domicile.ClosedError()];
+	for (const error of [ordinary, ...final]) {
+		assert.equal(await fail(error), error);
+		assert.equal(runs, error === ordinary ? 2 : 1);
+	}
+	const { name, cause } = await fail(ordinary, () => client.close());
+	assert.deepEqual([name, cause], ['ClosedError', ordinary]);
+});
+
+test('the same expect() failing twice in a row ends a transaction', async (client) => {
+	for (const writes of [false, true]) {
+		const versions = [1n, 2n, 2n, 0n];
+		await assert.rejects(client.transaction((txn) => {
+			txn.expect('txn/absent', versions.shift());
+			if (writes) txn.delete('txn/absent');
+		}), domicile.ConflictError);
+		assert.deepEqual(versions, [0n]);
+	}
+});
+
+test('erasures and subject writes pass writtenFor to the library', async (client) => {
+	const options = { writtenFor: 'not a place' };
+	const { subjects } = client;
+	await Promise.all([
+		client.erase('k', options), subjects.set('k', 'p', options), subjects.move('k', 'p', options),
+		subjects.erase('k', options), subjects.receipt('k', null, options),
+	].map((call) => assert.rejects(call, /written_for must be a place/)));
+});
+
+test('a row of setMany says whether it may have been applied', async () => {
+	const errors = [6, 13, 16].map((status) => new Row(null, null, 0n, 0, 0, 0, 0, status, '').toError());
+	assert.deepEqual(errors.map((error) => [error.name, error.maybeApplied, error.retryable]),
+		[['UnknownOutcomeError', true, false], ['ClosedError', true, false], ['ConflictError', false, false]]);
+});
+
+test('a source that is used up cannot be uploaded', async (client) => {
+	const array = ['v'];
+	const oneShot = [array.values(), Readable.from(array), new Blob(array).stream()];
+	for (const source of [array, array, ...oneShot]) await client.upload('once', source);
+	const ended = Readable.from(array, { autoDestroy: false });
+	await once(ended.resume(), 'end');
+	for (const source of [...oneShot, ended, new PassThrough().destroy()])
+		await assert.rejects(client.upload('once', source), /already been read/);
+	assert.equal(String(await client.get('once')), 'v');
 });
 
 test('a watch left in the middle of a batch resumes without a loss', async (client) => {
@@ -170,6 +235,9 @@ test('a download is a Readable that can be uploaded, aborted and cut off', async
 	assert.ok(LARGE.equals(await buffer(copy)));
 	assert.equal((await buffer(await client.download('large/a', { length: 0 }))).length, 0);
 	await assert.rejects(client.transaction((txn) => txn.get('large/a')), domicile.TooLargeError);
+	for (const entry of [await client.getEntry('large/b'), (await client.getMany(['large/b']))[0]])
+		assert.deepEqual([entry.value, entry.version, entry.size], [null, version, LARGE.length]);
+	await assert.rejects(client.getMany(['large/b', 'absent']), domicile.TooLargeError);
 
 	const controller = new AbortController();
 	const aborted = buffer(await client.download('large/a', { signal: controller.signal }));

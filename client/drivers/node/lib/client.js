@@ -40,7 +40,7 @@ class Client {
 	async getEntry(key, options) {
 		const checked = validate.options(options, validate.GET);
 		const result = await this.#channel.call(native.get, checked, validate.bytes(key, 'key'));
-		return result.found() ? result.toEntry(result.rows[0]) : null;
+		return result.rows[0]?.large || result.found() ? result.toEntry(result.rows[0]) : null;
 	}
 
 	/** @type {api.Client['getMany']} */
@@ -48,6 +48,7 @@ class Client {
 		const checked = validate.options(options, validate.CALL);
 		const list = validate.keys(keys);
 		if (list.length === 0) return [];
+		if (list.length === 1) return [await this.getEntry(list[0], options)];
 		const result = await this.#channel.call(native.getMany, checked, list);
 		return result.check().rows.map((row) => result.toEntry(row));
 	}

@@ -2,7 +2,7 @@
 /// <reference types="node" />
 import type { Readable } from 'node:stream';
 
-/** A key, value or token. Strings are encoded as UTF-8. */
+/** A key, value or token. Strings are encoded as UTF-8, and must have no lone surrogates. */
 export type Bytes = string | Uint8Array;
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 /** JSON text for `domctl audit check`. */
@@ -103,7 +103,7 @@ export interface DownloadOptions extends ReadOptions, ReadFor {
 	length?: number;
 }
 
-export interface EraseOptions extends Options {
+export interface EraseOptions extends DeleteOptions {
 	/** Erase every key with this prefix. */
 	prefix?: boolean;
 	/** With false, resolve once every node has started. */
@@ -123,13 +123,12 @@ export interface Metadata {
 }
 
 export interface Entry extends Metadata {
-	value: Buffer;
-}
-
-export interface Row extends Metadata {
-	key: Buffer;
 	/** Null for a large value, which only `download` can read. */
 	value: Buffer | null;
+}
+
+export interface Row extends Entry {
+	key: Buffer;
 }
 
 export interface WriteResult {
@@ -147,7 +146,7 @@ export interface Client {
 	/** Null if the key is absent. */
 	get(key: Bytes, options?: ReadOptions & ReadFor): Promise<Buffer | null>;
 	getEntry(key: Bytes, options?: ReadOptions & ReadFor): Promise<Entry | null>;
-	/** Reads the keys as of one instant. */
+	/** Reads the keys as of one instant. A large value among several keys is a TooLargeError. */
 	getMany(keys: readonly Bytes[], options?: Options): Promise<(Entry | null)[]>;
 	put(key: Bytes, value: Bytes, options?: WriteOptions): Promise<WriteResult>;
 	/** Fails with ConflictError unless the key has this version (`0n`: absent). */
@@ -158,7 +157,8 @@ export interface Client {
 	watch(prefix: Bytes, options?: WatchOptions): Watch;
 	/**
 	 * Runs `body`, commits its writes atomically, and resolves to its result. After a conflict it runs `body` again,
-	 * until the timeout. It never does so after an unknown outcome. If `body` throws, nothing is written.
+	 * until the timeout. It never does so after an unknown outcome. If `body` throws, nothing is written;
+	 * it runs again only if it made several reads and they no longer hold. Each request gets the whole timeout.
 	 */
 	transaction<T>(body: (txn: Transaction) => T | Promise<T>, options?: WriteOptions): Promise<T>;
 	/** Whether both keys are in one shard or subject, which makes a transaction on them cheaper. */
@@ -221,17 +221,18 @@ export interface Subjects {
 	/** Null if the subject has no home. */
 	get(subject: Bytes, options?: Options & ReadFor): Promise<Subject | null>;
 	/** Gives a subject its first home. Fails with ConflictError if it has another. */
-	set(subject: Bytes, policy: string, options?: Options): Promise<void>;
+	set(subject: Bytes, policy: string, options?: DeleteOptions): Promise<void>;
 	/** The same for up to 10,000 pairs of subject and policy. Resolves to null or an error for each. */
-	setMany(homes: Iterable<readonly [Bytes, string]>, options?: Options): Promise<(DomicileError | null)[]>;
+	setMany(homes: Iterable<readonly [Bytes, string]>,
+		options?: Omit<Options, 'policy'>): Promise<(DomicileError | null)[]>;
 	/** Queues a move, which the cluster finishes without the caller. */
-	move(subject: Bytes, policy: string, options?: Options): Promise<void>;
+	move(subject: Bytes, policy: string, options?: DeleteOptions): Promise<void>;
 	/** Queues an erasure, which the cluster finishes without the caller. */
-	erase(subject: Bytes, options?: Options): Promise<void>;
+	erase(subject: Bytes, options?: DeleteOptions): Promise<void>;
 	/** Waits until no move or erasure is in progress. */
 	wait(subject: Bytes, options?: Options & ReadFor): Promise<Subject | null>;
 	/** Waits, then removes the subject's bytes from its former homes. `home` is null after an erasure. */
-	receipt(subject: Bytes, home: string | null, options?: Options): Promise<Receipt>;
+	receipt(subject: Bytes, home: string | null, options?: DeleteOptions): Promise<Receipt>;
 }
 
 /** Gives `read: 'session'` read-your-writes and monotonic reads. Its token carries it to another process. */

@@ -3,11 +3,11 @@
 /** @import * as api from './domicile' */
 
 const { abortError } = require('./abort');
-const { CancelledError, ConflictError, TooLargeError } = require('./errors');
+const { CancelledError, ConflictError } = require('./errors');
 const { statusError } = require('./native');
 
 // From domicile.h.
-const OK = 0, NOT_FOUND = 1;
+const OK = 0, NOT_FOUND = 1, UNKNOWN_OUTCOME = 6, CLOSED = 13;
 const RESULT_MORE = 1, RESULT_GAP = 2, RESULT_DEGRADED = 4, RESULT_MAYBE_APPLIED = 8;
 const ROW_GONE = 1, ROW_LARGE = 2;
 const SUBJECT_STATES = /** @type {const} */ ([null, 'settled', 'moving', 'erasing', 'unknown']);
@@ -32,8 +32,15 @@ class Row {
 		this.message = message;
 	}
 
+	toValue() {
+		return this.large ? null : this.value ?? Buffer.alloc(0);
+	}
+
 	toError() {
-		return this.status === OK ? null : statusError(this.status, this.message);
+		if (this.status === OK) return null;
+		const error = statusError(this.status, this.message);
+		error.maybeApplied = this.status === UNKNOWN_OUTCOME || this.status === CLOSED;
+		return error;
 	}
 }
 
@@ -106,14 +113,12 @@ class Result {
 
 	/** @param {Row} row @returns {api.Entry | null} */
 	toEntry(row) {
-		if (row.large) throw new TooLargeError('a value exceeds 1 MiB; read it with download()');
-		return row.version === 0n ? null : { value: row.value ?? Buffer.alloc(0), ...this.toMetadata(row) };
+		return row.version === 0n ? null : { value: row.toValue(), ...this.toMetadata(row) };
 	}
 
 	/** @param {Row} row @returns {api.Row} */
 	toRow(row) {
-		const value = row.large ? null : row.value ?? Buffer.alloc(0);
-		return { key: row.key ?? Buffer.alloc(0), value, ...this.toMetadata(row) };
+		return { key: row.key ?? Buffer.alloc(0), value: row.toValue(), ...this.toMetadata(row) };
 	}
 
 	/** @returns {api.WriteResult} */

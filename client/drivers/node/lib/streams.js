@@ -14,7 +14,18 @@ const validate = require('./validate');
 
 const WRITE_BYTES_MAX = 1 << 20; // The library copies each write, so this bounds memory and time on the event loop.
 
+/** @type {WeakSet<object>} Streams and iterators that an upload has started to read. */
+const usedSources = new WeakSet();
+
 function ignore() {}
+
+/** Reading a used source again, as a retry would, gives an empty or partial value. @param {object} source */
+function claim(source) {
+	if (source instanceof Readable && source.errored) throw source.errored;
+	if (usedSources.has(source) || (source instanceof Readable && (source.readableEnded || source.destroyed)))
+		throw new TypeError('source has already been read or destroyed; each upload needs a new stream or iterator');
+	if ('next' in source || 'pipe' in source || 'getReader' in source) usedSources.add(source);
+}
 
 /** @param {api.UploadSource} source */
 async function* piecesOf(source) {
@@ -53,6 +64,7 @@ async function upload(channel, key, source, options) {
 		if (!(Symbol.asyncIterator in Object(source) || Symbol.iterator in Object(source)))
 			throw new TypeError('source must be a string, Buffer, stream or iterable');
 		handle = invoke(native.uploadNew, channel, checked, validate.bytes(key, 'key'), ifVersion, idleTimeoutMs);
+		if (typeof source === 'object') claim(source);
 		await writeAll(channel, handle, source, signal);
 		return (await channel.call(native.uploadCommit, { signal }, handle)).check().toWriteResult();
 	} catch (error) {

@@ -22,14 +22,14 @@ class Subjects {
 
 	/** @type {api.Subjects['set']} */
 	async set(subject, policy, options) {
-		const result = await this.#channel.call(native.subjectSet, validate.options(options, validate.CALL),
+		const result = await this.#channel.call(native.subjectSet, validate.options(options, validate.DELETE),
 			validate.bytes(subject, 'subject'), validate.text(policy, 'policy'));
 		result.check();
 	}
 
 	/** @type {api.Subjects['setMany']} */
 	async setMany(homes, options) {
-		const checked = validate.options(options, validate.CALL);
+		const checked = validate.options(options, validate.SET_MANY);
 		const pairs = [...homes].map((pair) => {
 			if (!Array.isArray(pair)) throw new TypeError('each home must be an array of subject and policy');
 			return [validate.bytes(pair[0], 'subject'), validate.text(pair[1], 'policy')];
@@ -41,14 +41,14 @@ class Subjects {
 
 	/** @type {api.Subjects['move']} */
 	async move(subject, policy, options) {
-		const result = await this.#channel.call(native.subjectMove, validate.options(options, validate.CALL),
+		const result = await this.#channel.call(native.subjectMove, validate.options(options, validate.DELETE),
 			validate.bytes(subject, 'subject'), validate.text(policy, 'policy'));
 		result.check();
 	}
 
 	/** @type {api.Subjects['erase']} */
 	async erase(subject, options) {
-		const checked = validate.options(options, validate.CALL);
+		const checked = validate.options(options, validate.DELETE);
 		(await this.#channel.call(native.subjectErase, checked, validate.bytes(subject, 'subject'))).check();
 	}
 
@@ -60,7 +60,7 @@ class Subjects {
 
 	/** @type {api.Subjects['receipt']} */
 	async receipt(subject, home, options) {
-		const result = await this.#channel.call(native.subjectReceipt, validate.options(options, validate.CALL),
+		const result = await this.#channel.call(native.subjectReceipt, validate.options(options, validate.DELETE),
 			validate.bytes(subject, 'subject'), home === null ? undefined : validate.text(home, 'home'));
 		return result.check().receipt;
 	}

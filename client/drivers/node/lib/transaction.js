@@ -6,7 +6,7 @@
 
 const { setTimeout: sleep } = require('node:timers/promises');
 const { throwIfAborted, unlessAborted } = require('./abort');
-const { ConflictError, InvalidError } = require('./errors');
+const { CancelledError, ClosedError, ConflictError, InvalidError, TooLargeError } = require('./errors');
 const { native } = require('./native');
 const validate = require('./validate');
 
@@ -23,14 +23,28 @@ function conflict(key, version) {
 	return Object.assign(new ConflictError('a key does not have the expected version'), { key, version });
 }
 
+/** Whether an error, or one it wraps, is a cancellation, a close or a write that may apply. @param {unknown} thrown */
+function forbidsRerun(thrown) {
+	const errors = new Set([Object(thrown)]);
+	for (const error of errors) {
+		if (error instanceof CancelledError || error instanceof ClosedError) return true;
+		if (error.maybeApplied || error.name === 'AbortError') return true;
+		for (const inner of [error.cause, error.errors].flat()) if (inner) errors.add(inner);
+	}
+	return false;
+}
+
 /** One run of the application's function. @implements {api.Transaction} */
 class Transaction {
 	/** @type {api.WriteResult | null} */
 	committed = null;
 	#channel;
 	#readOptions;
-	/** @type {Map<string, Buffer | null>} What each key's first read returned. */
+	/** @type {Map<string, { key: Buffer, version: bigint, entry: api.Entry | null }>} Each key's first read. */
 	#reads = new Map();
+	#readRequests = 0;
+	/** @type {Step[]} The calls of expect(). */
+	#explicit = [];
 	/** @type {Map<string, Step>} */
 	#writes = new Map();
 	/** @type {Map<string, Step>} */
@@ -56,7 +70,8 @@ class Transaction {
 		const writes = copies.map((key) => this.#writes.get(idOf(key)));
 		await this.#fetch(copies.filter((key, i) => !writes[i] && !this.#reads.has(idOf(key))));
 		return copies.map((key, i) => {
-			const value = writes[i] ? writes[i].value : this.#reads.get(idOf(key));
+			const value = (writes[i] ?? this.#reads.get(idOf(key))?.entry)?.value;
+			if (value === null) throw new TooLargeError('a value exceeds 1 MiB; read it with download()');
 			return value ? Buffer.from(value) : null;
 		});
 	}
@@ -76,7 +91,9 @@ class Transaction {
 
 	/** @type {api.Transaction['expect']} */
 	expect(key, version) {
-		this.#expect(this.#useKey(key), validate.version(version, 'version'));
+		const step = { key: this.#useKey(key), version: validate.version(version, 'version') };
+		this.#explicit.push(step);
+		this.#expect(step.key, step.version);
 	}
 
 	/** @param {api.Bytes} key */
@@ -104,11 +121,13 @@ class Transaction {
 	async #fetch(keys) {
 		if (keys.length === 0) return;
 		const result = await this.#read(keys);
+		this.#readRequests++;
 		keys.forEach((key, i) => {
 			if (this.#reads.has(idOf(key))) return; // A concurrent read came first.
-			this.#expect(key, result.rows[i]?.version ?? 0n);
-			const entry = result.rows[i] && result.toEntry(result.rows[i]);
-			this.#reads.set(idOf(key), entry?.value ?? null);
+			const entry = result.rows[i] ? result.toEntry(result.rows[i]) : null;
+			const version = entry?.version ?? 0n;
+			this.#expect(key, version);
+			this.#reads.set(idOf(key), { key, version, entry });
 		});
 	}
 
@@ -136,6 +155,38 @@ class Transaction {
 		}
 	}
 
+	/** The function may have thrown only because its reads were from different instants. @param {unknown} thrown */
+	async #verifyReadsAfter(thrown) {
+		if (this.#readRequests < 2 || this.#readOptions.signal?.aborted || forbidsRerun(thrown)) return;
+		await this.#verify([...this.#reads.values()]).catch((error) => {
+			throw Object.assign(error, { cause: thrown });
+		});
+	}
+
+	/** Identifies the call of expect() that failed, if one did. @param {ConflictError} error */
+	#failedExpect(error) {
+		const step = this.#explicit.find(({ key, version }) => error.key?.equals(key) && version !== error.version);
+		return step && `${step.version} ${idOf(step.key)}`;
+	}
+
+	/**
+	 * Returns the function's outcome. Throws only if the commit or the check of the reads fails.
+	 * @template T
+	 * @param {(txn: api.Transaction) => T | Promise<T>} body @param {validate.CallOptions} options
+	 * @returns {Promise<{ value: T } | { thrown: unknown }>}
+	 */
+	async #attempt(body, options) {
+		let outcome;
+		try {
+			outcome = { value: await body(this) };
+		} catch (thrown) {
+			outcome = { thrown };
+		}
+		this.#ended = true;
+		await ('thrown' in outcome ? this.#verifyReadsAfter(outcome.thrown) : this.#commit(options));
+		return outcome;
+	}
+
 	/**
 	 * No run starts after the timeout. Each request still gets the whole of it, because cutting the last commit short
 	 * would turn a conflict into an unknown outcome.
@@ -145,23 +196,24 @@ class Transaction {
 	 */
 	static async run(channel, body, options) {
 		const deadline = performance.now() + options.timeoutMs;
+		let failedBefore;
 		for (let backoffMs = BACKOFF_FIRST_MS; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MAX_MS)) {
 			throwIfAborted(options.signal);
 			const txn = new Transaction(channel, options);
-			let value;
+			let outcome;
 			try {
-				value = await body(txn);
-			} finally {
-				txn.#ended = true;
-			}
-			try {
-				await txn.#commit(options);
-				return value;
+				outcome = await txn.#attempt(body, options);
 			} catch (error) {
 				const pauseMs = Math.random() * backoffMs;
 				if (!(error instanceof ConflictError) || performance.now() + pauseMs >= deadline) throw error;
+				const failed = txn.#failedExpect(error);
+				if (failed && failed === failedBefore) throw error;
+				failedBefore = failed;
 				await unlessAborted(sleep(pauseMs), options.signal);
+				continue;
 			}
+			if ('thrown' in outcome) throw outcome.thrown;
+			return outcome.value;
 		}
 	}
 }

@@ -12,10 +12,18 @@ const { sessionHandle } = require('./session');
 const UINT32_MAX = 2 ** 32 - 1;
 const UINT64_MAX = 2n ** 64n - 1n;
 const READ_LEVELS = ['strong', 'session', 'bounded', 'nearest']; // In the order of enum dom_read.
+const LONE_SURROGATE = /\p{Surrogate}/u;
+
+/** UTF-8 would turn each into U+FFFD, so distinct keys would collide. @param {string} value @param {string} name */
+function withoutLoneSurrogates(value, name) {
+	if (LONE_SURROGATE.test(value)) throw new TypeError(`${name} has a lone surrogate, which UTF-8 cannot encode`);
+	return value;
+}
 
 /** @type {Check<Bytes>} */
 function bytes(value, name) {
-	if (typeof value === 'string' || isUint8Array(value)) return value;
+	if (typeof value === 'string') return withoutLoneSurrogates(value, name);
+	if (isUint8Array(value)) return value;
 	throw new TypeError(`${name} must be a string, Buffer or Uint8Array`);
 }
 
@@ -32,7 +40,7 @@ function keys(value) {
 
 /** @type {Check<string>} */
 function text(value, name) {
-	if (typeof value === 'string' && value !== '' && !value.includes('\0')) return value;
+	if (typeof value === 'string' && value !== '' && !value.includes('\0')) return withoutLoneSurrogates(value, name);
 	throw new TypeError(`${name} must be a non-empty string without NUL`);
 }
 
@@ -112,7 +120,8 @@ function callback(value, name) {
 const count = integer(1, UINT32_MAX);
 const size = integer(0, Number.MAX_SAFE_INTEGER);
 
-const CALL = { timeoutMs: milliseconds, signal, session: sessionHandle, policy: text, traceparent: text };
+const SET_MANY = { timeoutMs: milliseconds, signal, session: sessionHandle, traceparent: text };
+const CALL = { ...SET_MANY, policy: text };
 const READ = { ...CALL, read: readLevel, stalenessMaxMs: milliseconds };
 const GET = { ...READ, readFor: text };
 const SCAN = { ...READ, after: copy, pageSize: count };
@@ -120,7 +129,7 @@ const DOWNLOAD = { ...GET, offset: size, length: size };
 const DELETE = { ...CALL, writtenFor: text };
 const WRITE = { ...DELETE, ttlMs: ttl, expiresAt: instant, home: text };
 const UPLOAD = { ...WRITE, ifVersion: version, idleTimeoutMs: milliseconds };
-const ERASE = { ...CALL, prefix: flag, wait: flag };
+const ERASE = { ...DELETE, prefix: flag, wait: flag };
 const SUBJECT_READ = { ...CALL, readFor: text };
 const WATCH = { timeoutMs: milliseconds, signal, policy: text, token: copy };
 const TRANSACTION_PUT = { expiresAt: instantOrNever };
@@ -129,6 +138,13 @@ const CONNECT = {
 	...CREDENTIALS, endpoints, caFile: text, certFile: text, keyFile: text, region: text, wait: flag, signal,
 	connectTimeoutMs: milliseconds, timeoutMs: milliseconds, inFlightMax: count, log: callback,
 };
+
+/** Also true for an object literal of another realm, such as a test runner's. @param {unknown} value */
+function isPlainObject(value) {
+	if (typeof value !== 'object' || value === null) return false;
+	const prototype = Object.getPrototypeOf(value);
+	return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
 
 /**
  * An unknown option is an error: ignoring a misspelt `policy` or `writtenFor` would silently drop a residency check.
@@ -140,7 +156,7 @@ const CONNECT = {
  */
 function options(given, schema) {
 	if (given === undefined) return undefined;
-	if (typeof given !== 'object' || given === null) throw new TypeError('options must be an object');
+	if (!isPlainObject(given)) throw new TypeError('options must be a plain object, not a Map or class instance');
 	/** @type {Record<string, unknown>} */
 	const checked = {};
 	for (const name in given) {
@@ -155,5 +171,6 @@ function options(given, schema) {
 
 module.exports = {
 	bytes, callback, copy, keys, options, text, version,
-	CALL, CONNECT, CREDENTIALS, DELETE, DOWNLOAD, ERASE, GET, SCAN, SUBJECT_READ, TRANSACTION_PUT, UPLOAD, WATCH, WRITE,
+	CALL, CONNECT, CREDENTIALS, DELETE, DOWNLOAD, ERASE, GET, SCAN, SET_MANY, SUBJECT_READ, TRANSACTION_PUT, UPLOAD,
+	WATCH, WRITE,
 };
