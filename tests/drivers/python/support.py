@@ -32,13 +32,20 @@ def thread_count() -> int:
     return len(os.listdir("/proc/self/task"))
 
 
+def is_stopped(pid: int) -> bool:
+    try:
+        return all("(stopped)" in (thread / "status").read_text() for thread in Path(f"/proc/{pid}/task").iterdir())
+    except (FileNotFoundError, ProcessLookupError):  # A thread has just exited.
+        return False
+
+
 @contextlib.contextmanager
 def node_stopped() -> Iterator[None]:
     """Calls that start in this block get no answer until it ends."""
     pid = int(Path(os.environ["DEMO_DIR"], "local-n1/pid").read_text())
     os.kill(pid, signal.SIGSTOP)
     try:
-        wait_until(lambda: "(stopped)" in Path(f"/proc/{pid}/status").read_text())
+        wait_until(lambda: is_stopped(pid))
         yield
     finally:
         os.kill(pid, signal.SIGCONT)

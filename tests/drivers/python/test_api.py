@@ -33,11 +33,16 @@ class Api(unittest.TestCase):
         cases += [(ValueError, "ttl", timedelta(0)), (ValueError, "expires_at", datetime(2100, 1, 1)),
                   (ValueError, "policy", "default\0x"), (TypeError, "ttl", "5"), (TypeError, "ttl", True),
                   (TypeError, "expires_at", timedelta(1)), (TypeError, "session", b""), (TypeError, "read_for", "us")]
+        cases += [(ValueError, name, "") for name in ("policy", "written_for", "home", "traceparent")]
         for error, name, value in cases:
             with self.subTest(name=name, value=value), self.assertRaisesRegex(error, name):
                 self.db.put(self.key, "x", **{name: value})
         for version in (-1, 2**64):
             self.assertRaisesRegex(ValueError, "version", self.db.compare_and_set, self.key, version, "x")
+        for name in ("prefix", "wait"):
+            self.assertRaisesRegex(TypeError, name, self.db.erase, self.key, **{name: "false"})
+        self.assertRaisesRegex(ValueError, "policy", self.db.watch, self.key, policy="")
+        self.assertRaisesRegex(ValueError, "region", connect, region="")
         self.assertRaises(TypeError, self.db.put, self.key, 5)
         self.assertRaises(TypeError, self.db.get_many, self.key)
         self.assertRaises(domicile.InvalidError, self.db.watch, self.key, token="nonsense")
@@ -83,6 +88,38 @@ class Api(unittest.TestCase):
         self.assertEqual(escaped.result.version, self.db.get_entry(self.key).version)
         self.assertRaises(domicile.InvalidError, escaped.put, self.key, "y")
 
+    def test_error_after_reads_from_different_instants_reruns(self) -> None:
+        def function(txn: domicile.Transaction) -> None:
+            runs.append(txn)
+            txn.expect(self.key + "unread", 1)
+            txn.get(self.key + "a")
+            if len(runs) == 1:
+                self.db.put(self.key + "a", "x")
+            txn.get(self.key + "b")
+            raise error
+
+        wrapper = RuntimeError()
+        wrapper.__cause__ = unknown = domicile.UnknownOutcomeError()
+        ordinary = [ValueError(), domicile.ConflictError()]
+        final = [unknown, wrapper, KeyboardInterrupt(), domicile.CancelledError(), domicile.ClosedError()]
+        for error in ordinary + final:
+            runs: list[domicile.Transaction] = []
+            with self.assertRaises(type(error)) as caught:
+                self.db.transaction(function)
+            self.assertEqual((caught.exception, len(runs)), (error, 2 if error in ordinary else 1))
+
+    def test_failed_validation_has_the_functions_error_as_its_cause(self) -> None:
+        with self.assertRaises(domicile.ClosedError) as caught:
+            self.db.transaction(lambda txn: (txn.get("a"), txn.get("b"), self.db.close(), 1 / 0))
+        self.assertIsInstance(caught.exception.__cause__, ZeroDivisionError)
+
+    def test_same_expectation_failing_twice_ends_a_transaction(self) -> None:
+        for writes in (False, True):
+            versions = [1, 2, 2, 0]
+            with self.assertRaises(domicile.ConflictError):
+                self.db.transaction(lambda txn: (txn.expect(self.key, versions.pop(0)), writes and txn.delete("a")))
+            self.assertEqual(versions, [0])
+
     def test_streams_are_files(self) -> None:
         content = os.urandom(1_500_000)
         with self.db.upload(self.key) as upload, gzip.open(upload, "wb", compresslevel=0) as file:
@@ -95,7 +132,8 @@ class Api(unittest.TestCase):
         self.assertRaises(domicile.ClosedError, download.read)
         self.assertRaises(domicile.ClosedError, upload.commit)
         self.assertRaises(domicile.TooLargeError, self.db.get_many, [self.key, "absent"])
-        self.assertEqual(self.db.get_entry(self.key).size, download.entry.size)
+        for entry in (self.db.get_entry(self.key), self.db.get_entries([self.key])[0]):
+            self.assertEqual((entry.value, entry.size), (None, download.entry.size))
         self.db.put(self.key, "one\ntwo\n")
         self.assertEqual(list(self.db.download(self.key, offset=1, length=5)), [b"ne\n", b"tw"])
         self.assertEqual(list(io.TextIOWrapper(self.db.download(self.key))), ["one\n", "two\n"])

@@ -37,6 +37,8 @@ def as_keys(keys: Iterable[Data]) -> list[bytes]:
 def as_text(name: str, text: object) -> str:
     if not isinstance(text, str):
         raise TypeError(f"{name} must be a str, not {type(text).__name__}")
+    if not text:
+        raise InvalidError(f"{name} is empty")
     if "\0" in text:
         raise InvalidError(f"{name} contains a NUL character")
     return text
@@ -44,6 +46,12 @@ def as_text(name: str, text: object) -> str:
 
 def as_optional_text(name: str, text: object) -> str | None:
     return None if text is None else as_text(name, text)
+
+
+def as_flag(name: str, flag: object) -> bool:
+    if not isinstance(flag, bool):
+        raise TypeError(f"{name} must be a bool, not {type(flag).__name__}")
+    return flag
 
 
 def as_integer(name: str, number: object, low: int = 0, high: int = UINT64_MAX) -> int:

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 from typing import TYPE_CHECKING, TypeVar
 
 from . import _native
-from ._arguments import (UINT32_MAX, UINT64_MAX, Data, Duration, as_bytes, as_integer, as_keys, as_optional_text,
-                         as_text, duration_ms)
+from ._arguments import (UINT32_MAX, UINT64_MAX, Data, Duration, as_bytes, as_flag, as_integer, as_keys,
+                         as_optional_text, as_text, duration_ms)
 from ._connection import Connection, ConnectOptions, Endpoints, Pem, parse_settings
 from ._errors import Error, NotFoundError, make_error
 from ._options import CallOptions, GetOptions, PutOptions, ScanOptions, WriteOptions, encode_options
@@ -127,7 +127,8 @@ class AsyncClient:
     async def erase(self, key: Data, *, prefix: bool = False, wait: bool = True,
                     **options: Unpack[WriteOptions]) -> str:
         """Deletes a key or prefix and removes it from every node's files. Returns the receipt as JSON."""
-        call = _native.erase(await self._handle(), as_bytes(key), prefix, wait, encode_options(options, WriteOptions))
+        call = _native.erase(await self._handle(), as_bytes(key), as_flag("prefix", prefix), as_flag("wait", wait),
+                             encode_options(options, WriteOptions))
         return receipt_of(await self._wait(call, writes=True))
 
     async def subject_set(self, subject: Data, home: str, **options: Unpack[WriteOptions]) -> Subject:

@@ -110,6 +110,7 @@ def maybe_applied(exception: BaseException) -> bool:
     """False only if the call that `exception` ended or interrupted certainly changed nothing.
 
     It also accepts KeyboardInterrupt, asyncio.CancelledError, and the TimeoutError of asyncio's timeouts.
+    The answer holds for one driver call only: other calls in the same task, gather() or timeout may have written.
     """
     if hasattr(exception, "maybe_applied"):
         return bool(exception.maybe_applied)

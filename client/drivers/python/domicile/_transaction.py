@@ -1,7 +1,9 @@
 """Optimistic transactions: writes are buffered, and the commit checks the versions of what was read."""
 from __future__ import annotations
 
+import builtins
 import random
+import sys
 import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TypeVar
@@ -9,7 +11,7 @@ from typing import TypeVar
 from . import _native
 from ._arguments import Data, Instant, as_bytes, as_integer, as_keys, duration_ms, expiry_ms
 from ._connection import Connection
-from ._errors import ConflictError, InvalidError
+from ._errors import CancelledError, ClosedError, ConflictError, InvalidError
 from ._options import CallOptions, PutOptions, encode_options
 from ._results import Entry, WriteResult, check, entries_of, entry_of, small_value, write_result_of
 
@@ -31,6 +33,20 @@ async def read_entries(connection: Connection, keys: list[bytes], options: _nati
     return [entry if entry.version else None for entry in entries_of(check(call))]
 
 
+def _forbids_rerun(raised: BaseException, unrelated: BaseException | None) -> bool:
+    """Whether an exception, or one it wraps, is a cancellation, a close or a write that may apply."""
+    errors = [raised]
+    for error in errors:
+        interrupted = not isinstance(error, Exception) or isinstance(error, (CancelledError, ClosedError))
+        if interrupted or getattr(error, "maybe_applied", False):
+            return True
+        wrapped = [error.__cause__, error.__context__]
+        if sys.version_info >= (3, 11) and isinstance(error, builtins.BaseExceptionGroup):
+            wrapped += error.exceptions
+        errors += [inner for inner in wrapped if inner is not None and inner is not unrelated and inner not in errors]
+    return False
+
+
 class AsyncTransaction:
     """One run of a transaction's function. Reads are strong and repeatable, and see the transaction's own writes."""
 
@@ -39,9 +55,11 @@ class AsyncTransaction:
         self._connection = connection
         self._read_options = read_options
         self._reads: dict[bytes, Entry | None] = {}
-        self._expectations: set[tuple[bytes, int]] = set()
+        self._read_requests = 0
+        self._expectations: set[tuple[bytes, int]] = set()  # The calls of expect().
         self._writes: dict[bytes, tuple[bytes | None, int]] = {}  # Value (None deletes) and expiry in ms.
         self._ended = False
+        self._function_failed = False  # Its exception is final, even if that is a ConflictError.
 
     async def get(self, key: Data) -> bytes | None:
         """Returns the value or None. The transaction commits only if the key is unchanged."""
@@ -53,8 +71,9 @@ class AsyncTransaction:
         wanted = as_keys(keys)
         unread = [key for key in dict.fromkeys(wanted) if key not in self._reads and key not in self._writes]
         for key, entry in zip(unread, await read_entries(self._connection, unread, self._read_options)):
-            first = self._reads.setdefault(key, entry)  # Another task may have read it meanwhile.
-            self.expect(key, first.version if first else 0)
+            self._reads.setdefault(key, entry)  # Another task may have read it meanwhile.
+        self._check_open()
+        self._read_requests += bool(unread)
         return [self._writes[key][0] if key in self._writes else small_value(self._reads[key]) for key in wanted]
 
     def put(self, key: Data, value: Data, *, expires_at: Instant | None = None) -> None:
@@ -76,16 +95,44 @@ class AsyncTransaction:
         if self._ended:
             raise InvalidError("the transaction has ended; use it only inside its function")
 
+    def _versions_read(self) -> set[tuple[bytes, int]]:
+        return {(key, entry.version if entry else 0) for key, entry in self._reads.items()}
+
+    def _failed_expectations(self, conflict: ConflictError) -> set[tuple[bytes, int]]:
+        return {pair for pair in self._expectations if pair[0] == conflict.key and pair[1] != conflict.version}
+
+    async def _attempt(self, function: Callable[[AsyncTransaction], Awaitable[T]], options: _native.Options) -> T:
+        handled_by_caller = sys.exc_info()[1]
+        try:
+            try:
+                value = await function(self)
+            finally:
+                self._ended = True
+        except Exception as raised:
+            if self._read_requests > 1 and not _forbids_rerun(raised, handled_by_caller):
+                await self._validate_reads_after(raised)
+            self._function_failed = True
+            raise
+        await self._commit(options)
+        return value
+
+    async def _validate_reads_after(self, raised: Exception) -> None:
+        """The function may have raised only because its reads were from different instants."""
+        try:
+            await self._validate(sorted(self._versions_read()))
+        except Exception as error:
+            raise error from raised
+
     async def _commit(self, options: _native.Options) -> None:
+        expectations = sorted(self._expectations | self._versions_read())
         if not self._writes:
-            return await self._validate_reads()
+            return await self._validate(expectations)
         writes = list(self._writes.items())
-        call = _native.commit(await self._connection.handle(), sorted(self._expectations), writes, options)
+        call = _native.commit(await self._connection.handle(), expectations, writes, options)
         self.result = write_result_of(await self._connection.waiter.wait(call, writes=True))
 
-    async def _validate_reads(self) -> None:
+    async def _validate(self, expectations: list[tuple[bytes, int]]) -> None:
         """Unlike a commit, this needs no write access."""
-        expectations = sorted(self._expectations)
         entries = await read_entries(self._connection, [key for key, _ in expectations], self._read_options)
         for (key, expected), entry in zip(expectations, entries):
             version = entry.version if entry else 0
@@ -103,18 +150,16 @@ async def run_transaction(connection: Connection, function: Callable[[AsyncTrans
     timeout_ms = duration_ms("timeout", options.get("timeout")) or connection.settings.timeout_ms
     deadline = time.monotonic() + timeout_ms / 1000
     backoff = _BACKOFF_FIRST_SECONDS
+    failed_before: set[tuple[bytes, int]] = set()
     while True:
         transaction = AsyncTransaction(connection, read_options)
         try:
-            value = await function(transaction)
-        finally:
-            transaction._ended = True
-        try:
-            await transaction._commit(commit_options)
-            return value
-        except ConflictError:
+            return await transaction._attempt(function, commit_options)
+        except ConflictError as conflict:
             left = deadline - time.monotonic()
-            if left <= 0:
+            failed = transaction._failed_expectations(conflict)
+            if transaction._function_failed or left <= 0 or failed & failed_before:
                 raise
+            failed_before = failed
         await connection.waiter.sleep(min(_jitter.uniform(0, backoff), left))
         backoff = min(2 * backoff, _BACKOFF_MAX_SECONDS)

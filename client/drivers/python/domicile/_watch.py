@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Literal, Optional
 
 from . import _native
-from ._arguments import Data, Duration, as_bytes
+from ._arguments import Data, Duration, as_bytes, as_optional_text
 from ._connection import Connection
 from ._errors import CancelledError, ClosedError
 from ._exclusive import Exclusive
@@ -41,7 +41,7 @@ class AsyncWatch:
         Session(token)  # Raises the reason if the token is invalid.
         self._connection = connection
         self._prefix = as_bytes(prefix)
-        self._policy = policy
+        self._policy = as_optional_text("policy", policy)
         self._token = self._batch_token = as_bytes(token or b"")
         self._events: deque[Event] = deque()
         self._handle: _native.Watch | None = None
