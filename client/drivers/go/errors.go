@@ -52,6 +52,10 @@ type Error struct {
 	Receipt      json.RawMessage // The incomplete receipt of an erasure, or nil.
 	ServedBy     string          // The node that answered, or "".
 
+	// Unvalidated is the error of a transaction function whose reads could not be validated. It may stem from
+	// inconsistent reads, so errors.Is does not match it.
+	Unvalidated error
+
 	cause error
 }
 
@@ -62,6 +66,9 @@ func (e *Error) Error() string {
 	}
 	if e.cause != nil {
 		text += ": " + e.cause.Error()
+	}
+	if e.Unvalidated != nil {
+		text += " (while validating the reads that led to: " + e.Unvalidated.Error() + ")"
 	}
 	return text
 }

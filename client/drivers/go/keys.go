@@ -41,11 +41,20 @@ func (c *Client) Get(ctx context.Context, key string, opts ...Option) ([]byte, e
 	return do(ctx, c, collect(opts), c.startGet(key), (*reply).value)
 }
 
-// GetEntry is like Get, and also returns the metadata.
+// GetEntry is like Get, and also returns the metadata. For a value above 1 MiB it sets Large instead of Value.
 func (c *Client) GetEntry(ctx context.Context, key string, opts ...Option) (Entry, error) {
-	entry, err := do(ctx, c, collect(opts), c.startGet(key), (*reply).entry)
+	r, err := c.run(ctx, collect(opts), c.startGet(key))
+	if err != nil {
+		return Entry{Key: key}, err
+	}
+	defer C.dom_call_free(r.call)
+	large := r.result.status == C.DOM_TOO_LARGE && r.result.rows > 0
+	if r.result.status != C.DOM_OK && !large {
+		return Entry{Key: key}, r.failure(ctx)
+	}
+	entry := r.entry()
 	entry.Key = key
-	return entry, err
+	return entry, nil
 }
 
 func (c *Client) startGet(key string) startFunc {

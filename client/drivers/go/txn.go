@@ -25,8 +25,9 @@ type Txn struct {
 
 	mu       sync.Mutex
 	ended    bool
-	reads    map[string][]byte // nil for an absent key.
-	expected map[expectation]bool
+	reads    map[string]Entry
+	requests int                  // Read requests that succeeded. Each saw one instant.
+	expected map[expectation]bool // The arguments of Expect.
 	writes   map[string]txnWrite
 	err      error // A reason not to commit.
 }
@@ -44,10 +45,12 @@ type txnWrite struct {
 }
 
 // Transaction runs fn, then applies its writes atomically if nothing that it read has changed. After a conflict it runs
-// fn again, until the timeout has passed, so fn should have no other effects. No other failure causes a rerun. If fn
-// returns an error or panics, nothing is written.
+// fn again, so fn should have no other effects. It returns ErrConflict once the timeout has passed, or the same Expect
+// has failed twice in a row. Each request gets the whole timeout. If fn fails or panics, nothing is written.
 //
-// Reads are validated only at the commit, so a run that will be repeated may see keys from different instants.
+// Separate reads may see different instants. So if fn returns an error after several, they are validated, and a change
+// counts as a conflict. If that validation fails, the error of fn is in Error.Unvalidated. Cancellations, ErrClosed and
+// errors that are MaybeApplied are returned at once.
 func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...Option) (WriteResult, error) {
 	o := collect(opts)
 	if o.err != nil {
@@ -58,23 +61,26 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 	}
 	// Each commit gets the whole timeout. With only the remainder, contention would end in an unknown outcome.
 	deadline := time.Now().Add(o.timeout)
+	var previous expectation
 	for backoff := firstBackoff; ; {
 		t := &Txn{
 			ctx:      ctx,
 			client:   c,
 			options:  o,
-			reads:    map[string][]byte{},
+			reads:    map[string]Entry{},
 			expected: map[expectation]bool{},
 			writes:   map[string]txnWrite{},
 		}
-		if err := t.run(fn); err != nil {
-			return WriteResult{}, err
-		}
-		result, err := t.commit()
-		pause := jitter(backoff)
-		if !errors.Is(err, ErrConflict) || time.Until(deadline) < pause {
+		result, conflict, err := t.attempt(fn)
+		if conflict == nil {
 			return result, err
 		}
+		failed, explicit := t.failedExpect(conflict)
+		pause := jitter(backoff)
+		if (explicit && failed == previous) || time.Until(deadline) < pause {
+			return WriteResult{}, conflict
+		}
+		previous = failed
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -84,6 +90,43 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 			backoff = maxBackoff
 		}
 	}
+}
+
+// attempt runs fn once. It returns a conflict only from its own commit or validation, never one that fn returned.
+func (t *Txn) attempt(fn func(*Txn) error) (result WriteResult, conflict *Error, err error) {
+	fnErr := t.run(fn)
+	if fnErr == nil {
+		result, err = t.commit()
+	} else if t.requests > 1 && !isFinal(fnErr) {
+		err = t.validate(t.readVersions())
+	}
+	if err == nil {
+		return result, nil, fnErr
+	}
+	var failure *Error
+	if errors.As(err, &failure) {
+		failure.Unvalidated = fnErr
+		if failure.Status == ErrConflict {
+			conflict = failure
+		}
+	}
+	return result, conflict, err
+}
+
+// isFinal reports whether a function that failed with err must not run again, whatever it read.
+func isFinal(err error) bool {
+	return MaybeApplied(err) || errors.Is(err, ErrClosed) || errors.Is(err, ErrCancelled) ||
+		errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// failedExpect finds the call of Expect that caused a conflict.
+func (t *Txn) failedExpect(conflict *Error) (failed expectation, found bool) {
+	for e := range t.expected {
+		if e.key == conflict.Key && e.version != conflict.Version {
+			return e, true
+		}
+	}
+	return expectation{}, false
 }
 
 // jitter returns a random duration below limit. Before Go 1.20, math/rand gives every process the same sequence.
@@ -120,17 +163,19 @@ func (t *Txn) GetMany(keys ...string) ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(entries) > 0 {
+		t.requests++
+	}
 	for _, entry := range entries {
-		if entry.Large {
-			return nil, &Error{Status: ErrTooLarge, Message: "a value exceeds 1 MiB; use Download"}
-		}
-		t.reads[entry.Key] = entry.Value
-		t.expected[expectation{entry.Key, entry.Version}] = true
+		t.reads[entry.Key] = entry
 	}
 	values := make([][]byte, len(keys))
 	for i, key := range keys {
-		value, _ := t.lookup(key)
-		values[i] = clone(value)
+		entry, _ := t.lookup(key)
+		if entry.Large {
+			return nil, &Error{Status: ErrTooLarge, Message: "a value exceeds 1 MiB; use Download"}
+		}
+		values[i] = clone(entry.Value)
 	}
 	return values, nil
 }
@@ -181,12 +226,29 @@ func (t *Txn) run(fn func(*Txn) error) error {
 	return fn(t)
 }
 
-func (t *Txn) lookup(key string) (value []byte, known bool) {
+func (t *Txn) lookup(key string) (entry Entry, known bool) {
 	if write, ok := t.writes[key]; ok {
-		return write.value, true
+		return Entry{Value: write.value}, true
 	}
-	value, known = t.reads[key]
-	return value, known
+	entry, known = t.reads[key]
+	return entry, known
+}
+
+func (t *Txn) readVersions() map[expectation]bool {
+	versions := map[expectation]bool{}
+	for key, entry := range t.reads {
+		versions[expectation{key, entry.Version}] = true
+	}
+	return versions
+}
+
+// conditions returns everything that the commit requires.
+func (t *Txn) conditions() map[expectation]bool {
+	all := t.readVersions()
+	for e := range t.expected {
+		all[e] = true
+	}
+	return all
 }
 
 // forReads is an Option with those of the transaction's options that apply to its reads.
@@ -212,9 +274,11 @@ func (t *Txn) commit() (WriteResult, error) {
 		return WriteResult{}, t.err
 	}
 	if len(t.writes) == 0 {
-		return WriteResult{}, t.validate()
+		return WriteResult{}, t.validate(t.conditions())
 	}
-	return do(t.ctx, t.client, t.options, t.startCommit, (*reply).writeResult)
+	o := *t.options
+	o.readFor = nil // The library refuses it on a write.
+	return do(t.ctx, t.client, &o, t.startCommit, (*reply).writeResult)
 }
 
 func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
@@ -222,7 +286,7 @@ func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
 	if txn == nil {
 		return nil
 	}
-	for e := range t.expected {
+	for e := range t.conditions() {
 		C.dom_txn_expect(txn, a.key(e.key), C.uint64_t(e.version))
 	}
 	for key, write := range t.writes {
@@ -238,11 +302,11 @@ func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
 	return C.dom_txn_commit(txn, o)
 }
 
-// validate checks a read-only transaction by reading again, because a commit would need write access.
-func (t *Txn) validate() error {
+// validate checks versions by reading again, because a commit would need write access.
+func (t *Txn) validate(expected map[expectation]bool) error {
 	var keys []string
 	var versions []uint64
-	for e := range t.expected {
+	for e := range expected {
 		keys, versions = append(keys, e.key), append(versions, e.version)
 	}
 	entries, err := t.client.GetMany(t.ctx, keys, t.forReads)

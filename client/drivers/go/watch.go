@@ -30,15 +30,19 @@ type Watcher struct {
 	token      []byte             // The position before batch.
 }
 
-// Watch resumes from a token of Watcher.Token, or starts anew if the token is nil. Of the options, only Timeout and
-// RequirePolicy apply.
+// Watch resumes from a token of Watcher.Token, or starts anew if the token is nil. Options other than Timeout and
+// RequirePolicy give ErrInvalid.
 func (c *Client) Watch(prefix string, token []byte, opts ...Option) (*Watcher, error) {
+	o := collect(opts)
+	if *o != (options{timeout: o.timeout, policy: o.policy, err: o.err}) {
+		return nil, invalid("a watch takes only the options Timeout and RequirePolicy")
+	}
 	if len(token) > 0 { // A session explains a bad token, which dom_watch_new does not.
 		if err := new(Session).Merge(token); err != nil {
 			return nil, err
 		}
 	}
-	w := &Watcher{client: c, options: collect(opts), token: clone(token)}
+	w := &Watcher{client: c, options: o, token: clone(token)}
 	err := c.locked(w.options, func(a *arena, _ *C.dom_options) bool {
 		w.handle = C.dom_watch_new(c.handle, a.key(prefix), a.bytes(token))
 		return w.handle != nil

@@ -1,7 +1,10 @@
 package tests
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"path"
 	"testing"
 	"time"
 
@@ -54,20 +57,80 @@ func TestAReadDoesNotReplaceAnExpectation(t *testing.T) {
 	client := connect(t)
 	must(client.Put(ctx, t.Name(), value))
 	for _, writes := range []bool{true, false} {
-		retrying, cancel := context.WithCancel(ctx)
 		runs := 0
-		_, err := client.Transaction(retrying, func(txn *domicile.Txn) error {
+		_, err := client.Transaction(ctx, func(txn *domicile.Txn) error {
 			txn.Expect(t.Name(), 0)
 			must(txn.Get(t.Name()))
 			if writes {
 				txn.Delete(t.Name())
 			}
-			if runs++; runs == 3 {
-				cancel()
-			}
+			runs++
 			return nil
 		})
-		cancel()
-		is(t, err, domicile.ErrCancelled, context.Canceled)
+		is(t, err, domicile.ErrConflict)
+		equal(t, runs, 2)
 	}
+}
+
+func TestAnErrorAfterInconsistentReadsReruns(t *testing.T) {
+	client := connect(t)
+	for failure, want := range map[error]int{
+		errors.New("unbalanced"):                                                2,
+		&domicile.Error{Status: domicile.ErrConflict}:                           2,
+		&domicile.Error{Status: domicile.ErrUnknownOutcome, MaybeApplied: true}: 1,
+		domicile.ErrClosed:                                                      1,
+		context.Canceled:                                                        1,
+	} {
+		runs := 0
+		_, err := client.Transaction(ctx, func(txn *domicile.Txn) error {
+			must(txn.GetMany(t.Name()))
+			if runs++; runs == 1 {
+				must(client.Put(ctx, t.Name(), value))
+			}
+			must(txn.GetMany("txn/other"))
+			return failure
+		})
+		is(t, err, failure)
+		equal(t, runs, want)
+	}
+}
+
+func TestAFailedValidationCarriesTheOriginalError(t *testing.T) {
+	client, failure := connect(t), errors.New("unbalanced")
+	_, err := client.Transaction(ctx, func(txn *domicile.Txn) error {
+		must(txn.GetMany(t.Name()))
+		must(txn.GetMany("txn/other"))
+		client.Close()
+		return failure
+	})
+	is(t, err, domicile.ErrClosed)
+	is(t, err.(*domicile.Error).Unvalidated, failure)
+}
+
+func TestReadForInTransactionsAndWatches(t *testing.T) {
+	client := connect(t)
+	here := domicile.ReadFor(path.Dir(must(client.Put(ctx, t.Name(), value)).ServedBy))
+	must(client.Transaction(ctx, func(txn *domicile.Txn) error { return errorOf(txn.Get(t.Name())) }, here))
+	must(client.Transaction(ctx, func(txn *domicile.Txn) error { return txn.Delete(t.Name()) }, here))
+	is(t, errorOf(client.Watch(t.Name(), nil, here)), domicile.ErrInvalid)
+}
+
+func TestALargeValueHasMetadataAndCountsAsRead(t *testing.T) {
+	const size = 1<<20 + 1
+	client := connect(t)
+	written := must(client.PutReader(ctx, t.Name(), bytes.NewReader(make([]byte, size))))
+	entry := must(client.GetEntry(ctx, t.Name()))
+	equal(t, entry.Large && entry.Value == nil, true)
+	equal(t, entry.Size, size)
+	equal(t, entry.Version, written.Version)
+	runs := 0
+	must(client.Transaction(ctx, func(txn *domicile.Txn) error {
+		if runs++; runs == 1 {
+			is(t, errorOf(txn.Get(t.Name())), domicile.ErrTooLarge)
+			must(client.Put(ctx, t.Name(), value))
+			is(t, errorOf(txn.Get(t.Name())), domicile.ErrTooLarge)
+		}
+		return txn.Delete(t.Name())
+	}))
+	equal(t, runs, 2)
 }

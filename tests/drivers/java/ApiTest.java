@@ -11,8 +11,11 @@ import domicile.Watch;
 import domicile.WatchEvent;
 import domicile.WriteResult;
 import java.io.IOException;
+import java.io.OutputStream;
 import java.lang.System.Logger;
 import java.lang.System.Logger.Level;
+import java.lang.reflect.Constructor;
+import java.lang.reflect.Method;
 import java.net.URL;
 import java.net.URLClassLoader;
 import java.time.Duration;
@@ -20,9 +23,15 @@ import java.time.Instant;
 import java.time.temporal.ChronoUnit;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Random;
 import java.util.ResourceBundle;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.zip.GZIPInputStream;
+import java.util.zip.GZIPOutputStream;
 
 /** The parts of the API that the conformance suite does not reach. */
 final class ApiTest {
@@ -83,6 +92,102 @@ final class ApiTest {
         Check.fails(IllegalStateException.class, () -> finished.delete(key));
     }
 
+    static void testExceptionAfterInconsistentReadsReruns(Client client, Bytes key) throws Exception {
+        Map.of(new IllegalStateException(), 2,
+                Check.fails(DomicileException.Conflict.class, client.compareAndSet(key, 1, key)::await), 2,
+                new CompletionException(rowError(6)), 1,
+                new CancellationException(), 1).forEach((failure, expectedRuns) -> {
+                    AtomicInteger runs = new AtomicInteger();
+                    Check.equal(failure, Check.fails(RuntimeException.class, () -> client.transaction(txn -> {
+                        txn.get(key);
+                        if (runs.incrementAndGet() == 1) {
+                            client.put(key, key).await();
+                        }
+                        txn.get(key + "other");
+                        throw failure;
+                    })));
+                    Check.equal(expectedRuns, runs.get());
+                });
+    }
+
+    static void testFailedValidationCarriesTheOriginalException(Client client, Bytes key) {
+        RuntimeException failure = new IllegalStateException();
+        Exception closed = Check.fails(DomicileException.Closed.class, () -> client.transaction(txn -> {
+            txn.get(key);
+            txn.get(key + "other");
+            client.close();
+            throw failure;
+        }));
+        Check.equal(List.of(failure), List.of(closed.getSuppressed()));
+    }
+
+    static void testHopelessExpectRunsTwice(Client client, Bytes key) {
+        AtomicInteger runs = new AtomicInteger();
+        Check.fails(DomicileException.Conflict.class, () -> client.transaction(txn -> {
+            txn.expect(key, 1);
+            txn.put(key, key);
+            return runs.incrementAndGet();
+        }));
+        Check.equal(2, runs.get());
+    }
+
+    static void testReadForInTransactionsAndWatches(Client client, Bytes key) {
+        String node = client.put(key, key).await().servedBy();
+        Option here = Option.readFor(node.substring(0, node.lastIndexOf('/')));
+        Check.equal(Optional.of(key), client.transaction(txn -> txn.get(key), here));
+        client.transaction(txn -> {
+            txn.delete(key);
+            return null;
+        }, here);
+        Check.fails(DomicileException.Invalid.class, () -> client.watch(key, here));
+    }
+
+    static void testLargeValueHasMetadataAndCountsAsRead(Client client, Bytes key) throws IOException {
+        try (Upload upload = client.upload(key)) {
+            upload.write(new byte[2 << 20]);
+            upload.commit();
+        }
+        Check.equal(2L << 20, client.getEntry(key).await().orElseThrow().size());
+        AtomicInteger runs = new AtomicInteger();
+        Check.equal(2, client.transaction(txn -> {
+            if (runs.get() == 0) {
+                Check.fails(DomicileException.TooLarge.class, () -> txn.get(key));
+                client.put(key, key).await();
+            }
+            return runs.incrementAndGet();
+        }));
+    }
+
+    static void testRowErrorsMayBeApplied(Client client, Bytes key) throws Exception {
+        Check.that(rowError(6).maybeApplied() && rowError(13).maybeApplied(), "UnknownOutcome and Closed may apply");
+        Check.that(!rowError(7).maybeApplied(), "TimedOut does not apply");
+    }
+
+    /** Builds the error of a setMany row, because a healthy node gives none of these statuses. */
+    private static DomicileException rowError(int status) throws Exception {
+        Constructor<?> row = Class.forName("domicile.Row").getDeclaredConstructors()[0];
+        Method error = row.getDeclaringClass().getDeclaredMethod("error");
+        row.setAccessible(true);
+        error.setAccessible(true);
+        return (DomicileException) error.invoke(row.newInstance(null, null, 0, 0, 0, 0, 0, status, null, null));
+    }
+
+    static void testWrappedUpload(Client client, Bytes key) throws IOException {
+        try (Upload upload = client.upload(key)) {
+            try (OutputStream out = new GZIPOutputStream(upload.stream())) {
+                out.write('a');
+            }
+            upload.commit();
+        }
+        try (Upload upload = client.upload(key)) {
+            new GZIPOutputStream(upload.stream()).write('b');
+            Check.fails(IllegalStateException.class, upload::commit);
+        }
+        try (GZIPInputStream in = new GZIPInputStream(client.download(key))) {
+            Check.equal(Bytes.of("a"), Bytes.of(in.readAllBytes()));
+        }
+    }
+
     static void testStreams(Client client, Bytes key) throws IOException {
         byte[] data = new byte[(2 << 20) + 1];
         new Random(1).nextBytes(data);
@@ -103,6 +208,10 @@ final class ApiTest {
             Check.equal(0L, in.skip(1));
             Check.equal(-1, in.read());
         }
+        try (Download in = client.download(key, data.length, 1)) {
+            Check.equal(-1, in.read());
+        }
+        Check.fails(DomicileException.Invalid.class, () -> client.download(key, data.length + 1, 1));
         Check.fails(DomicileException.TooLarge.class, client.scan(key).iterator().next()::value);
     }
 

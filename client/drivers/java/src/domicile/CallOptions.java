@@ -1,5 +1,8 @@
 package domicile;
 
+import java.util.Objects;
+import java.util.stream.Stream;
+
 /** The fields of dom_options, which jni/arguments.c reads by name. Zero and null select the defaults. */
 final class CallOptions {
     static final long TTL_NONE = -1;
@@ -29,14 +32,40 @@ final class CallOptions {
         return options.length == 0 ? null : of(options);
     }
 
+    /** Refuses what dom_watch_next would ignore. */
+    static CallOptions ofWatch(Option... options) {
+        CallOptions given = of(options);
+        if ((given.read | given.stalenessMaxMs | given.ttlMs | given.expiresAtMs) != 0
+                || Stream.of(given.session, given.traceparent, given.writtenFor, given.readFor, given.home)
+                        .anyMatch(Objects::nonNull)) {
+            throw DomicileException.of(Status.INVALID, "a watch takes only the options timeout and policy");
+        }
+        return given;
+    }
+
     /** Returns those of a transaction's options that apply to its reads. */
     CallOptions forReads() {
+        CallOptions result = common();
+        result.readFor = readFor;
+        return result;
+    }
+
+    /** Returns those that apply to its commit. */
+    CallOptions forCommit() {
+        CallOptions result = common();
+        result.ttlMs = ttlMs;
+        result.expiresAtMs = expiresAtMs;
+        result.writtenFor = writtenFor;
+        result.home = home;
+        return result;
+    }
+
+    private CallOptions common() {
         CallOptions result = new CallOptions();
         result.timeoutMs = timeoutMs;
         result.session = session;
         result.policy = policy;
         result.traceparent = traceparent;
-        result.readFor = readFor;
         return result;
     }
 }

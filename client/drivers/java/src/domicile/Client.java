@@ -46,7 +46,7 @@ public final class Client implements AutoCloseable {
         return get(Bytes.of(key), options);
     }
 
-    /** Reads a value with its version and other metadata. */
+    /** Reads a value with its version and other metadata. A value above 1 MiB gives only the metadata. */
     public Call<Optional<Entry>> getEntry(Bytes key, Option... options) {
         return submit(client -> Native.get(client, key.array(), CallOptions.orNull(options)), Reply::toEntry);
     }
@@ -89,8 +89,12 @@ public final class Client implements AutoCloseable {
      * Runs a function on this thread, commits its writes atomically, and returns its result.
      *
      * <p>If a key that it read has changed, the function runs again, so it should have no other side effects. Once the
-     * timeout has passed, the {@link DomicileException.Conflict} is thrown instead. No other failure is retried. If the
-     * function throws, nothing is written.
+     * timeout has passed, or the same {@link Transaction#expect} has failed twice in a row, the
+     * {@link DomicileException.Conflict} is thrown instead. Each request gets the whole timeout.
+     *
+     * <p>If the function throws, nothing is written. If it had made several reads, they are validated, and a change
+     * counts as a conflict. A failed validation has the function's exception as a suppressed one. An exception that
+     * stems from a cancellation, a closed client or a write that may have been applied is rethrown at once.
      */
     public <T> T transaction(Function<Transaction, T> function, Option... options) {
         CallOptions merged = CallOptions.of(options);
@@ -110,9 +114,9 @@ public final class Client implements AutoCloseable {
         return watch(prefix, Bytes.EMPTY, options);
     }
 
-    /** Resumes a watch from its {@link Watch#token}. */
+    /** Resumes a watch from its {@link Watch#token}. A watch takes only the options timeout and policy. */
     public Watch watch(Bytes prefix, Bytes token, Option... options) {
-        return new Watch(this, prefix, token, CallOptions.of(options));
+        return new Watch(this, prefix, token, CallOptions.ofWatch(options));
     }
 
     /** Starts to write a value of up to 5 GiB, which {@link Upload#commit} makes visible. */
@@ -125,7 +129,7 @@ public final class Client implements AutoCloseable {
         return download(key, 0, Long.MAX_VALUE, options);
     }
 
-    /** Opens a range of a value. The range is cut off at the value's end. */
+    /** Opens a range of a value. It is cut off at the value's end, and is invalid if it starts past the end. */
     public Download download(Bytes key, long offset, long length, Option... options) {
         return new Download(this, key, offset, length, CallOptions.orNull(options));
     }

@@ -31,11 +31,14 @@ public final class Download extends InputStream {
         try {
             Reply reply = fetch(0, 0);
             metadata = new Entry(reply, reply.rows()[0]);
+            if (offset > size()) {
+                throw DomicileException.of(Status.INVALID, "the offset is past the end of the value");
+            }
         } catch (DomicileException e) {
             close();
             throw e;
         }
-        next = Math.min(offset, size());
+        next = offset;
         end = next + Math.min(length, size() - next);
     }
 

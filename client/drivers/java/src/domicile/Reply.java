@@ -46,6 +46,9 @@ record Reply(int status, int flags, long version, long stalenessMs, int subjectS
     }
 
     Optional<Entry> toEntry() {
+        if (status == Status.TOO_LARGE && rows.length > 0) {
+            return Optional.of(new Entry(this, rows[0]));
+        }
         return ifFound().map(found -> new Entry(this, rows[0]));
     }
 

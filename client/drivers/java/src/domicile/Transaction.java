@@ -7,10 +7,12 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Function;
+import java.util.stream.Stream;
 
 /**
  * One attempt of {@link Client#transaction}, for use by one thread until the function returns.
@@ -22,19 +24,29 @@ public final class Transaction {
     private static final long BACKOFF_MIN_NS = TimeUnit.MILLISECONDS.toNanos(1);
     private static final long BACKOFF_MAX_NS = TimeUnit.MILLISECONDS.toNanos(50);
     private static final long EXPIRY_FROM_OPTIONS = -1;
+    /** A chain of causes may be circular. */
+    private static final int CAUSES_MAX = 32;
 
     private final Client owner;
     private final CallOptions options;
     private final Map<Bytes, Optional<Entry>> reads = new HashMap<>();
     private final Map<Bytes, Long> expected = new LinkedHashMap<>();
+    /** The arguments of {@link #expect}. */
+    private final Map<Bytes, Long> explicit = new HashMap<>();
     private final Map<Bytes, Write> writes = new LinkedHashMap<>();
     /** Set once a key is expected at two different versions, which no commit could satisfy. */
     private DomicileException.Conflict contradiction;
+    /** Read requests that succeeded. Each saw one instant. */
+    private int requests;
+    /** What the function threw, if anything. */
+    private Exception thrown;
     private WriteResult result;
     private boolean finished;
 
     /** A null value deletes the key. */
     private record Write(byte[] value, long expiresAtMs) { }
+
+    private record Expectation(Bytes key, long version) { }
 
     private Transaction(Client owner, CallOptions options) {
         this.owner = owner;
@@ -44,17 +56,21 @@ public final class Transaction {
     /** Each request has the whole timeout: a commit with only the remainder would often have an unknown outcome. */
     static <T> T run(Client owner, Function<Transaction, T> function, CallOptions options) {
         long deadline = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(options.timeoutMs);
+        Optional<Expectation> previous = Optional.empty();
         for (long backoff = BACKOFF_MIN_NS;; backoff = Math.min(2 * backoff, BACKOFF_MAX_NS)) {
             Transaction attempt = new Transaction(owner, options);
-            T value = attempt.apply(function);
             try {
+                T value = attempt.apply(function);
                 attempt.commit();
                 return value;
             } catch (DomicileException.Conflict conflict) {
                 long pause = ThreadLocalRandom.current().nextLong(backoff);
-                if (deadline - System.nanoTime() <= pause) {
+                Optional<Expectation> failed = attempt.failedExpect(conflict);
+                boolean hopeless = failed.isPresent() && failed.equals(previous);
+                if (conflict == attempt.thrown || hopeless || deadline - System.nanoTime() <= pause) {
                     throw conflict;
                 }
+                previous = failed;
                 LockSupport.parkNanos(pause);
             }
         }
@@ -66,6 +82,7 @@ public final class Transaction {
         if (isUnseen(key)) {
             recordRead(key, owner.submit(client -> Native.get(client, key.array(), options.forReads()), Reply::toEntry)
                     .await());
+            requests++;
         }
         Write write = writes.get(key);
         return write == null ? reads.get(key).map(Entry::value) : Optional.ofNullable(write.value()).map(Bytes::wrap);
@@ -81,6 +98,9 @@ public final class Transaction {
         requireActive();
         List<Bytes> unseen = keys.stream().filter(this::isUnseen).distinct().toList();
         List<Optional<Entry>> entries = fetch(unseen);
+        if (!unseen.isEmpty()) {
+            requests++;
+        }
         for (int i = 0; i < unseen.size(); i++) {
             recordRead(unseen.get(i), entries.get(i));
         }
@@ -115,6 +135,11 @@ public final class Transaction {
     /** Commits only if the key has this version (0: absent) before the transaction. */
     public void expect(Bytes key, long version) {
         requireActive();
+        requireVersion(key, version);
+        explicit.put(key, version);
+    }
+
+    private void requireVersion(Bytes key, long version) {
         Long earlier = expected.putIfAbsent(Objects.requireNonNull(key, "key"), version);
         if (earlier != null && earlier != version) {
             Optional<Entry> read = reads.get(key);
@@ -133,9 +158,43 @@ public final class Transaction {
     private <T> T apply(Function<Transaction, T> function) {
         try {
             return function.apply(this);
+        } catch (Exception e) {
+            thrown = e;
+            if (requests > 1 && !isFinal(e)) {
+                validateAfterFailure();
+            }
+            throw e;
         } finally {
             finished = true;
         }
+    }
+
+    /** Returns whether a function that threw this must not run again, whatever it read. */
+    private static boolean isFinal(Throwable error) {
+        return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX).anyMatch(cause -> {
+            if (cause instanceof DomicileException e) {
+                return e.maybeApplied() || e.status() == Status.CANCELLED || e.status() == Status.CLOSED;
+            }
+            return cause instanceof CancellationException || cause instanceof InterruptedException;
+        });
+    }
+
+    /** The function may have thrown only because its reads were from different instants. */
+    private void validateAfterFailure() {
+        Map<Bytes, Long> versions = new HashMap<>();
+        reads.forEach((key, entry) -> versions.put(key, versionOf(entry)));
+        try {
+            validate(versions);
+        } catch (DomicileException e) {
+            e.addSuppressed(thrown);
+            throw e;
+        }
+    }
+
+    /** Finds the call of {@link #expect} that caused a conflict. */
+    private Optional<Expectation> failedExpect(DomicileException.Conflict conflict) {
+        return Optional.ofNullable(explicit.get(conflict.key())).filter(version -> version != conflict.version())
+                .map(version -> new Expectation(conflict.key(), version));
     }
 
     private void commit() {
@@ -146,7 +205,7 @@ public final class Transaction {
             throw contradiction;
         }
         if (writes.isEmpty()) {
-            validateReads();
+            validate(expected);
         } else {
             result = owner.submit(this::startCommit, Reply::toWriteResult).await();
         }
@@ -159,16 +218,16 @@ public final class Transaction {
                 Arguments.arrays(List.copyOf(writes.keySet())),
                 writes.values().stream().map(Write::value).toArray(byte[][]::new),
                 writes.values().stream().mapToLong(Write::expiresAtMs).toArray(),
-                options);
+                options.forCommit());
     }
 
     /** Reads the keys again, because a commit would need write access. */
-    private void validateReads() {
-        List<Bytes> keys = List.copyOf(expected.keySet());
+    private void validate(Map<Bytes, Long> versions) {
+        List<Bytes> keys = List.copyOf(versions.keySet());
         List<Optional<Entry>> current = fetch(keys);
         for (int i = 0; i < keys.size(); i++) {
             long version = versionOf(current.get(i));
-            if (version != expected.get(keys.get(i))) {
+            if (version != versions.get(keys.get(i))) {
                 throw new DomicileException.Conflict(keys.get(i), version);
             }
         }
@@ -188,7 +247,7 @@ public final class Transaction {
 
     private void recordRead(Bytes key, Optional<Entry> entry) {
         reads.put(key, entry);
-        expect(key, versionOf(entry));
+        requireVersion(key, versionOf(entry));
     }
 
     private void write(Bytes key, byte[] value, long expiresAtMs) {

@@ -12,6 +12,8 @@ import java.util.function.LongConsumer;
 /**
  * A value that is being written. Only {@link #commit} stores it: closing or dropping the stream discards it, and so
  * does a failed write. An {@link IOException} has a {@link DomicileException} as its cause.
+ *
+ * <p>To add a compressor, a writer or any other buffer, wrap {@link #stream} instead of the upload itself.
  */
 public final class Upload extends OutputStream {
     private static final int BUFFER_SIZE = 64 * 1024;
@@ -21,6 +23,7 @@ public final class Upload extends OutputStream {
     private final Cleaner.Cleanable cleanable;
     private final ByteBuffer buffer = ByteBuffer.allocate(BUFFER_SIZE);
     private boolean started;
+    private int openViews;
 
     Upload(Client owner, Bytes key, CallOptions options) {
         handle = new Handle(owner, client -> Native.uploadNew(client, key.array(), options),
@@ -37,6 +40,15 @@ public final class Upload extends OutputStream {
     public Upload idleTimeout(Duration timeout) {
         long millis = Arguments.millis("idleTimeout", timeout, IDLE_TIMEOUT_MAX_MS);
         return configure(upload -> Native.uploadIdleTimeout(upload, millis));
+    }
+
+    /**
+     * Returns a view whose {@code close()} neither discards nor commits. {@link #commit} fails until the view is
+     * closed, because a wrapper may still hold the end of the value.
+     */
+    public synchronized OutputStream stream() {
+        openViews++;
+        return new View();
     }
 
     @Override
@@ -60,6 +72,9 @@ public final class Upload extends OutputStream {
     /** Replaces the key's value atomically, and closes the stream. Waits and fails as {@link Call#await} does. */
     public synchronized WriteResult commit() {
         try {
+            if (openViews > 0) {
+                throw new IllegalStateException("close the upload's stream() before the commit");
+            }
             if (buffer.position() > 0) {
                 send();
             }
@@ -99,5 +114,32 @@ public final class Upload extends OutputStream {
     private void send() {
         handle.start(upload -> Native.uploadWrite(upload, buffer.array(), buffer.position())).await();
         buffer.clear();
+    }
+
+    private final class View extends OutputStream {
+        private volatile boolean closed;
+
+        @Override
+        public void write(int value) throws IOException {
+            write(new byte[] {(byte) value});
+        }
+
+        @Override
+        public void write(byte[] data, int offset, int length) throws IOException {
+            if (closed) {
+                throw new IOException(DomicileException.of(Status.CLOSED, "the stream is closed"));
+            }
+            Upload.this.write(data, offset, length);
+        }
+
+        @Override
+        public void close() {
+            synchronized (Upload.this) {
+                if (!closed) {
+                    closed = true;
+                    openViews--;
+                }
+            }
+        }
     }
 }
