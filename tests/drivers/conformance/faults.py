@@ -45,6 +45,7 @@ class Scenario:
 
     async def isolate_leader(self, workload: Workload) -> None:
         region = await cluster.leader_region(self.chance.choice(["world", "local"]))
+        await each(self.drivers, outages.prepare_for_isolation, region)
         async with cluster.region_isolated(region):
             await workload.require_progress(except_in=region)
             await each(self.drivers, outages.read_levels_differ_in_isolation, region)
@@ -86,7 +87,6 @@ async def histories_under_faults(drivers: list[Driver]) -> None:
     if os.environ.get("NIGHTLY"):
         phases += scenario.chance.sample(phases * 7, len(phases) * 7)
     await drivers[0].dub.ok("subject_set", subject=SUBJECT, to="world")
-    await each(drivers, outages.prepare_for_isolation)
     workload = Workload(await scenario.connect(), random.Random(seed))
     try:
         await workload.require_progress()

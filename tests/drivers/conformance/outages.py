@@ -80,21 +80,29 @@ async def node_is_unreachable(drivers: list[Driver]) -> None:
     await each(drivers, afterwards)
 
 
-async def prepare_for_isolation(driver: Driver) -> None:
-    await driver.dub.put(driver.key("world", "stale"), b"old")
+async def prepare_for_isolation(driver: Driver, region: str) -> None:
+    """Waits until the region's replica has caught up, as it may not have after a restart."""
+    key = driver.key("world", "stale")
+    await driver.dub.put(key, b"old")
+    async for _ in until(f"a strong read from the replica in {region}"):
+        # An older client may prefer another node, by round-trip times that it measured on a busy machine.
+        client = await driver.connect(Credentials(region), endpoints=cluster.endpoint(region, region))
+        entry = await client.ok("get_entry", key=key)
+        await client.ok("close")
+        if entry.text("served_by") == cluster.node_place(region):
+            break
 
 
 async def read_levels_differ_in_isolation(driver: Driver, region: str) -> None:
     inside, outside = driver.clients[region], driver.peer.clients[min(PLACES.keys() - {region})]
     key = driver.key("world", "stale")
     await outside.ok("session_new", session="outside")
-    version = await outside.put(key, b"new", session="outside")
+    await outside.put(key, b"new", session="outside")
     await inside.ok("session_new", session="inside", token=await token_of(outside, "outside"))
     for level in ({"read": "nearest"}, {"read": "bounded", "staleness_max_ms": 3_000_000}):
         entry = await inside.ok("get_entry", key=key, **level)
-        if entry.data("value") is not None:  # The replica may have missed the old value too.
-            require(entry.version < version and entry.number("staleness_ms") > 0, f"not a stale read: {entry}")
-            equal(entry.text("served_by"), cluster.node_place(region))
+        equal((entry.data("value"), entry.text("served_by")), (b"old", cluster.node_place(region)))
+        require(entry.number("staleness_ms") > 0, f"no staleness: {entry}")
     for level in ({}, {"read": "session", "session": "inside"}, {"read": "bounded", "staleness_max_ms": 1}):
         (await inside.call("get", key=key, timeout_ms=200, **level)).failed(*UNAVAILABLE)
     async for timeout_ms in until("the isolated node to report that it has no quorum"):
