@@ -366,6 +366,25 @@ static void test_meta(void **state)
 	}
 }
 
+static void test_a_new_ca_survives_a_crash_without_a_quorum(void **state)
+{
+	(void)state;
+	submit_init();
+	assert_maps_equal();
+	memset(&change, 0, sizeof(change));
+	change.kind = CHANGE_REGION_ADD;
+	region_of(1);
+	assert_int_equal(submit()->outcome.status, STATUS_OK);
+	assert_maps_equal();
+	for (uint64_t id = 1; id <= 3; id++)
+		node_stop(&cluster.nodes[id], false);
+	packets_drop(&cluster);
+	for (uint64_t id = 1; id <= 3; id++) {
+		node_start(&cluster.nodes[id]);
+		assert_int_equal(cluster.nodes[id].map->region_count, 2);
+	}
+}
+
 /* A learner of meta gets the map by a snapshot, between checkpoints. */
 static void test_meta_snapshot(void **state)
 {
@@ -401,6 +420,7 @@ int main(void)
 		SHARD(test_crash_other_log),
 		SHARD(test_crash_log_covers),
 		META(test_meta),
+		META(test_a_new_ca_survives_a_crash_without_a_quorum),
 		META(test_meta_snapshot),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
