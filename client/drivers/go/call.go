@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// directWaitMillis bounds how long a client's only open call blocks a thread and ignores its context.
+const directWaitMillis = 1
+
 // A startFunc starts a call while the client is locked. It returns nil if the arena has an error, or without memory.
 type startFunc func(a *arena, o *C.dom_options) *C.dom_call
 
@@ -40,27 +43,40 @@ func (c *Client) run(ctx context.Context, o *options, start startFunc) (*reply, 
 		return nil, &Error{Status: ErrCancelled, cause: err}
 	}
 	r := new(reply)
-	var done <-chan struct{}
+	var alone bool
 	err := c.locked(o, func(a *arena, o *C.dom_options) bool {
 		if r.call = start(a, o); r.call != nil {
-			done = c.queue.add(r.call)
+			alone = c.queue.enter()
 		}
 		return r.call != nil
 	})
 	if err != nil {
 		return nil, err
 	}
+	defer c.queue.leave()
+	if !alone || !c.waitDirectly(r.call) {
+		c.waitInQueue(ctx, r.call)
+	}
+	C.dom_call_result(r.call, &r.result)
+	return r, nil
+}
+
+// waitDirectly blocks this thread briefly, and reports whether the call has ended. It saves the scheduler's wake-ups.
+func (c *Client) waitDirectly(call *C.dom_call) bool {
+	return c.mayBlock && bool(C.dom_call_wait_for(call, directWaitMillis))
+}
+
+func (c *Client) waitInQueue(ctx context.Context, call *C.dom_call) {
+	done := c.queue.add(call)
 	select {
 	case <-done:
 	case <-ctx.Done():
 		// Only the library knows whether a write has left, and it answers without waiting for the network.
 		c.mu.Lock()
-		C.dom_call_cancel(r.call)
+		C.dom_call_cancel(call)
 		c.mu.Unlock()
 		<-done
 	}
-	C.dom_call_result(r.call, &r.result)
-	return r, nil
 }
 
 // locked runs use while the client's handle is valid. use returns false if the library ran out of memory.

@@ -44,6 +44,7 @@ type Config struct {
 type Client struct {
 	queue     *queue
 	timeout   time.Duration
+	mayBlock  bool // Other goroutines have a processor to run on while one waits in C.
 	closeOnce sync.Once
 
 	// mu is exclusive because a goroutine that waited for the library's own lock instead would block a thread.
@@ -64,7 +65,7 @@ func Connect(ctx context.Context, config Config) (*Client, error) {
 	if config.Timeout == 0 {
 		config.Timeout = defaultTimeout
 	}
-	c := &Client{queue: q, timeout: config.Timeout, open: true}
+	c := &Client{queue: q, timeout: config.Timeout, mayBlock: runtime.GOMAXPROCS(0) > 1, open: true}
 	_, err = do(ctx, c, new(options), func(a *arena, _ *C.dom_options) *C.dom_call {
 		converted := config.toC(a, q)
 		if a.err != nil {

@@ -6,6 +6,7 @@ import "C"
 import (
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -16,12 +17,13 @@ const (
 )
 
 // A queue tells goroutines that their calls have ended. One goroutine waits for the library's completion queue in the
-// runtime's poller, so an open call occupies no thread, and no Go code runs on the library's.
+// runtime's poller, so a queued call occupies no thread, and no Go code runs on the library's.
 type queue struct {
 	handle  *C.dom_queue
 	file    *os.File // A duplicate of the handle's descriptor, which only the library may close.
 	logs    chan logLine
-	pending sync.WaitGroup // Counts the waiters.
+	pending sync.WaitGroup // Counts the calls between enter and leave.
+	open    atomic.Int32   // The same count, which a WaitGroup does not reveal.
 	stopped chan struct{}  // Closed when poll has returned.
 
 	mu      sync.Mutex
@@ -67,15 +69,25 @@ func pollable(fd uintptr) (*os.File, syscall.RawConn, error) {
 	return file, raw, nil
 }
 
+// enter keeps the queue open for a call until leave, and reports whether it is the only one.
+func (q *queue) enter() bool {
+	q.pending.Add(1)
+	return q.open.Add(1) == 1
+}
+
+func (q *queue) leave() {
+	q.open.Add(-1)
+	q.pending.Done()
+}
+
 // add returns a channel that is closed when the call has ended. Only the caller cancels or frees the call, so the two
 // cannot race.
 func (q *queue) add(call *C.dom_call) <-chan struct{} {
 	done := make(chan struct{})
-	q.pending.Add(1)
 	q.mu.Lock()
 	q.waiters[call] = done
+	C.dom_queue_add(q.handle, call, 0) // Under mu, so that at most one thread waits for the library's lock here.
 	q.mu.Unlock()
-	C.dom_queue_add(q.handle, call, 0)
 	return done
 }
 
@@ -111,7 +123,6 @@ func (q *queue) wake(call *C.dom_call) {
 	delete(q.waiters, call)
 	q.mu.Unlock()
 	close(done)
-	q.pending.Done()
 }
 
 func (q *queue) log(completion C.dom_completion) {
@@ -122,7 +133,7 @@ func (q *queue) log(completion C.dom_completion) {
 	C.dom_call_free(completion.call)
 }
 
-// close waits for every call that was added. None may be added any more.
+// close waits for every call to leave. None may enter any more.
 func (q *queue) close() {
 	q.pending.Wait()
 	q.file.Close()
