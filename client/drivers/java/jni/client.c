@@ -121,6 +121,11 @@ void NATIVE(queueFree, jlong queue)
 	dom_queue_free(to_pointer(queue));
 }
 
+jboolean NATIVE(callWaitFor, jlong call, jint timeout_ms)
+{
+	return dom_call_wait_for(to_pointer(call), (uint32_t)timeout_ms);
+}
+
 jobject NATIVE(callReply, jlong call)
 {
 	dom_result result;

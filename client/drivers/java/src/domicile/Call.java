@@ -3,6 +3,9 @@ package domicile;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Function;
 
 /**
@@ -15,11 +18,19 @@ import java.util.function.Function;
  * @param <T> the type of the result
  */
 public final class Call<T> extends CompletableFuture<T> {
+    /** Bounds how long a waiting thread ignores an interrupt. */
+    private static final int DIRECT_WAIT_MS = 1;
+    private static final Reply REPLY_LOST =
+            Reply.failure(Status.NO_MEMORY, Reply.MAYBE_APPLIED, "the JVM has no room for the reply");
+
     private final Function<Reply, T> decoder;
     private final CountDownLatch ended = new CountDownLatch(1);
-    private final Object pointerLock = new Object();
-    /** The dom_call, or 0 once it has ended. Guarded by pointerLock. */
-    private long pointer;
+    private final Semaphore directWait;
+    /** The dom_call. Valid while it has users. */
+    private final long pointer;
+    /** The poller until it has delivered the call, and each thread between retain and release. */
+    private final AtomicInteger users;
+    private final AtomicBoolean replyClaimed = new AtomicBoolean();
     /** Keeps the client from being collected, and thereby closed, until the call has ended. */
     private Client owner;
     /** Published by the latch. */
@@ -28,14 +39,16 @@ public final class Call<T> extends CompletableFuture<T> {
     private volatile boolean awaited;
     private volatile boolean cancelRequested;
 
-    Call(Client owner, long pointer, Function<Reply, T> decoder) {
+    Call(Client owner, long pointer, Semaphore directWait, Function<Reply, T> decoder) {
         this.owner = owner;
         this.pointer = pointer;
+        this.directWait = directWait;
         this.decoder = decoder;
+        users = new AtomicInteger(pointer == 0 ? 0 : 1);
     }
 
     static <T> Call<T> failed(Reply failure, Function<Reply, T> decoder) {
-        Call<T> call = new Call<>(null, 0, decoder);
+        Call<T> call = new Call<>(null, 0, null, decoder);
         call.end(failure);
         call.publish();
         return call;
@@ -79,22 +92,29 @@ public final class Call<T> extends CompletableFuture<T> {
     }
 
     void requestCancel() {
-        synchronized (pointerLock) {
-            if (pointer != 0) {
-                cancelRequested = true;
-                Native.callCancel(pointer);
-            }
+        if (retain()) {
+            cancelRequested = true;
+            Native.callCancel(pointer);
+            release();
         }
     }
 
-    /** Stores the reply, after which the dom_call may be freed. Runs no continuation. */
-    void end(Reply result) {
-        synchronized (pointerLock) {
-            pointer = 0;
+    /** Stores the reply of the ended dom_call, unless another of its users does. Runs no continuation. */
+    void readReply() {
+        if (replyClaimed.getAndSet(true)) {
+            return;
         }
-        owner = null;
-        reply = result;
-        ended.countDown();
+        try {
+            end(Native.callReply(pointer));
+        } catch (OutOfMemoryError | StackOverflowError e) {
+            end(REPLY_LOST);
+        }
+    }
+
+    void release() {
+        if (users.decrementAndGet() == 0) {
+            Native.callFree(pointer);
+        }
     }
 
     boolean isAwaited() {
@@ -115,8 +135,35 @@ public final class Call<T> extends CompletableFuture<T> {
         completeExceptionally(cancelled ? new CancellationException(error.getMessage()).initCause(error) : error);
     }
 
+    /** Returns false if the dom_call has been freed. */
+    private boolean retain() {
+        return users.getAndUpdate(count -> count == 0 ? 0 : count + 1) > 0;
+    }
+
+    private void end(Reply result) {
+        owner = null;
+        reply = result;
+        ended.countDown();
+    }
+
+    /** Has the library wake this thread for a quick reply, which is one wake-up sooner than through the poller. */
+    private void waitDirectly() {
+        if (Thread.currentThread().isInterrupted() || !retain()) {
+            return;
+        }
+        if (directWait.tryAcquire()) {
+            boolean done = Native.callWaitFor(pointer, DIRECT_WAIT_MS);
+            directWait.release();
+            if (done) {
+                readReply();
+            }
+        }
+        release();
+    }
+
     private void awaitReply() {
         awaited = true;
+        waitDirectly();
         boolean interrupted = false;
         while (ended.getCount() > 0) {
             try {

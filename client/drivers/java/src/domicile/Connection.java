@@ -5,6 +5,7 @@ import java.lang.System.Logger.Level;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.locks.LockSupport;
 import java.util.concurrent.locks.ReadWriteLock;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
@@ -24,8 +25,6 @@ final class Connection {
     private static final Level[] LOG_LEVELS = {Level.OFF, Level.DEBUG, Level.INFO, Level.WARNING, Level.ERROR};
     private static final Reply CLOSED = Reply.failure(Status.CLOSED, 0, "the client is closed");
     private static final Reply NOT_STARTED = Reply.failure(Status.NO_MEMORY, 0, "out of native memory");
-    private static final Reply REPLY_LOST =
-            Reply.failure(Status.NO_MEMORY, Reply.MAYBE_APPLIED, "the Java heap has no room for the reply");
 
     private final Logger logger;
     private final Dispatcher dispatcher = new Dispatcher();
@@ -33,6 +32,8 @@ final class Connection {
     private final Map<Long, Call<?>> pending = new ConcurrentHashMap<>();
     /** Shared while a thread uses the client or adds to the queue; exclusive to set `closed`. */
     private final ReadWriteLock lock = new ReentrantReadWriteLock();
+    /** Lets one thread at a time wait in the library, where a virtual thread would block its carrier. */
+    private final Semaphore directWait = new Semaphore(1);
     private final long queue = Native.allocated(Native.queueNew());
     private final CompletableFuture<Void> poller;
     private volatile long client;
@@ -62,7 +63,7 @@ final class Connection {
         try {
             long pointer = closed ? 0 : operation.applyAsLong(client);
             if (pointer != 0) {
-                Call<T> call = new Call<>(owner, pointer, decoder);
+                Call<T> call = new Call<>(owner, pointer, directWait, decoder);
                 pending.put(pointer, call);
                 Native.queueAdd(queue, pointer);
                 return call;
@@ -112,8 +113,8 @@ final class Connection {
                     deliver(calls[i]);
                 } else {
                     log(calls[i], LOG_LEVELS[logLevels[i]]);
+                    Native.callFree(calls[i]);
                 }
-                Native.callFree(calls[i]);
             }
             dispatcher.wakeWorker();
         }
@@ -121,10 +122,9 @@ final class Connection {
 
     /** Outwaits a full heap, because every later call would hang if the poller died. */
     private void deliver(long pointer) {
-        Reply reply = readReply(pointer);
         while (true) {
             try {
-                handOver(pointer, reply);
+                handOver(pointer);
                 return;
             } catch (OutOfMemoryError e) {
                 LockSupport.parkNanos(FULL_HEAP_PAUSE_NS);
@@ -133,21 +133,14 @@ final class Connection {
     }
 
     /** May be repeated if it throws. */
-    private void handOver(Long pointer, Reply reply) {
+    private void handOver(Long pointer) {
         Call<?> call = pending.get(pointer);
-        call.end(reply);
+        call.readReply();
         if (!call.isAwaited()) {
             dispatcher.add(call::publish);
         }
         pending.remove(pointer);
-    }
-
-    private static Reply readReply(long pointer) {
-        try {
-            return Native.callReply(pointer);
-        } catch (OutOfMemoryError e) {
-            return REPLY_LOST;
-        }
+        call.release();
     }
 
     private void log(long line, Level level) {

@@ -43,6 +43,7 @@ final class Native {
     static native void queueWake(long queue);
     static native void queueFree(long queue);
 
+    static native boolean callWaitFor(long call, int timeoutMs);
     static native Reply callReply(long call);
     static native void callCancel(long call);
     static native void callFree(long call);
