@@ -56,7 +56,6 @@ class Client:
         self._connection = connection
         self._inner = AsyncClient(connection)
 
-    get = _blocking(AsyncClient.get)
     get_entry = _blocking(AsyncClient.get_entry)
     get_many = _blocking(AsyncClient.get_many)
     get_entries = _blocking(AsyncClient.get_entries)
@@ -79,10 +78,18 @@ class Client:
         handle = self._connection.current
         return run_blocking(self._connection.handle()) if _native.client_forked(handle) else handle
 
+    def _start_get(self, key: Data, options: GetOptions) -> _native.Call:
+        return _native.get(self._handle(), as_bytes(key), encode_options(options, GetOptions))
+
+    def get(self, key: Data, **options: Unpack[GetOptions]) -> bytes | None:
+        """Returns the value, or None if the key is absent."""
+        call = None if options else _native.try_get(self._connection.current, key)
+        return value_of(block(call or self._start_get(key, options), False))
+
     def start_get(self, key: Data, **options: Unpack[GetOptions]) -> Pending[bytes | None]:
         """Starts get() without waiting, so that one thread can have many calls in flight."""
-        call = _native.get(self._handle(), as_bytes(key), encode_options(options, GetOptions))
-        return Pending(self, call, value_of)
+        call = None if options else _native.try_get(self._connection.current, key)
+        return _PendingGet(self, call or self._start_get(key, options), value_of)
 
     def start_put(self, key: Data, value: Data, **options: Unpack[PutOptions]) -> Pending[WriteResult]:
         """Starts put() without waiting."""
@@ -159,6 +166,14 @@ class Pending(Generic[T]):
     def cancel(self) -> None:
         """Makes result() raise CancelledError or UnknownOutcomeError, unless the call ends first."""
         _native.call_cancel(self._call)
+
+
+class _PendingGet(Pending["bytes | None"]):
+    __slots__ = ()
+
+    def result(self) -> bytes | None:
+        """Takes one step if the value has arrived, as most in a batch have."""
+        return _native.call_value(self._call) or value_of(block(self._call, False))
 
 
 class Transaction:

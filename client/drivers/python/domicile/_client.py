@@ -57,7 +57,9 @@ class AsyncClient:
 
     async def get(self, key: Data, **options: Unpack[GetOptions]) -> bytes | None:
         """Returns the value, or None if the key is absent."""
-        call = _native.get(await self._handle(), as_bytes(key), encode_options(options, GetOptions))
+        call = None if options else _native.try_get(self._connection.current, key)
+        if call is None:
+            call = _native.get(await self._handle(), as_bytes(key), encode_options(options, GetOptions))
         return value_of(await self._wait(call))
 
     async def get_entry(self, key: Data, **options: Unpack[GetOptions]) -> Entry | None:

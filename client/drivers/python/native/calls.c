@@ -64,7 +64,8 @@ static PyObject *call_value(PyObject *Py_UNUSED(module), PyObject *capsule)
 
 	if (!to_call(capsule, &call))
 		return NULL;
-	return dom_call_status(call) == DOM_OK ? from_bytes(dom_call_value(call, 0)) : none();
+	const bool succeeded = dom_call_wait_for(call, 0) && dom_call_status(call) == DOM_OK;
+	return succeeded ? from_bytes(dom_call_value(call, 0)) : none();
 }
 
 static PyObject *from_flag(uint32_t flags, uint32_t flag)

@@ -32,6 +32,24 @@ static PyObject *get(PyObject *Py_UNUSED(module), PyObject *args)
 	return start_with_key(dom_get, args);
 }
 
+/* The commonest call in one step. Returns None for what needs get(): another type of key, or a forked client. */
+static PyObject *try_get(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	PyObject *capsule, *object;
+	dom_client *client;
+	dom_bytes key;
+
+	if (!PyArg_UnpackTuple(args, "try_get", 2, 2, &capsule, &object) || !to_client(capsule, &client))
+		return NULL;
+	const bool is_text = PyUnicode_CheckExact(object);
+	if (!(is_text || PyBytes_CheckExact(object)) || dom_client_forked(client))
+		return none();
+	PyObject *bytes = is_text ? PyUnicode_AsUTF8String(object) : PyBytes_FromObject(object);
+	PyObject *call = bytes != NULL && to_bytes(bytes, &key) ? wrap_call(dom_get(client, key, NULL)) : NULL;
+	Py_XDECREF(bytes);
+	return call;
+}
+
 static PyObject *delete_key(PyObject *Py_UNUSED(module), PyObject *args)
 {
 	return start_with_key(dom_delete, args);
@@ -230,6 +248,7 @@ static PyObject *subject_receipt(PyObject *Py_UNUSED(module), PyObject *args)
 
 PyMethodDef operation_functions[] = {
 	{ "get", get, METH_VARARGS, NULL },
+	{ "try_get", try_get, METH_VARARGS, NULL },
 	{ "delete_key", delete_key, METH_VARARGS, NULL },
 	{ "put", put, METH_VARARGS, NULL },
 	{ "cas", cas, METH_VARARGS, NULL },
