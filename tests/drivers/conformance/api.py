@@ -13,6 +13,7 @@ from expect import equal, require, until
 
 Check = Callable[[Driver], Awaitable[None]]
 CHECKS: list[Check] = []
+SKIPPED_PAUSE_MAX_MS = 250
 HOUR_MS = 3_600_000
 MIB = 1 << 20
 
@@ -284,6 +285,24 @@ async def transaction_gives_up(driver: Driver) -> None:
         if reply.status not in (*UNAVAILABLE, "unknown_outcome"):  # The time ran out during a commit.
             break
     equal((reply.failed("conflict").data("key"), reply.version), (key, version))
+
+
+@check
+async def transaction_conflicts_until_its_timeout(driver: Driver) -> None:
+    client, key, unwritten = driver.dub, driver.key("eu", "contended"), driver.key("eu", "unwritten")
+    steps = [("get", key), ("contend", key, b"1"), ("put", unwritten, b"x")]
+    async for timeout_ms in until("a transaction that has time for three runs"):
+        began = time.monotonic()
+        reply = await client.call("transaction", steps=steps, timeout_ms=timeout_ms)
+        elapsed_ms = (time.monotonic() - began) * 1000
+        if reply.status in (*UNAVAILABLE, "unknown_outcome"):  # One request took the whole timeout.
+            continue
+        equal(reply.failed("conflict").data("key"), key)
+        # A driver may skip a last pause that would cross the deadline.
+        require(elapsed_ms >= timeout_ms - SKIPPED_PAUSE_MAX_MS, f"gave up after {elapsed_ms:.0f} of {timeout_ms} ms")
+        if reply.number("attempts") >= 3:
+            break
+    equal((await client.ok("get", key=unwritten)).text("value"), "-")
 
 
 @check

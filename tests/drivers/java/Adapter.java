@@ -222,6 +222,7 @@ final class Adapter {
                     reads.add(txn.get(key));
                     txn.put(key, Request.unhex(Request.encode(txn.get(key).orElse(Bytes.EMPTY)) + parts[2]));
                 }
+                case "contend" -> client.put(key, Request.unhex(parts[2])).await();
                 case "interfere" -> {
                     if (attempts == 1) {
                         client.put(key, Request.unhex(parts[2])).await();

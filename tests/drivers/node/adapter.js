@@ -65,6 +65,7 @@ async function runStep(client, txn, step, reply) {
 	case 'put': return txn.put(key, value);
 	case 'delete': return txn.delete(key);
 	case 'expect': return txn.expect(key, BigInt(parts[1]));
+	case 'contend': return client.put(key, value);
 	case 'interfere': return reply.attempts === 1 && client.put(key, value);
 	case 'append': {
 		const before = await txn.get(key);

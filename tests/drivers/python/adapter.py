@@ -167,7 +167,7 @@ class Request:
             reads += await result(txn.get_many(arguments))
         elif action in ("put", "delete"):
             getattr(txn, action)(*arguments)
-        elif action == "interfere" and self.reply["attempts"] == 1:
+        elif action == "contend" or (action == "interfere" and self.reply["attempts"] == 1):
             await result(self.db.put(*arguments))
         elif action == "throw":
             raise RuntimeError("the transaction's function failed")
@@ -210,8 +210,8 @@ class Request:
         content = await result((await self.call(**fields)).read())
         self.reply.update(size=len(content), sha256=hashlib.sha256(content).digest())
 
-    async def erase(self, no_wait: int = 0, **fields: Any) -> None:
-        self.reply.update(receipt=(await self.call(wait=not no_wait, **fields)).encode())
+    async def erase(self, prefix: int = 0, no_wait: int = 0, **fields: Any) -> None:
+        self.reply.update(receipt=(await self.call(prefix=bool(prefix), wait=not no_wait, **fields)).encode())
 
     async def subject_set_many(self, rows: str, **options: Any) -> None:
         errors = await self.call(homes=[(bytes.fromhex(subject), home) for subject, home in items(rows)], **options)

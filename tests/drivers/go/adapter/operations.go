@@ -349,7 +349,7 @@ func (r *request) step(c *domicile.Client, txn *domicile.Txn, action string, arg
 		return nil, txn.Delete(key)
 	case "expect":
 		return nil, txn.Expect(key, must(strconv.ParseUint(args[1], 10, 64)))
-	case "interfere":
+	case "interfere", "contend":
 		_, err := c.Put(r.ctx, key, unhex(args[1]))
 		return nil, err
 	}
