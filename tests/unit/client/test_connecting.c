@@ -548,7 +548,6 @@ int main(void)
 		TEST(test_descriptors_close_on_exec),
 		TEST(test_openssl_outlives_exit),
 	};
-	dom_client *client;
 	atexit(check_openssl);
 	/* As in a driver, a connect comes before any other use of OpenSSL. */
 	if (dom_connect(&(dom_connect_options)DOM_CONNECT_OPTIONS, &client) != DOM_INVALID)
