@@ -32,7 +32,8 @@ uint64_t client_now(void)
 
 struct dom_client *client_ref(struct dom_client *client)
 {
-	atomic_fetch_add_explicit(&client->refs, 1, memory_order_relaxed);
+	if (client)
+		atomic_fetch_add_explicit(&client->refs, 1, memory_order_relaxed);
 	return client;
 }
 
