@@ -807,15 +807,15 @@ static void probe(struct dom_client *client, uint64_t now_ns)
 
 void endpoints_tend(struct dom_client *client)
 {
-	uint64_t now_ns = client_now();
+	credentials_tend(client);
+	handover_tend(client);
+	seeds_tend(client);
+	uint64_t now_ns = client_now(); /* After those, since sending sets heard_ns. */
 	bool late =
 		now_ns - client->tick_ns > 3 * PROBE_MS * MS_NS; /* the loop itself was away: judge nobody by that */
 	struct endpoint *silent[CLOSED_AT_ONCE_MAX], *quiet[CLOSED_AT_ONCE_MAX];
 	unsigned silent_count = 0, quiet_count = 0;
 	client->tick_ns = now_ns;
-	credentials_tend(client);
-	handover_tend(client);
-	seeds_tend(client);
 	LIST_EACH_SAFE(link, &client->endpoints)
 	{
 		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);

@@ -239,6 +239,7 @@ static void connection_destroy(struct connection *connection)
 		connection->budget->used -= connection->charged;
 	}
 	tls_free(connection->tls);
+	tls_context_free(connection->options.tls);
 	free(connection->in.data);
 	free(connection->out.data);
 	free(connection);
@@ -593,6 +594,7 @@ static enum status connection_new(const struct connection_options *options, stru
 	if (!connection)
 		return STATUS_NO_MEMORY;
 	connection->options = *options;
+	tls_context_ref(options->tls); /* A dial uses it only once TCP is up, and a renewal may come first. */
 	connection->fd = -1;
 	connection->event_turn = event_new(options->base, -1, 0, on_turn, connection);
 	connection->event_timer = event_new(options->base, -1, EV_PERSIST, on_timer, connection);

@@ -367,6 +367,11 @@ enum status tls_context_new_for_guests(
 	return make_context(cert_file, key_file, NULL, context, why);
 }
 
+void tls_context_ref(struct tls_context *context)
+{
+	atomic_fetch_add(&context->refs, 1);
+}
+
 void tls_context_free(struct tls_context *context)
 {
 	if (!context || atomic_fetch_sub(&context->refs, 1) != 1)
@@ -494,7 +499,7 @@ struct tls *tls_new(struct tls_context *context, bool server, enum tls_alpn offe
 	struct tls *tls = calloc(1, sizeof(*tls));
 	if (!tls)
 		return NULL;
-	atomic_fetch_add(&context->refs, 1);
+	tls_context_ref(context);
 	tls->context = context;
 	tls->server = server;
 	tls->accepted = (uint8_t)offered;
@@ -532,7 +537,7 @@ bool tls_invite_certificate(struct tls *tls, struct tls_context *judge)
 	assert(tls->context->guests);
 	assert(!tls->judge);
 	X509_STORE *store = SSL_CTX_get_cert_store(judge->ssl);
-	atomic_fetch_add(&judge->refs, 1); /* its store finds the lists through it */
+	tls_context_ref(judge); /* its store finds the lists through it */
 	tls->judge = judge;
 	SSL_set_verify(tls->ssl, SSL_VERIFY_PEER, on_verified);
 	SSL_set_verify_depth(tls->ssl, VERIFY_DEPTH);

@@ -41,6 +41,7 @@ enum status tls_context_from_pem(const struct tls_pem *pem, struct tls_context *
 /* For guests. One file may hold both certificate and key. For tls_new(context, true, TLS_ALPN_NONE) only. */
 enum status tls_context_new_for_guests(
 	const char *cert_file, const char *key_file, struct tls_context **context, const char **why) MUST;
+void tls_context_ref(struct tls_context *context);  /* tls_context_free() releases the reference. */
 void tls_context_free(struct tls_context *context); /* NULL is fine */
 /* Trust one more CA (DER), e.g. of a region that was added to meta after cas.pem was written. */
 enum status tls_context_trust(struct tls_context *context, struct bytes ca_der) MUST;

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/time_units.h"
 #include "client/client_internal.h"
+#include "client/credentials.h"
 #include "tests/unit/client/loopback_node.h"
 #include "wire/revocations.h"
 
@@ -27,7 +28,7 @@ static _Atomic uint64_t boot_ns = 1000 * MS_NS, wall_us;
 
 uint64_t clock_boot_ns(void)
 {
-	return boot_ns;
+	return boot_ns++; /* As with a real clock, no two readings are equal. */
 }
 
 uint64_t clock_wall_us(void)
@@ -312,6 +313,18 @@ static void test_returning_to_the_seeds(void **state)
 	RUN_UNTIL(node.open == 1); /* A second connection to the same node is closed. */
 }
 
+static void test_a_ping_sent_during_the_tick_has_not_timed_out(void **state)
+{
+	(void)state;
+	expect_connect(DOM_OK, "");
+	expect(put(), DOM_OK, "");
+	RUN_UNTIL(list_empty(&endpoint_any(client, NULL)->slots));
+	client->tick_ns = boot_ns;
+	client->node_unreachable = true;
+	tick();
+	assert_int_equal(statistic("connections_lost"), 0);
+}
+
 /* --- refusals -------------------------------------------------------------------------------------------------- */
 
 static void test_expiry(void **state)
@@ -447,6 +460,19 @@ static void test_handover(void **state)
 	assert_int_equal(statistic("connections_lost"), 0);
 }
 
+static void test_renewal_during_a_dial(void **state)
+{
+	(void)state;
+	expect_connect(DOM_OK, "");
+	disconnect(); /* No other connection keeps the old credentials alive. */
+	const struct endpoint *dialling = endpoint_of_address(client, node.ports[1].address);
+	assert_null(connection_tls(dialling->connection));
+	assert_int_equal(rename("next.key", "app.key") | rename("next.crt", "app.crt"), 0);
+	credentials_tend(client);
+	assert_int_equal(statistic("certificate_renewals"), 1);
+	RUN_UNTIL(writes_as("next"));
+}
+
 static void test_files_rewritten_in_steps(void **state)
 {
 	char *half = text_of("next.crt");
@@ -536,6 +562,7 @@ int main(void)
 		TEST(test_pem_text),
 		TEST(test_waiting_for_the_cluster),
 		TEST(test_returning_to_the_seeds),
+		TEST(test_a_ping_sent_during_the_tick_has_not_timed_out),
 		TEST(test_expiry),
 		TEST(test_refused_writes_fail_for_certain),
 		TEST(test_refusal_behind_a_failed_send),
@@ -543,6 +570,7 @@ int main(void)
 		TEST(test_renewal_is_checked),
 		TEST(test_renewal_keeps_the_cas_of_the_map),
 		TEST(test_handover),
+		TEST(test_renewal_during_a_dial),
 		TEST(test_files_rewritten_in_steps),
 		TEST(test_link_swapped),
 		TEST(test_descriptors_close_on_exec),
