@@ -245,7 +245,8 @@ bench-access: all
 # an hour. Packages of its own, also gnuplot-nox for the pictures: tests/checks/deps says which are missing.
 .PHONY: bench-geo bench-deps
 BENCH_DEPS := etcd-server=cmd:etcd etcd-client=cmd:etcdctl golang-go=cmd:go \
-	golang-etcd-server-dev=file:/usr/share/gocode/src/go.etcd.io/etcd/clientv3 gnuplot-nox=cmd:gnuplot
+	golang-etcd-server-dev=file:/usr/share/gocode/src/go.etcd.io/etcd/clientv3 gnuplot-nox=cmd:gnuplot \
+	python3-hiredis=file:/usr/lib/python3/dist-packages/hiredis
 bench-deps:
 	$(Q)tests/checks/deps $(BENCH_DEPS)
 bench-geo: all
