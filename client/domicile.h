@@ -194,6 +194,23 @@ DOM_MUST dom_call *dom_cas(
 DOM_MUST dom_call *dom_scan(
 	dom_client *client, dom_bytes prefix, dom_bytes after, uint32_t limit, const dom_options *options);
 
+/* A scan with more choices. Zero the struct and set `size`; a field that is empty or 0 restricts nothing. */
+#define DOM_RANGE_REVERSE   1U /* From the greatest key down. Needs feature level 3. */
+#define DOM_RANGE_KEYS_ONLY 2U /* Rows have a key, version and expiry time; their value is empty and their size 0. */
+typedef struct {
+	size_t size;
+	dom_bytes prefix;
+	dom_bytes start, end; /* Whole keys: start <= key < end, in either direction. */
+	dom_bytes cursor;     /* dom_call_cursor of the previous page, with the same prefix, home and direction. */
+	const char *home;     /* Only the keys that this policy stores. No other policy is asked or must be readable. */
+	uint32_t limit;	      /* Rows; 0: 1000. A page may have fewer although more follow. */
+	uint32_t flags;	      /* DOM_RANGE_* */
+} dom_range;
+DOM_MUST dom_call *dom_scan_range(dom_client *client, const dom_range *range, const dom_options *options);
+/* Where the next page of dom_scan_range, dom_subject_list or dom_subject_export begins; empty after the last page. It
+ * is URL-safe ASCII and works on any handle. It contains keys, so protect it like the page itself. */
+DOM_API dom_bytes dom_call_cursor(const dom_call *call);
+
 /* Large values: up to 5 GiB, streamed. Those above 1 MiB need feature level 2. dom_get answers DOM_TOO_LARGE for one,
  * with its version, expiry time and size in row 0. Scans and watches give its row without the value.
  *
@@ -303,6 +320,15 @@ DOM_MUST dom_call *dom_subject_wait(dom_client *client, dom_bytes subject, const
  */
 DOM_MUST dom_call *dom_subject_receipt(
 	dom_client *client, dom_bytes subject, const char *home, const dom_options *options);
+/* The subjects that have keys, by name. range->prefix is that of a subject binding, and range->flags is 0. A row's key
+ * is a subject's name, and its value the name of its home. Needs feature level 3. */
+DOM_MUST dom_call *dom_subject_list(dom_client *client, const dom_range *range, const dom_options *options);
+/* All keys of a subject, in order and as of one instant. Start with an empty cursor, and pass dom_call_cursor on until
+ * that is empty. A row with dom_call_is_large has no value: the next rows repeat its key, and their values are its
+ * dom_call_size bytes in order. DOM_CONFLICT: start again, because the node no longer has that instant, as after a
+ * pause of 30 s or a move. DOM_ACCESS_DENIED unless every key may be read. Needs feature level 3. */
+DOM_MUST dom_call *dom_subject_export(
+	dom_client *client, dom_bytes subject, dom_bytes cursor, const dom_options *options);
 DOM_API const char *dom_subject_state_name(enum dom_subject_state state); /* "settled", "moving" and so on. */
 DOM_API const char *dom_call_home(const dom_call *call, size_t row);	  /* A policy's name; "" if there is none. */
 DOM_API const char *dom_call_destination(const dom_call *call);		  /* Of a move in progress; otherwise "". */
@@ -326,6 +352,8 @@ DOM_API const char *dom_call_row_message(const dom_call *call, size_t row); /* "
  * watcher that is slow costs the cluster nothing. After a failure dom_watch_next may be called again, and misses
  * nothing. */
 DOM_MUST dom_watch *dom_watch_new(dom_client *client, dom_bytes prefix, dom_bytes token); /* NULL: as a session's */
+/* The same for the keys that the policy `home` stores, as in dom_range. NULL: every policy. */
+DOM_MUST dom_watch *dom_watch_new_in(dom_client *client, dom_bytes prefix, const char *home, dom_bytes token);
 /* Ends with changes, or a gap, or after the timeout with neither. One at a time; of the options timeout and policy
  * count. */
 DOM_MUST dom_call *dom_watch_next(dom_watch *watch, const dom_options *options);

@@ -354,6 +354,22 @@ struct request_subject {
 	uint32_t generation;
 	uint64_t claim_until_us; /* A write may create the marker before this Unix time; 0: it may not. */
 };
+enum listing_flag {
+	LISTING_REVERSE = 1 << 0,
+	LISTING_KEYS_ONLY = 1 << 1,
+	LISTING_INCLUSIVE = 1 << 2, /* The key `after` itself is in the range. */
+	LISTING_SUBJECTS = 1 << 3,  /* `key` is a subject binding's prefix. Rows and bounds are names of subjects. */
+	LISTING_EXPORT = 1 << 4,    /* `key` names a subject. With `more`, the reply's version is a snapshot's ID. */
+	LISTING_CHUNKS = 1 << 5,    /* In an export: the rows are chunks of the large value of the key `after`. */
+	LISTING_FLAGS = (1 << 6) - 1,
+};
+/* Level 3, SCAN; omitted from the wire when it is all zero. */
+struct request_listing {
+	struct bytes before; /* Only keys below this one; empty: no such bound. */
+	uint64_t snapshot;   /* The export to continue; 0 begins one. */
+	uint32_t chunk;	     /* LISTING_CHUNKS: the index of the first. */
+	uint8_t flags;	     /* enum listing_flag */
+};
 struct message_request {
 	uint8_t operation;     /* enum operation */
 	uint8_t level;	       /* enum read_level, for reads */
@@ -377,6 +393,7 @@ struct message_request {
 	struct bytes value;
 	struct trace_context trace; /* none: not on the wire */
 	struct request_subject subject;
+	struct request_listing listing;
 	/* Level 2. If not 0, a node asks for a restore of this version, and a write gets a higher one. */
 	uint64_t restore_version;
 	uint64_t restore_ticket; /* Level 3, with a restore's write: see server/node/backup/restore_fence.c. 0: none. */

@@ -53,10 +53,11 @@ enum subject_task {
 };
 
 struct operation_spec {
-	uint8_t operation; /* enum operation; not PING */
-	uint8_t level;	   /* enum read_level, for reads */
-	bool separable;	   /* TXN that expects nothing: rather INVALID than wait for a key that moves */
-	bool after_is_own; /* SCAN: `after` is a key that this policy returned, so it is sent whole. */
+	uint8_t operation;  /* enum operation; not PING */
+	uint8_t level;	    /* enum read_level, for reads */
+	bool separable;	    /* TXN that expects nothing: rather INVALID than wait for a key that moves */
+	bool after_is_own;  /* SCAN: `after` is a key that this policy returned, so it is sent whole. */
+	bool before_is_own; /* The same for listing.before. */
 	/* TXN: it finishes with STALE_MAP rather than go to another shard than `shard`, or wait at a fence, unless it
 	 * may have been proposed. `target` then says where the keys are. */
 	bool pinned;
@@ -65,6 +66,8 @@ struct operation_spec {
 	uint32_t staleness_max_ms; /* READ_BOUNDED */
 	struct bytes key;	   /* or SCAN's and CHANGES' prefix; TXN: none, `value` is its parts (wire/txn.h) */
 	struct bytes value, after;
+	struct request_listing listing;	 /* SCAN */
+	uint64_t only_node;		 /* If not 0, no other replica is asked. */
 	struct bytes txn_step;		 /* TXN: as in a request. */
 	uint64_t version;		 /* CAS: expected; 0: absent */
 	uint64_t life_us, expires_us;	 /* PUT, CAS: as in a request */

@@ -85,6 +85,8 @@ struct pending {
 	const struct request_handler *handler; /* Set for reads and watches. */
 	struct pending_subject subject;
 	struct pending_txn txn;
+	struct request_listing listing;
+	struct buffer *before;	       /* Owns listing.before. */
 	struct logged_request *logged; /* NULL unless the policy has an access log. */
 	bool erases;		       /* A scan for an erasure. */
 	bool yields;		       /* A chunk, whose reply asks the transfer to yield to other traffic. */

@@ -161,6 +161,10 @@ enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct
 /* The next row will be the first at or after `key`, which must have the iterator's prefix. Call it only after
  * engine_iter_next(). */
 void engine_iter_skip_to(struct engine_iter *iter, struct bytes key);
+/* Before the first engine_iter_next(): only rows with from <= key < before are given, from the greatest down if
+ * `reverse`. An empty bound is none. The iterator must have been opened without `after`. In reverse,
+ * engine_iter_skip_to() leads to the last row at or before its key. */
+enum status engine_iter_range(struct engine_iter *iter, struct bytes from, struct bytes before, bool reverse) MUST;
 void engine_iter_close(struct engine_iter *iter);
 /* Rows one by one until `limit` rows or more than `size_max` bytes of keys and values were given (0: no such bound).
  * *more: there are others. A callback that says false ends it. */
