@@ -67,6 +67,7 @@ typedef struct dom_session dom_session;
 typedef struct dom_call dom_call;
 typedef struct dom_txn dom_txn;
 typedef struct dom_watch dom_watch;
+typedef struct dom_feed dom_feed;
 typedef struct dom_upload dom_upload;
 typedef struct dom_download dom_download;
 typedef struct dom_queue dom_queue;
@@ -362,6 +363,62 @@ DOM_MUST dom_call *dom_watch_next(dom_watch *watch, const dom_options *options);
 DOM_API dom_bytes dom_watch_token(const dom_watch *watch);
 DOM_API void dom_watch_free(dom_watch *watch); /* an open call goes on to its end */
 
+/* Feeds: named, durable positions in the changes under a prefix. They need feature level 3.
+ *
+ *	dom_feed *feed = dom_feed_new(client, "search");
+ *	for (;;) {
+ *		... wait for dom_feed_next, apply its rows in order and make that durable, then wait for dom_feed_ack
+ *	}
+ *
+ * Every change is delivered at least once, in order per key and per subject. Events that were not acknowledged are
+ * delivered again to the next dom_feed of that name. A feed has one consumer at a time. */
+enum dom_event {
+	DOM_EVENT_NONE = 0, /* The row is not from dom_feed_next. */
+	DOM_EVENT_PUT = 1,
+	DOM_EVENT_DELETE = 2,
+	DOM_EVENT_EXPIRE = 3,
+	/* The row's key is the name of a subject. */
+	DOM_EVENT_LEFT = 4,    /* It has moved away: drop its keys. */
+	DOM_EVENT_ARRIVED = 5, /* Its current keys follow as puts. */
+	DOM_EVENT_ERASED = 6,  /* Drop its keys. */
+	DOM_EVENT_MARK = 7     /* No key. Every change up to the row's version has been delivered. */
+};
+#define DOM_FEED_EXISTING 1U /* The feed begins with a put for each existing key. */
+/* Ends once every later write is captured. `max_bytes` bounds the unacknowledged events in each shard; 0: the default.
+ * options.home limits the feed to one policy. Repeating the call is harmless. DOM_CONFLICT: the name is in use for a
+ * different feed. */
+DOM_MUST dom_call *dom_feed_create(dom_client *client, const char *name, dom_bytes prefix, unsigned flags,
+	uint64_t max_bytes, const dom_options *options);
+/* Also discards its unacknowledged events. DOM_NOT_FOUND: there is no such feed. */
+DOM_MUST dom_call *dom_feed_delete(dom_client *client, const char *name, const dom_options *options);
+/* One row for each feed that this client may read: the key is its name, and the value its prefix. */
+DOM_MUST dom_call *dom_feed_list(dom_client *client, const dom_options *options);
+typedef struct {
+	const char *home;  /* The policy that it is limited to, or "". */
+	const char *state; /* "active", "lost", or "unknown" if a shard did not answer. */
+	uint64_t max_bytes;
+	uint64_t lag_bytes;	    /* Of unacknowledged events, in all shards together. */
+	uint64_t lag_ms;	    /* The age of the oldest of them. */
+	uint32_t retention_percent; /* Used in the shard that is closest to losing events. */
+	uint32_t flags;		    /* DOM_FEED_* */
+} dom_feed_info;
+DOM_API const dom_feed_info *dom_call_feed(const dom_call *call, size_t row); /* Of dom_feed_list; otherwise NULL. */
+
+DOM_MUST dom_feed *dom_feed_new(dom_client *client, const char *name); /* NULL: no memory. */
+/* Ends with events as rows, or after the timeout with none. dom_call_more: some changes from before this dom_feed's
+ * first call may still be to come. One at a time; of the options only the timeout counts. After a failure or
+ * cancellation it may be called again, and misses nothing.
+ *
+ * DOM_NOT_FOUND: there is no such feed. DOM_CONFLICT: the feed has lost events, and must be deleted and created again.
+ */
+DOM_MUST dom_call *dom_feed_next(dom_feed *feed, const dom_options *options);
+/* Acknowledges the events of all calls of dom_feed_next that have ended. Start it only while none of those is open; the
+ * next one need not wait for it. A subject arrives only after its departure was acknowledged. */
+DOM_MUST dom_call *dom_feed_ack(dom_feed *feed, const dom_options *options);
+DOM_API void dom_feed_free(dom_feed *feed); /* Acknowledges nothing. Open calls go on to their end. */
+DOM_API enum dom_event dom_call_event(const dom_call *call, size_t row);
+DOM_API const char *dom_event_name(enum dom_event event); /* "put", "left" and so on. */
+
 /* Calls: wait, set a callback or use a queue; then read, and free. */
 typedef void dom_done_fn(dom_call *call, void *arg);
 /* `fn` runs once, on the loop's thread, or on this one if the client is closed. A later callback replaces one that has
@@ -416,6 +473,8 @@ typedef struct {
 } dom_result;
 #define DOM_ROW_GONE  1U
 #define DOM_ROW_LARGE 2U
+/* (flags >> DOM_ROW_EVENT_SHIFT) & 0xff is the row's enum dom_event. */
+#define DOM_ROW_EVENT_SHIFT 8
 typedef struct {
 	dom_bytes key, value;
 	uint64_t version, size;
