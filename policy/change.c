@@ -240,6 +240,10 @@ static enum status body_codec(struct codec codec, const struct change_scratch *s
 		codec_bytes(codec, &change->backup, UINT32_MAX);
 		away_codec(codec, change);
 		return STATUS_OK;
+	case CHANGE_FEED_CREATE:
+	case CHANGE_FEED_DELETE:
+		feed_definition_codec(codec, &change->feed);
+		return STATUS_OK;
 	}
 	return STATUS_UNSUPPORTED;
 }

@@ -4,6 +4,7 @@
 #ifndef DOMICILE_POLICY_CHANGE_H
 #define DOMICILE_POLICY_CHANGE_H
 
+#include "policy/feed.h"
 #include "policy/map.h"
 
 enum change_kind {
@@ -50,8 +51,11 @@ enum change_kind {
 	/* These two need FEATURE_RESTORE_PLAN. `backup` is an encoded struct restore_change. */
 	CHANGE_RESTORE = 37,	  /* admin: records a restore, starts its writes or cancels it */
 	CHANGE_RESTORE_STEP = 38, /* the node `target_node`, or meta's leader if that is 0; with `away` */
+	/* These two need FEATURE_FEEDS. Meta's leader makes them for the verbs of policy/feed.h. */
+	CHANGE_FEED_CREATE = 39,
+	CHANGE_FEED_DELETE = 40,
 };
-enum { CHANGE_KIND_LAST = CHANGE_RESTORE_STEP };
+enum { CHANGE_KIND_LAST = CHANGE_FEED_DELETE };
 enum { HEAD_OF_ACCESS_LOG = 1 }; /* In `state` of a LEDGER_HEAD; needs FEATURE_ACCESS_LOG. */
 enum authority_step {
 	AUTHORITY_START = 1,  /* the successor is pinned beside the one in force */
@@ -129,6 +133,7 @@ struct change {
 	struct bytes backup;	       /* BACKUP, BACKUP_STEP: an encoded struct backup_change. Borrowed. */
 	struct access_change access;   /* ACCESS */
 	struct consent_record consent; /* CONSENT: an approval, or only the `proposal` to withdraw. */
+	struct feed_definition feed;   /* FEED_CREATE, FEED_DELETE */
 	/* Any kind, with FEATURE_SIGNED_RULES: the digest of the statement that results, and its signature (borrowed).
 	 */
 	uint8_t signed_digest[SHA256_SIZE];

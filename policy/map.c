@@ -9,6 +9,7 @@
 
 #include "base/large_key.h"
 
+#include "policy/feed.h"
 #include "policy/restore_table.h"
 #include "policy/signed/statement.h"
 #include "policy/subject.h"
@@ -54,6 +55,7 @@ static size_t lay_out(struct cluster_map *map, uint8_t *block, const struct map_
 	map->versions = carve(block, &at, sizeof(*map->versions), limits->versions);
 	map->formers = carve(block, &at, sizeof(*map->formers), limits->formers);
 	map->retired = carve(block, &at, sizeof(*map->retired), MAP_RETIRED_MAX);
+	map->feeds = carve(block, &at, sizeof(*map->feeds), MAP_FEEDS_MAX);
 	map->index.slots = carve(block, &at, sizeof(*map->index.slots), map_index_slots(limits->shards));
 	map->signed_rules.seal = carve(block, &at, sizeof(struct rules_seal), 1);
 	map->signed_rules.handovers = carve(block, &at, sizeof(struct rules_seal), RULES_HANDOVERS_MAX);
@@ -127,6 +129,7 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 	head.versions = to->versions;
 	head.formers = to->formers;
 	head.retired = to->retired;
+	head.feeds = to->feeds;
 	head.index.slots = to->index.slots;
 	head.loads = NULL;
 	head.backup.streams = to->backup.streams;
@@ -158,6 +161,7 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 	memcpy(to->versions, map->versions, to->version_count * sizeof(*to->versions));
 	memcpy(to->formers, map->formers, to->former_count * sizeof(*to->formers));
 	memcpy(to->retired, map->retired, to->retired_count * sizeof(*to->retired));
+	memcpy(to->feeds, map->feeds, to->feed_count * sizeof(*to->feeds));
 	for (uint32_t i = 0; i < to->operation_count; i++)
 		to->operations[i].map = to;
 	map_index_shards(to);

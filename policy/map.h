@@ -26,6 +26,7 @@ enum {
 	MAP_BINDINGS_MAX = 10000,
 	MAP_SHARDS_MAX = 65536,
 	MAP_OPERATIONS_MAX = 256,
+	MAP_FEEDS_MAX = 64,
 	BINDING_PREFIX_MAX = 256, /* bytes */
 	REGION_NAME_MAX = 64,
 	CERTIFICATE_SIZE_MAX = 2048,
@@ -306,7 +307,7 @@ struct cluster_map {
 	struct access_table access;
 	uint64_t id_next; /* nodes, replicas, policies, shards, operations: one counter, never reused */
 	uint32_t region_count, node_count, policy_count, binding_count, shard_count, operation_count, version_count,
-		former_count, retired_count;
+		former_count, retired_count, feed_count;
 	uint32_t region_max, node_max, policy_max, binding_max, shard_max, operation_max, version_max, former_max;
 	struct map_region *regions;
 	struct map_node *nodes;
@@ -317,6 +318,7 @@ struct cluster_map {
 	struct policy_version *versions;  /* newest last; the oldest make room */
 	struct map_former *formers;	  /* newest last; the oldest make room */
 	struct map_retired *retired;	  /* MAP_RETIRED_MAX; newest last; the oldest make room */
+	struct feed_definition *feeds;	  /* MAP_FEEDS_MAX, in order of ID; see feed.h. */
 	struct shard_index index;
 	struct map_loads *loads; /* NULL except while meta places many shards in one change; see map_loads.h. */
 };

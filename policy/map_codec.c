@@ -3,6 +3,7 @@
  * if one of them fails. Pure. */
 #include "policy/map_codec.h"
 
+#include "policy/feed.h"
 #include "policy/restore_table.h"
 #include "policy/subject.h"
 
@@ -467,6 +468,20 @@ static void shard_sections(struct codec codec, struct pass *pass)
 	ELEMENTS(map->operations, map->operation_count, operation_codec(codec, map, &map->operations[i]));
 }
 
+/* The last section. It is left out while it is empty. */
+static void feed_section(struct codec codec, struct pass *pass)
+{
+	struct cluster_map *map = pass->map;
+
+	if (!CODEC_TAIL(codec, map->feed_count > 0))
+		return;
+	begin_history(codec, pass, &map->feed_count, MAP_FEEDS_MAX, MAP_FEEDS_MAX);
+	CODEC_CHECK(codec, map->feed_count > 0);
+	ELEMENTS(map->feeds, map->feed_count, feed_definition_codec(codec, &map->feeds[i]));
+	for (uint32_t i = 0; i < map->feed_count; i++)
+		CODEC_CHECK(codec, map->feeds[i].id > (i > 0 ? map->feeds[i - 1].id : 0));
+}
+
 static void controller_codec(struct codec codec, struct cluster_map *map)
 {
 	if (codec.in || map_feature(map, FEATURE_CAPACITY)) {
@@ -537,8 +552,10 @@ static void map_codec(struct codec codec, struct pass *pass)
 	}
 	if (map_feature(map, FEATURE_RESTORE_PLAN))
 		restore_table_codec(codec, map->restores, pass->cutter);
-	/* Fields added here form the last piece. */
+	/* Fields added here form one piece. */
 	map_end_piece(codec, pass->cutter);
+	if (map_feature(map, FEATURE_FEEDS))
+		feed_section(codec, pass);
 }
 
 void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *packer, struct map_cutter *cutter)
@@ -571,7 +588,7 @@ static void map_empty(struct cluster_map *map)
 	access_table_clear(&map->access);
 	map->admin_successor = (struct map_successor){ 0 };
 	map->region_count = map->node_count = map->policy_count = map->former_count = map->retired_count = 0;
-	map->binding_count = map->shard_count = map->operation_count = map->version_count = 0;
+	map->binding_count = map->shard_count = map->operation_count = map->version_count = map->feed_count = 0;
 }
 
 enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)

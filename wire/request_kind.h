@@ -39,7 +39,8 @@ enum request_trait {
 	/* The node answers when it has something to tell. It has no read level, and is not hedged or timed. */
 	REQUEST_LONG_POLL = 1 << 3,
 	REQUEST_BULK = 1 << 4,	      /* The size of its reply varies too much to predict its latency. */
-	REQUEST_LEADER_ONLY = 1 << 5, /* A write that other replicas do not forward. */
+	REQUEST_LEADER_ONLY = 1 << 5, /* Other replicas neither serve nor forward it. */
+	REQUEST_OF_FEED = 1 << 10,    /* It needs the right on the whole prefix, and has no read level. */
 };
 
 struct request_info {
@@ -82,7 +83,15 @@ struct request_info {
 	 * which it was not deleted. The reply's version is 1 if the rows are a consistent snapshot, and 0 if a \
 	 * transaction overtook the read, so that each row is only as good as a GET. It is counted as one GET. */ \
 	X(OPERATION_GET_MANY, 10, .scope = REQUEST_ON_PARTS, .rights = RIGHTS_OF_EACH_PART, \
-		.feature = FEATURE_TRANSACTIONS, .traits = REQUEST_BULK)
+		.feature = FEATURE_TRANSACTIONS, .traits = REQUEST_BULK) \
+	/* wire/feed_page.h describes these three. */ \
+	X(OPERATION_FEED_READ, 11, .scope = REQUEST_ON_PREFIX, .rights = RIGHTS_READ_PREFIX, .feature = FEATURE_FEEDS, \
+		.traits = REQUEST_OF_FEED | REQUEST_LEADER_ONLY | REQUEST_MAY_MISS | REQUEST_MAY_CONFLICT | \
+			  REQUEST_LONG_POLL | REQUEST_MAY_END) \
+	X(OPERATION_FEED_ACK, 12, .scope = REQUEST_ON_PREFIX, .rights = RIGHTS_READ_PREFIX, .feature = FEATURE_FEEDS, \
+		.traits = REQUEST_OF_FEED | REQUEST_LEADER_ONLY | REQUEST_MAY_MISS | REQUEST_MAY_CONFLICT | REQUEST_BULK) \
+	X(OPERATION_FEED_STATUS, 13, .scope = REQUEST_ON_PREFIX, .rights = RIGHTS_READ_PREFIX, .feature = FEATURE_FEEDS, \
+		.traits = REQUEST_OF_FEED | REQUEST_LEADER_ONLY | REQUEST_MAY_MISS | REQUEST_BULK)
 /* clang-format on */
 
 enum operation {

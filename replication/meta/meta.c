@@ -527,6 +527,10 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 	case CHANGE_RESTORE:
 	case CHANGE_RESTORE_STEP:
 		return meta_apply_restore(map, change, result, changed);
+	case CHANGE_FEED_CREATE:
+		return meta_apply_feed_create(map, change, result, changed);
+	case CHANGE_FEED_DELETE:
+		return meta_apply_feed_delete(map, change, result);
 	}
 	return meta_refuse(result, STATUS_INVALID, 0, TEXTS("this version does not support the requested change"),
 		TEXTS("upgrade this node"));

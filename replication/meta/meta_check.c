@@ -441,6 +441,13 @@ static void mix_successor(struct digest *digest, const struct map_successor *suc
 	mix_authority(digest, &successor->authority);
 }
 
+/* A definition never changes, so its ID stands for it. */
+static void mix_feeds(struct digest *digest, const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->feed_count; i++)
+		mix_u64(digest, map->feeds[i].id);
+}
+
 static void mix_retired(struct digest *digest, const struct cluster_map *map)
 {
 	mix_u64(digest, map->retired_count);
@@ -658,6 +665,7 @@ uint64_t meta_digest(const struct cluster_map *map)
 		mix_node(&digest, &map->nodes[i]);
 	mix_formers(&digest, map);
 	mix_retired(&digest, map);
+	mix_feeds(&digest, map);
 	mix_u64(&digest, map->policy_count);
 	for (uint32_t i = 0; i < map->policy_count; i++)
 		mix_policy(&digest, &map->policies[i]);

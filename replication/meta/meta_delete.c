@@ -45,8 +45,7 @@ static bool check_unused(const struct cluster_map *map, const struct policy *pol
 	return true;
 }
 
-/* Removes `removed` elements starting at `first`, keeps the order of the rest and zeroes the freed tail. */
-static void remove_elements(void *array, uint32_t *count, size_t element_size, ptrdiff_t first, uint32_t removed)
+void meta_remove_elements(void *array, uint32_t *count, size_t element_size, ptrdiff_t first, uint32_t removed)
 {
 	char *at = (char *)array + (size_t)first * element_size;
 	size_t gap = removed * element_size, tail = (*count - (size_t)first - removed) * element_size;
@@ -65,17 +64,18 @@ bool meta_apply_policy_delete(struct cluster_map *map, const struct change *chan
 	if (!policy)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no policy ", change->name),
 			TEXTS("see `domctl policy list`"));
-	if (!check_unused(map, policy, result) || !meta_restore_check_unused(map, NULL, policy->name, result))
+	if (!check_unused(map, policy, result) || !meta_restore_check_unused(map, NULL, policy->name, result) ||
+		!meta_feeds_check_unused(map, policy, result))
 		return false;
 	if (change->dry_run)
 		return true;
 
 	uint32_t count;
 	const struct map_shard *shards = meta_shards_of(map, policy->id, &count);
-	remove_elements(map->shards, &map->shard_count, sizeof(*shards), shards - map->shards, count);
+	meta_remove_elements(map->shards, &map->shard_count, sizeof(*shards), shards - map->shards, count);
 	for (uint32_t i = map->version_count; i-- > 0;)
 		if (map->versions[i].rules.id == policy->id)
-			remove_elements(map->versions, &map->version_count, sizeof(*map->versions), i, 1);
-	remove_elements(map->policies, &map->policy_count, sizeof(*policy), policy - map->policies, 1);
+			meta_remove_elements(map->versions, &map->version_count, sizeof(*map->versions), i, 1);
+	meta_remove_elements(map->policies, &map->policy_count, sizeof(*policy), policy - map->policies, 1);
 	return true;
 }

@@ -133,6 +133,14 @@ bool meta_needs_zone_voters(const struct cluster_map *map);
 /* meta_delete.c */
 bool meta_policy_delete_supported(const struct cluster_map *map, struct meta_result *result);
 bool meta_apply_policy_delete(struct cluster_map *map, const struct change *change, struct meta_result *result);
+/* Removes `removed` elements starting at `first`, keeps the order of the rest and zeroes the freed tail. */
+void meta_remove_elements(void *array, uint32_t *count, size_t element_size, ptrdiff_t first, uint32_t removed);
+
+/* meta_feed.c */
+bool meta_apply_feed_create(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
+bool meta_apply_feed_delete(struct cluster_map *map, const struct change *change, struct meta_result *result);
+bool meta_feeds_check_unused(const struct cluster_map *map, const struct policy *policy, struct meta_result *result);
 
 /* meta_region.c */
 bool meta_apply_region_remove(struct cluster_map *map, const struct change *change, struct meta_result *result);

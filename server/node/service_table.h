@@ -51,7 +51,8 @@
 	SERVICE(erase_demand, void)                                                                                    \
 	SERVICE(disk_search, struct disk_search)                                                                       \
 	SERVICE(cluster_check, void)                                                                                   \
-	SERVICE(cluster_init, struct cluster_init)
+	SERVICE(cluster_init, struct cluster_init)                                                                     \
+	SERVICE(feeds, struct node_feeds)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \
@@ -72,6 +73,7 @@
 	STATE(backup_capture, struct shard_capture, capture)                                                           \
 	STATE(erasure, struct cleanliness, clean)                                                                      \
 	STATE(erase_demand, struct erase_demand, demand)                                                               \
-	STATE(cluster_check, struct check_session, checks)
+	STATE(cluster_check, struct check_session, checks)                                                             \
+	STATE(feeds, struct shard_feeds, feeds)
 
 #endif

@@ -193,7 +193,8 @@ static enum status check_feature(const struct node *node, const struct message_r
 
 static enum status check_read_level(const struct message_request *ask, const char **why)
 {
-	if (operation_is_write(ask->operation) || operation_has_trait(ask->operation, REQUEST_LONG_POLL))
+	if (operation_is_write(ask->operation) ||
+		operation_has_trait(ask->operation, REQUEST_LONG_POLL | REQUEST_OF_FEED))
 		return STATUS_OK;
 	*why = "unknown read level; use strong, session, bounded or nearest";
 	return ask->level >= READ_STRONG && ask->level <= READ_NEAREST ? STATUS_OK : STATUS_INVALID;

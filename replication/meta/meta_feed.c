@@ -1,0 +1,94 @@
+/* Creates and deletes the definitions of feeds. Shard leaders follow the map, and report nothing back. */
+#include "replication/meta/meta_internal.h"
+
+#include <string.h>
+
+#include "policy/feed.h"
+
+static bool check_supported(const struct cluster_map *map, struct meta_result *result)
+{
+	return map_feature(map, FEATURE_FEEDS) ||
+	       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("feeds need feature level 3"),
+		       TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
+}
+
+static bool check_coverage(
+	const struct cluster_map *map, const struct feed_definition *feed, struct meta_result *result)
+{
+	uint64_t policies[MAP_POLICIES_MAX];
+	const unsigned count = map_policies_under(map, map_feed_prefix(feed), policies, MAP_POLICIES_MAX);
+
+	for (unsigned i = 0; i < count; i++)
+		if (feed->home == 0 || feed->home == policies[i])
+			return true;
+	return meta_refuse(result, STATUS_INVALID, 0,
+		TEXTS("no key with this prefix is bound to ", feed->home == 0 ? "a policy" : "that home"),
+		TEXTS("see `domctl binding list`"));
+}
+
+static bool same_settings(const struct feed_definition *a, const struct feed_definition *b)
+{
+	return bytes_equal(map_feed_prefix(a), map_feed_prefix(b)) && a->home == b->home &&
+	       a->retain_bytes == b->retain_bytes && a->existing == b->existing &&
+	       strcmp(a->consumer, b->consumer) == 0;
+}
+
+bool meta_apply_feed_create(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+{
+	struct feed_definition feed = change->feed;
+	const struct feed_definition *present = map_feed_by_name(map, feed.name);
+	const char *refusal = map_feed_refusal(map, &feed);
+
+	if (!check_supported(map, result))
+		return false;
+	if (refusal != NULL)
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS(refusal), TEXTS("see `domctl feed create --help`"));
+	if (feed.retain_bytes == 0)
+		feed.retain_bytes = FEED_RETAIN_BYTES_DEFAULT;
+	if (present != NULL) {
+		*changed = false;
+		result->id = present->id;
+		return same_settings(present, &feed) ||
+		       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("feed ", feed.name, " exists with other settings"),
+			       TEXTS("choose another name, or run `domctl feed delete` first"));
+	}
+	if (!check_coverage(map, &feed, result))
+		return false;
+	if (map->feed_count == MAP_FEEDS_MAX)
+		return meta_refuse(result, STATUS_TOO_LARGE, 0,
+			TEXTS("a cluster can have at most ", meta_number(MAP_FEEDS_MAX).text, " feeds"),
+			TEXTS("remove one with `domctl feed delete`"));
+	if (change->dry_run)
+		return true;
+	result->id = feed.id = map->id_next++;
+	feed.epoch = map->epoch + 1;
+	feed.created_us = change->now_us;
+	map->feeds[map->feed_count++] = feed;
+	return true;
+}
+
+bool meta_apply_feed_delete(struct cluster_map *map, const struct change *change, struct meta_result *result)
+{
+	const struct feed_definition *feed = map_feed_by_name(map, change->feed.name);
+
+	if (!check_supported(map, result))
+		return false;
+	if (feed == NULL || (change->feed.id != 0 && change->feed.id != feed->id))
+		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no feed ", change->feed.name),
+			TEXTS("see `domctl feed list`"));
+	result->id = feed->id;
+	if (!change->dry_run)
+		meta_remove_elements(map->feeds, &map->feed_count, sizeof(*feed), feed - map->feeds, 1);
+	return true;
+}
+
+bool meta_feeds_check_unused(const struct cluster_map *map, const struct policy *policy, struct meta_result *result)
+{
+	for (uint32_t i = 0; i < map->feed_count; i++)
+		if (map->feeds[i].home == policy->id)
+			return meta_refuse(result, STATUS_CONFLICT, 0,
+				TEXTS("policy ", policy->name, " is the home of feed ", map->feeds[i].name),
+				TEXTS("run `domctl feed delete` first"));
+	return true;
+}

@@ -1,0 +1,82 @@
+/* See wire/feed_page.h. */
+#include "wire/feed_page.h"
+
+#include "base/codec.h"
+#include "wire/message.h"
+
+static void event_codec(struct codec codec, struct feed_event *event)
+{
+	CODEC_CLEAR(codec, event);
+	codec_enum(codec, &event->kind, FEED_EVENT_PUT, FEED_EVENT_CREATED);
+	codec_u64(codec, &event->version);
+	codec_bytes(codec, &event->key, KEY_SIZE_MAX);
+	if (event->kind == FEED_EVENT_LEFT || event->kind == FEED_EVENT_ERASED)
+		codec_bytes(codec, &event->cursor, FEED_PAGE_CURSOR_MAX);
+	if (event->kind != FEED_EVENT_PUT)
+		return;
+	codec_bool(codec, &event->existing);
+	codec_u64(codec, &event->expires_us);
+	codec_u64(codec, &event->large_size);
+	if (event->large_size == 0)
+		codec_bytes(codec, &event->value, VALUE_SIZE_MAX);
+}
+CODEC_ENCODER(feed_event_encode, event_codec, struct feed_event)
+CODEC_ITERATOR(feed_event_next, event_codec, struct feed_event)
+
+static bool events_are_valid(struct bytes events)
+{
+	struct unpacker unpacker;
+	struct feed_event event;
+	uint32_t count = 0;
+
+	for (unpack_init(&unpacker, events); feed_event_next(&unpacker, &event);)
+		count++;
+	return unpack_end(&unpacker) && count <= FEED_PAGE_EVENTS_MAX;
+}
+
+static void page_codec(struct codec codec, struct feed_page *page)
+{
+	codec_u64(codec, &page->hash_first);
+	codec_u64(codec, &page->hash_last);
+	codec_u64(codec, &page->mark);
+	codec_bool(codec, &page->drained);
+	codec_bytes(codec, &page->cursor, FEED_PAGE_CURSOR_MAX);
+	codec_bytes(codec, &page->events, DETAIL_SIZE_MAX);
+	CODEC_CHECK(codec, events_are_valid(page->events));
+}
+CODEC_ENCODER(feed_page_encode, page_codec, struct feed_page)
+
+bool feed_page_decode(struct bytes bytes, struct feed_page *page)
+{
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, bytes);
+	page_codec(codec_reader(&unpacker), page);
+	return unpack_end(&unpacker);
+}
+
+static void backlog_codec(struct codec codec, struct feed_backlog *backlog)
+{
+	codec_u64(codec, &backlog->bytes);
+	codec_u64(codec, &backlog->age_ms);
+	codec_u64(codec, &backlog->age_max_ms);
+	codec_bool(codec, &backlog->lost);
+}
+CODEC_ENCODER(feed_backlog_encode, backlog_codec, struct feed_backlog)
+
+bool feed_backlog_decode(struct bytes bytes, struct feed_backlog *backlog)
+{
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, bytes);
+	backlog_codec(codec_reader(&unpacker), backlog);
+	return unpack_end(&unpacker);
+}
+
+double feed_backlog_share(const struct feed_backlog *backlog, uint64_t retain_bytes)
+{
+	const double by_size = retain_bytes == 0 ? 0 : (double)backlog->bytes / (double)retain_bytes;
+	const double by_age = backlog->age_max_ms == 0 ? 0 : (double)backlog->age_ms / (double)backlog->age_max_ms;
+
+	return by_size > by_age ? by_size : by_age;
+}

@@ -1,0 +1,78 @@
+/* What a consumer and a shard's leader say to each other about a feed. Pure.
+ *
+ * Each request names a policy and shard, and has the feed's prefix in `key`, its ID in `version` and a cursor in
+ * `value`. A cursor is opaque. The empty one means the shard's first unacknowledged event.
+ *
+ *   FEED_READ     The events after the cursor: at most `limit`, or a full page if that is 0. While there are none it
+ *                 waits for up to `staleness_max_ms`. The reply's `detail` is a struct feed_page.
+ *   FEED_ACK      Deletes the events up to the cursor. With `more` in the reply some are left: send it again.
+ *   FEED_STATUS   The reply's `detail` is a struct feed_backlog. It has no user data, so any place may ask.
+ *
+ * Besides the usual statuses:
+ *
+ *   BUSY          The shard does not capture the feed yet. So an OK from every shard completes a creation.
+ *   NOT_FOUND     The feed was deleted.
+ *   CONFLICT      The cursor is no longer valid, and nothing was done. Read again with the empty one.
+ *   END           Of a read: the shard has dropped unacknowledged events. `detail` says why, and what to do. */
+#ifndef DOMICILE_WIRE_FEED_PAGE_H
+#define DOMICILE_WIRE_FEED_PAGE_H
+
+#include "base/pack.h"
+#include "base/status.h"
+
+enum {
+	FEED_PAGE_EVENTS_MAX = 4096,
+	FEED_PAGE_BYTES = 1 << 20,	 /* A page ends with the event that reaches this. */
+	FEED_PAGE_CURSOR_MAX = 16 << 10, /* Bytes. */
+};
+
+enum feed_event_kind {
+	FEED_EVENT_PUT = 1,
+	FEED_EVENT_DELETE,
+	FEED_EVENT_EXPIRE,
+	/* In the rest, `key` is a subject's name. */
+	FEED_EVENT_LEFT,
+	FEED_EVENT_ARRIVED,
+	FEED_EVENT_ERASED,
+	FEED_EVENT_CREATED, /* Precedes a subject's first write. It only orders events; applications do not see it. */
+};
+
+struct feed_event {
+	uint8_t kind;  /* enum feed_event_kind */
+	bool existing; /* PUT: the key was there when the feed began, or when the key came to this home. */
+	uint64_t version;
+	struct bytes key;
+	/* PUT */
+	uint64_t expires_us; /* Unix time; 0 if the key has no TTL. */
+	uint64_t large_size; /* Bytes of a large value, which is left out; otherwise 0. */
+	struct bytes value;
+	/* LEFT, ERASED */
+	struct bytes cursor; /* Just after this event. */
+};
+
+struct feed_page {
+	uint64_t hash_first, hash_last; /* The shard's range, by the map of the reply's `map_epoch`. */
+	uint64_t mark;			/* Every change up to this version is in this page or before it. May be 0. */
+	bool drained;			/* No event that was committed before the request follows this page. */
+	struct bytes cursor;		/* After the page. It can advance without events, and is then worth an ACK. */
+	struct bytes events;		/* For feed_event_next(). */
+};
+
+/* What one shard keeps for a feed. */
+struct feed_backlog {
+	uint64_t bytes;
+	uint64_t age_ms;     /* Of the oldest unacknowledged event; 0 if there is none. */
+	uint64_t age_max_ms; /* The age at which events are dropped; 0 if there is no limit. */
+	bool lost;
+};
+
+void feed_event_encode(const struct feed_event *event, struct packer *packer);
+bool feed_event_next(struct unpacker *events, struct feed_event *event);
+void feed_page_encode(const struct feed_page *page, struct packer *packer);
+bool feed_page_decode(struct bytes bytes, struct feed_page *page) MUST; /* Also checks the events. */
+void feed_backlog_encode(const struct feed_backlog *backlog, struct packer *packer);
+bool feed_backlog_decode(struct bytes bytes, struct feed_backlog *backlog) MUST;
+/* The share of retention that is used, by size or by age, whichever is more. Events are dropped above 1. */
+double feed_backlog_share(const struct feed_backlog *backlog, uint64_t retain_bytes);
+
+#endif
