@@ -3,7 +3,7 @@
 #ifndef DOMICILE_BASE_LARGE_KEY_H
 #define DOMICILE_BASE_LARGE_KEY_H
 
-#include "base/bytes.h"
+#include "base/feed_key.h"
 
 enum {
 	LARGE_OWNER_MAX = 4096,			       /* The owner is padded with zeros to this size. */
@@ -33,13 +33,15 @@ bool large_key_decode(struct bytes bytes, struct large_key *key);
 
 static inline enum large_row large_row_of(struct bytes key)
 {
-	return key.size == LARGE_KEY_SIZE ? (enum large_row)((const uint8_t *)key.data)[LARGE_PREFIX_SIZE]
-					  : LARGE_ROW_NONE;
+	if (key.size != LARGE_KEY_SIZE || key_is_feed_row(key))
+		return LARGE_ROW_NONE;
+	return (enum large_row)((const uint8_t *)key.data)[LARGE_PREFIX_SIZE];
 }
 
+/* A row of a large value or of a feed. */
 static inline bool key_is_internal(struct bytes key)
 {
-	return key.size == LARGE_KEY_SIZE;
+	return key.size == LARGE_KEY_SIZE || key_is_feed_row(key);
 }
 
 /* The key by which a row is routed, authorized and logged. An application's key is its own owner. */
@@ -48,6 +50,10 @@ static inline struct bytes key_owner(struct bytes key)
 	if (!key_is_internal(key))
 		return key;
 	const uint8_t *data = key.data;
+	if (key_is_feed_row(key))
+		return key.size < FEED_KEY_HEAD_SIZE
+			       ? key
+			       : bytes_of(data + FEED_KEY_HEAD_SIZE, key.size - FEED_KEY_HEAD_SIZE);
 	const size_t size = (size_t)data[LARGE_OWNER_MAX] << 8 | data[LARGE_OWNER_MAX + 1];
 	return size <= LARGE_OWNER_MAX ? bytes_of(data, size) : key;
 }

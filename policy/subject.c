@@ -50,6 +50,7 @@ enum subject_match subject_with_secret(
 	const uint8_t *hash_secret, const struct map_binding *binding, struct bytes key, struct subject *subject)
 {
 	assert(binding->subject != SUBJECT_NONE);
+	key = key_owner(key);
 	const struct bytes rest = after_prefix(binding, key);
 
 	*subject = (struct subject){ .binding = binding };

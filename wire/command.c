@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "wire/command_archive.h"
 #include "wire/command_copy.h"
+#include "wire/command_feed.h"
 #include "wire/command_keys.h"
 #include "wire/command_sweep.h"
 #include "wire/txn.h"
@@ -158,6 +159,13 @@ static bool archive_is_valid(const struct command *command)
 	struct archive_step step;
 
 	return archive_step_decode(command->value, &step);
+}
+
+static bool feed_is_valid(const struct command *command)
+{
+	struct feed_step step;
+
+	return feed_step_decode(command->value, &step);
 }
 
 const struct command_info command_kinds[COMMAND_KIND_LAST + 1] = {

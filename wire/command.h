@@ -18,9 +18,9 @@ struct command_row {
 	bool large;		 /* ADOPT, level 2: the value is a manifest (wire/large.h). */
 };
 enum {
-	COMMAND_ROWS_MAX = 256,				/* rows in one command */
-	COMMAND_ROWS_BYTES = 256 << 10,			/* packed; one row may exceed it alone */
-	COMMAND_ROWS_BYTES_MAX = (1 << 20) + 4096 + 64, /* ... which then is this large at most */
+	COMMAND_ROWS_MAX = 256,				 /* rows in one command */
+	COMMAND_ROWS_BYTES = 256 << 10,			 /* packed; one row may exceed it alone */
+	COMMAND_ROWS_BYTES_MAX = (1 << 20) + 4096 + 192, /* ... which then is this large at most */
 };
 
 struct command {

@@ -22,6 +22,7 @@ struct command_guard {
 	uint64_t version;	/* The row version that the marker must have; 0: it must be absent. */
 	uint64_t deadline_us;	/* The time of the log entry's version must precede this Unix time; 0: no deadline. */
 	struct bytes claim;	/* If not empty, written as the marker's value whenever the guard holds. */
+	struct bytes name;	/* Level 3, LEAVES and ARRIVES: the subject's name, for feeds; or empty. */
 	uint64_t version_floor; /* Not encoded. The leader gives this entry and all later ones a higher version. */
 };
 

@@ -139,7 +139,10 @@ struct command_info {
 		.value_max = COMMAND_ROWS_BYTES_MAX, .is_valid = sweep_is_valid) \
 	/* Level 2. The progress of a backup (wire/command_archive.h). */ \
 	X(COMMAND_ARCHIVE, 15, .scope = COMMAND_ON_NO_KEY, \
-		.body = BODY_VALUE, .value_max = ARCHIVE_STEP_SIZE, .is_valid = archive_is_valid)
+		.body = BODY_VALUE, .value_max = ARCHIVE_STEP_SIZE, .is_valid = archive_is_valid) \
+	/* Level 3. Starts or stops feeds, or removes rows from one (wire/command_feed.h). */ \
+	X(COMMAND_FEED, 16, .scope = COMMAND_ON_NO_KEY, \
+		.body = BODY_VALUE, .value_max = FEED_STEP_SIZE_MAX, .is_valid = feed_is_valid)
 /* clang-format on */
 
 enum command_kind {

@@ -5,7 +5,8 @@
 #include "base/large_key.h"
 #include "base/pack.h"
 
-enum { ROW_KEY_MAX = LARGE_KEY_SIZE }; /* Bytes, including the internal rows of large values. */
+enum { ROW_KEY_MAX = FEED_KEY_MAX }; /* Bytes, including the internal rows of large values and feeds. */
+static_assert((int)ROW_KEY_MAX >= (int)LARGE_KEY_SIZE, "feed rows have the longest keys");
 
 /* Level 2. Set in an encoded expiry time if the row's value is the manifest of a large value. */
 #define ROW_LARGE_BIT ((uint64_t)1 << 63)
@@ -16,7 +17,7 @@ static inline struct bytes unpack_row_key(struct unpacker *unpacker)
 	const struct bytes key = unpack_bytes(unpacker, ROW_KEY_MAX);
 	struct large_key internal;
 
-	if (key.size > LARGE_OWNER_MAX && !large_key_decode(key, &internal))
+	if (key.size > LARGE_OWNER_MAX && !key_is_feed_row(key) && !large_key_decode(key, &internal))
 		unpacker->bad = true;
 	return key;
 }

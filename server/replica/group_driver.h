@@ -60,6 +60,8 @@ struct driver_owner {
 	void (*decided)(void *arg, const struct command *command, const struct driver_outcome *outcome);
 	/* Whether a client's write that arrived at `since_ns` should not be proposed yet. May be NULL. */
 	bool (*holds_write)(void *arg, const struct command *command, uint64_t since_ns);
+	/* Whether the key's row is a copy from a move that has not switched yet. May be NULL. */
+	bool (*is_incoming)(void *arg, struct driver *driver, struct bytes key);
 	/* A proposal of this leader is another replica's: its client waits there. NULL: not told. */
 	void (*forwarded)(void *arg, struct driver *driver, uint16_t origin, struct bytes body);
 	void (*flush_wanted)(void *arg);

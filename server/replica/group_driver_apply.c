@@ -505,6 +505,8 @@ static enum status run_handler(struct driver *driver, struct apply *apply, struc
 		return sweep_step_apply(driver, apply, at);
 	case COMMAND_ARCHIVE:
 		return archive_apply(driver, apply->batch, &at->entry, command);
+	case COMMAND_FEED:
+		return feed_apply(driver, apply->batch, &at->entry, command, &at->outcome.status);
 	}
 	return STATUS_UNSUPPORTED;
 }
@@ -717,6 +719,7 @@ static enum status apply_write(struct driver *driver, struct apply *apply)
 	}
 	const struct entry *last = &apply->at[apply->count - 1].entry;
 	archive_effects_store(&driver->archive.effects, apply->batch);
+	feed_queues_store(&driver->feeds, apply->batch);
 	state_put_mark(driver, apply->batch);
 	divergence_put_terms(driver, apply->batch, last->index);
 	status = engine_apply(driver->engine, apply->batch, last->index, last->term);

@@ -32,6 +32,7 @@
 #include "server/replica/deletion_stamps.h"
 #include "server/replica/divergence.h"
 #include "server/replica/expiry_page.h"
+#include "server/replica/feed_queue.h"
 #include "server/replica/group_driver_overlay.h"
 #include "server/replica/group_driver_queue.h"
 #include "server/replica/group_driver_tail.h"
@@ -279,6 +280,7 @@ struct driver {
 	struct split_point split;
 	struct markers markers;
 	struct archive archive;
+	struct feed_queues feeds;
 	struct intents intents;
 	struct deletion_stamps deletions;
 	struct upload_tracker uploads;
@@ -409,6 +411,8 @@ void state_put_move(struct driver *driver, struct engine_batch *batch);
 void state_unfence(struct driver *driver, struct engine_batch *batch, uint64_t operation);
 bool state_key_fenced(const struct driver *driver, struct bytes key);
 void state_record(struct driver *driver, struct engine_batch *batch, const struct session_result *result);
+enum status state_load_rows(struct driver *driver, enum engine_space space, struct bytes prefix,
+	enum status (*take)(struct driver *driver, struct bytes row)) MUST;
 enum status state_load_birth(struct driver *driver) MUST;
 enum status state_load(struct driver *driver) MUST;
 void state_forget(struct driver *driver);

@@ -411,7 +411,7 @@ static enum status load_membership(struct driver *driver)
 	return status;
 }
 
-static enum status load_rows(struct driver *driver, enum engine_space space, struct bytes prefix,
+enum status state_load_rows(struct driver *driver, enum engine_space space, struct bytes prefix,
 	enum status (*take)(struct driver *driver, struct bytes row))
 {
 	struct engine_iter *iter = NULL;
@@ -447,6 +447,7 @@ void state_forget(struct driver *driver)
 	move_marks_free(&driver->move_marks);
 	sweeps_free(&driver->sweeps);
 	archive_forget(driver);
+	feed_queues_free(&driver->feeds);
 	intents_forget(driver);
 	deletion_stamps_clear(&driver->deletions);
 	free(driver->sessions_memory);
@@ -476,9 +477,9 @@ enum status state_load(struct driver *driver)
 	if (status == STATUS_OK)
 		status = load_membership(driver);
 	if (status == STATUS_OK)
-		status = load_rows(driver, ENGINE_SPACE_MARKS, bytes_text("fence/"), fence_row);
+		status = state_load_rows(driver, ENGINE_SPACE_MARKS, bytes_text("fence/"), fence_row);
 	if (status == STATUS_OK && driver->sessions)
-		status = load_rows(driver, ENGINE_SPACE_SESSIONS, bytes_of(NULL, 0), session_row);
+		status = state_load_rows(driver, ENGINE_SPACE_SESSIONS, bytes_of(NULL, 0), session_row);
 	if (status == STATUS_OK && driver->sessions)
 		status = move_marks_load(&driver->move_marks, driver->engine);
 	if (status == STATUS_OK && driver->sessions)
@@ -487,6 +488,8 @@ enum status state_load(struct driver *driver)
 		status = expire_load(driver);
 	if (status == STATUS_OK && driver->sessions)
 		status = archive_load(driver);
+	if (status == STATUS_OK && driver->sessions)
+		status = feed_queues_load(driver);
 	if (status == STATUS_OK && driver->sessions)
 		status = intents_load(driver);
 	if (status == STATUS_OK && driver_is_meta(driver))

@@ -1,0 +1,66 @@
+/* A shard's replicated state for feeds: which ones it captures, and how much each has queued. It is written to the
+ * engine's marks in the batch that changes it, so snapshots and both halves of a split have it. Runs on the event loop.
+ * See docs/internals/feeds.md. */
+#ifndef DOMICILE_SERVER_REPLICA_FEED_QUEUE_H
+#define DOMICILE_SERVER_REPLICA_FEED_QUEUE_H
+
+#include "server/replica/group_driver.h"
+#include "wire/command_feed.h"
+
+struct feed_queue {
+	uint64_t id;
+	struct bytes prefix; /* Borrowed from the last SYNC. */
+	uint64_t started;    /* The version from which the shard captures. */
+	bool deleted;	     /* The last SYNC did not list it. The queue goes when it has been emptied. */
+	uint8_t loss;	     /* enum feed_loss */
+	bool emptied;	     /* It is lost, and its rows are gone. */
+	uint64_t revision;   /* Rises with every REMOVE and LOSE. */
+	/* Readers with this cursor stamp start at this version, and so do not step over tombstones. */
+	uint64_t head_stamp, head_version;
+
+	/* Apply never depends on the next four. They include rows whose keys the shard does not own. */
+	uint64_t rows, bytes;
+	uint64_t oldest_version, newest_version; /* Bounds on the rows' versions. The oldest is 0 without rows. */
+	bool dirty;				 /* Newer than its mark. */
+};
+
+struct feed_queues {
+	struct feed_queue *at; /* By ascending ID. */
+	uint32_t count;
+	uint64_t map_epoch;    /* Of the last SYNC; 0: there was none. */
+	struct feed_step sync; /* The last SYNC. Its lists are empty if there was none. */
+	struct buffer *mark;   /* What `sync` borrows from. */
+};
+
+static inline bool feed_queue_captures(const struct feed_queue *queue)
+{
+	return !queue->deleted && queue->loss == FEED_LOSS_NONE;
+}
+
+/* Both results are valid until the next entry is applied. The first is never NULL. */
+const struct feed_queues *driver_feeds(const struct driver *driver);
+const struct feed_queue *driver_feed(const struct driver *driver, uint64_t id);
+
+/* The rest is for the driver's own files. */
+
+/* Every feed row is written and deleted by these two. A stored value is `record` followed by `tail`, behind the usual
+ * head. `old_size` is that of the stored value that the key has, or 0 if it has none. A put is ignored unless the shard
+ * captures the feed. Whoever deletes also calls obsolete_note(). */
+void feed_row_put(struct driver *driver, struct engine_batch *batch, struct bytes key, struct bytes record,
+	struct bytes tail, size_t old_size);
+void feed_row_delete(struct driver *driver, struct engine_batch *batch, struct bytes key, size_t old_size);
+/* Queues a new row. */
+void feed_row_add(
+	struct driver *driver, struct engine_batch *batch, const struct feed_key *key, const struct feed_row *row);
+/* Like FEED_STEP_LOSE. Feed 0 means all of them. */
+void feed_mark_lost(struct driver *driver, struct engine_batch *batch, uint64_t feed, enum feed_loss loss);
+
+/* Applies a COMMAND_FEED, whose result goes to *verdict. Returns OK or NO_MEMORY. */
+enum status feed_apply(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
+	const struct command *command, enum status *verdict) MUST;
+/* Must follow the functions above before their batch is applied. */
+void feed_queues_store(struct feed_queues *queues, struct engine_batch *batch);
+enum status feed_queues_load(struct driver *driver) MUST;
+void feed_queues_free(struct feed_queues *queues);
+
+#endif
