@@ -123,7 +123,7 @@ static size_t step_data_size_max(uint8_t kind)
 {
 	if (kind == SUBJECT_STEP_COPY)
 		return TXN_SIZE_MAX;
-	return kind == SUBJECT_STEP_DISCARD ? KEY_SIZE_MAX : 0;
+	return kind == SUBJECT_STEP_DISCARD || kind == SUBJECT_STEP_OPEN ? KEY_SIZE_MAX : 0;
 }
 
 static void subject_step_codec(struct codec codec, struct message_subject_step *step)

@@ -7,6 +7,7 @@
 #include "wire/subject.h"
 
 enum { RESERVED_BYTE = 0xff, MARKER_ROW = 'm', SUFFIX_SIZE = 2 + 16 };
+enum { HAS_NAME = 0x80 }; /* In the byte of the kind. */
 
 uint8_t guard_parse_key(struct bytes key, struct hash128 *hash)
 {
@@ -32,7 +33,8 @@ void guard_encode(const struct command_guard *guard, struct packer *packer)
 {
 	assert(guard->kind >= GUARD_ENTRIES);
 	assert(guard->kind <= GUARD_ARRIVES);
-	pack_u8(packer, guard->kind);
+	const bool named = guard->kind >= GUARD_LEAVES && guard->name.size > 0;
+	pack_u8(packer, named ? guard->kind | HAS_NAME : guard->kind);
 	if (!guard_has_marker(guard))
 		return;
 	assert(guard_is_marker_key(guard->marker));
@@ -40,12 +42,17 @@ void guard_encode(const struct command_guard *guard, struct packer *packer)
 	pack_u64(packer, guard->version);
 	pack_u64(packer, guard->deadline_us);
 	pack_bytes(packer, guard->claim);
+	if (named)
+		pack_bytes(packer, guard->name);
 }
 
 void guard_decode(struct unpacker *unpacker, struct command_guard *guard)
 {
-	*guard = (struct command_guard){ .kind = unpack_u8(unpacker) };
-	if (guard->kind < GUARD_ENTRIES || guard->kind > GUARD_ARRIVES)
+	const uint8_t first = unpack_u8(unpacker);
+	const bool named = (first & HAS_NAME) != 0;
+
+	*guard = (struct command_guard){ .kind = first & (HAS_NAME - 1) };
+	if (guard->kind < (named ? GUARD_LEAVES : GUARD_ENTRIES) || guard->kind > GUARD_ARRIVES)
 		unpacker->bad = true;
 	if (!guard_has_marker(guard))
 		return;
@@ -53,6 +60,8 @@ void guard_decode(struct unpacker *unpacker, struct command_guard *guard)
 	guard->version = unpack_u64(unpacker);
 	guard->deadline_us = unpack_u64(unpacker);
 	guard->claim = unpack_bytes(unpacker, SUBJECT_MARKER_SIZE);
-	if (!guard_is_marker_key(guard->marker))
+	if (named)
+		guard->name = unpack_bytes(unpacker, KEY_SIZE_MAX);
+	if (!guard_is_marker_key(guard->marker) || named != (guard->name.size > 0))
 		unpacker->bad = true;
 }

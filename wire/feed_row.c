@@ -29,8 +29,6 @@ static void row_codec(struct codec codec, struct feed_row *row)
 	codec_u64(codec, &row->version);
 	if (row->kind == FEED_ROW_PUT)
 		put_codec(codec, row);
-	if (row->kind == FEED_ROW_LEFT || row->kind == FEED_ROW_ARRIVED)
-		codec_u64(codec, &row->peer);
 	if (row->kind == FEED_ROW_FILL) {
 		codec_u64(codec, &row->hash_first);
 		codec_u64(codec, &row->hash_last);

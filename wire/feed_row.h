@@ -28,13 +28,11 @@ enum {
 struct feed_row {
 	uint8_t kind;	    /* enum feed_row_kind */
 	uint64_t operation; /* The move that imported the row; 0 if this shard queued it. */
-	uint64_t version;   /* Of the change. Only a cross-shard transaction's differs from its log entry's. */
+	uint64_t version;   /* Of the change. It may differ from the log entry's, as in a cross-shard transaction. */
 
 	uint64_t expires_us; /* PUT: Unix time; 0: never. */
 	uint64_t large_size; /* PUT: bytes of a large value, which is left out; otherwise 0. */
 	struct bytes value;  /* PUT. It is last and has no length, so it can be appended to an encoding without it. */
-
-	uint64_t peer; /* LEFT: the new home's policy ID. ARRIVED: the previous home's. 0 if unknown. */
 
 	uint64_t hash_first, hash_last; /* FILL: only keys that are placed in this range, */
 	struct bytes prefix;		/* and have this prefix as well as the feed's. */

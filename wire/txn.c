@@ -135,6 +135,8 @@ static enum status check(struct bytes parts, bool copy, bool large)
 	while (txn_part_next(&unpacker, &part)) {
 		if (!copy && part.kind == TXN_PUT && part.version != 0)
 			return STATUS_INVALID;
+		if (key_is_feed_row(part.key))
+			return STATUS_INVALID;
 		if (!large && (part.large || key_is_internal(part.key)))
 			return STATUS_INVALID;
 		if (!txn_sum_add(&sum, &part))

@@ -261,6 +261,15 @@ static bool on_holds_write(void *arg, const struct command *command, uint64_t si
 	return fairness_holds(node->fairness, command, since_ns, node->time.now_ns);
 }
 
+static bool on_is_incoming(void *arg, struct driver *driver, struct bytes key)
+{
+	const struct cluster_map *map = node_map_in_force(arg);
+	const struct map_shard *shard = map_shard_find(map, driver_group_id(driver));
+
+	/* A map older than the last import cannot tell. Leftovers count too, but a sweep deletes those. */
+	return shard == NULL || map->epoch < driver_move_epoch(driver) || !map_lives_in(map, shard, key);
+}
+
 static void on_flush_wanted(void *arg)
 {
 	struct node *node = arg;
@@ -361,6 +370,7 @@ const struct driver_owner hosted_callbacks = {
 	.fenced = on_fenced,
 	.applied = on_applied,
 	.decided = on_decided,
+	.is_incoming = on_is_incoming,
 	.holds_write = on_holds_write,
 	.forwarded = on_forwarded,
 	.flush_wanted = on_flush_wanted,

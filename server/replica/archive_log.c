@@ -2,10 +2,9 @@
 #include "server/replica/archive_log.h"
 
 #include "replication/group/hlc.h"
+#include "server/replica/entry_rows.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/intents.h"
-#include "wire/command_keys.h"
-#include "wire/txn.h"
 
 enum {
 	RETAINED_BYTES_MAX = 1 << 30, /* Per replica. */
@@ -132,17 +131,11 @@ static void emit_parts(const struct reading *reading, struct hash_range range)
 {
 	const struct command *command = reading->command;
 	const bool moves = command_has_trait(command->kind, COMMAND_MOVES);
-	const uint64_t expires_us = driver_expires_us(command, reading->stamp);
-	struct txn_part part;
+	struct entry_rows rows = entry_rows_of(command, reading->stamp);
 
-	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);) {
-		const uint64_t version = part.version != 0 ? part.version : reading->stamp;
-
-		if (part.kind == TXN_EXPECT || (moves && !hash_within(hash_key(part.key), range.first, range.last)))
-			continue;
-		emit(reading, &(struct command_row){ part.kind == TXN_DELETE ? 0 : version, part.key, part.value,
-				      part.ends ? part.expires_us : expires_us, part.large });
-	}
+	for (struct command_row row; entry_rows_next(&rows, &row);)
+		if (!moves || hash_within(hash_key(row.key), range.first, range.last))
+			emit(reading, &row);
 }
 
 static void emit_command(const struct reading *reading, unsigned effect, struct hash_range range)

@@ -238,6 +238,7 @@ static bool start_queue(
 
 	if (known != NULL) {
 		known->revision += known->deleted;
+		known->head_version = known->deleted ? 0 : known->head_version;
 		known->dirty = true;
 		return true;
 	}

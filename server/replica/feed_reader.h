@@ -14,10 +14,7 @@
 enum feed_query_use {
 	FEED_QUERY_READ = 1, /* The selected events after `cursor`, or from the first if it is empty. */
 	FEED_QUERY_ACK,	     /* Removes the selected rows up to `cursor`. */
-	/* Removes the selected rows after `cursor`, which is empty or an earlier scrub's. A FILL or ARRIVED that stays
-	 * is started again if the key that it has reached is selected. */
-	FEED_QUERY_SCRUB,
-	FEED_QUERY_DROP, /* Removes the rows of a deleted or lost feed. */
+	FEED_QUERY_DROP,     /* Removes the rows of a deleted or lost feed. */
 };
 
 struct feed_query {
@@ -39,12 +36,13 @@ struct feed_filter {
 };
 
 struct feed_result {
-	struct bytes cursor; /* READ, SCRUB: behind this page. Borrowed from the reader. */
+	struct bytes cursor; /* READ: behind this page. Borrowed from the reader. */
 	bool more;	     /* A limit ended the page, which may even be empty. */
 	/* READ: every row queued with a version up to this one is in the page or before it. */
 	uint64_t passed_version;
 	/* READ without `more`: so is every change with a version up to this one (driver_settled_version()). */
 	uint64_t settled_version;
+	uint64_t oldest_version; /* READ: when the first selected row was queued; 0 if the page has none. */
 };
 
 struct feed_reader;

@@ -15,6 +15,7 @@
 
 #include "replication/group/hlc.h"
 #include "server/replica/absent_run.h"
+#include "server/replica/feed_capture.h"
 #include "wire/command_keys.h"
 #include "wire/large.h"
 
@@ -41,6 +42,7 @@ struct apply {
 	struct sweeps *sweeps;
 	struct upload_tracker *uploads;
 	struct deletion_stamps *deletions;
+	struct feed_batch capture;
 };
 
 enum status stored_value_decode(struct bytes row, struct stored_value *value)
@@ -101,6 +103,7 @@ static void write_row(struct driver *driver, struct apply *apply, struct bytes k
 	markers_key_written(apply->markers, key);
 	upload_tracker_written(apply->uploads, key, false);
 	overlay_set(&apply->overlay, key, state);
+	feed_capture_row_written(&apply->capture, key, value);
 }
 
 static void write_value(
@@ -124,10 +127,12 @@ static void write_absence(struct apply *apply, struct bytes key, struct key_stat
 	sweeps_note_deletion(apply->sweeps, apply->batch, key);
 	upload_tracker_written(apply->uploads, key, true);
 	overlay_set(&apply->overlay, key, (struct key_state){ 0 });
+	feed_capture_row_written(&apply->capture, key, bytes_of(NULL, 0));
 }
 
 static void value_ends(struct apply *apply, struct bytes key, struct key_state *state)
 {
+	feed_capture_expiry(&apply->capture, key);
 	write_absence(apply, key, *state);
 	apply->ended = true;
 	*state = (struct key_state){ 0 };
@@ -255,6 +260,8 @@ static enum status guard_apply(struct driver *driver, struct apply *apply, struc
 	if (guard->claim.size > 0)
 		write_value(driver, apply, guard->marker, guard->claim, (struct key_state){ at->entry.version, 0 });
 	at->outcome.claimed = guard->claim.size > 0;
+	if (at->outcome.claimed)
+		feed_capture_claim(&apply->capture, guard);
 	if (guard->kind == GUARD_ARRIVES)
 		apply->markers->arrival_index = at->entry.index;
 	return STATUS_OK;
@@ -577,6 +584,10 @@ static enum status command_apply(struct driver *driver, struct apply *apply, str
 		at->outcome.status = STATUS_INVALID; /* on every replica alike: the body is under a checksum */
 		return status == STATUS_UNSUPPORTED ? status : STATUS_OK;
 	}
+	if (!feed_capture_admits(&apply->capture, &at->command)) {
+		at->outcome.status = STATUS_STALE_MAP;
+		return STATUS_OK;
+	}
 	if (command_is_write(at->command.kind))
 		return client_write_apply(driver, apply, at);
 	if (command_has_trait(at->command.kind, COMMAND_MOVES) && !admit_move(driver, apply, at))
@@ -623,6 +634,7 @@ static enum status entry_apply(struct driver *driver, struct apply *apply, struc
 	driver->applied_count++;
 	enum status status = STATUS_OK;
 	apply->ended = apply->obsoletes = false;
+	feed_capture_begin_entry(&apply->capture, &at->entry);
 	if (at->entry.kind == ENTRY_MEMBERSHIP) {
 		status = driver_apply_membership(driver, &at->entry, buffer_bytes(at->body));
 		if (status == STATUS_OK)
@@ -644,7 +656,9 @@ static enum status entry_apply(struct driver *driver, struct apply *apply, struc
 	if (effect == EFFECT_WHOLE && at->command.kind == COMMAND_EXPIRE && state_key_fenced(driver, at->command.key))
 		effect = EFFECT_UNTOLD;
 	driver_effect_note(driver, at->entry.index, effect);
-	return status;
+	if (effect == EFFECT_WHOLE)
+		feed_capture_command(&apply->capture, &at->command);
+	return apply->capture.status;
 }
 
 /* --- one batch -------------------------------------------------------------------------------------- */
@@ -690,6 +704,7 @@ static void apply_release(struct apply *apply)
 	for (uint32_t i = 0; i < apply->count; i++)
 		buffer_unref(apply->at[i].body);
 	free(apply->at);
+	feed_capture_end(&apply->capture);
 	overlay_deinit(&apply->overlay);
 	if (apply->batch)
 		engine_batch_free(apply->batch);
@@ -712,6 +727,7 @@ static enum status apply_write(struct driver *driver, struct apply *apply)
 	apply->batch = engine_batch_new();
 	if (!apply->batch)
 		return STATUS_NO_MEMORY;
+	apply->capture = (struct feed_batch){ .driver = driver, .batch = apply->batch };
 	for (uint32_t i = 0; i < apply->count; i++) {
 		status = entry_apply(driver, apply, &apply->at[i]);
 		if (status != STATUS_OK)

@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "wire/command_keys.h"
+#include "server/replica/entry_rows.h"
 
 enum { EFFECTS_MAX = 16384, PER_BYTE = 4 };
 
@@ -55,27 +55,21 @@ static bool effect_of(const struct effects *effects, uint64_t index, enum effect
 static void of_command(struct driver_changes *changes, const struct command *command, enum effect effect)
 {
 	const bool moves = command_has_trait(command->kind, COMMAND_MOVES);
-	const uint64_t expires_us = driver_expires_us(command, changes->version);
-	struct txn_part part;
+	struct entry_rows rows = entry_rows_of(command, changes->version);
 	changes->moved = effect == EFFECT_UNTOLD || moves;
 	changes->guard = command->guard;
 	if (guard_is_job_step(&command->guard))
 		return;
 	if (command_scope(command->kind) == COMMAND_ON_SELECTION)
 		changes->sweep = command->value;
-	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);) {
-		if (part.kind == TXN_EXPECT || key_is_internal(part.key))
+	for (struct command_row row; entry_rows_next(&rows, &row);) {
+		if (key_is_internal(row.key))
 			continue;
 		assert(changes->count < DRIVER_CHANGES_MAX);
-		struct driver_change *change = &changes->at[changes->count++];
 		if (moves || effect == EFFECT_ENDED)
-			*change = (struct driver_change){ .key = part.key, .gone = true };
-		else
-			*change = (struct driver_change){ .key = part.key,
-				.value = part.value,
-				.expires_us = part.ends ? part.expires_us : expires_us,
-				.gone = part.kind == TXN_DELETE,
-				.large = part.large };
+			row = (struct command_row){ .key = row.key };
+		changes->at[changes->count++] =
+			(struct driver_change){ row.key, row.value, row.expires_us, row.version == 0, row.large };
 	}
 }
 

@@ -192,6 +192,22 @@ static void propose(struct driver *driver, struct look *look, struct bytes key, 
 	driver_propose(driver, &command, hash64(key), TOKEN_EXPIRE, time);
 }
 
+/* FQ3: a feed would report the expiry of a copy, although the source may have renewed the key. */
+static bool defer_copy(struct driver *driver, uint64_t when_us, struct bytes key, struct node_time time)
+{
+	const struct driver_owner *owner = driver->owner;
+	struct expiring *expiring = &driver->expiring;
+
+	if (!driver->leads || driver->feeds.count == 0 || !owner->is_incoming ||
+		!owner->is_incoming(owner->arg, driver, key))
+		return false;
+	if (expiring->deferred_us == 0)
+		expiring->deferred_ns = time.now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000;
+	if (expiring->deferred_us == 0 || when_us < expiring->deferred_us)
+		expiring->deferred_us = when_us;
+	return true;
+}
+
 static enum status row_look(
 	struct driver *driver, struct look *look, uint64_t when_us, struct bytes key, struct node_time time)
 {
@@ -201,6 +217,10 @@ static enum status row_look(
 		return status;
 	if (is_own(key, state, when_us) && state.expires_us <= look->wall_us) {
 		bool first;
+		if (defer_copy(driver, when_us, key, time)) {
+			look->locked++;
+			return STATUS_OK;
+		}
 		/* One EXPIRE reserves the key, so that overlapping locks cannot keep it alive. */
 		if (driver->leads && intents_defer_expiry(driver, key, when_us, &first)) {
 			look->locked++;
@@ -240,6 +260,11 @@ static enum status page_start(struct driver *driver, struct node_time time)
 {
 	struct expiring *expiring = &driver->expiring;
 	struct ends_key from;
+	if (expiring->deferred_us != 0 && expiring->deferred_ns <= time.now_ns) {
+		if (expiring->deferred_us < expiring->next_us)
+			expiring->next_us = expiring->deferred_us;
+		expiring->deferred_us = 0;
+	}
 	ends_key(&from, expiring->next_us, bytes_of(NULL, 0)); /* what was deleted before costs nothing */
 	enum status status = expiry_page_start(driver, bytes_of(from.data, from.size), time.wall_us, &expiring->page);
 	if (status == STATUS_OK) {
@@ -321,7 +346,7 @@ void driver_expire_arm(struct driver *driver, struct node_time time)
 {
 	struct expiring *expiring = &driver->expiring;
 	expiring->look_ns = UINT64_MAX;
-	if (expiring->next_us == UINT64_MAX || expiring->proposed > 0)
+	if ((expiring->next_us == UINT64_MAX && expiring->deferred_us == 0) || expiring->proposed > 0)
 		return;
 	uint64_t wait_us = expiring->next_us > time.wall_us ? expiring->next_us - time.wall_us : 0;
 	if (!driver->leads)
@@ -329,6 +354,8 @@ void driver_expire_arm(struct driver *driver, struct node_time time)
 	if (wait_us > WAIT_US_MAX)
 		wait_us = WAIT_US_MAX;
 	expiring->look_ns = time.now_ns + wait_us * 1000;
+	if (expiring->deferred_us != 0 && expiring->deferred_ns < expiring->look_ns)
+		expiring->look_ns = expiring->deferred_ns;
 	/* A new leader does not sit out the longer pause that it took as a follower. */
 	if (driver->leads && expiring->retry_ns > time.now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000)
 		expiring->retry_ns = time.now_ns;

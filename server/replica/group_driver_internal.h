@@ -147,6 +147,9 @@ struct expiring {
 
 	struct expiry_page *page; /* The rows that are due; NULL unless they are being read or wait to be checked. */
 	uint64_t page_from_us;	  /* The value of `next_us` when the page was started. */
+
+	uint64_t deferred_us; /* The first row that was passed over because its key is incoming; 0: none. */
+	uint64_t deferred_ns; /* When to go back to it. */
 };
 #define TOKEN_EXPIRE UINT64_MAX /* of their proposals: no owner's */
 /* What an entry did to keys when it was applied. */

@@ -108,7 +108,8 @@ void engine_batch_delete(struct engine_batch *batch, enum engine_space space, st
 		engine_bulk_add(batch, space, key, NULL);
 	else
 		add_row(batch, space, key, NULL);
-	if (space == ENGINE_SPACE_KEYS)
+	if (space == ENGINE_SPACE_KEYS &&
+		!key_is_feed_row(key)) /* Else a feed would compact its shards all the time. */
 		engine_batch_frees(batch, TOMBSTONE_WEIGHT);
 }
 

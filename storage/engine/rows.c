@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/feed_key.h"
 #include "base/hash.h"
 #include "base/prefetch.h"
 #include "storage/engine/engine.h"
@@ -195,10 +196,10 @@ static void may_go(struct rows *rows, struct row *row)
 	list_push_back(&rows->idle, &row->link);
 }
 
-/* Every write adds a session row, and only a scan at startup reads them. */
+/* Every write adds a session row, and only a scan at startup reads them. Feed rows are only scanned too. */
 static bool is_never_read(const struct row *row)
 {
-	return row->key[0] == ENGINE_SPACE_SESSIONS;
+	return row->key[0] == ENGINE_SPACE_SESSIONS || key_is_feed_row(bytes_of(row->key + 1, row->key_size - 1));
 }
 
 static int by_key(const void *a, const void *b)

@@ -61,6 +61,12 @@ static uint8_t guard_kind(const struct job_progress *progress)
 	return progress->phase == JOB_ABANDON && progress->marker.state == SUBJECT_LEFT ? GUARD_ARRIVES : GUARD_SILENT;
 }
 
+/* FQ8: a feed's events need the subject's name, and versions that rise from home to home through the directory. */
+static bool serves_feeds(const struct job *job)
+{
+	return node_map_in_force(job->runner->node)->feed_count > 0;
+}
+
 /* J3: the command is applied only if neither the marker nor the job row has changed. */
 static void propose(struct job *job, struct job_call *call, const struct subject *subject)
 {
@@ -90,7 +96,9 @@ static void propose(struct job *job, struct job_call *call, const struct subject
 		.guard = { .kind = guard_kind(&job->progress),
 			.marker = subject_row_key(subject, SUBJECT_ROW_MARKER, key),
 			.version = job->marker_version,
-			.version_floor = job->progress.phase == JOB_RELEASE ? job->answer_version : 0 } };
+			.name = buffer_bytes(serves_feeds(job) ? job->name : NULL),
+			.version_floor =
+				job->progress.phase == JOB_RELEASE || serves_feeds(job) ? job->answer_version : 0 } };
 	subject_propose(node, job->runner->hosted, &origin, &command);
 	buffer_unref(body);
 }
@@ -115,7 +123,9 @@ static const struct map_shard *address_step(const struct job *job, const struct 
 		step->version = driver_version_max(hosted->driver);
 	if (step->kind == SUBJECT_STEP_COPY)
 		step->round = job->round;
-	if (step->kind == SUBJECT_STEP_DISCARD)
+	if (step->kind == SUBJECT_STEP_REMOVE && serves_feeds(job))
+		step->version = driver_version_max(hosted->driver);
+	if (step->kind == SUBJECT_STEP_DISCARD || (step->kind == SUBJECT_STEP_OPEN && serves_feeds(job)))
 		step->data = buffer_bytes(job->name);
 	if (home != 0 && !subject_may_live_in(subject->binding, home))
 		return NULL;

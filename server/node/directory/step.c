@@ -110,7 +110,9 @@ static enum status check_data(
 	struct unpacker parts;
 	struct txn_part part;
 
-	if (step->kind == SUBJECT_STEP_DISCARD)
+	if (step->kind == SUBJECT_STEP_OPEN && step->data.size == 0) /* FQ8: feeds need the name. */
+		return map->feed_count > 0 ? STATUS_STALE_MAP : STATUS_OK;
+	if (step->kind == SUBJECT_STEP_DISCARD || step->kind == SUBJECT_STEP_OPEN)
 		return subject_has_key(map, subject, step->data) ? STATUS_OK : STATUS_INVALID;
 	unpack_init(&parts, step->data);
 	while (txn_part_next(&parts, &part)) {
@@ -233,9 +235,10 @@ static struct command_guard guard_of(
 	const struct message_subject_step *step, const struct step_verdict *verdict, uint64_t version)
 {
 	if (subject_step_is_for_directory(step->kind))
-		return (struct command_guard){ .kind = GUARD_ENTRIES };
+		return (struct command_guard){ .kind = GUARD_ENTRIES, .version_floor = step->version };
 	return (struct command_guard){ .kind = verdict->marker.state == SUBJECT_OPEN ? GUARD_ARRIVES : GUARD_SILENT,
 		.marker = step->key,
+		.name = step->kind == SUBJECT_STEP_OPEN ? step->data : bytes_of(NULL, 0),
 		.version = version,
 		.deadline_us = verdict->deadline_us,
 		.version_floor = step->version };

@@ -174,6 +174,9 @@ static enum status check_limits(const struct node *node, const struct message_re
 		return STATUS_TOO_LARGE;
 	if (operation_has_prefix(ask->operation))
 		return STATUS_OK;
+	*why = "the key begins with ten bytes that are reserved for feeds";
+	if (key_is_feed_row(ask->key))
+		return STATUS_INVALID;
 	*why = "the key is empty";
 	return ask->key.size > 0 ? check_expiry(ask, why) : STATUS_INVALID;
 }

@@ -36,6 +36,10 @@ static bool skip_internal(const struct scan_query *query, struct bytes key)
 {
 	uint8_t end[LARGE_KEY_SIZE];
 
+	if (key_is_feed_row(key)) {
+		engine_iter_skip_to(query->iter, bytes_text(FEED_KEY_END));
+		return true;
+	}
 	if (!key_is_internal(key))
 		return false;
 	/* The owner's padding may match a prefix that the owner does not have. */

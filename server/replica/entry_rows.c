@@ -1,0 +1,30 @@
+/* See entry_rows.h. */
+#include "server/replica/entry_rows.h"
+
+#include "server/replica/group_driver_internal.h"
+
+struct entry_rows entry_rows_of(const struct command *command, uint64_t entry_version)
+{
+	const uint64_t stamp = command_row_version(command, entry_version);
+
+	return (struct entry_rows){ stamp, driver_expires_us(command, stamp), command_parts_of(command) };
+}
+
+bool entry_rows_next(struct entry_rows *rows, struct command_row *row)
+{
+	struct txn_part part;
+
+	while (command_parts_next(&rows->parts, &part)) {
+		if (part.kind == TXN_EXPECT || key_is_feed_row(part.key))
+			continue;
+		*row = (struct command_row){ .key = part.key };
+		if (part.kind == TXN_DELETE)
+			return true;
+		row->version = part.version != 0 ? part.version : rows->stamp;
+		row->value = part.value;
+		row->expires_us = part.ends ? part.expires_us : rows->expires_us;
+		row->large = part.large;
+		return true;
+	}
+	return false;
+}
