@@ -15,6 +15,7 @@
 enum {
 	FEED_MAGIC_SIZE = sizeof(FEED_KEY_MAGIC) - 1,
 	FEED_KEY_PREFIX_SIZE = FEED_MAGIC_SIZE + 8,	   /* Shared by the rows of one feed. */
+	FEED_KEY_STEM_SIZE = FEED_KEY_PREFIX_SIZE + 8,	   /* Shared by its rows of one log entry. */
 	FEED_KEY_HEAD_SIZE = FEED_KEY_PREFIX_SIZE + 8 + 4, /* Precedes the owner. Numbers are big-endian. */
 	FEED_OWNER_MAX = 4096,
 	FEED_KEY_MAX = FEED_KEY_HEAD_SIZE + FEED_OWNER_MAX,

@@ -1,5 +1,6 @@
 /* See policy/feed.h. */
 #include "policy/feed.h"
+#include "policy/subject.h"
 
 void feed_definition_codec(struct codec codec, struct feed_definition *feed)
 {
@@ -77,6 +78,13 @@ bool map_feed_concerns(const struct cluster_map *map, const struct feed_definiti
 		if (rebind_involves(&map->operations[i], map_feed_prefix(feed), policy))
 			return true;
 	return contains(policies, count, policy);
+}
+
+bool map_keeps_feed_row(const struct cluster_map *map, const struct map_shard *shard, bool one_home, struct bytes owner)
+{
+	if (owner.size == 0)
+		return true;
+	return one_home ? map_shard_has(shard, map_key_hash(map, owner)) : map_lives_in(map, shard, owner);
 }
 
 static bool name_is_valid(const char *name)

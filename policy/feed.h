@@ -50,6 +50,10 @@ unsigned map_feed_policies(
 	const struct cluster_map *map, const struct feed_definition *feed, uint64_t *policies, unsigned max);
 /* Whether the policy's shards must capture the feed: they hold its keys, or a running operation may bring some. */
 bool map_feed_concerns(const struct cluster_map *map, const struct feed_definition *feed, uint64_t policy);
+/* Whether a feed's row with this owner belongs in the shard. A feed of one home keeps the rows of keys that were
+ * rebound. */
+bool map_keeps_feed_row(
+	const struct cluster_map *map, const struct map_shard *shard, bool one_home, struct bytes owner);
 
 /* Why no feed can have this name, prefix or size; NULL if one can. A client checks this before it sends the prefix. */
 const char *map_feed_refusal(const struct cluster_map *map, const struct feed_definition *feed);

@@ -8,7 +8,7 @@ static void capture_codec(struct codec codec, struct feed_capture *capture)
 {
 	codec_u64(codec, &capture->id);
 	codec_bytes(codec, &capture->prefix, FEED_ROW_PREFIX_MAX);
-	codec_bool(codec, &capture->fills);
+	CODEC_FLAGS(codec, &capture->fills, &capture->one_home);
 }
 CODEC_ENCODER(feed_capture_encode, capture_codec, struct feed_capture)
 CODEC_ITERATOR(feed_capture_next, capture_codec, struct feed_capture)
@@ -63,7 +63,7 @@ static bool removals_are_valid(const struct feed_step *step)
 static void step_codec(struct codec codec, struct feed_step *step)
 {
 	CODEC_CLEAR(codec, step);
-	codec_enum(codec, &step->kind, FEED_STEP_SYNC, FEED_STEP_LOSE);
+	codec_enum(codec, &step->kind, FEED_STEP_SYNC, FEED_STEP_SCRUB);
 	if (step->kind == FEED_STEP_SYNC) {
 		codec_bytes(codec, &step->feeds, FEED_STEP_SIZE_MAX);
 		codec_bytes(codec, &step->bindings, FEED_STEP_SIZE_MAX);

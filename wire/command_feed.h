@@ -9,6 +9,9 @@ enum feed_step_kind {
 	FEED_STEP_SYNC = 1, /* Lists all feeds that the shard captures. STALE_MAP if an earlier one had a newer map. */
 	FEED_STEP_REMOVE,   /* Deletes the rows that it names. CONFLICT if the queue's revision has changed. */
 	FEED_STEP_LOSE,	    /* The feed has a gap. The shard stops capturing it and refuses its readers. */
+	/* For an erasure: deletes the rows that it names, whatever the revision. A row named with size 0 stays, and its
+	 * expansion starts again. */
+	FEED_STEP_SCRUB,
 };
 
 enum feed_loss {
@@ -24,7 +27,7 @@ enum { FEED_STEP_SIZE_MAX = 1 << 20 };
 
 struct feed_step {
 	uint8_t kind;  /* enum feed_step_kind */
-	uint64_t feed; /* REMOVE, LOSE */
+	uint64_t feed; /* All but SYNC. */
 	uint8_t loss;  /* LOSE: enum feed_loss */
 
 	struct bytes feeds;    /* SYNC: struct feed_capture, by ascending ID. */
@@ -34,13 +37,14 @@ struct feed_step {
 	uint64_t stamp;	       /* REMOVE: if not 0, readers with this cursor stamp need no row */
 	uint64_t head_version; /* below this version. */
 	bool empties;	       /* REMOVE: a deleted or lost feed has no other rows. */
-	struct bytes rows;     /* REMOVE: struct feed_removal. */
+	struct bytes rows;     /* REMOVE, SCRUB: struct feed_removal. */
 };
 
 struct feed_capture {
 	uint64_t id; /* Not 0. */
 	struct bytes prefix;
-	bool fills; /* A shard that does not capture the feed yet first queues a FILL of all its keys. */
+	bool fills;    /* A shard that does not capture the feed yet first queues a FILL of all its keys. */
+	bool one_home; /* The feed is limited to this policy, so its rows do not follow a rebound key. */
 };
 
 /* A subject binding that overlaps a feed's prefix and stores rows in the shard's policy, as a home or as its directory.

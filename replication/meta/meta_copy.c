@@ -84,3 +84,10 @@ void meta_copy_report(struct cluster_map *map, const struct change *change)
 		return;
 	}
 }
+
+void meta_copy_repeat_handovers(struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->operation_count; i++)
+		if (map_operation_copies_online(&map->operations[i]) && map->operations[i].stage == STAGE_HANDOVER)
+			begin_stage(map, &map->operations[i], STAGE_STREAM);
+}

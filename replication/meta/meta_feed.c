@@ -65,6 +65,7 @@ bool meta_apply_feed_create(
 	feed.epoch = map->epoch + 1;
 	feed.created_us = change->now_us;
 	map->feeds[map->feed_count++] = feed;
+	meta_copy_repeat_handovers(map);
 	return true;
 }
 

@@ -67,6 +67,8 @@ void meta_range_say_text(struct map_operation *operation, const char *text);
 void meta_copy_begin(struct cluster_map *map, struct map_operation *operation);
 bool meta_copy_report_counts(const struct cluster_map *map, const struct change *change);
 void meta_copy_report(struct cluster_map *map, const struct change *change);
+/* For a new feed: a source that has already closed its destinations could not pass the feed's first rows on. */
+void meta_copy_repeat_handovers(struct cluster_map *map);
 
 /* meta_shards.c. *changed: false for what is known already. */
 bool meta_apply_shard_place(struct cluster_map *map, const struct change *change, struct meta_result *result);

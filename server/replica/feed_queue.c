@@ -104,6 +104,7 @@ static bool adopt_sync(struct feed_queues *queues, struct buffer *mark)
 			return false;
 		queue->deleted = false;
 		queue->prefix = capture.prefix;
+		queue->one_home = capture.one_home;
 	}
 	return true;
 }
@@ -318,6 +319,51 @@ static void apply_removal(
 		end_queue(&driver->feeds, batch, queue);
 }
 
+static enum status scrub_row(struct driver *driver, struct engine_batch *batch, const struct feed_removal *removal)
+{
+	struct buffer *found = NULL;
+	struct stored_value stored;
+	struct feed_key name;
+	struct feed_row row;
+	const enum status status = engine_get(driver->engine, ENGINE_SPACE_KEYS, removal->key, &found);
+
+	if (status != STATUS_OK)
+		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+	feed_row_delete(driver, batch, removal->key, found->size);
+	if (removal->size == 0 && stored_value_decode(buffer_bytes(found), &stored) == STATUS_OK &&
+		feed_row_decode(stored.value, &row) && feed_key_decode(removal->key, &name)) {
+		row.after = bytes_of(NULL, 0);
+		feed_row_add(driver, batch, &name, &row);
+	}
+	buffer_unref(found);
+	return STATUS_OK;
+}
+
+/* It ignores the revision, because a consumer's acknowledgements could otherwise delay an erasure for ever. */
+static enum status apply_scrub(
+	struct driver *driver, struct engine_batch *batch, struct feed_queue *queue, const struct feed_step *step)
+{
+	enum status status = STATUS_OK;
+	struct feed_removal removal;
+	struct unpacker rows;
+
+	for (unpack_init(&rows, step->rows); status == STATUS_OK && feed_removal_next(&rows, &removal);)
+		status = scrub_row(driver, batch, &removal);
+	queue->revision++;
+	queue->dirty = true;
+	return status;
+}
+
+bool feed_begins_batch(const struct entry *entry, struct bytes body)
+{
+	struct command command;
+	struct feed_step step;
+
+	return entry->kind == ENTRY_COMMAND && command_peek_kind(body) == COMMAND_FEED &&
+	       command_decode(body, &command) == STATUS_OK && feed_step_decode(command.value, &step) &&
+	       step.kind == FEED_STEP_SCRUB;
+}
+
 enum status feed_apply(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
 	const struct command *command, enum status *verdict)
 {
@@ -334,6 +380,9 @@ enum status feed_apply(struct driver *driver, struct engine_batch *batch, const 
 		*verdict = STATUS_NOT_FOUND;
 	} else if (step.kind == FEED_STEP_LOSE) {
 		feed_mark_lost(driver, batch, step.feed, (enum feed_loss)step.loss);
+	} else if (step.kind == FEED_STEP_SCRUB) {
+		obsolete_note(driver, entry->index);
+		return apply_scrub(driver, batch, queue, &step);
 	} else if (step.revision != queue->revision) {
 		*verdict = STATUS_CONFLICT;
 	} else {

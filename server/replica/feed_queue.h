@@ -10,11 +10,12 @@
 struct feed_queue {
 	uint64_t id;
 	struct bytes prefix; /* Borrowed from the last SYNC. */
+	bool one_home;	     /* As in the last SYNC that listed it; unknown once it is deleted. */
 	uint64_t started;    /* The version from which the shard captures. */
 	bool deleted;	     /* The last SYNC did not list it. The queue goes when it has been emptied. */
 	uint8_t loss;	     /* enum feed_loss */
 	bool emptied;	     /* It is lost, and its rows are gone. */
-	uint64_t revision;   /* Rises with every REMOVE and LOSE. */
+	uint64_t revision;   /* Rises with every REMOVE, LOSE, SCRUB and FENCE. */
 	/* Readers with this cursor stamp start at this version, and so do not step over tombstones. */
 	uint64_t head_stamp, head_version;
 
@@ -55,9 +56,11 @@ void feed_row_add(
 /* Like FEED_STEP_LOSE. Feed 0 means all of them. */
 void feed_mark_lost(struct driver *driver, struct engine_batch *batch, uint64_t feed, enum feed_loss loss);
 
-/* Applies a COMMAND_FEED, whose result goes to *verdict. Returns OK or NO_MEMORY. */
+/* Applies a COMMAND_FEED, whose result goes to *verdict. An error means that this replica cannot go on. */
 enum status feed_apply(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
 	const struct command *command, enum status *verdict) MUST;
+/* A SCRUB reads the engine, so it must be the first entry of its batch. */
+bool feed_begins_batch(const struct entry *entry, struct bytes body);
 /* Must follow the functions above before their batch is applied. */
 void feed_queues_store(struct feed_queues *queues, struct engine_batch *batch);
 enum status feed_queues_load(struct driver *driver) MUST;

@@ -16,6 +16,7 @@
 #include "replication/group/hlc.h"
 #include "server/replica/absent_run.h"
 #include "server/replica/feed_capture.h"
+#include "server/replica/feed_move.h"
 #include "wire/command_keys.h"
 #include "wire/large.h"
 
@@ -361,6 +362,12 @@ static void inherit(struct driver *driver, struct apply *apply, const struct app
 	}
 }
 
+static enum status write_feed_row(struct driver *driver, struct apply *apply, const struct command_row *row)
+{
+	apply->obsoletes = true;
+	return feed_move_import(driver, apply->batch, &apply->overlay, row);
+}
+
 /* Batches are ordered by position, not by version, so rows are written without reading the old ones. */
 static enum status import_apply(struct driver *driver, struct apply *apply, struct applying *at)
 {
@@ -377,14 +384,16 @@ static enum status import_apply(struct driver *driver, struct apply *apply, stru
 		engine_batch_bulk(apply->batch);
 	inherit(driver, apply, at, import.records);
 	unpack_init(&rows, import.rows);
-	while (command_row_next(COMMAND_ADOPT, &rows, &row)) {
-		if (row.version == 0)
+	while (status == STATUS_OK && command_row_next(COMMAND_ADOPT, &rows, &row)) {
+		if (key_is_feed_row(row.key))
+			status = write_feed_row(driver, apply, &row);
+		else if (row.version == 0)
 			write_absence(apply, row.key, (struct key_state){ 0 });
 		else
 			write_row(driver, apply, row.key, row.value, (struct key_state){ row.version, row.expires_us },
 				row.large);
 	}
-	return STATUS_OK;
+	return status;
 }
 
 static enum status adopt_apply(struct driver *driver, struct apply *apply, struct applying *at)
@@ -392,6 +401,7 @@ static enum status adopt_apply(struct driver *driver, struct apply *apply, struc
 	struct unpacker rows;
 	struct command_row row;
 	struct key_state current;
+	feed_mark_lost(driver, apply->batch, 0, FEED_LOSS_MOVE); /* A move that began at level 1 has no feed rows. */
 	for (unpack_init(&rows, at->command.value); command_row_next(COMMAND_ADOPT, &rows, &row);) {
 		const enum status status = state_of(driver, apply, row.key, &current);
 		if (status != STATUS_OK)
@@ -407,13 +417,17 @@ static enum status purge_apply(struct driver *driver, struct apply *apply, struc
 {
 	struct unpacker rows;
 	struct command_row row;
-	struct key_state current;
+	struct key_state current = { 0 };
 	for (unpack_init(&rows, at->command.value); command_row_next(COMMAND_PURGE, &rows, &row);) {
-		const enum status status = state_of(driver, apply, row.key, &current);
+		const enum status status = key_is_feed_row(row.key) ? write_feed_row(driver, apply,
+									      &(struct command_row){ .key = row.key })
+								    : state_of(driver, apply, row.key, &current);
 		if (status != STATUS_OK)
 			return status;
-		if (current.version == row.version)
+		if (!key_is_feed_row(row.key) && current.version == row.version) {
 			write_absence(apply, row.key, current);
+			feed_move_purged(driver, apply->batch, &at->command, row.key);
+		}
 	}
 	return STATUS_OK;
 }
@@ -459,6 +473,7 @@ static enum status fence_apply(struct driver *driver, struct apply *apply, struc
 	at->outcome.status = command->split ? split_point_admit(driver, command) : STATUS_OK;
 	if (at->outcome.status == STATUS_OK)
 		at->outcome.status = state_fence(driver, apply->batch, command, buffer_bytes(at->body));
+	feed_move_fenced(driver);
 	return driver->failed ? at->outcome.status : STATUS_OK;
 }
 
@@ -687,7 +702,7 @@ static enum status apply_gather(struct driver *driver, struct apply *apply, uint
 			return status;
 		/* A sweep reads the engine, which has nothing of this batch yet. */
 		const bool sweeps = sweep_is_entry(&at->entry, buffer_bytes(at->body));
-		if (sweeps && apply->count > 0) {
+		if (apply->count > 0 && (sweeps || feed_begins_batch(&at->entry, buffer_bytes(at->body)))) {
 			buffer_unref(at->body);
 			break;
 		}

@@ -23,7 +23,7 @@ static bool check_row(struct driver *driver, struct bytes key)
 	struct hash128 subject;
 	struct marker_row row;
 
-	if (!guard_is_marker_key(key))
+	if (key_is_feed_row(key) || !guard_is_marker_key(key))
 		return false;
 	(void)guard_parse_key(key, &subject);
 	const struct marker_slot *slot = hash_slots_find(&driver->markers.cache, subject);

@@ -193,18 +193,17 @@ const struct copy_checkpoint *driver_copy_checkpoint(const struct driver *driver
 	return mark == NULL ? NULL : &mark->checkpoint;
 }
 
-enum status driver_applied_command(struct driver *driver, uint64_t index, struct buffer **body, struct command *command)
+enum status driver_applied_command(
+	struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body, struct command *command)
 {
-	struct entry entry;
-
 	assert(index <= driver->applied);
 	*body = NULL;
 	if (index <= driver->trimmed)
 		return STATUS_NOT_FOUND;
-	enum status status = driver_log_entry(driver, index, &entry, body);
+	enum status status = driver_log_entry(driver, index, entry, body);
 	if (status != STATUS_OK)
 		return status == STATUS_CORRUPT ? STATUS_NOT_FOUND : status;
-	if (entry.kind != ENTRY_COMMAND || command_decode(buffer_bytes(*body), command) != STATUS_OK)
+	if (entry->kind != ENTRY_COMMAND || command_decode(buffer_bytes(*body), command) != STATUS_OK)
 		*command = (struct command){ 0 };
 	return STATUS_OK;
 }

@@ -31,7 +31,7 @@ const struct copy_checkpoint *driver_copy_checkpoint(const struct driver *driver
 /* Decodes an applied entry; command->kind is 0 if it is no command. The command borrows from *body, which the caller
  * releases. Returns NOT_FOUND if this replica no longer has the entry. */
 enum status driver_applied_command(
-	struct driver *driver, uint64_t index, struct buffer **body, struct command *command) MUST;
+	struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body, struct command *command) MUST;
 /* Completes a record from the deduplication table, given its client and sequence. False if it is not there. */
 bool driver_session_record(const struct driver *driver, struct command_record *record);
 

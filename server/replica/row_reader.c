@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/feed_key.h"
 #include "storage/engine/engine.h"
 
 struct found_row *row_reader_add(struct row_reader *reader, struct bytes key)
@@ -81,6 +82,10 @@ enum status row_reader_scan(
 	assert(!limit_reached(reader, &limits, 0));
 	do {
 		status = engine_iter_next(iter, &key, &value);
+		if (status == STATUS_OK && limits.skips_feeds && key_is_feed_row(key)) {
+			engine_iter_skip_to(iter, bytes_text(FEED_KEY_END));
+			status = engine_iter_next(iter, &key, &value);
+		}
 		reader->ended = status == STATUS_END;
 		if (status != STATUS_OK)
 			return reader->ended ? STATUS_OK : status;
@@ -90,5 +95,14 @@ enum status row_reader_scan(
 	if (status != STATUS_OK && status != STATUS_END)
 		return status;
 	reader->last = buffer_copy(key);
+	return reader->last != NULL ? STATUS_OK : STATUS_NO_MEMORY;
+}
+
+enum status row_reader_turn_to_feeds(struct row_reader *reader)
+{
+	if (!reader->ended)
+		return STATUS_OK;
+	reader->ended = false;
+	reader->last = buffer_copy(bytes_text(FEED_KEY_MAGIC));
 	return reader->last != NULL ? STATUS_OK : STATUS_NO_MEMORY;
 }

@@ -41,6 +41,7 @@ struct row_limits {
 	size_t row_cost;       /* Bytes that a visited row counts for besides its key and value. */
 	uint32_t kept_rows;    /* Including the named keys. 0: no limit. */
 	size_t kept_bytes;     /* 0: no limit. */
+	bool skips_feeds;      /* Feed rows are neither visited nor counted. */
 };
 
 /* The key and value are borrowed for the call. OK: continue. END: stop at this row. Anything else fails the scan. */
@@ -60,5 +61,7 @@ enum status row_reader_get(const struct row_reader *reader, struct bytes key, st
 enum status row_reader_get_named(struct row_reader *reader, size_t bytes_max) MUST;
 enum status row_reader_scan(struct row_reader *reader, struct engine_iter *iter, struct row_limits limits,
 	row_visit_fn *visit, void *arg) MUST;
+/* If the scan has ended, it now counts as stopped before the first feed row. See feed_scan_follows(). */
+enum status row_reader_turn_to_feeds(struct row_reader *reader) MUST;
 
 #endif

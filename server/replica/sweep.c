@@ -8,6 +8,7 @@
 
 #include "base/array.h"
 #include "policy/subject.h"
+#include "server/replica/feed_move.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/row_reader.h"
 #include "wire/row.h"
@@ -21,7 +22,8 @@ static_assert((int)SUBJECT_BY_KEY == (int)SWEEP_SUBJECT_KIND_MAX, "a step can na
 struct sweep {
 	uint64_t operation, phase_epoch;
 	bool done;
-	struct buffer *cursor; /* The next row to visit, which always exists. NULL: the first row, or done. */
+	/* The next row to visit, which exists, or the beginning of a feed row's key. NULL: the first row, or done. */
+	struct buffer *cursor;
 };
 
 /* What one step deletes. */
@@ -32,6 +34,7 @@ struct sweep_page {
 	struct sweep_step step;
 	uint8_t secret[16];
 	struct buffer *first; /* The cursor before the step. */
+	bool feeds_follow;    /* The feed rows come after this iterator. */
 	size_t spent;	      /* Of the step's budget. */
 	struct packer rows;   /* For each selected row: key, version, expiry time and stored size. */
 	uint8_t storage[];
@@ -111,6 +114,15 @@ bool driver_is_sweeping(const struct driver *driver, uint64_t now_ns)
 	return now_ns < driver->sweeps.active_until_ns;
 }
 
+/* A consumer deletes feed rows all the time, so the sweep goes back only to the first row of the same log entry. */
+static void shorten_cursor(struct sweep *sweep, struct engine_batch *batch)
+{
+	uint8_t key[MARK_KEY_MAX];
+
+	engine_batch_delete(batch, ENGINE_SPACE_MARKS, mark_key(sweep, key));
+	sweep->cursor->size = FEED_KEY_STEM_SIZE;
+}
+
 /* The cursor must not keep a deleted key on disk. Starting again only costs time. */
 void sweeps_note_deletion(struct sweeps *sweeps, struct engine_batch *batch, struct bytes key)
 {
@@ -119,7 +131,10 @@ void sweeps_note_deletion(struct sweeps *sweeps, struct engine_batch *batch, str
 
 		if (sweep->cursor == NULL || !bytes_equal(buffer_bytes(sweep->cursor), key))
 			continue;
-		delete_mark(sweep, batch);
+		if (key_is_feed_row(key))
+			shorten_cursor(sweep, batch);
+		else
+			delete_mark(sweep, batch);
 		put_mark(sweep, batch);
 	}
 }
@@ -219,8 +234,10 @@ static enum status open_page(struct driver *driver, uint64_t operation, const st
 	memcpy(page->secret, driver->options.hash_secret, sizeof(page->secret));
 	pack_init(&page->rows, page->storage, capacity);
 	driver->sweeps.page = page;
-	return engine_iter_open(
-		driver->engine, ENGINE_SPACE_KEYS, step->prefix, buffer_bytes(page->first), &page->reader.job.iter);
+	page->feeds_follow = feed_scan_follows(driver, step->prefix, buffer_bytes(page->first));
+	return engine_iter_open(driver->engine, ENGINE_SPACE_KEYS,
+		feed_scan_prefix(step->prefix, buffer_bytes(page->first)), buffer_bytes(page->first),
+		&page->reader.job.iter);
 }
 
 /* What map_key_hash gave in the proposer's map. */
@@ -280,10 +297,13 @@ static enum status read_page(void *arg)
 {
 	const struct row_limits none = { .visited_rows = UINT32_MAX, .visited_bytes = SIZE_MAX };
 	struct sweep_page *page = arg;
-	const enum status status = page->first != NULL ? visit_cursor(page) : STATUS_OK;
+	const struct bytes first = buffer_bytes(page->first);
+	const bool exists = first.size > (key_is_feed_row(first) ? FEED_KEY_STEM_SIZE : 0);
+	enum status status = exists ? visit_cursor(page) : STATUS_OK;
 
-	return status != STATUS_OK ? status
-				   : row_reader_scan(&page->reader, page->reader.job.iter, none, visit_row, page);
+	if (status == STATUS_OK)
+		status = row_reader_scan(&page->reader, page->reader.job.iter, none, visit_row, page);
+	return status == STATUS_OK && page->feeds_follow ? row_reader_turn_to_feeds(&page->reader) : status;
 }
 
 static const struct pool_job_type page_type = { .run = read_page };
@@ -317,7 +337,8 @@ bool sweep_read_ahead(struct driver *driver, struct buffer *body)
 
 /* --- applying a step ---------------------------------------------------------------------------------------- */
 
-static void delete_rows(struct driver *driver, struct engine_batch *batch, const struct sweep_page *page)
+static void delete_rows(
+	struct driver *driver, struct engine_batch *batch, const struct command *command, const struct sweep_page *page)
 {
 	struct unpacker rows;
 
@@ -327,11 +348,20 @@ static void delete_rows(struct driver *driver, struct engine_batch *batch, const
 		struct key_state state = { .version = unpack_u64(&rows) };
 
 		state.expires_us = unpack_u64(&rows);
-		engine_batch_frees(batch, unpack_u32(&rows));
+		const uint32_t size = unpack_u32(&rows);
+
+		if (feed_move_keeps(driver, command, key))
+			continue;
+		engine_batch_frees(batch, size);
+		driver->flush.rows++;
+		if (key_is_feed_row(key)) {
+			feed_row_delete(driver, batch, key, size);
+			continue;
+		}
 		engine_batch_delete(batch, ENGINE_SPACE_KEYS, key);
 		expire_forget(batch, key, state);
 		sweeps_note_deletion(&driver->sweeps, batch, key);
-		driver->flush.rows++;
+		feed_move_purged(driver, batch, command, key);
 	}
 }
 
@@ -359,7 +389,7 @@ enum status sweep_apply(struct driver *driver, struct engine_batch *batch, const
 	struct sweep_page *page = sweeps->page;
 	const struct sweep sweep = { command->operation, step.phase_epoch, page->reader.ended, page->reader.last };
 	drop_sweeps(sweeps, batch, command);
-	delete_rows(driver, batch, page);
+	delete_rows(driver, batch, command, page);
 	sweeps->active_until_ns = sweep.done ? 0 : driver->now_ns + RECENT_NS;
 	*deleted = page->rows.size > 0;
 	const bool added = add_sweep(sweeps, sweep);

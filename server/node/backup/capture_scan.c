@@ -126,7 +126,7 @@ static enum status read_slice(void *arg)
 {
 	struct chunk_job *job = arg;
 	const struct row_limits limits = {
-		.visited_rows = UINT32_MAX, .visited_bytes = job->budget, .row_cost = ROW_COST
+		.visited_rows = UINT32_MAX, .visited_bytes = job->budget, .row_cost = ROW_COST, .skips_feeds = true
 	};
 
 	job->shard = map_shard_find(job->copy->map, job->slice.job.hosted->group);

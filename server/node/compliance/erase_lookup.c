@@ -113,7 +113,7 @@ static enum status seek(struct engine *engine, struct erase_lookup *lookup, stru
 
 	while (status == STATUS_OK && lookup->found == NULL &&
 		(status = engine_iter_next(iter, &key, &row)) == STATUS_OK)
-		if (erase_lookup_matches(lookup, key) && is_live(row, now_us))
+		if (!key_is_feed_row(key) && erase_lookup_matches(lookup, key) && is_live(row, now_us))
 			status = note_found(lookup, key);
 	engine_iter_close(iter);
 	return status == STATUS_END ? STATUS_OK : status;
@@ -234,5 +234,5 @@ enum status erase_lookup_scan(struct row_reader *reader, struct erase_lookup **l
 {
 	struct lookup_scan scan = { lookups, count, now_us };
 
-	return row_reader_scan(reader, reader->job.iter, (struct row_limits){ 0 }, visit_row, &scan);
+	return row_reader_scan(reader, reader->job.iter, (struct row_limits){ .skips_feeds = true }, visit_row, &scan);
 }

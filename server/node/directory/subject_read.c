@@ -149,7 +149,9 @@ static enum status scan(struct reader *reader, struct engine_iter *iter)
 		[READ_EXCLUSIONS] = EXCLUSION_ROWS_MAX,
 		[READ_HEADS] = HEAD_ROWS_MAX,
 	};
-	const struct row_limits limits = { .kept_rows = rows_max[reader->kind], .kept_bytes = KEY_BYTES_MAX };
+	const struct row_limits limits = {
+		.kept_rows = rows_max[reader->kind], .kept_bytes = KEY_BYTES_MAX, .skips_feeds = true
+	};
 
 	assert(limits.kept_rows > 0); /* The other kinds do not scan. */
 	return row_reader_scan(&reader->read, iter, limits, visit_row, reader);

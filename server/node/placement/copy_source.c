@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/feed_key.h"
 #include "base/log.h"
 #include "base/time_units.h"
 #include "server/node/backup/capture.h"
@@ -356,7 +357,7 @@ bool copy_task_progress(const struct node *node, const struct move_task *task, u
 		return false;
 	const struct copy_progress *delivered = &source->stream.delivered;
 	*sent = delivered->at.bytes;
-	*left = delivered->at.part != COPY_KEYS || operation->exact
+	*left = delivered->at.part != COPY_KEYS || operation->exact || key_is_feed_row(buffer_bytes(delivered->after))
 			? 0
 			: engine_size_after(driver_engine(task->hosted->driver),
 				  bytes_of(operation->prefix, operation->prefix_size), buffer_bytes(delivered->after));

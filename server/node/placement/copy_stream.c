@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "server/node/core.h"
+#include "server/node/placement/copy_feeds.h"
 #include "server/node/placement/rebind.h"
 #include "server/replica/move_marks.h"
 #include "wire/command_keys.h"
@@ -68,6 +69,12 @@ bool copy_stream_init(struct copy_stream *stream, const struct cluster_map *map,
 	for (uint32_t i = 0; i < count; i++)
 		copy_link_init(&stream->links[i], stream->links[i].shard);
 	return true;
+}
+
+struct copy_link *copy_stream_link(const struct copy_stream *stream, uint64_t shard)
+{
+	return bsearch(&(struct copy_link){ .shard = shard }, stream->links, stream->link_count, sizeof(*stream->links),
+		compare_links);
 }
 
 static void drop_round(struct copy_round *round)
@@ -191,13 +198,18 @@ static enum copy_result read_log(struct copy_stream *stream, const struct cluste
 	for (unsigned entries = 0; stream->read_upto < stream->read_position && entries < LOG_ENTRIES_MAX &&
 				   bytes < LOG_BYTES_MAX && stream->read->reader.count < NAMED_KEYS_MAX;
 		entries++) {
+		const uint32_t count = stream->read->reader.count;
+		struct entry entry;
 		struct buffer *body;
 		struct command command;
-		enum status status = driver_applied_command(hosted->driver, stream->read_upto + 1, &body, &command);
+		enum status status =
+			driver_applied_command(hosted->driver, stream->read_upto + 1, &entry, &body, &command);
 
 		if (status != STATUS_OK)
 			return status == STATUS_NOT_FOUND ? COPY_LOST : COPY_RETRY;
-		bool named = name_keys(stream->read, map, operation, ++stream->read_upto, &command);
+		bool named = name_keys(stream->read, map, operation, ++stream->read_upto, &command) &&
+			     copy_feeds_name(stream->read, hosted->driver, &entry, &command,
+				     stream->read->reader.count > count);
 		bytes += buffer_bytes(body).size;
 		buffer_unref(body);
 		if (!named)
@@ -231,15 +243,6 @@ enum copy_result copy_stream_read(struct copy_stream *stream, struct node *node,
 
 /* --- queueing ----------------------------------------------------------------------------------------------- */
 
-struct queueing {
-	struct copy_stream *stream;
-	struct moves *moves;
-	const struct cluster_map *map;
-	const struct map_operation *operation;
-	const struct map_shard *source;
-	const struct driver *driver;
-};
-
 static bool add(const struct queueing *queueing, struct copy_link *link, const struct command_row *row,
 	const struct command_record *record)
 {
@@ -259,9 +262,7 @@ static enum copy_result queue_row(const struct queueing *queueing, const struct 
 
 	if (move == MOVE_STAYS || (move == MOVE_NOWHERE && read->row == NULL))
 		return COPY_FINE;
-	struct copy_link *link = move == MOVE_NOWHERE ? NULL
-						      : bsearch(&(struct copy_link){ .shard = to->id }, stream->links,
-								stream->link_count, sizeof(*link), compare_links);
+	struct copy_link *link = move == MOVE_NOWHERE ? NULL : copy_stream_link(stream, to->id);
 	if (link == NULL)
 		return COPY_STUCK;
 	if (read->row != NULL && stored_value_decode(buffer_bytes(read->row), &stored) != STATUS_OK)
@@ -331,10 +332,15 @@ enum copy_result copy_stream_queue(
 	assert(pool_job_ended(&read->job));
 	stream->last_round++;
 	for (uint32_t i = 0; i < count && result == COPY_FINE; i++) {
-		bool is_record = i >= read->named && space == ENGINE_SPACE_SESSIONS;
-
-		result = is_record ? queue_record(&queueing, &read->rows[i]) : queue_row(&queueing, &read->rows[i]);
+		if (i >= read->named && space == ENGINE_SPACE_SESSIONS)
+			result = queue_record(&queueing, &read->rows[i]);
+		else if (key_is_feed_row(buffer_bytes(read->rows[i].key)))
+			result = copy_feeds_queue(&queueing, &read->rows[i]);
+		else
+			result = queue_row(&queueing, &read->rows[i]);
 	}
+	if (result == COPY_FINE)
+		result = copy_feeds_queue_notices(&queueing);
 	struct copy_round *round = result == COPY_FINE ? calloc(1, sizeof(*round)) : NULL;
 	if (round == NULL)
 		return result == COPY_FINE ? COPY_RETRY : result;

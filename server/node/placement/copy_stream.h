@@ -28,6 +28,16 @@ struct copy_stream {
 	uint64_t read_upto;	/* The last log entry whose keys it names. */
 };
 
+/* A round while its rows are queued. */
+struct queueing {
+	struct copy_stream *stream;
+	struct moves *moves;
+	const struct cluster_map *map;
+	const struct map_operation *operation;
+	const struct map_shard *source;
+	const struct driver *driver;
+};
+
 enum copy_result { COPY_FINE, COPY_RETRY, COPY_LOST, COPY_STUCK };
 
 /* Returns false if out of memory. */
@@ -37,6 +47,7 @@ void copy_stream_free(struct copy_stream *stream, struct moves *moves);
 void copy_stream_resume(struct copy_stream *stream, const struct copy_checkpoint *checkpoint);
 /* Drops what has not been delivered, so that it is read again. */
 void copy_stream_rewind(struct copy_stream *stream, struct moves *moves);
+struct copy_link *copy_stream_link(const struct copy_stream *stream, uint64_t shard); /* NULL: no such destination. */
 size_t copy_stream_queued_bytes(const struct copy_stream *stream);
 /* Starts reading a round. COPY_LOST: the log no longer has the entries that it needs. */
 enum copy_result copy_stream_read(struct copy_stream *stream, struct node *node, struct hosted *hosted,

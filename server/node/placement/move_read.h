@@ -7,7 +7,7 @@
 #include "server/replica/row_reader.h"
 #include "storage/engine/engine.h"
 
-enum { MOVE_READ_MAX = 4096 }; /* Named keys plus scanned rows. */
+enum { MOVE_READ_MAX = 4096 }; /* Named keys plus scanned rows, unless there are many feed rows. */
 
 struct move_scan {
 	enum engine_space space; /* 0: no scan. In ENGINE_SPACE_KEYS, only the operation's keys are returned. */
@@ -23,7 +23,7 @@ struct move_read {
 };
 
 struct move_read *move_read_new(void) MUST; /* NULL: no memory. */
-/* Adds a named key before the start. The caller keeps count below MOVE_READ_MAX. False: no memory. */
+/* Adds a named key before the start. The stem of a feed key stands for all rows that have it. False: no memory. */
 bool move_read_add(struct move_read *read, struct bytes key, uint64_t index, uint64_t client, uint64_t sequence) MUST;
 /* The node's moves are woken when the read is done. */
 void move_read_start(

@@ -4,10 +4,12 @@
  * PURGE commands. Those carry the rows' versions, so a late one cannot remove anything written since. */
 #include <stdlib.h>
 
+#include "policy/feed.h"
 #include "server/node/core.h"
 #include "server/node/placement/move_read.h"
 #include "server/node/placement/moves.h"
 #include "server/node/placement/sweep_plan.h"
+#include "server/replica/feed_queue.h"
 #include "server/replica/sweep.h"
 
 enum {
@@ -66,6 +68,18 @@ static bool propose_rows(struct node *node, struct purge *purge, struct packer *
 	return proposed;
 }
 
+static bool stays(
+	const struct cluster_map *map, const struct map_shard *shard, const struct driver *driver, struct bytes key)
+{
+	struct feed_key name;
+
+	if (!feed_key_decode(key, &name))
+		return map_lives_in(map, shard, key);
+	const struct feed_queue *queue = driver_feed(driver, name.feed);
+
+	return map_keeps_feed_row(map, shard, queue != NULL && queue->one_home, name.owner);
+}
+
 static bool propose_removals(struct node *node, struct purge *purge)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -78,7 +92,7 @@ static bool propose_removals(struct node *node, struct purge *purge)
 		struct command_row row = { .key = buffer_bytes(purge->read->reader.rows[i].key) };
 		struct stored_value stored;
 
-		if (map_lives_in(map, shard, row.key))
+		if (stays(map, shard, purge->task.hosted->driver, row.key))
 			continue;
 		if (stored_value_decode(buffer_bytes(purge->read->reader.rows[i].row), &stored) != STATUS_OK)
 			return false;

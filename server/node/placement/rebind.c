@@ -28,9 +28,11 @@
 #include "server/node/compliance/residency.h"
 #include "server/node/control/meta_change.h"
 #include "server/node/core.h"
+#include "server/node/placement/copy_feeds.h"
 #include "server/node/placement/mover.h"
 #include "server/node/placement/moves.h"
 #include "server/node/reply.h"
+#include "server/replica/feed_move.h"
 #include "wire/command_copy.h"
 
 enum {
@@ -106,7 +108,7 @@ static bool take_leaving(const struct cluster_map *map, const struct map_operati
 	const struct map_shard *to;
 	enum map_move move = rebind_route(map, operation, shard, row->key, &to);
 
-	if (move == MOVE_STAYS)
+	if (move == MOVE_STAYS || key_is_feed_row(row->key))
 		return true;
 	if (move == MOVE_NOWHERE) {
 		gathered->stuck = true;
@@ -123,7 +125,7 @@ static bool take_leaving(const struct cluster_map *map, const struct map_operati
 static bool take_counted(const struct cluster_map *map, const struct map_operation *operation,
 	struct gathered *gathered, const struct command_row *row)
 {
-	gathered->count += map_operation_has(map, operation, row->key);
+	gathered->count += key_owner(row->key).size > 0 && map_operation_has(map, operation, row->key);
 	return true;
 }
 
@@ -140,9 +142,11 @@ static enum status gather(struct node *node, const struct cluster_map *map, stru
 	const struct map_shard *shard, const struct map_operation *operation, struct gathered *gathered)
 {
 	struct engine_iter *iter = NULL;
+	const struct bytes prefix = bytes_of(operation->prefix, operation->prefix_size);
+	const struct bytes after = buffer_bytes(hosted->rebind->after);
 	struct bytes key, value;
-	enum status status = engine_iter_open(driver_engine(hosted->driver), ENGINE_SPACE_KEYS,
-		bytes_of(operation->prefix, operation->prefix_size), buffer_bytes(hosted->rebind->after), &iter);
+	enum status status = engine_iter_open(
+		driver_engine(hosted->driver), ENGINE_SPACE_KEYS, feed_scan_prefix(prefix, after), after, &iter);
 
 	*gathered = (struct gathered){ 0 };
 	pack_init(&gathered->rows, rebind_state(node)->rows, COMMAND_ROWS_BYTES_MAX);
@@ -165,6 +169,9 @@ static enum status gather(struct node *node, const struct cluster_map *map, stru
 	}
 	if (iter != NULL)
 		engine_iter_close(iter);
+	/* Unacknowledged changes count as keys: no shard would serve them afterwards. */
+	if (status == STATUS_END && feed_scan_follows(hosted->driver, prefix, after))
+		status = looked_at(gathered, bytes_text(FEED_KEY_MAGIC));
 	gathered->ended = status == STATUS_END;
 	return status == STATUS_END ? STATUS_OK : status;
 }
@@ -473,8 +480,12 @@ static enum status judge(const struct node *node, uint64_t from, const struct me
 
 		if (row.version > adopt->version)
 			return STATUS_INVALID;
-		if (rebind_route(map, operation, source, row.key, &to) != MOVE_GOES || to != shard)
-			return STATUS_RESIDENCY_REFUSED;
+		if (key_is_feed_row(row.key))
+			status = copy_feeds_check(node, operation, source, shard, &row);
+		else if (rebind_route(map, operation, source, row.key, &to) != MOVE_GOES || to != shard)
+			status = STATUS_RESIDENCY_REFUSED;
+		if (status != STATUS_OK)
+			return status;
 	}
 	return rows.bad || count > COMMAND_ROWS_MAX ? STATUS_INVALID : STATUS_OK;
 }

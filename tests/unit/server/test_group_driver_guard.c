@@ -104,7 +104,7 @@ static bool is_logged(uint64_t node, const char *key)
 	for (uint64_t index = 1; index <= driver_applied(driver_at(node)); index++) {
 		struct buffer *body;
 		struct command command;
-		if (driver_applied_command(driver_at(node), index, &body, &command) == STATUS_OK)
+		if (driver_applied_command(driver_at(node), index, &(struct entry){ 0 }, &body, &command) == STATUS_OK)
 			found |= bytes_equal(command.key, bytes_text(key));
 		buffer_unref(body);
 	}
