@@ -341,6 +341,11 @@ dom_call *client_admin(dom_client *client, uint64_t node, const char *verb, stru
 	return ask_new(client, ASK_ADMIN, node, verb, body, only_asks(verb), timeout_ms);
 }
 
+dom_call *client_ask_meta(dom_client *client, const char *verb, struct bytes body, bool repeatable, uint32_t timeout_ms)
+{
+	return ask_new(client, ASK_CHANGE, 0, verb, body, repeatable, timeout_ms);
+}
+
 static dom_call *change_new(
 	dom_client *client, const struct change *change, const char *verb, bool repeatable, uint32_t timeout_ms)
 {
@@ -353,7 +358,7 @@ static dom_call *change_new(
 	pack_init(&packer, body, count.size);
 	change_encode(change, &packer);
 	assert(!packer.overflow);
-	dom_call *call = ask_new(client, ASK_CHANGE, 0, verb, pack_result(&packer), repeatable, timeout_ms);
+	dom_call *call = client_ask_meta(client, verb, pack_result(&packer), repeatable, timeout_ms);
 	free(body);
 	return call;
 }

@@ -21,6 +21,19 @@ DOM_MUST dom_call *client_change(dom_client *client, const struct change *change
 /* What the change would do, asked of meta's leader like a change: on success row 0's value is the encoded map as it
  * would be, its epoch one above the map's that the answer was made from. Refused: as client_change. */
 DOM_MUST dom_call *client_plan(dom_client *client, const struct change *change, uint32_t timeout_ms);
+/* Another verb for meta's leader that is answered like a change. `repeatable`: applying it twice is harmless. */
+DOM_MUST dom_call *client_ask_meta(
+	dom_client *client, const char *verb, struct bytes body, bool repeatable, uint32_t timeout_ms);
+/* The arguments of dom_feed_create, and one that only administrators need. */
+struct feed_settings {
+	const char *name;
+	dom_bytes prefix;
+	unsigned flags;
+	uint64_t max_bytes;
+	const char *consumer; /* The only principal that may acknowledge, or NULL. */
+};
+DOM_MUST dom_call *client_feed_create(
+	dom_client *client, const struct feed_settings *settings, const dom_options *options);
 /* The name in the client's certificate, such as "ops". */
 const char *client_certificate_name(const dom_client *client);
 /* Measured round trip to a node: a fresh ping. version(0): microseconds. */

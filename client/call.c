@@ -78,6 +78,8 @@ void call_unref(struct dom_call *call)
 	if (call->rows != &call->row)
 		free(call->rows);
 	free(call->owned);
+	free(call->events);
+	free(call->answer);
 	free(call->absences);
 	free(call->written_for);
 	free(call);
@@ -532,6 +534,7 @@ size_t dom_call_read_rows(const dom_call *call, size_t first, dom_row *rows, siz
 			.written_us = dom_call_written_us(call, row),
 			.expires_ms = dom_call_expires_ms(call, row),
 			.flags = (dom_call_gone(call, row) ? DOM_ROW_GONE : 0) |
-				 (dom_call_is_large(call, row) ? DOM_ROW_LARGE : 0) };
+				 (dom_call_is_large(call, row) ? DOM_ROW_LARGE : 0) |
+				 (uint32_t)dom_call_event(call, row) << DOM_ROW_EVENT_SHIFT };
 	return count;
 }

@@ -183,6 +183,12 @@ struct call_row {
 	uint64_t version, expires_us;
 	bool large; /* `value` is a manifest, which callers never see. */
 };
+/* Accompanies each row of dom_feed_next. */
+struct row_event {
+	enum dom_event kind;
+	uint64_t size;	  /* Bytes of the whole value. */
+	const char *home; /* In the call's pages. */
+};
 struct parts;
 struct ask;
 enum call_stage { CALL_NEW, CALL_WAITING /* In the backlog. */, CALL_STARTED };
@@ -216,6 +222,8 @@ struct dom_call {
 	struct dom_watch *watch; /* NEXT, FEED */
 	struct page *pages;	 /* NEXT: what its rows point into */
 	struct ask *ask;
+	struct row_event *events;	   /* Owned. Of dom_feed_next; otherwise NULL. */
+	struct shard_answer *answer;	   /* Owned. Of client/shard_request.h; otherwise NULL. */
 	struct composite *composite;	   /* COMPOSITE */
 	struct coordination *coordination; /* Only in the internal call of client/coordination.h. */
 	struct coordinator *coordinator;   /* Runs this call, or NULL. Valid while the call is open. */

@@ -100,6 +100,8 @@ void composite_stop(struct dom_call *call)
 {
 	for (uint32_t i = 0; i < COMPOSITE_CHILDREN_MAX; i++)
 		composite_drop(call, i);
+	if (call->composite->stop != NULL)
+		call->composite->stop(call);
 }
 
 void composite_free(struct composite *composite)

@@ -12,6 +12,7 @@ struct composite {
 	void (*step)(struct dom_call *call);
 	void (*release)(struct composite *composite); /* Frees what the state points to; may be NULL. */
 	void (*cancel)(struct dom_call *call);	      /* The call is about to end by dom_call_cancel(); may be NULL. */
+	void (*stop)(struct dom_call *call);	      /* The call is ending, for any reason; may be NULL. */
 	/* Whether ending now could leave an effect. If NULL, that is assumed of every write. */
 	bool (*in_doubt)(const struct composite *composite);
 	uint64_t deadline_ns; /* From the call's timeout; the step function enforces it. */

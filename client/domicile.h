@@ -401,13 +401,14 @@ typedef struct {
 	uint64_t lag_ms;	    /* The age of the oldest of them. */
 	uint32_t retention_percent; /* Used in the shard that is closest to losing events. */
 	uint32_t flags;		    /* DOM_FEED_* */
+	const char *consumer;	    /* The only principal that may acknowledge, or "". */
 } dom_feed_info;
 DOM_API const dom_feed_info *dom_call_feed(const dom_call *call, size_t row); /* Of dom_feed_list; otherwise NULL. */
 
 DOM_MUST dom_feed *dom_feed_new(dom_client *client, const char *name); /* NULL: no memory. */
 /* Ends with events as rows, or after the timeout with none. dom_call_more: some changes from before this dom_feed's
  * first call may still be to come. One at a time; of the options only the timeout counts. After a failure or
- * cancellation it may be called again, and misses nothing.
+ * cancellation it may be called again, and misses nothing. dom_call_home gives a row's policy.
  *
  * DOM_NOT_FOUND: there is no such feed. DOM_CONFLICT: the feed has lost events, and must be deleted and created again.
  */

@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "client/coordination.h"
+#include "client/shard_request.h"
 #include "client/subject.h"
 
 void run_init(struct run *run, struct dom_call *call)
@@ -162,6 +163,8 @@ static void act(struct run *run, struct operation_action action, const struct me
 	if (action.kind == OPERATION_FINISHED) {
 		if (run->call->coordination)
 			coordination_piece_done(run, &action, reply, node);
+		else if (run->call->answer)
+			shard_request_finished(run->call, &action, reply);
 		else if (run->part && run->call->kind == CALL_FEED)
 			watch_part_done(run, &action, reply);
 		else if (run->part)

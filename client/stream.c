@@ -206,6 +206,8 @@ uint64_t dom_call_size(const dom_call *call, size_t row)
 
 	if (row >= dom_call_rows(call))
 		return 0;
+	if (call->events)
+		return call->events[row].size;
 	if (call->rows[row].large)
 		return large_manifest_decode(call->rows[row].value, &manifest) ? manifest.size : 0;
 	return call->download_size != 0 ? call->download_size : call->rows[row].value.size;

@@ -140,6 +140,8 @@ const char *dom_call_home(const dom_call *call, size_t row)
 {
 	const struct subject_call *subject = result_of(call);
 
+	if (dom_call_event(call, row) != DOM_EVENT_NONE)
+		return call->events[row].home;
 	return subject && row < subject->count ? subject->rows[row].home : "";
 }
 

@@ -112,8 +112,8 @@ static uint64_t plan_second(
 	const struct operation_machine *operation, uint64_t node, uint64_t next, bool second, uint64_t now_ns)
 {
 	const struct operation_spec *spec = &operation->spec;
-	if (waits_there(operation) || operation->seconds == OPERATION_SECONDS_MAX ||
-		operation->open_count == OPERATION_OPEN_MAX)
+	if (waits_there(operation) || operation_has_trait(spec->operation, REQUEST_OF_FEED) ||
+		operation->seconds == OPERATION_SECONDS_MAX || operation->open_count == OPERATION_OPEN_MAX)
 		return 0;
 	if (!is_write(operation)) {
 		next = next != 0 ? next : attempt_leader(operation, now_ns);
@@ -142,8 +142,11 @@ bool attempt_falls_back(struct operation_machine *operation, const struct operat
 struct operation_attempt *attempt_push(
 	struct operation_machine *operation, uint64_t node, uint64_t next, bool second, uint64_t now_ns)
 {
-	uint64_t silence_ns = patience_silence_ns(operation->router, node, is_write(operation));
-	if (waits_there(operation))
+	uint64_t silence_ns = patience_silence_ns(operation->router, node,
+		is_write(operation) || operation_has_trait(operation->spec.operation, REQUEST_OF_FEED));
+	if (operation->spec.operation == OPERATION_FEED_READ)
+		silence_ns += (uint64_t)operation->spec.staleness_max_ms * 1000000;
+	else if (waits_there(operation))
 		silence_ns += (uint64_t)CHANGES_WAIT_MS * 1000000;
 	assert(operation->open_count < OPERATION_OPEN_MAX);
 	mark_tried(operation, node);

@@ -1,6 +1,6 @@
 /* Reads one feed from all of its shards, orders the events and acknowledges them. A state machine without sockets or
  * clock: it asks its driver to run operations (client/routing/operation.h), and is told how they ended. It keeps
- * nothing that has to survive a crash. See docs/internals/feeds.md.
+ * nothing that has to survive a crash. See docs/internals/feed-consumer.md.
  *
  * The driver calls feed_consumer_next() until it returns NULL: at the start, after any other call, and at
  * feed_consumer_wake_ns(). It then takes events whenever it wants them. One thread, the router's. */
@@ -22,6 +22,7 @@ enum consumed_kind { /* The values of enum dom_event. */
 struct consumed_event {
 	uint8_t kind;	    /* enum consumed_kind */
 	bool large;	    /* A put of a large value, which is not included. */
+	bool ends_page;	    /* A good point to stop and acknowledge. */
 	struct bytes key;   /* Or the subject's name. Empty in a mark. */
 	struct bytes value; /* Empty unless it is a put. */
 	uint64_t version;
@@ -32,7 +33,7 @@ struct consumed_event {
 
 struct feed_consumer_spec {
 	struct router *router;
-	struct lanes *lanes;
+	struct lanes *lanes;		/* Its generator supplies the consumer's ID. */
 	uint64_t feed;			/* The ID of a feed that is, or was, in the router's map. */
 	uint32_t page_events;		/* At most this many per read; 0: the default. */
 	void *(*allocate)(size_t size); /* Like malloc(). */
@@ -45,7 +46,7 @@ struct feed_exchange; /* One running operation. */
 struct feed_consumer *feed_consumer_new(const struct feed_consumer_spec *spec); /* NULL: no memory. */
 void feed_consumer_free(struct feed_consumer *consumer); /* The driver has abandoned the running operations. */
 
-/* The next operation to run, or NULL. `spec` has its own ticket, and points into the exchange. */
+/* The next operation to run, or NULL. `spec` points into the exchange. */
 struct feed_exchange *feed_consumer_next(struct feed_consumer *consumer, uint64_t now_ns, struct operation_spec *spec);
 uint64_t feed_consumer_wake_ns(const struct feed_consumer *consumer); /* UINT64_MAX: no timer is needed. */
 /* The operation has FINISHED with this `text`. `reply` is used only if the action is `answered`. Frees the exchange. */
@@ -58,7 +59,8 @@ bool feed_consumer_take(struct feed_consumer *consumer, struct consumed_event *e
 bool feed_consumer_caught_up(const struct feed_consumer *consumer);
 /* Starts to acknowledge all events taken so far. Returns a number for feed_consumer_acknowledged(). */
 uint64_t feed_consumer_acknowledge(struct feed_consumer *consumer);
-/* The shards have deleted those events, except for any that will be delivered again because their keys have moved. */
+/* The shards have deleted those events, except for any that may be delivered again: those whose keys have moved, and
+ * those of a page that was taken only in part. */
 bool feed_consumer_acknowledged(const struct feed_consumer *consumer, uint64_t number);
 /* OK, or why some shard cannot be read or acknowledged now. The consumer keeps trying, and goes on with the others.
  * NOT_FOUND (the feed was deleted) and CONFLICT (it has lost events) are final. */

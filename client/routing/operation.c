@@ -234,6 +234,8 @@ static enum status settle(struct operation_machine *operation)
 		if (spec->map_epoch != router_epoch(operation->router))
 			return STATUS_STALE_MAP;
 		operation->target = (struct router_target){ spec->map_epoch, spec->policy, spec->shard };
+		if (spec->operation == OPERATION_FEED_STATUS) /* Neither it nor its reply has user data. */
+			return STATUS_OK;
 		return router_may_access(operation->router, spec->policy, false, operation->text);
 	}
 	const bool write = operation_needs_write_access(spec);

@@ -482,8 +482,8 @@ unsigned router_candidates(const struct router *router, uint64_t shard_id, uint8
 	if (!shard)
 		return 0;
 	const struct route *route = route_beside(router, shard);
-	bool write = operation_is_write(operation);
-	uint64_t leader = write ? leader_guess(router, shard) : 0;
+	bool for_leader = operation_is_write(operation) || operation_has_trait(operation, REQUEST_LEADER_ONLY);
+	uint64_t leader = for_leader ? leader_guess(router, shard) : 0;
 	struct candidate candidates[REPLICAS_MAX];
 	unsigned count = 0;
 	leader_first |= now_ns < route->direct_until_ns || operation_has_trait(operation, REQUEST_LEADER_ONLY);

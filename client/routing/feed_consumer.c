@@ -1,0 +1,496 @@
+/* See client/routing/feed_consumer.h. The FC rules are in docs/internals/feed-consumer.md. */
+#include "client/routing/feed_consumer.h"
+
+#include "base/list.h"
+#include "base/text.h"
+#include "base/time_units.h"
+#include "client/routing/feed_source.h"
+#include "policy/feed.h"
+
+enum {
+	POLL_MS = 2000,	   /* How long a read waits for events, and so how old an idle shard's mark can be. */
+	TIMEOUT_MS = 5000, /* Of a request, besides that wait. */
+	RETRY_MS = 250,
+	MARK_INTERVAL_MS = 1000,
+	EVENTS_HELD = 1 << 16, /* The pages of all shards share this many events, */
+	PAGE_EVENTS_MIN = 64,  /* but each may have this many. */
+};
+
+struct feed_exchange {
+	struct list link;
+	struct feed_source *source; /* NULL once its shard has left the plan. */
+	struct feed_position *position;
+	enum feed_request request;
+	uint64_t round, tick, ack_number;
+};
+
+struct feed_consumer {
+	struct feed_consumer_spec spec;
+	struct feed_definition feed;
+	uint64_t id;		      /* Lets a shard refuse a late acknowledgement of a previous consumer. */
+	uint64_t epoch;		      /* Of the map from which `sources` were planned. */
+	uint64_t epoch_heard;	      /* The highest in any reply. */
+	struct feed_source **sources; /* Sorted by policy and hash. */
+	uint32_t count;
+	uint32_t asking, taking; /* Where the searches for a request and for an event continue. */
+	struct list exchanges;
+	uint64_t tick, ack_number;
+	uint64_t now_ns;
+	uint64_t mark, mark_due_ns; /* The last mark delivered, and the earliest time of the next. */
+	bool caught_up;
+	struct feed_trouble trouble; /* Stops all shards. */
+};
+
+static void set_trouble(struct feed_trouble *trouble, enum status status, struct bytes why, uint64_t now_ns)
+{
+	struct text text;
+
+	trouble->status = status;
+	trouble->retry_ns = now_ns + RETRY_MS * MS_NS;
+	text_init(&text, trouble->text, sizeof(trouble->text));
+	text_add_bytes(&text, why.size > 0 ? why : bytes_text(status_text(status)));
+}
+
+static void stop(struct feed_consumer *consumer, enum status status, const char *why)
+{
+	set_trouble(&consumer->trouble, status, bytes_text(why), consumer->now_ns);
+}
+
+/* --- the plan ---------------------------------------------------------------------------------------------------- */
+
+static bool precedes(const struct feed_source *source, uint64_t policy, uint64_t hash)
+{
+	return source->policy < policy || (source->policy == policy && source->hash_last < hash);
+}
+
+/* The index of the policy's source that has the hash; `count` if there is none. */
+static uint32_t find_source(const struct feed_consumer *consumer, uint64_t policy, uint64_t hash)
+{
+	uint32_t low = 0, high = consumer->count;
+
+	while (low < high) {
+		const uint32_t middle = (low + high) / 2;
+
+		if (precedes(consumer->sources[middle], policy, hash))
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low < consumer->count && consumer->sources[low]->policy == policy ? low : consumer->count;
+}
+
+static void free_source(struct feed_consumer *consumer, struct feed_source *source)
+{
+	LIST_EACH_SAFE(link, &consumer->exchanges)
+	{
+		struct feed_exchange *exchange = LIST_ENTRY(link, struct feed_exchange, link);
+
+		if (exchange->source == source)
+			exchange->source = NULL;
+	}
+	feed_source_rewind(source);
+	consumer->spec.release(source);
+}
+
+/* Frees the array, and its sources from `first` on. */
+static void free_sources(struct feed_consumer *consumer, uint32_t first)
+{
+	for (uint32_t i = first; i < consumer->count; i++)
+		free_source(consumer, consumer->sources[i]);
+	consumer->spec.release(consumer->sources);
+}
+
+/* The shard's source from the previous plan, or a new one. `used` counts the previous sources dealt with so far. */
+static struct feed_source *source_for(struct feed_consumer *consumer, const struct map_shard *shard, uint32_t *used)
+{
+	while (*used < consumer->count && precedes(consumer->sources[*used], shard->policy, shard->hash_last))
+		free_source(consumer, consumer->sources[(*used)++]);
+	struct feed_source *source = *used < consumer->count ? consumer->sources[*used] : NULL;
+
+	if (source != NULL && source->shard == shard->id && source->hash_last == shard->hash_last) {
+		(*used)++;
+		feed_source_drop_page(source); /* FC3: its keys may have newer events in another shard by now. */
+		return source;
+	}
+	source = consumer->spec.allocate(sizeof(*source));
+	if (source != NULL)
+		*source = (struct feed_source){ .spec = &consumer->spec,
+			.policy = shard->policy,
+			.shard = shard->id,
+			.hash_last = shard->hash_last };
+	return source;
+}
+
+static enum status plan_sources(struct feed_consumer *consumer, const uint64_t policies[], unsigned policy_count)
+{
+	const struct cluster_map *map = router_map(consumer->spec.router);
+	struct feed_source **sources = consumer->spec.allocate((map->shard_count + 1) * sizeof(struct feed_source *));
+	uint32_t count = 0, used = 0;
+	bool allocated = sources != NULL;
+
+	for (unsigned i = 0; i < policy_count; i++) {
+		uint32_t total;
+		const struct map_shard *shards = map_shards_of(map, policies[i], &total);
+
+		for (uint32_t j = 0; allocated && j < total && !map_shard_empty(&shards[j]); j++) {
+			sources[count] = source_for(consumer, &shards[j], &used);
+			allocated = sources[count] != NULL;
+			count += allocated;
+		}
+	}
+	free_sources(consumer, used);
+	consumer->sources = sources;
+	consumer->count = count;
+	consumer->asking = consumer->taking = 0;
+	return allocated ? STATUS_OK : STATUS_NO_MEMORY;
+}
+
+static void plan(struct feed_consumer *consumer)
+{
+	const struct cluster_map *map = router_map(consumer->spec.router);
+	const struct feed_definition *feed = map_feed_by_id(map, consumer->spec.feed);
+	uint64_t policies[MAP_POLICIES_MAX];
+	char why[ROUTER_WHY_MAX] = "";
+
+	if (feed == NULL) {
+		stop(consumer, STATUS_NOT_FOUND, "the feed was deleted");
+		return;
+	}
+	consumer->feed = *feed;
+	consumer->epoch = map->epoch;
+	const unsigned count = map_feed_policies(map, feed, policies, MAP_POLICIES_MAX);
+	enum status status = plan_sources(consumer, policies, count);
+
+	for (unsigned i = 0; i < count && status == STATUS_OK; i++)
+		status = router_may_access(consumer->spec.router, policies[i], false, why);
+	consumer->trouble.status = STATUS_OK;
+	if (status != STATUS_OK)
+		stop(consumer, status, why);
+	else if (consumer->count == 0)
+		stop(consumer, STATUS_RESIDENCY_REFUSED, "no binding covers any key with the feed's prefix");
+}
+
+/* False: nothing can be read or delivered by the router's map. */
+static bool follow_map(struct feed_consumer *consumer)
+{
+	const enum status status = consumer->trouble.status;
+
+	if (status == STATUS_NOT_FOUND || status == STATUS_CONFLICT)
+		return false;
+	if (consumer->epoch != router_epoch(consumer->spec.router) || status == STATUS_NO_MEMORY)
+		plan(consumer);
+	return consumer->trouble.status == STATUS_OK;
+}
+
+/* --- requests ---------------------------------------------------------------------------------------------------- */
+
+/* FEED_REQUESTS if none is due. */
+static enum feed_request due_request(const struct feed_source *source, uint64_t now_ns)
+{
+	if (source->to_ack != NULL && !source->running[FEED_ACK] && now_ns >= source->ack_trouble.retry_ns)
+		return FEED_ACK;
+	if (source->has_page || source->running[FEED_PROBE] || now_ns < source->read_trouble.retry_ns)
+		return FEED_REQUESTS;
+	if (source->drained_tick <= source->needed_tick || source->read_trouble.status != STATUS_OK)
+		return FEED_PROBE;
+	return source->running[FEED_POLL] ? FEED_REQUESTS : FEED_POLL;
+}
+
+static uint32_t page_events(const struct feed_consumer *consumer)
+{
+	const uint32_t share = EVENTS_HELD / consumer->count;
+
+	if (consumer->spec.page_events != 0 || share >= FEED_PAGE_EVENTS_MAX)
+		return consumer->spec.page_events;
+	return share > PAGE_EVENTS_MIN ? share : PAGE_EVENTS_MIN;
+}
+
+static struct operation_spec describe(const struct feed_consumer *consumer, const struct feed_exchange *exchange)
+{
+	const uint32_t wait_ms = exchange->request == FEED_POLL ? POLL_MS : 0;
+
+	return (struct operation_spec){
+		.operation = exchange->request == FEED_ACK ? OPERATION_FEED_ACK : OPERATION_FEED_READ,
+		.level = READ_STRONG,
+		.staleness_max_ms = wait_ms,
+		.key = map_feed_prefix(&consumer->feed),
+		.value = feed_position_cursor(exchange->position),
+		.after = bytes_of(&consumer->id, sizeof(consumer->id)),
+		.after_is_own = true,
+		.version = consumer->feed.id,
+		.limit = exchange->request == FEED_ACK ? 0 : page_events(consumer),
+		.deadline_ns = consumer->now_ns + (wait_ms + TIMEOUT_MS) * MS_NS,
+		.policy = exchange->source->policy,
+		.shard = exchange->source->shard,
+		.map_epoch = consumer->epoch,
+		.map_epoch_min = consumer->epoch_heard,
+	};
+}
+
+static struct feed_exchange *begin(struct feed_consumer *consumer, struct feed_source *source,
+	enum feed_request request, struct operation_spec *spec)
+{
+	struct feed_exchange *exchange = consumer->spec.allocate(sizeof(*exchange));
+
+	if (exchange == NULL) {
+		stop(consumer, STATUS_NO_MEMORY, "");
+		return NULL;
+	}
+	*exchange = (struct feed_exchange){ .source = source,
+		.position = feed_position_ref(request == FEED_ACK ? source->to_ack : source->taken),
+		.request = request,
+		.round = request == FEED_ACK ? source->ack_round : source->read_round,
+		.tick = ++consumer->tick,
+		.ack_number = consumer->ack_number };
+	list_push_back(&consumer->exchanges, &exchange->link);
+	source->running[request] = true;
+	*spec = describe(consumer, exchange);
+	return exchange;
+}
+
+struct feed_exchange *feed_consumer_next(struct feed_consumer *consumer, uint64_t now_ns, struct operation_spec *spec)
+{
+	consumer->now_ns = now_ns;
+	if (!follow_map(consumer))
+		return NULL;
+	for (uint32_t i = 0; i < consumer->count; i++) {
+		struct feed_source *source = consumer->sources[consumer->asking];
+		const enum feed_request request = due_request(source, now_ns);
+
+		if (request != FEED_REQUESTS)
+			return begin(consumer, source, request, spec);
+		consumer->asking = (consumer->asking + 1) % consumer->count;
+	}
+	return NULL;
+}
+
+static uint64_t sooner(const struct feed_consumer *consumer, const struct feed_trouble *trouble, uint64_t wake_ns)
+{
+	return trouble->retry_ns > consumer->now_ns && trouble->retry_ns < wake_ns ? trouble->retry_ns : wake_ns;
+}
+
+uint64_t feed_consumer_wake_ns(const struct feed_consumer *consumer)
+{
+	uint64_t wake_ns = sooner(consumer, &consumer->trouble, UINT64_MAX);
+
+	for (uint32_t i = 0; i < consumer->count; i++) {
+		wake_ns = sooner(consumer, &consumer->sources[i]->read_trouble, wake_ns);
+		wake_ns = sooner(consumer, &consumer->sources[i]->ack_trouble, wake_ns);
+	}
+	return wake_ns;
+}
+
+/* --- replies ----------------------------------------------------------------------------------------------------- */
+
+static void page_arrived(
+	struct feed_consumer *consumer, const struct feed_exchange *exchange, const struct message_reply *reply)
+{
+	struct feed_source *source = exchange->source;
+
+	/* FC4: the newer map may have a home or a shard whose events come first. */
+	if (reply->map_epoch > consumer->epoch)
+		return;
+	const enum status status = feed_source_accept(source, reply->detail, exchange->tick);
+
+	source->page_tick = consumer->tick;
+	if (status != STATUS_OK)
+		set_trouble(&source->read_trouble, status,
+			bytes_text(status == STATUS_INVALID ? "a node sent a malformed page" : ""), consumer->now_ns);
+}
+
+static void answered(
+	struct feed_consumer *consumer, const struct feed_exchange *exchange, const struct message_reply *reply)
+{
+	if (reply->map_epoch > consumer->epoch_heard)
+		consumer->epoch_heard = reply->map_epoch;
+	if (reply->status == STATUS_NOT_FOUND)
+		stop(consumer, STATUS_NOT_FOUND, "the feed was deleted");
+	else if (reply->status == STATUS_END)
+		set_trouble(&consumer->trouble, STATUS_CONFLICT, reply->detail, consumer->now_ns);
+	else if (reply->status == STATUS_CONFLICT)
+		feed_source_rewind(exchange->source);
+	else if (exchange->request != FEED_ACK)
+		page_arrived(consumer, exchange, reply);
+	else if (!reply->more)
+		feed_source_acked(exchange->source, exchange->position, exchange->ack_number);
+}
+
+static void free_exchange(struct feed_consumer *consumer, struct feed_exchange *exchange)
+{
+	if (exchange->source != NULL)
+		exchange->source->running[exchange->request] = false;
+	list_remove(&exchange->link);
+	feed_position_unref(&consumer->spec, exchange->position);
+	consumer->spec.release(exchange);
+}
+
+void feed_consumer_ended(struct feed_consumer *consumer, struct feed_exchange *exchange,
+	const struct operation_action *finished, const struct message_reply *reply, const char *text, uint64_t now_ns)
+{
+	const bool acks = exchange->request == FEED_ACK;
+
+	consumer->now_ns = now_ns;
+	struct feed_source *source = follow_map(consumer) ? exchange->source : NULL;
+
+	if (source != NULL && exchange->round == (acks ? source->ack_round : source->read_round)) {
+		struct feed_trouble *trouble = acks ? &source->ack_trouble : &source->read_trouble;
+
+		if (finished->answered) {
+			trouble->status = STATUS_OK;
+			answered(consumer, exchange, reply);
+		} else if (finished->status != STATUS_STALE_MAP) {
+			set_trouble(trouble, finished->status, bytes_text(text), now_ns);
+		}
+	}
+	free_exchange(consumer, exchange);
+}
+
+/* --- delivery ---------------------------------------------------------------------------------------------------- */
+
+/* FC2: a departure is committed before the arrival that follows it, and has a lower version. Either fact can show that
+ * `other` has no unseen one. */
+static bool has_seen_departures(struct feed_source *other, const struct feed_source *source, uint64_t version)
+{
+	if (other->horizon >= version - 1 || other->drained_tick > source->page_tick)
+		return true;
+	if (other->needed_tick < source->page_tick)
+		other->needed_tick = source->page_tick;
+	return false;
+}
+
+/* FC1. It looks at every home, so that all which need a fresh read get it at once. */
+static bool must_wait(struct feed_consumer *consumer, const struct feed_source *source, const struct feed_event *event)
+{
+	struct subject subject;
+	bool waits = false;
+
+	if ((event->kind != FEED_EVENT_ARRIVED && event->kind != FEED_EVENT_CREATED) ||
+		!feed_event_subject(router_map(consumer->spec.router), event, &subject))
+		return false;
+	for (unsigned i = 0; i < subject.binding->among_count; i++) {
+		const uint32_t at = find_source(consumer, subject.binding->among[i], subject.hash.low);
+
+		if (at == consumer->count || subject.binding->among[i] == source->policy)
+			continue;
+		waits |= !has_seen_departures(consumer->sources[at], source, event->version);
+		waits |= feed_source_has_departure(consumer->sources[at], subject.hash.low, event->version);
+	}
+	return waits;
+}
+
+static_assert((int)CONSUMED_PUT == FEED_EVENT_PUT && (int)CONSUMED_ERASED == FEED_EVENT_ERASED, "kinds are copied");
+
+static bool take_from(struct feed_consumer *consumer, struct feed_source *source, struct consumed_event *taken)
+{
+	struct feed_event event;
+	struct bytes rest;
+
+	do {
+		if (!feed_source_peek(source, &event, &rest) || must_wait(consumer, source, &event) ||
+			!feed_source_pass(source, &event, rest))
+			return false;
+	} while (event.kind == FEED_EVENT_CREATED);
+	*taken = (struct consumed_event){ .kind = event.kind,
+		.large = event.large_size != 0,
+		.ends_page = !source->has_page,
+		.key = event.key,
+		.value = event.value,
+		.version = event.version,
+		.expires_us = event.expires_us,
+		.size = event.large_size != 0 ? event.large_size : event.value.size,
+		.policy = source->policy };
+	return true;
+}
+
+/* FC6 */
+static bool take_mark(struct feed_consumer *consumer, struct consumed_event *event)
+{
+	uint64_t mark = UINT64_MAX;
+	bool caught_up = true;
+
+	for (uint32_t i = 0; i < consumer->count; i++) {
+		caught_up &= consumer->sources[i]->caught_up;
+		if (consumer->sources[i]->mark < mark)
+			mark = consumer->sources[i]->mark;
+	}
+	consumer->caught_up |= caught_up;
+	if (mark <= consumer->mark || consumer->now_ns < consumer->mark_due_ns)
+		return false;
+	consumer->mark = mark;
+	consumer->mark_due_ns = consumer->now_ns + MARK_INTERVAL_MS * MS_NS;
+	*event = (struct consumed_event){ .kind = CONSUMED_MARK, .version = mark };
+	return true;
+}
+
+bool feed_consumer_take(struct feed_consumer *consumer, struct consumed_event *event)
+{
+	if (!follow_map(consumer))
+		return false;
+	for (uint32_t i = 0; i < consumer->count; i++) {
+		const bool taken = take_from(consumer, consumer->sources[consumer->taking], event);
+
+		if (!taken || event->ends_page)
+			consumer->taking = (consumer->taking + 1) % consumer->count;
+		if (taken)
+			return true;
+	}
+	return take_mark(consumer, event);
+}
+
+bool feed_consumer_caught_up(const struct feed_consumer *consumer)
+{
+	return consumer->caught_up;
+}
+
+uint64_t feed_consumer_acknowledge(struct feed_consumer *consumer)
+{
+	consumer->ack_number++;
+	for (uint32_t i = 0; i < consumer->count; i++)
+		feed_source_confirm(consumer->sources[i], consumer->ack_number);
+	return consumer->ack_number;
+}
+
+bool feed_consumer_acknowledged(const struct feed_consumer *consumer, uint64_t number)
+{
+	for (uint32_t i = 0; i < consumer->count; i++)
+		if (consumer->sources[i]->to_ack != NULL && consumer->sources[i]->ack_number <= number)
+			return false;
+	return true;
+}
+
+enum status feed_consumer_failure(const struct feed_consumer *consumer, const char **text)
+{
+	const struct feed_trouble *trouble = &consumer->trouble;
+
+	for (uint32_t i = 0; i < consumer->count && trouble->status == STATUS_OK; i++) {
+		const struct feed_source *source = consumer->sources[i];
+
+		trouble = source->read_trouble.status != STATUS_OK ? &source->read_trouble : &source->ack_trouble;
+	}
+	*text = trouble->status != STATUS_OK ? trouble->text : "";
+	return trouble->status;
+}
+
+struct feed_consumer *feed_consumer_new(const struct feed_consumer_spec *spec)
+{
+	struct feed_consumer *consumer = spec->allocate(sizeof(*consumer));
+
+	if (consumer == NULL)
+		return NULL;
+	*consumer = (struct feed_consumer){ .spec = *spec, .id = prng_next(&spec->lanes->prng) };
+	list_init(&consumer->exchanges);
+	plan(consumer);
+	return consumer;
+}
+
+void feed_consumer_free(struct feed_consumer *consumer)
+{
+	if (consumer == NULL)
+		return;
+	LIST_EACH_SAFE(link, &consumer->exchanges)
+	{
+		free_exchange(consumer, LIST_ENTRY(link, struct feed_exchange, link));
+	}
+	free_sources(consumer, 0);
+	consumer->spec.release(consumer);
+}

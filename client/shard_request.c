@@ -1,0 +1,44 @@
+/* See client/shard_request.h. */
+#include "client/shard_request.h"
+
+#include <stdlib.h>
+
+dom_call *shard_request_start(const struct dom_call *parent, const struct operation_spec *spec)
+{
+	struct shard_answer *answer = calloc(1, sizeof(*answer));
+	struct dom_call *call =
+		answer ? call_new(parent->client, CALL_OPERATION, spec->key, spec->value, spec->after, 0) : NULL;
+	struct operation_spec own = *spec;
+
+	if (!call) {
+		free(answer);
+		return NULL;
+	}
+	answer->finished = (struct operation_action){ .kind = OPERATION_FINISHED, .status = STATUS_CLOSED };
+	call->answer = answer;
+	call->operation = spec->operation;
+	call->stage = CALL_STARTED;
+	actor_copy(&call->actor, &parent->actor);
+	own.key = call->key;
+	own.value = call->value;
+	own.after = call->after;
+	list_push_back(&call->client->calls, &call->link);
+	run_start(&call->run, &own, client_now());
+	return call;
+}
+
+void shard_request_finished(
+	struct dom_call *call, const struct operation_action *finished, const struct message_reply *reply)
+{
+	struct shard_answer *answer = call->answer;
+
+	answer->finished = *finished;
+	if (finished->answered && call_set_value(call, reply->detail, 0))
+		answer->reply = (struct message_reply){ .status = reply->status,
+			.more = reply->more,
+			.map_epoch = reply->map_epoch,
+			.detail = call->row.value };
+	else if (finished->answered)
+		answer->finished = (struct operation_action){ .kind = OPERATION_FINISHED, .status = STATUS_NO_MEMORY };
+	call_end(call, answer->finished.status, call->run.operation.text);
+}
