@@ -19,7 +19,7 @@ struct feed_definition {
 	uint64_t retain_bytes; /* The most that one shard keeps for it. */
 	bool existing;	       /* It begins with the keys that exist. */
 	char name[FEED_NAME_MAX];
-	/* Under access control, the only principal that may acknowledge. If empty, any reader of the prefix may. */
+	/* Under access control, the only principal that may read it. If empty, any reader of the prefix may. */
 	char consumer[PRINCIPAL_TEXT_MAX];
 	uint16_t prefix_size;
 	uint8_t prefix[BINDING_PREFIX_MAX];
@@ -41,6 +41,19 @@ bool feed_definition_decode(struct bytes bytes, struct feed_definition *feed) MU
 static inline struct bytes map_feed_prefix(const struct feed_definition *feed)
 {
 	return bytes_of(feed->prefix, feed->prefix_size);
+}
+
+/* Whether a key can have both this prefix and the feed's. */
+static inline bool map_feed_overlaps(const struct feed_definition *feed, struct bytes prefix)
+{
+	return bytes_starts_with(prefix, map_feed_prefix(feed)) || bytes_starts_with(map_feed_prefix(feed), prefix);
+}
+
+/* The age at which a shard drops an event. The rest of erase_within is for removing its bytes from the disk. */
+enum { FEED_AGE_DIVISOR = 2 };
+static inline uint64_t feed_retention_us(const struct policy *policy)
+{
+	return (uint64_t)policy->erase_within_s * 1000000 / FEED_AGE_DIVISOR;
 }
 
 const struct feed_definition *map_feed_by_id(const struct cluster_map *map, uint64_t id);

@@ -4,7 +4,7 @@
  * `value`. A cursor is opaque. The empty one means the shard's first unacknowledged event.
  *
  *   FEED_READ     The events after the cursor: at most `limit`, or a full page if that is 0. While there are none it
- *                 waits for up to `staleness_max_ms`. The reply's `detail` is a struct feed_page.
+ *                 waits for up to `staleness_max_ms` or 5 s. The reply's `detail` is a struct feed_page.
  *   FEED_ACK      Deletes the events up to the cursor. With `more` in the reply some are left: send it again.
  *   FEED_STATUS   The reply's `detail` is a struct feed_backlog. It has no user data, so any place may ask.
  *
@@ -34,7 +34,7 @@ enum feed_event_kind {
 	FEED_EVENT_LEFT,
 	FEED_EVENT_ARRIVED,
 	FEED_EVENT_ERASED,
-	FEED_EVENT_CREATED, /* Precedes a subject's first write. It only orders events; applications do not see it. */
+	FEED_EVENT_CREATED, /* Precedes a subject's first write. Only for ordering; `key` is its marker. */
 };
 
 struct feed_event {
@@ -52,10 +52,10 @@ struct feed_event {
 
 struct feed_page {
 	uint64_t hash_first, hash_last; /* The shard's range, by the map of the reply's `map_epoch`. */
-	uint64_t mark;			/* Every change up to this version is in this page or before it. May be 0. */
-	bool drained;			/* No event that was committed before the request follows this page. */
-	struct bytes cursor;		/* After the page. It can advance without events, and is then worth an ACK. */
-	struct bytes events;		/* For feed_event_next(). */
+	uint64_t mark;	     /* All changes up to this version (unless `drained`, all subject events) have been sent. */
+	bool drained;	     /* No event that was committed before the request follows this page. */
+	struct bytes cursor; /* After the page. It can advance without events, and is then worth an ACK. */
+	struct bytes events; /* For feed_event_next(). */
 };
 
 /* What one shard keeps for a feed. */

@@ -191,3 +191,18 @@ groups:
         annotations:
           summary: "A transaction has kept keys locked for {{ $value | humanizeDuration }}"
           action: "One of its shards has no quorum or cannot be reached. The leader's log names it. Run `domctl doctor`."
+
+      - alert: DomicileFeedBehind
+        expr: max by (job, feed) (domicile_feed_retention_ratio) > 0.5
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "Feed {{ $labels.feed }} has used {{ $value | humanizePercentage }} of its retention"
+          action: "Start its consumer, or make it faster. At 100% the feed is lost. Run `domctl feed list`."
+
+      - alert: DomicileFeedLost
+        expr: sum by (job, feed) (domicile_feed_lost_shards) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "Feed {{ $labels.feed }} has lost changes in {{ $value }} shards"
+          action: "Delete the feed, create it again with the existing keys, and rebuild the consumer's copy."

@@ -182,3 +182,20 @@ tests:
         eval_time: 4m
         exp_samples:
           - { labels: '{alertname="DomicileTransactionStuck", job="stuck"}', value: 1 }
+
+  - interval: 15s
+    input_series:
+      - series: 'domicile_feed_retention_ratio{instance="n1", feed="slow"}'
+        values: "0+0.05x20"
+      - series: 'domicile_feed_retention_ratio{instance="n1", feed="current"}'
+        values: "0.01x20"
+      - series: 'domicile_feed_lost_shards{instance="n1", feed="current"}'
+        values: "0x20"
+      - series: 'domicile_feed_lost_shards{instance="n1", feed="forgotten"}'
+        values: "1x20"
+    promql_expr_test:
+      - expr: 'count by (alertname, feed) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="DomicileFeedBehind", feed="slow"}', value: 1 }
+          - { labels: '{alertname="DomicileFeedLost", feed="forgotten"}', value: 1 }

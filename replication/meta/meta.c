@@ -466,7 +466,7 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 	case CHANGE_APPLY:
 	case CHANGE_BINDING_SET:
 	case CHANGE_BINDING_UNSET:
-		return meta_apply_rules(map, change, result);
+		return meta_feeds_check_unset(map, change, result) && meta_apply_rules(map, change, result);
 	case CHANGE_SHARD_PLACE:
 		return meta_apply_shard_place(map, change, result);
 	case CHANGE_SHARD_LEAD:

@@ -93,3 +93,25 @@ bool meta_feeds_check_unused(const struct cluster_map *map, const struct policy 
 				TEXTS("run `domctl feed delete` first"));
 	return true;
 }
+
+/* Whether the binding goes without a move. It must have no keys then, but their deletions may be unacknowledged. */
+static bool goes_without_move(const struct cluster_map *map, struct bytes prefix)
+{
+	const struct map_binding *binding = map_binding_by_prefix(map, prefix);
+
+	return binding != NULL && (binding->subject != SUBJECT_NONE || meta_binding_around(map, prefix) == NULL);
+}
+
+bool meta_feeds_check_unset(const struct cluster_map *map, const struct change *change, struct meta_result *result)
+{
+	if (change->kind != CHANGE_BINDING_UNSET || change->binding_count == 0 || change->bindings[0].exact)
+		return true;
+	const struct bytes prefix = bytes_of(change->bindings[0].prefix, change->bindings[0].prefix_size);
+
+	for (uint32_t i = 0; i < map->feed_count; i++)
+		if (map_feed_overlaps(&map->feeds[i], prefix) && goes_without_move(map, prefix))
+			return meta_refuse(result, STATUS_CONFLICT, 0,
+				TEXTS("feed ", map->feeds[i].name, " would lose its unread changes under this binding"),
+				TEXTS("read it to its end, then run `domctl feed delete`"));
+	return true;
+}

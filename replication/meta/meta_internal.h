@@ -142,6 +142,7 @@ void meta_remove_elements(void *array, uint32_t *count, size_t element_size, ptr
 bool meta_apply_feed_create(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 bool meta_apply_feed_delete(struct cluster_map *map, const struct change *change, struct meta_result *result);
+bool meta_feeds_check_unset(const struct cluster_map *map, const struct change *change, struct meta_result *result);
 bool meta_feeds_check_unused(const struct cluster_map *map, const struct policy *policy, struct meta_result *result);
 
 /* meta_region.c */

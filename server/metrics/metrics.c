@@ -138,12 +138,13 @@ void metrics_end(struct metrics *metrics)
 
 void metrics_document(struct text *text)
 {
-	text_add(text, "# Metrics\n\nEach node serves these metrics at `/metrics` ([HTTP API](../guides/http.md)) in "
-		       "the Prometheus text format, or as OpenMetrics\non request. Label values are regions, policies "
-		       "and the words listed below, never keys, clients or shards.\n\nAlert rules are in "
-		       "`deploy/prometheus/rules.yml` and a dashboard is in "
-		       "`deploy/grafana/domicile.json`.\n`domiciled --list-metrics` generates this page from "
-		       "`server/metrics/metrics.h`.\n\n| Metric | Type | Labels | Description |\n|---|---|---|---|\n");
+	text_add(text,
+		"# Metrics\n\nEach node serves these metrics at `/metrics` ([HTTP API](../guides/http.md)) in "
+		"the Prometheus text format, or as OpenMetrics\non request. Label values are regions, policies, feeds "
+		"and the words listed below, never keys, clients or shards.\n\nAlert rules are in "
+		"`deploy/prometheus/rules.yml` and a dashboard is in "
+		"`deploy/grafana/domicile.json`.\n`domiciled --list-metrics` generates this page from "
+		"`server/metrics/metrics.h`.\n\n| Metric | Type | Labels | Description |\n|---|---|---|---|\n");
 	for (unsigned i = 0; i < METRICS; i++) {
 		const struct metric_family *family = &families[i];
 		const char *end = family->kind == METRIC_COUNTER ? "_total"

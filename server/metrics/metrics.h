@@ -173,6 +173,15 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Memory for cross-shard transactions. kind: used, limit. Above half the limit, large ones take turns") \
 	X(TXN_OLDEST_LOCK, "txn_oldest_lock_seconds", GAUGE, "seconds", "",                                            \
 		"Age of the oldest transaction lock in this node's replicas; 0 if there is none")                      \
+	X(FEED_BACKLOG, "feed_backlog_bytes", GAUGE, "bytes", "feed",                                                  \
+		"Unacknowledged changes in the shards that this node leads")                                           \
+	X(FEED_LAG, "feed_lag_seconds", GAUGE, "seconds", "feed",                                                      \
+		"Age of the oldest of those changes; 0 if there is none")                                              \
+	X(FEED_RETENTION, "feed_retention_ratio", GAUGE, "ratio", "feed",                                              \
+		"Highest share of its size or age limit that one of those shards uses. Above 1 the feed is lost")      \
+	X(FEED_LOST, "feed_lost_shards", GAUGE, "", "feed",                                                            \
+		"Shards led by this node that have dropped unacknowledged changes")                                    \
+	X(FEED_EVENTS, "feed_events", COUNTER, "", "", "Events sent to the consumers of feeds, including repeats")     \
 	X(RATE_LIMITED, "rate_limited", COUNTER, "", "port",                                                           \
 		"Requests refused because their principal exceeded its rate limit. port: native, redis, http")         \
 	X(CERTIFICATE, "cert_not_after_timestamp_seconds", GAUGE, "seconds", "role",                                   \

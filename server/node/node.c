@@ -492,7 +492,8 @@ void node_connection_closed(struct node *node, uint64_t connection)
 			continue;
 		if (pending->kind != PENDING_INTERNAL && pending->kind != PENDING_ADOPT &&
 			pending->kind != PENDING_SUBJECT_STEP && pending->kind != PENDING_COLLECTION &&
-			pending->kind != PENDING_REPAIR && pending->connection == connection) {
+			pending->kind != PENDING_REPAIR && pending->kind != PENDING_FEED &&
+			pending->connection == connection) {
 			pending_release(node, pending); /* what it proposed goes on; nobody waits for the answer */
 			continue;
 		}

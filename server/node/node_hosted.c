@@ -17,6 +17,7 @@
 #include "server/node/control/outside.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/node/gateway/fairness.h"
+#include "server/node/feed/feed.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/probes.h"
@@ -270,6 +271,13 @@ static bool on_is_incoming(void *arg, struct driver *driver, struct bytes key)
 	return shard == NULL || map->epoch < driver_move_epoch(driver) || !map_lives_in(map, shard, key);
 }
 
+static bool on_proposing(void *arg, struct driver *driver)
+{
+	struct hosted *hosted = hosted_of(arg, driver);
+
+	return hosted == NULL || feeds_sync_first(arg, hosted);
+}
+
 static void on_flush_wanted(void *arg)
 {
 	struct node *node = arg;
@@ -372,6 +380,7 @@ const struct driver_owner hosted_callbacks = {
 	.decided = on_decided,
 	.is_incoming = on_is_incoming,
 	.holds_write = on_holds_write,
+	.proposing = on_proposing,
 	.forwarded = on_forwarded,
 	.flush_wanted = on_flush_wanted,
 	.fatal = on_fatal,

@@ -7,6 +7,7 @@
 
 #include "base/buffer.h"
 #include "server/node/access_log/access_log.h"
+#include "server/node/feed/feed.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/txn/txn.h"
 
@@ -53,6 +54,8 @@ void pending_release(struct node *node, struct pending *pending)
 		counts_answered(node, pending);
 	if (pending->kind == PENDING_CHANGES)
 		gateway_changes_released(node, pending);
+	if (pending->feed != NULL)
+		feed_call_free(node, pending->feed);
 	if (pending->key != NULL)
 		buffer_unref(pending->key);
 	if (pending->after != NULL)

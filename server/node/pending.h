@@ -48,7 +48,7 @@ enum pending_kind {
 	PENDING_SUBJECT_STEP, /* As PENDING_ADOPT. `status` is the answer if the command succeeds. */
 	PENDING_COLLECTION,   /* Deletes chunks of a large value. */
 	PENDING_REPAIR,	      /* `request` is a check's ticket, and `limit` the repair's position in its request. */
-	PENDING_FEED,	      /* A consumer's request, or a command of the feed service. */
+	PENDING_FEED,	      /* A command of the feed service; `request` is its enum feed_step_kind. */
 	PENDING_INTERNAL
 };
 /* What proves that a read is fresh enough. */
@@ -88,7 +88,7 @@ struct pending {
 	struct pending_txn txn;
 	struct request_listing listing;
 	struct buffer *before;	       /* Owns listing.before. */
-	struct feed_call *feed;	       /* FEED: NULL for the service's own command. */
+	struct feed_call *feed;	       /* SCAN: set if it reads or acknowledges a feed. */
 	struct logged_request *logged; /* NULL unless the policy has an access log. */
 	bool erases;		       /* A scan for an erasure. */
 	bool yields;		       /* A chunk, whose reply asks the transfer to yield to other traffic. */

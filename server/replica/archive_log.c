@@ -1,6 +1,7 @@
 /* See archive_log.h. */
 #include "server/replica/archive_log.h"
 
+#include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
 #include "server/replica/entry_rows.h"
 #include "server/replica/group_driver_internal.h"
@@ -195,6 +196,17 @@ void driver_raise_versions(struct driver *driver, uint64_t floor)
 {
 	if (floor > driver->version_floor)
 		driver->version_floor = floor;
+}
+
+/* The lease shows that no other leader has written since. */
+uint64_t driver_idle_version(const struct driver *driver, struct node_time time)
+{
+	const uint64_t version = (time.wall_us - 2 * (uint64_t)CLOCK_TOLERANCE_US) << HLC_COUNTER_BITS;
+
+	if (driver_oldest_intent(driver) <= version || !driver_rows_whole(driver) ||
+		group_last_position(driver->group).index != driver->applied || !driver_may_read(driver, time.now_ns))
+		return 0;
+	return version;
 }
 
 bool driver_hold_at_cut(struct driver *driver, uint64_t cut)

@@ -28,6 +28,9 @@ bool driver_archive_is_urgent(const struct driver *driver);
 
 /* Entries that this leader proposes from now on get higher versions. */
 void driver_raise_versions(struct driver *driver, uint64_t floor);
+/* For a leader with nothing in flight: a version up to which no more changes will come, once the caller has raised the
+ * versions to it. It lies far enough in the past that no later leader's clock is behind it. Otherwise 0. */
+uint64_t driver_idle_version(const struct driver *driver, struct node_time time);
 /* Once its versions would pass `cut`, the leader lets no proposal into its log until it is called with another cut
  * or 0. Returns true if that released proposals. */
 bool driver_hold_at_cut(struct driver *driver, uint64_t cut);

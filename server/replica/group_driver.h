@@ -62,6 +62,9 @@ struct driver_owner {
 	bool (*holds_write)(void *arg, const struct command *command, uint64_t since_ns);
 	/* Whether the key's row is a copy from a move that has not switched yet. May be NULL. */
 	bool (*is_incoming)(void *arg, struct driver *driver, struct bytes key);
+	/* Proposals are about to enter this leader's log. It may call driver_propose_first(), and returns false to have
+	 * them refused. May be NULL. */
+	bool (*proposing)(void *arg, struct driver *driver);
 	/* A proposal of this leader is another replica's: its client waits there. NULL: not told. */
 	void (*forwarded)(void *arg, struct driver *driver, uint16_t origin, struct bytes body);
 	void (*flush_wanted)(void *arg);
@@ -152,6 +155,9 @@ void driver_durable(struct driver *driver, uint64_t journal_ticket, struct node_
 /* Several proposals of one turn are gathered and given to the group together by driver_turn. */
 void driver_propose(
 	struct driver *driver, const struct command *command, uint64_t key_hash, uint64_t token, struct node_time time);
+/* At the leader: puts its own command ahead of all gathered proposals, however many they are. False: out of memory,
+ * which is then also the token's outcome. */
+bool driver_propose_first(struct driver *driver, const struct command *command, uint64_t token) MUST;
 void driver_propose_change(struct driver *driver, const struct change *change, uint64_t token, struct node_time time);
 /* Readable when all that was acknowledged before now is applied here. Reads of one turn share one round. */
 void driver_read(struct driver *driver, uint64_t token, struct node_time time);

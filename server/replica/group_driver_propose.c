@@ -65,6 +65,36 @@ enum status driver_room_for_proposal(const struct driver *driver)
 	return STATUS_OK;
 }
 
+static struct buffer *encode_command(const struct command *command)
+{
+	struct packer packer;
+	pack_init(&packer, NULL, 0);
+	command_encode(command, &packer);
+	struct buffer *body = buffer_new(packer.size);
+	if (!body)
+		return NULL;
+	pack_init(&packer, body->data, body->size);
+	command_encode(command, &packer);
+	assert(!packer.overflow);
+	assert(packer.size == body->size);
+	return body;
+}
+
+bool driver_propose_first(struct driver *driver, const struct command *command, uint64_t token)
+{
+	const size_t before = proposals_count(&driver->proposals);
+	struct buffer *body = encode_command(command);
+	assert(driver->proposing == 0);
+	if (body)
+		gather(driver, body, 0, token, true);
+	else
+		refuse_later(driver, token, STATUS_NO_MEMORY);
+	if (proposals_count(&driver->proposals) == before)
+		return false;
+	proposals_last_to_front(&driver->proposals);
+	return true;
+}
+
 void driver_propose(
 	struct driver *driver, const struct command *command, uint64_t key_hash, uint64_t token, struct node_time time)
 {
@@ -83,19 +113,11 @@ void driver_propose(
 		refuse_later(driver, token, status);
 		return;
 	}
-	struct packer count;
-	pack_init(&count, NULL, 0);
-	command_encode(command, &count);
-	struct buffer *body = buffer_new(count.size);
+	struct buffer *body = encode_command(command);
 	if (!body) {
 		refuse_later(driver, token, STATUS_NO_MEMORY);
 		return;
 	}
-	struct packer packer;
-	pack_init(&packer, body->data, body->size);
-	command_encode(command, &packer);
-	assert(!packer.overflow);
-	assert(packer.size == body->size);
 	/* The entry's own version is above those that its keys had, so in any log all later ones are. */
 	if (command_has_trait(command->kind, COMMAND_RAISES_VERSIONS) && command->version > driver->version_floor)
 		driver->version_floor = command->version;
@@ -263,6 +285,14 @@ static bool propose_some(struct driver *driver, struct node_time time)
 		proposals_refused(driver, count, STATUS_BUSY, driver->leader);
 		return true;
 	}
+	const size_t gathered = proposals_count(&driver->proposals);
+	if (driver->owner->proposing && !driver->owner->proposing(driver->owner->arg, driver)) {
+		proposals_refused(driver, count, STATUS_BUSY, driver->leader);
+		return true;
+	}
+	const uint32_t added = (uint32_t)(proposals_count(&driver->proposals) - gathered);
+	if (added > 0)
+		count = added;
 	enum status refusal;
 	count = markers_screen(driver, count, time, &refusal);
 	if (refusal != STATUS_OK)
@@ -283,8 +313,8 @@ static bool propose_some(struct driver *driver, struct node_time time)
 		return false;
 	if (driver->refusal.status == STATUS_OK)
 		proposals_accepted(driver, count);
-	else
-		proposals_refused(driver, count, driver->refusal.status, driver->refusal.leader);
+	else /* If only the owner's command were refused, it would be added again without end. */
+		proposals_refused(driver, count + added, driver->refusal.status, driver->refusal.leader);
 	return true;
 }
 

@@ -59,6 +59,20 @@ enum status proposals_push(struct proposals *proposals, const struct entry *entr
 	return STATUS_OK;
 }
 
+void proposals_last_to_front(struct proposals *proposals)
+{
+	assert(proposals_count(proposals) > 0);
+	const size_t others = proposals_count(proposals) - 1;
+	struct entry *entries = proposals->entries + proposals->begin;
+	struct proposal *about = proposals->about + proposals->begin;
+	const struct entry entry = entries[others];
+	const struct proposal proposal = about[others];
+	memmove(entries + 1, entries, others * sizeof(*entries));
+	memmove(about + 1, about, others * sizeof(*about));
+	entries[0] = entry;
+	about[0] = proposal;
+}
+
 void proposals_pop(struct proposals *proposals, size_t count)
 {
 	assert(count <= proposals_count(proposals));

@@ -28,6 +28,7 @@ struct proposals {
 enum status proposals_push(
 	struct proposals *proposals, const struct entry *entry, const struct proposal *proposal) MUST;
 void proposals_pop(struct proposals *proposals, size_t count); /* from the front; drops the bodies */
+void proposals_last_to_front(struct proposals *proposals);
 void proposals_deinit(struct proposals *proposals);
 static inline size_t proposals_count(const struct proposals *proposals)
 {

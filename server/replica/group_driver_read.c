@@ -96,7 +96,11 @@ static uint64_t hold_for_prefix(const struct driver *driver, struct bytes prefix
 		if (at->entry.kind != ENTRY_COMMAND)
 			continue;
 		struct command command;
-		if (command_decode(buffer_bytes(at->body), &command) != STATUS_OK || !command_is_of_keys(command.kind))
+		if (command_decode(buffer_bytes(at->body), &command) != STATUS_OK)
+			return index;
+		if (command.kind == COMMAND_FEED) /* Frequent, and no scan sees its rows. */
+			continue;
+		if (!command_is_of_keys(command.kind))
 			return index;
 		if (writes_under(&command, prefix))
 			return index;

@@ -11,6 +11,7 @@
 #include "base/search.h"
 #include "wire/codec.h"
 #include "wire/command.h"
+#include "wire/feed_page.h"
 #include "wire/frame.h"
 #include "wire/large.h"
 #include "wire/subject.h"
@@ -131,6 +132,21 @@ static void check_marker(struct bytes bytes)
 	assert(bytes_equal(encoded, bytes));
 }
 
+static void check_feed_reply(struct bytes bytes)
+{
+	struct feed_page page;
+	struct feed_backlog backlog;
+	struct packer packer;
+	uint8_t *again = block_of(bytes.size);
+	pack_init(&packer, again, bytes.size);
+	if (feed_page_decode(bytes, &page))
+		feed_page_encode(&page, &packer);
+	else if (feed_backlog_decode(bytes, &backlog))
+		feed_backlog_encode(&backlog, &packer);
+	assert(packer.size == 0 || bytes_equal(pack_result(&packer), bytes));
+	free(again);
+}
+
 static void check_frame(const uint8_t *data, size_t size)
 {
 	struct frame_header header;
@@ -210,6 +226,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		break;
 	case 3:
 		check_search(bytes_of(block, size - 1));
+		check_feed_reply(bytes_of(block, size - 1));
 		check_marker(bytes_of(block, size - 1));
 		check_txn_step(bytes_of(block, size - 1));
 		break;

@@ -120,6 +120,8 @@ bool node_access_refuses(
 	if (who->role != PEER_NODE && !txn_releases_locks(node, ask) &&
 		node_rate_refuses(node, connection, principal, message))
 		return true;
+	if (ask->operation == OPERATION_FEED_STATUS && node_access_roles(node, who) != 0)
+		return false;
 	const struct request_verdict verdict = judge(node, principal, ask);
 	if (verdict.missing == 0)
 		return false;

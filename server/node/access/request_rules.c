@@ -93,6 +93,8 @@ static struct request_verdict judge_range(const struct judged_request *request)
 {
 	if (request->ask->erases)
 		return needs(request, ACCESS_READ | ACCESS_WRITE, request->ask->key, "the whole prefix");
+	if (operation_has_trait(request->ask->operation, REQUEST_OF_FEED)) /* A hidden row would be a gap. */
+		return needs(request, ACCESS_READ, request->ask->key, "the feed's whole prefix");
 	return verdict(access_any_under(request->caller, ACCESS_READ, request->ask->key), ACCESS_READ,
 		"any key with this prefix");
 }

@@ -6,12 +6,9 @@
 #include "base/array.h"
 #include "base/log.h"
 #include "base/time_units.h"
-#include "replication/cluster_clock.h"
-#include "replication/group/hlc.h"
 #include "server/node/backup/capture_internal.h"
 #include "server/node/backup/rules_archive.h"
 #include "server/node/verbs.h"
-#include "server/replica/intents.h"
 #include "storage/backup/archive.h"
 
 enum {
@@ -19,7 +16,6 @@ enum {
 	ANNOUNCE_FOR_MS = 12000, /* After the last change, in case a message is lost. */
 	AWAKE_MS = 15000,	 /* After the last sign of a change. Then the cluster is idle. */
 	IDLE_PERIOD_US = 600000000,
-	MARGIN_US = 2 * CLOCK_TOLERANCE_US,
 };
 
 struct claims {
@@ -73,21 +69,17 @@ static void put_done(void *arg)
 	watermark_free(watermark);
 }
 
-/* The lease shows that no other leader has written since. */
 static bool extend_idle(struct node *node, struct driver *driver, struct capture_changes *changes)
 {
 	const struct archive_marks *marks = driver_archive(driver);
 	const struct archive_position *stored = &changes->stored;
-	const uint64_t through = (node_time(node).wall_us - MARGIN_US) << HLC_COUNTER_BITS;
+	const uint64_t through = driver_idle_version(driver, node_time(node));
 
 	if (marks == NULL || marks->open.index != 0 || stored->index < marks->forgotten || through <= stored->version ||
 		(marks->resize_count > 0 && marks->resizes[marks->resize_count - 1].index > stored->index) ||
 		!hash_range_equal(stored->range, marks->range))
 		return false;
-	if (driver_next_change(driver, stored->index) != UINT64_MAX || driver_oldest_intent(driver) <= through ||
-		!driver_rows_whole(driver) ||
-		group_last_position(driver_group(driver)).index != driver_applied(driver) ||
-		!driver_may_read(driver, node_now_ns(node)))
+	if (driver_next_change(driver, stored->index) != UINT64_MAX)
 		return false;
 	driver_raise_versions(driver, through);
 	changes->idle = (struct backup_rect){ stored->range.first, stored->range.last, stored->version, through };

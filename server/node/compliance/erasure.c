@@ -14,6 +14,7 @@
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
+#include "server/replica/feed_queue.h"
 #include "server/replica/obsolete.h"
 #include "server/replica/split_point.h"
 #include "storage/disk.h"
@@ -516,10 +517,21 @@ bool erasure_goes_on(const struct hosted *hosted)
 	       driver_applied(hosted->driver) >= clean->marked_index;
 }
 
+/* The time on which passes are scheduled. A feed's rows keep deleted values, and so use up a part of erase_within. */
+static int64_t schedule_ns(const struct node *node, const struct hosted *hosted)
+{
+	const struct cleanliness *clean = hosted->clean;
+	const int64_t within_ns = (int64_t)within_s(node, hosted->policy) * SIGNED_SECOND_NS;
+
+	return clean->feeds_ns != 0 && clean->feeds_ns >= clean->since_ns ? within_ns - within_ns / FEED_AGE_DIVISOR
+									  : within_ns;
+}
+
 /* True: from now on this one is being compacted. */
 static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 {
 	struct cleanliness *clean = hosted->clean;
+	const int64_t limit_ns = (int64_t)within_s(node, hosted->policy) * SIGNED_SECOND_NS;
 	int64_t within_ns, due_ns;
 	bool begun = false;
 
@@ -530,7 +542,9 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 		clean->asking = false;
 	if (within_s(node, hosted->policy) != clean->within_s)
 		shorten(node, clean, clean->within_s, within_s(node, hosted->policy));
-	within_ns = (int64_t)within_s(node, hosted->policy) * SIGNED_SECOND_NS;
+	if (driver_feeds(hosted->driver)->count > 0)
+		clean->feeds_ns = now_of(node);
+	within_ns = schedule_ns(node, hosted);
 	due_ns = clean->since_ns + within_ns;
 	if (clean->state == CLEANING_IDLE && clean->newcomer)
 		newcomer_look(node, hosted);
@@ -550,11 +564,11 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 		clean->state = CLEANING_ENGINE;
 	if (clean->state != CLEANING_IDLE)
 		driver_obsolete_watch(hosted->driver, clean->marked_index);
-	if (!clean->late && clean->debt.owed && now_of(node) > erase_debt_start_ns(hosted) + within_ns) {
+	if (!clean->late && clean->debt.owed && now_of(node) > erase_debt_start_ns(hosted) + limit_ns) {
 		clean->late = true;
 		erasure_state(node)->late++;
 		log_warn("deleted values have stayed on disk for longer than the policy's erase_within",
-			LOG_H("group", hosted->group), LOG_U("within_s", (uint64_t)(within_ns / SIGNED_SECOND_NS)));
+			LOG_H("group", hosted->group), LOG_U("within_s", (uint64_t)(limit_ns / SIGNED_SECOND_NS)));
 		node_ledger_overdue(node, hosted->group, driver_replica_id(hosted->driver));
 	}
 	if (clean->state == CLEANING_IDLE && !clean->newcomer)
@@ -568,7 +582,7 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 
 static bool pressed(const struct node *node, const struct hosted *hosted)
 {
-	int64_t within_ns = (int64_t)within_s(node, hosted->policy) * SIGNED_SECOND_NS;
+	int64_t within_ns = schedule_ns(node, hosted);
 
 	return now_of(node) >= hosted->clean->since_ns + within_ns - within_ns / 8;
 }

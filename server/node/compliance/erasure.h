@@ -27,6 +27,7 @@ struct cleanliness {
 	int64_t since_ns;  /* our clock, perhaps from before the start: what was deleted before is gone */
 	uint32_t within_s; /* by which since_ns counts */
 	int64_t marked_ns;
+	int64_t feeds_ns;		    /* When it was last seen to have a feed; 0 if never. */
 	uint64_t marked_index, clean_index; /* clean: nothing was applied since the last time */
 	uint64_t found_index;		    /* the end of the log that an earlier process left; 0: none did */
 	enum cleaning state;

@@ -168,6 +168,19 @@ void admin_answer_judged(struct node *node, uint64_t connection, uint64_t reques
 	gateway_proposed(node, node->meta, token, &outcome);
 }
 
+void admin_propose_checked(struct node *node, uint64_t connection, uint64_t request, struct change *change)
+{
+	struct meta_result result;
+
+	change->dry_run = true;
+	meta_apply(node->map, change, &result);
+	change->dry_run = false;
+	if (result.status == STATUS_OK)
+		propose(node, connection, request, PENDING_CHANGE, change);
+	else
+		admin_answer_judged(node, connection, request, PENDING_CHANGE, &result);
+}
+
 void admin_change_requested(struct node *node, const struct verb_call *call)
 {
 	struct change change;

@@ -15,6 +15,8 @@ void admin_not_leader(struct node *node, uint64_t connection, uint64_t request);
 enum status admin_change_decode(struct bytes body, struct change *change, void **memory) MUST;
 /* Lists the unreachable nodes in a change that needs them. */
 void admin_name_away(const struct node *node, struct change *change);
+/* At meta's leader: proposes the change and answers with its outcome. One that a dry run refuses is not logged. */
+void admin_propose_checked(struct node *node, uint64_t connection, uint64_t request, struct change *change);
 /* Answers as if the change had been applied. */
 void admin_answer_judged(struct node *node, uint64_t connection, uint64_t request, enum pending_kind kind,
 	const struct meta_result *result);

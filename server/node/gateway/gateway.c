@@ -18,6 +18,7 @@
 #include "server/node/control/map_gate.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/node/gateway/fairness.h"
+#include "server/node/feed/feed.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/request.h"
 #include "server/node/gateway/restore_access.h"
@@ -114,6 +115,8 @@ static const struct policy *judge_keys(struct node *node, uint64_t connection, c
 			"this node has not received the record of the restore yet; retry shortly");
 		return NULL;
 	}
+	if (ask->operation == OPERATION_FEED_STATUS) /* Its answer has no user data. */
+		return policy;
 	if (subject_marker_read_by_writer(node, policy, who, ask, route))
 		return policy;
 	if (!residency_reader(node, policy, &who->place, who->role == PEER_NODE, !as_reader, why, sizeof(why)) ||
@@ -244,6 +247,12 @@ static void set_contention_flags(
 	command->knows_own_reservation = step == TXN_STEP_PREPARE && map_feature(map, FEATURE_WATCH_TURNS);
 }
 
+/* The leader's map may be older than this node's, and lack a feed or binding that the write must be captured for. */
+static bool takes_writes(const struct node *node, struct hosted *hosted)
+{
+	return driver_takes_writes(hosted->driver) && (driver_leads(hosted->driver) || feeds_in_sync(node, hosted));
+}
+
 void gateway_serve_write(struct node *node, const struct client_request *request)
 {
 	const struct message *message = request->message;
@@ -273,7 +282,7 @@ void gateway_serve_write(struct node *node, const struct client_request *request
 	bool holds = driver_leads(hosted->driver) || residency_hold(node, hosted->policy, false);
 	if (!holds)
 		node->residency.refused[RESIDENCY_STORAGE]++;
-	if (!holds || !driver_takes_writes(hosted->driver)) {
+	if (!holds || !takes_writes(node, hosted)) {
 		gateway_not_leader(node, connection, message->request, driver_leader_node(hosted->driver));
 		return;
 	}
@@ -484,6 +493,10 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 	if (pending->kind == PENDING_SUBJECT_STEP) {
 		subject_step_proposed(node, hosted, pending, outcome);
 		pending_release(node, pending);
+		return;
+	}
+	if (pending->kind == PENDING_FEED || pending->feed != NULL) {
+		feed_proposed(node, hosted, token, outcome->status);
 		return;
 	}
 	if (pending->kind == PENDING_REPAIR) {

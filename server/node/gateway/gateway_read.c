@@ -22,6 +22,7 @@
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/compliance/residency.h"
+#include "server/node/feed/feed.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/read_at_once.h"
 #include "server/node/gateway/request.h"
@@ -593,6 +594,10 @@ void gateway_readable(struct node *node, struct hosted *hosted, uint64_t token, 
 		subject_write_confirmed(node, hosted, token);
 		return;
 	}
+	if (pending->feed != NULL && status == STATUS_OK) {
+		feed_readable(node, hosted, token);
+		return;
+	}
 	counts_held(node, pending);
 	if (status == STATUS_OK) {
 		serve(node, hosted, pending, token);
@@ -792,6 +797,11 @@ static struct pending *read_take(
 	}
 	subject_read_begin(pending, ask, &request->route);
 	return pending;
+}
+
+struct pending *gateway_take_scan(struct node *node, const struct client_request *request, uint64_t *token)
+{
+	return read_take(node, request, PENDING_SCAN, token);
 }
 
 void gateway_serve_read(struct node *node, const struct client_request *request)

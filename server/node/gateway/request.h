@@ -44,6 +44,8 @@ OPERATION_LIST(HANDLER_DECLARE)
 void gateway_serve_write(struct node *node, const struct client_request *request);
 /* Calls the handler's `read` once the read level, fences, subject markers and intents allow it. */
 void gateway_serve_read(struct node *node, const struct client_request *request);
+/* For a handler that does its own waiting: copies a request on a prefix into a slot. NULL: it has been refused. */
+struct pending *gateway_take_scan(struct node *node, const struct client_request *request, uint64_t *token);
 /* Reads the request's key, on the pool if it is not cached. Checks the lease and rights again, then calls `reply`. */
 bool gateway_read_key(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
 

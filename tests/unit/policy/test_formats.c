@@ -294,6 +294,8 @@ static uint64_t pieces_digest(const struct cluster_map *map, bool withholds_acce
 	return list.digest;
 }
 
+#define FEED 11, 12, 13, 14, 15, true, "name", "client:c", 1, "p"
+
 /* The lower levels drop fields, as when a node encodes its map for an older client. */
 static void test_map(void **state)
 {
@@ -303,11 +305,16 @@ static void test_map(void **state)
 	(void)state;
 	map->feature_level = 3;
 	golden_check("map-empty", &map_block_format, &block, false);
+	FILL(map->feeds, map->feed_count, { FEED });
+	golden_check("map-with-feed", &map_block_format, &block, false);
+	memset(map->feeds, 0, sizeof(*map->feeds));
+	map->feed_count = 0;
 	fill_level_1(map);
 	fill_later_levels(map);
 	golden_check("map-level-3", &map_block_format, &block, true);
 	assert_int_equal(pieces_digest(map, false), 0xd998f31928832539);
 	assert_int_equal(pieces_digest(map, true), 0xbdbf7595c03aa880);
+	FILL(map->feeds, map->feed_count, { FEED });
 	map->feature_level = 2;
 	golden_check("map-level-2", &map_block_format, &block, false);
 	map->feature_level = 1;
@@ -384,6 +391,7 @@ static void test_changes(void **state)
 	CHANGE("consent-approve", CHANGE_CONSENT, .state = CONSENT_APPROVE, .consent = APPROVAL);
 	CHANGE("consent-withdraw", CHANGE_CONSENT, .state = CONSENT_WITHDRAW, .consent.proposal = { "id" });
 	CHANGE("restore-step", CHANGE_RESTORE_STEP, .target_node = 11, .backup = SLICE("body"), AWAY);
+	CHANGE("feed-delete", CHANGE_FEED_DELETE, .feed = { FEED });
 	GOLDEN("policy-version-5", policy, PLAIN_RULES, .transit = TRANSIT_ANY);
 	GOLDEN("policy-version-6", policy, PLAIN_RULES, .shards = 9);
 	GOLDEN("policy-version-7", policy, PLAIN_RULES, .owners = ONE_PLACE("e"));

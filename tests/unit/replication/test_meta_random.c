@@ -464,6 +464,9 @@ static void random_change(
 			change->consent = (struct consent_record){ .kind = CONSENT_APPROVAL, .region = { "eu/ie" } };
 	} else if (dice < 46) {
 		random_feature(prng, map, change);
+	} else if (dice < 47 && map_feature(map, FEATURE_FEEDS) && prng_chance(prng, 500000)) {
+		change->kind = prng_chance(prng, 500000) ? CHANGE_FEED_CREATE : CHANGE_FEED_DELETE;
+		change->feed = (struct feed_definition){ .name = "f", .existing = prng_chance(prng, 500000) };
 	} else if (dice < 47) {
 		change->kind = CHANGE_POLICY_DELETE;
 		strcpy(change->name, map->policies[prng_below(prng, map->policy_count)].name);

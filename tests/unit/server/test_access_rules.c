@@ -96,6 +96,12 @@ static const struct operation_row {
 	{ OPERATION_SCAN, ERASED_PREFIX, "a", "" },
 	{ OPERATION_CHANGES, KEY, "a", "rog" },
 	{ OPERATION_CHANGES, KEY, "other", "" },
+	{ OPERATION_FEED_READ, KEY, "app/", "rog" },
+	{ OPERATION_FEED_READ, KEY, "a", "" },
+	{ OPERATION_FEED_ACK, KEY, "app/", "rog" },
+	{ OPERATION_FEED_ACK, KEY, "a", "" },
+	{ OPERATION_FEED_STATUS, KEY, "app/", "AUOrog" },
+	{ OPERATION_FEED_STATUS, KEY, "a", "AUO" },
 	{ OPERATION_SUBJECT_JOB, KEY, "cust/1/name", "ho" },
 	{ OPERATION_SUBJECT_JOB, KEY, "cust/10", "h" },
 };
@@ -122,6 +128,8 @@ static const struct {
 	{ "crl.list", "AUO" },
 	{ "crl.publish", "AO" },
 	{ "erase.purge", EVERYBODY },
+	{ "feed.create", CERTIFICATES },
+	{ "feed.delete", CERTIFICATES },
 	{ "ledger.heads", "AUO" },
 	{ "ledger.read", "AUO" },
 	{ "metrics.read", "AUO" },
@@ -277,9 +285,9 @@ static struct message request_of(const struct operation_row *row)
 }
 
 /* An admin certificate has no place, so residency refuses it first. */
-static uint32_t refusal_for(const struct caller *caller)
+static uint32_t refusal_for(const struct caller *caller, uint8_t operation)
 {
-	if (caller->who.role == PEER_ADMIN)
+	if (caller->who.role == PEER_ADMIN && operation != OPERATION_FEED_STATUS)
 		return STATUS_RESIDENCY_REFUSED;
 	return caller->who.role == PEER_CLIENT && caller->acts_for != NULL ? STATUS_INVALID : STATUS_ACCESS_DENIED;
 }
@@ -293,8 +301,9 @@ static void test_operations(void **state)
 
 			message.ask.principal = bytes_text(caller->acts_for);
 			const uint32_t status = send_as(caller, &message);
-			check(row->key, row->operation, row->allowed, caller, status != refusal_for(caller));
-			assert_true(status == refusal_for(caller) ||
+			check(row->key, row->operation, row->allowed, caller,
+				status != refusal_for(caller, row->operation));
+			assert_true(status == refusal_for(caller, row->operation) ||
 				    (status != STATUS_INVALID && status != STATUS_STALE_MAP &&
 					    status != STATUS_RESIDENCY_REFUSED));
 		}

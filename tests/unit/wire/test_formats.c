@@ -4,6 +4,7 @@
 #include "wire/check.h"
 #include "wire/codec.h"
 #include "wire/command_txn.h"
+#include "wire/feed_page.h"
 #include "wire/rebuild.h"
 #include "wire/subject.h"
 
@@ -156,6 +157,20 @@ static void test_recovery_records(void **state)
 	GOLDEN("rebuild-order", rebuild_order, 11, 12, { 13, 14 }, 15, 16, { 1, { 17 } }, true, 18);
 }
 
+GOLDEN_FORMAT(feed_event, feed_event, feed_event_encode(value, out), !feed_event_next(in, value));
+GOLDEN_FORMAT(feed_page, feed_page, feed_page_encode(value, out), !feed_page_decode(bytes, value));
+GOLDEN_FORMAT(feed_backlog, feed_backlog, feed_backlog_encode(value, out), !feed_backlog_decode(bytes, value));
+
+static void test_feed_replies(void **state)
+{
+	(void)state;
+	GOLDEN("feed-event-put", feed_event, FEED_EVENT_PUT, true, 11, SLICE("key"), 12, .value = SLICE("value"));
+	GOLDEN("feed-event-large", feed_event, FEED_EVENT_PUT, false, 11, SLICE("key"), .large_size = 13);
+	GOLDEN("feed-event-erased", feed_event, FEED_EVENT_ERASED, false, 11, SLICE("s"), .cursor = SLICE("c"));
+	GOLDEN("feed-page", feed_page, 11, 12, 13, true, SLICE("cursor"), SLICE("\7version!\1\0\0\0k"));
+	GOLDEN("feed-backlog", feed_backlog, 11, 12, 13, true);
+}
+
 static void pack_slice(struct packer *out, struct bytes bytes)
 {
 	pack_raw(out, bytes.data, bytes.size);
@@ -186,6 +201,7 @@ int main(void)
 		cmocka_unit_test(test_node_messages),
 		cmocka_unit_test(test_client_messages),
 		cmocka_unit_test(test_recovery_records),
+		cmocka_unit_test(test_feed_replies),
 		cmocka_unit_test(test_subject_rows),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL) != 0 || golden_unrecorded > 0;

@@ -1,0 +1,49 @@
+/* Deletes the rows that a consumer has acknowledged, one log entry for each request. See feed.h. */
+#include "server/node/feed/internal.h"
+
+static void rows_found(const struct feed_job *job, enum status status)
+{
+	struct node *node = job->node;
+	struct pending *pending = feed_call_after(job, status);
+	struct feed_result result;
+	struct command command;
+
+	if (pending == NULL)
+		return;
+	struct feed_owner owner = feed_owner_of(node, job->hosted);
+
+	if (feed_reader_remove(job->reader, (struct feed_filter){ feed_row_is_owned, &owner }, &command, &result) !=
+		STATUS_OK) {
+		feed_call_fail(node, pending, STATUS_BUSY, "this node is out of memory");
+		return;
+	}
+	pending->feed->more = result.more;
+	command.map_epoch = owner.map->epoch;
+	if (command.kind == 0)
+		feed_call_answer(node, pending, bytes_of(NULL, 0));
+	else
+		driver_propose(job->hosted->driver, &command, FEED_KEY_HASH, job->token, node_time(node));
+}
+
+void feed_ack_start(struct node *node, struct hosted *hosted, struct pending *pending)
+{
+	struct feed_job job = feed_call_job(node, hosted, pending->feed);
+
+	job.query.use = FEED_QUERY_ACK;
+	job.done = rows_found;
+	feed_job_start(&job);
+}
+
+void feed_ack_decided(struct node *node, struct hosted *hosted, struct pending *pending, enum status status)
+{
+	if (status != STATUS_OK && status != STATUS_CONFLICT) {
+		feed_call_fail(node, pending, status == STATUS_NOT_LEADER ? status : STATUS_BUSY,
+			"the acknowledgement may not have been stored; send it again");
+		return;
+	}
+	/* If a fence came first in the log, the rows live on in another shard, which will deliver them again. */
+	if (feed_call_refused(node, hosted, pending))
+		return;
+	pending->feed->more |= status == STATUS_CONFLICT; /* Another removal came first, and this one had no effect. */
+	feed_call_answer(node, pending, bytes_of(NULL, 0));
+}

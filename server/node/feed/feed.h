@@ -1,0 +1,35 @@
+/* The node's side of feeds. Only a shard's leader serves them. Runs on the event loop. See docs/internals/feeds.md.
+ *
+ *   verbs.c      creating and deleting a feed
+ *   sync.c       telling a shard which feeds to capture
+ *   request.c    admitting consumers' requests
+ *   read.c       pages and their marks
+ *   polls.c      reads that wait
+ *   ack.c        acknowledgements
+ *   query.c      reading a queue on the pool, and which of its rows the shard owns
+ *   retention.c  giving up on a feed, and removing its rows
+ *   service.c    timers and metrics */
+#ifndef DOMICILE_SERVER_NODE_FEED_FEED_H
+#define DOMICILE_SERVER_NODE_FEED_FEED_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/status.h"
+
+struct feed_call;
+struct hosted;
+struct node;
+
+/* Whether the replica has applied the feeds of this node's map, or of a newer one. */
+bool feeds_in_sync(const struct node *node, struct hosted *hosted);
+/* At the leader: puts a SYNC ahead of all proposals, unless the log is known to have the feeds of this node's map.
+ * False if that failed; nothing may then be proposed. */
+bool feeds_sync_first(struct node *node, struct hosted *hosted) MUST;
+
+/* For a struct pending that has a feed_call, or is of kind PENDING_FEED. The first two release it in the end. */
+void feed_readable(struct node *node, struct hosted *hosted, uint64_t token);
+void feed_proposed(struct node *node, struct hosted *hosted, uint64_t token, enum status status);
+void feed_call_free(struct node *node, struct feed_call *call);
+
+#endif

@@ -1,0 +1,157 @@
+/* Answers a read with a page of events, and says up to which version the feed is complete. See feed.h. */
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "replication/group/hlc.h"
+#include "server/node/access_log/access_log.h"
+#include "server/node/feed/internal.h"
+#include "server/replica/archive_log.h"
+#include "server/replica/intents.h"
+
+enum {
+	BATCH_MS = 20, /* Between the pages of a consumer that keeps up, since each costs a log entry to acknowledge. */
+	INTENT_POLL_MS = 5,
+};
+
+struct page_builder {
+	struct feed_owner owner; /* First, for feed_row_is_owned(). */
+	struct packer events;	 /* On the heap. It overflows if that is exhausted. */
+	uint32_t count;
+};
+
+static void add_event(void *arg, const struct feed_event *event)
+{
+	struct page_builder *builder = arg;
+	struct packer *events = &builder->events;
+	const size_t needed = events->size + sizeof(*event) + event->key.size + event->value.size + event->cursor.size;
+	uint8_t *grown = needed > events->capacity && !events->overflow ? realloc(events->data, 2 * needed) : NULL;
+
+	if (grown != NULL) {
+		events->data = grown;
+		events->capacity = 2 * needed;
+	}
+	feed_event_encode(event, events);
+	builder->count++;
+}
+
+static bool log_access(struct node *node, const struct pending *pending, const struct page_builder *builder)
+{
+	struct unpacker events;
+	struct feed_event event;
+	uint32_t count = 0;
+
+	if (builder->count == 0 || access_log_is_off(node, pending->policy))
+		return true;
+	struct reply_row *rows = calloc(builder->count, sizeof(*rows));
+
+	if (rows == NULL)
+		return false;
+	for (unpack_init(&events, pack_result(&builder->events)); feed_event_next(&events, &event);)
+		if (event.kind != FEED_EVENT_CREATED)
+			rows[count++].key = event.key;
+	const bool logged = access_log_rows(node, pending, rows, count);
+
+	free(rows);
+	return logged;
+}
+
+static uint64_t mark_of(const struct feed_job *job, const struct feed_result *result)
+{
+	if (result->more)
+		return result->passed_version;
+	return job->idle_version > result->settled_version ? job->idle_version : result->settled_version;
+}
+
+static void send_page(const struct feed_job *job, struct pending *pending, const struct page_builder *builder,
+	const struct feed_result *result)
+{
+	struct node *node = job->node;
+	const size_t capacity = sizeof(struct feed_page) + result->cursor.size + builder->events.size;
+	uint8_t *encoded = builder->events.overflow ? NULL : malloc(capacity);
+	struct packer packer;
+
+	if (encoded == NULL || !log_access(node, pending, builder)) {
+		feed_call_fail(
+			node, pending, STATUS_BUSY, encoded == NULL ? "this node is out of memory" : access_log_busy);
+		free(encoded);
+		return;
+	}
+	const struct feed_page page = { .hash_first = builder->owner.shard->hash_first,
+		.hash_last = builder->owner.shard->hash_last,
+		.mark = mark_of(job, result),
+		.drained = !result->more,
+		.cursor = result->cursor,
+		.events = pack_result(&builder->events) };
+
+	pack_init(&packer, encoded, capacity);
+	feed_page_encode(&page, &packer);
+	feeds_state(node)->events += builder->count;
+	if (page.drained && builder->count > 0)
+		job->hosted->feeds->batch_end_ns = node_now_ns(node) + BATCH_MS * MS_NS;
+	feed_call_answer(node, pending, pack_result(&packer));
+	free(encoded);
+}
+
+static void rows_read(const struct feed_job *job, enum status status)
+{
+	struct pending *pending = feed_call_after(job, status);
+	struct feed_result result;
+
+	if (pending == NULL)
+		return;
+	struct page_builder builder = { .owner = feed_owner_of(job->node, job->hosted) };
+
+	feed_reader_deliver(job->reader, (struct feed_filter){ feed_row_is_owned, &builder }, add_event, &result);
+	if (builder.count == 0 && !result.more && node_now_ns(job->node) < pending->feed->until_ns)
+		feed_poll_wait(job->node, job->hosted, pending->feed, pending->feed->until_ns);
+	else
+		send_page(job, pending, &builder, &result);
+	free(builder.events.data);
+}
+
+/* A prepared transaction may have been acknowledged to its client, who expects it in the feed. One that is stuck must
+ * not stop the feed: it only holds back the mark. */
+static bool awaits_transaction(const struct node *node, const struct hosted *hosted, const struct pending *pending)
+{
+	return driver_prefix_has_intent(hosted->driver, buffer_bytes(pending->key), pending->feed->asked_version) &&
+	       node_now_ns(node) < pending->arrived_ns + LOCK_WAIT_MS * MS_NS &&
+	       node_time(node).wall_us <
+		       hlc_wall_us(driver_oldest_intent(hosted->driver)) + (uint64_t)LOCK_WAIT_MS * 1000;
+}
+
+/* When a read that has just arrived should begin. */
+static uint64_t start_ns(const struct node *node, const struct hosted *hosted, const struct pending *pending)
+{
+	const uint64_t batch_end_ns = hosted->feeds->batch_end_ns, until_ns = pending->feed->until_ns;
+
+	return batch_end_ns < until_ns && batch_end_ns > node_now_ns(node) ? batch_end_ns : 0;
+}
+
+void feed_read_start(struct node *node, struct hosted *hosted, struct pending *pending)
+{
+	struct feed_call *call = pending->feed;
+	uint64_t later_ns = 0;
+
+	call->newest_version = driver_feed(hosted->driver, call->feed)->newest_version;
+	if (call->asked_version == 0) {
+		call->asked_version = driver_version_max(hosted->driver);
+		later_ns = start_ns(node, hosted, pending);
+	}
+	if (later_ns == 0 && awaits_transaction(node, hosted, pending))
+		later_ns = node_now_ns(node) + INTENT_POLL_MS * MS_NS;
+	if (later_ns != 0) {
+		feed_poll_wait(node, hosted, call, later_ns);
+		return;
+	}
+	/* The access log has room for one scan's records at a time. */
+	const uint32_t most = access_log_is_off(node, pending->policy) ? FEED_PAGE_EVENTS_MAX : SCAN_ROWS_MAX;
+	struct feed_job job = feed_call_job(node, hosted, call);
+
+	job.query.use = FEED_QUERY_READ;
+	job.query.events_max = pending->limit != 0 && pending->limit < most ? pending->limit : most;
+	job.query.bytes_max = FEED_PAGE_BYTES;
+	job.idle_version = driver_idle_version(hosted->driver, node_time(node));
+	driver_raise_versions(hosted->driver, job.idle_version);
+	job.done = rows_read;
+	feed_job_start(&job);
+}

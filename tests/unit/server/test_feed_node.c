@@ -1,0 +1,499 @@
+/* Feeds on a running node: what it answers to consumers, when it captures, and when it gives up. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "config/access_file.h"
+#include "server/metrics/metrics.h"
+#include "server/node/access_log/internal.h"
+#include "server/node/compliance/erasure.h"
+#include "server/node/feed/internal.h"
+#include "server/replica/group_driver_internal.h"
+#include "tests/unit/server/direct_requests.h"
+
+#define REGION "eu/ie/eu-west-1"
+enum { CONNECTION = 78, REPLIES = 16 };
+
+static const struct peer_identity ops = { .role = PEER_ADMIN, .name = "ops" };
+static const struct peer_identity indexer = { .role = PEER_CLIENT, .place = { REGION }, .name = "indexer" };
+static const struct peer_identity other = { .role = PEER_CLIENT, .place = { REGION }, .name = "other" };
+static const struct peer_identity abroad = { .role = PEER_CLIENT, .place = { "us/us-east-1" }, .name = "indexer" };
+static const struct bytes none;
+
+static dom_client *admin;
+static const struct peer_identity *caller;
+static struct feed_definition feed;
+static uint64_t requests;
+static struct answer {
+	bool arrived;
+	struct message_reply reply;
+	char detail[4096];
+} answers[REPLIES];
+
+static const struct cluster_map *map(void)
+{
+	return node_map(server->node);
+}
+
+static void keep_answer(void *arg, uint64_t connection, const struct message *message)
+{
+	struct answer *answer = &answers[message->request % REPLIES];
+
+	if (connection != CONNECTION) {
+		direct.io.reply(arg, connection, message);
+		return;
+	}
+	assert_false(answer->arrived);
+	assert_true(message->reply.detail.size < sizeof(answer->detail));
+	*answer = (struct answer){ .arrived = true, .reply = message->reply };
+	if (message->reply.detail.size > 0)
+		answer->reply.detail.data =
+			memcpy(answer->detail, message->reply.detail.data, message->reply.detail.size);
+}
+
+static const struct answer *send_message(struct message message)
+{
+	message.request = ++requests;
+	answers[requests % REPLIES].arrived = false;
+	node_requested(server->node, CONNECTION, caller, &message, server_time());
+	return &answers[requests % REPLIES];
+}
+
+static void end_event(void)
+{
+	node_gathered(server->node, server_time());
+	server_after(server);
+}
+
+static const struct message_reply *await(const struct answer *answer)
+{
+	end_event();
+	UNTIL(answer->arrived);
+	return &answer->reply;
+}
+
+/* The shard that has the feed's prefix. */
+static struct hosted *replica(void)
+{
+	const struct bytes key = map_feed_prefix(&feed);
+
+	return node_hosted(server->node, map_shard_of(map(), map_binding_of(map(), key)->policy, key)->id);
+}
+
+static struct feed_queue *queue(void)
+{
+	return (struct feed_queue *)driver_feed(replica()->driver, feed.id);
+}
+
+static const struct answer *send_request(struct message_request ask)
+{
+	ask.map_epoch = map()->epoch;
+	ask.policy = replica()->policy;
+	ask.shard = replica()->group;
+	return send_message((struct message){ .kind = MESSAGE_REQUEST, .ask = ask });
+}
+
+static const struct answer *send_put(const char *key)
+{
+	static const char value[100];
+
+	return send_request((struct message_request){ .operation = OPERATION_PUT,
+		.client = 1,
+		.sequence = requests + 1,
+		.key = bytes_text(key),
+		.value = bytes_of(value, sizeof(value)) });
+}
+
+static uint64_t put(const char *key)
+{
+	const struct message_reply *reply = await(send_put(key));
+
+	assert_int_equal(reply->status, STATUS_OK);
+	return reply->version;
+}
+
+static struct message_request request_of(uint8_t operation, struct bytes cursor)
+{
+	return (struct message_request){
+		.operation = operation, .key = map_feed_prefix(&feed), .version = feed.id, .value = cursor
+	};
+}
+
+static const struct message_reply *ask(uint8_t operation, struct bytes cursor)
+{
+	return await(send_request(request_of(operation, cursor)));
+}
+
+static const struct answer *start_poll(void)
+{
+	struct message_request poll = request_of(OPERATION_FEED_READ, none);
+
+	poll.staleness_max_ms = UINT32_MAX;
+	const struct answer *answer = send_request(poll);
+
+	end_event();
+	UNTIL(!list_empty(&replica()->feeds->polls));
+	return answer;
+}
+
+static uint32_t verb(const char *name)
+{
+	uint8_t body[FEED_DEFINITION_SIZE_MAX];
+	struct packer packer;
+
+	pack_init(&packer, body, sizeof(body));
+	feed_definition_encode(&feed, &packer);
+	return await(send_message((struct message){ .kind = MESSAGE_ADMIN,
+			     .admin = { .verb = bytes_text(name), .body = pack_result(&packer) } }))
+		->status;
+}
+
+/* The feed covers "NAME/". */
+static void define(const char *name)
+{
+	caller = &indexer;
+	feed = (struct feed_definition){ 0 };
+	snprintf(feed.name, sizeof(feed.name), "%s", name);
+	feed.prefix_size = (uint16_t)snprintf((char *)feed.prefix, sizeof(feed.prefix), "%s/", name);
+}
+
+static void create(void)
+{
+	assert_int_equal(verb(FEED_VERB_CREATE), STATUS_OK);
+	feed = *map_feed_by_name(map(), feed.name);
+	UNTIL(queue() != NULL);
+}
+
+/* `keys` has the last letter of each event's key. */
+static struct feed_page expect_page(const struct message_reply *reply, const char *keys)
+{
+	struct feed_page page;
+	struct feed_event event;
+	struct unpacker events;
+
+	assert_int_equal(reply->status, STATUS_OK);
+	assert_true(feed_page_decode(reply->detail, &page));
+	for (unpack_init(&events, page.events); feed_event_next(&events, &event); keys++)
+		assert_int_equal(((const char *)event.key.data)[event.key.size - 1], *keys);
+	assert_string_equal(keys, "");
+	return page;
+}
+
+static void expect_loss(const char *cause)
+{
+	UNTIL(queue()->emptied);
+	const struct message_reply *reply = ask(OPERATION_FEED_READ, none);
+	struct feed_backlog backlog;
+
+	assert_int_equal(reply->status, STATUS_END);
+	assert_non_null(strstr(reply->detail.data, cause));
+	assert_true(feed_backlog_decode(ask(OPERATION_FEED_STATUS, none)->detail, &backlog));
+	assert_true(backlog.lost && backlog.bytes == 0);
+}
+
+static void bind_prefix(const char *prefix, const char *policy)
+{
+	struct change_binding binding = { .prefix_size = (uint16_t)strlen(prefix) };
+
+	memcpy(binding.prefix, prefix, binding.prefix_size);
+	snprintf(binding.policy, sizeof(binding.policy), "%s", policy);
+	assert_int_equal(
+		outcome(client_change(
+			admin, &(struct change){ CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 }, 5000)),
+		DOM_OK);
+	UNTIL(map()->operations[map()->operation_count - 1].state == OPERATION_DONE);
+}
+
+static int set_up_cluster(void **state)
+{
+	static struct policy policies[] = { { .name = "plain" }, { .name = "logged" } };
+	struct change_binding bindings[] = { { .policy = "plain" },
+		{ .policy = "logged", .prefix = "log/", .prefix_size = 4 } };
+	const struct change change = { CHANGE_APPLY, .policies = policies, .policy_count = 2, .bindings = bindings,
+		.binding_count = 2 };
+
+	if (set_up(state) != 0)
+		return -1;
+	for (struct policy *policy = policies; policy < policies + 2; policy++) {
+		policy->shards = policy->copies = 1;
+		assert_true(selector_parse("eu", &policy->store_in.at[policy->store_in.count++], NULL));
+		policy_complete(policy, FIELD_STORE_IN | FIELD_COPIES);
+	}
+	policies[1].access_log_keep_s = 86400;
+	policies[1].access_log_mib = 64;
+	admin = administrator();
+	begin_cluster(admin);
+	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
+	direct_begin();
+	server->node->io.reply = keep_answer;
+	return 0;
+}
+
+static int tear_down_cluster(void **state)
+{
+	direct_end();
+	dom_close(admin);
+	return tear_down(state);
+}
+
+static void test_events_stay_until_they_are_acknowledged(void **state)
+{
+	(void)state;
+	define("stay");
+	put("stay/a");
+	feed.existing = true;
+	create();
+	put("stay/b");
+	put("outside");
+	const uint64_t last = put("stay/c");
+	struct message_request two = request_of(OPERATION_FEED_READ, none);
+
+	two.limit = 2;
+	const struct feed_page first = expect_page(await(send_request(two)), "ab");
+	const struct feed_page second = expect_page(ask(OPERATION_FEED_READ, first.cursor), "c");
+
+	assert_true(!first.drained && first.mark < last);
+	assert_true(second.drained && second.mark >= last);
+	expect_page(ask(OPERATION_FEED_READ, none), "abc");
+	for (unsigned i = 0; i < 2; i++)
+		assert_int_equal(ask(OPERATION_FEED_ACK, first.cursor)->status, STATUS_OK);
+	expect_page(ask(OPERATION_FEED_READ, none), "c");
+	assert_int_equal(ask(OPERATION_FEED_ACK, bytes_text("nonsense"))->status, STATUS_INVALID);
+	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_OK);
+	UNTIL(queue() == NULL);
+	assert_int_equal(ask(OPERATION_FEED_READ, none)->status, STATUS_NOT_FOUND);
+}
+
+static void test_a_poll_ends_with_a_write_or_its_connection(void **state)
+{
+	(void)state;
+	define("poll");
+	create();
+	start_poll();
+	node_connection_closed(server->node, CONNECTION);
+	assert_true(feeds_state(server->node)->calls == 0 && list_empty(&feeds_state(server->node)->polls));
+	const struct answer *poll = start_poll();
+	const uint64_t began_ns = server_time().now_ns;
+
+	put("poll/a");
+	expect_page(await(poll), "a");
+	assert_true(server_time().now_ns - began_ns < 4000 * MS_NS);
+}
+
+/* Changes the map between two events, so that the feed service has not run when the next request arrives. */
+static void create_unnoticed(void)
+{
+	struct meta_result result;
+
+	meta_apply(node_meta_map(server->node), &(struct change){ .kind = CHANGE_FEED_CREATE, .feed = feed }, &result);
+	assert_int_equal(result.status, STATUS_OK);
+	feed.id = result.id;
+}
+
+static void test_no_write_overtakes_the_definition(void **state)
+{
+	(void)state;
+	define("first");
+	create_unnoticed();
+	put("first/a");
+	UNTIL(queue() != NULL);
+	expect_page(ask(OPERATION_FEED_READ, none), "a");
+}
+
+static void test_a_replica_without_the_feed_neither_forwards_nor_confirms(void **state)
+{
+	(void)state;
+	define("origin");
+	struct driver *driver = replica()->driver;
+	const uint64_t leader = driver->leader;
+
+	/* For two requests it poses as a follower that keeps writes for the next leader. */
+	driver->leads = false;
+	driver->leader = 0;
+	driver->leaderless_ns = server_time().now_ns;
+	const struct answer *before = send_put("origin/a");
+	create_unnoticed();
+	const struct answer *after = send_put("origin/b");
+	driver->leads = true;
+	driver->leader = leader;
+	assert_true(!before->arrived && after->arrived);
+	assert_int_equal(ask(OPERATION_FEED_STATUS, none)->status, STATUS_BUSY);
+	assert_int_equal(await(before)->status, STATUS_OK);
+	assert_int_equal(ask(OPERATION_FEED_STATUS, none)->status, STATUS_OK);
+}
+
+static void test_a_cursor_ends_when_the_shard_gains_keys(void **state)
+{
+	(void)state;
+	define("gain");
+	bind_prefix("gain/more/", "logged");
+	create();
+	put("gain/a");
+	const struct feed_page page = expect_page(ask(OPERATION_FEED_READ, none), "a");
+
+	bind_prefix("gain/more/", "plain");
+	assert_int_equal(ask(OPERATION_FEED_ACK, page.cursor)->status, STATUS_CONFLICT);
+	expect_page(ask(OPERATION_FEED_READ, none), "a");
+}
+
+static void test_an_acknowledgement_behind_a_fence_is_not_confirmed(void **state)
+{
+	(void)state;
+	define("fence");
+	create();
+	put("fence/a");
+	const struct feed_page page = expect_page(ask(OPERATION_FEED_READ, none), "a");
+	const struct command fence = { .kind = COMMAND_FENCE,
+		.operation = map()->id_next + 1000,
+		.map_epoch = map()->epoch,
+		.key = map_feed_prefix(&feed) };
+
+	server->node->io.block = NULL; /* The rows are then found in the turn that proposes the fence. */
+	driver_propose(replica()->driver, &fence, 0, 0, server_time());
+	const uint32_t status = ask(OPERATION_FEED_ACK, page.cursor)->status;
+
+	server->node->io.block = direct.io.block;
+	assert_int_equal(status, STATUS_BUSY);
+}
+
+static void test_a_feed_above_its_size_is_lost(void **state)
+{
+	char page[8192];
+	struct metrics metrics;
+
+	(void)state;
+	define("size");
+	feed.retain_bytes = FEED_RETAIN_BYTES_MIN;
+	create();
+	for (unsigned i = 0; i < 10; i++)
+		put("size/a");
+	expect_loss("size limit");
+	metrics_init(&metrics, page, sizeof(page), false);
+	feeds_service.metrics(server->node, &metrics);
+	assert_non_null(strstr(page, "domicile_feed_lost_shards{feed=\"size\"} 1\n"));
+}
+
+static void test_only_an_old_row_loses_a_feed_by_age(void **state)
+{
+	(void)state;
+	define("age");
+	create();
+	put("age/a");
+	queue()->oldest_version = 1;
+	replica()->feeds->retry_ns = 0;
+	UNTIL(replica()->feeds->retry_ns != 0 || queue()->loss != FEED_LOSS_NONE);
+	expect_page(ask(OPERATION_FEED_READ, none), "a");
+
+	struct policy *policy = (struct policy *)map_policy_find(map(), replica()->policy);
+
+	queue()->oldest_version = UINT64_MAX;
+	policy->erase_within_s = 1;
+	expect_loss("erase_within");
+	policy->erase_within_s = ERASE_WITHIN_S_DEFAULT;
+}
+
+static void test_erasure_begins_earlier_under_a_feed(void **state)
+{
+	(void)state;
+	define("early");
+	create();
+	put("early/a");
+	replica()->clean->since_ns = (int64_t)server_time().now_ns - ERASE_WITHIN_S_DEFAULT / 3 * SIGNED_SECOND_NS;
+	erasure_wake(server->node);
+	end_event();
+	assert_int_equal(replica()->clean->state, CLEANING_MARKED);
+}
+
+static void test_each_event_is_in_the_access_log(void **state)
+{
+	(void)state;
+	define("log");
+	create();
+	UNTIL(ask(OPERATION_FEED_STATUS, none)->status == STATUS_OK); /* The log opens in the background. */
+	put("log/a");
+	put("log/b");
+	const uint64_t before = access_logs_state(server->node)->records;
+	const struct feed_page page = expect_page(ask(OPERATION_FEED_READ, none), "ab");
+
+	assert_int_equal(ask(OPERATION_FEED_ACK, page.cursor)->status, STATUS_OK);
+	assert_int_equal(access_logs_state(server->node)->records, before + 2);
+}
+
+static void test_a_place_that_may_not_read_gets_only_the_status(void **state)
+{
+	(void)state;
+	define("place");
+	create();
+	caller = &abroad;
+	assert_int_equal(verb(FEED_VERB_CREATE), STATUS_RESIDENCY_REFUSED);
+	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_RESIDENCY_REFUSED);
+	assert_int_equal(ask(OPERATION_FEED_READ, none)->status, STATUS_RESIDENCY_REFUSED);
+	assert_int_equal(ask(OPERATION_FEED_ACK, none)->status, STATUS_RESIDENCY_REFUSED);
+	assert_int_equal(ask(OPERATION_FEED_STATUS, none)->status, STATUS_OK);
+}
+
+static void let_indexer_read(const char *prefix)
+{
+	static struct config_errors errors;
+	static struct change change = { .kind = CHANGE_ACCESS };
+	struct access_file file;
+	char yaml[256];
+
+	snprintf(yaml, sizeof(yaml),
+		"enabled: true\nprincipals:\n  admin:ops: { role: admin }\n  other: { grants: { own/: read } }\n"
+		"  indexer: { grants: { %s: read } }\n",
+		prefix);
+	assert_true(access_file_parse("rights", bytes_text(yaml), &file, &errors));
+	struct buffer *records = access_draft_encode(&file.draft);
+
+	change.access = access_change_to(&map()->access, file.draft.settings, buffer_bytes(records));
+	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
+	buffer_unref(records);
+	access_draft_free(&file.draft);
+}
+
+static void test_a_feed_is_for_its_consumer_while_that_may_read_all_of_it(void **state)
+{
+	(void)state;
+	let_indexer_read("own/");
+	define("foreign");
+	assert_int_equal(verb(FEED_VERB_CREATE), STATUS_ACCESS_DENIED);
+	define("own");
+	create();
+	caller = &other;
+	assert_int_equal(ask(OPERATION_FEED_ACK, none)->status, STATUS_ACCESS_DENIED);
+	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_ACCESS_DENIED);
+	caller = &indexer;
+	const struct answer *poll = start_poll();
+	struct message_request narrower = request_of(OPERATION_FEED_STATUS, none);
+
+	let_indexer_read("own/part/");
+	assert_int_equal(await(poll)->status, STATUS_ACCESS_DENIED);
+	narrower.key = bytes_text("own/part/");
+	assert_int_equal(await(send_request(narrower))->status, STATUS_INVALID);
+	caller = &ops;
+	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_OK);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_events_stay_until_they_are_acknowledged),
+		cmocka_unit_test(test_erasure_begins_earlier_under_a_feed),
+		cmocka_unit_test(test_only_an_old_row_loses_a_feed_by_age),
+		cmocka_unit_test(test_a_poll_ends_with_a_write_or_its_connection),
+		cmocka_unit_test(test_no_write_overtakes_the_definition),
+		cmocka_unit_test(test_a_replica_without_the_feed_neither_forwards_nor_confirms),
+		cmocka_unit_test(test_a_cursor_ends_when_the_shard_gains_keys),
+		cmocka_unit_test(test_an_acknowledgement_behind_a_fence_is_not_confirmed),
+		cmocka_unit_test(test_a_feed_above_its_size_is_lost),
+		cmocka_unit_test(test_each_event_is_in_the_access_log),
+		cmocka_unit_test(test_a_place_that_may_not_read_gets_only_the_status),
+		cmocka_unit_test(test_a_feed_is_for_its_consumer_while_that_may_read_all_of_it),
+	};
+	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
+}
