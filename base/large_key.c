@@ -44,6 +44,6 @@ bool large_key_decode(struct bytes bytes, struct large_key *key)
 		return false;
 	key->upload = load_big(data + UPLOAD_OFFSET, 8);
 	key->index = (uint32_t)load_big(data + INDEX_OFFSET, 4);
-	return (key->index == 0 || key->row == LARGE_ROW_CHUNK) &&
+	return (key->index == 0 || key->row == LARGE_ROW_CHUNK || key->row == LARGE_ROW_ALIAS) &&
 	       memcmp(data + key->owner.size, zeros, LARGE_OWNER_MAX - key->owner.size) == 0;
 }

@@ -17,14 +17,15 @@ enum large_row {
 	LARGE_ROW_UPLOAD,
 	LARGE_ROW_LEASE,
 	LARGE_ROW_CHUNK,
-	LARGE_ROW_END, /* No row has this type; its key sorts after all rows of the owner. */
+	LARGE_ROW_ALIAS, /* Level 3: an alias of the subject that the owner names. See wire/alias.h. */
+	LARGE_ROW_END,	 /* No row has this type; its key sorts after all rows of the owner. */
 };
 
 struct large_key {
 	struct bytes owner; /* 1 to LARGE_OWNER_MAX bytes. */
 	enum large_row row;
 	uint64_t upload;
-	uint32_t index; /* Of a chunk; otherwise 0. */
+	uint32_t index; /* Of a chunk or alias; otherwise 0. */
 };
 
 struct bytes large_key_encode(const struct large_key *key, uint8_t out[LARGE_KEY_SIZE]);

@@ -316,6 +316,7 @@ void call_start(struct dom_call *call)
 	spec.staleness_max_ms = call->staleness_max_ms;
 	spec.key = call->key;
 	spec.value = call->value;
+	spec.after = call->after;
 	spec.version = call->version;
 	spec.life_us = call->life_us;
 	spec.expires_us = call->expires_us;

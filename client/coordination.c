@@ -64,6 +64,8 @@ static void report(struct dom_call *call)
 		caller->rows[0] = (struct call_row){ .key = outcome->key, .version = outcome->version };
 		caller->row_count = 1;
 	}
+	if (outcome->status == STATUS_INVALID)
+		fetch_doubted(call->client); /* The feature level or a binding may be new. */
 	call_end(caller, outcome->status, outcome->text);
 }
 
@@ -148,14 +150,17 @@ void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 	static const struct bytes none;
 	struct dom_client *client = call->client;
 	const bool reads = call->operation == OPERATION_GET_MANY;
+	const uint32_t index_rows = coordinator_index_rows(router_map(client->router), call->value);
 
-	if (lacks_feature(client)) {
+	if (lacks_feature(client) && index_rows == 0) { /* The coordinator names the level that aliases need. */
 		refuse_at_level_1(call, reads ? STATUS_INVALID : STATUS_TOO_LARGE,
 			reads ? "several keys cannot be read as of one instant"
 			      : "the transaction exceeds 256 expected keys, 256 written keys or 1 MiB");
 		return;
 	}
-	struct coordination *coordination = malloc(sizeof(*coordination) + coordinator_size(call->part_count));
+	const size_t index_size = index_rows * sizeof(struct index_row);
+	struct coordination *coordination =
+		malloc(sizeof(*coordination) + index_size + coordinator_size(call->part_count + index_rows));
 	struct dom_call *internal = coordination ? call_new(client, CALL_COORDINATED, none, none, none, 0) : NULL;
 	if (!internal) {
 		free(coordination);
@@ -172,7 +177,9 @@ void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 						       .deadline_ns = deadline_ns,
 						       .resend_margin_ns = call_resend_margin_ns(call),
 						       .trace = call->trace },
-		.part_count = call->part_count,
+		.part_count = call->part_count + index_rows,
+		.index_rows = (struct index_row *)coordination->memory,
+		.index_capacity = index_rows,
 		.keep = reads ? keep_row : NULL,
 		.arg = coordination,
 		.absences = call->absences,
@@ -180,8 +187,8 @@ void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 	*coordination = (struct coordination){ .caller = call };
 	call_ref(call);
 	list_init(&coordination->runs);
-	coordination->coordinator =
-		coordinator_init(coordination->memory, &spec, &client->coordinators, client_now(), clock_wall_us());
+	coordination->coordinator = coordinator_init(
+		spec.index_rows + index_rows, &spec, &client->coordinators, client_now(), clock_wall_us());
 	call->coordinator = coordination->coordinator;
 	internal->coordination = coordination;
 	actor_copy(&internal->actor, &call->actor);

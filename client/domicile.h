@@ -337,6 +337,29 @@ DOM_API enum dom_subject_state dom_call_subject_state(const dom_call *call);
 DOM_API enum dom_status dom_call_row_status(const dom_call *call, size_t row);
 DOM_API const char *dom_call_row_message(const dom_call *call, size_t row); /* "" if the row is DOM_OK. */
 
+/* Aliases: second names of subjects, such as email addresses, that are unique in the cluster. They are compared byte
+ * for byte, never expire, follow their subject's moves and are erased with it. The text is sent only to the subject's
+ * home. They need feature level 3. Under access control, a lookup needs the read right on the whole subject binding,
+ * and a change needs the write right too. */
+#define DOM_ALIAS_SIZE_MAX  512
+#define DOM_TXN_ALIASES_MAX 100
+/* A write of the subject, so options.home or the binding's default gives a new one its home. DOM_OK also if it has the
+ * alias already. DOM_CONFLICT: another subject has it, nothing was written, and the key of row 0 is the alias. */
+DOM_MUST dom_call *dom_alias_set(dom_client *client, dom_bytes alias, dom_bytes subject, const dom_options *options);
+/* Row 0 has the alias as its key and the subject's name as its value, and dom_call_home its home. Until a move or
+ * erasure has finished, the answer may be the one from before it. DOM_NOT_FOUND: no subject has it in the bindings
+ * whose aliases this client may read. */
+DOM_MUST dom_call *dom_alias_get(dom_client *client, dom_bytes alias, const dom_options *options);
+/* Needs write access to the subject's home. DOM_NOT_FOUND as above. */
+DOM_MUST dom_call *dom_alias_delete(dom_client *client, dom_bytes alias, const dom_options *options);
+/* The rows' keys are all of the subject's aliases, sorted; an unknown subject has none. A read of the subject's name.
+ */
+DOM_MUST dom_call *dom_alias_list(dom_client *client, dom_bytes subject, const dom_options *options);
+/* The same within a transaction. One that loses an alias ends as dom_alias_set does, and creates no subject. A delete
+ * does nothing unless the alias is this subject's. One transaction cannot name an alias for two subjects. */
+DOM_API void dom_txn_alias_set(dom_txn *txn, dom_bytes alias, dom_bytes subject);
+DOM_API void dom_txn_alias_delete(dom_txn *txn, dom_bytes alias, dom_bytes subject);
+
 /* Watches: what happens to the keys with a prefix, told by any replica that may be read from here.
  *
  *	dom_watch *watch = dom_watch_new(client, prefix, token);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "client/alias.h"
 #include "client/coordination.h"
 #include "client/shard_request.h"
 #include "client/subject.h"
@@ -58,8 +59,10 @@ static void end_call(
 			call_set_served_by(call, node);
 		else
 			call_saw(call, node, action->shard, reply->index, run->operation.target.map_epoch);
-		if (status == STATUS_OK && operation_scope(call->operation) == REQUEST_ON_KEY &&
-			!operation_is_write(call->operation)) {
+		if (status == STATUS_OK && call->operation == OPERATION_ALIAS_LIST) {
+			status = alias_keep_page(call, reply);
+		} else if (status == STATUS_OK && operation_scope(call->operation) == REQUEST_ON_KEY &&
+			   !operation_is_write(call->operation)) {
 			if (reply->row_count != 1) {
 				call_end(call, STATUS_INVALID, "the node's reply has no value");
 				return;

@@ -5,8 +5,10 @@
 
 #include "base/array.h"
 #include "client/absence.h"
+#include "client/alias.h"
 #include "client/client_internal.h"
 #include "client/txn.h"
+#include "wire/alias.h"
 
 static_assert(DOM_TXN_KEYS_MAX == COORDINATOR_KEYS_MAX && DOM_TXN_BYTES_MAX == COORDINATOR_BYTES_MAX, "same limits");
 
@@ -17,6 +19,7 @@ struct dom_txn {
 	struct txn_sum entry;	      /* The same as `sum` until that exceeds one log entry. */
 	struct key_absence *absences; /* For the first parts, which `sum` leaves out. */
 	uint32_t absence_count;
+	uint32_t alias_count;
 	enum dom_status status; /* not OK: why it cannot be committed, and */
 	const char *flaw;	/* the same for people */
 };
@@ -54,6 +57,19 @@ static bool count_part(struct dom_txn *txn, const struct txn_part *part)
 	return ++*keys <= DOM_TXN_KEYS_MAX && txn->sum.bytes <= DOM_TXN_BYTES_MAX;
 }
 
+static void append(struct dom_txn *txn, const struct txn_part *part)
+{
+	if (!count_part(txn, part))
+		refuse(txn, DOM_TOO_LARGE,
+			"the transaction exceeds its limits: 10,000 expected keys, 10,000 written keys and 16 MiB in "
+			"total");
+	else if (!ARRAY_RESERVE(txn->parts.data, txn->parts.capacity, txn->parts.size,
+			 TXN_PART_HEAD_MAX + part->key.size + part->value.size))
+		refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
+	else
+		txn_part_pack(part, &txn->parts);
+}
+
 void client_txn_add(struct dom_txn *txn, const struct txn_part *part)
 {
 	const struct bytes key = part->key, value = part->value;
@@ -64,15 +80,8 @@ void client_txn_add(struct dom_txn *txn, const struct txn_part *part)
 	else if (key.size > KEY_SIZE_MAX || value.size > VALUE_SIZE_MAX)
 		refuse(txn, DOM_TOO_LARGE,
 			key.size > KEY_SIZE_MAX ? "the key exceeds 4 KiB" : "the value exceeds 1 MiB");
-	else if (!count_part(txn, part))
-		refuse(txn, DOM_TOO_LARGE,
-			"the transaction exceeds its limits: 10,000 expected keys, 10,000 written keys and 16 MiB in "
-			"total");
-	else if (!ARRAY_RESERVE(txn->parts.data, txn->parts.capacity, txn->parts.size,
-			 TXN_PART_HEAD_MAX + key.size + value.size))
-		refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
 	else
-		txn_part_pack(part, &txn->parts);
+		append(txn, part);
 }
 
 void dom_txn_expect(dom_txn *txn, dom_bytes key, uint64_t version)
@@ -118,6 +127,34 @@ void dom_txn_delete(dom_txn *txn, dom_bytes key)
 	client_txn_add(txn, &(struct txn_part){ .kind = TXN_DELETE, .key = bytes_of(key.data, key.size) });
 }
 
+/* Only the text row is added here. The coordinator derives the index rows from it. */
+static void add_alias(dom_txn *txn, uint8_t kind, dom_bytes alias, dom_bytes subject)
+{
+	uint8_t name[KEY_SIZE_MAX], key[LARGE_KEY_SIZE];
+
+	if (txn->status == DOM_OK)
+		txn->status = alias_check_text(alias, &txn->flaw);
+	if (txn->status == DOM_OK)
+		txn->status = alias_check_subject(subject, &txn->flaw);
+	if (txn->status == DOM_OK && ++txn->alias_count > DOM_TXN_ALIASES_MAX)
+		refuse(txn, DOM_TOO_LARGE, "the transaction sets or deletes more than 100 aliases");
+	if (txn->status != DOM_OK)
+		return;
+	const struct txn_part part = alias_row_part(
+		kind, bytes_of(alias.data, alias.size), alias_subject_name(txn->client, subject, name), key);
+	append(txn, &part);
+}
+
+void dom_txn_alias_set(dom_txn *txn, dom_bytes alias, dom_bytes subject)
+{
+	add_alias(txn, TXN_PUT, alias, subject);
+}
+
+void dom_txn_alias_delete(dom_txn *txn, dom_bytes alias, dom_bytes subject)
+{
+	add_alias(txn, TXN_DELETE, alias, subject);
+}
+
 static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable)
 {
 	static const struct bytes none;
@@ -125,7 +162,8 @@ static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable
 	if (txn->status == DOM_OK && txn->sum.expected + txn->sum.written == 0)
 		refuse(txn, DOM_INVALID, "the transaction is empty");
 	const uint32_t part_count = txn->absence_count + txn->sum.expected + txn->sum.written;
-	const bool fits_entry = txn->absence_count == 0 && txn->entry.expected + txn->entry.written == part_count;
+	const bool fits_entry = txn->absence_count == 0 && txn->alias_count == 0 &&
+				txn->entry.expected + txn->entry.written == part_count;
 	if (txn->status == DOM_OK && separable && !fits_entry)
 		refuse(txn, DOM_TOO_LARGE, "the writes exceed one log entry: 256 keys and 1 MiB");
 	struct bytes parts = txn->status == DOM_OK ? pack_result(&txn->parts) : none;

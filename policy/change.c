@@ -222,6 +222,7 @@ static enum status body_codec(struct codec codec, const struct change_scratch *s
 		away_codec(codec, change);
 		return STATUS_OK;
 	case CHANGE_HASH_SECRET:
+	case CHANGE_ALIAS_SECRET:
 		CODEC_RAW(codec, change->hash_secret);
 		return STATUS_OK;
 	case CHANGE_ACCESS:

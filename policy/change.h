@@ -54,8 +54,9 @@ enum change_kind {
 	/* These two need FEATURE_FEEDS. Meta's leader makes them for the verbs of policy/feed.h. */
 	CHANGE_FEED_CREATE = 39,
 	CHANGE_FEED_DELETE = 40,
+	CHANGE_ALIAS_SECRET = 41, /* node: `hash_secret` becomes the alias secret if there is none; FEATURE_ALIASES */
 };
-enum { CHANGE_KIND_LAST = CHANGE_FEED_DELETE };
+enum { CHANGE_KIND_LAST = CHANGE_ALIAS_SECRET };
 enum { HEAD_OF_ACCESS_LOG = 1 }; /* In `state` of a LEDGER_HEAD; needs FEATURE_ACCESS_LOG. */
 enum authority_step {
 	AUTHORITY_START = 1,  /* the successor is pinned beside the one in force */

@@ -296,6 +296,8 @@ struct cluster_map {
 	uint8_t cluster[16];
 	char name[CLUSTER_NAME_MAX];
 	uint8_t hash_secret[16];
+	bool has_alias_secret; /* False until aliases are first used, and in the maps of clients and backups. */
+	uint8_t alias_secret[16];
 	struct map_authority admin; /* in force, of the administrators */
 	struct map_successor admin_successor;
 	struct controller_state controller;

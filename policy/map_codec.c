@@ -468,15 +468,20 @@ static void shard_sections(struct codec codec, struct pass *pass)
 	ELEMENTS(map->operations, map->operation_count, operation_codec(codec, map, &map->operations[i]));
 }
 
-/* The last section. It is left out while it is empty. */
+static bool shows_alias_secret(const struct pass *pass)
+{
+	return pass->map->has_alias_secret && !(pass->cutter && pass->cutter->withholds_secret);
+}
+
+/* It is left out while it is empty and nothing follows. */
 static void feed_section(struct codec codec, struct pass *pass)
 {
 	struct cluster_map *map = pass->map;
 
-	if (!CODEC_TAIL(codec, map->feed_count > 0))
+	if (!CODEC_TAIL(codec, map->feed_count > 0 || shows_alias_secret(pass)))
 		return;
 	begin_history(codec, pass, &map->feed_count, MAP_FEEDS_MAX, MAP_FEEDS_MAX);
-	CODEC_CHECK(codec, map->feed_count > 0);
+	CODEC_CHECK(codec, map->feed_count > 0 || CODEC_TAIL(codec, false));
 	ELEMENTS(map->feeds, map->feed_count, feed_definition_codec(codec, &map->feeds[i]));
 	for (uint32_t i = 0; i < map->feed_count; i++)
 		CODEC_CHECK(codec, map->feeds[i].id > (i > 0 ? map->feeds[i - 1].id : 0));
@@ -556,6 +561,11 @@ static void map_codec(struct codec codec, struct pass *pass)
 	map_end_piece(codec, pass->cutter);
 	if (map_feature(map, FEATURE_FEEDS))
 		feed_section(codec, pass);
+	if (map_feature(map, FEATURE_ALIASES) && CODEC_TAIL(codec, shows_alias_secret(pass))) {
+		CODEC_SET(codec, map->has_alias_secret, true);
+		CODEC_RAW(codec, map->alias_secret);
+		map_end_piece(codec, pass->cutter);
+	}
 }
 
 void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *packer, struct map_cutter *cutter)
@@ -578,6 +588,8 @@ static void map_empty(struct cluster_map *map)
 	memset(map->cluster, 0, sizeof(map->cluster));
 	memset(map->name, 0, sizeof(map->name));
 	memset(map->hash_secret, 0, sizeof(map->hash_secret));
+	map->has_alias_secret = false;
+	memset(map->alias_secret, 0, sizeof(map->alias_secret));
 	map->admin = (struct map_authority){ 0 };
 	memset(&map->controller, 0, sizeof(map->controller));
 	backup_state_clear(&map->backup);

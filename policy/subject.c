@@ -39,7 +39,7 @@ static enum subject_match parse_reserved(struct bytes rest, struct subject *subj
 	(void)unpack_u8(&unpacker);
 	const uint8_t row = unpack_u8(&unpacker);
 	if (row != SUBJECT_ROW_ENTRY && row != SUBJECT_ROW_JOB && row != SUBJECT_ROW_MARKER &&
-		row != SUBJECT_ROW_ERASED && row != SUBJECT_ROW_ARRIVED)
+		row != SUBJECT_ROW_ERASED && row != SUBJECT_ROW_ARRIVED && row != SUBJECT_ROW_ALIAS)
 		return SUBJECT_KEY_MALFORMED;
 	subject->hash.low = unpack_u64(&unpacker);
 	subject->hash.high = unpack_u64(&unpacker);

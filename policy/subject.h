@@ -7,6 +7,7 @@
 
 /* The byte after 0xFF in a reserved key. */
 enum subject_row {
+	SUBJECT_ROW_ALIAS = 'a', /* Level 3: an index row. Its hash is an alias's, not a subject's (policy/alias.h). */
 	SUBJECT_ROW_ENTRY = 'd',
 	SUBJECT_ROW_JOB = 'j',
 	SUBJECT_ROW_MARKER = 'm',

@@ -128,7 +128,7 @@ static size_t step_data_size_max(uint8_t kind)
 
 static void subject_step_codec(struct codec codec, struct message_subject_step *step)
 {
-	codec_enum(codec, &step->kind, SUBJECT_STEP_PIN, SUBJECT_STEP_LOCATE);
+	codec_enum(codec, &step->kind, SUBJECT_STEP_PIN, SUBJECT_STEP_ALIAS);
 	codec_u64(codec, &step->source);
 	codec_u64(codec, &step->shard);
 	codec_u64(codec, &step->number);

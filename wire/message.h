@@ -310,10 +310,13 @@ enum subject_step_kind {
 	SUBJECT_STEP_DISCARD, /* Removes every copy with a lower generation. */
 	SUBJECT_STEP_REVOKE,  /* Ensures that a copy never opens. Answered END if it has. */
 	SUBJECT_STEP_LOCATE,  /* To the directory. Answered END unless the entry names the sender. */
+	/* Level 3. Sets the `home` of the alias index row `key`, or deletes the row if that is 0. `id` is the low half
+	 * of the subject's hash, and `version` that of the alias's text row. */
+	SUBJECT_STEP_ALIAS,
 };
 static inline bool subject_step_is_for_directory(uint8_t kind)
 {
-	return kind <= SUBJECT_STEP_REMOVE || kind == SUBJECT_STEP_LOCATE;
+	return kind <= SUBJECT_STEP_REMOVE || kind == SUBJECT_STEP_LOCATE || kind == SUBJECT_STEP_ALIAS;
 }
 struct message_subject_step {
 	uint8_t kind;		/* enum subject_step_kind */

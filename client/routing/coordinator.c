@@ -60,7 +60,7 @@ struct coordinator *coordinator_init(void *memory, const struct coordinator_spec
 {
 	struct coordinator *coordinator = memory;
 
-	assert(spec->part_count <= 2 * COORDINATOR_KEYS_MAX + spec->absence_count);
+	assert(spec->part_count <= 2 * COORDINATOR_KEYS_MAX + spec->absence_count + spec->index_capacity);
 	assert((spec->request.operation == OPERATION_GET_MANY) == (spec->keep != NULL));
 	assert(spec->absence_count == 0 ||
 		(spec->keep ? spec->absence_count == spec->part_count : spec->absence_count < spec->part_count));
@@ -156,7 +156,7 @@ void coordinator_refused(struct coordinator *coordinator, const struct piece *pi
 
 	assert(result->status != STATUS_UNKNOWN_OUTCOME);
 	if (!moved && coordinator_decide(coordinator, result->status, result->text)) {
-		coordinator->outcome.key = coordinator->members[piece->first].part.key;
+		coordinator->outcome.key = key_owner(coordinator->members[piece->first].part.key);
 		if (operation)
 			coordinator->outcome.policy =
 				operation->step != 0 ? operation->subject.checked_policy : operation->target.policy;
@@ -210,7 +210,7 @@ static void begin_attempt(struct coordinator *coordinator, uint64_t now_ns)
 	coordinator->first_us = wall_us_at(coordinator, coordinator->first_ns);
 	coordinator->map_epoch = router_epoch(coordinator->client->router);
 	draw_id(coordinator);
-	if (plan_pieces(coordinator))
+	if (plan_pieces(coordinator) && index_plan(coordinator))
 		(coordinator_reads(coordinator) ? snapshot_begin : commit_begin)(coordinator);
 }
 
@@ -250,6 +250,8 @@ static void finish_step(
 								    : piece->held && step == PIECE_READ;
 	if (step == PIECE_LOCK && result->reply && result->status == STATUS_TXN_ABORTED)
 		coordinator_correct_clock(coordinator, result->reply, now_ns);
+	else if (step == PIECE_READ && !coordinator->failed && piece->index)
+		index_looked_up(coordinator, piece, result);
 	else if (step == PIECE_READ && !coordinator->failed)
 		(coordinator->spec.absence_count > 0 ? absence_ended : snapshot_ended)(coordinator, piece, result);
 	else if (step == PIECE_WHOLE || step == PIECE_LOCATE || step == PIECE_PREPARE)
@@ -338,12 +340,15 @@ void coordinator_request(struct coordinator *coordinator, const struct coordinat
 		spec->pinned = piece->step != PIECE_WHOLE;
 		spec->shard = piece->shard;
 		spec->home = request->home;
+		spec->creates_nothing = piece->step == PIECE_LOCATE && coordinator->index_count > 0; /* AL3 */
 		spec->life_us = request->life_us;
 		spec->expires_us = request->expires_us;
 	}
 	pack_init(&packer, buffer, start->size);
 	plan_pack(coordinator, piece, &packer, spec);
 	assert(!packer.overflow);
+	if (piece->index)
+		index_address(piece, spec);
 }
 
 static struct coordinator_action wait_until(uint64_t until_ns)

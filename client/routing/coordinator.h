@@ -7,6 +7,7 @@
  *   coordinator_commit.c  locates subjects, prepares, and resolves
  *   coordinator_read.c    reads twice, under shared locks if that keeps failing
  *   coordinator_absence.c reads and checks the evidence that keys have stayed absent
+ *   coordinator_alias.c   adds the index rows of aliases
  *
  * The driver calls coordinator_next() until it returns WAIT or DONE: at the start, after each coordinator_ended(), and
  * at `until_ns`. The outcome comes before DONE, because the pieces are resolved after the caller has its answer.
@@ -40,6 +41,16 @@ struct coordinator_client {
 	struct coordinator_loss losses[COORDINATOR_LOSSES];
 };
 
+/* A row of the alias index that a transaction expects or writes. Only the coordinator uses the fields. */
+struct index_row {
+	uint32_t text_piece, text_member; /* Where the alias's text row is. */
+	uint64_t version;		  /* Expected; 0: absent. */
+	bool own;			  /* It is in the directory of the subject's own binding. */
+	bool written;			  /* It is put or deleted like the text row. */
+	uint16_t key_size;
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+};
+
 struct coordinator_spec {
 	/* `operation` is TXN or GET_MANY, and `value` has the parts (wire/txn.h), without the limits of one log entry.
 	 * Also used: life_us, expires_us, guard, written_for, home, deadline_ns, resend_margin_ns and trace.
@@ -56,6 +67,9 @@ struct coordinator_spec {
 	 * ones may be replaced by newer evidence. */
 	struct key_absence *absences;
 	uint32_t absence_count;
+	/* TXN: memory for coordinator_index_rows() rows, borrowed until DONE. `part_count` includes that many. */
+	struct index_row *index_rows;
+	uint32_t index_capacity;
 };
 
 struct coordinator_outcome {
@@ -84,6 +98,8 @@ struct coordinator_action {
 
 struct coordinator;
 
+/* How many index rows a transaction with these parts may need; 0 unless it writes aliases. */
+uint32_t coordinator_index_rows(const struct cluster_map *map, struct bytes value);
 size_t coordinator_size(uint32_t part_count);
 /* `memory` has coordinator_size() bytes, aligned to 8. `wall_us` is the Unix time at `now_ns`. */
 struct coordinator *coordinator_init(void *memory, const struct coordinator_spec *spec,

@@ -23,6 +23,8 @@ void commit_begin(struct coordinator *coordinator)
 	for (uint32_t i = 0; i < coordinator->piece_count; i++)
 		if (coordinator->pieces[i].shard == 0)
 			coordinator_queue(coordinator, &coordinator->pieces[i], PIECE_LOCATE);
+		else if (coordinator->pieces[i].index && coordinator->pieces[i].index->own)
+			coordinator_queue(coordinator, &coordinator->pieces[i], PIECE_READ);
 }
 
 static void succeed(struct coordinator *coordinator)
@@ -32,11 +34,17 @@ static void succeed(struct coordinator *coordinator)
 	coordinator_note_win(coordinator);
 }
 
+/* AL3: the other pieces may create a subject, which the loser of an alias must not leave behind. */
+static bool is_prepared_first(const struct coordinator *coordinator, const struct piece *piece)
+{
+	return piece->index != NULL || coordinator->members[piece->first].of_absence;
+}
+
 static void queue_some(struct coordinator *coordinator, enum coordinator_phase phase, enum piece_step step)
 {
 	coordinator->phase = (uint8_t)phase;
 	for (uint32_t i = 0; i < coordinator->piece_count; i++)
-		if (coordinator->members[coordinator->pieces[i].first].of_absence == (phase != PHASE_PREPARING))
+		if (is_prepared_first(coordinator, &coordinator->pieces[i]) == (phase != PHASE_PREPARING))
 			coordinator_queue(coordinator, &coordinator->pieces[i], step);
 }
 
@@ -94,6 +102,9 @@ void commit_advance(struct coordinator *coordinator)
 	} else if (coordinator->phase == PHASE_LOCKING_ABSENT && coordinator->in_doubt) {
 		/* The other pieces have not been sent, so it cannot commit. */
 		coordinator_fail_attempt(coordinator, "a shard did not answer until the timeout; nothing was changed");
+	} else if (coordinator->phase == PHASE_LOCKING_ABSENT && coordinator->index_count > 0) {
+		coordinator->phase = PHASE_READING_ABSENT;
+		index_check_bindings(coordinator);
 	} else if (coordinator->phase == PHASE_LOCKING_ABSENT) {
 		queue_some(coordinator, PHASE_READING_ABSENT, PIECE_READ);
 	} else if (coordinator->phase == PHASE_READING_ABSENT) {
@@ -176,10 +187,13 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 		coordinator_fail_attempt(coordinator, result->text);
 	} else if (erased || (status == STATUS_CONFLICT && piece->at_entry)) {
 		coordinator_fail_attempt(coordinator, subject_changed);
+	} else if (status == STATUS_CONFLICT && piece->index) {
+		index_conflicted(coordinator, piece, result);
 	} else if (status == STATUS_CONFLICT) {
 		report_conflict(coordinator, piece, result, now_ns);
 	} else if (step == PIECE_LOCATE && status == STATUS_STALE_MAP && result->operation->step == STEP_REQUEST) {
 		piece->shard = result->operation->target.shard;
+		piece->home = result->operation->target.policy;
 	} else if (status != STATUS_OK && status != STATUS_UNKNOWN_OUTCOME) {
 		coordinator_refused(coordinator, piece, result);
 	} else if (step == PIECE_WHOLE) {

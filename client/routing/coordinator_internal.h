@@ -44,6 +44,8 @@ struct piece {
 	uint64_t directory;	   /* The subject's directory policy. */
 	uint64_t shard;		   /* The one that the list of participants names for it. */
 	struct lane_ticket ticket; /* Its sequence is 0 unless a write is running. */
+	uint64_t home;		   /* The policy of `shard`, once a subject is located. */
+	struct index_row *index;   /* Not NULL: the piece is this row, and has no members. `first` is the text row's. */
 	/* The rest is for reads. */
 	uint32_t rows_read; /* In this round. */
 	bool keyless;	    /* The first round found that the subject has no keys. */
@@ -55,7 +57,7 @@ enum coordinator_phase {
 	PHASE_BACKING_OFF,
 	PHASE_LOCATING,
 	PHASE_READING_KEYLESS, /* Finds what to lock for absences of subjects that had no keys. */
-	PHASE_LOCKING_ABSENT,  /* Prepares only the pieces with absences. */
+	PHASE_LOCKING_ABSENT,  /* Prepares only the pieces with absences, or those of the alias index. */
 	PHASE_READING_ABSENT,
 	PHASE_PREPARING,
 	PHASE_LOCKING,
@@ -89,6 +91,8 @@ struct coordinator {
 	uint32_t open;	     /* Running operations. */
 	uint32_t head, tail; /* The queue of steps to start; `head` is PIECE_NONE if it is empty. */
 	uint32_t member_count, piece_count, participant_count;
+	uint32_t index_count;	      /* Of spec.index_rows in use. */
+	uint64_t bindings_digest;     /* Of the subject bindings for which they were planned. */
 	struct piece_member *members; /* Sorted by piece. */
 	struct piece *pieces;
 	struct txn_participant *participants; /* By rising shard ID. */
@@ -145,6 +149,14 @@ void snapshot_ended(struct coordinator *coordinator, struct piece *piece, const 
 struct read_source read_source_of(const struct piece_result *result);
 /* Fails the call unless the reply has between 1 and `asked` rows, and says whether more are left. */
 bool check_row_count(struct coordinator *coordinator, const struct piece_result *result, uint32_t asked) MUST;
+
+/* coordinator_alias.c */
+bool index_plan(struct coordinator *coordinator) MUST;	    /* After plan_pieces(). False: there is an outcome. */
+void index_check_bindings(struct coordinator *coordinator); /* Fails the attempt if the plan has missed an index. */
+void index_pack(const struct coordinator *coordinator, const struct piece *piece, struct packer *packer);
+void index_address(const struct piece *piece, struct operation_spec *spec); /* Completes a packed request. */
+void index_looked_up(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result);
+void index_conflicted(struct coordinator *coordinator, const struct piece *piece, const struct piece_result *result);
 
 /* coordinator_absence.c: for a PIECE_READ in PHASE_READING_KEYLESS or PHASE_READING_ABSENT. */
 void absence_ended(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result);

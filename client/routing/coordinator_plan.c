@@ -96,7 +96,7 @@ static bool place_members(struct coordinator *coordinator)
 		if (status == STATUS_OK)
 			continue;
 		const struct map_binding *binding = map_binding_of(router_map(coordinator->client->router), part.key);
-		coordinator->outcome.key = part.key;
+		coordinator->outcome.key = key_owner(part.key);
 		coordinator->outcome.policy = binding ? binding->policy : 0;
 		return !coordinator_decide(coordinator, status, why);
 	}
@@ -232,7 +232,9 @@ static void pack_parts(const struct coordinator *coordinator, const struct piece
 {
 	const struct piece_member *members = &coordinator->members[piece->first];
 
-	if (piece->at_entry)
+	if (piece->index)
+		index_pack(coordinator, piece, packer);
+	else if (piece->at_entry)
 		pack_entry_key(members, piece, packer);
 	else if (piece->step == PIECE_COMMIT || piece->step == PIECE_ABORT)
 		pack_key(members->part.key, packer);

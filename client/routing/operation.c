@@ -202,8 +202,9 @@ static enum status resolve_entries(struct operation_machine *operation, struct r
 	const struct cluster_map *map = router_map(operation->router);
 	struct unpacker parts;
 	struct txn_part part;
-	enum status status =
-		router_may_access(operation->router, spec->policy, operation_needs_write_access(spec), operation->text);
+	enum status status = spec->checks_alias ? STATUS_OK
+						: router_may_access(operation->router, spec->policy,
+							  operation_needs_write_access(spec), operation->text);
 	if (status == STATUS_OK && !operation_has_parts(spec->operation))
 		return router_locate(
 			operation->router, spec->policy, map_key_hash(map, spec->key), target, operation->text);

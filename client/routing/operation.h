@@ -61,8 +61,11 @@ struct operation_spec {
 	/* TXN: it finishes with STALE_MAP rather than go to another shard than `shard`, or wait at a fence, unless it
 	 * may have been proposed. `target` then says where the keys are. */
 	bool pinned;
-	bool only_locks;	   /* TXN: a step of a consistent read, so read access is enough. */
-	uint8_t task;		   /* enum subject_task */
+	bool only_locks;   /* TXN: a step of a consistent read, so read access is enough. */
+	bool checks_alias; /* TXN: it expects an alias to be free in another binding's directory, which needs no access.
+			    */
+	bool creates_nothing; /* With `pinned` and `shard` 0: a new subject's `target` is where it would be created. */
+	uint8_t task;	      /* enum subject_task */
 	uint32_t staleness_max_ms; /* READ_BOUNDED */
 	struct bytes key;	   /* or SCAN's and CHANGES' prefix; TXN: none, `value` is its parts (wire/txn.h) */
 	struct bytes value, after;

@@ -162,6 +162,8 @@ static struct subject_next write_entry(struct operation_machine *operation, enum
 		return go_to(operation, slot->place, false, now_ns);
 	if (slot && now_ns < slot->writing_until_ns)
 		return subject_step(operation, STEP_FOLLOW, FOLLOW_MS, now_ns);
+	if (step == STEP_CREATE && flow->asked.creates_nothing)
+		return adopt(operation, (struct subject_place){ .home = flow->wanted }, true, now_ns);
 	if (step == STEP_RENEW && ++flow->renewals > RENEWALS_MAX)
 		return end(operation, STATUS_BUSY,
 			"the subject's home keeps refusing a new claim; check the nodes' clocks with domctl doctor");

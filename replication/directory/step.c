@@ -48,6 +48,25 @@ struct step_verdict step_at_directory(
 	return verdict;
 }
 
+/* AL6: a delayed step must not touch a later claim, nor undo a later move. */
+struct step_verdict step_at_index(const struct message_subject_step *step, const struct alias_entry *entry)
+{
+	struct step_verdict verdict = verdict_of(STEP_KEEP, STATUS_OK);
+
+	assert(step->kind == SUBJECT_STEP_ALIAS);
+	if (entry == NULL || entry->subject != step->id || entry->claimed > step->version)
+		return verdict;
+	if (step->home == 0) {
+		verdict.action = STEP_DELETE;
+	} else if (step->generation > entry->generation) {
+		verdict.action = STEP_WRITE;
+		verdict.alias = *entry;
+		verdict.alias.home = step->home;
+		verdict.alias.generation = step->generation;
+	}
+	return verdict;
+}
+
 bool step_misses_entry(const struct message_subject_step *step, const struct subject_entry *entry)
 {
 	return step->kind == SUBJECT_STEP_LOCATE && (entry == NULL || entry->id < step->id);

@@ -6,6 +6,7 @@
 #ifndef DOMICILE_REPLICATION_DIRECTORY_STEP_H
 #define DOMICILE_REPLICATION_DIRECTORY_STEP_H
 
+#include "wire/alias.h"
 #include "wire/message.h"
 #include "wire/subject.h"
 
@@ -20,6 +21,7 @@ struct step_verdict {
 	enum step_action action;
 	enum status answer;	      /* OK, END (a final no), BUSY (ask again) or CONFLICT (a batch is refused). */
 	struct subject_entry entry;   /* The value of a STEP_WRITE at the directory. */
+	struct alias_entry alias;     /* The same for SUBJECT_STEP_ALIAS. */
 	struct subject_marker marker; /* The value of a STEP_WRITE at a destination. LEFT needs a job row too. */
 	uint64_t deadline_us;	      /* The command's version must precede this Unix time; 0 if any will do. */
 };
@@ -28,6 +30,7 @@ struct step_verdict {
  * `recoveries` changes whenever the destination is rebuilt after a lost quorum. */
 struct step_verdict step_at_directory(
 	const struct message_subject_step *step, uint64_t sender, const struct subject_entry *entry);
+struct step_verdict step_at_index(const struct message_subject_step *step, const struct alias_entry *entry);
 /* Whether the step would take the lack of the subject's entry for an erasure. A rebuilt directory may have lost the
  * entry instead, and then gives the second verdict. */
 bool step_misses_entry(const struct message_subject_step *step, const struct subject_entry *entry);

@@ -515,6 +515,8 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 		return meta_check_consent(map, change, result);
 	case CHANGE_SIGNING:
 		return meta_check_signing(map, change, result);
+	case CHANGE_ALIAS_SECRET:
+		return meta_apply_alias_secret(map, change, result, changed);
 	case CHANGE_HASH_SECRET:
 		return meta_apply_hash_secret(map, change, result, changed);
 	case CHANGE_POLICY_DELETE:

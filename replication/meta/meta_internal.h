@@ -154,6 +154,8 @@ bool meta_apply_authority(
 bool meta_judge_features(const struct cluster_map *map, const struct map_node *node, struct meta_result *result);
 bool meta_apply_node_features(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
+bool meta_apply_alias_secret(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 bool meta_apply_hash_secret(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 bool meta_apply_feature_level(

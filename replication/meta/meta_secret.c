@@ -17,3 +17,18 @@ bool meta_apply_hash_secret(
 		memcpy(map->hash_secret, change->hash_secret, sizeof(map->hash_secret));
 	return true;
 }
+
+/* The first proposal wins, because index rows cannot be found under another secret. */
+bool meta_apply_alias_secret(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+{
+	if (!map_feature(map, FEATURE_ALIASES))
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("aliases need feature level 3"),
+			TEXTS("run `domctl cluster upgrade finalize`"));
+	*changed = !map->has_alias_secret;
+	if (*changed && !change->dry_run) {
+		map->has_alias_secret = true;
+		memcpy(map->alias_secret, change->hash_secret, sizeof(map->alias_secret));
+	}
+	return true;
+}

@@ -31,6 +31,7 @@ static bool leaves_rules_alone(uint8_t kind)
 	case CHANGE_REBALANCE:
 	case CHANGE_AUTOPILOT_PAUSE:
 	case CHANGE_AUTOPILOT_DECISION:
+	case CHANGE_ALIAS_SECRET:
 	case CHANGE_FEED_CREATE: /* A feed keeps its rows in their shard, and gives nobody a right to them. */
 	case CHANGE_FEED_DELETE:
 	case CHANGE_BACKUP_STEP:

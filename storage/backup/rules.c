@@ -9,15 +9,17 @@
 
 struct buffer *backup_rules_encode(const struct cluster_map *map)
 {
+	struct cluster_map stored = *map;
 	struct packer packer;
 
+	stored.has_alias_secret = false; /* With it, a backup of the directory would confirm guessed aliases. */
 	pack_init(&packer, NULL, 0);
-	cluster_map_encode(map, &packer);
+	cluster_map_encode(&stored, &packer);
 	struct buffer *rules = buffer_new(packer.size);
 
 	if (rules) {
 		pack_init(&packer, rules->data, rules->size);
-		cluster_map_encode(map, &packer);
+		cluster_map_encode(&stored, &packer);
 	}
 	return rules;
 }

@@ -228,6 +228,7 @@ bool node_access_passes(
 
 static void access_close(struct node *node)
 {
+	map_feed_free(&access_state(node)->admin_feed);
 	map_feed_free(&access_state(node)->public_feed);
 }
 

@@ -21,6 +21,7 @@ enum { ACCESS_COUNTERS = ACCESS_FLAG_COUNT + 1 }; /* One for each right, then ad
 struct node_access {
 	struct dom_actor actor;	     /* Of the REQUEST that is being handled. */
 	struct map_feed public_feed; /* Of maps without access records; unused until the table first changes. */
+	struct map_feed admin_feed;  /* Of maps that lack only the alias secret; unused until there is one. */
 	struct access_refusals refusals;
 	uint64_t refusals_epoch;	      /* The table's changed_epoch when `refusals` was last pruned. */
 	uint64_t refused[2][ACCESS_COUNTERS]; /* By whether access control was enabled. */

@@ -1,7 +1,8 @@
 /* See server/node/access/request_rules.h. */
 #include "server/node/access/request_rules.h"
 
-#include "policy/subject.h"
+#include "policy/alias.h"
+#include "wire/alias.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
 
@@ -50,10 +51,37 @@ static struct request_verdict judge_reserved(
 	return needs(request, ACCESS_HOME, prefix, "the whole subject binding, which choosing a first home needs");
 }
 
+/* An alias may lead to any subject of its binding, and the directory does not see to which. */
+static struct request_verdict needs_on_binding(
+	const struct judged_request *request, uint8_t rights, const struct map_binding *binding)
+{
+	return needs(request, rights, bytes_of(binding->prefix, binding->prefix_size),
+		"the whole subject binding, which aliases need");
+}
+
+static struct request_verdict judge_alias_index(
+	const struct judged_request *request, const struct map_binding *binding, const struct txn_part *part)
+{
+	if (request->ask->operation != OPERATION_TXN)
+		return needs_on_binding(request, ACCESS_READ, binding);
+	/* A claim under any binding expects the alias to be free in this one. */
+	for (const struct map_binding *other = NULL;
+		part->kind == TXN_EXPECT && (other = alias_next_binding(request->map, other));)
+		if (needs_on_binding(request, ACCESS_WRITE, other).missing == 0)
+			return verdict(true, 0, NULL);
+	return needs_on_binding(request, ACCESS_WRITE, binding);
+}
+
 static struct request_verdict judge_part(const struct judged_request *request, const struct txn_part *part)
 {
 	const struct map_binding *binding = reserved_by(request->map, part->key);
+	struct subject row;
 
+	if (binding != NULL && alias_index_of_key(request->map, part->key, &row))
+		return judge_alias_index(request, binding, part);
+	if (part->kind != TXN_EXPECT && key_is_alias_row(part->key) &&
+		subject_of_key(request->map, part->key, &row) == SUBJECT_KEY_USER)
+		return needs_on_binding(request, ACCESS_WRITE, row.binding);
 	if (binding != NULL)
 		return judge_reserved(request, binding, part);
 	if (request->ask->operation != OPERATION_TXN) /* Includes a GET_MANY, which needs the right to read. */

@@ -87,9 +87,14 @@ bool node_access_may_change(const struct node *node, const struct peer_identity 
 
 struct map_feed *node_access_feed(struct node *node, const struct peer_identity *who)
 {
-	if (node_map_in_force(node)->access.changed_epoch == 0 || who->role == PEER_NODE ||
-		(node_access_roles(node, who) & ACCESS_ROLE_ADMIN) != 0)
+	const struct cluster_map *map = node_map_in_force(node);
+	const bool sees_access =
+		map->access.changed_epoch == 0 || (node_access_roles(node, who) & ACCESS_ROLE_ADMIN) != 0;
+	struct map_feed *feed = sees_access ? &access_state(node)->admin_feed : &access_state(node)->public_feed;
+
+	if (who->role == PEER_NODE || (sees_access && !map->has_alias_secret))
 		return map_feed_state(node);
-	access_state(node)->public_feed.withholds_access = true;
-	return &access_state(node)->public_feed;
+	feed->withholds_access = !sees_access;
+	feed->withholds_secret = true;
+	return feed;
 }

@@ -3,11 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/subject.h"
+#include "policy/alias.h"
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/access_log/internal.h"
 #include "server/node/reply.h"
+#include "wire/alias.h"
 #include "wire/large.h"
 
 enum { REQUEST_KEYS_MAX = 2 * TXN_KEYS_MAX, PREFIX_POLICIES_MAX = MAP_POLICIES_MAX };
@@ -54,6 +55,13 @@ static bool takes_records(const struct policy_log *log)
 	return !policy_log_is_full(log) && (log->ready || log->state != LOG_OPEN);
 }
 
+/* AL4: an auditor has the map, and could test guessed aliases against a hash of the token. */
+static struct logged_key describe_alias(const struct cluster_map *map, struct hash128 token, uint8_t action)
+{
+	return (struct logged_key){ .key = map->has_alias_secret ? alias_stored_hash(map, token).high : 0,
+		.action = action == ACTION_GET ? ACTION_LOOKUP : action };
+}
+
 static struct logged_key describe_key(
 	const struct cluster_map *map, const struct policy_log *log, struct bytes key, uint8_t action)
 {
@@ -63,6 +71,8 @@ static struct logged_key describe_key(
 	if (!log->has_subjects)
 		return described;
 	const enum subject_match match = subject_of_key(map, key, &subject);
+	if (match == SUBJECT_KEY_RESERVED && alias_index_of_key(map, key, &subject))
+		return describe_alias(map, subject.hash, action);
 	if (match == SUBJECT_KEY_USER || match == SUBJECT_KEY_RESERVED)
 		described.subject = subject.hash.low;
 	if (match == SUBJECT_KEY_RESERVED && action != ACTION_RESTORE)
@@ -98,7 +108,7 @@ static uint8_t action_of(const struct message_request *ask)
 /* A step of an upload counts once, by its last part. The wait of an erasure for the key's uploads touches no data. */
 static bool part_is_logged(const struct txn_part *part, bool last)
 {
-	return !key_is_internal(part->key) || (last && !large_is_erasure(part->key));
+	return !key_is_internal(part->key) || key_is_alias_row(part->key) || (last && !large_is_erasure(part->key));
 }
 
 static void describe_request(
@@ -123,7 +133,8 @@ static void describe_request(
 			part_action = ACTION_GET;
 		if (!part_is_logged(&part, parts.at == parts.size))
 			continue;
-		if (part.kind == TXN_DELETE && action == ACTION_PUT && !key_is_internal(part.key))
+		if (part.kind == TXN_DELETE && action == ACTION_PUT &&
+			(!key_is_internal(part.key) || key_is_alias_row(part.key)))
 			part_action = ACTION_DELETE;
 		request->keys[request->count++] = describe_key(map, request->log, part.key, part_action);
 	}
@@ -268,6 +279,15 @@ void access_log_released(struct node *node, struct pending *pending)
 	record_request(
 		node, pending->logged, pending->answered ? (enum status)pending->status : STATUS_UNKNOWN_OUTCOME);
 	free(pending->logged);
+}
+
+void access_log_found(struct pending *pending, struct bytes value)
+{
+	struct alias_entry entry;
+
+	if (pending->logged != NULL && pending->operation == OPERATION_ALIAS_GET &&
+		alias_entry_decode(value, 0, &entry))
+		pending->logged->keys[0].subject = entry.subject;
 }
 
 bool access_log_rows(struct node *node, const struct pending *pending, const struct reply_row *rows, uint32_t count)

@@ -405,6 +405,8 @@ static bool may_report(const struct cluster_map *map, uint64_t from, const struc
 	if (change->kind == CHANGE_NODE_ADDRESSES || change->kind == CHANGE_LEDGER_HEAD ||
 		change->kind == CHANGE_NODE_ISSUER || change->kind == CHANGE_NODE_FEATURES)
 		return change->node.id == from;
+	if (change->kind == CHANGE_ALIAS_SECRET)
+		return map_feature(map, FEATURE_ALIASES);
 	if (change->kind == CHANGE_RESTORE_STEP)
 		return map_feature(map, FEATURE_RESTORE_PLAN) && change->target_node == from;
 	if (change->kind != CHANGE_SHARD_REPORT && change->kind != CHANGE_FENCE_REPORT &&

@@ -80,8 +80,10 @@ static void inherit_epochs(const struct map_feed *feed, struct map_piece *pieces
 
 static bool refresh(struct map_feed *feed, const struct cluster_map *map)
 {
-	struct collector counter = { .cutter = {
-					     .end_piece = collect_piece, .withholds_access = feed->withholds_access } };
+	const struct map_cutter cutter = { .end_piece = collect_piece,
+		.withholds_access = feed->withholds_access,
+		.withholds_secret = feed->withholds_secret };
+	struct collector counter = { .cutter = cutter };
 	struct packer packer;
 
 	if (feed->full && feed->epoch == map->epoch)
@@ -96,10 +98,7 @@ static bool refresh(struct map_feed *feed, const struct cluster_map *map)
 		free(pieces);
 		return false;
 	}
-	struct collector collector = { .cutter = { .end_piece = collect_piece,
-					       .withholds_access = feed->withholds_access },
-		.pieces = pieces,
-		.epoch = map->epoch };
+	struct collector collector = { .cutter = cutter, .pieces = pieces, .epoch = map->epoch };
 	pack_init(&packer, full->data, full->size);
 	cluster_map_encode_pieces(map, &packer, &collector.cutter);
 	assert(!packer.overflow);

@@ -50,6 +50,7 @@ struct job *job_add(struct subject_runner *runner, struct hash128 hash, struct b
 static void stop_work(struct job *job)
 {
 	job_calls_clear(job);
+	job_aliases_stop(job);
 	job_keys_end(job);
 	subject_read_free(job->values);
 	job->values = NULL;
@@ -120,7 +121,7 @@ bool job_subject(const struct job *job, struct subject *subject)
 	       subject_of_key(map, buffer_bytes(job->key), subject) == SUBJECT_KEY_RESERVED;
 }
 
-static void add_call(struct job *job, struct bytes parts)
+void job_add_call(struct job *job, struct bytes parts)
 {
 	struct buffer *data = buffer_copy(parts);
 
@@ -147,7 +148,7 @@ static void begin_command(struct job *job, const struct subject *subject)
 	if (phase == JOB_BURY || phase == JOB_CANCEL)
 		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = buffer_bytes(job->key) }, &parts);
 	assert(!parts.overflow);
-	add_call(job, pack_result(&parts));
+	job_add_call(job, pack_result(&parts));
 }
 
 static void end_phase(struct job *job)
@@ -192,7 +193,7 @@ static void batcher_init(struct batcher *batcher, struct job *job)
 static void batcher_flush(struct batcher *batcher)
 {
 	assert(!batcher->parts.overflow);
-	add_call(batcher->job, pack_result(&batcher->parts));
+	job_add_call(batcher->job, pack_result(&batcher->parts));
 	batcher_init(batcher, batcher->job);
 }
 
@@ -308,6 +309,10 @@ static void begin_copy_round(struct job *job)
 /* Each of these three starts the phase's next calls if it can, and returns true if the phase needs no more. */
 static bool run_delete(struct job *job)
 {
+	if (job->drained && job->has_aliases) {
+		job_aliases_run(job);
+		return false;
+	}
 	if (job->drained)
 		return true;
 	if (!job_keys_wait_for_scan(job) && may_start_round(job))

@@ -42,7 +42,7 @@ void job_calls_clear(struct job *job)
 
 static bool is_local(const struct job *job)
 {
-	return job->progress.phase < JOB_PIN || job->progress.phase == JOB_DELETE_KEYS;
+	return job->progress.phase < JOB_PIN || (job->progress.phase == JOB_DELETE_KEYS && !job->updates_index);
 }
 
 /* Starts at a random number, so that a reply to an earlier process matches nothing. */
@@ -140,7 +140,9 @@ static void send_step(struct job *job, struct job_call *call, const struct subje
 	struct message message = { .kind = MESSAGE_SUBJECT_STEP };
 	struct message_subject_step *step = &message.subject_step;
 	uint8_t key[SUBJECT_ROW_KEY_MAX];
-	const struct map_shard *shard = address_step(job, subject, step, key);
+	const struct map_shard *shard =
+		job->updates_index ? job_aliases_step(job, (uint32_t)(call - job->calls), subject, step, key)
+				   : address_step(job, subject, step, key);
 
 	call->resend_ns = node_now_ns(node) + TIMEOUT_MS * MS_NS;
 	if (shard == NULL)

@@ -6,6 +6,7 @@
 
 #include "server/node/directory/runner.h"
 #include "server/node/directory/subject_jobs.h"
+#include "wire/alias.h"
 
 enum {
 	SCAN_BYTES_LIMIT = 16 << 20, /* Of waiting keys on the node; scans pause above it. */
@@ -140,7 +141,11 @@ static bool distribute(struct subject_runner *runner, struct key_scan *scan, con
 
 		if (job == NULL || (i < read->named && read->rows[i].row == NULL))
 			continue;
-		if (only != NULL ? job == only : job->scan_state == SCAN_SHARED)
+		if (only != NULL ? job != only : job->scan_state != SCAN_SHARED)
+			continue;
+		if (job->progress.phase == JOB_DELETE_KEYS && key_is_alias_row(key))
+			job->has_aliases = true;
+		else
 			job_keys_add(job, key);
 	}
 	return key_scan_advance(scan);

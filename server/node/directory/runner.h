@@ -4,6 +4,7 @@
  *   job_sweep.c  finds job rows
  *   job.c        takes a job through its phases
  *   job_keys.c   finds the keys that a job must copy or delete
+ *   job_aliases.c updates the alias index when a subject has left or is erased
  *   job_calls.c  delivers a job's commands and steps
  *   step.c       takes a step for another leader
  *
@@ -71,6 +72,11 @@ struct job {
 	bool drained;	/* The last round took all keys, after the scan had ended. */
 	struct copy_backlog backlog;
 	uint64_t frozen_ns; /* When the marker became FROZEN. */
+
+	/* Aliases, which are deleted after the keys. */
+	bool has_aliases;	    /* Text rows may be left. */
+	struct row_reader *aliases; /* Those of the current round, or NULL. */
+	bool updates_index;	    /* The calls are steps for their index rows, one each. */
 };
 
 /* A pass over the shard's job rows. */
@@ -115,6 +121,7 @@ struct job *job_find(const struct subject_runner *runner, struct hash128 hash);
 /* Returns NULL if out of memory. The caller sets the progress and the versions. */
 struct job *job_add(struct subject_runner *runner, struct hash128 hash, struct buffer *key, struct bytes name);
 void job_free(struct job *job);
+void job_add_call(struct job *job, struct bytes parts); /* Copies the parts, or fails the job. */
 void job_run(struct job *job);
 /* False if, by the current map, the subject's rows are not in this shard. */
 bool job_subject(const struct job *job, struct subject *subject);
@@ -131,6 +138,13 @@ void job_keys_scan(struct job *job, const struct subject *subject);
 void job_keys_scan_shared(struct subject_runner *runner);
 void job_keys_add(struct job *job, struct bytes key);
 void job_keys_written(struct subject_runner *runner, struct bytes key, size_t value_size);
+
+/* job_aliases.c */
+void job_aliases_run(struct job *job); /* Starts the next calls if it can. Clears `has_aliases` with the last. */
+void job_aliases_stop(struct job *job);
+/* Fills in the step of a call, and returns the shard that takes it, or NULL if it cannot be sent now. */
+const struct map_shard *job_aliases_step(const struct job *job, uint32_t call, const struct subject *subject,
+	struct message_subject_step *step, uint8_t key[SUBJECT_ROW_KEY_MAX]);
 
 /* job_calls.c */
 void job_calls_add(struct job *job, struct buffer *data); /* Takes over the reference. */

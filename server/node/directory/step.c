@@ -125,6 +125,13 @@ static enum status check_data(
 	return step->data.size == 0 ? STATUS_OK : txn_check_copy(step->data);
 }
 
+static enum subject_row row_of_step(const struct message_subject_step *step)
+{
+	if (step->kind == SUBJECT_STEP_ALIAS)
+		return SUBJECT_ROW_ALIAS;
+	return subject_step_is_for_directory(step->kind) ? SUBJECT_ROW_ENTRY : SUBJECT_ROW_MARKER;
+}
+
 /* J10: by this node's map, the sender holds a home of the subject and this shard is where the row belongs. */
 static enum status check_route(
 	const struct node *node, uint64_t from, const struct message_subject_step *step, struct checked_step *checked)
@@ -140,8 +147,8 @@ static enum status check_route(
 	const struct map_binding *binding = checked->subject.binding;
 	if (step->id == 0 || step->generation == 0 ||
 		hlc_wall_us(step->version) > node_time(node).wall_us + AHEAD_US_MAX ||
-		subject_row_of(binding, step->key) != (for_directory ? SUBJECT_ROW_ENTRY : SUBJECT_ROW_MARKER) ||
-		(step->kind == SUBJECT_STEP_SET_HOME && !subject_may_live_in(binding, step->home)))
+		subject_row_of(binding, step->key) != row_of_step(step) ||
+		((step->kind == SUBJECT_STEP_SET_HOME || step->home != 0) && !subject_may_live_in(binding, step->home)))
 		return STATUS_INVALID;
 	if (!subject_may_live_in(binding, source->policy) ||
 		!(for_directory ? shard->policy == binding->directory : subject_may_live_in(binding, shard->policy)))
@@ -181,7 +188,13 @@ static struct step_verdict decide(
 	const bool exists = row->version != 0;
 	struct subject_marker marker;
 	struct subject_entry entry;
+	struct alias_entry alias;
 
+	if (step->kind == SUBJECT_STEP_ALIAS) {
+		if (exists && !alias_entry_decode(row->value, row->version, &alias))
+			return unreadable;
+		return step_at_index(step, exists ? &alias : NULL);
+	}
 	if (subject_step_is_for_directory(step->kind)) {
 		if (exists && subject_entry_decode(row->value, row->version, &entry) != STATUS_OK)
 			return unreadable;
@@ -211,14 +224,16 @@ static void pack_cleanup_job(const struct checked_step *checked, struct bytes na
 static void pack_writes(const struct node *node, const struct message_subject_step *step,
 	const struct checked_step *checked, const struct step_verdict *verdict, struct packer *parts)
 {
-	uint8_t value[SUBJECT_ENTRY_SIZE];
+	uint8_t value[ALIAS_ENTRY_SIZE_MAX];
 
 	if (verdict->action == STEP_DELETE)
 		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = step->key }, parts);
 	else if (verdict->action == STEP_WRITE && subject_step_is_for_directory(step->kind))
 		txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,
 				      .key = step->key,
-				      .value = subject_entry_encode(&verdict->entry, value) },
+				      .value = step->kind == SUBJECT_STEP_ALIAS
+						       ? alias_entry_encode(&verdict->alias, value)
+						       : subject_entry_encode(&verdict->entry, value) },
 			parts);
 	else if (verdict->action == STEP_WRITE)
 		subject_marker_pack(node, checked->hosted, step->key, &verdict->marker, parts);

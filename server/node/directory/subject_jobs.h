@@ -19,8 +19,9 @@ struct metrics;
 struct driver_outcome;
 
 struct subject_jobs {
-	struct list runners; /* Of shards with work to do. */
-	struct list steps;   /* Requests whose row is being read. */
+	uint64_t next_secret_ns; /* No alias secret is proposed before this time. */
+	struct list runners;	 /* Of shards with work to do. */
+	struct list steps;	 /* Requests whose row is being read. */
 	uint64_t last_number;
 	uint64_t map_epoch; /* Of `bindings`. */
 	uint32_t *bindings; /* Positions of the subject bindings in the map. */

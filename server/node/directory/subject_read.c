@@ -138,7 +138,7 @@ static enum status visit_row(void *arg, struct bytes key, struct bytes value)
 		return complete_job_row(&reader->read, found);
 	if (reader->kind == READ_EXCLUSIONS)
 		return row_reader_get(&reader->read, key, &found->row);
-	return reader->kind == READ_HEADS ? keep_head(found, value) : STATUS_OK;
+	return reader->kind == READ_HEADS || reader->kind == READ_ALIASES ? keep_head(found, value) : STATUS_OK;
 }
 
 static enum status scan(struct reader *reader, struct engine_iter *iter)
@@ -148,6 +148,7 @@ static enum status scan(struct reader *reader, struct engine_iter *iter)
 		[READ_JOBS] = JOB_ROWS_MAX,
 		[READ_EXCLUSIONS] = EXCLUSION_ROWS_MAX,
 		[READ_HEADS] = HEAD_ROWS_MAX,
+		[READ_ALIASES] = ALIAS_ROWS_MAX,
 	};
 	const struct row_limits limits = {
 		.kept_rows = rows_max[reader->kind], .kept_bytes = KEY_BYTES_MAX, .skips_feeds = true

@@ -13,8 +13,9 @@ enum subject_read_kind {
 	READ_JOBS,	 /* The job rows under a prefix, with their markers. */
 	READ_EXCLUSIONS, /* At most EXCLUSION_ROWS_MAX outbox rows under a prefix. Wakes the exclusions too. */
 	READ_HEADS,	 /* At most HEAD_ROWS_MAX rows under a prefix, each cut to HEAD_SIZE bytes. */
+	READ_ALIASES,	 /* The same with at most ALIAS_ROWS_MAX. */
 };
-enum { EXCLUSION_ROWS_MAX = 128, HEAD_ROWS_MAX = 512, HEAD_SIZE = 64 };
+enum { EXCLUSION_ROWS_MAX = 128, HEAD_ROWS_MAX = 512, HEAD_SIZE = 64, ALIAS_ROWS_MAX = 16 };
 
 /* The functions below take only readers from here. Name keys with row_reader_add(). NULL: no memory. */
 struct row_reader *subject_read_new(enum subject_read_kind kind) MUST;

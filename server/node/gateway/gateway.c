@@ -17,6 +17,8 @@
 #include "server/node/compliance/residency.h"
 #include "server/node/control/map_gate.h"
 #include "server/node/directory/subject_jobs.h"
+#include "server/node/gateway/alias_gateway.h"
+#include "server/node/gateway/alias_route.h"
 #include "server/node/gateway/fairness.h"
 #include "server/node/feed/feed.h"
 #include "server/node/gateway/gateway.h"
@@ -116,6 +118,8 @@ static const struct policy *judge_keys(struct node *node, uint64_t connection, c
 		return NULL;
 	}
 	if (ask->operation == OPERATION_FEED_STATUS) /* Its answer has no user data. */
+		return policy;
+	if (route->kind == ROUTE_ALIAS && alias_checked_by_claimant(node, who, ask))
 		return policy;
 	if (subject_marker_read_by_writer(node, policy, who, ask, route))
 		return policy;
@@ -358,6 +362,16 @@ void gateway_serve_write(struct node *node, const struct client_request *request
 		node_touch(node, hosted);
 }
 
+static enum status check_parts(const struct node *node, const struct message_request *ask, const char **why)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+
+	*why = alias_rows_refusal(map, ask);
+	if (*why != NULL)
+		return map->epoch < ask->map_epoch ? STATUS_BUSY : STATUS_INVALID;
+	return txn_check_step(node, ask, why);
+}
+
 static void serve_ping(struct node *node, const struct client_request *request)
 {
 	gateway_reply(node, request->connection, request->message->request, STATUS_OK, NULL);
@@ -367,7 +381,7 @@ const struct request_handler HANDLER_OF(OPERATION_PUT) = { .serve = gateway_serv
 const struct request_handler HANDLER_OF(OPERATION_DELETE) = { .serve = gateway_serve_write };
 const struct request_handler HANDLER_OF(OPERATION_CAS) = { .serve = gateway_serve_write };
 const struct request_handler HANDLER_OF(OPERATION_SUBJECT_JOB) = { .serve = gateway_serve_write };
-const struct request_handler HANDLER_OF(OPERATION_TXN) = { .check = txn_check_step, .serve = gateway_serve_write };
+const struct request_handler HANDLER_OF(OPERATION_TXN) = { .check = check_parts, .serve = gateway_serve_write };
 const struct request_handler HANDLER_OF(OPERATION_PING) = { .serve = serve_ping };
 
 /* NULL if the operation is unknown. */
@@ -447,7 +461,7 @@ void gateway_request(
 		return;
 	}
 	hosted->load->reads += !operation_is_write(ask->operation);
-	handler->serve(node, &request);
+	(request.route.kind == ROUTE_ALIAS ? alias_serve_index : handler->serve)(node, &request);
 }
 
 /* On how many copies a committed write is for certain. It was committed by the last membership before it, or by a joint

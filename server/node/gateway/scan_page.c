@@ -7,6 +7,7 @@
 #include "base/large_key.h"
 #include "policy/access/key_filter.h"
 #include "server/replica/group_driver.h"
+#include "wire/alias.h"
 
 static enum status add_row(struct scan_page *page, struct bytes key, struct bytes row)
 {
@@ -40,7 +41,7 @@ static bool skip_internal(const struct scan_query *query, struct bytes key)
 		engine_iter_skip_to(query->iter, bytes_text(FEED_KEY_END));
 		return true;
 	}
-	if (!key_is_internal(key))
+	if (!key_is_internal(key) || query->prefix_size == ALIAS_ROWS_PREFIX_SIZE)
 		return false;
 	/* The owner's padding may match a prefix that the owner does not have. */
 	if (query->lists_uploads && large_row_of(key) == LARGE_ROW_UPLOAD && key_owner(key).size >= query->prefix_size)

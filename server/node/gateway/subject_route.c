@@ -1,6 +1,7 @@
 /* See server/node/gateway/subject_route.h. */
 #include "server/node/gateway/subject_route.h"
 
+#include "server/node/gateway/alias_route.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
 
@@ -74,6 +75,17 @@ static bool route_reserved(const struct cluster_map *map, const struct map_shard
 	return true;
 }
 
+static bool route_alias(const struct cluster_map *map, const struct map_shard *shard, const struct message_request *ask,
+	struct subject_route *route)
+{
+	const struct subject *row = &route->subject;
+
+	route->kind = ROUTE_ALIAS;
+	route->invalid = ask->subject.id != 0 ? reserved : alias_index_refusal(map, row->binding, ask);
+	return route->invalid == NULL && shard->policy == row->binding->directory &&
+	       map_shard_has(shard, row->hash.low);
+}
+
 /* `parts` holds the parts of a transaction after its first. */
 static bool route_subject(const struct cluster_map *map, const struct map_shard *shard,
 	const struct message_request *ask, struct unpacker *parts, struct subject_route *route)
@@ -110,6 +122,8 @@ bool subject_route_of(const struct cluster_map *map, const struct map_shard *sha
 	case SUBJECT_KEY_USER:
 		return route_subject(map, shard, ask, &parts, route);
 	case SUBJECT_KEY_RESERVED:
+		if (alias_index_of_key(map, first.key, &route->subject))
+			return route_alias(map, shard, ask, route);
 		return route_reserved(map, shard, ask, route);
 	case SUBJECT_KEY_MALFORMED:
 		return refuse(route, "the key is under a subject binding but names no subject");

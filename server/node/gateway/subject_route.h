@@ -9,11 +9,12 @@ enum route_kind {
 	ROUTE_PLAIN,   /* No marker applies: keys outside subject bindings, or a GET of a marker or job. */
 	ROUTE_ENTRIES, /* Directory entries. */
 	ROUTE_SUBJECT, /* The keys of one subject, or a job for it. */
+	ROUTE_ALIAS,   /* One row of the alias index. */
 };
 
 struct subject_route {
 	enum route_kind kind;
-	struct subject subject; /* ROUTE_SUBJECT only. */
+	struct subject subject; /* ROUTE_SUBJECT; with ROUTE_ALIAS, the binding and the token. */
 	const char *invalid;	/* Why this map refuses the request at every shard, or NULL. */
 };
 

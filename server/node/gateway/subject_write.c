@@ -321,7 +321,7 @@ void subject_write(struct node *node, struct hosted *hosted, uint64_t token, con
 	uint8_t marker[SUBJECT_ROW_KEY_MAX];
 	struct command guarded = *command;
 
-	if (route->kind == ROUTE_ENTRIES) {
+	if (route->kind == ROUTE_ENTRIES || route->kind == ROUTE_ALIAS) {
 		guarded.guard.kind = GUARD_ENTRIES;
 		guarded.life_us = guarded.expires_us = 0; /* The directory policy's TTL does not apply to entries. */
 		write_entries(node, hosted, token, &guarded);

@@ -335,10 +335,12 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	metrics_family(metrics, METRIC_MAP_SENT);
 	metrics_add(metrics,
 		(double)(node->map_feed->sent_bytes[MAP_FORM_FULL] +
+			 node->access->admin_feed.sent_bytes[MAP_FORM_FULL] +
 			 node->access->public_feed.sent_bytes[MAP_FORM_FULL]),
 		"form", "full", NULL);
 	metrics_add(metrics,
 		(double)(node->map_feed->sent_bytes[MAP_FORM_DELTA] +
+			 node->access->admin_feed.sent_bytes[MAP_FORM_DELTA] +
 			 node->access->public_feed.sent_bytes[MAP_FORM_DELTA]),
 		"form", "delta", NULL);
 	node_conditions_metrics(node, metrics);

@@ -1,5 +1,5 @@
 /* A client's transaction steps at the gateway. They take the path of any write; this file has the differences. */
-#include "policy/subject.h"
+#include "policy/alias.h"
 #include "replication/group/hlc.h"
 #include "server/metrics/metrics.h"
 #include "server/node/compliance/residency.h"
@@ -41,7 +41,8 @@ static enum status check_prepare(
 	while (txn_part_next(&items, &part))
 		if (part.kind != TXN_EXPECT && part.key.size > 0 &&
 			memchr(part.key.data, SUBJECT_RESERVED_BYTE, part.key.size) != NULL &&
-			subject_of_key(map, part.key, &subject) == SUBJECT_KEY_RESERVED)
+			subject_of_key(map, part.key, &subject) == SUBJECT_KEY_RESERVED &&
+			!alias_index_of_key(map, part.key, &subject))
 			return refuse(
 				why, STATUS_INVALID, "a transaction across shards cannot write a directory entry");
 	return STATUS_OK;

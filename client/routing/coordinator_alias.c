@@ -1,0 +1,196 @@
+/* Adds the index rows to a transaction that writes text rows of aliases (wire/alias.h). Each index row is a piece of
+ * its own. The one in the subject's directory is looked up and then written, and a claim expects those of all other
+ * subject bindings to be absent. The AL rules are those of docs/internals/aliases.md. */
+#include "client/routing/coordinator_internal.h"
+#include "policy/alias.h"
+#include "wire/alias.h"
+
+static const char bindings_changed[] = "the subject bindings changed meanwhile; nothing was changed; retry";
+
+uint32_t coordinator_index_rows(const struct cluster_map *map, struct bytes value)
+{
+	uint32_t aliases = 0, bindings = 1; /* Leaves room for one that the client has not heard of yet. */
+	struct unpacker parts;
+	struct txn_part part;
+
+	for (unpack_init(&parts, value); txn_part_next(&parts, &part);)
+		aliases += key_is_alias_row(part.key);
+	for (const struct map_binding *binding = NULL; aliases > 0 && (binding = alias_next_binding(map, binding));)
+		bindings++;
+	return aliases * bindings;
+}
+
+static bool refuse(struct coordinator *coordinator, enum status status, const char *why)
+{
+	coordinator_decide(coordinator, status, why);
+	return false;
+}
+
+static bool add_piece(struct coordinator *coordinator, const struct map_binding *binding, const struct index_row *row)
+{
+	const struct cluster_map *map = router_map(coordinator->client->router);
+	const struct txn_part *text = &coordinator->members[row->text_member].part;
+	const struct hash128 token = alias_token(map, alias_row_digest(text->key));
+	const struct map_shard *shard = router_shard_at(map, binding->directory, token.low);
+
+	if (shard == NULL || coordinator->index_count == coordinator->spec.index_capacity)
+		return refuse(coordinator, STATUS_BUSY, bindings_changed);
+	if (coordinator->piece_count == TXN_PIECES_MAX)
+		return refuse(coordinator, STATUS_TOO_LARGE, "the transaction has too many keys and aliases; split it");
+	assert(coordinator->piece_count < coordinator->spec.part_count);
+	struct index_row *added = &coordinator->spec.index_rows[coordinator->index_count++];
+	*added = *row;
+	added->key_size = (uint16_t)alias_index_key(binding, token, added->key).size;
+	coordinator->pieces[coordinator->piece_count++] = (struct piece){
+		.first = row->text_member, .index = added, .directory = binding->directory, .shard = shard->id
+	};
+	return true;
+}
+
+/* Pieces of one transaction do not conflict with each other, so two of them must not write one row. */
+static bool is_planned(const struct coordinator *coordinator, struct hash128 digest)
+{
+	for (uint32_t i = 0; i < coordinator->index_count; i++) {
+		const struct index_row *row = &coordinator->spec.index_rows[i];
+
+		if (row->own &&
+			hash128_equal(digest, alias_row_digest(coordinator->members[row->text_member].part.key)))
+			return true;
+	}
+	return false;
+}
+
+static bool plan_alias(struct coordinator *coordinator, uint32_t piece, uint32_t member)
+{
+	const struct cluster_map *map = router_map(coordinator->client->router);
+	const struct txn_part *text = &coordinator->members[member].part;
+	struct subject subject;
+
+	if (!map_feature(map, FEATURE_ALIASES))
+		return refuse(coordinator, STATUS_INVALID, ALIASES_NEED_LEVEL);
+	if (subject_of_key(map, text->key, &subject) != SUBJECT_KEY_USER)
+		return refuse(
+			coordinator, STATUS_INVALID, "the name is not that of a subject; only subjects have aliases");
+	if (is_planned(coordinator, alias_row_digest(text->key)))
+		return refuse(coordinator, STATUS_INVALID,
+			"the transaction names one alias for two subjects; delete it first, then set it");
+	for (const struct map_binding *binding = NULL; (binding = alias_next_binding(map, binding)) != NULL;) {
+		const struct index_row row = {
+			.text_piece = piece, .text_member = member, .own = binding == subject.binding
+		};
+
+		if ((row.own || text->kind == TXN_PUT) && !add_piece(coordinator, binding, &row)) /* AL2 */
+			return false;
+	}
+	return true;
+}
+
+bool index_plan(struct coordinator *coordinator)
+{
+	const uint32_t count = coordinator->piece_count;
+
+	coordinator->index_count = 0;
+	if (coordinator->spec.index_capacity == 0)
+		return true;
+	assert(coordinator->spec.absence_count == 0);
+	coordinator->bindings_digest = alias_bindings_digest(router_map(coordinator->client->router));
+	for (uint32_t i = 0; i < count; i++) {
+		const struct piece *piece = &coordinator->pieces[i];
+
+		for (uint32_t member = piece->first; member < piece->first + piece->count; member++)
+			if (key_is_alias_row(coordinator->members[member].part.key) &&
+				!plan_alias(coordinator, i, member))
+				return false;
+	}
+	return true;
+}
+
+void index_check_bindings(struct coordinator *coordinator)
+{
+	if (coordinator->bindings_digest != alias_bindings_digest(router_map(coordinator->client->router)))
+		coordinator_fail_attempt(coordinator, bindings_changed);
+}
+
+void index_pack(const struct coordinator *coordinator, const struct piece *piece, struct packer *packer)
+{
+	const struct index_row *row = piece->index;
+	const struct piece_member *text = &coordinator->members[row->text_member];
+	struct txn_part part = {
+		.kind = TXN_EXPECT, .key = bytes_of(row->key, row->key_size), .version = row->version
+	};
+	uint8_t sealed[ALIAS_SEALED_MAX], value[ALIAS_ENTRY_SIZE_MAX];
+
+	txn_part_pack(&part, packer); /* AL1 */
+	if (piece->step != PIECE_PREPARE || !row->written)
+		return;
+	part = (struct txn_part){ .kind = text->part.kind, .key = part.key };
+	if (part.kind == TXN_PUT) {
+		/* The text's piece is pinned to a shard of this home, so the claim commits only if that is right. */
+		const struct alias_entry entry = { .subject = text->subject.low,
+			.home = coordinator->pieces[row->text_piece].home,
+			.sealed = alias_seal(text->part.value, key_owner(text->part.key), sealed) };
+
+		part.value = alias_entry_encode(&entry, value);
+	}
+	txn_part_pack(&part, packer);
+}
+
+void index_address(const struct piece *piece, struct operation_spec *spec)
+{
+	spec->policy = piece->directory;
+	spec->checks_alias = !piece->index->own;
+	if (spec->checks_alias)
+		spec->written_for = NULL;
+	if (piece->step != PIECE_READ)
+		return;
+	spec->operation = OPERATION_ALIAS_GET;
+	spec->key = bytes_of(piece->index->key, piece->index->key_size);
+	spec->value = bytes_of(NULL, 0);
+	spec->limit = 0;
+}
+
+static void report_taken(struct coordinator *coordinator, const struct piece *piece, uint64_t version)
+{
+	if (coordinator_decide(coordinator, STATUS_CONFLICT, "the alias belongs to another subject")) {
+		coordinator->outcome.key = coordinator->members[piece->first].part.value;
+		coordinator->outcome.version = version;
+	}
+	coordinator_fail_attempt(coordinator, "");
+}
+
+void index_conflicted(struct coordinator *coordinator, const struct piece *piece, const struct piece_result *result)
+{
+	if (piece->index->own) /* The next attempt's lookup tells whose it is now. */
+		coordinator_fail_attempt(coordinator, "the alias kept changing until the timeout; nothing was changed");
+	else
+		report_taken(coordinator, piece, result->reply->version);
+}
+
+/* A release has no text with which to open the name. */
+static bool names_subject(const struct alias_entry *entry, const struct piece_member *text)
+{
+	uint8_t name[ALIAS_SEALED_MAX];
+
+	return entry->subject == text->subject.low &&
+	       (text->part.kind != TXN_PUT ||
+		       bytes_equal(alias_open(text->part.value, entry->sealed, name), key_owner(text->part.key)));
+}
+
+void index_looked_up(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result)
+{
+	const struct piece_member *text = &coordinator->members[piece->first];
+	struct index_row *row = piece->index;
+	struct alias_entry entry;
+
+	if (result->status == STATUS_NOT_FOUND) {
+		row->written = text->part.kind == TXN_PUT;
+	} else if (result->status != STATUS_OK) {
+		coordinator_refused(coordinator, piece, result);
+	} else if (check_row_count(coordinator, result, 1)) {
+		row->version = result->reply->rows[0].version;
+		row->written =
+			alias_entry_decode(result->reply->rows[0].value, 0, &entry) && names_subject(&entry, text);
+		if (!row->written && text->part.kind == TXN_PUT)
+			report_taken(coordinator, piece, row->version);
+	}
+}

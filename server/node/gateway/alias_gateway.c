@@ -1,0 +1,146 @@
+/* Translates between the form of an index row that clients know and the stored one, so that no token and no unmasked
+ * name reaches a log or disk (AL4). Everything else is an ordinary read, scan or transaction. */
+#include "server/node/gateway/alias_gateway.h"
+
+#include "policy/alias.h"
+#include "server/node/compliance/residency.h"
+#include "server/node/core.h"
+#include "server/node/directory/alias_secret.h"
+#include "server/node/reply.h"
+#include "wire/alias.h"
+
+enum { PIECE_SIZE_MAX = 2 * (TXN_PART_HEAD_MAX + SUBJECT_ROW_KEY_MAX) + ALIAS_ENTRY_SIZE_MAX };
+
+bool alias_checked_by_claimant(struct node *node, const struct peer_identity *who, const struct message_request *ask)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+
+	if (ask->operation != OPERATION_TXN || txn_write_count(ask->value) > 0)
+		return false;
+	for (const struct map_binding *binding = NULL; (binding = alias_next_binding(map, binding)) != NULL;) {
+		const struct policy *directory = map_policy_find(map, binding->directory);
+
+		if (directory != NULL &&
+			residency_reader(node, directory, &who->place, who->role == PEER_NODE, true, NULL, 0))
+			return true;
+	}
+	return false;
+}
+
+static struct bytes stored_parts(const struct cluster_map *map, struct bytes asked, struct bytes key, uint64_t nonce,
+	uint8_t out[PIECE_SIZE_MAX])
+{
+	uint8_t masked[ALIAS_SEALED_MAX], value[ALIAS_ENTRY_SIZE_MAX];
+	struct alias_entry entry;
+	struct unpacker parts;
+	struct txn_part part;
+	struct packer packer;
+
+	pack_init(&packer, out, PIECE_SIZE_MAX);
+	for (unpack_init(&parts, asked); txn_part_next(&parts, &part);) {
+		part.key = key;
+		if (part.kind == TXN_PUT) {
+			const bool valid = alias_entry_decode(part.value, 0, &entry);
+
+			assert(valid); /* Routing has checked it. */
+			entry.nonce = nonce;
+			entry.sealed = alias_mask(&entry, map->alias_secret, masked);
+			part.value = alias_entry_encode(&entry, value);
+		}
+		txn_part_pack(&part, &packer);
+	}
+	assert(!packer.overflow);
+	return pack_result(&packer);
+}
+
+static void serve_stored(struct node *node, const struct client_request *request)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct hash128 hash = alias_stored_hash(map, request->route.subject.hash);
+	uint8_t key_bytes[SUBJECT_ROW_KEY_MAX], parts[PIECE_SIZE_MAX];
+	const struct bytes key = alias_index_key(request->route.subject.binding, hash, key_bytes);
+	struct client_request stored = *request;
+	struct message message = *request->message;
+
+	if (operation_has_parts(message.ask.operation))
+		message.ask.value = stored_parts(map, message.ask.value, key, hash.high, parts);
+	else
+		message.ask.key = key;
+	stored.message = &message;
+	request->handler->serve(node, &stored);
+}
+
+void alias_serve_index(struct node *node, const struct client_request *request)
+{
+	const struct message *message = request->message;
+	/* AL2: the client's map may lack a binding in which the alias is taken. */
+	const bool stale = message->ask.map_epoch < node_map_in_force(node)->epoch &&
+			   (message->ask.operation == OPERATION_ALIAS_GET || txn_write_count(message->ask.value) > 0);
+
+	if (stale)
+		gateway_reply(node, request->connection, message->request, STATUS_STALE_MAP,
+			"the cluster map is out of date");
+	else if (!alias_secret_ready(node))
+		gateway_busy(node, request->connection, message->request, BUSY_BEHIND,
+			"the first use of aliases needs meta to store a secret; retry shortly, or run domctl status");
+	else
+		serve_stored(node, request);
+}
+
+static void reply_entry(
+	struct node *node, uint64_t connection, struct message *reply, const struct stored_value *stored)
+{
+	uint8_t sealed[ALIAS_SEALED_MAX], value[ALIAS_ENTRY_SIZE_MAX];
+	struct alias_entry entry;
+	struct reply_row row;
+
+	if (reply->reply.status == STATUS_OK && !alias_entry_decode(stored->value, stored->version, &entry)) {
+		reply->reply.status = STATUS_INVALID;
+		reply->reply.detail = bytes_text("cannot decode the alias's index row; run domctl cluster check");
+	} else if (reply->reply.status == STATUS_OK) {
+		entry.sealed = alias_mask(&entry, node_map_in_force(node)->alias_secret, sealed);
+		entry.nonce = 0;
+		row = (struct reply_row){ .value = alias_entry_encode(&entry, value), .version = stored->version };
+		reply->reply.version = stored->version;
+		reply->reply.rows = &row;
+		reply->reply.row_count = 1;
+	}
+	node_reply(node, connection, reply);
+}
+
+static void serve_lookup(struct node *node, const struct client_request *request)
+{
+	if (request->route.kind == ROUTE_ALIAS)
+		gateway_serve_read(node, request);
+	else
+		gateway_reply(node, request->connection, request->message->request, STATUS_INVALID,
+			"the key is not that of an alias; use dom_alias_get");
+}
+
+/* Clients cannot ask for this scan themselves, because its prefix is longer than any key of theirs. */
+static void serve_list(struct node *node, const struct client_request *request)
+{
+	uint8_t name[KEY_SIZE_MAX], prefix[LARGE_KEY_SIZE];
+	struct client_request scan = *request;
+	struct message message = *request->message;
+
+	if (request->route.kind != ROUTE_SUBJECT) {
+		gateway_reply(node, request->connection, message.request, STATUS_INVALID,
+			"no subject binding covers the name; only subjects have aliases");
+		return;
+	}
+	message.ask.operation = OPERATION_SCAN;
+	message.ask.limit = SCAN_ROWS_MAX;
+	message.ask.key =
+		alias_rows_prefix(subject_name(request->route.subject.binding, message.ask.key, name), prefix);
+	scan.message = &message;
+	scan.handler = &HANDLER_OF(OPERATION_SCAN);
+	gateway_serve_read(node, &scan);
+}
+
+const struct request_handler HANDLER_OF(OPERATION_ALIAS_GET) = {
+	.serve = serve_lookup,
+	.read = gateway_read_key,
+	.reply = reply_entry,
+};
+const struct request_handler HANDLER_OF(OPERATION_ALIAS_LIST) = { .serve = serve_list };
