@@ -9,6 +9,7 @@
 
 #include "base/json_writer.h"
 #include "base/time_units.h"
+#include "policy/erase_feeds.h"
 #include "wire/certificate.h"
 
 struct bytes receipt_statement(struct bytes signed_part, uint8_t out[ERASE_STATEMENT_MAX])
@@ -158,6 +159,24 @@ static bool merge_target(const struct receipt *receipt, struct bytes after, stru
 	return found;
 }
 
+/* Combines the statements about the feed with the lowest ID above `after`. Its ID is 0 if there is none. */
+static struct erase_feed merge_feed(const struct receipt *receipt, uint64_t after)
+{
+	struct erase_feed merged = { 0 }, entry;
+	struct unpacker entries;
+
+	for (uint32_t i = 0; i < receipt->request.node_count; i++) {
+		unpack_init(&entries, receipt->outcomes[i].confirmation.feeds);
+		while (erase_feed_next(&entries, &entry)) {
+			if (entry.id == merged.id)
+				erase_feed_merge(&merged, &entry);
+			else if (entry.id > after && (merged.id == 0 || entry.id < merged.id))
+				merged = entry;
+		}
+	}
+	return merged;
+}
+
 /* --- JSON --- */
 
 static void write_time(struct json_writer *json, const char *name, uint64_t wall_us)
@@ -252,6 +271,31 @@ static void write_backups(struct json_writer *json, const struct receipt *receip
 	json_end(json);
 }
 
+/* Without feeds the field is left out, so that such a receipt is the same in every release. */
+static void write_feeds(struct json_writer *json, const struct receipt *receipt)
+{
+	struct erase_feed feed = merge_feed(receipt, 0);
+
+	if (feed.id == 0)
+		return;
+	json_begin_array(json, "feeds");
+	for (; feed.id != 0; feed = merge_feed(receipt, feed.id)) {
+		json_begin_object(json, NULL);
+		json_write_id(json, "id", feed.id);
+		json_write_bytes(json, "name", feed.name);
+		/* A node that has not confirmed may have the shard that matters. */
+		json_write_bool(
+			json, "acknowledged", erase_feed_acknowledged(&feed) && receipt_unconfirmed(receipt) == 0);
+		json_write_bool(json, "lost", feed.lost);
+		if (feed.kept_until_us != 0)
+			write_time(json, "name_kept_until", feed.kept_until_us);
+		else
+			json_write_null(json, "name_kept_until");
+		json_end(json);
+	}
+	json_end(json);
+}
+
 char *receipt_render(const struct receipt *receipt, struct bytes evidence)
 {
 	const struct erase_request *request = &receipt->request;
@@ -281,6 +325,7 @@ char *receipt_render(const struct receipt *receipt, struct bytes evidence)
 	write_policies(&json, request);
 	write_nodes(&json, receipt);
 	write_backups(&json, receipt);
+	write_feeds(&json, receipt);
 	json_write_base64(&json, "evidence", evidence);
 	json_end(&json);
 	if (!json.out_of_memory)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/erase_backups.h"
+#include "policy/erase_feeds.h"
 
 enum { PREFIX_SIZE_MAX = 4096, REQUEST_VERSION = 1, REQUEST_SIZE_MAX = 128 << 10, REQUESTER_NAME_MAX = 64 };
 
@@ -131,6 +132,10 @@ struct bytes erase_statement(struct bytes request, uint64_t node, const struct e
 	claims_codec(codec_writer(&packer), (struct erase_confirmation *)confirmation);
 	sha256_of(confirmation->backups, digest);
 	pack_raw(&packer, digest, sizeof(digest));
+	if (confirmation->feeds.size > 0) {
+		sha256_of(confirmation->feeds, digest);
+		pack_raw(&packer, digest, sizeof(digest));
+	}
 	assert(!packer.overflow);
 	return pack_result(&packer);
 }
@@ -140,7 +145,10 @@ static void outcome_codec(struct codec codec, struct erase_outcome *outcome)
 	struct erase_confirmation *confirmation = &outcome->confirmation;
 
 	CODEC_CLEAR(codec, outcome);
-	codec_bool(codec, &outcome->confirmed);
+	bool has_feeds = outcome->confirmed && confirmation->feeds.size > 0;
+
+	CODEC_FLAGS(codec, &outcome->confirmed, &has_feeds);
+	CODEC_CHECK(codec, outcome->confirmed || !has_feeds);
 	if (!outcome->confirmed) {
 		codec_bytes(codec, &outcome->reason, ERASE_REASON_MAX);
 		assert(outcome->reason.size <= ERASE_REASON_MAX);
@@ -151,6 +159,10 @@ static void outcome_codec(struct codec codec, struct erase_outcome *outcome)
 	CODEC_CHECK(codec, erase_backups_valid(confirmation->backups));
 	codec_bytes(codec, &confirmation->certificate, ERASE_CERTIFICATE_MAX);
 	codec_bytes(codec, &confirmation->signature, ERASE_SIGNATURE_MAX);
+	if (has_feeds) {
+		codec_bytes(codec, &confirmation->feeds, ERASE_FEEDS_SIZE_MAX);
+		CODEC_CHECK(codec, erase_feeds_valid(confirmation->feeds));
+	}
 }
 CODEC_ENCODER(erase_outcome_encode, outcome_codec, struct erase_outcome)
 CODEC_DECODER(erase_outcome_decode, outcome_codec, struct erase_outcome)

@@ -20,7 +20,7 @@ enum {
 	ERASE_SIGNATURE_MAX = 1024,
 	ERASE_CERTIFICATE_MAX = 16 << 10,
 	ERASE_REASON_MAX = 200,
-	ERASE_STATEMENT_MAX = 128,
+	ERASE_STATEMENT_MAX = 160,
 	ERASE_ROUNDS_MAX = 3, /* How often a client deletes a name that the nodes keep finding. */
 };
 
@@ -89,6 +89,7 @@ struct erase_confirmation {
 	struct bytes backups;	  /* See policy/erase_backups.h. Empty if `replicas` is 0. */
 	struct bytes certificate; /* The node's, in DER. */
 	struct bytes signature;	  /* Of erase_statement(). */
+	struct bytes feeds; /* See policy/erase_feeds.h. A name that they keep is the exception to the statement. */
 };
 struct bytes erase_statement(struct bytes request, uint64_t node, const struct erase_confirmation *confirmation,
 	uint8_t out[ERASE_STATEMENT_MAX]);

@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/codec.h"
+#include "server/replica/feed_reader_internal.h"
 #include "server/replica/group_driver_internal.h"
 
 #define SYNC_MARK    "feeds"
@@ -332,7 +333,7 @@ static enum status scrub_row(struct driver *driver, struct engine_batch *batch, 
 	feed_row_delete(driver, batch, removal->key, found->size);
 	if (removal->size == 0 && stored_value_decode(buffer_bytes(found), &stored) == STATUS_OK &&
 		feed_row_decode(stored.value, &row) && feed_key_decode(removal->key, &name)) {
-		row.after = bytes_of(NULL, 0);
+		row.after = FEED_BEFORE_KEYS;
 		feed_row_add(driver, batch, &name, &row);
 	}
 	buffer_unref(found);

@@ -64,6 +64,18 @@ static void print_target(const json_t *target)
 	puts(count > json_array_size(ids) ? " ..." : "");
 }
 
+static void print_feed(const json_t *feed)
+{
+	printf("feed %s: %s", field_text(feed, "name"),
+		json_is_true(json_object_get(feed, "acknowledged")) ? "acknowledged" : "NOT acknowledged");
+	if (json_is_true(json_object_get(feed, "lost")))
+		fputs("; it has lost events, so erase the data at its consumer yourself", stdout);
+	if (json_is_string(json_object_get(feed, "name_kept_until")))
+		printf("; the name stays on disk for its consumer, until %.19sZ at the latest",
+			field_text(feed, "name_kept_until"));
+	putchar('\n');
+}
+
 void receipt_show(const struct invocation *invocation, json_t *receipt, bool each_node)
 {
 	static const struct column columns[] = { { .title = "PLACE", .field = "place" },
@@ -81,6 +93,8 @@ void receipt_show(const struct invocation *invocation, json_t *receipt, bool eac
 		print_summary(receipt, each_node);
 		for (size_t i = 0; i < json_array_size(json_object_get(receipt, "backups")); i++)
 			print_target(json_array_get(json_object_get(receipt, "backups"), i));
+		for (size_t i = 0; i < json_array_size(json_object_get(receipt, "feeds")); i++)
+			print_feed(json_array_get(json_object_get(receipt, "feeds"), i));
 	}
 	json_decref(items);
 }

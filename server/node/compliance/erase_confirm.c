@@ -16,6 +16,7 @@
 #include "server/node/core.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
+#include "server/replica/feed_queue.h"
 #include "wire/rebuild.h"
 
 void erase_poll_wait(struct erase_poll *poll, const char *before, uint64_t id, const char *after)
@@ -178,6 +179,10 @@ static void explain_presence(struct erase_poll *poll, const struct hosted *hoste
 		[ERASE_LEFTOVER] = { "shard ",
 			" has rows of the name that do not belong there; run `domctl cluster check`" },
 		[ERASE_UNREADABLE] = { "it cannot read its replica of shard ", "" },
+		[ERASE_IN_FEED] = { "a feed in shard ", " still has changes of the name" },
+		[ERASE_UNREPORTED] = { "a feed in shard ",
+			" may keep the name, which this client is too old to report; repeat the erasure with a current "
+			"domctl or library" },
 	};
 
 	assert(presence != ERASE_ABSENT);
@@ -207,6 +212,7 @@ static uint64_t search_replica(struct node *node, struct erase_poll *poll, struc
 		poll->answer.erased_in = hosted->policy;
 	if (!erase_exclude_vouch(node, poll, hosted, finding))
 		erase_poll_wait(poll, "too many erasures are waiting for a backup target", 0, "");
+	erase_feeds_note(node, poll, hosted, finding);
 	return finding->ended_ns;
 }
 
@@ -245,10 +251,11 @@ static void erase_replicas(struct node *node, struct erase_poll *poll)
 			erase_poll_wait(poll, "its replica of shard ", hosted->group, " is being removed");
 			continue;
 		}
+		const bool has_feeds = !restoring && driver_feeds(hosted->driver)->count > 0;
 		/* The plan of a moved subject includes its new home if a rebind involved that. */
 		const bool new_home = poll->request.kind == ERASE_OLD_HOME && hosted->policy == poll->query.home;
-		const uint64_t before_ns =
-			searches && !new_home ? search_replica(node, poll, hosted, id) : poll->answer.start.ns;
+		const uint64_t before_ns = (searches || has_feeds) && !new_home ? search_replica(node, poll, hosted, id)
+										: poll->answer.start.ns;
 		if (before_ns != 0)
 			erase_replica(node, poll, hosted, before_ns);
 	}
@@ -315,6 +322,7 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 		erase_poll_wait(poll, "it was running a restore, which may have written the name; ", 0,
 			"wait for its end or run `domctl restore cancel`, and then erase again");
 	erase_exclude_report(node, poll);
+	erase_feeds_report(poll);
 	if (poll->reason[0] == '\0')
 		sign(node, poll);
 }

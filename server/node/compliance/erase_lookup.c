@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/large_key.h"
 #include "policy/erase_scope.h"
 #include "server/replica/group_driver.h"
@@ -29,10 +30,37 @@ static bool hash_as(const struct erase_lookup *lookup, struct bytes key, struct 
 	return true;
 }
 
+bool erase_lookup_is_anonymous(const struct erase_lookup *lookup)
+{
+	return !erase_is_of_keys(lookup->kind) && lookup->subject_by == SUBJECT_NONE;
+}
+
+/* False if the key can have no subject under such a binding. The hash includes the key's own prefix. */
+static bool hash_subject(const struct erase_lookup *lookup, struct bytes key, struct hash128 *hash)
+{
+	const struct map_binding binding = { .subject = lookup->subject_by, .prefix_size = lookup->binding_size };
+	struct subject subject;
+
+	*hash = lookup->subject;
+	if (erase_lookup_is_anonymous(lookup))
+		return true;
+	if (key.size < lookup->binding_size ||
+		subject_with_secret(lookup->secret, &binding, key, &subject) != SUBJECT_KEY_USER)
+		return false;
+	*hash = subject.hash;
+	return true;
+}
+
+static bool is_of_subject(const struct erase_lookup *lookup, struct bytes key)
+{
+	struct hash128 hash;
+
+	return hash_subject(lookup, key, &hash) && hash128_equal(hash, lookup->subject);
+}
+
 bool erase_lookup_matches(const void *arg, struct bytes key)
 {
 	const struct erase_lookup *lookup = arg;
-	struct subject subject;
 	struct hash128 hash;
 
 	key = key_owner(key);
@@ -40,10 +68,12 @@ bool erase_lookup_matches(const void *arg, struct bytes key)
 		return false;
 	if (erase_is_of_keys(lookup->kind))
 		return hash_as(lookup, key, &hash) && hash128_equal(hash, lookup->hash);
-	const struct map_binding binding = binding_of(lookup);
+	return !erase_lookup_is_anonymous(lookup) && is_of_subject(lookup, key);
+}
 
-	return subject_with_secret(lookup->secret, &binding, key, &subject) == SUBJECT_KEY_USER &&
-	       hash128_equal(subject.hash, lookup->subject);
+bool erase_lookup_covered(const struct erase_lookup *lookup, struct bytes key)
+{
+	return erase_lookup_matches(lookup, key) && (lookup->subject_by == SUBJECT_NONE || is_of_subject(lookup, key));
 }
 
 /* A row that cannot be decoded counts. */
@@ -142,7 +172,10 @@ enum status erase_lookup_read(struct engine *engine, struct erase_lookup *lookup
 
 	buffer_unref(lookup->found);
 	lookup->found = NULL;
-	lookup->needs_scan = false;
+	lookup->needs_scan = lookup->queued = false;
+	free(lookup->kept);
+	lookup->kept = NULL;
+	lookup->kept_count = 0;
 	const enum status status =
 		lookup->subject_by != SUBJECT_NONE ? read_subject(engine, lookup, &present) : STATUS_OK;
 
@@ -158,18 +191,28 @@ enum status erase_lookup_read(struct engine *engine, struct erase_lookup *lookup
 
 /* --- scanning --- */
 
-static int compare_with(const struct erase_lookup *lookup, uint32_t prefix_size, uint64_t hash)
+/* Lookups of one form hash a key alike. */
+static uint64_t form_of(const struct erase_lookup *lookup)
 {
-	if (lookup->prefix_size != prefix_size)
-		return lookup->prefix_size < prefix_size ? -1 : 1;
-	return (lookup->hash.low > hash) - (lookup->hash.low < hash);
+	return erase_is_of_keys(lookup->kind) ? lookup->prefix_size
+					      : ((uint64_t)lookup->subject_by + 1) << 32 | lookup->binding_size;
+}
+
+static struct hash128 hash_of(const struct erase_lookup *lookup)
+{
+	return erase_is_of_keys(lookup->kind) ? lookup->hash : lookup->subject;
+}
+
+static int compare_with(const struct erase_lookup *lookup, uint64_t form, uint64_t hash)
+{
+	return form_of(lookup) != form ? ARRAY_ORDER(form_of(lookup), form) : ARRAY_ORDER(hash_of(lookup).low, hash);
 }
 
 static int compare(const void *a, const void *b)
 {
 	const struct erase_lookup *right = *(struct erase_lookup *const *)b;
 
-	return compare_with(*(struct erase_lookup *const *)a, right->prefix_size, right->hash.low);
+	return compare_with(*(struct erase_lookup *const *)a, form_of(right), hash_of(right).low);
 }
 
 struct bytes erase_lookup_plan_scan(struct erase_lookup **lookups, size_t count)
@@ -183,15 +226,15 @@ struct bytes erase_lookup_plan_scan(struct erase_lookup **lookups, size_t count)
 	return shared;
 }
 
-/* The position of the first lookup that does not sort before this prefix size and hash. */
-static size_t lower_bound(struct erase_lookup **lookups, size_t count, uint32_t prefix_size, uint64_t hash)
+/* The position of the first lookup that does not sort before this form and hash. */
+static size_t lower_bound(struct erase_lookup **lookups, size_t count, uint64_t form, uint64_t hash)
 {
 	size_t low = 0;
 
 	while (low < count) {
 		const size_t middle = low + (count - low) / 2;
 
-		if (compare_with(lookups[middle], prefix_size, hash) < 0)
+		if (compare_with(lookups[middle], form, hash) < 0)
 			low = middle + 1;
 		else
 			count = middle;
@@ -199,22 +242,30 @@ static size_t lower_bound(struct erase_lookup **lookups, size_t count, uint32_t 
 	return low;
 }
 
-/* Hashes the key once for each distinct prefix size. */
-static enum status match_row(struct erase_lookup **lookups, size_t count, struct bytes key)
+/* Hashes the key once for each distinct form. */
+enum status erase_lookup_each(
+	struct erase_lookup **lookups, size_t count, struct bytes key, erase_match_fn *matched, void *arg)
 {
 	enum status status = STATUS_OK;
 	struct hash128 hash;
 
-	for (size_t at = 0; at < count && hash_as(lookups[at], key_owner(key), &hash);) {
-		const uint32_t size = lookups[at]->prefix_size;
+	for (size_t at = 0; at < count;) {
+		const uint64_t form = form_of(lookups[at]);
+		const bool fits = (erase_is_of_keys(lookups[at]->kind) ? hash_as : hash_subject)(
+			lookups[at], key_owner(key), &hash);
 
-		for (at = lower_bound(lookups, count, size, hash.low);
-			status == STATUS_OK && at < count && compare_with(lookups[at], size, hash.low) == 0; at++)
-			if (hash128_equal(lookups[at]->hash, hash))
-				status = note_found(lookups[at], key);
-		at = lower_bound(lookups, count, size + 1, 0);
+		for (at = fits ? lower_bound(lookups, count, form, hash.low) : count;
+			status == STATUS_OK && at < count && compare_with(lookups[at], form, hash.low) == 0; at++)
+			if (hash128_equal(hash_of(lookups[at]), hash))
+				status = matched(arg, lookups[at]);
+		at = lower_bound(lookups, count, form + 1, 0);
 	}
 	return status;
+}
+
+static enum status key_matched(void *key, struct erase_lookup *lookup)
+{
+	return note_found(lookup, *(const struct bytes *)key);
 }
 
 struct lookup_scan {
@@ -227,7 +278,8 @@ static enum status visit_row(void *arg, struct bytes key, struct bytes row)
 {
 	const struct lookup_scan *scan = arg;
 
-	return is_live(row, scan->now_us) ? match_row(scan->lookups, scan->count, key) : STATUS_OK;
+	return is_live(row, scan->now_us) ? erase_lookup_each(scan->lookups, scan->count, key, key_matched, &key)
+					  : STATUS_OK;
 }
 
 enum status erase_lookup_scan(struct row_reader *reader, struct erase_lookup **lookups, size_t count, uint64_t now_us)

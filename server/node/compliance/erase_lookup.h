@@ -9,6 +9,11 @@
 #include "server/replica/row_reader.h"
 #include "storage/engine/engine.h"
 
+/* The last event by which a feed tells its consumer of the erasure. */
+struct erase_kept {
+	uint64_t feed, version;
+};
+
 struct erase_lookup {
 	uint8_t kind;	      /* enum erase_kind */
 	struct hash128 hash;  /* As in the request. */
@@ -27,15 +32,30 @@ struct erase_lookup {
 	bool open;	      /* The subject's marker is OPEN or FROZEN. */
 	bool has_job;	      /* The subject has a job row. */
 	uint64_t erased;      /* The version of the tombstone that the subject's erasure left; 0 if there is none. */
+
+	/* For erase_scrub.h. */
+	bool scrubs;		 /* Consumers have had their time, so the name's pending changes may be removed. */
+	bool queued;		 /* A feed had such a change. */
+	struct erase_kept *kept; /* The owner frees it. */
+	uint32_t kept_count;
 };
 
+/* A client of level 2 does not say which subject it has erased. Any subject's event in a feed may then have its name.
+ */
+bool erase_lookup_is_anonymous(const struct erase_lookup *lookup);
 /* Whether the key belongs to the name. `lookup` is a struct erase_lookup. */
 bool erase_lookup_matches(const void *lookup, struct bytes key);
+/* Whether the lookup would have found this key. A client may give a subject that does not fit the hashed name. */
+bool erase_lookup_covered(const struct erase_lookup *lookup, struct bytes key);
 /* Replaces the results. */
 enum status erase_lookup_read(struct engine *engine, struct erase_lookup *lookup, uint64_t now_us) MUST;
 
 /* One scan serves many lookups. This sorts them for it, and returns the prefix to scan, which borrows from one. */
 struct bytes erase_lookup_plan_scan(struct erase_lookup **lookups, size_t count);
+/* Calls `matched` for each of the sorted lookups that has the key's hash, until one call fails. */
+typedef enum status erase_match_fn(void *arg, struct erase_lookup *lookup);
+enum status erase_lookup_each(
+	struct erase_lookup **lookups, size_t count, struct bytes key, erase_match_fn *matched, void *arg) MUST;
 /* Scans one slice of the reader's iterator. */
 enum status erase_lookup_scan(
 	struct row_reader *reader, struct erase_lookup **lookups, size_t count, uint64_t now_us) MUST;

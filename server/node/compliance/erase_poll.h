@@ -4,6 +4,7 @@
 #define DOMICILE_SERVER_NODE_COMPLIANCE_ERASE_POLL_H
 
 #include "policy/erase_backups.h"
+#include "policy/erase_feeds.h"
 #include "policy/erase_scope.h"
 #include "server/node/compliance/erase_search.h"
 
@@ -25,7 +26,10 @@ struct erase_poll {
 	char reason[ERASE_REASON_MAX]; /* Why the node cannot confirm yet; empty if it can. */
 	uint8_t signature[ERASE_SIGNATURE_MAX];
 	uint8_t backups[ERASE_BACKUPS_SIZE_MAX];
-	uint8_t reply[ERASE_BACKUPS_SIZE_MAX + ERASE_CERTIFICATE_MAX + ERASE_SIGNATURE_MAX + 128];
+	struct erase_feed feeds[MAP_FEEDS_MAX]; /* By position in the map. The ID is 0 unless it covers the name. */
+	uint8_t packed_feeds[ERASE_FEEDS_SIZE_MAX];
+	uint8_t reply[ERASE_FEEDS_SIZE_MAX + ERASE_BACKUPS_SIZE_MAX + ERASE_CERTIFICATE_MAX + ERASE_SIGNATURE_MAX +
+		      128];
 };
 
 /* erase_confirm.c */
@@ -43,5 +47,11 @@ bool erase_exclude_vouch(
 	struct node *node, struct erase_poll *poll, const struct hosted *hosted, struct erase_finding *finding) MUST;
 /* Waits for the targets, and says in the confirmation what they have. */
 void erase_exclude_report(struct node *node, struct erase_poll *poll);
+
+/* erase_feeds.c */
+void erase_feeds_note(const struct node *node, struct erase_poll *poll, const struct hosted *hosted,
+	const struct erase_finding *finding);
+/* Puts what the replicas have noted into the confirmation. */
+void erase_feeds_report(struct erase_poll *poll);
 
 #endif

@@ -1,5 +1,5 @@
 /* See erase_search.h. A replica reads for one round at a time. A round takes every search for which the replica has
- * caught up, does their point reads, and then one scan for all that need it, in slices. */
+ * caught up, does their point reads, and then one scan for all that need it, in slices. A scan of the feeds follows. */
 #include "server/node/compliance/erase_search.h"
 
 #include <stdlib.h>
@@ -7,11 +7,14 @@
 #include "base/large_key.h"
 #include "base/time_units.h"
 #include "policy/erase_scope.h"
+#include "policy/feed.h"
 #include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erase_lookup.h"
+#include "server/node/compliance/erase_scrub.h"
 #include "server/node/compliance/erasure.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
+#include "server/replica/feed_queue.h"
 #include "server/replica/intents.h"
 
 enum {
@@ -23,6 +26,7 @@ enum {
 	REPEAT_MS = 100,
 	REPEAT_PAUSES = 4, /* A search that found the name rests this many times as long as it read. */
 	IDLE_MS = 60000,
+	GRACE_MS = 3000, /* For the consumers of feeds to acknowledge the erasure. */
 };
 
 struct search {
@@ -34,6 +38,9 @@ struct search {
 	uint64_t repeat_ns; /* The earliest time at which a poll starts it again. */
 	bool reading;	    /* It is in the round. Only the round's job may then touch `lookup`. */
 	bool locked;
+	bool reports_feeds;    /* The client's receipt can say that a feed keeps the name. */
+	bool only_scrubs;      /* It has no client, and ends when the feeds have no pending change of the name. */
+	uint64_t grace_end_ns; /* 0 until the name is first found only in feeds. */
 	struct erase_finding finding;
 	struct erase_lookup lookup;
 };
@@ -42,6 +49,7 @@ struct round {
 	struct node *node;
 	struct hosted *hosted;
 	struct row_reader reader; /* Does the point reads, and then each slice. It keeps no rows. */
+	struct erase_scrub *scrub;
 	uint64_t began_ns, now_us;
 	bool scanning; /* The point reads are done. */
 	struct bytes scope;
@@ -63,6 +71,7 @@ static void free_search(struct erase_searches *searches, struct search *search)
 	searches->count--;
 	buffer_unref(search->lookup.known);
 	buffer_unref(search->lookup.found);
+	free(search->lookup.kept);
 	free(search);
 }
 
@@ -84,6 +93,33 @@ static enum erase_presence presence_of(
 	return lookup->has_job ? ERASE_IN_JOB : lookup->open ? ERASE_PRESENT : ERASE_LEFTOVER;
 }
 
+/* The rows of a deleted or lost feed are being removed, and no consumer is waiting for them. */
+static bool is_kept_in_vain(const struct node *node, const struct hosted *hosted, const struct erase_lookup *lookup)
+{
+	for (uint32_t i = 0; i < lookup->kept_count; i++) {
+		const struct feed_queue *queue = driver_feed(hosted->driver, lookup->kept[i].feed);
+
+		if (queue == NULL || !feed_queue_captures(queue) ||
+			map_feed_by_id(node_map_in_force(node), queue->id) == NULL)
+			return true;
+	}
+	return false;
+}
+
+/* For a name that the keys do not have. */
+static enum erase_presence presence_in_feeds(const struct round *round, struct search *search)
+{
+	const struct erase_lookup *lookup = &search->lookup;
+
+	if (!lookup->queued && lookup->kept_count == 0)
+		return ERASE_ABSENT;
+	if (search->grace_end_ns == 0)
+		search->grace_end_ns = node_now_ns(round->node) + GRACE_MS * MS_NS;
+	if (lookup->queued || !lookup->scrubs || is_kept_in_vain(round->node, round->hosted, lookup))
+		return ERASE_IN_FEED;
+	return search->reports_feeds ? ERASE_ABSENT : ERASE_UNREPORTED;
+}
+
 static void end_search(const struct round *round, struct search *search)
 {
 	struct node *node = round->node;
@@ -97,26 +133,48 @@ static void end_search(const struct round *round, struct search *search)
 	finding->ended_ns = node_now_ns(node);
 	finding->subject_open = search->lookup.open;
 	finding->erased = search->lookup.erased;
+	finding->kept = search->lookup.kept;
+	finding->kept_count = search->lookup.kept_count;
+	if (finding->presence == ERASE_ABSENT)
+		finding->presence = presence_in_feeds(round, search);
 	if (finding->presence == ERASE_ABSENT) { /* It never reads again, and the name need not stay in memory. */
 		buffer_unref(search->lookup.known);
 		search->lookup.known = NULL;
 	}
 }
 
-/* The pass starts whatever was found, because a client that does not wait has stopped polling. */
+static void free_round(struct erase_searches *searches)
+{
+	erase_scrub_free(searches->round->scrub);
+	row_reader_clear(&searches->round->reader);
+	free(searches->round);
+	searches->round = NULL;
+}
+
+/* The pass starts whatever was found, because a client that does not wait has stopped polling. Only a search that waits
+ * for feeds goes on by itself. */
 static void end_round(struct erase_searches *searches)
 {
 	struct round *round = searches->round;
+	bool erases = false;
 
 	LIST_EACH_SAFE(at, &searches->all)
 	{
-		if (LIST_ENTRY(at, struct search, link)->reading)
-			end_search(round, LIST_ENTRY(at, struct search, link));
+		struct search *search = LIST_ENTRY(at, struct search, link);
+
+		if (!search->reading)
+			continue;
+		end_search(round, search);
+		if (search->finding.presence == ERASE_IN_FEED)
+			continue;
+		if (search->only_scrubs)
+			free_search(searches, search);
+		else
+			erases = true;
 	}
-	(void)erase_demand(round->node, round->hosted, node_now_ns(round->node));
-	row_reader_clear(&round->reader);
-	free(round);
-	searches->round = NULL;
+	if (erases)
+		(void)erase_demand(round->node, round->hosted, node_now_ns(round->node));
+	free_round(searches);
 }
 
 /* --- reading --- */
@@ -196,30 +254,50 @@ static void begin_round(struct node *node, struct hosted *hosted, struct erase_s
 
 		if (search->wanted_ns == 0 || search->wanted_ns > fresh_ns)
 			continue;
+		search->lookup.scrubs = search->grace_end_ns != 0 && search->grace_end_ns <= round->began_ns;
 		search->wanted_ns = 0;
 		search->reading = true;
 		search->began_ns = round->began_ns;
 		search->locked = driver_any_lock(hosted->driver, erase_lookup_matches, &search->lookup);
 		round->lookups[round->count++] = &search->lookup;
 	}
-	if (round->count > 0)
-		searches->round = round;
-	else
+	if (round->count == 0) {
 		free(round);
+		return;
+	}
+	round->scrub = erase_scrub_new(node, hosted, round->lookups, round->count);
+	searches->round = round;
+}
+
+/* Searches the feeds once the keys are done. Returns true when the round has its results. */
+static bool finish_round(struct round *round, bool readable)
+{
+	struct pool_job *job = &round->reader.job;
+
+	if (!pool_job_ended(job))
+		return false;
+	if (job->status != STATUS_OK)
+		return true;
+	if (round->count > 0 || !readable)
+		return false;
+	const enum status status = round->scrub != NULL ? erase_scrub_run(round->scrub) : STATUS_NO_MEMORY;
+
+	if (status != STATUS_BUSY)
+		job->status = status;
+	return status != STATUS_BUSY;
 }
 
 static void run_rounds(struct node *node, struct hosted *hosted, struct erase_searches *searches, bool wanted)
 {
 	const bool readable =
 		driver_rows_whole(hosted->driver) && !engine_install_pending(driver_engine(hosted->driver));
-	const struct round *round = searches->round;
 
-	if (round != NULL && pool_job_ended(&round->reader.job) &&
-		(round->reader.job.status != STATUS_OK || round->count == 0))
+	if (searches->round != NULL && finish_round(searches->round, readable))
 		end_round(searches);
 	if (searches->round == NULL && wanted && readable)
 		begin_round(node, hosted, searches);
-	if (searches->round != NULL && !pool_job_running(&searches->round->reader.job) && readable)
+	if (searches->round != NULL && searches->round->count > 0 && !pool_job_running(&searches->round->reader.job) &&
+		readable)
 		start_read(searches->round);
 }
 
@@ -238,6 +316,7 @@ uint64_t erase_search_run(struct node *node, struct hosted *hosted)
 	struct erase_searches *searches = hosted->demand->searches;
 	const uint64_t now_ns = node_now_ns(node);
 	uint64_t wanted_ns = 0;
+	bool awaits_feeds = false;
 
 	if (searches == NULL)
 		return UINT64_MAX;
@@ -245,6 +324,12 @@ uint64_t erase_search_run(struct node *node, struct hosted *hosted)
 	{
 		struct search *search = LIST_ENTRY(at, struct search, link);
 
+		if (search->finding.presence == ERASE_IN_FEED && now_ns < search->polled_ns + IDLE_MS * MS_NS) {
+			awaits_feeds = true;
+			if (search->wanted_ns == 0 && !search->reading && now_ns >= search->repeat_ns)
+				search->wanted_ns = now_ns;
+		}
+		awaits_feeds = awaits_feeds || (search->reading && driver_feeds(hosted->driver)->count > 0);
 		if (search->wanted_ns > wanted_ns)
 			wanted_ns = search->wanted_ns;
 		if (search->wanted_ns == 0 && !search->reading && now_ns >= search->polled_ns + IDLE_MS * MS_NS)
@@ -257,7 +342,7 @@ uint64_t erase_search_run(struct node *node, struct hosted *hosted)
 	catch_up(node, hosted, searches, wanted_ns);
 	run_rounds(node, hosted, searches, wanted_ns != 0);
 	if (searches->round == NULL && wanted_ns == 0)
-		return now_ns + IDLE_MS * MS_NS;
+		return now_ns + (awaits_feeds ? REPEAT_MS : IDLE_MS) * MS_NS;
 	return now_ns +
 	       (searches->round != NULL || now_ns < wanted_ns + FAST_FOR_MS * MS_NS ? POLL_MS : SLOW_POLL_MS) * MS_NS;
 }
@@ -326,20 +411,27 @@ static struct search *add(struct erase_searches *searches, const uint8_t id[SHA2
 	return search;
 }
 
+/* NULL: no memory. */
+static struct erase_searches *searches_of(struct hosted *hosted)
+{
+	struct erase_demand *demand = hosted->demand;
+
+	if (demand->searches == NULL && (demand->searches = calloc(1, sizeof(*demand->searches))) != NULL)
+		list_init(&demand->searches->all);
+	return demand->searches;
+}
+
 struct erase_finding *erase_search(struct node *node, struct hosted *hosted, const uint8_t id[SHA256_SIZE],
 	const struct erase_request *request, const struct erase_query *query)
 {
-	struct erase_searches *searches = hosted->demand->searches;
+	struct erase_searches *searches = searches_of(hosted);
 
-	if (searches == NULL) {
-		searches = hosted->demand->searches = calloc(1, sizeof(*searches));
-		if (searches == NULL)
-			return NULL;
-		list_init(&searches->all);
-	}
+	if (searches == NULL)
+		return NULL;
 	struct search *search = find(searches, id);
 
-	if (search != NULL && search->finding.presence == ERASE_ABSENT && search->began_ns <= searches->outdated_ns) {
+	if (search != NULL && search->finding.presence == ERASE_ABSENT &&
+		(search->began_ns <= searches->outdated_ns || is_kept_in_vain(node, hosted, &search->lookup))) {
 		free_search(searches, search);
 		search = NULL;
 	}
@@ -348,10 +440,34 @@ struct erase_finding *erase_search(struct node *node, struct hosted *hosted, con
 	list_remove(&search->link);
 	list_push_back(&searches->all, &search->link);
 	search->polled_ns = node_now_ns(node);
+	search->reports_feeds = query->evidence;
 	if (search->finding.presence != ERASE_ABSENT && search->wanted_ns == 0 && !search->reading &&
 		node_now_ns(node) >= search->repeat_ns)
 		search->wanted_ns = erasure_state(node)->next_ns = node_now_ns(node);
 	return &search->finding;
+}
+
+/* If this fails or the leader changes, retention still removes the rows within erase_within. */
+void erase_search_scrub(struct node *node, struct hosted *hosted, const struct subject *subject)
+{
+	const struct erase_request request = { .kind = ERASE_SUBJECT };
+	const struct erase_query query = { .evidence = true,
+		.known = bytes_of(subject->binding->prefix, subject->binding->prefix_size),
+		.subject = subject->hash };
+	const uint8_t no_id[SHA256_SIZE] = { 0 };
+	struct erase_searches *searches = driver_feeds(hosted->driver)->count > 0 ? searches_of(hosted) : NULL;
+
+	if (searches == NULL || !erase_search_is_possible(node_map_in_force(node), &request, &query))
+		return;
+	struct search *search = add(searches, no_id, lookup_of(node_map_in_force(node), &request, &query));
+
+	if (search == NULL)
+		return;
+	list_push_back(&searches->all, &search->link);
+	search->only_scrubs = true;
+	search->finding.presence = ERASE_IN_FEED;
+	search->polled_ns = erasure_state(node)->next_ns = node_now_ns(node);
+	search->repeat_ns = search->grace_end_ns = node_now_ns(node) + GRACE_MS * MS_NS;
 }
 
 void erase_search_outdate(const struct node *node, struct hosted *hosted)
@@ -381,8 +497,7 @@ void erase_search_drop(struct hosted *hosted)
 	if (searches == NULL)
 		return;
 	if (searches->round != NULL)
-		row_reader_clear(&searches->round->reader);
-	free(searches->round);
+		free_round(searches);
 	LIST_EACH_SAFE(at, &searches->all)
 	{
 		free_search(searches, LIST_ENTRY(at, struct search, link));

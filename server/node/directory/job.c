@@ -1,6 +1,7 @@
 /* Takes a job through the phases of replication/directory/progress.h. A phase makes calls and ends when all are
  * acknowledged. Copying and deleting do so once per round. The rule numbers are those of docs/internals/subjects.md. */
 #include "base/time_units.h"
+#include "server/node/compliance/erase_search.h"
 #include "server/node/directory/runner.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/node/placement/moves.h"
@@ -80,7 +81,10 @@ static void end_job(struct job *job)
 {
 	struct node *node = job->runner->node;
 	const bool finished = job->progress.phase == JOB_DONE;
+	struct subject subject;
 
+	if (finished && job->progress.erases && job_subject(job, &subject))
+		erase_search_scrub(node, job->runner->hosted, &subject);
 	stop_work(job);
 	subject_jobs_state(node)->finished += finished;
 	subject_jobs_state(node)->retried += !finished;
