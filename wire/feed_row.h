@@ -37,6 +37,8 @@ struct feed_row {
 	uint64_t hash_first, hash_last; /* FILL: only keys that are placed in this range, */
 	struct bytes prefix;		/* and have this prefix as well as the feed's. */
 	struct bytes after;		/* FILL, ARRIVED: keys up to this one are acknowledged. Empty: nothing is. */
+
+	uint64_t feed; /* Not encoded. For a reader's filter: the feed's ID, or 0 for a key of an expansion. */
 };
 
 static inline bool feed_row_expands(const struct feed_row *row)

@@ -262,13 +262,24 @@ static bool on_holds_write(void *arg, const struct command *command, uint64_t si
 	return fairness_holds(node->fairness, command, since_ns, node->time.now_ns);
 }
 
+/* Behind a fence, the key's absence could reach the destination without the feed row that reports it. */
+static bool is_handed_over(const struct cluster_map *map, const struct map_shard *shard, struct bytes key)
+{
+	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++)
+		if (map_operation_copies_online(at) && at->stage == STAGE_HANDOVER &&
+			map_operation_has_source(at, shard) && map_operation_has(map, at, key))
+			return true;
+	return false;
+}
+
 static bool on_is_incoming(void *arg, struct driver *driver, struct bytes key)
 {
 	const struct cluster_map *map = node_map_in_force(arg);
 	const struct map_shard *shard = map_shard_find(map, driver_group_id(driver));
 
 	/* A map older than the last import cannot tell. Leftovers count too, but a sweep deletes those. */
-	return shard == NULL || map->epoch < driver_move_epoch(driver) || !map_lives_in(map, shard, key);
+	return shard == NULL || map->epoch < driver_move_epoch(driver) || !map_lives_in(map, shard, key) ||
+	       is_handed_over(map, shard, key);
 }
 
 static bool on_proposing(void *arg, struct driver *driver)

@@ -25,6 +25,7 @@ static struct item item_at(const struct feed_reader *reader, uint32_t index)
 
 	assert(valid);
 	item.version = feed_key_decode(item.key, &name) ? name.version : 0;
+	item.row.feed = name.feed;
 	return item;
 }
 

@@ -60,7 +60,8 @@ struct driver_owner {
 	void (*decided)(void *arg, const struct command *command, const struct driver_outcome *outcome);
 	/* Whether a client's write that arrived at `since_ns` should not be proposed yet. May be NULL. */
 	bool (*holds_write)(void *arg, const struct command *command, uint64_t since_ns);
-	/* Whether the key's row is a copy from a move that has not switched yet. May be NULL. */
+	/* Whether the key's row is a copy from a move that has not switched yet, or is being handed over. May be NULL.
+	 */
 	bool (*is_incoming)(void *arg, struct driver *driver, struct bytes key);
 	/* Proposals are about to enter this leader's log. It may call driver_propose_first(), and returns false to have
 	 * them refused. May be NULL. */

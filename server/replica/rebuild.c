@@ -67,6 +67,19 @@ static void put_state(struct driver *driver, const struct driver_rebuild *rebuil
 		engine_batch_put(batch, ENGINE_SPACE_KEYS, bytes_text("map"), rebuild->map);
 }
 
+/* Consumers may have seen writes that are now gone. The replica may also have missed the start of a feed, which must
+ * not begin here as if it were new. */
+static enum status lose_feeds(struct driver *driver, const struct driver_rebuild *rebuild, struct engine_batch *batch)
+{
+	const struct command sync = { .kind = COMMAND_FEED, .map_epoch = rebuild->map_epoch, .value = rebuild->feeds };
+	enum status status = STATUS_OK, verdict;
+	if (rebuild->feeds.size > 0)
+		status = feed_apply(
+			driver, batch, &(struct entry){ .version = driver->version_max + 1 }, &sync, &verdict);
+	feed_mark_lost(driver, batch, 0, FEED_LOSS_RECOVERY);
+	return status;
+}
+
 static void restart_log(struct driver *driver, struct log_position base, struct node_time time)
 {
 	struct group_event event = { .kind = GROUP_REBUILT,
@@ -99,7 +112,9 @@ enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *r
 		return STATUS_NO_MEMORY;
 	put_lost_versions(driver, rebuild, time, batch);
 	put_state(driver, rebuild, batch);
-	status = engine_apply(driver->engine, batch, rebuild->base.index, rebuild->base.term);
+	status = lose_feeds(driver, rebuild, batch);
+	if (status == STATUS_OK)
+		status = engine_apply(driver->engine, batch, rebuild->base.index, rebuild->base.term);
 	engine_batch_free(batch);
 	if (status == STATUS_OK)
 		status = engine_flush(driver->engine, &flushed);

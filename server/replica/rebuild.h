@@ -19,6 +19,7 @@ struct driver_rebuild {
 	uint64_t version;	  /* New versions are above this one. */
 	struct bytes map;	  /* Meta only: the encoded map that replaces its state. */
 	bool reconciles;	  /* The cluster has FEATURE_RECONCILE. */
+	struct bytes feeds;	  /* The FEED_STEP_SYNC of that map, or empty. */
 };
 /* Discards the log, keeps the applied state, and restarts the log after `base`. Atomic across crashes. NO_SPACE and
  * NO_MEMORY leave the replica unchanged; other errors are fatal to it. */

@@ -17,6 +17,7 @@
 
 #include "base/status.h"
 
+struct buffer;
 struct feed_call;
 struct hosted;
 struct node;
@@ -26,6 +27,8 @@ bool feeds_in_sync(const struct node *node, struct hosted *hosted);
 /* At the leader: puts a SYNC ahead of all proposals, unless the log is known to have the feeds of this node's map.
  * False if that failed; nothing may then be proposed. */
 bool feeds_sync_first(struct node *node, struct hosted *hosted) MUST;
+/* The encoded SYNC for this node's map. It is empty if no feed is involved, and NULL if out of memory. */
+struct buffer *feeds_sync_payload(const struct node *node, struct hosted *hosted) MUST;
 
 /* For a struct pending that has a feed_call, or is of kind PENDING_FEED. The first two release it in the end. */
 void feed_readable(struct node *node, struct hosted *hosted, uint64_t token);

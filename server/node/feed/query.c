@@ -47,6 +47,13 @@ static bool has_switched(const struct map_operation *operation)
 	       (operation->phase == PHASE_SEAL && operation->state == OPERATION_DONE);
 }
 
+/* The purge after an abort leaves an imported FILL. It is then delivered, which only repeats current values. */
+static bool was_aborted(const struct map_operation *operation)
+{
+	return operation_moves_keys(operation->kind) && operation->state != OPERATION_RUNNING &&
+	       !has_switched(operation);
+}
+
 /* A full map forgets its oldest operations. The first that it still has keeps an earlier sum from coming back. */
 uint64_t feed_ownership(struct feed_owner owner)
 {
@@ -56,6 +63,8 @@ uint64_t feed_ownership(struct feed_owner owner)
 	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++) {
 		if (at->kind == OPERATION_BINDING && has_switched(at) &&
 			(map_operation_has_source(at, owner.shard) || map_operation_has_target(at, owner.shard)))
+			rebinds += at->id;
+		if (was_aborted(at) && map_operation_has_target(at, owner.shard))
 			rebinds += at->id;
 		if (first_ended == 0 && at->state != OPERATION_RUNNING && map->operation_count == map->operation_max)
 			first_ended = at->id;
@@ -77,8 +86,9 @@ bool feed_row_is_owned(void *arg, struct bytes key, const struct feed_row *row)
 	const struct feed_owner *owner = arg;
 	const struct map_operation *import =
 		row->operation != 0 ? map_operation_find(owner->map, row->operation) : NULL;
+	const struct feed_definition *feed = map_feed_by_id(owner->map, row->feed);
 
-	if (import != NULL && !has_switched(import))
+	if (import != NULL && !has_switched(import) && !was_aborted(import))
 		return false;
-	return key.size == 0 || map_lives_in(owner->map, owner->shard, key);
+	return map_keeps_feed_row(owner->map, owner->shard, feed != NULL && feed->home != 0, key);
 }

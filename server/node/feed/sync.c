@@ -26,9 +26,10 @@ static size_t pack_lists(
 	for (uint32_t i = 0; i < selection->count; i++) {
 		const struct feed_definition *feed = selection->feeds[i];
 
-		feed_capture_encode(
-			&(struct feed_capture){
-				.id = feed->id, .prefix = map_feed_prefix(feed), .fills = feed->existing },
+		feed_capture_encode(&(struct feed_capture){ .id = feed->id,
+					    .prefix = map_feed_prefix(feed),
+					    .fills = feed->existing,
+					    .one_home = feed->home != 0 },
 			packer);
 	}
 	const size_t feeds_size = packer->size;
@@ -92,26 +93,40 @@ bool feeds_in_sync(const struct node *node, struct hosted *hosted)
 	       bytes_equal(applied->feeds, wanted->feeds) && bytes_equal(applied->bindings, wanted->bindings);
 }
 
+struct buffer *feeds_sync_payload(const struct node *node, struct hosted *hosted)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct packer packer;
+
+	if (!map_applies(map, hosted))
+		return buffer_new(0);
+	if (hosted->feeds->wanted_epoch != map->epoch && !update_wanted(map, hosted))
+		return NULL;
+	pack_init(&packer, NULL, 0);
+	feed_step_encode(&hosted->feeds->wanted, &packer);
+	struct buffer *step = packer.size <= FEED_STEP_SIZE_MAX ? buffer_new(packer.size) : NULL;
+
+	if (step != NULL) {
+		pack_init(&packer, step->data, step->size);
+		feed_step_encode(&hosted->feeds->wanted, &packer);
+	}
+	return step;
+}
+
 static bool propose_sync(struct node *node, struct hosted *hosted, uint64_t term)
 {
 	struct shard_feeds *own = hosted->feeds;
-	struct packer packer;
-
-	pack_init(&packer, NULL, 0);
-	feed_step_encode(&own->wanted, &packer);
-	uint8_t *step = packer.size <= FEED_STEP_SIZE_MAX ? malloc(packer.size) : NULL;
+	struct buffer *step = feeds_sync_payload(node, hosted);
 
 	if (step == NULL)
 		return false;
-	pack_init(&packer, step, packer.size);
-	feed_step_encode(&own->wanted, &packer);
 	const struct command command = {
-		.kind = COMMAND_FEED, .map_epoch = own->wanted_epoch, .value = pack_result(&packer)
+		.kind = COMMAND_FEED, .map_epoch = own->wanted_epoch, .value = buffer_bytes(step)
 	};
 	const uint64_t token = feed_command_token(node, hosted, FEED_STEP_SYNC);
 	const bool queued = token != 0 && driver_propose_first(hosted->driver, &command, token);
 
-	free(step);
+	buffer_unref(step);
 	if (queued) {
 		own->sync_token = token;
 		own->sync_term = term;

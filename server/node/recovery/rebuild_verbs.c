@@ -7,6 +7,7 @@
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/compliance/residency.h"
 #include "server/node/core.h"
+#include "server/node/feed/feed.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/recovery/fence.h"
 #include "server/node/recovery/survey.h"
@@ -82,7 +83,10 @@ static struct outcome record_and_rebuild(struct node *node, struct hosted *hoste
 	if (hosted == node_meta(node) && map == NULL)
 		return refusal(STATUS_NO_MEMORY, "this node is out of memory");
 	rebuild.map = buffer_bytes(map);
-	status = driver_rebuild(hosted->driver, &rebuild, node_time(node));
+	struct buffer *feeds = feeds_sync_payload(node, hosted);
+	rebuild.feeds = buffer_bytes(feeds);
+	status = feeds != NULL ? driver_rebuild(hosted->driver, &rebuild, node_time(node)) : STATUS_NO_MEMORY;
+	buffer_unref(feeds);
 	buffer_unref(map);
 	if (status != STATUS_OK)
 		return refusal(status, "cannot write the replica's state; check the disk");
