@@ -8,6 +8,7 @@
 #include "client/client_internal.h"
 #include "client/composite.h"
 #include "client/coordination.h"
+#include "client/listing.h"
 #include "client/subject.h"
 
 enum { ANSWER_SIZE_MIN = 256, READ_ANSWER_SIZE = 2048 };
@@ -34,6 +35,7 @@ struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct
 	call->message[0] = '\0';
 	call->served_by[0] = '\0';
 	call->home[0] = '\0';
+	call->only_home[0] = '\0';
 	actor_clear(&call->actor);
 	call->rows = NULL;
 	call->row_count = 0;
@@ -69,6 +71,7 @@ void call_unref(struct dom_call *call)
 	parts_free(call->parts);
 	rows_free(call->pages);
 	watch_unref(call->watch);
+	listing_free(call->listing);
 	ask_free(call->ask);
 	composite_free(call->composite);
 	coordination_free(call->coordination);
@@ -145,7 +148,7 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 	set_message(call, status, message); /* It may belong to a child, which is freed below. */
 	if (status == STATUS_RESIDENCY_REFUSED && client->own)
 		embed_classify_refusal(call);
-	if (status == STATUS_INVALID && (call->subject || call->home[0] != '\0'))
+	if (status == STATUS_INVALID && (call->subject || call->home[0] != '\0' || call->only_home[0] != '\0'))
 		fetch_doubted(client); /* The binding or the home may be new. */
 	count_end(call, status);
 	run_abandon(&call->run);
@@ -208,6 +211,14 @@ void call_home(struct dom_call *call, const char *policy)
 			call, DOM_INVALID, "the home is empty or too long; name a policy from the binding's `among`");
 	else
 		memcpy(call->home, policy, strlen(policy) + 1);
+}
+
+void call_only_home(struct dom_call *call, const char *policy)
+{
+	if (policy && strlen(policy) >= sizeof(call->only_home))
+		call_refuse(call, DOM_INVALID, "the home is too long to be a policy name");
+	else if (policy)
+		memcpy(call->only_home, policy, strlen(policy) + 1);
 }
 
 dom_call *call_submit(struct dom_call *call)

@@ -356,8 +356,9 @@ static void write_for(struct dom_call *call, const char *place)
 static void read_for(struct dom_call *call, const char *place)
 {
 	const char *why;
-	if (call->operation != OPERATION_GET || call->written_for) {
-		call_refuse(call, DOM_INVALID, "options.read_for is valid only for reads of one key or subject");
+	if ((call->operation != OPERATION_GET && call->operation != OPERATION_SCAN) || call->written_for) {
+		call_refuse(
+			call, DOM_INVALID, "options.read_for is valid only for scans, and reads of one key or subject");
 		return;
 	}
 	call->written_for = malloc(sizeof(*call->written_for));

@@ -221,6 +221,7 @@ struct dom_call {
 	struct parts *parts;	 /* SCAN, FEED */
 	struct dom_watch *watch; /* NEXT, FEED */
 	struct page *pages;	 /* NEXT: what its rows point into */
+	struct listing *listing; /* SCAN with a cursor (client/listing.h); otherwise NULL. */
 	struct ask *ask;
 	struct row_event *events;	   /* Owned. Of dom_feed_next; otherwise NULL. */
 	struct shard_answer *answer;	   /* Owned. Of client/shard_request.h; otherwise NULL. */
@@ -260,7 +261,8 @@ struct dom_call {
 	enum dom_status status;
 	char message[MESSAGE_SIZE];
 	char served_by[PLACE_TEXT_MAX];
-	char home[POLICY_NAME_MAX]; /* For a subject without a home, or a move's destination; "": none. */
+	char home[POLICY_NAME_MAX];	 /* For a subject without a home, or a move's destination; "": none. */
+	char only_home[POLICY_NAME_MAX]; /* The one policy that parts_plan() asks; "": all. */
 	struct dom_actor actor;
 	struct call_row *rows, row;
 	size_t row_count;
@@ -275,6 +277,7 @@ struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct
 dom_call *call_refuse(struct dom_call *call, enum dom_status status, const char *message);
 void call_guard(struct dom_call *call, const char *policy); /* as options have it; NULL: none */
 void call_home(struct dom_call *call, const char *policy);
+void call_only_home(struct dom_call *call, const char *policy); /* NULL or "": every policy. */
 /* To the loop, or at once when on it; or ended, when the client is closed or has too many. */
 dom_call *call_submit(struct dom_call *call);
 void call_start(struct dom_call *call); /* on the loop */
@@ -341,6 +344,8 @@ struct part { /* one shard */
 	bool of_subject; /* The only part of a prefix within one subject. Its answers set `policy` and `shard`. */
 	/* of a scan */
 	bool more;
+	bool at_size_limit;  /* Its last reply had fewer rows than `limit`, although more follow. */
+	uint32_t limit;	     /* Rows that it last asked for. */
 	struct bytes cursor; /* last key that came, kept or dropped; in a page */
 	/* Of a scan across subjects (client/scan_subjects.h). */
 	bool in_home;		     /* Its policy is a home of subjects under the prefix. */
@@ -357,6 +362,7 @@ struct parts {
 	struct part *at;
 	uint32_t count, running;
 	uint32_t plans;
+	uint32_t refills; /* Rounds in which a scan has asked for more rows. */
 	uint64_t map_epoch, deadline_ns;
 	bool starting;	      /* parts may end while others are begun: judge afterwards */
 	bool spans_subjects;  /* A scan has parts that are `in_home`. */
@@ -368,6 +374,7 @@ struct parts {
 };
 /* With the newest map, for the call's key as prefix. False: it failed, and says why. */
 bool parts_plan(struct dom_call *call);
+bool parts_plan_subject(struct dom_call *call); /* One part, for the subject of the call's key. */
 void parts_fail(struct dom_call *call, const struct part *part, enum status status, const char *text); /* the first */
 void parts_stop(struct parts *parts); /* abandons what runs */
 void parts_drop(struct parts *parts); /* the plan, stopped */

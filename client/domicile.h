@@ -118,7 +118,7 @@ typedef struct {
 	const char *written_for;
 	/* put, cas, txn: the policy that becomes the home of the key's subject if it has none yet. */
 	const char *home;
-	const char *read_for;	       /* get, dom_subject_get, dom_subject_wait: like written_for, with read_from. */
+	const char *read_for;	       /* Reads of a key, prefix or subject: like written_for, with read_from. */
 	const struct dom_actor *actor; /* Reserved for the Redis and HTTP front ends; leave it NULL. */
 } dom_options;
 #define DOM_TTL_NONE UINT64_MAX /* as ttl_ms: for ever, whatever the policy says */

@@ -179,6 +179,9 @@ static bool may_relay_call(const struct dom_call *call)
 		allowed = router_may_relay(router, call->run.operation.subject.checked_policy);
 	} else if (call->parts && call->parts->count == 1 && call->parts->at->run.operation.step != 0) {
 		allowed = router_may_relay(router, call->parts->at->run.operation.subject.checked_policy);
+	} else if (call->parts && call->only_home[0] != '\0') {
+		const struct policy *home = map_policy_by_name(router_map(router), call->only_home);
+		allowed = !home || router_may_relay(router, home->id);
 	} else if (call->parts) {
 		uint64_t policies[MAP_POLICIES_MAX];
 		unsigned count = map_policies_under(router_map(router), call->key, policies, MAP_POLICIES_MAX);

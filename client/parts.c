@@ -107,7 +107,9 @@ void part_start(struct dom_call *call, struct part *part, const struct operation
 	struct operation_spec spec = *given;
 	spec.key = call->key;
 	spec.policy = part->of_subject ? 0 : part->policy;
-	spec.guard = part->of_subject && call->policy[0] != '\0' ? call->policy : NULL;
+	const char *guard = call->only_home[0] != '\0' ? call->only_home : call->policy;
+	spec.guard = part->of_subject && guard[0] != '\0' ? guard : NULL;
+	spec.written_for = call->written_for;
 	spec.shard = part->shard;
 	spec.map_epoch = call->parts->map_epoch;
 	part->running = true;
@@ -143,6 +145,8 @@ static void judge(struct dom_call *call, const uint64_t policies[], unsigned cou
 		}
 		char why[ROUTER_WHY_MAX];
 		enum status status = router_may_access(router, policies[i], false, why);
+		if (status == STATUS_OK && call->written_for)
+			status = router_may_read_for(router, policies[i], call->written_for, why);
 		if (status != STATUS_OK) {
 			parts_fail(call, NULL, status, why);
 			return;
@@ -195,7 +199,7 @@ static void fill(struct dom_call *call, const uint64_t policies[], unsigned coun
 }
 
 /* The operation finds the subject's home, and checks the rules there. */
-static bool plan_subject(struct dom_call *call)
+bool parts_plan_subject(struct dom_call *call)
 {
 	struct parts *parts = call->parts;
 	parts->at = calloc(1, sizeof(*parts->at));
@@ -221,20 +225,39 @@ static unsigned keep_readable(const struct router *router, uint64_t policies[], 
 	return kept == 0 && count > 0 ? 1 : kept;
 }
 
+/* Leaves only the call's home, in policies[0]. False: the plan has failed. */
+static bool keep_home(struct dom_call *call, uint64_t policies[], unsigned *count)
+{
+	for (unsigned i = 0; i < *count; i++) {
+		const struct policy *policy = map_policy_find(router_map(call->client->router), policies[i]);
+		if (policy && strcmp(policy->name, call->only_home) == 0) {
+			policies[0] = policies[i];
+			*count = 1;
+			judge(call, policies, 1);
+			return call->parts->failed == STATUS_OK;
+		}
+	}
+	parts_fail(call, NULL, STATUS_INVALID,
+		"the home is not a policy that stores keys with this prefix; see `domctl binding list`");
+	return false;
+}
+
 bool parts_plan(struct dom_call *call)
 {
 	struct parts *parts = call->parts;
 	const struct cluster_map *map = router_map(call->client->router);
 	const unsigned policies_max = call->skips_unreadable ? MAP_POLICIES_MAX : POLICIES_MAX;
 	uint64_t policies[MAP_POLICIES_MAX];
-	unsigned count = map_policies_under(map, call->key, policies, policies_max);
+	unsigned count = map_policies_under(map, call->key, policies, MAP_POLICIES_MAX);
 	if (call->skips_unreadable && count <= policies_max)
 		count = keep_readable(call->client->router, policies, count);
 	assert(parts->count == 0);
 	parts->failed = STATUS_OK;
 	parts->map_epoch = map->epoch;
+	if (call->only_home[0] != '\0' && !keep_home(call, policies, &count))
+		return false;
 	if (subject_of_prefix(map, call->key, &(struct subject){ 0 }))
-		return plan_subject(call);
+		return parts_plan_subject(call);
 	if (count > policies_max)
 		parts_fail(call, NULL, STATUS_INVALID, "the prefix spans more than 32 policies; use a longer prefix");
 	else if (count == 0)

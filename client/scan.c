@@ -1,9 +1,9 @@
 /* client/scan.c: the keys with a prefix, in order, over all shards of all policies whose keys may have it.
  *
- * Each part of the plan (parts.c) asks its shard for a page behind where it is. When all pages are there, everything up
- * to the horizon is complete: the horizon is the least last key of the parts that have more. Rows up to it are the
- * answer; the rest is left for the next scan (`more`). When that is no row at all (the page held only rows that the
- * filter dropped) the parts at the horizon fetch their next page.
+ * Each part of the plan (parts.c) asks its shard for its share of the page. Everything up to the horizon is then
+ * complete: the horizon is the earliest last key of the parts that have more. While that is less than a page, the parts
+ * that fall short ask again for more rows. The new reply replaces the old one, so a page shows each shard at one
+ * instant.
  *
  * Residency: the prefix and the place to resume are beginnings of keys too. A node whose place the policy of those
  * bytes does not allow gets only what a binding says anyway (router_sendable), and the rows that come too many are
@@ -13,64 +13,76 @@
 #include <stdlib.h>
 
 #include "client/client_internal.h"
+#include "client/export.h"
+#include "client/listing.h"
+#include "client/scan_range.h"
 #include "client/scan_subjects.h"
 
-enum { PLANS_MAX = 8 };
+enum {
+	PLANS_MAX = 8,
+	SKIP_GROWTH = 8,      /* A part whose rows were all dropped asks for so many times more. */
+	LONE_REFILLS_MAX = 2, /* Bounds the round trips that are spent to fetch fewer rows. */
+};
 
 static void conclude(struct dom_call *call);
 static void plan(struct dom_call *call);
 
+static bool keep_row(const struct dom_call *call, struct part *part, struct reply_row row)
+{
+	const uint8_t flags = listing_of(call)->flags;
+	if ((flags & LISTING_KEYS_ONLY) != 0) { /* Below feature level 3, the node has sent the value. */
+		row.value.size = 0;
+		row.large = false;
+	} else if ((flags & LISTING_SUBJECTS) != 0) {
+		const struct policy *home = map_policy_find(router_map(call->client->router), part->policy);
+		row.value = bytes_text(home ? home->name : "");
+	}
+	return part_keep(part, &row);
+}
+
 /* The page's rows that were asked for. The page goes on behind where the part was, or is malformed. */
 static enum status take_page(struct dom_call *call, struct part *part, const struct message_reply *reply)
 {
-	struct bytes last = part->cursor, skipped = { 0 };
+	struct bytes last = { 0 }, skipped = { 0 };
+	/* A key from the caller's cursor may have been rebound since, and then was not sent whole. */
+	if (part->in_home || !bytes_equal(part->cursor, part->start))
+		last = part->cursor;
 	if (part->first_index == 0)
 		part->first_index = reply->index;
 	part->more = reply->more;
+	part->at_size_limit = reply->more && reply->row_count < part->limit;
 	for (uint32_t i = 0; i < reply->row_count; i++) {
 		const struct reply_row *row = &reply->rows[i];
-		if (last.size > 0 && bytes_compare(row->key, last) <= 0)
+		if (last.size > 0 && scan_compare(call, row->key, last) <= 0)
 			return STATUS_INVALID;
 		last = row->key;
-		if (!bytes_starts_with(row->key, call->key)) {
-			if (bytes_compare(row->key, call->key) > 0)
-				part->more = false; /* beyond all that begin with the prefix */
-			else
-				skipped = row->key;
-			continue;
-		}
-		if (call->after.size > 0 && bytes_compare(row->key, call->after) <= 0) {
+		const enum scan_place place = scan_place_of(call, row->key);
+		if (place == SCAN_PAST)
+			part->more = false;
+		else if (place == SCAN_EARLY)
 			skipped = row->key;
-			continue;
-		}
-		if (!part_keep(part, row))
+		else if (!keep_row(call, part, *row))
 			return STATUS_NO_MEMORY;
 	}
 	if (part->more && reply->row_count == 0)
 		return STATUS_INVALID;
 	if (reply->row_count > 0 && !part_copy(part, last, &part->cursor))
 		return STATUS_NO_MEMORY;
-	if (part->in_home && skipped.size > 0 && !part_copy(part, skipped, &part->skipped))
+	if (skipped.size > 0 && !part_copy(part, skipped, &part->skipped))
 		return STATUS_NO_MEMORY;
 	return STATUS_OK;
 }
 
-/* Hashing spreads a policy's keys over its shards, so each of many shards contributes few rows to the answer. Asking
- * all of them for a full page would fetch millions of rows to return a thousand. */
-static uint32_t page_limit(const struct dom_call *call, const struct part *part)
+/* How many rows to ask of a shard that is expected to supply `some` out of `all` of the page. Hashing makes the true
+ * number roughly Poisson, so this adds two standard deviations. */
+static uint32_t share_of_page(const struct dom_call *call, uint64_t some, uint64_t all)
 {
-	enum { FULL_PAGES = 64, PAGE_ROWS_MIN = 16 };
-	const uint32_t limit = call->limit < SCAN_ROWS_MAX ? call->limit : SCAN_ROWS_MAX;
-	uint32_t shards;
-	if (part->in_home && part->first_index != 0)
-		return SCAN_ROWS_MAX;
-	map_shards_of(router_map(call->client->router), part->policy, &shards);
-	if (shards > call->parts->count) /* The prefix has a hash tag. */
-		shards = call->parts->count;
-	if (shards <= FULL_PAGES || part->cursor.size > 0) /* A second page means that rows are being filtered out. */
-		return limit;
-	const uint32_t share = limit * FULL_PAGES / shards;
-	return share > PAGE_ROWS_MIN ? share : limit < PAGE_ROWS_MIN ? limit : PAGE_ROWS_MIN;
+	const uint32_t most = call->limit < SCAN_ROWS_MAX ? call->limit : SCAN_ROWS_MAX;
+	const uint64_t mean = (call->limit * some + all - 1) / all;
+	uint64_t margin = 2;
+	while (margin < most && (margin + 1) * (margin + 1) <= 4 * mean)
+		margin++;
+	return mean + margin < most ? (uint32_t)(mean + margin) : most;
 }
 
 static void next_page(struct dom_call *call, struct part *part)
@@ -79,18 +91,15 @@ static void next_page(struct dom_call *call, struct part *part)
 		.operation = OPERATION_SCAN,
 		.level = call->level,
 		.staleness_max_ms = call->staleness_max_ms,
-		.after = part->cursor.size > 0 ? part->cursor : call->after,
-		.limit = page_limit(call, part),
+		.limit = part->limit,
 		.deadline_ns = call->parts->deadline_ns,
 		.map_epoch_min = call_map_epoch_min(call),
 		.trace = call->trace,
 	};
-	if (part->of_subject && !bytes_starts_with(spec.after, call->key))
-		spec.after = bytes_of(NULL, 0); /* It may name a subject with another home. */
+	scan_set_bounds(call, part, &spec);
 	if (part->in_home) {
 		spec.level = READ_STRONG;
 		spec.staleness_max_ms = 0;
-		spec.after_is_own = part->cursor.size > 0;
 	}
 	if (call->parts->checking)
 		spec.limit = 1;
@@ -107,6 +116,10 @@ void scan_part_done(
 	struct part *part = run->part;
 	enum status status = action->status;
 	part_ended(call, part);
+	if ((listing_of(call)->flags & LISTING_EXPORT) != 0) {
+		export_page_done(call, action, reply, node);
+		return;
+	}
 	if (part->of_subject && status == STATUS_NOT_FOUND) {
 		part->more = false;
 	} else if (action->answered && status == STATUS_OK && parts->checking) {
@@ -135,23 +148,25 @@ static int compare_rows(const void *a, const void *b)
 	return bytes_compare(((const struct call_row *)a)->key, ((const struct call_row *)b)->key);
 }
 
-/* False: no part has more. */
-static bool find_horizon(const struct parts *parts, struct bytes *horizon)
+static int compare_rows_reversed(const void *first, const void *second)
 {
-	bool more = false;
-	for (uint32_t i = 0; i < parts->count; i++) {
-		const struct part *part = &parts->at[i];
-		if (!part->more)
-			continue;
-		if (!more || bytes_compare(part->cursor, *horizon) < 0)
-			*horizon = part->cursor;
-		more = true;
-	}
-	return more;
+	return compare_rows(second, first);
 }
 
-/* The rows up to the horizon, merged. False: no memory. */
-static bool merge(struct dom_call *call, bool bounded, struct bytes horizon, bool *left)
+/* The part whose cursor is the horizon. NULL: no part has more. */
+static const struct part *find_horizon(const struct dom_call *call)
+{
+	const struct part *horizon = NULL;
+	for (uint32_t i = 0; i < call->parts->count; i++) {
+		const struct part *part = &call->parts->at[i];
+		if (part->more && (!horizon || scan_compare(call, part->cursor, horizon->cursor) < 0))
+			horizon = part;
+	}
+	return horizon;
+}
+
+/* Puts the rows of all parts into call->rows, in order. False: no memory. */
+static bool merge(struct dom_call *call, size_t *merged)
 {
 	struct parts *parts = call->parts;
 	size_t count = 0, at = 0;
@@ -161,29 +176,60 @@ static bool merge(struct dom_call *call, bool bounded, struct bytes horizon, boo
 	if (!rows)
 		return false;
 	for (uint32_t i = 0; i < parts->count; i++)
-		for (size_t j = 0; j < parts->at[i].row_count; j++) {
-			const struct call_row *row = &parts->at[i].rows[j];
-			if (!bounded || bytes_compare(row->key, horizon) <= 0)
-				rows[at++] = *row;
-		}
-	qsort(rows, at, sizeof(*rows), compare_rows);
-	if (parts->spans_subjects)
-		at = scan_subjects_deduplicate(rows, at);
-	*left = bounded || at > call->limit;
+		for (size_t j = 0; j < parts->at[i].row_count; j++)
+			rows[at++] = parts->at[i].rows[j];
+	qsort(rows, at, sizeof(*rows),
+		(listing_of(call)->flags & LISTING_REVERSE) != 0 ? compare_rows_reversed : compare_rows);
+	*merged = parts->spans_subjects ? scan_subjects_deduplicate(rows, at) : at;
 	free(call->rows);
 	call->rows = rows;
-	call->row_count = at < call->limit ? at : call->limit;
 	return true;
 }
 
-static void next_pages(struct dom_call *call, struct bytes horizon)
+/* How many of the merged rows lie at or before the part's cursor. */
+static size_t rows_up_to(const struct dom_call *call, size_t merged, const struct part *part)
+{
+	size_t low = 0, high = merged;
+	while (low < high) {
+		const size_t middle = low + (high - low) / 2;
+		if (scan_compare(call, call->rows[middle].key, part->cursor) <= 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+/* Whether another request could bring more wanted rows than the part has. */
+static bool can_refill(const struct part *part)
+{
+	return part->more && (part->row_count == 0 || (!part->at_size_limit && part->row_count < SCAN_ROWS_MAX));
+}
+
+static void refill(struct dom_call *call, size_t merged, const struct part *horizon)
 {
 	struct parts *parts = call->parts;
+	/* A shard with most of the rows so far, as with one large subject, may fill the page by itself. */
+	const bool skipping = horizon->row_count == 0;
+	const bool alone =
+		2 * horizon->row_count > rows_up_to(call, merged, horizon) && parts->refills < LONE_REFILLS_MAX;
+	parts->refills += !skipping;
 	parts->starting = true;
 	for (uint32_t i = 0; i < parts->count && parts->failed == STATUS_OK; i++) {
 		struct part *part = &parts->at[i];
-		if (part->more && bytes_compare(part->cursor, horizon) == 0)
-			next_page(call, part);
+		if (!can_refill(part) || (alone && part != horizon) || (skipping && part->row_count > 0))
+			continue;
+		const size_t covered = rows_up_to(call, merged, part);
+		if (covered >= call->limit)
+			continue;
+		if (covered > 0)
+			part->limit = share_of_page(call, part->row_count, covered);
+		else
+			part->limit =
+				part->limit < SCAN_ROWS_MAX / SKIP_GROWTH ? part->limit * SKIP_GROWTH : SCAN_ROWS_MAX;
+		part->cursor = part->skipped;
+		part->row_count = part->size = 0;
+		next_page(call, part);
 	}
 	parts->starting = false;
 }
@@ -242,36 +288,53 @@ static void give_up(struct dom_call *call)
 		call, parts->failed, parts->failed == STATUS_STALE_MAP ? "the cluster map keeps changing" : parts->why);
 }
 
+/* A node's front end encodes its page on the event loop, so that gets no more bytes than one reply has. */
+static size_t rows_in_page(const struct dom_call *call, size_t complete)
+{
+	const size_t size_max = call->listing && call->client->own ? SCAN_BYTES_MAX : SIZE_MAX;
+	size_t count = 0;
+	for (size_t size = 0; count < complete && count < call->limit && size < size_max; count++)
+		size += call->rows[count].key.size + call->rows[count].value.size;
+	return count;
+}
+
+static void end_page(struct dom_call *call, size_t complete, bool shards_have_more)
+{
+	call->row_count = rows_in_page(call, complete);
+	call->more = shards_have_more || call->row_count < complete;
+	if (call->more && !scan_subjects_save_cursors(call)) {
+		call->row_count = 0;
+		call_end(call, STATUS_NO_MEMORY, NULL);
+		return;
+	}
+	call_end(call, STATUS_OK, "");
+}
+
 /* All parts have ended, or one has failed. */
 static void conclude(struct dom_call *call)
 {
 	struct parts *parts = call->parts;
-	struct bytes horizon = { NULL, 0 };
+	size_t merged;
 	while (parts->failed == STATUS_OK && parts->running == 0) {
 		if (parts->checking) {
 			read_arrivals(call);
 			continue;
 		}
-		bool left, more = find_horizon(parts, &horizon);
-		if (!merge(call, more, horizon, &left)) {
+		if (!merge(call, &merged)) {
 			parts_fail(call, NULL, STATUS_NO_MEMORY, "");
 			break;
 		}
-		if (call->row_count > 0 || !more) {
-			if (parts->spans_subjects && check_arrivals(call))
-				continue;
-			if (parts->spans_subjects && left)
-				scan_subjects_save_cursors(call);
-			call->more = left;
-			call_end(call, STATUS_OK, "");
+		const struct part *horizon = find_horizon(call);
+		const size_t complete = horizon ? rows_up_to(call, merged, horizon) : merged;
+		if (horizon && complete < call->limit && can_refill(horizon)) {
+			refill(call, merged, horizon);
+		} else if (!parts->spans_subjects || !check_arrivals(call)) {
+			end_page(call, complete, horizon != NULL);
 			return;
 		}
-		next_pages(call, horizon);
 	}
-	if (parts->failed != STATUS_OK) {
-		call->row_count = 0;
+	if (parts->failed != STATUS_OK)
 		give_up(call);
-	}
 }
 
 static void plan(struct dom_call *call)
@@ -281,8 +344,10 @@ static void plan(struct dom_call *call)
 	if (parts_plan(call)) {
 		scan_subjects_plan(call);
 		parts->starting = true;
-		for (uint32_t i = 0; i < parts->count && parts->failed == STATUS_OK; i++)
+		for (uint32_t i = 0; i < parts->count && parts->failed == STATUS_OK; i++) {
+			parts->at[i].limit = share_of_page(call, 1, parts->count);
 			next_page(call, &parts->at[i]);
+		}
 		parts->starting = false;
 	}
 	if (parts->running == 0 || parts->failed != STATUS_OK)
@@ -304,5 +369,10 @@ void scan_start(struct dom_call *call)
 		call_end(call, STATUS_QUORUM_UNAVAILABLE, "no cluster map is known yet");
 		return;
 	}
-	plan(call);
+	if (call->listing && !listing_start(call))
+		return;
+	if ((listing_of(call)->flags & LISTING_EXPORT) != 0)
+		export_page_start(call);
+	else
+		plan(call);
 }

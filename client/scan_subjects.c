@@ -3,6 +3,9 @@
 
 #include <stdlib.h>
 
+#include "client/listing.h"
+#include "client/scan_range.h"
+
 enum { CURSORS_MAX = 256 };
 #define SEVERAL_POLICIES UINT64_MAX
 
@@ -67,7 +70,10 @@ void scan_subjects_plan(struct dom_call *call)
 		struct part *part = &parts->at[i];
 		if (i == 0 || part->policy != part[-1].policy) {
 			home = scan_subjects_is_home(router_map(call->client->router), call->key, part->policy);
-			start = home ? saved_cursor(call, part->policy) : bytes_of(NULL, 0);
+			if (call->listing)
+				start = cursor_resume_key(&call->listing->from, part->policy);
+			else
+				start = home ? saved_cursor(call, part->policy) : bytes_of(NULL, 0);
 		}
 		part->in_home = home;
 		parts->spans_subjects |= home;
@@ -117,12 +123,12 @@ size_t scan_subjects_deduplicate(struct call_row *rows, size_t count)
 	return kept;
 }
 
-/* The greatest key that the part has returned up to `last`. */
-static struct bytes resume_key(const struct part *part, struct bytes last)
+/* The last key that the part has returned up to `last`. */
+static struct bytes resume_key(const struct dom_call *call, const struct part *part, struct bytes last)
 {
 	size_t count = part->row_count;
 
-	while (count > 0 && bytes_compare(part->rows[count - 1].key, last) > 0)
+	while (count > 0 && scan_compare(call, part->rows[count - 1].key, last) > 0)
 		count--;
 	return count > 0 ? part->rows[count - 1].key : part->skipped;
 }
@@ -143,21 +149,24 @@ static void save_cursor(struct dom_client *client, struct bytes after, uint64_t 
 		memcpy(cursor->key, key.data, key.size);
 }
 
-void scan_subjects_save_cursors(struct dom_call *call)
+bool scan_subjects_save_cursors(struct dom_call *call)
 {
 	const struct parts *parts = call->parts;
-	const struct bytes last = call->rows[call->row_count - 1].key;
-	struct bytes greatest = { 0 };
+	struct cursor next = { .last = call->rows[call->row_count - 1].key };
+	struct bytes furthest = { 0 };
 
 	for (uint32_t i = 0; i < parts->count; i++) {
 		const struct part *part = &parts->at[i];
-		const struct bytes key = resume_key(part, last);
-		if (part->in_home && bytes_compare(key, greatest) > 0)
-			greatest = key;
-		if (i + 1 < parts->count && part[1].policy == part->policy)
+		const struct bytes key = resume_key(call, part, next.last);
+		if (key.size > 0 && (furthest.size == 0 || scan_compare(call, key, furthest) > 0))
+			furthest = key;
+		if (furthest.size == 0 || (i + 1 < parts->count && part[1].policy == part->policy))
 			continue;
-		if (greatest.size > 0)
-			save_cursor(call->client, last, part->policy, greatest);
-		greatest = bytes_of(NULL, 0);
+		if (!call->listing && part->in_home)
+			save_cursor(call->client, next.last, part->policy, furthest);
+		else if (call->listing && (part->in_home || !bytes_equal(furthest, next.last)))
+			cursor_add_resume(&next, part->policy, furthest);
+		furthest = bytes_of(NULL, 0);
 	}
+	return !call->listing || listing_set_next(call, &next);
 }

@@ -4,9 +4,9 @@
  * carries the log index of its shard's latest arrival, so the scan asks every home's shard once more when all pages
  * are in, and reads again those with an arrival since their first page.
  *
- * Cursors. The caller's `after` names a subject, so it may go only to that subject's home. The client remembers, for
- * the last key of recent scans, the key at which each policy resumes. Without one, a policy is read from the
- * binding's prefix and the rows before `after` are dropped. */
+ * Cursors. The caller's `after` names a subject, so it may go only to that subject's home. A cursor (cursor.h)
+ * therefore has the key at which each policy resumes. For dom_scan(), the handle remembers those of recent scans.
+ * Without one, a policy is read from the binding's prefix and the rows before `after` are dropped. */
 #ifndef DOMICILE_CLIENT_SCAN_SUBJECTS_H
 #define DOMICILE_CLIENT_SCAN_SUBJECTS_H
 
@@ -24,8 +24,8 @@ bool scan_subjects_must_check(const struct parts *parts, const struct part *part
 bool scan_subjects_rewind(struct part *part) MUST;
 /* Keeps the newer of two rows with one key. The rows are sorted; returns how many are left. */
 size_t scan_subjects_deduplicate(struct call_row *rows, size_t count);
-/* Remembers where a scan that continues after the call's last row resumes. */
-void scan_subjects_save_cursors(struct dom_call *call);
+/* Remembers where a scan that continues after the call's last row resumes. False: no memory. */
+bool scan_subjects_save_cursors(struct dom_call *call) MUST;
 void scan_cursors_free(struct scan_cursors *cursors);
 
 #endif

@@ -34,6 +34,7 @@ struct dom_watch {
 	_Atomic bool abandoned;
 	dom_client *client;
 	dom_session *seen;
+	char home[POLICY_NAME_MAX + 1]; /* "": every policy. A name that was cut short is still too long. */
 	/* the loop's */
 	dom_call *feed, *next; /* NULL: not open; nobody waits */
 	uint64_t gap_ns;       /* when a gap is told; 0: there is none */
@@ -271,6 +272,7 @@ static struct dom_call *call_of(struct dom_watch *watch, enum call_kind kind, ui
 		return NULL;
 	watch_ref(watch);
 	call->watch = watch;
+	call_only_home(call, watch->home);
 	return call;
 }
 
@@ -342,6 +344,14 @@ dom_watch *dom_watch_new(dom_client *client, dom_bytes prefix, dom_bytes token)
 	atomic_init(&watch->refs, 1);
 	if (prefix.size > 0)
 		memcpy(watch->prefix, prefix.data, prefix.size);
+	return watch;
+}
+
+dom_watch *dom_watch_new_in(dom_client *client, dom_bytes prefix, const char *home, dom_bytes token)
+{
+	dom_watch *watch = dom_watch_new(client, prefix, token);
+	if (watch && home)
+		memcpy(watch->home, home, strnlen(home, POLICY_NAME_MAX));
 	return watch;
 }
 

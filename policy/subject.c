@@ -111,6 +111,13 @@ struct bytes subject_name(const struct map_binding *binding, struct bytes key, u
 	return bytes_of(out, binding->prefix_size + id.size);
 }
 
+const struct map_binding *subject_binding_at(const struct cluster_map *map, struct bytes prefix)
+{
+	const struct map_binding *binding = map_binding_of(map, prefix);
+
+	return binding && binding->subject != SUBJECT_NONE && binding->prefix_size == prefix.size ? binding : NULL;
+}
+
 bool subject_of_prefix(const struct cluster_map *map, struct bytes prefix, struct subject *subject)
 {
 	if (subject_of_key(map, prefix, subject) != SUBJECT_KEY_USER || subject->binding->subject == SUBJECT_BY_KEY)

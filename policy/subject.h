@@ -45,6 +45,8 @@ enum subject_match subject_with_secret(
 bool subject_has_key(const struct cluster_map *map, const struct subject *subject, struct bytes key);
 /* The name of a SUBJECT_KEY_USER key's subject, in `out`, which must have room for key.size bytes. */
 struct bytes subject_name(const struct map_binding *binding, struct bytes key, uint8_t *out);
+/* The subject binding with exactly this prefix, or NULL. */
+const struct map_binding *subject_binding_at(const struct cluster_map *map, struct bytes prefix);
 /* True if all keys that start with `prefix` belong to one subject, as with "cust/42/". */
 bool subject_of_prefix(const struct cluster_map *map, struct bytes prefix, struct subject *subject);
 

@@ -42,13 +42,30 @@ static void actor_text_codec(struct codec codec, struct bytes *text, size_t capa
 	CODEC_CHECK(codec, text->size == 0 || memchr(text->data, 0, text->size) == NULL);
 }
 
+static bool listing_is_set(const struct request_listing *listing)
+{
+	return listing->flags != 0 || listing->before.size > 0;
+}
+
+static void listing_codec(struct codec codec, struct request_listing *listing)
+{
+	codec_enum(codec, &listing->flags, 0, LISTING_FLAGS);
+	limited_codec(codec, &listing->before, KEY_SIZE_MAX);
+	if ((listing->flags & LISTING_EXPORT) != 0) {
+		codec_u64(codec, &listing->snapshot);
+		codec_u32(codec, &listing->chunk);
+	}
+	CODEC_CHECK(codec, listing_is_set(listing));
+}
+
 /* A byte of flags, and the fields whose presence it announces. */
 static void request_options_codec(struct codec codec, struct message_request *ask)
 {
 	bool restores = ask->restore_version != 0, has_ticket = ask->restore_ticket != 0;
 	bool has_actor = ask->principal.size > 0, has_step = ask->txn_step.size > 0;
+	bool lists = listing_is_set(&ask->listing);
 
-	CODEC_FLAGS(codec, &ask->retry, &restores, &has_actor, &ask->erases, &has_step, &has_ticket);
+	CODEC_FLAGS(codec, &ask->retry, &restores, &has_actor, &ask->erases, &has_step, &has_ticket, &lists);
 	if (restores) {
 		codec_u64(codec, &ask->restore_version);
 		CODEC_CHECK(codec, ask->restore_version != 0);
@@ -61,6 +78,10 @@ static void request_options_codec(struct codec codec, struct message_request *as
 		actor_text_codec(codec, &ask->principal, PRINCIPAL_TEXT_MAX);
 		actor_text_codec(codec, &ask->origin, ORIGIN_TEXT_MAX);
 		CODEC_CHECK(codec, ask->principal.size > 0);
+	}
+	if (lists) {
+		listing_codec(codec, &ask->listing);
+		CODEC_CHECK(codec, ask->operation == OPERATION_SCAN);
 	}
 	if (has_step) {
 		limited_codec(codec, &ask->txn_step, TXN_STEP_SIZE_MAX);

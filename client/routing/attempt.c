@@ -66,6 +66,12 @@ unsigned attempts_untried(struct operation_machine *operation, uint64_t now_ns, 
 	bool near = count > 2 && router_is_near(operation->router, nodes[0]);
 	router_want(operation->router, nodes, near ? 2 : count, now_ns);
 	operation->has_nobody = count == 0;
+	for (unsigned i = 0; i < count; i++) {
+		if (nodes[i] == operation->spec.only_node) {
+			nodes[0] = nodes[i];
+			count = 1;
+		}
+	}
 	for (unsigned i = 0; i < count; i++)
 		if (!was_tried(operation, nodes[i]))
 			nodes[left++] = nodes[i];

@@ -458,10 +458,15 @@ void operation_message(
 		.after = planned && !spec->after_is_own ? router_sendable(operation->router, spec->after, node)
 							: spec->after,
 		.value = spec->value,
+		.listing = spec->listing,
 		.txn_step = spec->txn_step,
 		.trace = spec->trace,
 		.restore_version = router_restore_version(operation->router),
 	};
+	/* The beginning of an upper bound is no upper bound, so it is sent whole or not at all. */
+	if (planned && !spec->before_is_own &&
+		router_sendable(operation->router, spec->listing.before, node).size < spec->listing.before.size)
+		message->ask.listing.before = bytes_of(NULL, 0);
 	if (is_write(operation)) {
 		message->ask.client = spec->ticket.client;
 		message->ask.sequence = spec->ticket.sequence;
@@ -499,6 +504,7 @@ static bool is_answer(const struct operation_machine *operation, uint32_t status
 	uint8_t kind = operation->spec.operation;
 	return status == STATUS_OK || (status == STATUS_NOT_FOUND && operation_has_trait(kind, REQUEST_MAY_MISS)) ||
 	       (status == STATUS_CONFLICT && operation_has_trait(kind, REQUEST_MAY_CONFLICT)) ||
+	       (status == STATUS_CONFLICT && operation->spec.listing.snapshot != 0) ||
 	       (status == STATUS_TXN_ABORTED && operation->spec.txn_step.size > 0) ||
 	       (status == STATUS_END && operation_has_trait(kind, REQUEST_MAY_END));
 }

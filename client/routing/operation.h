@@ -70,7 +70,7 @@ struct operation_spec {
 	struct bytes key;	   /* or SCAN's and CHANGES' prefix; TXN: none, `value` is its parts (wire/txn.h) */
 	struct bytes value, after;
 	struct request_listing listing;	 /* SCAN */
-	uint64_t only_node;		 /* If not 0, no other replica is asked. */
+	uint64_t only_node;		 /* If this node has a replica, no other is asked. */
 	struct bytes txn_step;		 /* TXN: as in a request. */
 	uint64_t version;		 /* CAS: expected; 0: absent */
 	uint64_t life_us, expires_us;	 /* PUT, CAS: as in a request */

@@ -47,8 +47,8 @@ static void site_or_bare(const struct cluster_map *map, const struct place *plac
 		*site = (struct site){ .place = *place };
 }
 
-void judge_prefix(
-	const struct cluster_map *map, struct bytes prefix, const struct place *place, struct judgement *judgement)
+void judge_prefix(const struct cluster_map *map, struct bytes prefix, const char *home, const struct place *place,
+	struct judgement *judgement)
 {
 	uint64_t policies[MAP_POLICIES_MAX];
 	unsigned count = map_policies_under(map, prefix, policies, MAP_POLICIES_MAX);
@@ -58,7 +58,8 @@ void judge_prefix(
 	memset(judgement, 0, sizeof(*judgement));
 	site_or_bare(map, place, &site);
 	for (unsigned i = 0; i < count && judgement->code == NULL; i++)
-		judge_policy(map_policy_find(map, policies[i]), &site, false, judgement);
+		if (home[0] == '\0' || map_policy_find(map, policies[i]) == map_policy_by_name(map, home))
+			judge_policy(map_policy_find(map, policies[i]), &site, false, judgement);
 }
 
 static bool writes_fenced(const struct cluster_map *map, struct bytes key)

@@ -25,8 +25,8 @@ void judge_at_home(const struct cluster_map *map, struct bytes key, const struct
  */
 void judge_without_home(struct judgement *judgement, const struct policy *home);
 /* For reading all keys with a prefix: the first policy that refuses it. No binding or shard is named. */
-void judge_prefix(
-	const struct cluster_map *map, struct bytes prefix, const struct place *place, struct judgement *judgement);
+void judge_prefix(const struct cluster_map *map, struct bytes prefix, const char *home, const struct place *place,
+	struct judgement *judgement);
 /* The same for one policy and no map: what stands in a file. tags: of the place's region, unknown offline. */
 void judge_policy(const struct policy *policy, const struct site *site, bool write, struct judgement *judgement);
 void selectors_text(const struct selectors *selectors, char *out, size_t capacity); /* "[eu, uk]" */

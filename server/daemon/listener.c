@@ -471,7 +471,8 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 static uint64_t request_size(const struct message *message)
 {
 	if (message->kind == MESSAGE_REQUEST)
-		return REQUEST_OVERHEAD + message->ask.key.size + message->ask.after.size + message->ask.value.size;
+		return REQUEST_OVERHEAD + message->ask.key.size + message->ask.after.size +
+		       message->ask.listing.before.size + message->ask.value.size;
 	if (message->kind == MESSAGE_ADMIN)
 		return REQUEST_OVERHEAD + message->admin.body.size;
 	return REQUEST_OVERHEAD;

@@ -30,6 +30,7 @@ struct follower {
 	struct http *http;
 	struct visit *visit;
 	struct buffer *prefix;
+	char home[POLICY_NAME_MAX]; /* "": every policy. */
 	dom_watch *watch;
 	dom_call *call; /* NULL: none is open */
 	struct event *look;
@@ -142,7 +143,7 @@ static void on_done(dom_call *call, void *arg)
 {
 	struct follower *follower = arg;
 	const struct judgement *barred =
-		kv_prefix_barred(follower->http, follower->visit, buffer_bytes(follower->prefix));
+		kv_prefix_barred(follower->http, follower->visit, buffer_bytes(follower->prefix), follower->home);
 	enum dom_status status = barred != NULL ? DOM_RESIDENCY_REFUSED : dom_call_status(call);
 	struct timeval soon = { 0, LOOK_MS * 1000 }, later = { 1, 0 };
 
@@ -152,7 +153,8 @@ static void on_done(dom_call *call, void *arg)
 		if (barred != NULL)
 			kv_refuse_by_rule(follower->http, follower->visit, barred);
 		else
-			kv_refuse_prefix(follower->http, follower->visit, call, buffer_bytes(follower->prefix));
+			kv_refuse_prefix(
+				follower->http, follower->visit, call, buffer_bytes(follower->prefix), follower->home);
 		follower_free(follower);
 		return;
 	}
@@ -202,7 +204,8 @@ static void ask(struct follower *follower)
 
 /* --- who comes ----------------------------------------------------------------------------------------------- */
 
-static struct follower *follower_new(struct http *http, struct visit *visit, struct bytes prefix, struct bytes token)
+static struct follower *follower_new(
+	struct http *http, struct visit *visit, struct bytes prefix, const char *home, struct bytes token)
 {
 	struct follower *follower = calloc(1, sizeof(*follower));
 
@@ -213,8 +216,9 @@ static struct follower *follower_new(struct http *http, struct visit *visit, str
 	follower->visit = visit;
 	follower->placed = token.size > 0;
 	follower->prefix = buffer_copy(prefix);
-	follower->watch = dom_watch_new(
-		http->client, (dom_bytes){ prefix.data, prefix.size }, (dom_bytes){ token.data, token.size });
+	snprintf(follower->home, sizeof(follower->home), "%s", home);
+	follower->watch = dom_watch_new_in(
+		http->client, (dom_bytes){ prefix.data, prefix.size }, home, (dom_bytes){ token.data, token.size });
 	follower->look = event_new(http->base, -1, 0, on_look, follower);
 	if (follower->prefix != NULL && follower->watch != NULL && follower->look != NULL)
 		return follower;
@@ -228,6 +232,7 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 	struct bytes path = bytes_of((const char *)request->path.data + begin, request->path.size - begin);
 	struct bytes last = http_field(request, "Last-Event-ID");
 	uint8_t prefix[KEY_SIZE_MAX], token[TOKEN_MAX];
+	char home[POLICY_NAME_MAX];
 	size_t prefix_size, token_size = 0;
 	const struct judgement *barred;
 	struct follower *follower;
@@ -242,9 +247,14 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 			"send the id of the last event received, or omit the field to start from now");
 		return;
 	}
+	if (!http_parameter_text(request, "home", home, sizeof(home))) {
+		http_refuse(http, visit, 400, "DOM-H002", "invalid request", "`home` must be a policy's name",
+			"see docs/guides/listing.md");
+		return;
+	}
 	if (!auth_allows_prefix(http, visit, bytes_of(prefix, prefix_size)))
 		return;
-	barred = kv_prefix_barred(http, visit, bytes_of(prefix, prefix_size));
+	barred = kv_prefix_barred(http, visit, bytes_of(prefix, prefix_size), home);
 	if (barred != NULL) {
 		kv_count_refusal(http, NULL);
 		kv_refuse_by_rule(http, visit, barred);
@@ -255,7 +265,7 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 			"close a stream, or use another node");
 		return;
 	}
-	follower = follower_new(http, visit, bytes_of(prefix, prefix_size), bytes_of(token, token_size));
+	follower = follower_new(http, visit, bytes_of(prefix, prefix_size), home, bytes_of(token, token_size));
 	if (follower == NULL) {
 		http_refuse(http, visit, 400, "DOM-K004", "cannot start the watch", dom_session_message(),
 			"send the id of the last event received, or omit the field to start from now");

@@ -30,6 +30,10 @@
 #define HTTP_TXN_PATH	   "/v1/txn"
 #define HTTP_READ_PATH	   "/v1/read"
 #define HTTP_CHANGES_PATH  "/v1/changes/"
+
+#define HTTP_KEYS_PATH		 "/v1/keys/"
+#define HTTP_SUBJECT_LIST_PATH	 "/v1/subject-list/"
+#define HTTP_SUBJECT_EXPORT_PATH "/v1/subject-export/"
 enum { HTTP_MEMORY = 64 << 20 /* at most, for bodies and answers */ };
 enum { HTTP_TLS_MEMORY = 64 << 20 /* besides, with TLS: 256 KiB a connection */ };
 enum { HTTP_CHECKS_MAX = 8, HTTP_TOKEN_MIN = 16, HTTP_TOKEN_MAX = 256 };

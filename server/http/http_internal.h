@@ -63,21 +63,26 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 /* kv.c */
 /* Why a key was rejected, given the size at which http_decode() stopped. */
 const char *kv_key_error(struct bytes encoded, size_t decoded_size);
+bool kv_read_level(struct bytes field, dom_options *options); /* Of Dom-Read. False: it is malformed. */
 void kv_serve(struct http *http, struct visit *visit, const struct http_request *request);
 /* Whether the place in the client's certificate may still read the key. Sends nothing. */
 bool kv_place_may_read(struct http *http, struct visit *visit, struct bytes key);
 /* As the call ended, which was not well: the rule, where it was one. */
 void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write);
-/* The same for a call that reads all keys with a prefix. */
-void kv_refuse_prefix(struct http *http, struct visit *visit, const dom_call *call, struct bytes prefix);
+/* The same for a call that reads all keys with a prefix, in the policy `home` unless that is "". */
+void kv_refuse_prefix(
+	struct http *http, struct visit *visit, const dom_call *call, struct bytes prefix, const char *home);
 /* What the place in the visitor's certificate may not read of the keys with this prefix; valid until the next call.
  * NULL: nothing, or it has shown none. */
 struct judgement;
-const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit, struct bytes prefix);
+const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit, struct bytes prefix, const char *home);
 /* Counts a residency refusal: that of `call` (may be NULL) if it was refused, else a read that the place in the
  * client's certificate does not allow. */
 void kv_count_refusal(struct http *http, const dom_call *call);
 void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judgement *judgement);
+
+/* listing.c */
+void listing_serve(struct http *http, struct visit *visit, const struct http_request *request);
 
 /* subjects.c */
 void subjects_serve(struct http *http, struct visit *visit, const struct http_request *request);

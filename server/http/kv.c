@@ -120,14 +120,14 @@ bool kv_place_may_read(struct http *http, struct visit *visit, struct bytes key)
 	return judgement.code == NULL;
 }
 
-const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit, struct bytes prefix)
+const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit, struct bytes prefix, const char *home)
 {
 	const struct visitor *visitor = visit_visitor(visit);
 	static struct judgement judgement;
 
 	if (!visitor->certified)
 		return NULL;
-	judge_prefix(newest_map(http), prefix, &visitor->place, &judgement);
+	judge_prefix(newest_map(http), prefix, home, &visitor->place, &judgement);
 	return judgement.code != NULL ? &judgement : NULL;
 }
 
@@ -141,6 +141,7 @@ static const struct outcome {
 	{ DOM_NOT_FOUND, 404, "DOM-K001", "no such key", "" },
 	{ DOM_RESIDENCY_REFUSED, 403, "DOM-R005", "refused by a residency rule",
 		"see /v1/explain?key=KEY for the rule" },
+	{ DOM_POLICY_MISMATCH, 409, "DOM-P005", "the subject has another home", "name that home, or none" },
 	{ DOM_ACCESS_DENIED, 403, HTTP_DENIED_CODE, "access denied", HTTP_DENIED_FIX },
 	{ DOM_QUORUM_UNAVAILABLE, 503, "DOM-Q001", "no quorum; nothing was changed", "try again" },
 	{ DOM_UNKNOWN_OUTCOME, 504, "DOM-Q002",
@@ -193,7 +194,8 @@ void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, str
 	refuse_for_residency(http, visit, call, key, write, &judgement);
 }
 
-void kv_refuse_prefix(struct http *http, struct visit *visit, const dom_call *call, struct bytes prefix)
+void kv_refuse_prefix(
+	struct http *http, struct visit *visit, const dom_call *call, struct bytes prefix, const char *home)
 {
 	const struct cluster_map *map = http->sources.map(http->sources.arg);
 	static struct judgement judgement;
@@ -205,7 +207,7 @@ void kv_refuse_prefix(struct http *http, struct visit *visit, const dom_call *ca
 		kv_refuse(http, visit, call, prefix, false);
 		return;
 	}
-	judge_prefix(map, prefix, &http->place, &judgement);
+	judge_prefix(map, prefix, home, &http->place, &judgement);
 	refuse_for_residency(http, visit, call, prefix, false, &judgement);
 }
 
@@ -351,7 +353,7 @@ static void on_done(dom_call *call, void *arg)
 /* --- the question ---------------------------------------------------------------------------------------- */
 
 /* strong, nearest, bounded=MS. */
-static bool read_level(struct bytes field, dom_options *options)
+bool kv_read_level(struct bytes field, dom_options *options)
 {
 	static const char bounded[] = "bounded=";
 	char text[16];
@@ -477,7 +479,7 @@ static void submit(struct asked *asked, const struct http_request *request)
 
 	if (asked->write)
 		why = preconditions_syntax_error(request);
-	else if (!read_level(http_field(request, "Dom-Read"), &options))
+	else if (!kv_read_level(http_field(request, "Dom-Read"), &options))
 		why = "Dom-Read must be strong, nearest or bounded=MS";
 	if (why != NULL) {
 		fail(asked, DOM_INVALID, why);

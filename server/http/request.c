@@ -352,3 +352,29 @@ bool http_parameter(const struct http_request *request, const char *name, uint8_
 
 	return http_parameter_next(&query, name, out, capacity, size);
 }
+
+bool http_parameter_flag(const struct http_request *request, const char *name, bool *flag)
+{
+	uint8_t value[8];
+	size_t size = 0;
+
+	if (!http_parameter_given(request, name))
+		return true;
+	if (!http_parameter(request, name, value, sizeof(value), &size))
+		return false;
+	*flag = size == 0 || bytes_equal(bytes_of(value, size), bytes_text("true"));
+	return *flag || bytes_equal(bytes_of(value, size), bytes_text("false"));
+}
+
+bool http_parameter_text(const struct http_request *request, const char *name, char *text, size_t capacity)
+{
+	size_t size = 0;
+
+	text[0] = '\0';
+	if (!http_parameter_given(request, name))
+		return true;
+	if (!http_parameter(request, name, (uint8_t *)text, capacity - 1, &size))
+		return false;
+	text[size] = '\0';
+	return size > 0 && strlen(text) == size;
+}

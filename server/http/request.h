@@ -60,5 +60,9 @@ bool http_parameter_given(const struct http_request *request, const char *name);
 /* The first one of the request. */
 bool http_parameter(
 	const struct http_request *request, const char *name, uint8_t *out, size_t capacity, size_t *size) MUST;
+/* A flag is true as `?wait`, `?wait=` or `?wait=true`. False: it has another value than these or `false`. */
+bool http_parameter_flag(const struct http_request *request, const char *name, bool *flag) MUST;
+/* "" if it is not given. False: it is empty, malformed or too long, or has a NUL. */
+bool http_parameter_text(const struct http_request *request, const char *name, char *text, size_t capacity) MUST;
 
 #endif

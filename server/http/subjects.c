@@ -132,27 +132,14 @@ static void on_done(dom_call *call, void *arg)
 	dom_call_free(call);
 }
 
-/* A flag is true as `?wait`, `?wait=` or `?wait=true`. False: it has another value than these or `false`. */
-static bool read_flag(const struct http_request *request, const char *name, bool *flag)
-{
-	uint8_t value[8];
-	size_t size = 0;
-
-	if (!http_parameter_given(request, name))
-		return true;
-	if (!http_parameter(request, name, value, sizeof(value), &size))
-		return false;
-	*flag = size == 0 || bytes_equal(bytes_of(value, size), bytes_text("true"));
-	return *flag || bytes_equal(bytes_of(value, size), bytes_text("false"));
-}
-
 /* Returns what is wrong with the parameters, or NULL. */
 static const char *read_action(const struct http_request *request, struct subject_request *asked)
 {
 	const bool set = http_parameter_given(request, "home"), move = http_parameter_given(request, "move");
 	size_t size = 0;
 
-	if (!read_flag(request, "wait", &asked->wait) || !read_flag(request, "receipt", &asked->receipt))
+	if (!http_parameter_flag(request, "wait", &asked->wait) ||
+		!http_parameter_flag(request, "receipt", &asked->receipt))
 		return "`wait` and `receipt` must be true or false";
 	if (request->method != HTTP_PUT) {
 		asked->action = request->method == HTTP_DELETE ? ACTION_ERASE : ACTION_SHOW;

@@ -1,5 +1,6 @@
 /* server/node_hosted.c: the replicas of a node: a table by group, their options and callbacks, one made, one removed.
  */
+#include "server/node/gateway/export.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
 
@@ -578,6 +579,7 @@ void node_unhost(struct node *node, struct hosted *hosted)
 		list_remove(&hosted->turns);
 	erasure_leaving(node, hosted);
 	gateway_changes_end(node, hosted);
+	exports_end(hosted);
 	status = driver_destroy(hosted->driver);
 	blocked_since(node, began_ns);
 	list_remove(&hosted->writing);

@@ -12,6 +12,7 @@
 #include "replication/group/hlc.h"
 #include "server/node/control/map_gate.h"
 #include "server/node/control/outside.h"
+#include "server/node/gateway/export.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/recovery/fence.h"
@@ -440,8 +441,10 @@ void node_close(struct node *node)
 {
 	/* What still waits in a driver is answered now, and found through the table: that goes last. */
 	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] != NULL)
-			driver_close(node->table[i]->driver);
+		if (node->table[i] == NULL)
+			continue;
+		exports_end(node->table[i]);
+		driver_close(node->table[i]->driver);
 	}
 	for (uint32_t i = 0; i < node->pending_used; i++) {
 		if (node->pending[i].kind != PENDING_FREE)

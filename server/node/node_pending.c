@@ -60,6 +60,7 @@ void pending_release(struct node *node, struct pending *pending)
 		buffer_unref(pending->key);
 	if (pending->after != NULL)
 		buffer_unref(pending->after);
+	buffer_unref(pending->before);
 	buffer_unref(pending->txn.keys);
 	node->txns->memory.proposed -= pending->txn.size;
 	memset(pending, 0, offsetof(struct pending, place));

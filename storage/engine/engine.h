@@ -158,8 +158,7 @@ enum status engine_iter_open_cached(struct engine *engine, enum engine_space spa
 /* The first call seeks, and may come from another thread than the open. END: no more. Views last until the next call.
  */
 enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct bytes *value) MUST;
-/* The next row will be the first at or after `key`, which must have the iterator's prefix. Call it only after
- * engine_iter_next(). */
+/* The next row will be the first at or after `key`, which must have the iterator's prefix. */
 void engine_iter_skip_to(struct engine_iter *iter, struct bytes key);
 /* Before the first engine_iter_next(): only rows with from <= key < before are given, from the greatest down if
  * `reverse`. An empty bound is none. The iterator must have been opened without `after`. In reverse,

@@ -11,9 +11,10 @@ struct engine_iter {
 	struct engine *engine;
 	rocksdb_iterator_t *rocks;
 	rocksdb_readoptions_t *read; /* Holds the upper bound, so it must outlive `rocks`. */
-	bool started, cached;
-	bool skipped;	/* `rocks` is at a row that has not been returned yet. */
-	uint64_t steps; /* Entries stepped over; counted only if `cached`. */
+	bool started, cached, reverse;
+	uint8_t *bounds; /* Storage for the bounds of engine_iter_range(), or NULL. */
+	bool skipped;	 /* `rocks` is at a row that has not been returned yet. */
+	uint64_t steps;	 /* Entries stepped over; counted only if `cached`. */
 	struct bytes first, end;
 	uint8_t keys[]; /* Storage for `first` and `end`. */
 };
@@ -123,6 +124,31 @@ enum status engine_iter_open_cached(struct engine *engine, enum engine_space spa
 	return iter_open(engine, space, prefix, after, ITER_CACHED, out);
 }
 
+enum status engine_iter_range(struct engine_iter *iter, struct bytes from, struct bytes before, bool reverse)
+{
+	const enum engine_space space = (enum engine_space)iter->keys[0];
+	assert(!iter->started);
+	assert(!iter->bounds);
+	iter->bounds = malloc(from.size + before.size + 2);
+	if (!iter->bounds)
+		return STATUS_NO_MEMORY;
+	const struct bytes first = bytes_of(iter->bounds, tag_key(iter->bounds, space, from));
+	const struct bytes end = bytes_of(iter->bounds + first.size, tag_key(iter->bounds + first.size, space, before));
+	if (bytes_compare(first, iter->first) > 0)
+		iter->first = first;
+	if (before.size > 0 && bytes_compare(end, iter->end) < 0)
+		iter->end = end;
+	if (bytes_compare(iter->first, iter->end) > 0)
+		iter->first = iter->end;
+	iter->reverse = reverse;
+	/* RocksDB takes bounds only at creation. They keep it from stepping over the tombstones beyond them. */
+	rocksdb_iter_destroy(iter->rocks);
+	rocksdb_readoptions_set_iterate_lower_bound(iter->read, iter->first.data, iter->first.size);
+	rocksdb_readoptions_set_iterate_upper_bound(iter->read, iter->end.data, iter->end.size);
+	iter->rocks = rocksdb_create_iterator(iter->engine->db, iter->read);
+	return STATUS_OK;
+}
+
 uint64_t engine_size_after(struct engine *engine, struct bytes prefix, struct bytes after)
 {
 	struct engine_iter *bounds = iter_new(ENGINE_SPACE_KEYS, prefix, after);
@@ -157,10 +183,12 @@ static enum status iter_ended(struct engine_iter *iter)
 static void iter_advance(struct engine_iter *iter)
 {
 	rocksdb_perfcontext_t *counters = iter->cached ? engine_counters_start() : NULL;
-	if (!iter->started)
+	if (!iter->started && iter->reverse)
+		rocksdb_iter_seek_to_last(iter->rocks);
+	else if (!iter->started)
 		rocksdb_iter_seek(iter->rocks, iter->first.data, iter->first.size);
 	else if (!iter->skipped && rocksdb_iter_valid(iter->rocks))
-		rocksdb_iter_next(iter->rocks);
+		(iter->reverse ? rocksdb_iter_prev : rocksdb_iter_next)(iter->rocks);
 	iter->skipped = false;
 	iter->started = true;
 	if (!counters)
@@ -188,9 +216,10 @@ enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct
 void engine_iter_skip_to(struct engine_iter *iter, struct bytes key)
 {
 	uint8_t tagged[1 + ENGINE_KEY_MAX];
-	assert(iter->started && key.size <= ENGINE_KEY_MAX);
-	rocksdb_iter_seek(iter->rocks, (const char *)tagged, tag_key(tagged, (enum engine_space)iter->keys[0], key));
-	iter->skipped = true;
+	assert(key.size <= ENGINE_KEY_MAX);
+	(iter->reverse ? rocksdb_iter_seek_for_prev : rocksdb_iter_seek)(
+		iter->rocks, (const char *)tagged, tag_key(tagged, (enum engine_space)iter->keys[0], key));
+	iter->started = iter->skipped = true;
 }
 
 void engine_iter_close(struct engine_iter *iter)
@@ -200,6 +229,7 @@ void engine_iter_close(struct engine_iter *iter)
 	rocksdb_iter_destroy(iter->rocks);
 	rocksdb_readoptions_destroy(iter->read);
 	iter->engine->users--;
+	free(iter->bounds);
 	free(iter);
 }
 

@@ -84,7 +84,9 @@ struct engine_iter {
 	size_t at;
 	uint8_t prefix[ENGINE_KEY_MAX + 1];
 	size_t prefix_size;
-	size_t cold_at; /* The position that misses the cache; SIZE_MAX if none does. */
+	size_t cold_at;	   /* The position that misses the cache; SIZE_MAX if none does. */
+	size_t first, end; /* The positions of its range. */
+	bool reverse;	   /* The next row is the one before `at`. */
 };
 struct engine_snapshot {
 	struct table *table;
@@ -1109,6 +1111,7 @@ enum status engine_iter_open(struct engine *engine, enum engine_space space, str
 	}
 	iter->table = table_ref(engine->table);
 	iter->cold_at = SIZE_MAX;
+	iter->end = iter->table->count;
 	iter->prefix_size = tagged(iter->prefix, space, prefix);
 	iter->at = table_find(iter->table, bytes_of(iter->prefix, iter->prefix_size), &found);
 	if (after.size > 0) {
@@ -1139,18 +1142,40 @@ enum status engine_iter_open_cached(struct engine *engine, enum engine_space spa
 	return status;
 }
 
+static size_t iter_find(const struct engine_iter *iter, struct bytes key, bool *found)
+{
+	uint8_t full[ENGINE_KEY_MAX + 1];
+
+	return table_find(iter->table, bytes_of(full, tagged(full, iter->prefix[0], key)), found);
+}
+
+enum status engine_iter_range(struct engine_iter *iter, struct bytes from, struct bytes before, bool reverse)
+{
+	const struct bytes prefix = bytes_of(iter->prefix, iter->prefix_size);
+	bool found;
+	const size_t first = iter_find(iter, from, &found);
+	const size_t end = before.size > 0 ? iter_find(iter, before, &found) : iter->table->count;
+
+	iter->first = iter->end = first > iter->at ? first : iter->at;
+	while (iter->end < end && bytes_starts_with(row_key(iter->table->rows[iter->end]), prefix))
+		iter->end++;
+	iter->reverse = reverse;
+	iter->at = reverse ? iter->end : iter->first;
+	return STATUS_OK;
+}
+
 enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct bytes *value)
 {
 	const struct row *row;
 
 	if (iter->at == iter->cold_at)
 		return STATUS_BUSY;
-	if (iter->at == iter->table->count)
+	if (iter->reverse ? iter->at <= iter->first : iter->at >= iter->end)
 		return STATUS_END;
-	row = iter->table->rows[iter->at];
+	row = iter->table->rows[iter->at - iter->reverse];
 	if (!bytes_starts_with(row_key(row), bytes_of(iter->prefix, iter->prefix_size)))
 		return STATUS_END;
-	iter->at++;
+	iter->at = iter->reverse ? iter->at - 1 : iter->at + 1;
 	*key = bytes_of(row->data + 1, row->key_size - 1);
 	*value = row_value(row);
 	return STATUS_OK;
@@ -1158,10 +1183,10 @@ enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct
 
 void engine_iter_skip_to(struct engine_iter *iter, struct bytes key)
 {
-	uint8_t full[ENGINE_KEY_MAX + 1];
 	bool found;
 
-	iter->at = table_find(iter->table, bytes_of(full, tagged(full, iter->prefix[0], key)), &found);
+	iter->at = iter_find(iter, key, &found);
+	iter->at += iter->reverse && found;
 }
 
 void engine_iter_close(struct engine_iter *iter)

@@ -189,6 +189,8 @@ int run_key_mget(const struct invocation *invocation);
 int run_key_txn(const struct invocation *invocation);
 int run_key_scan(const struct invocation *invocation);
 int run_key_export(const struct invocation *invocation);
+int run_subject_export(const struct invocation *invocation);
+int run_subject_list(const struct invocation *invocation);
 int run_key_import(const struct invocation *invocation);
 int run_key_watch(const struct invocation *invocation);
 int run_key_where(const struct invocation *invocation);

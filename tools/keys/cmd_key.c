@@ -14,8 +14,6 @@
 #include "tools/keys/progress.h"
 #include "tools/keys/value_stream.h"
 
-enum { SCAN_LIMIT_DEFAULT = 1000 };
-
 /* One verb on one key, from its arguments to its end. */
 struct key_call {
 	struct session session;
@@ -311,101 +309,5 @@ int run_key_cas(const struct invocation *invocation)
 		else if (code == EXIT_OK)
 			code = written(&call, "the key was not written");
 	}
-	return end(&call, invocation, code);
-}
-
-/* Machine formats have no value, so that nothing takes the note for one. */
-static void set_large(const struct invocation *invocation, json_t *item, uint64_t size)
-{
-	set(item, "size", json_integer((json_int_t)size));
-	if (prints_for_people(invocation))
-		set(item, "value", json_sprintf("(large value, %llu bytes)", (unsigned long long)size));
-}
-
-static void append_rows(const struct invocation *invocation, const dom_call *call, json_t *items)
-{
-	for (size_t row = 0; row < dom_call_rows(call); row++) {
-		dom_bytes key = dom_call_key(call, row), value = dom_call_value(call, row);
-		json_t *item = key_item(invocation, bytes_of(key.data, key.size));
-
-		if (dom_call_is_large(call, row))
-			set_large(invocation, item, dom_call_size(call, row));
-		else
-			set_bytes(item, "value", form_of(invocation, "value-format"), bytes_of(value.data, value.size));
-		set(item, "version", json_id(dom_call_version(call, row)));
-		set(item, "written_at", json_time_us((uint64_t)dom_call_written_us(call, row)));
-		set_end(item, call, row);
-		set(item, "served_by", json_string(dom_call_served_by(call)));
-		set(item, "staleness_ms", json_integer(dom_call_staleness_ms(call)));
-		json_array_append_new(items, item);
-	}
-}
-
-/* Replaces call->call with the next page. `after` may point into the previous one. */
-static int scan_page(struct key_call *call, dom_bytes after, uint64_t limit)
-{
-	const struct invocation *invocation = call->session.invocation;
-	const char *what = "the prefix cannot be scanned";
-	dom_call *page = dom_scan(call->session.client, view(&call->key), after,
-		limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX, &call->options);
-
-	dom_call_free(call->call);
-	call->call = page;
-	if (page == NULL)
-		return fail(invocation, "DOM-X001", "out of memory", NULL, NULL);
-	if (dom_call_wait(page) == DOM_OK)
-		return EXIT_OK;
-	if (dom_call_status(page) == DOM_RESIDENCY_REFUSED)
-		return fail(invocation, "DOM-R002", what,
-			"use a client in an allowed region (--as-region), or scan a longer prefix", "%s",
-			dom_call_message(page));
-	return fail_call(invocation, dom_call_status(page), dom_call_message(page), what);
-}
-
-/* Line formats are printed page by page, so their memory use does not grow with the limit. */
-static int scan(struct key_call *call, dom_bytes after, uint64_t limit)
-{
-	static const struct column columns[] = { { .title = "KEY", .field = "key" },
-		{ .title = "VALUE", .field = "value" }, { .title = "VERSION", .field = "version", .right = true },
-		{ .title = "EXPIRES", .field = "expires_at", .wide = true },
-		{ .title = "AGE MAX MS", .field = "staleness_ms", .right = true, .wide = true },
-		{ .title = "SERVED BY", .field = "served_by", .wide = true }, { 0 } };
-	const struct invocation *invocation = call->session.invocation;
-	json_t *items = json_array();
-	uint64_t count = 0;
-
-	do {
-		int code = scan_page(call, after, limit - count);
-
-		if (code != EXIT_OK) {
-			json_decref(items);
-			return code;
-		}
-		append_rows(invocation, call->call, items);
-		if (invocation->output != OUTPUT_JSON && output_machine(invocation, "KeyList", NULL, items, "key"))
-			json_array_clear(items);
-		count += dom_call_rows(call->call);
-		if (dom_call_more(call->call))
-			after = dom_call_key(call->call, dom_call_rows(call->call) - 1);
-	} while (dom_call_more(call->call) && count < limit);
-	if (dom_call_more(call->call))
-		fputs("more keys are left: raise --limit, or continue with --after LAST_KEY\n", stderr);
-	return output_items(invocation, "KeyList", NULL, items, columns, "key");
-}
-
-int run_key_scan(const struct invocation *invocation)
-{
-	struct key_call call;
-	struct owned_bytes after = { 0 };
-	const char *text = flag_text(invocation, "after");
-	uint64_t limit = flag_number(invocation, "limit", 0);
-	int code;
-
-	code = begin(&call, invocation, NULL);
-	if (code == EXIT_OK && text != NULL)
-		code = argument_bytes(invocation, text, "key-format", &after);
-	if (code == EXIT_OK)
-		code = scan(&call, view(&after), limit == 0 ? SCAN_LIMIT_DEFAULT : limit);
-	free(after.data);
 	return end(&call, invocation, code);
 }

@@ -88,7 +88,7 @@ static int trouble(struct watching *watching, const dom_call *call)
 
 	if (status == DOM_RESIDENCY_REFUSED)
 		return fail(watching->invocation, "DOM-R002", "the keys cannot be watched",
-			"use a client in an allowed region (--as-region), or watch a longer prefix", "%s",
+			"use a client in an allowed region (--as-region), or watch a longer prefix or one --home", "%s",
 			dom_call_message(call));
 	if (!dom_status_retryable(status))
 		return fail_call(watching->invocation, status, dom_call_message(call), "the keys cannot be watched");
@@ -130,8 +130,8 @@ int run_key_watch(const struct invocation *invocation)
 	if (code == EXIT_OK)
 		code = session_open(&session, invocation, AS_CLIENT);
 	if (code == EXIT_OK) {
-		dom_watch *watch = dom_watch_new(
-			session.client, (dom_bytes){ prefix.data, prefix.size }, (dom_bytes){ token.data, token.size });
+		dom_watch *watch = dom_watch_new_in(session.client, (dom_bytes){ prefix.data, prefix.size },
+			flag_text(invocation, "home"), (dom_bytes){ token.data, token.size });
 
 		code = watch == NULL ? token_unusable(invocation, watching.file) : follow(&watching, watch);
 		dom_watch_free(watch);

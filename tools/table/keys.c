@@ -22,6 +22,12 @@ FLAG(value_file, "file", 0, FLAG_TEXT, "FILE", "write the value's bytes to this 
 FLAG(offset, "offset", 0, FLAG_NUMBER, "N", "start at byte N; implies --file - unless a file is given");
 FLAG(length, "length", 0, FLAG_NUMBER, "N", "read at most N bytes; implies --file - unless a file is given");
 FLAG(after, "after", 0, FLAG_TEXT, "KEY", "start after this key");
+FLAG(range_start, "start", 0, FLAG_TEXT, "KEY", "leave out what sorts before this");
+FLAG(range_end, "end", 0, FLAG_TEXT, "KEY", "leave out this, and what sorts after it");
+FLAG(reverse, "reverse", 0, FLAG_SWITCH, NULL, "list from the greatest key down");
+FLAG(keys_only, "keys-only", 0, FLAG_SWITCH, NULL, "do not fetch the values");
+FLAG(cursor, "cursor", 0, FLAG_TEXT, "CURSOR", "continue where the same command stopped at its --limit");
+FLAG(only_home, "home", 0, FLAG_TEXT, "POLICY", "only what this policy stores; the others need not be readable");
 FLAG(must_be, "must-be", 0, FLAG_TEXT, "POLICY", "refuse unless the key is bound to this policy");
 FLAG(ttl, "ttl", 0, FLAG_TEXT, "DURATION", "time to live, at least 1ms; 0 never expires (default: the policy's TTL)");
 FLAG(expect, "expect", 0, FLAG_TEXT, "KEY=VERSION", "require this version of the key (0: must not exist); repeatable");
@@ -150,7 +156,9 @@ static const struct command keys_commands[] = {
 		.summary = "list keys with a prefix, in order",
 		.detail = "--read applies to each shard separately. Exits 0 even if no key matches.",
 		.example = "domctl key scan pat/eu/ --limit 20",
-		.flags = FLAGS(KEY_FORMS, &flag_limit, &flag_after, &flag_read, &flag_session, &flag_must_be),
+		.flags = FLAGS(KEY_FORMS, &flag_limit, &flag_range_start, &flag_range_end, &flag_reverse,
+			&flag_keys_only, &flag_only_home, &flag_cursor, &flag_after, &flag_read, &flag_session,
+			&flag_must_be),
 		.kind = "KeyList",
 		.run = run_key_scan },
 	{ .noun = "key",
@@ -195,7 +203,7 @@ static const struct command keys_commands[] = {
 			  "prefix. A gap event means changes may have been missed, because the watcher fell too\n"
 			  "far behind or keys were moved.",
 		.example = "domctl key watch stock/berlin/ -o jsonl",
-		.flags = FLAGS(KEY_FORMS, &flag_changes, &flag_from_file, &flag_must_be),
+		.flags = FLAGS(KEY_FORMS, &flag_changes, &flag_from_file, &flag_only_home, &flag_must_be),
 		.run = run_key_watch },
 	{ .noun = "key",
 		.verb = "where",
@@ -249,6 +257,33 @@ static const struct command keys_commands[] = {
 		.flags = FLAGS(&flag_key_format),
 		.kind = "Subject",
 		.run = run_subject_show },
+	{ .noun = "subject",
+		.verb = "list",
+		.arguments = "PREFIX",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "list the subjects of a binding, and their homes",
+		.detail = "PREFIX is that of a subject binding. Names are stored only with keys, so a subject\n"
+			  "without a key that this client may read is not listed. Needs feature level 3.",
+		.example = "domctl subject list cust/ --home de",
+		.flags = FLAGS(&flag_only_home, &flag_limit, &flag_range_start, &flag_range_end, &flag_cursor,
+			&flag_key_format),
+		.kind = "SubjectList",
+		.run = run_subject_list },
+	{ .noun = "subject",
+		.verb = "export",
+		.arguments = "SUBJECT",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "write all of a subject's keys as of one instant, as JSON Lines or CSV",
+		.detail = "The output is that of `key export`, with large values. Writes continue meanwhile. Needs\n"
+			  "read access to every key, and feature level 3. Exit 1 if the subject has no home;\n"
+			  "16: the snapshot was lost, so run it again.",
+		.example = "domctl subject export cust/42 --file cust-42.jsonl",
+		.flags = FLAGS(&flag_file, &flag_table_format, &flag_key_format),
+		.kind = "KeyExport",
+		.only_does = true,
+		.run = run_subject_export },
 	{ .noun = "subject",
 		.verb = "move",
 		.arguments = "SUBJECT POLICY",

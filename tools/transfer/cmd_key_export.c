@@ -1,5 +1,5 @@
-/* domctl key export. The next page is fetched while one is written, and subjects' homes are looked up ahead of the row
- * that needs them. */
+/* domctl key export and subject export. The next page is fetched while one is written, and subjects' homes are looked
+ * up ahead of the row that needs them. */
 #include <errno.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -27,7 +27,9 @@ struct key_export {
 	struct session session;
 	struct progress progress;
 	struct owned_bytes prefix;
-	const char *path; /* NULL: standard output. */
+	bool of_subject;		 /* `prefix` names a subject, whose snapshot is exported. */
+	uint64_t large_size, large_left; /* Bytes of the snapshot's current large value: all, and those to come. */
+	const char *path;		 /* NULL: standard output. */
 	FILE *file;
 	enum table_format format;
 	struct home_lookup lookups[LOOKAHEAD_ROWS]; /* By row of the page, modulo their number. */
@@ -43,10 +45,15 @@ static struct bytes key_at(const dom_call *page, size_t row)
 	return bytes_of(key.data, key.size);
 }
 
-static dom_call *start_page(const struct key_export *export, dom_bytes after)
+static dom_call *start_page(const struct key_export *export, const dom_call *previous)
 {
-	const dom_bytes prefix = { export->prefix.data, export->prefix.size };
-	dom_call *page = dom_scan(export->session.client, prefix, after, PAGE_ROWS, NULL);
+	const dom_range range = { .size = sizeof(range),
+		.prefix = { export->prefix.data, export->prefix.size },
+		.cursor = previous != NULL ? dom_call_cursor(previous) : (dom_bytes){ 0 },
+		.limit = PAGE_ROWS };
+	dom_call *page = export->of_subject
+				 ? dom_subject_export(export->session.client, range.prefix, range.cursor, NULL)
+				 : dom_scan_range(export->session.client, &range, NULL);
 
 	if (page == NULL)
 		abort();
@@ -70,14 +77,17 @@ static void start_lookup(struct key_export *export, const dom_call *page, size_t
 
 static int cannot_scan(struct key_export *export, const dom_call *call)
 {
-	const bool partial = export->path == NULL && export->exported > 0;
-	const char *what = partial ? "the export stopped, and its output is incomplete" : "the prefix was not exported";
+	const bool partial = export->path == NULL && (export->exported > 0 || export->large_left > 0);
+	const char *none = export->of_subject ? "the subject was not exported" : "the prefix was not exported";
+	const char *what = partial ? "the export stopped, and its output is incomplete" : none;
 
 	progress_clear(&export->progress);
 	if (dom_call_status(call) == DOM_RESIDENCY_REFUSED)
 		return fail(export->invocation, "DOM-R002", what,
-			"use a client in an allowed region (--as-region), or export a longer prefix", "%s",
-			dom_call_message(call));
+			export->of_subject
+				? "use a client in an allowed region (--as-region)"
+				: "use a client in an allowed region (--as-region), or export a longer prefix",
+			"%s", dom_call_message(call));
 	return fail_call(export->invocation, dom_call_status(call), dom_call_message(call), what);
 }
 
@@ -155,6 +165,35 @@ static int write_row(struct key_export *export, const dom_call *page, size_t at)
 	return EXIT_OK;
 }
 
+/* In a snapshot, the pieces of a large value follow its row. */
+static int write_snapshot_row(struct key_export *export, const dom_call *page, size_t at)
+{
+	const dom_bytes value = dom_call_value(page, at);
+	struct key_row row = { .key = key_at(page, at),
+		.value = bytes_of(value.data, value.size),
+		.expires_at_ms = dom_call_expires_ms(page, at) };
+
+	if (export->home == NULL)
+		export->home = dom_subject_get(export->session.client, dom_call_key(page, at), NULL);
+	if (export->home == NULL)
+		abort();
+	if (dom_call_wait(export->home) != DOM_OK)
+		return cannot_scan(export, export->home);
+	row.home = dom_call_home(export->home, 0);
+	if (dom_call_is_large(page, at)) {
+		export->large_size = export->large_left = dom_call_size(page, at);
+		return EXIT_OK;
+	}
+	if (export->large_left > 0) {
+		row.whole_size = export->large_size;
+		row.part_offset = export->large_size - export->large_left;
+		export->large_left -= value.size;
+	}
+	key_write_row(export->file, export->format, &row);
+	export->exported += export->large_left == 0;
+	return ferror(export->file) ? cannot_write(export, errno) : EXIT_OK;
+}
+
 static int write_page(struct key_export *export, const dom_call *page)
 {
 	const size_t count = dom_call_rows(page);
@@ -162,9 +201,9 @@ static int write_page(struct key_export *export, const dom_call *page)
 	int code = EXIT_OK;
 
 	for (size_t written = 0, asked = 0; written < count && code == EXIT_OK; written++) {
-		for (; asked < count && asked - written < LOOKAHEAD_ROWS; asked++)
+		for (; !export->of_subject && asked < count && asked - written < LOOKAHEAD_ROWS; asked++)
 			start_lookup(export, page, asked);
-		code = write_row(export, page, written);
+		code = (export->of_subject ? write_snapshot_row : write_row)(export, page, written);
 		if (code == EXIT_OK && !rows_on_terminal)
 			progress_show(&export->progress, export->exported);
 	}
@@ -174,7 +213,7 @@ static int write_page(struct key_export *export, const dom_call *page)
 /* Nothing is written before the first page has shown that this client may read the prefix. */
 static int write_pages(struct key_export *export)
 {
-	dom_call *page = start_page(export, (dom_bytes){ 0 });
+	dom_call *page = start_page(export, NULL);
 	int code = EXIT_OK;
 
 	if (dom_call_wait(page) == DOM_OK)
@@ -187,7 +226,7 @@ static int write_pages(struct key_export *export)
 			break;
 		}
 		if (dom_call_more(page))
-			next = start_page(export, dom_call_key(page, dom_call_rows(page) - 1));
+			next = start_page(export, page);
 		code = write_page(export, page);
 		dom_call_free(page);
 		page = next;
@@ -259,7 +298,7 @@ static int choose_format(struct key_export *export)
 	return EXIT_OK;
 }
 
-int run_key_export(const struct invocation *invocation)
+static int run_export(const struct invocation *invocation, bool of_subject)
 {
 	struct key_export *export = calloc(1, sizeof(*export));
 	const char *path = flag_text(invocation, "file");
@@ -267,6 +306,7 @@ int run_key_export(const struct invocation *invocation)
 	if (export == NULL)
 		abort();
 	export->invocation = invocation;
+	export->of_subject = of_subject;
 	export->path = path != NULL && strcmp(path, "-") != 0 ? path : NULL;
 	progress_start(&export->progress, invocation, "keys");
 	int code = choose_format(export);
@@ -283,4 +323,14 @@ int run_key_export(const struct invocation *invocation)
 	free(export->prefix.data);
 	free(export);
 	return code;
+}
+
+int run_key_export(const struct invocation *invocation)
+{
+	return run_export(invocation, false);
+}
+
+int run_subject_export(const struct invocation *invocation)
+{
+	return run_export(invocation, true);
 }

@@ -2,6 +2,7 @@
  * this order: its sizes, the feature level, the handler's own check, routing, residency and access control. Keys are
  * resolved again with this node's map, so nothing is stored under a rule that the client did not know. Any replica with
  * data takes a write: the leader proposes it, and another forwards it as its origin. Runs on the event loop. */
+#include "server/node/gateway/export.h"
 #include "server/node/node_internal.h"
 #include "server/node/recovery/check_verbs.h"
 
@@ -582,4 +583,5 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 
 const struct service gateway_service = {
 	.replica_size = sizeof(struct gateway_replica),
+	.woken = exports_expire,
 };

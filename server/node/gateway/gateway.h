@@ -9,13 +9,16 @@
 struct driver_outcome;
 struct hosted;
 struct pending;
+struct scan_page;
 struct subject_route;
 
 /* What the gateway caches for each replica. */
 struct gateway_replica {
-	uint64_t copies_index;	    /* Log index of the membership that `copies` describes. */
-	uint32_t copies;	    /* The fewest that a commit needs; 0 if not computed yet. */
-	uint64_t no_subjects_epoch; /* The map of this epoch has no subject binding that uses the policy. */
+	uint64_t copies_index;		 /* Log index of the membership that `copies` describes. */
+	uint32_t copies;		 /* The fewest that a commit needs; 0 if not computed yet. */
+	uint64_t no_subjects_epoch;	 /* The map of this epoch has no subject binding that uses the policy. */
+	struct export_snapshot *exports; /* A list; see export.h. */
+	uint32_t export_count;
 };
 
 /* gateway.c */
@@ -29,6 +32,8 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 bool gateway_refused(struct node *node, const struct hosted *hosted, struct pending *pending);
 /* Call it after reading rows. False: the lease has expired, and the read returns after a ReadIndex round. */
 bool gateway_lease_stood(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
+void gateway_reply_page(struct node *node, struct hosted *hosted, struct pending *pending, enum status status,
+	struct scan_page *page, uint64_t index);
 void gateway_readable(struct node *node, struct hosted *hosted, uint64_t token, enum status status, uint64_t leader);
 
 /* gateway_changes.c */

@@ -18,11 +18,11 @@
 #include "base/hash.h"
 #include "base/large_key.h"
 #include "base/time_units.h"
-#include "policy/access/key_filter.h"
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/compliance/residency.h"
 #include "server/node/feed/feed.h"
+#include "server/node/gateway/export.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/read_at_once.h"
 #include "server/node/gateway/request.h"
@@ -366,7 +366,7 @@ static bool read_blocking(
 	return true;
 }
 
-static void reply_page(struct node *node, struct hosted *hosted, struct pending *pending, enum status status,
+void gateway_reply_page(struct node *node, struct hosted *hosted, struct pending *pending, enum status status,
 	struct scan_page *page, uint64_t index)
 {
 	struct message reply;
@@ -386,6 +386,8 @@ static void reply_page(struct node *node, struct hosted *hosted, struct pending 
 	reply.reply.more = page->more;
 	reply.reply.row_count = page->count;
 	reply.reply.rows = page->rows;
+	if ((pending->listing.flags & LISTING_EXPORT) != 0)
+		reply.reply.version = page->snapshot;
 	node->io.reply(node->io.arg, pending->connection, &reply);
 }
 
@@ -400,6 +402,9 @@ static enum status scan_open(const struct node *node, struct hosted *hosted, con
 		.shard = hosted->group,
 		.limit = pending->limit,
 		.prefix_size = prefix.size,
+		.after = pending->after != NULL ? buffer_ref(pending->after) : NULL,
+		.before = pending->before != NULL ? buffer_ref(pending->before) : NULL,
+		.flags = pending->listing.flags,
 		.lists_uploads = pending->erases };
 	if (pending->subject.expected.id == 0 && subject_rows_under(node, hosted, prefix)) {
 		query->map = map;
@@ -409,10 +414,7 @@ static enum status scan_open(const struct node *node, struct hosted *hosted, con
 	}
 	if (!node_access_scan_filter(node, pending, &query->readable))
 		return STATUS_NO_MEMORY;
-	return (cached ? engine_iter_open_cached : engine_iter_open)(driver_engine(hosted->driver), ENGINE_SPACE_KEYS,
-		query->readable != NULL && query->readable->size > 0 ? key_filter_prefix(buffer_bytes(query->readable))
-								     : prefix,
-		buffer_bytes(pending->after), &query->iter);
+	return scan_query_open(query, driver_engine(hosted->driver), prefix, cached);
 }
 
 /* A scan that needs the disk or steps over many entries. Its iterator and map are taken on the event loop, so the page
@@ -431,7 +433,7 @@ static void scan_job_free(void *arg)
 	struct scan_job *job = arg;
 
 	scan_page_clear(&job->page);
-	buffer_unref(job->query.readable);
+	scan_query_release(&job->query);
 	free(job->map);
 	free(job);
 }
@@ -457,7 +459,7 @@ static void scan_job_done(void *arg)
 	}
 	if (pending != NULL && lease_stood(node, hosted, pending, job->token)) {
 		if (!gateway_refused(node, hosted, pending))
-			reply_page(node, hosted, pending, status, &job->page, job->index);
+			gateway_reply_page(node, hosted, pending, status, &job->page, job->index);
 		pending_release(node, pending);
 	}
 	scan_job_free(job);
@@ -502,13 +504,15 @@ static bool answer_scan(struct node *node, struct hosted *hosted, struct pending
 	page.more = false;
 	if (!still_allowed(node, pending))
 		return true;
+	if ((pending->listing.flags & LISTING_EXPORT) != 0)
+		return export_read(node, hosted, pending, token);
 	enum status status = scan_open(node, hosted, pending, may_defer, &query);
 	if (status == STATUS_OK) {
 		query.busy_size = may_defer && hosted->reading < REPLICA_JOBS_MAX ? LOOP_PAGE_BYTES : 0;
 		status = scan_page_fill(&page, &query);
 		engine_iter_close(query.iter);
 	}
-	buffer_unref(query.readable);
+	scan_query_release(&query);
 	if (status == STATUS_BUSY && may_defer) {
 		if (hosted->reading < REPLICA_JOBS_MAX && scan_job_start(node, hosted, pending, token, index))
 			return false;
@@ -517,7 +521,7 @@ static bool answer_scan(struct node *node, struct hosted *hosted, struct pending
 	}
 	bool stood = lease_stood(node, hosted, pending, token);
 	if (stood)
-		reply_page(node, hosted, pending, status, &page, index);
+		gateway_reply_page(node, hosted, pending, status, &page, index);
 	scan_page_clear(&page);
 	return stood;
 }
@@ -745,6 +749,21 @@ bool node_read(struct node *node, const struct peer_identity *who, const struct 
 	return true;
 }
 
+/* False: out of memory. */
+static bool take_range(struct pending *pending, const struct client_request *request, struct bytes key)
+{
+	const struct message_request *ask = &request->message->ask;
+	const bool exports = (ask->listing.flags & LISTING_EXPORT) != 0;
+
+	pending->key = buffer_copy(exports ? export_prefix(&request->route.subject, key) : key);
+	pending->after = ask->after.size > 0 ? buffer_copy(ask->after) : NULL;
+	pending->before = ask->listing.before.size > 0 ? buffer_copy(ask->listing.before) : NULL;
+	pending->listing = ask->listing;
+	pending->listing.before = buffer_bytes(pending->before);
+	return pending->key != NULL && (ask->after.size == 0 || pending->after != NULL) &&
+	       (ask->listing.before.size == 0 || pending->before != NULL);
+}
+
 /* Copies a read into a struct pending. NULL: it has been refused. */
 static struct pending *read_take(
 	struct node *node, const struct client_request *request, enum pending_kind kind, uint64_t *token)
@@ -788,10 +807,7 @@ static struct pending *read_take(
 		pending->txn.keys = buffer_copy(ask->value);
 		(void)txn_part_at(ask->value, 0, &first);
 	}
-	pending->key = buffer_copy(first.key);
-	pending->after = ask->after.size > 0 ? buffer_copy(ask->after) : NULL;
-	if (pending->key == NULL || (ask->after.size > 0 && pending->after == NULL) ||
-		(many && pending->txn.keys == NULL)) {
+	if (!take_range(pending, request, first.key) || (many && pending->txn.keys == NULL)) {
 		pending_release(node, pending);
 		gateway_busy(node, request->connection, request->message->request, BUSY_MEMORY,
 			"this node is out of memory");
@@ -841,9 +857,25 @@ static void serve_get(struct node *node, const struct client_request *request)
 	gateway_serve_read(node, request);
 }
 
+static bool listing_is_valid(const struct message_request *ask)
+{
+	const uint8_t flags = ask->listing.flags;
+
+	if (flags != 0 && (ask->erases || ask->restore_version != 0 || ask->after.size > KEY_SIZE_MAX))
+		return false;
+	if ((flags & LISTING_EXPORT) != 0)
+		return (flags & ~LISTING_CHUNKS) == LISTING_EXPORT && ask->subject.id != 0 && ask->level == READ_STRONG;
+	if ((flags & LISTING_SUBJECTS) != 0)
+		return (flags & ~LISTING_INCLUSIVE) == LISTING_SUBJECTS && ask->subject.id == 0;
+	return (flags & LISTING_CHUNKS) == 0;
+}
+
 static enum status check_scan(const struct node *node, const struct message_request *ask, const char **why)
 {
 	(void)node;
+	*why = "the scan's options cannot be combined";
+	if (!listing_is_valid(ask))
+		return STATUS_INVALID;
 	*why = "the scan limit must be between 1 and 1000";
 	return ask->limit >= 1 && ask->limit <= SCAN_ROWS_MAX ? STATUS_OK : STATUS_INVALID;
 }

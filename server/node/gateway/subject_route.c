@@ -112,7 +112,7 @@ bool subject_route_of(const struct cluster_map *map, const struct map_shard *sha
 
 	*route = (struct subject_route){ 0 };
 	unpack_init(&parts, ask->value);
-	if (operation_has_prefix(ask->operation))
+	if (operation_has_prefix(ask->operation) && (ask->listing.flags & LISTING_EXPORT) == 0)
 		return subject_of_prefix(map, ask->key, &route->subject)
 			       ? route_subject(map, shard, ask, &parts, route)
 			       : refuse(route, "the request names a subject, but its prefix does not lie within one");

@@ -51,6 +51,13 @@ void txn_read_timed_out(struct node *node, struct pending *pending)
 	pending_release(node, pending);
 }
 
+void txn_read_await_intents(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
+{
+	if (pending->txn.until_ns <= node_now_ns(node) ||
+		!driver_await_intents(hosted->driver, token, pending->txn.until_ns))
+		txn_read_timed_out(node, pending);
+}
+
 /* A read that may be stale can take the value from before an intent. The transaction was acknowledged after its PREPARE
  * got its version, by a clock that may differ from ours. */
 static bool accepts_staleness(const struct node *node, const struct hosted *hosted, struct pending *pending)
@@ -78,9 +85,7 @@ bool txn_read_waits(struct node *node, struct hosted *hosted, struct pending *pe
 	}
 	if (!meets_intent(hosted, pending, pending->txn.version) || accepts_staleness(node, hosted, pending))
 		return false;
-	if (pending->txn.until_ns <= node_now_ns(node) ||
-		!driver_await_intents(hosted->driver, token, pending->txn.until_ns))
-		txn_read_timed_out(node, pending);
+	txn_read_await_intents(node, hosted, pending, token);
 	return true;
 }
 

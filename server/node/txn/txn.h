@@ -50,6 +50,8 @@ void txn_metrics(const struct node *node, struct metrics *metrics);
 /* read.c */
 /* True if the read waits for an intent, or has been answered and released. */
 bool txn_read_waits(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
+/* After txn_read_waits(): the read is served again when an intent is resolved, or refused when its time is up. */
+void txn_read_await_intents(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
 void txn_read_timed_out(struct node *node, struct pending *pending);
 /* Iterates over the keys of a GET or GET_MANY, or the prefix of a scan. Start with *at = 0. */
 bool txn_read_next_key(const struct pending *pending, size_t *at, struct bytes *key);
