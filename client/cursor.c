@@ -61,7 +61,7 @@ struct bytes cursor_resume_key(const struct cursor *cursor, uint64_t policy)
 	return bytes_of(NULL, 0);
 }
 
-char *cursor_format(const struct cursor *cursor, uint64_t query)
+char *cursor_to_text(const struct cursor *cursor, uint64_t query)
 {
 	uint8_t encoded[CURSOR_SIZE_MAX];
 	struct packer head, body;

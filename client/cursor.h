@@ -33,7 +33,7 @@ struct bytes cursor_resume_key(const struct cursor *cursor, uint64_t policy); /*
 void cursor_encode(const struct cursor *cursor, struct packer *packer);
 void cursor_decode(struct unpacker *unpacker, struct cursor *cursor);
 /* `query` is a hash of what is listed. The caller frees the text. NULL: no memory. */
-char *cursor_format(const struct cursor *cursor, uint64_t query) MUST;
+char *cursor_to_text(const struct cursor *cursor, uint64_t query) MUST;
 /* The cursor borrows from `memory`, which has room for text.size / 2 bytes. False: damaged, or of another query. */
 bool cursor_parse(struct bytes text, uint64_t query, uint8_t *memory, struct cursor *cursor) MUST;
 

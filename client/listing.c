@@ -165,6 +165,6 @@ bool listing_start(dom_call *call)
 bool listing_set_next(dom_call *call, const struct cursor *next)
 {
 	assert(call->listing->next == NULL);
-	call->listing->next = cursor_format(next, query_hash(call));
+	call->listing->next = cursor_to_text(next, query_hash(call));
 	return call->listing->next != NULL;
 }

@@ -24,7 +24,8 @@ void judge_at_home(const struct cluster_map *map, struct bytes key, const struct
 /* Turns the result of judge_at_home() into a refusal if the key has a subject and `home` is NULL because it has none.
  */
 void judge_without_home(struct judgement *judgement, const struct policy *home);
-/* For reading all keys with a prefix: the first policy that refuses it. No binding or shard is named. */
+/* For reading all keys with a prefix, in the policy `home` unless that is "": the first policy that refuses it. No
+ * binding or shard is named. */
 void judge_prefix(const struct cluster_map *map, struct bytes prefix, const char *home, const struct place *place,
 	struct judgement *judgement);
 /* The same for one policy and no map: what stands in a file. tags: of the place's region, unknown offline. */

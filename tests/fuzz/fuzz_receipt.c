@@ -1,7 +1,8 @@
-/* Erasure requests, answers and receipts: whatever decodes must encode to the same bytes, or render as ASCII. */
+/* Erasure requests, answers, receipts and cursors: what decodes must encode to the same bytes, or render as ASCII. */
 #include <assert.h>
 #include <stdlib.h>
 
+#include "client/cursor.h"
 #include "client/receipt.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -38,6 +39,23 @@ static void try_receipt_tail(struct bytes tail)
 	try_receipt(pack_result(&packer));
 }
 
+static void try_cursor(struct bytes input)
+{
+	struct unpacker unpacker;
+	struct packer packer;
+	struct cursor cursor;
+
+	if (input.size <= sizeof(encoded) && cursor_parse(input, 0, encoded, &cursor))
+		assert(cursor.last.size > 0);
+	unpack_init(&unpacker, input);
+	cursor_decode(&unpacker, &cursor);
+	if (!unpack_end(&unpacker))
+		return;
+	pack_init(&packer, encoded, sizeof(encoded));
+	cursor_encode(&cursor, &packer);
+	assert(bytes_equal(pack_result(&packer), input));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static struct erase_request request;
@@ -65,5 +83,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	try_receipt(input);
 	try_receipt_tail(input);
+	try_cursor(input);
 	return 0;
 }

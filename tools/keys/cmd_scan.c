@@ -8,6 +8,7 @@
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
 #include "tools/keys/freshness.h"
+#include "tools/keys/progress.h"
 
 enum { SCAN_LIMIT_DEFAULT = 1000 };
 

@@ -131,6 +131,7 @@ static void scan(const struct message_request *ask, struct message_reply *reply,
 	const struct model_subject *named = subject_of(ask->after);
 
 	model.scans++;
+	assert_true(ask->listing.flags == 0 && ask->listing.before.size == 0);
 	if (ask->subject.id == 0) {
 		assert_true(bytes_equal(ask->key, bytes_text("cust/")));
 		assert_int_equal(ask->level, READ_STRONG);
@@ -346,6 +347,26 @@ static void test_pages_across_subjects(void **state)
 	assert_int_equal(count_rows("cust/12", ""), 10);
 }
 
+/* The model is at level 2, whose nodes could not decode a range. */
+static void test_ranges_below_level_3(void **state)
+{
+	dom_range range = { .size = sizeof(range), .start = text("cust/003/k"), .end = text("cust/007/k") };
+
+	(void)state;
+	for (unsigned i = 0; i < 10; i++)
+		add_subject(i, i % 2 == 0 ? WEST : EAST);
+	range.flags = DOM_RANGE_KEYS_ONLY;
+	for (unsigned one_subject = 0; one_subject < 2; one_subject++) {
+		range.prefix = text(one_subject ? "cust/003/" : "cust/");
+		dom_call *page = finish(dom_scan_range(model.client, &range, NULL), DOM_OK);
+		assert_int_equal(dom_call_rows(page), one_subject ? 1 : 4);
+		dom_call_free(page);
+	}
+	range.flags = DOM_RANGE_REVERSE;
+	dom_call_free(finish(dom_scan_range(model.client, &range, NULL), DOM_INVALID));
+	dom_call_free(finish(dom_subject_export(model.client, text("cust/003"), text(""), NULL), DOM_INVALID));
+}
+
 /* Moves one more subject to WEST whenever EAST is about to be read after it. */
 static void move_behind_the_scan(uint64_t policy)
 {
@@ -527,6 +548,7 @@ int main(void)
 		TEST(test_scan_of_one_subject),
 		TEST(test_a_tag_does_not_narrow_a_scan_across_subjects),
 		TEST(test_pages_across_subjects),
+		TEST(test_ranges_below_level_3),
 		TEST(test_scan_misses_no_moving_subject),
 		TEST(test_scan_repeats_no_moving_subject),
 		TEST(test_scan_checks_again_after_a_second_read),

@@ -117,7 +117,7 @@ static void test_client_messages(void **state)
 		OF_NODE(MESSAGE_REQUEST,
 			.ask = { OPERATION_TXN, READ_NEAREST, true, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23,
 				24, SLICE("key"), SLICE("after"), SLICE("value"), { { 25, 26 }, 27 }, { 28, 29, 30 },
-				31, 32, SLICE("p"), SLICE("origin"), true, SLICE("s") }));
+				.restore_version = 31, 32, SLICE("p"), SLICE("origin"), true, SLICE("s") }));
 	MESSAGE("request-level-1",
 		OF_NODE(MESSAGE_REQUEST, .ask = { .operation = OPERATION_GET, .retry = true, .key = SLICE("key") }));
 	MESSAGE("request-traced",
@@ -125,6 +125,12 @@ static void test_client_messages(void **state)
 	MESSAGE("request-of-subject",
 		OF_NODE(MESSAGE_REQUEST,
 			.ask = { .operation = OPERATION_GET_MANY, .subject = { 1, 2, 3 }, .restore_version = 4 }));
+	MESSAGE("request-range",
+		OF_NODE(MESSAGE_REQUEST, .ask = { .operation = OPERATION_SCAN,
+						 .listing = { .before = SLICE("end"), .flags = LISTING_REVERSE } }));
+	MESSAGE("request-export",
+		OF_NODE(MESSAGE_REQUEST, .ask = { .operation = OPERATION_SCAN,
+						 .listing = { .snapshot = 1, .chunk = 2, .flags = LISTING_FLAGS } }));
 	MESSAGE("reply",
 		OF_NODE(MESSAGE_REPLY, .reply = { STATUS_CONFLICT, 11, 12, 13, 14, { 15 }, true, false, true, 2,
 					       sample.scratch.rows, SLICE("detail") }),
