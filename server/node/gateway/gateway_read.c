@@ -861,7 +861,9 @@ static bool listing_is_valid(const struct message_request *ask)
 {
 	const uint8_t flags = ask->listing.flags;
 
-	if (flags != 0 && (ask->erases || ask->restore_version != 0 || ask->after.size > KEY_SIZE_MAX))
+	if (flags == 0 && ask->listing.before.size == 0)
+		return true;
+	if (ask->erases || ask->restore_version != 0 || ask->key.size > KEY_SIZE_MAX || ask->after.size > KEY_SIZE_MAX)
 		return false;
 	if ((flags & LISTING_EXPORT) != 0)
 		return (flags & ~LISTING_CHUNKS) == LISTING_EXPORT && ask->subject.id != 0 && ask->level == READ_STRONG;

@@ -89,7 +89,8 @@ static bool skip_internal(const struct scan_query *query, struct bytes key)
 	uint8_t end[LARGE_KEY_SIZE];
 
 	if (key_is_feed_row(key)) {
-		engine_iter_skip_to(query->iter, bytes_text(FEED_KEY_END));
+		if (key.size > FEED_MAGIC_SIZE) /* In reverse, the seek would find this key again. */
+			engine_iter_skip_to(query->iter, bytes_text(is_reverse(query) ? FEED_KEY_MAGIC : FEED_KEY_END));
 		return true;
 	}
 	if (!key_is_internal(key) || query->prefix_size == ALIAS_ROWS_PREFIX_SIZE)

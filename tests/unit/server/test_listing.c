@@ -463,6 +463,29 @@ static void test_an_export_shows_one_instant(void **state)
 	assert_int_equal(last_replica()->gateway->export_count, 0);
 }
 
+static void test_the_node_refuses_bad_listings(void **state)
+{
+	const struct message_request bad[] = {
+		{ .listing.flags = LISTING_EXPORT | LISTING_REVERSE },
+		{ .listing.flags = LISTING_EXPORT | LISTING_CHUNKS, .after = bytes_text("x/8/k") },
+		{ .listing.flags = LISTING_EXPORT, .after = bytes_text("x/9/k") },
+		{ .listing.flags = LISTING_SUBJECTS },
+		{ .listing.flags = LISTING_CHUNKS },
+	};
+
+	(void)state;
+	dom_call_free(succeeded(start_put("x/8/k", text("v"))));
+	dom_call_free(succeeded(export_after("x/8", NULL)));
+	last_scan.key = bytes_text("x/8/");
+	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+		last_scan.listing = bad[i].listing;
+		last_scan.after = bad[i].after;
+		assert_int_equal(
+			direct_call(map_shard_find(map(), last_scan.shard), last_scan)->status, STATUS_INVALID);
+	}
+	assert_int_equal(last_replica()->gateway->export_count, 0);
+}
+
 /* LS7 */
 static void test_an_export_hides_no_key(void **state)
 {
@@ -613,6 +636,7 @@ int main(void)
 		cmocka_unit_test(test_bad_ranges_are_refused),
 		cmocka_unit_test(test_exports_match_the_model),
 		cmocka_unit_test(test_an_export_shows_one_instant),
+		cmocka_unit_test(test_the_node_refuses_bad_listings),
 		cmocka_unit_test(test_an_export_hides_no_key),
 		cmocka_unit_test(test_an_export_shows_whole_transactions),
 		cmocka_unit_test(test_an_export_waits_for_later_intents),
