@@ -157,8 +157,7 @@ static void emit_command(const struct reading *reading, unsigned effect, struct 
 						     .value = command->value });
 }
 
-/* After a restart the journal may hold entries from before the start of the group's log. */
-static enum status read_entry(struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body)
+enum status driver_read_applied(struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body)
 {
 	struct journal_entry read;
 
@@ -179,7 +178,7 @@ enum status driver_read_changes(struct driver *driver, uint64_t index, struct ha
 {
 	struct buffer *body = NULL;
 	struct command command;
-	enum status status = read_entry(driver, index, entry, &body);
+	enum status status = driver_read_applied(driver, index, entry, &body);
 
 	if (status == STATUS_OK)
 		status = command_decode(buffer_bytes(body), &command);

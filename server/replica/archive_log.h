@@ -47,6 +47,9 @@ struct archive {
 	bool holding;		/* Proposals are waiting at the cut. */
 };
 
+/* Like driver_log_entry(), but after a restart it also finds the entries from before the start of the group's log that
+ * the journal still holds. BUSY: a peer is repairing it. */
+enum status driver_read_applied(struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body) MUST;
 /* The highest index, at most `index`, up to which the log may be trimmed. */
 uint64_t archive_trim_limit(const struct driver *driver, uint64_t index);
 /* Whether the erasure has to wait before it cuts the log. It waits for some seconds, unless it is urgent. */

@@ -618,6 +618,8 @@ enum status driver_open(const struct driver_options *options, struct driver **ou
 	if (status == STATUS_OK)
 		status = state_load(driver);
 	if (status == STATUS_OK)
+		status = driver_effects_load(driver);
+	if (status == STATUS_OK)
 		label_check(driver);
 	else if (status == STATUS_CORRUPT)
 		status = reseed_open(driver, false);
@@ -654,8 +656,8 @@ void driver_close(struct driver *driver)
 {
 	driver_end(driver);
 	enum status status = STATUS_OK;
-	if (!driver->failed && driver->started && driver_is_meta(driver))
-		status = meta_checkpoint(driver);
+	if (!driver->failed && driver->started)
+		status = driver_is_meta(driver) ? meta_checkpoint(driver) : driver_effects_save(driver);
 	uint64_t flushed = 0;
 	if (!driver->failed && driver->started && status == STATUS_OK)
 		status = engine_flush(driver->engine, &flushed);

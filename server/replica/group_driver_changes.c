@@ -2,8 +2,8 @@
  * has the keys and the values; what it cannot tell is whether a compare held, whether a write was a retry, and whether
  * a value had ended before. That is kept beside it, two bits an entry, from the outcome of applying it.
  *
- * Every replica applies the same log and so tells the same changes. One that began in the middle of it (a start, a
- * snapshot) knows nothing of the entries before, and says so. */
+ * Every replica applies the same log and so tells the same changes. One that began in the middle of it (a crash, a
+ * snapshot) knows nothing of the entries before, and says so. A clean stop keeps the bits in a mark. */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>
@@ -11,7 +11,8 @@
 
 #include "server/replica/entry_rows.h"
 
-enum { EFFECTS_MAX = 16384, PER_BYTE = 4 };
+#define EFFECTS_MARK "changes"
+enum { EFFECTS_MAX = 16384, PER_BYTE = 4, CODES_SIZE = EFFECTS_MAX / PER_BYTE };
 
 /* --- what came of an entry -------------------------------------------------------------------------------- */
 
@@ -26,7 +27,7 @@ void driver_effect_note(struct driver *driver, uint64_t index, enum effect effec
 	if (!effects->codes) { /* none had any yet */
 		if (effect == EFFECT_NONE)
 			return;
-		effects->codes = calloc(EFFECTS_MAX / PER_BYTE, 1);
+		effects->codes = calloc(CODES_SIZE, 1);
 		if (!effects->codes) {
 			effects->first = index + 1;
 			return;
@@ -48,6 +49,58 @@ static bool effect_of(const struct effects *effects, uint64_t index, enum effect
 			  ? EFFECT_NONE
 			  : (enum effect)(effects->codes[slot / PER_BYTE] >> (2 * (unsigned)(slot % PER_BYTE)) & 3);
 	return true;
+}
+
+/* --- across a clean restart --------------------------------------------------------------------------------- */
+
+enum status driver_effects_save(struct driver *driver)
+{
+	const struct effects *effects = &driver->effects;
+	uint8_t head[3 * sizeof(uint64_t)];
+	struct packer packer;
+
+	if (effects->first == 0 || driver->options.witness || !driver_rows_whole(driver))
+		return STATUS_OK;
+	struct engine_batch *batch = engine_batch_new();
+	if (batch == NULL)
+		return STATUS_NO_MEMORY;
+	pack_init(&packer, head, sizeof(head));
+	pack_u64(&packer, driver->options.replica);
+	pack_u64(&packer, effects->first);
+	pack_u64(&packer, effects->last);
+	engine_batch_put_two(batch, ENGINE_SPACE_MARKS, bytes_text(EFFECTS_MARK), pack_result(&packer),
+		bytes_of(effects->codes, effects->codes != NULL ? CODES_SIZE : 0));
+	const enum status status = engine_apply(driver->engine, batch, driver->applied, driver->applied_term);
+	engine_batch_free(batch);
+	return status;
+}
+
+/* The mark may be from an earlier stop, or from another replica by way of a snapshot or a split. */
+static enum status restore_effects(struct driver *driver, struct bytes mark)
+{
+	struct unpacker fields;
+
+	unpack_init(&fields, mark);
+	const uint64_t replica = unpack_u64(&fields);
+	struct effects effects = { .first = unpack_u64(&fields) };
+	effects.last = unpack_u64(&fields);
+	const struct bytes codes = unpack_raw(&fields, fields.at < fields.size ? CODES_SIZE : 0);
+	if (!unpack_end(&fields) || replica != driver->options.replica || effects.last != driver->applied)
+		return STATUS_OK;
+	if (codes.size > 0) {
+		effects.codes = malloc(codes.size);
+		if (effects.codes == NULL)
+			return STATUS_NO_MEMORY;
+		memcpy(effects.codes, codes.data, codes.size);
+	}
+	driver->effects = effects;
+	return STATUS_OK;
+}
+
+enum status driver_effects_load(struct driver *driver)
+{
+	assert(driver->effects.codes == NULL);
+	return state_load_rows(driver, ENGINE_SPACE_MARKS, bytes_text(EFFECTS_MARK), restore_effects);
 }
 
 /* --- the changes of one ------------------------------------------------------------------------------------- */
@@ -88,9 +141,7 @@ enum status driver_changes(struct driver *driver, uint64_t index, struct driver_
 		return STATUS_NOT_FOUND;
 	if (effect == EFFECT_NONE)
 		return STATUS_OK;
-	if (index <= driver->trimmed)
-		return STATUS_NOT_FOUND;
-	enum status status = driver_log_entry(driver, index, &entry, &changes->body);
+	enum status status = driver_read_applied(driver, index, &entry, &changes->body);
 	if (status == STATUS_OK)
 		status = command_decode(buffer_bytes(changes->body), &command);
 	if (status != STATUS_OK)

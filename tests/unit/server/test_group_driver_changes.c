@@ -163,6 +163,27 @@ static void test_a_start_forgets(void **state)
 	is(0, "a", "1");
 }
 
+static void test_a_clean_restart_remembers(void **state)
+{
+	(void)state;
+	const struct command first = put("a", "1");
+	const uint64_t index = commit(&cluster, &first).index;
+	assert_int_equal(did(of(COMMAND_CAS, "a", 7)), STATUS_CONFLICT);
+	for (unsigned round = 0; round < 2; round++) {
+		assert_converged(&cluster, SLOT_SHARD);
+		node_stop(&cluster.nodes[1], true);
+		node_start(&cluster.nodes[1]);
+		assert_int_equal(did(put("b", "2")), STATUS_OK);
+	}
+	look(1);
+	struct driver *driver = cluster.nodes[1].drivers[SLOT_SHARD];
+	buffer_unref(changes.body);
+	assert_int_equal(driver_changes(driver, index + 1, &changes), STATUS_OK);
+	assert_int_equal(changes.count, 0);
+	assert_int_equal(driver_changes(driver, index, &changes), STATUS_OK);
+	is(0, "a", "1");
+}
+
 static int forget(void **state)
 {
 	buffer_unref(changes.body);
@@ -179,6 +200,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_an_end_on_the_way_elsewhere_is_a_gap, setup, forget),
 		cmocka_unit_test_setup_teardown(test_a_transaction_is_told_whole, setup, forget),
 		cmocka_unit_test_setup_teardown(test_a_start_forgets, setup, forget),
+		cmocka_unit_test_setup_teardown(test_a_clean_restart_remembers, setup, forget),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
