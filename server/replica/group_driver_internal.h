@@ -380,7 +380,7 @@ uint64_t driver_expires_us(const struct command *command, uint64_t version); /* 
 
 /* group_driver_changes.c */
 void driver_effect_note(struct driver *driver, uint64_t index, enum effect effect); /* of an entry being applied */
-enum status driver_effects_save(struct driver *driver) MUST; /* Before the last flush. */
+enum status driver_effects_save(struct driver *driver) MUST;			    /* Before the last flush. */
 enum status driver_effects_load(struct driver *driver) MUST;
 
 /* group_driver_expire.c */
