@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/search.h"
+#include "wire/alias.h"
 #include "wire/codec.h"
 #include "wire/command.h"
 #include "wire/feed_page.h"
@@ -207,9 +208,22 @@ static void check_large_value(struct bytes input)
 		(void)large_txn_refusal(input, 1);
 }
 
+static void check_alias_entry(struct bytes input)
+{
+	uint8_t out[ALIAS_ENTRY_SIZE_MAX];
+	struct alias_entry entry;
+
+	if (!alias_entry_decode(input, 0, &entry))
+		return;
+	const struct bytes again = alias_entry_encode(&entry, out);
+	assert(bytes_equal(again, input));
+	(void)alias_open(input, entry.sealed, out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	check_large_value(bytes_of(data, size));
+	check_alias_entry(bytes_of(data, size));
 	if (size == 0)
 		return 0;
 	uint8_t *block = block_of(size - 1);

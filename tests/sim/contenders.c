@@ -16,10 +16,8 @@ enum call_step { CALL_WATCH, CALL_READ, CALL_LOCK, CALL_COMMIT };
 /* It outlives its outcome, while its pieces are resolved. */
 struct call {
 	struct contender *owner;
-	struct coordinator *coordinator; /* NULL: the slot is free. */
+	struct client_coordination run; /* The slot is free if it has no coordinator. */
 	enum call_step step;
-	bool driving;
-	uint64_t timer_ns;
 	struct coordinator_spec spec;
 	struct packer packer;
 	uint8_t parts[PARTS_MAX * (TXN_PART_HEAD_MAX + NAME_SIZE + sizeof(uint32_t))];
@@ -92,8 +90,9 @@ static enum call_step step_after(const struct call *call, enum status status)
 
 static event_fn on_next;
 
-static void end_call(struct call *call, const struct coordinator_outcome *outcome)
+static void end_call(void *arg, const struct coordinator_outcome *outcome)
 {
+	const struct call *call = arg;
 	struct contender *contender = call->owner;
 	const uint64_t think_ns = contender->kind == CONTENDER_WATCHES ? 150 * MS : MS;
 
@@ -104,58 +103,6 @@ static void end_call(struct call *call, const struct coordinator_outcome *outcom
 	contender->open = false;
 	contender->next = step_after(call, outcome->status);
 	world_at(set.world, set.world->now_ns + prng_below(&set.world->load, think_ns), on_next, contender, 0, NULL);
-}
-
-/* --- driving a coordinator ---------------------------------------------------------------------------------- */
-
-static void drive(struct call *call);
-
-static void piece_finished(
-	struct client_operation *operation, const struct operation_action *action, const struct message_reply *reply)
-{
-	struct call *call = operation->arg;
-
-	coordinator_ended(call->coordinator, operation->piece, &operation->machine, action, reply, set.world->now_ns);
-	drive(call);
-}
-
-static void on_timer(struct world *world, void *arg, uint64_t value, struct buffer *bytes)
-{
-	struct call *call = arg;
-
-	(void)value, (void)bytes;
-	if (call->coordinator != NULL && call->timer_ns <= world->now_ns)
-		drive(call);
-}
-
-static void drive(struct call *call)
-{
-	struct coordinator_action action = { 0 };
-	struct operation_spec spec;
-
-	if (call->driving)
-		return;
-	call->driving = true;
-	while (action.kind != COORDINATOR_WAIT && action.kind != COORDINATOR_DONE) {
-		action = coordinator_next(call->coordinator, set.world->now_ns);
-		if (action.kind == COORDINATOR_OUTCOME)
-			end_call(call, coordinator_outcome(call->coordinator));
-		if (action.kind != COORDINATOR_START)
-			continue;
-		struct client_operation *operation = client_operation_new(&call->owner->client, piece_finished, call);
-		operation->piece = action.piece;
-		coordinator_request(call->coordinator, &action, operation->payload, &spec);
-		client_operation_start(operation, &spec);
-	}
-	call->driving = false;
-	if (action.kind == COORDINATOR_DONE) {
-		free(call->coordinator);
-		call->coordinator = NULL;
-		return;
-	}
-	if (action.until_ns != UINT64_MAX && action.until_ns != call->timer_ns)
-		world_at(set.world, action.until_ns, on_timer, call, 0, NULL);
-	call->timer_ns = action.until_ns;
 }
 
 /* --- the calls ---------------------------------------------------------------------------------------------- */
@@ -217,7 +164,7 @@ static void start_call(struct contender *contender, struct call *call)
 
 	*call = (struct call){ .owner = contender,
 		.step = contender->next,
-		.timer_ns = UINT64_MAX,
+		.run = { .client = &contender->client, .decided = end_call, .arg = call },
 		.spec = { .keep = reads ? keep_row : NULL, .arg = contender } };
 	pack_init(&call->packer, call->parts, sizeof(call->parts));
 	if (call->step == CALL_WATCH) {
@@ -234,13 +181,8 @@ static void start_call(struct contender *contender, struct call *call)
 	call->spec.request = (struct operation_spec){ .operation = reads ? OPERATION_GET_MANY : OPERATION_TXN,
 		.value = pack_result(&call->packer),
 		.deadline_ns = set.world->now_ns + TIMEOUT_S * (uint64_t)WORLD_SECOND };
-	void *memory = malloc(coordinator_size(call->spec.part_count));
-	if (memory == NULL)
-		abort();
-	call->coordinator = coordinator_init(
-		memory, &call->spec, &contender->client.shared, set.world->now_ns, world_wall_us(set.world));
 	contender->open = true;
-	drive(call);
+	client_coordination_start(&call->run, &call->spec);
 }
 
 static void on_next(struct world *world, void *arg, uint64_t value, struct buffer *bytes)
@@ -252,7 +194,7 @@ static void on_next(struct world *world, void *arg, uint64_t value, struct buffe
 	if (set.stopping || contender >= contenders + set.count || contender->open)
 		return;
 	const struct router *router = contender->client.shared.router;
-	while (call < contender->calls + CALLS && call->coordinator != NULL)
+	while (call < contender->calls + CALLS && call->run.coordinator != NULL)
 		call++;
 	if (router_epoch(router) == 0 || map_binding_of(router_map(router), bytes_text("")) == NULL)
 		client_process_ask_map(&contender->client);
@@ -291,7 +233,7 @@ void contenders_add(unsigned region, enum contender_kind kind, bool faulty)
 static bool any_call_runs(void)
 {
 	for (unsigned i = 0; i < set.count * CALLS; i++)
-		if (contenders[i / CALLS].calls[i % CALLS].coordinator != NULL)
+		if (contenders[i / CALLS].calls[i % CALLS].run.coordinator != NULL)
 			return true;
 	return false;
 }
@@ -303,10 +245,8 @@ struct contender_tally contenders_end(void)
 	while (any_call_runs() && world_run_until(set.world, set.world->now_ns + 100 * MS))
 		;
 	for (struct contender *contender = contenders; contender < contenders + set.count; contender++) {
-		for (struct call *call = contender->calls; call < contender->calls + CALLS; call++) {
-			free(call->coordinator);
-			call->coordinator = NULL;
-		}
+		for (struct call *call = contender->calls; call < contender->calls + CALLS; call++)
+			client_coordination_clear(&call->run);
 		contender->client.stopped = true;
 		client_process_clear(&contender->client);
 	}

@@ -107,7 +107,7 @@ static void heal_and_check(struct world *world)
 }
 
 static uint64_t trace_group, failures_max = 10;
-static bool subjects, txns, backups, print_digests;
+static bool subjects, aliases, txns, backups, print_digests;
 
 /* Adds the run to the totals and frees its world. Returns true if it passed. */
 static bool conclude(struct world *world, struct totals *totals, char *failure, size_t failure_size)
@@ -129,7 +129,8 @@ static bool run(uint64_t seed, const struct scenario *scenario, bool verbose, st
 	if (txns)
 		return conclude(txns_run(seed, backups, verbose, trace_group), totals, failure, failure_size);
 	if (subjects)
-		return conclude(subjects_run(seed, backups, verbose, trace_group), totals, failure, failure_size);
+		return conclude(
+			subjects_run(seed, backups, aliases, verbose, trace_group), totals, failure, failure_size);
 	struct world *world = world_new(seed, scenario == NULL ? NULL : scenario->knobs, verbose);
 	struct load *load = load_new(world);
 	struct watchers *watchers = world->knobs.watched ? watchers_new(world) : NULL;
@@ -215,6 +216,8 @@ static void report(const struct totals *totals, double seconds)
 		       ", dead clients %" PRIu64 ", subject moves %" PRIu64 "\n",
 			stats->cross_shard_commits, stats->consistent_reads, stats->conflicts, stats->client_deaths,
 			stats->subjects_moved);
+	if (aliases)
+		printf("aliases claimed %" PRIu64 ", refused as taken %" PRIu64 "\n", stats->txns, stats->conflicts);
 	if (subjects)
 		printf("subjects moved %" PRIu64 ", erased %" PRIu64 "\n", stats->subjects_moved,
 			stats->subjects_erased);
@@ -240,6 +243,7 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%s%sSEED=%" PRIu64 "\n", seed, failure,
 				signing_everywhere ? "SIGNED=1 " : "", backups ? "BACKUPS=1 " : "",
 				txns		   ? "TXNS=1 "
+				: aliases	   ? "ALIASES=1 "
 				: subjects	   ? "SUBJECTS=1 "
 				: scenario == NULL ? ""
 						   : "SCENARIO=",
@@ -285,6 +289,7 @@ int main(int argc, char **argv)
 		{ "digests", 0, NULL, 'd' },
 		{ "level1", 0, NULL, '1' },
 		{ "subjects", 0, NULL, 'u' },
+		{ "aliases", 0, NULL, 'a' },
 		{ "txns", 0, NULL, 'x' },
 		{ "signed", 0, NULL, 'g' },
 		{ "backups", 0, NULL, 'b' },
@@ -337,6 +342,9 @@ int main(int argc, char **argv)
 		case 'b':
 			backups = true;
 			break;
+		case 'a':
+			subjects = aliases = true;
+			break;
 		case 'u':
 			subjects = true;
 			break;
@@ -348,7 +356,8 @@ int main(int argc, char **argv)
 			break;
 		default:
 			fputs("usage: sim [--seed N] [--runs N] [--jobs N] [--fail-fast] [--scenario NAME|all] "
-			      "[--subjects] [--txns] [--backups] [--signed] [--level1] [--verbose] [--trace GROUP] "
+			      "[--subjects] [--aliases] [--txns] [--backups] [--signed] [--level1] [--verbose] "
+			      "[--trace GROUP] "
 			      "[--digests]\n",
 				stderr);
 			return 2;

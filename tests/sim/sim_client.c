@@ -257,3 +257,73 @@ void client_process_lost(struct client_process *client, unsigned slot, uint64_t 
 		}
 	}
 }
+
+/* --- driving a coordinator ---------------------------------------------------------------------------------- */
+
+static void drive(struct client_coordination *call);
+
+static void piece_finished(
+	struct client_operation *operation, const struct operation_action *action, const struct message_reply *reply)
+{
+	struct client_coordination *call = operation->arg;
+
+	coordinator_ended(
+		call->coordinator, operation->piece, &operation->machine, action, reply, call->client->world->now_ns);
+	drive(call);
+}
+
+static void on_coordinator_timer(struct world *world, void *arg, uint64_t value, struct buffer *bytes)
+{
+	struct client_coordination *call = arg;
+
+	(void)value, (void)bytes;
+	if (call->coordinator != NULL && call->timer_ns <= world->now_ns)
+		drive(call);
+}
+
+static void drive(struct client_coordination *call)
+{
+	struct coordinator_action action = { 0 };
+	struct operation_spec spec;
+
+	if (call->driving || call->client->stopped)
+		return;
+	call->driving = true;
+	while (action.kind != COORDINATOR_WAIT && action.kind != COORDINATOR_DONE) {
+		action = coordinator_next(call->coordinator, call->client->world->now_ns);
+		if (action.kind == COORDINATOR_OUTCOME)
+			call->decided(call->arg, coordinator_outcome(call->coordinator));
+		if (action.kind != COORDINATOR_START)
+			continue;
+		struct client_operation *operation = client_operation_new(call->client, piece_finished, call);
+		operation->piece = action.piece;
+		coordinator_request(call->coordinator, &action, operation->payload, &spec);
+		client_operation_start(operation, &spec);
+	}
+	call->driving = false;
+	if (action.kind == COORDINATOR_DONE) {
+		client_coordination_clear(call);
+		return;
+	}
+	if (action.until_ns != UINT64_MAX && action.until_ns != call->timer_ns)
+		world_at(call->client->world, action.until_ns, on_coordinator_timer, call, 0, NULL);
+	call->timer_ns = action.until_ns;
+}
+
+void client_coordination_start(struct client_coordination *call, const struct coordinator_spec *spec)
+{
+	const struct world *world = call->client->world;
+	void *memory = malloc(coordinator_size(spec->part_count));
+
+	if (memory == NULL)
+		abort();
+	call->coordinator = coordinator_init(memory, spec, &call->client->shared, world->now_ns, world_wall_us(world));
+	call->timer_ns = UINT64_MAX;
+	drive(call);
+}
+
+void client_coordination_clear(struct client_coordination *call)
+{
+	free(call->coordinator);
+	call->coordinator = NULL;
+}

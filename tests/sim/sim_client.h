@@ -6,7 +6,7 @@
 #include "client/routing/coordinator.h"
 #include "tests/sim/world.h"
 
-enum { CLIENT_LANES = 4, CLIENT_OPERATIONS = 128, CLIENT_SENDS = 16, CLIENT_PAYLOAD_MAX = 4096 };
+enum { CLIENT_LANES = 4, CLIENT_OPERATIONS = 128, CLIENT_SENDS = 16, CLIENT_PAYLOAD_MAX = 4608 };
 
 struct client_operation;
 /* `reply` is NULL unless the action is `answered`. The operation is released when this returns. */
@@ -61,5 +61,17 @@ void client_process_lost(struct client_process *client, unsigned slot, uint64_t 
 struct client_operation *client_operation_new(struct client_process *client, client_finished_fn *finished, void *arg);
 /* The operation may finish before this returns. */
 void client_operation_start(struct client_operation *operation, const struct operation_spec *spec);
+
+/* Drives one coordinator. Set the first three fields and zero the rest. */
+struct client_coordination {
+	struct client_process *client;
+	void (*decided)(void *arg, const struct coordinator_outcome *outcome);
+	void *arg;
+	struct coordinator *coordinator; /* NULL once its pieces are resolved. */
+	bool driving;			 /* Guards against an operation that finishes as it starts. */
+	uint64_t timer_ns;
+};
+void client_coordination_start(struct client_coordination *call, const struct coordinator_spec *spec);
+void client_coordination_clear(struct client_coordination *call); /* None of its operations may finish afterwards. */
 
 #endif

@@ -326,7 +326,7 @@ static void reply_arrived(struct call *call, uint32_t attempt, const struct mess
 
 static void on_reply(struct world *world, unsigned number, const struct message *message)
 {
-	if (run == NULL)
+	if (run == NULL || alias_load_replied(run, number, message))
 		return;
 	if (number >= ADMIN_CLIENT) {
 		found_replied(world, number, message);
@@ -356,6 +356,8 @@ static void on_reply(struct world *world, unsigned number, const struct message 
 
 static void on_lost(struct world *world, unsigned number, unsigned slot, uint64_t undelivered)
 {
+	if (run != NULL)
+		alias_load_lost(run, number, slot, undelivered);
 	for (unsigned at = 0; run != NULL && at < CLIENTS * CALLS; at++) {
 		struct call *call = &run->load->clients[at / CALLS].calls[at % CALLS];
 		const uint64_t newest = run->load->requests;
@@ -484,7 +486,7 @@ static void describe_task(struct call *call, struct operation_spec *spec)
 	truth->erasures_requested += call->action == ERASE;
 }
 
-static unsigned choose_subject(void)
+unsigned subject_load_choose(void)
 {
 	const struct subject_load *load = run->load;
 	const uint64_t first =
@@ -509,7 +511,7 @@ static void begin(struct call *call)
 	struct world *world = run->world;
 	struct subject_client *client = call->client;
 
-	call->subject = choose_subject();
+	call->subject = subject_load_choose();
 	call->action = choose_action(call->subject);
 	call->key = (unsigned)draw(SUBJECT_KEYS);
 	call->has_ticket = call->action > SCAN && call->action != INSPECT;
@@ -568,6 +570,7 @@ void subject_load_start(struct subjects *subjects, uint64_t for_ns, bool faulty)
 	load->faulty = faulty;
 	for (unsigned i = 0; i < CLIENTS; i++)
 		world_at(subjects->world, load->begin_ns + draw(MS(20)), on_work, &load->clients[i], 0, NULL);
+	alias_load_start(subjects, for_ns, faulty);
 }
 
 bool subject_load_idle(const struct subjects *subjects)
@@ -575,7 +578,7 @@ bool subject_load_idle(const struct subjects *subjects)
 	for (unsigned at = 0; at < CLIENTS * CALLS; at++)
 		if (subjects->load->clients[at / CALLS].calls[at % CALLS].busy)
 			return false;
-	return true;
+	return alias_load_idle(subjects);
 }
 
 void subject_load_new(struct subjects *subjects)

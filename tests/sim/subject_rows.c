@@ -3,8 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/large_key.h"
 #include "server/node/control/outside.h"
 #include "server/node/node_internal.h"
+#include "server/replica/intents.h"
 #include "tests/sim/subjects_internal.h"
 
 struct stored_subject {
@@ -19,6 +21,7 @@ struct stored_subject {
 struct census {
 	struct subjects *run;
 	struct stored_subject subjects[SUBJECTS];
+	struct stored_alias aliases[ALIASES];
 	bool settled;
 };
 
@@ -62,13 +65,16 @@ static void count_row(struct census *census, uint64_t policy, struct bytes key, 
 	char rest[SUBJECT_TEXT_MAX] = "";
 
 	subject_check_bytes(census->run, policy, key, "a key");
-	subject_check_bytes(census->run, policy, row->value, "a row");
-	if (number < 0 && policy != 0)
+	if (!key_is_internal(key)) /* The key of an alias's text row has named its subject. */
+		subject_check_bytes(census->run, policy, row->value, "a row");
+	const bool of_alias = alias_rows_count(census->run, census->aliases, policy, key, row->value);
+	if (number < 0 && policy != 0 && !of_alias)
 		count_reserved(census, policy, key, row);
 	if (number < 0 || home < 0)
 		return;
 	struct stored_subject *subject = &census->subjects[number];
-	memcpy(rest, (const char *)key.data + name_size, key.size - name_size);
+	if (!of_alias)
+		memcpy(rest, (const char *)key.data + name_size, key.size - name_size);
 	subject->homes_with_keys |= 1U << home;
 	if (rest[0] == 'k')
 		subject->values[rest[1] - '0'] = subject_load_check_row(census->run,
@@ -88,7 +94,7 @@ static void count_replica(struct census *census, const struct hosted *hosted)
 	while (status == STATUS_OK && (status = engine_iter_next(iter, &key, &value)) == STATUS_OK)
 		if (stored_value_decode(value, &row) == STATUS_OK)
 			count_row(census, hosted->policy, key, &row);
-	census->settled &= status == STATUS_END;
+	census->settled &= status == STATUS_END && driver_txn_counts(hosted->driver).pieces == 0;
 	if (iter != NULL)
 		engine_iter_close(iter);
 }
@@ -143,6 +149,7 @@ void subject_rows_check(struct subjects *run)
 	struct census census;
 
 	take_census(run, &census);
+	alias_rows_check(run, census.aliases);
 	for (unsigned i = 0; i < SUBJECTS; i++) {
 		const char *why = disagreement(run, &run->truth[i], &census.subjects[i]);
 

@@ -55,6 +55,8 @@ void subject_check_bytes(struct subjects *run, uint64_t policy, struct bytes byt
 {
 	const int subject = subject_named_in(bytes), home = subject_home_number(run, policy);
 
+	if (subject < 0 && bytes.size > 0 && memmem(bytes.data, bytes.size, ALIAS_CANARY, strlen(ALIAS_CANARY)) != NULL)
+		world_fail(run->world, "an alias is in %s of policy %" PRIu64 " without its subject", where, policy);
 	if (subject >= 0 && (home < 0 || !(run->truth[subject].allowed >> home & 1)))
 		world_fail(run->world, "bytes of subject %d are in %s of policy %" PRIu64 ", which was never its home",
 			subject, where, policy);
@@ -112,6 +114,8 @@ static bool found(struct subjects *run)
 	const enum status status = found_change(world, &change, MS(20000));
 	if (status != STATUS_OK)
 		world_fail(world, "the subject binding was refused: %s: %s", status_name(status), found_detail());
+	if (run->aliases != NULL && world->seed % 4 < 2 && !alias_load_add_binding(run))
+		return false;
 	if (!world_run_until(world, world->now_ns + MS(500)))
 		return false;
 	const struct cluster_map *map = world_newest_map(world);
@@ -246,7 +250,7 @@ static void play(struct subjects *run)
 			world->stats.acknowledged);
 }
 
-struct world *subjects_run(uint64_t seed, bool backups, bool verbose, uint64_t trace_group)
+struct world *subjects_run(uint64_t seed, bool backups, bool aliases, bool verbose, uint64_t trace_group)
 {
 	struct subjects run = { .world = world_new(seed, choose_knobs, verbose),
 		.history = malloc(HISTORY_MAX * sizeof(*run.history)) };
@@ -257,7 +261,10 @@ struct world *subjects_run(uint64_t seed, bool backups, bool verbose, uint64_t t
 	run.world->knobs.backups = backups;
 	subject_load_new(&run);
 	subject_logs_new(&run);
+	if (aliases)
+		alias_load_new(&run);
 	play(&run);
+	alias_load_free(&run);
 	subject_logs_free(&run);
 	subject_load_free(&run);
 	free(run.history);

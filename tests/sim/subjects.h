@@ -6,6 +6,6 @@
 #include "tests/sim/world.h"
 
 /* Returns the world after the run, with its failure if there was one. The caller frees it. */
-struct world *subjects_run(uint64_t seed, bool backups, bool verbose, uint64_t trace_group);
+struct world *subjects_run(uint64_t seed, bool backups, bool aliases, bool verbose, uint64_t trace_group);
 
 #endif

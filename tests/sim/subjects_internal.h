@@ -10,6 +10,7 @@
 #define SUBJECT_PREFIX "s/"
 /* In every name and value, followed by the subject's number in two digits. */
 #define SUBJECT_CANARY "SUBJ-CANARY-"
+#define ALIAS_CANARY   "ALIAS-CANARY-" /* In every alias. */
 #define MS(count)      ((uint64_t)(count)*1000000)
 
 enum {
@@ -20,6 +21,8 @@ enum {
 	FILL_KEYS = 150,
 	SUBJECT_TEXT_MAX = 64,
 	OBSERVER_CLIENT = 100,
+	ALIAS_CLIENT = 110, /* And the next few numbers. */
+	ALIASES = 6,
 	RECENT = 64, /* Entries that are remembered of each log. */
 	PROBES = 64,
 };
@@ -68,6 +71,7 @@ struct subjects {
 	size_t history_count;
 	struct subject_load *load;
 	struct subject_logs *logs;
+	struct alias_load *aliases; /* NULL in a run without aliases. */
 	struct probe probes[PROBES];
 	uint64_t probe_count;
 };
@@ -89,8 +93,32 @@ void subject_load_free(struct subjects *run);
 /* Clients work for this long, moving through all subjects. Unless `faulty`, every operation must succeed. */
 void subject_load_start(struct subjects *run, uint64_t for_ns, bool faulty);
 bool subject_load_idle(const struct subjects *run);
+unsigned subject_load_choose(void); /* Mostly one of the subjects that the clients are working on. */
 /* Checks a row against the write that stored it, and returns its value's number. */
 uint64_t subject_load_check_row(struct subjects *run, const struct reply_row *row);
+
+/* alias_load.c. Its clients do nothing unless alias_load_new() was called. */
+void alias_load_new(struct subjects *run);
+void alias_load_free(struct subjects *run);
+/* Adds a subject binding that only the EU may read. Every claim has to check its directory too. */
+bool alias_load_add_binding(struct subjects *run);
+void alias_load_start(struct subjects *run, uint64_t for_ns, bool faulty);
+bool alias_load_idle(const struct subjects *run);
+bool alias_load_replied(struct subjects *run, unsigned number, const struct message *message); /* False: not its. */
+void alias_load_lost(struct subjects *run, unsigned number, unsigned slot, uint64_t undelivered);
+int alias_load_holder(const struct subjects *run, unsigned alias); /* The subject that must have it now, or -1. */
+struct bytes alias_text(unsigned alias, char text[SUBJECT_TEXT_MAX]);
+
+/* alias_rows.c */
+struct stored_alias {
+	unsigned subjects;			/* Bits of those with a text row. */
+	uint64_t policy;			/* That stores one. */
+	uint64_t indexed_subject, indexed_home; /* 0 without an index row. */
+};
+/* False: the row is neither a text row nor an index row. */
+bool alias_rows_count(struct subjects *run, struct stored_alias aliases[ALIASES], uint64_t policy, struct bytes key,
+	struct bytes value);
+void alias_rows_check(struct subjects *run, const struct stored_alias aliases[ALIASES]);
 
 /* subject_logs.c */
 void subject_logs_new(struct subjects *run);

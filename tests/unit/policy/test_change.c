@@ -179,7 +179,7 @@ static void random_change(struct prng *prng, uint8_t kind, struct whole *out)
 		kind == CHANGE_FEATURE_LEVEL || kind == CHANGE_SHARD_RECOVER)
 		while (change->away_count < MAP_NODES_MAX && prng_below(prng, 4) != 0)
 			change->away[change->away_count++] = prng_next(prng);
-	if (kind == CHANGE_HASH_SECRET)
+	if (kind == CHANGE_HASH_SECRET || kind == CHANGE_ALIAS_SECRET)
 		random_bytes(prng, change->hash_secret, sizeof(change->hash_secret));
 	if (kind == CHANGE_ACCESS) {
 		random_bytes(prng, change->access.base_digest, sizeof(change->access.base_digest));

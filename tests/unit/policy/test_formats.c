@@ -384,6 +384,7 @@ static void test_changes(void **state)
 	CHANGE("autopilot-decision", CHANGE_AUTOPILOT_DECISION, .decision = DECISION);
 	CHANGE("backup", CHANGE_BACKUP, .backup = SLICE("body"));
 	CHANGE("shard-recover", CHANGE_SHARD_RECOVER, .shard = 11, AWAY);
+	CHANGE("alias-secret", CHANGE_ALIAS_SECRET, .hash_secret = "secret");
 	CHANGE("hash-secret", CHANGE_HASH_SECRET, .hash_secret = "secret");
 	CHANGE("access", CHANGE_ACCESS, .access = { "digest", { true, 11, 12 }, 13, 14, SLICE("records"), "by" });
 	CHANGE("signing", CHANGE_SIGNING, .state = 1, .generation = 11, .signed_digest = "digest",

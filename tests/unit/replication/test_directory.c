@@ -381,6 +381,35 @@ static void test_a_marker_keeps_its_count_of_recoveries(void **state)
 	assert_int_equal(subject_marker_decode(bytes_of(value, encoded.size - 1), &decoded), STATUS_INVALID);
 }
 
+static void test_the_alias_index_ignores_late_steps(void **state)
+{
+	const struct alias_entry entry = { .subject = 7, .home = 1, .claimed = 100, .generation = 3 };
+	static const struct {
+		uint64_t subject, version, home;
+		uint32_t generation;
+		enum step_action action;
+	} cases[] = {
+		{ 7, 100, 2, 5, STEP_WRITE },
+		{ 7, 100, 2, 1, STEP_KEEP }, /* An earlier move. */
+		{ 7, 100, 0, 1, STEP_DELETE },
+		{ 7, 101, 0, 1, STEP_DELETE }, /* The text row was restored. */
+		{ 7, 99, 0, 5, STEP_KEEP },    /* The subject was created again, and has claimed the alias again. */
+		{ 8, 100, 0, 5, STEP_KEEP },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+		const struct message_subject_step step = { .kind = SUBJECT_STEP_ALIAS,
+			.id = cases[i].subject,
+			.version = cases[i].version,
+			.home = cases[i].home,
+			.generation = cases[i].generation };
+
+		assert_int_equal(step_at_index(&step, &entry).action, cases[i].action);
+		assert_int_equal(step_at_index(&step, NULL).action, STEP_KEEP);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -390,6 +419,7 @@ int main(void)
 		cmocka_unit_test(test_only_the_committed_attempt_opens),
 		cmocka_unit_test(test_a_discard_ends_with_a_tombstone),
 		cmocka_unit_test(test_the_directory_ignores_late_steps),
+		cmocka_unit_test(test_the_alias_index_ignores_late_steps),
 		cmocka_unit_test(test_a_lost_entry_is_written_again),
 		cmocka_unit_test(test_an_erasure_first_learns_whether_the_subject_has_left),
 		cmocka_unit_test(test_an_entry_that_lags_does_not_locate_the_subject_elsewhere),

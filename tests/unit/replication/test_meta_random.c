@@ -541,7 +541,8 @@ static void run_random(uint64_t seed, unsigned *accepted, unsigned *refused, uns
 static unsigned uncovered_kind(const unsigned *accepted, const unsigned *refused)
 {
 	for (unsigned kind = CHANGE_REGION_ADD; kind <= CHANGE_KIND_LAST; kind++) {
-		if (kind != CHANGE_NODE_ADDRESSES && (accepted[kind] == 0 || refused[kind] == 0))
+		if (kind != CHANGE_NODE_ADDRESSES && kind != CHANGE_ALIAS_SECRET &&
+			(accepted[kind] == 0 || refused[kind] == 0))
 			return kind;
 	}
 	return 0;

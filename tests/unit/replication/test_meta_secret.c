@@ -38,9 +38,28 @@ static void test_only_before_the_first_policy(void **state)
 	free(map);
 }
 
+static void test_the_first_alias_secret_stays(void **state)
+{
+	struct cluster_map *map = cluster();
+	struct change change = { .kind = CHANGE_ALIAS_SECRET, .hash_secret = { 1 } };
+
+	(void)state;
+	map->feature_level = FEATURE_ALIASES - 1;
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "feature level 3");
+	map->feature_level = FEATURE_ALIASES;
+	assert_int_equal(apply(map, &change).status, STATUS_OK);
+	change.hash_secret[0] = 2;
+	assert_int_equal(apply(map, &change).status, STATUS_OK);
+	assert_true(map->has_alias_secret && map->alias_secret[0] == 1);
+	free(map);
+}
+
 int main(void)
 {
-	const struct CMUnitTest tests[] = { cmocka_unit_test(test_only_before_the_first_policy) };
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_only_before_the_first_policy),
+		cmocka_unit_test(test_the_first_alias_secret_stays),
+	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

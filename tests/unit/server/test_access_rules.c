@@ -11,7 +11,7 @@
 
 #include "config/access_file.h"
 #include "policy/access/admin_rules.h"
-#include "policy/subject.h"
+#include "policy/alias.h"
 #include "server/node/access/erase_rights.h"
 #include "server/node/access/gate.h"
 #include "server/node/access/request_rules.h"
@@ -20,6 +20,7 @@
 #include "server/node/verbs.h"
 #include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"
+#include "wire/alias.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
 
@@ -38,6 +39,8 @@ static const char rights_file[] = "enabled: true\n"
 				  "  mover: { grants: { cust/: home } }\n"
 				  "  owner: { grants: { app/: [read, write], cust/1/: home } }\n"
 				  "  foreign@us-east-1: { grants: { '': [read, write, home] } }\n"
+				  "  login: { grants: { cust/: read } }\n"
+				  "  narrow: { grants: { cust/1: [read, write] } }\n"
 				  "  redis:shop: { grants: { app/: [read, write] } }\n";
 
 /* Each caller has a letter, and a row lists the letters of those that are let through. */
@@ -64,7 +67,7 @@ static const struct caller {
 #define CERTIFICATES "AUXOrwhofai"
 #define EVERYBODY    CERTIFICATES "gen"
 
-enum target { KEY, ERASED_PREFIX, SECOND_OF_TWO, EXPECTED, ENTRY, ENTRY_DEFAULT_HOME, ENTRY_OTHER_HOME };
+enum target { KEY, ERASED_PREFIX, SECOND_OF_TWO, EXPECTED, ENTRY, ENTRY_DEFAULT_HOME, ENTRY_OTHER_HOME, ALIAS };
 static const struct operation_row {
 	uint8_t operation;
 	enum target target;
@@ -104,6 +107,8 @@ static const struct operation_row {
 	{ OPERATION_FEED_STATUS, KEY, "a", "AUO" },
 	{ OPERATION_SUBJECT_JOB, KEY, "cust/1/name", "ho" },
 	{ OPERATION_SUBJECT_JOB, KEY, "cust/10", "h" },
+	{ OPERATION_ALIAS_GET, ALIAS, "cust/1", "" },
+	{ OPERATION_ALIAS_LIST, KEY, "cust/2", "" },
 };
 
 /* Every other verb is for administrators alone, or for nobody if only nodes exchange it. */
@@ -279,7 +284,7 @@ static struct message request_of(const struct operation_row *row)
 	}
 	const struct subject_entry entry = { .generation = 1,
 		.home = subject.binding->among[row->target == ENTRY_OTHER_HOME] };
-	ask->key = subject_row_key(&subject, SUBJECT_ROW_ENTRY, key);
+	ask->key = subject_row_key(&subject, row->target == ALIAS ? SUBJECT_ROW_ALIAS : SUBJECT_ROW_ENTRY, key);
 	ask->value = row->target == ENTRY ? bytes_of(NULL, 0) : subject_entry_encode(&entry, value);
 	return message;
 }
@@ -379,6 +384,38 @@ static void test_an_operation_without_a_rule_is_denied(void **state)
 	assert_int_equal(
 		request_judge(map, &almighty, &(struct message_request){ .operation = OPERATION_GET }).missing, 0);
 	assert_int_not_equal(request_judge(map, &almighty, &(struct message_request){ .operation = 200 }).missing, 0);
+}
+
+static bool allows(const char *principal, uint8_t operation, struct txn_part part)
+{
+	const struct cluster_map *map = node_map(server->node);
+	const struct access_caller caller = access_caller_of(&map->access, bytes_text(principal));
+	uint8_t packed[2 * LARGE_KEY_SIZE];
+	struct packer parts;
+
+	pack_init(&parts, packed, sizeof(packed));
+	txn_part_pack(&part, &parts);
+	const struct message_request ask = { .operation = operation, .key = part.key, .value = pack_result(&parts) };
+	return request_judge(map, &caller, &ask).missing == 0;
+}
+
+static void test_aliases_need_rights_on_the_whole_binding(void **state)
+{
+	const struct bytes name = bytes_text("cust/1");
+	uint8_t index_key[SUBJECT_ROW_KEY_MAX], text_key[LARGE_KEY_SIZE];
+	const struct bytes key =
+		alias_index_key(map_binding_of(node_map(server->node), name), (struct hash128){ 0 }, index_key);
+	const struct txn_part parts[] = { { .kind = TXN_EXPECT, .key = key }, { .kind = TXN_DELETE, .key = key },
+		alias_row_part(TXN_DELETE, bytes_text("a@b"), name, text_key) };
+
+	(void)state;
+	assert_true(allows("client:login", OPERATION_ALIAS_GET, parts[0]));
+	assert_false(allows("client:narrow", OPERATION_ALIAS_GET, parts[0]));
+	for (size_t i = 0; i < COUNT(parts); i++) {
+		assert_true(allows("client:foreign@us-east-1", OPERATION_TXN, parts[i]));
+		assert_false(allows("client:login", OPERATION_TXN, parts[i]));
+		assert_false(allows("client:narrow", OPERATION_TXN, parts[i]));
+	}
 }
 
 static void test_the_fast_read_path_needs_the_right(void **state)
@@ -535,6 +572,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_operations),
+		cmocka_unit_test(test_aliases_need_rights_on_the_whole_binding),
 		cmocka_unit_test(test_only_a_writer_gets_in_line_for_a_key),
 		cmocka_unit_test(test_every_operation_has_a_rule_and_a_row),
 		cmocka_unit_test(test_an_operation_without_a_rule_is_denied),

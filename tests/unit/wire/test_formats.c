@@ -1,6 +1,7 @@
 /* The recorded bytes of messages, recovery records and subject rows; see tests/lib/golden.h. */
 #include "tests/lib/golden.h"
 
+#include "wire/alias.h"
 #include "wire/check.h"
 #include "wire/codec.h"
 #include "wire/command_txn.h"
@@ -200,6 +201,29 @@ static void test_subject_rows(void **state)
 	GOLDEN("subject-job", subject_job, SUBJECT_JOB_MOVE, 2, SLICE("n"));
 }
 
+GOLDEN_FORMAT(alias_entry, alias_entry,
+	pack_slice(out, alias_entry_encode(value, (uint8_t[ALIAS_ENTRY_SIZE_MAX]){ 0 })),
+	alias_entry_decode(bytes, 99, value) ? STATUS_OK : STATUS_INVALID);
+
+/* The sample also records the results of hashing, sealing and masking, on which stored rows depend. */
+static void test_alias_rows(void **state)
+{
+	const struct bytes alias = bytes_text("ann@example.org"), name = bytes_text("cust/42");
+	uint8_t sealed[ALIAS_SEALED_MAX], out[ALIAS_SEALED_MAX];
+	const struct alias_entry entry = { .subject = 2, .nonce = 3, .sealed = alias_seal(alias, name, sealed) };
+
+	(void)state;
+	GOLDEN("alias-entry", alias_entry, alias_digest(alias).low, alias_digest(alias).high, 4, 5, 6,
+		alias_mask(&entry, (uint8_t[HASH_SECRET_SIZE]){ 7 }, out));
+	assert_true(bytes_equal(alias_open(alias, entry.sealed, out), name));
+	assert_int_equal(alias_open(bytes_text("bob@example.org"), entry.sealed, out).size, 0);
+	for (size_t i = 0; i < entry.sealed.size; i++) {
+		sealed[i] ^= 1;
+		assert_int_equal(alias_open(alias, entry.sealed, out).size, 0);
+		sealed[i] ^= 1;
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -209,6 +233,7 @@ int main(void)
 		cmocka_unit_test(test_recovery_records),
 		cmocka_unit_test(test_feed_replies),
 		cmocka_unit_test(test_subject_rows),
+		cmocka_unit_test(test_alias_rows),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL) != 0 || golden_unrecorded > 0;
 }

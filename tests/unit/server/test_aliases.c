@@ -1,0 +1,404 @@
+/* Aliases through the public API, on a running node with subject bindings of each kind. The AL rules are those of
+ * docs/internals/aliases.md. */
+#define _GNU_SOURCE
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "policy/alias.h"
+#include "server/daemon/own_client.h"
+#include "server/node/access/gate.h"
+#include "server/replica/intents.h"
+#include "storage/backup/rules.h"
+#include "tests/unit/server/direct_requests.h"
+#include "tests/unit/server/txn_parts.h"
+#include "wire/alias.h"
+
+static dom_client *admin, *client;
+
+static const struct cluster_map *map(void)
+{
+	return node_map(server->node);
+}
+
+static const struct map_shard *shard_of(const char *policy, struct bytes key)
+{
+	return map_shard_of(map(), map_policy_by_name(map(), policy)->id, key);
+}
+
+static void bind_subjects(const char *prefix, enum subject_kind kind)
+{
+	struct change_binding binding = { .prefix_size = (uint16_t)strlen(prefix),
+		.subject = kind,
+		.among = bytes_text("west,east"),
+		.policy = "directory",
+		.default_home = 1 };
+	const struct change change = { .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 };
+
+	memcpy(binding.prefix, prefix, binding.prefix_size);
+	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
+	UNTIL(map_binding_of(map(), bytes_text(prefix)) != NULL);
+	assert_int_equal(outcome(client_map(client, 5000)), DOM_OK);
+}
+
+static int set_up_cluster(void **state)
+{
+	static struct policy policies[] = { { .name = "west", .shards = 1 }, { .name = "east", .shards = 1 },
+		{ .name = "directory", .shards = 2 } };
+	const struct change change = { .kind = CHANGE_APPLY, .policies = policies, .policy_count = 3 };
+
+	if (set_up(state) != 0)
+		return -1;
+	for (struct policy *policy = policies; policy < policies + change.policy_count; policy++) {
+		policy->copies = policy->store_in.count = 1;
+		assert_true(selector_parse("*", policy->store_in.at, NULL));
+		policy_complete(policy, FIELD_STORE_IN | FIELD_COPIES);
+	}
+	assert_int_equal(own_client_new(server, &server->own_client), STATUS_OK);
+	client = own_client_handle(server->own_client);
+	begin_cluster(admin = administrator());
+	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
+	direct_begin();
+	bind_subjects("seg/", SUBJECT_BY_SEGMENT);
+	bind_subjects("tag/", SUBJECT_BY_TAG);
+	bind_subjects("key/", SUBJECT_BY_KEY);
+	return 0;
+}
+
+static int tear_down_cluster(void **state)
+{
+	direct_end();
+	dom_close(admin);
+	return tear_down(state);
+}
+
+/* --- helpers ------------------------------------------------------------------------------------------------- */
+
+static enum dom_status set(const char *alias, const char *subject)
+{
+	return outcome(dom_alias_set(client, text(alias), text(subject), NULL));
+}
+
+static enum dom_status get(const char *alias)
+{
+	return outcome(dom_alias_get(client, text(alias), NULL));
+}
+
+static void assert_text(dom_bytes bytes, const char *expected)
+{
+	assert_int_equal(bytes.size, strlen(expected));
+	assert_memory_equal(bytes.data, expected, bytes.size);
+}
+
+static void assert_resolves(const char *alias, const char *subject, const char *home)
+{
+	dom_call *call = wait_for(dom_alias_get(client, text(alias), NULL));
+
+	assert_string_equal(dom_call_message(call), "");
+	assert_text(dom_call_value(call, 0), subject);
+	assert_string_equal(dom_call_home(call, 0), home);
+	dom_call_free(call);
+}
+
+static size_t row_count(dom_call *call)
+{
+	assert_string_equal(dom_call_message(wait_for(call)), "");
+	const size_t count = dom_call_rows(call);
+	dom_call_free(call);
+	return count;
+}
+
+static bool contains(struct bytes bytes, struct bytes needle)
+{
+	return bytes.size > 0 && memmem(bytes.data, bytes.size, needle.data, needle.size) != NULL;
+}
+
+/* The rows of a policy that have these bytes in their key or value. */
+static unsigned rows_with(const char *policy, struct bytes needle)
+{
+	unsigned count = 0;
+
+	for (const struct map_shard *shard = map()->shards; shard < map()->shards + map()->shard_count; shard++) {
+		struct driver *driver = node_hosted(server->node, shard->id)->driver;
+		struct bytes key = { 0 }, value;
+		struct engine_iter *iter;
+
+		if (shard->policy != map_policy_by_name(map(), policy)->id)
+			continue;
+		UNTIL(driver_txn_counts(driver).pieces == 0);
+		assert_int_equal(
+			engine_iter_open(driver_engine(driver), ENGINE_SPACE_KEYS, key, key, &iter), STATUS_OK);
+		while (engine_iter_next(iter, &key, &value) == STATUS_OK)
+			count += contains(key, needle) || contains(value, needle);
+		engine_iter_close(iter);
+	}
+	return count;
+}
+
+/* As a client names it. Valid until the next call. */
+static struct bytes index_key(const char *alias)
+{
+	static uint8_t key[SUBJECT_ROW_KEY_MAX];
+
+	return alias_index_key(
+		map_binding_of(map(), bytes_text("seg/")), alias_token(map(), alias_digest(bytes_text(alias))), key);
+}
+
+static void set_many(const char *subject, unsigned first, unsigned count)
+{
+	dom_txn *txn = dom_txn_new(client);
+	char alias[64];
+
+	for (unsigned i = first; i < first + count; i++) {
+		snprintf(alias, sizeof(alias), "%03u@%s", i, subject);
+		dom_txn_alias_set(txn, text(alias), text(subject));
+	}
+	assert_int_equal(outcome(dom_txn_commit(txn, NULL)), DOM_OK);
+}
+
+/* --- tests --------------------------------------------------------------------------------------------------- */
+
+static void test_set_get_list_and_delete(void **state)
+{
+	const dom_options in_east = { .size = sizeof(in_east), .home = "east", .ttl_ms = 1 };
+
+	(void)state;
+	assert_int_equal(get("ann@a"), DOM_NOT_FOUND);
+	assert_int_equal(row_count(dom_alias_list(client, text("seg/ann"), NULL)), 0);
+	assert_int_equal(outcome(dom_alias_set(client, text("ann@a"), text("seg/ann/profile"), &in_east)), DOM_OK);
+	assert_int_equal(set("ann@a", "seg/ann"), DOM_OK);
+	assert_int_equal(set("ann@a", "seg/bob"), DOM_CONFLICT);
+	assert_resolves("ann@a", "seg/ann", "east");
+	assert_int_equal(row_count(dom_alias_list(client, text("seg/ann/"), NULL)), 1);
+	assert_int_equal(row_count(dom_scan(client, text("seg/a"), text(""), 0, NULL)), 0);
+	assert_int_equal(outcome(dom_alias_delete(client, text("ann@a"), NULL)), DOM_OK);
+	assert_int_equal(outcome(dom_alias_delete(client, text("ann@a"), NULL)), DOM_NOT_FOUND);
+	assert_int_equal(rows_with("east", bytes_text("ann@a")), 0);
+	assert_int_equal(set("ann@a", "seg/bob"), DOM_OK);
+}
+
+static void test_a_transaction_releases_only_its_subjects_alias(void **state)
+{
+	dom_txn *txn = dom_txn_new(client);
+
+	(void)state;
+	assert_int_equal(set("old@c", "seg/cy"), DOM_OK);
+	assert_int_equal(set("dee@c", "seg/dee"), DOM_OK);
+	dom_txn_alias_delete(txn, text("old@c"), text("seg/cy"));
+	dom_txn_alias_delete(txn, text("dee@c"), text("seg/cy"));
+	dom_txn_alias_set(txn, text("new@c"), text("seg/cy"));
+	assert_int_equal(outcome(dom_txn_commit(txn, NULL)), DOM_OK);
+	assert_int_equal(get("old@c"), DOM_NOT_FOUND);
+	assert_resolves("new@c", "seg/cy", "west");
+	assert_resolves("dee@c", "seg/dee", "west");
+}
+
+static void assert_no_trace(const char *name)
+{
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	struct subject subject;
+
+	assert_int_equal(subject_of_key(map(), bytes_text(name), &subject), SUBJECT_KEY_USER);
+	assert_int_equal(rows_with("directory", subject_row_key(&subject, SUBJECT_ROW_ENTRY, key)), 0);
+	assert_int_equal(rows_with("west", subject_row_key(&subject, SUBJECT_ROW_MARKER, key)), 0);
+	assert_int_equal(rows_with("west", bytes_text(name)), 0);
+}
+
+/* All lookups are answered before the first lock is taken. */
+static void test_a_race_has_one_winner_and_leaves_no_loser(void **state)
+{
+	static const char *const names[] = { "seg/r1", "seg/r2", "tag/{r3}", "key/r4" };
+	dom_call *calls[4];
+	unsigned winners = 0;
+
+	(void)state;
+	assert_int_equal(get("race@r"), DOM_NOT_FOUND);
+	for (unsigned i = 0; i < 4; i++) {
+		dom_txn *txn = dom_txn_new(client);
+
+		dom_txn_put(txn, text(names[i]), text("profile"));
+		dom_txn_alias_set(txn, text("race@r"), text(names[i]));
+		calls[i] = dom_txn_commit(txn, NULL);
+	}
+	for (unsigned i = 0; i < 4; i++) {
+		if (dom_call_status(wait_for(calls[i])) == DOM_OK) {
+			winners++;
+			assert_resolves("race@r", names[i], "west");
+		} else {
+			assert_int_equal(dom_call_status(calls[i]), DOM_CONFLICT);
+			assert_text(dom_call_key(calls[i], 0), "race@r");
+			assert_no_trace(names[i]);
+		}
+		dom_call_free(calls[i]);
+	}
+	assert_int_equal(winners, 1);
+}
+
+static struct {
+	uint64_t connection;
+	struct message reply;
+} held;
+
+static void hold_first_miss(void *arg, uint64_t connection, const struct message *message)
+{
+	if (message->kind != MESSAGE_REPLY || message->reply.status != STATUS_NOT_FOUND) {
+		direct_keep_reply(arg, connection, message);
+		return;
+	}
+	held.connection = connection;
+	held.reply = *message;
+	server->node->io.reply = direct_keep_reply;
+}
+
+static void test_a_claim_notices_a_new_binding(void **state)
+{
+	(void)state;
+	assert_int_equal(get("late@n"), DOM_NOT_FOUND);
+	server->node->io.reply = hold_first_miss;
+	dom_call *slow = dom_alias_set(client, text("late@n"), text("seg/n"), NULL);
+	UNTIL(held.reply.kind != 0);
+	bind_subjects("new/", SUBJECT_BY_SEGMENT);
+	const enum dom_status quick = set("late@n", "new/n");
+	direct_keep_reply(direct.io.arg, held.connection, &held.reply);
+	/* On a slow machine, the first claim resends its request and wins. */
+	assert_int_equal(outcome(slow), quick == DOM_OK ? DOM_CONFLICT : DOM_OK);
+}
+
+static void test_aliases_follow_moves_and_erasures(void **state)
+{
+	enum { COUNT = 20 }; /* More than one round of a job. */
+	static const char *const names[] = { "seg/m", "tag/{m}", "key/m" };
+	char alias[64];
+
+	(void)state;
+	for (const char *const *name = names; name < names + 3; name++) {
+		const unsigned rows = rows_with("directory", bytes_text("/"));
+
+		set_many(*name, 0, COUNT);
+		assert_int_equal(outcome(dom_subject_move(client, text(*name), "east", NULL)), DOM_OK);
+		assert_int_equal(outcome(dom_subject_wait(client, text(*name), NULL)), DOM_OK);
+		for (unsigned i = 0; i < COUNT; i++) {
+			snprintf(alias, sizeof(alias), "%03u@%s", i, *name);
+			assert_resolves(alias, *name, "east");
+			assert_int_equal(rows_with("west", bytes_text(alias)), 0);
+		}
+		assert_int_equal(row_count(dom_alias_list(client, text(*name), NULL)), COUNT);
+		assert_int_equal(outcome(dom_subject_erase(client, text(*name), NULL)), DOM_OK);
+		assert_int_equal(outcome(dom_subject_wait(client, text(*name), NULL)), DOM_OK);
+		assert_int_equal(rows_with("directory", bytes_text("/")), rows);
+		assert_int_equal(rows_with("east", bytes_text(alias + 3)), 0);
+	}
+}
+
+static void test_a_list_is_complete_and_sorted(void **state)
+{
+	enum { COUNT = 3 * DOM_TXN_ALIASES_MAX };
+	char alias[64];
+
+	(void)state;
+	static_assert(COUNT * LARGE_KEY_SIZE > SCAN_BYTES_MAX, "more than one page");
+	for (unsigned first = 0; first < COUNT; first += DOM_TXN_ALIASES_MAX)
+		set_many("seg/l", first, DOM_TXN_ALIASES_MAX);
+	dom_call *call = wait_for(dom_alias_list(client, text("seg/l"), NULL));
+	assert_int_equal(dom_call_rows(call), COUNT);
+	for (unsigned i = 0; i < COUNT; i++) {
+		snprintf(alias, sizeof(alias), "%03u@seg/l", i);
+		assert_text(dom_call_key(call, i), alias);
+	}
+	dom_call_free(call);
+}
+
+static void test_the_directory_and_the_map_confirm_no_guess(void **state)
+{
+	const struct bytes alias = bytes_text("eve@e"), name = bytes_text("seg/eve");
+	uint8_t sealed[ALIAS_SEALED_MAX];
+
+	(void)state;
+	assert_int_equal(set("eve@e", "seg/eve"), DOM_OK);
+	assert_int_equal(rows_with("west", alias), 1);
+	const struct bytes guesses[] = { alias, name, index_key("eve@e"), alias_seal(alias, name, sealed) };
+	for (unsigned i = 0; i < 4; i++)
+		assert_int_equal(rows_with("directory", guesses[i]), 0);
+
+	const struct bytes secret = bytes_of(map()->alias_secret, sizeof(map()->alias_secret));
+	const struct peer_identity peers[] = { { .role = PEER_CLIENT }, { .role = PEER_ADMIN }, { .role = PEER_NODE } };
+	for (unsigned i = 0; i < 3; i++)
+		assert_int_equal(contains(map_feed_full(node_access_feed(server->node, &peers[i]), map()), secret),
+			peers[i].role == PEER_NODE);
+	struct buffer *rules = backup_rules_encode(map());
+	assert_false(contains(buffer_bytes(rules), secret));
+	buffer_unref(rules);
+}
+
+static void test_other_requests_cannot_touch_the_rows(void **state)
+{
+	static const uint8_t operations[] = { OPERATION_GET, OPERATION_PUT, OPERATION_DELETE, OPERATION_ALIAS_LIST };
+	uint8_t row[LARGE_KEY_SIZE], packed[2 * LARGE_KEY_SIZE];
+	const struct txn_part part = alias_row_part(TXN_PUT, bytes_text("fay@f"), bytes_text("seg/fay"), row);
+	struct message_request ask = { .level = READ_STRONG, .client = 8, .sequence = 1, .key = index_key("fay@f") };
+	const struct map_shard *shard = shard_of("directory", ask.key);
+	struct packer parts;
+
+	(void)state;
+	assert_int_equal(set("fay@f", "seg/fay"), DOM_OK);
+	for (size_t i = 0; i < sizeof(operations); i++) {
+		ask.operation = operations[i];
+		assert_int_equal(direct_call(shard, ask)->status, STATUS_INVALID);
+	}
+	const struct message_request scan = {
+		.operation = OPERATION_SCAN, .level = READ_STRONG, .limit = 9, .key = bytes_text("seg/\xff")
+	};
+	assert_int_equal(direct_call(shard, scan)->row_count, 0);
+	ask.operation = OPERATION_TXN;
+	ask.value = TXN((struct txn_part){ .kind = TXN_DELETE, .key = ask.key }).value;
+	ask.key = bytes_of(NULL, 0);
+	assert_int_equal(direct_call(shard, ask)->status, STATUS_INVALID);
+
+	pack_init(&parts, packed, sizeof(packed));
+	txn_part_pack(&part, &parts);
+	ask.value = pack_result(&parts);
+	ask.subject = (struct request_subject){ .id = 1, .generation = 1 };
+	assert_int_equal(direct_call(shard_of("west", part.key), ask)->status, STATUS_INVALID);
+}
+
+static void test_bad_input(void **state)
+{
+	char alias[DOM_ALIAS_SIZE_MAX + 2] = "", name[KEY_SIZE_MAX + 1] = "seg/";
+	dom_txn *txn = dom_txn_new(client);
+
+	(void)state;
+	memset(alias, 'a', sizeof(alias) - 1);
+	memset(name + 4, 'n', sizeof(name) - 5);
+	assert_int_equal(set(alias, name), DOM_TOO_LARGE);
+	assert_int_equal(set(alias + 1, name), DOM_OK);
+	assert_resolves(alias + 1, name, "west");
+	assert_int_equal(get(""), DOM_INVALID);
+	assert_int_equal(set("g@g", ""), DOM_INVALID);
+	assert_int_equal(set("g@g", "seg/"), DOM_INVALID);
+	assert_int_equal(set("g@g", "seg/\xff"), DOM_INVALID);
+	assert_int_equal(set("g@g", "unbound"), DOM_RESIDENCY_REFUSED);
+	dom_txn_alias_set(txn, text("g@g"), text("seg/g1"));
+	dom_txn_alias_set(txn, text("g@g"), text("seg/g2"));
+	assert_int_equal(outcome(dom_txn_commit(txn, NULL)), DOM_INVALID);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_set_get_list_and_delete),
+		cmocka_unit_test(test_a_transaction_releases_only_its_subjects_alias),
+		cmocka_unit_test(test_a_race_has_one_winner_and_leaves_no_loser),
+		cmocka_unit_test(test_a_claim_notices_a_new_binding),
+		cmocka_unit_test(test_aliases_follow_moves_and_erasures),
+		cmocka_unit_test(test_the_directory_and_the_map_confirm_no_guess),
+		cmocka_unit_test(test_other_requests_cannot_touch_the_rows),
+		cmocka_unit_test(test_bad_input),
+		cmocka_unit_test(test_a_list_is_complete_and_sorted),
+	};
+
+	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
+}
