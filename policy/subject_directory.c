@@ -137,8 +137,10 @@ bool subject_directory_rules(
 	policy->read_from = policy->write_from;
 	for (unsigned i = 0; i < count; i++)
 		allow_all(&policy->read_from, &homes[i]->read_from);
+	/* Read leases keep a strong lookup of an alias inside the caller's region. */
+	policy->reads = map_feature(map, FEATURE_ALIASES) ? READS_LOCAL : READS_LEADER;
 	policy_complete(policy, FIELD_STORE_IN | FIELD_COPIES | FIELD_SPREAD | FIELD_COPY_IN | FIELD_READ_FROM |
-					FIELD_WRITE_FROM | FIELD_TRANSIT | FIELD_ERASE_WITHIN);
+					FIELD_WRITE_FROM | FIELD_TRANSIT | FIELD_ERASE_WITHIN | FIELD_READS);
 	return true;
 }
 

@@ -26,6 +26,7 @@ static struct policy applied_directory(struct cluster_map *map, const struct pol
 	assert_int_equal(apply_rules(map, &directory, 1, NULL, 0).status, STATUS_OK);
 	assert_null(subject_directory_gap(map, &directory, a));
 	assert_null(subject_directory_gap(map, &directory, b));
+	assert_int_equal(directory.reads, READS_LOCAL);
 	return directory;
 }
 

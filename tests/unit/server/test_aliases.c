@@ -386,6 +386,22 @@ static void test_bad_input(void **state)
 	assert_int_equal(outcome(dom_txn_commit(txn, NULL)), DOM_INVALID);
 }
 
+static void test_lookups_obey_the_rate_limit(void **state)
+{
+	const struct change limit = { .kind = CHANGE_ACCESS, .access.settings = { .rate = 1, .burst = 1 } };
+	const struct message_request lookup = {
+		.operation = OPERATION_ALIAS_GET, .level = READ_STRONG, .key = index_key("guess@h")
+	};
+
+	(void)state;
+	assert_int_equal(get("guess@h"), DOM_NOT_FOUND);
+	assert_int_equal(outcome(client_change(admin, &limit, 5000)), DOM_OK);
+	const struct direct_reply *first = direct_send(shard_of("directory", lookup.key), lookup);
+	assert_int_equal(direct_call(shard_of("directory", lookup.key), lookup)->status, STATUS_BUSY);
+	UNTIL(first->arrived);
+	assert_int_equal(first->status, STATUS_NOT_FOUND);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -398,6 +414,7 @@ int main(void)
 		cmocka_unit_test(test_other_requests_cannot_touch_the_rows),
 		cmocka_unit_test(test_bad_input),
 		cmocka_unit_test(test_a_list_is_complete_and_sorted),
+		cmocka_unit_test(test_lookups_obey_the_rate_limit),
 	};
 
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);

@@ -211,10 +211,13 @@ static void test_alias_rows(void **state)
 	const struct bytes alias = bytes_text("ann@example.org"), name = bytes_text("cust/42");
 	uint8_t sealed[ALIAS_SEALED_MAX], out[ALIAS_SEALED_MAX];
 	const struct alias_entry entry = { .subject = 2, .nonce = 3, .sealed = alias_seal(alias, name, sealed) };
+	struct alias_entry sample = { .claimed = 4, .generation = 5, .nonce = 6 };
 
 	(void)state;
-	GOLDEN("alias-entry", alias_entry, alias_digest(alias).low, alias_digest(alias).high, 4, 5, 6,
-		alias_mask(&entry, (uint8_t[HASH_SECRET_SIZE]){ 7 }, out));
+	sample.subject = alias_digest(alias).low;
+	sample.home = alias_digest(alias).high;
+	sample.sealed = alias_mask(&entry, (uint8_t[HASH_SECRET_SIZE]){ 7 }, out);
+	golden_check("alias-entry", &alias_entry_format, &sample, false);
 	assert_true(bytes_equal(alias_open(alias, entry.sealed, out), name));
 	assert_int_equal(alias_open(bytes_text("bob@example.org"), entry.sealed, out).size, 0);
 	for (size_t i = 0; i < entry.sealed.size; i++) {
