@@ -9,7 +9,13 @@
 #include "client/routing/feed_consumer.h"
 #include "client/shard_request.h"
 
-enum { BATCH_BYTES = 4 << 20 }; /* A call ends with the page that reaches this. */
+enum {
+	BATCH_BYTES = 4 << 20, /* A call ends with the page that reaches this, */
+	EVENT_BYTES = 128,     /* counting this much for each event besides its key and value. */
+	/* A node formats each batch on its event loop, so its own client takes less. */
+	EMBEDDED_BATCH_BYTES = 64 << 10,
+	EMBEDDED_PAGE_EVENTS = 512,
+};
 
 struct batch {
 	struct part rows; /* Only its rows and pages are used. */
@@ -146,11 +152,12 @@ static bool batch_add(struct batch *batch, const struct cluster_map *map, const 
 /* Moves the events that are ready into the call. False: no memory. */
 static bool take_events(struct dom_call *call, struct dom_feed *feed)
 {
+	const size_t enough = call->client->own ? EMBEDDED_BATCH_BYTES : BATCH_BYTES;
 	struct batch batch = { 0 };
 	struct consumed_event event = { 0 };
 	bool kept = true;
 
-	while (kept && !(event.ends_page && batch.rows.size >= BATCH_BYTES) &&
+	while (kept && !(event.ends_page && batch.rows.size + batch.rows.row_count * EVENT_BYTES >= enough) &&
 		feed_consumer_take(feed->consumer, &event))
 		kept = batch_add(&batch, router_map(call->client->router), &event);
 	call->rows = batch.rows.rows;
@@ -191,6 +198,7 @@ static bool open_consumer(struct dom_call *call, struct dom_feed *feed)
 	feed->consumer = feed_consumer_new(&(struct feed_consumer_spec){ .router = call->client->router,
 		.lanes = &call->client->lanes,
 		.feed = definition->id,
+		.page_events = call->client->own ? EMBEDDED_PAGE_EVENTS : 0,
 		.allocate = malloc,
 		.release = free });
 	if (!feed->consumer)

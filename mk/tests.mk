@@ -241,6 +241,9 @@ bench-reactors: all
 .PHONY: bench-access
 bench-access: all
 	$(Q)BUILD=$(BUILD) bench/bench-access $(if $(ROUNDS),--rounds $(ROUNDS))
+.PHONY: bench-feed
+bench-feed: all
+	$(Q)BUILD=$(BUILD) bench/bench-feed $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(OUTAGE),--outage $(OUTAGE))
 # Clients between regions beside what physics allows and beside etcd, in the WAN lab; root; QUICK=1: ten minutes, else up to
 # an hour. Packages of its own, also gnuplot-nox for the pictures: tests/checks/deps says which are missing.
 .PHONY: bench-geo bench-deps

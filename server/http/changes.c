@@ -85,16 +85,21 @@ static void send_event(struct follower *follower, const char *name, json_t *data
 	json_decref(data);
 }
 
-static void send_change(struct follower *follower, size_t row, const char *id)
+struct view_change changes_row(const dom_call *call, size_t row)
 {
-	const dom_call *call = follower->call;
 	dom_bytes key = dom_call_key(call, row), value = dom_call_value(call, row);
-	struct view_change change = { .key = bytes_of(key.data, key.size),
+
+	return (struct view_change){ .key = bytes_of(key.data, key.size),
 		.value = bytes_of(value.data, value.size),
 		.gone = dom_call_gone(call, row),
 		.version = dom_call_version(call, row),
 		.expires_ms = dom_call_expires_ms(call, row),
 		.large_size = dom_call_is_large(call, row) ? dom_call_size(call, row) : 0 };
+}
+
+static void send_change(struct follower *follower, size_t row, const char *id)
+{
+	const struct view_change change = changes_row(follower->call, row);
 
 	send_event(follower, change.gone ? "gone" : "put", view_change(&change, FORM_UTF8, FORM_UTF8), id);
 }

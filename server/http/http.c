@@ -101,6 +101,9 @@ static const struct route routes[] = {
 		{ .parameters = "home,move,wait,receipt" } },
 	{ HTTP_TXN_PATH, ROUTE_DATA, HTTP_POST, txn_serve, { .fields = "Dom-Home" } },
 	{ HTTP_READ_PATH, ROUTE_DATA, HTTP_POST, txn_serve, { 0 } },
+	{ HTTP_FEEDS_PATH, ROUTE_DATA, HTTP_GET, feeds_serve, { 0 } },
+	{ HTTP_FEEDS_PATH "/", ROUTE_DATA, HTTP_PUT | HTTP_DELETE | HTTP_POST, feeds_serve,
+		{ .parameters = "prefix,home,with_existing,max_size,wait,batch" } },
 	{ "/v1/", ROUTE_VIEWER, HTTP_GET, pages_show, { 0 } },
 	{ "/", ROUTE_PUBLIC, HTTP_GET, files_show, { .fields = PRECONDITIONS } },
 };
@@ -126,6 +129,8 @@ static const char *allowed_methods(const struct route *route)
 {
 	if (route->methods == HTTP_POST)
 		return "POST";
+	if (route->methods & HTTP_POST)
+		return "PUT, DELETE, POST";
 	return (route->methods & HTTP_PUT) ? "GET, HEAD, PUT, DELETE" : "GET, HEAD";
 }
 
@@ -216,6 +221,7 @@ struct http *http_open(const struct http_options *options)
 	http->local = options->local;
 	snprintf(http->token, sizeof(http->token), "%s", options->token);
 	snprintf(http->host, sizeof(http->host), "%s", options->host);
+	list_init(&http->feed_readers);
 	http->visits = visits_open(options->base, options->fd, &events, &visit_times);
 	http->pages = pages_new(http);
 	http->watch = watch_new(http);
@@ -230,6 +236,7 @@ void http_close(struct http *http)
 	if (http == NULL)
 		return;
 	visits_close(http->visits); /* first: who leaves is forgotten by the others */
+	feeds_close(http);
 	watch_free(http->watch);
 	pages_free(http->pages);
 	free(http);

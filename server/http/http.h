@@ -25,6 +25,7 @@
 #include "server/http/visitor.h"
 #include "wire/listening.h"
 
+#define HTTP_FEEDS_PATH	   "/v1/feeds"
 #define HTTP_SUBJECTS_PATH "/v1/subjects/"
 #define HTTP_KV_PATH	   "/v1/kv/"
 #define HTTP_TXN_PATH	   "/v1/txn"

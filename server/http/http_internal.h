@@ -4,6 +4,8 @@
 #ifndef DOMICILE_SERVER_HTTP_HTTP_INTERNAL_H
 #define DOMICILE_SERVER_HTTP_HTTP_INTERNAL_H
 
+#include "base/list.h"
+#include "client/view/change.h"
 #include "server/http/auth.h"
 #include "server/http/http.h"
 #include "server/http/visit.h"
@@ -25,6 +27,7 @@ struct http {
 	uint32_t followers; /* of keys */
 	uint32_t streams;   /* Uploads and downloads of kv_stream.h. */
 	size_t offloaded;   /* Bytes of transactions and their results that are with sources.offload. */
+	struct list feed_readers;
 	struct http_sources sources;
 	struct front_access access;
 	struct http_answers answers;
@@ -58,6 +61,7 @@ void watch_told(struct watch *watch); /* the nodes have answered */
 void watch_begin(struct http *http, struct visit *visit, const struct http_request *request);
 
 /* changes.c */
+struct view_change changes_row(const dom_call *call, size_t row); /* Borrows from the call. */
 void changes_begin(struct http *http, struct visit *visit, const struct http_request *request);
 
 /* kv.c */
@@ -86,6 +90,10 @@ void listing_serve(struct http *http, struct visit *visit, const struct http_req
 
 /* subjects.c */
 void subjects_serve(struct http *http, struct visit *visit, const struct http_request *request);
+
+/* feeds.c */
+void feeds_serve(struct http *http, struct visit *visit, const struct http_request *request);
+void feeds_close(struct http *http); /* After all connections are closed. */
 
 /* txn.c */
 void txn_serve(struct http *http, struct visit *visit, const struct http_request *request);

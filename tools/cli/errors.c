@@ -219,6 +219,12 @@ const struct error_code error_codes[] = {
 		"Cluster information needs a local connection, the token or an admin certificate. Keys need\n"
 		"the token or a client certificate. Cross-origin browser requests are refused. See\n"
 		"docs/guides/http.md." },
+	{ "DOM-F001", EXIT_CONFLICT, "the feed has lost events",
+		"Its consumer fell behind by more than the feed retains, a disk was full, or a shard was recovered\n"
+		"from a lost quorum. Delete the feed, discard the downstream copy, and create the feed again with\n"
+		"--with-existing." },
+	{ "DOM-F002", EXIT_PARTIAL, "a feed's state is unknown",
+		"One of its shards has no reachable leader. The lag shown counts only the other shards." },
 	{ "DOM-E001", EXIT_PARTIAL, "a node has not confirmed an erasure",
 		"The receipt is incomplete, and says why: a node is unreachable or busy, the name was written\n"
 		"again, or a backup target lacks the exclusion. Remove that cause, and run the command again.\n"

@@ -7,7 +7,7 @@
 #include "tools/keys/freshness.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
-#include "client/view/change.h"
+#include "tools/keys/change_row.h"
 
 struct watching {
 	const struct invocation *invocation;
@@ -43,16 +43,22 @@ static void show_text(const struct view_change *change, enum form key_form, enum
 	free(value);
 }
 
-static void show_change(const struct invocation *invocation, const dom_call *call, size_t row)
+struct view_change change_of_row(const dom_call *call, size_t row)
 {
-	enum form key_form = form_of(invocation, "key-format"), value_form = form_of(invocation, "value-format");
 	dom_bytes key = dom_call_key(call, row), value = dom_call_value(call, row);
-	struct view_change change = { .key = bytes_of(key.data, key.size),
+
+	return (struct view_change){ .key = bytes_of(key.data, key.size),
 		.value = bytes_of(value.data, value.size),
 		.gone = dom_call_gone(call, row),
 		.version = dom_call_version(call, row),
 		.expires_ms = dom_call_expires_ms(call, row),
 		.large_size = dom_call_is_large(call, row) ? dom_call_size(call, row) : 0 };
+}
+
+static void show_change(const struct invocation *invocation, const dom_call *call, size_t row)
+{
+	enum form key_form = form_of(invocation, "key-format"), value_form = form_of(invocation, "value-format");
+	const struct view_change change = change_of_row(call, row);
 
 	if (in_json(invocation))
 		show_json(view_change(&change, key_form, value_form));

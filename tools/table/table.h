@@ -46,6 +46,7 @@ extern const struct command_group cluster_group;
 extern const struct command_group placement_group;
 extern const struct command_group keys_group;
 extern const struct command_group access_group;
+extern const struct command_group feeds_group;
 extern const struct command_group credentials_group;
 extern const struct command_group maintenance_group;
 extern const struct command_group rules_group;

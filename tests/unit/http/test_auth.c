@@ -131,6 +131,8 @@ static const struct sample {
 	{ "/v1/kv/", "HEAD /v1/kv/k", R, true, NULL },
 	{ "/v1/kv/", "PUT /v1/kv/k", W, true, NULL },
 	{ "/v1/kv/", "DELETE /v1/kv/k", W, true, NULL },
+	{ "/v1/feeds", "GET /v1/feeds", R, true, NULL },
+	{ "/v1/feeds/", "PUT /v1/feeds/f?prefix=k", R, true, NULL },
 	{ "/v1/read", "POST /v1/read", R, true, "{\"keys\":[\"k\"]}" },
 	{ "/v1/txn", "POST /v1/txn", W, true, "{\"delete\":[\"k\"]}" },
 	{ "/v1/subjects/", "GET /v1/subjects/k", R | W | H, true, NULL },

@@ -1,0 +1,21 @@
+/* Feeds and their events as JSON, for domctl and HTTP. */
+#ifndef DOMICILE_VIEW_FEED_H
+#define DOMICILE_VIEW_FEED_H
+
+#include "client/view/change.h"
+
+struct view_feed {
+	struct bytes name, prefix;
+	const char *home, *consumer; /* "" if there is none. */
+	const char *state;
+	bool with_existing;
+	uint64_t max_bytes, lag_bytes, lag_ms;
+	uint32_t retention_percent;
+};
+json_t *view_feed(const struct view_feed *feed, enum form form); /* An item of FeedList. */
+
+/* `event` and `home` are the names of the event and its policy. The key of a subject's event is the subject's name. */
+json_t *view_feed_event(
+	const struct view_change *change, const char *event, const char *home, enum form key, enum form value);
+
+#endif

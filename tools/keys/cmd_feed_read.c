@@ -1,0 +1,158 @@
+/* domctl feed read: prints each batch of events, makes it durable, and only then acknowledges it. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/view/feed.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/form.h"
+#include "tools/cli/session.h"
+#include "tools/keys/change_row.h"
+
+struct reading {
+	const struct invocation *invocation;
+	dom_feed *feed;
+	dom_call *ack; /* The latest, which covers all earlier ones; or NULL. */
+	bool follows, caught_up;
+	bool troubled; /* A failure was reported, and is not over. */
+	/* Unlike stdio, this writes only whole lines, so a kill does not leave half of one in the buffer. */
+	char lines[PIPE_BUF];
+	size_t used;
+};
+
+static bool write_out(const char *data, size_t size)
+{
+	for (size_t done = 0; done < size;) {
+		const ssize_t written = write(STDOUT_FILENO, data + done, size - done);
+
+		if (written < 0 && errno != EINTR)
+			return false;
+		done += written > 0 ? (size_t)written : 0;
+	}
+	return true;
+}
+
+static bool flush_lines(struct reading *reading)
+{
+	const size_t used = reading->used;
+
+	reading->used = 0;
+	return write_out(reading->lines, used);
+}
+
+/* Takes over the item. */
+static bool add_line(struct reading *reading, json_t *item)
+{
+	char *line = json_dumps(item, JSON_COMPACT);
+
+	json_decref(item);
+	if (line == NULL)
+		return false;
+	const size_t size = strlen(line) + 1;
+	bool written = reading->used + size <= sizeof(reading->lines) || flush_lines(reading);
+
+	line[size - 1] = '\n';
+	if (size > sizeof(reading->lines)) {
+		written = written && write_out(line, size);
+	} else {
+		memcpy(reading->lines + reading->used, line, size);
+		reading->used += size;
+	}
+	free(line);
+	return written;
+}
+
+static bool print_batch(struct reading *reading, const dom_call *call)
+{
+	const enum form key = form_of(reading->invocation, "key-format");
+	const enum form value = form_of(reading->invocation, "value-format");
+
+	for (size_t i = 0; i < dom_call_rows(call); i++) {
+		const struct view_change change = change_of_row(call, i);
+		const char *event = dom_event_name(dom_call_event(call, i));
+
+		if (!add_line(reading, view_feed_event(&change, event, dom_call_home(call, i), key, value)))
+			return false;
+	}
+	return flush_lines(reading) && (fdatasync(STDOUT_FILENO) == 0 || errno == EINVAL); /* EINVAL: not a file. */
+}
+
+static int fail_feed(const struct reading *reading, const dom_call *call, const char *what)
+{
+	const enum dom_status status = dom_call_status(call);
+	const char *code = error_code_of(status, status == DOM_NOT_FOUND), *fix = NULL;
+
+	if (status == DOM_CONFLICT) {
+		code = "DOM-F001";
+	} else if (status == DOM_RESIDENCY_REFUSED) {
+		code = "DOM-R002";
+		fix = "use a client in an allowed region (--as-region), or a feed created with --home";
+	}
+	return fail(reading->invocation, code, what, fix, "%s", dom_call_message(call));
+}
+
+/* It does not wait for the acknowledgement, so that one slow shard does not hold up the others. */
+static int deliver(struct reading *reading, const dom_call *call)
+{
+	dom_call *previous = reading->ack;
+
+	reading->troubled = false;
+	reading->caught_up = !dom_call_more(call);
+	if (!print_batch(reading, call))
+		return fail(reading->invocation, "DOM-D003", "the output cannot be written",
+			"read the feed again; these events were not acknowledged", "%s", strerror(errno));
+	reading->ack = dom_feed_ack(reading->feed, NULL);
+	if (previous != NULL)
+		dom_call_cancel(previous);
+	dom_call_free(previous);
+	return reading->ack != NULL ? EXIT_OK : fail(reading->invocation, "DOM-X001", "out of memory", NULL, NULL);
+}
+
+static int trouble(struct reading *reading, const dom_call *call)
+{
+	if (!reading->follows || !dom_status_retryable(dom_call_status(call)))
+		return fail_feed(reading, call, "cannot read the feed");
+	if (!reading->troubled)
+		fprintf(stderr, "waiting: %s\n", dom_call_message(call));
+	reading->troubled = true;
+	return EXIT_OK;
+}
+
+static int consume(struct reading *reading)
+{
+	int code = EXIT_OK;
+
+	while (code == EXIT_OK && (reading->follows || !reading->caught_up)) {
+		dom_call *call = reading->feed != NULL ? dom_feed_next(reading->feed, NULL) : NULL;
+
+		if (call == NULL)
+			return fail(reading->invocation, "DOM-X001", "out of memory", NULL, NULL);
+		code = dom_call_wait(call) == DOM_OK ? deliver(reading, call) : trouble(reading, call);
+		dom_call_free(call);
+	}
+	if (code == EXIT_OK && dom_call_wait(reading->ack) != DOM_OK)
+		return fail_feed(reading, reading->ack, "the events were printed but not acknowledged");
+	return code;
+}
+
+int run_feed_read(const struct invocation *invocation)
+{
+	struct reading reading = { .invocation = invocation, .follows = flag_given(invocation, "follow") };
+	struct session session;
+
+	if (fcntl(STDOUT_FILENO, F_GETFD) < 0) /* A socket would take its place. */
+		return fail(invocation, "DOM-D003", "standard output is closed", NULL, NULL);
+	int code = session_open(&session, invocation, AS_CLIENT);
+
+	if (code == EXIT_OK) {
+		reading.feed = dom_feed_new(session.client, invocation->arguments[0]);
+		code = consume(&reading);
+	}
+	dom_call_free(reading.ack);
+	dom_feed_free(reading.feed);
+	session_close(&session);
+	return code;
+}
