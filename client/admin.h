@@ -30,7 +30,7 @@ struct feed_settings {
 	dom_bytes prefix;
 	unsigned flags;
 	uint64_t max_bytes;
-	const char *consumer; /* The only principal that may acknowledge, or NULL. */
+	const char *consumer; /* The only principal that may consume it, or NULL. */
 };
 DOM_MUST dom_call *client_feed_create(
 	dom_client *client, const struct feed_settings *settings, const dom_options *options);
