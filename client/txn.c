@@ -77,6 +77,8 @@ void client_txn_add(struct dom_txn *txn, const struct txn_part *part)
 		return;
 	if (key.size == 0)
 		refuse(txn, DOM_INVALID, "the key is empty");
+	else if (key_is_feed_row(key))
+		refuse(txn, DOM_INVALID, "the key begins with ten bytes that are reserved for feeds");
 	else if (key.size > KEY_SIZE_MAX || value.size > VALUE_SIZE_MAX)
 		refuse(txn, DOM_TOO_LARGE,
 			key.size > KEY_SIZE_MAX ? "the key exceeds 4 KiB" : "the value exceeds 1 MiB");

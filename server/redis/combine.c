@@ -11,6 +11,7 @@
  * befalls all of them, as it would have one by one. */
 #include <stdlib.h>
 
+#include "base/feed_key.h"
 #include "client/embed.h"
 #include "server/redis/redis_internal.h"
 
@@ -109,6 +110,8 @@ bool combine_add(struct line *line)
 	struct redis *redis = line->redis;
 	const size_t size = line->key_size + line->value.bytes.size;
 	if (line->stored || !line->value.exists || size > PUT_SIZE_MAX)
+		return false;
+	if (key_is_feed_row(line_key(line))) /* Its refusal would fail the other puts too. */
 		return false;
 	const uint64_t shard = client_embed_shard(redis->client, line_key(line));
 	struct combined *combined = shard != 0 ? gathering_for(redis, shard, line) : NULL;

@@ -12,6 +12,7 @@
 #include "wire/alias.h"
 #include "wire/codec.h"
 #include "wire/command.h"
+#include "wire/command_feed.h"
 #include "wire/feed_page.h"
 #include "wire/frame.h"
 #include "wire/large.h"
@@ -62,6 +63,28 @@ static void check_txn_step(struct bytes bytes)
 	free(again);
 	if (step.kind == TXN_STEP_PREPARE)
 		assert(txn_pieces_in_shard(step.list, txn_shard_of_piece(step.list, step.piece)) > 0);
+}
+
+/* Whatever decodes has only this encoding. */
+static void check_feed_queue(struct bytes bytes)
+{
+	uint8_t *again = block_of(bytes.size), name[FEED_KEY_MAX];
+	struct feed_cursor cursor;
+	struct feed_step step;
+	struct feed_row row;
+	struct feed_key key;
+	struct packer packer;
+	pack_init(&packer, again, bytes.size);
+	if (feed_cursor_decode(bytes, &cursor))
+		feed_cursor_encode(&cursor, &packer);
+	else if (feed_step_decode(bytes, &step))
+		feed_step_encode(&step, &packer);
+	else if (feed_row_decode(bytes, &row))
+		feed_row_encode(&row, &packer);
+	assert(packer.size == 0 || bytes_equal(pack_result(&packer), bytes));
+	free(again);
+	if (feed_key_decode(bytes, &key))
+		assert(bytes_equal(feed_key_encode(&key, name), bytes) && bytes_equal(key_owner(bytes), key.owner));
 }
 
 static void check_command(struct bytes body)
@@ -242,6 +265,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		check_search(bytes_of(block, size - 1));
 		check_feed_reply(bytes_of(block, size - 1));
 		check_marker(bytes_of(block, size - 1));
+		check_feed_queue(bytes_of(block, size - 1));
 		check_txn_step(bytes_of(block, size - 1));
 		break;
 	default:

@@ -714,7 +714,8 @@ bool node_read(struct node *node, const struct peer_identity *who, const struct 
 	struct hosted *hosted;
 	struct at_once read;
 
-	if (node->failed || map->epoch == 0 || map->epoch != map_epoch || key.size == 0 || key.size > KEY_SIZE_MAX)
+	if (node->failed || map->epoch == 0 || map->epoch != map_epoch || key.size == 0 || key.size > KEY_SIZE_MAX ||
+		key_is_feed_row(key))
 		return false;
 	if (!node_access_reads_at_once(node, actor, key))
 		return false;

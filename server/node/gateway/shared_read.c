@@ -2,6 +2,7 @@
  * delay is left to them. */
 #include "server/node/gateway/shared_read.h"
 
+#include "base/feed_key.h"
 #include "base/hash.h"
 #include "server/node/access/gate.h"
 #include "server/node/access/rate.h"
@@ -18,8 +19,8 @@ static bool is_plain_get(const struct peer_identity *who, const struct message *
 
 	return request->kind == MESSAGE_REQUEST && who->role == PEER_CLIENT && ask->operation == OPERATION_GET &&
 	       ask->level == READ_STRONG && ask->key.size > 0 && ask->key.size <= KEY_SIZE_MAX &&
-	       ask->value.size == 0 && ask->after.size == 0 && ask->life_us == 0 && ask->expires_us == 0 &&
-	       ask->restore_version == 0 && ask->principal.size == 0 && ask->txn_step.size == 0;
+	       !key_is_feed_row(ask->key) && ask->value.size == 0 && ask->after.size == 0 && ask->life_us == 0 &&
+	       ask->expires_us == 0 && ask->restore_version == 0 && ask->principal.size == 0 && ask->txn_step.size == 0;
 }
 
 static bool may_read_policy(
@@ -151,7 +152,8 @@ bool node_read_key_shared(const struct node *node, struct front_read_cache *cach
 
 	if (node->failed || map_epoch == 0 || map_epoch != node_map_in_force(node)->epoch)
 		return false;
-	if (key.size == 0 || key.size > KEY_SIZE_MAX || !node_rate_is_unlimited(node, actor->principal))
+	if (key.size == 0 || key.size > KEY_SIZE_MAX || key_is_feed_row(key) ||
+		!node_rate_is_unlimited(node, actor->principal))
 		return false;
 	const bool granted = node_access_reads_at_once(node, actor, key);
 	if (!granted && node_map_in_force(node)->access.settings.enabled)

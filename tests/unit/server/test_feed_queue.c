@@ -211,6 +211,7 @@ static void test_only_effective_changes_are_queued(void **state)
 	apply(put("f/old", "0"));
 	start_feed("f/", false);
 	apply(put("other", "0"));
+	assert_int_equal(txn_check_large(TXN(deleting(FEED_KEY_MAGIC "row")).value), STATUS_INVALID);
 	apply(by(put("f/a", "1"), 9, 1, false));
 	apply(by(put("f/a", "1"), 9, 1, true));
 	assert_int_equal(attempt(TXN(expecting("f/a", 7), putting("f/a", "2"))), STATUS_CONFLICT);

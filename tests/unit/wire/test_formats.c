@@ -4,6 +4,8 @@
 #include "wire/alias.h"
 #include "wire/check.h"
 #include "wire/codec.h"
+#include "wire/command_feed.h"
+#include "wire/command_guard.h"
 #include "wire/command_txn.h"
 #include "wire/feed_page.h"
 #include "wire/rebuild.h"
@@ -191,6 +193,38 @@ GOLDEN_FORMAT(subject_marker, subject_marker,
 GOLDEN_FORMAT(subject_job, subject_job, pack_slice(out, subject_job_encode(value, (uint8_t[64]){ 0 })),
 	subject_job_decode(bytes, value));
 
+GOLDEN_FORMAT(feed_key, feed_key, pack_slice(out, feed_key_encode(value, (uint8_t[FEED_KEY_MAX]){ 0 })),
+	!feed_key_decode(bytes, value));
+GOLDEN_FORMAT(feed_row, feed_row, feed_row_encode(value, out), !feed_row_decode(bytes, value));
+GOLDEN_FORMAT(feed_cursor, feed_cursor, feed_cursor_encode(value, out), !feed_cursor_decode(bytes, value));
+GOLDEN_FORMAT(feed_step, feed_step, feed_step_encode(value, out), !feed_step_decode(bytes, value));
+GOLDEN_FORMAT(command_guard, command_guard, guard_encode(value, out), (guard_decode(in, value), !unpack_end(in)));
+
+#define ROW_OF_FEED_2                                                                                                  \
+	FEED_KEY_MAGIC "\0\0\0\0\0\0\0\2"                                                                              \
+		       "\0\0\0\0\0\0\0\3"                                                                              \
+		       "\0\0\0\4k"
+#define REMOVAL "\37\0\0\0" ROW_OF_FEED_2 "\5\0\0\0\0\0\0\0"
+
+static void test_feed_queues(void **state)
+{
+	(void)state;
+	GOLDEN("feed-key", feed_key, 2, 3, 4, SLICE("k"));
+	GOLDEN("feed-row-put", feed_row, FEED_ROW_PUT, 2, 3, .expires_us = 4, .value = SLICE("value"));
+	GOLDEN("feed-row-large", feed_row, FEED_ROW_PUT, .version = 3, .large_size = 4);
+	GOLDEN("feed-row-erased", feed_row, FEED_ROW_ERASED, .version = 3);
+	GOLDEN("feed-row-arrived", feed_row, FEED_ROW_ARRIVED, .version = 3, .after = SLICE("a"));
+	GOLDEN("feed-row-fill", feed_row, FEED_ROW_FILL, 2, 3, .hash_first = 4, 5, SLICE("p"), SLICE("a"));
+	GOLDEN("feed-cursor", feed_cursor, 7, SLICE(ROW_OF_FEED_2), SLICE("a"));
+	GOLDEN("feed-sync", feed_step, FEED_STEP_SYNC, .feeds = SLICE("\2\0\0\0\0\0\0\0\1\0\0\0p\3"),
+		.bindings = SLICE("\1\0\0\0s\3"));
+	GOLDEN("feed-remove", feed_step, FEED_STEP_REMOVE, 2, .revision = 3, 4, 5, true, SLICE(REMOVAL));
+	GOLDEN("feed-lose", feed_step, FEED_STEP_LOSE, 2, .loss = FEED_LOSS_MOVE);
+	GOLDEN("feed-scrub", feed_step, FEED_STEP_SCRUB, 2, .rows = SLICE(REMOVAL));
+	GOLDEN("guard-with-name", command_guard, GUARD_ARRIVES, SLICE("s/\377m0123456789abcdef"), 2, 3, SLICE("c"),
+		.name = SLICE("s/1"));
+}
+
 static void test_subject_rows(void **state)
 {
 	(void)state;
@@ -235,6 +269,7 @@ int main(void)
 		cmocka_unit_test(test_client_messages),
 		cmocka_unit_test(test_recovery_records),
 		cmocka_unit_test(test_feed_replies),
+		cmocka_unit_test(test_feed_queues),
 		cmocka_unit_test(test_subject_rows),
 		cmocka_unit_test(test_alias_rows),
 	};
