@@ -388,14 +388,14 @@ static void test_bad_input(void **state)
 
 static void test_lookups_obey_the_rate_limit(void **state)
 {
-	const struct change limit = { .kind = CHANGE_ACCESS, .access.settings = { .rate = 1, .burst = 1 } };
+	const struct change change = { .kind = CHANGE_ACCESS, .access.settings = { .rate = 1, .burst = 1 } };
 	const struct message_request lookup = {
 		.operation = OPERATION_ALIAS_GET, .level = READ_STRONG, .key = index_key("guess@h")
 	};
 
 	(void)state;
 	assert_int_equal(get("guess@h"), DOM_NOT_FOUND);
-	assert_int_equal(outcome(client_change(admin, &limit, 5000)), DOM_OK);
+	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
 	const struct direct_reply *first = direct_send(shard_of("directory", lookup.key), lookup);
 	assert_int_equal(direct_call(shard_of("directory", lookup.key), lookup)->status, STATUS_BUSY);
 	UNTIL(first->arrived);
