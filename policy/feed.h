@@ -29,7 +29,8 @@ struct feed_definition {
  * map's epoch in `index`.
  *
  * Create ignores id, epoch and created_us, and takes the default if retain_bytes is 0. It succeeds without a change if
- * the same definition exists. Delete uses only the name and, unless it is 0, the ID. */
+ * the same definition exists. Delete uses only the name and, unless it is 0, the ID. In both, a gateway gives its user
+ * as the consumer. */
 #define FEED_VERB_CREATE "feed.create"
 #define FEED_VERB_DELETE "feed.delete"
 enum { FEED_DEFINITION_SIZE_MAX = sizeof(struct feed_definition) + 16 }; /* Encoded. */

@@ -1,7 +1,8 @@
 /* What a consumer and a shard's leader say to each other about a feed. Pure.
  *
  * Each request names a policy and shard, and has the feed's prefix in `key`, its ID in `version` and a cursor in
- * `value`. A cursor is opaque. The empty one means the shard's first unacknowledged event.
+ * `value`. A cursor is opaque. The empty one means the shard's first unacknowledged event. `after` has the
+ * consumer's random ID: once another consumer has read from the start, this one's cursors are invalid.
  *
  *   FEED_READ     The events after the cursor: at most `limit`, or a full page if that is 0. While there are none it
  *                 waits for up to `staleness_max_ms` or 5 s. The reply's `detail` is a struct feed_page.

@@ -88,8 +88,8 @@ static const struct verb verbs[] = {
 	REQUEST("residency.search",        ADMIN,              SEARCH,     search_requested),
 	/* The handler checks the caller's rights on the keys. */
 	REQUEST("erase.purge", ACCESS_BY_ANYBODY | GATEWAY,    NULL,       erase_confirm_requested),
-	REQUEST("feed.create", ACCESS_BY_ANYBODY,              NULL,       feed_create_requested),
-	REQUEST("feed.delete", ACCESS_BY_ANYBODY,              NULL,       feed_delete_requested),
+	REQUEST("feed.create", ACCESS_BY_ANYBODY | GATEWAY,    NULL,       feed_create_requested),
+	REQUEST("feed.delete", ACCESS_BY_ANYBODY | GATEWAY,    NULL,       feed_delete_requested),
 
 	REQUEST("backup.exclusions",       ADMIN | GATEWAY,    BACKUPS(ADMINS_AND_NODES), exclusions_flush_requested),
 	REQUEST("backup.flush",            ADMIN,              BACKUPS(ADMINS), capture_flush_requested),

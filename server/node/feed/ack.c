@@ -1,6 +1,22 @@
 /* Deletes the rows that a consumer has acknowledged, one log entry for each request. See feed.h. */
 #include "server/node/feed/internal.h"
 
+static void propose(const struct feed_job *job, struct pending *pending, const struct command *command)
+{
+	struct node *node = job->node;
+	const uint64_t token = feed_command_token(node, job->hosted, FEED_STEP_REMOVE);
+	struct pending *slot = pending_find(node, token);
+
+	if (slot == NULL) {
+		feed_call_fail(node, pending, STATUS_BUSY, "too many requests are pending on this node; retry shortly");
+		return;
+	}
+	slot->connection = job->token;
+	slot->session_index = job->query.feed;
+	feed_holder_of(job->hosted, job->query.feed)->acks++;
+	driver_propose(job->hosted->driver, command, FEED_KEY_HASH, token, node_time(node));
+}
+
 static void rows_found(const struct feed_job *job, enum status status)
 {
 	struct node *node = job->node;
@@ -22,7 +38,7 @@ static void rows_found(const struct feed_job *job, enum status status)
 	if (command.kind == 0)
 		feed_call_answer(node, pending, bytes_of(NULL, 0));
 	else
-		driver_propose(job->hosted->driver, &command, FEED_KEY_HASH, job->token, node_time(node));
+		propose(job, pending, &command);
 }
 
 void feed_ack_start(struct node *node, struct hosted *hosted, struct pending *pending)
@@ -34,8 +50,15 @@ void feed_ack_start(struct node *node, struct hosted *hosted, struct pending *pe
 	feed_job_start(&job);
 }
 
-void feed_ack_decided(struct node *node, struct hosted *hosted, struct pending *pending, enum status status)
+void feed_ack_decided(struct node *node, struct hosted *hosted, const struct pending *command, enum status status)
 {
+	struct feed_holder *holder = feed_holder_of(hosted, command->session_index);
+	struct pending *pending = pending_find(node, command->connection);
+
+	if (--holder->acks == 0)
+		holder->awaits_acks = false;
+	if (pending == NULL)
+		return;
 	if (status != STATUS_OK && status != STATUS_CONFLICT) {
 		feed_call_fail(node, pending, status == STATUS_NOT_LEADER ? status : STATUS_BUSY,
 			"the acknowledgement may not have been stored; send it again");

@@ -6,6 +6,7 @@
  *   read.c       pages and their marks
  *   polls.c      reads that wait
  *   ack.c        acknowledgements
+ *   holder.c     one consumer at a time
  *   query.c      reading a queue on the pool, and which of its rows the shard owns
  *   retention.c  giving up on a feed, and removing its rows
  *   service.c    timers and metrics */

@@ -16,12 +16,22 @@ struct node_feeds {
 	uint64_t events;   /* Sent since the start. */
 };
 
+struct feed_holder {
+	uint64_t feed;
+	uint64_t consumer, term; /* Who holds the queue in that term. */
+	uint32_t acks;		 /* Proposed and undecided. */
+	bool awaits_acks;	 /* They are an earlier holder's, so reads wait for them. */
+};
+
 struct shard_feeds {
 	struct feed_step wanted; /* The SYNC for the map of `wanted_epoch`. */
 	struct buffer *lists;	 /* What it borrows from. */
 	uint64_t wanted_epoch;
 	uint64_t sync_token;		/* Of the last SYNC that was proposed; 0 once it is decided. */
 	uint64_t sync_term, sync_epoch; /* Of that SYNC. The term is 0 if it failed. */
+
+	struct feed_holder *holders;
+	uint32_t holder_count;
 
 	bool retaining;	     /* A job or command of retention.c is running. */
 	uint64_t retry_ns;   /* None starts before this time. */
@@ -37,6 +47,8 @@ struct shard_feeds {
 struct feed_call {
 	uint64_t token, feed;
 	struct bytes cursor; /* Stored behind this struct. */
+	uint64_t consumer;   /* Hash of the ID that it sent. */
+	bool admitted;	     /* It has been through feed_holder_admit(). */
 	bool acknowledges;
 	bool more; /* The acknowledgement's command leaves some of its rows. */
 
@@ -83,7 +95,12 @@ struct pending *feed_call_after(const struct feed_job *job, enum status status);
 /* read.c, ack.c */
 void feed_read_start(struct node *node, struct hosted *hosted, struct pending *pending);
 void feed_ack_start(struct node *node, struct hosted *hosted, struct pending *pending);
-void feed_ack_decided(struct node *node, struct hosted *hosted, struct pending *pending, enum status status);
+void feed_ack_decided(struct node *node, struct hosted *hosted, const struct pending *command, enum status status);
+
+/* holder.c */
+/* CONFLICT if the call's consumer neither holds the queue nor may take it. BUSY: out of memory. */
+enum status feed_holder_admit(const struct node *node, struct hosted *hosted, struct feed_call *call);
+struct feed_holder *feed_holder_of(const struct hosted *hosted, uint64_t feed); /* Exists for an admitted call. */
 
 /* polls.c */
 /* The read begins again at `due_ns`, or earlier if its queue changes. */
@@ -104,7 +121,8 @@ void feed_retention_check(struct node *node, struct hosted *hosted);
 void feed_retention_decided(struct node *node, struct hosted *hosted, enum status status);
 
 /* service.c */
-/* Takes a slot for a command of the service itself. Returns its token, or 0 if none is free. */
+/* Takes a slot for a command, which outlives any connection. Returns its token, or 0 if none is free. The slot of an
+ * acknowledgement has its call's token in `connection` and the feed's ID in `session_index`. */
 uint64_t feed_command_token(struct node *node, const struct hosted *hosted, enum feed_step_kind step);
 
 #endif

@@ -10,7 +10,7 @@
 
 enum {
 	BATCH_MS = 20, /* Between the pages of a consumer that keeps up, since each costs a log entry to acknowledge. */
-	INTENT_POLL_MS = 5,
+	RECHECK_MS = 5,
 };
 
 struct page_builder {
@@ -137,8 +137,9 @@ void feed_read_start(struct node *node, struct hosted *hosted, struct pending *p
 		call->asked_version = driver_version_max(hosted->driver);
 		later_ns = start_ns(node, hosted, pending);
 	}
-	if (later_ns == 0 && awaits_transaction(node, hosted, pending))
-		later_ns = node_now_ns(node) + INTENT_POLL_MS * MS_NS;
+	if (later_ns == 0 &&
+		(feed_holder_of(hosted, call->feed)->awaits_acks || awaits_transaction(node, hosted, pending)))
+		later_ns = node_now_ns(node) + RECHECK_MS * MS_NS;
 	if (later_ns != 0) {
 		feed_poll_wait(node, hosted, call, later_ns);
 		return;

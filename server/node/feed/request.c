@@ -107,6 +107,10 @@ bool feed_call_refused(struct node *node, struct hosted *hosted, struct pending 
 		status = call->acknowledges ? STATUS_CONFLICT : STATUS_END;
 		why = feed_loss_text((enum feed_loss)queue->loss);
 	}
+	if (status == STATUS_OK) {
+		status = feed_holder_admit(node, hosted, pending->feed);
+		why = "the shard has a new leader, or another consumer has read the feed; read it again";
+	}
 	if (status != STATUS_OK)
 		feed_call_fail(node, pending, status, why);
 	return status != STATUS_OK;
@@ -170,6 +174,7 @@ static struct feed_call *call_new(struct node *node, const struct message_reques
 	*call = (struct feed_call){ .token = token,
 		.feed = ask->version,
 		.cursor = bytes_of(call + 1, ask->value.size),
+		.consumer = hash64(ask->after),
 		.acknowledges = ask->operation == OPERATION_FEED_ACK,
 		.until_ns = node_now_ns(node) + wait_ms * MS_NS };
 	if (ask->value.size > 0)

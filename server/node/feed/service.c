@@ -1,4 +1,6 @@
 /* The feed service's timers and metrics. It sets no timer while the cluster has no feed. See feed.h. */
+#include <stdlib.h>
+
 #include "base/buffer.h"
 #include "server/metrics/metrics.h"
 #include "server/node/feed/internal.h"
@@ -21,11 +23,9 @@ void feed_proposed(struct node *node, struct hosted *hosted, uint64_t token, enu
 {
 	struct pending *pending = pending_find(node, token);
 
-	if (pending->feed != NULL) {
+	if (pending->connection != 0)
 		feed_ack_decided(node, hosted, pending, status);
-		return;
-	}
-	if (pending->request == FEED_STEP_SYNC)
+	else if (pending->request == FEED_STEP_SYNC)
 		feed_sync_decided(hosted, token, status);
 	else
 		feed_retention_decided(node, hosted, status);
@@ -137,6 +137,7 @@ static void replica_close(struct hosted *hosted)
 	while (!list_empty(&hosted->feeds->polls))
 		list_pop_front(&hosted->feeds->polls);
 	buffer_unref(hosted->feeds->lists);
+	free(hosted->feeds->holders);
 }
 
 const struct service feeds_service = {

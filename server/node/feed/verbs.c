@@ -53,15 +53,18 @@ static const char *access_refusal(struct node *node, const char *principal, cons
 	return NULL;
 }
 
-/* Replies unless it returns true. */
-static bool admit(struct node *node, const struct verb_call *call, const struct feed_definition *feed)
+/* Replies unless it returns true. A gateway acts for the consumer that it has `named`, and limits its rate itself. */
+static bool admit(
+	struct node *node, const struct verb_call *call, const char *named, const struct feed_definition *feed)
 {
 	char principal[PRINCIPAL_TEXT_MAX];
 
 	if (is_admin(node, call->who))
 		return true;
 	node_access_principal(node, call->who, principal);
-	if (node_rate_refuses(node, call->connection, principal, &(struct message){ .request = call->request }))
+	if (call->who->role == PEER_NODE && named[0] != '\0')
+		memcpy(principal, named, strlen(named) + 1);
+	else if (node_rate_refuses(node, call->connection, principal, &(struct message){ .request = call->request }))
 		return false;
 	const char *refusal = access_refusal(node, principal, feed);
 
@@ -96,7 +99,7 @@ void feed_create_requested(struct node *node, const struct verb_call *call)
 	feed->id = 0;
 	if (feed->consumer[0] == '\0' && node_map_in_force(node)->access.settings.enabled && !is_admin(node, call->who))
 		node_access_principal(node, call->who, feed->consumer);
-	if (admit(node, call, feed))
+	if (admit(node, call, feed->consumer, feed))
 		admin_propose_checked(node, call->connection, call->request, &change);
 }
 
@@ -109,7 +112,7 @@ void feed_delete_requested(struct node *node, const struct verb_call *call)
 		return;
 	const struct feed_definition *feed = map_feed_by_name(node_meta_map(node), named.name);
 
-	if (feed != NULL && !admit(node, call, feed))
+	if (feed != NULL && !admit(node, call, named.consumer, feed))
 		return;
 	/* With the ID, it cannot hit a later feed of that name, to which the caller may have no right. */
 	change.feed.id = named.id == 0 && feed != NULL ? feed->id : named.id;

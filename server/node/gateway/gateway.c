@@ -510,7 +510,7 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 		pending_release(node, pending);
 		return;
 	}
-	if (pending->kind == PENDING_FEED || pending->feed != NULL) {
+	if (pending->kind == PENDING_FEED) {
 		feed_proposed(node, hosted, token, outcome->status);
 		return;
 	}

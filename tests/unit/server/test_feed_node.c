@@ -22,6 +22,7 @@ static const struct peer_identity ops = { .role = PEER_ADMIN, .name = "ops" };
 static const struct peer_identity indexer = { .role = PEER_CLIENT, .place = { REGION }, .name = "indexer" };
 static const struct peer_identity other = { .role = PEER_CLIENT, .place = { REGION }, .name = "other" };
 static const struct peer_identity abroad = { .role = PEER_CLIENT, .place = { "us/us-east-1" }, .name = "indexer" };
+static const struct peer_identity gateway = { .role = PEER_NODE, .place = { REGION "/a/n1" } };
 static const struct bytes none;
 
 static dom_client *admin;
@@ -118,9 +119,11 @@ static uint64_t put(const char *key)
 
 static struct message_request request_of(uint8_t operation, struct bytes cursor)
 {
-	return (struct message_request){
-		.operation = operation, .key = map_feed_prefix(&feed), .version = feed.id, .value = cursor
-	};
+	return (struct message_request){ .operation = operation,
+		.key = map_feed_prefix(&feed),
+		.version = feed.id,
+		.value = cursor,
+		.after = bytes_text(caller->name) };
 }
 
 static const struct message_reply *ask(uint8_t operation, struct bytes cursor)
@@ -256,7 +259,7 @@ static void test_events_stay_until_they_are_acknowledged(void **state)
 	const struct feed_page first = expect_page(await(send_request(two)), "ab");
 	const struct feed_page second = expect_page(ask(OPERATION_FEED_READ, first.cursor), "c");
 
-	assert_true(!first.drained && first.mark < last);
+	assert_true(!first.drained && first.mark == last - 1);
 	assert_true(second.drained && second.mark >= last);
 	expect_page(ask(OPERATION_FEED_READ, none), "abc");
 	for (unsigned i = 0; i < 2; i++)
@@ -358,6 +361,31 @@ static void test_an_acknowledgement_behind_a_fence_is_not_confirmed(void **state
 
 	server->node->io.block = direct.io.block;
 	assert_int_equal(status, STATUS_BUSY);
+}
+
+static void test_a_late_acknowledgement_takes_nothing_from_a_successor(void **state)
+{
+	(void)state;
+	define("late");
+	create();
+	put("late/a");
+	const struct feed_page page = expect_page(ask(OPERATION_FEED_READ, none), "a");
+
+	caller = &other;
+	expect_page(ask(OPERATION_FEED_READ, none), "a");
+	caller = &indexer;
+	assert_int_equal(ask(OPERATION_FEED_READ, page.cursor)->status, STATUS_CONFLICT);
+	assert_int_equal(ask(OPERATION_FEED_ACK, page.cursor)->status, STATUS_CONFLICT);
+
+	/* This one is in the log, but not yet durable, when its consumer dies. */
+	caller = &other;
+	server->node->io.block = NULL;
+	send_request(request_of(OPERATION_FEED_ACK, page.cursor));
+	node_gathered(server->node, server_time());
+	server->node->io.block = direct.io.block;
+	node_connection_closed(server->node, CONNECTION);
+	caller = &indexer;
+	expect_page(ask(OPERATION_FEED_READ, none), "");
 }
 
 static void test_a_feed_above_its_size_is_lost(void **state)
@@ -477,6 +505,15 @@ static void test_a_feed_is_for_its_consumer_while_that_may_read_all_of_it(void *
 	assert_int_equal(await(send_request(narrower))->status, STATUS_INVALID);
 	caller = &ops;
 	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_OK);
+
+	caller = &gateway;
+	assert_int_equal(verb(FEED_VERB_CREATE), STATUS_ACCESS_DENIED);
+	strcpy(feed.consumer, "client:other");
+	create();
+	caller = &indexer;
+	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_ACCESS_DENIED);
+	caller = &gateway;
+	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_OK);
 }
 
 int main(void)
@@ -490,6 +527,7 @@ int main(void)
 		cmocka_unit_test(test_a_replica_without_the_feed_neither_forwards_nor_confirms),
 		cmocka_unit_test(test_a_cursor_ends_when_the_shard_gains_keys),
 		cmocka_unit_test(test_an_acknowledgement_behind_a_fence_is_not_confirmed),
+		cmocka_unit_test(test_a_late_acknowledgement_takes_nothing_from_a_successor),
 		cmocka_unit_test(test_a_feed_above_its_size_is_lost),
 		cmocka_unit_test(test_each_event_is_in_the_access_log),
 		cmocka_unit_test(test_a_place_that_may_not_read_gets_only_the_status),
