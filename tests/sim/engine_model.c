@@ -77,6 +77,7 @@ struct operation {
 struct engine_batch {
 	struct operation *operations;
 	size_t count, capacity, size;
+	size_t reported; /* Operations that engine_model_new_writes() has passed. */
 };
 
 struct engine_iter {
@@ -675,7 +676,7 @@ void engine_batch_clear(struct engine_batch *batch)
 {
 	for (size_t i = 0; i < batch->count; i++)
 		row_unref(batch->operations[i].row);
-	batch->count = 0;
+	batch->count = batch->reported = 0;
 	batch->size = 0;
 }
 
@@ -750,6 +751,55 @@ enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint
 	engine->dirty += batch->size;
 	engine_batch_clear(batch);
 	return STATUS_OK;
+}
+
+static struct bytes untagged_key(const struct row *row)
+{
+	return bytes_of(row->data + 1, row->key_size - 1);
+}
+
+void engine_model_scan(const struct engine *engine, const struct engine_batch *batch, struct bytes prefix, uint64_t id,
+	engine_model_row_fn *fn, void *arg)
+{
+	struct row *first = row_new(ENGINE_SPACE_KEYS, prefix, bytes_of(NULL, 0), bytes_of(NULL, 0));
+	const struct table *table = engine->table;
+	bool found;
+
+	for (size_t at = table_find(table, row_key(first), &found);
+		at < table->count && bytes_starts_with(row_key(table->rows[at]), row_key(first)); at++)
+		fn(arg, id, untagged_key(table->rows[at]), row_value(table->rows[at]));
+	for (size_t i = 0; batch != NULL && i < batch->count; i++) {
+		const struct operation *at = &batch->operations[i];
+
+		if (!at->deletes && bytes_starts_with(row_key(at->row), row_key(first)))
+			fn(arg, id, untagged_key(at->row), row_value(at->row));
+	}
+	row_unref(first);
+}
+
+static struct bytes value_before(const struct engine *engine, const struct engine_batch *batch, size_t operation)
+{
+	const struct bytes key = row_key(batch->operations[operation].row);
+	bool found;
+
+	while (operation-- > 0)
+		if (bytes_equal(row_key(batch->operations[operation].row), key))
+			return row_value(batch->operations[operation].row);
+	const size_t at = table_find(engine->table, key, &found);
+
+	return found ? row_value(engine->table->rows[at]) : bytes_of(NULL, 0);
+}
+
+void engine_model_new_writes(
+	const struct engine *engine, struct engine_batch *batch, engine_model_write_fn *fn, void *arg)
+{
+	for (size_t i = batch->reported; fn != NULL && i < batch->count; i++) {
+		const struct row *row = batch->operations[i].row;
+
+		if (row->data[0] == ENGINE_SPACE_KEYS)
+			fn(arg, untagged_key(row), value_before(engine, batch, i), row_value(row));
+	}
+	batch->reported = batch->count;
 }
 
 void engine_applied(const struct engine *engine, uint64_t *index, uint64_t *term)

@@ -16,6 +16,16 @@ void engine_model_crash(const char *dir);
 /* Every row of every engine under dir, flushed or not; for canary searches. */
 typedef void engine_model_row_fn(void *arg, uint64_t id, struct bytes key, struct bytes value);
 void engine_model_rows(const char *dir, engine_model_row_fn *fn, void *arg);
+/* The next two serve checkers. They cover ENGINE_SPACE_KEYS, and meet neither damage nor a cold cache. */
+struct engine;
+struct engine_batch;
+/* The engine's rows with this prefix, then those that the batch puts, if it is not NULL. `id` is passed on. */
+void engine_model_scan(const struct engine *engine, const struct engine_batch *batch, struct bytes prefix, uint64_t id,
+	engine_model_row_fn *fn, void *arg);
+/* The writes that were added to the batch since the last call. An absent row is empty. `fn` may be NULL. */
+typedef void engine_model_write_fn(void *arg, struct bytes key, struct bytes before, struct bytes after);
+void engine_model_new_writes(
+	const struct engine *engine, struct engine_batch *batch, engine_model_write_fn *fn, void *arg);
 /* Rows that are no row of this engine any more and lie in its files still, of those that did at the last mark. */
 size_t engine_model_stale(const char *dir, uint64_t id, bool mark);
 /* From now on engine_apply and engine_flush under dir fail with IO / NO_SPACE; 0: work again. */

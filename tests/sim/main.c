@@ -18,6 +18,7 @@
 #include "tests/sim/drains.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/feature_levels.h"
+#include "tests/sim/feeds.h"
 #include "tests/sim/found.h"
 #include "tests/sim/freshness.h"
 #include "tests/sim/history.h"
@@ -77,12 +78,14 @@ static void heal_and_check(struct world *world)
 	load_stop(world);
 	end_ns = world->now_ns + HEAL_SECONDS * (uint64_t)WORLD_SECOND;
 	while (!load_idle(world) || !drains_done(world) || !checkers_settled(world) || !checkers_converged(world) ||
-		!accidents_recovered(world)) {
+		!accidents_recovered(world) || feeds_unsettled(world) != NULL) {
 		if (world->failure[0] != '\0')
 			return;
 		if (world->now_ns > end_ns) {
 			checkers_describe(world);
 			drains_describe(world);
+			if (feeds_unsettled(world) != NULL)
+				world_fail(world, "%s after healing", feeds_unsettled(world));
 			world_fail(world, !load_idle(world) ? "operations never end after healing"
 					  : !drains_done(world)
 						  ? "an operation never ends after healing, or what was drained "
@@ -100,6 +103,7 @@ static void heal_and_check(struct world *world)
 	if (load_failed_since(world, healed_ns) > 0)
 		world_fail(world, "%u operations that began 20 s after healing did not succeed",
 			load_failed_since(world, healed_ns));
+	feeds_check(world);
 	checkers_search(world);
 	if (world->failure[0] == '\0')
 		checkers_ledgers(world);
@@ -145,6 +149,7 @@ static bool run(uint64_t seed, const struct scenario *scenario, bool verbose, st
 
 		load_start(world);
 		watchers_start(world);
+		feeds_operate(world, "w/");
 		if (backups)
 			backups_operate(world);
 		if (scenario == NULL) {
@@ -240,8 +245,9 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 			fflush(stdout);
 		}
 		if (!good) {
-			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%s%sSEED=%" PRIu64 "\n", seed, failure,
-				signing_everywhere ? "SIGNED=1 " : "", backups ? "BACKUPS=1 " : "",
+			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%s%s%sSEED=%" PRIu64 "\n", seed,
+				failure, feeds_everywhere ? "FEEDS=1 " : "", signing_everywhere ? "SIGNED=1 " : "",
+				backups ? "BACKUPS=1 " : "",
 				txns		   ? "TXNS=1 "
 				: aliases	   ? "ALIASES=1 "
 				: subjects	   ? "SUBJECTS=1 "
@@ -293,6 +299,7 @@ int main(int argc, char **argv)
 		{ "txns", 0, NULL, 'x' },
 		{ "signed", 0, NULL, 'g' },
 		{ "backups", 0, NULL, 'b' },
+		{ "feeds", 0, NULL, 'e' },
 		{ "scenario", 1, NULL, 'c' },
 		{ 0 },
 	};
@@ -339,6 +346,9 @@ int main(int argc, char **argv)
 		case 'g':
 			signing_everywhere = true;
 			break;
+		case 'e':
+			feeds_everywhere = true;
+			break;
 		case 'b':
 			backups = true;
 			break;
@@ -357,8 +367,7 @@ int main(int argc, char **argv)
 		default:
 			fputs("usage: sim [--seed N] [--runs N] [--jobs N] [--fail-fast] [--scenario NAME|all] "
 			      "[--subjects] [--aliases] [--txns] [--backups] [--signed] [--level1] [--verbose] "
-			      "[--trace GROUP] "
-			      "[--digests]\n",
+			      "[--feeds] [--trace GROUP] [--digests]\n",
 				stderr);
 			return 2;
 		}
@@ -405,6 +414,11 @@ int main(int argc, char **argv)
 			;
 	}
 	report(&totals, seconds_now() - begin);
+	const char *rare = feeds_everywhere ? feeds_report(&totals.stats, totals.runs) : NULL;
+	if (rare != NULL) {
+		printf("FAILED: the feeds had too few %s\n", rare);
+		totals.failed++;
+	}
 	if (txns && totals.runs >= TXN_RUNS_JUDGED &&
 		totals.stats.cross_shard_commits < totals.runs * TXN_COMMITS_MIN) {
 		printf("FAILED: fewer than %d commits across shards per run\n", TXN_COMMITS_MIN);

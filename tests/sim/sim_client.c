@@ -13,7 +13,7 @@
 enum { MAP_INTERVAL_NS = 200000000, LATE_ONE_IN = 60, SLOW_ONE_IN = 16, LOST_ONE_IN = 60, LATE_SECONDS_MAX = 6 };
 
 static const struct map_limits limits = {
-	.regions = 8, .nodes = 16, .policies = 8, .bindings = 32, .shards = 128, .operations = 256
+	.regions = 8, .nodes = 64, .policies = 8, .bindings = 128, .shards = 256, .operations = 256
 };
 
 static uint64_t draw(const struct client_process *client, uint64_t below)
@@ -76,17 +76,32 @@ void client_process_ask_map(struct client_process *client)
 static uint64_t extra_delay_ns(const struct client_process *client, const struct message *message)
 {
 	if (!client->faulty)
-		return 0;
+		return message->ask.operation == OPERATION_FEED_ACK ? client->ack_delay_ns : 0;
 	if (client->stalls && operation_is_write(message->ask.operation) && draw(client, LATE_ONE_IN) == 0)
 		return draw(client, LATE_SECONDS_MAX * (uint64_t)WORLD_SECOND >> draw(client, 4));
+	if (client->stalls && message->ask.operation == OPERATION_FEED_ACK && draw(client, SLOW_ONE_IN) == 0)
+		return draw(client, WORLD_SECOND); /* It may outlive its consumer. */
 	return draw(client, SLOW_ONE_IN) == 0 ? draw(client, WORLD_SECOND / 10) : 0;
+}
+
+/* One that was admitted, and does not know it yet, is known by its place. */
+struct world_node *node_addressed(struct world *world, const struct router *router, uint64_t id)
+{
+	const struct map_node *there = map_node_find(router_map(router), id);
+	struct world_node *node = world_node_of(world, id);
+
+	for (unsigned i = 0; node == NULL && there != NULL && i < world->node_count; i++) {
+		if (place_equal(&world->nodes[i].who.place, &there->place))
+			node = &world->nodes[i];
+	}
+	return node;
 }
 
 static void send_attempt(struct client_operation *operation, const struct operation_action *action)
 {
 	struct client_process *client = operation->client;
 	struct world *world = client->world;
-	const unsigned slot = world_node_of(world, action->node)->slot;
+	const unsigned slot = node_addressed(world, client->shared.router, action->node)->slot;
 	struct txn_step step = { 0 };
 	struct message message;
 

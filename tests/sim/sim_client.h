@@ -6,7 +6,7 @@
 #include "client/routing/coordinator.h"
 #include "tests/sim/world.h"
 
-enum { CLIENT_LANES = 4, CLIENT_OPERATIONS = 128, CLIENT_SENDS = 16, CLIENT_PAYLOAD_MAX = 4608 };
+enum { CLIENT_LANES = 4, CLIENT_OPERATIONS = 256, CLIENT_SENDS = 16, CLIENT_PAYLOAD_MAX = 4608 };
 
 struct client_operation;
 /* `reply` is NULL unless the action is `answered`. The operation is released when this returns. */
@@ -42,6 +42,7 @@ struct client_process {
 	bool faulty;		/* Some requests are slow, and some replies are lost. */
 	bool stalls;		/* While it is faulty, some writes arrive seconds late. */
 	uint64_t deaf_until_ns; /* While it is faulty, it hears no reply before this time. */
+	uint64_t ack_delay_ns;	/* Its acknowledgements of feeds arrive this much later. */
 	unsigned sends_left;	/* If not 0, the process stops when its requests have counted this down. */
 	bool stopped;		/* It sends and hears nothing, until its owner restarts it. */
 	uint64_t requests, map_asked_ns;
@@ -57,6 +58,8 @@ void client_process_ask_map(struct client_process *client);
 /* For the world's callbacks (world_on_reply). */
 void client_process_replied(struct client_process *client, const struct message *message);
 void client_process_lost(struct client_process *client, unsigned slot, uint64_t undelivered);
+
+struct world_node *node_addressed(struct world *world, const struct router *router, uint64_t id);
 
 struct client_operation *client_operation_new(struct client_process *client, client_finished_fn *finished, void *arg);
 /* The operation may finish before this returns. */

@@ -12,6 +12,7 @@ struct stories {
 extern const struct stories stories_autopilot;
 extern const struct stories stories_disk_space;
 extern const struct stories stories_faults;
+extern const struct stories stories_feeds;
 extern const struct stories stories_witness;
 extern const struct stories stories_moves;
 extern const struct stories stories_leads;

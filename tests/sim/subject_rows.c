@@ -65,6 +65,8 @@ static void count_row(struct census *census, uint64_t policy, struct bytes key, 
 	char rest[SUBJECT_TEXT_MAX] = "";
 
 	subject_check_bytes(census->run, policy, key, "a key");
+	if (key_is_feed_row(key))
+		return;
 	if (!key_is_internal(key)) /* The key of an alias's text row has named its subject. */
 		subject_check_bytes(census->run, policy, row->value, "a row");
 	const bool of_alias = alias_rows_count(census->run, census->aliases, policy, key, row->value);

@@ -12,6 +12,7 @@
 #include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/feeds.h"
 #include "tests/sim/found.h"
 #include "tests/sim/ranges.h"
 #include "tests/sim/subjects_internal.h"
@@ -74,6 +75,12 @@ struct history_operation *subject_history_add(struct subjects *run, unsigned sub
 		.invoked = run->world->now_ns,
 		.returned = run->world->now_ns };
 	return operation;
+}
+
+/* Feeds make each second more expensive, and many short runs find more than a few long ones. */
+static unsigned scaled(const struct world *world, unsigned amount)
+{
+	return world->knobs.feeds ? amount * 2 / 5 : amount;
 }
 
 static void choose_knobs(struct world_knobs *knobs)
@@ -162,9 +169,10 @@ static bool run_faulty(struct subjects *run)
 
 	if (world->knobs.backups && backups_begin(world))
 		backups_operate(world);
-	subject_load_start(run, MS(FAULTY_MS), true);
+	subject_load_start(run, MS(scaled(world, FAULTY_MS)), true);
+	feeds_operate(world, SUBJECT_PREFIX);
 	faults_start(world);
-	for (unsigned tick = 0; tick < FAULTY_MS / 50; tick++) {
+	for (unsigned tick = 0; tick < scaled(world, FAULTY_MS) / 50; tick++) {
 		if (!run_for(run, MS(50)))
 			return false;
 		subject_probe_send(run);
@@ -186,7 +194,7 @@ static const char *unsettled(struct subjects *run)
 		return "a split or merge never ends";
 	if (!accidents_recovered(run->world) || !checkers_converged(run->world))
 		return "replicas do not become equal";
-	return subject_rows_settled(run) ? NULL : "a subject's job never ends";
+	return subject_rows_settled(run) ? feeds_unsettled(run->world) : "a subject's job never ends";
 }
 
 static bool settle(struct subjects *run)
@@ -235,17 +243,18 @@ static void play(struct subjects *run)
 
 	if (!found(run) || !run_faulty(run) || !settle(run) || !run_for(run, MS(CALM_MS)))
 		return;
-	subject_load_start(run, MS(HEALTHY_MS), false);
-	if (!run_for(run, MS(HEALTHY_MS)) || !settle(run))
+	subject_load_start(run, MS(scaled(world, HEALTHY_MS)), false);
+	if (!run_for(run, MS(scaled(world, HEALTHY_MS))) || !settle(run))
 		return;
 	subject_rows_check(run);
+	feeds_check(world);
 	checkers_describe(world);
 	checkers_homes(world);
 	if (world->failure[0] == '\0')
 		check_history(run);
 	if (world->failure[0] == '\0' && world->knobs.backups)
 		subject_backups_check(run);
-	if (world->failure[0] == '\0' && world->stats.acknowledged < OPERATIONS_MIN)
+	if (world->failure[0] == '\0' && world->stats.acknowledged < scaled(world, OPERATIONS_MIN))
 		world_fail(world, "only %" PRIu64 " operations succeeded: the run does not count",
 			world->stats.acknowledged);
 }

@@ -10,6 +10,7 @@
 #include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/feeds.h"
 #include "tests/sim/found.h"
 #include "tests/sim/ranges.h"
 #include "tests/sim/txns_internal.h"
@@ -86,7 +87,8 @@ static const char *unsettled(struct txn_run *run)
 			return "locks or transaction records remain";
 	if (!checkers_settled(world))
 		return "a split, merge or rebind never ends";
-	return accidents_recovered(world) && checkers_converged(world) ? NULL : "replicas do not become equal";
+	return accidents_recovered(world) && checkers_converged(world) ? feeds_unsettled(world)
+								       : "replicas do not become equal";
 }
 
 static bool call_and_wait(struct txn_run *run, enum workload_action action)
@@ -146,6 +148,7 @@ static bool run_faulty(struct txn_run *run)
 	if (world->knobs.backups && backups_begin(world))
 		backups_request(world, true, 0);
 	txn_clients_work(run, MS(FAULTY_MS));
+	feeds_operate(world, "w/");
 	faults_start(world);
 	for (unsigned tick = 0; tick < FAULTY_MS / STEP_MS && world_run_until(world, world->now_ns + MS(STEP_MS));
 		tick++) {
@@ -190,6 +193,7 @@ static void check_run(struct txn_run *run)
 
 	if (failure != NULL)
 		world_fail(world, "%s", failure);
+	feeds_check(world);
 	checkers_search(world);
 	checkers_homes(world);
 	if (world->stats.txns < COMMITS_MIN)

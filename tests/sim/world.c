@@ -16,6 +16,7 @@
 #include "tests/sim/checkers.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
+#include "tests/sim/feeds.h"
 #include "tests/sim/signing.h"
 
 const char *const world_places[WORLD_REGIONS_MAX] = { "eu/ie/eu-west-1", "eu/de/eu-central-1", "us/us-east-1",
@@ -535,6 +536,8 @@ static void on_request(struct world *world, void *arg, uint64_t value, struct bu
 			node_requested(to->node, (uint64_t)request->client + 1 + ((uint64_t)request->region << 32),
 				&request->who, &message, taken_up(to));
 		node_kick(to);
+	} else if (request->client >= FEED_CLIENT) {
+		feeds_lost(request->client, request->slot, request->number);
 	} else if (lost_fn != NULL) {
 		lost_fn(world, request->client, request->slot, request->number);
 	}
@@ -568,6 +571,8 @@ static void on_reply(struct world *world, void *arg, uint64_t client, struct buf
 	(void)arg;
 	if (message_decode(buffer_bytes(bytes), &world->scratch, &message) != STATUS_OK)
 		world_fail(world, "a reply does not decode");
+	else if (client >= FEED_CLIENT)
+		feeds_replied((unsigned)client, &message);
 	else if (reply_fn != NULL &&
 		 (world->reply_filter == NULL || world->reply_filter(world, (unsigned)client, &message)))
 		reply_fn(world, (unsigned)client, &message);
@@ -883,6 +888,7 @@ void node_crash(struct world *world, unsigned slot, bool power_cut)
 		close_connections(world, node);
 	if (lost_fn != NULL)
 		lost_fn(world, UINT32_MAX, slot, 0);
+	feeds_lost(UINT32_MAX, slot, 0);
 	jobs_end(node);
 	node_close(dead);
 	node->dead = node->failed = false;
@@ -1097,11 +1103,13 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 		list_init(&node->jobs);
 	}
 	world->checkers = checkers_new(world);
+	feeds_begin(world);
 	return world;
 }
 
 void world_free(struct world *world)
 {
+	feeds_end(world);
 	for (unsigned i = 0; i < world->node_count; i++)
 		node_crash(world, i, false);
 	for (struct heap_node *first; (first = heap_min(&world->events)) != NULL;) {

@@ -75,6 +75,7 @@ struct world_knobs {
 	bool outside;	     /* meta has no members but its voters: the other nodes follow the map from outside */
 	bool follow;	     /* the world's policy: leaders follow the writers, who shift */
 	bool backups;	     /* It has backup targets (backups.h). */
+	bool feeds;	     /* Changes are recorded, so that feeds can be checked (feeds.h). */
 	bool signed_rules;   /* Signatures are required (signing.h). */
 	bool disk_accidents; /* Files are deleted and disks rolled back (accidents.h). */
 	bool clock_steps;    /* One node's wall clock is wrong; with clock_jumps, any number are. */
@@ -121,6 +122,8 @@ struct world_stats {
 	uint64_t subjects_moved, subjects_erased;
 	uint64_t cross_shard_commits, consistent_reads, conflicts, client_deaths;
 	uint64_t backups, restores; /* Checked: manifests, and states of a policy. */
+	uint64_t feed_events[7];    /* By enum consumed_kind, from 1. */
+	uint64_t feed_existing, feed_repeats, feed_restarts, feed_losses, feed_compared;
 	uint64_t rollbacks, lost_files, clock_steps;
 	uint64_t degraded;	 /* times that a witness stood in for a copy */
 	uint64_t moved, aborted; /* changes of bindings and ranges that took keys along, or tried */

@@ -1,0 +1,158 @@
+/* Scenarios for feeds. feed_index.h checks every event, and the run's end checks that none is missing. */
+#include <inttypes.h>
+
+#include "tests/sim/faults.h"
+#include "tests/sim/feed_app.h"
+#include "tests/sim/feeds.h"
+#include "tests/sim/found.h"
+#include "tests/sim/ranges.h"
+#include "tests/sim/story.h"
+
+static void with_feeds(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->feeds = knobs->lives = true;
+	knobs->watched = knobs->clock_jumps = false;
+	knobs->value_size_max = 0;
+	knobs->clients_per_region = 1;
+}
+
+/* Returns when a feed of "w/" has been created. Its consumer has not read yet, and is paused. `home` may be NULL. */
+static struct feed_app *create_unread(struct world *world, const char *home, uint64_t retain_bytes)
+{
+	struct feed_app *app =
+		feeds_add(world, &(struct feed_definition){ .prefix = "w/",
+					 .prefix_size = 2,
+					 .existing = true,
+					 .retain_bytes = retain_bytes,
+					 .home = home != NULL ? map_policy_by_name(truth_map(), home)->id : 0 });
+	const uint64_t end_ns = world->now_ns + 20 * (uint64_t)WORLD_SECOND;
+
+	while (app->index.created == UINT32_MAX && world_step(world))
+		if (world->now_ns > end_ns)
+			world_fail(world, "feed %s is never created", app->index.feed.name);
+	app->paused_until_ns = UINT64_MAX;
+	feed_app_crash(app);
+	return app;
+}
+
+static void restart_cluster(struct world *world)
+{
+	for (unsigned slot = 0; slot < world->node_count; slot++)
+		story_kill(world, slot, true);
+	for (unsigned slot = 0; slot < world->node_count; slot++)
+		story_start(world, slot);
+}
+
+static void with_moves(struct world_knobs *knobs)
+{
+	with_feeds(knobs);
+	knobs->bindings = true;
+}
+
+/* One consumer reads slowly throughout, and the others only after healing. */
+static void play_backlog(struct world *world)
+{
+	struct change_binding binding = { .prefix = "w/k0", .prefix_size = 4, .policy = "other" };
+
+	found_change_async(
+		world, &(struct change){ .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 });
+	story_wait_ms(world, 2000);
+	create_unread(world, NULL, 0);
+	create_unread(world, "world", 0);
+	create_unread(world, "other", 0);
+	struct feed_app *slow = create_unread(world, NULL, 0);
+
+	slow->page_events = 2;
+	slow->erratic = true;
+	for (unsigned round = 0; round < 40 && world->failure[0] == '\0'; round++) {
+		if (round % 2 == 0)
+			ranges_change(world);
+		else
+			faults_rebind(world);
+		if (round == 20)
+			restart_cluster(world);
+		slow->paused_until_ns = round % 5 == 0 ? 0 : UINT64_MAX;
+		story_wait_ms(world, 500 + prng_below(&world->faults, 1000));
+	}
+	if (ranges_done(world, OPERATION_BINDING) == 0 || ranges_done(world, OPERATION_SPLIT) == 0)
+		world_fail(world, "no rebind or no split has finished");
+}
+
+static void with_short_retention(struct world_knobs *knobs)
+{
+	with_feeds(knobs);
+	knobs->erase_within_s = 50;
+	knobs->keys = 4;
+}
+
+static void expect_losses(struct world *world, struct feed_app *app, unsigned losses)
+{
+	app->paused_until_ns = 0;
+	story_wait_ms(world, 3000);
+	if (app->losses != losses)
+		world_fail(world, "feed %s has reported %u losses, not %u", app->index.feed.name, app->losses, losses);
+}
+
+/* Rows are kept for 25 s. */
+static void play_retention(struct world *world)
+{
+	struct feed_app *late = create_unread(world, NULL, 0);
+	struct feed_app *small = create_unread(world, NULL, FEED_RETAIN_BYTES_MIN);
+	struct feed_app *timely = create_unread(world, NULL, 0);
+
+	story_wait_ms(world, 17000);
+	timely->paused_until_ns = 0;
+	expect_losses(world, small, 1);
+	story_wait_ms(world, 10000);
+	restart_cluster(world);
+	story_wait_ms(world, 6000);
+	expect_losses(world, late, 1);
+	expect_losses(world, timely, 0);
+}
+
+static void with_few_keys(struct world_knobs *knobs)
+{
+	with_feeds(knobs);
+	knobs->keys = 2;
+	knobs->wide = false;
+}
+
+/* A consumer reads a backlog and dies with its acknowledgement in flight. That arrives when its successor has applied
+ * only the oldest event again. */
+static void play_late_ack(struct world *world)
+{
+	struct feed_app *app = create_unread(world, NULL, 0);
+
+	for (unsigned round = 0; round < 10 && world->failure[0] == '\0'; round++) {
+		story_wait_ms(world, 3000);
+		app->page_events = 0;
+		app->client.ack_delay_ns = WORLD_SECOND;
+		app->paused_until_ns = 0;
+		feed_app_crash(app);
+		story_wait_ms(world, 300);
+		app->page_events = 1;
+		app->client.ack_delay_ns = 0;
+		feed_app_crash(app);
+		const uint64_t repeats = world->stats.feed_repeats, end_ns = world->now_ns + WORLD_SECOND;
+
+		while (world->stats.feed_repeats == repeats && world->now_ns < end_ns && world_step(world))
+			;
+		app->paused_until_ns = world->now_ns + WORLD_SECOND;
+		story_wait_ms(world, 2000);
+		app->paused_until_ns = UINT64_MAX;
+		world->stats.faults++;
+	}
+	if (world->stats.feed_repeats < 5)
+		world_fail(world, "only %" PRIu64 " events came again", world->stats.feed_repeats);
+}
+
+static const struct scenario scenarios[] = {
+	{ "feed-backlog", "unread changes pass through splits, merges, rebinds and a power cut", with_moves,
+		play_backlog },
+	{ "feed-retention", "feeds report a loss when they exceed their size or age, and only then",
+		with_short_retention, play_retention },
+	{ "feed-late-ack", "a dead consumer's acknowledgement arrives while its successor reads", with_few_keys,
+		play_late_ack },
+};
+const struct stories stories_feeds = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
