@@ -513,7 +513,8 @@ static bool is_answer(const struct operation_machine *operation, uint32_t status
 static bool others_may_know(struct operation_machine *operation, uint32_t status, uint64_t now_ns)
 {
 	uint64_t nodes[REPLICAS_MAX];
-	return status == STATUS_END && attempts_untried(operation, now_ns, nodes) > 0;
+	return status == STATUS_END && !operation_has_trait(operation->spec.operation, REQUEST_OF_FEED) &&
+	       attempts_untried(operation, now_ns, nodes) > 0;
 }
 
 /* The node named the leader, or nobody, instead of doing what it was asked. */
