@@ -34,6 +34,7 @@ struct erase_lookup {
 	uint64_t erased;      /* The version of the tombstone that the subject's erasure left; 0 if there is none. */
 
 	/* For erase_scrub.h. */
+	uint64_t last_version;	 /* If not 0, later rows are of a subject that was created again, and do not match. */
 	bool scrubs;		 /* Consumers have had their time, so the name's pending changes may be removed. */
 	bool queued;		 /* A feed had such a change. */
 	struct erase_kept *kept; /* The owner frees it. */

@@ -87,6 +87,8 @@ static enum status owner_matched(void *arg, struct erase_lookup *lookup)
 {
 	struct queued_row *row = arg;
 
+	if (lookup->last_version != 0 && row->name.version > lookup->last_version)
+		return STATUS_OK;
 	if (erase_lookup_is_anonymous(lookup) ? !is_notice(lookup, row->record.kind)
 					      : !erase_lookup_covered(lookup, row->name.owner))
 		return STATUS_OK;

@@ -465,6 +465,7 @@ void erase_search_scrub(struct node *node, struct hosted *hosted, const struct s
 		return;
 	list_push_back(&searches->all, &search->link);
 	search->only_scrubs = true;
+	search->lookup.last_version = driver_version_max(hosted->driver);
 	search->finding.presence = ERASE_IN_FEED;
 	search->polled_ns = erasure_state(node)->next_ns = node_now_ns(node);
 	search->repeat_ns = search->grace_end_ns = node_now_ns(node) + GRACE_MS * MS_NS;
