@@ -21,13 +21,12 @@ struct feed_exchange {
 	struct feed_source *source; /* NULL once its shard has left the plan. */
 	struct feed_position *position;
 	enum feed_request request;
-	uint64_t round, tick, ack_number;
+	uint64_t reader, round, tick, ack_number;
 };
 
 struct feed_consumer {
 	struct feed_consumer_spec spec;
 	struct feed_definition feed;
-	uint64_t id;		      /* Lets a shard refuse a late acknowledgement of a previous consumer. */
 	uint64_t epoch;		      /* Of the map from which `sources` were planned. */
 	uint64_t epoch_heard;	      /* The highest in any reply. */
 	struct feed_source **sources; /* Sorted by policy and hash. */
@@ -215,7 +214,7 @@ static struct operation_spec describe(const struct feed_consumer *consumer, cons
 		.staleness_max_ms = wait_ms,
 		.key = map_feed_prefix(&consumer->feed),
 		.value = feed_position_cursor(exchange->position),
-		.after = bytes_of(&consumer->id, sizeof(consumer->id)),
+		.after = bytes_of(&exchange->reader, sizeof(exchange->reader)),
 		.after_is_own = true,
 		.version = consumer->feed.id,
 		.limit = exchange->request == FEED_ACK ? 0 : page_events(consumer),
@@ -236,9 +235,12 @@ static struct feed_exchange *begin(struct feed_consumer *consumer, struct feed_s
 		stop(consumer, STATUS_NO_MEMORY, "");
 		return NULL;
 	}
+	if (source->reader == 0)
+		source->reader = prng_next(&consumer->spec.lanes->prng) | 1;
 	*exchange = (struct feed_exchange){ .source = source,
 		.position = feed_position_ref(request == FEED_ACK ? source->to_ack : source->taken),
 		.request = request,
+		.reader = source->reader,
 		.round = request == FEED_ACK ? source->ack_round : source->read_round,
 		.tick = ++consumer->tick,
 		.ack_number = consumer->ack_number };
@@ -477,7 +479,7 @@ struct feed_consumer *feed_consumer_new(const struct feed_consumer_spec *spec)
 
 	if (consumer == NULL)
 		return NULL;
-	*consumer = (struct feed_consumer){ .spec = *spec, .id = prng_next(&spec->lanes->prng) };
+	*consumer = (struct feed_consumer){ .spec = *spec };
 	list_init(&consumer->exchanges);
 	plan(consumer);
 	return consumer;

@@ -33,7 +33,7 @@ struct consumed_event {
 
 struct feed_consumer_spec {
 	struct router *router;
-	struct lanes *lanes;		/* Its generator supplies the consumer's ID. */
+	struct lanes *lanes;		/* Its generator supplies the readers' IDs. */
 	uint64_t feed;			/* The ID of a feed that is, or was, in the router's map. */
 	uint32_t page_events;		/* At most this many per read; 0: the default. */
 	void *(*allocate)(size_t size); /* Like malloc(). */
@@ -59,8 +59,8 @@ bool feed_consumer_take(struct feed_consumer *consumer, struct consumed_event *e
 bool feed_consumer_caught_up(const struct feed_consumer *consumer);
 /* Starts to acknowledge all events taken so far. Returns a number for feed_consumer_acknowledged(). */
 uint64_t feed_consumer_acknowledge(struct feed_consumer *consumer);
-/* The shards have deleted those events, except for any that may be delivered again: those whose keys have moved, and
- * those of a page that was taken only in part. */
+/* The shards have deleted those events, except for any that may be delivered again: those whose keys or leader have
+ * moved, and those of a page that was taken only in part. */
 bool feed_consumer_acknowledged(const struct feed_consumer *consumer, uint64_t number);
 /* OK, or why some shard cannot be read or acknowledged now. The consumer keeps trying, and goes on with the others.
  * NOT_FOUND (the feed was deleted) and CONFLICT (it has lost events) are final. */

@@ -53,6 +53,7 @@ void feed_source_rewind(struct feed_source *source)
 	source->departure_capacity = source->departures_acked = source->departures_taken = 0;
 	source->unconfirmed = false;
 	source->ack_trouble.status = STATUS_OK;
+	source->reader = 0; /* FC8: a copy of an acknowledgement may still be on its way. */
 	source->ack_round++;
 	feed_source_drop_page(source);
 }

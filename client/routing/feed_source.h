@@ -35,6 +35,7 @@ struct feed_trouble {
 struct feed_source {
 	const struct feed_consumer_spec *spec;
 	uint64_t policy, shard, hash_last;
+	uint64_t reader; /* Random ID by which the shard refuses earlier readers' requests; 0 until one is made. */
 	bool running[FEED_REQUESTS];
 	struct feed_trouble read_trouble, ack_trouble;
 	uint64_t read_round, ack_round; /* A reply is ignored unless its request was made in the current round. */

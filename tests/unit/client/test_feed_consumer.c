@@ -319,6 +319,21 @@ static void a_new_map_discards_held_pages(void **state)
 	assert_asks(A, PROBE, "");
 }
 
+static void starting_over_disowns_earlier_acknowledgements(void **state)
+{
+	uint8_t reader[8];
+
+	(void)state;
+	give(A, "one", 0, EVENTS(PUT("cust/1/a", 5)));
+	assert_string_equal(taken(), "p5 ");
+	feed_consumer_acknowledge(world.consumer);
+	memcpy(reader, find(A, ACK)->spec.after.data, sizeof(reader));
+	assert_memory_equal(find(A, PROBE)->spec.after.data, reader, sizeof(reader));
+	end_with(A, PROBE, STATUS_CONFLICT);
+	assert_memory_not_equal(find(A, PROBE)->spec.after.data, reader, sizeof(reader));
+	assert_memory_equal(find(A, ACK)->spec.after.data, reader, sizeof(reader));
+}
+
 static void a_page_from_a_newer_map_is_discarded(void **state)
 {
 	(void)state;
@@ -418,6 +433,7 @@ int main(void)
 		TEST(only_a_later_read_clears_an_arrival),
 		TEST(an_overtaken_poll_is_ignored),
 		TEST(a_new_map_discards_held_pages),
+		TEST(starting_over_disowns_earlier_acknowledgements),
 		TEST(a_page_from_a_newer_map_is_discarded),
 		TEST(a_mark_needs_every_shard_drained),
 		TEST(a_failing_shard_does_not_stop_the_others),
