@@ -552,6 +552,8 @@ static void test_erasure_records(void **state)
 				.certificate = SLICE("cert"),
 				.signature = SLICE("sig") } },
 		true, 17, 18);
+	GOLDEN("erase-answer-feeds", erase_answer, .evidence = true, .outcome.confirmed = true,
+		.outcome.confirmation.feeds = SLICE("\13\0\0\0\0\0\0\0\1\0\0\0f\1\14\0\0\0\0\0\0\0"));
 	GOLDEN("erase-answer-level-2", erase_answer, .awaits_targets = true, .outcome.reason = SLICE("reason"));
 	GOLDEN("erase-backups", erase_backups, SLICE("t"), SLICE("eu"), false, true, SLICE("problem"), 11, 12, 2,
 		{ SLICE("a"), SLICE("b") });

@@ -171,6 +171,19 @@ static void test_a_merge_switches_after_the_handover(void **state)
 	free(map);
 }
 
+static void test_a_new_feed_repeats_the_handover(void **state)
+{
+	(void)state;
+	struct cluster_map *map = ruled();
+	const struct map_operation *operation = begin_rebind(map, "x/");
+
+	finish_stage(map, operation->id, STAGE_STREAM, 1);
+	assert_int_equal(
+		apply(map, &(struct change){ .kind = CHANGE_FEED_CREATE, .feed.name = "f" }).status, STATUS_OK);
+	assert_int_equal(operation->stage, STAGE_STREAM);
+	free(map);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -181,6 +194,7 @@ int main(void)
 		cmocka_unit_test(test_cancel_and_a_stuck_key_abort),
 		cmocka_unit_test(test_an_outer_prefix_waits_without_fences),
 		cmocka_unit_test(test_a_merge_switches_after_the_handover),
+		cmocka_unit_test(test_a_new_feed_repeats_the_handover),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,6 +7,7 @@
 
 #include "tests/unit/wire/authority.h"
 /* tools/ has no archive to link. NOLINTBEGIN(bugprone-suspicious-include) */
+#include "policy/erase_feeds.h"
 #include "tools/audit/chain.c"
 #include "tools/audit/receipt_check.c"
 #include "tools/cli/errors.c"
@@ -75,7 +76,7 @@ static void encode_request(void)
 	made.encoded_request = pack_result(&packer);
 }
 
-static void confirm(uint32_t at, struct leaf *leaf)
+static void confirm_with(uint32_t at, struct leaf *leaf, struct bytes feeds)
 {
 	struct erase_confirmation *confirmation = &made.outcomes[at].confirmation;
 	uint8_t statement[ERASE_STATEMENT_MAX], *der = leaf->der;
@@ -83,6 +84,7 @@ static void confirm(uint32_t at, struct leaf *leaf)
 
 	made.outcomes[at] =
 		(struct erase_outcome){ .confirmed = true, .confirmation = { .started_us = 1000, .erased_us = 2000 } };
+	confirmation->feeds = feeds;
 	confirmation->certificate = bytes_of(leaf->der, (size_t)i2d_X509(leaf->certificate, &der));
 	assert_int_equal(
 		certificate_sign(leaf->key,
@@ -90,6 +92,11 @@ static void confirm(uint32_t at, struct leaf *leaf)
 			leaf->signature, sizeof(leaf->signature), &size),
 		STATUS_OK);
 	confirmation->signature = bytes_of(leaf->signature, size);
+}
+
+static void confirm(uint32_t at, struct leaf *leaf)
+{
+	confirm_with(at, leaf, bytes_of(NULL, 0));
 }
 
 static int make_receipt(void **state)
@@ -238,6 +245,29 @@ static int tear_down(void **state)
 	return 0;
 }
 
+static void a_requester_cannot_hide_a_feed(void **state)
+{
+	uint8_t entries[2][64];
+	struct packer packer;
+
+	(void)state;
+	char *text = receipt_render(&made, bytes_text("evidence"));
+	assert_null(strstr(text, "feeds")); /* As in earlier releases. */
+	free(text);
+	for (uint32_t i = 0; i < 2; i++) {
+		pack_init(&packer, entries[i], sizeof(entries[i]));
+		erase_feed_encode(&(struct erase_feed){ 7, bytes_text("search"), .kept_until_us = i }, &packer);
+		confirm_with(i, i == 0 ? &eu : &us, pack_result(&packer));
+	}
+	assert_int_equal(check_sealed(&app), EXIT_OK);
+	text = receipt_render(&made, bytes_text("evidence"));
+	assert_non_null(strstr(text, "\"acknowledged\": false"));
+	assert_null(strstr(text, "\"acknowledged\": true"));
+	free(text);
+	made.outcomes[1].confirmation.feeds.size = 0;
+	assert_int_equal(check_sealed(&app), EXIT_CHECK);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -246,6 +276,7 @@ int main(void)
 		cmocka_unit_test_setup(a_missing_confirmation_is_reported, make_receipt),
 		cmocka_unit_test_setup(the_requester_cannot_drop_a_node_or_change_the_name, make_receipt),
 		cmocka_unit_test_setup(only_the_named_party_can_sign, make_receipt),
+		cmocka_unit_test_setup(a_requester_cannot_hide_a_feed, make_receipt),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }
