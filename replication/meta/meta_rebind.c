@@ -215,8 +215,10 @@ static void end(struct map_operation *operation, enum operation_state state, uin
 static void fail_fenced(
 	struct cluster_map *map, struct map_operation *operation, uint64_t now_us, const char *why, const char *cure)
 {
-	say(operation, TEXTS(" is unchanged: ", meta_number(operation->keys).text, " keys exist under it, and ", why,
-			       "; ", cure));
+	say(operation, TEXTS(" is unchanged: ", meta_number(operation->keys).text,
+			       map->feed_count > 0 ? " keys or unacknowledged feed events exist under it, and "
+						   : " keys exist under it, and ",
+			       why, "; ", cure));
 	meta_binding_settle(map, operation, true);
 	end(operation, OPERATION_FAILED, now_us);
 }

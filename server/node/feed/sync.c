@@ -19,6 +19,17 @@ static bool overlaps_any(const struct selection *selection, struct bytes prefix)
 	return false;
 }
 
+/* False for a policy that is only a rebind's destination. It gets the sources' FILL rows, and needs none of its own. */
+static bool holds_keys(const struct cluster_map *map, const struct feed_definition *feed, uint64_t policy)
+{
+	uint64_t policies[MAP_POLICIES_MAX];
+
+	for (unsigned i = map_feed_policies(map, feed, policies, MAP_POLICIES_MAX); i-- > 0;)
+		if (policies[i] == policy)
+			return true;
+	return false;
+}
+
 /* Returns the size of the first list. */
 static size_t pack_lists(
 	const struct cluster_map *map, uint64_t policy, const struct selection *selection, struct packer *packer)
@@ -28,7 +39,7 @@ static size_t pack_lists(
 
 		feed_capture_encode(&(struct feed_capture){ .id = feed->id,
 					    .prefix = map_feed_prefix(feed),
-					    .fills = feed->existing,
+					    .fills = feed->existing && holds_keys(map, feed, policy),
 					    .one_home = feed->home != 0 },
 			packer);
 	}
