@@ -27,7 +27,7 @@ help:
 	  'make drivers         packages for Python, Node.js, Go and Java in build/drivers; make driver-tests tests them' \
 	  'make deb             Debian packages in build/deb; needs debhelper' \
 	  'make demo            nine nodes in three regions with WAN delays, and a guided tour' \
-	  'make example-bank    a small application on its own cluster; also -patient, -factory, -retail' \
+	  'make example-bank    a small application on its own cluster; also -customers, -patient, -factory, -retail' \
 	  'make console         the web console, which the next make builds into the node (Node.js and npm)' \
 	  'make cluster         tests with real processes and injected faults; FILTER=kill selects by name' \
 	  'make upgrade-from    test a rolling upgrade from an older commit; REVISION=HEAD~1' \

@@ -8,11 +8,13 @@ connect_async() gives the same API for asyncio.
 """
 from . import _native
 from ._arguments import NEVER
-from ._blocking import Client, Download, Pending, Transaction, Upload, Watch, connect
+from ._blocking import Client, Download, Feed, Pending, Transaction, Upload, Watch, connect
 from ._client import AsyncClient, connect_async
 from ._errors import (AccessDeniedError, BusyError, CancelledError, CannotConnectError, ClosedError, ConflictError,
                       Error, InvalidError, NoMemoryError, NotFoundError, PolicyMismatchError, QuorumUnavailableError,
                       ResidencyRefusedError, TimedOutError, TooLargeError, UnknownOutcomeError, maybe_applied)
+from ._feed import AsyncFeed, FeedEvent, FeedInfo
+from ._listing import Located, Page
 from ._options import ReadLevel, Session
 from ._results import DeleteResult, Entry, Subject, WriteResult
 from ._streams import AsyncDownload, AsyncUpload
@@ -21,12 +23,12 @@ from ._watch import AsyncWatch, Event
 
 __version__ = _native.VERSION
 __all__ = [
-    "AccessDeniedError", "AsyncClient", "AsyncDownload", "AsyncTransaction", "AsyncUpload", "AsyncWatch", "BusyError",
-    "CancelledError", "CannotConnectError", "Client", "ClosedError", "ConflictError", "DeleteResult", "Download",
-    "Entry", "Error", "Event", "InvalidError", "NEVER", "NoMemoryError", "NotFoundError", "Pending",
-    "PolicyMismatchError", "QuorumUnavailableError", "ReadLevel", "ResidencyRefusedError", "Session", "Subject",
-    "TimedOutError", "TooLargeError", "Transaction", "UnknownOutcomeError", "Upload", "Watch", "WriteResult", "connect",
-    "connect_async", "maybe_applied",
+    "AccessDeniedError", "AsyncClient", "AsyncDownload", "AsyncFeed", "AsyncTransaction", "AsyncUpload", "AsyncWatch",
+    "BusyError", "CancelledError", "CannotConnectError", "Client", "ClosedError", "ConflictError", "DeleteResult",
+    "Download", "Entry", "Error", "Event", "Feed", "FeedEvent", "FeedInfo", "InvalidError", "Located", "NEVER",
+    "NoMemoryError", "NotFoundError", "Page", "Pending", "PolicyMismatchError", "QuorumUnavailableError", "ReadLevel",
+    "ResidencyRefusedError", "Session", "Subject", "TimedOutError", "TooLargeError", "Transaction",
+    "UnknownOutcomeError", "Upload", "Watch", "WriteResult", "connect", "connect_async", "maybe_applied",
 ]
 
 # Tracebacks and pickles use the public names.

@@ -4,14 +4,15 @@ from __future__ import annotations
 import functools
 import inspect
 import io
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from . import _native
 from ._arguments import Data, Duration, as_bytes
-from ._client import AsyncClient, ScanPages
+from ._client import AsyncClient
 from ._connection import Connection, ConnectOptions, Endpoints, parse_settings
-from ._options import GetOptions, PutOptions, ScanOptions, WriteOptions, encode_options
+from ._feed import AsyncFeed, FeedEvent
+from ._options import GetOptions, PutOptions, WriteOptions, encode_options
 from ._results import DeleteResult, Entry, WriteResult, delete_result_of, value_of, write_result_of
 from ._streams import AsyncDownload, AsyncUpload
 from ._transaction import AsyncTransaction
@@ -41,6 +42,25 @@ def _forwarded(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate
     return wrapper
 
 
+def _iterating(method: Callable[Concatenate[Any, P], AsyncIterator[T]]) -> Callable[Concatenate[Any, P], Iterator[T]]:
+    """Like _blocking(), for a method that yields."""
+    @functools.wraps(method)
+    def wrapper(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
+        return _Items(method(self._inner, *args, **kwargs))
+    return wrapper
+
+
+class _Items(Iterator[T]):
+    def __init__(self, items: AsyncIterator[T]) -> None:
+        self._items = items
+
+    def __next__(self) -> T:
+        try:
+            return run_blocking(self._items.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+
 def connect(endpoints: Endpoints = None, **options: Unpack[ConnectOptions]) -> Client:
     """Connects through any of the "host:port" endpoints.
 
@@ -62,6 +82,8 @@ class Client:
     put = _blocking(AsyncClient.put)
     compare_and_set = _blocking(AsyncClient.compare_and_set)
     delete = _blocking(AsyncClient.delete)
+    scan = _iterating(AsyncClient.scan)
+    scan_page = _blocking(AsyncClient.scan_page)
     erase = _blocking(AsyncClient.erase)
     subject_set = _blocking(AsyncClient.subject_set)
     subject_set_many = _blocking(AsyncClient.subject_set_many)
@@ -70,6 +92,15 @@ class Client:
     subject_erase = _blocking(AsyncClient.subject_erase)
     subject_wait = _blocking(AsyncClient.subject_wait)
     subject_receipt = _blocking(AsyncClient.subject_receipt)
+    subject_list = _iterating(AsyncClient.subject_list)
+    subject_export = _iterating(AsyncClient.subject_export)
+    alias_set = _blocking(AsyncClient.alias_set)
+    alias_get = _blocking(AsyncClient.alias_get)
+    alias_delete = _blocking(AsyncClient.alias_delete)
+    alias_list = _blocking(AsyncClient.alias_list)
+    feed_create = _blocking(AsyncClient.feed_create)
+    feed_delete = _blocking(AsyncClient.feed_delete)
+    feed_list = _blocking(AsyncClient.feed_list)
     keys_together = _blocking(AsyncClient.keys_together)
     renew = _blocking(AsyncClient.renew)
     stats = _forwarded(AsyncClient.stats)
@@ -111,16 +142,14 @@ class Client:
             return value
         return run_blocking(self._inner.transaction(attempt, **options))
 
-    def scan(self, prefix: Data, *, after: Data = b"", page_size: int = 1000,
-             **options: Unpack[ScanOptions]) -> Iterator[Entry]:
-        """Yields the keys with a prefix in byte order. The timeout applies to each page."""
-        pages = ScanPages(self._connection, prefix, after, page_size, options)
-        while pages.more:
-            yield from run_blocking(pages.next())
+    def watch(self, prefix: Data, *, token: Data | None = None, policy: str | None = None,
+              home: str | None = None) -> Watch:
+        """Watches the keys with a prefix, or those in one home. Without a token, the first event is a gap."""
+        return Watch(self._inner.watch(prefix, token=token, policy=policy, home=home))
 
-    def watch(self, prefix: Data, *, token: Data | None = None, policy: str | None = None) -> Watch:
-        """Watches the keys with a prefix. Without a token, the first event is a gap."""
-        return Watch(self._inner.watch(prefix, token=token, policy=policy))
+    def feed(self, name: str) -> Feed:
+        """Reads a feed from its first unacknowledged event. A feed has one consumer at a time."""
+        return Feed(self._inner.feed(name))
 
     def upload(self, key: Data, *, version: int | None = None, idle_timeout: Duration | None = None,
                **options: Unpack[PutOptions]) -> Upload:
@@ -187,6 +216,8 @@ class Transaction:
     put = _forwarded(AsyncTransaction.put)
     delete = _forwarded(AsyncTransaction.delete)
     expect = _forwarded(AsyncTransaction.expect)
+    alias_set = _forwarded(AsyncTransaction.alias_set)
+    alias_delete = _forwarded(AsyncTransaction.alias_delete)
 
     @property
     def result(self) -> WriteResult | None:
@@ -194,10 +225,11 @@ class Transaction:
         return self._inner.result
 
 
-class Watch:
+class Watch(_Items[Event]):
     """Iterates over the changes to a prefix. After an error it can go on, and misses nothing."""
 
     def __init__(self, inner: AsyncWatch) -> None:
+        super().__init__(inner)
         self._inner = inner
 
     poll = _blocking(AsyncWatch.poll)
@@ -208,16 +240,30 @@ class Watch:
         """Resumes after the events returned so far. In the middle of a batch, that batch is repeated."""
         return self._inner.token
 
-    def __iter__(self) -> Watch:
+    def __enter__(self) -> Watch:
         return self
 
-    def __next__(self) -> Event:
-        try:
-            return run_blocking(self._inner.__anext__())
-        except StopAsyncIteration:
-            raise StopIteration from None
+    def __exit__(self, *exception: object) -> None:
+        self.close()
 
-    def __enter__(self) -> Watch:
+
+class Feed(_Items[list[FeedEvent]]):
+    """Iterates over batches of events. Apply each in order, make that durable, and then call ack()."""
+
+    def __init__(self, inner: AsyncFeed) -> None:
+        super().__init__(inner)
+        self._inner = inner
+
+    poll = _blocking(AsyncFeed.poll)
+    ack = _blocking(AsyncFeed.ack)
+    close = _forwarded(AsyncFeed.close)
+
+    @property
+    def caught_up(self) -> bool:
+        """Every change from before the first poll has been returned."""
+        return self._inner.caught_up
+
+    def __enter__(self) -> Feed:
         return self
 
     def __exit__(self, *exception: object) -> None:

@@ -6,11 +6,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 from typing import TYPE_CHECKING, TypeVar
 
 from . import _native
-from ._arguments import (UINT32_MAX, UINT64_MAX, Data, Duration, as_bytes, as_flag, as_integer, as_keys,
-                         as_optional_text, as_text, duration_ms)
+from ._arguments import (UINT64_MAX, Data, Duration, as_bytes, as_flag, as_integer, as_keys, as_optional_text, as_text,
+                         duration_ms)
 from ._connection import Connection, ConnectOptions, Endpoints, Pem, parse_settings
 from ._errors import Error, NotFoundError, make_error
-from ._options import CallOptions, GetOptions, PutOptions, ScanOptions, WriteOptions, encode_options
+from ._feed import AsyncFeed, FeedInfo
+from ._listing import Listing, Located, Page, export_entries
+from ._options import (CallOptions, FeedCreateOptions, FeedOptions, GetOptions, HomeOptions, PutOptions, RangeOptions,
+                       WriteOptions, encode_options)
 from ._results import (DeleteResult, Entry, Subject, WriteResult, check, delete_result_of, entries_of, entry_of,
                        receipt_of, result_of, small_value, subject_of, value_of, write_result_of)
 from ._streams import AsyncDownload, AsyncUpload
@@ -28,23 +31,6 @@ _IDLE_TIMEOUT_MAX_MS = 24 * 3600 * 1000
 async def connect_async(endpoints: Endpoints = None, **options: Unpack[ConnectOptions]) -> AsyncClient:
     """Like connect(), for asyncio."""
     return AsyncClient(await Connection.open(parse_settings(endpoints, options), AsyncioWaiter()))
-
-
-class ScanPages:
-    def __init__(self, connection: Connection, prefix: Data, after: Data, size: int, options: ScanOptions) -> None:
-        self.more = True
-        self._connection = connection
-        self._prefix, self._after = as_bytes(prefix), as_bytes(after)
-        self._size = as_integer("page_size", size, 1, UINT32_MAX)
-        self._options = encode_options(options, ScanOptions)
-
-    async def next(self) -> list[Entry]:
-        call = _native.scan(await self._connection.handle(), self._prefix, self._after, self._size, self._options)
-        entries = entries_of(check(await self._connection.waiter.wait(call)))
-        self.more = result_of(call).more
-        if entries:
-            self._after = entries[-1].key
-        return entries
 
 
 class AsyncClient:
@@ -96,17 +82,42 @@ class AsyncClient:
         """Runs `function`, commits its writes and returns its result. Conflicts rerun it until the timeout."""
         return await run_transaction(self._connection, function, options)
 
-    async def scan(self, prefix: Data, *, after: Data = b"", page_size: int = 1000,
-                   **options: Unpack[ScanOptions]) -> AsyncIterator[Entry]:
-        """Yields the keys with a prefix in byte order. The timeout applies to each page."""
-        pages = ScanPages(self._connection, prefix, after, page_size, options)
-        while pages.more:
-            for entry in await pages.next():
-                yield entry
+    def scan(self, prefix: Data, limit: int | None = None, **options: Unpack[RangeOptions]) -> AsyncIterator[Entry]:
+        """Yields the keys with a prefix in byte order. The timeout applies to each request."""
+        return Listing(self._connection, _native.scan, prefix, options).entries(limit)
 
-    def watch(self, prefix: Data, *, token: Data | None = None, policy: str | None = None) -> AsyncWatch:
-        """Watches the keys with a prefix. Without a token, the first event is a gap."""
-        return AsyncWatch(self._connection, prefix, token, policy)
+    async def scan_page(self, prefix: Data, limit: int, **options: Unpack[RangeOptions]) -> Page:
+        """Returns the first `limit` entries of scan(), and a cursor that continues after them."""
+        listing = Listing(self._connection, _native.scan, prefix, options)
+        entries = [entry async for entry in listing.entries(limit)]
+        return Page(entries, listing.cursor.decode() or None)
+
+    def watch(self, prefix: Data, *, token: Data | None = None, policy: str | None = None,
+              home: str | None = None) -> AsyncWatch:
+        """Watches the keys with a prefix, or those in one home. Without a token, the first event is a gap."""
+        return AsyncWatch(self._connection, prefix, token, policy, home)
+
+    def feed(self, name: str) -> AsyncFeed:
+        """Reads a feed from its first unacknowledged event. A feed has one consumer at a time."""
+        return AsyncFeed(self._connection, name)
+
+    async def feed_create(self, name: str, prefix: Data, *, existing: bool = False, max_bytes: int | None = None,
+                          **options: Unpack[FeedCreateOptions]) -> None:
+        """Starts keeping the changes under a prefix. Raises ConflictError if a different feed has the name."""
+        size = 0 if max_bytes is None else as_integer("max_bytes", max_bytes, 1)
+        call = _native.feed_create(await self._handle(), as_text("name", name), as_bytes(prefix),
+                                   as_flag("existing", existing), size, encode_options(options, FeedCreateOptions))
+        check(await self._wait(call, writes=True))
+
+    async def feed_delete(self, name: str, **options: Unpack[FeedOptions]) -> bool:
+        """Deletes a feed and its unacknowledged events. Returns whether it existed."""
+        call = _native.feed_delete(await self._handle(), as_text("name", name), encode_options(options, FeedOptions))
+        return delete_result_of(await self._wait(call, writes=True)).existed
+
+    async def feed_list(self, **options: Unpack[FeedOptions]) -> list[FeedInfo]:
+        """Returns the feeds that this client may read."""
+        call = _native.feed_list(await self._handle(), encode_options(options, FeedOptions))
+        return [FeedInfo._make(fields) for fields in _native.call_feeds(check(await self._wait(call)))]
 
     async def upload(self, key: Data, *, version: int | None = None, idle_timeout: Duration | None = None,
                      **options: Unpack[PutOptions]) -> AsyncUpload:
@@ -174,6 +185,38 @@ class AsyncClient:
         call = _native.subject_receipt(await self._handle(), as_bytes(subject), as_optional_text("home", home),
                                        encode_options(options, WriteOptions))
         return receipt_of(await self._wait(call, writes=True))
+
+    async def subject_list(self, prefix: Data, limit: int | None = None,
+                           **options: Unpack[RangeOptions]) -> AsyncIterator[Located]:
+        """Yields the subjects of a binding that have keys, by name."""
+        async for row in Listing(self._connection, _native.subject_list, prefix, options).entries(limit):
+            yield Located(row.key, (row.value or b"").decode())
+
+    def subject_export(self, subject: Data, **options: Unpack[CallOptions]) -> AsyncIterator[Entry]:
+        """Yields all of a subject's keys as of one instant, with whole values. After ConflictError, start again."""
+        return export_entries(self._connection, subject, options)
+
+    async def alias_set(self, alias: Data, subject: Data, **options: Unpack[HomeOptions]) -> None:
+        """Gives a subject a unique second name. Raises ConflictError if another subject has it."""
+        call = _native.alias_set(await self._handle(), as_bytes(alias), as_bytes(subject),
+                                 encode_options(options, HomeOptions))
+        check(await self._wait(call, writes=True))
+
+    async def alias_get(self, alias: Data, **options: Unpack[GetOptions]) -> Located | None:
+        """Returns the subject that has the alias, or None."""
+        call = _native.alias_get(await self._handle(), as_bytes(alias), encode_options(options, GetOptions))
+        subject = value_of(await self._wait(call))
+        return None if subject is None else Located(subject, result_of(call).home)
+
+    async def alias_delete(self, alias: Data, **options: Unpack[WriteOptions]) -> bool:
+        """Frees an alias. Returns whether it existed."""
+        call = _native.alias_delete(await self._handle(), as_bytes(alias), encode_options(options, WriteOptions))
+        return delete_result_of(await self._wait(call, writes=True)).existed
+
+    async def alias_list(self, subject: Data, **options: Unpack[GetOptions]) -> list[bytes]:
+        """Returns a subject's aliases, sorted."""
+        call = _native.alias_list(await self._handle(), as_bytes(subject), encode_options(options, GetOptions))
+        return [row.key for row in entries_of(check(await self._wait(call)))]
 
     async def keys_together(self, a: Data, b: Data) -> bool:
         """Whether both keys are in one shard or belong to one subject."""

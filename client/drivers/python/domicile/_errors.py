@@ -20,7 +20,7 @@ class Error(Exception):
 
 
 class NotFoundError(Error):
-    """The key to download is absent, or the subject has no home."""
+    """The key to download or the feed is absent, or the subject has no home."""
     status = 1
 
 
@@ -76,7 +76,7 @@ class ClosedError(Error):
 
 
 class ConflictError(Error):
-    """A key's version, or a subject's home, is not the expected one."""
+    """A key's version or a subject's home is not the expected one, an alias is taken, or a feed has lost events."""
     status = 16
     key: bytes | None = None  # The key that differs, if known.
     version: int = 0  # Its current version; 0 if it is absent.

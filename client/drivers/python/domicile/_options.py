@@ -46,6 +46,17 @@ class ScanOptions(CallOptions, total=False):
     staleness_max: Optional[Duration]  # Required by read="bounded".
 
 
+class RangeOptions(ScanOptions, total=False):
+    start: Optional[Data]  # Whole keys: start <= key < end and after < key, in either direction.
+    end: Optional[Data]
+    after: Optional[Data]
+    reverse: Optional[bool]
+    keys_only: Optional[bool]  # Values are empty.
+    home: Optional[str]  # Only the keys that this policy stores.
+    cursor: Optional[str]  # From scan_page(), with the same prefix, home and direction.
+    page_size: Optional[int]  # Rows per request.
+
+
 class GetOptions(ScanOptions, total=False):
     read_for: Optional[str]  # A place that the policy's read_from must allow too.
 
@@ -54,10 +65,21 @@ class WriteOptions(CallOptions, total=False):
     written_for: Optional[str]  # A place that the policy's write_from must allow too.
 
 
-class PutOptions(WriteOptions, total=False):
+class HomeOptions(WriteOptions, total=False):
+    home: Optional[str]  # The home of the key's subject, if it has none yet.
+
+
+class PutOptions(HomeOptions, total=False):
     ttl: Optional[Duration]
     expires_at: Optional[Instant]
-    home: Optional[str]  # The home of the key's subject, if it has none yet.
+
+
+class FeedOptions(TypedDict, total=False):
+    timeout: Optional[Duration]
+
+
+class FeedCreateOptions(FeedOptions, total=False):
+    home: Optional[str]  # Only the changes in this policy.
 
 
 def check_names(options: Mapping[str, object], kind: Any) -> None:

@@ -58,6 +58,7 @@ class AsyncTransaction:
         self._read_requests = 0
         self._expectations: set[tuple[bytes, int]] = set()  # The calls of expect().
         self._writes: dict[bytes, tuple[bytes | None, int]] = {}  # Value (None deletes) and expiry in ms.
+        self._aliases: dict[tuple[bytes, bytes], bool] = {}  # By alias and subject. False deletes.
         self._ended = False
         self._function_failed = False  # Its exception is final, even if that is a ConflictError.
 
@@ -91,6 +92,16 @@ class AsyncTransaction:
         self._check_open()
         self._expectations.add((as_bytes(key), as_integer("version", version)))
 
+    def alias_set(self, alias: Data, subject: Data) -> None:
+        """Claims an alias at the commit. If another subject has it, ConflictError names it in `key`."""
+        self._check_open()
+        self._aliases[as_bytes(alias), as_bytes(subject)] = True
+
+    def alias_delete(self, alias: Data, subject: Data) -> None:
+        """Deletes an alias at the commit, if it is this subject's."""
+        self._check_open()
+        self._aliases[as_bytes(alias), as_bytes(subject)] = False
+
     def _check_open(self) -> None:
         if self._ended:
             raise InvalidError("the transaction has ended; use it only inside its function")
@@ -99,7 +110,9 @@ class AsyncTransaction:
         return {(key, entry.version if entry else 0) for key, entry in self._reads.items()}
 
     def _failed_expectations(self, conflict: ConflictError) -> set[tuple[bytes, int]]:
-        return {pair for pair in self._expectations if pair[0] == conflict.key and pair[1] != conflict.version}
+        """Includes a lost alias, which a claim expects to be absent."""
+        lost = {(alias, 0) for (alias, _), claimed in self._aliases.items() if claimed and alias == conflict.key}
+        return lost | {pair for pair in self._expectations if pair[0] == conflict.key and pair[1] != conflict.version}
 
     async def _attempt(self, function: Callable[[AsyncTransaction], Awaitable[T]], options: _native.Options) -> T:
         handled_by_caller = sys.exc_info()[1]
@@ -125,10 +138,10 @@ class AsyncTransaction:
 
     async def _commit(self, options: _native.Options) -> None:
         expectations = sorted(self._expectations | self._versions_read())
-        if not self._writes:
+        if not self._writes and not self._aliases:
             return await self._validate(expectations)
-        writes = list(self._writes.items())
-        call = _native.commit(await self._connection.handle(), expectations, writes, options)
+        writes, aliases = list(self._writes.items()), list(self._aliases.items())
+        call = _native.commit(await self._connection.handle(), expectations, writes, aliases, options)
         self.result = write_result_of(await self._connection.waiter.wait(call, writes=True))
 
     async def _validate(self, expectations: list[tuple[bytes, int]]) -> None:

@@ -10,8 +10,8 @@ import contextlib
 import os
 import time
 import weakref
-from collections.abc import Coroutine
-from typing import Any, Protocol, TypeVar
+from collections.abc import Awaitable
+from typing import Protocol, TypeVar
 
 from . import _native
 from ._results import OK, result_of
@@ -44,9 +44,9 @@ def block(call: _native.Call, writes: bool) -> _native.Call:
     return call
 
 
-def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_blocking(operation: Awaitable[T]) -> T:
     try:
-        coroutine.send(None)
+        operation.__await__().send(None)
     except StopIteration as stop:
         result: T = stop.value
         return result

@@ -37,11 +37,13 @@ def _events_of(call: _native.Call) -> deque[Event]:
 class AsyncWatch:
     """Iterates over the changes to a prefix. After an error or cancellation it can go on, and misses nothing."""
 
-    def __init__(self, connection: Connection, prefix: Data, token: Data | None, policy: str | None) -> None:
+    def __init__(self, connection: Connection, prefix: Data, token: Data | None, policy: str | None,
+                 home: str | None) -> None:
         Session(token)  # Raises the reason if the token is invalid.
         self._connection = connection
         self._prefix = as_bytes(prefix)
         self._policy = as_optional_text("policy", policy)
+        self._home = as_optional_text("home", home)
         self._token = self._batch_token = as_bytes(token or b"")
         self._events: deque[Event] = deque()
         self._handle: _native.Watch | None = None
@@ -73,7 +75,7 @@ class AsyncWatch:
         # The C watch is kept only once its batch is stored here. After an interruption at any point, it may be
         # ahead of the application, so a new one starts from the token.
         handle, self._handle = self._handle, None
-        handle = handle or _native.watch_new(await self._connection.handle(), self._prefix, self._token)
+        handle = handle or _native.watch_new(await self._connection.handle(), self._prefix, self._home, self._token)
         call = self._call = _native.watch_next(handle, options)
         try:
             if self._closed:

@@ -113,20 +113,36 @@ static PyObject *call_rows(PyObject *Py_UNUSED(module), PyObject *capsule)
 	return rows;
 }
 
-static PyObject *call_row_statuses(PyObject *Py_UNUSED(module), PyObject *capsule)
+PyObject *from_each_row(PyObject *capsule, PyObject *(*convert)(const dom_call *call, size_t row))
 {
 	dom_call *call;
 
 	if (!to_call(capsule, &call))
 		return NULL;
 	PyObject *rows = PyList_New(0);
-	for (size_t i = 0; rows != NULL && i < dom_call_rows(call); i++) {
-		const enum dom_status status = dom_call_row_status(call, i);
-
-		append_or_clear(&rows, Py_BuildValue("iNN", status, from_text(dom_call_row_message(call, i)),
-					       PyBool_FromLong(dom_status_maybe_applied(status))));
-	}
+	for (size_t i = 0; rows != NULL && i < dom_call_rows(call); i++)
+		append_or_clear(&rows, convert(call, i));
 	return rows;
+}
+
+static PyObject *from_row_status(const dom_call *call, size_t row)
+{
+	const enum dom_status status = dom_call_row_status(call, row);
+
+	return Py_BuildValue("iNN", status, from_text(dom_call_row_message(call, row)),
+		PyBool_FromLong(dom_status_maybe_applied(status)));
+}
+
+static PyObject *call_row_statuses(PyObject *Py_UNUSED(module), PyObject *capsule)
+{
+	return from_each_row(capsule, from_row_status);
+}
+
+static PyObject *call_cursor(PyObject *Py_UNUSED(module), PyObject *capsule)
+{
+	dom_call *call;
+
+	return to_call(capsule, &call) ? from_bytes(dom_call_cursor(call)) : NULL;
 }
 
 static PyObject *status_retryable(PyObject *Py_UNUSED(module), PyObject *args)
@@ -232,6 +248,7 @@ PyMethodDef call_functions[] = {
 	{ "call_result", call_result, METH_O, NULL },
 	{ "call_rows", call_rows, METH_O, NULL },
 	{ "call_row_statuses", call_row_statuses, METH_O, NULL },
+	{ "call_cursor", call_cursor, METH_O, NULL },
 	{ "status_retryable", status_retryable, METH_VARARGS, NULL },
 	{ "queue_new", queue_new, METH_NOARGS, NULL },
 	{ "queue_add", queue_add, METH_VARARGS, NULL },

@@ -39,6 +39,7 @@ static void abort_upload(dom_upload *upload)
 CAPSULE(call, CALL, dom_call_free)
 CAPSULE(client, CLIENT, close_client)
 CAPSULE(download, DOWNLOAD, dom_download_free)
+CAPSULE(feed, FEED, dom_feed_free)
 CAPSULE(session, SESSION, dom_session_free)
 CAPSULE(upload, UPLOAD, abort_upload)
 CAPSULE(watch, WATCH, dom_watch_free)
@@ -109,6 +110,7 @@ PyMODINIT_FUNC PyInit__native(void)
 	if (module == NULL)
 		return NULL;
 	if (PyModule_AddFunctions(module, call_functions) < 0 || PyModule_AddFunctions(module, client_functions) < 0 ||
+		PyModule_AddFunctions(module, feed_functions) < 0 ||
 		PyModule_AddFunctions(module, operation_functions) < 0 ||
 		PyModule_AddFunctions(module, stream_functions) < 0 ||
 		PyModule_AddStringConstant(module, "VERSION", DOMICILE_VERSION) < 0)

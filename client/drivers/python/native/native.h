@@ -13,6 +13,7 @@
 #define CALL	 "domicile.call"
 #define CLIENT	 "domicile.client"
 #define DOWNLOAD "domicile.download"
+#define FEED	 "domicile.feed"
 #define FREED	 "domicile.freed"
 #define QUEUE	 "domicile.queue"
 #define SESSION	 "domicile.session"
@@ -23,6 +24,7 @@
 PyObject *wrap_call(dom_call *call);
 PyObject *wrap_client(dom_client *client);
 PyObject *wrap_download(dom_download *download);
+PyObject *wrap_feed(dom_feed *feed);
 PyObject *wrap_session(dom_session *session);
 PyObject *wrap_upload(dom_upload *upload);
 PyObject *wrap_watch(dom_watch *watch);
@@ -34,6 +36,7 @@ int to_bytes(PyObject *object, void *bytes);
 int to_call(PyObject *object, void *call);
 int to_client(PyObject *object, void *client);
 int to_download(PyObject *object, void *download);
+int to_feed(PyObject *object, void *feed);
 int to_options(PyObject *object, void *options);
 int to_session(PyObject *object, void *session);
 int to_upload(PyObject *object, void *upload);
@@ -41,10 +44,12 @@ int to_watch(PyObject *object, void *watch);
 
 PyObject *from_bytes(dom_bytes bytes);
 PyObject *from_text(const char *text);
+/* A list with an item for each row of the call in `capsule`. */
+PyObject *from_each_row(PyObject *capsule, PyObject *(*convert)(const dom_call *call, size_t row));
 PyObject *none(void);
 /* Steals `item`. If that is NULL or cannot be added, the list is released and set to NULL. */
 void append_or_clear(PyObject **list, PyObject *item);
 
-extern PyMethodDef call_functions[], client_functions[], operation_functions[], stream_functions[];
+extern PyMethodDef call_functions[], client_functions[], feed_functions[], operation_functions[], stream_functions[];
 
 #endif

@@ -2,6 +2,8 @@
 #include "client/drivers/python/native/native.h"
 
 typedef dom_call *key_operation(dom_client *, dom_bytes key, const dom_options *);
+typedef dom_call *pair_operation(dom_client *, dom_bytes, dom_bytes, const dom_options *);
+typedef dom_call *range_operation(dom_client *, const dom_range *, const dom_options *);
 typedef dom_call *home_operation(dom_client *, dom_bytes subject, const char *home, const dom_options *);
 
 static PyObject *start_with_key(key_operation *start, PyObject *args)
@@ -13,6 +15,33 @@ static PyObject *start_with_key(key_operation *start, PyObject *args)
 	if (!PyArg_ParseTuple(args, "O&O&O&", to_client, &client, to_bytes, &key, to_options, &options))
 		return NULL;
 	return wrap_call(start(client, key, &options));
+}
+
+static PyObject *start_with_pair(pair_operation *start, PyObject *args)
+{
+	dom_client *client;
+	dom_bytes first, second;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(
+		    args, "O&O&O&O&", to_client, &client, to_bytes, &first, to_bytes, &second, to_options, &options))
+		return NULL;
+	return wrap_call(start(client, first, second, &options));
+}
+
+static PyObject *start_with_range(range_operation *start, PyObject *args)
+{
+	dom_client *client;
+	dom_range range = { .size = sizeof(range) };
+	int reverse, keys_only;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(args, "O&(O&O&O&zpp)O&IO&", to_client, &client, to_bytes, &range.prefix, to_bytes,
+		    &range.start, to_bytes, &range.end, &range.home, &reverse, &keys_only, to_bytes, &range.cursor,
+		    &range.limit, to_options, &options))
+		return NULL;
+	range.flags = (reverse ? DOM_RANGE_REVERSE : 0) | (keys_only ? DOM_RANGE_KEYS_ONLY : 0);
+	return wrap_call(start(client, &range, &options));
 }
 
 static PyObject *start_with_home(home_operation *start, PyObject *args)
@@ -57,14 +86,7 @@ static PyObject *delete_key(PyObject *Py_UNUSED(module), PyObject *args)
 
 static PyObject *put(PyObject *Py_UNUSED(module), PyObject *args)
 {
-	dom_client *client;
-	dom_bytes key, value;
-	dom_options options;
-
-	if (!PyArg_ParseTuple(
-		    args, "O&O&O&O&", to_client, &client, to_bytes, &key, to_bytes, &value, to_options, &options))
-		return NULL;
-	return wrap_call(dom_put(client, key, value, &options));
+	return start_with_pair(dom_put, args);
 }
 
 static PyObject *cas(PyObject *Py_UNUSED(module), PyObject *args)
@@ -82,15 +104,7 @@ static PyObject *cas(PyObject *Py_UNUSED(module), PyObject *args)
 
 static PyObject *scan(PyObject *Py_UNUSED(module), PyObject *args)
 {
-	dom_client *client;
-	dom_bytes prefix, after;
-	unsigned limit;
-	dom_options options;
-
-	if (!PyArg_ParseTuple(args, "O&O&O&IO&", to_client, &client, to_bytes, &prefix, to_bytes, &after, &limit,
-		    to_options, &options))
-		return NULL;
-	return wrap_call(dom_scan(client, prefix, after, limit, &options));
+	return start_with_range(dom_scan_range, args);
 }
 
 static PyObject *erase(PyObject *Py_UNUSED(module), PyObject *args)
@@ -175,19 +189,33 @@ static bool add_writes(dom_txn *txn, PyObject *list)
 	return true;
 }
 
+static bool add_aliases(dom_txn *txn, PyObject *list)
+{
+	for (Py_ssize_t i = 0; i < PyList_Size(list); i++) {
+		dom_bytes alias, subject;
+		int claimed;
+
+		if (!PyArg_ParseTuple(
+			    PyList_GetItem(list, i), "(O&O&)p", to_bytes, &alias, to_bytes, &subject, &claimed))
+			return false;
+		(claimed ? dom_txn_alias_set : dom_txn_alias_delete)(txn, alias, subject);
+	}
+	return true;
+}
+
 static PyObject *commit(PyObject *Py_UNUSED(module), PyObject *args)
 {
 	dom_client *client;
-	PyObject *expectations, *writes;
+	PyObject *expectations, *writes, *aliases;
 	dom_options options;
 
-	if (!PyArg_ParseTuple(args, "O&O!O!O&", to_client, &client, &PyList_Type, &expectations, &PyList_Type, &writes,
-		    to_options, &options))
+	if (!PyArg_ParseTuple(args, "O&O!O!O!O&", to_client, &client, &PyList_Type, &expectations, &PyList_Type,
+		    &writes, &PyList_Type, &aliases, to_options, &options))
 		return NULL;
 	dom_txn *txn = dom_txn_new(client);
 	if (txn == NULL)
 		return PyErr_NoMemory();
-	if (add_expectations(txn, expectations) && add_writes(txn, writes))
+	if (add_expectations(txn, expectations) && add_writes(txn, writes) && add_aliases(txn, aliases))
 		return wrap_call(dom_txn_commit(txn, &options));
 	dom_txn_free(txn);
 	return NULL;
@@ -246,6 +274,36 @@ static PyObject *subject_receipt(PyObject *Py_UNUSED(module), PyObject *args)
 	return start_with_home(dom_subject_receipt, args);
 }
 
+static PyObject *subject_list(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_range(dom_subject_list, args);
+}
+
+static PyObject *subject_export(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_pair(dom_subject_export, args);
+}
+
+static PyObject *alias_set(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_pair(dom_alias_set, args);
+}
+
+static PyObject *alias_get(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_key(dom_alias_get, args);
+}
+
+static PyObject *alias_delete(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_key(dom_alias_delete, args);
+}
+
+static PyObject *alias_list(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_key(dom_alias_list, args);
+}
+
 PyMethodDef operation_functions[] = {
 	{ "get", get, METH_VARARGS, NULL },
 	{ "try_get", try_get, METH_VARARGS, NULL },
@@ -263,5 +321,11 @@ PyMethodDef operation_functions[] = {
 	{ "subject_erase", subject_erase, METH_VARARGS, NULL },
 	{ "subject_wait", subject_wait, METH_VARARGS, NULL },
 	{ "subject_receipt", subject_receipt, METH_VARARGS, NULL },
+	{ "subject_list", subject_list, METH_VARARGS, NULL },
+	{ "subject_export", subject_export, METH_VARARGS, NULL },
+	{ "alias_set", alias_set, METH_VARARGS, NULL },
+	{ "alias_get", alias_get, METH_VARARGS, NULL },
+	{ "alias_delete", alias_delete, METH_VARARGS, NULL },
+	{ "alias_list", alias_list, METH_VARARGS, NULL },
 	{ 0 },
 };

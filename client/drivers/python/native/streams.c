@@ -5,10 +5,11 @@ static PyObject *watch_new(PyObject *Py_UNUSED(module), PyObject *args)
 {
 	dom_client *client;
 	dom_bytes prefix, token;
+	const char *home;
 
-	if (!PyArg_ParseTuple(args, "O&O&O&", to_client, &client, to_bytes, &prefix, to_bytes, &token))
+	if (!PyArg_ParseTuple(args, "O&O&zO&", to_client, &client, to_bytes, &prefix, &home, to_bytes, &token))
 		return NULL;
-	return wrap_watch(dom_watch_new(client, prefix, token));
+	return wrap_watch(dom_watch_new_in(client, prefix, home, token));
 }
 
 static PyObject *watch_next(PyObject *Py_UNUSED(module), PyObject *args)
