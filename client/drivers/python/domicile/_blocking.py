@@ -13,7 +13,7 @@ from ._client import AsyncClient
 from ._connection import Connection, ConnectOptions, Endpoints, parse_settings
 from ._feed import AsyncFeed, FeedEvent
 from ._options import GetOptions, PutOptions, WriteOptions, encode_options
-from ._results import DeleteResult, Entry, WriteResult, delete_result_of, value_of, write_result_of
+from ._results import DeleteResult, WriteResult, delete_result_of, value_of, write_result_of
 from ._streams import AsyncDownload, AsyncUpload
 from ._transaction import AsyncTransaction
 from ._waiting import BlockingWaiter, block, run_blocking
