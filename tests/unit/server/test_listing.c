@@ -315,6 +315,19 @@ static void test_subject_lists_match_the_model(void **state)
 	}
 }
 
+/* LS8. The longer names fill the page of every shard first. */
+static void test_the_least_name_may_have_the_last_key(void **state)
+{
+	const dom_range range = { .size = sizeof(range), .prefix = text("x/"), .limit = 1 };
+
+	(void)state;
+	put_numbered("x/0-", 60);
+	put_numbered("x/0/", 1);
+	dom_call *page = succeeded(dom_subject_list(client, &range, NULL));
+	assert_text(dom_call_key(page, 0), "x/0");
+	dom_call_free(page);
+}
+
 /* Rows fetched per 100 rows returned, over all pages. */
 static size_t fetched_percent(const char *prefix, uint32_t limit, uint32_t flags)
 {
@@ -631,6 +644,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_scans_match_the_model),
 		cmocka_unit_test(test_subject_lists_match_the_model),
+		cmocka_unit_test(test_the_least_name_may_have_the_last_key),
 		cmocka_unit_test(test_a_page_fetches_about_its_rows),
 		cmocka_unit_test(test_the_last_orders_are_one_request),
 		cmocka_unit_test(test_bad_ranges_are_refused),
