@@ -9,6 +9,7 @@
 #include "base/codec.h"
 #include "server/replica/feed_reader_internal.h"
 #include "server/replica/group_driver_internal.h"
+#include "storage/engine/engine_feed.h"
 
 #define SYNC_MARK    "feeds"
 #define QUEUE_PREFIX "feed/"
@@ -182,6 +183,8 @@ void feed_row_put(struct driver *driver, struct engine_batch *batch, struct byte
 	engine_batch_put_two(batch, ENGINE_SPACE_KEYS, key, pack_result(&packer), tail.size > 0 ? tail : record);
 	if (old_size > 0)
 		uncount_row(queue, key.size + old_size);
+	else
+		engine_batch_last_is_new(batch);
 	count_row(queue, name.version, key.size + STORED_HEAD_SIZE + record.size + tail.size);
 }
 

@@ -45,8 +45,8 @@ const struct feed_queue *driver_feed(const struct driver *driver, uint64_t id);
 /* The rest is for the driver's own files. */
 
 /* Every feed row is written and deleted by these two. A stored value is `record` followed by `tail`, behind the usual
- * head. `old_size` is that of the stored value that the key has, or 0 if it has none. A put is ignored unless the shard
- * captures the feed. Whoever deletes also calls obsolete_note(). */
+ * head. `old_size` is that of the stored value that the key has, and 0 only if it has none. A put is ignored unless the
+ * shard captures the feed. Whoever deletes also calls obsolete_note(). */
 void feed_row_put(struct driver *driver, struct engine_batch *batch, struct bytes key, struct bytes record,
 	struct bytes tail, size_t old_size);
 void feed_row_delete(struct driver *driver, struct engine_batch *batch, struct bytes key, size_t old_size);

@@ -2,6 +2,7 @@
 #include "base/array.h"
 #include "server/replica/feed_reader_internal.h"
 #include "server/replica/row_reader.h"
+#include "storage/engine/engine_feed.h"
 
 enum {
 	REMOVED_ROWS_MAX = 2 * FEED_PAGE_EVENTS_MAX,
@@ -58,7 +59,7 @@ static enum status open_iterator(struct feed_reader *reader)
 
 	if (reader->query.use != FEED_QUERY_ACK && bytes_compare(reader->given.row, first) > 0)
 		first = reader->given.row;
-	return engine_iter_open(reader->job.engine, ENGINE_SPACE_KEYS, bytes_of(bytes, FEED_KEY_PREFIX_SIZE),
+	return engine_iter_open_feed(reader->job.engine, bytes_of(bytes, FEED_KEY_PREFIX_SIZE),
 		bytes_of(first.data, first.size - 1), &reader->job.iter);
 }
 

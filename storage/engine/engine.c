@@ -13,6 +13,7 @@
 
 #include "base/large_key.h"
 #include "base/pack.h"
+#include "storage/engine/engine_feed.h"
 #include "storage/engine/table_files.h"
 
 enum {
@@ -100,6 +101,12 @@ void engine_batch_put_two(
 	if (tail.size > 0)
 		memcpy(value->data + head.size, tail.data, tail.size);
 	add_row(batch, space, key, value);
+}
+
+void engine_batch_last_is_new(struct engine_batch *batch)
+{
+	if (!batch->bulk && !batch->lacks)
+		LIST_ENTRY(batch->rows.prev, struct row, link)->is_new = true;
 }
 
 void engine_batch_delete(struct engine_batch *batch, enum engine_space space, struct bytes key)

@@ -5,7 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/feed_key.h"
 #include "base/hash.h"
+#include "storage/engine/engine_feed.h"
 
 struct engine_iter {
 	struct engine *engine;
@@ -16,6 +18,8 @@ struct engine_iter {
 	bool skipped;	 /* `rocks` is at a row that has not been returned yet. */
 	uint64_t steps;	 /* Entries stepped over; counted only if `cached`. */
 	struct bytes first, end;
+	struct row_copies waiting; /* Feed rows that override those of `rocks`; sorted once it has started. */
+	size_t waiting_passed;
 	uint8_t keys[]; /* Storage for `first` and `end`. */
 };
 
@@ -68,7 +72,18 @@ static struct engine_iter *iter_new(enum engine_space space, struct bytes prefix
 	return iter;
 }
 
-enum iter_mode { ITER_PLAIN, ITER_CACHED, ITER_BULK };
+enum iter_mode { ITER_PLAIN, ITER_CACHED, ITER_BULK, ITER_FEED };
+
+/* The lock keeps both parts at one position. A batch in transit may be in both. */
+static enum status open_with_waiting(struct engine_iter *iter)
+{
+	struct engine *engine = iter->engine;
+	pthread_mutex_lock(&engine->shared->rows.lock);
+	const bool copied = rows_copy_feed(&engine->ahead, iter->first, iter->end, &iter->waiting);
+	iter->rocks = rocksdb_create_iterator(engine->db, iter->read);
+	pthread_mutex_unlock(&engine->shared->rows.lock);
+	return copied ? STATUS_OK : STATUS_NO_MEMORY;
+}
 
 static enum status iter_open(struct engine *engine, enum engine_space space, struct bytes prefix, struct bytes after,
 	enum iter_mode mode, struct engine_iter **out)
@@ -85,7 +100,7 @@ static enum status iter_open(struct engine *engine, enum engine_space space, str
 	iter->cached = cached;
 	pthread_rwlock_rdlock(&engine->swap);
 	enum status status = engine_usable(engine);
-	if (status == STATUS_OK)
+	if (status == STATUS_OK && mode != ITER_FEED)
 		status = engine_hand_over(engine);
 	if (status != STATUS_OK) {
 		pthread_rwlock_unlock(&engine->swap);
@@ -96,15 +111,28 @@ static enum status iter_open(struct engine *engine, enum engine_space space, str
 	iter->read = engine_iter_options();
 	rocksdb_readoptions_set_verify_checksums(iter->read, 1);
 	rocksdb_readoptions_set_iterate_upper_bound(iter->read, iter->end.data, iter->end.size);
-	rocksdb_readoptions_set_fill_cache(iter->read, mode != ITER_BULK);
+	rocksdb_readoptions_set_fill_cache(iter->read, mode != ITER_BULK && mode != ITER_FEED);
 	if (cached) {
 		rocksdb_readoptions_set_read_tier(iter->read, 1); /* kBlockCacheTier */
 		rocksdb_readoptions_set_max_skippable_internal_keys(iter->read, ENGINE_ITER_STEPS - 1);
 	}
-	iter->rocks = rocksdb_create_iterator(engine->db, iter->read);
+	if (mode == ITER_FEED)
+		status = open_with_waiting(iter);
+	else
+		iter->rocks = rocksdb_create_iterator(engine->db, iter->read);
 	pthread_rwlock_unlock(&engine->swap);
-	*out = iter;
-	return STATUS_OK;
+	if (status == STATUS_OK)
+		*out = iter;
+	else
+		engine_iter_close(iter);
+	return status;
+}
+
+enum status engine_iter_open_feed(
+	struct engine *engine, struct bytes prefix, struct bytes after, struct engine_iter **out)
+{
+	assert(key_is_feed_row(prefix));
+	return iter_open(engine, ENGINE_SPACE_KEYS, prefix, after, ITER_FEED, out);
 }
 
 enum status engine_iter_open(struct engine *engine, enum engine_space space, struct bytes prefix, struct bytes after,
@@ -198,7 +226,7 @@ static void iter_advance(struct engine_iter *iter)
 	engine_counters_stop(counters);
 }
 
-enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct bytes *value)
+static enum status next_stored(struct engine_iter *iter, struct bytes *key, struct bytes *value)
 {
 	if (iter->steps >= ENGINE_ITER_STEPS)
 		return STATUS_BUSY;
@@ -211,6 +239,28 @@ enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct
 	*key = bytes_of(key_data + 1, key_size - 1);
 	*value = bytes_of(value_data, value_size);
 	return STATUS_OK;
+}
+
+enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct bytes *value)
+{
+	if (!iter->started)
+		row_copies_sort(&iter->waiting);
+	while (iter->waiting_passed < iter->waiting.count) {
+		const struct row *row = iter->waiting.at[iter->waiting_passed];
+		const struct bytes waiting = bytes_of(row->key + 1, row->key_size - 1U);
+		const enum status status = next_stored(iter, key, value);
+		const int order = status == STATUS_OK ? bytes_compare(*key, waiting) : 1;
+		if (order < 0 || (status != STATUS_OK && status != STATUS_END))
+			return status;
+		iter->skipped = order > 0;
+		iter->waiting_passed++;
+		if (!row->value)
+			continue;
+		*key = waiting;
+		*value = buffer_bytes(row->value);
+		return STATUS_OK;
+	}
+	return next_stored(iter, key, value);
 }
 
 void engine_iter_skip_to(struct engine_iter *iter, struct bytes key)
@@ -229,6 +279,7 @@ void engine_iter_close(struct engine_iter *iter)
 	rocksdb_iter_destroy(iter->rocks);
 	rocksdb_readoptions_destroy(iter->read);
 	iter->engine->users--;
+	row_copies_free(&iter->waiting);
 	free(iter->bounds);
 	free(iter);
 }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/feed_key.h"
 #include "base/hash.h"
 #include "base/prefetch.h"
@@ -39,7 +40,7 @@ struct row *row_new(uint8_t tag, struct bytes key, struct buffer *value)
 	struct row *row = malloc(sizeof(*row) + 1 + key.size);
 	if (!row)
 		return NULL;
-	*row = (struct row){ .value = value, .key_size = (uint32_t)key.size + 1 };
+	*row = (struct row){ .value = value, .key_size = (uint16_t)(key.size + 1) };
 	list_init(&row->link);
 	row->key[0] = tag;
 	if (key.size > 0)
@@ -130,6 +131,11 @@ void rows_begin(struct rows *rows, struct rows_ahead *ahead)
 	list_init(&ahead->sealed);
 }
 
+static bool is_of_feed(const struct row *row)
+{
+	return row->key[0] == ENGINE_SPACE_KEYS && key_is_feed_row(bytes_of(row->key + 1, row->key_size - 1U));
+}
+
 static void put(struct rows *rows, struct rows_ahead *ahead, struct row *row)
 {
 	struct row **at = place_of_row(rows, row);
@@ -141,9 +147,15 @@ static void put(struct rows *rows, struct rows_ahead *ahead, struct row *row)
 		(*at)->value = row->value;
 		row->value = value;
 		row_free(row);
+		if ((*at)->is_new && !(*at)->value) {
+			ahead->size -= row_size(*at);
+			ahead->count--;
+			forget(rows, at);
+		}
 		return;
 	}
 	if (*at && (*at)->ahead) {
+		row->is_new = false;
 		(*at)->replaced = true;
 		*at = (*at)->next;
 	} else if (*at) {
@@ -153,7 +165,10 @@ static void put(struct rows *rows, struct rows_ahead *ahead, struct row *row)
 	*at = row;
 	row->ahead = true;
 	row->parity = ahead->parity;
-	list_push_back(&ahead->rows, &row->link);
+	if (is_of_feed(row))
+		list_push_front(&ahead->rows, &row->link);
+	else
+		list_push_back(&ahead->rows, &row->link);
 	ahead->count++;
 }
 
@@ -199,13 +214,51 @@ static void may_go(struct rows *rows, struct row *row)
 /* Every write adds a session row, and only a scan at startup reads them. Feed rows are only scanned too. */
 static bool is_never_read(const struct row *row)
 {
-	return row->key[0] == ENGINE_SPACE_SESSIONS || key_is_feed_row(bytes_of(row->key + 1, row->key_size - 1));
+	return row->key[0] == ENGINE_SPACE_SESSIONS || is_of_feed(row);
 }
 
 static int by_key(const void *a, const void *b)
 {
 	const struct row *x = *(struct row *const *)a, *y = *(struct row *const *)b;
 	return bytes_compare(bytes_of(x->key, x->key_size), bytes_of(y->key, y->key_size));
+}
+
+static bool copy_feed_rows(const struct list *list, struct bytes first, struct bytes end, struct row_copies *copies)
+{
+	LIST_EACH_SAFE(link, list)
+	{
+		const struct row *row = LIST_ENTRY(link, struct row, link);
+		const struct bytes key = bytes_of(row->key, row->key_size);
+		if (!is_of_feed(row))
+			break;
+		if (row->replaced || bytes_compare(key, first) < 0 || bytes_compare(key, end) >= 0)
+			continue;
+		struct row *copy = row_new(row->key[0], bytes_of(row->key + 1, row->key_size - 1U), NULL);
+		if (!copy || !array_make_room((void *)&copies->at, sizeof(struct row *), copies->count)) {
+			free(copy);
+			return false;
+		}
+		copy->value = row->value ? buffer_ref(row->value) : NULL;
+		copies->at[copies->count++] = copy;
+	}
+	return true;
+}
+
+bool rows_copy_feed(const struct rows_ahead *ahead, struct bytes first, struct bytes end, struct row_copies *copies)
+{
+	return copy_feed_rows(&ahead->rows, first, end, copies) && copy_feed_rows(&ahead->sealed, first, end, copies);
+}
+
+void row_copies_sort(struct row_copies *copies)
+{
+	array_sort((void *)copies->at, sizeof(struct row *), copies->count, by_key);
+}
+
+void row_copies_free(struct row_copies *copies)
+{
+	while (copies->count > 0)
+		row_free(copies->at[--copies->count]);
+	free((void *)copies->at);
 }
 
 void rows_seal(struct rows_ahead *ahead)

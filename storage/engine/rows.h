@@ -23,7 +23,8 @@ struct row {
 	bool ahead, asked;
 	bool parity;   /* If it is ahead: its engine's parity when it was written. They differ once it is sealed. */
 	bool replaced; /* It is sealed, and a newer row has taken its place in the bucket. */
-	uint32_t key_size;
+	bool is_new;   /* RocksDB has no value for its key, and is getting none from a sealed row. */
+	uint16_t key_size;
 	uint8_t key[]; /* with the space's tag */
 };
 
@@ -38,7 +39,7 @@ struct rows {
 };
 struct rows_ahead { /* what RocksDB does not have yet, of one engine */
 	uint64_t owner;
-	struct list rows;
+	struct list rows;	 /* Feed rows come first. */
 	uint64_t count, written; /* written: how many ever were */
 	_Atomic uint64_t size;	 /* bytes; read without the lock too */
 
@@ -59,8 +60,19 @@ void row_free(struct row *row);
 /* Fills `sorted` with the sealed rows in key order. Needs no lock. */
 void rows_sort_sealed(const struct rows_ahead *ahead, struct row **sorted);
 
+struct row_copies {
+	struct row **at;
+	size_t count;
+};
+void row_copies_sort(struct row_copies *copies);
+void row_copies_free(struct row_copies *copies);
+
 /* --- under the lock --- */
 
+/* Copies the feed rows and deletions from the tagged key `first` to before `end` that RocksDB may lack. False: no
+ * memory. */
+bool rows_copy_feed(
+	const struct rows_ahead *ahead, struct bytes first, struct bytes end, struct row_copies *copies) MUST;
 /* Nothing is known of the engine from here on. What it had ahead is lost. */
 void rows_begin(struct rows *rows, struct rows_ahead *ahead);
 /* Takes all rows of the list over, in its order; each is the newest word on its key. */

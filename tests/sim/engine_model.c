@@ -12,6 +12,7 @@
 #include "storage/disk.h"
 #include "storage/engine/engine_checkpoint.h"
 #include "storage/engine/engine_deletions.h"
+#include "storage/engine/engine_feed.h"
 #include "storage/engine/engine_writer.h"
 #include "storage/engine/engine.h"
 #include "storage/engine/engine_snapshot.h"
@@ -73,6 +74,7 @@ struct engine {
 struct operation {
 	bool deletes;
 	struct row *row;
+	bool is_new;
 };
 struct engine_batch {
 	struct operation *operations;
@@ -694,6 +696,17 @@ void engine_batch_bulk(struct engine_batch *batch)
 	(void)batch; /* The model has no row cache. */
 }
 
+void engine_batch_last_is_new(struct engine_batch *batch)
+{
+	batch->operations[batch->count - 1].is_new = true;
+}
+
+enum status engine_iter_open_feed(
+	struct engine *engine, struct bytes prefix, struct bytes after, struct engine_iter **out)
+{
+	return engine_iter_open(engine, ENGINE_SPACE_KEYS, prefix, after, out);
+}
+
 size_t engine_batch_size(const struct engine_batch *batch)
 {
 	return batch->size;
@@ -705,7 +718,7 @@ static void batch_add(struct engine_batch *batch, bool deletes, struct row *row)
 		batch->capacity = batch->capacity * 2 + 16;
 		batch->operations = must(realloc(batch->operations, batch->capacity * sizeof(struct operation)));
 	}
-	batch->operations[batch->count++] = (struct operation){ deletes, row };
+	batch->operations[batch->count++] = (struct operation){ .deletes = deletes, .row = row };
 	batch->size += row->key_size + row->value_size;
 }
 
@@ -741,6 +754,11 @@ enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint
 	assert(index >= engine->table->index);
 	table_own(&engine->table);
 	for (size_t i = 0; i < batch->count; i++) {
+		bool replaces = false;
+
+		if (batch->operations[i].is_new)
+			(void)table_find(engine->table, row_key(batch->operations[i].row), &replaces);
+		assert(!replaces); /* The real engine could bring the old row back. */
 		if (batch->operations[i].deletes)
 			table_delete(engine->table, row_key(batch->operations[i].row));
 		else

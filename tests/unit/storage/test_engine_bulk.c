@@ -1,4 +1,5 @@
-/* Batches that bypass the row cache, the blob files of chunks, and closing an engine whose compaction is queued. */
+/* Batches that bypass the row cache, feed rows that stay in it, the blob files of chunks, and closing an engine whose
+ * compaction is queued. */
 #define _GNU_SOURCE /* memmem */
 #include <glob.h>
 #include <setjmp.h>
@@ -13,6 +14,7 @@
 
 #include "base/large_key.h"
 #include "base/prng.h"
+#include "storage/engine/engine_feed.h"
 #include "storage/engine/engine_internal.h"
 #include "storage/engine/engine_pacer.h"
 
@@ -361,9 +363,74 @@ static void test_the_pacer_sees_the_blob_file(void **state)
 	assert_true(pacer.written > (uint64_t)FILE_CHUNKS * CHUNK_SIZE / 2);
 }
 
+static struct bytes feed_row_name(uint64_t number)
+{
+	static uint8_t name[FEED_KEY_MAX];
+
+	return feed_key_encode(&(struct feed_key){ .feed = 1, .version = number }, name);
+}
+
+/* A value of 0 deletes the row. */
+static void write_feed_row(uint64_t values[KEYS], uint64_t number, uint64_t value)
+{
+	if (value == 0)
+		engine_batch_delete(batch, ENGINE_SPACE_KEYS, feed_row_name(number));
+	else
+		engine_batch_put(batch, ENGINE_SPACE_KEYS, feed_row_name(number), bytes_of(&value, sizeof(value)));
+	if (value != 0 && values[number] == 0)
+		engine_batch_last_is_new(batch);
+	values[number] = value;
+	assert_int_equal(engine_apply(engine, batch, 1, 1), STATUS_OK);
+}
+
+static void check_feed_rows(const uint64_t values[KEYS], uint64_t after)
+{
+	struct engine_iter *iter;
+	struct bytes key, value;
+
+	assert_int_equal(
+		engine_iter_open_feed(engine, bytes_text(FEED_KEY_MAGIC), feed_row_name(after), &iter), STATUS_OK);
+	for (uint64_t number = after + 1; number < KEYS; number++) {
+		if (values[number] == 0)
+			continue;
+		assert_int_equal(engine_iter_next(iter, &key, &value), STATUS_OK);
+		assert_true(bytes_equal(key, feed_row_name(number)));
+		assert_true(bytes_equal(value, bytes_of(&values[number], sizeof(values[number]))));
+	}
+	assert_int_equal(engine_iter_next(iter, &key, &value), STATUS_END);
+	engine_iter_close(iter);
+}
+
+static void test_feed_rows_are_read_wherever_they_are(void **state)
+{
+	uint64_t values[KEYS] = { 0 };
+	struct prng prng;
+
+	(void)state;
+	write_feed_row(values, 1, 1);
+	check_feed_rows(values, 0);
+	write_feed_row(values, 1, 0);
+	assert_int_equal(engine->ahead.count + engine->ahead.size + engine->handed_over, 0);
+	prng_seed(&prng, 1);
+	for (uint64_t step = 1; step <= 3000; step++) {
+		write_key(prng_below(&prng, KEYS), step);
+		write_feed_row(values, prng_below(&prng, 10), prng_below(&prng, 2) * step);
+		if (step % 40 == 0)
+			assert_int_equal(engine_hand_over(engine), STATUS_OK);
+		if (step % 40 == 15) { /* As if the writer thread were slow. */
+			rows_seal(&engine->ahead);
+			engine->transit = (struct engine_transit){
+				.state = TRANSIT_SEALED, .db = engine->db, .index = 1, .term = 1
+			};
+		}
+		check_feed_rows(values, step % 3);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_feed_rows_are_read_wherever_they_are, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_mixed_batches_match_a_model, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_rows_are_durable_only_with_their_position, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_read_from_before_the_batch_is_not_cached, setup, teardown),
