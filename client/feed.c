@@ -31,6 +31,7 @@ struct dom_feed {
 	struct feed_consumer *consumer; /* NULL until the name is resolved. */
 	struct list waiters;		/* Open calls. */
 	struct dom_call *next;		/* The open dom_feed_next, or NULL. */
+	uint64_t failing_ns;		/* Since when a shard has been failing unreported; 0 if none is. */
 	bool caught_up;			/* A call has said so. */
 	bool broken;			/* Events were taken from the consumer, but not delivered. */
 	char name[];
@@ -218,6 +219,20 @@ static bool join(struct waiter *waiter)
 	return list_linked(&waiter->link);
 }
 
+/* Events from healthy shards must not hide a failing one for longer than the timeout. True: the call has ended. */
+static bool report_lasting_failure(struct dom_call *call, struct dom_feed *feed)
+{
+	const char *text;
+	const enum status failure = feed_consumer_failure(feed->consumer, &text);
+	const uint64_t now_ns = client_now(), since_ns = feed->failing_ns != 0 ? feed->failing_ns : now_ns;
+	const bool due = failure != STATUS_OK && now_ns - since_ns >= call->timeout_ns;
+
+	feed->failing_ns = failure != STATUS_OK && !due ? since_ns : 0;
+	if (due)
+		call_end(call, failure, text);
+	return due;
+}
+
 static void next_step(struct dom_call *call)
 {
 	struct waiter *waiter = (struct waiter *)call->composite;
@@ -227,6 +242,8 @@ static void next_step(struct dom_call *call)
 		return;
 	feed->next = call;
 	if (!feed->consumer && !open_consumer(call, feed))
+		return;
+	if (report_lasting_failure(call, feed))
 		return;
 	if (!take_events(call, feed)) {
 		feed->broken = true;
@@ -330,7 +347,7 @@ dom_feed *dom_feed_new(dom_client *client, const char *name)
 	feed->client = client_ref(client);
 	list_init(&feed->waiters);
 	if (size > 0)
-		memcpy(feed->name, name, size);
+		memcpy(feed->name, name, size + 1);
 	return feed;
 }
 
