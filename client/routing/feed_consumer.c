@@ -188,8 +188,10 @@ static enum feed_request due_request(const struct feed_source *source, uint64_t 
 {
 	if (source->to_ack != NULL && !source->running[FEED_ACK] && now_ns >= source->ack_trouble.retry_ns)
 		return FEED_ACK;
-	if (source->has_page || source->running[FEED_PROBE] || now_ns < source->read_trouble.retry_ns)
+	if (source->running[FEED_PROBE] || now_ns < source->read_trouble.retry_ns)
 		return FEED_REQUESTS;
+	if (source->has_page) /* FC9 */
+		return source->blocked && source->awaited ? FEED_PROBE : FEED_REQUESTS;
 	if (source->drained_tick <= source->needed_tick || source->read_trouble.status != STATUS_OK)
 		return FEED_PROBE;
 	return source->running[FEED_POLL] ? FEED_REQUESTS : FEED_POLL;
@@ -229,6 +231,7 @@ static struct operation_spec describe(const struct feed_consumer *consumer, cons
 static struct feed_exchange *begin(struct feed_consumer *consumer, struct feed_source *source,
 	enum feed_request request, struct operation_spec *spec)
 {
+	struct feed_position *read_from = source->has_page ? source->ahead : source->taken;
 	struct feed_exchange *exchange = consumer->spec.allocate(sizeof(*exchange));
 
 	if (exchange == NULL) {
@@ -238,7 +241,7 @@ static struct feed_exchange *begin(struct feed_consumer *consumer, struct feed_s
 	if (source->reader == 0)
 		source->reader = prng_next(&consumer->spec.lanes->prng) | 1;
 	*exchange = (struct feed_exchange){ .source = source,
-		.position = feed_position_ref(request == FEED_ACK ? source->to_ack : source->taken),
+		.position = feed_position_ref(request == FEED_ACK ? source->to_ack : read_from),
 		.request = request,
 		.reader = source->reader,
 		.round = request == FEED_ACK ? source->ack_round : source->read_round,
@@ -292,9 +295,11 @@ static void page_arrived(
 	/* FC4: the newer map may have a home or a shard whose events come first. */
 	if (reply->map_epoch > consumer->epoch)
 		return;
-	const enum status status = feed_source_accept(source, reply->detail, exchange->tick);
+	if (!source->has_page)
+		source->page_tick = consumer->tick;
+	const enum status status =
+		(source->has_page ? feed_source_scout : feed_source_accept)(source, reply->detail, exchange->tick);
 
-	source->page_tick = consumer->tick;
 	if (status != STATUS_OK)
 		set_trouble(&source->read_trouble, status,
 			bytes_text(status == STATUS_INVALID ? "a node sent a malformed page" : ""), consumer->now_ns);
@@ -355,6 +360,7 @@ static bool has_seen_departures(struct feed_source *other, const struct feed_sou
 {
 	if (other->horizon >= version - 1 || other->drained_tick > source->page_tick)
 		return true;
+	other->awaited = true;
 	if (other->needed_tick < source->page_tick)
 		other->needed_tick = source->page_tick;
 	return false;
@@ -388,8 +394,10 @@ static bool take_from(struct feed_consumer *consumer, struct feed_source *source
 	struct bytes rest;
 
 	do {
-		if (!feed_source_peek(source, &event, &rest) || must_wait(consumer, source, &event) ||
-			!feed_source_pass(source, &event, rest))
+		if (!feed_source_peek(source, &event, &rest))
+			return false;
+		source->blocked = must_wait(consumer, source, &event);
+		if (source->blocked || !feed_source_pass(source, &event, rest))
 			return false;
 	} while (event.kind == FEED_EVENT_CREATED);
 	*taken = (struct consumed_event){ .kind = event.kind,

@@ -33,14 +33,28 @@ static bool is_departure(const struct feed_event *event)
 	return event->kind == FEED_EVENT_LEFT || event->kind == FEED_EVENT_ERASED;
 }
 
+static void forget_untaken(struct feed_source *source)
+{
+	source->drained_tick = source->horizon = 0;
+	source->departure_count = source->departures_taken - source->departures_acked;
+}
+
+static void close_page(struct feed_source *source)
+{
+	feed_position_unref(source->spec, source->ahead);
+	source->ahead = NULL;
+	source->has_page = source->blocked = source->scouted = false;
+	source->read_round++;
+}
+
 void feed_source_drop_page(struct feed_source *source)
 {
 	source->spec->release(source->memory);
 	source->memory = NULL;
-	source->has_page = source->caught_up = false;
-	source->drained_tick = source->horizon = source->mark = 0;
-	source->departure_count = source->departures_taken - source->departures_acked;
-	source->read_round++;
+	source->caught_up = false;
+	source->mark = 0;
+	forget_untaken(source);
+	close_page(source);
 }
 
 void feed_source_rewind(struct feed_source *source)
@@ -66,10 +80,9 @@ static void queue_ack(struct feed_source *source, uint64_t number)
 	source->to_ack = feed_position_ref(source->taken);
 }
 
-static bool advance(struct feed_source *source, struct bytes cursor)
+/* False: no memory, and the source was rewound. */
+static bool set_position(struct feed_source *source, struct feed_position **at, struct bytes cursor)
 {
-	if (cursor.size == 0 || bytes_equal(cursor, feed_position_cursor(source->taken)))
-		return true;
 	struct feed_position *position = source->spec->allocate(sizeof(*position) + cursor.size);
 
 	if (position == NULL) {
@@ -77,9 +90,19 @@ static bool advance(struct feed_source *source, struct bytes cursor)
 		return false;
 	}
 	*position = (struct feed_position){ .refs = 1, .departures = source->departures_taken, .size = cursor.size };
-	memcpy(position->cursor, cursor.data, cursor.size);
-	feed_position_unref(source->spec, source->taken);
-	source->taken = position;
+	if (cursor.size > 0)
+		memcpy(position->cursor, cursor.data, cursor.size);
+	feed_position_unref(source->spec, *at);
+	*at = position;
+	return true;
+}
+
+static bool advance(struct feed_source *source, struct bytes cursor)
+{
+	if (cursor.size == 0 || bytes_equal(cursor, feed_position_cursor(source->taken)))
+		return true;
+	if (!set_position(source, &source->taken, cursor))
+		return false;
 	source->read_round++;
 	/* Rows without events would otherwise stay until retention ends. */
 	if (!source->unconfirmed)
@@ -90,7 +113,10 @@ static bool advance(struct feed_source *source, struct bytes cursor)
 /* An undrained page's mark is not for applications: a cross-shard commit with a lower version may follow. */
 static bool finish_page(struct feed_source *source)
 {
-	source->has_page = false;
+	if (source->scouted) /* Those pages are read again. */
+		forget_untaken(source);
+	if (source->has_page)
+		close_page(source);
 	source->caught_up |= source->page.drained;
 	if (source->page.drained && source->page.mark > source->mark)
 		source->mark = source->page.mark;
@@ -119,22 +145,36 @@ static bool add_departure(struct feed_source *source, const struct feed_event *e
 	return true;
 }
 
-/* Subjects' events are queued in version order. A page's own arrivals therefore lie within its horizon, whatever its
- * mark, and so the lowest of the arrivals that wait for each other can always go. */
-static bool look_ahead(struct feed_source *source)
+/* False: no memory, and the page was dropped. */
+static bool look_ahead(struct feed_source *source, const struct feed_page *page, uint64_t read_tick)
 {
 	struct unpacker events;
 	struct feed_event event;
 
-	if (source->page.mark > source->horizon)
-		source->horizon = source->page.mark;
-	for (unpack_init(&events, source->page.events); feed_event_next(&events, &event);) {
-		if (event.kind >= FEED_EVENT_LEFT && event.version > source->horizon)
-			source->horizon = event.version - 1;
-		if (is_departure(&event) && !add_departure(source, &event))
+	for (unpack_init(&events, page->events); feed_event_next(&events, &event);) {
+		if (is_departure(&event) && !add_departure(source, &event)) {
+			feed_source_drop_page(source);
 			return false;
+		}
 	}
+	if (page->mark > source->horizon)
+		source->horizon = page->mark;
+	if (page->drained && read_tick > source->drained_tick)
+		source->drained_tick = read_tick;
+	source->awaited = false;
 	return true;
+}
+
+enum status feed_source_scout(struct feed_source *source, struct bytes encoded, uint64_t read_tick)
+{
+	struct feed_page page;
+
+	if (!feed_page_decode(encoded, &page))
+		return STATUS_INVALID;
+	source->scouted = true;
+	return look_ahead(source, &page, read_tick) && set_position(source, &source->ahead, page.cursor)
+		       ? STATUS_OK
+		       : STATUS_NO_MEMORY;
 }
 
 enum status feed_source_accept(struct feed_source *source, struct bytes encoded, uint64_t read_tick)
@@ -149,17 +189,13 @@ enum status feed_source_accept(struct feed_source *source, struct bytes encoded,
 	memcpy(source->memory, encoded.data, encoded.size);
 	if (!feed_page_decode(bytes_of(source->memory, encoded.size), &source->page))
 		return STATUS_INVALID;
-	if (!look_ahead(source)) {
-		feed_source_drop_page(source);
+	if (!look_ahead(source, &source->page, read_tick))
 		return STATUS_NO_MEMORY;
-	}
-	if (source->page.drained && read_tick > source->drained_tick)
-		source->drained_tick = read_tick;
 	if (source->page.events.size == 0)
 		return finish_page(source) ? STATUS_OK : STATUS_NO_MEMORY;
 	source->has_page = true;
 	source->read_round++;
-	return STATUS_OK;
+	return set_position(source, &source->ahead, source->page.cursor) ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
 bool feed_source_peek(const struct feed_source *source, struct feed_event *event, struct bytes *rest)
@@ -214,8 +250,8 @@ void feed_source_acked(struct feed_source *source, const struct feed_position *p
 
 bool feed_source_has_departure(const struct feed_source *source, uint64_t hash, uint64_t version)
 {
-	for (size_t i = 0; i < source->departure_count && source->departures[i].version < version; i++)
-		if (source->departures[i].hash == hash)
+	for (size_t i = 0; i < source->departure_count; i++)
+		if (source->departures[i].hash == hash && source->departures[i].version < version)
 			return true;
 	return false;
 }

@@ -43,6 +43,11 @@ struct feed_source {
 	void *memory; /* Of `page`. It outlives the page, because the last event taken points into it. */
 	bool has_page;
 	struct feed_page page; /* Its `events` are those not taken yet. */
+	/* While both of these hold, the source scouts: it reads beyond its page, and keeps only the departures. */
+	bool blocked;		     /* The page's next event has to wait. */
+	bool awaited;		     /* An arrival elsewhere needs to see further. */
+	bool scouted;		     /* It has done so since the page arrived. */
+	struct feed_position *ahead; /* Where scouting continues; NULL without a page. */
 
 	/* Ticks count the consumer's requests. */
 	uint64_t page_tick;    /* The last request made before the page arrived. */
@@ -75,6 +80,8 @@ void feed_source_drop_page(struct feed_source *source);
 void feed_source_rewind(struct feed_source *source);
 /* Stores the reply to the read with `read_tick`. INVALID: it is malformed. */
 enum status feed_source_accept(struct feed_source *source, struct bytes encoded, uint64_t read_tick) MUST;
+/* The same for a read beyond the page. */
+enum status feed_source_scout(struct feed_source *source, struct bytes encoded, uint64_t read_tick) MUST;
 /* The page's next event, and the events that follow it. False: there is no page. */
 bool feed_source_peek(const struct feed_source *source, struct feed_event *event, struct bytes *rest);
 /* Moves past that event. False: no memory, and the source was rewound. */

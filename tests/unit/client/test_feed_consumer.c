@@ -264,9 +264,9 @@ static void creation_waits_for_acknowledged_erasure(void **state)
 static void moving_back_and_forth_does_not_deadlock(void **state)
 {
 	(void)state;
-	give(A, "a", 0,
+	give(A, "a", 40,
 		EVENTS(SUBJECT(LEFT, "cust/1", 10), SUBJECT(ARRIVED, "cust/1", 21), SUBJECT(LEFT, "cust/1", 30)));
-	give(B, "b", 0,
+	give(B, "b", 40,
 		EVENTS(SUBJECT(ARRIVED, "cust/1", 11), SUBJECT(LEFT, "cust/1", 20), SUBJECT(ARRIVED, "cust/1", 31)));
 	assert_string_equal(taken(), "l10 ");
 	feed_consumer_acknowledge(world.consumer);
@@ -276,6 +276,29 @@ static void moving_back_and_forth_does_not_deadlock(void **state)
 	feed_consumer_acknowledge(world.consumer);
 	end_with(B, ACK, STATUS_OK);
 	assert_string_equal(taken(), "a21 l30 ");
+}
+
+/* With the directory's clock ahead, the versions of creations and erasures lie beyond their pages, in any order. */
+static void blocked_shards_are_scouted(void **state)
+{
+	(void)state;
+	give(A, "a1", 15, EVENTS(SUBJECT(CREATED, "cust/1", 900), PUT("cust/1/a", 10)));
+	give(B, "b1", 15, EVENTS(SUBJECT(CREATED, "cust/2", 950), PUT("cust/2/a", 11)));
+	assert_string_equal(taken(), "");
+	const struct feed_event *later = EVENTS(SUBJECT(ERASED, "cust/2", 951), SUBJECT(ERASED, "cust/1", 20));
+
+	assert_asks(B, PROBE, "b1");
+	drain(B, PROBE, "b2", 0, later);
+	assert_string_equal(taken(), "");
+	assert_null(find(B, PROBE));
+	drain(A, PROBE, "a1", 0, NULL);
+	assert_string_equal(taken(), "p11 ");
+	assert_asks(B, PROBE, "b1");
+	drain(B, PROBE, "b2", 0, later);
+	assert_string_equal(taken(), "x951 x20 ");
+	feed_consumer_acknowledge(world.consumer);
+	end_with(B, ACK, STATUS_OK);
+	assert_string_equal(taken(), "p10 ");
 }
 
 static void only_a_later_read_clears_an_arrival(void **state)
@@ -410,7 +433,7 @@ static void every_covered_home_must_be_readable(void **state)
 static void lack_of_memory_skips_nothing(void **state)
 {
 	(void)state;
-	for (int allocation = 1; allocation <= 4; allocation++) { /* The page, its departures and two positions. */
+	for (int allocation = 1; allocation <= 5; allocation++) { /* The page, its departures and three positions. */
 		assert_asks(A, PROBE, "");
 		world.fail_in = allocation;
 		give(A, "a", 0, EVENTS(SUBJECT(LEFT, "cust/1", 10)));
@@ -430,6 +453,7 @@ int main(void)
 		TEST(arrival_waits_for_acknowledged_departure),
 		TEST(creation_waits_for_acknowledged_erasure),
 		TEST(moving_back_and_forth_does_not_deadlock),
+		TEST(blocked_shards_are_scouted),
 		TEST(only_a_later_read_clears_an_arrival),
 		TEST(an_overtaken_poll_is_ignored),
 		TEST(a_new_map_discards_held_pages),

@@ -14,6 +14,7 @@
 #include "tools/table/cluster.c"
 #include "tools/table/compliance.c"
 #include "tools/table/credentials.c"
+#include "tools/table/feeds.c"
 #include "tools/table/flags.c"
 #include "tools/table/keys.c"
 #include "tools/table/maintenance.c"
@@ -38,6 +39,7 @@ VERB(policy_proposals) VERB(policy_approve) VERB(policy_withdraw) VERB(cert_crea
 VERB(autopilot_status) VERB(autopilot_pause) VERB(autopilot_resume)
 VERB(backup_keygen) VERB(backup_target) VERB(backup_create) VERB(backup_status) VERB(backup_cancel) VERB(backup_schedule)
 VERB(backup_rotate_key)
+VERB(feed_create) VERB(feed_read) VERB(feed_list) VERB(feed_delete)
 VERB(backup_list) VERB(backup_show) VERB(backup_verify) VERB(backup_prune) VERB(backup_restore)
 VERB(region_list) VERB(region_rtt) VERB(node_list) VERB(node_show) VERB(node_drain) VERB(node_undrain)
 VERB(node_decommission) VERB(region_drain) VERB(region_undrain)
