@@ -114,7 +114,8 @@ static size_t row_count(dom_call *call)
 
 static bool contains(struct bytes bytes, struct bytes needle)
 {
-	return bytes.size > 0 && memmem(bytes.data, bytes.size, needle.data, needle.size) != NULL;
+	return bytes.size > 0 && needle.data != NULL &&
+	       memmem(bytes.data, bytes.size, needle.data, needle.size) != NULL;
 }
 
 /* The rows of a policy that have these bytes in their key or value. */
