@@ -41,7 +41,7 @@ struct direct_read {
 };
 /* If it returns false, the read must be repeated as a request. */
 bool access_log_direct(struct node *node, const struct direct_read *read) MUST;
-/* A read of one key has found this value. The record of an alias lookup then names the subject that it reveals. */
-void access_log_found(struct pending *pending, struct bytes value);
+/* A lookup has found an index row with this value. Its record then names the subject that it reveals. */
+void access_log_alias_found(struct pending *pending, struct bytes value);
 
 #endif

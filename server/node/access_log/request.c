@@ -281,12 +281,11 @@ void access_log_released(struct node *node, struct pending *pending)
 	free(pending->logged);
 }
 
-void access_log_found(struct pending *pending, struct bytes value)
+void access_log_alias_found(struct pending *pending, struct bytes value)
 {
 	struct alias_entry entry;
 
-	if (pending->logged != NULL && pending->operation == OPERATION_ALIAS_GET &&
-		alias_entry_decode(value, 0, &entry))
+	if (pending->logged != NULL && alias_entry_decode(value, 0, &entry))
 		pending->logged->keys[0].subject = entry.subject;
 }
 

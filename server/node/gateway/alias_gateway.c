@@ -110,8 +110,13 @@ static void reply_entry(
 
 static void serve_lookup(struct node *node, const struct client_request *request)
 {
+	struct client_request get = *request;
+	struct message message = *request->message;
+
+	message.ask.operation = OPERATION_GET; /* A label of its own would add hundreds of metric series. */
+	get.message = &message;
 	if (request->route.kind == ROUTE_ALIAS)
-		gateway_serve_read(node, request);
+		gateway_serve_read(node, &get);
 	else
 		gateway_reply(node, request->connection, request->message->request, STATUS_INVALID,
 			"the key is not that of an alias; use dom_alias_get");

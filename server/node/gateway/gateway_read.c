@@ -194,8 +194,8 @@ static void answer_get(struct node *node, const struct hosted *hosted, struct pe
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
 		reply.reply.detail = bytes_text("the replica could not read its disk");
 	reply.reply.leader_node = driver_leader_node(hosted->driver);
-	if (status == STATUS_OK)
-		access_log_found(pending, stored.value);
+	if (status == STATUS_OK && pending->handler == &HANDLER_OF(OPERATION_ALIAS_GET))
+		access_log_alias_found(pending, stored.value);
 	pending->handler->reply(node, pending->connection, &reply, &stored);
 }
 
