@@ -87,6 +87,9 @@ static enum status owner_matched(void *arg, struct erase_lookup *lookup)
 {
 	struct queued_row *row = arg;
 
+	/* FE6: it makes the consumer finish the subject's previous home first. The notice that follows it is reported. */
+	if (row->record.kind == FEED_ROW_ARRIVED && !erase_is_of_keys(lookup->kind))
+		return STATUS_OK;
 	if (lookup->last_version != 0 && row->name.version > lookup->last_version)
 		return STATUS_OK;
 	if (erase_lookup_is_anonymous(lookup) ? !is_notice(lookup, row->record.kind)
