@@ -7,6 +7,7 @@
 #include "tests/sim/found.h"
 #include "tests/sim/ranges.h"
 #include "tests/sim/story.h"
+#include "tests/sim/subject_rig.h"
 
 static void with_feeds(struct world_knobs *knobs)
 {
@@ -17,15 +18,16 @@ static void with_feeds(struct world_knobs *knobs)
 	knobs->clients_per_region = 1;
 }
 
-/* Returns when a feed of "w/" has been created. Its consumer has not read yet, and is paused. `home` may be NULL. */
-static struct feed_app *create_unread(struct world *world, const char *home, uint64_t retain_bytes)
+/* Returns when the feed has been created. Its consumer has not read yet, and is paused. `home` may be NULL. */
+static struct feed_app *create_unread(struct world *world, const char *prefix, const char *home, uint64_t retain_bytes)
 {
-	struct feed_app *app =
-		feeds_add(world, &(struct feed_definition){ .prefix = "w/",
-					 .prefix_size = 2,
-					 .existing = true,
-					 .retain_bytes = retain_bytes,
-					 .home = home != NULL ? map_policy_by_name(truth_map(), home)->id : 0 });
+	struct feed_definition feed = { .prefix_size = (uint16_t)strlen(prefix),
+		.existing = true,
+		.retain_bytes = retain_bytes,
+		.home = home != NULL ? map_policy_by_name(truth_map(), home)->id : 0 };
+
+	memcpy(feed.prefix, prefix, feed.prefix_size);
+	struct feed_app *app = feeds_add(world, &feed);
 	const uint64_t end_ns = world->now_ns + 20 * (uint64_t)WORLD_SECOND;
 
 	while (app->index.created == UINT32_MAX && world_step(world))
@@ -58,10 +60,10 @@ static void play_backlog(struct world *world)
 	found_change_async(
 		world, &(struct change){ .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 });
 	story_wait_ms(world, 2000);
-	create_unread(world, NULL, 0);
-	create_unread(world, "world", 0);
-	create_unread(world, "other", 0);
-	struct feed_app *slow = create_unread(world, NULL, 0);
+	create_unread(world, "w/", NULL, 0);
+	create_unread(world, "w/", "world", 0);
+	create_unread(world, "w/", "other", 0);
+	struct feed_app *slow = create_unread(world, "w/", NULL, 0);
 
 	slow->page_events = 2;
 	slow->erratic = true;
@@ -97,9 +99,9 @@ static void expect_losses(struct world *world, struct feed_app *app, unsigned lo
 /* Rows are kept for 25 s. */
 static void play_retention(struct world *world)
 {
-	struct feed_app *late = create_unread(world, NULL, 0);
-	struct feed_app *small = create_unread(world, NULL, FEED_RETAIN_BYTES_MIN);
-	struct feed_app *timely = create_unread(world, NULL, 0);
+	struct feed_app *late = create_unread(world, "w/", NULL, 0);
+	struct feed_app *small = create_unread(world, "w/", NULL, FEED_RETAIN_BYTES_MIN);
+	struct feed_app *timely = create_unread(world, "w/", NULL, 0);
 
 	story_wait_ms(world, 17000);
 	timely->paused_until_ns = 0;
@@ -122,7 +124,7 @@ static void with_few_keys(struct world_knobs *knobs)
  * only the oldest event again. */
 static void play_late_ack(struct world *world)
 {
-	struct feed_app *app = create_unread(world, NULL, 0);
+	struct feed_app *app = create_unread(world, "w/", NULL, 0);
 
 	for (unsigned round = 0; round < 10 && world->failure[0] == '\0'; round++) {
 		story_wait_ms(world, 3000);
@@ -147,7 +149,64 @@ static void play_late_ack(struct world *world)
 		world_fail(world, "only %" PRIu64 " events came again", world->stats.feed_repeats);
 }
 
+/* With a claim, which may replace a tombstone. */
+static void create_subject(const struct rig *rig, struct rig_subject *subject)
+{
+	const struct subject_marker marker = { .state = SUBJECT_OPEN, .id = ++subject->id, .generation = 1 };
+	const struct rig_leader home = rig_await_leader(rig, subject, subject->home);
+	uint8_t claim[SUBJECT_MARKER_SIZE];
+	struct command put = { .kind = COMMAND_PUT, .value = bytes_text("value") };
+
+	put.guard = (struct command_guard){ .kind = GUARD_CLIENT,
+		.marker = rig_row_key(rig, subject, SUBJECT_ROW_MARKER),
+		.claim = subject_marker_encode(&marker, claim) };
+	put.guard.version = rig_row(home, put.guard.marker).version;
+	put.key = rig_key(subject, 0);
+	rig_propose(home, put);
+	story_wait_ms(rig->world, 200);
+	rig_propose_creation(rig, subject); /* For the directory entry. */
+	story_wait_ms(rig->world, 200);
+	if (rig_digest(subject, home) == 0)
+		world_fail(rig->world, "subject %u was not created", subject->number);
+}
+
+static void run_job(const struct rig *rig, struct rig_subject *subject, bool erases)
+{
+	rig_propose_job(rig, subject, erases);
+	story_wait_ms(rig->world, 800);
+	if (rig_marker(rig, subject, rig_leader(rig, subject, subject->home)).state != SUBJECT_TOMBSTONE)
+		world_fail(rig->world, "the job of subject %u has not finished", subject->number);
+	subject->home ^= !erases;
+	rig->world->stats.faults++;
+}
+
+/* The first two subjects move in opposite directions, so one's erasure is read before its old home. The third is
+ * created again and leaves before the scrub. */
+static void play_erasures(struct world *world)
+{
+	struct rig_subject subjects[3];
+	struct rig rig;
+
+	if (!rig_init(&rig, world))
+		return;
+	for (unsigned i = 0; i < 3; i++) {
+		subjects[i] =
+			(struct rig_subject){ .kind = SUBJECT_BY_SEGMENT, .number = i, .key_count = 1, .home = i % 2 };
+		create_subject(&rig, &subjects[i]);
+	}
+	create_unread(world, "seg/", NULL, 0);
+	for (unsigned i = 0; i < 2; i++) {
+		run_job(&rig, &subjects[i], false);
+		run_job(&rig, &subjects[i], true);
+	}
+	run_job(&rig, &subjects[2], true);
+	create_subject(&rig, &subjects[2]);
+	run_job(&rig, &subjects[2], false);
+}
+
 static const struct scenario scenarios[] = {
+	{ "feed-erasures", "subjects move, are erased and are created again while no consumer runs", with_few_keys,
+		play_erasures },
 	{ "feed-backlog", "unread changes pass through splits, merges, rebinds and a power cut", with_moves,
 		play_backlog },
 	{ "feed-retention", "feeds report a loss when they exceed their size or age, and only then",

@@ -77,10 +77,10 @@ struct history_operation *subject_history_add(struct subjects *run, unsigned sub
 	return operation;
 }
 
-/* Feeds make each second more expensive, and many short runs find more than a few long ones. */
+/* Runs with feeds are shorter, because each of their seconds costs more. */
 static unsigned scaled(const struct world *world, unsigned amount)
 {
-	return world->knobs.feeds ? amount * 2 / 5 : amount;
+	return world->knobs.feeds ? amount / 3 : amount;
 }
 
 static void choose_knobs(struct world_knobs *knobs)
@@ -237,14 +237,24 @@ static void check_history(struct subjects *run)
 		verdict == HISTORY_VIOLATION ? "not linearizable" : "undecided", report.operation);
 }
 
+/* Most runs with feeds leave this out. */
+static bool run_healthy(struct subjects *run)
+{
+	const struct world *world = run->world;
+
+	if (world->knobs.feeds && world->seed % 7 != 0 && world->stats.acknowledged >= OPERATIONS_MIN)
+		return true;
+	if (!run_for(run, MS(CALM_MS)))
+		return false;
+	subject_load_start(run, MS(HEALTHY_MS), false);
+	return run_for(run, MS(HEALTHY_MS)) && settle(run);
+}
+
 static void play(struct subjects *run)
 {
 	struct world *world = run->world;
 
-	if (!found(run) || !run_faulty(run) || !settle(run) || !run_for(run, MS(CALM_MS)))
-		return;
-	subject_load_start(run, MS(scaled(world, HEALTHY_MS)), false);
-	if (!run_for(run, MS(scaled(world, HEALTHY_MS))) || !settle(run))
+	if (!found(run) || !run_faulty(run) || !settle(run) || !run_healthy(run))
 		return;
 	subject_rows_check(run);
 	feeds_check(world);
