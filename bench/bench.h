@@ -10,6 +10,7 @@ int bench_subjects(int argc, char **argv);
 int bench_transfers(int argc, char **argv);
 int bench_commit(int argc, char **argv);
 int bench_hot(int argc, char **argv);
+int bench_aliases(int argc, char **argv);
 int bench_feed(int argc, char **argv);
 int bench_geo(int argc, char **argv);
 int bench_compare(int argc, char **argv);

@@ -19,6 +19,7 @@ static const struct subcommand {
 	{ "commit", "[flags]", "compare a two-shard commit with single writes", bench_commit },
 	{ "hot", "[flags]", "increment two keys in optimistic transactions", bench_hot },
 	{ "large", "[flags]", "stream a large value beside small operations", bench_large },
+	{ "aliases", "[flags]", "compare alias lookups at two sizes of the index", bench_aliases },
 	{ "feed", "[flags]", "consume a feed and measure its delay", bench_feed },
 	{ "geo", "MAP", "measure client latency in every region of a map", bench_geo },
 	{ "floors", "MAP", "compute the lowest possible latencies for a map", bench_floors },

@@ -8,7 +8,7 @@
 #include "wire/message.h"
 
 struct restore_call {
-	enum operation operation; /* GET, CAS or TXN. */
+	enum operation operation; /* GET, ALIAS_GET, CAS or TXN. */
 	struct bytes key, value;  /* TXN: `value` is its packed parts. Both are copied. */
 	uint64_t version;	  /* CAS: expected. */
 	uint64_t expires_us;	  /* CAS: Unix time; 0: never. */

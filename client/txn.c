@@ -147,6 +147,12 @@ static void add_alias(dom_txn *txn, uint8_t kind, dom_bytes alias, dom_bytes sub
 	append(txn, &part);
 }
 
+void client_txn_add_alias(dom_txn *txn, const struct txn_part *part)
+{
+	add_alias(txn, part->kind, (dom_bytes){ part->value.data, part->value.size },
+		(dom_bytes){ part->key.data, part->key.size });
+}
+
 void dom_txn_alias_set(dom_txn *txn, dom_bytes alias, dom_bytes subject)
 {
 	add_alias(txn, TXN_PUT, alias, subject);

@@ -6,5 +6,6 @@
 #include "wire/txn.h"
 
 void client_txn_add(dom_txn *txn, const struct txn_part *part);
+void client_txn_add_alias(dom_txn *txn, const struct txn_part *part); /* Its key is the subject, its value the alias. */
 
 #endif

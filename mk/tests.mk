@@ -241,6 +241,10 @@ bench-reactors: all
 .PHONY: bench-access
 bench-access: all
 	$(Q)BUILD=$(BUILD) bench/bench-access $(if $(ROUNDS),--rounds $(ROUNDS))
+.PHONY: bench-aliases
+bench-aliases: all
+	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH domctl demo -q lan3 --policies bench/aliases.yaml -- \
+	  dombench aliases $(if $(ALIASES),--aliases $(ALIASES))
 .PHONY: bench-feed
 bench-feed: all
 	$(Q)BUILD=$(BUILD) bench/bench-feed $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(OUTAGE),--outage $(OUTAGE))

@@ -52,6 +52,7 @@ static const struct {
 	{ "shard", "inspect, move, split and merge shards" },
 	{ "key", "read, write, watch and locate keys" },
 	{ "subject", "set, move and erase the homes of customers and other subjects" },
+	{ "alias", "find subjects by unique second names, such as email addresses" },
 	{ "feed", "deliver every change to another system, without gaps" },
 	{ "access", "manage who may read, write and administer" },
 	{ "autopilot", "inspect and pause automatic placement" },

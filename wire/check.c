@@ -68,10 +68,24 @@ CODEC_ITERATOR(check_row_next, row_codec, struct check_row)
 static void write_codec(struct codec codec, struct check_write *write)
 {
 	codec_bytes(codec, &write->key, CHECK_KEY_MAX);
-	codec_bytes(codec, &write->value, CHECK_VALUE_MAX);
+	codec_bytes(codec, &write->value, CHECK_INDEX_VALUE_MAX);
 	codec_u64(codec, &write->version);
 	codec_u64(codec, &write->job_version);
 	codec_bool(codec, &write->excludes);
 }
 CODEC_ENCODER(check_write_encode, write_codec, struct check_write)
 CODEC_ITERATOR(check_write_next, write_codec, struct check_write)
+
+static void alias_codec(struct codec codec, struct check_alias *alias)
+{
+	codec_u64(codec, &alias->hash.low);
+	codec_u64(codec, &alias->hash.high);
+	codec_u64(codec, &alias->subject);
+	codec_u64(codec, &alias->binding);
+	codec_u64(codec, &alias->home);
+	codec_u64(codec, &alias->version);
+	codec_u64(codec, &alias->claimed);
+	codec_bytes(codec, &alias->entry, CHECK_INDEX_VALUE_MAX);
+}
+CODEC_ENCODER(check_alias_encode, alias_codec, struct check_alias)
+CODEC_ITERATOR(check_alias_next, alias_codec, struct check_alias)

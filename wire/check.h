@@ -15,12 +15,13 @@
 enum {
 	CHECK_KEY_MAX = 512, /* Bytes of a subject's entry, marker or job key. */
 	CHECK_VALUE_MAX = 64,
+	CHECK_INDEX_VALUE_MAX = 4224, /* Bytes of an alias's index row. */
 	CHECK_REPAIRS_MAX = 128,
 	CHECK_PARTIAL_MAX = 32,
 };
 
 enum check_step {
-	CHECK_SHARD = 1, /* Only the shard's state, which every answer has. */
+	CHECK_SHARD = 1, /* Only the state that every answer has. The items are one byte if aliases are in use. */
 	CHECK_SUBJECTS,	 /* The reserved rows of one type after `key`. The items are struct check_row. */
 	CHECK_ROWS,	 /* Continues the pass's scan of all rows. */
 	CHECK_WRITE, /* The request's items are struct check_write, the answer's their new versions; 0 if refused. */
@@ -89,9 +90,30 @@ struct check_row {
 	struct bytes value; /* Empty for a job, whose value has the subject's name. */
 };
 
+/* A text row or index row of an alias. Once a scan has met one, the items of its answers are the number that it has
+ * sent before, as a u64, and then the new ones. The items of a request are the tags of text rows to delete. */
+struct check_alias {
+	struct hash128 hash; /* The stored one (policy/alias.h). */
+	uint64_t subject;    /* The low half of its hash. */
+	uint64_t binding;    /* hash64_seeded() of its prefix, with seed 0. */
+	uint64_t home, version;
+	uint64_t claimed;   /* Of an index row; 0 for a text row. */
+	struct bytes entry; /* The encrypted index row that a text row calls for. Empty unless its subject is open. */
+};
+
+static inline uint64_t check_alias_tag(const struct check_alias *alias)
+{
+	return alias->hash.high ^ alias->subject ^ alias->version;
+}
+
+static inline bool check_request_changes(const struct check_request *request)
+{
+	return request->step == CHECK_WRITE || request->deletes != 0 || request->items.size > 0;
+}
+
 /* Applied only if the row, and a marker's job row, have these versions; 0 means absent. It deletes that job row. */
 struct check_write {
-	struct bytes key, value; /* Of an entry or marker. An empty value deletes an entry. */
+	struct bytes key, value; /* Of an entry, marker or index row. An empty value deletes, but not a marker. */
 	uint64_t version, job_version;
 	bool excludes; /* The backup targets are told that the subject is erased. */
 };
@@ -102,8 +124,10 @@ void check_answer_encode(const struct check_answer *answer, struct packer *packe
 void check_answer_decode(struct unpacker *unpacker, struct check_answer *answer);
 void check_row_encode(const struct check_row *row, struct packer *packer);
 void check_write_encode(const struct check_write *write, struct packer *packer);
+void check_alias_encode(const struct check_alias *alias, struct packer *packer);
 /* False at the end of the items, or if they are malformed. */
 bool check_row_next(struct unpacker *items, struct check_row *row);
+bool check_alias_next(struct unpacker *items, struct check_alias *alias);
 bool check_write_next(struct unpacker *items, struct check_write *write);
 
 #endif

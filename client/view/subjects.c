@@ -66,3 +66,14 @@ json_t *subject_item(const struct cluster_map *map, const struct subject_view *v
 	set(item, "directory", json_string(binding == NULL ? "" : policy_name_of(map, binding->directory)));
 	return item;
 }
+
+json_t *alias_item(struct bytes alias, const struct subject_view *subject)
+{
+	json_t *item = json_object();
+
+	set_bytes(item, "alias", subject->form, alias);
+	set_bytes(item, "subject", subject->form, subject->name);
+	if (subject->home != NULL)
+		set(item, "home", name_or_null(subject->home));
+	return item;
+}

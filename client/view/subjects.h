@@ -25,5 +25,7 @@ struct subject_view {
 };
 /* An item of the kind Subject. */
 json_t *subject_item(const struct cluster_map *map, const struct subject_view *view);
+/* An item of the kind Alias, which has only the name and home of `subject`. */
+json_t *alias_item(struct bytes alias, const struct subject_view *subject);
 
 #endif

@@ -13,6 +13,7 @@
 #include "base/units.h"
 
 enum {
+	ALIASES_MAX = 100,
 	ITEM_TOKENS_MAX = 4, /* An item's opening brace and the commas after its three fields. */
 	TOKENS_MAX = 2 * TXN_DOCUMENT_KEYS_MAX * ITEM_TOKENS_MAX + 16,
 };
@@ -272,12 +273,58 @@ static bool check_put_and_deleted(struct parser *parser)
 		       at - first_delete);
 }
 
+bool txn_document_sets_alias(const struct txn_document *document, struct bytes alias)
+{
+	for (uint32_t i = document->count; i < document->count + document->alias_count; i++)
+		if (document->parts[i].kind == TXN_PUT && bytes_equal(document->parts[i].value, alias))
+			return true;
+	return false;
+}
+
+static bool parse_alias(struct parser *parser, json_t *item, struct txn_part *part)
+{
+	if (!json_is_object(item))
+		return reject(parser, STATUS_INVALID, "must be an object with \"alias\" and \"subject\"");
+	if (!has_only(parser, item, "alias, alias_b64, subject, subject_b64") ||
+		!parse_bytes(parser, item, "alias", "alias_b64", &part->value) ||
+		!parse_bytes(parser, item, "subject", "subject_b64", &part->key))
+		return false;
+	if (part->key.size == 0 || part->key.size > KEY_SIZE_MAX)
+		return reject(parser, STATUS_INVALID, "the subject's name must have 1 to 4,096 bytes");
+	return part->kind == TXN_PUT || !txn_document_sets_alias(parser->document, part->value) ||
+	       reject(parser, STATUS_INVALID, "the alias is also in \"set_aliases\"; keep one of the two");
+}
+
+static bool parse_aliases(struct parser *parser, const json_t *root, const char *name, uint8_t kind)
+{
+	struct txn_document *document = parser->document;
+	const json_t *list = json_object_get(root, name);
+	const size_t count = json_array_size(list), first = document->count + document->alias_count;
+
+	if (list && !json_is_array(list) && !json_is_null(list))
+		return reject(parser, STATUS_INVALID, "\"%s\" must be an array", name);
+	if (document->alias_count + count > ALIASES_MAX)
+		return reject(parser, STATUS_TOO_LARGE, "the transaction sets or deletes more than 100 aliases");
+	struct txn_part *parts = realloc(document->parts, (first + count + 1) * sizeof(*parts));
+	if (!parts)
+		return reject(parser, STATUS_NO_MEMORY, "out of memory");
+	document->parts = parts;
+	for (size_t i = 0; i < count; i++, document->alias_count++) {
+		snprintf(parser->where, sizeof(parser->where), "%s[%u]: ", name, (unsigned)i);
+		parts[first + i] = (struct txn_part){ .kind = kind };
+		if (!parse_alias(parser, json_array_get(list, i), &parts[first + i]))
+			return false;
+	}
+	parser->where[0] = '\0';
+	return true;
+}
+
 static bool parse_transaction(struct parser *parser, json_t *root)
 {
 	struct txn_document *document = parser->document;
 	const json_t *ttl = json_object_get(root, "ttl_ms");
 
-	if (!has_only(parser, root, "expect, put, delete, ttl_ms") ||
+	if (!has_only(parser, root, "expect, put, delete, ttl_ms, set_aliases, delete_aliases") ||
 		(ttl && !parse_ms(parser, ttl, "ttl_ms", &document->ttl_ms)))
 		return false;
 	if (ttl && document->ttl_ms == 0)
@@ -285,10 +332,13 @@ static bool parse_transaction(struct parser *parser, json_t *root)
 	for (unsigned kind = TXN_EXPECT; kind <= TXN_DELETE; kind++)
 		if (!parse_list(parser, root, list_names[kind], kind, kind == TXN_DELETE))
 			return false;
-	if (document->count == 0)
+	if (!parse_aliases(parser, root, "set_aliases", TXN_PUT) ||
+		!parse_aliases(parser, root, "delete_aliases", TXN_DELETE))
+		return false;
+	if (document->count + document->alias_count == 0)
 		return reject(
 			parser, STATUS_INVALID, "the transaction is empty; give \"expect\", \"put\" or \"delete\"");
-	return check_put_and_deleted(parser);
+	return document->count == 0 || check_put_and_deleted(parser);
 }
 
 enum status txn_document_parse(struct bytes text, struct txn_document *document)
@@ -320,5 +370,5 @@ void txn_document_free(struct txn_document *document)
 	free(document->bytes);
 	document->parts = NULL;
 	document->bytes = NULL;
-	document->count = 0;
+	document->count = document->alias_count = 0;
 }

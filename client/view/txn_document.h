@@ -10,8 +10,10 @@ enum { TXN_DOCUMENT_KEYS_MAX = 10000 /* In each list. */, TXN_DOCUMENT_WHY_MAX =
 struct txn_document {
 	struct txn_part *parts; /* Expectations, puts, then deletes. The keys of a read are expectations of 0. */
 	uint32_t count;
-	uint64_t ttl_ms; /* As in dom_options. */
-	uint8_t *bytes;	 /* Holds the parts' keys and values. */
+	uint32_t alias_count; /* Further parts, after `count`: puts and deletes of the alias `value` of the subject
+				 `key`. */
+	uint64_t ttl_ms;      /* As in dom_options. */
+	uint8_t *bytes;	      /* Holds the parts' keys and values. */
 	size_t bytes_used;
 	char why[TXN_DOCUMENT_WHY_MAX]; /* After a failure: where the fault is and how to correct it. */
 };
@@ -19,6 +21,7 @@ struct txn_document {
 /* INVALID, TOO_LARGE or NO_MEMORY on failure. Free the document in every case. */
 enum status txn_document_parse(struct bytes text, struct txn_document *document) MUST;
 enum status txn_document_parse_read(struct bytes text, struct txn_document *document) MUST;
+bool txn_document_sets_alias(const struct txn_document *document, struct bytes alias);
 void txn_document_free(struct txn_document *document);
 
 #endif

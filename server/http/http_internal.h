@@ -91,6 +91,13 @@ void listing_serve(struct http *http, struct visit *visit, const struct http_req
 /* subjects.c */
 void subjects_serve(struct http *http, struct visit *visit, const struct http_request *request);
 
+/* aliases.c */
+#define HTTP_ALIASES_PATH    "/v1/aliases/"
+#define HTTP_ALIAS_LIST_PATH "/v1/subject-aliases/"
+void aliases_serve(struct http *http, struct visit *visit, const struct http_request *request);
+json_t *aliases_listed(const dom_call *list, struct bytes subject); /* The rows of dom_alias_list() as items. */
+void aliases_refuse_taken(struct http *http, struct visit *visit, struct bytes alias);
+
 /* feeds.c */
 void feeds_serve(struct http *http, struct visit *visit, const struct http_request *request);
 void feeds_close(struct http *http); /* After all connections are closed. */

@@ -24,6 +24,7 @@ struct page_request {
 	struct http *http;
 	struct visit *visit;
 	dom_call *call;
+	dom_call *aliases; /* With the first page of an export; otherwise NULL. */
 	enum page_kind kind;
 	dom_range range; /* Points into the arrays below. */
 	char home[POLICY_NAME_MAX];
@@ -35,6 +36,7 @@ static void request_free(void *arg)
 	struct page_request *asked = arg;
 
 	dom_call_free(asked->call);
+	dom_call_free(asked->aliases);
 	free(asked);
 }
 
@@ -71,6 +73,8 @@ static void answer_page(const struct page_request *asked)
 	json_t *page =
 		json_envelope(page_kinds[asked->kind].json_kind, client_embed_known(asked->http->client)->name, items);
 	set(page, "cursor", cursor.size > 0 ? json_stringn(cursor.data, cursor.size) : json_null());
+	if (asked->aliases != NULL)
+		set(page, "aliases", aliases_listed(asked->aliases, bytes_of(asked->prefix, asked->range.prefix.size)));
 	http_answer_json(asked->http, asked->visit, 200, page);
 }
 
@@ -79,6 +83,10 @@ static void on_done(dom_call *call, void *arg)
 	struct page_request *asked = arg;
 	const struct bytes prefix = bytes_of(asked->prefix, asked->range.prefix.size);
 
+	if (dom_call_status(call) == DOM_OK && asked->aliases != NULL && call != asked->aliases) {
+		dom_call_on_done(asked->aliases, on_done, asked);
+		return;
+	}
 	if (dom_call_status(call) == DOM_OK)
 		answer_page(asked);
 	else if (dom_call_status(call) == DOM_CONFLICT)
@@ -149,13 +157,18 @@ static bool read_request(const struct http_request *request, struct page_request
 	return false;
 }
 
-static dom_call *start_call(const struct page_request *asked, dom_options *options)
+static dom_call *start_call(struct page_request *asked, dom_options *options)
 {
 	const struct visitor *visitor = visit_visitor(asked->visit);
 	dom_client *client = asked->http->client;
 
 	options->actor = &visitor->actor;
 	options->read_for = visitor->certified ? visitor->place.text : NULL;
+	if (asked->kind == PAGE_OF_EXPORT && asked->range.cursor.size == 0) {
+		asked->aliases = dom_alias_list(client, asked->range.prefix, options);
+		if (asked->aliases == NULL)
+			return NULL;
+	}
 	if (asked->kind == PAGE_OF_EXPORT)
 		return dom_subject_export(client, asked->range.prefix, asked->range.cursor, options);
 	return (asked->kind == PAGE_OF_KEYS ? dom_scan_range : dom_subject_list)(client, &asked->range, options);
@@ -179,7 +192,8 @@ void listing_serve(struct http *http, struct visit *visit, const struct http_req
 		asked->call = start_call(asked, &options);
 	}
 	if (asked == NULL || asked->call == NULL) {
-		free(asked);
+		if (asked != NULL)
+			request_free(asked);
 		http_refuse(http, visit, 503, "DOM-Q004", "the node is busy", "it is out of memory", "try again");
 		return;
 	}

@@ -186,15 +186,18 @@ static void on_done(dom_call *call, void *arg)
 	struct txn_request *asked = arg;
 	const enum dom_status status = dom_call_status(call);
 	const dom_bytes blamed = dom_call_key(call, 0);
-	const struct bytes key = blamed.size > 0 || asked->document.count == 0 ? bytes_of(blamed.data, blamed.size)
-									       : asked->document.parts[0].key;
+	const struct bytes key = blamed.size > 0 || asked->document.count + asked->document.alias_count == 0
+					 ? bytes_of(blamed.data, blamed.size)
+					 : asked->document.parts[0].key;
 
 	asked->call = call;
 	if (asked->visit && status == DOM_OK) {
 		answer_items(asked);
 		return;
 	}
-	if (asked->visit && status == DOM_CONFLICT)
+	if (asked->visit && status == DOM_CONFLICT && txn_document_sets_alias(&asked->document, key))
+		aliases_refuse_taken(asked->http, asked->visit, key);
+	else if (asked->visit && status == DOM_CONFLICT)
 		answer_conflict(asked, call, key);
 	else if (asked->visit && status == DOM_TOO_LARGE)
 		refuse_too_large(asked->http, asked->visit, dom_call_message(call));
@@ -207,6 +210,8 @@ static dom_call *commit(struct txn_request *asked, const dom_options *options)
 {
 	dom_txn *txn = asked->txn;
 
+	for (uint32_t i = 0; txn && i < asked->document.alias_count; i++)
+		client_txn_add_alias(txn, &asked->document.parts[asked->document.count + i]);
 	asked->txn = NULL;
 	return txn ? dom_txn_commit(txn, options) : NULL;
 }
@@ -270,7 +275,7 @@ static bool admit(struct txn_request *asked)
 	if (status != STATUS_OK)
 		return false;
 	uint32_t cost = 0;
-	for (uint32_t i = 0; i < document->count; i++) {
+	for (uint32_t i = 0; i < document->count + document->alias_count; i++) {
 		const struct txn_part *part = &document->parts[i];
 		const bool writes = part->kind != TXN_EXPECT;
 		/* A condition needs either right, which the key's node checks. */

@@ -46,9 +46,10 @@ static void check_check_bodies(struct bytes input)
 	struct check_answer answer;
 	struct check_write write;
 	struct check_row row;
+	struct check_alias alias;
 	struct unpacker unpacker;
 	struct packer packer;
-	for (unsigned kind = 0; kind < 4 && encoded != NULL; kind++) {
+	for (unsigned kind = 0; kind < 5 && encoded != NULL; kind++) {
 		unpack_init(&unpacker, input);
 		pack_init(&packer, encoded, input.size);
 		if (kind == 0) {
@@ -62,6 +63,8 @@ static void check_check_bodies(struct bytes input)
 			check_row_encode(&row, &packer);
 		while (kind == 3 && check_write_next(&unpacker, &write))
 			check_write_encode(&write, &packer);
+		while (kind == 4 && check_alias_next(&unpacker, &alias))
+			check_alias_encode(&alias, &packer);
 		assert(!unpack_end(&unpacker) || bytes_equal(pack_result(&packer), input));
 	}
 	free(encoded);

@@ -129,7 +129,7 @@ static int begin(struct txn_call *call, const struct invocation *invocation)
 			"put the whole transaction into the file", NULL);
 	if (code == EXIT_OK && path != NULL)
 		code = read_document(call, invocation, path);
-	if (code == EXIT_OK && call->count == 0)
+	if (code == EXIT_OK && call->count + call->document.alias_count == 0)
 		code = fail(invocation, "DOM-U004", "the transaction is empty",
 			"give --put KEY=VALUE, --delete KEY or --expect KEY=VERSION, each as often as needed", NULL);
 	if (code == EXIT_OK)
@@ -180,7 +180,7 @@ static int dry(struct txn_call *call)
 	size_t bytes = 0;
 	int code = session_refresh(&call->session);
 
-	for (uint32_t i = 0; i < call->count && code == EXIT_OK; i++) {
+	for (uint32_t i = 0; i < call->count + call->document.alias_count && code == EXIT_OK; i++) {
 		const struct txn_part *part = &call->parts[i];
 		const struct policy *home = NULL;
 
@@ -223,9 +223,13 @@ static int failed(struct txn_call *call)
 	if (status == DOM_CONFLICT) {
 		dom_bytes key = dom_call_key(call->call, 0);
 		char *text = form_encode(form_of(invocation, "key-format"), bytes_of(key.data, key.size));
-		int code = fail(invocation, "DOM-K003", what,
-			"read the expected keys again and retry with their current versions",
-			"the current version of %s is %llu", text, (unsigned long long)dom_call_version(call->call, 0));
+		int code = txn_document_sets_alias(&call->document, bytes_of(key.data, key.size))
+				   ? fail(invocation, "DOM-K003", what, "choose another alias",
+					     "the alias %s belongs to another subject", text)
+				   : fail(invocation, "DOM-K003", what,
+					     "read the expected keys again and retry with their current versions",
+					     "the current version of %s is %llu", text,
+					     (unsigned long long)dom_call_version(call->call, 0));
 
 		free(text);
 		return code;
@@ -274,6 +278,8 @@ static int commit(struct txn_call *call)
 
 	for (uint32_t i = 0; txn != NULL && i < call->count; i++)
 		client_txn_add(txn, &call->parts[i]);
+	for (uint32_t i = 0; txn != NULL && i < call->document.alias_count; i++)
+		client_txn_add_alias(txn, &call->parts[call->count + i]);
 	call->call = txn == NULL ? NULL : dom_txn_commit(txn, &call->options);
 	if (call->call == NULL)
 		return fail(call->session.invocation, "DOM-X001", "out of memory", NULL, NULL);

@@ -160,6 +160,8 @@ bool check_missed_target(const struct check *check, const struct recovery *recov
 
 void check_free(struct check *check)
 {
+	check_forget_aliases(check, 0);
+	free(check->aliases);
 	free(check->shards);
 	free(check->lines);
 }

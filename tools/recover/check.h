@@ -15,6 +15,9 @@ enum finding_kind {
 	FINDING_TWO_HOMES,
 	FINDING_SUBJECT_ERASED,
 	FINDING_COPY_ABANDONED,
+	FINDING_ALIAS_UNINDEXED,
+	FINDING_ALIAS_ORPHANED,
+	FINDING_ALIAS_DUPLICATE,
 	FINDING_ROWS_UNMARKED, /* From here on, the count is of rows. */
 	FINDING_ROWS_MISPLACED,
 	FINDING_KEYS_ERASED,
@@ -44,7 +47,7 @@ struct checked_shard {
 	const struct map_shard *shard;
 	uint64_t node;		   /* Its leader, as far as known. */
 	bool read;		   /* Every request of the pass was answered. */
-	struct check_answer state; /* Without items. */
+	struct check_answer state; /* Of its items, only the size is valid. */
 };
 
 struct check {
@@ -68,7 +71,9 @@ struct check {
 
 	uint32_t pass;
 	uint64_t epoch_seen;
-	struct node_set silent; /* Nodes that have not answered in this pass. */
+	struct node_set silent;	      /* Nodes that have not answered in this pass. */
+	struct listed_alias *aliases; /* The text rows and index rows that this pass has met. */
+	size_t alias_count;
 };
 
 /* `check` must be zeroed except for the fields above the result. Returns false if a node refuses, or there is no map. A

@@ -19,7 +19,7 @@ struct exchange {
 
 static void take_answer(void *arg, uint64_t node, enum status status, struct bytes encoded)
 {
-	static uint8_t kept[1 << 17];
+	static uint8_t kept[1 << 19];
 	const struct exchange *exchange = arg;
 	struct check *check = exchange->check;
 	struct unpacker unpacker;
@@ -59,7 +59,7 @@ static enum check_state ask_once(
 {
 	static uint8_t body[REQUEST_SIZE_MAX];
 	const struct map_shard *shard = checked->shard;
-	const bool changes = request->step == CHECK_WRITE || request->deletes != 0;
+	const bool changes = check_request_changes(request);
 	struct exchange exchange = { check, answer };
 	struct node_set asked = { 0 };
 	struct packer packer;

@@ -50,7 +50,7 @@ static void check_rows(struct check *check, struct checked_shard *checked, struc
 	const struct map_shard *shard = checked->shard;
 	struct check_answer totals;
 
-	if (!check_scan_rows(check, checked, 0, &totals))
+	if (!check_scan_aliases(check, checked, &totals))
 		return;
 	for (enum row_fault fault = 0; fault < ROW_FAULTS; fault++)
 		if (fault != ROWS_RETIRED && totals.rows[fault] > 0)
@@ -97,9 +97,30 @@ static bool binding_is_wanted(const struct check *check, const struct map_bindin
 	return false;
 }
 
+/* An alias is unique across bindings, so one recovered shard calls for the aliases of all. */
+static void complete_aliases(struct check *check, struct findings *findings)
+{
+	struct checked_shard *const end = check->shards + check->map->shard_count;
+	bool used = check->alias_count > 0, wanted = false;
+	struct check_answer totals;
+
+	for (const struct checked_shard *at = check->shards; at < end; at++) {
+		used = used || at->state.items.size > 0;
+		wanted = wanted || (is_wanted(check, at) && check_may_have_aliases(check, at));
+	}
+	if (!used || !wanted)
+		return;
+	for (struct checked_shard *at = check->shards; at < end; at++)
+		if (check_may_have_aliases(check, at) &&
+			!(is_wanted(check, at) ? at->read : check_scan_aliases(check, at, &totals)))
+			return; /* K11 */
+	check_aliases(check, findings);
+}
+
 bool check_pass(struct check *check, struct findings *findings)
 {
 	check->subjects = check->unsettled = 0;
+	check_forget_aliases(check, 0);
 	if (!check_open_shards(check))
 		return false;
 	check_transactions(check, findings);
@@ -109,5 +130,6 @@ bool check_pass(struct check *check, struct findings *findings)
 	for (uint32_t i = 0; i < check->map->shard_count; i++)
 		if (is_wanted(check, &check->shards[i]))
 			check_rows(check, &check->shards[i], findings);
+	complete_aliases(check, findings);
 	return check->status == STATUS_OK;
 }

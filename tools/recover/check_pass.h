@@ -4,6 +4,7 @@
  *   check_call.c       reaches the shards' leaders
  *   check_pass.c       reads every shard once
  *   check_directory.c  compares the entries and markers of a subject binding
+ *   check_index.c      compares the text rows of aliases with their index rows
  *   check_repair.c     carries out repairs */
 #ifndef DOMICILE_TOOLS_RECOVER_CHECK_PASS_H
 #define DOMICILE_TOOLS_RECOVER_CHECK_PASS_H
@@ -26,6 +27,7 @@ struct finding {
 	struct subject_repair repair;
 	struct checked_shard *repair_shard;
 	uint64_t version, job_version;
+	const struct check_alias *alias; /* The row that a finding about an alias rests on, or NULL. */
 };
 
 struct findings {
@@ -52,6 +54,13 @@ bool check_scan_rows(struct check *check, struct checked_shard *shard, uint8_t d
 bool check_pass(struct check *check, struct findings *findings);
 /* check_directory.c */
 void check_binding(struct check *check, const struct map_binding *binding, struct findings *findings);
+/* check_index.c */
+void check_forget_aliases(struct check *check, size_t kept);
+/* Scans all rows like check_scan_rows(), and keeps the aliases. */
+bool check_scan_aliases(struct check *check, struct checked_shard *shard, struct check_answer *totals);
+bool check_may_have_aliases(const struct check *check, const struct checked_shard *shard);
+/* Every shard that may have aliases must have been scanned, and the subjects checked. */
+void check_aliases(struct check *check, struct findings *findings);
 /* check_repair.c. The findings must be those of the last pass. Returns false if there was nothing to attempt. */
 bool check_repair(struct check *check, struct findings *findings);
 

@@ -42,6 +42,13 @@ static void add_write(struct write_batch *batch, struct finding *finding)
 		write.value = subject_marker_encode(&repair->marker, value);
 	else if (repair->action == REPAIR_WRITE_ENTRY)
 		write.value = subject_entry_encode(&repair->entry, value);
+	if (finding->alias != NULL) {
+		write.key = subject_row_key(
+			&(struct subject){ finding->binding, finding->alias->hash }, SUBJECT_ROW_ALIAS, key);
+		write.value = finding->alias->entry;
+	}
+	if (batch->items.size + write.key.size + write.value.size + 32 > batch->items.capacity)
+		send_writes(batch);
 	check_write_encode(&write, &batch->items);
 	batch->findings[batch->count++] = finding;
 	if (batch->count == CHECK_REPAIRS_MAX)
@@ -106,6 +113,32 @@ static void repair_shard(struct check *check, struct checked_shard *shard, struc
 	send_writes(&batch);
 }
 
+/* Returns false if the shard has no text row of an alias that another subject holds. */
+static bool delete_duplicates(struct check *check, struct checked_shard *shard, const struct findings *findings)
+{
+	uint8_t packed[CHECK_REPAIRS_MAX * sizeof(uint64_t)];
+	const struct finding *duplicate = NULL;
+	struct check_answer totals = { 0 };
+	struct packer tags;
+
+	pack_init(&tags, packed, sizeof(packed));
+	for (size_t i = 0; i < findings->count && tags.size < sizeof(packed); i++) {
+		if (findings->at[i].kind != FINDING_ALIAS_DUPLICATE || findings->at[i].shard != shard->shard->id)
+			continue;
+		duplicate = &findings->at[i];
+		pack_u64(&tags, check_alias_tag(duplicate->alias));
+	}
+	if (duplicate == NULL)
+		return false;
+	struct check_request request = { .step = CHECK_ROWS, .items = pack_result(&tags) };
+	check->pass++;
+	while (check_call(check, shard, &request, &totals) && !totals.ended)
+		;
+	for (uint64_t i = 0; i < totals.deleted[ROWS_ERASED] && i < CHECK_REPAIRS_MAX; i++)
+		check_count(check, duplicate, FINDING_REPAIRED, 1);
+	return true;
+}
+
 bool check_repair(struct check *check, struct findings *findings)
 {
 	bool attempted = false;
@@ -117,6 +150,8 @@ bool check_repair(struct check *check, struct findings *findings)
 			due = findings->at[i].repair_shard == shard || deletes_rows_in(check, &findings->at[i], shard);
 		if (due)
 			repair_shard(check, shard, findings);
+		if (check->erases >> FINDING_ALIAS_DUPLICATE & 1)
+			due = delete_duplicates(check, shard, findings) || due;
 		attempted = attempted || due;
 	}
 	return attempted;

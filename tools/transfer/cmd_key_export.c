@@ -210,10 +210,23 @@ static int write_page(struct key_export *export, const dom_call *page)
 	return code;
 }
 
+static int write_aliases(struct key_export *export, dom_call *list)
+{
+	if (list == NULL)
+		abort();
+	if (dom_call_wait(list) != DOM_OK)
+		return cannot_scan(export, list);
+	for (size_t row = 0; row < dom_call_rows(list); row++)
+		key_write_alias(export->file, export->format, key_at(list, row));
+	return ferror(export->file) ? cannot_write(export, errno) : EXIT_OK;
+}
+
 /* Nothing is written before the first page has shown that this client may read the prefix. */
 static int write_pages(struct key_export *export)
 {
 	dom_call *page = start_page(export, NULL);
+	const dom_bytes name = { export->prefix.data, export->prefix.size };
+	dom_call *aliases = export->of_subject ? dom_alias_list(export->session.client, name, NULL) : NULL;
 	int code = EXIT_OK;
 
 	if (dom_call_wait(page) == DOM_OK)
@@ -231,6 +244,9 @@ static int write_pages(struct key_export *export)
 		dom_call_free(page);
 		page = next;
 	}
+	if (code == EXIT_OK && export->of_subject)
+		code = write_aliases(export, aliases);
+	dom_call_free(aliases);
 	dom_call_free(page);
 	dom_call_free(export->home);
 	for (size_t i = 0; i < LOOKAHEAD_ROWS; i++)

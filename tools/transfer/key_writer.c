@@ -160,3 +160,14 @@ void key_write_row(FILE *file, enum table_format format, const struct key_row *r
 	else
 		write_json_row(file, row);
 }
+
+void key_write_alias(FILE *file, enum table_format format, struct bytes alias)
+{
+	if (format == TABLE_CSV) {
+		write_csv_row(file, &(struct key_row){ .value = alias });
+		return;
+	}
+	putc('{', file);
+	write_member(file, "alias", alias);
+	fputs("}\n", file);
+}

@@ -8,5 +8,7 @@
 void key_write_header(FILE *file, enum table_format format);
 /* Uses the row's key, value, expires_at_ms (0: never), home and part. */
 void key_write_row(FILE *file, enum table_format format, const struct key_row *row);
+/* The row has no key, so that an import cannot take it for one. */
+void key_write_alias(FILE *file, enum table_format format, struct bytes alias);
 
 #endif

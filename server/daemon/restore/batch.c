@@ -84,7 +84,7 @@ struct restore_batch *restore_batch_new(const struct restore_route *route, uint6
 	return batch;
 }
 
-static void end_call(dom_call *call)
+void restore_end_call(dom_call *call)
 {
 	if (call != NULL) {
 		(void)restore_await(call);
@@ -94,9 +94,9 @@ static void end_call(dom_call *call)
 
 void restore_batch_end_calls(struct restore_batch *batch)
 {
-	end_call(batch->write);
+	restore_end_call(batch->write);
 	for (uint32_t i = 0; batch->reads != NULL && i < batch->count; i++) {
-		end_call(batch->reads[i]);
+		restore_end_call(batch->reads[i]);
 	}
 	free(batch->reads);
 	batch->write = NULL;
@@ -108,12 +108,13 @@ void restore_batch_free(struct restore_batch *batch)
 	if (batch == NULL)
 		return;
 	restore_batch_end_calls(batch);
+	restore_alias_free(batch->alias);
 	free(batch->parts.data);
 	free(batch->histories);
 	free(batch);
 }
 
-static void enqueue(struct restore_writer *writer, struct restore_batch *batch)
+void restore_enqueue(struct restore_writer *writer, struct restore_batch *batch)
 {
 	batch->sent_ns = clock_boot_ns();
 	if (writer->sent_count == 0 && writer->success_ns == 0)
@@ -146,7 +147,7 @@ void restore_send_write(struct restore_writer *writer, struct restore_batch *bat
 	if (chunk != NULL || !key_is_internal(row.key))
 		batch->write = restore_start_call(writer, &batch->route, batch->ticket, request);
 	buffer_unref(chunk);
-	enqueue(writer, batch);
+	restore_enqueue(writer, batch);
 }
 
 static bool may_read(const struct restore_writer *writer, uint64_t policy_id)
@@ -172,7 +173,7 @@ void restore_send_reads(struct restore_writer *writer, struct restore_batch *bat
 			(struct restore_call){
 				.operation = OPERATION_GET, .key = row.key, .hides_value = batch->hides_values });
 	}
-	enqueue(writer, batch);
+	restore_enqueue(writer, batch);
 }
 
 void restore_send_open(struct restore_writer *writer, size_t slot)

@@ -22,7 +22,7 @@ void restore_count_refused(struct restore_writer *writer, const struct restore_r
 	struct restore_progress *progress = writer->progress;
 	va_list arguments;
 
-	if (key_is_internal(row->key) && !restore_large_give_up(writer, row->key))
+	if (restore_is_upload_row(row->key) && !restore_large_give_up(writer, row->key))
 		return;
 	va_start(arguments, format);
 	if (progress->counts[RESTORE_REFUSED]++ == 0)
@@ -37,11 +37,11 @@ void restore_count_written(struct restore_writer *writer, bool entry, const stru
 
 	if (entry) {
 		counts[RESTORE_SUBJECTS]++;
-	} else if (!key_is_internal(row->key)) {
+	} else if (!restore_is_upload_row(row->key)) {
 		const bool large = row->large && large_manifest_decode(row->value, &manifest);
 
 		counts[row->expected == 0 ? RESTORE_WRITTEN : RESTORE_REPLACED]++;
-		counts[RESTORE_BYTES] += row->key.size + (large ? manifest.size : row->value.size);
+		counts[RESTORE_BYTES] += key_owner(row->key).size + (large ? manifest.size : row->value.size);
 	}
 }
 
@@ -179,6 +179,27 @@ static void finish_write(struct restore_writer *writer, const struct restore_bat
 	}
 }
 
+/* Takes over the batch. */
+static enum status finish_alias(struct restore_writer *writer, struct restore_batch *batch)
+{
+	struct alias_outcome outcome = restore_alias_continue(writer, batch);
+	const bool stalled = clock_boot_ns() - writer->success_ns > UINT64_C(1000000000) * STALL_S;
+	enum status status = STATUS_OK;
+
+	if (outcome.next == ALIAS_COUNTED) {
+		writer->success_ns = clock_boot_ns();
+	} else if (outcome.next == ALIAS_READ_AGAIN && !stalled && !writer->gate->stop) {
+		status = catch_up(writer, batch, outcome.why == DOM_ACCESS_DENIED);
+		if (status == STATUS_OK)
+			outcome = restore_alias_read(writer, batch);
+	} else if (outcome.next != ALIAS_SENT) {
+		status = retry(writer, batch, outcome.why, outcome.call);
+	}
+	if (outcome.next != ALIAS_SENT)
+		restore_batch_free(batch);
+	return status;
+}
+
 enum status restore_finish_oldest(struct restore_writer *writer)
 {
 	struct restore_batch *batch = LIST_ENTRY(list_pop_front(&writer->sent), struct restore_batch, link);
@@ -187,6 +208,8 @@ enum status restore_finish_oldest(struct restore_writer *writer)
 	writer->sent_count--;
 	writer->sent_rows -= batch->count;
 	writer->sent_bytes -= batch->parts.size;
+	if (batch->alias != NULL)
+		return finish_alias(writer, batch);
 	if (batch->reads != NULL) {
 		status = finish_reads(writer, batch);
 	} else if (restore_await(batch->write) == DOM_OK) {

@@ -6,6 +6,7 @@
 #include "client/routing/router.h"
 #include "server/daemon/restore/writer_internal.h"
 #include "storage/backup/rules.h"
+#include "wire/alias.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
 
@@ -127,8 +128,10 @@ static enum status route_key(struct restore_writer *writer, const struct restore
 	const struct restore_route route = {
 		.policy = policy->id, .shard = binding->subject == SUBJECT_NONE, .hash = subject.hash
 	};
-	return key_is_internal(row->key) ? send_chunk(writer, &route, row)
-					 : put_in_batch(writer, route, hash_key(row->key), row);
+	if (key_is_alias_row(row->key))
+		return restore_alias_start(writer, &route, row);
+	return restore_is_upload_row(row->key) ? send_chunk(writer, &route, row)
+					       : put_in_batch(writer, route, hash_key(row->key), row);
 }
 
 /* An entry is named by a hash, so it can be copied only between equal bindings and secrets. Otherwise the subject's
@@ -171,7 +174,7 @@ static enum status route(struct restore_writer *writer, const struct backup_row 
 
 	if (status != STATUS_OK)
 		return status;
-	if (verdict.fate == BACKUP_FATE_ERASED && stored->kind == BACKUP_ROW_KEY && !key_is_internal(row->key))
+	if (verdict.fate == BACKUP_FATE_ERASED && stored->kind == BACKUP_ROW_KEY && !restore_is_upload_row(row->key))
 		writer->progress->counts[RESTORE_EXCLUDED]++;
 	if (verdict.fate != BACKUP_FATE_KEPT)
 		return STATUS_OK;

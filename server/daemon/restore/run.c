@@ -165,7 +165,7 @@ static bool screen_row(struct run *run, struct backup_row *row)
 	if (!restore_selects(&run->job->request.selection, run->rules, row->key, &row->subject))
 		return false;
 	if (row->expires_us != 0 && row->expires_us <= run->wall_us) {
-		run->progress.counts[RESTORE_EXPIRED] += !key_is_internal(row->key);
+		run->progress.counts[RESTORE_EXPIRED] += !restore_is_upload_row(row->key);
 		return false;
 	}
 	return true;
@@ -248,7 +248,8 @@ static enum status add_rows(struct run *run, uint64_t skipped, bool only_chunks)
 		status = backup_replay_next(replay, &row, &run->error);
 		if (status != STATUS_OK)
 			break;
-		const bool wanted = key_is_internal(row.key) || (!only_chunks && (row.large || position > skipped));
+		const bool wanted =
+			restore_is_upload_row(row.key) || (!only_chunks && (row.large || position > skipped));
 
 		if (wanted && screen_row(run, &row))
 			status = add_row(run, &row, position);

@@ -112,7 +112,7 @@ enum status restore_make_room(struct restore_writer *writer)
 
 enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row)
 {
-	const bool large = row->large || key_is_internal(row->key);
+	const bool large = row->large || restore_is_upload_row(row->key);
 	const enum status status = (large ? restore_large_add : restore_route_new)(writer, row);
 
 	return status == STATUS_OK ? restore_make_room(writer) : status;

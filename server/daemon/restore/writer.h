@@ -5,6 +5,7 @@
 
 #include <pthread.h>
 
+#include "base/large_key.h"
 #include "client/domicile.h"
 #include "policy/restore.h"
 #include "storage/backup/exclusion_set.h"
@@ -46,5 +47,11 @@ void restore_writer_close(struct restore_writer *writer); /* Waits for open call
 /* The map of the gate's node, which has checked its signatures; release it with backup_rules_free(). */
 enum status restore_fetch_map(struct restore_gate *gate, struct cluster_map **map, struct backup_error *error) MUST;
 enum status restore_cancelled(struct backup_error *error);
+
+/* The text row of an alias is internal too, but is selected and counted like a key. */
+static inline bool restore_is_upload_row(struct bytes key)
+{
+	return key_is_internal(key) && large_row_of(key) != LARGE_ROW_ALIAS;
+}
 
 #endif

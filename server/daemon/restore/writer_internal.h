@@ -43,8 +43,9 @@ struct restore_batch {
 	uint32_t count;
 	bool hides_values; /* Its reads ask only whether the keys exist, since this node may not read the policy. */
 	uint64_t sent_ns;
-	dom_call *write;  /* Either this is open, */
-	dom_call **reads; /* or one read for each row. */
+	dom_call *write;	     /* Either this is open, */
+	dom_call **reads;	     /* or one read for each row. */
+	struct restore_alias *alias; /* Replaces both if the only row is an alias. Owned. */
 };
 
 struct restore_cursor {
@@ -90,6 +91,7 @@ struct restore_writer {
 
 /* batch.c */
 enum dom_status restore_await(dom_call *call);
+void restore_end_call(dom_call *call); /* Waits for it and frees it. Accepts NULL. */
 /* NULL if there is no memory or no client. A subject's request goes to the route's home or nowhere. */
 dom_call *restore_start_call(
 	struct restore_writer *writer, const struct restore_route *route, uint64_t ticket, struct restore_call request);
@@ -100,6 +102,7 @@ bool restore_batch_append(struct restore_batch *batch, const struct restore_row 
 struct restore_batch *restore_batch_new(const struct restore_route *route, uint64_t ticket);
 void restore_batch_end_calls(struct restore_batch *batch);
 void restore_batch_free(struct restore_batch *batch);
+void restore_enqueue(struct restore_writer *writer, struct restore_batch *batch); /* Its calls have been started. */
 void restore_send_write(struct restore_writer *writer, struct restore_batch *batch);
 void restore_send_reads(struct restore_writer *writer, struct restore_batch *batch);
 void restore_send_open(struct restore_writer *writer, size_t slot);
@@ -138,6 +141,19 @@ void restore_large_renew(struct restore_writer *writer);	     /* Extends the lea
 struct buffer *restore_large_parts(const struct restore_row *chunk); /* Its transaction. NULL: out of memory. */
 /* Deletes the leases, as far as the cluster answers; the others expire. Frees what was held. */
 void restore_large_end(struct restore_writer *writer);
+
+/* alias.c */
+struct alias_outcome {
+	enum { ALIAS_SENT, ALIAS_COUNTED, ALIAS_READ_AGAIN, ALIAS_ROUTE_AGAIN } next;
+	enum dom_status why; /* For the last two, with the call that failed. The batch owns it. */
+	const dom_call *call;
+};
+enum status restore_alias_start(
+	struct restore_writer *writer, const struct restore_route *route, const struct restore_row *row);
+struct alias_outcome restore_alias_read(struct restore_writer *writer, struct restore_batch *batch);
+/* Waits for the batch's calls, and takes its next step. */
+struct alias_outcome restore_alias_continue(struct restore_writer *writer, struct restore_batch *batch);
+void restore_alias_free(struct restore_alias *alias); /* Accepts NULL. */
 
 /* outcome.c */
 /* `format` is the cause, as for printf(). */

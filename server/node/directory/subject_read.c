@@ -7,6 +7,7 @@
 #include "server/node/directory/runner.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/node/node_job.h"
+#include "wire/alias.h"
 
 enum {
 	KEY_BYTES_MAX = 256 << 10,
@@ -119,9 +120,17 @@ static enum status complete_job_row(const struct row_reader *read, struct found_
 	return status != STATUS_OK ? status : row_reader_get(read, buffer_bytes(found->key), &found->row);
 }
 
+/* The rows of aliases are small, and are kept whole. */
 static enum status keep_head(struct found_row *found, struct bytes row)
 {
-	found->row = buffer_copy(bytes_of(row.data, row.size < HEAD_SIZE ? row.size : HEAD_SIZE));
+	const struct buffer *key = found->key;
+	const bool of_alias =
+		key_is_alias_row(buffer_bytes(key)) ||
+		(key->size > ROW_TYPE_OFFSET && key->data[key->size - ROW_TYPE_OFFSET] == SUBJECT_ROW_ALIAS &&
+			key->data[key->size - ROW_TYPE_OFFSET - 1] == SUBJECT_RESERVED_BYTE);
+	const size_t size = HEAD_SIZE + (of_alias ? ALIAS_ENTRY_SIZE_MAX : 0);
+
+	found->row = buffer_copy(bytes_of(row.data, row.size < size ? row.size : size));
 	return found->row != NULL ? STATUS_OK : STATUS_NO_MEMORY;
 }
 

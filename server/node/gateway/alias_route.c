@@ -6,27 +6,28 @@
 
 static const char misuse[] = "the key is reserved for aliases; use dom_alias_get, dom_alias_set or dom_alias_delete";
 
-static bool is_claim(const struct map_binding *binding, const struct txn_part *part)
+/* A restore writes the text row first, and gives its version as the claim's. */
+static bool is_claim(const struct map_binding *binding, const struct txn_part *part, bool restores)
 {
 	struct alias_entry entry;
 
 	return part->kind == TXN_PUT && !part->ends && !part->large && alias_entry_decode(part->value, 0, &entry) &&
-	       entry.claimed == 0 && entry.generation == 0 && subject_may_live_in(binding, entry.home);
+	       (entry.claimed == 0 || restores) && entry.generation == 0 && subject_may_live_in(binding, entry.home);
 }
 
 /* An expectation, and at most one write of the same row. */
-static bool is_index_piece(const struct map_binding *binding, struct bytes value)
+static bool is_index_piece(const struct map_binding *binding, const struct message_request *ask)
 {
 	struct txn_part expected, written;
 	struct unpacker parts;
 
-	unpack_init(&parts, value);
+	unpack_init(&parts, ask->value);
 	if (!txn_part_next(&parts, &expected) || expected.kind != TXN_EXPECT)
 		return false;
 	if (!txn_part_next(&parts, &written))
 		return true;
 	return unpack_end(&parts) && bytes_equal(written.key, expected.key) &&
-	       (written.kind == TXN_DELETE || is_claim(binding, &written));
+	       (written.kind == TXN_DELETE || is_claim(binding, &written, ask->restore_version != 0));
 }
 
 const char *alias_index_refusal(
@@ -36,7 +37,7 @@ const char *alias_index_refusal(
 		return ALIASES_NEED_LEVEL;
 	if (ask->operation == OPERATION_ALIAS_GET)
 		return NULL;
-	return ask->operation == OPERATION_TXN && is_index_piece(binding, ask->value) ? NULL : misuse;
+	return ask->operation == OPERATION_TXN && is_index_piece(binding, ask) ? NULL : misuse;
 }
 
 /* A job looks for text rows only under the subject's name. */

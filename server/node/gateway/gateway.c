@@ -176,8 +176,9 @@ static enum status check_limits(const struct node *node, const struct message_re
 	if (operation_has_parts(ask->operation))
 		return check_transaction(node, ask, why);
 	*why = ask->value.size > VALUE_SIZE_MAX ? "the value exceeds 1 MiB" : "the key exceeds 4 KiB";
-	const bool reads_chunk = ask->operation == OPERATION_GET && large_row_of(ask->key) == LARGE_ROW_CHUNK;
-	if ((ask->key.size > KEY_SIZE_MAX && !reads_chunk) || ask->value.size > VALUE_SIZE_MAX ||
+	const enum large_row row = ask->operation == OPERATION_GET ? large_row_of(ask->key) : LARGE_ROW_NONE;
+	const bool reads_row = row == LARGE_ROW_CHUNK || (row == LARGE_ROW_ALIAS && ask->restore_version != 0);
+	if ((ask->key.size > KEY_SIZE_MAX && !reads_row) || ask->value.size > VALUE_SIZE_MAX ||
 		key_owner(ask->after).size > KEY_SIZE_MAX)
 		return STATUS_TOO_LARGE;
 	if (operation_has_prefix(ask->operation))

@@ -1,5 +1,5 @@
 /* Scans all rows of a shard for a check, and deletes those with a fault that the request names; see check_session.h.
- * A slice reads rows, and then the markers of their subjects. Only counts leave the node (K7). */
+ * A slice reads rows, and then the markers of their subjects. Only counts and hashes leave the node (K7). */
 #include "base/time_units.h"
 #include "policy/strays.h"
 #include "replication/group/hlc.h"
@@ -9,6 +9,7 @@
 enum {
 	SLICES_MAX = 64, /* For one request, which also ends after this time: */
 	REQUEST_MS = 250,
+	ALIAS_BYTES_MAX = 128 << 10, /* It ends too once it has listed this much. */
 	NO_FAULT = ROW_FAULTS,
 	COMMAND_SIZE_MAX = 2 * (ROW_KEY_MAX + TXN_PART_HEAD_MAX) + SUBJECT_ROW_KEY_MAX + TXN_PART_HEAD_MAX,
 };
@@ -20,6 +21,7 @@ struct scanned_row {
 	struct subject subject;
 	const struct found_row *marker; /* The subject's job row follows. */
 	uint64_t marker_version;
+	bool open; /* The marker is OPEN, and older than the slice. */
 };
 
 static void retry(struct check_session *session)
@@ -62,6 +64,7 @@ static unsigned judge_subject_row(const struct check_session *session, struct sc
 		subject_marker_decode(stored.value, &marker) != STATUS_OK || stored.version > session->version_max)
 		return NO_FAULT;
 	row->marker_version = stored.version;
+	row->open = marker.state == SUBJECT_OPEN;
 	if (marker.state == SUBJECT_TOMBSTONE)
 		return ROWS_BURIED;
 	if (marker.state == SUBJECT_LEFT || marker.state == SUBJECT_ERASING)
@@ -145,6 +148,17 @@ static bool take_row(struct check_session *session, const struct map_shard *shar
 	return true;
 }
 
+/* The same for a row that take_row() has left in place. */
+static bool take_alias(struct check_session *session, const struct map_shard *shard, const struct scanned_row *row,
+	const struct stored_value *stored)
+{
+	if (!map_lives_in(node_map_in_force(session->node), shard, row->key) ||
+		!check_list_alias(session, row->key, stored, row->open))
+		return false;
+	delete_row(session, row, ROWS_ERASED);
+	return true;
+}
+
 static void end_slice(struct check_session *session, bool proposed)
 {
 	const struct node *node = session->node;
@@ -154,7 +168,7 @@ static void end_slice(struct check_session *session, bool proposed)
 	session->rows->last = NULL;
 	session->totals.ended = session->scanned == NULL;
 	if (proposed || session->totals.ended || ++session->slices == SLICES_MAX ||
-		node_now_ns(node) > session->used_ns + REQUEST_MS * MS_NS) {
+		session->aliases.size > ALIAS_BYTES_MAX || node_now_ns(node) > session->used_ns + REQUEST_MS * MS_NS) {
 		check_proposals_made(session);
 		return;
 	}
@@ -174,7 +188,7 @@ static void judge_slice(void *arg)
 	struct stored_value stored;
 	bool proposed = false;
 
-	if (shard == NULL || markers->named < markers->count) {
+	if (shard == NULL || markers->named < markers->count || !check_aliases_ready(session)) {
 		retry(session);
 		return;
 	}
@@ -185,7 +199,8 @@ static void judge_slice(void *arg)
 		if (stored_value_decode(buffer_bytes(rows->rows[i].row), &stored) != STATUS_OK)
 			continue;
 		row.version = stored.version;
-		proposed = take_row(session, shard, &row) || proposed;
+		row.open = false;
+		proposed = take_row(session, shard, &row) || take_alias(session, shard, &row, &stored) || proposed;
 	}
 	end_slice(session, proposed);
 }

@@ -3,6 +3,7 @@
  *   check_verbs.c      admits requests, keeps the sessions, and answers
  *   check_subjects.c   lists and rewrites entries and markers
  *   check_rows.c       scans all rows, and deletes those that it is asked to
+ *   check_aliases.c    lists the aliases that the scan meets
  *   check_erasures.c   loads the erasures that the shard's recovery may have undone
  *
  * A session may be dropped between two requests. The next one then starts the pass again. */
@@ -30,6 +31,8 @@ struct check_session {
 	uint64_t ready_index;	    /* Nothing is read before this index is applied. */
 	struct buffer *scanned;	    /* The last key that the scan has dealt with; NULL before the first. */
 	struct check_answer totals; /* Only the scan's fields are used. */
+	struct packer aliases;	    /* Items that have not been sent yet. Owns its data. */
+	uint64_t alias_count;	    /* Met so far. */
 
 	/* The request, while `busy`. */
 	bool busy;
@@ -41,6 +44,8 @@ struct check_session {
 	uint32_t proposals;		   /* Without an outcome yet, plus one while more may be made. */
 	uint32_t write_count;		   /* Of a CHECK_WRITE. */
 	uint64_t versions[CHECK_REPAIRS_MAX]; /* Of those writes; 0 unless applied. */
+	uint64_t tags[CHECK_REPAIRS_MAX];     /* Of the aliases that the scan is to delete. */
+	uint32_t tag_count;
 };
 
 /* check_verbs.c */
@@ -61,6 +66,15 @@ bool check_write_subjects(struct check_session *session, struct bytes items);
 
 /* check_rows.c */
 void check_scan(struct check_session *session);
+
+/* check_aliases.c */
+bool check_take_tags(struct check_session *session, struct bytes items); /* False if they are malformed. */
+/* Prepares for the aliases in session->rows. False: try again later. */
+bool check_aliases_ready(struct check_session *session);
+/* Lists the row if it is an alias's. Returns true if the request wants it deleted. */
+bool check_list_alias(struct check_session *session, struct bytes key, const struct stored_value *stored, bool open);
+/* The items of a scan's answer. They last until the next slice. */
+struct bytes check_take_aliases(struct check_session *session, uint8_t empty[8]);
 
 /* check_erasures.c */
 struct lost_erasures *lost_erasures_new(const struct check_session *session); /* NULL: out of memory. */

@@ -2,12 +2,13 @@
  * replication/directory/reconcile.h has decided; see check_session.h. */
 #include "base/log.h"
 #include "server/node/recovery/check_session.h"
+#include "wire/alias.h"
 #include "wire/txn.h"
 
 enum {
 	HASH_SIZE = 16,
 	ITEM_SIZE_MAX = HASH_SIZE + 16 + CHECK_VALUE_MAX,
-	PARTS_SIZE_MAX = 5 * (SUBJECT_ROW_KEY_MAX + TXN_PART_HEAD_MAX) + SUBJECT_MARKER_SIZE,
+	PARTS_SIZE_MAX = 5 * (SUBJECT_ROW_KEY_MAX + TXN_PART_HEAD_MAX) + CHECK_INDEX_VALUE_MAX,
 };
 
 /* --- listing --- */
@@ -73,7 +74,7 @@ bool check_list_subjects(struct check_session *session, struct bytes after)
 
 struct checked_write {
 	struct subject subject;
-	struct subject_marker marker; /* Its state is 0 in the write of an entry. */
+	struct subject_marker marker; /* Its state is 0 in the write of an entry or index row. */
 };
 
 /* K4: no write can start a job or a copy, so none makes keys leave the shard. */
@@ -84,12 +85,17 @@ static bool check_write(
 	struct subject *subject = &checked->subject;
 	struct subject_marker *marker = &checked->marker;
 	struct subject_entry entry;
+	struct alias_entry alias;
 
 	*marker = (struct subject_marker){ 0 };
 	if (shard == NULL ||
 		subject_of_key(node_map_in_force(session->node), write->key, subject) != SUBJECT_KEY_RESERVED ||
 		!map_shard_has(shard, subject->hash.low))
 		return false;
+	if (subject_row_of(subject->binding, write->key) == SUBJECT_ROW_ALIAS)
+		return shard->policy == subject->binding->directory &&
+		       (write->value.size == 0 || (alias_entry_decode(write->value, 0, &alias) &&
+							  subject_may_live_in(subject->binding, alias.home)));
 	if (subject_row_of(subject->binding, write->key) == SUBJECT_ROW_ENTRY)
 		return shard->policy == subject->binding->directory &&
 		       (write->value.size == 0 || (subject_entry_decode(write->value, 0, &entry) == STATUS_OK &&

@@ -14,6 +14,7 @@ static void free_session(struct check_session *session)
 	subject_read_free(session->rows);
 	subject_read_free(session->markers);
 	buffer_unref(session->scanned);
+	free(session->aliases.data);
 	lost_erasures_free(session->erasures);
 	free(session);
 }
@@ -79,6 +80,7 @@ static void begin_pass(struct check_session *session, uint32_t pass)
 	buffer_unref(session->scanned);
 	session->scanned = NULL;
 	session->totals = (struct check_answer){ 0 };
+	session->alias_count = session->aliases.size = 0;
 	session->pass = pass;
 	session->ready_index = group_last_position(driver_group(session->hosted->driver)).index;
 }
@@ -114,13 +116,14 @@ static void send_answer(struct node *node, uint64_t connection, uint64_t request
 void check_reply(struct check_session *session, enum check_state state, bool ended, struct bytes items)
 {
 	struct check_answer answer = session->totals;
+	uint8_t empty[8];
 
 	assert(session->busy && session->proposals == 0);
 	answer.state = (uint8_t)state;
 	answer.loss = session->loss;
 	answer.erasures_unread = session->erasures != NULL && lost_erasures_unread(session->erasures);
 	answer.ended = ended;
-	answer.items = items;
+	answer.items = session->step == CHECK_ROWS && state == CHECK_READY ? check_take_aliases(session, empty) : items;
 	if (session->step == CHECK_SHARD)
 		driver_check_txns(session->hosted->driver, node_now_ns(session->node), &answer.txns);
 	send_answer(session->node, session->connection, session->request, &answer);
@@ -199,10 +202,13 @@ static bool take_step(struct check_session *session, const struct check_request 
 		return check_list_subjects(session, request->key);
 	if (request->step == CHECK_WRITE)
 		return check_write_subjects(session, request->items);
+	if (!check_take_tags(session, request->items))
+		return false;
 	if (request->step == CHECK_ROWS)
 		check_scan(session);
 	else
-		check_reply(session, CHECK_READY, false, bytes_of(NULL, 0));
+		check_reply(
+			session, CHECK_READY, false, bytes_of("a", node_map_in_force(session->node)->has_alias_secret));
 	return true;
 }
 
@@ -251,7 +257,7 @@ static void serve(struct node *node, const struct verb_call *call, bool may_chan
 	}
 	unpack_init(&body, call->body);
 	check_request_decode(&body, &request);
-	if (!unpack_end(&body) || (!may_change && (request.step == CHECK_WRITE || request.deletes != 0))) {
+	if (!unpack_end(&body) || (!may_change && check_request_changes(&request))) {
 		refuse_malformed(node, call->connection, call->request);
 		return;
 	}

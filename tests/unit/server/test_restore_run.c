@@ -20,6 +20,7 @@
 #include "storage/backup/rules.h"
 #include "storage/backup/store_memory.h"
 #include "tests/unit/replication/meta_apply.h"
+#include "wire/alias.h"
 #include "wire/large.h"
 
 enum { KEYS = 3, CUT = 200, APPLICATION_VERSION = 9000, RUNNING_UPLOAD = 2 };
@@ -50,6 +51,10 @@ static struct fixture {
 	bool has_large_value;	       /* Of key c, with one chunk. */
 	bool chunk_is_gone;
 	char large_writes[8]; /* In order: c for a chunk, m for the manifest, r for the release of a lease. */
+	bool models_alias;    /* All requests are for these two rows: */
+	uint64_t text_version, index_version;
+	struct bytes index_value;
+	uint8_t index_bytes[ALIAS_ENTRY_SIZE_MAX];
 } f;
 
 struct dom_call {
@@ -111,10 +116,36 @@ static dom_call *transact(struct bytes packed, uint64_t ticket)
 	return answer(DOM_OK, f.clock, bytes_text(""));
 }
 
+/* Here `before_write` runs before the first write of the index row. */
+static dom_call *serve_alias(const struct restore_call *request)
+{
+	uint64_t *version = request->directory != 0 ? &f.index_version : &f.text_version;
+	struct txn_part expected = { 0 }, written = { 0 };
+	struct unpacker parts;
+
+	if (request->operation != OPERATION_TXN)
+		return answer(*version != 0 ? DOM_OK : DOM_NOT_FOUND, *version, f.index_value);
+	if (request->directory != 0 && f.before_write != NULL) {
+		f.before_write();
+		f.before_write = NULL;
+	}
+	unpack_init(&parts, request->value);
+	assert_true(txn_part_next(&parts, &expected) && txn_part_next(&parts, &written));
+	if (expected.version != *version)
+		return answer(DOM_CONFLICT, *version, bytes_text(""));
+	*version = written.kind == TXN_PUT ? ++f.clock : 0;
+	if (request->directory != 0 && written.kind == TXN_PUT)
+		f.index_value =
+			bytes_of(memcpy(f.index_bytes, written.value.data, written.value.size), written.value.size);
+	return answer(DOM_OK, f.clock, bytes_text(""));
+}
+
 dom_call *client_restore_call(dom_client *client, const struct restore_call *request)
 {
 	(void)client;
 	f.named_policy = request->policy;
+	if (f.models_alias)
+		return serve_alias(request);
 	if (request->operation == OPERATION_TXN)
 		return transact(request->value, request->ticket);
 	if (key_is_internal(request->key))
@@ -782,6 +813,68 @@ static void test_a_dry_run_refuses_what_the_restore_does(void **state)
 	assert_true(f.reads == 0 && f.clock == CUT);
 }
 
+/* Runs one alias until it is counted or must be routed again. */
+static struct alias_outcome restore_an_alias(void (*meanwhile)(void))
+{
+	struct restore_writer writer = {
+		.gate = &f.job.gate, .request = &f.job.request, .progress = &f.job.progress, .map = f.map
+	};
+	struct map_binding *binding = (struct map_binding *)map_binding_of(f.map, bytes_text("a"));
+	const struct restore_route route = { .policy = binding->policy, .hash.low = 1 };
+	struct alias_outcome outcome = { .next = ALIAS_SENT };
+	struct restore_batch *batch = NULL;
+	uint8_t key[LARGE_KEY_SIZE];
+	const struct txn_part text = alias_row_part(TXN_PUT, bytes_text("a@b"), bytes_text("a"), key);
+
+	f.models_alias = true;
+	f.before_write = meanwhile;
+	binding->subject = SUBJECT_BY_KEY;
+	binding->directory = binding->policy;
+	list_init(&writer.sent);
+	assert_int_equal(
+		restore_alias_start(&writer, &route, &(struct restore_row){ .key = text.key, .value = text.value }),
+		STATUS_OK);
+	while (outcome.next == ALIAS_SENT) {
+		batch = LIST_ENTRY(list_pop_front(&writer.sent), struct restore_batch, link);
+		outcome = restore_alias_continue(&writer, batch);
+		if (outcome.next == ALIAS_READ_AGAIN)
+			outcome = restore_alias_read(&writer, batch);
+	}
+	restore_batch_free(batch);
+	return outcome;
+}
+
+static void claim_for_another(void)
+{
+	uint8_t sealed[ALIAS_SEALED_MAX];
+	const struct alias_entry entry = {
+		.subject = 2, .home = 1, .sealed = alias_seal(bytes_text("a@b"), bytes_text("b"), sealed)
+	};
+
+	f.index_value = alias_entry_encode(&entry, f.index_bytes);
+	f.index_version = APPLICATION_VERSION;
+}
+
+static void test_an_alias_that_is_claimed_meanwhile_is_left(void **state)
+{
+	(void)state;
+	assert_int_equal(restore_an_alias(claim_for_another).next, ALIAS_COUNTED);
+	assert_true(f.text_version == 0 && f.index_version == APPLICATION_VERSION);
+	assert_int_equal(f.job.progress.counts[RESTORE_DIFFERING], 1);
+}
+
+static void erase_the_text(void)
+{
+	f.text_version = 0;
+}
+
+static void test_an_alias_that_is_erased_meanwhile_leaves_no_index_row(void **state)
+{
+	(void)state;
+	assert_int_equal(restore_an_alias(erase_the_text).next, ALIAS_ROUTE_AGAIN);
+	assert_true(f.text_version == 0 && f.index_version == 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -799,6 +892,8 @@ int main(void)
 		TEST(test_a_ticket_waits_until_the_nodes_can_store_their_exclusions),
 		TEST(test_a_repeated_listing_shows_each_object_once),
 		TEST(test_a_read_only_target_gets_no_flush),
+		TEST(test_an_alias_that_is_claimed_meanwhile_is_left),
+		TEST(test_an_alias_that_is_erased_meanwhile_leaves_no_index_row),
 		TEST(test_level_2_has_no_tickets),
 		TEST(test_a_subject_in_a_wider_home_needs_relocate),
 		TEST(test_owners_follow_only_a_move_that_their_backup_shows),

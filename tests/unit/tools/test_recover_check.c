@@ -10,6 +10,7 @@
 #include "tools/recover/check.c"	   // NOLINT(bugprone-suspicious-include)
 #include "tools/recover/check_call.c"	   // NOLINT(bugprone-suspicious-include)
 #include "tools/recover/check_directory.c" // NOLINT(bugprone-suspicious-include)
+#include "tools/recover/check_index.c"	   // NOLINT(bugprone-suspicious-include)
 #include "tools/recover/check_pass.c"	   // NOLINT(bugprone-suspicious-include)
 #include "tools/recover/check_repair.c"	   // NOLINT(bugprone-suspicious-include)
 
@@ -203,6 +204,27 @@ static void test_only_a_lost_purge_explains_a_stray_row(void **state)
 	assert_int_equal(stray_explain(&map, &shards[DESTINATION], key, 1, AROUND), STRAY_MOVING);
 }
 
+static void test_an_erased_subject_gets_no_index_row(void **state)
+{
+	const struct map_binding binding = { .subject = SUBJECT_BY_KEY, .directory = policies[DESTINATION].id };
+	struct checked_shard checked[] = { { .shard = &shards[SOURCE] }, { .shard = &shards[DESTINATION] } };
+	struct listed_alias texts[3];
+	struct check check = { .map = &map, .shards = checked, .aliases = texts, .alias_count = 3 };
+	struct findings findings = { 0 };
+
+	(void)state;
+	for (uint64_t i = 0; i < 3; i++) /* Subject 0 is not open. */
+		texts[i] = (struct listed_alias){
+			{ .hash.high = i, .subject = i, .version = 1, .entry = bytes_of("row", i) }, &binding, checked
+		};
+	findings_add(
+		&findings, &(struct finding){ .kind = FINDING_SUBJECT_ERASED, .hash.low = 1, .binding = &binding });
+	check_aliases(&check, &findings);
+	assert_int_equal(findings.count, 2);
+	assert_true(findings.at[1].kind == FINDING_ALIAS_UNINDEXED && findings.at[1].hash.low == 2);
+	free(findings.at);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -210,6 +232,7 @@ int main(void)
 		cmocka_unit_test_setup(test_a_target_cannot_have_owned_keys_deleted, begin),
 		cmocka_unit_test_setup(test_a_later_leader_must_read_the_targets_too, begin),
 		cmocka_unit_test_setup(test_only_other_shards_may_be_down_after_a_recovery, begin),
+		cmocka_unit_test_setup(test_an_erased_subject_gets_no_index_row, begin),
 		cmocka_unit_test_setup(test_a_finding_must_last, begin),
 		cmocka_unit_test_setup(test_only_a_lost_purge_explains_a_stray_row, begin),
 	};

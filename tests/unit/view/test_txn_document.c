@@ -71,6 +71,9 @@ static void mistakes_are_named(void **state)
 		{ "{'put':[{'key':'a','value':''}],'ttl_ms':-1}", "milliseconds" },
 		{ "{'put':[{'key':'a','value':''}],'delete':['b','a']}", "delete[1]: the key is also in" },
 		{ "{'delete':['a'],'ttl_ms':0.5}", "whole number" },
+		{ "{'set_aliases':[{'alias':'a'}]}", "set_aliases[0]: give exactly one" },
+		{ "{'set_aliases':[{'alias':'a','subject':'s'}],'delete_aliases':[{'alias':'a','subject':'s'}]}",
+			"keep one" },
 		{ "{'keys':[1]}", "keys[0]: must be a string or an object" },
 	};
 

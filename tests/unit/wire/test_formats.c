@@ -147,6 +147,7 @@ GOLDEN_PAIR(check_request);
 GOLDEN_PAIR(check_answer);
 GOLDEN_FORMAT(check_row, check_row, check_row_encode(value, out), !check_row_next(in, value));
 GOLDEN_FORMAT(check_write, check_write, check_write_encode(value, out), !check_write_next(in, value));
+GOLDEN_FORMAT(check_alias, check_alias, check_alias_encode(value, out), !check_alias_next(in, value));
 GOLDEN_PAIR(survey_node);
 GOLDEN_PAIR(survey_replica);
 GOLDEN_PAIR(rebuild_order);
@@ -159,6 +160,7 @@ static void test_recovery_records(void **state)
 		{ 16, 17, 18, 19, 2, { 20, 21 } }, false, { 22, 23, 24, 25, 26, 27 }, { 28, 29, 30, 31, 32, 33 }, 34,
 		SLICE("items"));
 	GOLDEN("check-row", check_row, { 2, 3 }, 1, true, SLICE("value"));
+	GOLDEN("check-alias", check_alias, { 2, 3 }, 4, 5, 6, 7, 8, SLICE("entry"));
 	GOLDEN("check-write", check_write, SLICE("key"), SLICE("value"), 2, 3, true);
 	GOLDEN("survey-node", survey_node, UINT64_C(1) << 60, 12, 13, { 2, { 1, 2 } }, { 1, { 3 } }, { 1, { 4 } });
 	GOLDEN("survey-replica", survey_replica, 11, 12, 13, { 14, 15 }, 16, REPLICA_HAS_DIVERGED, true, false,

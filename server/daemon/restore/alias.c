@@ -1,0 +1,271 @@
+/* Restores an alias from its text row, and rebuilds its index row. A restore has no transactions across shards, so it
+ * writes the text row, then the index row, and then reads both again. It takes back what it wrote if the alias was
+ * claimed, or the subject erased or moved, in between. See docs/internals/restore.md. Runs on the restore's thread. */
+#include "policy/alias.h"
+#include "base/array.h"
+#include "server/daemon/restore/writer_internal.h"
+#include "wire/alias.h"
+
+enum { TEXT_CALL, INDEX_CALL }; /* Of a read. One call for each other subject binding follows. */
+
+struct restore_alias {
+	enum { READING, WRITING_TEXT, WRITING_INDEX, DELETING_TEXT } stage;
+	struct restore_row row; /* Borrows from the batch. */
+	uint64_t directory;
+	uint8_t index_key[SUBJECT_ROW_KEY_MAX];
+	size_t index_key_size;
+	uint64_t text_ticket;	/* The row was judged under it. The batch's ticket is that of its latest calls. */
+	uint64_t index_version; /* As last read; 0: absent. */
+	uint64_t claimed;	/* The text row's version in the index row that was sent; 0 if none was. */
+	uint64_t written;	/* The version of the text row that this batch wrote, or 0. */
+	dom_call **calls;
+	size_t call_count;
+	bool out_of_memory;
+};
+
+static void end_alias_calls(struct restore_alias *alias)
+{
+	while (alias->call_count > 0)
+		restore_end_call(alias->calls[--alias->call_count]);
+	free(alias->calls);
+	alias->calls = NULL;
+}
+
+void restore_alias_free(struct restore_alias *alias)
+{
+	if (alias != NULL)
+		end_alias_calls(alias);
+	free(alias);
+}
+
+/* The call goes to the subject's home if `directory` is 0. */
+static void add_call(
+	struct restore_writer *writer, struct restore_batch *batch, uint64_t directory, struct restore_call request)
+{
+	const struct restore_route index = { .policy = directory, .entries = true };
+	struct restore_alias *alias = batch->alias;
+
+	batch->ticket = directory == 0 && operation_is_write(request.operation) ? alias->text_ticket : writer->ticket;
+	dom_call *call = restore_start_call(writer, directory != 0 ? &index : &batch->route, batch->ticket, request);
+	if (call == NULL || !ARRAY_APPEND(alias->calls, alias->call_count, call)) {
+		restore_end_call(call);
+		alias->out_of_memory = true;
+	}
+}
+
+/* Expects the part's key to have the version, and applies the part. */
+static void add_txn(struct restore_writer *writer, struct restore_batch *batch, uint64_t directory,
+	struct txn_part part, uint64_t version)
+{
+	uint8_t packed[2 * (TXN_PART_HEAD_MAX + LARGE_KEY_SIZE) + ALIAS_ENTRY_SIZE_MAX];
+	struct packer parts;
+
+	pack_init(&parts, packed, sizeof(packed));
+	txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = part.key, .version = version }, &parts);
+	if (part.kind != TXN_EXPECT)
+		txn_part_pack(&part, &parts);
+	assert(!parts.overflow);
+	add_call(writer, batch, directory,
+		(struct restore_call){ .operation = OPERATION_TXN, .value = pack_result(&parts) });
+}
+
+static struct alias_outcome calls_sent(struct restore_writer *writer, struct restore_batch *batch)
+{
+	restore_enqueue(writer, batch);
+	return (struct alias_outcome){ .next = ALIAS_SENT };
+}
+
+/* This node may have no right to look into another binding's directory, so it only expects absence there. That is a
+ * write, which a dry run leaves out. */
+struct alias_outcome restore_alias_read(struct restore_writer *writer, struct restore_batch *batch)
+{
+	struct restore_alias *alias = batch->alias;
+	const struct bytes own = bytes_of(alias->index_key, alias->index_key_size);
+	const struct hash128 token = alias_token(writer->map, alias_row_digest(alias->row.key));
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+
+	end_alias_calls(alias);
+	alias->stage = READING;
+	add_call(writer, batch, 0,
+		(struct restore_call){ .operation = OPERATION_GET, .key = alias->row.key, .hides_value = true });
+	add_call(
+		writer, batch, alias->directory, (struct restore_call){ .operation = OPERATION_ALIAS_GET, .key = own });
+	for (const struct map_binding *other = NULL; (other = alias_next_binding(writer->map, other)) != NULL;) {
+		const struct txn_part absent = { .kind = TXN_EXPECT, .key = alias_index_key(other, token, key) };
+
+		if (writer->request->mode == RESTORE_WRITE && !bytes_equal(absent.key, own))
+			add_txn(writer, batch, other->directory, absent, 0);
+	}
+	return calls_sent(writer, batch);
+}
+
+static struct alias_outcome change_text(struct restore_writer *writer, struct restore_batch *batch, uint8_t kind)
+{
+	struct restore_alias *alias = batch->alias;
+	uint8_t key[LARGE_KEY_SIZE];
+
+	end_alias_calls(alias);
+	alias->stage = kind == TXN_PUT ? WRITING_TEXT : DELETING_TEXT;
+	add_txn(writer, batch, 0, alias_row_part(kind, alias->row.value, key_owner(alias->row.key), key),
+		alias->written);
+	return calls_sent(writer, batch);
+}
+
+/* Makes the index row stand for the text row with this version (AL6), or deletes it if that is 0. */
+static struct alias_outcome change_index(struct restore_writer *writer, struct restore_batch *batch, uint64_t version)
+{
+	struct restore_alias *alias = batch->alias;
+	struct txn_part part = { .kind = TXN_DELETE, .key = bytes_of(alias->index_key, alias->index_key_size) };
+	uint8_t sealed[ALIAS_SEALED_MAX], value[ALIAS_ENTRY_SIZE_MAX];
+
+	if (version != 0) {
+		const struct alias_entry entry = { .subject = batch->route.hash.low,
+			.home = batch->route.policy,
+			.claimed = version,
+			.sealed = alias_seal(alias->row.value, key_owner(alias->row.key), sealed) };
+
+		alias->claimed = version;
+		part.kind = TXN_PUT;
+		part.value = alias_entry_encode(&entry, value);
+	}
+	end_alias_calls(alias);
+	alias->stage = WRITING_INDEX;
+	add_txn(writer, batch, alias->directory, part, alias->index_version);
+	return calls_sent(writer, batch);
+}
+
+/* Routing drops the row of an erased subject, so a batch that may have written an index row must see to that first. */
+static struct alias_outcome call_failed(const struct restore_alias *alias, const dom_call *call)
+{
+	const enum dom_status why = dom_call_status(call);
+	const bool lasting = why == DOM_RESIDENCY_REFUSED || why == DOM_INVALID || why == DOM_POLICY_MISMATCH ||
+			     why == DOM_NO_MEMORY || (why == DOM_ACCESS_DENIED && alias->stage == DELETING_TEXT);
+
+	return (struct alias_outcome){ alias->claimed != 0 && !lasting ? ALIAS_READ_AGAIN : ALIAS_ROUTE_AGAIN, why,
+		call };
+}
+
+static struct alias_outcome count_taken(struct restore_writer *writer, const struct restore_row *row)
+{
+	if (writer->request->overwrite)
+		restore_count_refused(
+			writer, row, "an alias now belongs to another subject; release it with `domctl alias delete`");
+	else
+		writer->progress->counts[RESTORE_DIFFERING]++;
+	return (struct alias_outcome){ .next = ALIAS_COUNTED };
+}
+
+static uint64_t version_found(const dom_call *read)
+{
+	return dom_call_status(read) == DOM_OK ? dom_call_version(read, 0) : 0;
+}
+
+/* Every read has an answer. `taken`: another binding has the alias. */
+static struct alias_outcome reconcile_alias(struct restore_writer *writer, struct restore_batch *batch, bool taken)
+{
+	struct restore_alias *alias = batch->alias;
+	const dom_call *text = alias->calls[TEXT_CALL], *index = alias->calls[INDEX_CALL];
+	const uint64_t version = version_found(text);
+	struct alias_entry entry = { 0 };
+
+	alias->index_version = version_found(index);
+	const bool ours = alias->index_version != 0 &&
+			  alias_entry_decode(client_restore_value(index), alias->index_version, &entry) &&
+			  entry.subject == batch->route.hash.low;
+	if (ours && entry.claimed == alias->claimed && (version == 0 || taken))
+		return change_index(writer, batch, 0);
+	if (dom_call_status(text) == DOM_POLICY_MISMATCH || (version == 0 && alias->claimed != 0)) {
+		batch->ticket = alias->text_ticket;
+		return (struct alias_outcome){ ALIAS_ROUTE_AGAIN, dom_call_status(text), text };
+	}
+	if (taken || (alias->index_version != 0 && !ours)) /* AL9 */
+		return version != 0 && version == alias->written ? change_text(writer, batch, TXN_DELETE)
+								 : count_taken(writer, &alias->row);
+	const bool whole = ours && entry.home == batch->route.policy && entry.claimed <= version;
+	if (!whole && writer->request->mode == RESTORE_WRITE)
+		return version == 0 ? change_text(writer, batch, TXN_PUT) : change_index(writer, batch, version);
+	if (whole && alias->claimed == 0)
+		writer->progress->counts[RESTORE_UNCHANGED]++;
+	else
+		restore_count_written(writer, false, &alias->row);
+	return (struct alias_outcome){ .next = ALIAS_COUNTED };
+}
+
+static struct alias_outcome reads_ended(struct restore_writer *writer, struct restore_batch *batch)
+{
+	const struct restore_alias *alias = batch->alias;
+	bool taken = false;
+
+	for (size_t i = 0; i < alias->call_count; i++) {
+		const enum dom_status status = dom_call_wait(alias->calls[i]);
+
+		if (i > INDEX_CALL && status == DOM_CONFLICT)
+			taken = true;
+		else if (status != DOM_OK && status != DOM_NOT_FOUND &&
+			 (i != TEXT_CALL || status != DOM_POLICY_MISMATCH))
+			return call_failed(alias, alias->calls[i]);
+	}
+	return reconcile_alias(writer, batch, taken);
+}
+
+struct alias_outcome restore_alias_continue(struct restore_writer *writer, struct restore_batch *batch)
+{
+	struct restore_alias *alias = batch->alias;
+
+	if (alias->out_of_memory)
+		return (struct alias_outcome){ .next = ALIAS_ROUTE_AGAIN, .why = DOM_NO_MEMORY };
+	if (alias->stage == READING)
+		return reads_ended(writer, batch);
+	if (dom_call_wait(alias->calls[0]) != DOM_OK)
+		return call_failed(alias, alias->calls[0]);
+	if (alias->stage == DELETING_TEXT)
+		return count_taken(writer, &alias->row);
+	if (alias->stage == WRITING_INDEX)
+		return restore_alias_read(writer, batch);
+	alias->written = dom_call_version(alias->calls[0], 0);
+	return change_index(writer, batch, alias->written);
+}
+
+static const char *alias_refusal(
+	const struct cluster_map *map, const struct map_binding *binding, const struct restore_row *row)
+{
+	const struct txn_part part = { .kind = TXN_PUT, .key = row->key, .value = row->value, .ends = true };
+	uint8_t name[KEY_SIZE_MAX];
+	struct large_key key;
+
+	if (!map_feature(map, FEATURE_ALIASES))
+		return ALIASES_NEED_LEVEL;
+	if (!large_key_decode(row->key, &key) || !alias_row_part_is_valid(&part))
+		return "an alias in the backup is malformed";
+	if (binding->subject == SUBJECT_NONE || !bytes_equal(subject_name(binding, key.owner, name), key.owner))
+		return "an alias belongs to a name that is no longer a subject's; bind its prefix as in the backup";
+	return NULL;
+}
+
+enum status restore_alias_start(
+	struct restore_writer *writer, const struct restore_route *route, const struct restore_row *row)
+{
+	const struct map_binding *binding = map_binding_of(writer->map, row->key);
+	const char *refusal = alias_refusal(writer->map, binding, row);
+
+	if (refusal != NULL) {
+		restore_count_refused(writer, row, "%s", refusal);
+		return STATUS_OK;
+	}
+	struct restore_batch *batch = restore_batch_new(route, writer->ticket);
+	struct restore_alias *alias =
+		batch != NULL && restore_batch_append(batch, row) ? calloc(1, sizeof(*alias)) : NULL;
+	if (alias == NULL) {
+		restore_batch_free(batch);
+		return backup_no_memory(writer->error);
+	}
+	struct restore_cursor rows = restore_batch_rows(batch);
+	(void)restore_batch_next(&rows, &alias->row);
+	alias->directory = binding->directory;
+	alias->text_ticket = writer->ticket;
+	alias->index_key_size =
+		alias_index_key(binding, alias_token(writer->map, alias_row_digest(row->key)), alias->index_key).size;
+	batch->alias = alias;
+	(void)restore_alias_read(writer, batch);
+	return STATUS_OK;
+}
