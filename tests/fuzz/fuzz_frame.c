@@ -83,8 +83,10 @@ static void check_feed_queue(struct bytes bytes)
 		feed_row_encode(&row, &packer);
 	assert(packer.size == 0 || bytes_equal(pack_result(&packer), bytes));
 	free(again);
-	if (feed_key_decode(bytes, &key))
-		assert(bytes_equal(feed_key_encode(&key, name), bytes) && bytes_equal(key_owner(bytes), key.owner));
+	if (!feed_key_decode(bytes, &key))
+		return;
+	const struct bytes encoded = feed_key_encode(&key, name);
+	assert(bytes_equal(encoded, bytes) && bytes_equal(key_owner(bytes), key.owner));
 }
 
 static void check_command(struct bytes body)

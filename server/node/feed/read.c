@@ -9,7 +9,8 @@
 #include "server/replica/intents.h"
 
 enum {
-	BATCH_MS = 100, /* Between the pages of a consumer that keeps up, since each costs a log entry to acknowledge. */
+	BATCH_MS =
+		100, /* Between the pages of a consumer that keeps up, since each costs a log entry to acknowledge. */
 	RECHECK_MS = 5,
 };
 
