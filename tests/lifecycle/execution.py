@@ -3,7 +3,9 @@ from pathlib import Path
 
 from administration import start_serving
 from buckets import Bucket
+from feeds import run_consumers
 from invariants import check_all
+from listing import check_listings
 from processes import Programs
 from rules import Features
 from steps import FEATURES, KINDS, WAY_BACK, WITHOUT_SCAN, Step
@@ -15,6 +17,8 @@ def perform(world: World, step: Step) -> None:
     world.site.cluster.note(f"=== {step}")
     KINDS[step.name].function(world, **step.arguments)
     check_all(world, scans=step.name not in WITHOUT_SCAN)
+    check_listings(world)
+    run_consumers(world)
 
 
 def prepare_for(world: World, step: Step) -> bool:
@@ -42,8 +46,11 @@ def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool
         world.open_site()
         start_serving(world)
         for index, step in enumerate(steps[1:], 1):
+            world.chance.seed("; ".join(map(str, steps[:index + 1])))
             if prepare_for(world, step):
                 perform(world, step)
+            if index == len(steps) - 1:
+                run_consumers(world, drain=True)
             found += [(index, violation) for violation in world.violations[len(found):]]
     except Violation as violation:
         found += [(index, other) for other in [*world.violations[len(found):], violation]]

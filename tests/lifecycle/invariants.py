@@ -8,8 +8,8 @@ from pathlib import Path
 from administration import insist
 from application import Refusal
 from model import CANARY_LETTERS, CANARY_SIZE, Value
-from processes import attempts
-from rules import KEYS, SUBJECTS, subject_of
+from processes import PLACES, attempts
+from rules import ALIASES, KEYS, SUBJECTS, aliases_under, subject_of
 from violation import Invariant, Violation
 from world import State, World
 
@@ -122,6 +122,42 @@ def check_native_reads(world: World) -> None:
             check_whole_value(world, key, data, "read by the driver")
 
 
+def check_alias_list(world: World, subject: str) -> None:
+    model, rows = world.model, aliases_under(subject + "/")
+    texts = world.site.application.native.call(
+        model.regions_of(rows[0]), "alias list", subject,
+        lambda client: client.alias_list(subject)) if subject in model.homes else []
+    known = {alias.key: alias.data for alias in model.values_of(rows) if alias.data in texts}
+    if texts != sorted(known.values()):
+        world.report(Invariant.WHOLE, "a subject has a foreign alias", f"{subject} has {texts}")
+    for row in rows:
+        model.current[row] = frozenset({check_value(world, row, known.get(row), "listed as an alias")})
+
+
+def check_lookup(world: World, alias: Value, region: str) -> None:
+    """The index follows the home: a move updates it last, and a restore writes it second."""
+    model, subject = world.model, subject_of(alias.key) or ""
+    for _ in attempts():
+        found = world.site.application.native.call(frozenset({region}), "lookup", alias.key,
+                                                   lambda client: client.alias_get(alias.data), elsewhere=False)
+        if found is None and world.site.restore and alias in model.permitted(alias.key):
+            return
+        check_value(world, alias.key, alias.data if found else None, "looked up as an alias")
+        if found is None or found == (subject.encode(), model.homes.get(subject)):
+            return
+        read_homes(world)
+    world.report(Invariant.WHOLE, "an alias resolves to another subject or home", f"{alias} in {region}: {found}")
+
+
+def check_aliases(world: World) -> None:
+    if world.has_level_3 and world.model.rules.has_subjects:
+        for subject in SUBJECTS:
+            check_alias_list(world, subject)
+        for alias in world.model.values_of(ALIASES):
+            for region in PLACES:
+                check_lookup(world, alias, region)
+
+
 def check_scan(world: World) -> None:
     """A scan finds a subject's keys without the directory, so it can see what reads do not."""
     if not world.features.read_anywhere or world.site.state is State.EMPTY:
@@ -154,6 +190,7 @@ def check_all(world: World, scans: bool = True) -> None:
     read_homes(world)
     check_reads(world)
     check_native_reads(world)
+    check_aliases(world)
     if scans:
         check_scan(world)
     check_files(world)

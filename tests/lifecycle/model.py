@@ -7,7 +7,7 @@ import random
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from rules import KEYS, Regions, Rules, subject_of
+from rules import ROWS, Regions, Rules, subject_of
 
 CANARY_LETTERS = b"ghijklmnopqrstuv"
 CANARY_SIZE = 24
@@ -67,9 +67,9 @@ class Source:
 class Model:
     rules: Rules = field(default_factory=Rules)
     homes: dict[str, str] = field(default_factory=dict)
-    current: dict[str, Values] = field(default_factory=lambda: dict.fromkeys(KEYS, ABSENT))
+    current: dict[str, Values] = field(default_factory=lambda: dict.fromkeys(ROWS, ABSENT))
     # Writes of unknown outcome, which may still take effect.
-    in_doubt: dict[str, Values] = field(default_factory=lambda: dict.fromkeys(KEYS, frozenset()))
+    in_doubt: dict[str, Values] = field(default_factory=lambda: dict.fromkeys(ROWS, frozenset()))
     # What a running restore may still write, and the keys that were changed since it began.
     restoring: Source | None = None
     touched: set[str] = field(default_factory=set)
@@ -80,12 +80,12 @@ class Model:
     allowed: dict[Value, Regions] = field(default_factory=dict)
     stored_under: dict[Value, set[str]] = field(default_factory=dict)
     # Each set of regions that an operator's rules have given a key.
-    placements: dict[str, set[Regions]] = field(default_factory=lambda: {key: set() for key in KEYS})
+    placements: dict[str, set[Regions]] = field(default_factory=lambda: {key: set() for key in ROWS})
     # Values with a complete receipt, and those whose erasure may or may not have reached the targets.
     erased: set[Value] = field(default_factory=set)
     half_erased: set[Value] = field(default_factory=set)
     # Acknowledged writes that an access log must have.
-    logged_writes: dict[str, int] = field(default_factory=lambda: dict.fromkeys(KEYS, 0))
+    logged_writes: dict[str, int] = field(default_factory=lambda: dict.fromkeys(ROWS, 0))
 
     # Of this cluster and its ancestors, whose IDs are `lineage`. This cluster's history begins at `born`.
     history: list[Moment] = field(default_factory=list)
@@ -125,9 +125,17 @@ class Model:
                 self.allowed[value] = self.allowed.get(value, frozenset()) | self.rules.store_in[policy]
                 self.stored_under.setdefault(value, set()).add(policy)
 
+    def note_write(self, key: str, value: Value | None, in_doubt: bool, step: str) -> None:
+        self.allow([value], self.policy_of(key))
+        self.expect(key, [value], step)
+        if in_doubt:
+            self.in_doubt[key] |= {value}
+        if value is not None and (self.policy_of(key) or "").startswith("home-"):
+            self.logged_writes[key] += 1
+
     def follow_keys(self) -> None:
         """Notes the policies that hold the present values, without allowing them anywhere new."""
-        for key in KEYS:
+        for key in ROWS:
             for value in self.permitted(key):
                 if value is not None:
                     self.stored_under[value].add(self.policy_of(key) or "")
@@ -138,7 +146,7 @@ class Model:
         for policy, regions in rules.store_in.items():
             if before.store_in.get(policy, regions) != regions:
                 self.allow([value for value, policies in self.stored_under.items() if policy in policies], policy)
-        for key in KEYS:
+        for key in ROWS:
             if subject_of(key) is None:
                 self.placements[key].add(self.regions_of(key))
                 if before.policy_of(key, self.homes) != self.policy_of(key):
@@ -151,15 +159,15 @@ class Model:
         (self.erased if complete else self.half_erased).update(values)
 
     def record_moment(self, time: float) -> None:
-        self.history.append(Moment(time, {key: self.permitted(key) for key in KEYS},
-                                   {key: self.policy_of(key) for key in KEYS}))
+        self.history.append(Moment(time, {key: self.permitted(key) for key in ROWS},
+                                   {key: self.policy_of(key) for key in ROWS}))
 
     def values_between(self, key: str, first: int, end: int | None = None) -> Values:
         return frozenset(value for moment in self.history[first:end] for value in moment.values[key])
 
     def lose_quorum(self, regions: Regions) -> None:
         """The survivor may have missed any write to a shard in these regions, but no erasure that it confirmed."""
-        for key in KEYS:
+        for key in ROWS:
             if any(self.allowed[value] & regions for value in self.values_of([key])) or self.regions_of(key) & regions:
                 self.expect(key, self.values_between(key, self.born) | self.current[key] | ABSENT, "lose_quorum")
 
@@ -167,7 +175,7 @@ class Model:
         """Becomes the model of a new cluster that will be restored from this one's backups."""
         self.rules, self.homes, self.restoring = Rules(), {}, None
         self.parent_born, self.born = self.born, len(self.history)
-        for key in KEYS:
+        for key in ROWS:
             self.expect(key, ABSENT, "new cluster")
             self.in_doubt[key] = frozenset()
 

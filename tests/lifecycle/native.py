@@ -34,12 +34,13 @@ class NativeClients:
         return self.clients[region]
 
     def call(self, first_choice: frozenset[str], verb: str, key: str,
-             operation: Callable[[domicile.Client], Result]) -> Result:
+             operation: Callable[[domicile.Client], Result], elsewhere: bool = True) -> Result:
         """For operations that some region may do. Even a refusal is retried, because a client's rules can be old."""
         self.left_in_doubt = False
+        regions = sorted(PLACES if elsewhere else first_choice, key=lambda region: region not in first_choice)
         for _ in attempts():
             self.cluster.check_alive()
-            for region in sorted(PLACES, key=lambda region: region not in first_choice):
+            for region in regions:
                 try:
                     return operation(self.client_in(region))
                 except domicile.Error as error:

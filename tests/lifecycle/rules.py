@@ -12,6 +12,9 @@ PLAIN_POLICIES = {"plain-1": "eu", "plain-2": "us", "plain-3": "eu"}
 POLICY_PLACES = ("eu", "us", "*")
 TARGETS = {"eu": "eu/de", "us": "us"}
 KEYS = ("a/1", "a/2", "a/x/1", "b/1", "b/2", "other/1", "cust/1/p", "cust/1/q", "cust/2/p", "cust/2/q")
+# The model's names for the aliases that a subject gets in a run. See aliases.py.
+ALIASES = tuple(f"{subject}/@{number}" for subject in SUBJECTS for number in range(8))
+ROWS = KEYS + ALIASES
 
 Regions = frozenset[str]
 
@@ -22,6 +25,14 @@ def subject_of(key: str) -> str | None:
 
 def keys_under(prefix: str) -> list[str]:
     return [key for key in KEYS if key.startswith(prefix)]
+
+
+def aliases_under(prefix: str) -> list[str]:
+    return [row for row in ALIASES if row.startswith(prefix)]
+
+
+def rows_under(prefix: str) -> list[str]:
+    return keys_under(prefix) + aliases_under(prefix)
 
 
 def regions_in(selectors: list[str]) -> Regions:

@@ -8,7 +8,7 @@ from application import USER
 from invariants import check_reads, check_restored_bindings, record_moment
 from model import ABSENT, Backup, Model, Source, Values
 from processes import CLUSTER, PLACES, Result, attempts
-from rules import HOMES, KEYS, SUBJECTS, TARGETS, keys_under, subject_of
+from rules import HOMES, ROWS, SUBJECTS, TARGETS, rows_under, subject_of
 from violation import Invariant
 from world import RunningRestore, State, World
 
@@ -95,20 +95,20 @@ def choose_source(world: World, source: str, back: int) -> tuple[list[str], dict
         return ["--to", time], moment.values
     if source in ("newest", "latest"):
         return (["--to", "latest"] if source == "latest" else [],
-                {key: newest_values(model, key, first, end) for key in KEYS})
+                {key: newest_values(model, key, first, end) for key in ROWS})
     choices = [taken for taken in model.backups if taken.policy is None or not is_new] or model.backups
     taken = choices[max(0, len(choices) - 1 - back)]
-    return [taken.id], {key: values_in_backup(model, taken, key) for key in KEYS}
+    return [taken.id], {key: values_in_backup(model, taken, key) for key in ROWS}
 
 
 def narrow(scope: str, values: dict[str, Values]) -> tuple[list[str], dict[str, Values]]:
     if scope == "all":
         return [], values
     if scope in SUBJECTS or scope.endswith("/"):
-        keys = keys_under(scope.rstrip("/") + "/")
+        keys = rows_under(scope.rstrip("/") + "/")
         flag = "--subject" if scope in SUBJECTS else "--prefix"
-        return [flag, scope], {key: values[key] if key in keys else ABSENT for key in KEYS}
-    return ["--target" if scope in TARGETS else "--policy", scope], {key: values[key] | ABSENT for key in KEYS}
+        return [flag, scope], {key: values[key] if key in keys else ABSENT for key in ROWS}
+    return ["--target" if scope in TARGETS else "--policy", scope], {key: values[key] | ABSENT for key in ROWS}
 
 
 def excuse_named_omissions(model: Model, source: Source, result: Result) -> Source:
@@ -116,7 +116,7 @@ def excuse_named_omissions(model: Model, source: Source, result: Result) -> Sour
     words = {omission["name"] for omission in result.listed("omitted") if omission["cause"] not in ONLY_NEWER_CHANGES}
     words |= set(re.findall(r"warning: policy (\S+)", result.messages)) if b'"omitted"' not in result.output else set()
     words |= {item["policy"] for item in result.items if result.exit != 0 and item["cause"]}
-    named = [key for key in KEYS if any(moment.policies[key] in words for moment in model.history)]
+    named = [key for key in ROWS if any(moment.policies[key] in words for moment in model.history)]
     return replace(source, values=source.values | {key: model.values_between(key, 0) | ABSENT for key in named})
 
 
@@ -148,7 +148,7 @@ def dry_run(world: World, arguments: list[str]) -> Result:
 
 
 def allow_relocation(model: Model, source: Source) -> None:
-    for key in KEYS:
+    for key in ROWS:
         for policy in HOMES if subject_of(key) and model.policy_of(key) is None else [model.policy_of(key)]:
             model.allow(source.values[key], policy)
 
@@ -211,7 +211,7 @@ def conclude(world: World, before: dict[str, Values], result: Result, step: str)
     model = world.model
     assert model.restoring is not None
     source = excuse_named_omissions(model, model.restoring, result)
-    for key in KEYS:
+    for key in ROWS:
         # A key that was changed meanwhile may have been restored before or after that change.
         after = model.permitted(key) if key in model.touched else model.after_restore(key, before[key], source)
         model.expect(key, after, step)

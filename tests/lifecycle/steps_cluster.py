@@ -2,10 +2,11 @@
 import time
 
 from administration import apply_rules, form_cluster, insist, no_way_out, persist, read_rules, settle, start_serving
+from feeds import allow_pending_values, delete_feed
 from invariants import check_all
 from model import ABSENT
 from processes import CLOCK_STEP_S, CLUSTER, Node, attempts
-from rules import PLAIN_POLICIES, keys_under, regions_in
+from rules import PLAIN_POLICIES, regions_in, rows_under
 from steps_backup import backup
 from steps_data import fill, put
 from violation import Invariant, Violation
@@ -22,6 +23,7 @@ def rebind(world: World, prefix: str, policy: str) -> None:
         apply_rules(site, change | {"policies": {policy: world.features.policy(PLAIN_POLICIES[policy])}})
     if world.model.rules.bindings.get(prefix) != policy:
         world.report(Invariant.WHOLE, "a prefix was not rebound", f"{prefix} to {policy}")
+    allow_pending_values(world, prefix)
 
 
 def change_policy(world: World, policy: str, place: str) -> None:
@@ -33,6 +35,7 @@ def delete_policy(world: World) -> None:
     rules = world.model.rules
     for policy in PLAIN_POLICIES:
         if policy in rules.store_in and policy not in rules.bindings.values():
+            delete_feed(world, policy)
             # Exit 1: an attempt with an unknown outcome has deleted it.
             insist(world.site, "policy", "delete", policy, "--confirm", policy, final=[1])
     world.model.adopt(read_rules(world.site))
@@ -104,7 +107,7 @@ def decide_findings(world: World) -> None:
                      if finding["state"] == "undecided"}
         choices = [word for name, fix in undecided.items()
                    for word in ("--keep" if "--keep" in fix and "erased" not in name else "--erase", name)]
-        for key in keys_under("cust/") if "--erase" in choices else []:
+        for key in rows_under("cust/") if "--erase" in choices else []:
             model.expect(key, model.current[key] | ABSENT, "lose_quorum")
             model.half_erased.update(model.values_of([key]))
     raise no_way_out(result)
@@ -119,6 +122,8 @@ def lose_quorum(world: World) -> None:
         cluster.wipe(node)
     cluster.start(survivor)
     world.model.lose_quorum(regions_in(["eu"]))
+    for consumer in site.consumers.values():
+        consumer.may_be_lost = consumer.home != "home-us"
     confirm = ("--confirm", CLUSTER, "--fence", ",".join(node.label for node in lost))
     # Until the survivor answers, and the others have noticed the loss, the commands refuse with 12 or 16.
     for _ in attempts():

@@ -1,10 +1,12 @@
 """Steps of the application: writes, subject moves and erasures."""
+import aliases
+import feeds
 from administration import insist, no_way_out, persist
 from application import Refusal
-from invariants import read_homes
+from invariants import check_reads, read_homes
 from model import Value
 from processes import PLACES, Result, attempts
-from rules import keys_under, subject_of
+from rules import keys_under, rows_under, subject_of
 from violation import Invariant
 from world import State, World
 
@@ -27,16 +29,6 @@ def give_home(world: World, key: str, home: str) -> bool:
     return bool(model.rules.write_from.get(model.policy_of(key) or ""))
 
 
-def note_write(world: World, key: str, value: Value | None, in_doubt: bool, step: str) -> None:
-    model = world.model
-    model.allow([value], model.policy_of(key))
-    model.expect(key, [value], step)
-    if in_doubt:
-        model.in_doubt[key] |= {value}
-    if value is not None and (model.policy_of(key) or "").startswith("home-"):
-        model.logged_writes[key] += 1
-
-
 def write_with_domctl(world: World, *arguments: str) -> bool:
     """Returns whether an attempt had an unknown outcome."""
     in_doubt = insist(world.site, *arguments, final=[6]).exit == 6
@@ -46,9 +38,11 @@ def write_with_domctl(world: World, *arguments: str) -> bool:
 
 
 def put(world: World, key: str, size: str = "small", ttl: str = "none", home: str = "home-eu") -> None:
+    value, application = Value.new(key, SIZES[size], ttl), world.site.application
+    if size != "large" and ttl == "none" and world.chance.random() < 0.5 and aliases.sign_up(world, value, home):
+        return
     if not give_home(world, key, home):
         return
-    value, application = Value.new(key, SIZES[size], ttl), world.site.application
     if size == "large":
         (world.home / "value").write_bytes(value.data)
         in_doubt = write_with_domctl(world, "key", "put", key, "@value", "--ttl", f"{TTL_MS.get(ttl, 0)}ms",
@@ -62,10 +56,14 @@ def put(world: World, key: str, size: str = "small", ttl: str = "none", home: st
         if isinstance(reply, Refusal):
             return world.report(Invariant.WAY_OUT, "no region may write a key", f"{key}: {reply}")
         in_doubt = application.left_in_doubt
-    note_write(world, key, value, in_doubt, "put")
+    world.model.note_write(key, value, in_doubt, "put")
+    if key.endswith("/p"):
+        aliases.claim(world, key.removesuffix("/p"))
 
 
 def fill(world: World, prefix: str = "", size: str = "small") -> None:
+    if world.chance.random() < 0.5:
+        aliases.race(world)
     for key in keys_under(prefix):
         put(world, key, size, home="home-us" if key.startswith("cust/2") else "home-eu")
 
@@ -74,10 +72,12 @@ def delete(world: World, prefix: str) -> None:
     for key in keys_under(prefix):
         if world.model.policy_of(key) is not None:
             if not isinstance(world.site.application.call(world.model.regions_of(key), "DEL", key), Refusal):
-                note_write(world, key, None, world.site.application.left_in_doubt, "delete")
+                world.model.note_write(key, None, world.site.application.left_in_doubt, "delete")
+    aliases.release(world, prefix)
 
 
 def transaction(world: World, first: str, second: str) -> None:
+    aliases.race(world)
     model, application = world.model, world.site.application
     values = [Value.new(key, SIZES["small"]) for key in {first, second} if give_home(world, key, "home-eu")]
     writers = set(PLACES).intersection(*(model.rules.write_from[model.policy_of(value.key) or ""] for value in values))
@@ -90,7 +90,7 @@ def transaction(world: World, first: str, second: str) -> None:
         puts = [word for value in values for word in ("--put", f"{value.key}={value.data.decode()}")]
         in_doubt = write_with_domctl(world, "key", "txn", *puts, "--as-region", min(writers))
     for value in values:
-        note_write(world, value.key, value, in_doubt, "transaction")
+        world.model.note_write(value.key, value, in_doubt, "transaction")
 
 
 def can_complete_receipts(world: World) -> bool:
@@ -105,7 +105,7 @@ def has_complete_receipt(world: World, result: Result) -> bool:
 
 
 def move_subject(world: World, subject: str, receipt: str) -> None:
-    model, keys = world.model, keys_under(subject + "/")
+    model, keys = world.model, rows_under(subject + "/")
     if subject not in model.homes:
         return
     home = "home-us" if model.homes[subject] == "home-eu" else "home-eu"
@@ -125,6 +125,18 @@ def move_subject(world: World, subject: str, receipt: str) -> None:
     world.report(Invariant.WHOLE, "a subject did not move", f"{subject} is in {model.homes.get(subject)}")
 
 
+def check_feeds_in_receipt(world: World, keys: list[str], receipt: Result) -> None:
+    """The way to a receipt that every feed has acknowledged is to run the consumers and repeat the erasure."""
+    feeds.check_receipt(world, keys, receipt)
+    is_quiet = world.site.restore is None and not any(world.model.in_doubt[key] for key in keys)
+    if world.site.consumers and is_quiet and world.chance.random() < 0.25:
+        read_homes(world)
+        check_reads(world)
+        feeds.run_consumers(world, drain=True)
+        if (repeated := insist(world.site, *receipt.arguments, final=[15])).exit == 0:
+            feeds.check_acknowledged(world, repeated)
+
+
 def erase(world: World, keys: list[str], step: str, *command: str) -> None:
     site, model, subject = world.site, world.model, subject_of(keys[0])
     command += ("--as-region", writer_region(world, keys[0]), "--wait", "--timeout")
@@ -133,7 +145,7 @@ def erase(world: World, keys: list[str], step: str, *command: str) -> None:
         result = persist(site, *command, "30s", final=[15])
         if result.exit == 15 and subject is not None and "domctl subject erase" in result.messages:
             # A backup may have the subject in a home that this client may not write. That command uses admin.crt too.
-            keys, command = keys_under(subject + "/"), ("subject", "erase", subject, *command[-4:])
+            keys, command = rows_under(subject + "/"), ("subject", "erase", subject, *command[-4:])
         if result.exit == 15:
             result = persist(site, *command, "30s")
     else:
@@ -150,6 +162,8 @@ def erase(world: World, keys: list[str], step: str, *command: str) -> None:
         model.half_erased.update(model.values_of(keys))
     else:
         raise no_way_out(result)
+    if result.exit == 0:
+        check_feeds_in_receipt(world, keys, result)
 
 
 def erase_key(world: World, key: str) -> None:
@@ -161,7 +175,7 @@ def erase_prefix(world: World, prefix: str) -> None:
 
 
 def erase_subject(world: World, subject: str) -> None:
-    erase(world, keys_under(subject + "/"), "erase_subject", "subject", "erase", subject)
+    erase(world, rows_under(subject + "/"), "erase_subject", "subject", "erase", subject)
 
 
 def audit_access(world: World, key: str) -> None:

@@ -4,7 +4,7 @@ import json
 
 from model import Value
 from rules import keys_under
-from steps_data import SIZES, give_home, note_write, write_with_domctl, writer_region
+from steps_data import SIZES, give_home, write_with_domctl, writer_region
 from world import World
 
 DELIMITERS = {"csv": ";", "tsv": "\t"}
@@ -29,4 +29,4 @@ def import_keys(world: World, prefix: str, form: str, size: str = "small") -> No
         in_doubt = write_with_domctl(world, "key", "import", f"import.{form}", "--existing", "overwrite",
                                      "--as-region", region)
         for value in values:
-            note_write(world, value.key, value, in_doubt, "import_keys")
+            world.model.note_write(value.key, value, in_doubt, "import_keys")

@@ -4,7 +4,7 @@ from invariants import read_homes
 from model import Value
 from rules import SUBJECTS
 from steps_cluster import start_nodes
-from steps_data import SIZES, erase_subject, move_subject, note_write, put, write_with_domctl
+from steps_data import SIZES, erase_subject, move_subject, put, write_with_domctl
 from violation import Invariant
 from world import World
 
@@ -34,7 +34,7 @@ def owner_down(world: World, created: str) -> None:
     in_doubt = write_with_domctl(world, "key", "put", value.key, value.data.decode(), "--home", "home-eu",
                                  "--as-region", "fra")
     model.homes[created] = "home-eu"
-    note_write(world, value.key, value, in_doubt, "owner_down")
+    model.note_write(value.key, value, in_doubt, "owner_down")
     read_with_new_client(world, value.key)
     start_nodes(world)
     read_homes(world)

@@ -1,11 +1,13 @@
 """What a run consists of: production, perhaps a second cluster, and a model of each."""
 import copy
+import random
 from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
 
 from application import Application
 from buckets import Bucket, Finding
+from consumer import Consumer
 from model import Model, Values
 from processes import Cluster, Programs
 from rules import TARGETS, Features
@@ -35,6 +37,7 @@ class Site:
     state: State = State.EMPTY
     restore: RunningRestore | None = None
     targets_read_only: bool = False
+    consumers: dict[str, Consumer] = field(default_factory=dict)
 
 
 @dataclass
@@ -54,6 +57,12 @@ class World:
     clusters_ever: int = 0
     fills_disks: bool = False
     violations: list[Violation] = field(default_factory=list)
+    # For choices within a step. It is seeded from the steps so far, so that a replay makes the same ones.
+    chance: random.Random = field(default_factory=random.Random)
+
+    @property
+    def has_level_3(self) -> bool:
+        return self.programs.help_has("feed", "create")
 
     @property
     def site(self) -> Site:
