@@ -356,9 +356,11 @@ static void write_for(struct dom_call *call, const char *place)
 static void read_for(struct dom_call *call, const char *place)
 {
 	const char *why;
-	if ((call->operation != OPERATION_GET && call->operation != OPERATION_SCAN) || call->written_for) {
-		call_refuse(
-			call, DOM_INVALID, "options.read_for is valid only for scans, and reads of one key or subject");
+	const bool reads_alias = call->operation == OPERATION_ALIAS_GET || call->operation == OPERATION_ALIAS_LIST;
+	if ((call->operation != OPERATION_GET && call->operation != OPERATION_SCAN && !reads_alias) ||
+		call->written_for) {
+		call_refuse(call, DOM_INVALID,
+			"options.read_for is valid only for scans, and reads of one key, subject or alias");
 		return;
 	}
 	call->written_for = malloc(sizeof(*call->written_for));

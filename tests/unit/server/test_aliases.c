@@ -55,7 +55,7 @@ static int set_up_cluster(void **state)
 		return -1;
 	for (struct policy *policy = policies; policy < policies + change.policy_count; policy++) {
 		policy->copies = policy->store_in.count = 1;
-		assert_true(selector_parse("*", policy->store_in.at, NULL));
+		assert_true(selector_parse("eu", policy->store_in.at, NULL));
 		policy_complete(policy, FIELD_STORE_IN | FIELD_COPIES);
 	}
 	assert_int_equal(own_client_new(server, &server->own_client), STATUS_OK);
@@ -196,6 +196,25 @@ static void test_a_transaction_releases_only_its_subjects_alias(void **state)
 	assert_int_equal(get("old@c"), DOM_NOT_FOUND);
 	assert_resolves("new@c", "seg/cy", "west");
 	assert_resolves("dee@c", "seg/dee", "west");
+}
+
+/* The HTTP front end passes the place in its visitor's certificate. */
+static void test_calls_for_another_place(void **state)
+{
+	static const char *const places[] = { "xx/unknown", "eu/ie/eu-west-1" };
+
+	(void)state;
+	for (unsigned i = 0; i < 2; i++) {
+		const dom_options reads = { .size = sizeof(reads), .read_for = places[i] };
+		const dom_options writes = { .size = sizeof(writes), .written_for = places[i] };
+		const enum dom_status expected = i == 0 ? DOM_RESIDENCY_REFUSED : DOM_OK;
+
+		assert_int_equal(outcome(dom_alias_set(client, text("pat@p"), text("seg/pat"), &writes)), expected);
+		assert_int_equal(set("pat@p", "seg/pat"), DOM_OK);
+		assert_int_equal(outcome(dom_alias_get(client, text("pat@p"), &reads)), expected);
+		assert_int_equal(outcome(dom_alias_list(client, text("seg/pat"), &reads)), expected);
+		assert_int_equal(outcome(dom_alias_delete(client, text("pat@p"), &writes)), expected);
+	}
 }
 
 static void assert_no_trace(const char *name)
@@ -408,6 +427,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_set_get_list_and_delete),
 		cmocka_unit_test(test_a_transaction_releases_only_its_subjects_alias),
+		cmocka_unit_test(test_calls_for_another_place),
 		cmocka_unit_test(test_a_race_has_one_winner_and_leaves_no_loser),
 		cmocka_unit_test(test_a_claim_notices_a_new_binding),
 		cmocka_unit_test(test_aliases_follow_moves_and_erasures),
