@@ -116,8 +116,8 @@ static void choose_copies(struct policy *policy, unsigned nodes)
 		policy->copy_in[policy->copy_in_count++] = (struct copy_rule){ policy->store_in.at[i], 1 };
 }
 
-bool subject_directory_rules(
-	const struct cluster_map *map, const struct policy *const homes[], unsigned count, struct policy *policy)
+bool subject_directory_rules(const struct cluster_map *map, const struct policy *const homes[], unsigned count,
+	const struct policy *previous, struct policy *policy)
 {
 	*policy = (struct policy){ .erase_within_s = ERASE_WITHIN_S_MAX };
 	const unsigned nodes = choose_regions(map, homes, count, &policy->store_in);
@@ -137,8 +137,10 @@ bool subject_directory_rules(
 	policy->read_from = policy->write_from;
 	for (unsigned i = 0; i < count; i++)
 		allow_all(&policy->read_from, &homes[i]->read_from);
-	/* Read leases keep a strong lookup of an alias inside the caller's region. */
-	policy->reads = map_feature(map, FEATURE_ALIASES) ? READS_LOCAL : READS_LEADER;
+	/* Read leases keep a strong lookup of an alias inside the caller's region. They also slow down the
+	 * creation of subjects, so an existing directory does not gain them. */
+	if (map_feature(map, FEATURE_ALIASES))
+		policy->reads = previous != NULL ? previous->reads : (uint8_t)READS_LOCAL;
 	policy_complete(policy, FIELD_STORE_IN | FIELD_COPIES | FIELD_SPREAD | FIELD_COPY_IN | FIELD_READ_FROM |
 					FIELD_WRITE_FROM | FIELD_TRANSIT | FIELD_ERASE_WITHIN | FIELD_READS);
 	return true;

@@ -111,7 +111,8 @@ static void add_directory(const struct cluster_map *map, struct change *change, 
 	} else {
 		choose_name(map, change, binding);
 	}
-	if (defined_by(change, binding->policy) || !subject_directory_rules(map, homes.at, homes.count, policy))
+	if (defined_by(change, binding->policy) ||
+		!subject_directory_rules(map, homes.at, homes.count, map_policy_by_name(map, binding->policy), policy))
 		return;
 	memcpy(policy->name, binding->policy, sizeof(policy->name));
 	policy->line = binding->line;

@@ -21,7 +21,7 @@ static struct policy applied_directory(struct cluster_map *map, const struct pol
 {
 	struct policy directory;
 
-	assert_true(subject_directory_rules(map, (const struct policy *const[]){ a, b }, 2, &directory));
+	assert_true(subject_directory_rules(map, (const struct policy *const[]){ a, b }, 2, NULL, &directory));
 	snprintf(directory.name, sizeof(directory.name), "directory");
 	assert_int_equal(apply_rules(map, &directory, 1, NULL, 0).status, STATUS_OK);
 	assert_null(subject_directory_gap(map, &directory, a));
@@ -73,7 +73,21 @@ static void test_one_node_has_one_copy(void **state)
 	change_init(&change, "eu/ie/eu-west-1", "eu/ie/eu-west-1/a/n1");
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 	assert_int_equal(applied_directory(map, &anywhere, &anywhere).copies, 1);
-	assert_false(subject_directory_rules(map, (const struct policy *const[]){ &elsewhere }, 1, &none));
+	assert_false(subject_directory_rules(map, (const struct policy *const[]){ &elsewhere }, 1, NULL, &none));
+	free(map);
+}
+
+static void test_an_existing_directory_keeps_its_reads(void **state)
+{
+	(void)state;
+	struct cluster_map *map = cluster();
+	const struct policy eu = home_in("eu"), *const homes[] = { &eu };
+	struct policy previous = { .reads = READS_LEADER }, directory;
+
+	for (; previous.reads <= READS_LOCAL; previous.reads++) {
+		assert_true(subject_directory_rules(map, homes, 1, &previous, &directory));
+		assert_int_equal(directory.reads, previous.reads);
+	}
 	free(map);
 }
 
@@ -97,6 +111,7 @@ int main(void)
 		cmocka_unit_test(test_one_copy_in_each_region),
 		cmocka_unit_test(test_two_regions_share_three_copies),
 		cmocka_unit_test(test_one_node_has_one_copy),
+		cmocka_unit_test(test_an_existing_directory_keeps_its_reads),
 		cmocka_unit_test(test_names_are_valid_for_any_prefix),
 	};
 
