@@ -50,5 +50,7 @@ uint64_t driver_log_retained(const struct driver *driver);
 bool driver_erase_deferred(const struct driver *driver);
 /* The deadline is near: from now on that erasure aborts the snapshots in its way. */
 void driver_erase_urgently(struct driver *driver);
+/* An urgent erasure needs the engine free of snapshots. */
+bool driver_erase_excludes_snapshots(const struct driver *driver);
 
 #endif

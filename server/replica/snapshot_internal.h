@@ -101,8 +101,6 @@ bool driver_replacing_engine(const struct driver *driver);
 
 /* group_driver_flush.c: stops or resumes applying, flushing and erasing, as for an engine that awaits reopening. */
 void driver_engine_suspend(struct driver *driver, bool suspend);
-/* group_driver_erase.c: an urgent erasure needs the engine free of snapshots. */
-bool driver_erase_excludes_snapshots(const struct driver *driver);
 /* group_driver_label.c */
 struct buffer *label_with_membership(const struct driver *driver, const struct membership *members) MUST;
 

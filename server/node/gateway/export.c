@@ -79,6 +79,8 @@ static void expire_snapshots(struct hosted *hosted, uint64_t now_ns)
 		next = at->next;
 		if (yields && at->until_ns > now_ns + YIELD_MS * MS_NS)
 			at->until_ns = now_ns + YIELD_MS * MS_NS;
+		if (!driver_rows_whole(hosted->driver)) /* After a full disk, writes wait for the engine to reopen. */
+			at->until_ns = now_ns;
 		if (!at->reading && (now_ns >= at->until_ns || now_ns >= at->used_ns + IDLE_MS * MS_NS))
 			snapshot_close(hosted, at);
 	}
@@ -159,6 +161,9 @@ static void reply(struct export_job *job, struct pending *pending)
 			"the export's cursor names a key or chunk that the subject does not have");
 	else if (status != STATUS_OK)
 		refuse(node, pending, STATUS_BUSY, "the replica could not read its disk");
+	else if (job->first && job->page.more && driver_erase_excludes_snapshots(hosted->driver)) /* LS5 */
+		refuse(node, pending, STATUS_BUSY,
+			"an erasure is rewriting the shard's files; retry the export shortly");
 	else
 		gateway_reply_page(node, hosted, pending, status, &job->page, driver_applied(hosted->driver));
 }

@@ -10,13 +10,16 @@
 
 #include "base/prng.h"
 #include "base/time_units.h"
-#define CONNECT_TIMEOUT_MS CLIENT_CONNECT_TIMEOUT_MS /* The daemon has one too. */
+#define CONNECT_TIMEOUT_MS CLIENT_CONNECT_TIMEOUT_MS /* The daemon has these too. */
+#define EFFECT_NONE	   CLIENT_EFFECT_NONE
 #include "client/client_internal.h"
 #undef CONNECT_TIMEOUT_MS
+#undef EFFECT_NONE
 #include "server/daemon/own_client.h"
 #include "server/node/gateway/export.h"
 #include "server/node/gateway/export_page.h"
 #include "server/replica/intents.h"
+#include "server/replica/group_driver_internal.h"
 #include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"
 
@@ -542,6 +545,36 @@ static uint32_t snapshots_after(uint64_t ms)
 	return last_replica()->gateway->export_count;
 }
 
+static void test_a_snapshot_lets_the_engine_reopen(void **state)
+{
+	(void)state;
+	dom_call_free(begin_export("x/3"));
+	last_replica()->driver->flush.restore_due = true;
+	const uint32_t left = snapshots_after(0);
+	last_replica()->driver->flush.restore_due = false;
+	assert_int_equal(left, 0);
+}
+
+/* LS5. Overlapping snapshots would pin the files of every attempt to compact. */
+static void test_no_snapshot_is_kept_during_an_urgent_erasure(void **state)
+{
+	(void)state;
+	dom_call_free(begin_export("x/3"));
+	assert_int_equal(snapshots_after(30000), 0);
+	struct driver *driver = last_replica()->driver;
+	const struct map_shard *shard = map_shard_find(map(), last_scan.shard);
+
+	driver_erase(driver, driver_applied(driver));
+	driver_erase_urgently(driver);
+	driver->erase.retry_ns = UINT64_MAX; /* It stays unfinished. */
+	last_scan.key = bytes_text("x/3");
+	assert_int_equal(direct_call(shard, last_scan)->status, STATUS_BUSY);
+	assert_int_equal(last_replica()->gateway->export_count, 0);
+	dom_call_free(succeeded(dom_delete(client, text("x/3/k"), NULL)));
+	assert_int_equal(direct_call(shard, last_scan)->status, STATUS_OK); /* One page. */
+	driver_erase(driver, 0);
+}
+
 /* LS5 */
 static void test_a_snapshot_expires_and_yields_to_an_erasure(void **state)
 {
@@ -654,6 +687,8 @@ int main(void)
 		cmocka_unit_test(test_an_export_hides_no_key),
 		cmocka_unit_test(test_an_export_shows_whole_transactions),
 		cmocka_unit_test(test_an_export_waits_for_later_intents),
+		cmocka_unit_test(test_a_snapshot_lets_the_engine_reopen),
+		cmocka_unit_test(test_no_snapshot_is_kept_during_an_urgent_erasure),
 		cmocka_unit_test(test_a_snapshot_expires_and_yields_to_an_erasure),
 		cmocka_unit_test(test_an_erased_subject_is_exported_no_further),
 	};
