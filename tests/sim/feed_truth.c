@@ -117,7 +117,8 @@ static struct true_name *add_name(uint64_t hash, struct bytes text)
 		return slot->name;
 	if (truth->name_count == TRUE_NAMES_MAX || text.size >= TRUE_TEXT_MAX)
 		abort();
-	*slot = (struct name_slot){ hash, &truth->names[truth->name_count] };
+	slot->hash = hash;
+	slot->name = &truth->names[truth->name_count];
 	slot->name->number = truth->name_count++;
 	memcpy(slot->name->text, text.data, text.size);
 	return slot->name;

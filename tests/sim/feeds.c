@@ -199,7 +199,7 @@ const char *feeds_report(const struct world_stats *stats, uint64_t runs)
 		{ "existing keys", stats->feed_existing, runs / 2 },
 		{ "repeats", stats->feed_repeats, runs / 4 },
 		{ "consumer restarts", stats->feed_restarts, runs / 4 },
-		{ "losses", stats->feed_losses, 1 },
+		{ "losses", stats->feed_losses, runs / 200 },
 		{ "keys compared", stats->feed_compared, runs },
 	};
 	const char *missing = NULL;
