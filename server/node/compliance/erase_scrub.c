@@ -87,7 +87,7 @@ static enum status owner_matched(void *arg, struct erase_lookup *lookup)
 {
 	struct queued_row *row = arg;
 
-	/* FE6: it makes the consumer finish the subject's previous home first. The notice that follows it is reported. */
+	/* FE6: it makes the consumer finish the subject's previous home first. A notice always follows it. */
 	if (row->record.kind == FEED_ROW_ARRIVED && !erase_is_of_keys(lookup->kind))
 		return STATUS_OK;
 	if (lookup->last_version != 0 && row->name.version > lookup->last_version)
