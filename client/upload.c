@@ -105,7 +105,7 @@ static void fail(struct dom_upload *upload, enum dom_status status, const char *
 
 static bool conflicts_on_internal_row(const dom_call *request)
 {
-	return request->status == DOM_CONFLICT && key_is_internal(request->row.key) && request->row_count == 1;
+	return request->status == DOM_CONFLICT && request->row_count == 1 && key_is_internal(request->row.key);
 }
 
 /* For a request that has certainly not made the value visible. */
