@@ -59,7 +59,8 @@ static enum dom_status check_range(const dom_range *range, struct bytes after, u
 		*why = "the cursor is too long to be one";
 	} else {
 		*why = "the prefix or a bound exceeds 4 KiB";
-		const bool fits = range->prefix.size <= KEY_SIZE_MAX && range->start.size <= KEY_SIZE_MAX &&
+		/* A key followed by a NUL is the start that excludes that key. */
+		const bool fits = range->prefix.size <= KEY_SIZE_MAX && range->start.size <= KEY_SIZE_MAX + 1 &&
 				  range->end.size <= KEY_SIZE_MAX && after.size <= KEY_SIZE_MAX;
 		return fits ? DOM_OK : DOM_TOO_LARGE;
 	}

@@ -50,7 +50,9 @@ void scan_set_bounds(const struct dom_call *call, const struct part *part, struc
 	spec->after = within_prefix(call, listing->start);
 	spec->listing =
 		(struct request_listing){ .before = within_prefix(call, listing->end), .flags = listing->flags };
-	bool inclusive = spec->after.size > 0;
+	bool inclusive = spec->after.size > 0 && spec->after.size <= KEY_SIZE_MAX;
+	if (spec->after.size > KEY_SIZE_MAX) /* No key lies between so long a start and its beginning. */
+		spec->after.size = KEY_SIZE_MAX;
 	if (position.size > 0 && is_reverse(call)) {
 		spec->listing.before = position;
 		spec->before_is_own = own;
