@@ -109,7 +109,7 @@ func (r *reply) failure(ctx context.Context) error {
 	}
 	switch e.Status {
 	case ErrConflict:
-		e.Key, e.Version = goString(C.dom_call_key(r.call, 0)), uint64(r.result.version)
+		e.Key, e.Version = r.key(0), uint64(r.result.version)
 	case ErrCancelled, ErrUnknownOutcome:
 		e.cause = ctx.Err()
 	}
@@ -121,6 +121,22 @@ func (r *reply) has(flag C.uint32_t) bool { return r.result.flags&flag != 0 }
 func (r *reply) nothing() struct{} { return struct{}{} }
 
 func (r *reply) value() []byte { return goBytes(C.dom_call_value(r.call, 0)) }
+
+func (r *reply) key(row C.size_t) string { return goString(C.dom_call_key(r.call, row)) }
+
+// text returns a row's value as a string.
+func (r *reply) text(row C.size_t) string { return goString(C.dom_call_value(r.call, row)) }
+
+// eachRow turns a decoder of one row into one of a whole reply.
+func eachRow[T any](decode func(*reply, C.size_t) T) func(*reply) []T {
+	return func(r *reply) []T {
+		items := make([]T, r.result.rows)
+		for i := range items {
+			items[i] = decode(r, C.size_t(i))
+		}
+		return items
+	}
+}
 
 func (r *reply) receipt() json.RawMessage {
 	if r.result.receipt.size == 0 {

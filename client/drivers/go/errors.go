@@ -47,7 +47,7 @@ type Error struct {
 	Status       Status
 	Message      string
 	MaybeApplied bool            // The operation may have changed data, or may yet do so.
-	Key          string          // After a transaction's ErrConflict, a key that differs.
+	Key          string          // After a transaction's ErrConflict, a key that differs or an alias that is taken.
 	Version      uint64          // After ErrConflict, the key's current version; 0 if it is absent.
 	Receipt      json.RawMessage // The incomplete receipt of an erasure, or nil.
 	ServedBy     string          // The node that answered, or "".
@@ -89,6 +89,14 @@ func MaybeApplied(err error) bool {
 func Retryable(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && !e.MaybeApplied && bool(C.dom_status_retryable(C.enum_dom_status(e.Status)))
+}
+
+// existed converts the outcome of a deletion, for which ErrNotFound is no error.
+func existed(_ struct{}, err error) (bool, error) {
+	if errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 func invalid(format string, args ...any) error {

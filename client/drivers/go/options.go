@@ -78,6 +78,7 @@ func ExpiresAt(t time.Time) Option {
 func RequirePolicy(name string) Option { return func(o *options) { o.policy = &name } }
 
 // Home names the policy that becomes the home of the written key's subject, if it has none yet.
+// It limits a scan, list of subjects, watch or new feed to what that policy stores.
 func Home(policy string) Option { return func(o *options) { o.home = &policy } }
 
 // WrittenFor refuses a write unless the policy's write_from allows this place as well as the client's.

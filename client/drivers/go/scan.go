@@ -5,55 +5,129 @@ import "C"
 
 import "context"
 
-// A Range selects the keys of a scan.
+const defaultPageSize = 1000
+
+// A Range selects the keys of a scan. A zero field restricts nothing.
 type Range struct {
-	Prefix   string
-	After    string // If set, the scan starts behind this key.
-	PageSize uint32 // The most keys per request. Default 1000.
+	Prefix     string
+	Start, End string // Whole keys: Start <= key < End, in either direction.
+	After      string // Only keys greater than this one.
+	Reverse    bool
+	KeysOnly   bool   // Values are empty.
+	Limit      uint32 // The most keys in all.
+	Cursor     string // From a Page with the same prefix, home and direction.
+	PageSize   uint32 // The most keys per request. Default 1000.
 }
 
-// A Scanner iterates over keys in byte order. It needs no closing, and is for one goroutine at a time.
-type Scanner struct {
-	ctx     context.Context
-	client  *Client
-	options *options
-	rest    Range // What follows the current entry.
-	current Entry
-	page    []Entry // Fetched, and not yet returned.
-	more    bool    // Another page follows.
+// A Page is part of a scan.
+type Page struct {
+	Entries []Entry
+	Cursor  string // Continues the scan on any client; "" at its end. It contains keys.
+}
+
+// An Iterator fetches a listing as needed. It needs no closing, and is for one goroutine at a time.
+type Iterator[T any] struct {
+	fetch   func() (page []T, more bool, err error)
+	current T
+	page    []T // Fetched, and not yet returned.
+	more    bool
 	err     error
 }
 
-// Scan iterates over a range, and fetches pages as needed. It is linearizable per shard, but not a snapshot.
-func (c *Client) Scan(ctx context.Context, keys Range, opts ...Option) *Scanner {
-	return &Scanner{ctx: ctx, client: c, options: collect(opts), rest: keys, more: true}
-}
+// A Scanner iterates over keys.
+type Scanner = Iterator[Entry]
 
 // Next advances to the next entry. When it returns false, check Err.
-func (s *Scanner) Next() bool {
+func (s *Iterator[T]) Next() bool {
 	for len(s.page) == 0 {
 		if !s.more || s.err != nil {
 			return false
 		}
-		s.page, s.err = s.fetch()
+		s.page, s.more, s.err = s.fetch()
 	}
 	s.current, s.page = s.page[0], s.page[1:]
-	s.rest.After = s.current.Key
 	return true
 }
 
 // Entry returns the entry that Next advanced to.
-func (s *Scanner) Entry() Entry { return s.current }
+func (s *Iterator[T]) Entry() T { return s.current }
 
-// Err returns the error that ended the scan early, or nil.
-func (s *Scanner) Err() error { return s.err }
+// Err returns the error that ended the listing early, or nil.
+func (s *Iterator[T]) Err() error { return s.err }
 
-func (s *Scanner) fetch() ([]Entry, error) {
-	return do(s.ctx, s.client, s.options, func(a *arena, o *C.dom_options) *C.dom_call {
-		prefix, after := a.key(s.rest.Prefix), a.key(s.rest.After)
-		return C.dom_scan(s.client.handle, prefix, after, C.uint32_t(s.rest.PageSize), o)
-	}, func(r *reply) []Entry {
-		s.more = r.has(C.DOM_RESULT_MORE)
-		return r.entries()
-	})
+// Scan iterates over a range in byte order. It is linearizable per shard, but not a snapshot. The option Home limits it
+// to the keys that one policy stores.
+func (c *Client) Scan(ctx context.Context, keys Range, opts ...Option) *Scanner {
+	return list(ctx, c, &keys, collect(opts), c.startScan, (*reply).entries)
 }
+
+// ScanPage returns the first keys.Limit entries of Scan, and a cursor that continues after them.
+func (c *Client) ScanPage(ctx context.Context, keys Range, opts ...Option) (Page, error) {
+	if keys.Limit == 0 {
+		return Page{}, invalid("a page needs a Limit")
+	}
+	var entries []Entry
+	scanner := list(ctx, c, &keys, collect(opts), c.startScan, (*reply).entries)
+	for scanner.Next() {
+		entries = append(entries, scanner.Entry())
+	}
+	if err := scanner.Err(); err != nil {
+		return Page{}, err
+	}
+	return Page{entries, keys.Cursor}, nil
+}
+
+func (c *Client) startScan(keys *C.dom_range, o *C.dom_options) *C.dom_call {
+	return C.dom_scan_range(c.handle, keys, o)
+}
+
+// list iterates over rest, and advances its Cursor and Limit with each request.
+func list[T any](
+	ctx context.Context, c *Client, rest *Range, o *options,
+	start func(*C.dom_range, *C.dom_options) *C.dom_call, decode func(*reply) []T,
+) *Iterator[T] {
+	limited := rest.Limit > 0
+	return &Iterator[T]{more: true, fetch: func() ([]T, bool, error) {
+		page, err := do(ctx, c, o, func(a *arena, o *C.dom_options) *C.dom_call {
+			keys := rest.toC(a)
+			keys.home, o.home = o.home, nil
+			return start(keys, o)
+		}, func(r *reply) []T {
+			rest.Cursor = r.cursor()
+			return decode(r)
+		})
+		if limited {
+			rest.Limit -= uint32(len(page))
+		}
+		return page, rest.Cursor != "" && (!limited || rest.Limit > 0), err
+	}}
+}
+
+func (keys Range) toC(a *arena) *C.dom_range {
+	if keys.After != "" && keys.After >= keys.Start {
+		keys.Start = keys.After + "\x00"
+	}
+	if keys.PageSize == 0 {
+		keys.PageSize = defaultPageSize
+	}
+	if keys.Limit > 0 && keys.Limit < keys.PageSize {
+		keys.PageSize = keys.Limit
+	}
+	converted := &C.dom_range{
+		size:   C.sizeof_dom_range,
+		prefix: a.key(keys.Prefix),
+		start:  a.key(keys.Start),
+		end:    a.key(keys.End),
+		cursor: a.key(keys.Cursor),
+		limit:  C.uint32_t(keys.PageSize),
+	}
+	if keys.Reverse {
+		converted.flags |= C.DOM_RANGE_REVERSE
+	}
+	if keys.KeysOnly {
+		converted.flags |= C.DOM_RANGE_KEYS_ONLY
+	}
+	return converted
+}
+
+func (r *reply) cursor() string { return goString(C.dom_call_cursor(r.call)) }

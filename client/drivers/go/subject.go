@@ -31,7 +31,7 @@ type Subject struct {
 	Destination string // The policy that it is moving to, or "".
 }
 
-// A SubjectHome is one row of SetSubjects.
+// A SubjectHome is a subject's name and the policy that is its home.
 type SubjectHome struct{ Subject, Policy string }
 
 // SetSubject gives a subject its first home. It fails with ErrConflict if the subject has a different one.
@@ -67,6 +67,13 @@ func (c *Client) GetSubject(ctx context.Context, subject string, opts ...Option)
 	return do(ctx, c, collect(opts), func(a *arena, o *C.dom_options) *C.dom_call {
 		return C.dom_subject_get(c.handle, a.key(subject), o)
 	}, (*reply).subject)
+}
+
+// ListSubjects iterates over the subjects that have keys, by name. names.Prefix is that of a subject binding.
+func (c *Client) ListSubjects(ctx context.Context, names Range, opts ...Option) *Iterator[SubjectHome] {
+	return list(ctx, c, &names, collect(opts), func(names *C.dom_range, o *C.dom_options) *C.dom_call {
+		return C.dom_subject_list(c.handle, names, o)
+	}, eachRow(func(r *reply, row C.size_t) SubjectHome { return SubjectHome{r.key(row), r.text(row)} }))
 }
 
 // MoveSubject queues a move, which the cluster then finishes. It fails with ErrConflict during another job.

@@ -29,7 +29,8 @@ type Txn struct {
 	requests int                  // Read requests that succeeded. Each saw one instant.
 	expected map[expectation]bool // The arguments of Expect.
 	writes   map[string]txnWrite
-	err      error // A reason not to commit.
+	aliases  map[txnAlias]bool // False deletes.
+	err      error             // A reason not to commit.
 }
 
 // A key that is both read and passed to Expect may have two expectations, and then conflicts.
@@ -37,6 +38,11 @@ type expectation struct {
 	key     string
 	version uint64
 }
+
+// lostAlias stands for any alias that another subject has: with several, each conflict may name a different one.
+var lostAlias = expectation{key: "", version: 1}
+
+type txnAlias struct{ alias, subject string }
 
 type txnWrite struct {
 	value         []byte // nil for a deletion.
@@ -70,6 +76,7 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 			reads:    map[string]Entry{},
 			expected: map[expectation]bool{},
 			writes:   map[string]txnWrite{},
+			aliases:  map[txnAlias]bool{},
 		}
 		result, conflict, err := t.attempt(fn)
 		if conflict == nil {
@@ -119,11 +126,16 @@ func isFinal(err error) bool {
 		errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// failedExpect finds the call of Expect that caused a conflict.
+// failedExpect finds the call of Expect or SetAlias that caused a conflict.
 func (t *Txn) failedExpect(conflict *Error) (failed expectation, found bool) {
 	for e := range t.expected {
 		if e.key == conflict.Key && e.version != conflict.Version {
 			return e, true
+		}
+	}
+	for name, set := range t.aliases {
+		if set && name.alias == conflict.Key {
+			return lostAlias, true
 		}
 	}
 	return expectation{}, false
@@ -210,6 +222,17 @@ func (t *Txn) Expect(key string, version uint64) error {
 	return t.update(func() { t.expected[expectation{key, version}] = true })
 }
 
+// SetAlias claims an alias at the commit. If two runs in a row lose one to another subject, the transaction fails with
+// ErrConflict, and Error.Key is the alias.
+func (t *Txn) SetAlias(alias, subject string) error {
+	return t.update(func() { t.aliases[txnAlias{alias, subject}] = true })
+}
+
+// DeleteAlias frees an alias at the commit, if it is this subject's.
+func (t *Txn) DeleteAlias(alias, subject string) error {
+	return t.update(func() { t.aliases[txnAlias{alias, subject}] = false })
+}
+
 func (t *Txn) update(change func()) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -273,7 +296,7 @@ func (t *Txn) commit() (WriteResult, error) {
 	if t.err != nil {
 		return WriteResult{}, t.err
 	}
-	if len(t.writes) == 0 {
+	if len(t.writes) == 0 && len(t.aliases) == 0 {
 		return WriteResult{}, t.validate(t.conditions())
 	}
 	o := *t.options
@@ -297,6 +320,13 @@ func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
 			C.dom_txn_put_expiring(txn, a.key(key), a.bytes(write.value), C.int64_t(write.expiresMillis))
 		default:
 			C.dom_txn_put(txn, a.key(key), a.bytes(write.value))
+		}
+	}
+	for name, set := range t.aliases {
+		if set {
+			C.dom_txn_alias_set(txn, a.key(name.alias), a.key(name.subject))
+		} else {
+			C.dom_txn_alias_delete(txn, a.key(name.alias), a.key(name.subject))
 		}
 	}
 	return C.dom_txn_commit(txn, o)

@@ -30,12 +30,12 @@ type Watcher struct {
 	token      []byte             // The position before batch.
 }
 
-// Watch resumes from a token of Watcher.Token, or starts anew if the token is nil. Options other than Timeout and
-// RequirePolicy give ErrInvalid.
+// Watch resumes from a token of Watcher.Token, or starts anew if the token is nil. Options other than Timeout, Home
+// and RequirePolicy give ErrInvalid.
 func (c *Client) Watch(prefix string, token []byte, opts ...Option) (*Watcher, error) {
 	o := collect(opts)
-	if *o != (options{timeout: o.timeout, policy: o.policy, err: o.err}) {
-		return nil, invalid("a watch takes only the options Timeout and RequirePolicy")
+	if *o != (options{timeout: o.timeout, policy: o.policy, home: o.home, err: o.err}) {
+		return nil, invalid("a watch takes only the options Timeout, Home and RequirePolicy")
 	}
 	if len(token) > 0 { // A session explains a bad token, which dom_watch_new does not.
 		if err := new(Session).Merge(token); err != nil {
@@ -43,13 +43,14 @@ func (c *Client) Watch(prefix string, token []byte, opts ...Option) (*Watcher, e
 		}
 	}
 	w := &Watcher{client: c, options: o, token: clone(token)}
-	err := c.locked(w.options, func(a *arena, _ *C.dom_options) bool {
-		w.handle = C.dom_watch_new(c.handle, a.key(prefix), a.bytes(token))
+	err := c.locked(w.options, func(a *arena, o *C.dom_options) bool {
+		w.handle = C.dom_watch_new_in(c.handle, a.key(prefix), o.home, a.bytes(token))
 		return w.handle != nil
 	})
 	if err != nil {
 		return nil, err
 	}
+	o.home = nil // The handle has it now.
 	runtime.SetFinalizer(w, (*Watcher).Close)
 	return w, nil
 }

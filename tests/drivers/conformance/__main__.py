@@ -7,6 +7,8 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 import api
+import feeds
+import listing
 import outages
 from adapter import Adapter
 from cluster import OUT
@@ -17,7 +19,8 @@ Test = Callable[[list[Driver]], Awaitable[None]]
 
 
 def select_tests(part: str) -> dict[str, Test]:
-    cheap: dict[str, Test] = {check.__name__: partial(each, check=check) for check in api.CHECKS}
+    checks = [*api.CHECKS, *listing.CHECKS, *feeds.CHECKS]
+    cheap: dict[str, Test] = {check.__name__: partial(each, check=check) for check in checks}
     cheap |= {test.__name__: test for test in (outages.replies_are_lost, outages.node_is_unreachable)}
     faults = {"faults": histories_under_faults}
     parts = {"all": cheap | faults, "api": cheap} | {name: {name: test} for name, test in (cheap | faults).items()}

@@ -1,3 +1,4 @@
+import domicile.Aliases;
 import domicile.Bytes;
 import domicile.Call;
 import domicile.Client;
@@ -6,6 +7,10 @@ import domicile.DomicileException;
 import domicile.Download;
 import domicile.Entry;
 import domicile.EraseMode;
+import domicile.Feed;
+import domicile.FeedEvent;
+import domicile.Feeds;
+import domicile.Located;
 import domicile.Option;
 import domicile.ReadLevel;
 import domicile.Scan;
@@ -37,6 +42,7 @@ final class Adapter {
     private static final Map<String, Client> CLIENTS = new ConcurrentHashMap<>();
     private static final Map<String, Session> SESSIONS = new ConcurrentHashMap<>();
     private static final Map<String, Watch> WATCHES = new ConcurrentHashMap<>();
+    private static final Map<String, Feed> FEEDS = new ConcurrentHashMap<>();
     private static final Map<String, Thread> RUNNING = new ConcurrentHashMap<>();
 
     private final Request request;
@@ -101,7 +107,10 @@ final class Adapter {
             case "cas" -> request.answer("version",
                     client.compareAndSet(key, request.number("version"), value, options()).await().version());
             case "delete" -> request.answer("existed", client.delete(key, options()).await().isPresent());
-            case "scan" -> scan();
+            case "scan" -> request.answer("rows",
+                    scan().stream().limit(request.number("take", Long.MAX_VALUE)).map(Adapter::row).toList());
+            case "scan_page" -> scanPage();
+            case "subject_export" -> export();
             case "transaction" -> client.transaction(this::steps, options());
             case "session_new" -> SESSIONS.put(request.text("session"),
                     request.has("token") ? new Session(request.bytes("token")) : new Session());
@@ -129,6 +138,37 @@ final class Adapter {
             case "subject_wait" -> describe(subjects.whenSettled(name, options()).await());
             case "subject_receipt" -> receipt(to.isEmpty()
                     ? subjects.erasureReceipt(name, options()) : subjects.moveReceipt(name, to, options()));
+            case "subject_list" -> request.answer("rows", scan().subjects().map(Adapter::located).toList());
+            default -> runOnAlias(client.aliases(), request.bytes("alias"), name);
+        }
+    }
+
+    private void runOnAlias(Aliases aliases, Bytes alias, Bytes subject) {
+        switch (request.operation) {
+            case "alias_set" -> aliases.set(alias, subject, options()).await();
+            case "alias_get" -> request.answer("found", aliases.get(alias, options()).await().map(Adapter::located));
+            case "alias_delete" -> request.answer("existed", aliases.delete(alias, options()).await());
+            case "alias_list" -> request.answer("rows", aliases.list(subject, options()).await());
+            default -> runOnFeed(client.feeds(), request.text("name"));
+        }
+    }
+
+    private void runOnFeed(Feeds feeds, String name) {
+        Feed feed = FEEDS.get(name);
+        switch (request.operation) {
+            case "feed_create" -> feeds.create(name, request.bytes("prefix"),
+                    request.flag("existing") ? Feeds.Start.EXISTING : Feeds.Start.NOW, request.number("max_bytes", 0),
+                    options()).await();
+            case "feed_delete" -> request.answer("existed", feeds.delete(name, options()).await());
+            case "feed_list" -> request.answer("rows", feeds.list(options()).await().stream()
+                    .map(info -> Request.item(info.name(), info.prefix(), info.home().orElse(""), info.state(),
+                            info.existing(), info.maxBytes(), Bytes.of(info.consumer().orElse("")), info.lagBytes()))
+                    .toList());
+            case "feed_open" -> FEEDS.put(name, feeds.open(name));
+            case "feed_poll" -> request.answer("rows", feed.poll(options()).stream().map(Adapter::event).toList())
+                    .answer("caught_up", feed.isCaughtUp());
+            case "feed_ack" -> feed.ack(options());
+            case "feed_close" -> feed.close();
             default -> throw new UnsupportedOperationException(request.operation);
         }
     }
@@ -197,13 +237,48 @@ final class Adapter {
                 .map(row -> Request.item(row.map(Adapter::valueOf), row.map(Entry::version).orElse(0L))).toList());
     }
 
-    private void scan() {
-        Scan scan = client.scan(request.bytes("prefix"), options()).after(request.bytes("after"));
-        if (request.has("page_size")) {
-            scan = scan.pageSize(Integer.parseInt(request.text("page_size")));
+    private static String row(Entry entry) {
+        return Request.item(entry.key(), valueOf(entry), entry.version());
+    }
+
+    private static String located(Located found) {
+        return Request.item(found.subject(), found.home());
+    }
+
+    private static String event(FeedEvent event) {
+        Object value = event.kind() == FeedEvent.Kind.PUT ? valueOf(event.entry()) : "-";
+        return Request.item(event.kind(), event.home(), event.entry().key(), value, event.entry().version());
+    }
+
+    private Scan scan() {
+        Scan scan = client.scan(request.bytes("prefix"), options());
+        for (String name : request.fields.keySet()) {
+            scan = switch (name) {
+                case "start" -> scan.start(request.bytes(name));
+                case "end" -> scan.end(request.bytes(name));
+                case "after" -> scan.after(request.bytes(name));
+                case "reverse" -> request.flag(name) ? scan.reverse() : scan;
+                case "keys_only" -> request.flag(name) ? scan.keysOnly() : scan;
+                case "limit" -> scan.limit(Integer.parseInt(request.text(name)));
+                case "cursor" -> scan.cursor(request.text(name));
+                case "page_size" -> scan.pageSize(Integer.parseInt(request.text(name)));
+                default -> scan;
+            };
         }
-        request.answer("rows", scan.stream().limit(request.number("take", Long.MAX_VALUE))
-                .map(entry -> Request.item(entry.key(), valueOf(entry), entry.version())).toList());
+        return scan;
+    }
+
+    private void scanPage() {
+        Scan.Page page = scan().page(Integer.parseInt(request.text("limit")));
+        request.answer("rows", page.entries().stream().map(Adapter::row).toList())
+                .answer("cursor", page.cursor().orElse(""));
+    }
+
+    private void export() throws Exception {
+        MessageDigest sha256 = MessageDigest.getInstance("SHA-256");
+        request.answer("rows", client.subjects().export(request.bytes("subject"), options())
+                .map(row -> Request.item(row.key(), Bytes.of(sha256.digest(row.value().toByteArray())), row.version()))
+                .toList());
     }
 
     private Void steps(Transaction txn) {
@@ -217,6 +292,8 @@ final class Adapter {
                 case "get_many" -> reads.addAll(txn.getMany(Stream.of(parts).skip(1).map(Request::unhex).toList()));
                 case "put" -> txn.put(key, Request.unhex(parts[2]));
                 case "delete" -> txn.delete(key);
+                case "alias_set" -> txn.setAlias(key, Request.unhex(parts[2]));
+                case "alias_delete" -> txn.deleteAlias(key, Request.unhex(parts[2]));
                 case "expect" -> txn.expect(key, Long.parseUnsignedLong(parts[2]));
                 case "append" -> {
                     reads.add(txn.get(key));
@@ -288,7 +365,7 @@ final class Adapter {
     }
 
     private void describe(Subject subject) {
-        request.answer("state", subject.state().name().toLowerCase(Locale.ROOT))
+        request.answer("state", subject.state())
                 .answer("home", subject.home().orElse("")).answer("destination", subject.destination().orElse(""));
     }
 }

@@ -4,6 +4,7 @@ import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.stream.Collectors;
@@ -37,6 +38,8 @@ final class Request {
             return Long.toUnsignedString(number);
         } else if (value instanceof Boolean flag) {
             return flag ? "1" : "0";
+        } else if (value instanceof Enum<?> constant) {
+            return constant.name().toLowerCase(Locale.ROOT);
         } else if (value instanceof Optional<?> optional) {
             return optional.map(Request::encode).orElse("-");
         } else if (value instanceof List<?> list) {

@@ -8,12 +8,16 @@ const domicile = require('domicile');
 const clients = new Map();
 const sessions = new Map();
 const watches = new Map();
+const feeds = new Map();
 const controllers = new Map();
 
 const unhex = (text) => Buffer.from(text, 'hex');
 const hex = (bytes) => (bytes === null ? '-' : Buffer.from(bytes).toString('hex'));
 const list = (text) => (text ? text.split(',') : []);
 const optional = (convert, text) => (text === undefined ? undefined : convert(text));
+const flag = (text) => optional((given) => given === '1', text);
+const rowText = ({ key = '', value = null, version }) => `${hex(key)}:${hex(value)}:${version}`;
+const subjectText = ({ subject, home }) => `${hex(subject)}:${home}`;
 
 function optionsOf(fields, signal) {
 	return {
@@ -29,7 +33,23 @@ function optionsOf(fields, signal) {
 		writtenFor: fields.written_for,
 		readFor: fields.read_for,
 		home: fields.home,
+		start: optional(unhex, fields.start),
+		end: optional(unhex, fields.end),
+		after: optional(unhex, fields.after),
+		reverse: flag(fields.reverse),
+		keysOnly: flag(fields.keys_only),
+		limit: optional(Number, fields.limit),
+		cursor: fields.cursor,
+		pageSize: optional(Number, fields.page_size),
+		existing: flag(fields.existing),
+		maxBytes: optional(Number, fields.max_bytes),
 	};
+}
+
+async function collect(iterator, format, take) {
+	const rows = [];
+	for await (const row of iterator) if (rows.push(format(row)) === Number(take)) break;
+	return { rows };
 }
 
 function credentialsOf({ ca_pem, cert_pem, key_pem }) {
@@ -64,6 +84,8 @@ async function runStep(client, txn, step, reply) {
 	case 'get_many': return reply.reads.push(...(await txn.getMany(parts.map(unhex))).map(hex));
 	case 'put': return txn.put(key, value);
 	case 'delete': return txn.delete(key);
+	case 'alias_set': return txn.setAlias(key, value);
+	case 'alias_delete': return txn.deleteAlias(key, value);
 	case 'expect': return txn.expect(key, BigInt(parts[1]));
 	case 'contend': return client.put(key, value);
 	case 'interfere': return reply.attempts === 1 && client.put(key, value);
@@ -128,12 +150,10 @@ const operations = {
 	async delete(client, { key }, options) {
 		return { existed: Number((await client.delete(unhex(key), options)).existed) };
 	},
-	async scan(client, { prefix, after, page_size, take }, options) {
-		const paging = { after: optional(unhex, after), pageSize: optional(Number, page_size) };
-		const rows = [];
-		for await (const row of client.scan(unhex(prefix), { ...options, ...paging }))
-			if (rows.push(`${hex(row.key)}:${hex(row.value)}:${row.version}`) === Number(take)) break;
-		return { rows };
+	scan: (client, { prefix, take }, options) => collect(client.scan(unhex(prefix), options), rowText, take),
+	async scan_page(client, { prefix }, options) {
+		const { rows, cursor } = await client.scanPage(unhex(prefix), options);
+		return { rows: rows.map(rowText), cursor: cursor ?? '' };
 	},
 	transaction(client, { steps }, options, reply) {
 		Object.assign(reply, { attempts: 0, reads: [] });
@@ -196,6 +216,34 @@ const operations = {
 	async subject_receipt({ subjects }, { subject, to }, options) {
 		return { receipt: hex(await subjects.receipt(unhex(subject), to ?? null, options)) };
 	},
+	subject_list: ({ subjects }, { prefix }, options) => collect(subjects.list(unhex(prefix), options), subjectText),
+	subject_export: ({ subjects }, { subject }, options) => collect(subjects.export(unhex(subject), options),
+		(row) => rowText({ ...row, value: createHash('sha256').update(row.value).digest() })),
+	alias_set: ({ aliases }, { alias, subject }, options) => aliases.set(unhex(alias), unhex(subject), options),
+	async alias_get({ aliases }, { alias }, options) {
+		const found = await aliases.get(unhex(alias), options);
+		return { found: found ? subjectText(found) : '-' };
+	},
+	async alias_delete({ aliases }, { alias }, options) {
+		return { existed: Number(await aliases.delete(unhex(alias), options)) };
+	},
+	alias_list: async ({ aliases }, { subject }, options) => collect(await aliases.list(unhex(subject), options), hex),
+	feed_create: (client, { name, prefix }, options) => client.feeds.create(name, unhex(prefix), options),
+	feed_delete: async (client, { name }, options) => ({ existed: Number(await client.feeds.delete(name, options)) }),
+	feed_list: async (client, _, options) => collect(await client.feeds.list(options), (feed) => [
+		feed.name, hex(feed.prefix), feed.home, feed.state, Number(feed.existing), feed.maxBytes,
+		hex(feed.consumer ?? ''), feed.lagBytes,
+	].join(':')),
+	feed_open(client, { name }) {
+		feeds.set(name, client.feeds.open(name));
+	},
+	async feed_poll(_, { name }, options) {
+		const events = await feeds.get(name).poll(options);
+		const rows = events.map((event) => [event.type, event.home, rowText(event)].join(':'));
+		return { rows, caught_up: Number(feeds.get(name).caughtUp) };
+	},
+	feed_ack: (_, { name }, options) => feeds.get(name).ack(options),
+	feed_close: (_, { name }) => feeds.get(name).close(),
 };
 
 async function serve(line) {

@@ -284,3 +284,18 @@ test('an abort says whether a write may have been applied', async (client) => {
 		await Promise.all(checks);
 	});
 });
+
+test('a feed refuses an ack while a poll is open, and close() ends its loop', async (client) => {
+	await client.feeds.create('loop', 'feed/');
+	const feed = client.feeds.open('loop'), values = [];
+	const poll = feed.poll();
+	await assert.rejects(feed.ack(), { code: 'DOM_INVALID', message: /await/ });
+	await poll;
+	await client.put('feed/1', 'value');
+	for await (const batch of feed) {
+		values.push(...batch.filter(({ type }) => type === 'put').map(({ value }) => String(value)));
+		if (values.length > 0) setImmediate(() => feed.close());
+	}
+	assert.deepEqual(values, ['value']);
+	await client.feeds.delete('loop');
+});

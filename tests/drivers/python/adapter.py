@@ -16,12 +16,16 @@ from typing import Any
 import domicile
 
 BLOCKING = sys.argv[1:] == ["blocking"]
-HEX = {"key", "value", "prefix", "after", "token", "chunk", "subject", "ca_pem", "cert_pem", "key_pem"}
-NUMBERS = {"version", "in_flight_max", "wait", "page_size", "take", "count", "abort", "offset", "length", "no_wait"}
+HEX = {"key", "value", "prefix", "after", "token", "chunk", "subject", "ca_pem", "cert_pem", "key_pem",
+       "start", "end", "alias"}
+NUMBERS = {"version", "in_flight_max", "wait", "page_size", "take", "count", "abort", "offset", "length", "no_wait",
+           "limit", "max_bytes"}
+FLAGS = {"reverse", "keys_only", "existing"}
 
 clients: dict[str, Any] = {}
 sessions: dict[str, domicile.Session] = {}
 watches: dict[str, Any] = {}
+feeds: dict[str, Any] = {}
 tasks: dict[str, asyncio.Task[None]] = {}
 output_lock = threading.Lock()
 
@@ -54,6 +58,8 @@ def decode(operation: str, name: str, text: str) -> tuple[str, object]:
         return name[:-3], domicile.NEVER if text == "none" else int(text) / 1000
     if name in NUMBERS or (operation, name) == ("erase", "prefix"):
         return name, int(text)
+    if name in FLAGS:
+        return name, text == "1"
     if name == "session" and operation != "session_new":
         return name, sessions[text]
     return "home" if name == "to" else name, bytes.fromhex(text) if name in HEX else text
@@ -103,7 +109,7 @@ class Request:
     async def call(self, **fields: Any) -> Any:
         return await result(getattr(self.db, self.operation)(**fields))
 
-    renew = close = subject_set = subject_move = subject_erase = call
+    renew = close = subject_set = subject_move = subject_erase = alias_set = feed_create = call
 
     async def connect(self, **fields: Any) -> None:
         clients[self.client] = domicile.connect(**fields) if BLOCKING else await domicile.connect_async(**fields)
@@ -140,11 +146,53 @@ class Request:
     async def delete(self, **fields: Any) -> None:
         self.reply.update(existed=bool(await self.call(**fields)))
 
-    async def scan(self, take: int | None = None, **fields: Any) -> None:
-        rows, entries = [], self.db.scan(**fields)
-        while len(rows) != take and (entry := await next_item(entries)):
-            rows.append((entry.key, entry.value, entry.version))
-        self.reply.update(rows=rows)
+    alias_delete = feed_delete = delete
+
+    async def iterate(self, take: int | None = None, **fields: Any) -> list[Any]:
+        rows: list[Any] = []
+        iterator = getattr(self.db, self.operation)(**fields)
+        while len(rows) != take and (row := await next_item(iterator)):
+            rows.append(row)
+        return rows
+
+    async def scan(self, **fields: Any) -> None:
+        self.reply.update(rows=[(entry.key, entry.value, entry.version) for entry in await self.iterate(**fields)])
+
+    async def scan_page(self, **fields: Any) -> None:
+        page = await self.call(**fields)
+        self.reply.update(rows=[(row.key, row.value, row.version) for row in page.entries], cursor=page.cursor or "")
+
+    async def subject_list(self, **fields: Any) -> None:
+        self.reply.update(rows=await self.iterate(**fields))
+
+    async def subject_export(self, **fields: Any) -> None:
+        entries = await self.iterate(**fields)
+        self.reply.update(rows=[(entry.key, hashlib.sha256(entry.value).digest(), entry.version) for entry in entries])
+
+    async def alias_get(self, **fields: Any) -> None:
+        self.reply.update(found=await self.call(**fields))
+
+    async def alias_list(self, **fields: Any) -> None:
+        self.reply.update(rows=await self.call(**fields))
+
+    async def feed_list(self, **options: Any) -> None:
+        self.reply.update(rows=[(feed.name, feed.prefix, feed.home or "", feed.state, feed.existing, feed.max_bytes,
+                                 (feed.consumer or "").encode(), feed.lag_bytes)
+                                for feed in await self.call(**options)])
+
+    async def feed_open(self, name: str) -> None:
+        feeds[name] = self.db.feed(name)
+
+    async def feed_poll(self, name: str, **options: Any) -> None:
+        events = await result(feeds[name].poll(**options))
+        self.reply.update(caught_up=feeds[name].caught_up,
+                          rows=[(row.kind, row.home or "", row.key, row.value, row.version) for row in events])
+
+    async def feed_ack(self, name: str, **options: Any) -> None:
+        await result(feeds[name].ack(**options))
+
+    async def feed_close(self, name: str) -> None:
+        feeds[name].close()
 
     async def transaction(self, steps: str, **options: Any) -> None:
         async def function(txn: Any) -> None:
@@ -165,7 +213,7 @@ class Request:
             txn.put(arguments[0], (reads[-1] or b"") + arguments[1])
         elif action == "get_many":
             reads += await result(txn.get_many(arguments))
-        elif action in ("put", "delete"):
+        elif action in ("put", "delete", "alias_set", "alias_delete"):
             getattr(txn, action)(*arguments)
         elif action == "contend" or (action == "interfere" and self.reply["attempts"] == 1):
             await result(self.db.put(*arguments))

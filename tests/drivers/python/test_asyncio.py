@@ -67,6 +67,23 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
             await self.db.put(self.key, "second")
             self.assertEqual((await watch.poll()).value, b"first")
 
+    async def test_ack_does_not_cover_the_batch_of_a_cancelled_poll(self) -> None:
+        await self.db.feed_create("cancelled", self.key)
+        await self.db.put(self.key, "new")
+        async with self.db.feed("cancelled") as feed:
+            task = await self.start(feed.poll())
+            time.sleep(0.2)  # The batch usually arrives now, while the task cannot run.
+            with self.assertRaises(domicile.InvalidError):
+                await feed.ack()
+            await self.cancel(task)
+            await feed.ack()
+        values = []
+        async with self.db.feed("cancelled") as feed:
+            while not feed.caught_up:
+                values += [event.value for event in await feed.poll() if event.kind == "put"]
+        self.assertEqual(values, [b"new"])
+        await self.db.feed_delete("cancelled")
+
     async def test_streams(self) -> None:
         content = os.urandom(1_500_000)
         async with await self.db.upload(self.key) as upload:

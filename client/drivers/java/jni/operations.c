@@ -45,16 +45,6 @@ jlong NATIVE(delete, jlong client, jbyteArray key_array, jobject options)
 	return arguments_end(&args, args.failed ? NULL : dom_delete(to_pointer(client), key, &args.options));
 }
 
-jlong NATIVE(scan, jlong client, jbyteArray prefix_array, jbyteArray after_array, jint limit, jobject options)
-{
-	struct arguments args = arguments_begin(env, options);
-	const dom_bytes prefix = copy_bytes(&args, prefix_array);
-	const dom_bytes after = copy_bytes(&args, after_array);
-
-	return arguments_end(&args,
-		args.failed ? NULL : dom_scan(to_pointer(client), prefix, after, (uint32_t)limit, &args.options));
-}
-
 jlong NATIVE(erase, jlong client, jbyteArray key_array, jint flags, jobject options)
 {
 	struct arguments args = arguments_begin(env, options);
@@ -65,7 +55,8 @@ jlong NATIVE(erase, jlong client, jbyteArray key_array, jint flags, jobject opti
 }
 
 jlong NATIVE(commit, jlong client, jobjectArray expected_arrays, jlongArray version_array, jobjectArray key_arrays,
-	jobjectArray value_arrays, jlongArray expiry_array, jobject options)
+	jobjectArray value_arrays, jlongArray expiry_array, jobjectArray claimed_arrays, jobjectArray freed_arrays,
+	jobject options)
 {
 	struct arguments args = arguments_begin(env, options);
 	const dom_bytes *expected = copy_arrays(&args, expected_arrays);
@@ -73,6 +64,8 @@ jlong NATIVE(commit, jlong client, jobjectArray expected_arrays, jlongArray vers
 	const dom_bytes *keys = copy_arrays(&args, key_arrays);
 	const dom_bytes *values = copy_arrays(&args, value_arrays);
 	const jlong *expiries_ms = copy_longs(&args, expiry_array);
+	const dom_bytes *claimed = copy_arrays(&args, claimed_arrays);
+	const dom_bytes *freed = copy_arrays(&args, freed_arrays);
 	dom_txn *txn = args.failed ? NULL : dom_txn_new(to_pointer(client));
 
 	if (txn == NULL)
@@ -87,6 +80,10 @@ jlong NATIVE(commit, jlong client, jobjectArray expected_arrays, jlongArray vers
 		else
 			dom_txn_put_expiring(txn, keys[i], values[i], expiries_ms[i]);
 	}
+	for (jsize i = 0, count = (*env)->GetArrayLength(env, claimed_arrays); i + 1 < count; i += 2)
+		dom_txn_alias_set(txn, claimed[i], claimed[i + 1]);
+	for (jsize i = 0, count = (*env)->GetArrayLength(env, freed_arrays); i + 1 < count; i += 2)
+		dom_txn_alias_delete(txn, freed[i], freed[i + 1]);
 	return arguments_end(&args, dom_txn_commit(txn, &args.options));
 }
 

@@ -3,13 +3,13 @@
 
 #include "client/drivers/java/jni/bridge.h"
 
-enum { ROW_REFERENCES = 5 }; /* A Row and its four arrays. */
+enum { ROW_REFERENCES = 9 }; /* A Row with four arrays, and its feed with three. */
 
 struct record {
 	jclass type; /* A weak reference, so that the class loader can be collected. */
 	jmethodID constructor;
 };
-static struct record reply_record, row_record;
+static struct record reply_record, row_record, feed_record;
 
 static bool load_record(JNIEnv *env, struct record *record, const char *name, const char *signature)
 {
@@ -22,8 +22,9 @@ static bool load_record(JNIEnv *env, struct record *record, const char *name, co
 
 bool replies_load(JNIEnv *env)
 {
-	return load_record(env, &reply_record, "domicile/Reply", "(IIJJI[B[B[B[B[B[Ldomicile/Row;)V") &&
-	       load_record(env, &row_record, "domicile/Row", "([B[BJJJJII[B[B)V");
+	return load_record(env, &reply_record, "domicile/Reply", "(IIJJI[B[B[B[B[B[B[Ldomicile/Row;)V") &&
+	       load_record(env, &row_record, "domicile/Row", "([B[BJJJJII[B[BLdomicile/FeedInfo$Fields;)V") &&
+	       load_record(env, &feed_record, "domicile/FeedInfo$Fields", "([B[B[BIJJJI)V");
 }
 
 jbyteArray new_bytes(JNIEnv *env, dom_bytes bytes)
@@ -41,6 +42,20 @@ static jbyteArray new_text(JNIEnv *env, const char *text)
 	return text == NULL ? NULL : new_bytes(env, (dom_bytes){ text, strlen(text) });
 }
 
+static jobject new_feed_fields(JNIEnv *env, const dom_feed_info *info)
+{
+	if (info == NULL)
+		return NULL;
+	jbyteArray home = new_text(env, info->home);
+	jbyteArray consumer = new_text(env, info->consumer);
+	jbyteArray state = new_text(env, info->state);
+	if ((*env)->ExceptionCheck(env))
+		return NULL;
+	return (*env)->NewObject(env, feed_record.type, feed_record.constructor, home, consumer, state,
+		(jint)info->flags, (jlong)info->max_bytes, (jlong)info->lag_bytes, (jlong)info->lag_ms,
+		(jint)info->retention_percent);
+}
+
 static jobject new_row(JNIEnv *env, const dom_call *call, size_t index)
 {
 	const enum dom_status status = dom_call_row_status(call, index);
@@ -50,12 +65,13 @@ static jobject new_row(JNIEnv *env, const dom_call *call, size_t index)
 	jbyteArray key = new_bytes(env, row.key);
 	jbyteArray value = new_bytes(env, row.value);
 	jbyteArray message = status == DOM_OK ? NULL : new_text(env, dom_call_row_message(call, index));
-	jbyteArray home = status == DOM_OK ? NULL : new_text(env, dom_call_home(call, index));
+	jbyteArray home = new_text(env, dom_call_home(call, index));
+	jobject feed = new_feed_fields(env, dom_call_feed(call, index));
 	if ((*env)->ExceptionCheck(env))
 		return NULL;
 	return (*env)->NewObject(env, row_record.type, row_record.constructor, key, value, (jlong)row.version,
 		(jlong)row.size, (jlong)row.written_us, (jlong)row.expires_ms, (jint)row.flags, (jint)status, message,
-		home);
+		home, feed);
 }
 
 static jobjectArray new_rows(JNIEnv *env, const dom_call *call, size_t count)
@@ -83,10 +99,11 @@ jobject new_reply(JNIEnv *env, const dom_result *result, const dom_call *call)
 	jbyteArray home = new_text(env, result->home);
 	jbyteArray destination = new_text(env, result->destination);
 	jbyteArray receipt = new_bytes(env, result->receipt);
+	jbyteArray cursor = call == NULL ? NULL : new_bytes(env, dom_call_cursor(call));
 
 	if ((*env)->ExceptionCheck(env))
 		return NULL;
 	return (*env)->NewObject(env, reply_record.type, reply_record.constructor, (jint)result->status,
 		(jint)result->flags, (jlong)result->version, (jlong)result->staleness_ms, (jint)result->subject_state,
-		message, served_by, home, destination, receipt, rows);
+		message, served_by, home, destination, receipt, cursor, rows);
 }

@@ -1,13 +1,14 @@
 /* Native methods for watches, uploads and downloads. */
 #include "client/drivers/java/jni/bridge.h"
 
-jlong NATIVE(watchNew, jlong client, jbyteArray prefix_array, jbyteArray token_array)
+jlong NATIVE(watchNew, jlong client, jbyteArray prefix_array, jbyteArray home_array, jbyteArray token_array)
 {
 	struct arguments args = arguments_begin(env, NULL);
 	const dom_bytes prefix = copy_bytes(&args, prefix_array);
+	const char *home = copy_bytes(&args, home_array).data;
 	const dom_bytes token = copy_bytes(&args, token_array);
 
-	return arguments_end(&args, args.failed ? NULL : dom_watch_new(to_pointer(client), prefix, token));
+	return arguments_end(&args, args.failed ? NULL : dom_watch_new_in(to_pointer(client), prefix, home, token));
 }
 
 jlong NATIVE(watchNext, jlong watch, jobject options)

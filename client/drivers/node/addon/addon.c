@@ -120,13 +120,6 @@ static napi_value is_retryable(struct arguments *args)
 
 /* Keys. */
 
-static dom_call *start_put(struct arguments *args, const struct request *request)
-{
-	const dom_bytes key = next_bytes(args), value = next_bytes(args);
-
-	return args->failed ? NULL : dom_put(request->client, key, value, &request->options);
-}
-
 static dom_call *start_cas(struct arguments *args, const struct request *request)
 {
 	const dom_bytes key = next_bytes(args);
@@ -136,12 +129,34 @@ static dom_call *start_cas(struct arguments *args, const struct request *request
 	return args->failed ? NULL : dom_cas(request->client, key, version, value, &request->options);
 }
 
+static dom_range next_range(struct arguments *args)
+{
+	napi_value given = arguments_next(args);
+	dom_range range = { .size = sizeof(range) };
+
+	range.prefix = read_bytes(args, read_field(args, given, "prefix"));
+	range.start = read_bytes(args, read_field(args, given, "start"));
+	range.end = read_bytes(args, read_field(args, given, "end"));
+	range.home = read_text(args, read_field(args, given, "home"));
+	range.flags |= read_uint32(args, read_field(args, given, "reverse")) ? DOM_RANGE_REVERSE : 0;
+	range.flags |= read_uint32(args, read_field(args, given, "keysOnly")) ? DOM_RANGE_KEYS_ONLY : 0;
+	range.cursor = next_bytes(args);
+	range.limit = read_uint32(args, arguments_next(args));
+	return range;
+}
+
 static dom_call *start_scan(struct arguments *args, const struct request *request)
 {
-	const dom_bytes prefix = next_bytes(args), after = next_bytes(args);
-	const uint32_t limit = read_uint32(args, arguments_next(args));
+	const dom_range range = next_range(args);
 
-	return args->failed ? NULL : dom_scan(request->client, prefix, after, limit, &request->options);
+	return args->failed ? NULL : dom_scan_range(request->client, &range, &request->options);
+}
+
+static dom_call *start_subject_list(struct arguments *args, const struct request *request)
+{
+	const dom_range range = next_range(args);
+
+	return args->failed ? NULL : dom_subject_list(request->client, &range, &request->options);
 }
 
 static dom_call *start_erase(struct arguments *args, const struct request *request)
@@ -184,12 +199,16 @@ static dom_call *start_subject_set_many(struct arguments *args, const struct req
 static void add_step(struct arguments *args, dom_txn *txn, napi_value step)
 {
 	napi_value version = read_field(args, step, "version"), value = read_field(args, step, "value");
-	napi_value expiry = read_field(args, step, "expiresAt");
+	napi_value expiry = read_field(args, step, "expiresAt"), claim = read_field(args, step, "claim");
 	const dom_bytes key = read_bytes(args, read_field(args, step, "key")), bytes = read_bytes(args, value);
 
 	if (args->failed)
 		return;
-	if (is_given(args, version))
+	if (read_uint32(args, claim))
+		dom_txn_alias_set(txn, key, bytes);
+	else if (is_given(args, claim))
+		dom_txn_alias_delete(txn, key, bytes);
+	else if (is_given(args, version))
 		dom_txn_expect(txn, key, read_bigint(args, version));
 	else if (!is_given(args, value))
 		dom_txn_delete(txn, key);
@@ -261,10 +280,11 @@ static napi_value watch_new(struct arguments *args)
 {
 	const struct channel *channel = channel_next(args);
 	const dom_bytes prefix = next_bytes(args), token = next_bytes(args);
+	const char *home = next_text(args);
 
 	if (args->failed)
 		return NULL;
-	return handle_new(args, HANDLE_WATCH, dom_watch_new(channel_client(channel), prefix, token));
+	return handle_new(args, HANDLE_WATCH, dom_watch_new_in(channel_client(channel), prefix, home, token));
 }
 
 static dom_call *start_watch_next(struct arguments *args, const struct request *request)
@@ -279,6 +299,53 @@ static napi_value watch_token(struct arguments *args)
 	const dom_watch *watch = next_object(args, HANDLE_WATCH);
 
 	return args->failed ? NULL : make_buffer(args->env, dom_watch_token(watch));
+}
+
+/* Feeds. */
+
+static dom_call *start_feed_create(struct arguments *args, const struct request *request)
+{
+	const char *name = next_text(args);
+	const dom_bytes prefix = next_bytes(args);
+	const unsigned flags = read_uint32(args, arguments_next(args)) ? DOM_FEED_EXISTING : 0;
+	const uint64_t max_bytes = read_bigint(args, arguments_next(args));
+
+	return args->failed ? NULL
+			    : dom_feed_create(request->client, name, prefix, flags, max_bytes, &request->options);
+}
+
+static dom_call *start_feed_delete(struct arguments *args, const struct request *request)
+{
+	const char *name = next_text(args);
+
+	return args->failed ? NULL : dom_feed_delete(request->client, name, &request->options);
+}
+
+static dom_call *start_feed_list(struct arguments *args, const struct request *request)
+{
+	return args->failed ? NULL : dom_feed_list(request->client, &request->options);
+}
+
+static napi_value feed_new(struct arguments *args)
+{
+	const struct channel *channel = channel_next(args);
+	const char *name = next_text(args);
+
+	return args->failed ? NULL : handle_new(args, HANDLE_FEED, dom_feed_new(channel_client(channel), name));
+}
+
+static dom_call *start_feed_next(struct arguments *args, const struct request *request)
+{
+	dom_feed *feed = next_object(args, HANDLE_FEED);
+
+	return args->failed ? NULL : dom_feed_next(feed, &request->options);
+}
+
+static dom_call *start_feed_ack(struct arguments *args, const struct request *request)
+{
+	dom_feed *feed = next_object(args, HANDLE_FEED);
+
+	return args->failed ? NULL : dom_feed_ack(feed, &request->options);
 }
 
 /* Streams. */
@@ -345,6 +412,7 @@ static const struct function {
 	napi_value (*run)(struct arguments *args);
 	dom_call *(*start)(struct arguments *args, const struct request *request);
 	dom_call *(*with_key)(dom_client *client, dom_bytes key, const dom_options *options);
+	dom_call *(*with_pair)(dom_client *client, dom_bytes key, dom_bytes second, const dom_options *options);
 	dom_call *(*with_policy)(dom_client *client, dom_bytes key, const char *policy, const dom_options *options);
 	enum result_form form;
 } functions[] = {
@@ -361,6 +429,7 @@ static const struct function {
 	{ "sessionExport", .run = session_export },
 	{ "watchNew", .run = watch_new },
 	{ "watchToken", .run = watch_token },
+	{ "feedNew", .run = feed_new },
 	{ "uploadNew", .run = upload_new },
 	{ "downloadNew", .run = download_new },
 	{ "free", .run = handle_free },
@@ -369,7 +438,7 @@ static const struct function {
 	{ "getValue", .with_key = dom_get, .form = RESULT_VALUE },
 	{ "get", .with_key = dom_get },
 	{ "getMany", .start = start_get_many },
-	{ "put", .start = start_put },
+	{ "put", .with_pair = dom_put },
 	{ "cas", .start = start_cas },
 	{ "delete", .with_key = dom_delete },
 	{ "scan", .start = start_scan },
@@ -386,6 +455,17 @@ static const struct function {
 	{ "subjectErase", .with_key = dom_subject_erase },
 	{ "subjectWait", .with_key = dom_subject_wait },
 	{ "subjectReceipt", .with_policy = dom_subject_receipt },
+	{ "subjectList", .start = start_subject_list },
+	{ "subjectExport", .with_pair = dom_subject_export },
+	{ "aliasSet", .with_pair = dom_alias_set },
+	{ "aliasGet", .with_key = dom_alias_get },
+	{ "aliasDelete", .with_key = dom_alias_delete },
+	{ "aliasList", .with_key = dom_alias_list },
+	{ "feedCreate", .start = start_feed_create },
+	{ "feedDelete", .start = start_feed_delete },
+	{ "feedList", .start = start_feed_list },
+	{ "feedNext", .start = start_feed_next },
+	{ "feedAck", .start = start_feed_ack },
 };
 
 static dom_call *start_call(struct arguments *args, const struct function *function, const struct request *request)
@@ -395,6 +475,11 @@ static dom_call *start_call(struct arguments *args, const struct function *funct
 	const dom_bytes key = next_bytes(args);
 	if (function->with_key != NULL)
 		return args->failed ? NULL : function->with_key(request->client, key, &request->options);
+	if (function->with_pair != NULL) {
+		const dom_bytes second = next_bytes(args);
+
+		return args->failed ? NULL : function->with_pair(request->client, key, second, &request->options);
+	}
 	const char *policy = next_text(args);
 	return args->failed ? NULL : function->with_policy(request->client, key, policy, &request->options);
 }

@@ -8,7 +8,7 @@
 
 #include "client/domicile.h"
 
-enum { ARGUMENTS_MAX = 6 };
+enum { ARGUMENTS_MAX = 7 };
 
 struct arguments {
 	napi_env env;

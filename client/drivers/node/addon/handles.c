@@ -18,6 +18,9 @@ static void free_object(enum handle_kind kind, void *object)
 	case HANDLE_WATCH:
 		dom_watch_free(object);
 		break;
+	case HANDLE_FEED:
+		dom_feed_free(object);
+		break;
 	case HANDLE_UPLOAD:
 		dom_call_free(dom_upload_abort(object));
 		break;

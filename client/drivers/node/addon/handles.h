@@ -5,7 +5,7 @@
 
 #include "client/drivers/node/addon/arguments.h"
 
-enum handle_kind { HANDLE_SESSION, HANDLE_WATCH, HANDLE_UPLOAD, HANDLE_DOWNLOAD };
+enum handle_kind { HANDLE_SESSION, HANDLE_WATCH, HANDLE_FEED, HANDLE_UPLOAD, HANDLE_DOWNLOAD };
 
 /* Takes over `object`, also on failure. A NULL object counts as a failed allocation. */
 napi_value handle_new(struct arguments *args, enum handle_kind kind, void *object);

@@ -52,6 +52,41 @@ static napi_value construct(napi_env env, napi_value constructor, const napi_val
 	return napi_new_instance(env, constructor, count, fields, &value) == napi_ok ? value : NULL;
 }
 
+static napi_value make_feed_fields(napi_env env, const dom_feed_info *info)
+{
+	const struct {
+		const char *name;
+		napi_value value;
+	} fields[] = {
+		{ "home", make_string(env, info->home) },
+		{ "consumer", make_string(env, info->consumer) },
+		{ "state", make_string(env, info->state) },
+		{ "flags", make_number(env, info->flags) },
+		{ "maxBytes", make_number(env, (int64_t)info->max_bytes) },
+		{ "lagBytes", make_number(env, (int64_t)info->lag_bytes) },
+		{ "lagMs", make_number(env, (int64_t)info->lag_ms) },
+		{ "retentionPercent", make_number(env, info->retention_percent) },
+	};
+	napi_value object;
+
+	if (napi_create_object(env, &object) != napi_ok)
+		return NULL;
+	for (size_t i = 0; i < sizeof(fields) / sizeof(*fields); i++)
+		if (napi_set_named_property(env, object, fields[i].name, fields[i].value) != napi_ok)
+			return NULL;
+	return object;
+}
+
+static napi_value make_detail(napi_env env, const dom_call *call, size_t row)
+{
+	const dom_feed_info *info = dom_call_feed(call, row);
+
+	if (info != NULL)
+		return make_feed_fields(env, info);
+	return dom_call_event(call, row) != DOM_EVENT_NONE ? make_string(env, dom_call_home(call, row))
+							   : make_null(env);
+}
+
 static napi_value make_row(napi_env env, napi_value constructor, const dom_call *call, size_t index, bool has_status)
 {
 	dom_row row = { 0 };
@@ -67,6 +102,7 @@ static napi_value make_row(napi_env env, napi_value constructor, const dom_call 
 		make_number(env, row.flags),
 		make_number(env, has_status ? dom_call_row_status(call, index) : DOM_OK),
 		make_string(env, has_status ? dom_call_row_message(call, index) : ""),
+		make_detail(env, call, index),
 	};
 	return construct(env, constructor, fields, sizeof(fields) / sizeof(*fields));
 }
@@ -105,6 +141,7 @@ napi_value make_result(napi_env env, const struct result_classes *classes, const
 		make_string(env, result.home),
 		make_string(env, result.destination),
 		make_buffer_or_null(env, result.receipt),
+		make_buffer_or_null(env, dom_call_cursor(call)),
 	};
 	return construct(env, classes->result, fields, sizeof(fields) / sizeof(*fields));
 }

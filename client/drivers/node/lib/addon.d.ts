@@ -1,6 +1,6 @@
 // The functions of addon/addon.c. Flags are 0 or 1, and 64-bit integers are bigints.
 import type { Channel } from './channel';
-import type { Bytes } from './domicile';
+import type { Bytes, FeedInfo } from './domicile';
 import type { Result, Row } from './results';
 
 export interface Handle<Kind> {
@@ -10,8 +10,14 @@ export type Options = import('./validate').CallOptions | undefined;
 export type Outcome = Result | Buffer | null;
 /** Starts a call, whose outcome `take` later returns with `id`. */
 export type Operation<Args extends unknown[]> = (channel: Channel, options: Options, id: number, ...args: Args) => void;
-/** An expectation has a version, a put has a value, and a delete has neither. */
-export type Step = { key: Buffer; version?: bigint; value?: Buffer; expiresAt?: bigint };
+/**
+ * An expectation has a version, a put has a value, and a delete has neither. With `claim`, the key is an alias to set
+ * (1) or delete (0), and the value its subject.
+ */
+export type Step = { key: Buffer; version?: bigint; value?: Buffer; expiresAt?: bigint; claim?: number };
+export type Range = { prefix: Bytes; start?: Bytes; end?: Bytes; home?: string; reverse?: number; keysOnly?: number };
+/** A dom_feed_info. */
+export type FeedFields = Omit<FeedInfo, 'name' | 'prefix' | 'existing'> & { flags: number };
 
 export interface Addon {
 	open(channel: Channel): void;
@@ -27,8 +33,9 @@ export interface Addon {
 	sessionNew(): Handle<'session'>;
 	sessionImport(session: Handle<'session'>, token: Bytes): void;
 	sessionExport(session: Handle<'session'>): Buffer;
-	watchNew(channel: Channel, prefix: Bytes, token: Bytes): Handle<'watch'>;
+	watchNew(channel: Channel, prefix: Bytes, token: Bytes, home?: string): Handle<'watch'>;
 	watchToken(watch: Handle<'watch'>): Buffer;
+	feedNew(channel: Channel, name: string): Handle<'feed'>;
 	uploadNew(channel: Channel, options: Options, key: Bytes, version?: bigint, idleMs?: number): Handle<'upload'>;
 	downloadNew(channel: Channel, options: Options, key: Bytes): Handle<'download'>;
 	free(handle: Handle<string>): void;
@@ -42,7 +49,7 @@ export interface Addon {
 	put: Operation<[key: Bytes, value: Bytes]>;
 	cas: Operation<[key: Bytes, version: bigint, value: Bytes]>;
 	delete: Operation<[key: Bytes]>;
-	scan: Operation<[prefix: Bytes, after?: Bytes, limit?: number]>;
+	scan: Operation<[range: Range, cursor: string | undefined, limit: number]>;
 	erase: Operation<[key: Bytes, prefix: number, wait: number]>;
 	commit: Operation<[steps: Step[]]>;
 	watchNext: Operation<[watch: Handle<'watch'>]>;
@@ -56,4 +63,15 @@ export interface Addon {
 	subjectErase: Operation<[subject: Bytes]>;
 	subjectWait: Operation<[subject: Bytes]>;
 	subjectReceipt: Operation<[subject: Bytes, home?: string]>;
+	subjectList: Addon['scan'];
+	subjectExport: Operation<[subject: Bytes, cursor?: string]>;
+	aliasSet: Operation<[alias: Bytes, subject: Bytes]>;
+	aliasGet: Operation<[alias: Bytes]>;
+	aliasDelete: Operation<[alias: Bytes]>;
+	aliasList: Operation<[subject: Bytes]>;
+	feedCreate: Operation<[name: string, prefix: Bytes, existing: number, maxBytes: bigint]>;
+	feedDelete: Operation<[name: string]>;
+	feedList: Operation<[]>;
+	feedNext: Operation<[feed: Handle<'feed'>]>;
+	feedAck: Operation<[feed: Handle<'feed'>]>;
 }

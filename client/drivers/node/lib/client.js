@@ -3,8 +3,10 @@
 /** @import * as api from './domicile' */
 
 const { debuglog } = require('node:util');
-const { throwIfAborted } = require('./abort');
+const { Aliases } = require('./aliases');
 const { Channel } = require('./channel');
+const { Feeds } = require('./feeds');
+const { Listing } = require('./listing');
 const { native, invoke } = require('./native');
 const { Result } = require('./results');
 const { download, upload } = require('./streams');
@@ -26,6 +28,8 @@ class Client {
 		this.#channel = channel;
 		this.#timeoutMs = timeoutMs;
 		this.subjects = new Subjects(channel);
+		this.aliases = new Aliases(channel);
+		this.feeds = new Feeds(channel);
 	}
 
 	/** @type {api.Client['get']} */
@@ -76,21 +80,21 @@ class Client {
 
 	/** @type {api.Client['scan']} */
 	scan(prefix, options) {
-		return this.#scan(validate.copy(prefix, 'prefix'), validate.options(options, validate.SCAN));
+		return this.#listing(prefix, options).rows();
 	}
 
-	/** @param {Buffer} prefix @param {validate.Checked<typeof validate.SCAN>} options */
-	async *#scan(prefix, { after, pageSize, ...options } = {}) {
-		let page;
-		do {
-			page = (await this.#channel.call(native.scan, options, prefix, after, pageSize)).check();
-			const lastKey = page.rows.at(-1)?.key;
-			if (lastKey) after = Buffer.from(lastKey);
-			for (const row of page.rows) {
-				throwIfAborted(options.signal);
-				yield page.toRow(row);
-			}
-		} while (page.more);
+	/** @type {api.Client['scanPage']} */
+	async scanPage(prefix, options) {
+		if (options?.limit === undefined) throw new TypeError('scanPage needs a limit');
+		const listing = this.#listing(prefix, options), rows = [];
+		for await (const row of listing.rows()) rows.push(row);
+		return { rows, cursor: listing.cursor ?? null };
+	}
+
+	/** @param {api.Bytes} prefix @param {api.ScanOptions} [options] */
+	#listing(prefix, options) {
+		const checked = validate.options(options, validate.SCAN);
+		return new Listing(this.#channel, native.scan, validate.copy(prefix, 'prefix'), checked);
 	}
 
 	/** @type {api.Client['watch']} */

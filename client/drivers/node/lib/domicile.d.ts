@@ -78,16 +78,32 @@ export interface WriteOptions extends DeleteOptions {
 	home?: string;
 }
 
-export interface ScanOptions extends ReadOptions {
-	/** Start after this key. */
+export interface ListOptions extends ReadOptions, ReadFor {
+	/** Whole keys: `start <= key < end` and `after < key`, in either direction. */
+	start?: Bytes;
+	end?: Bytes;
 	after?: Bytes;
+	/** Only what this policy stores. */
+	home?: string;
+	/** The most rows in all. */
+	limit?: number;
 	/** Rows per request. Default 1,000. */
 	pageSize?: number;
+}
+
+export interface ScanOptions extends ListOptions {
+	reverse?: boolean;
+	/** Values are empty. */
+	keysOnly?: boolean;
+	/** From a page with the same prefix, home and direction. */
+	cursor?: string;
 }
 
 export interface WatchOptions extends Pick<Options, 'signal' | 'policy' | 'timeoutMs'> {
 	/** Resume from an earlier watch's token. Without one, the first event is a gap. */
 	token?: Bytes;
+	/** Only the keys that this policy stores. */
+	home?: string;
 }
 
 export interface UploadOptions extends WriteOptions {
@@ -131,6 +147,16 @@ export interface Row extends Entry {
 	key: Buffer;
 }
 
+export interface WholeRow extends Row {
+	value: Buffer;
+}
+
+export interface Page {
+	rows: Row[];
+	/** Continues the scan on any client; null at its end. It contains keys. */
+	cursor: string | null;
+}
+
 export interface WriteResult {
 	version: bigint;
 	/** Only one copy and the witness have acknowledged the write. */
@@ -154,6 +180,8 @@ export interface Client {
 	delete(key: Bytes, options?: DeleteOptions): Promise<DeleteResult>;
 	/** Keys in byte order. The timeout applies to each page. */
 	scan(prefix: Bytes, options?: ScanOptions): AsyncGenerator<Row, void, undefined>;
+	/** The first `limit` rows of `scan`, and a cursor that continues after them. */
+	scanPage(prefix: Bytes, options: ScanOptions & { limit: number }): Promise<Page>;
 	watch(prefix: Bytes, options?: WatchOptions): Watch;
 	/**
 	 * Runs `body`, commits its writes atomically, and resolves to its result. After a conflict it runs `body` again,
@@ -170,6 +198,8 @@ export interface Client {
 	/** Deletes a key and removes its bytes from every node's files. An incomplete receipt is on the error. */
 	erase(key: Bytes, options?: EraseOptions): Promise<Receipt>;
 	readonly subjects: Subjects;
+	readonly aliases: Aliases;
+	readonly feeds: Feeds;
 	/** Replaces the credentials with others for the same cluster and place. Without `ca`, the CAs stay. */
 	renew(credentials: Credentials): Promise<void>;
 	/** Counters such as `calls_started`. */
@@ -194,6 +224,10 @@ export interface Transaction {
 	delete(key: Bytes): void;
 	/** Commit only if the key has this version (`0n`: absent). */
 	expect(key: Bytes, version: bigint): void;
+	/** If two runs in a row lose an alias to another subject, the transaction fails with ConflictError. */
+	setAlias(alias: Bytes, subject: Bytes): void;
+	/** Does nothing unless the alias is this subject's. */
+	deleteAlias(alias: Bytes, subject: Bytes): void;
 	/** Set once this run's writes have been committed. */
 	readonly committed: WriteResult | null;
 }
@@ -233,6 +267,91 @@ export interface Subjects {
 	wait(subject: Bytes, options?: Options & ReadFor): Promise<Subject | null>;
 	/** Waits, then removes the subject's bytes from its former homes. `home` is null after an erasure. */
 	receipt(subject: Bytes, home: string | null, options?: DeleteOptions): Promise<Receipt>;
+	/** The subjects that have keys, by name. `prefix` is that of a subject binding. */
+	list(prefix: Bytes, options?: ListOptions): AsyncGenerator<Located, void, undefined>;
+	/** All keys as of one instant, with each large value whole in memory. After ConflictError, start again. */
+	export(subject: Bytes, options?: Options & ReadFor): AsyncGenerator<WholeRow, void, undefined>;
+}
+
+/** A subject's name, and the policy that is its home. */
+export interface Located {
+	subject: Buffer;
+	home: string;
+}
+
+/** Second names of subjects, such as email addresses, that are unique in the cluster. */
+export interface Aliases {
+	/** Fails with ConflictError if another subject has the alias. */
+	set(alias: Bytes, subject: Bytes, options?: DeleteOptions & Pick<WriteOptions, 'home'>): Promise<void>;
+	get(alias: Bytes, options?: ReadOptions & ReadFor): Promise<Located | null>;
+	/** Resolves to whether it existed. */
+	delete(alias: Bytes, options?: DeleteOptions): Promise<boolean>;
+	/** A subject's aliases, sorted. */
+	list(subject: Bytes, options?: ReadOptions & ReadFor): Promise<Buffer[]>;
+}
+
+export type FeedOptions = Pick<Options, 'signal' | 'timeoutMs'>;
+
+export interface FeedCreateOptions extends FeedOptions {
+	/** Only the changes in this policy. */
+	home?: string;
+	/** Begin with a put for each existing key. */
+	existing?: boolean;
+	/** Bounds the unacknowledged events in each shard. */
+	maxBytes?: number;
+}
+
+export interface FeedInfo {
+	name: string;
+	prefix: Buffer;
+	home: string | null;
+	/** The only principal that may acknowledge. */
+	consumer: string | null;
+	/** `unknown` if a shard did not answer. */
+	state: 'active' | 'lost' | 'unknown';
+	existing: boolean;
+	maxBytes: number;
+	lagBytes: number;
+	/** The age of the oldest unacknowledged event. */
+	lagMs: number;
+	/** Used in the shard that is closest to losing events. */
+	retentionPercent: number;
+}
+
+/** Named, durable positions in the changes under a prefix. */
+export interface Feeds {
+	/** Safe to repeat. Fails with ConflictError if a different feed has the name. */
+	create(name: string, prefix: Bytes, options?: FeedCreateOptions): Promise<void>;
+	/** Also discards its unacknowledged events. Resolves to whether it existed. */
+	delete(name: string, options?: FeedOptions): Promise<boolean>;
+	list(options?: FeedOptions): Promise<FeedInfo[]>;
+	/** Reads from the first unacknowledged event. A feed has one consumer at a time. */
+	open(name: string): Feed;
+}
+
+/**
+ * For `left`, `arrived` and `erased`, the key is a subject's name. `mark`: every change up to the version has been
+ * delivered.
+ */
+export type FeedEvent =
+	| ({ type: 'put'; home: string } & Row)
+	| { type: 'delete' | 'expire' | 'left' | 'arrived' | 'erased'; home: string; key: Buffer; version: bigint }
+	| { type: 'mark'; version: bigint };
+
+/** Iterates over batches until it is closed. Apply each in order, make that durable, and then await `ack`. */
+export interface Feed extends AsyncIterable<FeedEvent[]> {
+	/**
+	 * The next batch, which is empty after the timeout or `close`. After an abort or error, the next poll misses
+	 * nothing. Do not abandon the promise, as `Promise.race` does: its batch counts as received. ConflictError means
+	 * that the feed has lost events.
+	 */
+	poll(options?: FeedOptions): Promise<FeedEvent[]>;
+	/** Acknowledges all batches so far. Fails with InvalidError while a poll is open. */
+	ack(options?: FeedOptions): Promise<void>;
+	/** Every change from before the first poll has been returned. */
+	readonly caughtUp: boolean;
+	/** Also ends a loop that is waiting. It acknowledges nothing. */
+	close(): void;
 }
 
 /** Gives `read: 'session'` read-your-writes and monotonic reads. Its token carries it to another process. */
@@ -268,7 +387,7 @@ export class ClosedError extends DomicileError {}
 export class ConflictError extends DomicileError {
 	/** The current version; `0n` if the key is absent. */
 	version: bigint;
-	/** In a transaction, the key that differs. */
+	/** In a transaction, the key that differs or the alias that is taken. */
 	key: Buffer | null;
 }
 export class NoMemoryError extends DomicileError {}

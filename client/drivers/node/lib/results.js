@@ -9,7 +9,7 @@ const { statusError } = require('./native');
 // From domicile.h.
 const OK = 0, NOT_FOUND = 1, UNKNOWN_OUTCOME = 6, CLOSED = 13;
 const RESULT_MORE = 1, RESULT_GAP = 2, RESULT_DEGRADED = 4, RESULT_MAYBE_APPLIED = 8;
-const ROW_GONE = 1, ROW_LARGE = 2;
+const ROW_GONE = 1, ROW_LARGE = 2, ROW_EVENT_SHIFT = 8;
 const SUBJECT_STATES = /** @type {const} */ ([null, 'settled', 'moving', 'erasing', 'unknown']);
 
 class Row {
@@ -18,8 +18,9 @@ class Row {
 	 * @param {Buffer | null} key @param {Buffer | null} value @param {bigint} version @param {number} size
 	 * @param {number} writtenUs @param {number} expiresMs @param {number} flags
 	 * @param {number} status @param {string} message
+	 * @param {string | import('./addon').FeedFields | null} detail An event's home, or a listed feed.
 	 */
-	constructor(key, value, version, size, writtenUs, expiresMs, flags, status, message) {
+	constructor(key, value, version, size, writtenUs, expiresMs, flags, status, message, detail) {
 		this.key = key;
 		this.value = value;
 		this.version = version;
@@ -30,6 +31,8 @@ class Row {
 		this.large = (flags & ROW_LARGE) !== 0;
 		this.status = status;
 		this.message = message;
+		this.event = (flags >> ROW_EVENT_SHIFT) & 0xff;
+		this.detail = detail;
 	}
 
 	toValue() {
@@ -52,8 +55,10 @@ class Result {
 	 * @param {number} status @param {string} message @param {number} flags @param {Row[]} rows
 	 * @param {bigint} version @param {number} stalenessMs @param {string} servedBy
 	 * @param {number} state @param {string} home @param {string} destination @param {Buffer | null} receipt
+	 * @param {Buffer | null} cursor
 	 */
-	constructor(status, message, flags, rows, version, stalenessMs, servedBy, state, home, destination, receipt) {
+	constructor(status, message, flags, rows, version, stalenessMs, servedBy, state, home, destination, receipt,
+		cursor) {
 		this.status = status;
 		this.message = message;
 		this.more = (flags & RESULT_MORE) !== 0;
@@ -68,6 +73,7 @@ class Result {
 		this.home = home;
 		this.destination = destination;
 		this.receipt = receipt?.toString() ?? '';
+		this.cursor = cursor?.toString();
 	}
 
 	/** Whether the key or subject exists. Throws any other failure. */

@@ -2,6 +2,7 @@
 'use strict';
 /** @import * as api from './domicile' */
 
+const { Listing, exportRows } = require('./listing');
 const { native } = require('./native');
 const validate = require('./validate');
 
@@ -63,6 +64,18 @@ class Subjects {
 		const result = await this.#channel.call(native.subjectReceipt, validate.options(options, validate.DELETE),
 			validate.bytes(subject, 'subject'), home === null ? undefined : validate.text(home, 'home'));
 		return result.check().receipt;
+	}
+
+	/** @type {api.Subjects['list']} */
+	list(prefix, options) {
+		const checked = validate.options(options, validate.LIST);
+		return new Listing(this.#channel, native.subjectList, validate.copy(prefix, 'prefix'), checked).subjects();
+	}
+
+	/** @type {api.Subjects['export']} */
+	export(subject, options) {
+		const checked = validate.options(options, validate.SUBJECT_READ);
+		return exportRows(this.#channel, validate.copy(subject, 'subject'), checked);
 	}
 }
 

@@ -47,6 +47,8 @@ class Transaction {
 	#explicit = [];
 	/** @type {Map<string, Step>} */
 	#writes = new Map();
+	/** @type {Map<string, Step>} By alias and subject. */
+	#aliases = new Map();
 	/** @type {Map<string, Step>} */
 	#expectations = new Map();
 	/** @type {Buffer | undefined} A key that is expected to have two different versions. */
@@ -94,6 +96,22 @@ class Transaction {
 		const step = { key: this.#useKey(key), version: validate.version(version, 'version') };
 		this.#explicit.push(step);
 		this.#expect(step.key, step.version);
+	}
+
+	/** @type {api.Transaction['setAlias']} */
+	setAlias(alias, subject) {
+		this.#changeAlias(alias, subject, 1);
+	}
+
+	/** @type {api.Transaction['deleteAlias']} */
+	deleteAlias(alias, subject) {
+		this.#changeAlias(alias, subject, 0);
+	}
+
+	/** @param {api.Bytes} alias @param {api.Bytes} subject @param {number} claim */
+	#changeAlias(alias, subject, claim) {
+		const key = this.#useKey(validate.bytes(alias, 'alias')), value = validate.copy(subject, 'subject');
+		this.#aliases.set(`${key.toString('hex')} ${idOf(value)}`, { key, value, claim });
 	}
 
 	/** @param {api.Bytes} key */
@@ -147,8 +165,8 @@ class Transaction {
 			const key = this.#contradicted;
 			throw conflict(key, (await this.#read([key])).rows[0]?.version ?? 0n);
 		}
-		if (this.#writes.size > 0) {
-			const steps = [...expectations, ...this.#writes.values()];
+		if (this.#writes.size > 0 || this.#aliases.size > 0) {
+			const steps = [...expectations, ...this.#writes.values(), ...this.#aliases.values()];
 			this.committed = (await this.#channel.call(native.commit, options, steps)).check().toWriteResult();
 		} else if (expectations.length > 0) {
 			await this.#verify(expectations);
@@ -163,8 +181,10 @@ class Transaction {
 		});
 	}
 
-	/** Identifies the call of expect() that failed, if one did. @param {ConflictError} error */
+	/** Identifies the call of expect() or setAlias() that failed, if one did. @param {ConflictError} error */
 	#failedExpect(error) {
+		// Lost aliases count as one: with several, each conflict may name a different one.
+		if ([...this.#aliases.values()].some(({ key, claim }) => claim && error.key?.equals(key))) return 'alias';
 		const step = this.#explicit.find(({ key, version }) => error.key?.equals(key) && version !== error.version);
 		return step && `${step.version} ${idOf(step.key)}`;
 	}

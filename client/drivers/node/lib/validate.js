@@ -124,14 +124,18 @@ const SET_MANY = { timeoutMs: milliseconds, signal, session: sessionHandle, trac
 const CALL = { ...SET_MANY, policy: text };
 const READ = { ...CALL, read: readLevel, stalenessMaxMs: milliseconds };
 const GET = { ...READ, readFor: text };
-const SCAN = { ...READ, after: copy, pageSize: count };
+const LIST = { ...GET, start: copy, end: copy, after: copy, home: text, limit: count, pageSize: count };
+const SCAN = { ...LIST, reverse: flag, keysOnly: flag, cursor: text };
 const DOWNLOAD = { ...GET, offset: size, length: size };
 const DELETE = { ...CALL, writtenFor: text };
 const WRITE = { ...DELETE, ttlMs: ttl, expiresAt: instant, home: text };
 const UPLOAD = { ...WRITE, ifVersion: version, idleTimeoutMs: milliseconds };
 const ERASE = { ...DELETE, prefix: flag, wait: flag };
 const SUBJECT_READ = { ...CALL, readFor: text };
-const WATCH = { timeoutMs: milliseconds, signal, policy: text, token: copy };
+const WATCH = { timeoutMs: milliseconds, signal, policy: text, token: copy, home: text };
+const ALIAS_SET = { ...DELETE, home: text };
+const FEED = { timeoutMs: milliseconds, signal };
+const FEED_CREATE = { ...FEED, home: text, existing: flag, maxBytes: integer(1, Number.MAX_SAFE_INTEGER) };
 const TRANSACTION_PUT = { expiresAt: instantOrNever };
 const CREDENTIALS = { ca: pem, cert: pem, key: pem };
 const CONNECT = {
@@ -171,6 +175,6 @@ function options(given, schema) {
 
 module.exports = {
 	bytes, callback, copy, keys, options, text, version,
-	CALL, CONNECT, CREDENTIALS, DELETE, DOWNLOAD, ERASE, GET, SCAN, SET_MANY, SUBJECT_READ, TRANSACTION_PUT, UPLOAD,
-	WATCH, WRITE,
+	ALIAS_SET, CALL, CONNECT, CREDENTIALS, DELETE, DOWNLOAD, ERASE, FEED, FEED_CREATE, GET, LIST, SCAN, SET_MANY,
+	SUBJECT_READ, TRANSACTION_PUT, UPLOAD, WATCH, WRITE,
 };

@@ -38,11 +38,11 @@ class Watch {
 	 * @param {import('./channel').Channel} channel @param {api.Bytes} prefix
 	 * @param {validate.Checked<typeof validate.WATCH>} options
 	 */
-	constructor(channel, prefix, { token = Buffer.alloc(0), ...options } = {}) {
+	constructor(channel, prefix, { token = Buffer.alloc(0), home, ...options } = {}) {
 		if (token.length > 0) new Session(token); // Throws the reason if the token is bad.
 		this.#channel = channel;
 		this.#options = options;
-		this.#handle = invoke(native.watchNew, channel, prefix, token);
+		this.#handle = invoke(native.watchNew, channel, prefix, token, home);
 		this.#token = token;
 		this.#batchToken = token;
 	}

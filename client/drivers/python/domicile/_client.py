@@ -12,8 +12,8 @@ from ._connection import Connection, ConnectOptions, Endpoints, Pem, parse_setti
 from ._errors import Error, NotFoundError, make_error
 from ._feed import AsyncFeed, FeedInfo
 from ._listing import Listing, Located, Page, export_entries
-from ._options import (CallOptions, FeedCreateOptions, FeedOptions, GetOptions, HomeOptions, PutOptions, RangeOptions,
-                       WriteOptions, encode_options)
+from ._options import (CallOptions, ExportOptions, FeedCreateOptions, FeedOptions, GetOptions, HomeOptions, PutOptions,
+                       RangeOptions, WriteOptions, encode_options)
 from ._results import (DeleteResult, Entry, Subject, WriteResult, check, delete_result_of, entries_of, entry_of,
                        receipt_of, result_of, small_value, subject_of, value_of, write_result_of)
 from ._streams import AsyncDownload, AsyncUpload
@@ -192,7 +192,7 @@ class AsyncClient:
         async for row in Listing(self._connection, _native.subject_list, prefix, options).entries(limit):
             yield Located(row.key, (row.value or b"").decode())
 
-    def subject_export(self, subject: Data, **options: Unpack[CallOptions]) -> AsyncIterator[Entry]:
+    def subject_export(self, subject: Data, **options: Unpack[ExportOptions]) -> AsyncIterator[Entry]:
         """Yields all of a subject's keys as of one instant, with whole values. After ConflictError, start again."""
         return export_entries(self._connection, subject, options)
 

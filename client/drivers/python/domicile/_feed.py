@@ -38,6 +38,7 @@ class FeedInfo(NamedTuple):
     lag_bytes: int
     lag: float  # The age in seconds of the oldest unacknowledged event.
     retention_percent: int  # Used in the shard that is closest to losing events.
+    consumer: Optional[str]  # The only principal that may acknowledge.
 
 
 def _events_of(call: _native.Call) -> list[FeedEvent]:

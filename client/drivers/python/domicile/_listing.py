@@ -7,7 +7,7 @@ from typing import Any, NamedTuple, Optional
 from . import _native
 from ._arguments import UINT32_MAX, UINT64_MAX, Data, as_bytes, as_flag, as_integer, as_optional_text
 from ._connection import Connection
-from ._options import CallOptions, RangeOptions, ScanOptions, check_names, encode_options
+from ._options import ExportOptions, GetOptions, RangeOptions, check_names, encode_options
 from ._results import Entry, check, entries_of
 
 _PAGE_SIZE = 1000
@@ -43,7 +43,7 @@ class Listing:
                        as_flag("reverse", given.pop("reverse", False)),
                        as_flag("keys_only", given.pop("keys_only", False)))
         self._page_size = as_integer("page_size", given.pop("page_size", _PAGE_SIZE), 1, UINT32_MAX)
-        self._options = encode_options(given, ScanOptions)
+        self._options = encode_options(given, GetOptions)
 
     async def entries(self, limit: int | None) -> AsyncIterator[Entry]:
         left = UINT64_MAX if limit is None else as_integer("limit", limit, 1)
@@ -57,9 +57,9 @@ class Listing:
                 yield entry
 
 
-async def export_entries(connection: Connection, subject: Data, options: CallOptions) -> AsyncIterator[Entry]:
+async def export_entries(connection: Connection, subject: Data, options: ExportOptions) -> AsyncIterator[Entry]:
     """Joins the rows that follow a large value's first row into that value."""
-    name, encoded = as_bytes(subject), encode_options(options, CallOptions)
+    name, encoded = as_bytes(subject), encode_options(options, ExportOptions)
     cursor, content = b"", bytearray()
     large: Entry | None = None
     while True:

@@ -41,12 +41,16 @@ class CallOptions(TypedDict, total=False):
     traceparent: Optional[str]  # W3C Trace Context.
 
 
-class ScanOptions(CallOptions, total=False):
+class ExportOptions(CallOptions, total=False):
+    read_for: Optional[str]  # A place that the policy's read_from must allow too.
+
+
+class GetOptions(ExportOptions, total=False):
     read: Optional[ReadLevel]
     staleness_max: Optional[Duration]  # Required by read="bounded".
 
 
-class RangeOptions(ScanOptions, total=False):
+class RangeOptions(GetOptions, total=False):
     start: Optional[Data]  # Whole keys: start <= key < end and after < key, in either direction.
     end: Optional[Data]
     after: Optional[Data]
@@ -55,10 +59,6 @@ class RangeOptions(ScanOptions, total=False):
     home: Optional[str]  # Only the keys that this policy stores.
     cursor: Optional[str]  # From scan_page(), with the same prefix, home and direction.
     page_size: Optional[int]  # Rows per request.
-
-
-class GetOptions(ScanOptions, total=False):
-    read_for: Optional[str]  # A place that the policy's read_from must allow too.
 
 
 class WriteOptions(CallOptions, total=False):

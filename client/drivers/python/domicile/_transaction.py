@@ -19,6 +19,7 @@ T = TypeVar("T")
 _BACKOFF_FIRST_SECONDS = 0.002
 _BACKOFF_MAX_SECONDS = 0.5
 _DEFAULT_EXPIRY = -1  # As the options of the commit say.
+_LOST_ALIAS = (b"", 0)  # No key is empty.
 _jitter = random.SystemRandom()  # Leaves the application's seeded sequence alone.
 
 
@@ -110,9 +111,10 @@ class AsyncTransaction:
         return {(key, entry.version if entry else 0) for key, entry in self._reads.items()}
 
     def _failed_expectations(self, conflict: ConflictError) -> set[tuple[bytes, int]]:
-        """Includes a lost alias, which a claim expects to be absent."""
-        lost = {(alias, 0) for (alias, _), claimed in self._aliases.items() if claimed and alias == conflict.key}
-        return lost | {pair for pair in self._expectations if pair[0] == conflict.key and pair[1] != conflict.version}
+        """Lost aliases count as one: with several, each conflict may name a different one."""
+        if any(claimed and alias == conflict.key for (alias, _), claimed in self._aliases.items()):
+            return {_LOST_ALIAS}
+        return {pair for pair in self._expectations if pair[0] == conflict.key and pair[1] != conflict.version}
 
     async def _attempt(self, function: Callable[[AsyncTransaction], Awaitable[T]], options: _native.Options) -> T:
         handled_by_caller = sys.exc_info()[1]

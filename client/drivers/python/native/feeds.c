@@ -82,10 +82,11 @@ static PyObject *from_feed_info(const dom_call *call, size_t row)
 	if (info == NULL)
 		return PyErr_Format(PyExc_ValueError, "the call does not list feeds");
 	const dom_bytes name = dom_call_key(call, row);
-	return Py_BuildValue("NNzsNKKdI", PyUnicode_FromStringAndSize(name.data, (Py_ssize_t)name.size),
+	return Py_BuildValue("NNzsNKKdIz", PyUnicode_FromStringAndSize(name.data, (Py_ssize_t)name.size),
 		from_bytes(dom_call_value(call, row)), info->home[0] != '\0' ? info->home : NULL, info->state,
 		PyBool_FromLong(info->flags & DOM_FEED_EXISTING), (unsigned long long)info->max_bytes,
-		(unsigned long long)info->lag_bytes, (double)info->lag_ms / 1e3, info->retention_percent);
+		(unsigned long long)info->lag_bytes, (double)info->lag_ms / 1e3, info->retention_percent,
+		info->consumer[0] != '\0' ? info->consumer : NULL);
 }
 
 static PyObject *call_feeds(PyObject *Py_UNUSED(module), PyObject *capsule)

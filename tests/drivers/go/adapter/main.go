@@ -17,7 +17,7 @@ import (
 )
 
 // By the names that the suite chose.
-var clients, sessions, watches, cancels sync.Map
+var clients, sessions, watches, feeds, cancels sync.Map
 
 type request struct {
 	ctx           context.Context

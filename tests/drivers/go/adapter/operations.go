@@ -85,8 +85,6 @@ func (r *request) run(c *domicile.Client, opts []domicile.Option) error {
 		result, err := c.Delete(ctx, key, opts...)
 		r.set("existed", bit(result.Existed))
 		return err
-	case "scan":
-		return r.scan(c, opts)
 	case "transaction":
 		return r.transaction(c, opts)
 	case "session_new":
@@ -129,7 +127,7 @@ func (r *request) run(c *domicile.Client, opts []domicile.Option) error {
 	case "subject_receipt":
 		return r.receipt(c.SubjectReceipt(ctx, subject, to, opts...))
 	}
-	return fmt.Errorf("unknown operation %s", r.operation)
+	return r.runListing(c, opts)
 }
 
 func allowAbsent(err error) error {
@@ -238,18 +236,6 @@ func (r *request) event(event domicile.Event, err error) error {
 	return nil
 }
 
-func (r *request) scan(c *domicile.Client, opts []domicile.Option) error {
-	keys := domicile.Range{Prefix: r.key("prefix"), After: r.key("after"), PageSize: uint32(r.number("page_size"))}
-	scanner := c.Scan(r.ctx, keys, opts...)
-	var rows []string
-	for (!r.has("take") || len(rows) < int(r.number("take"))) && scanner.Next() {
-		entry := scanner.Entry()
-		rows = append(rows, fmt.Sprintf("%x:%s:%d", entry.Key, hexOrAbsent(entry.Value), entry.Version))
-	}
-	r.set("rows", strings.Join(rows, ","))
-	return scanner.Err()
-}
-
 func (r *request) upload(upload *domicile.Upload, err error) error {
 	if err != nil {
 		return err
@@ -347,6 +333,10 @@ func (r *request) step(c *domicile.Client, txn *domicile.Txn, action string, arg
 		return nil, txn.Put(key, unhex(args[1]))
 	case "delete":
 		return nil, txn.Delete(key)
+	case "alias_set":
+		return nil, txn.SetAlias(key, string(unhex(args[1])))
+	case "alias_delete":
+		return nil, txn.DeleteAlias(key, string(unhex(args[1])))
 	case "expect":
 		return nil, txn.Expect(key, must(strconv.ParseUint(args[1], 10, 64)))
 	case "interfere", "contend":

@@ -35,12 +35,24 @@ final class CallOptions {
     /** Refuses what dom_watch_next would ignore. */
     static CallOptions ofWatch(Option... options) {
         CallOptions given = of(options);
-        if ((given.read | given.stalenessMaxMs | given.ttlMs | given.expiresAtMs) != 0
-                || Stream.of(given.session, given.traceparent, given.writtenFor, given.readFor, given.home)
-                        .anyMatch(Objects::nonNull)) {
-            throw DomicileException.of(Status.INVALID, "a watch takes only the options timeout and policy");
+        if (given.hasKeyOptions()) {
+            throw DomicileException.of(Status.INVALID, "a watch takes only the options timeout, policy and home");
         }
         return given;
+    }
+
+    /** Refuses what the calls on feeds would ignore. */
+    static CallOptions ofFeed(boolean allowHome, Option... options) {
+        CallOptions given = of(options);
+        if (given.hasKeyOptions() || given.policy != null || given.home != null && !allowHome) {
+            throw DomicileException.of(Status.INVALID, "a feed takes only the option timeout, and home when created");
+        }
+        return given;
+    }
+
+    private boolean hasKeyOptions() {
+        return (read | stalenessMaxMs | ttlMs | expiresAtMs) != 0
+                || Stream.of(session, traceparent, writtenFor, readFor).anyMatch(Objects::nonNull);
     }
 
     /** Returns those of a transaction's options that apply to its reads. */

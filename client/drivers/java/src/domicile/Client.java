@@ -106,7 +106,7 @@ public final class Client implements AutoCloseable {
 
     /** Returns the entries with a prefix, in key order. They are fetched during iteration. */
     public Scan scan(Bytes prefix, Option... options) {
-        return new Scan(this, Objects.requireNonNull(prefix, "prefix"), Bytes.EMPTY, 0, CallOptions.orNull(options));
+        return new Scan(this, Objects.requireNonNull(prefix, "prefix"), CallOptions.orNull(options));
     }
 
     /** Watches the keys with a prefix. The first event is a gap, and every change after that is reported. */
@@ -114,7 +114,7 @@ public final class Client implements AutoCloseable {
         return watch(prefix, Bytes.EMPTY, options);
     }
 
-    /** Resumes a watch from its {@link Watch#token}. A watch takes only the options timeout and policy. */
+    /** Resumes a watch from its {@link Watch#token}. A watch takes only the options timeout, policy and home. */
     public Watch watch(Bytes prefix, Bytes token, Option... options) {
         return new Watch(this, prefix, token, CallOptions.ofWatch(options));
     }
@@ -150,6 +150,16 @@ public final class Client implements AutoCloseable {
     /** Returns the operations on subjects. */
     public Subjects subjects() {
         return new Subjects(this);
+    }
+
+    /** Returns the operations on aliases. */
+    public Aliases aliases() {
+        return new Aliases(this);
+    }
+
+    /** Returns the operations on feeds. */
+    public Feeds feeds() {
+        return new Feeds(this);
     }
 
     /** Returns whether two keys share a shard or subject, according to the client's cluster map. */

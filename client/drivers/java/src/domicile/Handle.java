@@ -5,8 +5,8 @@ import java.util.function.LongFunction;
 import java.util.function.LongUnaryOperator;
 
 /**
- * Owns a dom_watch, dom_upload or dom_download. These have one call at a time, which the owner ensures. Any thread may
- * close the handle, and thereby cancel that call.
+ * Owns a dom_watch, dom_feed, dom_upload or dom_download. These have one call at a time, which the owner ensures. Any
+ * thread may close the handle, and thereby cancel that call.
  */
 final class Handle {
     private final Client client;
@@ -59,7 +59,7 @@ final class Handle {
 
     synchronized long requireOpen() {
         if (pointer == 0) {
-            throw DomicileException.of(Status.CLOSED, "the stream or watch is closed");
+            throw DomicileException.of(Status.CLOSED, "the stream, watch or feed is closed");
         }
         return pointer;
     }

@@ -9,6 +9,7 @@ import java.lang.ref.Cleaner;
 final class Native {
     static final int ERASE_PREFIX = 1;
     static final int ERASE_NO_WAIT = 2;
+    static final int FEED_EXISTING = 1;
     /** Frees native objects that the application dropped without closing. */
     static final Cleaner CLEANER = Cleaner.create();
 
@@ -53,11 +54,16 @@ final class Native {
     static native long put(long client, byte[] key, byte[] value, CallOptions options);
     static native long cas(long client, byte[] key, long version, byte[] value, CallOptions options);
     static native long delete(long client, byte[] key, CallOptions options);
-    static native long scan(long client, byte[] prefix, byte[] after, int limit, CallOptions options);
+    /** dom_subject_list or dom_scan_range. The home in the options is that of the range. */
+    static native long list(long client, boolean subjects, byte[] prefix, byte[] start, byte[] end, byte[] cursor,
+            int limit, int flags, CallOptions options);
     static native long erase(long client, byte[] key, int flags, CallOptions options);
-    /** A null value deletes its key. A negative expiry time leaves the expiry to the options. */
-    static native long commit(long client, byte[][] expectedKeys, long[] versions,
-            byte[][] writtenKeys, byte[][] values, long[] expiriesMs, CallOptions options);
+    /**
+     * A null value deletes its key. A negative expiry time leaves the expiry to the options. Each alias is followed by
+     * its subject.
+     */
+    static native long commit(long client, byte[][] expectedKeys, long[] versions, byte[][] writtenKeys,
+            byte[][] values, long[] expiriesMs, byte[][] claimedAliases, byte[][] freedAliases, CallOptions options);
 
     static native long subjectGet(long client, byte[] subject, CallOptions options);
     static native long subjectSet(long client, byte[] subject, byte[] policy, CallOptions options);
@@ -66,6 +72,21 @@ final class Native {
     static native long subjectErase(long client, byte[] subject, CallOptions options);
     static native long subjectWait(long client, byte[] subject, CallOptions options);
     static native long subjectReceipt(long client, byte[] subject, byte[] home, CallOptions options);
+    static native long subjectExport(long client, byte[] subject, byte[] cursor, CallOptions options);
+
+    static native long aliasSet(long client, byte[] alias, byte[] subject, CallOptions options);
+    static native long aliasGet(long client, byte[] alias, CallOptions options);
+    static native long aliasDelete(long client, byte[] alias, CallOptions options);
+    static native long aliasList(long client, byte[] subject, CallOptions options);
+
+    static native long feedCreate(long client, byte[] name, byte[] prefix, int flags, long maxBytes,
+            CallOptions options);
+    static native long feedDelete(long client, byte[] name, CallOptions options);
+    static native long feedList(long client, CallOptions options);
+    static native long feedNew(long client, byte[] name);
+    static native long feedNext(long feed, CallOptions options);
+    static native long feedAck(long feed, CallOptions options);
+    static native void feedFree(long feed);
 
     static native long sessionNew();
     /** Takes the object, not its pointer, so that it stays reachable during the call. */
@@ -74,7 +95,7 @@ final class Native {
     static native byte[] sessionExport(Session session);
     static native void sessionFree(long session);
 
-    static native long watchNew(long client, byte[] prefix, byte[] token);
+    static native long watchNew(long client, byte[] prefix, byte[] home, byte[] token);
     static native long watchNext(long watch, CallOptions options);
     static native byte[] watchToken(long watch);
     static native void watchFree(long watch);

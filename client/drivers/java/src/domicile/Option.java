@@ -64,7 +64,10 @@ public final class Option {
         return new Option(options -> options.policy = text);
     }
 
-    /** Names the home of the key's subject, in case a write finds that it has none. */
+    /**
+     * Names the home of the key's subject, in case a write finds that it has none. It limits a scan, watch or new feed
+     * to what that policy stores.
+     */
     public static Option home(String policy) {
         byte[] text = Arguments.text("home", policy);
         return new Option(options -> options.home = text);

@@ -3,21 +3,26 @@ package domicile;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.Function;
 
 /** A copy of a dom_result, made by jni/replies.c. Text is UTF-8, and empty byte arrays are null. */
 record Reply(int status, int flags, long version, long stalenessMs, int subjectState,
-        byte[] message, byte[] servedBy, byte[] home, byte[] destination, byte[] receipt, Row[] rows) {
+        byte[] message, byte[] servedBy, byte[] home, byte[] destination, byte[] receipt, byte[] cursor, Row[] rows) {
     static final int MORE = 1;
     static final int GAP = 2;
     static final int DEGRADED = 4;
     static final int MAYBE_APPLIED = 8;
 
     static Reply failure(int status, int flags, String message) {
-        return new Reply(status, flags, 0, 0, 0, Bytes.of(message).array(), null, null, null, null, new Row[0]);
+        return new Reply(status, flags, 0, 0, 0, Bytes.of(message).array(), null, null, null, null, null, new Row[0]);
     }
 
     static String text(byte[] utf8) {
         return Bytes.wrap(utf8).toString();
+    }
+
+    static Optional<String> optionalText(byte[] utf8) {
+        return Optional.ofNullable(utf8).map(Reply::text);
     }
 
     boolean has(int flag) {
@@ -34,6 +39,10 @@ record Reply(int status, int flags, long version, long stalenessMs, int subjectS
     /** For operations to which an absent key is no error. */
     Optional<Reply> ifFound() {
         return status == Status.NOT_FOUND ? Optional.empty() : Optional.of(orThrow());
+    }
+
+    <T> List<T> mapRows(Function<Row, T> decoder) {
+        return Arrays.stream(orThrow().rows).map(decoder).toList();
     }
 
     Void toVoid() {
@@ -53,9 +62,7 @@ record Reply(int status, int flags, long version, long stalenessMs, int subjectS
     }
 
     List<Optional<Entry>> toEntries() {
-        return Arrays.stream(orThrow().rows)
-                .map(row -> row.version() == 0 ? Optional.<Entry>empty() : Optional.of(new Entry(this, row)))
-                .toList();
+        return mapRows(row -> row.version() == 0 ? Optional.empty() : Optional.of(new Entry(this, row)));
     }
 
     WriteResult toWriteResult() {
@@ -67,7 +74,7 @@ record Reply(int status, int flags, long version, long stalenessMs, int subjectS
     }
 
     Subject toSubject() {
-        return new Subject(Subject.State.values()[orThrow().subjectState], Optional.ofNullable(home).map(Reply::text),
-                Optional.ofNullable(destination).map(Reply::text));
+        return new Subject(Subject.State.values()[orThrow().subjectState], optionalText(home),
+                optionalText(destination));
     }
 }

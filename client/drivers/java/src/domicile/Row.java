@@ -1,18 +1,28 @@
 package domicile;
 
-/** A copy of a dom_row, made by jni/replies.c. Only dom_subject_set_many gives rows a status, message and home. */
+/** A copy of a dom_row, made by jni/replies.c. Only calls on subjects and feeds set the last four fields. */
 record Row(byte[] key, byte[] value, long version, long size, long writtenUs, long expiresMs, int flags,
-        int status, byte[] message, byte[] home) {
+        int status, byte[] message, byte[] home, FeedInfo.Fields feed) {
     static final int GONE = 1;
     static final int LARGE = 2;
+    private static final int EVENT_SHIFT = 8;
 
     boolean has(int flag) {
         return (flags & flag) != 0;
     }
 
+    /** Returns the enum dom_event. */
+    int event() {
+        return (flags >> EVENT_SHIFT) & 0xff;
+    }
+
+    Row withValue(byte[] whole) {
+        return new Row(key, whole, version, size, writtenUs, expiresMs, flags & ~LARGE, status, message, home, feed);
+    }
+
     DomicileException error() {
         int replyFlags = status == Status.UNKNOWN_OUTCOME || status == Status.CLOSED ? Reply.MAYBE_APPLIED : 0;
         return DomicileException.of(
-                new Reply(status, replyFlags, 0, 0, 0, message, null, home, null, null, new Row[] {this}));
+                new Reply(status, replyFlags, 0, 0, 0, message, null, home, null, null, null, new Row[] {this}));
     }
 }

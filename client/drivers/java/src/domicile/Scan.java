@@ -1,80 +1,144 @@
 package domicile;
 
+import java.util.Arrays;
 import java.util.Iterator;
-import java.util.NoSuchElementException;
-import java.util.Objects;
+import java.util.List;
+import java.util.Optional;
 import java.util.Spliterator;
-import java.util.Spliterators;
+import java.util.function.Consumer;
 import java.util.stream.Stream;
-import java.util.stream.StreamSupport;
 
 /**
  * The entries with a prefix. Each iterator fetches them a page at a time, and can continue after a
- * {@link DomicileException}. A scan is not a snapshot, and needs no closing.
+ * {@link DomicileException}. A scan is immutable, is not a snapshot, and needs no closing.
  */
 public final class Scan implements Iterable<Entry> {
-    private final Client owner;
-    private final Bytes prefix;
-    private final Bytes after;
-    private final int pageSize;
-    private final CallOptions options;
+    private static final int REVERSE = 1;
+    private static final int KEYS_ONLY = 2;
+    private static final int PAGE_SIZE = 1000;
 
-    Scan(Client owner, Bytes prefix, Bytes after, int pageSize, CallOptions options) {
-        this.owner = owner;
-        this.prefix = prefix;
-        this.after = after;
-        this.pageSize = pageSize;
-        this.options = options;
+    private final Client owner;
+    private final byte[] prefix;
+    private final CallOptions options;
+    private final Range range;
+
+    /** Part of a scan. The cursor continues it on any client, and is empty at its end. It contains keys. */
+    public record Page(List<Entry> entries, Optional<String> cursor) { }
+
+    /** Never changes once a scan has it. */
+    private static final class Range implements Cloneable {
+        byte[] start;
+        byte[] afterSuccessor;
+        byte[] end;
+        byte[] cursor;
+        int flags;
+        int pageSize = PAGE_SIZE;
+        long limit = Long.MAX_VALUE;
+
+        Range copy() {
+            try {
+                return (Range) clone();
+            } catch (CloneNotSupportedException e) {
+                throw new AssertionError(e);
+            }
+        }
+
+        byte[] first() {
+            return Arrays.compareUnsigned(start, afterSuccessor) > 0 ? start : afterSuccessor;
+        }
     }
 
-    /** Returns a scan that starts after this key. */
+    Scan(Client owner, Bytes prefix, CallOptions options) {
+        this(owner, prefix.array(), options, new Range());
+    }
+
+    private Scan(Client owner, byte[] prefix, CallOptions options, Range range) {
+        this.owner = owner;
+        this.prefix = prefix;
+        this.options = options;
+        this.range = range;
+    }
+
+    /** Returns a scan of the keys greater than this one. */
     public Scan after(Bytes key) {
-        return new Scan(owner, prefix, Objects.requireNonNull(key, "key"), pageSize, options);
+        return with(next -> next.afterSuccessor = key.size() == 0 ? null : Arrays.copyOf(key.array(), key.size() + 1));
+    }
+
+    /** Returns a scan of this key and greater ones, in either direction. */
+    public Scan start(Bytes key) {
+        return with(next -> next.start = key.array());
+    }
+
+    /** Returns a scan of the keys less than this one, in either direction. */
+    public Scan end(Bytes key) {
+        return with(next -> next.end = key.array());
+    }
+
+    /** Returns a scan from the greatest key down. */
+    public Scan reverse() {
+        return with(next -> next.flags |= REVERSE);
+    }
+
+    /** Returns a scan whose values are empty. */
+    public Scan keysOnly() {
+        return with(next -> next.flags |= KEYS_ONLY);
+    }
+
+    /** Returns a scan of at most this many entries in all. */
+    public Scan limit(int entries) {
+        return with(next -> next.limit = Arguments.positive("limit", entries));
+    }
+
+    /** Returns a scan that continues after a page with the same prefix, home and direction. */
+    public Scan cursor(String cursor) {
+        return with(next -> next.cursor = Arguments.text("cursor", cursor));
     }
 
     /** Returns a scan that fetches at most this many entries at a time. The default is 1,000. */
     public Scan pageSize(int entries) {
-        return new Scan(owner, prefix, after, Arguments.positive("pageSize", entries), options);
+        return with(next -> next.pageSize = Arguments.positive("pageSize", entries));
+    }
+
+    /** Fetches the first entries, and a cursor that continues after them. The argument replaces {@link #limit}. */
+    public Page page(int limit) {
+        Pages pages = limit(limit).pages(false);
+        List<Entry> entries = pages.stream().toList();
+        return new Page(entries, Reply.optionalText(pages.cursor));
     }
 
     /** Returns the entries as a lazy stream. */
     public Stream<Entry> stream() {
-        return StreamSupport.stream(spliterator(), false);
+        return pages(false).stream();
+    }
+
+    /** Returns the subjects that have keys, by name, as a lazy stream. The prefix is that of a subject binding. */
+    public Stream<Located> subjects() {
+        return pages(true).stream().map(row -> new Located(row.key(), row.value().toString()));
     }
 
     @Override
     public Spliterator<Entry> spliterator() {
-        return Spliterators.spliteratorUnknownSize(iterator(), Spliterator.ORDERED | Spliterator.NONNULL);
+        return stream().spliterator();
     }
 
     @Override
     public Iterator<Entry> iterator() {
-        return new Pages();
+        return pages(false);
     }
 
-    private final class Pages implements Iterator<Entry> {
-        private Bytes last = after;
-        private Reply page;
-        private int index;
+    private Scan with(Consumer<Range> change) {
+        Range next = range.copy();
+        change.accept(next);
+        return new Scan(owner, prefix, options, next);
+    }
 
-        @Override
-        public boolean hasNext() {
-            while (page == null || index == page.rows().length && page.has(Reply.MORE)) {
-                page = owner.submit(client -> Native.scan(client, prefix.array(), last.array(), pageSize, options),
-                        Reply::orThrow).await();
-                index = 0;
+    private Pages pages(boolean subjects) {
+        return new Pages(range.cursor, range.limit) {
+            @Override
+            Reply fetch() {
+                return owner.submit(client -> Native.list(client, subjects, prefix, range.first(), range.end, cursor,
+                        (int) Math.min(left, range.pageSize), range.flags, options), Reply::orThrow).await();
             }
-            return index < page.rows().length;
-        }
-
-        @Override
-        public Entry next() {
-            if (!hasNext()) {
-                throw new NoSuchElementException("the scan has ended");
-            }
-            Entry entry = new Entry(page, page.rows()[index++]);
-            last = entry.key();
-            return entry;
-        }
+        };
     }
 }

@@ -4,6 +4,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.stream.Stream;
 
 /** Operations on subjects. A subject is given by its name, such as {@code cust/42}, or by any of its keys. */
 public final class Subjects {
@@ -63,6 +64,19 @@ public final class Subjects {
     /** Waits for an erasure, and then removes the subject's bytes from disk as {@link Client#erase} does. */
     public Call<String> erasureReceipt(Bytes subject, Option... options) {
         return receipt(subject, null, options);
+    }
+
+    /** Returns the subjects of a binding that have keys. For a part of them, see {@link Scan#subjects}. */
+    public Stream<Located> list(Bytes prefix, Option... options) {
+        return owner.scan(prefix, options).subjects();
+    }
+
+    /**
+     * Returns all of a subject's keys as of one instant, as a lazy stream. Each value is whole in memory, up to 2 GiB.
+     * After a {@link DomicileException.Conflict}, start again.
+     */
+    public Stream<Entry> export(Bytes subject, Option... options) {
+        return new Export(owner, subject, CallOptions.orNull(options)).stream();
     }
 
     private Call<String> receipt(Bytes subject, byte[] home, Option... options) {

@@ -26,6 +26,8 @@ public final class Transaction {
     private static final long EXPIRY_FROM_OPTIONS = -1;
     /** A chain of causes may be circular. */
     private static final int CAUSES_MAX = 32;
+    /** Stands for any alias that another subject has: with several, each conflict may name a different one. */
+    private static final Expectation LOST_ALIAS = new Expectation(Bytes.EMPTY, 0);
 
     private final Client owner;
     private final CallOptions options;
@@ -34,6 +36,8 @@ public final class Transaction {
     /** The arguments of {@link #expect}. */
     private final Map<Bytes, Long> explicit = new HashMap<>();
     private final Map<Bytes, Write> writes = new LinkedHashMap<>();
+    /** By alias and subject. False deletes. */
+    private final Map<List<Bytes>, Boolean> aliases = new LinkedHashMap<>();
     /** Set once a key is expected at two different versions, which no commit could satisfy. */
     private DomicileException.Conflict contradiction;
     /** Read requests that succeeded. Each saw one instant. */
@@ -139,6 +143,22 @@ public final class Transaction {
         explicit.put(key, version);
     }
 
+    /** Claims an alias. If two attempts in a row lose one, the {@link DomicileException.Conflict} has it as its key. */
+    public void setAlias(Bytes alias, Bytes subject) {
+        requireActive();
+        aliases.put(List.of(alias, subject), true);
+    }
+
+    /** Frees an alias, if it is this subject's. */
+    public void deleteAlias(Bytes alias, Bytes subject) {
+        requireActive();
+        aliases.put(List.of(alias, subject), false);
+    }
+
+    private Stream<List<Bytes>> aliasPairs(boolean claimed) {
+        return aliases.keySet().stream().filter(pair -> aliases.get(pair) == claimed);
+    }
+
     private void requireVersion(Bytes key, long version) {
         Long earlier = expected.putIfAbsent(Objects.requireNonNull(key, "key"), version);
         if (earlier != null && earlier != version) {
@@ -191,8 +211,11 @@ public final class Transaction {
         }
     }
 
-    /** Finds the call of {@link #expect} that caused a conflict. */
+    /** Finds the call of {@link #expect} or {@link #setAlias} that caused a conflict. */
     private Optional<Expectation> failedExpect(DomicileException.Conflict conflict) {
+        if (aliasPairs(true).anyMatch(pair -> pair.get(0).equals(conflict.key()))) {
+            return Optional.of(LOST_ALIAS);
+        }
         return Optional.ofNullable(explicit.get(conflict.key())).filter(version -> version != conflict.version())
                 .map(version -> new Expectation(conflict.key(), version));
     }
@@ -204,7 +227,7 @@ public final class Transaction {
         if (contradiction != null) {
             throw contradiction;
         }
-        if (writes.isEmpty()) {
+        if (writes.isEmpty() && aliases.isEmpty()) {
             validate(expected);
         } else {
             result = owner.submit(this::startCommit, Reply::toWriteResult).await();
@@ -218,6 +241,8 @@ public final class Transaction {
                 Arguments.arrays(List.copyOf(writes.keySet())),
                 writes.values().stream().map(Write::value).toArray(byte[][]::new),
                 writes.values().stream().mapToLong(Write::expiresAtMs).toArray(),
+                Arguments.arrays(aliasPairs(true).flatMap(List::stream).toList()),
+                Arguments.arrays(aliasPairs(false).flatMap(List::stream).toList()),
                 options.forCommit());
     }
 

@@ -31,7 +31,9 @@ public final class Watch implements Iterable<WatchEvent>, AutoCloseable {
         timeoutMs = options.timeoutMs;
         fetchedToken = token;
         deliveredToken = token;
-        handle = new Handle(owner, client -> Native.watchNew(client, prefix.array(), token.array()), Native::watchFree);
+        handle = new Handle(owner, client -> Native.watchNew(client, prefix.array(), options.home, token.array()),
+                Native::watchFree);
+        options.home = null; // The handle has it now.
         cleanable = Native.CLEANER.register(this, handle::close);
     }
 

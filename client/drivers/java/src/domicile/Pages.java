@@ -1,0 +1,55 @@
+package domicile;
+
+import java.util.Collections;
+import java.util.Iterator;
+import java.util.List;
+import java.util.NoSuchElementException;
+import java.util.Spliterator;
+import java.util.Spliterators;
+import java.util.stream.Stream;
+import java.util.stream.StreamSupport;
+
+/** Iterates over a listing that pages with a cursor. It can continue after a request has failed. */
+abstract class Pages implements Iterator<Entry> {
+    /** Behind the last page fetched; null after the final one. */
+    byte[] cursor;
+    /** Entries that may still be fetched. */
+    long left;
+    private Iterator<Entry> page = Collections.emptyIterator();
+
+    Pages(byte[] cursor, long limit) {
+        this.cursor = cursor;
+        left = limit;
+    }
+
+    abstract Reply fetch();
+
+    List<Entry> decode(Reply reply) {
+        return reply.mapRows(row -> new Entry(reply, row));
+    }
+
+    Stream<Entry> stream() {
+        return StreamSupport.stream(
+                Spliterators.spliteratorUnknownSize(this, Spliterator.ORDERED | Spliterator.NONNULL), false);
+    }
+
+    @Override
+    public boolean hasNext() {
+        while (!page.hasNext() && left > 0) {
+            Reply reply = fetch();
+            List<Entry> entries = decode(reply);
+            page = entries.iterator();
+            cursor = reply.cursor();
+            left = cursor == null ? 0 : left - entries.size();
+        }
+        return page.hasNext();
+    }
+
+    @Override
+    public Entry next() {
+        if (!hasNext()) {
+            throw new NoSuchElementException("the listing has ended");
+        }
+        return page.next();
+    }
+}

@@ -1,0 +1,74 @@
+// Fetches scans, lists of subjects and exports page by page.
+'use strict';
+/** @import * as api from './domicile' */
+/** @import * as validate from './validate' */
+/** @import { Channel } from './channel' */
+
+const { throwIfAborted } = require('./abort');
+const { native } = require('./native');
+
+const PAGE_SIZE = 1000;
+
+/** One scan or list of subjects. */
+class Listing {
+	#fetch;
+	#options;
+
+	/**
+	 * @param {Channel} channel @param {typeof native.scan} operation @param {Buffer} prefix
+	 * @param {validate.Checked<typeof validate.SCAN>} options
+	 */
+	constructor(channel, operation, prefix, { after, start, end, home, reverse, keysOnly, cursor, ...options } = {}) {
+		if (after?.length && (!start || after.compare(start) >= 0)) start = Buffer.concat([after, Buffer.of(0)]);
+		const range = { prefix, start, end, home, reverse, keysOnly };
+		/** Behind the last page fetched. */
+		this.cursor = cursor;
+		this.#options = options;
+		this.#fetch = (/** @type {number} */ limit) => channel.call(operation, options, range, this.cursor, limit);
+	}
+
+	async *rows() {
+		const { limit = Infinity, pageSize = PAGE_SIZE, signal } = this.#options;
+		for (let left = limit; left > 0;) {
+			const page = (await this.#fetch(Math.min(left, pageSize))).check();
+			this.cursor = page.cursor;
+			left = page.cursor ? left - page.rows.length : 0;
+			for (const row of page.rows) {
+				throwIfAborted(signal);
+				yield page.toRow(row);
+			}
+		}
+	}
+
+	async *subjects() {
+		for await (const { key, value } of this.rows()) yield { subject: key, home: String(value) };
+	}
+}
+
+/**
+ * Joins the rows that follow a large value's first row into that value.
+ * @param {Channel} channel @param {Buffer} subject @param {validate.CallOptions} [options]
+ */
+async function* exportRows(channel, subject, options) {
+	/** @type {string | undefined} */
+	let cursor;
+	/** @type {api.WholeRow | undefined} */
+	let whole;
+	let missing = 0;
+	do {
+		const page = (await channel.call(native.subjectExport, options, subject, cursor)).check();
+		cursor = page.cursor;
+		for (const row of page.rows) {
+			throwIfAborted(options?.signal);
+			if (whole && missing > 0) {
+				missing -= row.value?.copy(whole.value, whole.size - missing) ?? 0;
+			} else {
+				whole = { ...page.toRow(row), value: row.toValue() ?? Buffer.alloc(row.size) };
+				missing = row.large ? row.size : 0;
+			}
+			if (missing === 0) yield whole;
+		}
+	} while (cursor);
+}
+
+module.exports = { Listing, exportRows };
