@@ -325,7 +325,7 @@ struct message_subject_step {
 	uint64_t id;
 	uint32_t generation;
 	uint32_t round;	   /* COPY: from 1. A round's batches have no key in common. OPEN: 1 if END is allowed. */
-	uint64_t home;	   /* SET_HOME: policy ID. */
+	uint64_t home;	   /* SET_HOME: policy ID. OPEN (level 3): the ID of the source's newest feed, or 0. */
 	uint64_t until_us; /* COPY creates no marker after this Unix time, and a tombstone must outlive it. */
 	uint64_t version;  /* COPY, OPEN: no version in the source is higher. */
 	struct bytes key;  /* Of the entry or marker. */

@@ -204,7 +204,49 @@ static void play_erasures(struct world *world)
 	run_job(&rig, &subjects[2], false);
 }
 
+/* Gives the subject's shard a leader that is not in these slots (bits), and returns its slot. */
+static unsigned lead_elsewhere(const struct rig *rig, const struct rig_subject *subject, unsigned home, unsigned slots)
+{
+	const struct map_shard *shard = rig_shard(rig, subject, home);
+	unsigned at = 0, slot;
+
+	do
+		slot = story_slot_of(rig->world, shard->wanted[at++].node);
+	while (slots >> slot & 1);
+	story_name_leader(rig->world, shard->id, rig->world->nodes[slot].id);
+	story_wait_ms(rig->world, 3000);
+	return slot;
+}
+
+/* The source has a backlog before `left`, so the consumer finishes the destination first unless it is held back. */
+static void play_creation(struct world *world)
+{
+	struct rig_subject subject = { .kind = SUBJECT_BY_SEGMENT, .key_count = 1 };
+	struct rig rig;
+
+	if (!rig_init(&rig, world))
+		return;
+	create_subject(&rig, &subject);
+	const unsigned meta = (unsigned)story_leader_slot_of(world, META_GROUP);
+	const unsigned destination = lead_elsewhere(&rig, &subject, 1, 1U << meta);
+
+	lead_elsewhere(&rig, &subject, 0, 1U << meta | 1U << destination);
+	story_cut(world, meta, destination);
+	feeds_add(world, &(struct feed_definition){ .prefix = "seg/", .prefix_size = 4, .existing = true })
+		->page_events = 1;
+	story_wait_ms(world, 200);
+	for (unsigned i = 0; i < 20; i++)
+		rig_propose_write(&rig, &subject, 0, 1);
+	rig_propose_job(&rig, &subject, false);
+	story_wait_ms(world, 3000);
+	story_whole_again(world);
+	story_wait_ms(world, 15000);
+	if (world->stats.feed_events[CONSUMED_LEFT - 1] == 0)
+		world_fail(world, "the feed has not seen the subject leave");
+}
+
 static const struct scenario scenarios[] = {
+	{ "feed-creation", "a subject moves to a home that has not heard of a new feed", with_few_keys, play_creation },
 	{ "feed-erasures", "subjects move, are erased and are created again while no consumer runs", with_few_keys,
 		play_erasures },
 	{ "feed-backlog", "unread changes pass through splits, merges, rebinds and a power cut", with_moves,

@@ -4,6 +4,7 @@
 #include "policy/consent/reach.h"
 #include "server/node/directory/runner.h"
 #include "server/node/directory/subject_jobs.h"
+#include "server/replica/feed_queue.h"
 #include "wire/txn.h"
 
 enum {
@@ -108,6 +109,13 @@ static struct leader_hint *hint_for(const struct job *job, uint64_t shard)
 	return leader_hint_of(job->runner->hints, RUNNER_HINTS, shard);
 }
 
+static uint64_t newest_feed(const struct hosted *hosted)
+{
+	const struct feed_queues *queues = driver_feeds(hosted->driver);
+
+	return queues->count > 0 ? queues->at[queues->count - 1].id : 0;
+}
+
 /* Completes the step and returns the shard that takes it, or NULL if the map has none. */
 static const struct map_shard *address_step(const struct job *job, const struct subject *subject,
 	struct message_subject_step *step, uint8_t key[SUBJECT_ROW_KEY_MAX])
@@ -123,6 +131,8 @@ static const struct map_shard *address_step(const struct job *job, const struct 
 		step->version = driver_version_max(hosted->driver);
 	if (step->kind == SUBJECT_STEP_COPY)
 		step->round = job->round;
+	if (step->kind == SUBJECT_STEP_OPEN)
+		step->home = newest_feed(hosted);
 	if (step->kind == SUBJECT_STEP_REMOVE && serves_feeds(job))
 		step->version = driver_version_max(hosted->driver);
 	if (step->kind == SUBJECT_STEP_DISCARD || (step->kind == SUBJECT_STEP_OPEN && serves_feeds(job)))

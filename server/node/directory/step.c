@@ -110,6 +110,9 @@ static enum status check_data(
 	struct unpacker parts;
 	struct txn_part part;
 
+	/* FQ11: a feed that has the subject's departure must get its arrival. */
+	if (step->kind == SUBJECT_STEP_OPEN && step->home >= map->id_next)
+		return STATUS_STALE_MAP;
 	if (step->kind == SUBJECT_STEP_OPEN && step->data.size == 0) /* FQ8: feeds need the name. */
 		return map->feed_count > 0 ? STATUS_STALE_MAP : STATUS_OK;
 	if (step->kind == SUBJECT_STEP_DISCARD || step->kind == SUBJECT_STEP_OPEN)
@@ -132,6 +135,11 @@ static enum subject_row row_of_step(const struct message_subject_step *step)
 	return subject_step_is_for_directory(step->kind) ? SUBJECT_ROW_ENTRY : SUBJECT_ROW_MARKER;
 }
 
+static bool names_home(const struct message_subject_step *step)
+{
+	return step->kind == SUBJECT_STEP_SET_HOME || (step->kind != SUBJECT_STEP_OPEN && step->home != 0);
+}
+
 /* J10: by this node's map, the sender holds a home of the subject and this shard is where the row belongs. */
 static enum status check_route(
 	const struct node *node, uint64_t from, const struct message_subject_step *step, struct checked_step *checked)
@@ -148,7 +156,7 @@ static enum status check_route(
 	if (step->id == 0 || step->generation == 0 ||
 		hlc_wall_us(step->version) > node_time(node).wall_us + AHEAD_US_MAX ||
 		subject_row_of(binding, step->key) != row_of_step(step) ||
-		((step->kind == SUBJECT_STEP_SET_HOME || step->home != 0) && !subject_may_live_in(binding, step->home)))
+		(names_home(step) && !subject_may_live_in(binding, step->home)))
 		return STATUS_INVALID;
 	if (!subject_may_live_in(binding, source->policy) ||
 		!(for_directory ? shard->policy == binding->directory : subject_may_live_in(binding, shard->policy)))
