@@ -169,7 +169,7 @@ final class ApiTest {
         Method error = row.getDeclaringClass().getDeclaredMethod("error");
         row.setAccessible(true);
         error.setAccessible(true);
-        return (DomicileException) error.invoke(row.newInstance(null, null, 0, 0, 0, 0, 0, status, null, null));
+        return (DomicileException) error.invoke(row.newInstance(null, null, 0, 0, 0, 0, 0, status, null, null, null));
     }
 
     static void testWrappedUpload(Client client, Bytes key) throws IOException {
