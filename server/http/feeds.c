@@ -380,7 +380,7 @@ static bool start(struct feed_request *asked, const struct http_request *request
 {
 	const dom_options options = { .size = sizeof(options), .actor = &visit_visitor(asked->visit)->actor };
 
-	if (bytes_equal(request->path, bytes_text(HTTP_FEEDS_PATH))) {
+	if (request->path.size < strlen(HTTP_FEEDS_PATH "/")) {
 		if (!auth_allows_prefix(asked->http, asked->visit, bytes_text("")))
 			return false;
 		asked->call = dom_feed_list(asked->http->client, &options);
