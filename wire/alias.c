@@ -1,5 +1,4 @@
-/* See wire/alias.h. Sealing is the SIV construction with SipHash-2-4-128 as its PRF: the tag of the padded name is the
- * nonce of a counter-mode stream. It needs neither randomness nor allocation. */
+/* See wire/alias.h. */
 #include "wire/alias.h"
 
 #include <assert.h>
@@ -7,16 +6,16 @@
 #include "base/codec.h"
 #include "base/sha256.h"
 
-enum { ENTRY_FORMAT = 1, FOR_DIGEST = 'd', FOR_SEAL = 's' };
+enum { ENTRY_FORMAT = 1, FOR_DIGEST = 'd', FOR_SEAL = 's', FOR_MASK = 'm' };
 
-static void derive(uint8_t purpose, struct bytes alias, uint8_t out[SHA256_SIZE])
+static void derive(uint8_t purpose, struct bytes input, uint8_t out[SHA256_SIZE])
 {
 	struct sha256 sha256;
 
 	sha256_init(&sha256);
 	sha256_add(&sha256, bytes_text("domicile alias"));
 	sha256_add(&sha256, bytes_of(&purpose, 1));
-	sha256_add(&sha256, alias);
+	sha256_add(&sha256, input);
 	sha256_end(&sha256, out);
 }
 
@@ -123,57 +122,38 @@ bool alias_entry_decode(struct bytes value, uint64_t row_version, struct alias_e
 	return unpack_end(&unpacker);
 }
 
-/* `out` may be the input's own bytes. */
-static struct bytes add_stream(const uint8_t key[HASH_SECRET_SIZE], struct hash128 nonce, struct bytes in, uint8_t *out)
-{
-	uint8_t input[32], block[16];
-
-	store_hash(nonce, input);
-	for (size_t at = 0; at < in.size; at += sizeof(block)) {
-		store_hash((struct hash128){ .low = at }, input + 16);
-		store_hash(hash_keyed(bytes_of(input, sizeof(input)), key), block);
-		for (size_t i = 0; i < sizeof(block) && at + i < in.size; i++)
-			out[at + i] = ((const uint8_t *)in.data)[at + i] ^ block[i];
-	}
-	return bytes_of(out, in.size);
-}
-
 struct bytes alias_seal(struct bytes alias, struct bytes subject, uint8_t out[ALIAS_SEALED_MAX])
 {
 	const size_t size = (4 + subject.size + ALIAS_PADDING - 1) / ALIAS_PADDING * ALIAS_PADDING;
-	uint8_t keys[SHA256_SIZE], *text = out + ALIAS_TAG_SIZE;
+	uint8_t key[SHA256_SIZE], text[ALIAS_SEALED_MAX];
 	struct packer packer;
 
 	assert(subject.size >= 1 && subject.size <= KEY_SIZE_MAX);
 	memset(text, 0, size);
 	pack_init(&packer, text, size);
 	pack_bytes(&packer, subject);
-	derive(FOR_SEAL, alias, keys);
-	const struct hash128 tag = hash_keyed(bytes_of(text, size), keys);
-	store_hash(tag, out);
-	add_stream(keys + HASH_SECRET_SIZE, tag, bytes_of(text, size), text);
-	return bytes_of(out, ALIAS_TAG_SIZE + size);
+	derive(FOR_SEAL, alias, key);
+	return aes_wrap(key, bytes_of(text, size), out);
 }
 
 struct bytes alias_open(struct bytes alias, struct bytes sealed, uint8_t out[ALIAS_SEALED_MAX])
 {
-	uint8_t keys[SHA256_SIZE];
+	uint8_t key[SHA256_SIZE];
 	struct unpacker unpacker;
 
 	assert(is_sealed_size(sealed.size));
-	derive(FOR_SEAL, alias, keys);
-	const struct hash128 tag = load_hash(sealed.data);
-	const struct bytes text = add_stream(keys + HASH_SECRET_SIZE, tag,
-		bytes_of((const uint8_t *)sealed.data + ALIAS_TAG_SIZE, sealed.size - ALIAS_TAG_SIZE), out);
-	if (!hash128_equal(hash_keyed(text, keys), tag))
-		return bytes_of(NULL, 0);
-	unpack_init(&unpacker, text);
+	derive(FOR_SEAL, alias, key);
+	unpack_init(&unpacker, aes_unwrap(key, sealed, out));
 	return unpack_bytes(&unpacker, KEY_SIZE_MAX);
 }
 
 struct bytes alias_mask(
 	const struct alias_entry *entry, const uint8_t secret[HASH_SECRET_SIZE], uint8_t out[ALIAS_SEALED_MAX])
 {
+	uint8_t key[SHA256_SIZE], nonce[AES_NONCE_SIZE];
+
 	assert(is_sealed_size(entry->sealed.size));
-	return add_stream(secret, (struct hash128){ .low = entry->nonce, .high = entry->subject }, entry->sealed, out);
+	derive(FOR_MASK, bytes_of(secret, HASH_SECRET_SIZE), key);
+	store_hash((struct hash128){ .low = entry->nonce, .high = entry->subject }, nonce);
+	return aes_stream(key, nonce, entry->sealed, out);
 }

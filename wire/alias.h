@@ -3,6 +3,7 @@
 #ifndef DOMICILE_WIRE_ALIAS_H
 #define DOMICILE_WIRE_ALIAS_H
 
+#include "base/aes.h"
 #include "base/hash.h"
 #include "wire/txn.h"
 
@@ -10,7 +11,7 @@ enum {
 	ALIAS_SIZE_MAX = 512,
 	ALIAS_ROWS_PREFIX_SIZE =
 		LARGE_PREFIX_SIZE + 1, /* All text rows of one subject share this much of their keys. */
-	ALIAS_TAG_SIZE = 16,
+	ALIAS_TAG_SIZE = AES_WRAP_OVERHEAD,
 	ALIAS_PADDING = 32, /* A sealed name shows its length only in multiples of this. */
 	ALIAS_SEALED_MAX = ALIAS_TAG_SIZE + KEY_SIZE_MAX + ALIAS_PADDING,
 	ALIAS_ENTRY_HEAD_SIZE = 1 + 4 * 8 + 4 + 4,
