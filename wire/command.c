@@ -46,7 +46,8 @@ bool command_row_next(uint8_t kind, struct unpacker *rows, struct command_row *r
 	row->key = unpack_row_key(rows);
 	row->large = false;
 	row->expires_us = kind == COMMAND_ADOPT ? unpack_row_expiry(rows, &row->large) : 0;
-	row->value = kind == COMMAND_ADOPT ? unpack_bytes(rows, VALUE_SIZE_MAX) : bytes_of(NULL, 0);
+	const size_t value_max = VALUE_SIZE_MAX + (key_is_feed_row(row->key) ? FEED_ROW_HEAD_MAX : 0);
+	row->value = kind == COMMAND_ADOPT ? unpack_bytes(rows, value_max) : bytes_of(NULL, 0);
 	if (row->expires_us > LIFE_US_MAX)
 		rows->bad = true;
 	return !rows->bad;

@@ -65,6 +65,10 @@ static int set_up_cluster(void **state)
 
 	if (set_up(state) != 0)
 		return -1;
+	server_free(server);
+	config.journal_segment_size = 4 << 20; /* For the largest value. */
+	assert_true(server_start(&config, NULL, &server, &(struct server_failure){ 0 }));
+	snprintf(address, sizeof(address), "127.0.0.1:%u", listener_port(server->listener));
 	for (unsigned i = 0; i < 2; i++) {
 		assert_true(selector_parse("*", &policies[i].store_in.at[policies[i].store_in.count++], NULL));
 		policy_complete(&policies[i], FIELD_STORE_IN | FIELD_COPIES);
@@ -571,6 +575,19 @@ static void a_destination_checks_feed_rows(void **state)
 	finish_moves();
 }
 
+static void a_rebind_takes_the_largest_change(void **state)
+{
+	static char key[KEY_SIZE_MAX + 1], value[VALUE_SIZE_MAX];
+
+	(void)state;
+	snprintf(key, sizeof(key), "%-*s", KEY_SIZE_MAX, "k/big/");
+	create("big", "k/big/", 0, NULL);
+	ok(dom_put(client(), text(key), (dom_bytes){ value, sizeof(value) }, NULL));
+	begin_rebind("k/big/", false);
+	finish_moves();
+	assert_int_equal(rows_with("b", key), 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -584,6 +601,7 @@ int main(void)
 		cmocka_unit_test(a_purge_with_the_wrong_subject_removes_no_change),
 		cmocka_unit_test(a_scrub_spares_later_writes_and_imported_rows),
 		cmocka_unit_test(a_destination_checks_feed_rows),
+		cmocka_unit_test(a_rebind_takes_the_largest_change),
 	};
 
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
