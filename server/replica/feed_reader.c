@@ -45,6 +45,9 @@ static enum status take_cursor(struct feed_reader *reader, struct bytes cursor)
 		return STATUS_INVALID;
 	if (reader->given.stamp != reader->stamp) /* FQ5: rows before the cursor may not have been delivered. */
 		return STATUS_CONFLICT;
+	if (feed_progress_exceeds(reader->given.after, FEED_BEFORE_KEYS) &&
+		!bytes_starts_with(reader->given.after, reader->queue.prefix))
+		return STATUS_INVALID; /* Its acknowledgement would show whether that key exists. */
 	return feed_key_decode(reader->given.row, &key) && key.feed != reader->query.feed ? STATUS_INVALID : STATUS_OK;
 }
 
@@ -209,7 +212,7 @@ enum status feed_reader_run(struct feed_reader *reader)
 	enum status status = STATUS_OK;
 	struct bytes key, value;
 
-	if (reader->query.use == FEED_QUERY_ACK && reader->given.after.size > 0)
+	if (reader->query.use == FEED_QUERY_ACK && feed_progress_exceeds(reader->given.after, FEED_BEFORE_KEYS))
 		status = look_up_progress(reader);
 	while (status == STATUS_OK) {
 		status = engine_iter_next(reader->job.iter, &key, &value);

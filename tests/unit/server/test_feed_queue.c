@@ -475,6 +475,28 @@ static void test_an_event_without_a_name_is_never_skipped(void **state)
 	assert_int_equal(driver_feed(leader(), FEED)->loss, FEED_LOSS_RECOVERY);
 }
 
+static void test_a_cursor_stays_within_the_prefix(void **state)
+{
+	struct feed_reader *reader;
+	struct feed_cursor cursor;
+	struct packer packer;
+	uint8_t bytes[128];
+
+	(void)state;
+	apply(TXN(putting("f/a", "1"), putting("f/b", "1"), putting("secret", "1")));
+	start_feed("f/", true);
+	assert_string_equal(next_page(1), "*f/a=1");
+	assert_true(feed_cursor_decode(buffer_bytes(consumer.cursor), &cursor));
+	cursor.after = bytes_text("secret");
+	pack_init(&packer, bytes, sizeof(bytes));
+	feed_cursor_encode(&cursor, &packer);
+	keep(&consumer.cursor, pack_result(&packer));
+	const enum status status = scan(FEED_QUERY_ACK, 0, &reader);
+
+	feed_reader_free(reader);
+	assert_int_equal(status, STATUS_INVALID);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -489,6 +511,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_subject_arrives_with_its_keys, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_departures_name_the_subject, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_event_without_a_name_is_never_skipped, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_cursor_stays_within_the_prefix, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
