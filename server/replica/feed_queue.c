@@ -379,19 +379,20 @@ enum status feed_apply(struct driver *driver, struct engine_batch *batch, const 
 		*verdict = command->map_epoch < driver->feeds.map_epoch ? STATUS_STALE_MAP : STATUS_OK;
 		return *verdict == STATUS_OK ? apply_sync(driver, batch, entry, command, &step) : STATUS_OK;
 	}
+	/* The rows may hold values that were deleted long ago, and even a step that fails has their keys. */
+	if (step.kind != FEED_STEP_LOSE)
+		obsolete_note(driver, entry->index);
 	struct feed_queue *queue = find_queue(&driver->feeds, step.feed);
 	if (queue == NULL) {
 		*verdict = STATUS_NOT_FOUND;
 	} else if (step.kind == FEED_STEP_LOSE) {
 		feed_mark_lost(driver, batch, step.feed, (enum feed_loss)step.loss);
 	} else if (step.kind == FEED_STEP_SCRUB) {
-		obsolete_note(driver, entry->index);
 		return apply_scrub(driver, batch, queue, &step);
 	} else if (step.revision != queue->revision) {
 		*verdict = STATUS_CONFLICT;
 	} else {
 		apply_removal(driver, batch, queue, &step);
-		obsolete_note(driver, entry->index); /* The rows may hold values that were deleted long ago. */
 	}
 	return STATUS_OK;
 }

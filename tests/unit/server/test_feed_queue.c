@@ -266,6 +266,7 @@ static void test_foreign_rows_wait_for_their_owner(void **state)
 	assert_int_equal(scan(FEED_QUERY_ACK, 0, &second), STATUS_OK);
 	remove_rows(FEED_QUERY_ACK);
 	assert_int_equal(finish_removal(second), STATUS_CONFLICT);
+	assert_int_equal(driver_obsolete(leader())->last, driver_applied(leader()));
 	assert_int_equal(stored_rows(), 1);
 
 	consumer.foreign = NULL;
