@@ -108,6 +108,17 @@ static void ignore_event(void *arg, const struct feed_event *event)
 	(void)event;
 }
 
+/* The rows of an unfinished move must not hide the shard's own. */
+static void read_further(const struct feed_job *job, struct bytes cursor)
+{
+	struct feed_job next = *job;
+
+	next.query.cursor = cursor;
+	next.query.events_max = FEED_PAGE_EVENTS_MAX;
+	next.query.bytes_max = FEED_PAGE_BYTES;
+	feed_job_start(&next);
+}
+
 /* A queue's oldest_version is only a hint, which moves and erasures can leave too old or too young. */
 static void check_first_row(const struct feed_job *job, enum status status)
 {
@@ -119,6 +130,9 @@ static void check_first_row(const struct feed_job *job, enum status status)
 			job->reader, (struct feed_filter){ feed_row_is_owned, &owner }, ignore_event, &result);
 	if (age_ms(job->node, result.oldest_version) > age_max_ms(job->node, job->hosted))
 		lose(job->node, job->hosted, job->query.feed, FEED_LOSS_AGE);
+	else if (result.oldest_version == 0 && result.more && !job->hosted->doomed &&
+		 age_ms(job->node, result.passed_version) > age_max_ms(job->node, job->hosted))
+		read_further(job, result.cursor);
 	else
 		feed_retention_decided(job->node, job->hosted, STATUS_NOT_FOUND);
 }

@@ -588,6 +588,26 @@ static void a_rebind_takes_the_largest_change(void **state)
 	assert_int_equal(rows_with("b", key), 1);
 }
 
+static void imported_rows_do_not_suspend_the_age_limit(void **state)
+{
+	(void)state;
+	begin_rebind("k/a/there/", false);
+	finish_moves();
+	create("aging", "k/a/", 0, NULL);
+	hold_moves();
+	begin_rebind("k/a/go/", false);
+	UNTIL(is_streaming("a", 0));
+	put("k/a/go/1", "imported");
+	UNTIL(rows_with("b", "k/a/go/1") == 1);
+	put("k/a/there/1", "own");
+	struct policy *policy = (struct policy *)map_policy_by_name(map(), "b");
+
+	policy->erase_within_s = 1;
+	UNTIL(queue_at("b", 0, "aging")->loss == FEED_LOSS_AGE);
+	policy->erase_within_s = ERASE_WITHIN_S_DEFAULT;
+	finish_moves();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -602,6 +622,7 @@ int main(void)
 		cmocka_unit_test(a_scrub_spares_later_writes_and_imported_rows),
 		cmocka_unit_test(a_destination_checks_feed_rows),
 		cmocka_unit_test(a_rebind_takes_the_largest_change),
+		cmocka_unit_test(imported_rows_do_not_suspend_the_age_limit),
 	};
 
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
