@@ -180,6 +180,13 @@ static void run_job(const struct rig *rig, struct rig_subject *subject, bool era
 	rig->world->stats.faults++;
 }
 
+static bool check_probe(struct world *world, uint64_t from, const struct message_subject_step *step)
+{
+	if (step->kind == SUBJECT_STEP_OPEN && step->round == 0 && step->data.size > 0)
+		world_fail(world, "node %" PRIu64 " sent a subject's name before its move began", from);
+	return true;
+}
+
 /* The first two subjects move in opposite directions, so one's erasure is read before its old home. The third is
  * created again and leaves before the scrub. */
 static void play_erasures(struct world *world)
@@ -195,6 +202,7 @@ static void play_erasures(struct world *world)
 		create_subject(&rig, &subjects[i]);
 	}
 	create_unread(world, "seg/", NULL, 0);
+	world->step_filter = check_probe;
 	for (unsigned i = 0; i < 2; i++) {
 		run_job(&rig, &subjects[i], false);
 		run_job(&rig, &subjects[i], true);
@@ -202,6 +210,7 @@ static void play_erasures(struct world *world)
 	run_job(&rig, &subjects[2], true);
 	create_subject(&rig, &subjects[2]);
 	run_job(&rig, &subjects[2], false);
+	world->step_filter = NULL;
 }
 
 /* Gives the subject's shard a leader that is not in these slots (bits), and returns its slot. */

@@ -135,7 +135,8 @@ static const struct map_shard *address_step(const struct job *job, const struct 
 		step->home = newest_feed(hosted);
 	if (step->kind == SUBJECT_STEP_REMOVE && serves_feeds(job))
 		step->version = driver_version_max(hosted->driver);
-	if (step->kind == SUBJECT_STEP_DISCARD || (step->kind == SUBJECT_STEP_OPEN && serves_feeds(job)))
+	/* A10: a probe is an OPEN too, but even a closed home sends it. */
+	if (step->kind == SUBJECT_STEP_DISCARD || (job->progress.phase == JOB_OPEN && serves_feeds(job)))
 		step->data = buffer_bytes(job->name);
 	if (home != 0 && !subject_may_live_in(subject->binding, home))
 		return NULL;

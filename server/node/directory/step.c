@@ -113,8 +113,8 @@ static enum status check_data(
 	/* FQ11: a feed that has the subject's departure must get its arrival. */
 	if (step->kind == SUBJECT_STEP_OPEN && step->home >= map->id_next)
 		return STATUS_STALE_MAP;
-	if (step->kind == SUBJECT_STEP_OPEN && step->data.size == 0) /* FQ8: feeds need the name. */
-		return map->feed_count > 0 ? STATUS_STALE_MAP : STATUS_OK;
+	if (step->kind == SUBJECT_STEP_OPEN && step->data.size == 0)
+		return STATUS_OK;
 	if (step->kind == SUBJECT_STEP_DISCARD || step->kind == SUBJECT_STEP_OPEN)
 		return subject_has_key(map, subject, step->data) ? STATUS_OK : STATUS_INVALID;
 	unpack_init(&parts, step->data);
@@ -281,6 +281,10 @@ static void take_step(struct node *node, uint64_t from, const struct message_sub
 	const struct step_verdict verdict = decide(step, checked, &stored);
 	if (verdict.action == STEP_REFUSE) {
 		refuse(node, from, step, verdict.answer);
+		return;
+	}
+	if (verdict.marker.state == SUBJECT_OPEN && step->data.size == 0 && node_map_in_force(node)->feed_count > 0) {
+		refuse(node, from, step, STATUS_STALE_MAP); /* FQ8: feeds need the name. */
 		return;
 	}
 	pack_init(&parts, jobs->taken_parts, sizeof(jobs->taken_parts));
