@@ -191,7 +191,7 @@ enum status erase_lookup_read(struct engine *engine, struct erase_lookup *lookup
 
 /* --- scanning --- */
 
-/* Lookups of one form hash a key alike. */
+/* Lookups of one form hash a key alike. Those of keys and prefixes sort first. */
 static uint64_t form_of(const struct erase_lookup *lookup)
 {
 	return erase_is_of_keys(lookup->kind) ? lookup->prefix_size
@@ -259,6 +259,30 @@ enum status erase_lookup_each(
 			if (hash128_equal(hash_of(lookups[at]), hash))
 				status = matched(arg, lookups[at]);
 		at = lower_bound(lookups, count, form + 1, 0);
+	}
+	return status;
+}
+
+/* Neighbours usually have the same binding, and then share the hash. */
+enum status erase_lookup_each_within(
+	struct erase_lookup **lookups, size_t count, struct bytes subject, erase_match_fn *matched, void *arg)
+{
+	const struct erase_lookup *last = NULL;
+	enum status status = STATUS_OK;
+	struct hash128 hash = { 0 };
+	bool fits = false;
+
+	for (size_t at = 0; status == STATUS_OK && at < count && erase_is_of_keys(lookups[at]->kind); at++) {
+		struct erase_lookup *lookup = lookups[at];
+
+		if (lookup->subject_by == SUBJECT_NONE)
+			continue;
+		if (last == NULL || last->subject_by != lookup->subject_by ||
+			last->binding_size != lookup->binding_size)
+			fits = hash_subject(lookup, subject, &hash);
+		last = lookup;
+		if (fits && hash128_equal(hash, lookup->subject))
+			status = matched(arg, lookup);
 	}
 	return status;
 }

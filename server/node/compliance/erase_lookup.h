@@ -57,6 +57,9 @@ struct bytes erase_lookup_plan_scan(struct erase_lookup **lookups, size_t count)
 typedef enum status erase_match_fn(void *arg, struct erase_lookup *lookup);
 enum status erase_lookup_each(
 	struct erase_lookup **lookups, size_t count, struct bytes key, erase_match_fn *matched, void *arg) MUST;
+/* The same for each lookup of a key or prefix that lies within the subject with this name. */
+enum status erase_lookup_each_within(
+	struct erase_lookup **lookups, size_t count, struct bytes subject, erase_match_fn *matched, void *arg) MUST;
 /* Scans one slice of the reader's iterator. */
 enum status erase_lookup_scan(
 	struct row_reader *reader, struct erase_lookup **lookups, size_t count, uint64_t now_us) MUST;

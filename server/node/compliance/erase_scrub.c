@@ -113,6 +113,14 @@ static enum status progress_matched(void *arg, struct erase_lookup *lookup)
 	return STATUS_OK;
 }
 
+/* FE8: a subject's departure is the only event that removes its keys downstream. */
+static enum status departure_matched(void *arg, struct erase_lookup *lookup)
+{
+	const struct queued_row *row = arg;
+
+	return note_kept(lookup, &row->name);
+}
+
 static enum status visit_row(void *arg, struct bytes key, struct bytes value)
 {
 	struct erase_scrub *scrub = arg;
@@ -125,6 +133,9 @@ static enum status visit_row(void *arg, struct bytes key, struct bytes value)
 		return STATUS_CORRUPT;
 	if (row.record.kind != FEED_ROW_FILL && row.record.kind != FEED_ROW_CREATED)
 		status = erase_lookup_each(scrub->lookups, scrub->count, row.name.owner, owner_matched, &row);
+	if (status == STATUS_OK && (row.record.kind == FEED_ROW_LEFT || row.record.kind == FEED_ROW_ERASED))
+		status =
+			erase_lookup_each_within(scrub->lookups, scrub->count, row.name.owner, departure_matched, &row);
 	if (status == STATUS_OK && row.record.after.size > 0 && !key_is_feed_row(row.record.after))
 		status = erase_lookup_each(scrub->lookups, scrub->count, row.record.after, progress_matched, &row);
 	/* A later row may be of a write that has brought the name back. */

@@ -450,6 +450,21 @@ static void a_running_consumer_leaves_no_name_behind(void **state)
 	assert_false(is_on_disk("Hn5tR9cYb3Jd"));
 }
 
+static void the_receipt_of_a_key_waits_for_the_departure_of_its_subject(void **state)
+{
+	(void)state;
+	create("running", "cust/", 0, NULL);
+	put("cust/gone/mail", "v");
+	assert_string_equal(consume("running"), "put cust/gone/mail=v;");
+	ok(dom_subject_erase(client(), text("cust/gone"), NULL));
+	ok(dom_subject_wait(client(), text("cust/gone"), NULL));
+	take_receipt(dom_erase(client(), text("cust/gone/mail"), 0, &patient));
+	assert_int_equal(count("name:running,acknowledged:false"), 1);
+	take_receipt(dom_erase(client(), text("cust/gone2/mail"), 0, &patient));
+	assert_int_equal(count("name:running,acknowledged:true"), 1);
+	assert_string_equal(consume("running"), "erased cust/gone;");
+}
+
 /* Polls policy "a" until the node confirms, or gives a reason with these words. Returns whether it has confirmed. */
 static bool confirms(enum erase_kind kind, const char *name, struct erase_query query, const char *words)
 {
@@ -617,6 +632,7 @@ int main(void)
 		cmocka_unit_test(unacknowledged_rows_keep_a_subject_binding_out),
 		cmocka_unit_test(an_erasure_does_not_wait_for_a_stopped_consumer),
 		cmocka_unit_test(a_running_consumer_leaves_no_name_behind),
+		cmocka_unit_test(the_receipt_of_a_key_waits_for_the_departure_of_its_subject),
 		cmocka_unit_test(an_old_client_gets_its_receipt_after_the_acknowledgement),
 		cmocka_unit_test(a_purge_with_the_wrong_subject_removes_no_change),
 		cmocka_unit_test(a_scrub_spares_later_writes_and_imported_rows),
