@@ -9,13 +9,18 @@ from listing import check_listings
 from processes import Programs
 from rules import Features
 from steps import FEATURES, KINDS, WAY_BACK, WITHOUT_SCAN, Step
+from steps_cluster import reshard
 from violation import Violation
 from world import State, World
+
+CHANCE_TO_RESHARD = 0.15
 
 
 def perform(world: World, step: Step) -> None:
     world.site.cluster.note(f"=== {step}")
     KINDS[step.name].function(world, **step.arguments)
+    if world.site.state is State.SERVING and world.chance.random() < CHANCE_TO_RESHARD:
+        reshard(world)
     check_all(world, scans=step.name not in WITHOUT_SCAN)
     check_listings(world)
     run_consumers(world)

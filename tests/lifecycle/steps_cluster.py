@@ -41,6 +41,16 @@ def delete_policy(world: World) -> None:
     world.model.adopt(read_rules(world.site))
 
 
+def reshard(world: World) -> None:
+    """Splits a policy's only shard, or merges its first two. Exit 16: they are moving, or are on different nodes."""
+    site, policy = world.site, world.chance.choice(sorted(world.model.rules.store_in))
+    shards = sorted((shard["hash_first"], shard["id"]) for shard in insist(site, "shard", "list").items
+                    if shard["policy"] == policy)
+    ids = [shard for _, shard in shards[:2]]
+    # Exit 1: an attempt with an unknown outcome has merged them.
+    insist(site, "shard", "split" if len(ids) == 1 else "merge", *ids, "--wait", final=[1, 16])
+
+
 def node_at(world: World, index: str) -> Node:
     return world.site.cluster.nodes[int(index)]
 
