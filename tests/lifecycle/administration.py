@@ -4,7 +4,7 @@ from collections.abc import Collection
 from typing import Any
 
 from application import USER
-from processes import CLUSTER, PLACES, Result, attempts
+from processes import CLOCKS_WERE_AHEAD, CLUSTER, PLACES, Result, attempts
 from rules import Rules
 from violation import Invariant, Violation
 from world import Site, State, World
@@ -26,20 +26,13 @@ def no_way_out(result: Result) -> Violation:
     return Violation(Invariant.WAY_OUT, f"{result.verb} keeps failing with {result.code}", str(result))
 
 
-def after_the_clock_step(site: Site, arguments: tuple[str, ...], certs: str) -> Result:
-    """Stands in for waiting until the time that the clocks once showed."""
-    site.cluster.clock_flag.touch()
-    result = site.cluster.domctl(*arguments, certs=certs)
-    site.cluster.clock_flag.unlink()
-    return result
-
-
 def persist(site: Site, *arguments: str, final: Collection[int] = (), certs: str = "certs") -> Result:
     """Repeats a command while its error is transient, unless the exit code is in `final`."""
     for _ in attempts():
         result = site.cluster.domctl(*arguments, certs=certs)
-        if "written while the clocks were ahead" in result.messages:
-            result = after_the_clock_step(site, arguments, certs)
+        if CLOCKS_WERE_AHEAD in result.messages:
+            with site.cluster.after_the_clock_step():
+                result = site.cluster.domctl(*arguments, certs=certs)
         if result.exit == 0 or result.exit in final or not is_transient(result):
             return result
     raise no_way_out(result)

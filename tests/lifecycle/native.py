@@ -8,7 +8,7 @@ from typing import TypeVar
 
 import domicile
 
-from processes import PATIENCE_S, PLACES, PORT, Cluster, attempts
+from processes import CLOCKS_WERE_AHEAD, PATIENCE_S, PLACES, PORT, Cluster, attempts
 from violation import Invariant, Violation
 
 Result = TypeVar("Result")
@@ -33,6 +33,15 @@ class NativeClients:
                 key_file=certs / f"client-{region}.key")
         return self.clients[region]
 
+    def call_once(self, region: str, operation: Callable[[domicile.Client], Result]) -> Result:
+        try:
+            return operation(self.client_in(region))
+        except domicile.BusyError as error:
+            if CLOCKS_WERE_AHEAD not in str(error):
+                raise
+        with self.cluster.after_the_clock_step():
+            return operation(self.client_in(region))
+
     def call(self, first_choice: frozenset[str], verb: str, key: str,
              operation: Callable[[domicile.Client], Result], elsewhere: bool = True) -> Result:
         """For operations that some region may do. Even a refusal is retried, because a client's rules can be old."""
@@ -42,7 +51,7 @@ class NativeClients:
             self.cluster.check_alive()
             for region in regions:
                 try:
-                    return operation(self.client_in(region))
+                    return self.call_once(region, operation)
                 except domicile.Error as error:
                     failure = error
                 self.cluster.note(f"the driver's {verb} of {key} in {region}: {failure!r}")

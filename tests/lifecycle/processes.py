@@ -7,6 +7,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -20,6 +21,8 @@ PORT, REDIS_PORT = 17470, 17479
 # Only a failing run waits this long, so it can be generous enough for an overloaded machine.
 PATIENCE_S = float(os.environ.get("PATIENCE", "120"))
 CLOCK_STEP_S = int(os.environ.get("CLOCK_STEP", "3600"))
+# In the error of a transaction across shards whose way out is to wait.
+CLOCKS_WERE_AHEAD = "written while the clocks were ahead"
 DISK_BYTES = 192 << 20
 
 _children: set["subprocess.Popen[bytes]"] = set()
@@ -192,6 +195,15 @@ class Cluster:
         for node in self.nodes:
             self.kill(node)
         self.reservation.close()
+
+    @contextmanager
+    def after_the_clock_step(self) -> Iterator[None]:
+        """Stands in for waiting until the time that the clocks once showed."""
+        self.clock_flag.touch()
+        try:
+            yield
+        finally:
+            self.clock_flag.unlink(missing_ok=True)
 
     def check_alive(self) -> None:
         for node in self.nodes:
