@@ -40,6 +40,17 @@ bool feed_rows_exceeded(uint64_t feed)
 	return false;
 }
 
+/* Time that has passed by every clock, although the simulation skipped it. */
+static uint64_t skipped_us(const struct world *world)
+{
+	int64_t least_us = world->nodes[0].wall_error_us;
+
+	for (unsigned i = 1; i < world->node_count; i++)
+		if (world->nodes[i].wall_error_us < least_us)
+			least_us = world->nodes[i].wall_error_us;
+	return least_us > 0 ? (uint64_t)least_us : 0;
+}
+
 /* One wrong clock is no reason to drop rows. When any number of them jump, the nodes cannot know better. */
 static uint64_t retained_since_us(const struct world *world)
 {
@@ -47,7 +58,7 @@ static uint64_t retained_since_us(const struct world *world)
 		world->knobs.erase_within_s != 0 ? world->knobs.erase_within_s : ERASE_WITHIN_S_DEFAULT;
 	const uint64_t error_us = world->knobs.clock_jumps ? CLOCK_JUMP_US : 2 * (uint64_t)CLOCK_TOLERANCE_US;
 
-	return world_wall_us(world) + error_us - within_s * 1000000 / FEED_AGE_DIVISOR;
+	return world_wall_us(world) + skipped_us(world) + error_us - within_s * 1000000 / FEED_AGE_DIVISOR;
 }
 
 static bool may_store(const struct shard_census *census, const struct feed_definition *feed, struct bytes owner)
