@@ -32,7 +32,7 @@ static void row_codec(struct codec codec, struct feed_row *row)
 	if (row->kind == FEED_ROW_FILL) {
 		codec_u64(codec, &row->hash_first);
 		codec_u64(codec, &row->hash_last);
-		codec_bytes(codec, &row->prefix, FEED_ROW_PREFIX_MAX);
+		codec_bytes(codec, &row->prefix, FEED_FILL_PREFIX_MAX);
 		CODEC_CHECK(codec, row->hash_first <= row->hash_last);
 	}
 	if (feed_row_expands(row))

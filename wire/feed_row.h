@@ -18,9 +18,10 @@ enum feed_row_kind {
 };
 
 enum {
-	FEED_ROW_PREFIX_MAX = 256,	   /* Bytes. */
-	FEED_ROW_HEAD_MAX = 1 + 4 * 8 + 1, /* Bytes of a PUT before its value. */
-	FEED_ROW_FILL_MAX = 1 + 4 * 8 + 2 * 4 + FEED_ROW_PREFIX_MAX + ROW_KEY_MAX, /* Bytes of any row but a PUT. */
+	FEED_ROW_PREFIX_MAX = 256,			/* Bytes. */
+	FEED_FILL_PREFIX_MAX = FEED_ROW_PREFIX_MAX + 2, /* That of a binding's markers. */
+	FEED_ROW_HEAD_MAX = 1 + 4 * 8 + 1,		/* Bytes of a PUT before its value. */
+	FEED_ROW_FILL_MAX = 1 + 4 * 8 + 2 * 4 + FEED_FILL_PREFIX_MAX + ROW_KEY_MAX, /* Bytes of any row but a PUT. */
 	FEED_ROW_CURSOR_MAX = 1 + 8 + 1 + 2 * (4 + ROW_KEY_MAX),
 };
 

@@ -8,7 +8,8 @@ struct fill {
 	const struct feed_row *row;
 	struct engine_iter *iter;
 	struct bytes name;	    /* ARRIVED: the subject's. Otherwise empty. */
-	struct map_binding binding; /* ARRIVED: the subject's. */
+	struct map_binding binding; /* Of an ARRIVED's subject, or of the markers. */
+	bool of_markers;	    /* It stands for CREATED rows. */
 	struct subject subject;	    /* ARRIVED */
 	bool paused;		    /* The next key has to wait for another page. */
 };
@@ -21,12 +22,22 @@ static bool narrow(struct bytes *prefix, struct bytes other)
 	return bytes_starts_with(*prefix, other);
 }
 
+static bool is_of_markers(struct fill *fill)
+{
+	const struct bytes prefix = fill->row->prefix;
+
+	return feed_binding_of(fill->reader->bindings, prefix, &fill->binding) &&
+	       prefix.size > fill->binding.prefix_size &&
+	       ((const uint8_t *)prefix.data)[fill->binding.prefix_size] == SUBJECT_RESERVED_BYTE;
+}
+
 static bool find_prefix(struct fill *fill, struct bytes *prefix)
 {
 	const struct feed_reader *reader = fill->reader;
 	struct map_binding *binding = &fill->binding;
 
 	*prefix = reader->queue.prefix;
+	fill->of_markers = is_of_markers(fill);
 	if (fill->name.size == 0)
 		return narrow(prefix, fill->row->prefix);
 	return feed_binding_of(reader->bindings, fill->name, binding) &&
@@ -101,6 +112,26 @@ static void skip_internal_rows(const struct fill *fill, struct bytes key)
 			: large_key_encode(&(struct large_key){ .owner = key_owner(key), .row = LARGE_ROW_END }, end));
 }
 
+/* Leaves out a later subject, whose wait could be for a row behind this one. An attempt to move rewrites the marker,
+ * and then only the ID tells its age. */
+static enum status visit_marker(struct fill *fill, struct bytes key, const struct stored_value *stored)
+{
+	struct feed_reader *reader = fill->reader;
+	struct subject_marker marker;
+
+	if (subject_marker_decode(stored->value, &marker) != STATUS_OK)
+		return STATUS_CORRUPT;
+	reader->visited_bytes += key.size + stored->value.size + FEED_VISIT_COST;
+	reach(reader, key);
+	const bool existed =
+		stored->version <= fill->row->version || (marker.generation > 1 && marker.id <= fill->row->version);
+
+	if (!existed || (marker.state != SUBJECT_OPEN && marker.state != SUBJECT_FROZEN) ||
+		!has_hash(fill, subject_key_hash(reader->hash_secret, &fill->binding, key)))
+		return STATUS_OK;
+	return feed_reader_keep(reader, key, &(struct feed_row){ .kind = FEED_ROW_CREATED, .version = marker.id }, 0);
+}
+
 /* END: no further key can match. */
 static enum status visit_key(struct fill *fill, struct bytes key, struct bytes value)
 {
@@ -116,6 +147,8 @@ static enum status visit_key(struct fill *fill, struct bytes key, struct bytes v
 	if (key.size > FEED_OWNER_MAX || stored_value_decode(value, &stored) != STATUS_OK)
 		return STATUS_CORRUPT;
 	fill->paused = feed_reader_is_full(reader);
+	if (fill->of_markers && !fill->paused)
+		return visit_marker(fill, key, &stored);
 	/* FQ7: a newer value must not overtake the key's earlier changes, which follow in the queue. */
 	const enum status status =
 		fill->paused || stored.version > fill->row->version ? STATUS_NOT_FOUND : check_key(fill, key);

@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/codec.h"
+#include "policy/subject.h"
 #include "server/replica/feed_reader_internal.h"
 #include "server/replica/group_driver_internal.h"
 #include "storage/engine/engine_feed.h"
@@ -234,9 +235,34 @@ static int compare_queues(const void *left, const void *right)
 	return ARRAY_ORDER(((const struct feed_queue *)left)->id, ((const struct feed_queue *)right)->id);
 }
 
+/* FQ13: a home that started earlier may have queued the erasure of a subject that now lives here. A FILL of the markers
+ * stands for the missing CREATED rows. Its key has a lower version, to stay ahead of the keys' FILL in a merge. */
+static void queue_subjects(struct driver *driver, struct engine_batch *batch, const struct feed_capture *capture,
+	struct bytes bindings, uint64_t version)
+{
+	struct feed_key name = {
+		.feed = capture->id, .version = version - 1, .order = (uint32_t)driver->options.group
+	};
+	struct feed_row fill = { .kind = FEED_ROW_FILL, .version = version, .hash_last = UINT64_MAX };
+	uint8_t markers[FEED_FILL_PREFIX_MAX];
+	struct feed_binding binding;
+	struct unpacker list;
+	struct packer prefix;
+
+	for (unpack_init(&list, bindings); feed_binding_next(&list, &binding); name.order++) {
+		pack_init(&prefix, markers, sizeof(markers));
+		pack_raw(&prefix, binding.prefix.data, binding.prefix.size);
+		pack_u8(&prefix, SUBJECT_RESERVED_BYTE);
+		pack_u8(&prefix, SUBJECT_ROW_MARKER);
+		fill.prefix = pack_result(&prefix);
+		if (bytes_starts_with(binding.prefix, capture->prefix))
+			feed_row_add(driver, batch, &name, &fill);
+	}
+}
+
 /* A feed stops concerning a shard when its keys are rebound, and may concern it again before its queue has gone. */
-static bool start_queue(
-	struct driver *driver, struct engine_batch *batch, const struct feed_capture *capture, uint64_t version)
+static bool start_queue(struct driver *driver, struct engine_batch *batch, const struct feed_capture *capture,
+	struct bytes bindings, uint64_t version)
 {
 	struct feed_queues *queues = &driver->feeds;
 	struct feed_queue *known = find_queue(queues, capture->id);
@@ -251,6 +277,8 @@ static bool start_queue(
 	if (!ARRAY_APPEND(queues->at, queues->count,
 		    (struct feed_queue){ .id = capture->id, .started = version, .revision = version, .dirty = true }))
 		return false;
+	if (!capture->one_home)
+		queue_subjects(driver, batch, capture, bindings, version);
 	if (capture->fills)
 		feed_row_add(driver, batch,
 			&(struct feed_key){
@@ -268,7 +296,7 @@ static enum status apply_sync(struct driver *driver, struct engine_batch *batch,
 	struct packer packer;
 
 	for (unpack_init(&feeds, step->feeds); feed_capture_next(&feeds, &capture);)
-		if (!start_queue(driver, batch, &capture, entry->version))
+		if (!start_queue(driver, batch, &capture, step->bindings, entry->version))
 			return STATUS_NO_MEMORY;
 	ARRAY_SORT(queues->at, queues->count, compare_queues);
 	struct buffer *mark = buffer_new(sizeof(uint64_t) + command->value.size);

@@ -58,7 +58,7 @@ static struct feed_event event_of(struct feed_reader *reader, const struct item 
 		[FEED_ROW_CREATED] = FEED_EVENT_CREATED };
 	const struct feed_row *row = &item->row;
 	struct feed_event event = { .kind = kinds[row->kind],
-		.existing = item->stored_size == 0,
+		.existing = item->stored_size == 0 && row->kind == FEED_ROW_PUT,
 		.version = row->version,
 		.key = key_owner(item->key),
 		.expires_us = row->expires_us,
@@ -97,8 +97,6 @@ void feed_reader_deliver(
 		visit(filter.arg, &event);
 	}
 	const struct bytes reached = bytes_of(reader->reached, owned ? reader->reached_size : 0);
-	if (reached.size > 0 && last.row.kind == FEED_ROW_FILL) /* Its other keys have older versions. */
-		result->passed_version = 0;
 	if (reader->item_count > 0)
 		result->cursor = cursor_at(reader, last.key, reached);
 }

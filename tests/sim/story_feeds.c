@@ -1,6 +1,7 @@
 /* Scenarios for feeds. feed_index.h checks every event, and the run's end checks that none is missing. */
 #include <inttypes.h>
 
+#include "server/replica/feed_queue.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/feed_app.h"
 #include "tests/sim/feeds.h"
@@ -164,6 +165,8 @@ static void create_subject(const struct rig *rig, struct rig_subject *subject)
 	put.key = rig_key(subject, 0);
 	rig_propose(home, put);
 	story_wait_ms(rig->world, 200);
+	for (unsigned ms = 0; ms < 3000 && rig_digest(subject, home) == 0; ms += 50)
+		story_wait_ms(rig->world, 50);
 	rig_propose_creation(rig, subject); /* For the directory entry. */
 	story_wait_ms(rig->world, 200);
 	if (rig_digest(subject, home) == 0)
@@ -227,8 +230,16 @@ static unsigned lead_elsewhere(const struct rig *rig, const struct rig_subject *
 	return slot;
 }
 
-/* The source has a backlog before `left`, so the consumer finishes the destination first unless it is held back. */
-static void play_creation(struct world *world)
+static bool source_captures(const struct rig *rig, const struct rig_subject *subject)
+{
+	const struct rig_leader source = rig_leader(rig, subject, 0);
+
+	return source.at != NULL && driver_feeds(source.hosted->driver)->count > 0;
+}
+
+/* The source has a backlog before the departure, so the consumer finishes the destination first unless it is held back.
+ */
+static void depart_during_creation(struct world *world, bool erases)
 {
 	struct rig_subject subject = { .kind = SUBJECT_BY_SEGMENT, .key_count = 1 };
 	struct rig rig;
@@ -243,19 +254,37 @@ static void play_creation(struct world *world)
 	story_cut(world, meta, destination);
 	feeds_add(world, &(struct feed_definition){ .prefix = "seg/", .prefix_size = 4, .existing = true })
 		->page_events = 1;
-	story_wait_ms(world, 200);
+	for (unsigned ms = 0; ms < 5000 && !source_captures(&rig, &subject); ms += 50)
+		story_wait_ms(world, 50);
 	for (unsigned i = 0; i < 20; i++)
 		rig_propose_write(&rig, &subject, 0, 1);
-	rig_propose_job(&rig, &subject, false);
-	story_wait_ms(world, 3000);
+	rig_propose_job(&rig, &subject, erases);
+	story_wait_ms(world, erases ? 1500 : 3000);
+	if (erases) {
+		subject.home = 1;
+		subject.id = driver_version_max(rig_leader(&rig, &subject, 0).hosted->driver);
+		create_subject(&rig, &subject);
+	}
 	story_whole_again(world);
 	story_wait_ms(world, 15000);
-	if (world->stats.feed_events[CONSUMED_LEFT - 1] == 0)
+	if (world->stats.feed_events[(erases ? CONSUMED_ERASED : CONSUMED_LEFT) - 1] == 0)
 		world_fail(world, "the feed has not seen the subject leave");
+}
+
+static void play_creation(struct world *world)
+{
+	depart_during_creation(world, false);
+}
+
+static void play_successor(struct world *world)
+{
+	depart_during_creation(world, true);
 }
 
 static const struct scenario scenarios[] = {
 	{ "feed-creation", "a subject moves to a home that has not heard of a new feed", with_few_keys, play_creation },
+	{ "feed-successor", "an erased subject is created again in a home that has not heard of a new feed",
+		with_few_keys, play_successor },
 	{ "feed-erasures", "subjects move, are erased and are created again while no consumer runs", with_few_keys,
 		play_erasures },
 	{ "feed-backlog", "unread changes pass through splits, merges, rebinds and a power cut", with_moves,

@@ -23,6 +23,7 @@ static struct consumer {
 	struct buffer *cursor, *event_cursor;
 	const char *foreign; /* The prefix of the keys that the shard does not own, or NULL. */
 	uint64_t ownership;
+	bool all_homes;
 } consumer;
 
 static int setup(void **state)
@@ -84,7 +85,10 @@ static void start_feed(const char *prefix, bool fills)
 	struct packer feeds, bindings;
 
 	pack_init(&feeds, bytes[0], sizeof(bytes[0]));
-	feed_capture_encode(&(struct feed_capture){ .id = FEED, .prefix = bytes_text(prefix), .fills = fills }, &feeds);
+	feed_capture_encode(
+		&(struct feed_capture){
+			.id = FEED, .prefix = bytes_text(prefix), .fills = fills, .one_home = !consumer.all_homes },
+		&feeds);
 	pack_init(&bindings, bytes[1], sizeof(bytes[1]));
 	feed_binding_encode(&(struct feed_binding){ bytes_text("f/s/"), binding.subject }, &bindings);
 	apply(step_command(
@@ -311,7 +315,7 @@ static void test_existing_keys_come_first(void **state)
 	apply(put("c", "2"));
 	apply(put("c", "3"));
 	assert_string_equal(next_page(1), "*a=1");
-	assert_int_equal(consumer.result.passed_version, 0);
+	assert_int_equal(consumer.result.passed_version, driver_feed(leader(), FEED)->started - 1);
 	remove_rows(FEED_QUERY_ACK);
 	assert_int_equal(stored_rows(), 3);
 	assert_string_equal(first_page(1), "*b=1");
@@ -442,6 +446,23 @@ static void test_a_subject_arrives_with_its_keys(void **state)
 	assert_string_equal(first_page(ALL), "*f/s/4=1 *f/s/4/a=2");
 }
 
+static void test_earlier_subjects_are_created_first(void **state)
+{
+	(void)state;
+	create("f/s/1", put("f/s/1/a", "1"));
+	create("f/s/2", put("f/s/2/a", "2"));
+	apply(set_marker("f/s/4", GUARD_SILENT, SUBJECT_INCOMING));
+	consumer.all_homes = true;
+	start_feed("f/", true);
+	create("f/s/3", put("f/s/3/a", "3"));
+	assert_string_equal(next_page(1), "created");
+	assert_int_equal(consumer.last.version, SUBJECT_ID);
+	remove_rows(FEED_QUERY_ACK);
+	assert_string_equal(first_page(ALL), "created *f/s/1/a=1 *f/s/2/a=2 created +f/s/3/a=3");
+	remove_rows(FEED_QUERY_ACK);
+	assert_int_equal(stored_rows(), 0);
+}
+
 static void test_departures_name_the_subject(void **state)
 {
 	(void)state;
@@ -510,6 +531,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_lost_and_deleted_feeds_are_emptied, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_imported_copy_expires_after_the_switch, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_subject_arrives_with_its_keys, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_earlier_subjects_are_created_first, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_departures_name_the_subject, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_event_without_a_name_is_never_skipped, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_cursor_stays_within_the_prefix, setup, teardown),
