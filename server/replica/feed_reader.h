@@ -60,6 +60,8 @@ typedef void feed_event_fn(void *arg, const struct feed_event *event);
 /* `visit` gets the filter's `arg`. The caller checks first that `ownership` is unchanged. */
 void feed_reader_deliver(
 	struct feed_reader *reader, struct feed_filter filter, feed_event_fn *visit, struct feed_result *result);
+/* Whether rows may have been removed since it was opened. Their keys must not enter the log again (FE9). */
+bool feed_reader_is_outdated(const struct feed_reader *reader, const struct driver *driver);
 /* Makes the command to propose, which borrows from the reader. Its kind is 0 if there is nothing to remove. If its
  * outcome is CONFLICT, another removal came first: repeat the query. DROP ignores the filter. Returns OK or NO_MEMORY.
  */

@@ -166,6 +166,13 @@ static bool changes_queue(const struct feed_reader *reader, const struct feed_st
 	return reader->item_count > 0 && (step->stamp != queue->head_stamp || step->head_version > queue->head_version);
 }
 
+bool feed_reader_is_outdated(const struct feed_reader *reader, const struct driver *driver)
+{
+	const struct feed_queue *queue = driver_feed(driver, reader->query.feed);
+
+	return queue == NULL || queue->revision != reader->queue.revision;
+}
+
 enum status feed_reader_remove(
 	struct feed_reader *reader, struct feed_filter filter, struct command *command, struct feed_result *result)
 {

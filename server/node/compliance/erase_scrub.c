@@ -170,6 +170,16 @@ static bool is_owned(const struct erase_scrub *scrub, const struct feed_key *nam
 	       map_keeps_feed_row(map, shard, queue->one_home, name->owner);
 }
 
+/* FE9: once a row is gone, a replica may finish its pass, and a later entry would bring the key back to its disk. */
+static bool is_stored(const struct erase_scrub *scrub, struct bytes key)
+{
+	struct buffer *row = NULL;
+	const enum status status = engine_get(driver_engine(scrub->hosted->driver), ENGINE_SPACE_KEYS, key, &row);
+
+	buffer_unref(row);
+	return status == STATUS_OK;
+}
+
 /* The outcome does not matter, because the search is repeated until it finds nothing. */
 static void propose(const struct erase_scrub *scrub, const struct feed_step *step, uint8_t *memory)
 {
@@ -206,7 +216,7 @@ static void remove_rows(const struct erase_scrub *scrub)
 			if (step.feed != 0 && step.feed != name.feed)
 				break;
 			step.feed = name.feed;
-			if (is_owned(scrub, &name))
+			if (is_owned(scrub, &name) && is_stored(scrub, removal.key))
 				feed_removal_encode(&removal, &rows);
 		}
 		step.rows = pack_result(&rows);

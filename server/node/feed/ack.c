@@ -26,6 +26,11 @@ static void rows_found(const struct feed_job *job, enum status status)
 
 	if (pending == NULL)
 		return;
+	if (feed_reader_is_outdated(job->reader, job->hosted->driver)) {
+		pending->feed->more = true;
+		feed_call_answer(node, pending, bytes_of(NULL, 0));
+		return;
+	}
 	struct feed_owner owner = feed_owner_of(node, job->hosted);
 
 	if (feed_reader_remove(job->reader, (struct feed_filter){ feed_row_is_owned, &owner }, &command, &result) !=

@@ -96,7 +96,7 @@ static void drop_rows(const struct feed_job *job, enum status status)
 
 	if (status == STATUS_OK)
 		status = feed_reader_remove(job->reader, (struct feed_filter){ 0 }, &command, &result);
-	if (status == STATUS_OK && command.kind != 0)
+	if (status == STATUS_OK && command.kind != 0 && !feed_reader_is_outdated(job->reader, job->hosted->driver))
 		propose(job->node, job->hosted, &command, FEED_STEP_REMOVE);
 	else
 		feed_retention_decided(job->node, job->hosted, STATUS_BUSY);

@@ -564,6 +564,31 @@ static void a_scrub_spares_later_writes_and_imported_rows(void **state)
 	assert_string_equal(consume("spared"), "put k/w/1=after;");
 }
 
+static void a_late_scrub_stays_out_of_the_log(void **state)
+{
+	struct erase_lookup lookup = {
+		.kind = ERASE_KEY, .hash = hash_keyed(bytes_text("k/l/1"), map()->hash_secret), .scrubs = true
+	};
+	struct hosted *hosted = node_hosted(server->node, shard_at("a", 0)->id);
+
+	(void)state;
+	memcpy(lookup.secret, map()->hash_secret, sizeof(lookup.secret));
+	create("overtaken", "k/l/", 0, NULL);
+	put("k/l/1", "v");
+	struct erase_scrub *scrub = erase_scrub_new(server->node, hosted, &(struct erase_lookup *){ &lookup }, 1);
+	enum status status = erase_scrub_run(scrub);
+
+	UNTIL(hosted->reading == 0);
+	assert_true(lookup.queued);
+	consume("overtaken");
+	const uint64_t revision = queue_at("a", 0, "overtaken")->revision;
+
+	UNTIL(scrub_ends(scrub, &status));
+	erase_scrub_free(scrub);
+	put("k/l/2", "v");
+	assert_int_equal(queue_at("a", 0, "overtaken")->revision, revision);
+}
+
 static void a_destination_checks_feed_rows(void **state)
 {
 	static const struct {
@@ -636,6 +661,7 @@ int main(void)
 		cmocka_unit_test(an_old_client_gets_its_receipt_after_the_acknowledgement),
 		cmocka_unit_test(a_purge_with_the_wrong_subject_removes_no_change),
 		cmocka_unit_test(a_scrub_spares_later_writes_and_imported_rows),
+		cmocka_unit_test(a_late_scrub_stays_out_of_the_log),
 		cmocka_unit_test(a_destination_checks_feed_rows),
 		cmocka_unit_test(a_rebind_takes_the_largest_change),
 		cmocka_unit_test(imported_rows_do_not_suspend_the_age_limit),

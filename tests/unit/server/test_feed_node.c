@@ -388,6 +388,24 @@ static void test_a_late_acknowledgement_takes_nothing_from_a_successor(void **st
 	expect_page(ask(OPERATION_FEED_READ, none), "");
 }
 
+static void test_an_overtaken_acknowledgement_stays_out_of_the_log(void **state)
+{
+	(void)state;
+	define("overtaken");
+	create();
+	put("overtaken/a");
+	const struct feed_page page = expect_page(ask(OPERATION_FEED_READ, none), "a");
+	const uint64_t applied = driver_applied(replica()->driver);
+	const struct answer *answer = send_request(request_of(OPERATION_FEED_ACK, page.cursor));
+
+	end_event();
+	queue()->revision++; /* As a scrub does, while the pool has the acknowledgement. */
+	assert_true(await(answer)->more);
+	assert_int_equal(driver_applied(replica()->driver), applied);
+	assert_false(ask(OPERATION_FEED_ACK, page.cursor)->more);
+	assert_int_equal(queue()->rows, 0);
+}
+
 static void test_a_feed_above_its_size_is_lost(void **state)
 {
 	char page[8192];
@@ -528,6 +546,7 @@ int main(void)
 		cmocka_unit_test(test_a_cursor_ends_when_the_shard_gains_keys),
 		cmocka_unit_test(test_an_acknowledgement_behind_a_fence_is_not_confirmed),
 		cmocka_unit_test(test_a_late_acknowledgement_takes_nothing_from_a_successor),
+		cmocka_unit_test(test_an_overtaken_acknowledgement_stays_out_of_the_log),
 		cmocka_unit_test(test_a_feed_above_its_size_is_lost),
 		cmocka_unit_test(test_each_event_is_in_the_access_log),
 		cmocka_unit_test(test_a_place_that_may_not_read_gets_only_the_status),
