@@ -119,6 +119,12 @@ static void read_further(const struct feed_job *job, struct bytes cursor)
 	feed_job_start(&next);
 }
 
+/* The pause keeps a wrong hint from causing a busy loop. Within a round it would add up over the feeds. */
+static void end_probe(struct node *node, struct hosted *hosted)
+{
+	feed_retention_decided(node, hosted, hosted->feeds->probes_due > 0 ? STATUS_OK : STATUS_NOT_FOUND);
+}
+
 /* A queue's oldest_version is only a hint, which moves and erasures can leave too old or too young. */
 static void check_first_row(const struct feed_job *job, enum status status)
 {
@@ -134,7 +140,7 @@ static void check_first_row(const struct feed_job *job, enum status status)
 		 age_ms(job->node, result.passed_version) > age_max_ms(job->node, job->hosted))
 		read_further(job, result.cursor);
 	else
-		feed_retention_decided(job->node, job->hosted, STATUS_NOT_FOUND);
+		end_probe(job->node, job->hosted);
 }
 
 static bool a_copy_lacks_space(const struct node *node, const struct hosted *hosted)
@@ -195,7 +201,8 @@ void feed_retention_check(struct node *node, struct hosted *hosted)
 	if (node_now_ns(node) < own->retry_ns || hosted->doomed || !driver_leads(hosted->driver) ||
 		!driver_archive_is_current(hosted->driver) || feed_owner_of(node, hosted).shard == NULL)
 		return;
-	if ((node_now_ns(node) - own->probed_ns) / MS_NS > age_max_ms(node, hosted) / PROBES_PER_AGE) {
+	if (own->probes_due == 0 && !own->retaining &&
+		(node_now_ns(node) - own->probed_ns) / MS_NS > age_max_ms(node, hosted) / PROBES_PER_AGE) {
 		own->probed_ns = node_now_ns(node);
 		own->probes_due = queues->count;
 	}

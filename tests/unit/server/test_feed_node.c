@@ -442,6 +442,24 @@ static void test_only_an_old_row_loses_a_feed_by_age(void **state)
 	policy->erase_within_s = ERASE_WITHIN_S_DEFAULT;
 }
 
+static void test_a_round_of_probes_does_not_pause(void **state)
+{
+	(void)state;
+	for (char name[] = "round0"; name[5] < '3'; name[5]++) {
+		define("round");
+		strcpy(feed.name, name);
+		create();
+	}
+	put("round/a");
+	struct shard_feeds *own = replica()->feeds;
+
+	UNTIL(!own->retaining);
+	own->retry_ns = 0;
+	own->probes_due = driver_feeds(replica()->driver)->count;
+	UNTIL(own->probes_due == 0 || own->retry_ns != 0);
+	assert_int_equal(own->probes_due, 0);
+}
+
 static void test_erasure_begins_earlier_under_a_feed(void **state)
 {
 	(void)state;
@@ -540,6 +558,7 @@ int main(void)
 		cmocka_unit_test(test_events_stay_until_they_are_acknowledged),
 		cmocka_unit_test(test_erasure_begins_earlier_under_a_feed),
 		cmocka_unit_test(test_only_an_old_row_loses_a_feed_by_age),
+		cmocka_unit_test(test_a_round_of_probes_does_not_pause),
 		cmocka_unit_test(test_a_poll_ends_with_a_write_or_its_connection),
 		cmocka_unit_test(test_no_write_overtakes_the_definition),
 		cmocka_unit_test(test_a_replica_without_the_feed_neither_forwards_nor_confirms),
