@@ -9,6 +9,7 @@
 #include "wire/txn.h"
 
 static const char *const policy_names[RIG_POLICIES] = { "first", "second", "directory" };
+static uint8_t writes; /* Of this run, so that successive values differ. */
 static const char *const prefixes[] = {
 	[SUBJECT_BY_SEGMENT] = "seg/", [SUBJECT_BY_TAG] = "tag/", [SUBJECT_BY_KEY] = "one/"
 };
@@ -69,6 +70,7 @@ static bool init(struct rig *rig, struct world *world, bool apart)
 
 bool rig_init(struct rig *rig, struct world *world)
 {
+	writes = 0;
 	return init(rig, world, false);
 }
 
@@ -267,7 +269,7 @@ void rig_propose_write(const struct rig *rig, const struct rig_subject *subject,
 	static uint8_t value[VALUE_SIZE_MAX];
 	struct txn_part part = { .kind = size > 0 ? TXN_PUT : TXN_DELETE, .key = rig_key(subject, index) };
 
-	value[0]++;
+	value[0] = ++writes;
 	part.value = bytes_of(value, size);
 	part.ends = size > 0 && index % 3 == 1;
 	part.expires_us = part.ends ? world_wall_us(rig->world) + UINT64_C(86400000000) : 0;
