@@ -242,8 +242,9 @@ static bool run_healthy(struct subjects *run)
 {
 	const struct world *world = run->world;
 
+	/* Nodes take a second or two to agree on skipped time, and only then expire keys. */
 	if (world->knobs.feeds && world->seed % 7 != 0 && world->stats.acknowledged >= OPERATIONS_MIN)
-		return true;
+		return world->stats.clock_steps == 0 || (run_for(run, MS(CALM_MS)) && settle(run));
 	if (!run_for(run, MS(CALM_MS)))
 		return false;
 	subject_load_start(run, MS(HEALTHY_MS), false);
