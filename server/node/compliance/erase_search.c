@@ -296,7 +296,7 @@ static void run_rounds(struct node *node, struct hosted *hosted, struct erase_se
 		end_round(searches);
 	if (searches->round == NULL && wanted && readable)
 		begin_round(node, hosted, searches);
-	if (searches->round != NULL && searches->round->count > 0 && !pool_job_running(&searches->round->reader.job) &&
+	if (searches->round != NULL && !pool_job_running(&searches->round->reader.job) && searches->round->count > 0 &&
 		readable)
 		start_read(searches->round);
 }
