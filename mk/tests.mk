@@ -15,7 +15,8 @@ FUZZ_OUT := $(BUILD)/fuzz
 FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
 FUZZERS := backup_store table autopilot backup_state map frame rebuild recovery policy topology journal ledger receipt http redis
-FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c wire/command*.c) wire/large.c wire/request_kind.c wire/subject.c wire/txn.c wire/frame.c $(FUZZ_BASE)
+FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c wire/command*.c wire/feed*.c) wire/alias.c \
+	wire/large.c wire/request_kind.c wire/subject.c wire/txn.c wire/frame.c $(FUZZ_BASE)
 FUZZ_LIBS_frame      := $(LIBS_wire) $(LIBS_base)
 FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_policy     := $(LIBS_config) $(LIBS_base) -lm
@@ -29,7 +30,8 @@ FUZZ_SOURCES_rebuild := tests/fuzz/fuzz_rebuild.c tools/recover/plan.c wire/rebu
 FUZZ_LIBS_rebuild    := $(FUZZ_LIBS_frame) -lm
 FUZZ_SOURCES_ledger  := tests/fuzz/fuzz_ledger.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_ledger     := $(LIBS_base) -lm
-FUZZ_SOURCES_receipt := tests/fuzz/fuzz_receipt.c client/cursor.c client/receipt.c policy/erase_request.c policy/erase_backups.c wire/certificate.c wire/pem.c $(FUZZ_BASE)
+FUZZ_SOURCES_receipt := tests/fuzz/fuzz_receipt.c client/cursor.c client/receipt.c policy/erase_request.c policy/erase_backups.c \
+	policy/erase_feeds.c wire/certificate.c wire/pem.c $(FUZZ_BASE)
 FUZZ_LIBS_receipt    := $(LIBS_base) $(call PKG,openssl)
 FUZZ_SOURCES_autopilot := tests/fuzz/fuzz_autopilot.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_autopilot  := $(FUZZ_LIBS_ledger)
