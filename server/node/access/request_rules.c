@@ -128,17 +128,17 @@ static struct request_verdict judge_range(const struct judged_request *request)
 }
 
 /* The request may name the subject by any of its keys. A grant on "cust/42/" counts for the subject "cust/42". */
-static struct request_verdict judge_subject_job(const struct judged_request *request)
+static struct request_verdict judge_subject(const struct judged_request *request, uint8_t right)
 {
 	uint8_t name[KEY_SIZE_MAX + 1];
 	struct subject subject;
 
 	if (subject_of_key(request->map, request->ask->key, &subject) != SUBJECT_KEY_USER)
-		return verdict(false, ACCESS_HOME, "this key");
+		return verdict(false, right, "this key");
 	size_t size = subject_name(subject.binding, request->ask->key, name).size;
 	if (subject.binding->subject == SUBJECT_BY_SEGMENT)
 		name[size++] = '/';
-	return needs(request, ACCESS_HOME, bytes_of(name, size), "this subject");
+	return needs(request, right, bytes_of(name, size), "this subject");
 }
 
 #pragma GCC diagnostic error "-Wswitch"
@@ -151,6 +151,8 @@ struct request_verdict request_judge(
 	case RIGHTS_NONE:
 		return verdict(true, 0, NULL);
 	case RIGHTS_READ_KEY:
+		if (ask->operation == OPERATION_ALIAS_LIST)
+			return judge_subject(&request, ACCESS_READ);
 		return judge_get(&request);
 	case RIGHTS_WRITE_KEY:
 		return judge_write(&request);
@@ -159,7 +161,7 @@ struct request_verdict request_judge(
 	case RIGHTS_READ_PREFIX:
 		return judge_range(&request);
 	case RIGHTS_HOME_OF_SUBJECT:
-		return judge_subject_job(&request);
+		return judge_subject(&request, ACCESS_HOME);
 	case RIGHTS_UNSTATED:
 		break;
 	}

@@ -108,7 +108,8 @@ static const struct operation_row {
 	{ OPERATION_SUBJECT_JOB, KEY, "cust/1/name", "ho" },
 	{ OPERATION_SUBJECT_JOB, KEY, "cust/10", "h" },
 	{ OPERATION_ALIAS_GET, ALIAS, "cust/1", "" },
-	{ OPERATION_ALIAS_LIST, KEY, "cust/2", "" },
+	{ OPERATION_ALIAS_LIST, KEY, "cust/1", "r" },
+	{ OPERATION_ALIAS_LIST, KEY, "cust/10", "" },
 };
 
 /* Every other verb is for administrators alone, or for nobody if only nodes exchange it. */
