@@ -360,6 +360,7 @@ static bool is_on_disk(const char *words)
 	char command[512];
 
 	snprintf(command, sizeof(command), "grep -rqs %s %s/data", words, authority_directory);
+	/* NOLINTNEXTLINE(cert-env33-c): the test builds the whole command itself. */
 	return system(command) == 0;
 }
 

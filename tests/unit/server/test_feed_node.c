@@ -447,7 +447,7 @@ static void test_a_round_of_probes_does_not_pause(void **state)
 	(void)state;
 	for (char name[] = "round0"; name[5] < '3'; name[5]++) {
 		define("round");
-		strcpy(feed.name, name);
+		memcpy(feed.name, name, sizeof(name));
 		create();
 	}
 	put("round/a");
