@@ -128,7 +128,7 @@ static bool admit(const struct http_request *request, struct alias_request *aske
 	if (why == NULL && subject.size == 0)
 		return auth_allows_prefix(asked->http, asked->visit, subject);
 	if (why == NULL) {
-		if (reads ? !auth_allows_describing(asked->http, asked->visit, subject)
+		if (reads ? !auth_allows_reading_subject(asked->http, asked->visit, subject)
 			  : !auth_allows_key(asked->http, asked->visit, ACCESS_WRITE, subject))
 			return false;
 		if (client_embed_subject(asked->http->client, subject, NULL) != CLIENT_SUBJECT_KEY)

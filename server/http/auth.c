@@ -298,6 +298,14 @@ bool auth_allows_describing(struct http *http, struct visit *visit, struct bytes
 	return front_subject_rights(&caller, key) != 0 || auth_allows_key(http, visit, ACCESS_READ, key);
 }
 
+bool auth_allows_reading_subject(struct http *http, struct visit *visit, struct bytes name)
+{
+	const struct access_caller caller = caller_of(http, visit_visitor(visit));
+
+	return (front_subject_rights(&caller, name) & ACCESS_READ) != 0 ||
+	       auth_allows_key(http, visit, ACCESS_READ, name);
+}
+
 bool auth_allows_prefix(struct http *http, struct visit *visit, struct bytes prefix)
 {
 	const struct access_caller caller = caller_of(http, visit_visitor(visit));

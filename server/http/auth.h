@@ -17,10 +17,11 @@ enum route_rule {
 /* Identifies the caller, records it in the visitor, and applies the route's rule and the caller's rate limit. False:
  * the request was refused, or deferred until its token is hashed. */
 bool auth_admit(struct http *http, struct visit *visit, const struct http_request *request, enum route_rule rule) MUST;
-/* These three return false if they have refused the request. The first needs all of `rights`. */
+/* These four return false if they have refused the request. The first needs all of `rights`. */
 bool auth_allows_key(struct http *http, struct visit *visit, uint8_t rights, struct bytes key) MUST;
 bool auth_allows_describing(struct http *http, struct visit *visit, struct bytes key) MUST; /* Any right. */
 bool auth_allows_prefix(struct http *http, struct visit *visit, struct bytes prefix) MUST;  /* Read, on some key. */
+bool auth_allows_reading_subject(struct http *http, struct visit *visit, struct bytes name) MUST;
 bool auth_is_viewer(const struct http *http, const struct visitor *visitor);
 
 #endif
