@@ -38,7 +38,8 @@
 	X(END, 47, "no more", false, false)                                                                            \
 	X(NOT_HOME, 48, "the subject is not served by this shard", true, false)                                        \
 	X(TXN_ABORTED, 49, "the transaction was aborted", true, false)                                                 \
-	X(LOCKED, 50, "a transaction has locked the key", true, false)
+	X(LOCKED, 50, "a transaction has locked the key", true, false)                                                 \
+	X(KEY_UNAVAILABLE, 51, "the encryption key is not available", true, false)
 
 enum status {
 #define X(name, number, text, retryable, maybe) STATUS_##name = number,

@@ -108,6 +108,7 @@ static enum dom_status public_status(enum status status)
 	case STATUS_NOT_HOME:
 	case STATUS_TXN_ABORTED:
 	case STATUS_LOCKED:
+	case STATUS_KEY_UNAVAILABLE:
 		return DOM_BUSY;
 	default:
 		return (enum dom_status)status;

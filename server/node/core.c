@@ -114,6 +114,11 @@ struct hosted *node_hosted_at(const struct node *node, size_t slot)
 	return node->table[slot];
 }
 
+struct data_keys *node_data_keys(const struct node *node)
+{
+	return node->data_keys;
+}
+
 struct journal *node_journal(const struct node *node)
 {
 	return node->journal;

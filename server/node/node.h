@@ -17,6 +17,7 @@
 #include "base/status.h"
 #include "policy/controller/settings.h"
 #include "policy/map.h"
+#include "server/node/encryption/settings.h"
 #include "server/node/health/conditions.h"
 #include "server/replica/node_time.h"
 #include "wire/message.h"
@@ -99,6 +100,7 @@ struct node_options {
 	uint64_t move_rate;	     /* Bytes per second that this node may send to move keys; 0: the default. */
 	uint64_t min_rules_sequence; /* If not 0, only maps with signed rules of at least this sequence are used. */
 	struct controller_settings autopilot;
+	struct encryption_settings encryption;
 	uint64_t slow_us;     /* what takes longer may be slow; 0: nothing is (server/slow.h) */
 	uint32_t slow_factor; /* if it also takes so many times what was to be expected */
 	bool traces;	      /* spans are taken (server/trace.h) */

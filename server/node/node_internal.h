@@ -21,6 +21,7 @@ struct node {
 	struct identity_lock *lock;
 	bool running; /* admitted: journal, engines, meta's replica exist */
 	uint64_t boot;
+	struct data_keys *data_keys;
 	struct journal *journal;
 	struct engine_shared *engines;
 	struct buffer *certificate; /* our own, DER; NULL: none */

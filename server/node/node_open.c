@@ -179,9 +179,11 @@ enum status node_begin(struct node *node, const char **why)
 		.finished = recover_finished,
 	};
 	struct engine_options engines = { .cache_size = node->options.cache_size,
-		.write_buffer_budget = node->options.memory_size / 4 };
+		.write_buffer_budget = node->options.memory_size / 4,
+		.keys = node->data_keys };
 	struct journal_options journal = { .incarnation = node->identity.incarnation,
-		.segment_size = node->options.journal_segment_size };
+		.segment_size = node->options.journal_segment_size,
+		.keys = node->data_keys };
 	char engines_path[600], journal_path[600];
 	struct text path;
 	enum status status;
@@ -333,6 +335,17 @@ static enum status take_identity(struct node *node, const char **why)
 	return status;
 }
 
+static enum status open_data_keys(struct node *node, const char **why)
+{
+	const struct encryption_settings *settings = &node->options.encryption;
+	const enum status status =
+		data_keys_open(node->data, settings->random, settings->service.arg, &node->data_keys);
+
+	if (status != STATUS_OK)
+		*why = "cannot read DATA_KEYS in the data directory";
+	return status;
+}
+
 static bool allocate(struct node *node)
 {
 	const struct map_limits *limits = &map_limits_default;
@@ -421,6 +434,8 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	}
 	status = take_identity(node, why);
 	if (status == STATUS_OK)
+		status = open_data_keys(node, why);
+	if (status == STATUS_OK)
 		status = services_open(node, SERVICE_LOCKED, why);
 	if (status == STATUS_OK && node->identity.node != 0)
 		status = node_begin(node, why);
@@ -459,6 +474,7 @@ void node_close(struct node *node)
 		journal_close(node->journal);
 	if (node->engines != NULL)
 		engine_shared_close(node->engines);
+	data_keys_close(node->data_keys);
 	if (node->lock != NULL)
 		identity_unlock(node->lock);
 	free(node->table);

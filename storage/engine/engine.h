@@ -22,6 +22,7 @@
 #include "base/bytes.h"
 #include "base/status.h"
 
+struct data_keys;
 struct engine_shared;
 struct engine;
 struct engine_batch;
@@ -44,6 +45,7 @@ struct engine_options {
 	uint64_t write_buffer_budget; /* bytes of all memtables; above it the largest wants a flush; default 64 MiB */
 	uint64_t write_buffer_size;   /* of one engine; default a quarter of the budget, from 4 to 16 MiB */
 	uint32_t threads;	      /* for flushes and compactions of all engines; default 2 */
+	struct data_keys *keys;	      /* Must outlive the engines. NULL: files are plain text. */
 };
 
 struct engine_memory {

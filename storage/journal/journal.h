@@ -20,6 +20,7 @@
 
 enum { JOURNAL_CLUSTER_SIZE = 16, JOURNAL_SEGMENT_SIZE_MIN = 1 << 20 };
 
+struct data_keys;
 struct journal;
 struct journal_flush;
 
@@ -50,6 +51,7 @@ struct journal_options {
 	uint64_t index_size_max;   /* bytes of the index of positions in memory; default 256 MiB */
 	uint64_t flush_size_max;   /* bytes written by one flush; default 8 MiB, at least one record */
 	uint64_t first_flush;	   /* Number of the first flush if the directory is empty; default 1. */
+	struct data_keys *keys;	   /* Must outlive the journal. NULL: entries are plain text. */
 };
 
 /* What journal_open found, group by group in rising order of their ids, each group as it ended: removed, if a REMOVE of
