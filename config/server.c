@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "base/units.h"
+#include "config/encryption.h"
 #include "config/schema.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -466,6 +467,54 @@ static bool set_s3_sts_ca(struct setter *setter, const struct yaml_node *node)
 	return set_optional_file(setter, node, setter->config->s3.sts_ca);
 }
 
+static bool set_encryption_key(struct setter *setter, const struct yaml_node *node)
+{
+	return encryption_read_key(&setter->reader, node, &setter->config->encryption);
+}
+
+static bool set_encryption_policies(struct setter *setter, const struct yaml_node *node)
+{
+	return encryption_read_policies(&setter->reader, node, &setter->config->encryption);
+}
+
+static bool set_encryption_previous_keys(struct setter *setter, const struct yaml_node *node)
+{
+	return encryption_read_previous_keys(&setter->reader, node, &setter->config->encryption);
+}
+
+static bool set_encryption_check_every(struct setter *setter, const struct yaml_node *node)
+{
+	return set_duration(
+		setter, node, 100000, 3600000000, "a duration from 100ms to 1h", &setter->config->encryption.check_us);
+}
+
+static bool set_encryption_grace(struct setter *setter, const struct yaml_node *node)
+{
+	return set_duration(setter, node, 0, UINT64_C(30) * 86400 * 1000000, "a duration from 0 to 30 days",
+		&setter->config->encryption.grace_us);
+}
+
+static bool set_encryption_rewrite_within(struct setter *setter, const struct yaml_node *node)
+{
+	return set_duration(setter, node, 1000000, UINT64_C(365) * 86400 * 1000000, "a duration from 1s to 365 days",
+		&setter->config->encryption.rewrite_within_us);
+}
+
+static bool set_encryption_vault_token_file(struct setter *setter, const struct yaml_node *node)
+{
+	return encryption_read_token_file(&setter->reader, node, &setter->config->encryption);
+}
+
+static bool set_encryption_vault_ca(struct setter *setter, const struct yaml_node *node)
+{
+	return set_optional_file(setter, node, setter->config->encryption.vault.ca_file);
+}
+
+static bool set_encryption_vault_namespace(struct setter *setter, const struct yaml_node *node)
+{
+	return encryption_read_namespace(&setter->reader, node, &setter->config->encryption);
+}
+
 static bool set_trace_collector(struct setter *setter, const struct yaml_node *node)
 {
 	return set_optional_url(setter, node, setter->config->trace_collector);
@@ -546,6 +595,17 @@ static const struct server_config_key keys[] = {
 	{ "s3.role_arn", "name", "", "role to assume with the web identity token" },
 	{ "s3.sts_endpoint", "address", "", "http:// or https:// URL of STS; defaults to Amazon's in AWS_REGION" },
 	{ "s3.sts_ca", "file", "", "CA certificates (PEM) that verify STS, instead of the system's" },
+	{ "encryption.key", "key", "off",
+		"key for encryption at rest: file:PATH, vault:URL, a pkcs11: URI, exec:COMMAND, or off" },
+	{ "encryption.policies", "map", "{}", "keys of the policies that have their own: { eu-health: KEY }" },
+	{ "encryption.previous_keys", "list", "[]", "replaced keys that the node still needs to open its data" },
+	{ "encryption.check_every", "duration", "15s", "interval between checks that each key is still available" },
+	{ "encryption.grace", "duration", "1h", "time for which the node serves while a key service is unreachable" },
+	{ "encryption.rewrite_within", "duration", "24h",
+		"deadline for rewriting files that are plain or under an older data key" },
+	{ "encryption.vault_token_file", "file", "", "file with the Vault token, read at each call" },
+	{ "encryption.vault_ca", "file", "", "CA certificates (PEM) that verify Vault, instead of the system's" },
+	{ "encryption.vault_namespace", "name", "", "Vault namespace of the transit keys" },
 	{ "slow.above", "duration", "100ms", "minimum duration of an operation in the slow log, or off" },
 	{ "slow.factor", "number", "2", "minimum ratio of actual to expected latency in the slow log" },
 	{ "trace.collector", "address", "off", "http:// or https:// URL of an OTLP trace collector, or off" },
@@ -598,6 +658,15 @@ static bool (*const setters[])(struct setter *setter, const struct yaml_node *no
 	set_s3_role_arn,
 	set_s3_sts_endpoint,
 	set_s3_sts_ca,
+	set_encryption_key,
+	set_encryption_policies,
+	set_encryption_previous_keys,
+	set_encryption_check_every,
+	set_encryption_grace,
+	set_encryption_rewrite_within,
+	set_encryption_vault_token_file,
+	set_encryption_vault_ca,
+	set_encryption_vault_namespace,
 	set_slow_above,
 	set_slow_factor,
 	set_trace_collector,
@@ -899,6 +968,29 @@ static void forget_own_address(struct server_config *config)
 	config->join_count = kept;
 }
 
+static bool check_encryption(struct loader *loader)
+{
+	const struct encryption_config *config = &loader->setter.config->encryption;
+	struct key_name name;
+	const char *text;
+
+	if (config->key[0] == '\0' && config->policy_count + config->previous_count > 0) {
+		key_fault(loader,
+			key_find(config->policy_count > 0 ? "encryption.policies" : "encryption.previous_keys"),
+			" needs encryption.key", "give the node a key of its own");
+		return false;
+	}
+	for (uint32_t i = 0; (text = config_encryption_key(config, i)) != NULL; i++) {
+		if (key_name_parse(text, &name) == NULL && name.kind == KEY_KIND_VAULT &&
+			name.vault.token_file[0] == '\0' && config->vault.token_file[0] == '\0') {
+			key_fault(loader, key_find("encryption.vault_token_file"), " is required for a Vault key",
+				"set it, or add ?token-file=PATH to the key");
+			return false;
+		}
+	}
+	return true;
+}
+
 /* What no key can tell alone. */
 static bool check_together(struct loader *loader)
 {
@@ -935,6 +1027,7 @@ static bool check_together(struct loader *loader)
 			"lower heartbeat or raise lease");
 		ok = false;
 	}
+	ok = check_encryption(loader) && ok;
 	if (!loader->setter.advertise_default)
 		memcpy(config->advertise.at[0].address, config->listen, sizeof(config->listen));
 	forget_own_address(config);

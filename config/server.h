@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "config/errors.h"
+#include "config/key_name.h"
 #include "policy/controller/settings.h"
 #include "policy/map.h"
 #include "policy/s3_source.h"
@@ -18,6 +19,28 @@ struct config_database { /* of the Redis port: a number for the keys with a pref
 	uint32_t number;
 	char prefix[CONFIG_PREFIX_MAX];
 };
+
+enum { CONFIG_KEYS_MAX = 64 }; /* Policies with their own key, and previous keys. */
+
+struct config_policy_key {
+	char policy[POLICY_NAME_MAX];
+	char key[KEY_NAME_MAX];
+};
+
+struct vault_config { /* For the Vault keys whose names do not say otherwise. Each is "" if it is not set. */
+	char token_file[CONFIG_PATH_MAX], ca_file[CONFIG_PATH_MAX], namespace[KEY_NAME_MAX];
+};
+
+struct encryption_config {
+	char key[KEY_NAME_MAX]; /* "" if the node does not encrypt. It then has no other keys. */
+	uint32_t policy_count, previous_count;
+	struct config_policy_key policies[CONFIG_KEYS_MAX];
+	char previous[CONFIG_KEYS_MAX][KEY_NAME_MAX];
+	uint64_t check_us, grace_us, rewrite_within_us;
+	struct vault_config vault;
+};
+/* The node's key, then those of the policies, then the previous ones. NULL after the last. */
+const char *config_encryption_key(const struct encryption_config *config, uint32_t index);
 
 struct server_config {
 	char cluster[CLUSTER_NAME_MAX];
@@ -50,6 +73,7 @@ struct server_config {
 	uint64_t min_rules_sequence;
 	struct controller_settings autopilot;
 	struct s3_source s3;
+	struct encryption_config encryption;
 	uint64_t slow_us; /* 0: off */
 	uint32_t slow_factor;
 	char trace_collector[CONFIG_PATH_MAX]; /* "": off */

@@ -12,6 +12,7 @@
 
 #include "config/users_file.h"
 #include "server/daemon/certificates.h"
+#include "server/daemon/key_service/key_services.h"
 #include "server/daemon/otlp_client.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/web.h"
@@ -195,6 +196,45 @@ static bool check_listeners(const struct server_config *config)
 	return ok;
 }
 
+static bool is_repeated_key(const struct encryption_config *config, uint32_t index)
+{
+	for (uint32_t i = 0; i < index; i++)
+		if (strcmp(config_encryption_key(config, i), config_encryption_key(config, index)) == 0)
+			return true;
+	return false;
+}
+
+/* A previous key may have been destroyed, or may only decrypt, so its failure is a warning. */
+static bool check_keys(const struct encryption_config *config)
+{
+	static const atomic_bool never;
+	struct key_services *services = key_services_new(config, KEY_CALL_TIMEOUT_MS, &never);
+	struct key_error error;
+	const char *name;
+	bool ok = true;
+
+	if (!services)
+		return reject("encryption", config->key, "out of memory", "try again");
+	for (uint32_t i = 0; (name = config_encryption_key(config, i)) != NULL; i++) {
+		if (is_repeated_key(config, i))
+			continue;
+		const bool valid = key_services_check_name(config, name, &error);
+
+		if (valid && key_services_try(services, name, &error) == STATUS_OK)
+			continue;
+		const bool warning = valid && i > config->policy_count;
+
+		fprintf(stderr, "domiciled: %s encryption: %s: %s\n",
+			warning ? "warning:"
+			: valid ? "DOM-N015"
+				: "DOM-N001",
+			name, error.text);
+		ok = ok && warning;
+	}
+	key_services_free(services);
+	return ok;
+}
+
 bool check_config_can_start(const struct server_config *config)
 {
 	struct server_failure failure;
@@ -202,6 +242,7 @@ bool check_config_can_start(const struct server_config *config)
 
 	ok = check_data_directory(config) && ok;
 	ok = check_listeners(config) && ok;
+	ok = check_keys(&config->encryption) && ok;
 	if (config->http_listen[0] && config->http_token[0] && !web_check_token(config->http_token, &failure))
 		ok = report(&failure);
 	if (config->redis_listen[0] && config->redis_users[0])

@@ -28,6 +28,8 @@
 #include "server/daemon/crl_exchange.h"
 #include "server/daemon/join.h"
 #include "server/daemon/journal_thread.h"
+#include "server/daemon/key_service/key_services.h"
+#include "server/daemon/key_wait.h"
 #include "server/daemon/ledger_sign.h"
 #include "server/daemon/listener.h"
 #include "server/daemon/loop_probe.h"
@@ -589,10 +591,14 @@ static bool open_node(struct server *server, struct server_failure *failure)
 	memcpy(options.issuer_spki_sha256, server->own.issuer_spki_sha256, 32);
 	options.certificate_ends_s = server->own.ends_s;
 	options.certificate = ledger_certificate(server->tls);
-	enum status status = node_open(&options, &io, &server->mutable_node, &why);
+	enum status status = key_wait_open_node(server, &options, &io, &why);
 	if (status == STATUS_OK)
 		return true;
 	server->node = NULL;
+	if (status == STATUS_CANCELLED)
+		return server_fail(failure, 0, "DOM-N015", "stopped while waiting for the encryption key", "", "");
+	if (status == STATUS_KEY_UNAVAILABLE)
+		return server_fail(failure, EXIT_CONFLICT, "DOM-N016", config->data, ": ", why);
 	if (status == STATUS_CONFLICT)
 		return server_fail(failure, EXIT_CONFLICT, "DOM-N005", config->data, ": ", why);
 	if (status == STATUS_UNSUPPORTED)
@@ -622,7 +628,8 @@ static bool start(struct server *server, const char *listening_file, struct serv
 {
 	const char *why;
 	server->region = place_prefix(&server->config.place, place_depth(&server->config.place) - 2);
-	if (!resources_check_limit(failure) || !certificates_load(server, failure))
+	if (!resources_check_limit(failure) || !certificates_load(server, failure) ||
+		!key_wait_prepare(server, failure))
 		return false;
 	server->base = event_base_new();
 	if (!server->base || !make_events(server) || notify_new(server->base, &server->notify) != STATUS_OK)
@@ -734,6 +741,7 @@ enum { TRANSFERS_WAIT_MS = 1500 };
 /* Threads first: what they were about comes back into a node that still stands; one more turn sends the answers. */
 void server_free(struct server *server)
 {
+	key_wait_cancel_calls(server);
 	restore_jobs_stop(server->restores);
 	web_free(server->web);
 	server->web = NULL;
@@ -774,6 +782,7 @@ void server_free(struct server *server)
 	server->peers = NULL;
 	if (server->node)
 		node_close(server_node(server));
+	key_services_free(server->key_services);
 	struct event *const events[] = { server->after, server->timer, server->retry, server->resign,
 		server->signals[0], server->signals[1], server->signals[2], server->own.watch };
 	for (unsigned i = 0; i < sizeof(events) / sizeof(events[0]); i++)

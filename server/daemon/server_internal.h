@@ -5,6 +5,7 @@
 #ifndef DOMICILE_SERVER_SERVER_INTERNAL_H
 #define DOMICILE_SERVER_SERVER_INTERNAL_H
 
+#include <stdatomic.h>
 #include <time.h>
 
 #include "base/prng.h"
@@ -74,6 +75,8 @@ struct server {
 	struct redis *redis;		    /* NULL: off */
 	struct password_checker *passwords; /* NULL until a cluster user or token is checked. */
 	struct restore_jobs *restores;
+	struct key_services *key_services;
+	atomic_bool keys_cancelled; /* The process is stopping, and waits for no key service. */
 	struct join *join;
 	struct resources *resources;
 	struct loop_probe *loop_probe;

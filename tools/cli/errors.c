@@ -173,6 +173,14 @@ const struct error_code error_codes[] = {
 	{ "DOM-N014", EXIT_CONFLICT, "a node's version is incompatible with its cluster",
 		"domiciled cannot start because it does not support the cluster's feature level. Install the\n"
 		"version that the other nodes run (`domctl cluster version`). See docs/operations/upgrade.md." },
+	{ "DOM-N015", EXIT_INVALID, "a node's encryption key is unavailable",
+		"The key service is unreachable or refuses, or the key file is missing or wrong. A starting\n"
+		"node changes no data and retries until it has the key; only `domiciled --check-config` exits.\n"
+		"Restore the key, or the node's access to it." },
+	{ "DOM-N016", EXIT_CONFLICT, "a node's settings lack the key of its encrypted data",
+		"domiciled cannot start, and has changed no data. Set `encryption.key` to the key that the\n"
+		"node last used, or list that key in `encryption.previous_keys`. If DATA_KEYS is missing from\n"
+		"the data directory, put it back or replace the node." },
 	{ "DOM-V001", EXIT_DENIED, "the cluster map cannot be verified",
 		"Its rules lack a valid signature from an admin CA in your cas.pem, so domctl does not build on\n"
 		"them. After a CA rotation, cas.pem may lack the CA that signed last. Otherwise the node that\n"

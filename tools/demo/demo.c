@@ -343,6 +343,8 @@ static int make_files(void)
 	if (code == EXIT_OK)
 		code = demo_make_token(&demo);
 	for (uint32_t i = 0; i < demo.node_count && code == EXIT_OK; i++)
+		code = demo_make_key(&demo, &demo.nodes[i]);
+	for (uint32_t i = 0; i < demo.node_count && code == EXIT_OK; i++)
 		code = demo_write_configuration(&demo, &demo.nodes[i], false);
 	pthread_mutex_unlock(&demo.lock);
 	if (code == EXIT_OK)

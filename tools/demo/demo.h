@@ -81,6 +81,7 @@ int demo_choose_ports(struct demo *demo);
 int demo_make_root(struct demo *demo);
 int demo_make_certificates(struct demo *demo);
 int demo_make_token(struct demo *demo);
+int demo_make_key(const struct demo *demo, const struct demo_node *node); /* With --encrypt, unless it has one. */
 int demo_write_configuration(const struct demo *demo, const struct demo_node *node, bool direct);
 int demo_write_listening(const struct demo *demo, const char *path);
 int demo_builtin_policies(struct demo *demo, char *text, size_t capacity);

@@ -15,7 +15,7 @@
 #include "config/yaml_write.h"
 #include "tools/pki/provision.h"
 
-enum { DEPTH_MAX = 16, SEARCH_CHUNK = 1 << 20 };
+enum { DEPTH_MAX = 16, SEARCH_CHUNK = 1 << 20, KEY_SIZE = 32 };
 
 static int trouble(const struct demo *demo, const char *path)
 {
@@ -109,6 +109,52 @@ static void write_path(FILE *file, const char *before, const char *dir, const ch
 	yaml_write_text(file, path);
 }
 
+#define KEY_FILE "encryption.key"
+
+static bool has_key(const struct demo_node *node, char path[PKI_PATH_MAX])
+{
+	snprintf(path, PKI_PATH_MAX, "%s/" KEY_FILE, node->dir);
+	return access(path, F_OK) == 0;
+}
+
+/* The key is durable before a node can encrypt with it. */
+int demo_make_key(const struct demo *demo, const struct demo_node *node)
+{
+	char path[PKI_PATH_MAX], text[2 * KEY_SIZE + 1];
+	uint8_t key[KEY_SIZE];
+
+	if (has_key(node, path) || !flag_given(demo->invocation, "encrypt"))
+		return EXIT_OK;
+	if (random_bytes(key, sizeof(key)) != STATUS_OK)
+		return trouble(demo, path);
+	hex_encode(text, sizeof(text), bytes_of(key, sizeof(key)));
+	const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	const int dir = open(node->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	const bool written = fd >= 0 && dir >= 0 && dprintf(fd, "%s\n", text) > 0 && fsync(fd) == 0 && fsync(dir) == 0;
+	const int code = written ? EXIT_OK : trouble(demo, path);
+
+	if (fd >= 0 && !written)
+		unlink(path);
+	if (fd >= 0)
+		close(fd);
+	if (dir >= 0)
+		close(dir);
+	return code;
+}
+
+/* A directory that was once started with --encrypt stays encrypted. */
+static void write_encryption(FILE *file, const struct demo_node *node)
+{
+	char path[PKI_PATH_MAX], name[PKI_PATH_MAX + 8];
+
+	if (!has_key(node, path))
+		return;
+	snprintf(name, sizeof(name), "file:%s", path);
+	fputs("encryption: { key: ", file);
+	yaml_write_text(file, name);
+	fputs(" }\n", file);
+}
+
 /* direct: without the proxy, as the cluster is left by --keep. */
 int demo_write_configuration(const struct demo *demo, const struct demo_node *node, bool direct)
 {
@@ -137,6 +183,7 @@ int demo_write_configuration(const struct demo *demo, const struct demo_node *no
 	write_path(file, " }\ndata: ", node->dir, "data");
 	write_path(file, "\ncerts: ", node->dir, "certs");
 	fprintf(file, "\n%s", demo->options.settings);
+	write_encryption(file, node);
 	if (node != first)
 		fprintf(file, "join: [\"127.0.0.1:%u\"]\n", proxied ? first->from_port[node->region] : first->port);
 	if (demo->redis[node->region][0] != '\0' && strcmp(place_last(&node->place), "n1") == 0)

@@ -13,6 +13,7 @@ FLAG(dev_http, "http", 0, FLAG_TEXT, "HOST:PORT",
 FLAG(dev_redis, "redis", 0, FLAG_TEXT, "HOST:PORT", "Redis address (default: as last time, or a free port)");
 FLAG(nodes_per_region, "nodes-per-region", 0, FLAG_NUMBER, "N", "1 to 9 (default 3 for wan3, 1 for the others)");
 FLAG(no_measure, "no-measure", 0, FLAG_SWITCH, NULL, "start sooner: skip the check of round-trip times, and the tour");
+FLAG(encrypt, "encrypt", 0, FLAG_SWITCH, NULL, "encrypt data at rest, with a key file in each node's directory");
 FLAG(last, "last", 0, FLAG_DURATION, "DURATION", "how far back to look, at most 1h (default 15m)");
 FLAG(over_floor, "over-floor", 0, FLAG_TEXT, "Nx", "show only requests that took N times the minimum possible latency");
 FLAG(by, "by", 0, FLAG_WORD, "shard|region", "how to group the load (default shard)");
@@ -71,7 +72,7 @@ static const struct command overview_commands[] = {
 			  "then stops the node and exits with COMMAND's exit code. DOMICILED_* variables\n"
 			  "override the node's other settings.",
 		.example = "domctl dev ./data --redis 127.0.0.1:6379",
-		.flags = FLAGS(&flag_dev_redis, &flag_dev_http),
+		.flags = FLAGS(&flag_dev_redis, &flag_dev_http, &flag_encrypt),
 		.only_does = true,
 		.run = run_dev },
 	{ .noun = "demo",
@@ -88,7 +89,7 @@ static const struct command overview_commands[] = {
 			  "exit the nodes stop and, without --keep, their files are deleted.",
 		.example = "domctl demo wan3 -- sh -c 'domctl key put hello world && domctl key where hello'",
 		.flags = FLAGS(&flag_policies, &flag_keep, &flag_listening_file, &flag_nodes_per_region, &flag_http,
-			&flag_redis, &flag_no_measure),
+			&flag_redis, &flag_no_measure, &flag_encrypt),
 		.run = run_demo },
 
 	{ .noun = "shell",
