@@ -62,7 +62,7 @@ static enum status rules_codec(struct codec codec, const struct change_scratch *
 	CODEC_SET(codec, change->policies, scratch->policies);
 	CODEC_SET(codec, change->policy_count, count);
 	for (uint32_t i = 0; i < count && !codec_failed(codec); i++) {
-		policy_codec(codec, &change->policies[i], false);
+		policy_codec(codec, &change->policies[i], FEATURE_NEWEST);
 		codec_u32(codec, &change->policies[i].line);
 	}
 	count = change->binding_count;
@@ -199,6 +199,7 @@ static enum status body_codec(struct codec codec, const struct change_scratch *s
 		codec_u64(codec, &change->node.id);
 		codec_u8(codec, &change->node.features.oldest);
 		codec_u8(codec, &change->node.features.newest);
+		codec_tail_flag(codec, &change->node.encrypts);
 		return STATUS_OK;
 	case CHANGE_FEATURE_LEVEL:
 		codec_u8(codec, &change->feature_level);

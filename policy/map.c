@@ -246,6 +246,20 @@ bool map_site(const struct cluster_map *map, const struct place *place, struct s
 	return true;
 }
 
+bool map_node_may_hold(
+	const struct cluster_map *map, const struct policy *policy, const struct map_node *node, bool witness)
+{
+	struct site site;
+	if (!map_site(map, &node->place, &site))
+		return false;
+	return witness ? policy_may_witness(policy, &site) : policy_may_store_on(policy, &site, node->encrypts);
+}
+
+bool map_node_may_store(const struct cluster_map *map, const struct policy *policy, const struct map_node *node)
+{
+	return map_node_may_hold(map, policy, node, false);
+}
+
 /* Ids are given in the order of arrival, and so are the arrays mostly in order of id: bisection finds it then. Where
  * they are not (shards stand by policy and hash), or when there is none, every item is looked at. */
 static const void *find_by_id(const void *items, uint32_t count, size_t item_size, size_t id_at, uint64_t id)

@@ -123,6 +123,7 @@ struct map_node {
 	bool meta_voting;	       /* in fact, as meta's leader last reported */
 	uint8_t state;		       /* enum node_state; its region's counts too */
 	bool lost;		       /* Level 2: fenced for good by a recovery from a lost quorum. */
+	bool encrypts;		       /* Level 3: it has reported that it encrypts its files. Never cleared. */
 	bool away;		       /* only while a change is applied that says so; of no map that anybody sees */
 	struct ledger_head ledger;     /* the newest that it told; not a rule, so the epoch does not move with it */
 	struct ledger_head access_log; /* Level 2: the same for its access logs. */
@@ -359,6 +360,11 @@ const struct map_node *map_node_find(const struct cluster_map *map, uint64_t id)
 /* May a new replica come to it; may it lead. By its own state and its region's; what a policy says comes on top. */
 bool map_node_takes_replicas(const struct cluster_map *map, const struct map_node *node);
 bool map_node_takes_leads(const struct cluster_map *map, const struct map_node *node);
+/* Whether the policy's data may be on the node's disk: by its place and, with `encrypted`, by what it reported. */
+bool map_node_may_store(const struct cluster_map *map, const struct policy *policy, const struct map_node *node);
+/* The same for a replica of either kind. A witness has no data, so its node need not encrypt. */
+bool map_node_may_hold(
+	const struct cluster_map *map, const struct policy *policy, const struct map_node *node, bool witness);
 bool map_node_fenced(const struct cluster_map *map, uint64_t node); /* lost, or of a fenced region */
 bool map_node_lost(const struct cluster_map *map, uint64_t node);
 /* The first shard that has a replica there, or is to have one; NULL: none. */

@@ -74,15 +74,20 @@ static void region_codec(struct codec codec, struct map_region *region)
 /* Level 1 has no lost nodes. Its clients see them as draining. */
 static void node_state_codec(struct codec codec, const struct cluster_map *map, struct map_node *node)
 {
-	enum { LOST_BIT = 0x80 };
+	enum { LOST_BIT = 0x80, ENCRYPTS_BIT = 0x40 };
 	const bool has_bit = map_feature(map, FEATURE_REBUILD);
+	const uint8_t encrypts_bit = map_feature(map, FEATURE_ENCRYPTION) ? ENCRYPTS_BIT : 0;
 	uint8_t state = node->state;
 
 	if (node->lost && has_bit)
 		state |= LOST_BIT;
 	else if (node->lost && state < NODE_DRAINING)
 		state = NODE_DRAINING;
+	if (node->encrypts)
+		state |= encrypts_bit;
 	codec_u8(codec, &state);
+	CODEC_SET(codec, node->encrypts, (state & encrypts_bit) != 0);
+	state &= (uint8_t)~encrypts_bit;
 	CODEC_SET(codec, node->lost, has_bit && (state & LOST_BIT) != 0);
 	CODEC_SET(codec, node->state, node->lost ? state ^ LOST_BIT : state);
 	CODEC_CHECK(codec, node->state <= NODE_GONE);
@@ -130,8 +135,9 @@ static void retired_codec(struct codec codec, struct map_retired *retired)
 
 static void rules_codec(struct codec codec, struct pass *pass, struct policy *policy)
 {
-	if (policy_codec(codec, policy, !map_feature(pass->map, FEATURE_SCALE)) == STATUS_UNSUPPORTED)
+	if (policy_codec(codec, policy, pass->map->feature_level) == STATUS_UNSUPPORTED)
 		pass->refusal = STATUS_UNSUPPORTED;
+	CODEC_CHECK(codec, !policy->encrypted || map_feature(pass->map, FEATURE_ENCRYPTION));
 }
 
 static void version_codec(struct codec codec, struct pass *pass, struct policy_version *version)

@@ -21,6 +21,11 @@ bool policy_may_store(const struct policy *policy, const struct site *site)
 	return selects(&policy->store_in, site) && !selects(&policy->never_in, site);
 }
 
+bool policy_may_store_on(const struct policy *policy, const struct site *site, bool encrypts)
+{
+	return (encrypts || !policy->encrypted) && policy_may_store(policy, site);
+}
+
 bool policy_may_witness(const struct policy *policy, const struct site *site)
 {
 	return selects(&policy->witness_in, site);

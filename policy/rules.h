@@ -2,7 +2,8 @@
  * Plain struct of bounded size, filled by config/ from YAML or by policy_decode from meta's log. Pure.
  *
  * "Tighten" speaks of where bytes may be and who may touch them: store_in minus never_in, witness_in, read_from,
- * write_from, transit, erase_within. Copies, spread, survive, ack, reads, lead_in, follow, isolated, ttl are free. */
+ * write_from, transit, erase_within, encrypted. Copies, spread, survive, ack, reads, lead_in, follow, isolated, ttl
+ * are free. */
 #ifndef DOMICILE_POLICY_RULES_H
 #define DOMICILE_POLICY_RULES_H
 
@@ -58,6 +59,7 @@ struct policy {
 	uint8_t reads;		    /* enum reads */
 	uint8_t transit;	    /* enum transit */
 	bool follow;		    /* the leader goes where the writers are, inside lead_in */
+	bool encrypted;		    /* Only nodes that encrypt their files may store it. Level 3. */
 	uint32_t isolated_stale_ms; /* a cut-off copy may answer so old; 0: it refuses; up to ISOLATED_STALE_MS_MAX */
 	uint32_t erase_within_s;    /* bytes that are no copy any more are gone from disk; ERASE_WITHIN_S_MIN..MAX */
 	uint64_t ttl_ms; /* how long a value lives unless its writer says otherwise; 0: for ever; up to TTL_MS_MAX */
@@ -116,7 +118,10 @@ struct site { /* a place with the tags of its region, as attested by a certifica
 	uint8_t tag_count;
 	char tags[TAGS_MAX][TAG_TEXT_MAX];
 };
+/* Considers only the place. For a node's disk, ask policy_may_store_on() or map_node_may_store(). */
 bool policy_may_store(const struct policy *policy, const struct site *site);
+/* Whether a node there may have the policy's data on its disk, given whether it encrypts its files. */
+bool policy_may_store_on(const struct policy *policy, const struct site *site, bool encrypts);
 /* A witness may be there: never_in speaks of bytes, and a witness has none. */
 bool policy_may_witness(const struct policy *policy, const struct site *site);
 bool policy_may_read(const struct policy *policy, const struct site *site);
@@ -142,8 +147,9 @@ void policy_encode(const struct policy *policy, struct packer *packer);
 /* Omits the fields that feature level 1 cannot decode. For anything that released clients read or recompute. */
 void policy_encode_level1(const struct policy *policy, struct packer *packer);
 enum status policy_decode(struct unpacker *unpacker, struct policy *policy) MUST;
-/* With `level1`, a writer leaves out the fields of later levels. A status other than OK also marks the input as bad. */
-enum status policy_codec(struct codec codec, struct policy *policy, bool level1);
+/* A writer leaves out the fields that feature level `level` lacks; a reader ignores `level`. A status other than OK
+ * also marks the input as bad. */
+enum status policy_codec(struct codec codec, struct policy *policy, uint8_t level);
 /* One line for people: "store_in eu; 3 copies, no two in one zone; ack majority; ..." */
 void policy_describe(const struct policy *policy, struct text *text);
 /* Buffer sizes for the longest selector list and policy description. A policy has eight selector lists, plus

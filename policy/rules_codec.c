@@ -72,12 +72,13 @@ static void shards_codec(struct codec codec, struct policy *policy)
 }
 
 /* A new field needs a flag here, and a term in version_of(). */
-static void extensions_codec(struct codec codec, struct policy *policy)
+static void extensions_codec(struct codec codec, struct policy *policy, uint8_t level)
 {
 	bool has_owners = policy->owners.count > 0, has_access_log = policy->access_log_keep_s > 0;
-	bool has_local_in = policy->local_in.count > 0;
+	bool has_local_in = policy->local_in.count > 0, encrypted = policy->encrypted && level >= FEATURE_ENCRYPTION;
 
-	CODEC_FLAGS(codec, &has_owners, &has_access_log, &has_local_in);
+	CODEC_FLAGS(codec, &has_owners, &has_access_log, &has_local_in, &encrypted);
+	CODEC_SET(codec, policy->encrypted, encrypted);
 	if (has_owners) {
 		selectors_codec(codec, &policy->owners);
 		CODEC_CHECK(codec, policy->owners.count > 0);
@@ -93,18 +94,22 @@ static void extensions_codec(struct codec codec, struct policy *policy)
 	}
 }
 
-/* The oldest version that can hold the policy. */
-static uint8_t version_of(const struct policy *policy)
+/* The oldest version that can hold those fields of the policy that the feature level has. */
+static uint8_t version_of(const struct policy *policy, uint8_t level)
 {
+	if (level < FEATURE_SCALE)
+		return POLICY_VERSION;
+	if (policy->encrypted && level >= FEATURE_ENCRYPTION)
+		return POLICY_VERSION_EXTENDED;
 	if (policy->owners.count > 0 || policy->access_log_keep_s > 0 || policy->local_in.count > 0)
 		return POLICY_VERSION_EXTENDED;
 	return policy_shards(policy) == SHARDS_PER_POLICY ? POLICY_VERSION : POLICY_VERSION_SHARDS;
 }
 
-enum status policy_codec(struct codec codec, struct policy *policy, bool level1)
+enum status policy_codec(struct codec codec, struct policy *policy, uint8_t level)
 {
 	CODEC_CLEAR(codec, policy);
-	uint8_t version = level1 ? POLICY_VERSION : version_of(policy);
+	uint8_t version = version_of(policy, level);
 
 	codec_u8(codec, &version);
 	if (codec.in && !codec.in->bad && (version < POLICY_VERSION || version > POLICY_VERSION_EXTENDED)) {
@@ -117,8 +122,8 @@ enum status policy_codec(struct codec codec, struct policy *policy, bool level1)
 	if (version >= POLICY_VERSION_SHARDS)
 		shards_codec(codec, policy);
 	if (version == POLICY_VERSION_EXTENDED)
-		extensions_codec(codec, policy);
-	CODEC_CHECK(codec, version == version_of(policy) && !policy_malformed(policy));
+		extensions_codec(codec, policy, level);
+	CODEC_CHECK(codec, version == version_of(policy, FEATURE_NEWEST) && !policy_malformed(policy));
 	if (!codec_failed(codec))
 		return STATUS_OK;
 	CODEC_CLEAR(codec, policy);
@@ -127,17 +132,17 @@ enum status policy_codec(struct codec codec, struct policy *policy, bool level1)
 
 void policy_encode(const struct policy *policy, struct packer *packer)
 {
-	policy_codec(codec_writer(packer), (struct policy *)policy, false);
+	policy_codec(codec_writer(packer), (struct policy *)policy, FEATURE_NEWEST);
 }
 
 void policy_encode_level1(const struct policy *policy, struct packer *packer)
 {
-	policy_codec(codec_writer(packer), (struct policy *)policy, true);
+	policy_codec(codec_writer(packer), (struct policy *)policy, FEATURE_FIRST);
 }
 
 enum status policy_decode(struct unpacker *unpacker, struct policy *policy)
 {
-	return policy_codec(codec_reader(unpacker), policy, false);
+	return policy_codec(codec_reader(unpacker), policy, FEATURE_NEWEST);
 }
 
 static bool selectors_equal(const struct selectors *a, const struct selectors *b)
@@ -186,7 +191,7 @@ bool policy_equal(const struct policy *a, const struct policy *b)
 		return false;
 	if (a->access_log_keep_s != b->access_log_keep_s || a->access_log_mib != b->access_log_mib)
 		return false;
-	if (!selectors_equal(&a->local_in, &b->local_in))
+	if (!selectors_equal(&a->local_in, &b->local_in) || a->encrypted != b->encrypted)
 		return false;
 	return ack_equal(a, b) && a->reads == b->reads && a->transit == b->transit;
 }
@@ -270,6 +275,7 @@ void policy_describe(const struct policy *policy, struct text *text)
 		text_add_u64(text, policy->shards);
 		text_add(text, policy->shards == 1 ? " shard" : " shards");
 	}
+	text_add(text, policy->encrypted ? "; encrypted" : "");
 	describe_selectors("; owners ", &policy->owners, text);
 	if (policy->access_log_keep_s > 0) {
 		char limit[UNITS_TEXT_MAX];

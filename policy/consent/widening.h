@@ -15,6 +15,7 @@ enum widening_kind {
 	WIDENS_OWNER,	   /* A region that no longer owns the data. */
 	WIDENS_UNBOUND,	   /* Empty. The keys lose their binding, so any policy could take them next. */
 	WIDENS_ACCESS_LOG, /* Empty. The access log is turned off, or gets a lower `keep` or `size`. */
+	WIDENS_ENCRYPTION, /* A place whose nodes may store the data without encrypting it. */
 };
 
 /* Valid only during the callback. */

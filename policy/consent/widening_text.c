@@ -14,6 +14,7 @@ static const struct {
 	[WIDENS_OWNER] = { "owner", "is no longer owned by ", "" },
 	[WIDENS_UNBOUND] = { "unbound", "is left without a binding", ", which any policy could then take" },
 	[WIDENS_ACCESS_LOG] = { "access-log", "has its access log turned off or shortened", "" },
+	[WIDENS_ENCRYPTION] = { "encryption", "may be stored unencrypted in ", "" },
 };
 
 const char *widening_kind_name(enum widening_kind kind)

@@ -199,6 +199,11 @@ bool meta_policies_supported(const struct cluster_map *map, const struct change 
 {
 	for (uint32_t i = 0; i < change->policy_count; i++) {
 		const struct policy *policy = &change->policies[i];
+		if (policy->encrypted && !map_feature(map, FEATURE_ENCRYPTION))
+			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
+				TEXTS("policy ", policy->name, " sets encrypted, which needs feature level 3"),
+				TEXTS("remove the key, or upgrade all nodes and run `domctl cluster upgrade "
+				      "finalize`"));
 		if (policy->local_in.count > 0 && !map_feature(map, FEATURE_LOCAL_IN))
 			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
 				TEXTS("policy ", policy->name, " sets local_in, which needs feature level 2"),

@@ -314,6 +314,10 @@ static void test_map(void **state)
 	golden_check("map-level-3", &map_block_format, &block, true);
 	assert_int_equal(pieces_digest(map, false), 0xd998f31928832539);
 	assert_int_equal(pieces_digest(map, true), 0xbdbf7595c03aa880);
+	map->nodes[0].encrypts = map->versions[0].rules.encrypted = true;
+	for (uint32_t i = 0; i < map->policy_count; i++)
+		map->policies[i].encrypted = true;
+	golden_check("map-encrypted", &map_block_format, &block, true);
 	FILL(map->feeds, map->feed_count, { FEED });
 	map->feature_level = 2;
 	golden_check("map-level-2", &map_block_format, &block, false);
@@ -378,6 +382,7 @@ static void test_changes(void **state)
 		.asker_spki_sha256 = "asker", .authority = AUTHORITY("next"));
 	CHANGE("node-issuer", CHANGE_NODE_ISSUER, .node = { .id = 11, .issuer_spki_sha256 = "issuer" });
 	CHANGE("node-features", CHANGE_NODE_FEATURES, .node = { .id = 11, .features = { 1, 2 } });
+	CHANGE("node-encrypts", CHANGE_NODE_FEATURES, .node = { .id = 11, .features = { 1, 3 }, .encrypts = true });
 	CHANGE("feature-level", CHANGE_FEATURE_LEVEL, .feature_level = 3, AWAY);
 	CHANGE("policy-delete", CHANGE_POLICY_DELETE, .name = "p");
 	CHANGE("autopilot-pause", CHANGE_AUTOPILOT_PAUSE, .state = 1);
@@ -396,6 +401,7 @@ static void test_changes(void **state)
 	GOLDEN("policy-version-5", policy, PLAIN_RULES, .transit = TRANSIT_ANY);
 	GOLDEN("policy-version-6", policy, PLAIN_RULES, .shards = 9);
 	GOLDEN("policy-version-7", policy, PLAIN_RULES, .owners = ONE_PLACE("e"));
+	GOLDEN("policy-encrypted", policy, PLAIN_RULES, .encrypted = true);
 }
 
 /* --- backups and restores ----------------------------------------------------------------------------------- */
