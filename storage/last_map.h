@@ -7,10 +7,11 @@
 #include "base/status.h"
 
 struct buffer;
+struct data_keys;
 
 /* NOT_FOUND: there is none. CORRUPT. UNSUPPORTED: a newer version's. */
-enum status last_map_load(const char *dir, struct buffer **map) MUST;
+enum status last_map_load(const char *dir, struct data_keys *keys, struct buffer **map) MUST;
 /* Atomic: after a crash the old one or this one is there. Durable when it returns. */
-enum status last_map_store(const char *dir, struct bytes map) MUST;
+enum status last_map_store(const char *dir, struct data_keys *keys, struct bytes map) MUST;
 
 #endif

@@ -8,22 +8,26 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "storage/disk.h"
+#include "storage/small_file.h"
 
 enum {
 	HEX_DIGITS = 16,
 	SEGMENTS_PER_LIMIT = 8, /* A segment spans at most this fraction of the size and age limits. */
 	BATCH_MAX = 64,		/* Blocks per sync. */
+	REENCRYPT_MAX = 8,	/* Segments per call. */
 };
+static const char REWRITE_NAME[] = "rewrite.new";
 
 struct segment_file {
 	uint64_t first;		       /* Sequence of its first block. */
 	uint64_t previous_us, time_us; /* From that block's header; 0 if it is unreadable. */
 	uint64_t size;
+	uint32_t key;
 };
 
 struct log_store {
 	const char *data;
+	struct data_keys *keys;
 	uint64_t policy;
 	struct segment_file *files; /* Oldest first. */
 	size_t count, capacity;
@@ -75,12 +79,12 @@ enum status log_store_list(const char *data, bool (*fn)(void *arg, uint64_t poli
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
-struct log_store *log_store_new(const char *data, uint64_t policy)
+struct log_store *log_store_new(const char *data, struct data_keys *keys, uint64_t policy)
 {
 	struct log_store *store = calloc(1, sizeof(*store));
 
 	if (store != NULL)
-		*store = (struct log_store){ .data = data, .policy = policy };
+		*store = (struct log_store){ .data = data, .keys = keys, .policy = policy };
 	return store;
 }
 
@@ -96,8 +100,8 @@ static bool reserve_file(struct log_store *store)
 	return ARRAY_RESERVE(store->files, store->capacity, store->count, 1);
 }
 
-/* Reads at most `max` bytes from the start of a segment. */
-static enum status read_segment(
+/* Reads at most `max` bytes from the start of a segment's file. */
+static enum status read_file(
 	const struct log_store *store, uint64_t first, uint64_t max, struct buffer **bytes, uint64_t *file_size)
 {
 	char path[DISK_PATH_MAX];
@@ -121,6 +125,23 @@ static enum status read_segment(
 	return status;
 }
 
+/* The same, decrypted. Sets file->size and file->key. */
+static enum status read_segment(
+	const struct log_store *store, struct segment_file *file, uint64_t max, struct buffer **bytes)
+{
+	enum status status = read_file(store, file->first, max, bytes, &file->size);
+
+	if (status != STATUS_OK)
+		return status;
+	file->key = log_segment_key(buffer_bytes(*bytes));
+	status = log_segment_decrypt(store->keys, *bytes);
+	if (status != STATUS_OK) {
+		buffer_unref(*bytes);
+		*bytes = NULL;
+	}
+	return status;
+}
+
 struct file_listing {
 	struct log_store *store;
 	enum status status;
@@ -137,8 +158,9 @@ static bool on_file(void *arg, const char *name)
 
 	if (!parse_name(name, ".alog", &file.first))
 		return true;
-	listing->status = reserve_file(store) ? read_segment(store, file.first, LOG_HEADER_SIZE, &bytes, &file.size)
-					      : STATUS_NO_MEMORY;
+	listing->status = reserve_file(store)
+				  ? read_segment(store, &file, ENVELOPE_HEADER_SIZE + LOG_HEADER_SIZE, &bytes)
+				  : STATUS_NO_MEMORY;
 	if (listing->status != STATUS_OK)
 		return false;
 	if (log_header_decode(buffer_bytes(bytes), &header, &body_size)) {
@@ -172,29 +194,47 @@ static enum status sync_segment(const char *path)
 	return status;
 }
 
+/* What encryption adds to a block, in bytes. */
+static size_t block_overhead(uint32_t key)
+{
+	return key == DATA_KEY_NONE ? 0 : ENVELOPE_HEADER_SIZE;
+}
+
 /* Finds the last block in the newest segment. A segment without one is deleted, because its name is needed again. */
 static enum status recover_newest(struct log_store *store)
 {
-	const struct segment_file *newest = &store->files[store->count - 1];
+	struct segment_file newest = store->files[store->count - 1];
 	char path[DISK_PATH_MAX];
 	struct buffer *bytes;
-	uint64_t size;
-	size_t end = 0;
+	size_t end = 0, overhead = 0;
 
-	const enum status status = read_segment(store, newest->first, LOG_FILE_MAX, &bytes, &size);
+	const enum status status = read_segment(store, &newest, LOG_STORED_MAX, &bytes);
 	if (status != STATUS_OK)
 		return status;
-	while (log_block_next(buffer_bytes(bytes), &end, &store->last))
+	for (; log_block_next(buffer_bytes(bytes), &end, &store->last); overhead += block_overhead(newest.key))
 		store->last.body = bytes_of(NULL, 0);
 	buffer_unref(bytes);
-	segment_path(store, newest->first, path);
+	segment_path(store, newest.first, path);
 	if (end > 0) {
-		store->appendable = end == size;
+		store->appendable = end + overhead == newest.size;
 		return sync_segment(path);
 	}
-	store->size -= newest->size;
+	store->size -= newest.size;
 	store->count--;
 	return disk_remove(path);
+}
+
+static enum status remove_rewrite(const char *directory)
+{
+	char path[DISK_PATH_MAX];
+	enum disk_kind kind;
+	enum status status = small_file_path(directory, REWRITE_NAME, path);
+
+	if (status == STATUS_OK)
+		status = disk_kind(path, &kind);
+	if (status == STATUS_OK)
+		status = disk_remove(path);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
 enum status log_store_open(struct log_store *store)
@@ -203,7 +243,9 @@ enum status log_store_open(struct log_store *store)
 	char path[DISK_PATH_MAX];
 
 	directory_path(store, path);
-	enum status status = disk_list(path, on_file, &listing);
+	enum status status = remove_rewrite(path);
+	if (status == STATUS_OK)
+		status = disk_list(path, on_file, &listing);
 	if (status == STATUS_OK)
 		status = listing.status;
 	if (store->count > 1)
@@ -223,6 +265,20 @@ uint64_t log_store_size(const struct log_store *store)
 	return store->size;
 }
 
+bool log_store_is_empty(const struct log_store *store)
+{
+	uint64_t limit = 2 * (uint64_t)LOG_BLOCK_OVERHEAD;
+
+	if (store->count > 2)
+		return false;
+	for (size_t i = 0; i < store->count; i++) {
+		const uint64_t next = i + 1 < store->count ? store->files[i + 1].first : store->last.after.sequence + 1;
+
+		limit += block_overhead(store->files[i].key) * (next - store->files[i].first > 1 ? 2 : 1);
+	}
+	return store->size <= limit;
+}
+
 static uint64_t file_end_us(const struct log_store *store, size_t index)
 {
 	return index + 1 < store->count ? store->files[index + 1].previous_us : store->last.header.time_us;
@@ -240,18 +296,19 @@ static uint64_t segment_limit(const struct log_header *header)
 	return share < LOG_SEGMENT_SIZE ? share : LOG_SEGMENT_SIZE;
 }
 
-static bool needs_new_file(const struct log_store *store, const struct log_header *header)
+static bool needs_new_file(const struct log_store *store, const struct log_header *header, uint32_t key)
 {
 	if (!store->appendable)
 		return true;
 	const struct segment_file *newest = &store->files[store->count - 1];
-	return newest->size >= segment_limit(header) ||
+	return newest->key != key || newest->size >= segment_limit(header) ||
 	       newest->time_us + (uint64_t)header->keep_s * 1000000 / SEGMENTS_PER_LIMIT < header->time_us;
 }
 
 /* The blocks that go into one file with one sync. */
 struct batch {
 	bool new_file;
+	uint32_t key;
 	uint64_t offset, size; /* In the file, in bytes. */
 	size_t count;
 	size_t trimmed; /* Old files that go once it is durable. */
@@ -276,13 +333,16 @@ static size_t files_to_trim(const struct log_store *store, const struct log_appe
 
 static void plan_batch(const struct log_store *store, const struct log_append *append, struct batch *batch)
 {
-	batch->new_file =
-		!(store->failed && store->appendable) && (append->trim_all || needs_new_file(store, &append->header));
+	const uint32_t key = data_keys_for_writing(store->keys, NODE_POLICY);
+
+	batch->new_file = !(store->failed && store->appendable) &&
+			  (append->trim_all || needs_new_file(store, &append->header, key));
+	batch->key = batch->new_file ? key : store->files[store->count - 1].key;
 	batch->offset = batch->new_file ? 0 : store->files[store->count - 1].size;
 	batch->size = 0;
 	batch->count = 0;
 	do
-		batch->size += LOG_BLOCK_OVERHEAD + append->bodies[batch->count++].size;
+		batch->size += block_overhead(batch->key) + LOG_BLOCK_OVERHEAD + append->bodies[batch->count++].size;
 	while (batch->count < append->count && batch->count < BATCH_MAX &&
 		batch->offset + batch->size < segment_limit(&append->header));
 	batch->trimmed = files_to_trim(store, append, batch);
@@ -331,6 +391,24 @@ static enum status make_directories(const struct log_store *store)
 	return status == STATUS_OK ? disk_sync_dir(parent) : status;
 }
 
+static enum status write_encrypted(const struct log_store *store, const struct batch *batch, struct disk_file *file)
+{
+	uint8_t *sealed = malloc(batch->size);
+	struct sealer sealer;
+	struct bytes whole = bytes_of(sealed, 0);
+
+	if (sealed == NULL)
+		return STATUS_NO_MEMORY;
+	enum status status = sealer_open(&sealer, store->keys, batch->key);
+	for (size_t i = 0; status == STATUS_OK && i < batch->count; i++)
+		whole.size += sealer_seal(&sealer, &batch->slices[3 * i], 3, sealed + whole.size);
+	sealer_close(&sealer);
+	if (status == STATUS_OK)
+		status = disk_write(file, batch->offset, &whole, 1);
+	free(sealed);
+	return status;
+}
+
 static enum status write_batch(const struct log_store *store, const struct batch *batch)
 {
 	char path[DISK_PATH_MAX];
@@ -343,7 +421,8 @@ static enum status write_batch(const struct log_store *store, const struct batch
 	if (status == STATUS_OK)
 		status = disk_open(path, batch->new_file ? DISK_CREATE : 0, &file);
 	if (status == STATUS_OK)
-		status = disk_write(file, batch->offset, batch->slices, 3 * batch->count);
+		status = batch->key == DATA_KEY_NONE ? disk_write(file, batch->offset, batch->slices, 3 * batch->count)
+						     : write_encrypted(store, batch, file);
 	if (status == STATUS_OK)
 		status = disk_sync(file);
 	disk_close(file);
@@ -358,7 +437,8 @@ static void commit_batch(struct log_store *store, const struct batch *batch)
 	if (batch->new_file)
 		store->files[store->count++] = (struct segment_file){ .first = first->after.sequence,
 			.previous_us = first->header.previous_us,
-			.time_us = first->header.time_us };
+			.time_us = first->header.time_us,
+			.key = batch->key };
 	store->files[store->count - 1].size += batch->size;
 	store->size += batch->size;
 	store->last = batch->blocks[batch->count - 1];
@@ -416,11 +496,18 @@ enum status log_store_append(struct log_store *store, const struct log_append *a
 	return STATUS_OK;
 }
 
+/* A failed write may have left bytes after the newest file's last block. */
+static enum status read_committed(const struct log_store *store, size_t index, struct buffer **bytes)
+{
+	struct segment_file file = store->files[index];
+
+	return read_segment(store, &file, file.size < LOG_STORED_MAX ? file.size : LOG_STORED_MAX, bytes);
+}
+
 enum status log_store_load(
 	const struct log_store *store, uint64_t sequence, uint64_t since_us, struct log_segment *segment)
 {
 	size_t index = 0;
-	uint64_t size;
 
 	*segment = (struct log_segment){ 0 };
 	if (store->count == 0)
@@ -431,9 +518,138 @@ enum status log_store_load(
 		if (next->first > sequence && (next->time_us == 0 || next->previous_us >= since_us))
 			break;
 	}
-	const struct segment_file *file = &store->files[index];
-	segment->next = index + 1 < store->count ? file[1].first : 0;
-	const enum status status = read_segment(
-		store, file->first, file->size < LOG_FILE_MAX ? file->size : LOG_FILE_MAX, &segment->bytes, &size);
+	segment->next = index + 1 < store->count ? store->files[index + 1].first : 0;
+	const enum status status = read_committed(store, index, &segment->bytes);
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+/* --- encryption ----------------------------------------------------------------------------------------------- */
+
+/* Its index, or the count if there is none. A file whose last write failed must wait until that was overwritten. */
+static size_t first_outdated(const struct log_store *store, uint32_t key)
+{
+	const size_t settled = store->failed && store->appendable ? store->count - 1 : store->count;
+
+	for (size_t i = 0; key != DATA_KEY_NONE && i < settled; i++)
+		if (store->files[i].key != key)
+			return i;
+	return store->count;
+}
+
+bool log_store_reencrypt_due(const struct log_store *store)
+{
+	return first_outdated(store, data_keys_for_writing(store->keys, NODE_POLICY)) < store->count;
+}
+
+static void note_rewritten(struct log_store *store, struct segment_file *file, uint64_t size, uint32_t key)
+{
+	store->size += size - file->size;
+	file->size = size;
+	file->key = key;
+}
+
+/* A failure can come after the rename, so the record of the file then follows what is on disk. */
+static void refresh_file(struct log_store *store, struct segment_file *file)
+{
+	struct buffer *start;
+	uint64_t size;
+
+	if (read_file(store, file->first, ENVELOPE_HEADER_SIZE, &start, &size) == STATUS_OK &&
+		log_segment_key(buffer_bytes(start)) != file->key)
+		note_rewritten(store, file, size, file->key); /* The old key makes the next call repeat the rewrite. */
+	buffer_unref(start);
+}
+
+static enum status reencrypt_file(struct log_store *store, size_t index, uint32_t key)
+{
+	struct segment_file *file = &store->files[index];
+	struct replacement replacement = { .remove_on_failure = true };
+	char directory[DISK_PATH_MAX], name[HEX_DIGITS + sizeof(".alog")];
+	struct buffer *blocks, *stored = NULL;
+	enum status status = read_committed(store, index, &blocks);
+
+	if (status == STATUS_NOT_FOUND) { /* Verification reports it. */
+		file->key = key;
+		return STATUS_OK;
+	}
+	directory_path(store, directory);
+	snprintf(name, sizeof(name), "%016" PRIx64 ".alog", file->first);
+	if (status == STATUS_OK)
+		status = log_segment_encrypt(store->keys, key, buffer_bytes(blocks), &stored);
+	if (status == STATUS_OK)
+		status = replacement_begin(&replacement, directory, name, REWRITE_NAME);
+	if (status == STATUS_OK) {
+		const struct bytes content = buffer_bytes(stored);
+
+		status = replacement_commit(&replacement, &content, 1);
+	}
+	if (status == STATUS_OK)
+		note_rewritten(store, file, stored->size, key);
+	else
+		refresh_file(store, file);
+	disk_close(replacement.file);
+	buffer_unref(stored);
+	buffer_unref(blocks);
+	return status;
+}
+
+enum status log_store_reencrypt(struct log_store *store)
+{
+	const uint32_t key = data_keys_for_writing(store->keys, NODE_POLICY);
+	enum status status = STATUS_OK;
+
+	for (unsigned i = 0; status == STATUS_OK && i < REENCRYPT_MAX; i++) {
+		const size_t index = first_outdated(store, key);
+
+		if (index == store->count)
+			break;
+		if (index + 1 == store->count)
+			store->appendable = false;
+		status = reencrypt_file(store, index, key);
+	}
+	return status;
+}
+
+struct usage_listing {
+	struct log_store store; /* Only names the directory. */
+	key_usage_fn *fn;
+	void *arg;
+	enum status status;
+};
+
+static bool measure_file(void *arg, const char *name)
+{
+	struct usage_listing *listing = arg;
+	struct buffer *start;
+	uint64_t first, size;
+
+	if (!parse_name(name, ".alog", &first))
+		return true;
+	const enum status status = read_file(&listing->store, first, ENVELOPE_HEADER_SIZE, &start, &size);
+	if (status == STATUS_OK)
+		listing->fn(listing->arg, log_segment_key(buffer_bytes(start)), size);
+	buffer_unref(start);
+	listing->status = status == STATUS_NOT_FOUND ? STATUS_OK : status;
+	return listing->status == STATUS_OK;
+}
+
+static bool measure_log(void *arg, uint64_t policy)
+{
+	struct usage_listing *listing = arg;
+	char path[DISK_PATH_MAX];
+
+	listing->store.policy = policy;
+	directory_path(&listing->store, path);
+	const enum status status = disk_list(path, measure_file, listing);
+	if (listing->status == STATUS_OK)
+		listing->status = status;
+	return listing->status == STATUS_OK;
+}
+
+enum status log_store_key_usage(const char *data, key_usage_fn *fn, void *arg)
+{
+	struct usage_listing listing = { .store = { .data = data }, .fn = fn, .arg = arg };
+	const enum status status = log_store_list(data, measure_log, &listing);
+
+	return status == STATUS_OK ? listing.status : status;
 }

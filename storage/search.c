@@ -9,6 +9,7 @@
 #include "base/array.h"
 #include "base/text.h"
 #include "storage/disk.h"
+#include "storage/search_decrypt.h"
 
 enum {
 	PIECE_SIZE = 256 << 10,
@@ -22,6 +23,7 @@ struct walk {
 	struct search_slice *slice;
 	uint64_t budget;
 	const char *data;
+	struct data_keys *keys;
 	uint8_t *buffer; /* NEEDLE_OVERLAP + PIECE_SIZE */
 	bool full;	 /* the slice ends here */
 	enum status status;
@@ -30,6 +32,7 @@ struct walk {
 /* --- hits ------------------------------------------------------------------------------------------ */
 
 struct look {
+	const struct needles *needles; /* For search_decrypted(). */
 	struct search_slice *slice;
 	uint32_t first; /* of this file in the slice */
 	uint8_t layer;
@@ -55,6 +58,14 @@ static void found(void *arg, const struct needle *needle, size_t at)
 	};
 	text_init(&path, hit->path, sizeof(hit->path));
 	text_add(&path, look->path);
+}
+
+static void search_decrypted(void *arg, uint64_t offset, struct bytes text, size_t skip)
+{
+	struct look *look = arg;
+
+	look->offset = offset;
+	needles_search(look->needles, text.data, text.size, skip, found, look);
 }
 
 static bool has_room(const struct search_slice *slice)
@@ -92,7 +103,11 @@ static bool all_zero(const uint8_t *data, size_t size)
 static void search_file(
 	struct walk *walk, uint8_t stage, const char *real, const char *path, uint8_t layer, uint64_t offset)
 {
-	struct look look = { .slice = walk->slice, .first = walk->slice->count, .layer = layer, .path = path };
+	struct look look = { .needles = walk->needles,
+		.slice = walk->slice,
+		.first = walk->slice->count,
+		.layer = layer,
+		.path = path };
 	size_t kept = offset < NEEDLE_OVERLAP ? (size_t)offset : NEEDLE_OVERLAP, got = PIECE_SIZE, had;
 	struct disk_file *file;
 	enum status status = disk_open(real, DISK_READ_ONLY, &file);
@@ -102,7 +117,9 @@ static void search_file(
 		unread(walk, path);
 		return;
 	}
-	if (kept > 0) /* the end of the slice before */
+	struct decrypting decrypting = { .keys = walk->keys, .file = file, .fn = search_decrypted, .arg = &look };
+	status = decrypting_begin(&decrypting);
+	if (status == STATUS_OK && kept > 0) /* the end of the slice before */
 		status = disk_read(file, offset - kept, walk->buffer, kept, &had);
 	if (status == STATUS_OK && kept > 0 && had < kept)
 		got = 0; /* it is shorter by now */
@@ -121,6 +138,7 @@ static void search_file(
 		look.offset = offset - kept;
 		if (!all_zero(walk->buffer + kept, got))
 			needles_search(walk->needles, walk->buffer, kept + got, kept, found, &look);
+		status = decrypting_piece(&decrypting, offset - kept, bytes_of(walk->buffer, kept + got), kept);
 		offset += got;
 		walk->slice->size += got;
 		walk->budget -= walk->budget < got ? walk->budget : got;
@@ -128,8 +146,9 @@ static void search_file(
 		memmove(walk->buffer, walk->buffer + kept + got - keep, keep);
 		kept = keep;
 	}
-	if (status != STATUS_OK)
+	if (status != STATUS_OK || decrypting.incomplete)
 		unread(walk, path);
+	decrypting_end(&decrypting);
 	disk_close(file);
 }
 
@@ -260,7 +279,7 @@ static void walk_dir(struct walk *walk, const char *dir, unsigned depth)
 		unread(walk, dir);
 }
 
-enum status search_files(const char *data, const char *log, const struct search_place *from,
+enum status search_files(const char *data, const char *log, struct data_keys *keys, const struct search_place *from,
 	const struct needles *needles, uint64_t budget, struct search_slice *slice)
 {
 	struct walk walk = { .needles = needles,
@@ -268,6 +287,7 @@ enum status search_files(const char *data, const char *log, const struct search_
 		.slice = slice,
 		.budget = budget,
 		.data = data,
+		.keys = keys,
 		.buffer = malloc(NEEDLE_OVERLAP + PIECE_SIZE) };
 	static_assert(SEARCH_HITS_MAX >= 2 * NEEDLE_SECRETS_MAX, "a slice gets on, whatever a piece has");
 	slice->next = (struct search_place){ .stage = SEARCH_ENDED };

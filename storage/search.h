@@ -5,10 +5,13 @@
 
 #include "base/search.h"
 
+struct data_keys;
+
 /* From `from` on, until about `budget` bytes were read or there is no room for what may be found yet. data: the
  * directory; log: a file to search behind it, or NULL. slice->pause_ms is the caller's. NO_MEMORY is the only failure:
- * what cannot be read is counted. */
-enum status search_files(const char *data, const char *log, const struct search_place *from,
+ * what cannot be read is counted. Encrypted bytes are searched both as they are and
+ * decrypted; a file whose key is not in `keys` counts as unread. */
+enum status search_files(const char *data, const char *log, struct data_keys *keys, const struct search_place *from,
 	const struct needles *needles, uint64_t budget, struct search_slice *slice) MUST;
 
 #endif

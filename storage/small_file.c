@@ -9,7 +9,7 @@
 #include "base/hash.h"
 #include "base/pack.h"
 
-enum { HEAD_SIZE = 12, CHECK_SIZE = 8, FILE_SIZE_MAX = 1 << 28 };
+enum { HEAD_SIZE = SMALL_FILE_HEAD_SIZE, CHECK_SIZE = 8, FILE_SIZE_MAX = 1 << 28 };
 
 enum status small_file_path(const char *dir, const char *name, char path[DISK_PATH_MAX])
 {

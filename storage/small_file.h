@@ -9,7 +9,7 @@
 #include "base/status.h"
 #include "storage/disk.h"
 
-enum { SMALL_FILE_MAGIC_SIZE = 8 };
+enum { SMALL_FILE_MAGIC_SIZE = 8, SMALL_FILE_HEAD_SIZE = 12 /* The magic and the version. */ };
 
 struct small_file {
 	const char *name;

@@ -45,7 +45,6 @@ struct cluster_map *node_meta_map(const struct node *node); /* As that replica h
 size_t node_hosted_count(const struct node *node);
 size_t node_hosted_slots(const struct node *node);
 struct hosted *node_hosted_at(const struct node *node, size_t slot); /* NULL if the slot is empty. */
-struct data_keys *node_data_keys(const struct node *node);	     /* Has no keys if the node does not encrypt. */
 struct journal *node_journal(const struct node *node);
 struct engine_shared *node_engines(const struct node *node);
 struct liveness *node_liveness(const struct node *node);

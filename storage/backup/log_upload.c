@@ -8,6 +8,7 @@
 #include "base/io_error.h"
 #include "policy/ledger_segment.h"
 #include "storage/disk.h"
+#include "storage/log_segment.h"
 
 static enum status put(
 	struct log_uploader *uploader, struct backup_name name, const struct backup_key *key, struct bytes content)
@@ -57,6 +58,7 @@ struct local_file {
 	char directory[DISK_PATH_MAX];
 	const char *suffix;
 	size_t size_max;
+	bool may_be_encrypted;
 	uint64_t wanted;
 	uint64_t first, next; /* Of the file that can hold `wanted`, and of the one after it; 0 if there is none. */
 };
@@ -109,6 +111,8 @@ static enum status read_local(
 	snprintf(path, sizeof(path), "%s/%016" PRIx64 "%s", file->directory, file->first, file->suffix);
 	if (status == STATUS_OK && file->first != 0)
 		status = read_whole(path, file->size_max, content);
+	if (status == STATUS_OK && *content != NULL && file->may_be_encrypted)
+		status = log_segment_decrypt(uploader->data_keys, *content);
 	if (status == STATUS_OK || status == STATUS_NOT_FOUND)
 		return STATUS_OK;
 	return backup_fail(uploader->archive.error, status, "cannot read %s: %s", path, io_error_text(status));
@@ -180,7 +184,7 @@ enum status log_upload_access(struct log_uploader *uploader, const struct log_ex
 	const struct backup_key *key)
 {
 	struct archived_log *log = log_index_entry(uploader->index, extent->policy);
-	struct local_file file = { .suffix = ".alog", .size_max = LOG_FILE_MAX };
+	struct local_file file = { .suffix = ".alog", .size_max = LOG_STORED_MAX, .may_be_encrypted = true };
 	uint64_t from = log->open_first != 0 ? log->open_first : log->end.at.sequence + 1;
 	enum status status = STATUS_OK;
 

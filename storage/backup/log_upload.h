@@ -8,10 +8,13 @@
 /* An object is stored again with its new blocks until it has this many bytes, so a quiet log has few objects. */
 enum { LOG_OBJECT_GOAL = 128 << 10 };
 
+struct data_keys;
+
 struct log_uploader {
 	struct log_archive archive;
-	const char *data;	 /* The data directory. */
-	struct backup_salt salt; /* Random. Each object changes it. */
+	const char *data;	     /* The data directory. */
+	struct data_keys *data_keys; /* The node's, which decrypt its access logs. */
+	struct backup_salt salt;     /* Random. Each object changes it. */
 	struct log_index *index;
 	atomic_bool stop; /* Another thread may set it. No further file is read then. */
 };

@@ -13,6 +13,7 @@ static const struct small_file key_file = {
 };
 
 struct data_keys {
+	_Atomic uint32_t refs;
 	char *dir;
 	data_keys_random_fn *random;
 	void *random_arg;
@@ -29,6 +30,7 @@ enum status data_keys_open(const char *dir, data_keys_random_fn *random, void *a
 	*out = NULL;
 	if (keys == NULL)
 		return STATUS_NO_MEMORY;
+	keys->refs = 1;
 	keys->dir = strdup(dir);
 	keys->random = random;
 	keys->random_arg = arg;
@@ -46,9 +48,16 @@ enum status data_keys_open(const char *dir, data_keys_random_fn *random, void *a
 	return STATUS_OK;
 }
 
+struct data_keys *data_keys_ref(struct data_keys *keys)
+{
+	if (keys != NULL)
+		keys->refs++;
+	return keys;
+}
+
 void data_keys_close(struct data_keys *keys)
 {
-	if (keys == NULL)
+	if (keys == NULL || --keys->refs > 0)
 		return;
 	key_table_free(&keys->table);
 	pthread_mutex_destroy(&keys->lock);

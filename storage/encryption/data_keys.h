@@ -39,6 +39,8 @@ typedef enum status data_keys_random_fn(void *arg, void *out, size_t size);
  * kernel is then asked each time, because it reseeds after a VM is restored and a generator in this process would not.
  */
 enum status data_keys_open(const char *dir, data_keys_random_fn *random, void *arg, struct data_keys **keys) MUST;
+/* For a job that may outlive the node. The last data_keys_close() frees them. Returns its argument. */
+struct data_keys *data_keys_ref(struct data_keys *keys);
 void data_keys_close(struct data_keys *keys);
 
 /* --- for stores ----------------------------------------------------------------------------------------------- */

@@ -1,11 +1,11 @@
-/* See run.h. A job's file has its request and its progress at the last checkpoint, and no user data.
+/* See run.h. A job's file has its request, which may name a prefix, and its progress at the last checkpoint.
  * Version 2 appends the epoch of its assignment, which only a job at feature level 3 has. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "server/daemon/restore/run.h"
-#include "storage/small_file.h"
+#include "storage/encryption/private_file.h"
 
 #define SUFFIX ".job"
 enum { NAME_SIZE = 32 + POLICY_NAME_MAX, CONTENT_MAX = 2048 };
@@ -51,7 +51,7 @@ enum status restore_file_store(const struct restore_job *job, const struct resto
 	else
 		format.version = 1;
 	assert(!packer.overflow);
-	return small_file_store(&format, job->dir, pack_result(&packer));
+	return private_file_store(&format, job->dir, job->data_keys, pack_result(&packer));
 }
 
 enum status restore_file_load(const char *dir, const char *name, struct restore_job *job)
@@ -64,7 +64,7 @@ enum status restore_file_load(const char *dir, const char *name, struct restore_
 	if (suffix == NULL || strcmp(suffix, SUFFIX) != 0)
 		return STATUS_NOT_FOUND;
 	format.name = name;
-	const enum status status = small_file_load(&format, dir, &content);
+	const enum status status = private_file_load(&format, dir, job->data_keys, &content);
 	if (status != STATUS_OK)
 		return status;
 	unpack_init(&unpacker, buffer_bytes(content));
@@ -85,11 +85,10 @@ enum status restore_file_load(const char *dir, const char *name, struct restore_
 
 enum status restore_file_remove(const struct restore_job *job)
 {
-	char name[NAME_SIZE], path[DISK_PATH_MAX + NAME_SIZE];
+	char name[NAME_SIZE];
 
 	if (job->request.mode != RESTORE_WRITE)
 		return STATUS_OK;
 	name_file(&job->request, SUFFIX, name);
-	snprintf(path, sizeof(path), "%s/%s", job->dir, name);
-	return disk_remove(path);
+	return private_file_remove(job->dir, name);
 }

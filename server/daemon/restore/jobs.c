@@ -58,6 +58,7 @@ static struct job_entry *add(
 		return NULL;
 	entry->job.request = *request;
 	entry->job.progress = *progress;
+	entry->job.data_keys = node_data_keys(jobs->server->node);
 	entry->job.place = jobs->server->config.place;
 	snprintf(entry->job.dir, sizeof(entry->job.dir), "%s", jobs->dir);
 	pthread_mutex_init(&entry->job.gate.lock, NULL);
@@ -303,7 +304,7 @@ struct restore_progress restore_queue_progress(struct job_entry *entry)
 static bool load_file(void *arg, const char *name)
 {
 	struct restore_jobs *jobs = arg;
-	struct restore_job stored = { 0 };
+	struct restore_job stored = { .data_keys = node_data_keys(jobs->server->node) };
 	const enum status status = restore_file_load(jobs->dir, name, &stored);
 	struct job_entry *entry = status == STATUS_OK ? add(jobs, &stored.request, &stored.progress) : NULL;
 

@@ -15,6 +15,7 @@ struct restore_job {
 	struct place place;	       /* Of this node. */
 	uint64_t target;	       /* ID. */
 	char dir[DISK_PATH_MAX];       /* Of the job's file. */
+	struct data_keys *data_keys;   /* The node's, for that file. */
 	char scratch[DISK_PATH_MAX];
 	char exclusion_scratch[DISK_PATH_MAX];
 

@@ -48,7 +48,8 @@ struct policy_log {
 	struct log_store *store;
 	struct log_header stored; /* The store's last header, readable while a job runs. Zero if it is empty. */
 	uint64_t stored_size;
-	uint8_t state; /* enum log_state, as the map demands. */
+	bool has_records; /* The store may have some. */
+	uint8_t state;	  /* enum log_state, as the map demands. */
 	bool enabled;
 	bool has_subjects; /* A subject binding uses the policy. */
 	bool ready;	   /* A block of this process says LOG_OPEN, so a crash will be noticed. */
@@ -101,6 +102,7 @@ struct access_logs {
 	uint32_t count;
 	uint64_t map_epoch; /* Of the map that the logs follow. */
 	uint64_t wake_ns;
+	uint64_t reencrypt_ns; /* Earliest time to rewrite segments with the active data key. */
 	bool busy;
 	struct list fetches;
 	uint32_t fetch_count;

@@ -36,7 +36,7 @@ static struct policy_log *add_log(struct node *node, uint64_t policy)
 	struct policy_log *log = calloc(1, sizeof(*log));
 
 	if (log == NULL || !ARRAY_MAKE_ROOM(logs->logs, logs->count) ||
-		(log->store = log_store_new(node_data_path(node), policy)) == NULL) {
+		(log->store = log_store_new(node_data_path(node), node_data_keys(node), policy)) == NULL) {
 		free(log);
 		return NULL;
 	}
@@ -244,6 +244,7 @@ static bool open_log(void *arg, uint64_t policy)
 		return false;
 	log->stored = log_store_last(log->store)->header;
 	log->stored_size = log_store_size(log->store);
+	log->has_records = !log_store_is_empty(log->store);
 	if (log->stored.state == 0)
 		return true;
 	log->keep_s = log->stored.keep_s;
@@ -266,7 +267,7 @@ static enum status access_log_open(struct node *node, const char **why)
 	list_init(&logs->fetches);
 	logs->message_number = node_boot(node) >> 1;
 	logs->anchoring.stale = true;
-	logs->anchoring.store = log_store_new(node_data_path(node), CHECKPOINT_LOG);
+	logs->anchoring.store = log_store_new(node_data_path(node), node_data_keys(node), CHECKPOINT_LOG);
 	logs->current = request_scratch_new();
 	if (logs->anchoring.store == NULL || logs->current == NULL)
 		return STATUS_NO_MEMORY;

@@ -6,9 +6,7 @@
 #include "server/node/access_log/internal.h"
 #include "server/node/node_job.h"
 
-enum {
-	EMPTY_LOG_MAX = 2 * LOG_BLOCK_OVERHEAD, /* Bytes. A log of this size holds no records. */
-};
+static const uint64_t REENCRYPT_RETRY_NS = UINT64_C(30000000000);
 
 struct log_work {
 	struct policy_log *log;
@@ -26,6 +24,8 @@ struct writer_job {
 	struct anchor_work anchor;
 	struct list fetches;
 	const struct log_store **stores;
+	struct log_store *outdated; /* Has segments that lack the active data key; may be NULL. */
+	enum status reencrypted;
 	uint32_t count;
 	struct log_work work[];
 };
@@ -40,7 +40,7 @@ static bool plan_departure(const struct node *node, struct log_work *work)
 		return false;
 	if (log->stored.state != LOG_AWAY)
 		return true;
-	if (log->stored_size <= EMPTY_LOG_MAX)
+	if (!log->has_records)
 		return false;
 	work->append.header.handed_over = forwarding->copied && log->chunk_count == 0;
 	work->append.trim_all = work->append.header.handed_over || node_time(node).wall_us >= forwarding->evict_at_us;
@@ -72,7 +72,7 @@ static bool plan_log(const struct node *node, struct policy_log *log, uint8_t st
 		.keep_s = log->keep_s,
 		.size_mib = log->size_mib,
 		.state = state,
-		.handed_over = log->stored.handed_over && log->stored_size <= EMPTY_LOG_MAX && state == LOG_AWAY
+		.handed_over = log->stored.handed_over && !log->has_records && state == LOG_AWAY
 	};
 	if (!(state == LOG_AWAY ? plan_departure(node, work) : needs_block(node, log, state)))
 		return work->copies;
@@ -130,10 +130,11 @@ static void finish_log(struct node *node, struct log_work *work)
 	if (work->copies && work->status == STATUS_OK && log->state == LOG_AWAY)
 		forward_copy(node, log, &work->segment);
 	buffer_unref(work->segment.bytes);
+	log->stored_size = log_store_size(log->store);
 	if (work->written == 0)
 		return;
 	log->stored = log_store_last(log->store)->header;
-	log->stored_size = log_store_size(log->store);
+	log->has_records = !log_store_is_empty(log->store);
 	log->ready = log->state == LOG_OPEN && log->stored.state == LOG_OPEN;
 	access_logs_state(node)->anchoring.stale = true;
 	if (work->append.trim_all && !log->stored.handed_over)
@@ -155,6 +156,8 @@ static enum status job_run(void *arg)
 
 		fetch->status = log_store_load(fetch->store, fetch->sequence, fetch->since_us, &fetch->segment);
 	}
+	if (job->outdated != NULL)
+		job->reencrypted = log_store_reencrypt(job->outdated);
 	return STATUS_OK; /* Each part has its own status. */
 }
 
@@ -166,6 +169,12 @@ static void job_done(void *arg)
 	for (uint32_t i = 0; i < job->count; i++)
 		finish_log(node, &job->work[i]);
 	anchor_finish(node, &job->anchor);
+	if (job->reencrypted != STATUS_OK)
+		log_warn("cannot encrypt an access log with the active key",
+			LOG_S("status", status_name(job->reencrypted)));
+	if (job->outdated != NULL)
+		access_logs_state(node)->reencrypt_ns =
+			node_now_ns(node) + (job->reencrypted == STATUS_OK ? 0 : REENCRYPT_RETRY_NS);
 	LIST_EACH_SAFE(link, &job->fetches)
 	verbs_answer_fetch(node, LIST_ENTRY(link, struct log_fetch, link));
 	free(job->stores);
@@ -176,6 +185,18 @@ static void job_done(void *arg)
 
 static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
 
+static struct log_store *find_outdated(const struct node *node)
+{
+	const struct access_logs *logs = access_logs_state(node);
+
+	if (node_now_ns(node) < logs->reencrypt_ns)
+		return NULL;
+	for (uint32_t i = 0; i < logs->count; i++)
+		if (log_store_reencrypt_due(logs->logs[i]->store))
+			return logs->logs[i]->store;
+	return log_store_reencrypt_due(logs->anchoring.store) ? logs->anchoring.store : NULL;
+}
+
 void writer_start(struct node *node)
 {
 	struct access_logs *logs = access_logs_state(node);
@@ -185,7 +206,8 @@ void writer_start(struct node *node)
 
 	if (needed) {
 		job->stores = stores;
-		needed = anchor_plan(node, &job->anchor) || !list_empty(&logs->fetches);
+		job->outdated = find_outdated(node);
+		needed = anchor_plan(node, &job->anchor) || !list_empty(&logs->fetches) || job->outdated != NULL;
 		for (; job->count < logs->count; job->count++) {
 			struct policy_log *log = logs->logs[job->count];
 

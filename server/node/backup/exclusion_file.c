@@ -5,7 +5,7 @@
 #include "base/time_units.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/core.h"
-#include "storage/small_file.h"
+#include "storage/encryption/private_file.h"
 
 enum { SAVE_DELAY_MS = 500, BATCH_SIZE_MAX = 64 + POLICY_NAME_MAX };
 
@@ -13,8 +13,8 @@ static const struct small_file format = { "EXCLUSIONS", "EXCLUSIONS.new", "DOMEX
 
 enum status exclusion_file_load(struct node *node, const char **why)
 {
-	const enum status status =
-		small_file_load(&format, node_data_path(node), &backup_exclusions_state(node)->file.loaded);
+	const enum status status = private_file_load(
+		&format, node_data_path(node), node_data_keys(node), &backup_exclusions_state(node)->file.loaded);
 
 	if (status == STATUS_OK || status == STATUS_NOT_FOUND)
 		return STATUS_OK;
@@ -86,7 +86,8 @@ static enum status store(struct node *node, size_t size)
 		return STATUS_NO_MEMORY;
 	pack_init(&packer, content->data, content->size);
 	(void)encode(node, &packer);
-	const enum status status = small_file_store(&format, node_data_path(node), buffer_bytes(content));
+	const enum status status =
+		private_file_store(&format, node_data_path(node), node_data_keys(node), buffer_bytes(content));
 
 	buffer_unref(content);
 	return status;

@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 #include "server/node/backup/link.h"
-#include "storage/small_file.h"
+#include "storage/encryption/private_file.h"
 
 #define GRACE_NS ((uint64_t)600 * 1000000000)
 
@@ -38,13 +38,14 @@ static enum status entry_init(struct keyring_entry *entry, struct buffer *encode
 	return STATUS_OK;
 }
 
-enum status keyring_load(struct keyring *keyring, const char *directory, uint64_t now_ns)
+enum status keyring_load(struct keyring *keyring, const char *directory, struct data_keys *keys, uint64_t now_ns)
 {
 	struct buffer *content;
 	struct unpacker unpacker;
-	enum status status = small_file_load(&format, directory, &content);
+	enum status status = private_file_load(&format, directory, keys, &content);
 
 	keyring->directory = directory;
+	keyring->data_keys = keys;
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 	unpack_init(&unpacker, buffer_bytes(content));
@@ -78,7 +79,7 @@ static enum status save(const struct keyring *keyring)
 	pack_init(&packer, content->data, content->size);
 	for (uint32_t i = 0; i < keyring->count; i++)
 		pack_bytes(&packer, buffer_bytes(keyring->entries[i].encoded));
-	enum status status = small_file_store(&format, keyring->directory, buffer_bytes(content));
+	enum status status = private_file_store(&format, keyring->directory, keyring->data_keys, buffer_bytes(content));
 
 	release(content);
 	return status;

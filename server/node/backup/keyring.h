@@ -6,6 +6,7 @@
 #include "policy/backup_secrets.h"
 
 struct backup_link;
+struct data_keys;
 
 struct keyring_entry {
 	struct buffer *encoded;
@@ -21,11 +22,12 @@ enum { KEYRING_ENTRIES_MAX = 2 * BACKUP_TARGETS_MAX };
 
 struct keyring {
 	const char *directory;
+	struct data_keys *data_keys; /* They encrypt the file. */
 	struct keyring_entry entries[KEYRING_ENTRIES_MAX];
 	uint32_t count;
 };
 
-enum status keyring_load(struct keyring *keyring, const char *directory, uint64_t now_ns) MUST;
+enum status keyring_load(struct keyring *keyring, const char *directory, struct data_keys *keys, uint64_t now_ns) MUST;
 void keyring_clear(struct keyring *keyring);
 /* The entry with the target's name, URL and key, or NULL. Valid until the keyring changes. */
 struct keyring_entry *keyring_find(struct keyring *keyring, const struct backup_target *target);

@@ -51,6 +51,7 @@ struct log_pass {
 	char data[NODE_DATA_PATH_MAX];
 
 	struct backup_access *access;
+	struct data_keys *data_keys; /* A reference, since a transfer may outlive the node. */
 	struct log_uploader uploader;
 	struct planned_log *logs;
 	uint32_t log_count;
@@ -69,6 +70,7 @@ struct log_pass *log_pass_new(struct node *node, uint64_t target)
 		return NULL;
 	pass->node = node;
 	pass->target = target;
+	pass->data_keys = data_keys_ref(node_data_keys(node));
 	memcpy(pass->data, node_data_path(node), sizeof(pass->data));
 	memcpy(pass->index.cluster, node_identity(node)->cluster, sizeof(pass->index.cluster));
 	pass->index.node = node_self(node);
@@ -90,6 +92,13 @@ static void release(struct log_pass *pass)
 	pass->access = NULL;
 }
 
+static void destroy(struct log_pass *pass)
+{
+	release(pass);
+	data_keys_close(pass->data_keys);
+	free(pass);
+}
+
 void log_pass_free(struct log_pass *pass)
 {
 	if (pass == NULL)
@@ -98,8 +107,7 @@ void log_pass_free(struct log_pass *pass)
 	pass->uploader.stop = true;
 	if (pass->stage == PASS_LOGS || pass->stage == PASS_INDEX)
 		return;
-	release(pass);
-	free(pass);
+	destroy(pass);
 }
 
 uint64_t log_pass_target(const struct log_pass *pass)
@@ -193,8 +201,7 @@ static void job_done(void *arg)
 	struct node *node = pass->node;
 
 	if (node == NULL) {
-		release(pass);
-		free(pass);
+		destroy(pass);
 		return;
 	}
 	if (pass->stage == PASS_LOGS && pass->status == STATUS_OK) {
@@ -268,6 +275,7 @@ static enum status plan(struct log_pass *pass, const struct backup_target *targe
 	pass->uploader = (struct log_uploader){
 		.archive = { pass->access->store, &pass->access->catalog, pass->index.cluster, &pass->error },
 		.data = pass->data,
+		.data_keys = pass->data_keys,
 		.salt = backup_access_salt(node),
 		.index = &pass->index,
 	};

@@ -13,7 +13,8 @@ static enum status store_open(struct node *node, const char **why)
 
 	(void)why;
 	list_init(&targets->links);
-	enum status status = keyring_load(&targets->keyring, node_data_path(node), node_now_ns(node));
+	enum status status =
+		keyring_load(&targets->keyring, node_data_path(node), node_data_keys(node), node_now_ns(node));
 
 	if (status != STATUS_OK)
 		log_warn("cannot read BACKUP_KEYS; the keys will be fetched from other nodes",

@@ -38,8 +38,8 @@ static enum status search_run(void *arg)
 {
 	struct search_job *job = arg;
 
-	return search_files(node_data_path(job->pool.node), node_options(job->pool.node)->log, &job->from,
-		&job->needles, SLICE_SIZE, &job->slice);
+	return search_files(node_data_path(job->pool.node), node_options(job->pool.node)->log,
+		node_data_keys(job->pool.node), &job->from, &job->needles, SLICE_SIZE, &job->slice);
 }
 
 /* No more bytes a second than that, and no more than half of a core. */

@@ -13,7 +13,7 @@
 #include "server/node/node_internal.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
-#include "storage/small_file.h"
+#include "storage/encryption/private_file.h"
 
 /* A node that was down for longer may need a fresh signature. */
 enum { EXPIRY_GRACE_S = 7 * 86400 };
@@ -109,7 +109,7 @@ static void save(struct node *node)
 	struct buffer *bytes = gate->active ? map_packed(gate->verified) : NULL;
 	enum status status = STATUS_NO_MEMORY;
 	if (bytes != NULL || !gate->active)
-		status = small_file_store(&rules_file, node->data, buffer_bytes(bytes));
+		status = private_file_store(&rules_file, node->data, node->data_keys, buffer_bytes(bytes));
 	buffer_unref(bytes);
 	gate->unsaved = status != STATUS_OK;
 	if (status == STATUS_OK || status == STATUS_NO_SPACE || status == STATUS_NO_MEMORY)
@@ -133,8 +133,9 @@ static enum status map_gate_open(struct node *node, const char **why)
 	if (memory == NULL)
 		return STATUS_NO_MEMORY;
 	gate->verified = cluster_map_init(memory, &map_limits_default);
-	enum status status =
-		node->identity.node == 0 ? STATUS_NOT_FOUND : small_file_load(&rules_file, node->data, &bytes);
+	enum status status = node->identity.node == 0
+				     ? STATUS_NOT_FOUND
+				     : private_file_load(&rules_file, node->data, node->data_keys, &bytes);
 	if (status == STATUS_OK && buffer_bytes(bytes).size > 0)
 		status = cluster_map_decode(buffer_bytes(bytes), gate->verified);
 	buffer_unref(bytes);

@@ -59,7 +59,7 @@ static void outside_map_noticed(struct node *node)
 	 * have no place in meta at its next start, and nobody to ask. */
 	if (((node->outside->is && node->bootstrap) || (own != NULL && own->state == NODE_GONE)) &&
 		node->outside->kept_epoch < map->epoch && !node->outside->keeping &&
-		last_map_store(node->data, node_map_bytes(node)) == STATUS_OK)
+		last_map_store(node->data, node->data_keys, node_map_bytes(node)) == STATUS_OK)
 		node->outside->kept_epoch = map->epoch;
 }
 
@@ -205,7 +205,7 @@ static enum status keep_run(void *arg)
 {
 	struct keeping *keeping = arg;
 
-	return last_map_store(keeping->pool.node->data, buffer_bytes(keeping->bytes));
+	return last_map_store(keeping->pool.node->data, keeping->pool.node->data_keys, buffer_bytes(keeping->bytes));
 }
 
 static void keep_done(void *arg)
@@ -362,7 +362,7 @@ enum status outside_begin(struct node *node, const char **why)
 {
 	struct cluster_map *map = NULL;
 	struct buffer *bytes;
-	enum status status = last_map_load(node->data, &bytes);
+	enum status status = last_map_load(node->data, node->data_keys, &bytes);
 
 	/* A random start: an answer to an earlier process is none to this one. */
 	node->outside->asked = node->boot;

@@ -199,7 +199,7 @@ static void test_policy_keys_keep_their_generations(void **state)
 	assert_int_equal(install(secrets), STATUS_OK);
 	put_in_map(&new_master);
 	keyring_clear(&targets.keyring);
-	assert_int_equal(keyring_load(&targets.keyring, directory, 0), STATUS_OK);
+	assert_int_equal(keyring_load(&targets.keyring, directory, NULL, 0), STATUS_OK);
 	assert_true(keyring_policy_key(&keyring_find(&targets.keyring, target)->secrets, "us", &key));
 	assert_true(backup_key_equal(&key, &us.key));
 	secrets.policy_keys.size -= 4 + BACKUP_KEY_SIZE;

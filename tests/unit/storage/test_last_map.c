@@ -35,7 +35,7 @@ static int teardown(void **state)
 static void assert_kept(const char *text)
 {
 	struct buffer *map;
-	assert_int_equal(last_map_load(dir, &map), STATUS_OK);
+	assert_int_equal(last_map_load(dir, NULL, &map), STATUS_OK);
 	assert_true(bytes_equal(buffer_bytes(map), bytes_text(text)));
 	buffer_unref(map);
 }
@@ -53,10 +53,10 @@ static void kept_and_replaced(void **state)
 {
 	(void)state;
 	struct buffer *map;
-	assert_int_equal(last_map_load(dir, &map), STATUS_NOT_FOUND);
-	assert_int_equal(last_map_store(dir, bytes_text("regions, nodes and rules")), STATUS_OK);
+	assert_int_equal(last_map_load(dir, NULL, &map), STATUS_NOT_FOUND);
+	assert_int_equal(last_map_store(dir, NULL, bytes_text("regions, nodes and rules")), STATUS_OK);
 	assert_kept("regions, nodes and rules");
-	assert_int_equal(last_map_store(dir, bytes_text("fewer")), STATUS_OK);
+	assert_int_equal(last_map_store(dir, NULL, bytes_text("fewer")), STATUS_OK);
 	assert_kept("fewer");
 }
 
@@ -65,15 +65,15 @@ static void damaged(void **state)
 	(void)state;
 	struct buffer *map;
 	for (unsigned at = 0; at < 12 + 5 + 8; at++) {
-		assert_int_equal(last_map_store(dir, bytes_text("rules")), STATUS_OK);
+		assert_int_equal(last_map_store(dir, NULL, bytes_text("rules")), STATUS_OK);
 		change_byte(at, 0xee);
-		enum status status = last_map_load(dir, &map);
+		enum status status = last_map_load(dir, NULL, &map);
 		assert_true(status == STATUS_CORRUPT || (status == STATUS_UNSUPPORTED && at >= 8 && at < 12));
 		assert_null(map);
 	}
-	assert_int_equal(last_map_store(dir, bytes_text("rules")), STATUS_OK);
+	assert_int_equal(last_map_store(dir, NULL, bytes_text("rules")), STATUS_OK);
 	assert_int_equal(truncate(path, 19), 0);
-	assert_int_equal(last_map_load(dir, &map), STATUS_CORRUPT);
+	assert_int_equal(last_map_load(dir, NULL, &map), STATUS_CORRUPT);
 }
 
 int main(void)

@@ -74,7 +74,7 @@ static int set_up(void **state)
 	f.uploader.index = &f.index;
 	f.retention.cluster[0] = 1;
 	f.retention.now_us = 1000000 * SECOND_US;
-	f.log = log_store_new(f.data, POLICY);
+	f.log = log_store_new(f.data, NULL, POLICY);
 	start_process();
 	const struct ledger_options options = { f.data, f.index.incarnation, f.index.place, 3 * LEDGER_BLOCK };
 

@@ -27,7 +27,7 @@ static int setup(void **state)
 	(void)state;
 	snprintf(data, sizeof(data), "/tmp/domicile-log-store-XXXXXX");
 	now_us = UINT64_C(1800000000) * SECOND_US;
-	store = mkdtemp(data) != NULL ? log_store_new(data, POLICY) : NULL;
+	store = mkdtemp(data) != NULL ? log_store_new(data, NULL, POLICY) : NULL;
 	return store == NULL;
 }
 
@@ -57,7 +57,7 @@ static int teardown(void **state)
 static void reopen(void)
 {
 	log_store_free(store);
-	store = log_store_new(data, POLICY);
+	store = log_store_new(data, NULL, POLICY);
 	assert_int_equal(log_store_open(store), STATUS_OK);
 }
 

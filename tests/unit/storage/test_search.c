@@ -106,7 +106,7 @@ static struct total search(uint64_t budget, const char *log)
 	struct search_place from = { 0 };
 	struct total total = { 0 };
 	do {
-		assert_int_equal(search_files(dir, log, &from, &needles, budget, &slice), STATUS_OK);
+		assert_int_equal(search_files(dir, log, NULL, &from, &needles, budget, &slice), STATUS_OK);
 		for (uint32_t i = 0; i < slice.count; i++) {
 			assert_true(slice.at[i].of < SECRETS);
 			total.hits++;

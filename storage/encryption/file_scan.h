@@ -1,0 +1,14 @@
+/* Finds what is encrypted in a file of any kind, for searches that must not depend on the stores' own accounts. */
+#ifndef DOMICILE_STORAGE_ENCRYPTION_FILE_SCAN_H
+#define DOMICILE_STORAGE_ENCRYPTION_FILE_SCAN_H
+
+#include "storage/encryption/envelope.h"
+
+/* Finds the next envelope whose whole header is in `bytes`, at *offset or later, and sets *offset to it. */
+bool envelope_find(struct bytes bytes, size_t *offset, struct envelope *envelope);
+
+/* Reads every file below `dir`, and sets used[i] to whether a header names ids[i]. Of an encrypted file it reads only
+ * the header. A file that is renamed meanwhile can be missed. BUSY: a directory was renamed or removed. Blocks. */
+enum status search_key_uses(const char *dir, const uint32_t *ids, size_t count, bool used[]) MUST;
+
+#endif
