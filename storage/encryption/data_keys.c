@@ -89,16 +89,30 @@ static void read_end(struct data_keys *keys)
 		pthread_mutex_unlock(&keys->lock);
 }
 
-uint32_t data_keys_for_writing(struct data_keys *keys, uint64_t policy)
+static const struct key_entry *entry_for_writing(const struct key_table *table, uint64_t policy)
 {
-	const struct key_table *table = read_begin(keys);
 	const struct key_entry *entry = key_table_active(table, policy);
 
-	if (entry == NULL)
-		entry = key_table_active(table, NODE_POLICY);
+	return entry ? entry : key_table_active(table, NODE_POLICY);
+}
+
+uint32_t data_keys_for_writing(struct data_keys *keys, uint64_t policy)
+{
+	const struct key_entry *entry = entry_for_writing(read_begin(keys), policy);
 	const uint32_t id = entry ? entry->key.id : DATA_KEY_NONE;
+
 	read_end(keys);
 	return id;
+}
+
+enum status data_keys_writable(struct data_keys *keys, uint64_t policy, uint32_t *key)
+{
+	const struct key_entry *entry = entry_for_writing(read_begin(keys), policy);
+	const bool locked = entry != NULL && !entry->key.unlocked;
+
+	*key = entry ? entry->key.id : DATA_KEY_NONE;
+	read_end(keys);
+	return locked ? STATUS_KEY_UNAVAILABLE : STATUS_OK;
 }
 
 enum status data_keys_cipher(struct data_keys *keys, uint32_t key, struct cipher **cipher)

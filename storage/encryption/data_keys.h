@@ -48,6 +48,8 @@ void data_keys_close(struct data_keys *keys);
 /* The key for new bytes of a policy: its active key, or the node's if it has none yet. DATA_KEY_NONE only if the node
  * does not encrypt. The key may be locked, and the write must then fail. */
 uint32_t data_keys_for_writing(struct data_keys *keys, uint64_t policy);
+/* The same, but KEY_UNAVAILABLE if that key is locked. */
+enum status data_keys_writable(struct data_keys *keys, uint64_t policy, uint32_t *key) MUST;
 /* KEY_UNAVAILABLE: the key is locked, retired or unknown. The cipher has a copy of the key, so free it soon. */
 enum status data_keys_cipher(struct data_keys *keys, uint32_t key, struct cipher **cipher) MUST;
 bool data_keys_find(struct data_keys *keys, uint32_t key, struct data_key *found); /* False if retired or unknown. */

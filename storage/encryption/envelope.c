@@ -50,7 +50,12 @@ enum status sealer_open(struct sealer *sealer, struct data_keys *keys, uint32_t 
 	*sealer = (struct sealer){ .key = key };
 	const enum status status = data_keys_cipher(keys, key, &sealer->cipher);
 
-	return status == STATUS_OK ? data_keys_random(keys, &sealer->next, sizeof(sealer->next)) : status;
+	return status == STATUS_OK ? sealer_renew(sealer, keys) : status;
+}
+
+enum status sealer_renew(struct sealer *sealer, struct data_keys *keys)
+{
+	return data_keys_random(keys, &sealer->next, sizeof(sealer->next));
 }
 
 void sealer_close(struct sealer *sealer)

@@ -30,6 +30,8 @@ struct sealer {
 	struct cipher_nonce next;
 };
 enum status sealer_open(struct sealer *sealer, struct data_keys *keys, uint32_t key) MUST;
+/* Draws a new nonce, so that the sealer can serve another write. The key may have been locked since it was opened. */
+enum status sealer_renew(struct sealer *sealer, struct data_keys *keys) MUST;
 void sealer_close(struct sealer *sealer); /* Also after a failed open. */
 /* Writes the header and the slices' ciphertext to `out`, and returns their size. A slice may already be at its place in
  * `out`. */

@@ -32,6 +32,7 @@ static enum status take_options(struct journal *journal, const struct journal_op
 	memcpy(journal->dir, options->dir, length + 1);
 	memcpy(journal->cluster, options->cluster, sizeof(journal->cluster));
 	journal->incarnation = options->incarnation;
+	journal->keys.data_keys = options->keys;
 	journal->flush_next = options->first_flush != 0 ? options->first_flush : 1;
 	journal->segment_size = or_default(options->segment_size, 64 << 20);
 	journal->reserve = journal->segment_size / 4 < RESERVE_MAX ? journal->segment_size / 4 : RESERVE_MAX;
@@ -87,8 +88,13 @@ void journal_close(struct journal *journal)
 	if (!journal)
 		return;
 	assert(!journal->flush);
-	for (uint64_t ticket = journal->durable + 1; ticket <= journal->last; ticket++)
-		buffer_unref(pending_at(journal, ticket)->body);
+	for (uint64_t ticket = journal->durable + 1; ticket <= journal->last; ticket++) {
+		const struct pending *pending = pending_at(journal, ticket);
+		buffer_unref(pending->body);
+		journal_key_release(&journal->keys, pending->key);
+	}
+	journal_keys_deinit(&journal->keys);
+	journal_usage_deinit(&journal->usage);
 	for (size_t i = 0; i < journal->segment_count; i++)
 		disk_close(journal->segments[i].file);
 	disk_close(journal->prepared.file);
@@ -156,7 +162,7 @@ static enum status ring_reserve(struct journal *journal)
 
 static uint64_t weight(const struct record *record)
 {
-	return record_size(record->body_size) + MARK_ITEM_SIZE;
+	return record_size_max(record) + MARK_ITEM_SIZE;
 }
 
 /* May a record of this weight wait too? Small ones, which say what became of others, get a margin. */
@@ -269,19 +275,32 @@ static enum status push_entry(
 		.kind = entry->kind,
 		.body_size = (uint32_t)bytes.size,
 		.stored_size = (uint32_t)bytes.size };
-	enum status status = admit(journal, &record);
-	if (status != STATUS_OK)
-		return status;
+	struct held_key *key;
 	struct buffer *own = NULL;
-	if (bytes.size > 0) {
+	enum status status = journal_key_hold(&journal->keys, entry->group, &key);
+	record.key = key ? key->sealer.key : DATA_KEY_NONE;
+	if (status == STATUS_OK)
+		status = admit(journal, &record);
+	if (status == STATUS_OK && bytes.size > 0) {
 		own = body ? buffer_ref(body) : buffer_copy(bytes);
-		if (!own)
-			return STATUS_NO_MEMORY;
+		status = own ? STATUS_OK : STATUS_NO_MEMORY;
 	}
-	status = journal_push(journal, log, &record, own);
-	if (status != STATUS_OK)
+	if (status == STATUS_OK)
+		status = journal_push(journal, log, &record, own);
+	if (status != STATUS_OK) {
 		buffer_unref(own);
-	return status;
+		journal_key_release(&journal->keys, key);
+		return status;
+	}
+	pending_at(journal, journal->last)->key = key;
+	if (!key)
+		journal->last_plain = journal->last;
+	return STATUS_OK;
+}
+
+enum status journal_protect(struct journal *journal, uint64_t group, uint64_t policy)
+{
+	return journal_keys_declare(&journal->keys, group, policy);
 }
 
 enum status journal_append_entry(struct journal *journal, const struct journal_entry *entry, struct buffer *body)
@@ -294,11 +313,14 @@ enum status journal_append_entry(struct journal *journal, const struct journal_e
 	log = index_find(&journal->index, entry->group);
 	if (entry->index != (log ? log->last : 0) + 1)
 		return STATUS_INVALID;
+	const bool is_new = !log;
 	enum status status = index_get(&journal->index, entry->group, &log);
 	if (status == STATUS_OK)
 		status = push_entry(journal, log, entry, body);
 	if (status == STATUS_OK)
 		log->last = entry->index;
+	else if (is_new && log)
+		index_remove(&journal->index, log);
 	return status;
 }
 
@@ -428,6 +450,8 @@ uint64_t journal_room(const struct journal *journal)
 	if (!journal->full)
 		return UINT64_MAX;
 	const struct segment *active = journal->active ? &journal->segments[journal->segment_count - 1] : NULL;
+	if (active && !active->encrypted && journal_keys_encrypt(&journal->keys))
+		return 0; /* Its reserve cannot take encrypted entries. */
 	uint64_t used = journal->pending_size + JOURNAL_BLOCK;
 	uint64_t left = active && active->allocated > active->end ? active->allocated - active->end : 0;
 	return left > used ? left - used : 0;
@@ -438,9 +462,9 @@ void journal_probe(struct journal *journal)
 	journal->probe_wanted = journal->full;
 }
 
-static void entry_of(const struct record *record, struct buffer *body, struct journal_entry *entry)
+struct journal_entry journal_entry_of_record(const struct record *record, const struct buffer *body)
 {
-	*entry = (struct journal_entry){ .group = record->group,
+	return (struct journal_entry){ .group = record->group,
 		.index = record->index,
 		.term = record->term,
 		.version = record->version,
@@ -482,8 +506,12 @@ enum status journal_read_record(const struct journal *journal, struct disk_file 
 	}
 	if (status == STATUS_OK && !record_body_good(stored->data, record, seed))
 		status = STATUS_CORRUPT;
+	struct record plain = *record;
+	if (status == STATUS_OK && record->key != DATA_KEY_NONE)
+		status = journal_decrypt(journal->keys.data_keys, &plain, stored->data);
+	record->key_hash = plain.key_hash;
 	if (status == STATUS_OK)
-		status = record_unpack(stored->data, record, unpacked->data);
+		status = record_unpack(stored->data, &plain, unpacked->data);
 	buffer_unref(stored);
 	if (status != STATUS_OK || record->body_size == 0) {
 		buffer_unref(unpacked);
@@ -509,7 +537,7 @@ static enum status read_durable(struct journal *journal, const struct run *run, 
 	if (status == STATUS_CORRUPT)
 		journal->stats.damaged++;
 	if (status == STATUS_OK)
-		entry_of(&record, *body, entry);
+		*entry = journal_entry_of_record(&record, *body);
 	return status;
 }
 
@@ -526,7 +554,7 @@ enum status journal_read_entry(
 		const struct pending *pending = pending_at(journal, ticket);
 		if (pending->record.type == RECORD_ENTRY && pending->record.index == index && !pending->dead) {
 			*body = pending->body ? buffer_ref(pending->body) : NULL;
-			entry_of(&pending->record, *body, entry);
+			*entry = journal_entry_of_record(&pending->record, *body);
 			return STATUS_OK;
 		}
 		ticket = pending->previous;
@@ -575,6 +603,23 @@ void journal_stats(const struct journal *journal, struct journal_stats *stats)
 	stats->index_size = journal->index.size;
 }
 
+static void report_plain_text(const struct segment *segment, key_usage_fn *fn, void *arg)
+{
+	if (segment->file && !segment->no_plain_text && segment->allocated > 0)
+		fn(arg, DATA_KEY_NONE, segment->allocated);
+}
+
+void journal_key_usage(const struct journal *journal, key_usage_fn *fn, void *arg)
+{
+	for (size_t i = 0; i < journal->segment_count; i++)
+		report_plain_text(&journal->segments[i], fn, arg);
+	report_plain_text(&journal->prepared, fn, arg);
+	if (journal->last_plain > journal->durable)
+		fn(arg, DATA_KEY_NONE, journal->pending_size);
+	journal_usage_report(&journal->usage, fn, arg);
+	journal_keys_report(&journal->keys, fn, arg);
+}
+
 void journal_check(const struct journal *journal)
 {
 	uint64_t size = 0;
@@ -584,6 +629,7 @@ void journal_check(const struct journal *journal)
 		const struct pending *pending = pending_at(journal, ticket);
 		size += weight(&pending->record);
 		assert(pending->previous < ticket);
+		assert(pending->record.key == (pending->key ? pending->key->sealer.key : DATA_KEY_NONE));
 		assert(buffer_bytes(pending->body).size == pending->record.body_size);
 	}
 	assert(size == journal->pending_size);

@@ -3,7 +3,8 @@
  *
  * Sans-thread: appends go to memory and get a ticket; a flush is a job that the caller begins and ends on the journal's
  * thread and runs on any other. One flush at a time. The journal's own calls all belong to one thread. It reaches the
- * world through storage/disk.h only, has no clock and no randomness: same calls, same bytes.
+ * world through storage/disk.h only, has no clock, and takes nonces from its data keys: same calls and
+ * nonces, same bytes.
  *
  * What it keeps of a group: term and vote, the position (index, term) behind which its log begins, and entries with
  * consecutive indexes. It knows nothing of consensus; kinds, versions and bodies are opaque. */
@@ -17,10 +18,10 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/status.h"
+#include "storage/encryption/data_keys.h"
 
 enum { JOURNAL_CLUSTER_SIZE = 16, JOURNAL_SEGMENT_SIZE_MIN = 1 << 20 };
 
-struct data_keys;
 struct journal;
 struct journal_flush;
 
@@ -68,6 +69,10 @@ struct journal_recovery {
 	void (*reset)(void *arg, uint64_t group, uint64_t index, uint64_t term);
 	void (*removed)(void *arg, uint64_t group);
 	void (*corrupt)(void *arg, uint64_t group, uint64_t index, uint64_t term);
+	/* Replaces all other calls for a group that has an entry whose key is unavailable. Its records are kept, and it
+	 * can be removed or replayed later. A caller that sets `entry` but not this gets KEY_UNAVAILABLE from the open.
+	 */
+	void (*locked)(void *arg, uint64_t group);
 	/* Called last, before the journal writes anything, with journal_flushes as found. A failure ends the open. */
 	enum status (*finished)(void *arg, uint64_t flushes);
 }; /* NULL: not wanted */
@@ -81,7 +86,8 @@ void journal_close(struct journal *journal);
 
 /* Appends. BUSY: too much is pending, or the index is full (small records still pass for a while above the limit that
  * stops entries). TOO_LARGE: no segment holds it. INVALID: an index that does not follow, or a group that is not there.
- * NO_MEMORY. In all these cases nothing changed. IO: a flush has failed, for ever. */
+ * KEY_UNAVAILABLE: an entry whose key is locked. NO_MEMORY. In all these cases nothing changed. IO: a flush has failed,
+ * for ever. */
 enum status journal_append_state(struct journal *journal, uint64_t group, uint64_t term, uint64_t vote) MUST;
 /* Stores a number with the group's term and vote. Unlike them it is written only once, so damage may bring back an
  * earlier value. */
@@ -120,7 +126,7 @@ enum status journal_flush_end(
 	struct journal *journal, struct journal_flush *flush, enum status status, uint64_t *durable_ticket) MUST;
 
 /* The entry, durable or pending, with its body in *body (a reference; NULL: empty), which entry->body views. NOT_FOUND:
- * not in the log. CORRUPT: in the log and lost. May block for a read. */
+ * not in the log. CORRUPT: in the log and lost. KEY_UNAVAILABLE: intact, but locked. May block for a read. */
 enum status journal_read_entry(struct journal *journal, uint64_t group, uint64_t index, struct journal_entry *entry,
 	struct buffer **body) MUST;
 enum status journal_read_state(const struct journal *journal, uint64_t group, struct journal_state *state) MUST;
@@ -142,6 +148,28 @@ struct journal_trace {
 	uint64_t group, upto, found;
 };
 enum status journal_search(const char *dir, uint64_t incarnation, struct journal_trace *traces, size_t count) MUST;
+
+/* --- encryption ---
+ *
+ * An entry gets its policy's active key when it is appended, and the flush encrypts it. An entry that is copied forward
+ * gets the key that is active then, unless that or its present key is locked. So after journal_erase() and
+ * journal_erased(), no file has plain text or an older key, except for locked entries. Terms, votes, trims and removals
+ * need no key.
+ *
+ * Locking a key never fails a flush, because the journal has its own copy for what it has accepted. To have the key and
+ * the bodies out of memory, stop appending and wait until journal_durable() reaches the journal_ticket() of that time.
+ * A flush that is under way when the key is locked may use it until it ends. */
+
+/* Declares whose key encrypts the group's entries. The group need not exist, and the declaration outlasts its removal,
+ * but not the journal's close. Undeclared: the policy of its entries' keys, else NODE_POLICY. NO_MEMORY. */
+enum status journal_protect(struct journal *journal, uint64_t group, uint64_t policy) MUST;
+/* Makes one group's calls of journal_open() again, with what has been appended since, except `removed` and `finished`.
+ * They must not change the journal. There are none for a group that is not there. KEY_UNAVAILABLE: it is locked, and
+ * only `locked` was called. After any other failure, or if a key is locked meanwhile, the calls are incomplete. */
+enum status journal_replay(struct journal *journal, uint64_t group, const struct journal_recovery *recovery) MUST;
+/* Reports every key that has bytes in any file or on their way there, also in dead records and free segments. The sizes
+ * are estimates, but never 0. A file that may have plain text counts in full for DATA_KEY_NONE. */
+void journal_key_usage(const struct journal *journal, key_usage_fn *fn, void *arg);
 
 struct journal_stats {
 	uint64_t flushes, records, bytes_written; /* since open; records / flushes is the width of a group commit */

@@ -103,7 +103,7 @@ static void search_window(struct search *search, uint64_t sequence, uint64_t off
 	for (size_t at = 0; at + RECORD_HEADER_SIZE <= size; at += 8) {
 		const uint8_t *head = search->window + at;
 		struct unpacker unpacker;
-		if (head[TYPE_AT] < RECORD_STATE || head[TYPE_AT] > RECORD_REMOVE)
+		if (head[TYPE_AT] < RECORD_STATE || head[TYPE_AT] > RECORD_ENCRYPTED)
 			continue;
 		unpack_init(&unpacker, bytes_of(head + GROUP_AT, 8));
 		struct journal_trace *trace = trace_of(search, unpack_u64(&unpacker));

@@ -15,6 +15,9 @@
  * has no room for even one, the next starts a segment and writes only copies. Any admitted record fits there, so at
  * least every second flush makes progress, and pending records wait for one flush at most.
  *
+ * Encryption. A segment's header says whether it takes encrypted entries, and whether it takes plain ones. A batch that
+ * the active segment does not take begins another.
+ *
  * After the sync the run writes an ACKED record behind the batch, without a sync: the next batch overwrites it, and if
  * none comes it soon tells a restart that this batch was durable. Then it removes the segments that the batch's MARK
  * has just declared free and that nobody wants back. */
@@ -30,8 +33,9 @@ enum { CLOSE_INLINE_MAX = 8 << 20 };   /* Closing a larger unlinked segment woul
 
 struct flush_record {
 	struct record record;
-	struct buffer *body; /* a reference */
-	uint64_t offset;     /* out */
+	struct buffer *body;  /* a reference */
+	struct held_key *key; /* Borrowed from the pending record; NULL: plain text. */
+	uint64_t offset;      /* out */
 };
 
 struct copy {			/* a record of the oldest segment, to be written again */
@@ -40,12 +44,16 @@ struct copy {			/* a record of the oldest segment, to be written again */
 	uint64_t offset_new; /* out; 0: not taken */
 	bool bad;	     /* out: it failed its checksum */
 	struct record record;
-	uint8_t *stored; /* padded */
+	uint8_t *stored;      /* padded */
+	struct held_key *key; /* A reference to the key that it should have; NULL: it stays as it is. */
+	bool encrypt;	      /* Out: `record` and `stored` are plain text, which is to be written under `key`. */
 };
 
 struct journal_flush {
 	const char *dir;
 	uint64_t incarnation, segment_size, reserve;
+	struct data_keys *data_keys;
+	bool has_encrypted, has_plain; /* The batch may have such entries. */
 	struct flush_record *records;
 	size_t record_count;
 	struct copy *copies;
@@ -71,6 +79,7 @@ struct journal_flush {
 	uint8_t *encode;
 	size_t encode_capacity;
 	uint64_t written;
+	bool write_began; /* Out. */
 };
 
 static uint64_t lower(uint64_t a, uint64_t b)
@@ -153,6 +162,25 @@ static enum status empty_segment(struct journal *journal, const struct segment *
 	return status;
 }
 
+/* Gives the copies out of `source` their keys. A locked key is no failure: those entries are copied as they are. */
+static enum status plan_copy_keys(struct journal *journal, const struct segment *source, struct journal_flush *flush)
+{
+	for (size_t i = 0; i < flush->copy_count; i++) {
+		struct copy *copy = &flush->copies[i];
+		const enum status status = journal_key_hold(&journal->keys, copy->group, &copy->key);
+		if (status != STATUS_OK && status != STATUS_KEY_UNAVAILABLE)
+			return status;
+		flush->has_encrypted = flush->has_encrypted || source->encrypted;
+		flush->has_plain = flush->has_plain || (!copy->key && !source->no_plain_text);
+	}
+	return STATUS_OK;
+}
+
+static bool segment_takes(const struct segment *segment, const struct journal_flush *flush)
+{
+	return (segment->encrypted || !flush->has_encrypted) && !(segment->no_plain_text && flush->has_plain);
+}
+
 /* How many of the pending records fit into `room`, all at their uncompressed size. */
 static size_t records_that_fit(const struct journal *journal, uint64_t room)
 {
@@ -160,7 +188,7 @@ static size_t records_that_fit(const struct journal *journal, uint64_t room)
 	size_t count = 0;
 	for (uint64_t ticket = journal->durable + 1; ticket <= journal->last; ticket++, count++) {
 		const struct record *record = &pending_at(journal, ticket)->record;
-		size += record_size(record->body_size) + MARK_ITEM_SIZE;
+		size += record_size_max(record) + MARK_ITEM_SIZE;
 		if (size > room)
 			break;
 	}
@@ -196,13 +224,16 @@ static void plan_roll(struct journal *journal, struct journal_flush *flush)
 	if (!flush->target.file) {
 		uint64_t erase = erase_upto(journal);
 		const struct segment *first = journal->segment_count > 0 ? &journal->segments[0] : NULL;
-		flush->target = (struct segment){ .sequence = journal->sequence_next++ };
+		flush->target = (struct segment){ .sequence = journal->sequence_next++, .no_plain_text = true };
 		if (first && first->sequence < journal->needed && first->sequence > erase) {
 			flush->spare = first->sequence;
 			flush->spare_file = first->file;
 			flush->spare_allocated = first->allocated;
+			flush->target.no_plain_text = first->no_plain_text;
 		}
 	}
+	flush->target.encrypted = journal_keys_encrypt(&journal->keys);
+	flush->target.no_plain_text = flush->target.no_plain_text && flush->target.encrypted && !flush->has_plain;
 	flush->target.end = JOURNAL_DATA_BEGIN;
 	flush->header = (struct segment_header){ .incarnation = journal->incarnation,
 		.sequence = flush->target.sequence,
@@ -211,7 +242,9 @@ static void plan_roll(struct journal *journal, struct journal_flush *flush)
 		.previous_end = journal->previous_end,
 		.first_flush = journal->flush_next,
 		.needed = journal->needed,
-		.unknown_loss = journal->unknown_loss };
+		.unknown_loss = journal->unknown_loss,
+		.encrypted = flush->target.encrypted,
+		.no_plain_text = flush->target.no_plain_text };
 	memcpy(flush->header.cluster, journal->cluster, sizeof(flush->header.cluster));
 }
 
@@ -248,6 +281,7 @@ static enum status take_records(struct journal *journal, struct journal_flush *f
 	for (size_t i = 0; i < count; i++) {
 		const struct pending *pending = pending_at(journal, journal->durable + 1 + i);
 		flush->records[i].record = pending->record;
+		flush->records[i].key = pending->key;
 		flush->records[i].body = pending->body ? buffer_ref(pending->body) : NULL;
 	}
 	flush->record_count = count;
@@ -259,15 +293,19 @@ static enum status plan(struct journal *journal, struct journal_flush *flush)
 	const struct segment *active = active_of(journal);
 	const struct segment *oldest = journal->full ? NULL : segment_to_empty(journal);
 	enum status status = oldest ? empty_segment(journal, oldest, flush) : STATUS_OK;
+	if (status == STATUS_OK && oldest)
+		status = plan_copy_keys(journal, oldest, flush);
 	if (status != STATUS_OK)
 		return status;
+	flush->has_encrypted = flush->has_encrypted || journal->keys.held.count > 0;
+	flush->has_plain = flush->has_plain || journal->last_plain > journal->durable;
 	uint64_t pending = journal->last - journal->durable;
 	uint64_t room = active ? lower(room_before_reserve(journal, active->end), journal->flush_size_max) : 0;
 	size_t count = records_that_fit(journal, room);
 	uint64_t least = flush->probe ? lower(journal->reserve, journal->flush_size_max) : RECORD_HEADER_SIZE;
 	bool large_enough = active && active->end >= journal->roll_size && !journal->full;
 	flush->copies_only = journal->copy_blocked && flush->copy_count > 0 && erasing(journal);
-	bool roll_wanted = journal->roll_wanted || flush->copies_only;
+	bool roll_wanted = journal->roll_wanted || flush->copies_only || (active && !segment_takes(active, flush));
 	if (!active || roll_wanted || large_enough || (pending > 0 && count == 0) || room < least) {
 		plan_roll(journal, flush);
 		room = room_before_reserve(journal, JOURNAL_DATA_BEGIN);
@@ -295,12 +333,14 @@ static enum status plan(struct journal *journal, struct journal_flush *flush)
 	return status == STATUS_OK ? plan_removals(journal, flush) : status;
 }
 
-static void flush_free(struct journal_flush *flush)
+static void flush_free(struct journal *journal, struct journal_flush *flush)
 {
 	for (size_t i = 0; i < flush->record_count; i++)
 		buffer_unref(flush->records[i].body);
-	for (size_t i = 0; i < flush->copy_count; i++)
+	for (size_t i = 0; i < flush->copy_count; i++) {
 		free(flush->copies[i].stored);
+		journal_key_release(&journal->keys, flush->copies[i].key);
+	}
 	free(flush->copies);
 	free(flush->records);
 	free(flush->removals);
@@ -326,9 +366,10 @@ bool journal_flush_begin(struct journal *journal, struct journal_flush **out)
 	flush->incarnation = journal->incarnation;
 	flush->segment_size = journal->segment_size;
 	flush->reserve = journal->reserve;
+	flush->data_keys = journal->keys.data_keys;
 	flush->probe = journal->full && !pending;
 	if (plan(journal, flush) != STATUS_OK) {
-		flush_free(flush);
+		flush_free(journal, flush);
 		return false;
 	}
 	flush->encode = journal->encode;
@@ -341,12 +382,32 @@ bool journal_flush_begin(struct journal *journal, struct journal_flush **out)
 
 /* --- run: nothing below here looks at the journal -------------------------------------------------- */
 
+/* A plain entry grows if it is to be encrypted. */
+static uint64_t copy_size(const struct copy *copy)
+{
+	const bool grows = copy->key && copy->record.type == RECORD_ENTRY && copy->record.key == DATA_KEY_NONE;
+	return record_size((uint64_t)copy->record.stored_size + (grows ? ENCRYPTION_OVERHEAD : 0));
+}
+
+/* Decrypts a copy that is to get another key. If its present key is locked, it keeps that. False: out of memory. */
+static bool copy_decrypt(const struct journal_flush *flush, struct copy *copy)
+{
+	enum status status = STATUS_OK;
+	if (!copy->key || copy->record.type != RECORD_ENTRY || copy->record.key == copy->key->sealer.key)
+		return true;
+	if (copy->record.key != DATA_KEY_NONE)
+		status = journal_decrypt(flush->data_keys, &copy->record, copy->stored);
+	copy->encrypt = status == STATUS_OK;
+	return status == STATUS_OK || status == STATUS_KEY_UNAVAILABLE;
+}
+
 /* Reads what is to be copied, until `room` is used up. The first record is exempt from COPY_SIZE_MAX, or a larger one
- * would keep its segment for ever. */
+ * would keep its segment for ever. For the same reason the largest plain entry may grow into the block for ACKED. That
+ * batch needs no proof: it has only a copy, and the original stays until a later batch. */
 static enum status copies_read(struct journal_flush *flush, uint64_t room)
 {
 	const uint64_t before_reserve = room > flush->reserve ? room - flush->reserve : 0;
-	const uint64_t first_max = flush->copies_only ? room : before_reserve;
+	const uint64_t first_max = flush->copies_only ? room + ENCRYPTION_OVERHEAD : before_reserve;
 	uint64_t size = 0;
 	for (size_t i = 0; i < flush->copy_count; i++) {
 		struct copy *copy = &flush->copies[i];
@@ -361,7 +422,7 @@ static enum status copies_read(struct journal_flush *flush, uint64_t room)
 		if (copy->bad)
 			continue;
 		const bool first = size == 0;
-		size += record_size(copy->record.stored_size) + MARK_ITEM_SIZE;
+		size += copy_size(copy) + MARK_ITEM_SIZE;
 		if (size > (first ? first_max : lower(before_reserve, COPY_SIZE_MAX))) {
 			flush->copy_blocked = first;
 			break;
@@ -375,7 +436,7 @@ static enum status copies_read(struct journal_flush *flush, uint64_t room)
 			return status;
 		copy->bad = got < padded || !record_body_good(copy->stored, &copy->record, seed) ||
 			    copy->record.group != copy->group || copy->record.index != copy->index;
-		if (copy->bad) {
+		if (copy->bad || !copy_decrypt(flush, copy)) {
 			free(copy->stored);
 			copy->stored = NULL;
 		}
@@ -412,10 +473,10 @@ static uint64_t encoded_size_max(const struct journal_flush *flush, size_t items
 {
 	uint64_t size = RECORD_HEADER_SIZE + items * MARK_ITEM_SIZE;
 	for (size_t i = 0; i < flush->record_count; i++)
-		size += record_size(flush->records[i].record.body_size);
+		size += record_size_max(&flush->records[i].record);
 	for (size_t i = 0; i < flush->copy_count; i++)
 		if (flush->copies[i].stored)
-			size += record_size(flush->copies[i].record.stored_size);
+			size += copy_size(&flush->copies[i]);
 	return size;
 }
 
@@ -437,9 +498,34 @@ static uint64_t seal_at(const struct journal_flush *flush, uint64_t at, struct r
 	uint8_t *to = flush->encode + at;
 	uint64_t padded = align_up(record->stored_size, 8);
 	memset(to + RECORD_HEADER_SIZE + record->stored_size, 0, (size_t)(padded - record->stored_size));
+	assert(record->type != RECORD_ENTRY ||
+		(record->key != DATA_KEY_NONE ? flush->target.encrypted : !flush->target.no_plain_text));
 	record->ordinal = ordinal;
 	record_seal(to, record, record_seed(flush->incarnation, flush->target.sequence, flush->target.end + at));
 	return at + RECORD_HEADER_SIZE + padded;
+}
+
+/* Each attempt to write a batch has its own nonces, since an earlier one may have reached the disk. */
+static enum status renew_nonces(struct journal_flush *flush)
+{
+	enum status status = STATUS_OK;
+	for (size_t i = 0; i < flush->record_count && status == STATUS_OK; i++)
+		status = journal_key_renew(flush->data_keys, flush->records[i].key);
+	for (size_t i = 0; i < flush->copy_count && status == STATUS_OK; i++)
+		if (flush->copies[i].encrypt)
+			status = journal_key_renew(flush->data_keys, flush->copies[i].key);
+	return status;
+}
+
+/* Puts the copy at `at` of the batch, and gives what follows. The copy can be encoded again. */
+static uint64_t encode_copy(const struct journal_flush *flush, uint64_t at, const struct copy *copy, uint32_t ordinal)
+{
+	struct record record = copy->record;
+	uint8_t *to = flush->encode + at + RECORD_HEADER_SIZE;
+	memcpy(to + (copy->encrypt ? ENCRYPTION_OVERHEAD : 0), copy->stored, record.stored_size);
+	if (copy->encrypt)
+		journal_encrypt(copy->key, &record, to);
+	return seal_at(flush, at, &record, ordinal);
 }
 
 /* The whole batch, for its place behind target.end. */
@@ -450,12 +536,16 @@ static enum status encode(struct journal_flush *flush, uint64_t *size)
 	uint32_t ordinal = 0;
 	assert(flush->target.end % JOURNAL_BLOCK == 0);
 	enum status status = encode_reserve(flush, encoded_size_max(flush, items));
+	if (status == STATUS_OK && flush->has_encrypted)
+		status = renew_nonces(flush);
 	if (status != STATUS_OK)
 		return status;
 	for (size_t i = 0; i < flush->record_count; i++) {
 		struct flush_record *from = &flush->records[i];
-		from->record.stored_size =
-			record_pack(buffer_bytes(from->body), flush->encode + at + RECORD_HEADER_SIZE);
+		uint8_t *to = flush->encode + at + RECORD_HEADER_SIZE;
+		from->record.stored_size = record_pack(buffer_bytes(from->body), to + record_overhead(&from->record));
+		if (from->key)
+			journal_encrypt(from->key, &from->record, to);
 		from->offset = flush->target.end + at;
 		at = seal_at(flush, at, &from->record, ++ordinal);
 	}
@@ -463,9 +553,8 @@ static enum status encode(struct journal_flush *flush, uint64_t *size)
 		struct copy *copy = &flush->copies[i];
 		if (!copy->stored)
 			continue;
-		memcpy(flush->encode + at + RECORD_HEADER_SIZE, copy->stored, copy->record.stored_size);
 		copy->offset_new = flush->target.end + at;
-		at = seal_at(flush, at, &copy->record, ++ordinal);
+		at = encode_copy(flush, at, copy, ++ordinal);
 	}
 	size_t listed = items_list(flush, flush->encode + RECORD_HEADER_SIZE);
 	assert(listed == items);
@@ -547,7 +636,7 @@ static enum status reach(struct journal_flush *flush, uint64_t size)
 /* There was no room for another segment: into the reserve of the one before it, if it is large enough. */
 static enum status fall_back(struct journal_flush *flush, uint64_t *size)
 {
-	if (!flush->roll || !flush->active.file || flush->probe)
+	if (!flush->roll || !flush->active.file || flush->probe || !segment_takes(&flush->active, flush))
 		return STATUS_NO_SPACE;
 	if (align_up(flush->active.end + *size, JOURNAL_BLOCK) + JOURNAL_BLOCK > flush->active.allocated)
 		return STATUS_NO_SPACE;
@@ -619,8 +708,9 @@ enum status journal_flush_run(struct journal_flush *flush)
 	if (status == STATUS_NO_SPACE)
 		status = fall_back(flush, &size);
 	uint64_t end = align_up(flush->target.end + size, JOURNAL_BLOCK);
-	assert(end + JOURNAL_BLOCK <= flush->segment_size || status != STATUS_OK);
+	assert(end + (flush->copies_only ? 0 : JOURNAL_BLOCK) <= flush->segment_size || status != STATUS_OK);
 	bool roll = flush->roll && !flush->fell_back;
+	flush->write_began = status == STATUS_OK;
 	if (status == STATUS_OK && roll) {
 		segment_header_encode(header, &flush->header);
 		status = write_at(flush, 0, header, sizeof(header));
@@ -652,6 +742,7 @@ void journal_segment_drop(struct journal *journal, uint64_t sequence, bool keep_
 		journal->close_ticket = disk_close_later(segment->file);
 	else if (!keep_file)
 		disk_close(segment->file);
+	journal_usage_drop(&journal->usage, sequence);
 	size_t i = (size_t)(segment - journal->segments);
 	journal->segment_count--;
 	memmove(segment, segment + 1, (journal->segment_count - i) * sizeof(*segment));
@@ -663,9 +754,30 @@ static void take_name(struct journal *journal, const struct journal_flush *flush
 	if (!flush->roll)
 		return;
 	const struct segment *named = flush->fell_back ? &flush->unused : &flush->target;
-	if (flush->spare != 0 && named->file)
+	if (flush->spare != 0 && named->file) {
+		journal_usage_rename(&journal->usage, flush->spare, named->sequence);
 		journal_segment_drop(journal, flush->spare, true);
+	}
 	journal->prepared = named->file ? *named : (struct segment){ 0 };
+}
+
+/* Whatever became of the batch, some of it may be in the file. */
+static enum status take_usage(struct journal *journal, const struct journal_flush *flush)
+{
+	const uint64_t segment = flush->target.sequence;
+	bool added = true;
+	if (!flush->has_encrypted || !flush->write_began)
+		return STATUS_OK;
+	for (size_t i = 0; i < flush->record_count && added; i++) {
+		const struct record *record = &flush->records[i].record;
+		added = journal_usage_add(&journal->usage, segment, record->key, record_size(record->stored_size));
+	}
+	for (size_t i = 0; i < flush->copy_count && added; i++) {
+		const struct copy *copy = &flush->copies[i];
+		const uint32_t key = copy->encrypt ? copy->key->sealer.key : copy->record.key;
+		added = !copy->stored || journal_usage_add(&journal->usage, segment, key, copy_size(copy));
+	}
+	return added ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
 /* As far as the sequence counter goes, a name that was not used is lost; nothing minds gaps. */
@@ -718,7 +830,8 @@ static enum status take_record(
 	default:
 		assert(record->type == RECORD_CUT);
 	}
-	journal->pending_size -= record_size(pending->record.body_size) + MARK_ITEM_SIZE;
+	journal->pending_size -= record_size_max(&pending->record) + MARK_ITEM_SIZE;
+	journal_key_release(&journal->keys, pending->key);
 	buffer_unref(pending->body);
 	*pending = (struct pending){ 0 };
 	return status;
@@ -802,6 +915,8 @@ enum status journal_flush_end(
 	journal->encode_capacity = flush->encode_capacity;
 	*durable_ticket = journal->durable;
 	take_name(journal, flush);
+	if (take_usage(journal, flush) != STATUS_OK)
+		status = STATUS_NO_MEMORY;
 	if (status == STATUS_OK && flush->probe && !flush->roll)
 		active_of(journal)->allocated = flush->target.allocated;
 	else if (status == STATUS_OK && !flush->probe)
@@ -813,6 +928,6 @@ enum status journal_flush_end(
 	}
 	if (status == STATUS_OK)
 		*durable_ticket = journal->durable;
-	flush_free(flush);
+	flush_free(journal, flush);
 	return status;
 }

@@ -5,6 +5,8 @@
  *   journal_flush.c    a flush: begun and ended on the journal's thread, run on any
  *   journal_limit.c    keeps the files within a size
  *   journal_recover.c  what a directory holds at open
+ *   journal_replay.c   hands out a group's log, at open or later
+ *   journal_keys.c     which key an entry gets, and its encryption;  journal_usage.c  which keys the files have
  *   journal_index.c    where what is still needed stands;  journal_record.c  bytes
  *
  * Life of a record: ring (pending, numbered by its ticket) -> batch of a flush -> position in the index.
@@ -20,7 +22,9 @@
 #include "storage/disk.h"
 #include "storage/journal/journal.h"
 #include "storage/journal/journal_index.h"
+#include "storage/journal/journal_keys.h"
 #include "storage/journal/journal_record.h"
+#include "storage/journal/journal_usage.h"
 
 enum {
 	COPY_SIZE_MAX = 1 << 20, /* bytes moved out of the oldest segment by one flush, unless one record has more */
@@ -31,17 +35,19 @@ enum {
 
 struct pending {
 	struct record record;
-	struct buffer *body; /* NULL: empty */
-	uint64_t previous;   /* ticket of the record of the same group before it; 0: none */
-	bool dead;	     /* something pending behind it took its meaning away */
+	struct buffer *body;  /* NULL: empty */
+	struct held_key *key; /* A reference to record.key; NULL: plain text. */
+	uint64_t previous;    /* ticket of the record of the same group before it; 0: none */
+	bool dead;	      /* something pending behind it took its meaning away */
 };
 
 struct segment {
 	uint64_t sequence;
 	struct disk_file *file;
-	uint64_t allocated; /* bytes of the file */
-	uint64_t end;	    /* where the next batch goes; of a full one: behind its last good byte */
-	uint64_t records;   /* written to it, needed or not */
+	uint64_t allocated;	       /* bytes of the file */
+	uint64_t end;		       /* where the next batch goes; of a full one: behind its last good byte */
+	uint64_t records;	       /* written to it, needed or not */
+	bool encrypted, no_plain_text; /* As in its header. */
 };
 
 struct tombstone { /* a removed group, as long as a segment may hold bytes of it; group 0: journal_erase's */
@@ -55,6 +61,10 @@ struct journal {
 	uint64_t incarnation, segment_size, reserve, pending_size_max, index_size_max, flush_size_max;
 	uint32_t segments_kept;
 	uint64_t roll_size; /* A segment that has this many bytes is ended early; see journal_set_limit. */
+
+	struct journal_keys keys;
+	struct journal_usage usage;
+	uint64_t last_plain; /* Ticket of the newest entry that is not encrypted; 0: none. */
 
 	struct journal_index index;
 	struct pending *ring; /* slot = ticket & (capacity - 1) */
@@ -103,9 +113,15 @@ struct segment *journal_segment(const struct journal *journal, uint64_t sequence
 /* Forgets a segment that was unlinked, or (keep_file) renamed. */
 void journal_segment_drop(struct journal *journal, uint64_t sequence, bool keep_file);
 enum status tombstone_push(struct journal *journal, struct tombstone tombstone) MUST;
-/* The record at offset, with a reference to its unpacked body (NULL: empty). CORRUPT. */
+/* The record at offset, with a reference to its unpacked body (NULL: empty). CORRUPT. KEY_UNAVAILABLE, with *record
+ * as its header has it. */
 enum status journal_read_record(const struct journal *journal, struct disk_file *file, uint64_t sequence,
 	uint64_t offset, struct record *record, struct buffer **body) MUST;
+struct journal_entry journal_entry_of_record(const struct record *record, const struct buffer *body);
+bool journal_has_all_keys(const struct journal *journal); /* Every key that any file names is available. */
+/* One group's calls at open. It also appends a LOST record for each loss that has none. */
+enum status journal_hand_out(
+	struct journal *journal, struct group_log *log, const struct journal_recovery *to, bool has_all_keys) MUST;
 /* What was pending up to journal->durable is in the active segment now. */
 void journal_bury(struct journal *journal);
 /* At open, on a disk that is short of space: gives back what is allocated behind the last batches. */

@@ -10,6 +10,9 @@
 
 static const char magic[8] = { 'D', 'O', 'M', 'J', 'R', 'N', 'L', '\n' };
 
+enum { FLAG_UNKNOWN_LOSS = 1, FLAG_NO_PLAIN_TEXT = 2 };
+
+static_assert(ENCRYPTION_OVERHEAD % 8 == 0, "encryption adds the same to every padded body");
 static_assert(RECORD_HEADER_SIZE % 8 == 0, "records stay aligned");
 static_assert(JOURNAL_BLOCK % 8 == 0, "batches stay aligned");
 
@@ -21,7 +24,9 @@ uint64_t record_seed(uint64_t incarnation, uint64_t sequence, uint64_t offset)
 
 void record_seal(uint8_t *at, struct record *record, uint64_t seed)
 {
-	assert(record->stored_size <= record->body_size);
+	const bool encrypted = record->key != DATA_KEY_NONE;
+	assert(record->stored_size - record_overhead(record) <= record->body_size);
+	assert(!encrypted || record->type == RECORD_ENTRY);
 	struct packer packer;
 	record->body_check =
 		hash64_seeded(bytes_of(at + RECORD_HEADER_SIZE, (size_t)align_up(record->stored_size, 8)), seed);
@@ -30,7 +35,7 @@ void record_seal(uint8_t *at, struct record *record, uint64_t seed)
 	pack_u64(&packer, record->body_check);
 	pack_u32(&packer, record->stored_size);
 	pack_u32(&packer, record->body_size);
-	pack_u8(&packer, record->type);
+	pack_u8(&packer, encrypted ? RECORD_ENCRYPTED : record->type);
 	pack_u8(&packer, record->kind);
 	pack_u16(&packer, record->origin);
 	pack_u32(&packer, record->ordinal);
@@ -38,12 +43,22 @@ void record_seal(uint8_t *at, struct record *record, uint64_t seed)
 	pack_u64(&packer, record->index);
 	pack_u64(&packer, record->term);
 	pack_u64(&packer, record->version);
-	pack_u64(&packer, record->key_hash);
+	pack_u64(&packer, encrypted ? record->key : record->key_hash);
 	pack_u64(&packer, record->request);
 	assert(packer.size == RECORD_HEADER_SIZE);
 	uint64_t check = hash64_seeded(bytes_of(at + 8, RECORD_HEADER_SIZE - 8), seed);
 	pack_init(&packer, at, 8);
 	pack_u64(&packer, check);
+}
+
+static bool parse_encrypted(struct record *record)
+{
+	if (record->key_hash == DATA_KEY_NONE || record->key_hash > UINT32_MAX)
+		return false;
+	record->type = RECORD_ENTRY;
+	record->key = (uint32_t)record->key_hash;
+	record->key_hash = 0;
+	return record->stored_size >= ENCRYPTION_OVERHEAD;
 }
 
 bool record_parse(const uint8_t *at, uint64_t seed, struct record *record)
@@ -52,7 +67,7 @@ bool record_parse(const uint8_t *at, uint64_t seed, struct record *record)
 	unpack_init(&unpacker, bytes_of(at, RECORD_HEADER_SIZE));
 	uint64_t check = unpack_u64(&unpacker);
 	record->type = at[24];
-	if (record->type < RECORD_MARK || record->type > RECORD_REMOVE)
+	if (record->type < RECORD_MARK || record->type > RECORD_ENCRYPTED)
 		return false; /* cheap, and right for zeroes */
 	if (check != hash64_seeded(bytes_of(at + 8, RECORD_HEADER_SIZE - 8), seed))
 		return false;
@@ -69,16 +84,29 @@ bool record_parse(const uint8_t *at, uint64_t seed, struct record *record)
 	record->version = unpack_u64(&unpacker);
 	record->key_hash = unpack_u64(&unpacker);
 	record->request = unpack_u64(&unpacker);
-	return unpack_end(&unpacker) && record->stored_size <= record->body_size;
+	record->key = DATA_KEY_NONE;
+	if (record->type == RECORD_ENCRYPTED && !parse_encrypted(record))
+		return false;
+	return unpack_end(&unpacker) && record->stored_size - record_overhead(record) <= record->body_size;
+}
+
+static bool envelope_matches(const uint8_t *body, const struct record *record)
+{
+	struct envelope envelope;
+	return envelope_parse(bytes_of(body, record->stored_size), &envelope) && envelope.key == record->key &&
+	       envelope.size == record->stored_size - ENVELOPE_HEADER_SIZE;
 }
 
 bool record_body_good(const uint8_t *body, const struct record *record, uint64_t seed)
 {
+	if (record->key != DATA_KEY_NONE && !envelope_matches(body, record))
+		return false;
 	return record->body_check == hash64_seeded(bytes_of(body, (size_t)align_up(record->stored_size, 8)), seed);
 }
 
 enum status record_unpack(const uint8_t *body, const struct record *record, uint8_t *out)
 {
+	assert(record->key == DATA_KEY_NONE);
 	assert(record->stored_size <= record->body_size);
 	if (record->stored_size == record->body_size) {
 		if (record->body_size > 0)
@@ -173,13 +201,15 @@ static uint64_t block_check(const uint8_t *block, unsigned copy)
 void segment_header_encode(uint8_t *blocks, const struct segment_header *header)
 {
 	struct packer packer;
+	assert(header->encrypted || !header->no_plain_text);
 	memset(blocks, 0, JOURNAL_DATA_BEGIN);
 	for (unsigned copy = 0; copy < 2; copy++) {
 		uint8_t *block = blocks + copy * JOURNAL_BLOCK;
 		pack_init(&packer, block, JOURNAL_BLOCK - 8);
 		pack_raw(&packer, magic, sizeof(magic));
-		pack_u32(&packer, JOURNAL_VERSION);
-		pack_u32(&packer, header->unknown_loss);
+		pack_u32(&packer, header->encrypted ? JOURNAL_VERSION : JOURNAL_VERSION_PLAIN);
+		pack_u32(&packer, (header->unknown_loss ? FLAG_UNKNOWN_LOSS : 0u) |
+					  (header->no_plain_text ? FLAG_NO_PLAIN_TEXT : 0u));
 		pack_raw(&packer, header->cluster, sizeof(header->cluster));
 		pack_u64(&packer, header->incarnation);
 		pack_u64(&packer, header->sequence);
@@ -209,7 +239,10 @@ enum status segment_header_decode(const uint8_t *block, unsigned copy, struct se
 		return STATUS_UNSUPPORTED;
 	if (!good)
 		return STATUS_CORRUPT;
-	header->unknown_loss = unpack_u32(&unpacker) != 0;
+	const uint32_t flags = unpack_u32(&unpacker);
+	header->unknown_loss = (flags & FLAG_UNKNOWN_LOSS) != 0;
+	header->encrypted = version > JOURNAL_VERSION_PLAIN;
+	header->no_plain_text = header->encrypted && (flags & FLAG_NO_PLAIN_TEXT) != 0;
 	memcpy(header->cluster, unpack_raw(&unpacker, sizeof(header->cluster)).data, sizeof(header->cluster));
 	header->incarnation = unpack_u64(&unpacker);
 	header->sequence = unpack_u64(&unpacker);

@@ -216,13 +216,13 @@ static void lose(struct recover *recover, const struct record *record)
 
 /* --- one batch ----------------------------------------------------------------------------------- */
 
-struct list { /* what a MARK says its batch holds, in order */
+struct mark_list { /* what a MARK says its batch holds, in order */
 	uint8_t *items;
 	size_t count, at;
 	uint32_t used; /* of the item at `at` */
 };
 
-static bool list_peek(const struct list *list, struct record *record)
+static bool list_peek(const struct mark_list *list, struct record *record)
 {
 	struct mark_item item;
 	if (list->at >= list->count)
@@ -237,7 +237,7 @@ static bool list_peek(const struct list *list, struct record *record)
 	return true;
 }
 
-static void list_advance(struct list *list)
+static void list_advance(struct mark_list *list)
 {
 	struct mark_item item;
 	mark_item_decode(list->items + list->at * MARK_ITEM_SIZE, &item);
@@ -247,9 +247,9 @@ static void list_advance(struct list *list)
 	}
 }
 
-static bool list_open(struct recover *recover, uint64_t offset, const struct record *mark, struct list *list)
+static bool list_open(struct recover *recover, uint64_t offset, const struct record *mark, struct mark_list *list)
 {
-	*list = (struct list){ 0 };
+	*list = (struct mark_list){ 0 };
 	const uint8_t *body = body_at(recover, offset, mark);
 	if (!body || mark->stored_size % MARK_ITEM_SIZE != 0)
 		return false;
@@ -277,7 +277,7 @@ static uint64_t next_record(struct recover *recover, uint64_t at, uint64_t end, 
 }
 
 /* Records first..last of the batch are gone. */
-static void lose_some(struct recover *recover, struct list *list, bool listed, uint64_t count)
+static void lose_some(struct recover *recover, struct mark_list *list, bool listed, uint64_t count)
 {
 	struct record record;
 	for (uint64_t i = 0; i < count; i++) {
@@ -294,7 +294,7 @@ static void lose_some(struct recover *recover, struct list *list, bool listed, u
 static bool walk_batch(
 	struct recover *recover, uint64_t offset, const struct record *mark, uint64_t end, bool proven, bool truncated)
 {
-	struct list list;
+	struct mark_list list;
 	bool listed = list_open(recover, offset, mark, &list), whole = true;
 	uint64_t at = offset + record_size(mark->stored_size);
 	if (!listed) {
@@ -666,67 +666,24 @@ static void keep_free(struct recover *recover)
 	}
 }
 
-/* --- handing out --------------------------------------------------------------------------------- */
-
-/* A gap has no record: its term is that of its neighbours when they agree. */
-static uint64_t term_of_lost(const struct group_log *log, uint64_t index)
-{
-	const struct run *run = run_find(log, index);
-	if (run)
-		return run->term;
-	uint64_t before, after;
-	index_terms_around(log, index, &before, &after);
-	return before == after ? before : 0;
-}
-
-/* So that the loss outlives the segment that shows it. */
-static void note_lost(struct recover *recover, struct group_log *log, uint64_t index, uint64_t term)
-{
-	struct record record = { .type = RECORD_LOST, .group = log->group, .index = index, .term = term };
-	const struct run *run = run_find(log, index);
-	if (!run || run_offset(run, index) == 0 || !run->lost)
-		fail(recover, journal_push(recover->journal, log, &record, NULL));
-}
-
-static void hand_out_entry(
-	struct recover *recover, const struct journal_recovery *to, struct group_log *log, uint64_t index)
+/* Learns what the kept files have under which key. Without a header, a file may have anything. */
+static void note_encryption(struct recover *recover)
 {
 	struct journal *journal = recover->journal;
-	const struct run *run = run_find(log, index);
-	struct record record;
-	struct buffer *body = NULL;
-	enum status status = STATUS_CORRUPT;
-	if (run && !run->lost) {
-		const struct segment *segment = journal_segment(journal, run->segment);
-		assert(segment);
-		status = journal_read_record(
-			journal, segment->file, run->segment, run_offset(run, index), &record, &body);
+	for (size_t i = 0; i < recover->count && recover->status == STATUS_OK; i++) {
+		const struct found *found = &recover->found[i];
+		struct segment *segment = journal_segment(journal, found->sequence);
+		const size_t known = journal->usage.count;
+		if (!segment || (found->headed && !found->header.encrypted))
+			continue;
+		fail(recover, journal_usage_scan(&journal->usage, segment->sequence, segment->file));
+		segment->encrypted = found->headed || journal->usage.count > known;
+		segment->no_plain_text = found->headed && found->header.no_plain_text;
+		journal->keys.encrypting = journal->keys.encrypting || segment->encrypted;
 	}
-	if (status == STATUS_OK && to->entry) {
-		struct journal_entry entry = { .group = log->group,
-			.index = index,
-			.term = record.term,
-			.version = record.version,
-			.key_hash = record.key_hash,
-			.request = record.request,
-			.size = record.body_size,
-			.origin = record.origin,
-			.kind = record.kind,
-			.body = buffer_bytes(body) };
-		to->entry(to->arg, &entry);
-	}
-	buffer_unref(body);
-	if (status == STATUS_OK)
-		return;
-	if (status != STATUS_CORRUPT) {
-		fail(recover, status);
-		return;
-	}
-	uint64_t term = term_of_lost(log, index);
-	note_lost(recover, log, index, term);
-	if (to->corrupt)
-		to->corrupt(to->arg, log->group, index, term);
 }
+
+/* --- handing out --------------------------------------------------------------------------------- */
 
 /* A log whose beginning is far away has lost the record that says where it begins. */
 static void bound_gap(struct recover *recover, struct group_log *log)
@@ -748,22 +705,14 @@ static void hand_out(struct recover *recover, const struct journal_recovery *to)
 	}
 	for (size_t i = 0; i < journal->index.group_count; i++)
 		bound_gap(recover, logs[i]);
+	const bool has_all_keys = journal_has_all_keys(journal);
 	if (journal->unknown_loss && to->corrupt)
 		to->corrupt(to->arg, 0, 0, 0);
 	for (size_t i = 0; i < journal->tombstone_count && to->removed; i++)
 		if (!index_find(&journal->index, journal->tombstones[i].group))
 			to->removed(to->arg, journal->tombstones[i].group);
-	for (size_t i = 0; i < journal->index.group_count && recover->status == STATUS_OK; i++) {
-		struct group_log *log = logs[i];
-		if (log->base_index > 0 && to->reset)
-			to->reset(to->arg, log->group, log->base_index, log->base_term);
-		if (to->state)
-			to->state(to->arg, log->group, log->term, log->vote);
-		for (uint64_t at = log->base_index + 1; at <= log->last && recover->status == STATUS_OK; at++)
-			hand_out_entry(recover, to, log, at);
-		if (to->cut)
-			to->cut(to->arg, log->group, log->last + 1);
-	}
+	for (size_t i = 0; i < journal->index.group_count && recover->status == STATUS_OK; i++)
+		fail(recover, journal_hand_out(journal, logs[i], to, has_all_keys));
 	free(logs);
 }
 
@@ -786,6 +735,7 @@ static void recover_all(struct recover *recover, const struct journal_recovery *
 	walk_chain(recover, chain, chain_of(recover, chain));
 	free(chain);
 	keep_free(recover);
+	note_encryption(recover);
 	if (recover->status == STATUS_OK)
 		hand_out(recover, to);
 }

@@ -848,8 +848,8 @@ static void damaged_headers(void **state)
 		journal_close(journal);
 	}
 	images_put();
-	image->data[8] = 2; /* the version, in both copies */
-	image->data[JOURNAL_BLOCK + 8] = 2;
+	image->data[8] = JOURNAL_VERSION + 1; /* the version, in both copies */
+	image->data[JOURNAL_BLOCK + 8] = JOURNAL_VERSION + 1;
 	images_put();
 	struct journal_options options = options_of();
 	assert_int_equal(journal_open(&options, NULL, &journal), STATUS_UNSUPPORTED);
