@@ -44,7 +44,7 @@ PKG = $(shell pkg-config --libs $(1) 2>/dev/null)
 LIBS_base    := $(call PKG,libxxhash) $(call PKG,libcrypto)
 LIBS_wire    := $(call PKG,liblz4) $(call PKG,libevent) $(call PKG,openssl)
 LIBS_config  := $(call PKG,libfyaml)
-LIBS_storage := $(call PKG,rocksdb) $(call PKG,liblz4) $(call PKG,libcurl) $(call PKG,expat) $(call PKG,jansson)
+LIBS_storage := $(call PKG,rocksdb) -lstdc++ $(call PKG,liblz4) $(call PKG,libcurl) $(call PKG,expat) $(call PKG,jansson)
 LIBS_server  := $(call PKG,libevent) $(call PKG,openssl) $(call PKG,libcurl)
 LIBS_http    := $(call PKG,libevent)
 LIBS_client  := $(call PKG,libevent) $(call PKG,libevent_pthreads) $(call PKG,openssl)
@@ -60,6 +60,10 @@ CFLAGS_server_redis_script_worker := $(patsubst -I%,-isystem %,$(shell pkg-confi
 CFLAGS_storage_engine := $(shell pkg-config --cflags rocksdb 2>/dev/null) \
 	-DROCKSDB_MAJOR=$(firstword $(subst ., ,$(shell pkg-config --modversion rocksdb 2>/dev/null)) 0) \
 	-DROCKSDB_LEAKS_BLOBS=$(shell pkg-config --exists 'rocksdb >= 9.4' 'rocksdb < 9.7.4' && echo 1 || echo 0)
+# For the one C++ file. RocksDB's headers need C++20 from 10.7 on. Some builds of it have no RTTI, and a class with RTTI
+# cannot derive from theirs. Hidden symbols keep our copies of its inline functions from replacing its own.
+CXXFLAGS_rocksdb := -std=gnu++$(shell pkg-config --exists 'rocksdb >= 10' && echo 20 || echo 17) -fno-rtti \
+	-fvisibility=hidden -fvisibility-inlines-hidden $(patsubst -I%,-isystem %,$(CFLAGS_storage_engine))
 
 # --- folders ---------------------------------------------------------------------------------
 FOLDERS := base wire policy view config replication storage server client http redis
@@ -90,13 +94,14 @@ APART_client := $(DIR_view)/% client/drivers/%
 APART_server := $(DIR_http)/% $(DIR_redis)/%
 APART_bench  := bench/wan/% bench/backup/% bench/drivers/%
 sources = $(sort $(filter-out $(APART_$(1)),$(call below,$(call path,$(1)),*.c)))
-objects = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
+objects = $(patsubst %,$(OUT)/obj/%.o,$(basename $(1)))
 archives = $(foreach f,$(1),$(OUT)/lib/lib$(f).a)
 libs = $(foreach f,$(1),$(LIBS_$(f))) -lpthread
 
 # server/daemon/main.c, client-free entry points and the like never enter an archive.
 MAINS := server/daemon/main.c
 $(foreach f,$(FOLDERS),$(eval SRC_$(f) := $(filter-out $(MAINS),$(call sources,$(f)))))
+SRC_storage += storage/engine/engine_env.cc
 
 .PHONY: all
 all: $(OUT)/bin/domiciled $(OUT)/bin/domctl $(OUT)/bin/dombench $(OUT)/bin/wanlab $(OUT)/lib/libdomicile.so $(OUT)/lib/libdomicile.a $(OUT)/lib/domicile.pc
@@ -106,6 +111,12 @@ $(OUT)/obj/%.o: %.c
 	@mkdir -p $(@D)
 	@$(if $(filter 1,$(V)),,echo "  CC      $<")
 	$(Q)$(CC) $(CFLAGS_ALL) $(CFLAGS_$(subst /,_,$(patsubst %/,%,$(dir $*)))) -MMD -MP -MF $@.new -c $< -o $@ && mv $@.new $(@:.o=.d)
+
+# gcc and clang both compile C++, so CC selects the compiler and its sanitizers for both languages.
+$(OUT)/obj/%.o: %.cc
+	@mkdir -p $(@D)
+	@$(if $(filter 1,$(V)),,echo "  CXX     $<")
+	$(Q)$(CC) $(CXXFLAGS_rocksdb) $(filter-out -std=% -W%-prototypes,$(CFLAGS_ALL)) -MMD -MP -MF $@.new -c $< -o $@ && mv $@.new $(@:.o=.d)
 
 define FOLDER_RULES
 $(OUT)/lib/lib$(1).a: $(call objects,$(SRC_$(1)))

@@ -56,7 +56,7 @@ help:
 
 # --- dependencies --------------------------------------------------------------------------------
 # package=probe: what proves that it is there (tests/checks/deps).
-DEPS := gcc=cmd:gcc make=cmd:make pkg-config=cmd:pkg-config \
+DEPS := gcc=cmd:gcc g++=cmd:g++ make=cmd:make pkg-config=cmd:pkg-config \
 	libevent-dev=pc:libevent librocksdb-dev=pc:rocksdb liblz4-dev=pc:liblz4 libxxhash-dev=pc:libxxhash \
 	libssl-dev=pc:openssl zlib1g-dev=pc:zlib libfyaml-dev=pc:libfyaml libjansson-dev=pc:jansson libedit-dev=pc:libedit \
 	libjemalloc-dev=pc:jemalloc libcurl4-openssl-dev=pc:libcurl libcsv-dev=file:/usr/include/csv.h \
@@ -65,7 +65,7 @@ DEPS := gcc=cmd:gcc make=cmd:make pkg-config=cmd:pkg-config \
 	libhiredis-dev=pc:hiredis
 # What `make test` needs besides.
 QUICK_DEPS := libcmocka-dev=pc:cmocka openssl=cmd:openssl python3=file:/usr/bin/python3 perl=cmd:prove lld=cmd:ld.lld \
-	mandoc=cmd:mandoc curl=cmd:curl procps=cmd:ps g++=cmd:g++
+	mandoc=cmd:mandoc curl=cmd:curl procps=cmd:ps
 # What only the checks and tests need, also other people's programs that Domicile is held against.
 TEST_DEPS := git=cmd:git patch=cmd:patch ca-certificates=file:/etc/ssl/certs/ca-certificates.crt systemd=cmd:systemd-analyze \
 	clang-tidy=cmd:clang-tidy shellcheck=cmd:shellcheck flake8=cmd:flake8 mypy=cmd:mypy \
@@ -87,7 +87,7 @@ test-deps: quick-deps
 # --- format --------------------------------------------------------------------------------------
 CLANG_FORMAT ?= clang-format
 TREE := $(FOLDERS) tools bench docs tests
-FORMAT_FILES := $(sort $(foreach d,$(TREE),$(call below,$(d),*.[ch])))
+FORMAT_FILES := $(sort $(foreach d,$(TREE),$(call below,$(d),*.[ch]) $(call below,$(d),*.cc)))
 .PHONY: format check-format
 format:
 	$(Q)$(CLANG_FORMAT) -i $(FORMAT_FILES)

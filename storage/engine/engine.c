@@ -15,6 +15,7 @@
 #include "base/pack.h"
 #include "storage/engine/engine_feed.h"
 #include "storage/engine/table_files.h"
+#include "storage/small_file.h"
 
 enum {
 	TOMBSTONE_WEIGHT = 256, /* Bytes that any deletion counts for, since it also slows down scans. */
@@ -205,6 +206,10 @@ enum status engine_db_open(
 {
 	char *message = NULL;
 	bool create = use == ENGINE_NEW || use == ENGINE_INSTALLS;
+	const enum status keys = engine_keys_check(shared, path); /* Even an open that fails changes files. */
+	*db = NULL;
+	if (keys != STATUS_OK)
+		return keys;
 	rocksdb_options_t *options = rocksdb_options_create_copy(shared->options);
 	rocksdb_options_set_max_open_files(options, TABLE_FILES_BASE + (owner ? (int)borrow_files(owner, path) : 0));
 	if (use == ENGINE_INSTALLS)
@@ -219,6 +224,8 @@ enum status engine_db_open(
 		return STATUS_OK;
 	bool lost = !create && !environment_failed(message);
 	enum status status = engine_failed(NULL, message);
+	if (engine_keys_check(shared, path) == STATUS_KEY_UNAVAILABLE) /* It was locked meanwhile. */
+		return STATUS_KEY_UNAVAILABLE;
 	return status == STATUS_IO && lost ? STATUS_CORRUPT : status;
 }
 
@@ -295,6 +302,9 @@ enum status engine_open(struct engine_shared *shared, uint64_t id, bool create, 
 enum status engine_open_damaged(struct engine_shared *shared, uint64_t id, struct engine **out)
 {
 	assert(!engine_find(shared, id));
+	*out = NULL;
+	if (engine_keys_check_id(shared, id) == STATUS_KEY_UNAVAILABLE)
+		return STATUS_KEY_UNAVAILABLE;
 	*out = calloc(1, sizeof(**out));
 	if (!*out)
 		return STATUS_NO_MEMORY;
@@ -345,8 +355,8 @@ static enum status reopen(struct engine *engine)
 	engine_rows_forget(engine);
 	engine_db_close(old);
 	enum status status = engine_db_open(shared, engine, path, ENGINE_EXISTS, &db);
-	if (status == STATUS_CORRUPT)
-		engine->failure = STATUS_CORRUPT;
+	if (status == STATUS_CORRUPT || status == STATUS_KEY_UNAVAILABLE)
+		engine->failure = (int)status;
 	if (status != STATUS_OK)
 		return status;
 	engine->failure = STATUS_OK;
@@ -368,12 +378,13 @@ static enum status reopen(struct engine *engine)
 
 /* An open writes a MANIFEST, options and a log, and a RocksDB with assertions aborts if it cannot. Only an allocation
  * shows whether a quota leaves the space. A file that a crash leaves here goes with the engine's directory. */
-static bool has_space_to_open(const struct engine *engine)
+bool engine_has_space_to_open(const char *dir)
 {
 	enum { OPEN_BYTES = 48 << 10 };
 	char path[ENGINE_PATH_MAX];
 	uint64_t held;
-	engine_path(engine->shared, engine->id, "/SPACE", path);
+	if (small_file_path(dir, "SPACE", path) != STATUS_OK)
+		return false;
 	const enum status status = disk_reserve(path, OPEN_BYTES, &held);
 	(void)!disk_remove(path);
 	return status != STATUS_NO_SPACE;
@@ -381,10 +392,14 @@ static bool has_space_to_open(const struct engine *engine)
 
 enum status engine_reopen(struct engine *engine)
 {
+	char dir[ENGINE_PATH_MAX];
 	assert(!engine->flushing);
+	engine_path(engine->shared, engine->id, "", dir);
+	if (engine_keys_check(engine->shared, dir) == STATUS_KEY_UNAVAILABLE)
+		return STATUS_KEY_UNAVAILABLE;
 	pthread_rwlock_wrlock(&engine->swap);
 	enum status status = engine->users > 0 ? STATUS_BUSY : engine_usable(engine);
-	if (status == STATUS_OK && !has_space_to_open(engine))
+	if (status == STATUS_OK && !engine_has_space_to_open(dir))
 		status = STATUS_BUSY; /* The old instance can still be read. */
 	if (status == STATUS_OK)
 		status = reopen(engine);
@@ -401,6 +416,8 @@ enum status engine_usable(const struct engine *engine)
 {
 	if (engine->failure == STATUS_CORRUPT)
 		return STATUS_CORRUPT;
+	if (engine->failure == STATUS_KEY_UNAVAILABLE)
+		return STATUS_KEY_UNAVAILABLE;
 	if (engine->failure != STATUS_OK && engine->failure != STATUS_NO_SPACE)
 		return STATUS_IO;
 	return engine->db ? STATUS_OK : engine->install_pending ? STATUS_BUSY : STATUS_IO;

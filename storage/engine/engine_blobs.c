@@ -114,7 +114,7 @@ struct census {
 	char dir[ENGINE_PATH_MAX];
 	uint64_t below;		 /* Only files with a lower number are counted. */
 	uint64_t oldest, newest; /* File numbers; 0 if there is no file. */
-	uint64_t count, size;
+	uint64_t count, size;	 /* The size is as RocksDB counts it, without encryption headers. */
 	enum status status;
 };
 
@@ -123,22 +123,20 @@ static bool count_file(void *arg, const char *name)
 	struct census *census = arg;
 	char path[ENGINE_PATH_MAX], *suffix;
 	const uint64_t number = strtoull(name, &suffix, 10);
-	struct disk_file *file = NULL;
-	uint64_t size = 0;
+	struct engine_file file = { 0 };
 
 	if (strcmp(suffix, ".blob") != 0 || number >= census->below)
 		return true;
 	const int length = snprintf(path, sizeof(path), "%s/%s", census->dir, name);
-	enum status status = (size_t)length < sizeof(path) ? disk_open(path, DISK_READ_ONLY, &file) : STATUS_TOO_LARGE;
+	enum status status = (size_t)length < sizeof(path) ? engine_file_inspect(path, &file) : STATUS_TOO_LARGE;
 	if (status == STATUS_NOT_FOUND)
 		return true;
-	census->status = status == STATUS_OK ? disk_size(file, &size) : status;
-	disk_close(file);
+	census->status = status;
 	if (census->count++ == 0 || number < census->oldest)
 		census->oldest = number;
 	if (number > census->newest)
 		census->newest = number;
-	census->size += size;
+	census->size += file.size;
 	return census->status == STATUS_OK;
 }
 
@@ -206,15 +204,14 @@ static enum status relocate_oldest(struct engine *engine, const struct census *c
 	return engine_health(engine);
 }
 
-/* RocksDB deletes a file once all its values are garbage. Any other garbage goes when its file has been replaced, and
- * files that are newer than this call cannot hold what was dropped before it. */
-enum status engine_blobs_drop_garbage(struct engine *engine)
+static enum status relocate_up_to(struct engine *engine, uint64_t limit, bool only_for_garbage)
 {
 	struct census census;
 	enum status status = take_census(engine, UINT64_MAX, &census);
-	const uint64_t newest = census.newest;
+	const uint64_t newest = census.newest < limit ? census.newest : limit;
 
-	while (status == STATUS_OK && census.count > 0 && census.oldest <= newest && engine_blobs_garbage(engine) > 0) {
+	while (status == STATUS_OK && census.count > 0 && census.oldest <= newest &&
+		(!only_for_garbage || engine_blobs_garbage(engine) > 0)) {
 		const uint64_t oldest = census.oldest;
 
 		status = engine->compaction_cancelled ? STATUS_BUSY : relocate_oldest(engine, &census);
@@ -224,4 +221,16 @@ enum status engine_blobs_drop_garbage(struct engine *engine)
 			status = STATUS_BUSY;
 	}
 	return status;
+}
+
+/* RocksDB deletes a file once all its values are garbage. Any other garbage goes when its file has been replaced, and
+ * files that are newer than this call cannot hold what was dropped before it. */
+enum status engine_blobs_drop_garbage(struct engine *engine)
+{
+	return relocate_up_to(engine, UINT64_MAX, true);
+}
+
+enum status engine_blobs_rewrite(struct engine *engine, uint64_t newest)
+{
+	return relocate_up_to(engine, newest, false);
 }

@@ -56,7 +56,9 @@ enum status engine_checkpoint_run(struct engine *engine)
 	char path[ENGINE_PATH_MAX];
 	char *message = NULL;
 	assert(engine->users > 0);
-	enum status status = engine_checkpoint_remove(engine->shared, engine->id);
+	enum status status = engine_keys_check_id(engine->shared, engine->id);
+	if (status == STATUS_OK)
+		status = engine_checkpoint_remove(engine->shared, engine->id);
 	if (status != STATUS_OK)
 		return status;
 	rocksdb_checkpoint_t *checkpoint = rocksdb_checkpoint_object_create(engine->db, &message);
@@ -116,7 +118,11 @@ enum status engine_checkpoint_install(struct engine_shared *shared, uint64_t id,
 	assert(!engine_find(shared, to));
 	engine_path(shared, id, SUFFIX, path);
 	engine_path(shared, to, ".ready", ready);
-	enum status status = disk_rename(path, ready);
+	if (engine_keys_check_id(shared, to) == STATUS_KEY_UNAVAILABLE)
+		return STATUS_KEY_UNAVAILABLE;
+	enum status status = engine_keys_check(shared, path);
+	if (status == STATUS_OK)
+		status = disk_rename(path, ready);
 	if (status == STATUS_OK)
 		status = disk_sync_dir(shared->dir);
 	return status == STATUS_OK ? engine_dir_replace(shared, to) : status;

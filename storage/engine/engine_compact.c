@@ -66,9 +66,16 @@ static void delete_obsolete_files(struct engine *engine, char **message)
 #endif
 }
 
+enum status engine_delete_obsolete_files(struct engine *engine)
+{
+	char *message = NULL;
+	delete_obsolete_files(engine, &message);
+	return message ? engine_failed(engine, message) : STATUS_OK;
+}
+
 /* The MANIFEST that records a compaction still describes the tables that it replaced, so one more edit is needed. A
  * flush is an edit in every RocksDB version; deleting a mark that never exists gives it something to write. */
-static enum status begin_list_anew(struct engine *engine)
+enum status engine_restart_manifest(struct engine *engine)
 {
 	static const char unused_mark[] = { ENGINE_SPACE_MARKS, '\0' };
 	char *message = NULL;
@@ -164,7 +171,7 @@ enum status engine_compact_run(struct engine *engine)
 		exclude_live_tables(engine, &names);
 	}
 	if (status == STATUS_OK)
-		status = engine_room_to_compact(engine) ? begin_list_anew(engine) : STATUS_NO_SPACE;
+		status = engine_room_to_compact(engine) ? engine_restart_manifest(engine) : STATUS_NO_SPACE;
 	if (status == STATUS_OK)
 		status = disk_list(path, name_again, &names);
 	free(names.at);

@@ -158,6 +158,9 @@ enum status engine_flush_run(struct engine *engine)
 {
 	char *message = NULL;
 	assert(engine->flushing);
+	const enum status tested = engine->shared->canary_due ? engine_encryption_self_test(engine->shared) : STATUS_OK;
+	if (tested != STATUS_OK)
+		return tested;
 	engine_blobs_flush(engine, &message);
 	return message ? engine_failed(engine, message) : engine_health(engine);
 }

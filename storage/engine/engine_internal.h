@@ -15,6 +15,10 @@
  *   engine_threads.c   RocksDB's background threads
  *   engine_label.c     what an engine is, outside of it
  *   engine_snapshot.c  the state as a stream of chunks, out and in
+ *   engine_env.cc      RocksDB's file system, which encrypts with engine_file.c
+ *   engine_keys.c      the data keys of new and existing files
+ *   engine_reencrypt.c replaces files that are under another key
+ *   engine_canary.c    the self-test of encryption
  *
  * RocksDB's types and messages go no further than these files; engine_failed is the one place where a message becomes a
  * status. */
@@ -25,11 +29,22 @@
 #include <rocksdb/c.h>
 #include <stdatomic.h>
 
+#include "base/hash_table.h"
 #include "base/list.h"
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
+#include "storage/engine/engine_encryption.h"
+#include "storage/engine/engine_env.h"
 #include "storage/engine/miss_tracker.h"
 #include "storage/engine/rows.h"
+
+struct engine_keys {
+	struct data_keys *data;	    /* May be NULL. */
+	pthread_mutex_t lock;	    /* Guards the next two fields. */
+	struct hash_table policies; /* By engine ID. */
+	bool incomplete;	    /* An entry found no memory, so only engines with a declared policy may encrypt. */
+	pthread_rwlock_t headers;   /* Held for reading from the choice of a file's key until its header is written. */
+};
 
 struct engine_shared {
 	char dir[DISK_PATH_MAX - 64]; /* .../shards */
@@ -58,6 +73,13 @@ struct engine_shared {
 	unsigned paced_threads; /* Added to them for paced flushes; under the lock. */
 
 	struct engine_writer *writer; /* NULL unless engine_writer_start() was called. */
+
+	struct engine_env *file_system; /* What `env` points to. */
+	struct engine_keys keys;
+	struct list label_writers; /* Under the lock. */
+	pthread_cond_t label_written;
+	pthread_mutex_t canary_lock; /* Held during the self-test. */
+	_Atomic bool canary_due;     /* The self-test was asked for, and has not passed yet. */
 };
 
 struct engine_blobs {
@@ -126,6 +148,8 @@ enum { ENGINE_PATH_MAX = DISK_PATH_MAX, ENGINE_THREADS_DEFAULT = 2 };
 int engine_compaction_threads(int threads); /* For engine_options.threads. */
 /* "<dir>/<id as 16 hex digits><suffix>" */
 void engine_path(const struct engine_shared *shared, uint64_t id, const char *suffix, char path[ENGINE_PATH_MAX]);
+/* Splits a name that begins with an ID. */
+bool engine_name_parse(const char *name, uint64_t *id, const char **suffix);
 /* Frees the message. With an engine, it sticks. */
 enum status engine_failed(struct engine *engine, char *message) MUST;
 /* ENGINE_INSTALLS flushes by itself: it is not in service. ENGINE_EDITS exists, and starts no compaction. */
@@ -153,11 +177,16 @@ enum status engine_blobs_check_present(const struct engine *engine) MUST;
 enum status engine_blobs_check_deleted(const struct engine *engine) MUST;
 /* OK: the live blob files hold no value that had left the tables before the call. */
 enum status engine_blobs_drop_garbage(struct engine *engine) MUST;
+/* OK: no blob file has a number up to `newest`. */
+enum status engine_blobs_rewrite(struct engine *engine, uint64_t newest) MUST;
 void engine_blobs_written(struct engine *engine, uint64_t bytes);
 void engine_blobs_flush_begin(struct engine *engine);
 /* Like rocksdb_flush(), but chunks go to a blob file. */
 void engine_blobs_flush(struct engine *engine, char **message);
 bool engine_room_to_compact(struct engine *engine);
+bool engine_has_space_to_open(const char *dir);
+enum status engine_delete_obsolete_files(struct engine *engine) MUST;
+enum status engine_restart_manifest(struct engine *engine) MUST; /* Also replaces CURRENT. It flushes. */
 /* Every iterator must be created with these options. */
 rocksdb_readoptions_t *engine_iter_options(void);
 /* RocksDB's counters for the calling thread, from zero. */
@@ -200,5 +229,36 @@ struct engine *engine_find(struct engine_shared *shared, uint64_t id); /* NULL: 
 enum status engine_usable(const struct engine *engine) MUST;	       /* to read */
 enum status engine_writable(const struct engine *engine) MUST;	       /* NO_SPACE: until it is reopened */
 bool engine_space_known(uint8_t space);
+
+struct engine_file {
+	const char *path, *name;
+	uint64_t stored_size, size; /* Bytes with and without the header. */
+	uint32_t key;		    /* DATA_KEY_NONE if it is plain or damaged. */
+	bool damaged;		    /* Its header is damaged or cut short. */
+};
+enum status engine_file_inspect(const char *path, struct engine_file *found) MUST;
+typedef enum status engine_file_fn(void *arg, const struct engine_file *file);
+/* Both visit the files that are not empty, and stop at a failure other than NOT_FOUND. The second covers the label and
+ * every directory that is named after the ID. */
+enum status engine_files_each(const char *dir, engine_file_fn *fn, void *arg) MUST;
+enum status engine_files_of(struct engine_shared *shared, uint64_t id, engine_file_fn *fn, void *arg) MUST;
+/* The whole file, as it is on disk or decrypted. CORRUPT: its content is far above `size_max` bytes. */
+enum status engine_file_read_stored(const char *path, size_t size_max, struct buffer **stored) MUST;
+enum status engine_file_read(
+	struct engine_shared *shared, const char *path, size_t size_max, struct buffer **content) MUST;
+/* Atomic, and durable on return. It encrypts `content` in place. */
+enum status engine_file_replace(struct engine_shared *shared, const char *dir, const char *name,
+	const char *temporary_name, struct buffer *content) MUST;
+
+void engine_keys_init(struct engine_keys *keys, struct data_keys *data);
+void engine_keys_deinit(struct engine_keys *keys);
+/* The data key for a new file at this path. On a node that encrypts, DATA_KEY_NONE makes the write fail. */
+uint32_t engine_key_for(struct engine_shared *shared, const char *path);
+/* KEY_UNAVAILABLE: a file in the directory cannot be decrypted, or a new one cannot be encrypted. The directory need
+ * not exist. An engine that engine_protect() has not named takes the policy of its files here. */
+enum status engine_keys_check(struct engine_shared *shared, const char *dir) MUST;
+enum status engine_keys_check_id(struct engine_shared *shared, uint64_t id) MUST;
+enum status engine_label_reencrypt(struct engine_shared *shared, uint64_t id) MUST; /* Unless it is current. */
+enum status engine_canary_remove(struct engine_shared *shared) MUST;
 
 #endif

@@ -48,7 +48,9 @@ enum status engine_failed(struct engine *engine, char *message)
 {
 	assert(message);
 	enum status status;
-	if (strstr(message, "Too many open files")) /* First, because RocksDB may wrap it in a Corruption. */
+	if (strstr(message, ENGINE_KEY_MESSAGE))
+		status = STATUS_KEY_UNAVAILABLE;
+	else if (strstr(message, "Too many open files")) /* First, because RocksDB may wrap it in a Corruption. */
 		status = io_error_record(strstr(message, "open files in system") ? ENFILE : EMFILE);
 	else if (strncmp(message, "Corruption", 10) == 0 || strstr(message, "Corruption:"))
 		status = STATUS_CORRUPT;
@@ -153,7 +155,7 @@ static void set_options(struct engine_shared *shared)
 	rocksdb_flushoptions_set_wait(shared->flush, 1);
 }
 
-static bool name_parse(const char *name, uint64_t *id, const char **suffix)
+bool engine_name_parse(const char *name, uint64_t *id, const char **suffix)
 {
 	char digits[ID_DIGITS + 1], *end;
 	if (strlen(name) < ID_DIGITS || strspn(name, "0123456789abcdef") < ID_DIGITS)
@@ -206,7 +208,7 @@ static bool list_name(void *arg, const char *name)
 	struct listing *listing = arg;
 	uint64_t id;
 	const char *suffix;
-	if (!name_parse(name, &id, &suffix) || strcmp(suffix, listing->suffix) != 0)
+	if (!engine_name_parse(name, &id, &suffix) || strcmp(suffix, listing->suffix) != 0)
 		return true;
 	if (ARRAY_APPEND(listing->ids, listing->count, id))
 		return true;
@@ -283,7 +285,7 @@ static enum status tidy_labels(struct engine_shared *shared)
 static enum status tidy(struct engine_shared *shared)
 {
 	static const char *const leftovers[] = { ".ready", ".incoming", ".removing" };
-	enum status status = STATUS_OK;
+	enum status status = engine_canary_remove(shared);
 	for (unsigned kind = 0; kind < 3 && status == STATUS_OK; kind++) {
 		struct listing listing;
 		status = list_ids(shared, leftovers[kind], &listing);
@@ -330,7 +332,12 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	shared->write_buffer_budget = options->write_buffer_budget ? options->write_buffer_budget : 64 << 20;
 	shared->write_buffer_size =
 		options->write_buffer_size ? options->write_buffer_size : memtable_limit(shared->write_buffer_budget);
+	list_init(&shared->label_writers);
+	pthread_cond_init(&shared->label_written, NULL);
+	pthread_mutex_init(&shared->canary_lock, NULL);
+	engine_keys_init(&shared->keys, options->keys);
 	shared->env = rocksdb_create_default_env();
+	shared->file_system = engine_env_attach(shared->env, shared);
 	uint64_t cache_size = options->cache_size ? options->cache_size : 64 << 20;
 	shared->cache = rocksdb_cache_create_lru((size_t)(cache_size - cache_size / ROWS_PART));
 	shared->options = rocksdb_options_create();
@@ -350,7 +357,7 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 		shared->spare_files = table_files_pool(files.rlim_cur);
 	set_options(shared);
 	disable_manifest_growth(shared);
-	status = set_options_by_name(shared);
+	status = shared->file_system ? set_options_by_name(shared) : STATUS_UNSUPPORTED;
 	uint64_t seed = 0;
 	if (status == STATUS_OK)
 		status = random_bytes(&seed, sizeof(seed));
@@ -381,6 +388,10 @@ void engine_shared_close(struct engine_shared *shared)
 	rocksdb_block_based_options_destroy(shared->table);
 	rocksdb_cache_destroy(shared->cache);
 	rocksdb_env_destroy(shared->env);
+	engine_env_free(shared->file_system);
+	engine_keys_deinit(&shared->keys);
+	pthread_mutex_destroy(&shared->canary_lock);
+	pthread_cond_destroy(&shared->label_written);
 	rows_deinit(&shared->rows);
 	pthread_mutex_destroy(&shared->lock);
 	free(shared);

@@ -224,14 +224,24 @@ enum status engine_install_begin(
 	return STATUS_OK;
 }
 
+/* A locked engine is intact, and is not replaced. One that cannot be read for another reason is. */
+static enum status check_replaceable(const struct engine_install *install)
+{
+	const enum status status = engine_keys_check_id(install->shared, install->id);
+	return status == STATUS_KEY_UNAVAILABLE ? status : STATUS_OK;
+}
+
 static enum status create_incoming(struct engine_install *install)
 {
 	char path[ENGINE_PATH_MAX];
 	if (install->has_files)
 		return STATUS_OK;
+	enum status status = check_replaceable(install);
+	if (status != STATUS_OK)
+		return status;
 	install->has_files = true;
 	engine_path(install->shared, install->id, ".incoming", path);
-	enum status status = engine_erase_dir(install->shared, path);
+	status = engine_erase_dir(install->shared, path);
 	if (status != STATUS_OK)
 		return status;
 	return engine_db_open(install->shared, NULL, path, ENGINE_INSTALLS, &install->db);
@@ -344,7 +354,13 @@ static enum status decide(const struct engine_install *install)
 	char incoming[ENGINE_PATH_MAX], ready[ENGINE_PATH_MAX];
 	engine_path(install->shared, install->id, ".incoming", incoming);
 	engine_path(install->shared, install->id, ".ready", ready);
-	enum status status = disk_rename(incoming, ready);
+	enum status status = check_replaceable(install);
+	if (status == STATUS_OK)
+		status = engine_keys_check(install->shared, incoming);
+	if (status == STATUS_KEY_UNAVAILABLE && install->engine)
+		install->engine->failure = STATUS_KEY_UNAVAILABLE;
+	if (status == STATUS_OK)
+		status = disk_rename(incoming, ready);
 	return status == STATUS_OK ? disk_sync_dir(install->shared->dir) : status;
 }
 

@@ -16,6 +16,7 @@
 #include "storage/engine/engine_writer.h"
 #include "storage/engine/engine.h"
 #include "storage/engine/engine_snapshot.h"
+#include "tests/sim/engine_keys_model.h"
 
 struct row {
 	uint32_t refs;
@@ -41,6 +42,7 @@ struct stored {
 	struct engine *open;
 	bool damaged;		   /* until another state is installed */
 	struct stored *checkpoint; /* NULL if there is none. It is on no shelf. */
+	struct file_keys keys;
 };
 
 struct shelf { /* one data directory */
@@ -55,6 +57,7 @@ struct shelf { /* one data directory */
 struct engine_shared {
 	struct shelf *shelf;
 	uint64_t generation, write_buffer_size;
+	struct protection protection;
 };
 
 struct engine {
@@ -351,6 +354,23 @@ static bool dead(const struct engine_shared *shared)
 	return shared->generation != shared->shelf->generation;
 }
 
+struct file_keys *engine_model_file_keys(struct engine_shared *shared, uint64_t id)
+{
+	struct stored *stored = dead(shared) ? NULL : stored_find(shared->shelf, id);
+
+	return stored == NULL ? NULL : &stored->keys;
+}
+
+struct protection *engine_model_protection(struct engine_shared *shared)
+{
+	return &shared->protection;
+}
+
+struct engine_shared *engine_model_shared(struct engine *engine)
+{
+	return engine->shared;
+}
+
 void engine_model_crash(const char *dir)
 {
 	struct shelf *shelf = shelf_of(dir);
@@ -391,6 +411,7 @@ void engine_model_copy(const char *from, const char *to)
 
 		copy->flushed = stored->flushed == NULL ? table_new() : table_ref(stored->flushed);
 		copy->label = stored->label == NULL ? NULL : buffer_ref(stored->label);
+		copy->keys = stored->keys;
 	}
 }
 
@@ -463,6 +484,7 @@ static bool met(struct engine *engine)
 {
 	struct stored *stored = dead(engine->shared) ? NULL : stored_find(engine->shared->shelf, engine->id);
 
+	model_keys_use(engine->shared, engine->id);
 	if (stored != NULL && stored->damaged && (engine->table->index + engine->calls++) % 8 == 0)
 		engine->damaged = true;
 	return engine->damaged;
@@ -517,6 +539,7 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	shared->shelf = shelf_of(options->dir);
 	shared->generation = shared->shelf->generation;
 	shared->write_buffer_size = WRITE_BUFFER_SIZE; /* small, as the load is: so that flushes are many */
+	shared->protection.keys = options->keys;
 	*out = shared;
 	return STATUS_OK;
 }
@@ -530,6 +553,7 @@ enum status engine_writer_start(struct engine_shared *shared)
 
 void engine_shared_close(struct engine_shared *shared)
 {
+	free(shared->protection.declared);
 	free(shared);
 }
 
@@ -585,8 +609,11 @@ enum status engine_open(struct engine_shared *shared, uint64_t id, bool create, 
 		return STATUS_CONFLICT;
 	if (!create && stored == NULL)
 		return STATUS_NOT_FOUND;
+	if (model_keys_locked(shared, id))
+		return STATUS_KEY_UNAVAILABLE;
 	if (stored == NULL)
 		stored = stored_add(shared->shelf, id);
+	model_keys_use(shared, id);
 	assert(stored->open == NULL);
 	if (stored->damaged && id % 2 == 0) /* the others open, and the damage is met later */
 		return STATUS_CORRUPT;
@@ -602,6 +629,8 @@ enum status engine_open(struct engine_shared *shared, uint64_t id, bool create, 
 
 enum status engine_open_damaged(struct engine_shared *shared, uint64_t id, struct engine **out)
 {
+	if (model_keys_locked(shared, id))
+		return STATUS_KEY_UNAVAILABLE;
 	struct stored *stored = stored_find(shared->shelf, id);
 	struct engine *engine = must(calloc(1, sizeof(*engine)));
 
@@ -630,6 +659,7 @@ enum status engine_label_write(struct engine_shared *shared, uint64_t id, struct
 		return STATUS_OK;
 	buffer_unref(stored->label);
 	stored->label = must(buffer_copy(label));
+	model_keys_label_written(shared, id);
 	return STATUS_OK;
 }
 
@@ -640,6 +670,8 @@ enum status engine_label_read(struct engine_shared *shared, uint64_t id, struct 
 	*label = NULL;
 	if (stored == NULL || stored->label == NULL)
 		return STATUS_NOT_FOUND;
+	if (model_keys_label_locked(shared, id))
+		return STATUS_KEY_UNAVAILABLE;
 	*label = buffer_ref(stored->label);
 	return STATUS_OK;
 }
@@ -1021,6 +1053,9 @@ enum status engine_checkpoint_install(struct engine_shared *shared, uint64_t id,
 	assert(!dead(shared));
 	struct stored *of = stored_find(shared->shelf, id), *target = stored_find(shared->shelf, to);
 	assert(target->open == NULL);
+	if (model_keys_locked(shared, id) || model_keys_locked(shared, to))
+		return STATUS_KEY_UNAVAILABLE;
+	model_keys_replace(shared, to, id);
 	stale_forget(target);
 	table_unref(target->flushed);
 	target->flushed = of->checkpoint->flushed;
@@ -1485,9 +1520,12 @@ enum status engine_install_swap(struct engine_install *install)
 	install->step = INSTALL_SWAPPED;
 	if (dead(install->shared))
 		return STATUS_OK;
+	if (model_keys_locked(install->shared, install->id))
+		return STATUS_KEY_UNAVAILABLE;
 	stored = stored_find(install->shared->shelf, install->id);
 	if (stored == NULL)
 		stored = stored_add(install->shared->shelf, install->id);
+	model_keys_replace(install->shared, install->id, install->id);
 	table_unref(stored->flushed);
 	stored->flushed = table_ref(install->table);
 	stale_forget(stored); /* the old directory is unlinked */
