@@ -8,6 +8,8 @@
  *   POWERCUT_FAIL_SYNC=k        the k-th sync of a file (from 1) fails with EIO, the next ones succeed
  *   dir/.full exists            writes that make a file longer, and allocations, fail with ENOSPC
  *   dir/.cut exists             the cut
+ *   dir/.cut-at holds k         the cut takes the place of the k-th sync (from 1) since the file appeared
+ *   POWERCUT_UNCOUNTED=suffix   syncs of files whose names end so do not count for .cut-at
  *
  * gcc -shared -fPIC -o libpowercut.so tests/lib/powercut.c -ldl -lpthread
  *
@@ -272,12 +274,17 @@ static void undo(const struct change *change)
 }
 
 /* Paths of notes follow their files, so that undoing finds them: newest first, each under the name of its time. */
-static void cut(void)
+static void cut_with_lock(void)
 {
-	pthread_mutex_lock(&lock); /* never given back: nobody writes any more */
 	for (const struct change *change = newest; change; change = change->older)
 		undo(change);
 	_exit(137);
+}
+
+static void cut(void)
+{
+	pthread_mutex_lock(&lock); /* never given back: nobody writes any more */
+	cut_with_lock();
 }
 
 static void *watch(void *arg)
@@ -536,12 +543,38 @@ int sync_file_range(int fd, off64_t offset, off64_t size, unsigned flags)
 	return real_sync_file_range(fd, offset, size, flags);
 }
 
+static bool is_uncounted(const char *name)
+{
+	const char *suffix = getenv("POWERCUT_UNCOUNTED");
+	return suffix && strlen(name) >= strlen(suffix) && strcmp(name + strlen(name) - strlen(suffix), suffix) == 0;
+}
+
+/* With the lock. The count starts again whenever a sync finds no .cut-at. */
+static void count_sync(int fd)
+{
+	static long counted;
+	char path[PATH_MAX + 16], number[32] = { 0 };
+	snprintf(path, sizeof(path), "%s/.cut-at", root);
+	int control = real_open(path, O_RDONLY | O_CLOEXEC);
+	bool armed = control >= 0 && read(control, number, sizeof(number) - 1) > 0;
+	if (control >= 0)
+		real_close(control);
+	counted = armed ? counted + !is_uncounted(names[fd]) : 0;
+	if (!armed || counted < strtol(number, NULL, 10))
+		return;
+	say("powercut: cut at the sync of ");
+	say(names[fd]);
+	say("\n");
+	cut_with_lock();
+}
+
 static int sync_noted(int fd, int (*real)(int))
 {
 	struct stat st;
 	if (!mine(fd))
 		return real(fd);
 	pthread_mutex_lock(&lock);
+	count_sync(fd);
 	bool file = fstat(fd, &st) == 0 && S_ISREG(st.st_mode);
 	if (file && fail_sync > 0 && ++syncs == fail_sync) {
 		pthread_mutex_unlock(&lock);

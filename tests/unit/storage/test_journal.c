@@ -17,6 +17,7 @@
 #include "storage/journal/journal.h"
 #include "storage/journal/journal_limit.h"
 #include "storage/journal/journal_record.h"
+#include "tests/unit/storage/keys_fixture.h"
 
 enum { GROUPS = 8, ENTRIES = 4096, CORRUPT_MAX = 64 };
 
@@ -51,6 +52,25 @@ static int setup_in_memory(void **state)
 	return mkdtemp(dir) ? 0 : setup(state);
 }
 
+/* The node has no data key yet, but start_encrypting() gives it one. */
+static int setup_mixed(void **state)
+{
+	return keys_setup(state) == 0 ? setup_in_memory(state) : -1;
+}
+
+static void start_encrypting(void)
+{
+	if (keys)
+		new_key(NODE_POLICY, root_id);
+}
+
+static int setup_encrypted(void **state)
+{
+	const int result = setup_mixed(state);
+	start_encrypting();
+	return result;
+}
+
 static bool wipe_name(void *arg, const char *name)
 {
 	char path[512];
@@ -66,9 +86,10 @@ static void wipe(const char *path)
 
 static int teardown(void **state)
 {
-	(void)state;
+	const int result = keys ? keys_teardown(state) : 0;
+	keys = NULL;
 	wipe(dir);
-	return 0;
+	return result;
 }
 
 /* --- what recovery says --------------------------------------------------------------------------- */
@@ -148,9 +169,11 @@ static const struct journal_recovery recovery = { .arg = &seen,
 
 static struct journal_options options_of(void)
 {
-	return (struct journal_options){
-		.dir = dir, .cluster = { 1, 2, 3 }, .incarnation = 77, .segment_size = JOURNAL_SEGMENT_SIZE_MIN
-	};
+	return (struct journal_options){ .dir = dir,
+		.cluster = { 1, 2, 3 },
+		.incarnation = 77,
+		.segment_size = JOURNAL_SEGMENT_SIZE_MIN,
+		.keys = keys };
 }
 
 static struct journal *open_journal(void)
@@ -521,6 +544,8 @@ static void recycling(void **state)
 	append(journal, 7, 2, 70);
 	uint64_t segments_most = 0;
 	for (unsigned round = 0; round < 2500; round++) {
+		if (round % 800 == 799)
+			start_encrypting(); /* From the second time on, this changes the key. */
 		uint64_t g = 1 + prng_below(&prng, 5);
 		uint64_t count = prng_below(&prng, 8);
 		for (uint64_t i = 0; i < count && last[g] + 1 < ENTRIES; i++) {
@@ -686,10 +711,12 @@ static size_t batches_of(const struct image *image, uint64_t sequence, uint64_t 
 	return count;
 }
 
+/* If encryption starts here, the first flush has both kinds of entry, and begins a segment. */
 static void three_flushes(void)
 {
 	struct journal *journal = open_journal();
 	append(journal, 1, 1, 1);
+	start_encrypting();
 	append(journal, 1, 2, 1);
 	assert_int_equal(journal_append_state(journal, 2, 5, 6), STATUS_OK);
 	flush(journal);
@@ -703,6 +730,12 @@ static void three_flushes(void)
 	journal_close(journal);
 }
 
+/* With keys, only NIGHTLY=1 tries every byte. */
+static size_t byte_step(void)
+{
+	return keys && !getenv("NIGHTLY") ? 7 : 1;
+}
+
 /* Cut anywhere inside the last flush: what was durable before is all there, and nothing is called corrupt. */
 static void torn_at_each_byte(void **state)
 {
@@ -712,13 +745,14 @@ static void torn_at_each_byte(void **state)
 	images_take();
 	struct image *image = newest_image();
 	size_t count = batches_of(image, strtoull(image->name, NULL, 16), offset, size, 8);
-	assert_int_equal(count, 4); /* one at open */
+	assert_int_equal(count, keys ? 3 : 4); /* one at open */
+	const size_t torn = count - 1;
 	uint8_t *whole = malloc(image->size);
 	memcpy(whole, image->data, image->size);
-	for (uint64_t cut = 0; cut < size[3]; cut++) {
+	for (uint64_t cut = 0; cut < size[torn]; cut += byte_step()) {
 		memcpy(image->data, whole, image->size);
-		memset(image->data + offset[3] + cut, 0, image->size - offset[3] - cut);
-		if (memcmp(image->data + offset[3], whole + offset[3], size[3]) == 0)
+		memset(image->data + offset[torn] + cut, 0, image->size - offset[torn] - cut);
+		if (memcmp(image->data + offset[torn], whole + offset[torn], size[torn]) == 0)
 			continue; /* only zeroes were cut */
 		images_put();
 		struct journal *journal = open_journal();
@@ -759,10 +793,10 @@ static void flipped_byte(void **state)
 	images_take();
 	struct image *image = newest_image();
 	size_t count = batches_of(image, strtoull(image->name, NULL, 16), offset, size, 8);
-	assert_int_equal(count, 4);
+	assert_int_equal(count, keys ? 3 : 4);
 	size_t reported = 0, mended = 0;
-	for (size_t b = 1; b < 3; b++) {
-		for (uint64_t at = offset[b]; at < offset[b] + size[b]; at++) {
+	for (size_t b = count - 3; b < count - 1; b++) {
+		for (uint64_t at = offset[b]; at < offset[b] + size[b]; at += byte_step()) {
 			image->data[at] ^= 0x20;
 			images_put();
 			image->data[at] ^= 0x20;
@@ -801,8 +835,8 @@ static void flipped_byte(void **state)
 			journal_close(journal);
 		}
 	}
-	assert_true(reported > 300);
-	assert_true(mended > 300); /* MARKs and states are there twice */
+	assert_true(reported > 300 / byte_step());
+	assert_true(mended > 300 / byte_step()); /* MARKs and states are there twice */
 	images_free();
 }
 
@@ -939,6 +973,11 @@ static void limit_bounds_the_files(void **state)
 	journal_close(journal);
 }
 
+#define WITH_KEYS(test, kind)                                                                                          \
+	{                                                                                                              \
+#test "_" #kind, test, setup_##kind, teardown, NULL                                                    \
+	}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -958,6 +997,15 @@ int main(void)
 		cmocka_unit_test_setup_teardown(failure_is_final, setup, teardown),
 		cmocka_unit_test_setup_teardown(full_disk_waits, setup, teardown),
 		cmocka_unit_test_setup_teardown(limit_bounds_the_files, setup_in_memory, teardown),
+		WITH_KEYS(round_trip, encrypted),
+		WITH_KEYS(tickets, encrypted),
+		WITH_KEYS(cut_reset_remove, encrypted),
+		WITH_KEYS(narrow_flushes, encrypted),
+		WITH_KEYS(damaged_headers, encrypted),
+		WITH_KEYS(full_disk_waits, encrypted),
+		WITH_KEYS(recycling, mixed),
+		WITH_KEYS(torn_at_each_byte, mixed),
+		WITH_KEYS(flipped_byte, mixed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,6 +17,7 @@
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
 #include "storage/journal/journal.h"
+#include "tests/unit/storage/journal_fixture.h"
 
 /* A sanitizer's runtime wants to be loaded before any other. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
@@ -120,6 +121,52 @@ static int work(bool with_flushes)
 		printf("durable %llu\n", (unsigned long long)index);
 		fflush(stdout);
 	}
+	return 0;
+}
+
+static void write_entry(struct journal *journal)
+{
+	const uint64_t index = append_canary(journal, SHARD);
+	assert_true(flush_once(journal));
+	printf("durable %llu\n", (unsigned long long)index);
+	fflush(stdout);
+}
+
+/* Changes the policy's key and rewrites the journal, while entries are written. */
+static uint32_t rekey(struct journal *journal)
+{
+	uint64_t mark;
+	const uint32_t key = new_key(POLICY, root_id);
+	assert_int_equal(journal_erase(journal, &mark), STATUS_OK);
+	while (!journal_erased(journal, mark))
+		write_entry(journal);
+	return key;
+}
+
+static void unlock_keys(void)
+{
+	struct root_key *roots;
+	size_t count;
+	snprintf(data_dir, sizeof(data_dir), "%.63s", dir);
+	assert_int_equal(data_keys_open(data_dir, NULL, NULL, &keys), STATUS_OK);
+	assert_int_equal(data_keys_list_roots(keys, &roots, &count), STATUS_OK);
+	root_id = count > 0 ? roots[0].id : add_root(&ROOT_SECRET, 0);
+	assert_int_equal(data_keys_unlock(keys, root_id, &ROOT_SECRET), STATUS_OK);
+	free(roots);
+}
+
+static int enable_and_rotate(void)
+{
+	unlock_keys();
+	struct journal *journal = open_with_keys();
+	write_entry(journal);
+	append_canary(journal, SHARD); /* Plain, and pending when encryption starts. */
+	new_key(NODE_POLICY, root_id);
+	const uint32_t old = rekey(journal);
+	rekey(journal);
+	assert_int_equal(usage_of(journal, old), 0);
+	assert_int_equal(data_keys_retire(keys, &old, 1), STATUS_OK);
+	write_entry(journal);
 	return 0;
 }
 
@@ -325,6 +372,42 @@ static void full_disk_and_freed(void **state)
 	check_after_cut();
 }
 
+/* Nothing is lost or locked, and one more rewrite leaves one key and no plain text. */
+static void check_after_rekey(void)
+{
+	unlock_keys();
+	struct journal *journal = open_with_keys();
+	assert_true(replayed[SHARD].entries >= durable);
+	assert_int_equal(replayed[SHARD].corrupt + replayed[SHARD].locked + replayed[0].corrupt, 0);
+	assert_usage_covers_files(journal);
+	new_key(NODE_POLICY, root_id);
+	const uint32_t key = new_key(POLICY, root_id);
+	erase_all(journal);
+	assert_only_key(journal, key);
+	journal_close(journal);
+	data_keys_close(keys);
+}
+
+static void cut_at_each_sync_of_enabling_and_rotating(void **state)
+{
+	if (UNDER_SANITIZER)
+		skip();
+	unsigned step = 0;
+	for (int code = 137; code != 0;) {
+		char number[16];
+		snprintf(data_dir, sizeof(data_dir), "%.63s", dir);
+		snprintf(number, sizeof(number), "%u", ++step);
+		write_data_file(".cut-at", 0, bytes_text(number));
+		start("keys", NULL);
+		code = ended();
+		assert_true(code == 137 || code == 0);
+		check_after_rekey();
+		assert_int_equal(teardown(state), 0);
+		assert_int_equal(setup(state), 0);
+	}
+	assert_true(step > 20);
+}
+
 /* Without the shim, in this process: what the worker relies on. */
 static void plain_life(void **state)
 {
@@ -343,10 +426,11 @@ int main(int argc, char **argv)
 		cmocka_unit_test_setup_teardown(acknowledged_survives, setup, teardown),
 		cmocka_unit_test_setup_teardown(failed_sync_is_final, setup, teardown),
 		cmocka_unit_test_setup_teardown(full_disk_and_freed, setup, teardown),
+		cmocka_unit_test_setup_teardown(cut_at_each_sync_of_enabling_and_rotating, setup, teardown),
 	};
 	if (argc == 3) {
 		snprintf(dir, sizeof(dir), "%s", argv[2]);
-		return work(strcmp(argv[1], "flushes") == 0);
+		return strcmp(argv[1], "keys") == 0 ? enable_and_rotate() : work(strcmp(argv[1], "flushes") == 0);
 	}
 	ssize_t size = readlink("/proc/self/exe", self, sizeof(self) - 1);
 	if (size <= 0)
