@@ -45,7 +45,7 @@ LIBS_base    := $(call PKG,libxxhash) $(call PKG,libcrypto)
 LIBS_wire    := $(call PKG,liblz4) $(call PKG,libevent) $(call PKG,openssl)
 LIBS_config  := $(call PKG,libfyaml)
 LIBS_storage := $(call PKG,rocksdb) -lstdc++ $(call PKG,liblz4) $(call PKG,libcurl) $(call PKG,expat) $(call PKG,jansson)
-LIBS_server  := $(call PKG,libevent) $(call PKG,openssl) $(call PKG,libcurl)
+LIBS_server  := $(call PKG,libevent) $(call PKG,openssl) $(call PKG,libcurl) $(call PKG,p11-kit-1)
 LIBS_http    := $(call PKG,libevent)
 LIBS_client  := $(call PKG,libevent) $(call PKG,libevent_pthreads) $(call PKG,openssl)
 LIBS_view    := $(call PKG,jansson)
@@ -55,6 +55,7 @@ LIBS_domctl  := $(call PKG,libedit) $(call PKG,hiredis)
 # Frees on one thread what another took, all day; sanitizers bring their own.
 LIBS_domiciled := $(if $(filter asan ubsan tsan,$(VARIANT)),,$(call PKG,jemalloc))
 LIBS_bench   := -lm $(call PKG,zlib)
+CFLAGS_server_daemon_key_service := $(patsubst -I%,-isystem %,$(shell pkg-config --cflags p11-kit-1 2>/dev/null))
 CFLAGS_server_redis_script_worker := $(patsubst -I%,-isystem %,$(shell pkg-config --cflags lua5.1 2>/dev/null))
 # RocksDB's version header is C++, so the version comes from pkg-config.
 CFLAGS_storage_engine := $(shell pkg-config --cflags rocksdb 2>/dev/null) \

@@ -74,8 +74,8 @@ bool encryption_read_token_file(
 	char *out = config->vault.token_file;
 
 	return schema_text(reader, node, "a file", out, CONFIG_PATH_MAX) &&
-	       (strchr(out, '/') || schema_fault(reader, node, "put the token in a file and give its full path",
-					    "encryption.vault_token_file is not a path"));
+	       (!vault_looks_like_token(out) || schema_fault(reader, node, "put the token in a file and give its path",
+							"encryption.vault_token_file looks like a token"));
 }
 
 bool encryption_read_namespace(

@@ -13,7 +13,7 @@
 #define ALPHANUMERIC "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define VAULT_FORM   "write vault:https://HOST:8200/MOUNT/KEY"
 
-enum { KEY_SIZE = 32, PORT_MAX = 65535 };
+enum { KEY_SIZE = 32, PORT_MAX = 65535, TOKEN_PREFIX_MAX = 3, TOKEN_BODY_MIN = 24 };
 
 /* Moves *text past the prefix, if it has it in any letter case. */
 static bool skip(char **text, const char *prefix)
@@ -52,6 +52,13 @@ bool vault_path_valid(const char *path)
 		if (path[0] != '/')
 			return path[0] == '\0';
 	}
+}
+
+bool vault_looks_like_token(const char *path)
+{
+	const char *dot = strchr(path, '.'); /* After a prefix such as "hvs" or "s". */
+
+	return dot && dot - path <= TOKEN_PREFIX_MAX && !strchr(path, '/') && strlen(dot + 1) >= TOKEN_BODY_MIN;
 }
 
 /* Cuts the port off `host`. */
@@ -99,8 +106,8 @@ static const char *parse_vault_query(char *query, struct vault_key_name *vault)
 			return "a parameter is empty or repeated; give each once, with a value";
 		copy(out, item);
 	}
-	if (vault->token_file[0] != '\0' && !strchr(vault->token_file, '/'))
-		return "token-file is not a path; put the token in a file and give its full path";
+	if (vault_looks_like_token(vault->token_file))
+		return "token-file looks like a token; put the token in a file and give its path";
 	if (vault->namespace[0] != '\0' && !vault_path_valid(vault->namespace))
 		return "the namespace is invalid; use letters, digits, '.', '_' and '-', with '/' between levels";
 	return NULL;

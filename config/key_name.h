@@ -27,5 +27,6 @@ struct key_name {
  * to p11-kit. */
 const char *key_name_parse(const char *text, struct key_name *name) MUST;
 bool vault_path_valid(const char *path); /* For a mount or a namespace. It needs no escaping in a URL or a header. */
+bool vault_looks_like_token(const char *path); /* A token given in place of its file would be logged. */
 
 #endif

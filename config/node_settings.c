@@ -95,8 +95,11 @@ bool node_settings_merge(struct schema_reader *reader, struct node_settings *set
 
 	if (!read_section(reader, &layer, "", map))
 		return false;
-	for (size_t i = 0; i < NODE_SETTINGS_MAX; i++) {
-		if (layer.values[i] != NULL && !schema_is_null(layer.values[i]))
+	/* An empty encryption.key is kept, for validation to refuse: dropping it would turn encryption off. */
+	const int encryption = find_key("encryption.key", '\0');
+
+	for (int i = 0; i < NODE_SETTINGS_MAX; i++) {
+		if (layer.values[i] != NULL && (i == encryption || !schema_is_null(layer.values[i])))
 			settings->values[i] = layer.values[i];
 	}
 	return true;

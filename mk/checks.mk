@@ -60,7 +60,7 @@ DEPS := gcc=cmd:gcc g++=cmd:g++ make=cmd:make pkg-config=cmd:pkg-config \
 	libevent-dev=pc:libevent librocksdb-dev=pc:rocksdb liblz4-dev=pc:liblz4 libxxhash-dev=pc:libxxhash \
 	libssl-dev=pc:openssl zlib1g-dev=pc:zlib libfyaml-dev=pc:libfyaml libjansson-dev=pc:jansson libedit-dev=pc:libedit \
 	libjemalloc-dev=pc:jemalloc libcurl4-openssl-dev=pc:libcurl libcsv-dev=file:/usr/include/csv.h \
-	libexpat1-dev=pc:expat \
+	libexpat1-dev=pc:expat libp11-kit-dev=pc:p11-kit-1 \
 	liblua5.1-0-dev=pc:lua5.1 lua-cjson-dev=pc:lua5.1-cjson lua-bitop-dev=pc:lua5.1-bitop libseccomp-dev=pc:libseccomp \
 	libhiredis-dev=pc:hiredis
 # What `make test` needs besides.
@@ -74,7 +74,8 @@ TEST_DEPS := git=cmd:git patch=cmd:patch ca-certificates=file:/etc/ssl/certs/ca-
 	redis-server=cmd:redis-server python3-redis=file:/usr/lib/python3/dist-packages/redis nodejs=cmd:node npm=cmd:npm \
 	python3-django-redis=file:/usr/lib/python3/dist-packages/django_redis python3-limits=file:/usr/lib/python3/dist-packages/limits \
 	python3-cachelib=file:/usr/lib/python3/dist-packages/cachelib python3-dogpile.cache=file:/usr/lib/python3/dist-packages/dogpile \
-	chromium=cmd:chromium zsh=cmd:zsh fish=cmd:fish iproute2=cmd:ip iputils-ping=cmd:ping
+	chromium=cmd:chromium zsh=cmd:zsh fish=cmd:fish iproute2=cmd:ip iputils-ping=cmd:ping \
+	softhsm2=cmd:softhsm2-util opensc=cmd:pkcs11-tool
 .PHONY: deps quick-deps test-deps
 deps:
 	$(Q)tests/checks/deps $(DEPS)

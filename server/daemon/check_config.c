@@ -218,18 +218,17 @@ static bool check_keys(const struct encryption_config *config)
 	for (uint32_t i = 0; (name = config_encryption_key(config, i)) != NULL; i++) {
 		if (is_repeated_key(config, i))
 			continue;
-		const bool valid = key_services_check_name(config, name, &error);
+		const char *problem = key_services_check_name(name);
+		const bool previous = i > config->policy_count;
 
-		if (valid && key_services_try(services, name, &error) == STATUS_OK)
-			continue;
-		const bool warning = valid && i > config->policy_count;
-
-		fprintf(stderr, "domiciled: %s encryption: %s: %s\n",
-			warning ? "warning:"
-			: valid ? "DOM-N015"
-				: "DOM-N001",
-			name, error.text);
-		ok = ok && warning;
+		if (problem) {
+			fprintf(stderr, "domiciled: DOM-N001 %s: %s\n", name, problem);
+			ok = false;
+		} else if (key_services_try(services, name, &error) != STATUS_OK) {
+			fprintf(stderr, "domiciled: %s %s: %s\n", previous ? "warning: previous key" : "DOM-N015", name,
+				error.text);
+			ok = ok && previous;
+		}
 	}
 	key_services_free(services);
 	return ok;

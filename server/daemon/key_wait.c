@@ -25,12 +25,11 @@ static void on_stop_signal(int number)
 bool key_wait_prepare(struct server *server, struct server_failure *failure)
 {
 	const struct encryption_config *config = &server->config.encryption;
-	struct key_error error;
-	const char *name;
+	const char *name, *problem;
 
 	for (uint32_t i = 0; (name = config_encryption_key(config, i)) != NULL; i++)
-		if (!key_services_check_name(config, name, &error))
-			return server_fail(failure, EXIT_INVALID, "DOM-N001", name, ": ", error.text);
+		if ((problem = key_services_check_name(name)) != NULL)
+			return server_fail(failure, EXIT_INVALID, "DOM-N001", name, ": ", problem);
 	server->key_services = key_services_new(config, KEY_CALL_TIMEOUT_MS, &server->keys_cancelled);
 	return server->key_services || server_fail(failure, 1, "DOM-N008", "out of memory", "", "");
 }

@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/pem_text.h"
 #include "base/text.h"
 #include "storage/backup/s3_fetch.h"
 #include "storage/backup/s3_request.h"
+#include "storage/curl_trust.h"
 
 enum {
 	TOKEN_FILE_MAX = 32 << 10,
@@ -84,17 +84,6 @@ static int on_progress(void *arg, curl_off_t down_total, curl_off_t down, curl_o
 
 #define SET(option, value) (curl_easy_setopt(curl, CURLOPT_##option, value) == CURLE_OK)
 
-static bool trust_only(CURL *curl, const char *ca_file)
-{
-	struct buffer *text = pem_read_file(ca_file);
-	struct curl_blob blob = { text ? text->data : NULL, text ? text->size : 0, CURL_BLOB_COPY };
-	/* libcurl names a file that is missing or empty. */
-	const bool ready = blob.len > 0 ? SET(CAINFO_BLOB, &blob) && SET(CAINFO, NULL) : SET(CAINFO, ca_file);
-
-	pem_free(text);
-	return ready && SET(CAPATH, NULL);
-}
-
 static enum status post(const struct s3_source *source, struct exchange *exchange, struct backup_error *error)
 {
 	CURL *curl = curl_easy_init();
@@ -104,7 +93,7 @@ static enum status post(const struct s3_source *source, struct exchange *exchang
 			   SET(POSTFIELDS, exchange->form) && SET(WRITEFUNCTION, on_receive) &&
 			   SET(WRITEDATA, exchange) && SET(XFERINFOFUNCTION, on_progress) &&
 			   SET(XFERINFODATA, &exchange->stop) && SET(NOPROGRESS, 0L) &&
-			   (source->sts_ca[0] == '\0' || trust_only(curl, source->sts_ca));
+			   (source->sts_ca[0] == '\0' || curl_trust_only(curl, source->sts_ca));
 	const CURLcode code = ready ? curl_easy_perform(curl) : CURLE_FAILED_INIT;
 	const char *why = exchange->failure[0] != '\0' ? exchange->failure : curl_easy_strerror(code);
 

@@ -5,6 +5,7 @@
  *
  * clang -fsanitize=fuzzer,address,undefined over this file, config/, policy/ and base/; -lfyaml. */
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "config/map_file.h"
@@ -113,6 +114,23 @@ static void check_map_file(struct bytes text)
 	}
 }
 
+/* The text is tried after each prefix. What is accepted as a Vault key must be safe to put in a URL. */
+static void check_key_name(const char *text)
+{
+	static const char *const prefixes[] = { "", "file:", "pkcs11:", "vault:http://", "vault:https://v/t/k?" };
+	static struct key_name name;
+	char whole[2 * KEY_NAME_MAX];
+
+	for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++) {
+		snprintf(whole, sizeof(whole), "%s%s", prefixes[i], text);
+		if (key_name_parse(whole, &name) != NULL || name.kind != KEY_KIND_VAULT)
+			continue;
+		assert(!strpbrk(name.vault.origin, "@?#\\"));
+		assert(vault_path_valid(name.vault.mount));
+		assert(vault_path_valid(name.vault.key));
+	}
+}
+
 static void check_server(struct bytes text)
 {
 	static struct server_config config;
@@ -124,7 +142,9 @@ static void check_server(struct bytes text)
 	memcpy(value, text.data, text.size);
 	value[text.size] = 0;
 	char *arguments[] = { "--cluster=c", "--place=a/b/c", "--listen", value, "--join", value, "--advertise.from",
-		value, "--cache", value, value, NULL };
+		value, "--cache", value, "--encryption.policies", value, "--encryption.previous_keys", value, value,
+		NULL };
+	check_key_name(value);
 	config_errors_init(&errors);
 	check_errors(config_server_load(NULL, arguments, NULL, &config, &errors));
 	free(value);

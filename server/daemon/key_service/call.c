@@ -9,6 +9,21 @@
 #include <string.h>
 
 #include "base/secret.h"
+#include "base/text.h"
+
+/* The text may quote a service. Each run of spaces and other than printable ASCII becomes one space. */
+static void make_one_line(char *text)
+{
+	size_t size = 0;
+
+	for (const char *at = text; *at != '\0'; at++) {
+		if (*at > ' ' && *at <= '~')
+			text[size++] = *at;
+		else if (size > 0 && text[size - 1] != ' ')
+			text[size++] = ' ';
+	}
+	text[size > 0 && text[size - 1] == ' ' ? size - 1 : size] = '\0';
+}
 
 enum status key_call_fail(struct key_call *call, enum status status, const char *format, ...)
 {
@@ -17,10 +32,16 @@ enum status key_call_fail(struct key_call *call, enum status status, const char 
 	va_start(arguments, format);
 	vsnprintf(call->error.text, sizeof(call->error.text), format, arguments);
 	va_end(arguments);
-	for (char *at = call->error.text; *at != '\0'; at++) /* It may quote a service. */
-		if (*at < ' ' || *at > '~')
-			*at = ' ';
+	make_one_line(call->error.text);
 	return status;
+}
+
+bool key_call_take_secret(struct key_call *call, struct bytes base64)
+{
+	size_t size;
+
+	return base64_decode(call->secret.bytes, sizeof(call->secret.bytes), base64, &size) &&
+	       size == sizeof(call->secret.bytes);
 }
 
 static enum status unreadable(struct key_call *call, const char *what, const char *path)

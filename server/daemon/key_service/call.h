@@ -21,6 +21,16 @@ struct key_call {
 
 /* One for each kind of key. They return OK, DENIED or CANNOT_CONNECT, as storage/encryption/key_service.h defines. */
 enum status file_key_call(struct key_call *call) MUST;
+enum status vault_key_call(struct key_call *call) MUST;
+enum status pkcs11_key_call(struct key_call *call) MUST;
+enum status exec_key_call(struct key_call *call) MUST;
+const char *pkcs11_check_name(const struct key_name *name); /* NULL, or what is wrong with the URI. */
+
+static inline struct bytes key_call_secret(const struct key_call *call)
+{
+	return bytes_of(call->secret.bytes, sizeof(call->secret.bytes));
+}
+bool key_call_take_secret(struct key_call *call, struct bytes base64) MUST; /* False unless it is 32 bytes. */
 
 /* Sets the error and returns `status`. */
 enum status key_call_fail(struct key_call *call, enum status status, const char *format, ...)

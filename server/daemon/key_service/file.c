@@ -39,10 +39,8 @@ static bool decode_key(const uint8_t *content, size_t size, struct cipher_secret
 
 static enum status use_key(struct key_call *call, const struct cipher_secret *key)
 {
-	const struct bytes secret = bytes_of(call->secret.bytes, sizeof(call->secret.bytes));
-
 	if (call->wrapping)
-		call->wrapped_size = aes_wrap(key->bytes, secret, call->wrapped).size;
+		call->wrapped_size = aes_wrap(key->bytes, key_call_secret(call), call->wrapped).size;
 	else if (call->wrapped_size != WRAPPED_SIZE ||
 		 aes_unwrap(key->bytes, bytes_of(call->wrapped, WRAPPED_SIZE), call->secret.bytes).size == 0)
 		return key_call_fail(call, STATUS_DENIED,

@@ -40,17 +40,44 @@ struct key_services {
 	struct key_failure failure; /* Its status is OK if there is none. */
 };
 
+static enum status call_service(struct key_call *call)
+{
+	static enum status (*const services[])(struct key_call *) = {
+		[KEY_KIND_FILE] = file_key_call,
+		[KEY_KIND_VAULT] = vault_key_call,
+		[KEY_KIND_PKCS11] = pkcs11_key_call,
+		[KEY_KIND_EXEC] = exec_key_call,
+	};
+
+	return services[call->name.kind](call);
+}
+
+/* All data would be lost with a wrapped secret that does not unwrap, and exposed by one that is not encrypted. */
+static enum status verify_wrapped(struct key_call *call)
+{
+	struct cipher_secret original = call->secret;
+	enum status status;
+
+	call->wrapping = false;
+	cipher_wipe(&call->secret, sizeof(call->secret));
+	if (memmem(call->wrapped, call->wrapped_size, original.bytes, sizeof(original.bytes)))
+		status =
+			key_call_fail(call, STATUS_DENIED, "the key service returned the secret without encrypting it");
+	else
+		status = call_service(call);
+	if (status == STATUS_OK && memcmp(&original, &call->secret, sizeof(original)) != 0)
+		status = key_call_fail(call, STATUS_DENIED, "the key service does not unwrap what it has just wrapped");
+	cipher_wipe(&original, sizeof(original));
+	return status;
+}
+
 static void *run_job(void *arg)
 {
 	struct job *job = arg;
 
-	switch (job->call.name.kind) {
-	case KEY_KIND_FILE:
-		job->status = file_key_call(&job->call);
-		break;
-	default:
-		job->status = key_call_fail(&job->call, STATUS_DENIED, "this kind of key is not supported");
-	}
+	job->status = call_service(&job->call);
+	if (job->status == STATUS_OK && job->call.wrapping)
+		job->status = verify_wrapped(&job->call);
 	return NULL;
 }
 
@@ -248,29 +275,22 @@ struct encryption_settings key_services_settings(struct key_services *services)
 	};
 }
 
-bool key_services_check_name(const struct encryption_config *config, const char *name, struct key_error *error)
+const char *key_services_check_name(const char *name)
 {
 	struct key_name parsed;
 	const char *problem = key_name_parse(name, &parsed);
 
-	(void)config;
-	return !problem || fail(error, STATUS_DENIED, problem) == STATUS_OK;
+	return problem || parsed.kind != KEY_KIND_PKCS11 ? problem : pkcs11_check_name(&parsed);
 }
 
 enum status key_services_try(struct key_services *services, const char *name, struct key_error *error)
 {
-	struct cipher_secret secret, returned; /* They protect nothing. */
+	struct cipher_secret secret; /* It protects nothing. */
 	struct wrapped_secret wrapped;
 
 	if (random_bytes(&secret, sizeof(secret)) != STATUS_OK)
 		return fail(error, STATUS_CANNOT_CONNECT, "cannot get random bytes from the kernel");
-	enum status status = wrap(services, name, &secret, &wrapped, error);
-
-	if (status == STATUS_OK)
-		status = unwrap(services, name, &wrapped, &returned, error);
-	if (status == STATUS_OK && memcmp(&secret, &returned, sizeof(secret)) != 0)
-		return fail(error, STATUS_DENIED, "the key service unwrapped something other than what it had wrapped");
-	return status;
+	return wrap(services, name, &secret, &wrapped, error);
 }
 
 bool key_services_take_failure(struct key_services *services, struct key_failure *failure)

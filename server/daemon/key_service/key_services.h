@@ -1,5 +1,6 @@
 /* The daemon's struct key_service, for all kinds of outer keys. Each call runs on a thread of its own, and the caller
- * waits for it only until the timeout or a stop. A library or a mount that hangs therefore holds up nothing. */
+ * waits for it only until the timeout or a stop. A library or a mount that hangs therefore holds up nothing.
+ * A wrap succeeds only once the service has unwrapped the result again. */
 #ifndef DOMICILE_SERVER_DAEMON_KEY_SERVICE_KEY_SERVICES_H
 #define DOMICILE_SERVER_DAEMON_KEY_SERVICE_KEY_SERVICES_H
 
@@ -26,8 +27,8 @@ void key_services_free(struct key_services *services); /* No caller may be waiti
 
 struct encryption_settings key_services_settings(struct key_services *services); /* Valid until the free. */
 
-/* Finds the faults of a name that config/ cannot see, without calling its service. False: `error` says which. */
-bool key_services_check_name(const struct encryption_config *config, const char *name, struct key_error *error) MUST;
+/* Finds the faults of a name that config/ cannot see, without calling its service. NULL if there is none. */
+const char *key_services_check_name(const char *name) MUST;
 /* Wraps and unwraps a random secret. */
 enum status key_services_try(struct key_services *services, const char *name, struct key_error *error) MUST;
 /* The first call that failed since the last time this was asked. False if none did. */

@@ -62,6 +62,23 @@ static void generates_configurations(void **state)
 	cluster_file_free(&file);
 }
 
+static void passes_encryption_settings_on(void **state)
+{
+	(void)state;
+	assert_true(parse(
+		ONE_NODE " n2: { region: us, zone: a, address: two, settings: { encryption.key: 'file:/us' } }\n"
+			 "settings:\n encryption:\n  key: vault:https://v:8200/transit/eu?token-file=/t&namespace=n\n"
+			 "  policies: { health: 'exec:kms \"a, b\" #1' }\n  previous_keys: ['file:/old']\n"));
+	load_node(0);
+	assert_string_equal(config.encryption.key, "vault:https://v:8200/transit/eu?token-file=/t&namespace=n");
+	load_node(1);
+	assert_string_equal(config.encryption.key, "file:/us");
+	assert_string_equal(config.encryption.policies[0].policy, "health");
+	assert_string_equal(config.encryption.policies[0].key, "exec:kms \"a, b\" #1");
+	assert_string_equal(config.encryption.previous[0], "file:/old");
+	cluster_file_free(&file);
+}
+
 static void reports_each_mistake_once(void **state)
 {
 	static const struct {
@@ -80,6 +97,7 @@ static void reports_each_mistake_once(void **state)
 		{ ONE_NODE " n2: { region: us, zone: a, address: 'ONE:7470' }\n", 5, "not unique" },
 		{ ONE_NODE "settings: { cahce: 1GiB }\n", 5, "did you mean cache" },
 		{ ONE_NODE "settings: { cache: lots }\n", 5, "'lots'" },
+		{ ONE_NODE "settings: { encryption: { key: null } }\n", 5, "does not name a key" },
 		{ ONE_NODE "settings: { join: [a] }\n", 5, "derived" },
 		{ ONE_NODE "settings: { log.level: warn, log: { level: info } }\n", 5, "twice" },
 		{ ONE_NODE "bindings: { a: absent }\n", 5, "absent" },
@@ -101,6 +119,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(generates_configurations),
+		cmocka_unit_test(passes_encryption_settings_on),
 		cmocka_unit_test(reports_each_mistake_once),
 	};
 
