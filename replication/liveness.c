@@ -575,6 +575,15 @@ void liveness_withdraw(struct liveness *liveness, uint64_t node, uint64_t now_ns
 	peer->down_due = true; /* other groups hang on it too */
 }
 
+void liveness_end_support(struct liveness *liveness, uint64_t node)
+{
+	struct peer *peer = peer_find(liveness, node);
+	if (!peer || peer->granted_epoch == 0)
+		return;
+	peer->granted_epoch = 0;
+	peer->down_due = true;
+}
+
 bool liveness_lend(struct liveness *liveness, uint64_t node, uint64_t now_ns)
 {
 	struct peer *peer = peer_find(liveness, node);

@@ -58,6 +58,9 @@ enum liveness_change {
 	LIVENESS_RESTARTED = 3,	   /* the peer has another boot: whatever it led, it leads no more */
 	LIVENESS_DISCONNECTED = 4, /* see liveness_note_disconnect; no lease or promise changes */
 	LIVENESS_LENDING = 5,	   /* a new epoch of lent time has begun, and nothing else: leaders may grant */
+	/* The node passes these two to single groups: the peer has closed its replica, or has it no longer closed. */
+	LIVENESS_CLOSED = 6,
+	LIVENESS_REOPENED = 7,
 };
 enum liveness_effect_kind { LIVENESS_SEND = 1, LIVENESS_CHANGED = 2 };
 struct liveness_effect {
@@ -87,6 +90,9 @@ uint64_t liveness_granted_epoch(const struct liveness *liveness, uint64_t node);
 uint64_t liveness_promised_until_ns(const struct liveness *liveness, uint64_t node);
 /* Before a vote against `node`: its support must have lapsed; the epoch goes up so that it never revives. */
 void liveness_withdraw(struct liveness *liveness, uint64_t node, uint64_t now_ns);
+/* Ends the epoch of the support for `node`. What was promised under it still runs its course, so this is always safe.
+ */
+void liveness_end_support(struct liveness *liveness, uint64_t node);
 /* Lent time. As grantor: groups that want time lent to a node count (lend, then unlend); the epoch in force, 0: none
  * (yet: LENDING or UP tells). What was granted under an epoch that is not in force any more is over at lent_ended_ns,
  * of which LIVENESS_DOWN tells. Withheld: not renewed until what is lent has lapsed. lent_end: the epoch is in force no

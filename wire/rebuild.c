@@ -48,8 +48,9 @@ const char *replica_condition_name(uint8_t condition)
 		[REPLICA_IS_EMPTY] = "empty",
 		[REPLICA_IS_DAMAGED] = "damaged",
 		[REPLICA_HAS_DIVERGED] = "diverged",
+		[REPLICA_IS_LOCKED] = "locked",
 	};
-	assert(condition <= REPLICA_HAS_DIVERGED);
+	assert(condition <= REPLICA_IS_LOCKED);
 	return names[condition];
 }
 
@@ -73,7 +74,7 @@ static void survey_replica_codec(struct codec codec, struct survey_replica *repl
 	counter_codec(codec, &replica->last.index);
 	counter_codec(codec, &replica->last.term);
 	codec_u64(codec, &replica->version);
-	codec_enum(codec, &replica->condition, REPLICA_USABLE, REPLICA_HAS_DIVERGED);
+	codec_enum(codec, &replica->condition, REPLICA_USABLE, REPLICA_IS_LOCKED);
 	codec_bool(codec, &replica->serving);
 	codec_bool(codec, &replica->recovering);
 	membership_codec(codec, &replica->membership);

@@ -44,6 +44,7 @@ enum replica_condition {
 	REPLICA_IS_EMPTY, /* It has not received the group's state yet. */
 	REPLICA_IS_DAMAGED,
 	REPLICA_HAS_DIVERGED,
+	REPLICA_IS_LOCKED, /* Level 3: its policy's key is unavailable, so nothing else is known of it. */
 };
 const char *replica_condition_name(uint8_t condition);
 

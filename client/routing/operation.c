@@ -121,6 +121,8 @@ static void remember(struct operation_machine *operation, enum status status, st
 	assert(weight((uint8_t)status) > 0);
 	if (weight((uint8_t)status) < weight(operation->refused))
 		return;
+	if (operation->locked > 0) /* A locked replica explains why the others have no quorum. */
+		return;
 	operation->refused = (uint8_t)status;
 	set_text(operation, text);
 }
@@ -156,7 +158,7 @@ static struct operation_action back_off(struct operation_machine *operation, uin
 	wait_ns = wait_ns / 2 + jitter(operation, wait_ns / 2);
 	if (operation->round < UINT8_MAX)
 		operation->round++;
-	operation->rejections = 0;
+	operation->rejections = operation->locked = 0;
 	operation->waited = true;
 	operation->tried_count = 0;
 	operation->hints_left = HINTS_MAX;
@@ -298,7 +300,7 @@ static struct operation_action take_step(struct operation_machine *operation, st
 	operation->attempt_current = 0;
 	operation->second_ns = operation->hint = 0;
 	operation->tried_count = operation->round = operation->seconds = 0;
-	operation->switch_polls = operation->unknowns = operation->rejections = 0;
+	operation->switch_polls = operation->unknowns = operation->rejections = operation->locked = 0;
 	operation->hints_left = HINTS_MAX;
 	operation->overloaded = operation->has_nobody = operation->waited = false;
 	if (next.delay_ms == 0)
@@ -329,6 +331,13 @@ static bool is_locked_out(const struct operation_machine *operation)
 {
 	return operation->rejections > operation->tried_count / 2 && operation->refused == STATUS_CANNOT_CONNECT &&
 	       operation->round > 0 && operation->open_count == 0 && !operation_in_doubt(operation);
+}
+
+/* At the end of a round: every replica lacks the policy's encryption key, which no retry brings back. */
+static bool is_locked_everywhere(const struct operation_machine *operation)
+{
+	return operation->locked > 0 && operation->locked == operation->tried_count && operation->open_count == 0 &&
+	       !operation_in_doubt(operation);
 }
 
 /* If the deadline fell during another send, the write would end as an unknown outcome and its refusal would be lost. */
@@ -369,6 +378,8 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 		return send(operation, node, next, false, now_ns);
 	if (is_locked_out(operation))
 		return give_up(operation, STATUS_CANNOT_CONNECT);
+	if (is_locked_everywhere(operation))
+		return give_up(operation, STATUS_QUORUM_UNAVAILABLE);
 	if (operation->has_nobody)
 		remember(operation, STATUS_QUORUM_UNAVAILABLE,
 			bytes_text("no replica of the shard is in a place that the key's policy allows"));
@@ -548,7 +559,7 @@ static struct operation_action poll_switch(struct operation_machine *operation, 
 {
 	const uint64_t wait_ns = (uint64_t)SWITCH_POLL_MS * 1000000;
 	operation->switch_polls++;
-	operation->tried_count = 0;
+	operation->tried_count = operation->locked = 0;
 	if (operation->map_wanted > operation->target.map_epoch)
 		return go_on(operation, now_ns);
 	operation->attempt_current = 0;
@@ -564,7 +575,7 @@ static struct operation_action wait_for_turn(struct operation_machine *operation
 	if (operation->yielded)
 		return give_up(operation, STATUS_BUSY);
 	operation->waited = true;
-	operation->tried_count = 0;
+	operation->tried_count = operation->locked = 0;
 	operation->attempt_current = 0;
 	return until(operation, STATE_WAITING, OPERATION_WAIT, now_ns + wait_ns + jitter(operation, wait_ns));
 }
@@ -596,6 +607,7 @@ static struct operation_action refusal(
 	case STATUS_QUORUM_UNAVAILABLE:
 		router_forget_leader(operation->router, operation->target.shard, node);
 		remember(operation, STATUS_QUORUM_UNAVAILABLE, reply->detail);
+		operation->locked += reply->more && reply->map_epoch <= operation->target.map_epoch;
 		return go_on(operation, now_ns);
 	case STATUS_RESIDENCY_REFUSED:
 	case STATUS_ACCESS_DENIED:

@@ -182,6 +182,7 @@ struct operation_machine {
 	uint8_t switch_polls; /* Attempts repeated because the key was switching shards. */
 	uint8_t unknowns;     /* answers "unknown outcome" so far */
 	uint8_t rejections;   /* Nodes that did not accept the client's certificate in this round. */
+	uint8_t locked;	      /* Nodes that had the policy locked in this round. */
 	bool rejected;	      /* A node did so in any round, and `text` may give its reason. */
 	bool maybe_proposed;  /* a send that will never be answered may have been proposed */
 	bool has_nobody;      /* the policy allows no replica of the shard */

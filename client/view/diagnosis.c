@@ -142,7 +142,7 @@ static void copies(struct diagnosis *diagnosis)
 		why = "replicas are being moved or created";
 		fix = "follow the progress with `domctl operation list`";
 	} else if (has_unhealthy_replica(diagnosis)) {
-		why = "replicas that are missing, recovering, diverged or behind do not count";
+		why = "replicas that are missing, recovering, diverged, locked or behind do not count";
 		fix = "find them with `domctl shard list` and `domctl shard show SHARD`";
 	}
 	advise(diagnosis, VERDICT_DEGRADED,

@@ -148,6 +148,8 @@ enum replica_health replica_health_of(const struct statuses *statuses, uint64_t 
 		return REPLICA_HEALTH_MISSING;
 	if (strcmp(state, "diverged") == 0)
 		return REPLICA_HEALTH_DIVERGED;
+	if (strcmp(state, "locked") == 0)
+		return REPLICA_HEALTH_LOCKED;
 	if (strcmp(state, "recovering") == 0)
 		return REPLICA_HEALTH_RECOVERING;
 	return is_behind(replica, node, statuses_replica(statuses, leader, shard)) ? REPLICA_HEALTH_BEHIND
@@ -164,6 +166,7 @@ const char *replica_health_name(enum replica_health health)
 		[REPLICA_HEALTH_MISSING] = "missing",
 		[REPLICA_HEALTH_RECOVERING] = "recovering",
 		[REPLICA_HEALTH_DIVERGED] = "diverged",
+		[REPLICA_HEALTH_LOCKED] = "locked",
 		[REPLICA_HEALTH_BEHIND] = "behind",
 	};
 

@@ -24,6 +24,7 @@ enum replica_health {
 	REPLICA_HEALTH_MISSING, /* The node is alive but does not host the replica. */
 	REPLICA_HEALTH_RECOVERING,
 	REPLICA_HEALTH_DIVERGED,
+	REPLICA_HEALTH_LOCKED, /* Its node lacks the policy's encryption key. */
 	REPLICA_HEALTH_BEHIND, /* A voter that lacks entries committed more than 5 s ago. */
 };
 

@@ -66,7 +66,7 @@ struct group *group_init(void *memory, const struct group_config *config)
 	group->role = GROUP_FOLLOWER;
 	group->membership_count = 1; /* an empty one until GROUP_RESTORED */
 	group->election_at_ns = group->resign_at_ns = group->transfer_until_ns = NEVER;
-	group->incarnation = liveness_boot(config->liveness);
+	group->incarnation = liveness_boot(config->liveness) + config->reopened_ns;
 	return group;
 }
 
@@ -192,8 +192,46 @@ static bool appends_in_flight(const struct group *group, uint64_t node)
 	return false;
 }
 
+/* The leader counts a bound voter for as long as its node's support lasts, and nodes renew that regardless of this
+ * group. Only the end of the epoch ends the binding on both sides. */
+static void end_binding(struct group *group)
+{
+	if (lease_bound(group) &&
+		liveness_granted_epoch(group->config.liveness, group->bound.node) == group->bound.epoch)
+		liveness_end_support(group->config.liveness, group->bound.node);
+}
+
+static void closing(struct group *group, struct group_effects *out)
+{
+	if (group->role == GROUP_LEADER)
+		resign(group, group->term, out);
+	end_binding(group);
+	lease_unbind(group);
+	become_follower(group, group->term, 0, out);
+}
+
+uint64_t group_promise_end_ns(const struct group *group)
+{
+	assert(group->role != GROUP_LEADER);
+	assert(!lease_bound(group));
+	return group->promise_end_ns;
+}
+
+/* The news may be outdated, so it ends no promise. */
+static void peer_closed(struct group *group, uint64_t node, bool closed)
+{
+	if (group->role == GROUP_LEADER)
+		leader_peer_closed(group, node, closed);
+	else if (closed && group->bound.node == node)
+		end_binding(group);
+}
+
 static void peer(struct group *group, uint64_t node, enum liveness_change change, struct group_effects *out)
 {
+	if (change == LIVENESS_CLOSED || change == LIVENESS_REOPENED) {
+		peer_closed(group, node, change == LIVENESS_CLOSED);
+		return;
+	}
 	if (change == LIVENESS_DISCONNECTED) /* failover_settle acts on it. */
 		return;
 	if (change == LIVENESS_RESTARTED && group->bound.node == node && !lease_bound(group))
@@ -287,6 +325,9 @@ static void dispatch(struct group *group, const struct group_event *event, struc
 		break;
 	case GROUP_TRANSFER:
 		transfer_begin(group, event->transfer.to, out);
+		break;
+	case GROUP_CLOSING:
+		closing(group, out);
 		break;
 	}
 }

@@ -67,6 +67,7 @@ struct group_config {
 	uint64_t election_us;	     /* randomised between 1x and 2x */
 	uint64_t retransmit_us;	     /* an unanswered append is probed again after this */
 	uint32_t drift_ppm;
+	uint64_t reopened_ns; /* When this process opened the replica again; 0 the first time. */
 };
 
 /* Whether a replica still has everything that it promised to keep (group_recovery.c). */
@@ -96,6 +97,7 @@ enum group_event_kind {
 	GROUP_SEEDED,	    /* a replica with an empty log got the group's first state locally; uses `installed` */
 	GROUP_COMMIT_LOG,   /* the quorum is lost for good: the whole log counts as committed */
 	GROUP_REBUILT,	    /* the driver made this replica the only member; uses `installed` */
+	GROUP_CLOSING,	    /* The replica closes while its node runs. It is the last event. */
 };
 struct group_event {
 	enum group_event_kind kind;
@@ -252,6 +254,8 @@ size_t group_size(const struct group_config *config); /* all the bytes it will e
 struct group *group_init(void *memory, const struct group_config *config);
 void group_step(struct group *group, const struct group_event *event, struct group_effects *out);
 void group_end(struct group *group); /* the replica goes: its liveness is told that nothing hangs on it any more */
+/* After GROUP_CLOSING: when its promises have ended. The replica must not be opened again before. */
+uint64_t group_promise_end_ns(const struct group *group);
 uint64_t group_deadline(const struct group *group); /* UINT64_MAX: idle, costs nothing */
 struct group_status group_status(const struct group *group, uint64_t now_ns);
 const struct membership *group_membership(const struct group *group); /* in force */
@@ -263,7 +267,8 @@ struct log_position group_committed_position(const struct group *group);
 bool group_may_read(const struct group *group, uint64_t now_ns);
 bool group_hands_over(const struct group *group); /* leads, and takes nothing more: soon another does, or it goes on */
 bool group_progress(const struct group *group, uint64_t replica, struct group_progress *progress);
-uint64_t group_term_of(const struct group *group, uint64_t index); /* 0: not in the log, or compacted */
+bool group_member_closed(const struct group *group, uint64_t replica); /* As far as this leader was told. */
+uint64_t group_term_of(const struct group *group, uint64_t index);     /* 0: not in the log, or compacted */
 void group_snapshot_sent(
 	struct group *group, uint64_t to, uint64_t index, bool ok); /* the stream of GROUP_SNAPSHOT ended */
 /* The applied state is lost, the log is not: until it is replaced the replica does not campaign. Not from within a

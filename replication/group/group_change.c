@@ -128,6 +128,8 @@ static bool newcomer_lost(const struct group *group, const struct membership *wa
 			continue;
 		if (!liveness_alive(group->config.liveness, member->node, group->now_ns))
 			return true;
+		if (at >= 0 && group->followers[at].closed)
+			return true;
 	}
 	return false;
 }

@@ -76,6 +76,7 @@ struct follower {
 	bool active;  /* false: unreachable, left alone until liveness says UP */
 	bool poke;    /* wants an append even if it lacks nothing */
 	bool polling; /* It reported GROUP_POLLING: its answers count towards no quorum. */
+	bool closed;  /* Its node has closed it, so it stays inactive whatever liveness says. */
 	bool prompt;  /* It finished the previous catch-up round in time. */
 };
 
@@ -353,6 +354,7 @@ uint64_t leader_append_own(
 	struct group *group, enum entry_kind kind, const struct membership *membership, struct group_effects *out);
 void leader_reply(struct group *group, const struct message *message, struct group_effects *out);
 void leader_peer(struct group *group, uint64_t node);
+void leader_peer_closed(struct group *group, uint64_t node, bool closed);
 void leader_retry(struct group *group);
 void leader_feed(struct group *group, struct group_effects *out);
 void leader_advance(struct group *group);

@@ -383,7 +383,7 @@ void leader_peer(struct group *group, uint64_t node)
 	const struct membership *membership = membership_in_force(group);
 	for (unsigned i = 0; i < membership->count; i++) {
 		struct follower *follower = &group->followers[i];
-		if (follower->node != node || is_own(group, follower))
+		if (follower->node != node || is_own(group, follower) || follower->closed)
 			continue;
 		follower->active = true;
 		follower->backoff = 0;
@@ -392,6 +392,20 @@ void leader_peer(struct group *group, uint64_t node)
 		follower->retry_at_ns = NEVER;
 		follower_probe(group, follower);
 	}
+}
+
+/* A closed follower counts as unreachable, although its node is heard. */
+void leader_peer_closed(struct group *group, uint64_t node, bool closed)
+{
+	assert(group->role == GROUP_LEADER);
+	for (unsigned i = 0; i < membership_in_force(group)->count; i++) {
+		struct follower *follower = &group->followers[i];
+		if (follower->node != node || is_own(group, follower))
+			continue;
+		follower->closed = closed;
+		follower->active = false;
+	}
+	leader_peer(group, node);
 }
 
 /* --- answers -------------------------------------------------------------------------------------------- */
@@ -517,6 +531,12 @@ bool group_progress(const struct group *group, uint64_t replica, struct group_pr
 	progress->keeps_up = own || (follower->prompt && round_is_timely(group, follower));
 	progress->snapshotting = follower->state == FOLLOWER_SNAPSHOT;
 	return true;
+}
+
+bool group_member_closed(const struct group *group, uint64_t replica)
+{
+	const int at = membership_find(membership_in_force(group), replica);
+	return group->role == GROUP_LEADER && at >= 0 && group->followers[at].closed;
 }
 
 void group_snapshot_sent(struct group *group, uint64_t to, uint64_t index, bool ok)

@@ -59,6 +59,8 @@ static bool copy_lost(const struct group *group, const struct membership *member
 			continue;
 		if (!liveness_alive(group->config.liveness, member->node, group->now_ns) || group->followers[i].polling)
 			return true;
+		if (group->followers[i].closed)
+			return true;
 	}
 	return false;
 }

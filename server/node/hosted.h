@@ -20,6 +20,9 @@ struct hosted {
 	uint32_t reading;    /* Pool jobs that pin it. */
 	bool queued;
 	bool doomed;		      /* It is to be destroyed at the end of the event. */
+	bool closing;		      /* It has stopped, and is to be closed instead (closed.h). Implies `doomed`. */
+	uint64_t key_policy;	      /* The policy, also before the map is known. 0 for meta, and if nothing tells. */
+	uint64_t promise_end_ns;      /* While `closing`: see driver_stop(). */
 	bool gone;		      /* Its shard has left the map. */
 	uint64_t leader_seen;	      /* The last node that was known to lead; 0 before the first. */
 	REPLICA_STATES(HOSTED_MEMBER) /* Each belongs to its service. */

@@ -91,6 +91,8 @@ void node_map_noticed(struct node *node)
 
 		if (shard != NULL)
 			hosted->policy = shard->policy;
+		if (shard != NULL && hosted->key_policy == 0)
+			hosted_protect(node, hosted, shard->policy);
 	}
 	services_map_changed(node);
 	node->io.map_changed(node->io.arg, map);
@@ -102,7 +104,7 @@ void node_map_noticed(struct node *node)
 /* A diverged replica may hold the only copy of acknowledged writes. */
 static bool may_delete(const struct node *node, const struct hosted *hosted)
 {
-	return !driver_diverged(hosted->driver) || node->options.accept_data_loss;
+	return !hosted->closing && (!driver_diverged(hosted->driver) || node->options.accept_data_loss);
 }
 
 /* One goes even if new replicas have used up the time: they may be waiting for its room. */
@@ -729,6 +731,10 @@ void node_check(const struct node *node)
 		driver_check(hosted->driver);
 		if (driver_awaits_durable(hosted->driver))
 			assert(list_linked(&hosted->writing));
+	}
+	for (size_t i = 0; i < node->closed_count; i++) {
+		assert(node_hosted(node, node->closed[i].group) == NULL);
+		assert(i == 0 || node->closed[i - 1].group < node->closed[i].group);
 	}
 	if (node->map->epoch != 0)
 		meta_check(node->map);

@@ -17,6 +17,7 @@
 #include "server/node/control/map_gate.h"
 #include "server/node/control/outside.h"
 #include "server/node/directory/subject_jobs.h"
+#include "server/node/encryption/locking.h"
 #include "server/node/gateway/fairness.h"
 #include "server/node/feed/feed.h"
 #include "server/node/gateway/gateway.h"
@@ -29,6 +30,7 @@
 #include "server/node/placement/split.h"
 #include "server/node/txn/txn.h"
 #include "server/replica/split_point.h"
+#include "storage/engine/engine_encryption.h"
 
 static void host_members_watch(struct node *node, uint64_t peer, bool watch);
 
@@ -455,6 +457,18 @@ struct hosted *hosted_add(struct node *node, uint64_t group, uint64_t policy, st
 	return hosted;
 }
 
+void hosted_protect(struct node *node, struct hosted *hosted, uint64_t policy)
+{
+	assert(policy != NODE_POLICY);
+	assert(hosted->key_policy == 0 || hosted->key_policy == policy); /* A shard never changes its policy. */
+	hosted->key_policy = policy;
+	engine_protect(node->engines, driver_replica_id(hosted->driver), policy);
+	if (journal_protect(node->journal, hosted->group, policy) != STATUS_OK)
+		node_fail(node, STATUS_NO_MEMORY, "out of memory while opening a replica");
+	if (locking_holds(node, policy))
+		node_wake(node, SERVICE_ID(locking), 0);
+}
+
 void hosted_free(struct hosted *hosted)
 {
 	services_replica_close(hosted);
@@ -517,7 +531,7 @@ bool node_may_block(const struct node *node)
 	return node->blocked_ns < slice_ns(node) || node->time.now_ns >= node->rested_ns;
 }
 
-static void blocked_since(struct node *node, uint64_t began_ns)
+void node_blocked_since(struct node *node, uint64_t began_ns)
 {
 	const uint64_t now_ns = node->io.now(node->io.arg);
 
@@ -537,6 +551,9 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 	enum status status;
 	uint64_t began_ns;
 
+	assert(node_closed(node, group) == NULL);
+	if (group != META_GROUP && locking_holds(node, policy))
+		return STATUS_BUSY;
 	status = node_ledger_host(node, group, replica, witness, policy);
 	if (status != STATUS_OK)
 		return status;
@@ -548,9 +565,10 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 	hosted_options(node, group, replica, &options);
 	options.witness = witness;
 	options.state_lost = disk_loss_suspects(node, group);
+	engine_protect(node->engines, replica, policy);
 	began_ns = node->io.now(node->io.arg);
 	status = driver_create(&options, birth, node->time, &driver);
-	blocked_since(node, began_ns);
+	node_blocked_since(node, began_ns);
 	if (status != STATUS_OK)
 		return status;
 	hosted = hosted_add(node, group, policy, driver);
@@ -558,11 +576,32 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 		driver_close(driver);
 		return STATUS_NO_MEMORY;
 	}
+	if (group != META_GROUP)
+		hosted_protect(node, hosted, policy);
 	hosted->clean->newcomer = birth == NULL;
 	log_info("replica created", LOG_H("group", group), LOG_U("replica", replica), LOG_B("learns", birth == NULL),
 		LOG_B("witness", witness));
 	node_touch(node, hosted);
 	return STATUS_OK;
+}
+
+void hosted_release(struct node *node, struct hosted *hosted)
+{
+	assert(hosted != node->meta);
+	assert(hosted->reading == 0);
+	gateway_changes_end(node, hosted);
+	exports_end(hosted);
+}
+
+void hosted_forget(struct node *node, struct hosted *hosted)
+{
+	assert(hosted->reading == 0);
+	if (heap_node_queued(&hosted->timer))
+		heap_remove(&node->timers, &hosted->timer);
+	list_remove(&hosted->turns);
+	list_remove(&hosted->writing);
+	table_remove(node, hosted);
+	hosted_free(hosted);
 }
 
 void node_unhost(struct node *node, struct hosted *hosted)
@@ -571,20 +610,11 @@ void node_unhost(struct node *node, struct hosted *hosted)
 	const uint64_t began_ns = node->io.now(node->io.arg);
 	enum status status;
 
-	assert(hosted != node->meta);
-	assert(hosted->reading == 0);
-	if (heap_node_queued(&hosted->timer))
-		heap_remove(&node->timers, &hosted->timer);
-	if (hosted->queued)
-		list_remove(&hosted->turns);
-	erasure_leaving(node, hosted);
-	gateway_changes_end(node, hosted);
-	exports_end(hosted);
+	erasure_leaving(node, group, replica, hosted->policy, engine_size(driver_engine(hosted->driver)));
+	hosted_release(node, hosted);
 	status = driver_destroy(hosted->driver);
-	blocked_since(node, began_ns);
-	list_remove(&hosted->writing);
-	table_remove(node, hosted);
-	hosted_free(hosted);
+	node_blocked_since(node, began_ns);
+	hosted_forget(node, hosted);
 	log_info("replica removed", LOG_H("group", group), LOG_U("replica", replica),
 		LOG_S("status", status_name(status)));
 	if (status != STATUS_OK) {

@@ -5,6 +5,7 @@
 #define DOMICILE_SERVER_NODE_INTERNAL_H
 
 #include "replication/cluster_clock.h"
+#include "server/node/closed.h"
 #include "server/node/core.h"
 #include "server/node/services.h"
 
@@ -48,6 +49,8 @@ struct node {
 	struct group_effects *effects;
 	struct codec_scratch *scratch;
 	struct hosted *meta;
+	struct closed_replica *closed; /* Sorted by group. No group is both here and in `table`. */
+	size_t closed_count;
 
 	struct pending *pending;
 	uint32_t pending_free, pending_used, pending_count; /* used: slots that were ever taken */
@@ -88,6 +91,11 @@ void node_journal_judged(struct node *node);
 /* node_open.c */
 enum status node_begin(struct node *node, const char **why) MUST; /* opens journal, engines, replicas */
 
+/* node_closed.c */
+/* At startup: adds a replica whose engine cannot be opened, or closes one that has not started. */
+enum status closed_add(struct node *node, struct closed_replica closed) MUST;
+enum status closed_add_unstarted(struct node *node, struct hosted *hosted) MUST;
+
 /* node_hosted.c */
 extern const struct driver_owner hosted_callbacks; /* their arg is the node */
 bool hosted_grow(struct node *node) MUST;	   /* room for more replicas; false: no memory */
@@ -96,5 +104,11 @@ struct hosted *hosted_add(
 void hosted_free(struct hosted *hosted);					    /* Its driver is already closed. */
 void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct driver_options *options);
 void node_unhost(struct node *node, struct hosted *hosted);
+/* A replica leaves the table in three steps: hosted_release(), the end of its driver, and hosted_forget(). */
+void hosted_release(struct node *node, struct hosted *hosted);
+void hosted_forget(struct node *node, struct hosted *hosted);
+/* Has its new files and journal records encrypted with the policy's key. Needs the journal. */
+void hosted_protect(struct node *node, struct hosted *hosted, uint64_t policy);
+void node_blocked_since(struct node *node, uint64_t began_ns); /* Counts towards node_may_block(). */
 
 #endif

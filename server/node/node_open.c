@@ -10,13 +10,16 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "replication/group/hlc.h"
+#include "server/node/compliance/node_ledger.h"
 #include "server/node/control/map_gate.h"
 #include "server/node/control/outside.h"
+#include "server/node/encryption/locking.h"
 #include "server/node/gateway/export.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/recovery/fence.h"
 #include "storage/engine/engine_checkpoint.h"
+#include "storage/engine/engine_encryption.h"
 #include "storage/engine/engine_writer.h"
 #include "wire/codec.h"
 
@@ -24,6 +27,9 @@
  */
 
 enum { ORPHANS_MAX = 1024, STRANGER_MS = 5000 /* a node that was just admitted is in our map before that */ };
+
+static const char NODE_KEY_MISSING[] =
+	"the key of the node's own files is not available; check DATA_KEYS in the data directory";
 
 struct recovery {
 	struct node *node;
@@ -41,6 +47,8 @@ static struct driver *recovered(void *arg, uint64_t group)
 
 	if (hosted != NULL)
 		return hosted->driver;
+	if (node_closed(recovery->node, group) != NULL)
+		return NULL;
 	for (uint32_t i = 0; i < recovery->orphans; i++) {
 		if (recovery->orphan[i] == group)
 			return NULL;
@@ -97,28 +105,82 @@ static void recover_corrupt(void *arg, uint64_t group, uint64_t index, uint64_t 
 		driver_recovered_corrupt(driver, index, term);
 }
 
+/* A group without an engine is an orphan, as it would be with its key. */
+static void recover_locked(void *arg, uint64_t group)
+{
+	struct recovery *recovery = arg;
+	struct node *node = recovery->node;
+
+	if (recovered(arg, group) == NULL || recovery->status != STATUS_OK)
+		return;
+	struct hosted *hosted = node_hosted(node, group);
+
+	locking_close(node, hosted->key_policy);
+	recovery->refusal = group == META_GROUP ? NODE_KEY_MISSING : "out of memory";
+	recovery->status = group == META_GROUP ? STATUS_KEY_UNAVAILABLE : closed_add_unstarted(node, hosted);
+}
+
 static enum status recover_finished(void *arg, uint64_t flushes)
 {
 	struct recovery *recovery = arg;
 
+	if (recovery->status != STATUS_OK)
+		return recovery->status;
 	recovery->status =
 		disk_loss_check(recovery->node, flushes, recovery->orphan, recovery->orphans, &recovery->refusal);
 	disk_space_opened(recovery->node);
 	return recovery->status;
 }
 
+/* Which group and policy an engine belongs to, without the policy's key. Either is 0 if nothing tells. */
+static struct closed_replica identify(struct node *node, uint64_t replica)
+{
+	struct closed_replica found = { .replica = replica };
+
+	if (!node_ledger_replica(node, replica, &found.group, &found.policy) &&
+		driver_label_group(node->engines, replica, &found.group) != STATUS_OK)
+		found.group = 0;
+	if (found.policy == 0 && found.group != META_GROUP &&
+		engine_stored_policy(node->engines, replica, &found.policy) != STATUS_OK)
+		found.policy = 0;
+	return found;
+}
+
+static enum status add_locked(struct node *node, struct closed_replica found)
+{
+	if (found.group == 0 || found.group == META_GROUP)
+		return STATUS_KEY_UNAVAILABLE;
+	const enum status status = closed_add(node, found);
+
+	locking_close(node, found.policy);
+	return status;
+}
+
+static bool is_locked(const struct node *node, uint64_t policy)
+{
+	return policy != NODE_POLICY &&
+	       (locking_holds(node, policy) || data_keys_policy_locked(node->data_keys, policy));
+}
+
 static bool found_engine(void *arg, uint64_t replica)
 {
 	struct recovery *recovery = arg;
 	struct node *node = recovery->node;
+	const struct closed_replica found = identify(node, replica);
 	struct driver_options options;
-	struct driver *driver;
+	struct driver *driver = NULL;
 	struct hosted *hosted;
 
 	/* Which group it is of is in the engine itself. */
 	hosted_options(node, 0, replica, &options);
 	options.map = node->map;
-	recovery->status = driver_open(&options, &driver);
+	if (found.policy != 0)
+		engine_protect(node->engines, replica, found.policy);
+	recovery->status = is_locked(node, found.policy) ? STATUS_KEY_UNAVAILABLE : driver_open(&options, &driver);
+	if (recovery->status == STATUS_KEY_UNAVAILABLE) {
+		recovery->status = add_locked(node, found);
+		return recovery->status == STATUS_OK;
+	}
 	if (recovery->status == STATUS_NOT_FOUND) {
 		/* Its birth never became durable: nothing was promised by it. */
 		recovery->status = engine_remove(node->engines, replica);
@@ -130,8 +192,30 @@ static bool found_engine(void *arg, uint64_t replica)
 	if (hosted == NULL) {
 		driver_close(driver);
 		recovery->status = STATUS_NO_MEMORY;
+		return false;
 	}
-	return hosted != NULL;
+	hosted->key_policy = found.policy;
+	return true;
+}
+
+/* Gives the replicas the journal. Those whose policy has turned out to be locked are closed instead. */
+static enum status attach_journal(struct node *node)
+{
+	for (size_t i = 0; i < node->table_size;) {
+		struct hosted *hosted = node->table[i];
+
+		if (hosted != NULL && locking_holds(node, hosted->key_policy)) {
+			if (closed_add_unstarted(node, hosted) != STATUS_OK)
+				return STATUS_NO_MEMORY;
+			continue; /* Another may have moved into slot i. */
+		}
+		if (hosted != NULL)
+			driver_set_journal(hosted->driver, node->journal);
+		if (hosted != NULL && hosted->key_policy != 0)
+			hosted_protect(node, hosted, hosted->key_policy);
+		i++;
+	}
+	return STATUS_OK;
 }
 
 static enum status start_replicas(struct node *node, const char **why)
@@ -176,6 +260,7 @@ enum status node_begin(struct node *node, const char **why)
 		.cut = recover_cut,
 		.reset = recover_reset,
 		.corrupt = recover_corrupt,
+		.locked = recover_locked,
 		.finished = recover_finished,
 	};
 	struct engine_options engines = { .cache_size = node->options.cache_size,
@@ -233,7 +318,7 @@ enum status node_begin(struct node *node, const char **why)
 	if (status == STATUS_OK)
 		status = recovery.status;
 	if (status != STATUS_OK) {
-		*why = "a shard engine could not be opened";
+		*why = status == STATUS_KEY_UNAVAILABLE ? NODE_KEY_MISSING : "a shard engine could not be opened";
 		return status;
 	}
 	status = services_open(node, SERVICE_ENGINES_OPEN, why);
@@ -264,11 +349,10 @@ enum status node_begin(struct node *node, const char **why)
 			return status;
 		}
 	}
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] != NULL)
-			driver_set_journal(node->table[i]->driver, node->journal);
-	}
-	status = services_recovered(node, why);
+	*why = "out of memory";
+	status = attach_journal(node);
+	if (status == STATUS_OK)
+		status = services_recovered(node, why);
 	if (status == STATUS_OK)
 		status = outside_begin(node, why);
 	if (status != STATUS_OK)
@@ -439,7 +523,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 		status = services_open(node, SERVICE_LOCKED, why);
 	if (status == STATUS_OK && node->identity.node != 0)
 		status = node_begin(node, why);
-	if (status == STATUS_OK && node->running && node->hosted_count == 0)
+	if (status == STATUS_OK && node->running && node->hosted_count + node->closed_count == 0)
 		unbegin(node);
 	if (status != STATUS_OK) {
 		node_close(node);
@@ -478,6 +562,7 @@ void node_close(struct node *node)
 	if (node->lock != NULL)
 		identity_unlock(node->lock);
 	free(node->table);
+	free(node->closed);
 	free(node->timer_nodes);
 	free(node->map);
 	free(node->bootstrap_map);

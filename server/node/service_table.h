@@ -52,7 +52,8 @@
 	SERVICE(disk_search, struct disk_search)                                                                       \
 	SERVICE(cluster_check, void)                                                                                   \
 	SERVICE(cluster_init, struct cluster_init)                                                                     \
-	SERVICE(feeds, struct node_feeds)
+	SERVICE(feeds, struct node_feeds)                                                                              \
+	SERVICE(locking, struct locking)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \

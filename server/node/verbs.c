@@ -128,6 +128,7 @@ static const struct verb verbs[] = {
 	PEER("backup.retention",     backup_retention_delegated),
 	PEER("load.poll",            autopilot_load_polled),
 	PEER("load.report",          autopilot_load_reported),
+	PEER("locking.closed",       locking_peer_told),
 	PEER("node.told",            node_status_told),
 	PEER("rtt",                  rtt_received),
 

@@ -52,6 +52,8 @@ verb_request_fn erase_confirm_requested, ledger_heads_requested, ledger_read_req
 verb_request_fn admin_change_requested, cluster_init_requested, map_gate_status_requested, metrics_requested,
 	plan_requested;
 verb_peer_fn admin_change_reported;
+/* encryption/ */
+verb_peer_fn locking_peer_told;
 /* feed/ */
 verb_request_fn feed_create_requested, feed_delete_requested;
 /* placement/ */

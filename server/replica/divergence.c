@@ -195,6 +195,20 @@ void divergence_expired(struct driver *driver)
 	divergence_settle(driver);
 }
 
+void divergence_store_hint(struct driver *driver)
+{
+	if (driver->divergence.hint_due_ns == 0)
+		return;
+	driver->divergence.hint_due_ns = driver->now_ns;
+	divergence_expired(driver);
+}
+
+bool driver_log_diverged(const struct journal *journal, uint64_t group)
+{
+	struct journal_state state;
+	return journal_read_state(journal, group, &state) == STATUS_OK && state.commit_hint == HINT_DIVERGED;
+}
+
 uint64_t divergence_deadline(const struct driver *driver)
 {
 	return driver->divergence.hint_due_ns != 0 ? driver->divergence.hint_due_ns : UINT64_MAX;

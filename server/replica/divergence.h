@@ -36,6 +36,7 @@ void divergence_send_vote(struct driver *driver, const struct message *request);
 bool divergence_admits(struct driver *driver, const struct message *message, struct node_time time);
 void divergence_settle(struct driver *driver); /* After each step of the group. */
 void divergence_expired(struct driver *driver);
+void divergence_store_hint(struct driver *driver); /* Now, if one is due later. */
 uint64_t divergence_deadline(const struct driver *driver);
 
 #endif

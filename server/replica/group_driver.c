@@ -424,7 +424,7 @@ void driver_peer(struct driver *driver, uint64_t node, enum liveness_change chan
 {
 	if (driver->failed || !driver->started)
 		return;
-	if (change == LIVENESS_RESTARTED)
+	if (change == LIVENESS_RESTARTED || change == LIVENESS_CLOSED)
 		driver_snapshot_peer_restarted(driver, node);
 	polling_wake(driver, 0);
 	struct group_event event = { .kind = GROUP_PEER };
@@ -505,6 +505,8 @@ static struct driver *driver_new(const struct driver_options *options)
 		return NULL;
 	driver->options = *options;
 	driver->owner = options->owner;
+	driver->options.seed += options->reopened_ns;
+	driver->forward_number = options->reopened_ns;
 	driver->repair_deadline_ns = UINT64_MAX;
 	driver->expiring.next_us = driver->expiring.look_ns = UINT64_MAX;
 	tail_init(&driver->tail);
@@ -530,7 +532,8 @@ static enum status group_new(struct driver *driver)
 		.slot_bytes = PROPOSE_BYTES_MAX,
 		.election_us = driver->options.election_us,
 		.retransmit_us = driver->options.retransmit_us,
-		.drift_ppm = driver->options.drift_ppm };
+		.drift_ppm = driver->options.drift_ppm,
+		.reopened_ns = driver->options.reopened_ns };
 	void *memory = calloc(1, group_size(&config));
 	if (!memory)
 		return STATUS_NO_MEMORY;
@@ -652,9 +655,26 @@ static void driver_end(struct driver *driver)
 	unwatch_members(driver);
 }
 
+uint64_t driver_stop(struct driver *driver, struct node_time time)
+{
+	struct group_event event = { .kind = GROUP_CLOSING };
+	assert(driver->started);
+	if (driver->failed)
+		return UINT64_MAX; /* The node is stopping. */
+	driver_step(driver, &event, time);
+	divergence_store_hint(driver);
+	engine_compact_cancel(driver->engine);
+	driver->stopped = !driver->failed && !driver_replacing_engine(driver);
+	driver->failed = true;
+	driver->tickets_begin = driver->tickets_end;
+	return group_promise_end_ns(driver->group);
+}
+
 void driver_close(struct driver *driver)
 {
 	driver_end(driver);
+	if (driver->stopped) /* Nothing can call it any more. */
+		driver->failed = false;
 	enum status status = STATUS_OK;
 	if (!driver->failed && driver->started)
 		status = driver_is_meta(driver) ? meta_checkpoint(driver) : driver_effects_save(driver);

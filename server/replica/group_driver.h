@@ -101,6 +101,9 @@ struct driver_options {
 	bool recovery_enabled;	 /* The cluster has FEATURE_RECOVERY; see also driver_enable_recovery. */
 	bool state_lost;	 /* The replica starts out recovering; see also driver_state_lost. */
 	bool accept_data_loss;	 /* Recovery may finish even if a whole write quorum lost state. */
+	/* When this process opened the replica again; 0 the first time. It sets the replica's message numbers apart
+	 * from those of before, as a new boot does after a restart. */
+	uint64_t reopened_ns;
 };
 
 struct node_time;
@@ -129,6 +132,12 @@ bool driver_blocked(const struct driver *driver);
 enum status driver_destroy(struct driver *driver) MUST;
 void driver_close(struct driver *driver);   /* flushes the engine; frees */
 void driver_abandon(struct driver *driver); /* frees, writes nothing: what a crash leaves is what is there */
+/* Takes the replica out of its group while the node keeps running. It then does nothing but finish its jobs, and
+ * driver_close() answers whoever still waits. Returns when its promises end: it must not be opened again before. */
+uint64_t driver_stop(struct driver *driver, struct node_time time);
+/* These two are for a replica that is not open, and need no key of its policy. */
+enum status driver_label_group(struct engine_shared *engines, uint64_t replica, uint64_t *group) MUST;
+bool driver_log_diverged(const struct journal *journal, uint64_t group);
 /* Everything applied to disk now; the journal forgets it, but for at most `keep` entries that a follower still lacks.
  * NO_SPACE: later; nothing else has changed. */
 enum status driver_flush(struct driver *driver, uint64_t keep, struct node_time time) MUST;

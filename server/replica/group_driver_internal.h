@@ -190,6 +190,7 @@ struct driver {
 	struct group *group;
 	struct engine *engine;
 	bool started, failed;
+	bool stopped;	 /* `failed` was set by driver_stop(), and the engine may still be flushed. */
 	bool stepping;	 /* within the effects of a step */
 	bool leads;	 /* as of the last GROUP_ROLE */
 	uint64_t leader; /* replica, likewise; 0: unknown */

@@ -102,6 +102,20 @@ static enum status take_map(struct driver *driver, struct bytes row)
 	return status;
 }
 
+enum status driver_label_group(struct engine_shared *engines, uint64_t replica, uint64_t *group)
+{
+	struct buffer *label = NULL;
+	const enum status status = engine_label_read(engines, replica, &label);
+	if (status != STATUS_OK)
+		return status;
+	struct unpacker unpacker;
+	unpack_init(&unpacker, buffer_bytes(label));
+	const uint8_t version = unpack_u8(&unpacker);
+	*group = unpack_u64(&unpacker);
+	buffer_unref(label);
+	return version == LABEL_VERSION && *group != 0 ? STATUS_OK : STATUS_CORRUPT;
+}
+
 /* The label becomes what the replica knows of itself. CORRUPT: there is none, or not of this group. */
 enum status label_load(struct driver *driver)
 {

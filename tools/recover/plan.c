@@ -171,6 +171,8 @@ static bool can_lead(const struct group_plan *plan, const struct survey_replica 
 		const int at = membership_find(&membership, other->replica);
 		if (at < 0 || other->recovering || other->condition == REPLICA_HAS_DIVERGED)
 			continue;
+		if (other->condition == REPLICA_IS_LOCKED)
+			continue;
 		present |= (member_set)1 << at;
 		if (!log_position_before(candidate->last, other->last))
 			granting |= (member_set)1 << at;
@@ -193,6 +195,10 @@ static enum group_verdict verdict_of(const struct group_plan *plan)
 	}
 	if (has_quorum)
 		return GROUP_HAS_QUORUM;
+	for (unsigned i = 0; i < plan->survivor_count; i++) {
+		if (plan->survivors[i].replica->condition == REPLICA_IS_LOCKED)
+			return GROUP_IS_LOCKED;
+	}
 	return plan->chosen != NULL ? GROUP_RECOVERABLE : GROUP_HAS_NO_COPY;
 }
 

@@ -53,8 +53,8 @@ static void add_other_shards(const struct recovery *recovery, json_t *view)
 			continue;
 		}
 		plan_group(&recovery->survey, recovery->map, shard->id, &plan);
-		if (!map_shard_empty(shard) && plan.verdict >= GROUP_RECOVERABLE)
-			json_array_append_new(plan.verdict == GROUP_RECOVERABLE ? later : never, json_id(shard->id));
+		if (!map_shard_empty(shard) && plan.verdict > GROUP_HAS_QUORUM)
+			json_array_append_new(plan.verdict == GROUP_HAS_NO_COPY ? never : later, json_id(shard->id));
 	}
 	set(view, "other_shards_without_quorum", later);
 	set(view, "shards_without_copy", never);

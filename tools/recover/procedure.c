@@ -192,6 +192,11 @@ static bool check_recoverable(struct recovery *recovery, const struct group_plan
 	case GROUP_HAS_QUORUM:
 		return fail_with(recovery, STATUS_CONFLICT, "wait for the election, or see `domctl doctor`",
 			plan->lost.count == 0 ? "every member of %s is running" : "%s still has a quorum", name.text);
+	case GROUP_IS_LOCKED:
+		return fail_with(recovery, STATUS_CONFLICT,
+			"restore access to the policy's key, or stop the node to give up its copy; see `domctl "
+			"encryption status`",
+			"%s has a locked replica, which may be its best copy", name.text);
 	case GROUP_HAS_NO_COPY:
 		break;
 	}
@@ -203,6 +208,7 @@ static bool check_recoverable(struct recovery *recovery, const struct group_plan
 static bool plan_all_shards(struct recovery *recovery)
 {
 	struct group_plan plan;
+	uint64_t locked = 0;
 	for (uint32_t i = 0; i < recovery->map->shard_count; i++) {
 		if (map_shard_empty(&recovery->map->shards[i]))
 			continue; /* The child of a split goes when its parent's recovery aborts that. */
@@ -210,7 +216,13 @@ static bool plan_all_shards(struct recovery *recovery)
 		if (plan.verdict == GROUP_RECOVERABLE || may_start_empty(recovery, &plan))
 			add_target(recovery, &plan);
 		else
-			recovery->hopeless_count += plan.verdict == GROUP_HAS_NO_COPY;
+			recovery->hopeless_count +=
+				plan.verdict == GROUP_HAS_NO_COPY || plan.verdict == GROUP_IS_LOCKED;
+		locked = plan.verdict == GROUP_IS_LOCKED ? plan.group : locked;
+	}
+	if (recovery->target_count == 0 && locked != 0) {
+		plan_group(&recovery->survey, recovery->map, locked, &plan);
+		return check_recoverable(recovery, &plan);
 	}
 	if (recovery->target_count == 0 && recovery->hopeless_count > 0)
 		return fail_with(recovery, STATUS_QUORUM_UNAVAILABLE, no_copy_fix(recovery, RECOVER_ALL_SHARDS),
@@ -234,7 +246,7 @@ static bool plan_one_group(struct recovery *recovery, uint64_t group)
 		return fail_with(recovery, STATUS_CONFLICT, "recover the shard that is being split",
 			"%s is being split off and has no keys yet", group_name(group).text);
 	plan_group(&recovery->survey, recovery->map, group, &plan);
-	recovery->has_quorum = plan.verdict < GROUP_RECOVERABLE;
+	recovery->has_quorum = plan.verdict <= GROUP_HAS_QUORUM;
 	if (!check_recoverable(recovery, &plan))
 		return false;
 	add_target(recovery, &plan);

@@ -9,6 +9,7 @@
 #include "server/node/access/gate.h"
 #include "server/node/backup/restore.h"
 #include "server/node/backup/restore_fence.h"
+#include "server/node/closed.h"
 #include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erase_poll.h"
 #include "server/node/compliance/erasure.h"
@@ -132,6 +133,26 @@ static void await_moves(const struct node *node, struct erase_poll *poll)
 			node_map_in_force(node), &poll->request, poll->query.known, hosted->policy, hosted->group);
 		if (move != 0)
 			erase_poll_wait(poll, "operation ", move, " is still moving keys");
+	}
+}
+
+static void await_key(struct erase_poll *poll, uint64_t policy, uint64_t group)
+{
+	if (policy == 0 || erase_covers_shard(&poll->request, &poll->shards, policy, group))
+		erase_poll_wait(poll, "its replica of shard ", group,
+			" is locked, because the policy's encryption key is unavailable");
+}
+
+/* A closed replica can be neither searched nor cleaned. */
+static void await_keys(const struct node *node, struct erase_poll *poll)
+{
+	for (size_t i = 0; i < node_closed_count(node); i++)
+		await_key(poll, node_closed_at(node, i)->policy, node_closed_at(node, i)->group);
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+
+		if (hosted != NULL && hosted->closing)
+			await_key(poll, hosted->key_policy, hosted->group);
 	}
 }
 
@@ -303,6 +324,7 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 		return;
 	}
 	erase_shards_of(map, &poll->request, &poll->shards);
+	await_keys(node, poll);
 	await_moves(node, poll);
 	if (poll->reason[0] != '\0')
 		return;

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "base/time_units.h"
+#include "server/node/closed.h"
 #include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/core.h"
@@ -62,10 +63,9 @@ static void store(struct node *node)
 /* --- replicas that left ---------------------------------------------------------------------------------------------
  */
 
-void erasure_leaving(struct node *node, const struct hosted *hosted)
+void erasure_leaving(struct node *node, uint64_t group, uint64_t replica, uint64_t policy, uint64_t size)
 {
 	struct erasure *erasure;
-	uint64_t replica = driver_replica_id(hosted->driver);
 
 	if (erasures_get(&erasure_state(node)->owed, replica, &erasure) != STATUS_OK) {
 		log_warn("cannot record a replica's removal: too many erasures are pending", LOG_U("replica", replica));
@@ -74,11 +74,11 @@ void erasure_leaving(struct node *node, const struct hosted *hosted)
 	if (erasure->left)
 		return; /* its removal was cut short by the end of a process: it counts from then */
 	*erasure = (struct erasure){ .replica = replica,
-		.group = hosted->group,
-		.policy = hosted->policy,
+		.group = group,
+		.policy = policy,
 		.since_us = node_time(node).wall_us,
-		.within_s = within_s(node, hosted->policy),
-		.size = engine_size(driver_engine(hosted->driver)),
+		.within_s = within_s(node, policy),
+		.size = size,
 		.left = true };
 	store(node);
 }
@@ -236,8 +236,8 @@ static void search_add(struct node *node, struct purge_search *search, const str
 		search->traces[at] = search->traces[at - 1];
 	/* While the group lives here again, what was written since is another replica's. */
 	search->traces[at] = (struct journal_trace){ .group = erasure->group,
-		.upto = node_hosted(node, erasure->group) == NULL ? UINT64_MAX
-								  : journal_erased_segment(node_journal(node)) };
+		.upto = node_replica_of(node, erasure->group) == 0 ? UINT64_MAX
+								   : journal_erased_segment(node_journal(node)) };
 	search->trace_count++;
 }
 
@@ -269,9 +269,7 @@ static void search_begin(struct node *node)
 
 static bool still_hosted(const struct node *node, const struct erasure *erasure)
 {
-	const struct hosted *hosted = node_hosted(node, erasure->group);
-
-	return hosted != NULL && driver_replica_id(hosted->driver) == erasure->replica;
+	return node_replica_of(node, erasure->group) == erasure->replica;
 }
 
 bool erasure_pending(const struct node *node, const struct erasure *erasure)
@@ -369,6 +367,47 @@ static void clean_record(struct node *node, const struct hosted *hosted)
 	erasure->within_s = hosted->clean->within_s;
 	erasure->owes_nothing = !hosted->clean->debt.owed && node_identity(node)->feature_level >= FEATURE_ERASE_DEBT;
 	erasure->since_us = node_time(node).wall_us > (uint64_t)ago_us ? node_time(node).wall_us - (uint64_t)ago_us : 0;
+}
+
+void erasure_closing(struct node *node, struct hosted *hosted)
+{
+	if (driver_is_witness(hosted->driver) || hosted->policy == 0)
+		return;
+	if (!hosted->clean->known)
+		clean_begin(node, hosted);
+	(void)erase_debt_update(hosted, now_of(node));
+	clean_record(node, hosted);
+	erasure_state(node)->dirty = true;
+	look_by(node, now_of(node));
+}
+
+/* NULL unless the closed replica may hold deleted or overwritten data. */
+static struct erasure *closed_debt(const struct node *node, const struct closed_replica *closed)
+{
+	struct erasure *erasure = erasures_find(&erasure_state(node)->owed, closed->replica);
+
+	return erasure != NULL && !erasure->left && !erasure->owes_nothing ? erasure : NULL;
+}
+
+/* Nothing can be erased in a closed replica, but its deadline runs. */
+static void look_at_closed(struct node *node)
+{
+	for (size_t i = 0; i < node_closed_count(node); i++) {
+		struct closed_replica *closed = node_closed_at(node, i);
+		const struct erasure *erasure = closed_debt(node, closed);
+
+		if (erasure == NULL || closed->late)
+			continue;
+		if (node_time(node).wall_us <= erasure->since_us + (uint64_t)erasure->within_s * 1000000) {
+			look_by(node, now_of(node) + LOOK_MS * SIGNED_MS_NS);
+			continue;
+		}
+		closed->late = true;
+		erasure_state(node)->late++;
+		log_warn("deleted values in a locked replica have stayed on disk for longer than erase_within",
+			LOG_H("group", closed->group), LOG_U("within_s", erasure->within_s));
+		node_ledger_overdue(node, closed->group, closed->replica);
+	}
 }
 
 /* Any cleaning of the child that is under way concerns its empty engine, and must not count. */
@@ -666,9 +705,8 @@ static void records_store(struct node *node)
 	}
 	for (uint32_t i = erasure_state(node)->owed.count; i-- > 0;) {
 		const struct erasure *erasure = &erasure_state(node)->owed.at[i];
-		const struct hosted *hosted = node_hosted(node, erasure->group);
 
-		if (!erasure->left && (hosted == NULL || driver_replica_id(hosted->driver) != erasure->replica))
+		if (!erasure->left && !still_hosted(node, erasure))
 			erasures_drop(&erasure_state(node)->owed, erasure->replica); /* its birth was never durable */
 	}
 	store(node);
@@ -684,6 +722,7 @@ static void erasure_run(struct node *node)
 	erasure_state(node)->awaits_journal = false;
 	look_at_left(node);
 	look_at_hosted(node);
+	look_at_closed(node);
 	const uint64_t demand_ns = erase_demand_run(node);
 	if (demand_ns < erasure_state(node)->next_ns)
 		erasure_state(node)->next_ns = demand_ns;
@@ -766,6 +805,14 @@ void erasure_numbers(const struct node *node, struct erasure_numbers *numbers)
 		numbers->late += hosted->clean->late;
 		if (now_of(node) - hosted->clean->since_ns > deleted_ns)
 			deleted_ns = now_of(node) - hosted->clean->since_ns;
+	}
+	for (size_t i = 0; i < node_closed_count(node); i++) {
+		const struct erasure *erasure = closed_debt(node, node_closed_at(node, i));
+		const int64_t age_ns =
+			erasure == NULL ? 0 : (int64_t)(node_time(node).wall_us - erasure->since_us) * 1000;
+
+		numbers->late += node_closed_at(node, i)->late;
+		deleted_ns = age_ns > deleted_ns ? age_ns : deleted_ns;
 	}
 	if (numbers->pending > 0 && node_time(node).wall_us > oldest_us)
 		numbers->oldest_s = (node_time(node).wall_us - oldest_us) / 1000000;

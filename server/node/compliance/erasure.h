@@ -57,8 +57,10 @@ struct node_erasure {
 };
 
 /* Around a replica's removal: before, so that it is never forgotten; and when engine and log are told. */
-void erasure_leaving(struct node *node, const struct hosted *hosted);
+void erasure_leaving(struct node *node, uint64_t group, uint64_t replica, uint64_t policy, uint64_t size);
 void erasure_left(struct node *node, uint64_t replica);
+/* Before a replica is closed: notes what it owes, which it takes up again when it is reopened. */
+void erasure_closing(struct node *node, struct hosted *hosted);
 /* Before `child` gets hard links to the files of `parent`: it takes over the deadline for what was deleted in them.
  * Returns false, and must be called again, if that could not be stored. */
 bool erasure_inherit(struct node *node, struct hosted *child, struct hosted *parent) MUST;

@@ -441,6 +441,21 @@ static enum status node_ledger_begin(struct node *node, const char **why)
 	return status;
 }
 
+static void record_if_missing(struct node *node, uint64_t group, uint64_t replica, bool witness)
+{
+	const struct recorded_replica *recorded = replica_find(node->ledger, group, replica);
+	struct ledger_record record = { .kind = LEDGER_CREATED,
+		.flags = LEDGER_RECONCILED | (witness ? LEDGER_WITNESS : 0),
+		.shard = group,
+		.replica = replica };
+
+	if (recorded != NULL && !recorded->gone)
+		return;
+	log_error(
+		"a replica on this node is missing from the ledger", LOG_H("group", group), LOG_U("replica", replica));
+	append_fact(node, &record);
+}
+
 /* A crash came between a replica's files and its record: what is on the disk is true, and the record says that it was
  * found so. A replica without any record of its creation cannot come about by that; an audit asks about it. */
 /* Records where the replicas on the disk differ from those in the ledger. */
@@ -451,10 +466,8 @@ static enum status node_ledger_reconcile(struct node *node, const char **why)
 
 	*why = "the ledger could not be written";
 	for (uint32_t i = 0; i < ledger->replica_count; i++) {
-		const struct hosted *hosted = node_hosted(node, ledger->replicas[i].group);
-
 		if (ledger->replicas[i].gone ||
-			(hosted != NULL && driver_replica_id(hosted->driver) == ledger->replicas[i].replica))
+			node_replica_of(node, ledger->replicas[i].group) == ledger->replicas[i].replica)
 			continue;
 		record.kind = LEDGER_REMOVED;
 		record.shard = ledger->replicas[i].group;
@@ -463,21 +476,13 @@ static enum status node_ledger_reconcile(struct node *node, const char **why)
 	}
 	for (size_t i = 0; i < node->table_size; i++) {
 		const struct hosted *hosted = node->table[i];
-		const struct recorded_replica *recorded;
 
-		if (hosted == NULL)
-			continue;
-		recorded = replica_find(ledger, hosted->group, driver_replica_id(hosted->driver));
-		if (recorded != NULL && !recorded->gone)
-			continue;
-		log_error("a replica on this node is missing from the ledger", LOG_H("group", hosted->group),
-			LOG_U("replica", driver_replica_id(hosted->driver)));
-		record.kind = LEDGER_CREATED;
-		record.flags = LEDGER_RECONCILED | (driver_is_witness(hosted->driver) ? LEDGER_WITNESS : 0);
-		record.shard = hosted->group;
-		record.replica = driver_replica_id(hosted->driver);
-		append_fact(node, &record);
+		if (hosted != NULL)
+			record_if_missing(node, hosted->group, driver_replica_id(hosted->driver),
+				driver_is_witness(hosted->driver));
 	}
+	for (size_t i = 0; i < node->closed_count; i++)
+		record_if_missing(node, node->closed[i].group, node->closed[i].replica, false);
 	return node->failed ? STATUS_IO : write_all(node);
 }
 
@@ -561,6 +566,18 @@ bool node_ledger_unborn(struct node *node, uint64_t group, uint64_t wanted)
 		}
 	}
 	return any;
+}
+
+bool node_ledger_replica(const struct node *node, uint64_t replica, uint64_t *group, uint64_t *policy)
+{
+	for (uint32_t i = 0; i < node->ledger->replica_count; i++) {
+		if (node->ledger->replicas[i].replica != replica)
+			continue;
+		*group = node->ledger->replicas[i].group;
+		*policy = node->ledger->replicas[i].policy;
+		return true;
+	}
+	return false;
 }
 
 bool node_ledger_here(const struct node *node, uint32_t *at, uint64_t *group)

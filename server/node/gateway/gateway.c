@@ -18,6 +18,7 @@
 #include "server/node/compliance/residency.h"
 #include "server/node/control/map_gate.h"
 #include "server/node/directory/subject_jobs.h"
+#include "server/node/encryption/locking.h"
 #include "server/node/gateway/alias_gateway.h"
 #include "server/node/gateway/alias_route.h"
 #include "server/node/gateway/fairness.h"
@@ -410,6 +411,23 @@ static enum status check_request(const struct node *node, const struct request_h
 	return status == STATUS_OK ? check_read_level(ask, why) : status;
 }
 
+/* `more` tells the client that waiting for an election is of no use here. */
+static void reply_locked(struct node *node, uint64_t connection, uint64_t request, const struct policy *policy)
+{
+	char detail[256];
+	struct message reply;
+	struct text text;
+
+	text_init(&text, detail, sizeof(detail));
+	text_add(&text, "the encryption key of policy ");
+	text_add(&text, policy->name);
+	text_add(&text, " is unavailable, so its data is locked; see `domctl encryption status`");
+	gateway_reply_begin(node, &reply, request, STATUS_QUORUM_UNAVAILABLE);
+	reply.reply.more = true;
+	reply.reply.detail = bytes_text(detail);
+	node_reply(node, connection, &reply);
+}
+
 /* A new check that applies to a GET also belongs in shared_read.c. */
 void gateway_request(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
@@ -448,6 +466,10 @@ void gateway_request(
 	request.policy = judge_keys(node, connection, who, message, as_reader, &request.route);
 	if (request.policy == NULL || node_access_refuses(node, connection, who, message))
 		return;
+	if (locking_holds(node, ask->policy)) {
+		reply_locked(node, connection, message->request, request.policy);
+		return;
+	}
 	request.hosted = hosted = node_hosted(node, ask->shard);
 	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver)) {
 		/* Only a client with an old map comes here for a shard that moved; one with ours came before the

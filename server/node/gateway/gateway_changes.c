@@ -250,7 +250,8 @@ void gateway_changes_end(struct node *node, struct hosted *hosted)
 		struct pending *pending = LIST_ENTRY(link, struct pending, awaiting);
 
 		gateway_reply(node, pending->connection, pending->request, STATUS_QUORUM_UNAVAILABLE,
-			"this node's replica of the shard is being removed");
+			hosted->closing ? "the policy's encryption key is unavailable on this node"
+					: "this node's replica of the shard is being removed");
 		pending_release(node, pending);
 	}
 }

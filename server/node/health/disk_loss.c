@@ -6,6 +6,7 @@
 
 #include "base/io_error.h"
 #include "base/log.h"
+#include "server/node/closed.h"
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
@@ -162,7 +163,7 @@ static enum status disk_loss_open(struct node *node, const char **why)
 static const char *local_evidence(const struct node *node, uint64_t flushes)
 {
 	const struct disk_loss *loss = disk_loss_state(node);
-	if (flushes == 0 && node_hosted_count(node) > 0)
+	if (flushes == 0 && node_hosted_count(node) + node_closed_count(node) > 0)
 		return "there are replicas but no journal";
 	if (flushes < loss->progress.flushes)
 		return "the journal ends before the point recorded in PROGRESS";
@@ -302,14 +303,14 @@ uint64_t disk_loss_current_epoch(const struct node *node)
 											  : 0;
 }
 
-/* Whether the map names a replica of the shard here that has not been created, or not again. */
+/* Whether the map names a replica of the shard here that has not been created, or not again, or is closed. */
 static bool replica_missing(const struct node *node, const struct map_shard *shard)
 {
 	const struct map_replica *own = map_replica_on(shard->replicas, shard->replica_count, node_self(node));
 	const struct hosted *hosted = node_hosted(node, shard->id);
 	if (own == NULL)
 		own = map_replica_on(shard->wanted, shard->wanted_count, node_self(node));
-	return own != NULL && (hosted == NULL || driver_replica_id(hosted->driver) != own->replica);
+	return own != NULL && (hosted == NULL || hosted->closing || driver_replica_id(hosted->driver) != own->replica);
 }
 
 /* The disk may have forgotten whole replicas. Only a current map tells which ones. */

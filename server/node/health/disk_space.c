@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "server/node/closed.h"
 #include "server/node/compliance/erasure.h"
 #include "server/node/core.h"
 #include "server/replica/disk_pressure.h"
@@ -19,6 +20,9 @@ static const uint64_t AMPLE_BYTES = UINT64_C(4) * DISK_COMPACTION_MAX;
 enum { FLUSHES_MAX = 16, FLUSHES_MAX_WHEN_FULL = 1 }; /* Flushes that run together may together lack space. */
 
 struct disk_space {
+	bool moving_closed;		 /* The logs of closed replicas are being copied forward. */
+	uint64_t closed_mark;		 /* The journal's mark for that. */
+	uint64_t closed_written;	 /* The bytes that the journal had written when that last ended. */
 	uint64_t reserve, start_reserve; /* Bytes that the files hold. */
 	enum disk_level level;
 	bool journal_full; /* At the last check. */
@@ -144,6 +148,26 @@ static void shed_logs(struct node *node, const struct disk_budget *budget)
 		disk_space_state(node)->probe_ns = node_now_ns(node) + BUSY_PERIOD_NS;
 }
 
+/* The log of a closed replica cannot be trimmed, and would keep all later segments too. Erasing copies it forward. That
+ * is repeated only when the journal has grown again, since those logs alone may exceed the limit. */
+static void move_closed_logs(struct node *node, const struct disk_budget *budget)
+{
+	struct disk_space *space = disk_space_state(node);
+	struct journal *journal = node_journal(node);
+	struct journal_stats stats;
+	bool in_the_way = false;
+
+	for (size_t i = 0; i < node_closed_count(node) && !in_the_way; i++)
+		in_the_way = journal_last_beyond(journal, node_closed_at(node, i)->group, budget->journal_limit) != 0;
+	if (space->moving_closed ? !journal_erased(journal, space->closed_mark) : !in_the_way)
+		return;
+	journal_stats(journal, &stats);
+	if (space->moving_closed)
+		space->closed_written = stats.bytes_written;
+	space->moving_closed = in_the_way && stats.bytes_written - space->closed_written > budget->journal_limit / 2 &&
+			       journal_erase(journal, &space->closed_mark) == STATUS_OK;
+}
+
 static void set_level(struct node *node, enum disk_level level, uint64_t free_bytes)
 {
 	struct disk_space *space = disk_space_state(node);
@@ -178,6 +202,7 @@ void disk_space_check(struct node *node)
 		over_limit || budget.level != DISK_HAS_SPACE ? node_now_ns(node) + SHORT_PERIOD_NS : UINT64_MAX;
 	if (over_limit) {
 		shed_logs(node, &budget);
+		move_closed_logs(node, &budget);
 		node_flush_wanted(node);
 	}
 	if (budget.level != DISK_HAS_SPACE && usage.has_deletions)

@@ -10,6 +10,7 @@
 #include <limits.h>
 
 #include "base/log.h"
+#include "server/node/encryption/locking.h"
 #include "server/node/health/fitness.h"
 #include "server/node/placement/leading.h"
 #include "server/node/placement/mover.h"
@@ -54,6 +55,7 @@ bool leading_able(const struct node *node, const struct hosted *hosted, const st
 	return member->role_new == ROLE_VOTER && liveness_alive(node_liveness(node), member->node, node_now_ns(node)) &&
 	       liveness_may_be_elected(node_liveness(node), member->node, node_now_ns(node)) &&
 	       (node_resigning(node) || !liveness_impaired(node_liveness(node), member->node)) &&
+	       !locking_peer_holds(node, member->node, hosted->policy) &&
 	       !driver_peer_damaged(hosted->driver, member->replica, node_now_ns(node)) &&
 	       group_progress(group, member->replica, &progress) &&
 	       (progress.keeps_up ||

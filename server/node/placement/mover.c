@@ -124,14 +124,17 @@ static void forget_learners(struct membership *next, const struct membership *wa
 	next->count = (uint8_t)kept;
 }
 
-static bool replaces_dead_voter(const struct node *node, const struct membership *now, const struct membership *wanted)
+static bool replaces_dead_voter(const struct node *node, const struct group *group, const struct membership *wanted)
 {
+	const struct membership *now = group_membership(group);
+
 	for (unsigned i = 0; i < now->count; i++) {
 		const struct member *member = &now->at[i];
 
 		if (membership_is_voter(now, member->replica) && !membership_is_voter(wanted, member->replica) &&
 			member->node != node->identity.node &&
-			!liveness_alive(node->liveness, member->node, node->time.now_ns))
+			(!liveness_alive(node->liveness, member->node, node->time.now_ns) ||
+				group_member_closed(group, member->replica)))
 			return true;
 	}
 	return false;
@@ -171,7 +174,7 @@ static bool next_membership(const struct node *node, const struct group *group, 
 				behind = true;
 			/* Promoted now, it and one recovering voter could form a write quorum and both wait for the
 			 * operator. But its poll needs every voter, so a dead one must be replaced first. */
-			if (!behind && progress.polling && !replaces_dead_voter(node, now, wanted))
+			if (!behind && progress.polling && !replaces_dead_voter(node, group, wanted))
 				behind = true;
 		}
 	}
@@ -611,6 +614,24 @@ static bool take_feature_level(struct node *node)
 	return identity_kept(node, &before);
 }
 
+/* Removes the closed replicas that the map no longer names. Returns false if any of them is left. */
+static bool remove_closed(struct node *node)
+{
+	bool settled = true, in_force;
+
+	for (size_t i = node->closed_count; i-- > 0 && !node->failed;) {
+		const struct closed_replica *closed = &node->closed[i];
+		const struct map_shard *shard = map_shard_find(node_map_in_force(node), closed->group);
+		const struct map_replica *own = shard == NULL ? NULL : own_replica(node, shard, &in_force);
+
+		if (own != NULL && own->replica == closed->replica)
+			continue;
+		if (!take_epoch(node) || !closed_remove(node, closed))
+			settled = false;
+	}
+	return settled;
+}
+
 static bool host_shard(struct node *node, const struct map_shard *shard)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -620,6 +641,8 @@ static bool host_shard(struct node *node, const struct map_shard *shard)
 	struct membership birth;
 	enum status status;
 
+	if (node_closed(node, shard->id) != NULL)
+		return true;
 	if (hosted == NULL && node_ledger_unborn(node, shard->id, own == NULL ? 0 : own->replica))
 		erasure_take_gone(node);
 	if (hosted == NULL && (own == NULL || overtaken(shard, own->replica)))
@@ -672,7 +695,7 @@ static bool leave_gone(struct node *node)
 			hosted->doomed = hosted->gone = true;
 	}
 	for (uint32_t at = 0; node_ledger_here(node, &at, &group);)
-		if (group != META_GROUP && node_hosted(node, group) == NULL && map_shard_find(map, group) == NULL &&
+		if (group != META_GROUP && node_replica_of(node, group) == 0 && map_shard_find(map, group) == NULL &&
 			node_ledger_unborn(node, group, 0))
 			erasure_take_gone(node);
 	return settled;
@@ -770,6 +793,8 @@ static bool may_stop(const struct node *node)
 
 	if (node->hosted_count > (meta != NULL ? 1 : 0))
 		return false;
+	if (node->closed_count > 0)
+		return false;
 	if (erasure_owed(node))
 		return false; /* no node starts from here again to purge it */
 	return meta == NULL || outside_left_out(node) ||
@@ -819,6 +844,8 @@ void mover_run(struct node *node)
 	if (!take_feature_level(node))
 		settled = false;
 	gone = decommissioned(node);
+	if (!remove_closed(node))
+		settled = false;
 	for (uint32_t i = 0; i < map->shard_count && !node->failed; i++) {
 		const struct map_shard *shard = &map->shards[i];
 		struct hosted *hosted;

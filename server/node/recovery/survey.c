@@ -1,6 +1,7 @@
 /* See survey.h. */
 #include "server/node/recovery/survey.h"
 
+#include "server/node/closed.h"
 #include "server/node/compliance/residency.h"
 #include "server/node/core.h"
 #include "server/node/health/probes.h"
@@ -10,6 +11,8 @@
 enum replica_condition survey_condition(struct node *node, const struct hosted *hosted)
 {
 	const struct driver *driver = hosted->driver;
+	if (hosted->closing)
+		return REPLICA_IS_LOCKED;
 	if (driver_diverged(driver))
 		return REPLICA_HAS_DIVERGED;
 	if (driver_is_witness(driver))
@@ -62,7 +65,7 @@ static void encode(struct node *node, const struct survey_node *survey, struct p
 	survey_node_encode(survey, packer);
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		const struct hosted *hosted = node_hosted_at(node, i);
-		if (hosted == NULL || hosted->doomed)
+		if (hosted == NULL || (hosted->doomed && !hosted->closing))
 			continue;
 		const struct group *group = driver_group(hosted->driver);
 		const struct survey_replica replica = { .group = hosted->group,
@@ -74,6 +77,12 @@ static void encode(struct node *node, const struct survey_node *survey, struct p
 			.serving = driver_may_read(hosted->driver, node_now_ns(node)),
 			.recovering = driver_recovering(hosted->driver),
 			.membership = *group_membership(group) };
+		survey_replica_encode(&replica, packer);
+	}
+	for (size_t i = 0; i < node_closed_count(node); i++) {
+		const struct survey_replica replica = { .group = node_closed_at(node, i)->group,
+			.replica = node_closed_at(node, i)->replica,
+			.condition = REPLICA_IS_LOCKED };
 		survey_replica_encode(&replica, packer);
 	}
 }

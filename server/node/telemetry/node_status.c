@@ -98,6 +98,8 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 		json_write_string(json, "state", "recovering");
 	if (driver_diverged(hosted->driver))
 		json_write_string(json, "state", "diverged");
+	else if (hosted->closing)
+		json_write_string(json, "state", "locked");
 	if (status.role == GROUP_LEADER) {
 		status_copies(node, hosted, json);
 		if (status.degraded)
@@ -105,6 +107,26 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 		json_write_u64(json, "due_index", lag_due_index(node, hosted));
 		status_members(hosted, status.durable, json);
 	}
+	json_end(json);
+}
+
+/* Its position in the log is unknown. */
+static void status_closed(const struct closed_replica *closed, struct json_writer *json)
+{
+	json_begin_object(json, NULL);
+	json_write_id(json, "shard", closed->group);
+	json_write_id(json, "policy", closed->policy);
+	json_write_id(json, "replica", closed->replica);
+	json_write_string(json, "role", "follower");
+	json_write_string(json, "member", "none");
+	json_write_u64(json, "term", 0);
+	json_write_u64(json, "last", 0);
+	json_write_u64(json, "commit", 0);
+	json_write_u64(json, "applied", 0);
+	json_write_u64(json, "size", closed->size);
+	json_write_id(json, "leader_node", 0);
+	json_write_bool(json, "lease", false);
+	json_write_string(json, "state", "locked");
 	json_end(json);
 }
 
@@ -232,6 +254,8 @@ static struct buffer *status_make(const struct node *node, bool slow)
 	for (size_t i = 0; i < node->table_size; i++)
 		if (node->table[i] != NULL && text.size + 4096 <= text.capacity)
 			status_replica(node, node->table[i], json);
+	for (size_t i = 0; i < node->closed_count && text.size + 4096 <= text.capacity; i++)
+		status_closed(&node->closed[i], json);
 	json_end(json);
 	status_residency(node, json);
 	erasure_json(node, json);

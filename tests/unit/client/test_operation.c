@@ -1286,6 +1286,42 @@ static void test_a_rejected_certificate(void **state)
 	bench_end(&bench);
 }
 
+/* Runs an operation to its end. Of the shard's three replicas, `locked` lack the key, and the others have no quorum. */
+static void lock_until_finished(struct bench *bench, unsigned locked)
+{
+	while (bench->action.kind != OPERATION_FINISHED) {
+		const struct message_reply reply = { .status = STATUS_QUORUM_UNAVAILABLE,
+			.more = bench->operation.tried_count <= locked,
+			.detail = bytes_text(bench->operation.tried_count <= locked ? "no key" : "no leader") };
+		if (bench->action.kind != OPERATION_SEND)
+			expire(bench);
+		else
+			bench->action =
+				operation_replied(&bench->operation, bench->action.attempt, &reply, bench->now_ns);
+		operation_check(&bench->operation);
+	}
+}
+
+static void test_a_locked_policy(void **state)
+{
+	(void)state;
+	struct bench bench;
+	for (unsigned locked = 2; locked <= 3; locked++) {
+		bench_start(&bench, OPERATION_PUT, "eu/k");
+		const uint64_t began_ns = bench.now_ns;
+		lock_until_finished(&bench, locked);
+		expect_finished(&bench, STATUS_QUORUM_UNAVAILABLE);
+		assert_string_equal(bench.operation.text, "no key");
+		assert_int_equal(bench.now_ns, locked == 3 ? began_ns : bench.spec.deadline_ns);
+		bench_end(&bench);
+	}
+	bench_start(&bench, OPERATION_PUT, "eu/k");
+	lose(&bench, true);
+	lock_until_finished(&bench, 3);
+	expect_finished(&bench, STATUS_UNKNOWN_OUTCOME);
+	bench_end(&bench);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1319,6 +1355,7 @@ int main(void)
 		cmocka_unit_test(test_an_origin_that_lost_track),
 		cmocka_unit_test(test_a_replica_that_is_no_origin),
 		cmocka_unit_test(test_a_rejected_certificate),
+		cmocka_unit_test(test_a_locked_policy),
 		cmocka_unit_test(test_applied_at_most_once),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -98,6 +98,20 @@ static void test_the_latest_term_wins_over_the_longest_log(void **state)
 	assert_int_equal(plan.chosen->node->id, 2);
 }
 
+static void test_a_locked_copy_is_not_given_up(void **state)
+{
+	(void)state;
+	begin(5);
+	survives(1, log_to(0, 0, REPLICA_IS_LOCKED));
+	assert_int_equal(verdict(), GROUP_IS_LOCKED);
+	survives(2, log_to(5, 1, REPLICA_USABLE));
+	assert_int_equal(verdict(), GROUP_IS_LOCKED);
+	survives(3, log_to(5, 1, REPLICA_USABLE));
+	assert_int_equal(verdict(), GROUP_IS_LOCKED);
+	survives(4, log_to(5, 1, REPLICA_USABLE));
+	assert_int_equal(verdict(), GROUP_HAS_QUORUM);
+}
+
 static void test_only_a_usable_copy_is_chosen(void **state)
 {
 	(void)state;
@@ -186,6 +200,7 @@ int main(void)
 		cmocka_unit_test(test_a_quorum_or_a_lease_refuses),
 		cmocka_unit_test(test_a_majority_is_not_always_a_quorum),
 		cmocka_unit_test(test_the_latest_term_wins_over_the_longest_log),
+		cmocka_unit_test(test_a_locked_copy_is_not_given_up),
 		cmocka_unit_test(test_only_a_usable_copy_is_chosen),
 		cmocka_unit_test(test_a_witness_helps_only_a_copy_that_is_up_to_date),
 		cmocka_unit_test(test_a_fenced_node_is_lost_even_if_it_answers),
