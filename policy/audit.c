@@ -6,6 +6,7 @@
 
 #include "policy/access/ledger_access.h"
 #include "policy/ledger_backup.h"
+#include "policy/ledger_encryption.h"
 
 enum { AUDIT_REGIONS_MAX = 4 * MAP_REGIONS_MAX }; /* with those that have gone */
 
@@ -378,6 +379,14 @@ static void take_started(struct audit *audit, const struct ledger_record *record
 	memcpy(audit->cluster, record->body.data, sizeof(audit->cluster));
 }
 
+static void take_encryption(struct audit *audit, const struct ledger_record *record)
+{
+	struct ledger_encryption entry;
+
+	if (!ledger_encryption_decode(record, &entry))
+		find(audit, AUDIT_RULES, record, "an encryption record cannot be decoded");
+}
+
 void audit_record(struct audit *audit, const struct ledger_record *record)
 {
 	audit->last_us = record->time_us;
@@ -388,7 +397,9 @@ void audit_record(struct audit *audit, const struct ledger_record *record)
 		take_started(audit, record);
 		return;
 	case LEDGER_REGION:
-		if (!ledger_access_decode(record, NULL))
+		if (ledger_record_is_encryption(record))
+			take_encryption(audit, record);
+		else if (!ledger_access_decode(record, NULL))
 			take_region(audit, record);
 		return;
 	case LEDGER_POLICY:

@@ -34,6 +34,18 @@ static const struct condition_info known[] = {
 	{ "map_rejected", true, "rejects the cluster map",
 		"it keeps serving under the last rules that it verified; another node may be compromised",
 		"run `domctl rules status`, and see docs/operations/signed-rules.md" },
+	{ "key_locked", true, "has a locked encryption key",
+		"it does not serve the policies that the key protects; their data is kept",
+		"restore the node's access to the key, and it resumes by itself; see `domctl encryption status`" },
+	{ "key_unreachable", false, "cannot reach its key service",
+		"it serves from memory until `encryption.grace` is over, and then locks the key's policies",
+		"restore the key service, and do not restart the node until then; see `domctl encryption status`" },
+	{ "key_unused", false, "has an encryption key for an unknown policy",
+		"if the name is misspelled, the intended policy is under the node's key instead of its own",
+		"create the policy, or correct `encryption.policies` and restart the node" },
+	{ "rewrite_overdue", false, "has missed its deadline for encrypting files",
+		"some files are still plain text or under an older data key",
+		"unlock its keys and free disk space; `domctl encryption status` shows the replicas" },
 };
 
 const struct condition_info *condition_lookup(const char *name)

@@ -133,8 +133,23 @@ groups:
           summary: "The clock of {{ $labels.instance }} disagrees with the majority, so the node does not lead or use leases"
           action: "Repair time synchronization on the node."
 
+      - alert: DomicileKeyLocked
+        expr: domicile_node_condition{condition="key_locked"} == 1
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} has lost access to an encryption key, and does not serve its policies"
+          action: "Unless that is intended, restore access to the key. Run `domctl encryption status`."
+
+      - alert: DomicileKeyServiceUnreachable
+        expr: domicile_node_condition{condition="key_unreachable"} == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach its key service, and will lock its data after `encryption.grace`"
+          action: "Restore the key service. Do not restart the node: it cannot start without its key."
+
       - alert: DomicileNodeCondition
-        expr: domicile_node_condition{condition!~"diverged|recovering|clock_skew"} == 1
+        expr: domicile_node_condition{condition!~"diverged|recovering|clock_skew|key_locked|key_unreachable"} == 1
         for: 5m
         labels: { severity: ticket }
         annotations:

@@ -199,3 +199,21 @@ tests:
         exp_samples:
           - { labels: '{alertname="DomicileFeedBehind", feed="slow"}', value: 1 }
           - { labels: '{alertname="DomicileFeedLost", feed="forgotten"}', value: 1 }
+
+  - interval: 15s
+    input_series:
+      - series: 'domicile_node_condition{instance="revoked", condition="key_locked"}'
+        values: "1x40"
+      - series: 'domicile_node_condition{instance="outage", condition="key_unreachable"}'
+        values: "1x40"
+      - series: 'domicile_node_condition{instance="blip", condition="key_unreachable"}'
+        values: "0x38 1 1"
+      - series: 'domicile_node_condition{instance="late", condition="rewrite_overdue"}'
+        values: "1x40"
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="DomicileKeyLocked", instance="revoked"}', value: 1 }
+          - { labels: '{alertname="DomicileKeyServiceUnreachable", instance="outage"}', value: 1 }
+          - { labels: '{alertname="DomicileNodeCondition", instance="late"}', value: 1 }

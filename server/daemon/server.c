@@ -299,6 +299,17 @@ static void io_transfer(void *arg, void (*job)(void *), void (*done)(void *), vo
 	run_for_backup(server, &server->transfer_pool, job, done, job_arg);
 }
 
+static void io_key_service(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg)
+{
+	struct server *server = arg;
+	if (!server->key_pool && server->block_pool && start_pool(server, 1, &server->key_pool) != STATUS_OK)
+		log_warn("cannot start a thread for the key service");
+	if (server->key_pool)
+		block_pool_run_at_once(server->key_pool, job, done, job_arg);
+	else
+		io_block(server, job, done, job_arg);
+}
+
 static struct backup_store *io_open_store(
 	void *arg, const char *url, const struct backup_credentials *credentials, struct backup_error *error)
 {
@@ -550,6 +561,7 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.read = io_read,
 		.background = io_background,
 		.transfer = io_transfer,
+		.key_service = io_key_service,
 		.open_store = io_open_store,
 		.random = io_random,
 		.sign = io_sign,
@@ -758,6 +770,12 @@ void server_free(struct server *server)
 		node_cancel_transfers(server_node(server));
 		if (!block_pool_free_within(transfers, TRANSFERS_WAIT_MS))
 			log_warn("a backup target does not respond; stopping without waiting for it");
+		struct block_pool *key_calls = server->key_pool;
+		server->key_pool = NULL;
+		if (!block_pool_free_within(key_calls, TRANSFERS_WAIT_MS)) {
+			log_warn("the key service does not respond; stopping without waiting for it");
+			server->key_services = NULL; /* The call still uses it. */
+		}
 		block_pool_free(pool);
 		if (server->exit_code == 0)
 			event_base_loop(server->base, EVLOOP_NONBLOCK);

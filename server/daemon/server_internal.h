@@ -85,6 +85,7 @@ struct server {
 	struct block_pool *block_pool;
 	struct read_batcher *read_batcher;
 	struct block_pool *background_pool; /* For the scans of backups; NULL until the first. */
+	struct block_pool *key_pool;	    /* For the key service; NULL until it is used. */
 	struct block_pool *transfer_pool;   /* For backup targets; NULL until one is used. */
 	struct event *after, *timer, *retry, *signals[SERVER_SIGNALS], *resign;
 	struct place region; /* our own */

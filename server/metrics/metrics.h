@@ -37,7 +37,8 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Bytes of cluster map sent to clients and peers, before compression. form: full, delta")               \
 	X(CONDITION, "node_condition", GAUGE, "", "condition",                                                         \
 		"1 while the condition is active. condition: recovering, diverged, clock_skew, disk_full, "            \
-		"disk_slow, log_blocked, connection_limit, trace_export, backup_target, map_rejected")                 \
+		"disk_slow, log_blocked, connection_limit, trace_export, backup_target, map_rejected, "                \
+		"key_locked, key_unreachable, key_unused, rewrite_overdue")                                            \
 	X(OP, "op_duration_seconds", HISTOGRAM, "seconds", "op, read, path, result",                                   \
 		"Request latency at this node. path: local (leader or lease holder), held (local, after waiting for "  \
 		"a write to the key), origin (forwarded to the leader), readindex (confirmed with the leader)")        \
@@ -182,6 +183,14 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(FEED_LOST, "feed_lost_shards", GAUGE, "", "feed",                                                            \
 		"Shards led by this node that have dropped unacknowledged changes")                                    \
 	X(FEED_EVENTS, "feed_events", COUNTER, "", "", "Events sent to the consumers of feeds, including repeats")     \
+	X(ENCRYPTION_STATE, "encryption_state", GAUGE, "", "state",                                                    \
+		"Always 1. state: off, waiting (for feature level 3 or a policy's key), on")                           \
+	X(ENCRYPTION_BYTES, "encryption_bytes", GAUGE, "bytes", "key",                                                 \
+		"Stored data by the key that protects it; none without `encryption.key`. key: active, older, plain")   \
+	X(ENCRYPTION_KEY_AGE, "encryption_key_age_seconds", GAUGE, "seconds", "",                                      \
+		"Age of the oldest active data key; 0 if there is none")                                               \
+	X(KEY_SERVICE_FAILURES, "key_service_failures", COUNTER, "", "reason",                                         \
+		"Failed calls to the key service. reason: refused, unreachable")                                       \
 	X(RATE_LIMITED, "rate_limited", COUNTER, "", "port",                                                           \
 		"Requests refused because their principal exceeded its rate limit. port: native, redis, http")         \
 	X(CERTIFICATE, "cert_not_after_timestamp_seconds", GAUGE, "seconds", "role",                                   \

@@ -61,6 +61,8 @@ struct node_io {
 	/* Like `block`, for jobs that wait for a backup target and may hang. At shutdown, `done` may never be called.
 	 * NULL: `block` is used. */
 	void (*transfer)(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg);
+	/* Like `transfer`, for calls to the key service, which transfers must not delay. */
+	void (*key_service)(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg);
 	/* Opens a backup target's store without I/O. Returns NULL on failure. May be NULL if there are no backups. */
 	struct backup_store *(*open_store)(
 		void *arg, const char *url, const struct backup_credentials *credentials, struct backup_error *error);
@@ -111,8 +113,9 @@ struct node_options {
 	bool accept_data_loss; /* Finish recovery after a write quorum lost state, and let diverged replicas be removed.
 				*/
 };
-/* CONFLICT: the directory is another node's, another cluster's, a copy, or in use. *why: a text, valid until the
- * next call on this thread. */
+/* CONFLICT: the directory is another node's, another cluster's, a copy, in use, or encrypted with keys that are
+ * not configured or not in DATA_KEYS. KEY_UNAVAILABLE: the key service did not give the node's key; try again. *why: a
+ * text, valid until the next call on this thread. */
 enum status node_open(
 	const struct node_options *options, const struct node_io *io, struct node **node, const char **why) MUST;
 void node_close(struct node *node); /* flushes engines; the journal's pending records are not waited for */

@@ -17,6 +17,7 @@
 #include "server/node/control/map_gate.h"
 #include "server/node/control/outside.h"
 #include "server/node/directory/subject_jobs.h"
+#include "server/node/encryption/encryption.h"
 #include "server/node/encryption/locking.h"
 #include "server/node/gateway/fairness.h"
 #include "server/node/feed/feed.h"
@@ -552,7 +553,7 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 	uint64_t began_ns;
 
 	assert(node_closed(node, group) == NULL);
-	if (group != META_GROUP && locking_holds(node, policy))
+	if (group != META_GROUP && (locking_holds(node, policy) || !encryption_ready(node, policy)))
 		return STATUS_BUSY;
 	status = node_ledger_host(node, group, replica, witness, policy);
 	if (status != STATUS_OK)

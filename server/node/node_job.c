@@ -15,6 +15,7 @@ static submit_fn *pool_of(const struct node_io *io, enum pool_lane lane)
 		[POOL_READ] = io->read,
 		[POOL_BACKGROUND] = io->background,
 		[POOL_TRANSFER] = io->transfer,
+		[POOL_KEY_SERVICE] = io->key_service,
 	};
 
 	return pools[lane] != NULL ? pools[lane] : io->block;
@@ -23,7 +24,8 @@ static submit_fn *pool_of(const struct node_io *io, enum pool_lane lane)
 static void begin(
 	struct pool_job *job, struct node *node, struct hosted *hosted, const struct pool_job_type *type, void *arg)
 {
-	assert(hosted == NULL || type->lane != POOL_TRANSFER); /* It may hang, and would pin the replica for ever. */
+	/* These may hang, and would pin the replica for ever. */
+	assert(hosted == NULL || (type->lane != POOL_TRANSFER && type->lane != POOL_KEY_SERVICE));
 	assert(hosted != NULL || job->iter == NULL);
 	pool_job_begin(job, type, arg, hosted != NULL ? &hosted->reading : NULL);
 	job->node = node;

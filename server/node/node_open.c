@@ -13,6 +13,7 @@
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/control/map_gate.h"
 #include "server/node/control/outside.h"
+#include "server/node/encryption/encryption.h"
 #include "server/node/encryption/locking.h"
 #include "server/node/gateway/export.h"
 #include "server/node/health/disk_loss.h"
@@ -309,6 +310,9 @@ enum status node_begin(struct node *node, const char **why)
 		*why = "the shard engines' directory could not be opened";
 		return status;
 	}
+	status = encryption_test_engines(node, why);
+	if (status != STATUS_OK)
+		return status;
 	status = engine_writer_start(node->engines);
 	if (status != STATUS_OK) {
 		*why = "cannot start the engines' writer thread; check the thread limits (TasksMax=, ulimit -u)";
@@ -468,6 +472,16 @@ static void unbegin(struct node *node)
 	node->running = false;
 }
 
+/* The node's keys are unlocked by now, so a key that is unavailable is one that DATA_KEYS lacks. */
+static enum status open_stored(struct node *node, const char **why)
+{
+	enum status status = services_open(node, SERVICE_LOCKED, why);
+
+	if (status == STATUS_OK && node->identity.node != 0)
+		status = node_begin(node, why);
+	return status == STATUS_KEY_UNAVAILABLE ? encryption_refuse_unknown_key(why) : status;
+}
+
 static void encode_addresses(struct node *node)
 {
 	struct packer packer = { .data = node->addresses, .capacity = sizeof(node->addresses) };
@@ -520,9 +534,9 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	if (status == STATUS_OK)
 		status = open_data_keys(node, why);
 	if (status == STATUS_OK)
-		status = services_open(node, SERVICE_LOCKED, why);
-	if (status == STATUS_OK && node->identity.node != 0)
-		status = node_begin(node, why);
+		status = service_open(node, SERVICE_ID(encryption), why); /* Others read encrypted files. */
+	if (status == STATUS_OK)
+		status = open_stored(node, why);
 	if (status == STATUS_OK && node->running && node->hosted_count + node->closed_count == 0)
 		unbegin(node);
 	if (status != STATUS_OK) {
@@ -609,6 +623,9 @@ static enum status bootstrap_take(struct node *node, struct bytes map, uint64_t 
 		*why = "the received cluster map does not list this node";
 		return STATUS_NOT_FOUND;
 	}
+	status = node->running ? STATUS_OK : encryption_admitted(node, node->bootstrap_map->feature_level, why);
+	if (status != STATUS_OK)
+		return status;
 	node->bootstrap = true;
 	if (map_gate_update(node))
 		return STATUS_OK;

@@ -53,6 +53,7 @@
 	SERVICE(cluster_check, void)                                                                                   \
 	SERVICE(cluster_init, struct cluster_init)                                                                     \
 	SERVICE(feeds, struct node_feeds)                                                                              \
+	SERVICE(encryption, struct encryption)                                                                         \
 	SERVICE(locking, struct locking)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */

@@ -85,7 +85,7 @@ enum status services_open(struct node *node, enum service_stage stage, const cha
 
 	for (unsigned id = 0; id < SERVICE_COUNT && status == STATUS_OK; id++) {
 		assert(services[id]->stage >= stage || is_open(node, id));
-		if (services[id]->stage == stage)
+		if (services[id]->stage == stage && !is_open(node, id))
 			status = service_open(node, id, why);
 	}
 	return status;

@@ -32,6 +32,8 @@ struct guard {
 #define CHECK	       GUARD(ADMINS, ONLY("an administrator", "can check or repair shards"), false) /* K4 */
 #define RECOVERY       GUARD(ADMINS, ONLY("an administrator", "can recover a group"), false)
 #define SEARCH	       GUARD(ADMINS, ONLY("an administrator", "may search a node's disk"), false)
+#define KEY_STATUS     GUARD(ADMINS_AND_OWN_OPERATORS, ONLY("an administrator", "can read the state of encryption"), false)
+#define KEY_ROTATION   GUARD(ADMINS, ONLY("an administrator", "can rotate encryption keys"), false)
 #define LEDGER	       GUARD(ADMINS_AND_OWN_OPERATORS, ONLY("an administrator", "can read the ledger"), false)
 #define SLOW_LOG       GUARD(ADMINS_AND_OWN_OPERATORS, ONLY("an administrator", "can read the slow log"), false)
 #define METRICS                                                                                                        \
@@ -74,6 +76,8 @@ static const struct verb verbs[] = {
 	REQUEST("check.read",              ADMIN,              CHECK,      check_read_requested),
 	REQUEST("check.repair",            ADMIN,              CHECK,      check_repair_requested),
 	REQUEST("cluster.init",            ADMIN,              INIT,       cluster_init_requested),
+	REQUEST("encryption.rotate",       ADMIN,              KEY_ROTATION, encryption_rotate_requested),
+	REQUEST("encryption.status",       READERS | OPERATOR, KEY_STATUS, encryption_status_requested),
 	REQUEST("ledger.heads",            READERS | OPERATOR, LEDGER,     ledger_heads_requested),
 	REQUEST("ledger.read",             READERS | OPERATOR, LEDGER,     ledger_read_requested),
 	REQUEST("metrics.read",            READERS | OPERATOR, METRICS,    metrics_requested),

@@ -53,6 +53,7 @@ verb_request_fn admin_change_requested, cluster_init_requested, map_gate_status_
 	plan_requested;
 verb_peer_fn admin_change_reported;
 /* encryption/ */
+verb_request_fn encryption_rotate_requested, encryption_status_requested;
 verb_peer_fn locking_peer_told;
 /* feed/ */
 verb_request_fn feed_create_requested, feed_delete_requested;

@@ -30,7 +30,7 @@ struct hosted;
 struct node;
 
 /* Which threads run a job; see struct node_io. A driver's jobs all use POOL_BLOCK. */
-enum pool_lane { POOL_BLOCK = 0, POOL_READ, POOL_BACKGROUND, POOL_TRANSFER };
+enum pool_lane { POOL_BLOCK = 0, POOL_READ, POOL_BACKGROUND, POOL_TRANSFER, POOL_KEY_SERVICE };
 
 struct pool_job_type {
 	enum status (*run)(void *arg); /* On a pool thread. Returns the job's status. */

@@ -23,6 +23,9 @@ enum status engine_stored_policy(struct engine_shared *shared, uint64_t id, uint
 /* Reports each file that is not empty: those of the engine, its label, its checkpoint and an incoming snapshot. A file
  * whose header is damaged has no key, and is left out. The engine need not be open. Blocks; any thread. */
 enum status engine_key_usage(struct engine_shared *shared, uint64_t id, key_usage_fn *fn, void *arg) MUST;
+/* The same, but the label is reported to `label_fn`. */
+enum status engine_key_usage_by_kind(
+	struct engine_shared *shared, uint64_t id, key_usage_fn *fn, key_usage_fn *label_fn, void *arg) MUST;
 
 /* Takes the place of engine_compact_run(), and is cancelled like it. Rewrites the files that are not under the key for
  * new files. OK: engine_key_usage() finds none, and a crash brings none back. BUSY or NO_SPACE: retry later. */

@@ -214,20 +214,27 @@ enum status engine_files_of(struct engine_shared *shared, uint64_t id, engine_fi
 }
 
 struct usage {
-	key_usage_fn *fn;
+	key_usage_fn *fn, *label_fn;
 	void *arg;
 };
 
 static enum status report_usage(void *arg, const struct engine_file *file)
 {
 	const struct usage *usage = arg;
+	key_usage_fn *fn = strstr(file->name, ".label") != NULL ? usage->label_fn : usage->fn;
 
 	if (!file->damaged)
-		usage->fn(usage->arg, file->key, file->stored_size);
+		fn(usage->arg, file->key, file->stored_size);
 	return STATUS_OK;
+}
+
+enum status engine_key_usage_by_kind(
+	struct engine_shared *shared, uint64_t id, key_usage_fn *fn, key_usage_fn *label_fn, void *arg)
+{
+	return engine_files_of(shared, id, report_usage, &(struct usage){ fn, label_fn, arg });
 }
 
 enum status engine_key_usage(struct engine_shared *shared, uint64_t id, key_usage_fn *fn, void *arg)
 {
-	return engine_files_of(shared, id, report_usage, &(struct usage){ fn, arg });
+	return engine_key_usage_by_kind(shared, id, fn, fn, arg);
 }

@@ -13,6 +13,7 @@
 #include "wire/codec.h"
 #include "wire/command.h"
 #include "wire/command_feed.h"
+#include "wire/encryption.h"
 #include "wire/feed_page.h"
 #include "wire/frame.h"
 #include "wire/large.h"
@@ -158,6 +159,14 @@ static void check_marker(struct bytes bytes)
 	assert(bytes_equal(encoded, bytes));
 }
 
+static void check_rotation(struct bytes bytes)
+{
+	struct rotation_request request;
+
+	if (rotation_request_decode(bytes, &request))
+		assert(request.kind == ROTATE_OUTER || request.kind == ROTATE_DATA);
+}
+
 static void check_feed_reply(struct bytes bytes)
 {
 	struct feed_page page;
@@ -266,6 +275,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	case 3:
 		check_search(bytes_of(block, size - 1));
 		check_feed_reply(bytes_of(block, size - 1));
+		check_rotation(bytes_of(block, size - 1));
 		check_marker(bytes_of(block, size - 1));
 		check_feed_queue(bytes_of(block, size - 1));
 		check_txn_step(bytes_of(block, size - 1));

@@ -4,6 +4,7 @@
 #include "policy/restore_roster.h"
 #include "policy/restore_timeline.h"
 #include "policy/settings_record.h"
+#include "policy/ledger_encryption.h"
 #include "policy/ledger_key.h"
 #include "policy/ledger_restore.h"
 #include "policy/restore_change.h"
@@ -72,6 +73,13 @@ static void fuzz_ledger_record(struct bytes input)
 	record.body = input;
 	if (ledger_key_decode(&record, &key))
 		assert(strlen(key.target) < sizeof(key.target) && strlen(key.fingerprint) < sizeof(key.fingerprint));
+	struct ledger_encryption entry = { 0 };
+
+	pack_init(&packer, again, sizeof(again));
+	record = ledger_encryption_record(&entry, &packer);
+	record.body = input;
+	if (ledger_encryption_decode(&record, &entry))
+		assert(entry.event < ENCRYPTION_EVENTS && strlen(entry.outer_key) < sizeof(entry.outer_key));
 }
 
 static void fuzz_change(struct bytes input, uint8_t kind, uint64_t node)

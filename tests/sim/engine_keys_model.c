@@ -147,15 +147,21 @@ static bool has_label(struct engine_shared *shared, uint64_t id)
 	return status != STATUS_NOT_FOUND;
 }
 
-enum status engine_key_usage(struct engine_shared *shared, uint64_t id, key_usage_fn *fn, void *arg)
+enum status engine_key_usage_by_kind(
+	struct engine_shared *shared, uint64_t id, key_usage_fn *fn, key_usage_fn *label_fn, void *arg)
 {
 	const struct file_keys *files = engine_model_file_keys(shared, id);
 
 	for (uint32_t i = 0; files != NULL && i < files->count; i++)
 		fn(arg, files->ids[i], BYTES_PER_KEY);
 	if (files != NULL && has_label(shared, id))
-		fn(arg, files->label, LABEL_BYTES);
+		label_fn(arg, files->label, LABEL_BYTES);
 	return STATUS_OK;
+}
+
+enum status engine_key_usage(struct engine_shared *shared, uint64_t id, key_usage_fn *fn, void *arg)
+{
+	return engine_key_usage_by_kind(shared, id, fn, fn, arg);
 }
 
 /* Unlike this one, the real function may leave deleted rows in files that are current. */

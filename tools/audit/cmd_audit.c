@@ -2,6 +2,7 @@
 #include "policy/access/ledger_access.h"
 #include "policy/signed/ledger_rejection.h"
 #include "policy/ledger_backup.h"
+#include "policy/ledger_encryption.h"
 #include "policy/ledger_key.h"
 #include "policy/ledger_restore.h"
 #include "tools/audit/cmd_audit.h"
@@ -604,8 +605,11 @@ struct showing {
 static uint64_t policy_of(struct showing *showing, const struct ledger_record *record)
 {
 	const struct stay *stay;
+	struct ledger_encryption encryption;
 
 	stays_take(&showing->stays, record);
+	if (ledger_encryption_decode(record, &encryption))
+		return encryption.policy;
 	if (ledger_record_is_backup(record))
 		return record->first;
 	if (record->shard == 0 || record->policy != 0)
@@ -681,6 +685,21 @@ static void show_key_rotation(json_t *item, const struct ledger_record *record)
 	set(item, "other", json_sprintf("target:%s key:%s", key.target, key.fingerprint));
 }
 
+static void show_encryption(json_t *item, const struct ledger_record *record)
+{
+	struct ledger_encryption entry;
+	char outer_key[4 * LEDGER_OUTER_KEY_MAX], remaining[48] = "";
+
+	if (!ledger_encryption_decode(record, &entry))
+		return;
+	text_escape(outer_key, sizeof(outer_key), bytes_text(entry.outer_key));
+	if (entry.event == ENCRYPTION_REWRITTEN)
+		snprintf(remaining, sizeof(remaining), " remaining-bytes:%" PRIu64, entry.remaining_bytes);
+	set(item, "event", json_string(encryption_event_name(entry.event)));
+	set(item, "shard", entry.shard == 0 ? json_null() : json_id(entry.shard));
+	set(item, "other", json_sprintf("data-key:%" PRIu32 "%s %s", entry.data_key, remaining, outer_key));
+}
+
 static void show_record(void *arg, const struct chain *chain, const struct ledger_record *record, struct bytes encoded,
 	const struct ledger_position *behind)
 {
@@ -727,6 +746,7 @@ static void show_record(void *arg, const struct chain *chain, const struct ledge
 		set(item, "other", json_sprintf("target:%s", restored.target));
 	}
 	show_key_rotation(item, record);
+	show_encryption(item, record);
 	show_access_record(item, record);
 	show_rejection(item, record);
 	set(item, "hash", audit_hex(behind->hash, SHA256_SIZE));

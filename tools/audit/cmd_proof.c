@@ -8,6 +8,7 @@
 
 #include "policy/access/ledger_access.h"
 #include "policy/ledger_backup.h"
+#include "policy/ledger_encryption.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/audit/proof_scope.h"
 #include "tools/audit/receipt_check.h"
@@ -61,7 +62,8 @@ static void prove_record(void *arg, const struct chain *chain, const struct ledg
 {
 	struct proving *proving = arg;
 	bool shown = record->kind == LEDGER_STARTED || record->kind == LEDGER_CERTIFICATE ||
-		     (record->kind == LEDGER_REGION && !ledger_access_decode(record, NULL)) ||
+		     (record->kind == LEDGER_REGION && !ledger_access_decode(record, NULL) &&
+			     !ledger_record_is_encryption(record)) ||
 		     (record->kind == LEDGER_POLICY && proves_policy(proving, record->policy)) ||
 		     (ledger_record_is_backup(record) && proves_policy(proving, record->first)) ||
 		     proof_scope_shows(&proving->scope, chain, record);

@@ -37,7 +37,9 @@ struct cleanliness {
 	bool asking;	  /* marked, and waits for what was in the log then to be applied */
 	bool doubtful;	  /* what is being cleaned is not all that may have been deleted before the mark */
 
-	bool reclaim_queued; /* reclaim_run has seen that the engine is due. */
+	bool reclaim_queued;   /* reclaim_run has seen that the engine is due. */
+	bool reencrypt_queued; /* See reclaim_reencrypt. */
+	bool reencrypted_last; /* Its last job of reclaim.c was of that kind. */
 	struct erase_debt debt;
 };
 

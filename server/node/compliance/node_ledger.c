@@ -15,6 +15,7 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "policy/access/ledger_access.h"
+#include "policy/ledger_encryption.h"
 #include "policy/signed/ledger_rejection.h"
 #include "server/node/compliance/ledger_head.h"
 #include "server/node/control/meta_change.h"
@@ -217,7 +218,7 @@ static bool note(struct node_ledger *ledger, const struct ledger_record *record)
 		sha256_of(record->body, ledger->certificate);
 		return true;
 	case LEDGER_REGION:
-		return region_note(ledger, record);
+		return ledger_record_is_encryption(record) || region_note(ledger, record);
 	case LEDGER_POLICY:
 		return policy_note(ledger, record);
 	case LEDGER_CREATED:

@@ -7,6 +7,7 @@
 #include "server/node/node_job.h"
 #include "server/replica/sweep.h"
 #include "storage/engine/engine_deletions.h"
+#include "storage/engine/engine_encryption.h"
 
 static const uint64_t DELAY_NS = 5000000000; /* Lets a burst of deletions share one compaction. */
 static const uint64_t PAUSE_NS = 200000000;  /* Between jobs, at least. */
@@ -17,7 +18,8 @@ static enum status job_run(void *arg)
 {
 	const struct reclaim *reclaim = arg;
 
-	return engine_compact_run(reclaim->job.engine);
+	return reclaim->reencrypts ? engine_reencrypt_run(reclaim->job.engine)
+				   : engine_compact_run(reclaim->job.engine);
 }
 
 static void job_done(void *arg)
@@ -35,6 +37,11 @@ static void job_done(void *arg)
 
 static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
 
+static bool is_queued(const struct hosted *hosted)
+{
+	return hosted->clean->reclaim_queued || hosted->clean->reencrypt_queued;
+}
+
 static bool start_next_job(struct node *node)
 {
 	struct reclaim *reclaim = &erasure_state(node)->reclaim;
@@ -42,8 +49,8 @@ static bool start_next_job(struct node *node)
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		reclaim->slot = (reclaim->slot + 1) % node_hosted_slots(node);
 		struct hosted *hosted = node_hosted_at(node, reclaim->slot);
-		if (hosted == NULL || !hosted->clean->reclaim_queued || hosted->doomed ||
-			!driver_rows_whole(hosted->driver) || !driver_erased(hosted->driver))
+		if (hosted == NULL || !is_queued(hosted) || hosted->doomed || !driver_rows_whole(hosted->driver) ||
+			!driver_erased(hosted->driver))
 			continue;
 		if (driver_is_sweeping(hosted->driver, node_now_ns(node)))
 			continue; /* It would rewrite rows that are about to be deleted. */
@@ -51,6 +58,11 @@ static bool start_next_job(struct node *node)
 		if (engine_install_pending(engine) || engine_compact_begin(engine) != STATUS_OK)
 			continue;
 		reclaim->start_ns = node_now_ns(node);
+		/* One that keeps failing must not keep the replica from its compaction. */
+		reclaim->reencrypts = hosted->clean->reencrypt_queued &&
+				      !(hosted->clean->reclaim_queued && hosted->clean->reencrypted_last);
+		hosted->clean->reencrypted_last = reclaim->reencrypts;
+		hosted->clean->reencrypt_queued &= !reclaim->reencrypts;
 		node_job_start(&reclaim->job, node, hosted, &job_type, reclaim);
 		return true;
 	}
@@ -69,7 +81,7 @@ uint64_t reclaim_run(struct node *node)
 			continue;
 		const struct engine *engine = driver_engine(hosted->driver);
 		hosted->clean->reclaim_queued = full ? engine_has_deletions(engine) : engine_reclaim_due(engine);
-		queued = queued || hosted->clean->reclaim_queued;
+		queued = queued || is_queued(hosted);
 	}
 	if (pool_job_running(&reclaim->job))
 		return UINT64_MAX;
@@ -85,6 +97,20 @@ uint64_t reclaim_run(struct node *node)
 		return UINT64_MAX;
 	reclaim->start_ns = node_now_ns(node) + DELAY_NS;
 	return reclaim->start_ns;
+}
+
+void reclaim_reencrypt(struct node *node, struct hosted *hosted, uint64_t pause_max_ns)
+{
+	struct reclaim *reclaim = &erasure_state(node)->reclaim;
+
+	if (pool_job_running(&reclaim->job) && reclaim->job.hosted == hosted && reclaim->reencrypts)
+		return;
+	hosted->clean->reencrypt_queued = true;
+	if (reclaim->start_ns == 0)
+		reclaim->start_ns = node_now_ns(node);
+	if (reclaim->rest_until_ns > node_now_ns(node) + pause_max_ns)
+		reclaim->rest_until_ns = node_now_ns(node) + pause_max_ns;
+	erasure_wake(node);
 }
 
 void reclaim_cancel(struct node *node)

@@ -12,6 +12,7 @@
 #include "server/node/control/admin.h"
 #include "server/node/control/attest.h"
 #include "server/node/control/outside.h"
+#include "server/node/encryption/encryption.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/placement/autopilot.h"
 #include "server/node/reply.h"
@@ -289,7 +290,9 @@ void cluster_init_requested(struct node *node, const struct verb_call *call)
 
 	memcpy(node->identity.cluster, change.cluster, 16);
 	node->identity.node = META_FIRST_NODE;
-	status = node_begin(node, &why);
+	status = encryption_admitted(node, change.node.features.newest, &why);
+	if (status == STATUS_OK)
+		status = node_begin(node, &why);
 	if (status == STATUS_OK) {
 		memset(&birth, 0, sizeof(birth));
 		birth.count = 1;

@@ -21,6 +21,10 @@ static const char *const names[CONDITION_COUNT] = {
 	[CONDITION_TRACE_EXPORT] = "trace_export",
 	[CONDITION_BACKUP_TARGET] = "backup_target",
 	[CONDITION_MAP_REJECTED] = "map_rejected",
+	[CONDITION_KEY_LOCKED] = "key_locked",
+	[CONDITION_KEY_UNREACHABLE] = "key_unreachable",
+	[CONDITION_KEY_UNUSED] = "key_unused",
+	[CONDITION_REWRITE_OVERDUE] = "rewrite_overdue",
 };
 
 void node_condition_set(struct node *node, enum node_condition condition, const char *detail)

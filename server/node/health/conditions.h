@@ -20,6 +20,10 @@ enum node_condition {
 	CONDITION_TRACE_EXPORT,	    /* Spans do not reach the trace collector. */
 	CONDITION_BACKUP_TARGET,    /* A shard led here cannot write to a backup target. */
 	CONDITION_MAP_REJECTED,	    /* The newest map that it received failed verification. */
+	CONDITION_KEY_LOCKED, /* An outer key is refused or long unreachable, so its policies are not served here. */
+	CONDITION_KEY_UNREACHABLE, /* The key service does not answer; keys are served from memory. */
+	CONDITION_KEY_UNUSED,	   /* `encryption.policies` names a policy that the cluster lacks. */
+	CONDITION_REWRITE_OVERDUE, /* Files are plain or under an older key after `encryption.rewrite_within`. */
 	CONDITION_COUNT,
 };
 

@@ -11,6 +11,7 @@
 #include "server/node/access/gate.h"
 #include "server/node/compliance/erasure.h"
 #include "server/node/control/outside.h"
+#include "server/node/encryption/encryption.h"
 #include "server/node/placement/moves.h"
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
@@ -250,6 +251,7 @@ static struct buffer *status_make(const struct node *node, bool slow)
 	if (slow)
 		status_latency(node, json);
 	status_peers(node, json);
+	encryption_json(node, slow, json);
 	json_begin_array(json, "replicas");
 	for (size_t i = 0; i < node->table_size; i++)
 		if (node->table[i] != NULL && text.size + 4096 <= text.capacity)

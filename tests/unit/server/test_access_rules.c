@@ -133,6 +133,7 @@ static const struct {
 	{ "change", "AO" },
 	{ "crl.list", "AUO" },
 	{ "crl.publish", "AO" },
+	{ "encryption.status", "AUO" },
 	{ "erase.purge", EVERYBODY },
 	{ "feed.create", EVERYBODY },
 	{ "feed.delete", EVERYBODY },
