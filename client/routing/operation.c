@@ -607,7 +607,8 @@ static struct operation_action refusal(
 	case STATUS_QUORUM_UNAVAILABLE:
 		router_forget_leader(operation->router, operation->target.shard, node);
 		remember(operation, STATUS_QUORUM_UNAVAILABLE, reply->detail);
-		operation->locked += reply->more && reply->map_epoch <= operation->target.map_epoch;
+		if (reply->more && reply->map_epoch <= operation->target.map_epoch)
+			operation->locked++;
 		return go_on(operation, now_ns);
 	case STATUS_RESIDENCY_REFUSED:
 	case STATUS_ACCESS_DENIED:
