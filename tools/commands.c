@@ -17,6 +17,7 @@ static const struct command_group *const groups[] = {
 	&credentials_group,
 	&maintenance_group,
 	&rules_group,
+	&encryption_group,
 	&compliance_group,
 	&utility_group,
 };
@@ -60,6 +61,7 @@ static const struct {
 	{ "restore", "follow and cancel what `backup restore` has started" },
 	{ "operation", "track and cancel long-running operations" },
 	{ "rules", "require administrators' signatures on the rules" },
+	{ "encryption", "inspect and rotate the keys that encrypt the nodes' files" },
 	{ "audit", "inspect and verify the residency ledgers" },
 	{ "report", "generate compliance reports" },
 	{ "residency", "search disks for misplaced data" },

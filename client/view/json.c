@@ -95,3 +95,16 @@ uint64_t field_u64(const json_t *object, const char *name)
 		return 0;
 	return number;
 }
+
+json_t *json_size_text(uint64_t bytes)
+{
+	static const char *const units[] = { "B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB" };
+	double value = (double)bytes;
+	size_t unit = 0;
+
+	while (value >= 1024) {
+		value /= 1024;
+		unit++;
+	}
+	return json_sprintf("%.*f %s", unit > 0, value, units[unit]);
+}

@@ -3,6 +3,7 @@
 
 #include "client/view/autopilot.h"
 #include "client/view/backup.h"
+#include "client/view/encryption.h"
 #include "client/view/health.h"
 #include "client/view/items.h"
 #include "client/view/json.h"
@@ -89,4 +90,5 @@ const struct page pages_list[PAGES] = {
 	{ "latency", "LatencyList", true, latency_items },
 	{ "autopilot", "Autopilot", false, autopilot_items },
 	{ "backup", "BackupStatus", false, backup_status_items },
+	{ "encryption", "EncryptionStatus", true, encryption_items },
 };

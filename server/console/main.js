@@ -5,6 +5,7 @@ import { Autopilot } from './autopilot.js';
 import { Backup } from './backup.js';
 import { Bindings } from './bindings.js';
 import { duration, links_of, plural, regions_of } from './cluster.js';
+import { Encryption } from './encryption.js';
 import { age_ms, listen, live, silent, useLive } from './live.js';
 import { Key } from './key.js';
 import { Latency } from './latency.js';
@@ -23,6 +24,7 @@ const pages = [
 	['shards', 'Shards', Shards],
 	['autopilot', 'Autopilot', Autopilot],
 	['backup', 'Backup', Backup],
+	['encryption', 'Encryption', Encryption],
 	['slow', 'Slow', Slow],
 	['nodes', 'Nodes', Nodes],
 ];

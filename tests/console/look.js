@@ -101,6 +101,7 @@ const pages = {
 	shards: ['.range rect >> nth=23', 'details.finished:not([open]) td:text-is("done")'],
 	autopilot: ['caption:has-text("Decisions")', 'text=Active.'],
 	backup: ['text=There is no backup target', 'td:text-is("no compliant target")'],
+	encryption: ['td:has-text("set encryption.key") >> nth=8', 'text=No node encrypts its files'],
 	slow: ['caption:has-text("Slow operations")', 'text=other replicas'],
 	nodes: ['tbody tr >> nth=8'],
 };

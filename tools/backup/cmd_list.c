@@ -8,8 +8,8 @@ static void add_sizes(json_t *item)
 {
 	if (json_is_null(json_object_get(item, "bytes")))
 		return;
-	set(item, "size", inventory_size_text(field_u64(item, "bytes")));
-	set(item, "restore_size", inventory_size_text(field_u64(item, "restore_bytes")));
+	set(item, "size", json_size_text(field_u64(item, "bytes")));
+	set(item, "restore_size", json_size_text(field_u64(item, "restore_bytes")));
 }
 
 static bool same_field(const json_t *a, const json_t *b, const char *name)

@@ -107,8 +107,7 @@ static void print_results(const struct invocation *invocation, json_t *results)
 		{ .title = "BACKUPS DELETED", .field = "deleted" }, { 0 } };
 
 	for (size_t i = 0; i < json_array_size(results); i++)
-		set(json_array_get(results, i), "size",
-			inventory_size_text(field_u64(json_array_get(results, i), "bytes")));
+		set(json_array_get(results, i), "size", json_size_text(field_u64(json_array_get(results, i), "bytes")));
 	output_table(stdout, results, columns, false);
 	for (size_t i = 0; i < json_array_size(results); i++)
 		versioning_print_pruned(json_array_get(results, i));

@@ -76,8 +76,7 @@ static void print_results(json_t *results)
 		{ .title = "PROBLEMS", .field = "problem_count", .right = true }, { 0 } };
 
 	for (size_t i = 0; i < json_array_size(results); i++)
-		set(json_array_get(results, i), "size",
-			inventory_size_text(field_u64(json_array_get(results, i), "bytes")));
+		set(json_array_get(results, i), "size", json_size_text(field_u64(json_array_get(results, i), "bytes")));
 	output_table(stdout, results, columns, false);
 	for (size_t i = 0; i < json_array_size(results); i++) {
 		const json_t *result = json_array_get(results, i), *problems = json_object_get(result, "problems");

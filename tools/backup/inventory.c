@@ -181,16 +181,3 @@ int inventory_select(const struct session *session, json_t *items, const char *i
 			flag_given(invocation, "policy") ? " of that policy" : "");
 	return EXIT_OK;
 }
-
-json_t *inventory_size_text(uint64_t bytes)
-{
-	static const char *const units[] = { "B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB" };
-	double value = (double)bytes;
-	size_t unit = 0;
-
-	while (value >= 1024) {
-		value /= 1024;
-		unit++;
-	}
-	return json_sprintf("%.*f %s", unit > 0, value, units[unit]);
-}

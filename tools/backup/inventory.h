@@ -14,6 +14,4 @@ int inventory_load(struct session *session, json_t **items);
 /* Keeps the items of one backup, given by its whole ID or its number. NULL selects the newest. */
 int inventory_select(const struct session *session, json_t *items, const char *id);
 
-json_t *inventory_size_text(uint64_t bytes); /* "1.5 MiB" */
-
 #endif

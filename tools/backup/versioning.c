@@ -77,7 +77,7 @@ void versioning_print_pruned(const json_t *result)
 	printf("target %s is versioned; old versions %s: %" PRIu64 "\n", target, dry_run ? "to delete" : "deleted",
 		field_u64(old, "removed"));
 	if (field_u64(old, "remaining") > 0) {
-		json_t *size = inventory_size_text(field_u64(old, "remaining_bytes"));
+		json_t *size = json_size_text(field_u64(old, "remaining_bytes"));
 
 		printf("old versions in target %s (%" PRIu64 ", %s) stay ", target, field_u64(old, "remaining"),
 			json_string_value(size));

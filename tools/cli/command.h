@@ -110,6 +110,8 @@ int run_rules_enable(const struct invocation *invocation);
 int run_rules_status(const struct invocation *invocation);
 int run_rules_sign(const struct invocation *invocation);
 int run_rules_disable(const struct invocation *invocation);
+int run_encryption_status(const struct invocation *invocation);
+int run_encryption_rotate(const struct invocation *invocation);
 int run_backup_target(const struct invocation *invocation);
 int run_backup_rotate_key(const struct invocation *invocation);
 int run_backup_keygen(const struct invocation *invocation);

@@ -153,8 +153,8 @@ static void offer_flags(const struct typed *typed, const struct flag *const *fla
 static void offer_value(const struct invocation *asked, const struct typed *typed, const struct flag *flag)
 {
 	static const char *const values[][2] = { { "FILE", COMPLETE_FILE }, { "DIR", COMPLETE_FILE },
-		{ "REGION", COMPLETE_REGION }, { "POLICY", COMPLETE_POLICY }, { "NODE,...", COMPLETE_NODE },
-		{ "NODE|REGION|auto", COMPLETE_REGION } };
+		{ "REGION", COMPLETE_REGION }, { "POLICY", COMPLETE_POLICY }, { "NODE", COMPLETE_NODE },
+		{ "NODE,...", COMPLETE_NODE }, { "NODE|REGION|auto", COMPLETE_REGION } };
 
 	if (flag->kind == FLAG_WORD)
 		offer_words(typed, flag->value);

@@ -310,6 +310,17 @@ const struct error_code error_codes[] = {
 		"A shard has no leader, a backup target cannot be read, a job from before a recovery is still\n"
 		"running, or a finding needs a decision. What was repaired stays so. Remove the cause, and run\n"
 		"`domctl cluster check --repair`." },
+	{ "DOM-S030", EXIT_CHECK, "data is not confirmed to be encrypted under current keys",
+		"`domctl encryption status` gives each node a verdict. off: set encryption.key and restart it.\n"
+		"unsupported: upgrade it. waiting: make its key available, or finalize the upgrade. locked and\n"
+		"key-unreachable: restore its access to the key. overdue: check its free space and its log.\n"
+		"rewriting, leaving and unmeasured pass by themselves; use --wait." },
+	{ "DOM-S031", EXIT_PARTIAL, "a node did not report on its encryption",
+		"Nothing is known about the files of a node that is unreachable or refuses the request. Start it,\n"
+		"or decommission it if it is lost. An operator may ask only the nodes of its own region." },
+	{ "DOM-S032", EXIT_PARTIAL, "encryption keys were not rotated on every node",
+		"Each node rotates its own keys, so the others have their new ones. Remove the cause, and repeat\n"
+		"the command with --node. A node whose result is unknown may have rotated; doing it twice is safe." },
 	{ "DOM-B020", EXIT_CHECK, "the backup cannot be restored",
 		"Its target is unreachable, or an object is missing, truncated, altered or has another key.\n"
 		"The cluster was not changed. `domctl backup verify` checks the other backups." },

@@ -50,6 +50,7 @@ extern const struct command_group feeds_group;
 extern const struct command_group credentials_group;
 extern const struct command_group maintenance_group;
 extern const struct command_group rules_group;
+extern const struct command_group encryption_group;
 extern const struct command_group compliance_group;
 extern const struct command_group utility_group;
 

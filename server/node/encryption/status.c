@@ -4,10 +4,11 @@
 
 #include "base/array.h"
 #include "base/json_writer.h"
+#include "server/node/compliance/erasure.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 
-enum { WAITERS_MAX = 64 };
+enum { WAITERS_MAX = 64, STATUS_REPLICAS_MAX = 128 };
 
 const char *status_state_name(const struct node *node)
 {
@@ -80,14 +81,19 @@ static void write_protection(
 	json_write_string(json, "state", policy_locked(node, policy) ? "locked" : "serving");
 }
 
+/* The node's status has a fixed size, and needs the other half for its own list of replicas. */
+static bool has_room(const struct json_writer *json)
+{
+	return json->grows || json->text->size <= json->text->capacity / 2;
+}
+
 static void write_policies(const struct node *node, struct json_writer *json)
 {
 	const struct encryption *state = encryption_state(node);
 
 	json_begin_array(json, "policies");
 	for (const struct data_key *key = state->keys; key < state->keys + state->key_count; key++) {
-		/* The node's status has a fixed size, and needs the other half for its replicas. */
-		if (!key->active || (!json->grows && json->text->size > json->text->capacity / 2))
+		if (!key->active || !has_room(json))
 			continue;
 		json_begin_object(json, NULL);
 		write_protection(node, key->policy, key, json);
@@ -107,10 +113,11 @@ static void write_bytes(const struct byte_counts *bytes, struct json_writer *jso
 static void write_replicas(const struct node *node, struct json_writer *json)
 {
 	const struct usage *usage = &encryption_state(node)->usage;
+	size_t listed = 0;
 
 	json_begin_array(json, "replicas");
-	for (size_t i = 0; i < usage->replica_count; i++) {
-		const struct replica_usage *replica = &usage->replicas[i];
+	while (listed < usage->replica_count && has_room(json) && (json->grows || listed < STATUS_REPLICAS_MAX)) {
+		const struct replica_usage *replica = &usage->replicas[listed++];
 		const struct data_key *key = active_data_key(node, replica->policy);
 
 		json_begin_object(json, NULL);
@@ -120,17 +127,23 @@ static void write_replicas(const struct node *node, struct json_writer *json)
 		json_end(json);
 	}
 	json_end(json);
+	json_write_u64(json, "replicas_omitted", usage->replica_count - listed);
 }
 
 static void write_details(const struct node *node, struct json_writer *json)
 {
 	const struct usage *usage = &encryption_state(node)->usage;
+	struct erasure_numbers purges;
 
+	erasure_numbers(node, &purges);
 	write_outer_keys(node, json);
 	write_policies(node, json);
+	write_replicas(node, json);
 	write_bytes(&usage->total, json);
 	write_time(json, "measured_at", usage->measured_us);
 	write_time(json, "rewrite_deadline", usage->deadline_us);
+	write_time(json, "reported_at", node_time(node).wall_us);
+	json_write_u64(json, "purges_pending", purges.pending);
 }
 
 void encryption_json(const struct node *node, bool details, struct json_writer *json)
@@ -151,7 +164,6 @@ static void answer(struct node *node, struct waiter waiter)
 	json_begin_object(&json, NULL);
 	json_write_string(&json, "state", status_state_name(node));
 	write_details(node, &json);
-	write_replicas(node, &json);
 	json_end(&json);
 	if (json.out_of_memory) {
 		gateway_reply(node, waiter.connection, waiter.request, STATUS_BUSY, "this node is out of memory");

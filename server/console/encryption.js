@@ -1,0 +1,75 @@
+// Which keys protect each node and replica, and how many bytes are still in plain text or under an older key.
+import { html } from 'htm/preact';
+import { ago, plural, size } from './cluster.js';
+import { usePolled } from './live.js';
+import { Bad, Command, Good, Table } from './parts.js';
+
+const REPLICAS_MAX = 200;
+const good = ['encrypted', 'available', 'serving'];
+const failed = ['overdue', 'locked', 'unknown'];
+const neutral = ['off', 'unsupported', 'plain'];
+
+function State({ name }) {
+	if (good.includes(name)) return html`<${Good} /> ${name}`;
+	if (failed.includes(name)) return html`<span class="refused"><${Bad} /> ${name}</span>`;
+	return html`<span class=${neutral.includes(name) ? 'faint' : 'warn'}>${name}</span>`;
+}
+const time = (at) => (at ? new Date(at).toLocaleString() : '–');
+const bytes = (count) => (count == null ? '–' : size(count));
+const key = (name) => (name ? html`<code>${name}</code>` : '–');
+const remaining = (row) => row.plain_bytes + row.older_bytes;
+
+function replica_state(replica) {
+	if (replica.state === 'locked') return 'locked';
+	if (replica.data_key === null) return 'plain';
+	return remaining(replica) > 0 ? 'rewriting' : 'encrypted';
+}
+const urgency = (replica) => ['locked', 'rewriting', 'encrypted', 'plain'].indexOf(replica_state(replica));
+
+const size_columns = [
+	['Size', (row) => bytes(row.bytes), 'number'],
+	['Plain text', (row) => bytes(row.plain_bytes), 'number'],
+	['Older keys', (row) => bytes(row.older_bytes), 'number'],
+];
+const node_columns = [
+	['Node', (node) => node.label],
+	['State', (node) => html`<${State} name=${node.verdict} />`],
+	...size_columns,
+	['Deadline', (node) => time(node.rewrite_deadline)],
+	['Measured', (node) => (node.measured_at ? ago(node.measured_at) : '–')],
+	['Detail', (node) => node.detail ?? '–', 'prose'],
+];
+const key_columns = [
+	['Node', (row) => row.label],
+	['Outer key', (row) => key(row.name)],
+	['State', (row) => html`<${State} name=${row.state} />`],
+	['Wrapped', (row) => time(row.wrapped_at)],
+	['Locks at', (row) => time(row.locks_at)],
+	['Error', (row) => row.error ?? '–', 'prose'],
+];
+const replica_columns = [
+	['Node', (row) => row.label],
+	['Shard', (row) => row.shard, 'number'],
+	['Policy', (row) => row.policy ?? (row.policy_id === '0' ? '(meta)' : '–')],
+	['State', (row) => html`<${State} name=${replica_state(row)} />`],
+	...size_columns,
+	['Data key', (row) => row.data_key ?? '–', 'number'],
+	['Outer key', (row) => key(row.outer_key)],
+];
+
+const rows_of = (nodes, member) =>
+	nodes.flatMap((node) => node[member].map((row, at) => ({ ...row, label: node.label, id: `${node.node} ${at}` })));
+
+export function Encryption() {
+	const polled = usePolled('v1/encryption');
+	const nodes = (polled ?? []).map((node) => ({ ...node, id: node.node }));
+	const replicas = rows_of(nodes, 'replicas').sort((a, b) => urgency(a) - urgency(b));
+	const shown = replicas.slice(0, REPLICAS_MAX);
+	const omitted = nodes.reduce((sum, node) => sum + node.replicas_omitted, replicas.length - shown.length);
+	const empty = polled ? 'No node encrypts its files.' : 'Loading.';
+	return html`<${Table} caption="Encryption by node" rows=${nodes} columns=${node_columns} empty=${empty} />
+		<${Table} caption="Outer keys" rows=${rows_of(nodes, 'outer_keys')} columns=${key_columns} empty=${empty} />
+		<${Table} caption="Replicas" rows=${shown} columns=${replica_columns} empty=${empty} />
+		${omitted > 0 && html`<p class="faint">${plural(omitted, 'more replica')} not shown. The command lists all.</p>`}
+		<${Command} line="domctl encryption status -o wide" />`;
+}
