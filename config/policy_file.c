@@ -338,6 +338,12 @@ static bool read_follow(struct schema_reader *reader, const struct yaml_node *no
 	return policy->follow || schema_is_false(node) || schema_mistake(reader, node, "true or false", NULL);
 }
 
+static bool read_encrypted(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
+{
+	policy->encrypted = schema_is_true(node);
+	return policy->encrypted || schema_is_false(node) || schema_mistake(reader, node, "true or false", NULL);
+}
+
 struct field {
 	const char *name;
 	uint32_t given; /* enum policy_field; 0: nothing in the struct stands for it */
@@ -355,6 +361,7 @@ static const struct field fields[] = {
 	{ "reads", FIELD_READS, read_reads },
 	{ "lead_in", FIELD_LEAD_IN, read_lead_in },
 	{ "follow", 0, read_follow },
+	{ "encrypted", 0, read_encrypted },
 	{ "read_from", FIELD_READ_FROM, read_read_from },
 	{ "write_from", FIELD_WRITE_FROM, read_write_from },
 	{ "transit", FIELD_TRANSIT, read_transit },

@@ -112,9 +112,10 @@ bool backup_may_hold_master(const struct place *node, const struct place *target
 
 bool backup_may_hold_key(const struct cluster_map *map, const struct place *node, const struct policy *policy)
 {
+	const struct map_node *listed = policy->encrypted ? map_node_by_place(map, node->text) : NULL;
 	struct site site;
 
-	return map_site(map, node, &site) && policy_may_store(policy, &site);
+	return map_site(map, node, &site) && policy_may_store_on(policy, &site, listed != NULL && listed->encrypts);
 }
 
 unsigned backup_nearness(const struct place *node, const struct place *target)

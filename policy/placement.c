@@ -78,7 +78,7 @@ bool placement_candidate(const struct cluster_map *map, const struct policy *pol
 	struct candidate *candidate)
 {
 	const struct site site = site_of(map, node);
-	if (!policy_may_store(policy, &site))
+	if (!policy_may_store_on(policy, &site, node->encrypts))
 		return false;
 	*candidate = candidate_of(policy, node, &site);
 	return true;
@@ -438,6 +438,44 @@ static bool anybody_away(const struct cluster_map *map)
 	return false;
 }
 
+/* Replaces the flaw: with `encrypted` if the policy could be placed without it, or else with what it breaks anyway. */
+static void blame_encryption(
+	const struct cluster_map *map, const struct policy *policy, const struct map_shard *current, struct flaw *flaw)
+{
+	struct policy relaxed = *policy;
+	struct placement placement;
+	struct flaw other;
+	const struct map_node *example = NULL;
+	unsigned permitted = 0, encrypting = 0;
+	char permitted_text[NUMBER_TEXT_MAX], encrypting_text[NUMBER_TEXT_MAX];
+
+	relaxed.encrypted = false;
+	if (!choose(map, &relaxed, current, ALLOW_AWAY, &placement, &other)) {
+		*flaw = other;
+		return;
+	}
+	for (unsigned i = 0; i < placement.count && example == NULL; i++) {
+		const struct map_node *node = map_node_find(map, placement.nodes[i]);
+		example = node->encrypts ? NULL : node;
+	}
+	if (example == NULL)
+		return;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const struct map_node *node = &map->nodes[i];
+		if (!may_come(map, node, false, ALLOW_AWAY) || !map_node_may_store(map, &relaxed, node))
+			continue;
+		permitted++;
+		encrypting += node->encrypts;
+	}
+	number_text(permitted_text, permitted);
+	number_text(encrypting_text, encrypting);
+	flaw_set(flaw, policy,
+		REASON(policy->name, " requires encryption, but too few nodes encrypt: ", encrypting_text, " of the ",
+			permitted_text, " that could store it"),
+		CURE("set encryption.key on more of them, such as ", example->place.text,
+			"; see `domctl encryption status`"));
+}
+
 bool placement_choose(const struct cluster_map *map, const struct policy *policy, const struct map_shard *current,
 	struct placement *placement, struct flaw *flaw)
 {
@@ -451,6 +489,8 @@ bool placement_choose(const struct cluster_map *map, const struct policy *policy
 		return true;
 	if (choose(map, policy, current, ALLOW_AWAY, placement, flaw))
 		return true;
+	if (policy->encrypted)
+		blame_encryption(map, policy, current, flaw);
 	if (map->controller.dead_count == 0)
 		return false;
 	if (current && choose(map, policy, current, ALLOW_AWAY | ALLOW_DEAD_TO_STAY, placement, flaw))

@@ -58,6 +58,8 @@ static uint64_t mix_change(uint64_t digest, const struct change *change)
 		if (change->policies[i].access_log_keep_s > 0)
 			digest = mix_u64(mix_u64(digest, change->policies[i].access_log_keep_s),
 				change->policies[i].access_log_mib);
+		if (change->policies[i].encrypted)
+			digest = mix_text(digest, "encrypted");
 		for (unsigned j = 0; j < change->policies[i].owners.count; j++)
 			digest = mix_text(digest, change->policies[i].owners.at[j].text);
 		for (unsigned j = 0; j < change->policies[i].local_in.count; j++)

@@ -84,11 +84,8 @@ bool restore_selects(const struct restore_selection *selection, const struct clu
 const struct map_node *restore_foreign_node(
 	const struct cluster_map *map, const struct policy *then, const struct policy *now)
 {
-	struct site site;
-
 	for (uint32_t i = 0; i < map->node_count; i++) {
-		if (map_site(map, &map->nodes[i].place, &site) && policy_may_store(now, &site) &&
-			!policy_may_store(then, &site))
+		if (map_node_may_store(map, now, &map->nodes[i]) && !map_node_may_store(map, then, &map->nodes[i]))
 			return &map->nodes[i];
 	}
 	return NULL;

@@ -248,6 +248,8 @@ const char *restore_node_refusal(const struct cluster_map *map, uint64_t node, c
 		return "was declared lost";
 	if (rules != NULL && !(map_site(map, &found->place, &site) && policy_may_store(rules, &site)))
 		return "is outside the policy's store_in";
+	if (rules != NULL && !map_node_may_store(map, rules, found))
+		return "does not encrypt its files, which the policy requires";
 	return NULL;
 }
 

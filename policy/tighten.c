@@ -146,6 +146,11 @@ bool policy_tightens(const struct policy *inner, const struct policy *outer, con
 		return false;
 	if (inner->transit == TRANSIT_ANY && outer->transit != TRANSIT_ANY)
 		return refuse(&comparison, "transit", "any", " gateway may relay the inner policy's values");
+	if (outer->encrypted && !inner->encrypted)
+		return flaw_set(flaw, inner,
+			REASON(inner->name, " loosens ", outer->name,
+				", the enclosing policy: it does not require encryption"),
+			CURE("set encrypted: true in ", inner->name, ", or remove it from ", outer->name, " first"));
 	if (inner->erase_within_s > outer->erase_within_s) {
 		char within[UNITS_TEXT_MAX];
 		format_duration(within, sizeof(within), (uint64_t)inner->erase_within_s * 1000000);

@@ -94,8 +94,7 @@ uint64_t router_epoch(const struct router *router)
 static bool node_may_store(const struct cluster_map *map, const struct policy *policy, uint64_t node_id)
 {
 	const struct map_node *node = map_node_find(map, node_id);
-	struct site site;
-	return node && map_site(map, &node->place, &site) && policy_may_store(policy, &site);
+	return node && map_node_may_store(map, policy, node);
 }
 
 /* Caches node_may_store() by the node's position, for the consecutive shards of one policy. */

@@ -403,7 +403,8 @@ static uint64_t leader_in(const struct cluster_map *map, const struct map_shard 
 		const struct map_node *node = map_node_find(map, shard->replicas[i].node);
 
 		if (shard->replicas[i].role == ROLE_VOTER && node != NULL && node->region == region &&
-			map_site(map, &node->place, &site) && policy_lead_rank(policy, &site) != UINT_MAX)
+			map_node_may_store(map, policy, node) && map_site(map, &node->place, &site) &&
+			policy_lead_rank(policy, &site) != UINT_MAX)
 			return node->id;
 	}
 	return 0;

@@ -63,6 +63,7 @@ json_t *policy_item(const struct cluster_map *map, const struct policy *policy)
 	set(item, "ttl_ms", json_integer((json_int_t)policy->ttl_ms));
 	set(item, "access_log_keep_s", json_integer(policy->access_log_keep_s));
 	set(item, "access_log_size", json_integer((json_int_t)policy->access_log_mib << 20));
+	set(item, "encrypted", json_boolean(policy->encrypted));
 	set(item, "bindings", json_integer(bindings));
 	set(item, "shards", json_integer(shards));
 	set(item, "shards_initial", json_integer(policy_shards(policy)));

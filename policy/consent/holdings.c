@@ -18,7 +18,8 @@ enum tag {
 	TAG_EXACT,
 	TAG_ABSENT,
 	TAG_FOREIGN,
-	TAG_HOMES
+	TAG_HOMES,
+	TAG_ENCRYPTED
 };
 
 struct hasher {
@@ -97,6 +98,8 @@ static void add_policy(struct hasher *hasher, const struct policy *policy)
 		add_selectors(hasher, &policy->write_from);
 	add_number(hasher, policy->access_log_keep_s);
 	add_number(hasher, policy->access_log_mib);
+	if (policy->encrypted)
+		add_number(hasher, TAG_ENCRYPTED);
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		const struct map_region *region = &map->regions[i];
 

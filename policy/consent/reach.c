@@ -9,7 +9,7 @@ unsigned reach_at(const struct policy *policy, const struct site *site)
 	unsigned reach = reads ? REACH_READ : 0;
 
 	if (policy_may_store(policy, site))
-		return reach | REACH_STORE | REACH_RELAY;
+		return reach | REACH_STORE | REACH_RELAY | (policy->encrypted ? 0 : REACH_PLAIN);
 	if (policy_may_relay(policy, site) && (reads || policy_may_write(policy, site)))
 		reach |= REACH_RELAY;
 	return reach;

@@ -8,6 +8,7 @@ enum reach {
 	REACH_STORE = 1 << 0,
 	REACH_READ = 1 << 1,
 	REACH_RELAY = 1 << 2, /* A gateway may see values in transit. Implied by REACH_STORE. */
+	REACH_PLAIN = 1 << 3, /* A node may store the data without encrypting it. Implies REACH_STORE. */
 };
 
 /* A set of `enum reach`. */

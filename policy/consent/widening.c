@@ -68,6 +68,8 @@ static unsigned check_place(const struct flow *flow, const struct site *site, un
 
 		if (fresh & REACH_STORE)
 			report(flow, WIDENS_STORE, holder, site->place.text);
+		if ((fresh & REACH_PLAIN) && (flow->owned->encrypted || !(fresh & REACH_STORE)))
+			report(flow, WIDENS_ENCRYPTION, holder, site->place.text);
 		if (fresh & REACH_READ)
 			report(flow, WIDENS_READ, holder, site->place.text);
 		if ((fresh & REACH_RELAY) && !(fresh & REACH_STORE))

@@ -78,14 +78,6 @@ static bool verify_targets(
 
 /* --- V8: replicas are where the policy allows ----------------------------------------------------------------- */
 
-static bool allows(
-	const struct cluster_map *map, const struct policy *policy, const struct map_node *node, bool witness)
-{
-	struct site site;
-	return map_site(map, &node->place, &site) &&
-	       (witness ? policy_may_witness(policy, &site) : policy_may_store(policy, &site));
-}
-
 /* Shards are sorted by policy, so each policy is evaluated once per node. */
 struct placement_check {
 	const struct cluster_map *before, *after;
@@ -115,7 +107,8 @@ static bool may_be_leaving(const struct placement_check *check, const struct map
 	if (revision->previous > seen)
 		return true; /* We never saw the version in between. */
 	const struct policy *old = before == NULL ? NULL : map_policy_find(before, check->policy->id);
-	return old != NULL && (allows(after, old, node, witness) || was_listed(before, old->id, node->id, witness));
+	return old != NULL &&
+	       (map_node_may_hold(after, old, node, witness) || was_listed(before, old->id, node->id, witness));
 }
 
 static bool is_placed_well(struct placement_check *check, const struct map_replica *replica, unsigned accepted)
@@ -125,7 +118,7 @@ static bool is_placed_well(struct placement_check *check, const struct map_repli
 	if (node == NULL)
 		return false;
 	uint8_t *known = &check->known[node - check->after->nodes][witness];
-	if (*known == 0 && allows(check->after, check->policy, node, witness))
+	if (*known == 0 && map_node_may_hold(check->after, check->policy, node, witness))
 		*known = EVALUATED | ALLOWED;
 	else if (*known == 0)
 		*known = may_be_leaving(check, node, witness) ? EVALUATED | LEAVING : EVALUATED;

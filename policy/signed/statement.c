@@ -66,7 +66,7 @@ static void hash_regions(struct hasher *hasher)
 static void add_rules(struct hasher *hasher, const struct policy *policy)
 {
 	assert(hasher->item.size == 0);
-	policy_encode(policy, &hasher->item);
+	policy_codec(codec_writer(&hasher->item), (struct policy *)policy, FEATURE_SIGNED_RULES);
 	memset(hasher->buffer + POLICY_EPOCH_OFFSET, 0, sizeof(policy->epoch));
 }
 
@@ -82,12 +82,25 @@ static void hash_policies(struct hasher *hasher)
 	}
 }
 
+static void add_encrypted(struct hasher *hasher, const struct policy *policy, uint32_t position)
+{
+	if (!policy->encrypted)
+		return;
+	pack_text(&hasher->item, "encrypted");
+	pack_u32(&hasher->item, position);
+	end_item(hasher);
+}
+
+/* Also says which policies set `encrypted`. Level 2 clients cannot see that field, and do not check this section. */
 static void hash_versions(struct hasher *hasher)
 {
 	for (uint32_t i = 0; i < hasher->map->version_count; i++) {
 		add_rules(hasher, &hasher->map->versions[i].rules);
 		end_item(hasher);
+		add_encrypted(hasher, &hasher->map->versions[i].rules, MAP_POLICIES_MAX + i);
 	}
+	for (uint32_t i = 0; i < hasher->map->policy_count; i++)
+		add_encrypted(hasher, &hasher->map->policies[i], i);
 }
 
 static void hash_targets(struct hasher *hasher)
@@ -234,7 +247,7 @@ static const struct {
 	[RULES_POLICIES] = { "policies", hash_policies },
 	[RULES_BINDINGS] = { "bindings", hash_bindings },
 	[RULES_TARGETS] = { "backup targets", hash_targets },
-	[RULES_VERSIONS] = { "previous policy versions", hash_versions },
+	[RULES_VERSIONS] = { "encryption rules or previous policy versions", hash_versions },
 	[RULES_ACCESS] = { "access rights", hash_access },
 };
 
@@ -319,7 +332,7 @@ static bool same_places(const struct policy *a, const struct policy *b)
 {
 	return same_selectors(&a->store_in, &b->store_in) && same_selectors(&a->never_in, &b->never_in) &&
 	       same_selectors(&a->witness_in, &b->witness_in) && same_selectors(&a->read_from, &b->read_from) &&
-	       a->transit == b->transit;
+	       a->transit == b->transit && a->encrypted == b->encrypted;
 }
 
 static void list_revisions(const struct cluster_map *before, struct cluster_map *after, uint64_t sequence)

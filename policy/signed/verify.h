@@ -47,7 +47,7 @@ bool rules_signer(const struct cluster_map *map, signature_check_fn *check, stru
 bool rules_verify_text(const struct cluster_map *map, const struct signature *signature, struct bytes text,
 	const struct rules_verifier *verifier) MUST;
 
-/* For the files of this folder. rules_reject() joins the NULL-terminated texts and returns false. */
+/* Joins the NULL-terminated texts and returns false. */
 bool rules_reject(struct rules_verdict *verdict, enum rules_fault fault, const char *const texts[]);
 #define RULES_REASON(...) ((const char *const[]){ __VA_ARGS__, NULL })
 /* V7 to V9. `before` is NULL if there is no verified map with signed rules. */

@@ -42,6 +42,7 @@ static void check_regions_and_nodes(const struct cluster_map *map)
 		check_id(map, node->meta_replica);
 		assert(node->region < map->region_count);
 		assert(node->state == NODE_GONE || feature_range_has(node->features, map->feature_level));
+		assert(!node->encrypts || map_feature(map, FEATURE_ENCRYPTION));
 		const struct map_region *region = &map->regions[node->region];
 		assert(map_region_of(map, &node->place) == region);
 		assert(place_depth(&node->place) == place_depth(&region->site.place) + 2);
@@ -108,15 +109,12 @@ static void check_shard(const struct cluster_map *map, const struct map_shard *s
 	assert(shard->wanted_count == policy->copies + (policy->witness_in.count > 0));
 	bool lead_there = shard->lead_wanted == 0;
 	for (unsigned i = 0; i < shard->wanted_count; i++) {
-		struct site site;
 		const struct map_node *node = map_node_find(map, shard->wanted[i].node);
-		bool known = map_site(map, &node->place, &site);
-		assert(known);
 		const bool lost = map_node_fenced(map, node->id) && node->state < NODE_DRAINING;
 		assert(map_node_takes_replicas(map, node) || lost);
 		const bool witness = i == policy->copies; /* the last, if there is one */
 		assert(shard->wanted[i].role == (witness ? ROLE_WITNESS : ROLE_VOTER));
-		assert(witness ? policy_may_witness(policy, &site) : policy_may_store(policy, &site));
+		assert(map_node_may_hold(map, policy, node, witness));
 		if (witness)
 			continue;
 		lead_there |= shard->lead_wanted == node->id;
@@ -483,6 +481,8 @@ static void mix_node(struct digest *digest, const struct map_node *node)
 	mix(digest, node->issuer_spki_sha256, sizeof(node->issuer_spki_sha256));
 	mix_u64(digest, node->features.oldest);
 	mix_u64(digest, node->features.newest);
+	if (node->encrypts)
+		mix_text(digest, "encrypts");
 	mix_u64(digest, node->addresses.count);
 	for (unsigned i = 0; i < node->addresses.count; i++) {
 		mix_text(digest, node->addresses.at[i].from);

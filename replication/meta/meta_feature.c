@@ -26,11 +26,17 @@ bool meta_apply_node_features(
 		return meta_refuse_node(result, change->node.id);
 	if (!meta_judge_features(map, &change->node, result))
 		return false;
+	if (change->node.encrypts && !map_feature(map, FEATURE_ENCRYPTION))
+		return meta_refuse(result, STATUS_UNSUPPORTED, 0, TEXTS("encryption needs feature level 3"),
+			TEXTS("upgrade all nodes and run `domctl cluster upgrade finalize`"));
 	result->id = node->id;
 	*changed = node->features.oldest != change->node.features.oldest ||
-		   node->features.newest != change->node.features.newest;
+		   node->features.newest != change->node.features.newest || (change->node.encrypts && !node->encrypts);
 	if (!change->dry_run)
 		node->features = change->node.features;
+	/* A node with data keys does not start without its outer key, so a report without the flag is an older one. */
+	if (!change->dry_run && change->node.encrypts)
+		node->encrypts = true;
 	return true;
 }
 

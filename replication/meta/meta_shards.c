@@ -278,6 +278,11 @@ static bool judge_place(const struct cluster_map *map, const struct change *chan
 			return meta_refuse(result, STATUS_RESIDENCY_REFUSED, 0,
 				TEXTS("policy ", policy->name, " allows no copy on ", nodes[i]->place.text),
 				TEXTS("name nodes inside store_in and outside never_in"));
+		if (!map_node_may_store(map, policy, nodes[i]))
+			return meta_refuse(result, STATUS_RESIDENCY_REFUSED, 0,
+				TEXTS("policy ", policy->name, " requires encryption, and ", nodes[i]->place.text,
+					" does not encrypt its files"),
+				TEXTS("name nodes that encrypt; see `domctl encryption status`"));
 	}
 	if (!judge_place_counts(policy, nodes, sites, change->replica_count, result))
 		return false;

@@ -490,6 +490,11 @@ static enum status request(struct incoming *incoming, const struct message *mess
 				"a node certificate cannot run admin commands; use an administrator certificate");
 			return STATUS_OK;
 		}
+		const char *refusal = old_client_change_refusal(node_map(server->node), incoming->old_level, message);
+		if (refusal) {
+			send_status(incoming, message->request, STATUS_UNSUPPORTED, refusal);
+			return STATUS_OK;
+		}
 		break;
 	case MESSAGE_REQUEST: /* a node may be a gateway: residency.c judges */
 	case MESSAGE_MAP_REQUEST:

@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "base/pack.h"
+#include "policy/change.h"
 #include "policy/subject_binding.h"
+#include "server/node/control/admin.h"
 #include "wire/large.h"
 
 uint8_t old_client_level(const struct message_hello *hello)
@@ -24,6 +26,37 @@ const char *old_client_refusal(const struct cluster_map *map, uint8_t level)
 		return NULL;
 	return "the cluster has more than 8192 shards, which this client version cannot handle; upgrade domctl or "
 	       "libdomicile";
+}
+
+static bool touches_encrypted(const struct change *change, const struct policy *policy)
+{
+	if (change->kind == CHANGE_CONSENT)
+		return change->state == CONSENT_APPROVE && policy->owners.count > 0;
+	for (uint32_t i = 0; i < change->policy_count; i++) {
+		if (strcmp(change->policies[i].name, policy->name) == 0)
+			return true;
+	}
+	return false;
+}
+
+const char *old_client_change_refusal(const struct cluster_map *map, uint8_t level, const struct message *message)
+{
+	struct change change;
+	bool touches = false;
+	void *memory;
+
+	if (level == 0 || level >= FEATURE_ENCRYPTION || !bytes_equal(message->admin.verb, bytes_text("change")))
+		return NULL;
+	const enum status status = admin_change_decode(message->admin.body, &change, &memory);
+
+	if (status != STATUS_OK)
+		return status == STATUS_NO_MEMORY ? "this node is out of memory" : NULL;
+	for (uint32_t i = 0; i < map->policy_count && !touches; i++)
+		touches = map->policies[i].encrypted && touches_encrypted(&change, &map->policies[i]);
+	free(memory);
+	return touches ? "a policy sets `encrypted`, which this version of domctl cannot see and could remove; upgrade "
+			 "domctl"
+		       : NULL;
 }
 
 const struct message *old_client_request(

@@ -242,6 +242,7 @@ int run_policy_list(const struct invocation *invocation)
 		{ .title = "FOLLOW", .field = "follow", .wide = true },
 		{ .title = "READS", .field = "reads", .wide = true },
 		{ .title = "LOCAL_IN", .field = "local_in", .wide = true },
+		{ .title = "ENCRYPTED", .field = "encrypted", .wide = true },
 		{ .title = "EPOCH", .field = "epoch", .right = true, .wide = true },
 		{ .title = "BINDINGS", .field = "bindings", .right = true, .wide = true },
 		{ .title = "SHARDS", .field = "shards", .right = true, .wide = true }, { 0 } };

@@ -166,6 +166,11 @@ static void write_access_log(const struct policy *policy, struct text *text)
 	text_add(text, " }");
 }
 
+static void write_encrypted(const struct policy *policy, struct text *text)
+{
+	text_add(text, policy->encrypted ? "true" : "false");
+}
+
 const struct policy_field_entry policy_fields[] = {
 	{ "store_in", "selectors, at least one", "required",
 		"The only places where data may be stored, including logs and snapshots. A selector is a place (eu, "
@@ -222,6 +227,10 @@ const struct policy_field_entry policy_fields[] = {
 		"Record who reads and writes each key, for `domctl audit access`. Records are kept for 10s to 3660d, "
 		"and up to 1MiB to 64GiB on each node.",
 		"access_log: { keep: 365d }", write_access_log },
+	{ "encrypted", "false, true", "false",
+		"Store the data only on nodes that encrypt their files (`encryption.key`). Witnesses may be on any "
+		"node.",
+		"encrypted: true", write_encrypted },
 	{ "owners", "up to 16 regions", "none",
 		"Regions whose operators must approve any change that lets the data be stored or read somewhere new. "
 		"Needs signed rules.",

@@ -290,9 +290,12 @@ static bool verify_log(struct log_search *search, const struct log_anchor *ancho
 
 static bool may_store(const struct cluster_map *map, const struct policy *policy, const struct log_source *source)
 {
+	const struct map_node *node = map_node_find(map, source->node);
 	struct site site;
 
-	return !map_site(map, source->place, &site) || policy_may_store(policy, &site); /* Its region may be gone. */
+	/* The node may be gone, and its region too. */
+	return !map_site(map, source->place, &site) ||
+	       policy_may_store_on(policy, &site, node == NULL || node->encrypts);
 }
 
 /* `first` is an earlier value of query->matched. */

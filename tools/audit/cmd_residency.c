@@ -254,9 +254,7 @@ static void add_row(struct scan *scan, uint64_t policy_id, uint32_t n)
 	char label[PLACE_TEXT_MAX], text[256], file[SEARCH_PATH_MAX + 32];
 	uint32_t held, must = control(scan, policy_id, n, &held);
 	json_t *item = json_object(), *layers;
-	struct site site;
-	bool may_store =
-		at != NULL && policy != NULL && map_site(map, &at->place, &site) && policy_may_store(policy, &site);
+	bool may_store = at != NULL && policy != NULL && map_node_may_store(map, policy, at);
 
 	layers = layer_items(scan, policy_id, n, may_store, text, sizeof(text), counts, file, sizeof(file));
 	node_label(map, node->node, label);

@@ -51,7 +51,8 @@ static void report_rule(void *arg, const struct rule_finding *finding)
 
 /* --- what nodes hold -------------------------------------------------------------------------------- */
 
-static void verify_copy(struct verification *verification, const struct map_node *node, uint64_t id, bool witness)
+static void verify_copy(
+	struct verification *verification, const struct map_node *node, uint64_t id, bool witness, bool encrypts)
 {
 	const struct cluster_map *map = verification->map;
 	const struct map_shard *shard = map_shard_find(map, id);
@@ -71,6 +72,12 @@ static void verify_copy(struct verification *verification, const struct map_node
 					      : "move it with `domctl shard place`, and check the node's log",
 			witness ? "the node holds a witness in a place that the policy forbids"
 				: "the node holds a copy in a place that the policy forbids");
+	else if (!witness && !policy_may_store_on(policy, &site, encrypts))
+		found(verification, "residency", shard->policy, id, node->id,
+			shard->operation != 0
+				? "wait for the running move: `domctl operation list`"
+				: "set encryption.key on the node, or move the copy with `domctl shard place`",
+			"the node holds a copy of a policy that requires encryption, and does not encrypt its files");
 	else if (map_replica_on(shard->replicas, shard->replica_count, node->id) == NULL &&
 		 map_replica_on(shard->wanted, shard->wanted_count, node->id) == NULL)
 		found(verification, "left-over", shard->policy, id, node->id,
@@ -82,6 +89,8 @@ static void verify_node(struct verification *verification, const struct map_node
 {
 	const json_t *replica;
 	uint64_t violations = field_u64(json_object_get(said->json, "residency"), "violation_total");
+	/* The node's own word counts, not the map's. */
+	const bool encrypts = strcmp(field_text(json_object_get(said->json, "encryption"), "state"), "on") == 0;
 	char what[160];
 	size_t at;
 
@@ -94,7 +103,7 @@ static void verify_node(struct verification *verification, const struct map_node
 	{
 		if (field_u64(replica, "shard") != META_GROUP_ID)
 			verify_copy(verification, node, field_u64(replica, "shard"),
-				strcmp(field_text(replica, "member"), "witness") == 0);
+				strcmp(field_text(replica, "member"), "witness") == 0, encrypts);
 	}
 	if (violations == 0)
 		return;

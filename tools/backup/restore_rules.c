@@ -211,17 +211,15 @@ static int try_missing(struct restore_plan *plan)
 
 static bool may_store_on(const struct cluster_map *map, const struct policy *policy, uint32_t position)
 {
-	struct site site;
-
-	return map_site(map, &map->nodes[position].place, &site) && policy_may_store(policy, &site);
+	return map_node_may_store(map, policy, &map->nodes[position]);
 }
 
 /* The keys of `part` go to today's policy `now`. */
 static int check_destination(const struct restore_plan *plan, struct restore_part *part, const struct policy *now)
 {
 	const struct cluster_map *map = plan->session.map;
-	const struct map_node *node =
-		restore_foreign_node(map, map_policy_by_name(plan->rules, part->source.policy), now);
+	const struct policy *then = map_policy_by_name(plan->rules, part->source.policy);
+	const struct map_node *node = restore_foreign_node(map, then, now);
 	char cure[160];
 
 	for (uint32_t i = 0; i < map->node_count; i++) {
@@ -232,8 +230,8 @@ static int check_destination(const struct restore_plan *plan, struct restore_par
 	snprintf(cure, sizeof(cure), "correct the rules, or accept this with --relocate --confirm %s", map->name);
 	return fail(plan->session.invocation, "DOM-A001",
 		"today's rules would store backed-up keys in a place that their policy did not allow", cure,
-		"keys of policy %s would go to today's policy %s, which allows %s", part->source.policy, now->name,
-		node->place.text);
+		"keys of policy %s would go to today's policy %s, which allows %s%s", part->source.policy, now->name,
+		node->place.text, then->encrypted && !node->encrypts ? ", a node that does not encrypt" : "");
 }
 
 /* Today's policy for keys that had the binding `then` and policy `name`, and now have the binding `now`. NULL if it is
@@ -307,7 +305,8 @@ static int rank_nodes(const struct restore_plan *plan, struct restore_part *part
 		return EXIT_OK;
 	return fail(plan->session.invocation, "DOM-B022", "no node may restore this policy",
 		"add a node in a place that both allow, or pass --relocate",
-		"no node satisfies both the backup's and today's store_in of policy %s", part->source.policy);
+		"no node satisfies both the backup's and today's store_in%s of policy %s",
+		then->encrypted || (now != NULL && now->encrypted) ? " and encrypted" : "", part->source.policy);
 }
 
 static void warn_of_own_bindings(const struct restore_plan *plan)

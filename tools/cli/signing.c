@@ -52,7 +52,18 @@ bool signing_verify_archived(const struct session *session, const struct cluster
 
 bool signing_verify_map(const struct session *session, struct rules_verdict *verdict)
 {
-	return signing_verify_archived(session, session->map, 0, verdict);
+	const struct rules_statement *statement = &session->map->signed_rules.seal->statement;
+	uint8_t digest[SHA256_SIZE];
+
+	if (!signing_verify_archived(session, session->map, 0, verdict))
+		return false;
+	if (!statement->required || !session->map->access.withheld)
+		return true;
+	/* The map was checked as a client's, without the section that covers `encrypted`. Approvers rely on it. */
+	return (rules_section_digest(session->map, RULES_VERSIONS, digest) &&
+		       memcmp(digest, statement->sections[RULES_VERSIONS], sizeof(digest)) == 0) ||
+	       rules_reject(verdict, RULES_FORGED,
+		       RULES_REASON("the ", rules_section_name(RULES_VERSIONS), " differ from what was signed"));
 }
 
 struct survey {

@@ -128,11 +128,9 @@ static void add_sources(struct merge *merge, uint64_t policy, enum subject_row t
 static bool reaches_outside(const struct cluster_map *map, const struct policy *home, uint64_t other)
 {
 	const struct policy *policy = map_policy_find(map, other);
-	struct site site;
 
 	for (uint32_t i = 0; i < map->node_count; i++)
-		if (map_site(map, &map->nodes[i].place, &site) && policy_may_store(policy, &site) &&
-			!policy_may_store(home, &site))
+		if (map_node_may_store(map, policy, &map->nodes[i]) && !map_node_may_store(map, home, &map->nodes[i]))
 			return true;
 	return false;
 }

@@ -156,7 +156,7 @@ static bool may_read(const struct restore_writer *writer, uint64_t policy_id)
 	const struct map_node *node = map_node_find(writer->map, writer->gate->node);
 
 	return node != NULL &&
-	       (residency_allows(writer->map, policy, &node->place, RESIDENCY_STORE) ||
+	       (residency_allows_peer(writer->map, policy_id, node->id) ||
 		       residency_allows(writer->map, policy, &node->place, RESIDENCY_RELAY | RESIDENCY_READ));
 }
 

@@ -12,6 +12,7 @@
 #include "server/daemon/server_internal.h"
 #include "server/daemon/worker_thread.h"
 #include "server/node/backup/restore.h"
+#include "server/node/encryption/encryption.h"
 #include "storage/backup/scratch.h"
 
 enum {
@@ -140,6 +141,7 @@ static void launch(struct restore_jobs *jobs, struct job_entry *entry, int slot)
 	const enum status status = node_restore_begin(
 		server_node(server), &job->request, time, &entry->ledger_sequence, &job->access, &error);
 
+	job->encrypts = encryption_active(server->node);
 	server_after(server);
 	if (status == STATUS_BUSY || (status != STATUS_OK && time.now_ns < entry->patient_until_ns))
 		return;

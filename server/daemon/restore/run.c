@@ -97,9 +97,10 @@ static enum status prepare(struct run *run)
 	const struct policy *now = map_policy_by_name(run->map, source->policy);
 	if (then == NULL || run->replay.policy == NULL)
 		return backup_fail(&run->error, STATUS_NOT_FOUND, "the backup does not have policy %s", source->policy);
-	if ((now != NULL && !residency_allows(run->map, now, &job->place, RESIDENCY_STORE)) ||
-		(!residency_allows(run->map, then, &job->place, RESIDENCY_STORE) &&
-			(now == NULL || !job->request.relocate)))
+	struct site site;
+	if (!map_site(run->map, &job->place, &site) ||
+		(now != NULL && !residency_allows_disk(now, &site, job->encrypts)) ||
+		(!residency_allows_disk(then, &site, job->encrypts) && (now == NULL || !job->request.relocate)))
 		return backup_fail(&run->error, STATUS_RESIDENCY_REFUSED, "policy %s does not allow its data on %s",
 			source->policy, job->place.text);
 	return backup_allow_uneven_end(&run->replay, run->manifest.cut, &run->error);

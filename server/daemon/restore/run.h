@@ -13,6 +13,7 @@ struct restore_job {
 	struct backup_access *access;
 	struct restore_roster *roster; /* The parts of its restore. Owned, and may be NULL. */
 	struct place place;	       /* Of this node. */
+	bool encrypts;		       /* Whether this node encrypts its files. */
 	uint64_t target;	       /* ID. */
 	char dir[DISK_PATH_MAX];       /* Of the job's file. */
 	struct data_keys *data_keys;   /* The node's, for that file. */

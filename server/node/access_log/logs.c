@@ -7,6 +7,7 @@
 #include "server/metrics/metrics.h"
 #include "server/node/access_log/internal.h"
 #include "server/node/compliance/residency.h"
+#include "server/node/encryption/encryption.h"
 
 static uint32_t position_of(const struct access_logs *logs, uint64_t policy)
 {
@@ -87,7 +88,7 @@ static void follow_policy(
 		return;
 	}
 	log->state = log->enabled ? LOG_OPEN : LOG_OFF;
-	if (policy != NULL && !residency_allows_site(policy, site, RESIDENCY_STORE))
+	if (policy != NULL && !residency_allows_disk(policy, site, encryption_active(node)))
 		log->state = LOG_AWAY;
 	if (log->state != before) {
 		log->forwarding = (struct log_forwarding){ .evict_at_us = UINT64_MAX };

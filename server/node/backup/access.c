@@ -160,6 +160,9 @@ enum status backup_access_open_download(struct node *node, const char *target, c
 	if (rules != NULL ? !residency_allows(map, rules, place, RESIDENCY_STORE) : map_region_of(map, place) == NULL)
 		return backup_fail(error, STATUS_RESIDENCY_REFUSED, "policy %s does not allow its data in %s", policy,
 			place->text);
+	if (rules != NULL && rules->encrypted && !residency_hold(node, rules->id, false))
+		return backup_fail(error, STATUS_RESIDENCY_REFUSED,
+			"policy %s requires encryption, and %s does not encrypt its files", policy, place->text);
 	return open_target(node, target, policy, access, error);
 }
 

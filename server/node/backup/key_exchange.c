@@ -7,6 +7,7 @@
 #include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
 #include "server/node/core.h"
+#include "server/node/encryption/encryption.h"
 #include "server/node/verbs.h"
 
 #define ASK_PAUSE_MIN_NS ((uint64_t)200 * 1000000)
@@ -46,6 +47,12 @@ static void draft_end(struct draft *draft)
 	backup_wipe(draft, sizeof(*draft));
 }
 
+static bool may_keep_key(const struct node *node, const struct policy *policy)
+{
+	return backup_may_hold_key(node_map_in_force(node), &node_options(node)->place, policy) &&
+	       (!policy->encrypted || encryption_active(node));
+}
+
 /* Adds the keys that the draft lacks and this node may hold. The key of a deleted policy stays, for restores. */
 static void draft_merge(struct draft *draft, const struct node *node, struct bytes keys)
 {
@@ -57,7 +64,7 @@ static void draft_merge(struct draft *draft, const struct node *node, struct byt
 	while (backup_policy_key_next(&unpacker, &key)) {
 		const struct policy *policy = map_policy_by_name(map, key.policy);
 
-		if ((!policy || backup_may_hold_key(map, &node_options(node)->place, policy)) &&
+		if ((!policy || may_keep_key(node, policy)) &&
 			!keyring_policy_key(&draft->secrets, key.policy, &key.key))
 			draft_add(draft, &key);
 	}
@@ -230,7 +237,8 @@ bool key_exchange_is_complete(const struct node *node, const struct backup_targe
 static uint64_t rules_digest(const struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	uint64_t digest = 0;
+	const struct map_node *own = map_node_find(map, node_id(node));
+	uint64_t digest = own != NULL && own->encrypts;
 
 	for (uint32_t i = 0; i < map->backup.target_count; i++) {
 		const uint64_t fields[] = { map->backup.targets[i].id, map->backup.targets[i].revision,

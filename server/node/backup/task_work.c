@@ -318,7 +318,7 @@ static enum status check_residency(struct task_work *work, const struct backup_m
 	enum status status = load_rules(work, listed, &rules);
 	const struct policy *policy = rules ? map_policy_by_name(rules, work->request.policy) : NULL;
 
-	if (status == STATUS_OK && (!policy || !residency_allows_site(policy, &work->site, RESIDENCY_STORE)))
+	if (status == STATUS_OK && !residency_allows_disk(policy, &work->site, work->encrypts))
 		status = backup_fail(&work->error, STATUS_RESIDENCY_REFUSED,
 			"policy %s, as it was in backup %s, does not allow its data in %s", work->request.policy,
 			backup_label_of(listed->cluster, listed->id).text, work->site.place.text);

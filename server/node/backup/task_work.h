@@ -14,6 +14,7 @@ struct task_work {
 		nonce; /* CLAIM: for the identity object, and its content. PUT_HISTORY: for the copies. */
 	struct target_history history; /* CLAIM. */
 	struct site site;	       /* VERIFY: this node's. */
+	bool encrypts;		       /* VERIFY: whether this node encrypts its files. */
 	struct backup_verification verification;
 	struct backup_prune prune;
 	uint64_t now_us; /* Unix time at its start. */

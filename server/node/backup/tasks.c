@@ -15,6 +15,7 @@
 #include "server/node/backup/task_work.h"
 #include "server/node/control/outside.h"
 #include "server/node/core.h"
+#include "server/node/encryption/encryption.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 
@@ -214,6 +215,7 @@ static enum status prepare_verify(struct task *task)
 	struct node *node = task->node;
 	struct task_work *work = &task->work;
 
+	work->encrypts = encryption_active(node);
 	(void)map_site(
 		node_map_in_force(node), &node_options(node)->place, &work->site); /* Without a site, this fails: */
 	return backup_access_open_download(

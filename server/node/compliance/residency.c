@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "server/node/control/map_gate.h"
 #include "server/node/core.h"
+#include "server/node/encryption/encryption.h"
 
 /* Whom residency_reader said yes to: what the same asks again by the same map needs no second judgement. */
 struct let_in {
@@ -49,6 +50,11 @@ bool residency_allows_site(const struct policy *policy, const struct site *site,
 	       (!(uses & RESIDENCY_RELAY) || policy_may_relay(policy, site));
 }
 
+bool residency_allows_disk(const struct policy *policy, const struct site *site, bool encrypts)
+{
+	return policy != NULL && policy_may_store_on(policy, site, encrypts);
+}
+
 bool residency_allows(
 	const struct cluster_map *map, const struct policy *policy, const struct place *place, unsigned uses)
 {
@@ -66,18 +72,13 @@ bool residency_allows_gateway(
 	return gateway != NULL && !map_node_fenced(map, gateway->id) && residency_allows(map, policy, place, uses);
 }
 
-static unsigned replica_use(bool witness)
-{
-	return witness ? RESIDENCY_WITNESS : RESIDENCY_STORE;
-}
-
 /* Uses the place that meta attested at the node's admission. Each connection checks the certificate against it. */
 static bool may_hold(const struct cluster_map *map, uint64_t policy, uint64_t node, bool witness)
 {
 	const struct map_node *listed = map_node_find(map, node);
+	const struct policy *rules = map_policy_find(map, policy);
 
-	return listed != NULL &&
-	       residency_allows(map, map_policy_find(map, policy), &listed->place, replica_use(witness));
+	return listed != NULL && rules != NULL && map_node_may_hold(map, rules, listed, witness);
 }
 
 bool residency_allows_peer(const struct cluster_map *map, uint64_t policy, uint64_t node)
@@ -254,7 +255,10 @@ bool residency_hold(struct node *node, uint64_t policy_id, bool witness)
 {
 	const struct policy *policy = map_policy_find(node_map_in_force(node), policy_id);
 
-	return policy != NULL && residency_allows_site(policy, node_site(node), replica_use(witness));
+	if (witness)
+		return policy != NULL && residency_allows_site(policy, node_site(node), RESIDENCY_WITNESS);
+	/* The node knows whether it encrypts; the map may be wrong about that. */
+	return residency_allows_disk(policy, node_site(node), encryption_active(node));
 }
 
 /* --- clients ------------------------------------------------------------------------------------------------ */
@@ -268,7 +272,10 @@ static bool was_let_in(
 
 bool residency_restorer(const struct node *node, const struct policy *policy, const struct place *place)
 {
-	return residency_allows_gateway(node_map_in_force(node), policy, place, RESIDENCY_STORE);
+	const struct cluster_map *map = node_map_in_force(node);
+
+	return residency_allows_gateway(map, policy, place, RESIDENCY_STORE) &&
+	       map_node_may_store(map, policy, map_node_by_place(map, place->text));
 }
 
 bool residency_reader(struct node *node, const struct policy *policy, const struct place *place, bool gateway,

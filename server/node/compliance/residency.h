@@ -21,7 +21,7 @@ struct evacuation {
 
 /* Uses can be combined; the policy must then allow all of them. */
 enum residency_use {
-	RESIDENCY_STORE = 1 << 0,   /* store_in and never_in */
+	RESIDENCY_STORE = 1 << 0,   /* store_in and never_in. For a disk, see residency_allows_disk(). */
 	RESIDENCY_WITNESS = 1 << 1, /* witness_in */
 	RESIDENCY_READ = 1 << 2,    /* read_from */
 	RESIDENCY_WRITE = 1 << 3,   /* write_from */
@@ -29,13 +29,16 @@ enum residency_use {
 };
 
 bool residency_allows_site(const struct policy *policy, const struct site *site, unsigned uses);
+/* Whether the policy's data may rest on the disk of a node at `site`: RESIDENCY_STORE, and `encrypted`. For this node,
+ * `encrypts` comes from encryption_active(), never from the map. False if `policy` is NULL. */
+bool residency_allows_disk(const struct policy *policy, const struct site *site, bool encrypts);
 /* False if `policy` is NULL, or the place is in no region of the map. */
 bool residency_allows(
 	const struct cluster_map *map, const struct policy *policy, const struct place *place, unsigned uses);
 /* For a node that connects as a client. The map must have an unfenced node at the place of its certificate. */
 bool residency_allows_gateway(
 	const struct cluster_map *map, const struct policy *policy, const struct place *place, unsigned uses);
-/* Whether the map has the node, unfenced and in a place that may store the policy. */
+/* Whether the map has the node, unfenced and allowed to store the policy. */
 bool residency_allows_peer(const struct cluster_map *map, uint64_t policy, uint64_t node);
 /* Whether the policy's rows and access records may be written to the backup target. */
 bool residency_allows_target(const struct cluster_map *map, uint64_t policy, uint64_t target);

@@ -68,7 +68,8 @@ static unsigned rank_of(const struct node *node, const struct policy *policy, co
 	const struct map_node *there = map_node_find(map, member->node);
 	struct site site;
 
-	return there != NULL && map_node_takes_leads(map, there) && map_site(map, &there->place, &site)
+	return there != NULL && map_node_takes_leads(map, there) && (there->encrypts || !policy->encrypted) &&
+			       map_site(map, &there->place, &site)
 		       ? policy_lead_rank(policy, &site)
 		       : UINT_MAX;
 }

@@ -34,6 +34,7 @@
 #include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
 #include "server/node/directory/subject_jobs.h"
+#include "server/node/encryption/encryption.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/fitness.h"
 #include "server/node/placement/leading.h"
@@ -753,14 +754,15 @@ static bool issuer_settled(struct node *node)
 	return false;
 }
 
-/* Which feature levels this version speaks is known to meta. */
+/* Which feature levels this version speaks, and that the node encrypts, is known to meta. */
 static bool features_settled(struct node *node)
 {
 	const struct map_node *own = map_node_find(node_map_in_force(node), node->identity.node);
+	const bool encrypts = encryption_active(node) && map_feature(node_map_in_force(node), FEATURE_ENCRYPTION);
 	struct change change;
 
-	if (own == NULL ||
-		(own->features.oldest == feature_range_own.oldest && own->features.newest == feature_range_own.newest))
+	if (own == NULL || (own->features.oldest == feature_range_own.oldest &&
+				   own->features.newest == feature_range_own.newest && (own->encrypts || !encrypts)))
 		return true;
 	if (node->meta != NULL &&
 		period_elapsed(node->time.now_ns, node->mover->features_ns, REPORT_PERIOD_MS * MS_NS)) {
@@ -769,6 +771,7 @@ static bool features_settled(struct node *node)
 		change.kind = CHANGE_NODE_FEATURES;
 		change.node.id = own->id;
 		change.node.features = feature_range_own;
+		change.node.encrypts = encrypts;
 		meta_send_change(node, &change);
 	}
 	return false;

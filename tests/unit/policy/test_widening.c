@@ -35,7 +35,7 @@ struct rules {
 	struct {
 		unsigned store, never, read, write; /* Positions in `lists`; COUNT(lists) is the empty list. */
 		unsigned owners;
-		unsigned transit;
+		unsigned transit, encrypted;
 	} policies[POLICIES];
 	struct {
 		unsigned before, after;
@@ -72,7 +72,7 @@ static void mutate(struct prng *prng, struct rules *rules)
 	unsigned *const policy_lists[] = { &rules->policies[policy].store, &rules->policies[policy].read,
 		&rules->policies[policy].write };
 
-	switch (pick(prng, 14)) {
+	switch (pick(prng, 15)) {
 	case 0:
 		rules->regions[region].present ^= true;
 		break;
@@ -104,6 +104,9 @@ static void mutate(struct prng *prng, struct rules *rules)
 		break;
 	case 10:
 		rules->policies[policy] = rules->policies[pick(prng, POLICIES)];
+		break;
+	case 11:
+		rules->policies[policy].encrypted ^= true;
 		break;
 	default:
 		mutate_binding(prng, rules, pick(prng, BINDINGS));
@@ -160,6 +163,7 @@ static void build_policy(struct cluster_map *map, const struct rules *rules, uns
 	policy->read_from = parsed_lists[rules->policies[at].read];
 	policy->write_from = parsed_lists[rules->policies[at].write];
 	policy->transit = rules->policies[at].transit ? TRANSIT_ANY : TRANSIT_STAY;
+	policy->encrypted = rules->policies[at].encrypted;
 	policy->owners.count = 0;
 	for (unsigned i = 0; i < REGIONS; i++) {
 		if (rules->policies[at].owners >> i & 1)
@@ -208,7 +212,7 @@ static void build(struct cluster_map *map, const struct rules *rules)
 
 /* What one policy exposes its data to, as sets of bits. */
 struct exposure {
-	uint64_t places[REGIONS]; /* (zone, CA, store or read or relay) */
+	uint64_t places[REGIONS]; /* (zone, CA, store or read or relay or store in plain text) */
 	uint64_t targets;	  /* (URL, place, key) */
 	unsigned owners;
 };
@@ -235,8 +239,9 @@ static struct exposure exposure_of(
 		const bool sees = stores || (policy_may_relay(policy, &at) && (reads || policy_may_write(policy, &at)));
 		const uint64_t cas = outlook->cas[i % REGIONS];
 
-		exposure.places[i % REGIONS] |= (stores * cas | reads * cas << 4 | sees * cas << 8)
-						<< (i / REGIONS * 12);
+		exposure.places[i % REGIONS] |=
+			(stores * cas | reads * cas << 4 | sees * cas << 8 | (stores && !policy->encrypted) * cas << 12)
+			<< (i / REGIONS * 16);
 	}
 	for (unsigned i = 0; i < TARGETS; i++) {
 		const struct place place = site(target_places[rules->targets[i].place], "").place;
@@ -479,8 +484,8 @@ static void expect_lines(const struct rules *old, const struct rules *new, const
 static void test_descriptions(void **state)
 {
 	const struct rules old = { .regions = { { true, false, 1, 0 }, { true, false, 1, 0 } },
-		.policies = { { 7, COUNT(lists), 0, 0, 1, false }, { 9, COUNT(lists), 0, 0, 0, false },
-			{ 0, COUNT(lists), 0, 0, 0, false } },
+		.policies = { { 7, COUNT(lists), 0, 0, 1, false, false }, { 9, COUNT(lists), 0, 0, 0, false, false },
+			{ 0, COUNT(lists), 0, 0, 0, false, false } },
 		.bindings = { [1] = { 1, 1 } } };
 	struct rules new = old;
 
@@ -501,10 +506,37 @@ static void test_descriptions(void **state)
 	expect_lines(&old, &new, "p0: trusts a new CA for region eu/de/fra\n");
 }
 
+static void test_losing_encryption_needs_approval(void **state)
+{
+	const struct rules old = { .regions = { { true, false, 1, 0 }, { true, false, 1, 0 } },
+		.policies = { { 0, COUNT(lists), 0, 0, 1, false, true }, { 0, COUNT(lists), 0, 0, 1, false, false },
+			{ 0, COUNT(lists), 0, 0, 1, false, true } },
+		.bindings = { [1] = { 1, 1 }, [3] = { SUBJECTS | 5, SUBJECTS | 5 } } };
+	struct rules new = old;
+
+	(void)state;
+	new.bindings[2].after = 4;
+	expect_lines(&old, &new, "");
+	new.bindings[2].after = 2;
+	expect_lines(&old, &new, "p0, prefix \"ab\": may be stored unencrypted in eu/de/fra, under policy p1\n");
+	new = old;
+	new.bindings[3].before = new.bindings[3].after = SUBJECTS | 7;
+	expect_lines(&old, &new,
+		"p0, prefix \"b\": may be stored unencrypted in eu/de/fra, under policy p1\n"
+		"p2, prefix \"b\": may be stored unencrypted in eu/de/fra, under policy p1\n");
+	struct rules unbound = old;
+
+	memset(unbound.bindings, 0, sizeof(unbound.bindings));
+	new = unbound;
+	new.policies[0].encrypted = false;
+	expect_lines(&unbound, &new, "p0: may be stored unencrypted in eu/de/fra\n");
+	expect_lines(&new, &unbound, "");
+}
+
 static void test_enclosing_region_brings_its_ca(void **state)
 {
 	const struct rules rules = { .regions = { { true, false, 1, 0 }, { true, false, 1, 0 } },
-		.policies = { { 9, COUNT(lists), 9, 9, 1, false } } };
+		.policies = { { 9, COUNT(lists), 9, 9, 1, false, false } } };
 
 	(void)state;
 	build(old_map, &rules);
@@ -519,7 +551,7 @@ static void test_shorter_access_log_needs_approval(void **state)
 {
 	static const uint32_t cases[][3] = { { 100, 8, 0 }, { 200, 9, 0 }, { 99, 8, 1 }, { 100, 7, 1 }, { 0, 0, 1 } };
 	const struct rules rules = { .regions = { { true, false, 1, 0 }, { true, false, 1, 0 } },
-		.policies = { { 9, COUNT(lists), 9, 9, 1, false } } };
+		.policies = { { 9, COUNT(lists), 9, 9, 1, false, false } } };
 	uint8_t before[SHA256_SIZE], after[SHA256_SIZE];
 
 	(void)state;
@@ -700,6 +732,7 @@ int main(void)
 		cmocka_unit_test(test_equal_holdings_widen_nothing),
 		cmocka_unit_test(test_settled_holdings_are_predicted),
 		cmocka_unit_test(test_descriptions),
+		cmocka_unit_test(test_losing_encryption_needs_approval),
 		cmocka_unit_test(test_enclosing_region_brings_its_ca),
 		cmocka_unit_test(test_shorter_access_log_needs_approval),
 		cmocka_unit_test_setup_teardown(test_a_closed_home_has_no_say_in_the_others, at_level_3, at_no_level),

@@ -127,6 +127,39 @@ static void test_only_changes_of_rules_need_a_signature(void **state)
 	free(map);
 }
 
+static void test_encrypted_is_signed_and_level_2_clients_still_verify(void **state)
+{
+	const struct rules_verifier library = { .check = toy_check, .client = true };
+	struct cluster_map *map = signed_map(), *before = copy_of(map), *empty = map_new();
+	struct policy policy = policy_of("eu", "eu", 3, SPREAD_REGION);
+	struct rules_verdict verdict;
+	(void)state;
+	for (uint32_t i = 0; i < map->node_count; i++)
+		map->nodes[i].encrypts = i % 2 == 1;
+	policy.encrypted = true;
+	struct change change = applying(&policy);
+	assert_int_equal(submit(map, &change).status, STATUS_DENIED);
+	make(map, &ops, change);
+	assert_int_equal(verify(before, map), RULES_OK); /* Replicas are still leaving the other nodes. */
+	assert_int_equal(verify(NULL, map), RULES_OK);
+
+	struct cluster_map *forged = copy_of(map);
+	forged->policies[1].encrypted = false;
+	assert_int_equal(verify(before, forged), RULES_FORGED);
+	forged->policies[1].encrypted = true;
+	forged->nodes[1].encrypts = false;
+	assert_int_equal(verify(before, forged), RULES_PLACEMENT);
+
+	map->feature_level = before->feature_level = FEATURE_SIGNED_RULES;
+	struct cluster_map *old_before = copy_of(before), *old_after = copy_of(map);
+	assert_false(old_after->policies[1].encrypted);
+	assert_true(rules_verify(empty, old_after, &library, &verdict));
+	assert_true(rules_verify(old_before, old_after, &library, &verdict));
+	struct cluster_map *const maps[] = { map, before, empty, forged, old_before, old_after };
+	for (size_t i = 0; i < sizeof(maps) / sizeof(maps[0]); i++)
+		free(maps[i]);
+}
+
 static void sign_restore(const struct cluster_map *map, struct toy_signer *signer)
 {
 	struct restore_record *record = map->restores->records;
@@ -517,6 +550,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_only_changes_of_rules_need_a_signature),
+		cmocka_unit_test(test_encrypted_is_signed_and_level_2_clients_still_verify),
 		cmocka_unit_test(test_a_restore_needs_an_administrators_signature),
 		cmocka_unit_test(test_level_1_cannot_be_signed),
 		cmocka_unit_test(test_two_administrators_at_once),
