@@ -163,7 +163,7 @@ enum status backup_exclusions_open(const struct backup_replay_options *replay, c
 	if (*set == NULL)
 		return backup_no_memory(error);
 	(*set)->replay = replay;
-	(*set)->scratch = backup_scratch_new(scratch);
+	(*set)->scratch = backup_scratch_new(scratch, replay->data_keys);
 	const enum status status =
 		(*set)->scratch != NULL ? backup_exclusions_refresh(*set, error) : backup_no_memory(error);
 

@@ -349,7 +349,7 @@ static enum status load(struct backup_replay *replay, struct backup_error *error
 	if (policy == NULL)
 		return backup_fail(error, STATUS_NOT_FOUND, "policy %s did not exist at that time", name);
 	replay->policy = policy->id;
-	replay->scratch = backup_scratch_new(replay->options.scratch);
+	replay->scratch = backup_scratch_new(replay->options.scratch, replay->options.data_keys);
 	if (replay->scratch == NULL)
 		return backup_no_memory(error);
 	backup_scratch_index_by(replay->scratch, index_of, replay->options.rules);

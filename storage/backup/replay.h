@@ -47,7 +47,8 @@ struct backup_replay_options { /* Everything is borrowed until the replay is clo
 	const struct cluster_map *rules;     /* At `version`. */
 	const struct restore_roster *roster; /* Optional: the parts that are restored together with this one. */
 	const struct backup_formats *formats;
-	const char *scratch; /* An existing directory that no other open replay uses. */
+	const char *scratch;	     /* An existing directory that no other open replay uses. */
+	struct data_keys *data_keys; /* Optional: the node's, for the scratch files. */
 	/* Optional. Called every few thousand records, with the stored bytes that were read and that will be read in
 	 * all. Returning false fails the call with CANCELLED. */
 	bool (*progress)(void *arg, uint64_t done, uint64_t total);

@@ -31,6 +31,7 @@ struct recent {
 
 struct backup_scratch {
 	char dir[DISK_PATH_MAX];
+	struct data_keys *keys;
 	struct engine_shared *shared; /* NULL before the first put, like the next five. */
 	struct engine *engine;
 	struct engine_batch *batch;
@@ -47,12 +48,13 @@ struct backup_scratch {
 	struct engine_iter *walk;
 };
 
-static enum status open_shared(const char *dir, struct engine_shared **shared)
+static enum status open_shared(const char *dir, struct data_keys *keys, struct engine_shared **shared)
 {
 	const struct engine_options options = { .dir = dir,
 		.cache_size = CACHE_SIZE,
 		.write_buffer_budget = WRITE_BUFFER_SIZE,
-		.write_buffer_size = WRITE_BUFFER_SIZE };
+		.write_buffer_size = WRITE_BUFFER_SIZE,
+		.keys = keys };
 	enum status status = engine_shared_open(&options, shared);
 
 	if (status == STATUS_OK)
@@ -63,19 +65,21 @@ static enum status open_shared(const char *dir, struct engine_shared **shared)
 enum status backup_scratch_remove(const char *dir)
 {
 	struct engine_shared *shared = NULL;
-	const enum status status = open_shared(dir, &shared);
+	const enum status status = open_shared(dir, NULL, &shared);
 
 	if (shared != NULL)
 		engine_shared_close(shared);
 	return status;
 }
 
-struct backup_scratch *backup_scratch_new(const char *dir)
+struct backup_scratch *backup_scratch_new(const char *dir, struct data_keys *keys)
 {
 	struct backup_scratch *scratch = calloc(1, sizeof(*scratch));
 
-	if (scratch != NULL)
-		snprintf(scratch->dir, sizeof(scratch->dir), "%s", dir);
+	if (scratch == NULL)
+		return NULL;
+	snprintf(scratch->dir, sizeof(scratch->dir), "%s", dir);
+	scratch->keys = keys;
 	return scratch;
 }
 
@@ -142,7 +146,7 @@ static enum status create(struct backup_scratch *scratch)
 	if (scratch->batch == NULL || scratch->recent == NULL || scratch->filter == NULL ||
 		scratch->batch_stamps == NULL || scratch->cipher == NULL)
 		return STATUS_NO_MEMORY;
-	const enum status status = open_shared(scratch->dir, &scratch->shared);
+	const enum status status = open_shared(scratch->dir, scratch->keys, &scratch->shared);
 	return status == STATUS_OK ? engine_open(scratch->shared, ENGINE_ID, true, &scratch->engine) : status;
 }
 

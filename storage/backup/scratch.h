@@ -7,11 +7,13 @@
 #include "storage/backup/record.h"
 
 struct backup_scratch;
+struct data_keys;
 
-/* `dir` must exist, and serve no other scratch store until this one is freed. NULL: out of memory. */
-struct backup_scratch *backup_scratch_new(const char *dir) MUST;
-/* Records are stored and walked by their index, which is not encrypted. By default it is the key, so a store for users'
- * keys needs this call before its first put. Distinct keys must have distinct indexes. */
+/* `dir` must exist, and serve no other scratch store until this one is freed. If `keys` has a key for the node, it also
+ * encrypts the files, and with them the indexes. NULL: out of memory. */
+struct backup_scratch *backup_scratch_new(const char *dir, struct data_keys *keys) MUST;
+/* Records are stored and walked by their index, which the random key does not cover. By default it is the key, so a
+ * store for users' keys needs this call before its first put. Distinct keys must have distinct indexes. */
 enum { BACKUP_SCRATCH_INDEX_MAX = 320 };
 typedef struct bytes backup_scratch_index_fn(const void *arg, struct bytes key, uint8_t out[BACKUP_SCRATCH_INDEX_MAX]);
 void backup_scratch_index_by(struct backup_scratch *scratch, backup_scratch_index_fn *index, const void *arg);

@@ -90,6 +90,7 @@ static enum status prepare(struct run *run)
 		.roster = job->roster,
 		.formats = &restore_formats,
 		.scratch = job->scratch,
+		.data_keys = job->data_keys,
 		.progress = on_progress,
 		.obeys = obeys,
 		.arg = run };

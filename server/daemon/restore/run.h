@@ -16,7 +16,7 @@ struct restore_job {
 	bool encrypts;		       /* Whether this node encrypts its files. */
 	uint64_t target;	       /* ID. */
 	char dir[DISK_PATH_MAX];       /* Of the job's file. */
-	struct data_keys *data_keys;   /* The node's, for that file. */
+	struct data_keys *data_keys;   /* The node's, for that file and the scratch files. */
 	char scratch[DISK_PATH_MAX];
 	char exclusion_scratch[DISK_PATH_MAX];
 
