@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "storage/small_file.h"
 
 struct engine_policy {
 	struct hash_link link;
@@ -142,9 +143,21 @@ static enum status survey_file(void *arg, const struct engine_file *file)
 	return STATUS_OK;
 }
 
+/* Each change of the list of tables rewrites CURRENT. While that is plain text, no file that is needed is encrypted. */
+static bool was_never_encrypted(const char *dir)
+{
+	char path[ENGINE_PATH_MAX];
+	struct engine_file current;
+
+	return small_file_path(dir, "CURRENT", path) == STATUS_OK && engine_file_inspect(path, &current) == STATUS_OK &&
+	       current.key == DATA_KEY_NONE && !current.damaged;
+}
+
 static enum status survey_dir(struct engine_shared *shared, const char *dir, struct survey *survey)
 {
 	*survey = (struct survey){ .keys = shared->keys.data, .policy = NODE_POLICY };
+	if (!engine_encrypts(shared) && was_never_encrypted(dir)) /* Spares a node without keys a read per table. */
+		return STATUS_OK;
 	return engine_files_each(dir, survey_file, survey);
 }
 

@@ -26,7 +26,7 @@ struct round {
 	char dir[ENGINE_PATH_MAX];
 	uint64_t stale_files;
 	uint64_t newest_blob; /* The highest number of a stale blob file; 0 if there is none. */
-	bool manifest;	      /* A MANIFEST or CURRENT is stale. */
+	bool needs_flush;     /* A MANIFEST, CURRENT or write-ahead log is stale. */
 };
 
 static bool begins_with(const char *name, const char *prefix)
@@ -50,15 +50,15 @@ static enum status note_stale(void *arg, const struct engine_file *file)
 	round->stale_files++;
 	if (strcmp(suffix, ".blob") == 0 && number > round->newest_blob)
 		round->newest_blob = number;
-	if (begins_with(file->name, "MANIFEST-") || strcmp(file->name, "CURRENT") == 0)
-		round->manifest = true;
+	if (begins_with(file->name, "MANIFEST-") || strcmp(file->name, "CURRENT") == 0 || strcmp(suffix, ".log") == 0)
+		round->needs_flush = true;
 	return STATUS_OK;
 }
 
 static enum status find_stale(struct round *round, bool everywhere)
 {
 	round->stale_files = round->newest_blob = 0;
-	round->manifest = false;
+	round->needs_flush = false;
 	return everywhere ? engine_files_of(round->engine->shared, round->engine->id, note_stale, round)
 			  : engine_files_each(round->dir, note_stale, round);
 }
@@ -216,7 +216,7 @@ static enum status replace_stale_files(struct round *round)
 		status = engine_delete_obsolete_files(engine);
 	if (status == STATUS_OK)
 		status = find_stale(round, false);
-	if (status == STATUS_OK && round->manifest)
+	if (status == STATUS_OK && round->needs_flush)
 		status = engine_restart_manifest(engine);
 	if (status == STATUS_OK)
 		status = engine_files_each(round->dir, replace_small_file, round);
