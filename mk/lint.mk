@@ -6,6 +6,7 @@ LINT_PACKAGES := $(foreach p,lint console,$(BUILD)/npm/$(p)/node_modules/.packag
 lint-packages: $(LINT_PACKAGES)
 lint: export LINT_CFLAGS = -std=gnu11 -I. -Iclient -DDOMICILE_VERSION='"$(VERSION)"' $(CFLAGS_storage_engine) \
 	$(CFLAGS_server_redis_script_worker) $(CFLAGS_server_daemon_key_service) $(DRIVER_LINT_CFLAGS)
+lint: export LINT_CXXFLAGS = -I. $(CXXFLAGS_rocksdb)
 lint: $(LINT_PACKAGES)
 	$(Q)BUILD='$(BUILD)' tests/lint/run $(FILES)
 check-lint: $(LINT_PACKAGES)
