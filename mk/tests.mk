@@ -105,6 +105,8 @@ slice = $(if $(SLICE),$(shell printf '%s\n' $(1) | sed -n '$(subst /,~,$(SLICE))
 fuzz: $(foreach f,$(call slice,$(FUZZERS)),$(FUZZ_OUT)/fuzz_$(f))
 	$(Q)tests/run-fuzz $(FUZZ_SECONDS) $(FUZZ_OUT) $^
 
+$(OUT)/tests/unit/storage/test_engine_encryption: LDFLAGS_ALL += -Wl,--wrap=disk_free_bytes
+
 # --- the power-cut shim: LD_PRELOAD, no sanitizers ---------------------------------------------------
 $(BUILD)/powercut.so $(BUILD)/sick.so: $(BUILD)/%.so: tests/lib/%.c
 	@mkdir -p $(@D)
