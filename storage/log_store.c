@@ -395,7 +395,7 @@ static enum status write_encrypted(const struct log_store *store, const struct b
 {
 	uint8_t *sealed = malloc(batch->size);
 	struct sealer sealer;
-	struct bytes whole = bytes_of(sealed, 0);
+	struct bytes whole = { .data = sealed };
 
 	if (sealed == NULL)
 		return STATUS_NO_MEMORY;
