@@ -156,7 +156,9 @@ class encrypting_file final : public FSWritableFile
 
 	IOStatus Truncate(uint64_t size, const IOOptions &, IODebugContext *) override
 	{
-		return size == size_ ? IOStatus::OK() : IOStatus::NotSupported("truncating an encrypted file", path_);
+		if (size != size_)
+			return IOStatus::NotSupported("truncating an encrypted file", path_);
+		return IOStatus::OK();
 	}
 
 	IOStatus Close(const IOOptions &options, IODebugContext *debug) override
@@ -375,8 +377,9 @@ class file_system final : public rocksdb::FileSystemWrapper
 	IOStatus ReopenWritableFile(const string &path, const FileOptions &options, unique_ptr<FSWritableFile> *file,
 		IODebugContext *debug) override
 	{
-		return engine_encrypts(shared_) ? refuse(path)
-						: target()->ReopenWritableFile(path, options, file, debug);
+		if (engine_encrypts(shared_))
+			return refuse(path);
+		return target()->ReopenWritableFile(path, options, file, debug);
 	}
 
 	IOStatus ReuseWritableFile(const string &path, const string &, const FileOptions &,
