@@ -106,15 +106,16 @@ static bool on_name(void *arg, const char *name)
 static enum status search_directory(struct key_search *search, const char *path, unsigned depth)
 {
 	struct directory directory = { search, path, depth, STATUS_OK };
-	enum disk_kind kind;
 
 	if (depth > DEPTH_MAX)
 		return STATUS_TOO_LARGE;
 	enum status status = disk_list(path, on_name, &directory);
 	if (status == STATUS_OK)
 		status = directory.status;
+	/* A file that was deleted or replaced is gone only after a sync, which its owner may not have completed. This
+	 * also fails if the directory was renamed, so that its files only seemed to be gone. */
 	if (status == STATUS_OK)
-		status = disk_kind(path, &kind); /* If it was renamed, its files only seemed to be gone. */
+		status = disk_sync_dir(path);
 	return status == STATUS_NOT_FOUND ? STATUS_BUSY : status;
 }
 

@@ -8,7 +8,8 @@
 bool envelope_find(struct bytes bytes, size_t *offset, struct envelope *envelope);
 
 /* Reads every file below `dir`, and sets used[i] to whether a header names ids[i]. Of an encrypted file it reads only
- * the header. A file that is renamed meanwhile can be missed. BUSY: a directory was renamed or removed. Blocks. */
+ * the header. It syncs each directory, so a power cut brings back no file that was deleted or replaced before. A file
+ * that is renamed meanwhile can be missed. BUSY: a directory was renamed or removed. Blocks. */
 enum status search_key_uses(const char *dir, const uint32_t *ids, size_t count, bool used[]) MUST;
 
 #endif

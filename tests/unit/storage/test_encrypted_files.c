@@ -71,6 +71,39 @@ static void small_files_follow_the_nodes_key(void **state)
 	assert_int_equal(load_note(), STATUS_CORRUPT);
 }
 
+static const char *unsyncable; /* The directory whose sync fails, or NULL. */
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses these names. */
+enum status __real_disk_sync_dir(const char *path);
+enum status __wrap_disk_sync_dir(const char *path);
+enum status __wrap_disk_sync_dir(const char *path)
+{
+	return unsyncable != NULL && strcmp(path, unsyncable) == 0 ? STATUS_IO : __real_disk_sync_dir(path);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+/* After the rename the old file is out of sight, but a power cut would bring it back. */
+static void a_key_is_needed_until_its_replacement_is_durable(void **state)
+{
+	const uint32_t old = new_key(NODE_POLICY, root_id);
+	char dir[DISK_PATH_MAX];
+	bool used;
+
+	(void)state;
+	snprintf(dir, sizeof(dir), "%s", path_in_data("restore"));
+	assert_int_equal(disk_make_dir(dir), STATUS_OK);
+	assert_int_equal(private_file_store(&format, dir, keys, bytes_text(CANARY)), STATUS_OK);
+	assert_true(key_is_used(old));
+	new_key(NODE_POLICY, root_id);
+	unsyncable = dir;
+	const enum status stored = private_file_store(&format, dir, keys, bytes_text(CANARY));
+	const enum status searched = search_key_uses(data_dir, &old, 1, &used);
+	unsyncable = NULL;
+	assert_int_equal(stored, STATUS_IO);
+	assert_int_equal(searched, STATUS_IO);
+	assert_false(key_is_used(old));
+}
+
 /* --- access logs ---------------------------------------------------------------------------------------------- */
 
 static const char *segment_name(uint64_t first)
@@ -350,6 +383,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		KEYS_TEST(small_files_follow_the_nodes_key),
+		KEYS_TEST(a_key_is_needed_until_its_replacement_is_durable),
 		KEYS_TEST(a_log_is_encrypted_in_place),
 		KEYS_TEST(a_log_without_its_key_is_left_alone),
 		KEYS_TEST(every_changed_byte_of_a_log_is_noticed),
