@@ -42,6 +42,7 @@ help:
 	  'make bench-data         gets and YCSB A to F on ten times more data than cache; RECORDS=' \
 	  'make bench-large        memory and small operations while a large value goes in and out; MIB=' \
 	  'make bench-access       the cost of access control and of the access log; ROUNDS=' \
+	  'make bench-encryption   the cost of encryption at rest for writes and for gets from disk; ROUNDS= RECORDS=' \
 	  'make bench-aliases      lookups at 100,000 and 1,000,000 aliases; ALIASES=' \
 	  'make bench-feed         what a feed costs writers; ROUNDS=, or OUTAGE=600 for seconds without a consumer' \
 	  'make bench-reactors     CPU time per operation by thread, with 1 and 4 reactors' \

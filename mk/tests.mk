@@ -250,6 +250,9 @@ bench-reactors: all
 .PHONY: bench-access
 bench-access: all
 	$(Q)BUILD=$(BUILD) bench/bench-access $(if $(ROUNDS),--rounds $(ROUNDS))
+.PHONY: bench-encryption
+bench-encryption: all
+	$(Q)BUILD=$(BUILD) bench/bench-encryption $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(RECORDS),--records $(RECORDS))
 .PHONY: bench-aliases
 bench-aliases: all
 	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH domctl demo -q lan3 --policies bench/aliases.yaml -- \
