@@ -70,8 +70,9 @@ static void answer_page(const struct page_request *asked)
 
 	for (size_t row = 0; row < dom_call_rows(asked->call); row++)
 		json_array_append_new(items, row_item(asked, row));
-	json_t *page =
-		json_envelope(page_kinds[asked->kind].json_kind, client_embed_known(asked->http->client)->name, items);
+	const bool names_only = asked->kind == PAGE_OF_KEYS && (asked->range.flags & DOM_RANGE_KEYS_ONLY) != 0;
+	json_t *page = json_envelope(names_only ? "KeyNameList" : page_kinds[asked->kind].json_kind,
+		client_embed_known(asked->http->client)->name, items);
 	set(page, "cursor", cursor.size > 0 ? json_stringn(cursor.data, cursor.size) : json_null());
 	if (asked->aliases != NULL)
 		set(page, "aliases", aliases_listed(asked->aliases, bytes_of(asked->prefix, asked->range.prefix.size)));

@@ -29,7 +29,8 @@ def walk(value, schema, at):
         schema = load(name)
         for step in path.strip("/").split("/"):
             schema = schema[step]
-    for word in set(schema) - NOTES - {"type", "required", "properties", "items", "enum", "const", "pattern", "minimum", "additionalProperties"}:
+    for word in set(schema) - NOTES - {"type", "required", "properties", "items", "enum", "const", "pattern", "minimum", "additionalProperties",
+                                       "anyOf"}:
         yield f"{at}: the schema has a word that is not known here: {word}"
     if "type" in schema and not has_type(value, schema["type"]):
         yield f"{at}: {type(value).__name__} instead of {schema['type']}"
@@ -42,6 +43,8 @@ def walk(value, schema, at):
         yield f"{at}: {value!r} does not match {schema['pattern']}"
     if "minimum" in schema and value is not None and value < schema["minimum"]:
         yield f"{at}: {value} is below {schema['minimum']}"
+    if schema.get("anyOf") and all(any(walk(value, {**schema, **choice, "anyOf": None}, at)) for choice in schema["anyOf"]):
+        yield f"{at}: it fits none of {schema['anyOf']}"
     if isinstance(value, dict):
         for name in schema.get("required", []):
             if name not in value:

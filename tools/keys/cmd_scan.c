@@ -186,7 +186,7 @@ int run_key_scan(const struct invocation *invocation)
 		{ .title = "EXPIRES", .field = "expires_at", .wide = true },
 		{ .title = "AGE MAX MS", .field = "staleness_ms", .right = true, .wide = true },
 		{ .title = "SERVED BY", .field = "served_by", .wide = true }, { 0 } };
-	const struct scan_output output = { .kind = "KeyList",
+	const struct scan_output output = { .kind = flag_given(invocation, "keys-only") ? "KeyNameList" : "KeyList",
 		.name_field = "key",
 		.failure = "the prefix cannot be scanned",
 		.columns = columns,

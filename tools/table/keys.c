@@ -25,7 +25,7 @@ FLAG(after, "after", 0, FLAG_TEXT, "KEY", "start after this key");
 FLAG(range_start, "start", 0, FLAG_TEXT, "KEY", "leave out what sorts before this");
 FLAG(range_end, "end", 0, FLAG_TEXT, "KEY", "leave out this, and what sorts after it");
 FLAG(reverse, "reverse", 0, FLAG_SWITCH, NULL, "list from the greatest key down");
-FLAG(keys_only, "keys-only", 0, FLAG_SWITCH, NULL, "do not fetch the values");
+FLAG(keys_only, "keys-only", 0, FLAG_SWITCH, NULL, "do not fetch the values; the JSON kind is KeyNameList");
 FLAG(cursor, "cursor", 0, FLAG_TEXT, "CURSOR", "continue where the same command stopped at its --limit");
 FLAG(only_home, "home", 0, FLAG_TEXT, "POLICY", "only what this policy stores; the others need not be readable");
 FLAG(must_be, "must-be", 0, FLAG_TEXT, "POLICY", "refuse unless the key is bound to this policy");
