@@ -36,6 +36,7 @@ static bool events_are_valid(struct bytes events)
 
 static void page_codec(struct codec codec, struct feed_page *page)
 {
+	CODEC_CLEAR(codec, page);
 	codec_u64(codec, &page->hash_first);
 	codec_u64(codec, &page->hash_last);
 	codec_u64(codec, &page->mark);
@@ -43,6 +44,10 @@ static void page_codec(struct codec codec, struct feed_page *page)
 	codec_bytes(codec, &page->cursor, FEED_PAGE_CURSOR_MAX);
 	codec_bytes(codec, &page->events, DETAIL_SIZE_MAX);
 	CODEC_CHECK(codec, events_are_valid(page->events));
+	if (CODEC_TAIL(codec, page->mark_limit != 0)) {
+		codec_u64(codec, &page->mark_limit);
+		CODEC_CHECK(codec, page->mark_limit != 0);
+	}
 }
 CODEC_ENCODER(feed_page_encode, page_codec, struct feed_page)
 
@@ -70,6 +75,22 @@ bool feed_backlog_decode(struct bytes bytes, struct feed_backlog *backlog)
 
 	unpack_init(&unpacker, bytes);
 	backlog_codec(codec_reader(&unpacker), backlog);
+	return unpack_end(&unpacker);
+}
+
+static void limit_codec(struct codec codec, struct mark_limit *limit)
+{
+	codec_u64(codec, &limit->epoch);
+	codec_u64(codec, &limit->version);
+}
+CODEC_ENCODER(mark_limit_encode, limit_codec, struct mark_limit)
+
+bool mark_limit_decode(struct bytes bytes, struct mark_limit *limit)
+{
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, bytes);
+	limit_codec(codec_reader(&unpacker), limit);
 	return unpack_end(&unpacker);
 }
 

@@ -2,7 +2,8 @@
  *
  * Each request names a policy and shard, and has the feed's prefix in `key`, its ID in `version` and a cursor in
  * `value`. A cursor is opaque. The empty one means the shard's first unacknowledged event. `after` has the
- * consumer's random ID: once another consumer has read from the start, this one's cursors are invalid.
+ * consumer's random ID: once another consumer has read from the start, or the leader has changed, this one's
+ * cursors are invalid for good.
  *
  *   FEED_READ     The events after the cursor: at most `limit`, or a full page if that is 0. While there are none it
  *                 waits for up to `staleness_max_ms` or 5 s. The reply's `detail` is a struct feed_page.
@@ -57,6 +58,7 @@ struct feed_page {
 	bool drained;	     /* No event that was committed before the request follows this page. */
 	struct bytes cursor; /* After the page. It can advance without events, and is then worth an ACK. */
 	struct bytes events; /* For feed_event_next(). */
+	uint64_t mark_limit; /* The reply's map has every shard with a change up to this version. */
 };
 
 /* What one shard keeps for a feed. */
@@ -67,12 +69,19 @@ struct feed_backlog {
 	bool lost;
 };
 
+/* From meta's leader to a node: no change up to `version` is made under a newer map than that of `epoch`. */
+struct mark_limit {
+	uint64_t epoch, version;
+};
+
 void feed_event_encode(const struct feed_event *event, struct packer *packer);
 bool feed_event_next(struct unpacker *events, struct feed_event *event);
 void feed_page_encode(const struct feed_page *page, struct packer *packer);
 bool feed_page_decode(struct bytes bytes, struct feed_page *page) MUST; /* Also checks the events. */
 void feed_backlog_encode(const struct feed_backlog *backlog, struct packer *packer);
 bool feed_backlog_decode(struct bytes bytes, struct feed_backlog *backlog) MUST;
+void mark_limit_encode(const struct mark_limit *limit, struct packer *packer);
+bool mark_limit_decode(struct bytes bytes, struct mark_limit *limit) MUST;
 /* The share of retention that is used, by size or by age, whichever is more. Events are dropped above 1. */
 double feed_backlog_share(const struct feed_backlog *backlog, uint64_t retain_bytes);
 

@@ -52,7 +52,7 @@ bool feed_row_decode(struct bytes bytes, struct feed_row *row) MUST;
 
 /* Opaque to clients. It holds keys, so it goes only to the shard that made it. */
 struct feed_cursor {
-	uint64_t stamp;	    /* Identifies the shard, the feed and the keys that the shard owned. */
+	uint64_t stamp;	    /* Identifies the shard, the feed, the keys that the shard owned and the tenure. */
 	struct bytes row;   /* The key of the last row passed. Empty: none. */
 	struct bytes after; /* If not empty, that row has been expanded only up to this key. */
 };

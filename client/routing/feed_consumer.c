@@ -412,17 +412,21 @@ static bool take_from(struct feed_consumer *consumer, struct feed_source *source
 	return true;
 }
 
-/* FC6 */
+/* FC6, FC10. One shard's limit serves all, because the consumer's map is at least as new as that shard's. */
 static bool take_mark(struct feed_consumer *consumer, struct consumed_event *event)
 {
-	uint64_t mark = UINT64_MAX;
+	uint64_t mark = UINT64_MAX, limit = 0;
 	bool caught_up = true;
 
 	for (uint32_t i = 0; i < consumer->count; i++) {
 		caught_up &= consumer->sources[i]->caught_up;
 		if (consumer->sources[i]->mark < mark)
 			mark = consumer->sources[i]->mark;
+		if (consumer->sources[i]->mark_limit > limit)
+			limit = consumer->sources[i]->mark_limit;
 	}
+	if (mark > limit)
+		mark = limit;
 	consumer->caught_up |= caught_up;
 	if (mark <= consumer->mark || consumer->now_ns < consumer->mark_due_ns)
 		return false;

@@ -159,6 +159,8 @@ static bool look_ahead(struct feed_source *source, const struct feed_page *page,
 	}
 	if (page->mark > source->horizon)
 		source->horizon = page->mark;
+	if (page->mark_limit > source->mark_limit)
+		source->mark_limit = page->mark_limit;
 	if (page->drained && read_tick > source->drained_tick)
 		source->drained_tick = read_tick;
 	source->awaited = false;

@@ -55,6 +55,7 @@ struct feed_source {
 	uint64_t needed_tick;  /* Reads do not wait until `drained_tick` is above this. */
 	uint64_t horizon;      /* Every departure up to this version has been seen. */
 	uint64_t mark;	       /* Every change up to this version has been taken. */
+	uint64_t mark_limit;   /* The highest of its pages. */
 	bool caught_up;	       /* A page that reached the end of the queue has been taken. */
 
 	struct feed_position *taken;  /* Reads continue here. NULL: at the first unacknowledged event. */

@@ -130,6 +130,8 @@ static const struct verb verbs[] = {
 	PEER("backup.report",        backup_reports_received),
 	PEER("backup.restore.alive", restore_alive_heard),
 	PEER("backup.retention",     backup_retention_delegated),
+	PEER("feed.limit",           feed_limit_told),
+	PEER("feed.limit-wanted",    feed_limit_asked),
 	PEER("load.poll",            autopilot_load_polled),
 	PEER("load.report",          autopilot_load_reported),
 	PEER("locking.closed",       locking_peer_told),

@@ -57,6 +57,7 @@ verb_request_fn encryption_rotate_requested, encryption_status_requested;
 verb_peer_fn locking_peer_told;
 /* feed/ */
 verb_request_fn feed_create_requested, feed_delete_requested;
+verb_peer_fn feed_limit_asked, feed_limit_told;
 /* placement/ */
 verb_peer_fn autopilot_load_polled, autopilot_load_reported, rtt_received;
 /* recovery/ */

@@ -197,10 +197,17 @@ void driver_raise_versions(struct driver *driver, uint64_t floor)
 		driver->version_floor = floor;
 }
 
+uint64_t version_before_all_clocks(uint64_t wall_us)
+{
+	const uint64_t margin_us = 2 * (uint64_t)CLOCK_TOLERANCE_US;
+
+	return wall_us > margin_us ? (wall_us - margin_us) << HLC_COUNTER_BITS : 0;
+}
+
 /* The lease shows that no other leader has written since. */
 uint64_t driver_idle_version(const struct driver *driver, struct node_time time)
 {
-	const uint64_t version = (time.wall_us - 2 * (uint64_t)CLOCK_TOLERANCE_US) << HLC_COUNTER_BITS;
+	const uint64_t version = version_before_all_clocks(time.wall_us);
 
 	if (driver_oldest_intent(driver) <= version || !driver_rows_whole(driver) ||
 		group_last_position(driver->group).index != driver->applied || !driver_may_read(driver, time.now_ns))

@@ -28,6 +28,8 @@ bool driver_archive_is_urgent(const struct driver *driver);
 
 /* Entries that this leader proposes from now on get higher versions. */
 void driver_raise_versions(struct driver *driver, uint64_t floor);
+/* A version that every node's clock has passed when one of them shows this time. */
+uint64_t version_before_all_clocks(uint64_t wall_us);
 /* For a leader with nothing in flight: a version up to which no more changes will come, once the caller has raised the
  * versions to it. It lies far enough in the past that no later leader's clock is behind it. Otherwise 0. */
 uint64_t driver_idle_version(const struct driver *driver, struct node_time time);

@@ -43,7 +43,7 @@ static enum status take_cursor(struct feed_reader *reader, struct bytes cursor)
 	reader->query.cursor = bytes_of(reader->given_bytes, cursor.size);
 	if (!feed_cursor_decode(reader->query.cursor, &reader->given))
 		return STATUS_INVALID;
-	if (reader->given.stamp != reader->stamp) /* FQ5: rows before the cursor may not have been delivered. */
+	if (reader->given.stamp != feed_cursor_stamp(reader)) /* FQ5: rows before it may not have been delivered. */
 		return STATUS_CONFLICT;
 	if (feed_progress_exceeds(reader->given.after, FEED_BEFORE_KEYS) &&
 		!bytes_starts_with(reader->given.after, reader->queue.prefix))

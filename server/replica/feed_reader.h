@@ -21,8 +21,9 @@ struct feed_query {
 	enum feed_query_use use;
 	uint64_t feed;
 	/* READ, ACK: a number that changes whenever the filter may select other rows, and never returns to an earlier
-	 * value. It should be equal on all replicas, so that cursors survive a change of leader. */
+	 * value. It should be equal on all replicas, so that a new leader's readers skip the tombstones too. */
 	uint64_t ownership;
+	uint64_t tenure; /* READ, ACK: a cursor is valid only in queries with the same number. */
 	struct bytes cursor;
 	uint32_t events_max; /* READ; not 0. */
 	size_t bytes_max;    /* READ: of keys and values; not 0. The last event may exceed it. */

@@ -45,6 +45,11 @@ struct feed_reader {
 	uint8_t given_bytes[FEED_ROW_CURSOR_MAX], result_cursor[FEED_ROW_CURSOR_MAX];
 };
 
+static inline uint64_t feed_cursor_stamp(const struct feed_reader *reader)
+{
+	return reader->stamp ^ reader->query.tenure;
+}
+
 enum { FEED_VISIT_COST = 256 };
 
 enum status feed_reader_keep(

@@ -40,7 +40,7 @@ static struct bytes cursor_at(struct feed_reader *reader, struct bytes row, stru
 	struct packer packer;
 
 	pack_init(&packer, reader->result_cursor, sizeof(reader->result_cursor));
-	feed_cursor_encode(&(struct feed_cursor){ reader->stamp, row, after }, &packer);
+	feed_cursor_encode(&(struct feed_cursor){ feed_cursor_stamp(reader), row, after }, &packer);
 	assert(!packer.overflow);
 	return pack_result(&packer);
 }

@@ -171,6 +171,7 @@ static void check_feed_reply(struct bytes bytes)
 {
 	struct feed_page page;
 	struct feed_backlog backlog;
+	struct mark_limit limit;
 	struct packer packer;
 	uint8_t *again = block_of(bytes.size);
 	pack_init(&packer, again, bytes.size);
@@ -178,6 +179,8 @@ static void check_feed_reply(struct bytes bytes)
 		feed_page_encode(&page, &packer);
 	else if (feed_backlog_decode(bytes, &backlog))
 		feed_backlog_encode(&backlog, &packer);
+	else if (mark_limit_decode(bytes, &limit))
+		mark_limit_encode(&limit, &packer);
 	assert(packer.size == 0 || bytes_equal(pack_result(&packer), bytes));
 	free(again);
 }

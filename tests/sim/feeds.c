@@ -52,6 +52,25 @@ struct feed_app *feeds_add(struct world *world, const struct feed_definition *fe
 	return app;
 }
 
+struct feed_app *feeds_add_unread(struct world *world, const char *prefix, const char *home, uint64_t retain_bytes)
+{
+	struct feed_definition feed = { .prefix_size = (uint16_t)strlen(prefix),
+		.existing = true,
+		.retain_bytes = retain_bytes,
+		.home = home != NULL ? map_policy_by_name(truth_map(), home)->id : 0 };
+
+	memcpy(feed.prefix, prefix, feed.prefix_size);
+	struct feed_app *app = feeds_add(world, &feed);
+	const uint64_t end_ns = world->now_ns + 20 * (uint64_t)WORLD_SECOND;
+
+	while (app->index.created == UINT32_MAX && world_step(world))
+		if (world->now_ns > end_ns)
+			world_fail(world, "feed %s is never created", app->index.feed.name);
+	app->paused_until_ns = UINT64_MAX;
+	feed_app_crash(app);
+	return app;
+}
+
 static uint64_t choose_home(struct world *world, const struct feed_definition *feed)
 {
 	uint64_t policies[MAP_POLICIES_MAX];

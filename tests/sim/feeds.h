@@ -20,6 +20,8 @@ void feeds_lost(unsigned client, unsigned slot, uint64_t undelivered);
 
 /* Starts an application. The definition needs no name. */
 struct feed_app *feeds_add(struct world *world, const struct feed_definition *feed);
+/* Returns when the feed has been created. Its consumer has not read yet, and is paused. `home` may be NULL. */
+struct feed_app *feeds_add_unread(struct world *world, const char *prefix, const char *home, uint64_t retain_bytes);
 /* Starts random feeds, of all keys or of this prefix. Their consumers crash and pause until the world heals. */
 void feeds_operate(struct world *world, const char *prefix);
 /* After healing, once writes have ended: what has yet to happen, or NULL. */

@@ -84,6 +84,16 @@ static uint64_t extra_delay_ns(const struct client_process *client, const struct
 	return draw(client, SLOW_ONE_IN) == 0 ? draw(client, WORLD_SECOND / 10) : 0;
 }
 
+/* A read that was given up and sent again may still arrive, even after its consumer has died. 0: there is no copy. */
+static uint64_t copy_delay_ns(const struct client_process *client, const struct message *message)
+{
+	if (message->ask.operation != OPERATION_FEED_READ)
+		return 0;
+	if (!client->stalls)
+		return client->read_copy_ns;
+	return draw(client, SLOW_ONE_IN) == 0 ? draw(client, WORLD_SECOND) : 0;
+}
+
 /* One that was admitted, and does not know it yet, is known by its place. */
 struct world_node *node_addressed(struct world *world, const struct router *router, uint64_t id)
 {
@@ -121,6 +131,9 @@ static void send_attempt(struct client_operation *operation, const struct operat
 		client->region, message.request, slot, message.ask.shard, message.ask.operation, step.kind,
 		step.id.high >> 32, step.piece, message.ask.retry ? ", retry" : "", delay_ns > 0 ? ", late" : "");
 	world_request_late(world, client->number, client->region, &client->who, slot, &message, delay_ns);
+	const uint64_t copy_ns = copy_delay_ns(client, &message);
+	if (copy_ns > 0)
+		world_request_late(world, client->number, client->region, &client->who, slot, &message, copy_ns);
 	client->stopped = client->sends_left > 0 && --client->sends_left == 0;
 }
 

@@ -43,6 +43,7 @@ struct client_process {
 	bool stalls;		/* While it is faulty, some writes arrive seconds late. */
 	uint64_t deaf_until_ns; /* While it is faulty, it hears no reply before this time. */
 	uint64_t ack_delay_ns;	/* Its acknowledgements of feeds arrive this much later. */
+	uint64_t read_copy_ns;	/* If not 0, its reads of feeds arrive a second time, this much later. */
 	unsigned sends_left;	/* If not 0, the process stops when its requests have counted this down. */
 	bool stopped;		/* It sends and hears nothing, until its owner restarts it. */
 	uint64_t requests, map_asked_ns;

@@ -1,6 +1,7 @@
 /* Scenarios for feeds. feed_index.h checks every event, and the run's end checks that none is missing. */
 #include <inttypes.h>
 
+#include "base/time_units.h"
 #include "server/replica/feed_queue.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/feed_app.h"
@@ -17,26 +18,6 @@ static void with_feeds(struct world_knobs *knobs)
 	knobs->watched = knobs->clock_jumps = false;
 	knobs->value_size_max = 0;
 	knobs->clients_per_region = 1;
-}
-
-/* Returns when the feed has been created. Its consumer has not read yet, and is paused. `home` may be NULL. */
-static struct feed_app *create_unread(struct world *world, const char *prefix, const char *home, uint64_t retain_bytes)
-{
-	struct feed_definition feed = { .prefix_size = (uint16_t)strlen(prefix),
-		.existing = true,
-		.retain_bytes = retain_bytes,
-		.home = home != NULL ? map_policy_by_name(truth_map(), home)->id : 0 };
-
-	memcpy(feed.prefix, prefix, feed.prefix_size);
-	struct feed_app *app = feeds_add(world, &feed);
-	const uint64_t end_ns = world->now_ns + 20 * (uint64_t)WORLD_SECOND;
-
-	while (app->index.created == UINT32_MAX && world_step(world))
-		if (world->now_ns > end_ns)
-			world_fail(world, "feed %s is never created", app->index.feed.name);
-	app->paused_until_ns = UINT64_MAX;
-	feed_app_crash(app);
-	return app;
 }
 
 static void restart_cluster(struct world *world)
@@ -61,10 +42,10 @@ static void play_backlog(struct world *world)
 	found_change_async(
 		world, &(struct change){ .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 });
 	story_wait_ms(world, 2000);
-	create_unread(world, "w/", NULL, 0);
-	create_unread(world, "w/", "world", 0);
-	create_unread(world, "w/", "other", 0);
-	struct feed_app *slow = create_unread(world, "w/", NULL, 0);
+	feeds_add_unread(world, "w/", NULL, 0);
+	feeds_add_unread(world, "w/", "world", 0);
+	feeds_add_unread(world, "w/", "other", 0);
+	struct feed_app *slow = feeds_add_unread(world, "w/", NULL, 0);
 
 	slow->page_events = 2;
 	slow->erratic = true;
@@ -100,9 +81,9 @@ static void expect_losses(struct world *world, struct feed_app *app, unsigned lo
 /* Rows are kept for 25 s. */
 static void play_retention(struct world *world)
 {
-	struct feed_app *late = create_unread(world, "w/", NULL, 0);
-	struct feed_app *small = create_unread(world, "w/", NULL, FEED_RETAIN_BYTES_MIN);
-	struct feed_app *timely = create_unread(world, "w/", NULL, 0);
+	struct feed_app *late = feeds_add_unread(world, "w/", NULL, 0);
+	struct feed_app *small = feeds_add_unread(world, "w/", NULL, FEED_RETAIN_BYTES_MIN);
+	struct feed_app *timely = feeds_add_unread(world, "w/", NULL, 0);
 
 	story_wait_ms(world, 17000);
 	timely->paused_until_ns = 0;
@@ -123,19 +104,20 @@ static void with_few_keys(struct world_knobs *knobs)
 
 /* A consumer reads a backlog and dies with its acknowledgement in flight. That arrives when its successor has applied
  * only the oldest event again. */
-static void play_late_ack(struct world *world)
+static void die_with_requests_in_flight(struct world *world, uint64_t read_copy_ns)
 {
-	struct feed_app *app = create_unread(world, "w/", NULL, 0);
+	struct feed_app *app = feeds_add_unread(world, "w/", NULL, 0);
 
 	for (unsigned round = 0; round < 10 && world->failure[0] == '\0'; round++) {
 		story_wait_ms(world, 3000);
 		app->page_events = 0;
 		app->client.ack_delay_ns = WORLD_SECOND;
+		app->client.read_copy_ns = read_copy_ns;
 		app->paused_until_ns = 0;
 		feed_app_crash(app);
 		story_wait_ms(world, 300);
 		app->page_events = 1;
-		app->client.ack_delay_ns = 0;
+		app->client.ack_delay_ns = app->client.read_copy_ns = 0;
 		feed_app_crash(app);
 		const uint64_t repeats = world->stats.feed_repeats, end_ns = world->now_ns + WORLD_SECOND;
 
@@ -148,6 +130,17 @@ static void play_late_ack(struct world *world)
 	}
 	if (world->stats.feed_repeats < 5)
 		world_fail(world, "only %" PRIu64 " events came again", world->stats.feed_repeats);
+}
+
+static void play_late_ack(struct world *world)
+{
+	die_with_requests_in_flight(world, 0);
+}
+
+/* A copy of its first read takes the queue back just before the acknowledgement arrives. */
+static void play_late_read(struct world *world)
+{
+	die_with_requests_in_flight(world, 900 * MS_NS);
 }
 
 /* With a claim, which may replace a tombstone. */
@@ -204,7 +197,7 @@ static void play_erasures(struct world *world)
 			(struct rig_subject){ .kind = SUBJECT_BY_SEGMENT, .number = i, .key_count = 1, .home = i % 2 };
 		create_subject(&rig, &subjects[i]);
 	}
-	create_unread(world, "seg/", NULL, 0);
+	feeds_add_unread(world, "seg/", NULL, 0);
 	world->step_filter = check_probe;
 	for (unsigned i = 0; i < 2; i++) {
 		run_job(&rig, &subjects[i], false);
@@ -281,7 +274,49 @@ static void play_successor(struct world *world)
 	depart_during_creation(world, true);
 }
 
+/* The consumer reads from nodes that do not hear that the directory's policy has become a home too. */
+static void play_new_home(struct world *world)
+{
+	struct rig_subject subject = { .kind = SUBJECT_BY_SEGMENT, .key_count = 1, .home = RIG_DIRECTORY };
+	struct change_binding binding = { .prefix = "seg/",
+		.prefix_size = 4,
+		.subject = SUBJECT_BY_SEGMENT,
+		.among = bytes_text("first,second,directory"),
+		.policy = "directory" };
+	struct change change = { .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 };
+	struct rig rig;
+
+	if (!rig_init(&rig, world))
+		return;
+	const unsigned meta = (unsigned)story_leader_slot_of(world, META_GROUP);
+	const unsigned aware = 1U << meta | 1U << lead_elsewhere(&rig, &subject, RIG_DIRECTORY, 0);
+	const unsigned unaware[] = { lead_elsewhere(&rig, &subject, 0, aware),
+		lead_elsewhere(&rig, &subject, 1, aware) };
+	struct feed_app *app = feeds_add_unread(world, "seg/", NULL, 0);
+
+	app->paused_until_ns = 0;
+	story_wait_ms(world, 6000);
+	if (app->marked_ns == 0)
+		world_fail(world, "an idle feed has no marks");
+	for (unsigned i = 0; i < 2; i++)
+		story_cut(world, meta, unaware[i]);
+	if (found_change(world, &change, 30 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(world, "the new home is refused: %s", found_detail());
+	story_wait_ms(world, 2000);
+	create_subject(&rig, &subject);
+	story_wait_ms(world, 8000);
+	story_whole_again(world);
+	world->stats.faults++;
+	story_wait_ms(world, 8000);
+	if (world->stats.feed_events[CONSUMED_PUT - 1] == 0)
+		world_fail(world, "the feed has not seen the new home");
+}
+
 static const struct scenario scenarios[] = {
+	{ "feed-new-home", "a new home takes writes before the consumer's shards have heard of it", with_few_keys,
+		play_new_home },
+	{ "feed-late-read", "a dead consumer's read and acknowledgement arrive while its successor reads",
+		with_few_keys, play_late_read },
 	{ "feed-creation", "a subject moves to a home that has not heard of a new feed", with_few_keys, play_creation },
 	{ "feed-successor", "an erased subject is created again in a home that has not heard of a new feed",
 		with_few_keys, play_successor },

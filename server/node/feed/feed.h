@@ -4,6 +4,7 @@
  *   sync.c       telling a shard which feeds to capture
  *   request.c    admitting consumers' requests
  *   read.c       pages and their marks
+ *   mark_limit.c how far marks may go under this node's map
  *   polls.c      reads that wait
  *   ack.c        acknowledgements
  *   holder.c     one consumer at a time

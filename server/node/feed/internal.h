@@ -14,11 +14,16 @@ struct node_feeds {
 	uint32_t calls;	   /* Unanswered reads and acknowledgements. */
 	uint64_t sweep_ns; /* When all shards are checked next. */
 	uint64_t events;   /* Sent since the start. */
+
+	uint64_t mark_limit;	   /* The highest offered version whose map this node has; 0 if there is none. */
+	struct mark_limit offered; /* By meta's leader. */
+	uint64_t ask_ns;	   /* When it may be asked again. */
 };
 
 struct feed_holder {
 	uint64_t feed;
 	uint64_t consumer, term; /* Who holds the queue in that term. */
+	uint64_t tenure;	 /* Differs each time that a consumer takes the queue. Its cursors have it. Not 0. */
 	uint32_t acks;		 /* Proposed and undecided. */
 	bool awaits_acks;	 /* They are an earlier holder's, so reads wait for them. */
 };
@@ -32,6 +37,7 @@ struct shard_feeds {
 
 	struct feed_holder *holders;
 	uint32_t holder_count;
+	uint64_t takeovers; /* Since the replica was opened. */
 
 	bool retaining;	     /* A job or command of retention.c is running. */
 	uint64_t retry_ns;   /* None starts before this time. */
@@ -48,7 +54,7 @@ struct feed_call {
 	uint64_t token, feed;
 	struct bytes cursor; /* Stored behind this struct. */
 	uint64_t consumer;   /* Hash of the ID that it sent. */
-	bool admitted;	     /* It has been through feed_holder_admit(). */
+	uint64_t tenure;     /* In which feed_holder_admit() first admitted it; 0 before. */
 	bool acknowledges;
 	bool more; /* The acknowledgement's command leaves some of its rows. */
 
@@ -101,6 +107,10 @@ void feed_ack_decided(struct node *node, struct hosted *hosted, const struct pen
 /* CONFLICT if the call's consumer neither holds the queue nor may take it. BUSY: out of memory. */
 enum status feed_holder_admit(const struct node *node, struct hosted *hosted, struct feed_call *call);
 struct feed_holder *feed_holder_of(const struct hosted *hosted, uint64_t feed); /* Exists for an admitted call. */
+
+/* mark_limit.c */
+uint64_t feed_mark_limit(struct node *node); /* The active map has every home with a change up to this version. */
+void feed_limit_refresh(struct node *node);
 
 /* polls.c */
 /* The read begins again at `due_ns`, or earlier if its queue changes. */

@@ -80,6 +80,8 @@ static void send_page(const struct feed_job *job, struct pending *pending, const
 	const struct feed_page page = { .hash_first = builder->owner.shard->hash_first,
 		.hash_last = builder->owner.shard->hash_last,
 		.mark = mark_of(job, result),
+		.mark_limit = map_feed_by_id(builder->owner.map, job->query.feed)->home != 0 ? UINT64_MAX
+											     : feed_mark_limit(node),
 		.drained = !result->more,
 		.cursor = result->cursor,
 		.events = pack_result(&builder->events) };

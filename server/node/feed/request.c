@@ -123,6 +123,7 @@ struct feed_job feed_call_job(struct node *node, struct hosted *hosted, const st
 		.token = call->token,
 		.query = { .feed = call->feed,
 			.ownership = feed_ownership(feed_owner_of(node, hosted)),
+			.tenure = call->tenure,
 			.cursor = call->cursor } };
 }
 
@@ -134,8 +135,8 @@ struct pending *feed_call_after(const struct feed_job *job, enum status status)
 	if (pending == NULL || feed_call_refused(node, job->hosted, pending))
 		return NULL;
 	if (status == STATUS_CONFLICT || job->query.ownership != feed_ownership(feed_owner_of(node, job->hosted)))
-		feed_call_fail(
-			node, pending, STATUS_CONFLICT, "the shard's keys have changed since the cursor was made");
+		feed_call_fail(node, pending, STATUS_CONFLICT,
+			"the shard's keys or the feed's consumer have changed since the cursor was made");
 	else if (status == STATUS_INVALID)
 		feed_call_fail(node, pending, status, "the feed's cursor is malformed");
 	else if (status != STATUS_OK)

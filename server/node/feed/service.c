@@ -43,7 +43,7 @@ static void replica_turned(struct node *node, struct hosted *hosted)
 static void sweep(struct node *node)
 {
 	struct node_feeds *feeds = feeds_state(node);
-	bool in_use = node_map_in_force(node)->feed_count > 0;
+	bool in_use = node_map_in_force(node)->feed_count > 0, serves = false;
 
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		struct hosted *hosted = node_hosted_at(node, i);
@@ -51,9 +51,12 @@ static void sweep(struct node *node)
 		if (hosted == NULL)
 			continue;
 		in_use |= driver_feeds(hosted->driver)->count > 0;
+		serves |= driver_feeds(hosted->driver)->count > 0 && driver_leads(hosted->driver);
 		feed_sync_if_due(node, hosted);
 		replica_turned(node, hosted);
 	}
+	if (serves)
+		feed_limit_refresh(node);
 	feeds->sweep_ns = in_use ? node_now_ns(node) + SWEEP_MS * MS_NS : UINT64_MAX;
 	if (in_use)
 		node_wake(node, SERVICE_ID(feeds), feeds->sweep_ns);

@@ -47,8 +47,9 @@ static struct world {
 	struct feed_consumer *consumer;
 	struct request open[OPEN_MAX];
 	uint64_t now_ns;
-	int blocks;  /* Allocated and not freed. */
-	int fail_in; /* The allocation with this number from now fails. */
+	uint64_t mark_limit; /* Of the next pages. */
+	int blocks;	     /* Allocated and not freed. */
+	int fail_in;	     /* The allocation with this number from now fails. */
 } world;
 
 static void *allocate(size_t size)
@@ -75,7 +76,7 @@ static void open_from(const char *place, uint64_t home)
 {
 	struct cluster_map *map = subject_world_map((const uint64_t[]){ EU_ONLY, EU_OPEN }, 2);
 
-	world = (struct world){ .map = map, .router = router_blank(place), .now_ns = MS_NS };
+	world = (struct world){ .map = map, .router = router_blank(place), .now_ns = MS_NS, .mark_limit = UINT64_MAX };
 	map->shard_count /= 2;
 	for (size_t i = 0; i < map->shard_count; i++) {
 		map->shards[i] = map->shards[2 * i];
@@ -164,6 +165,7 @@ static void send_page(uint64_t shard, enum kind kind, struct feed_page page, con
 	for (; events != NULL && events->kind != 0; events++)
 		feed_event_encode(events, &packer);
 	page.events = pack_result(&packer);
+	page.mark_limit = world.mark_limit;
 	pack_init(&packer, encoded, sizeof(encoded));
 	feed_page_encode(&page, &packer);
 	end(shard, kind, (struct message_reply){ .detail = pack_result(&packer) });
@@ -383,6 +385,18 @@ static void a_mark_needs_every_shard_drained(void **state)
 	assert_string_equal(taken(), "m60 ");
 }
 
+static void a_mark_stays_within_the_highest_limit(void **state)
+{
+	(void)state;
+	world.mark_limit = 0;
+	drain(A, PROBE, "", 50, NULL);
+	drain(B, PROBE, "", 60, NULL);
+	assert_string_equal(taken(), "");
+	world.mark_limit = 40;
+	drain(B, POLL, "", 60, NULL);
+	assert_string_equal(taken(), "m40 ");
+}
+
 static void a_failing_shard_does_not_stop_the_others(void **state)
 {
 	(void)state;
@@ -460,6 +474,7 @@ int main(void)
 		TEST(starting_over_disowns_earlier_acknowledgements),
 		TEST(a_page_from_a_newer_map_is_discarded),
 		TEST(a_mark_needs_every_shard_drained),
+		TEST(a_mark_stays_within_the_highest_limit),
 		TEST(a_failing_shard_does_not_stop_the_others),
 		TEST(a_loss_is_final),
 		TEST(a_new_feed_of_that_name_is_not_followed),

@@ -379,13 +379,91 @@ static void test_a_late_acknowledgement_takes_nothing_from_a_successor(void **st
 
 	/* This one is in the log, but not yet durable, when its consumer dies. */
 	caller = &other;
+	const struct feed_page own = expect_page(ask(OPERATION_FEED_READ, none), "a");
+
 	server->node->io.block = NULL;
-	send_request(request_of(OPERATION_FEED_ACK, page.cursor));
+	send_request(request_of(OPERATION_FEED_ACK, own.cursor));
 	node_gathered(server->node, server_time());
-	server->node->io.block = direct.io.block;
 	node_connection_closed(server->node, CONNECTION);
 	caller = &indexer;
-	expect_page(ask(OPERATION_FEED_READ, none), "");
+	const struct answer *successor = send_request(request_of(OPERATION_FEED_READ, none));
+
+	node_gathered(server->node, server_time());
+	server->node->io.block = direct.io.block;
+	assert_int_equal(feed_holder_of(replica(), feed.id)->acks, 1);
+	expect_page(await(successor), "");
+}
+
+static void test_a_late_read_does_not_revive_a_cursor(void **state)
+{
+	(void)state;
+	define("revive");
+	create();
+	put("revive/a");
+	const struct feed_page page = expect_page(ask(OPERATION_FEED_READ, none), "a");
+
+	caller = &other;
+	expect_page(ask(OPERATION_FEED_READ, none), "a");
+	caller = &indexer;
+	const struct feed_page again = expect_page(ask(OPERATION_FEED_READ, none), "a");
+
+	assert_int_equal(ask(OPERATION_FEED_ACK, page.cursor)->status, STATUS_CONFLICT);
+
+	/* The queue changes hands twice while the pool has this acknowledgement. */
+	const struct answer *ack = send_request(request_of(OPERATION_FEED_ACK, again.cursor));
+
+	end_event();
+	caller = &other;
+	const struct answer *successor = send_request(request_of(OPERATION_FEED_READ, none));
+
+	caller = &indexer;
+	const struct answer *late = send_request(request_of(OPERATION_FEED_READ, none));
+
+	assert_int_equal(await(ack)->status, STATUS_CONFLICT);
+	assert_int_equal(await(successor)->status, STATUS_CONFLICT);
+	const struct feed_page last = expect_page(await(late), "a");
+
+	feed_holder_of(replica(), feed.id)->term--; /* As after an election. */
+	assert_int_equal(ask(OPERATION_FEED_READ, last.cursor)->status, STATUS_CONFLICT);
+	assert_int_equal(ask(OPERATION_FEED_ACK, last.cursor)->status, STATUS_CONFLICT);
+	assert_int_equal(queue()->rows, 1);
+}
+
+/* The limit that meta's leader gives now, or 0. */
+static uint64_t new_mark_limit(void)
+{
+	struct node_feeds *feeds = feeds_state(server->node);
+
+	feeds->mark_limit = feeds->offered.version = feeds->ask_ns = 0;
+	feed_limit_refresh(server->node);
+	return feed_mark_limit(server->node);
+}
+
+static void test_marks_are_limited_to_the_time_of_a_known_map(void **state)
+{
+	(void)state;
+	define("limit");
+	create();
+	struct driver *meta = node_meta(server->node)->driver;
+	const uint64_t version = put("limit/a");
+
+	assert_in_range(new_mark_limit(), 1, version - 1);
+	UNTIL(feed_mark_limit(server->node) > version);
+	assert_in_range(expect_page(ask(OPERATION_FEED_READ, none), "a").mark_limit, version, UINT64_MAX - 1);
+
+	meta->apply_stalled = true; /* It may not read, as without a lease. */
+	assert_int_equal(new_mark_limit(), 0);
+	meta->apply_stalled = false;
+	meta->applied--;
+	assert_true(new_mark_limit() < driver_version_max(meta));
+	meta->applied++;
+
+	const uint64_t known = new_mark_limit();
+
+	feeds_state(server->node)->offered = (struct mark_limit){ map()->epoch + 1, known + 1 };
+	assert_int_equal(expect_page(ask(OPERATION_FEED_READ, none), "a").mark_limit, known);
+	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_OK);
+	assert_true(feed_mark_limit(server->node) > known);
 }
 
 static void test_an_overtaken_acknowledgement_stays_out_of_the_log(void **state)
@@ -565,6 +643,8 @@ int main(void)
 		cmocka_unit_test(test_a_cursor_ends_when_the_shard_gains_keys),
 		cmocka_unit_test(test_an_acknowledgement_behind_a_fence_is_not_confirmed),
 		cmocka_unit_test(test_a_late_acknowledgement_takes_nothing_from_a_successor),
+		cmocka_unit_test(test_a_late_read_does_not_revive_a_cursor),
+		cmocka_unit_test(test_marks_are_limited_to_the_time_of_a_known_map),
 		cmocka_unit_test(test_an_overtaken_acknowledgement_stays_out_of_the_log),
 		cmocka_unit_test(test_a_feed_above_its_size_is_lost),
 		cmocka_unit_test(test_each_event_is_in_the_access_log),

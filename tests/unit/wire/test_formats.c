@@ -171,6 +171,7 @@ static void test_recovery_records(void **state)
 GOLDEN_FORMAT(feed_event, feed_event, feed_event_encode(value, out), !feed_event_next(in, value));
 GOLDEN_FORMAT(feed_page, feed_page, feed_page_encode(value, out), !feed_page_decode(bytes, value));
 GOLDEN_FORMAT(feed_backlog, feed_backlog, feed_backlog_encode(value, out), !feed_backlog_decode(bytes, value));
+GOLDEN_FORMAT(mark_limit, mark_limit, mark_limit_encode(value, out), !mark_limit_decode(bytes, value));
 
 static void test_feed_replies(void **state)
 {
@@ -178,7 +179,9 @@ static void test_feed_replies(void **state)
 	GOLDEN("feed-event-put", feed_event, FEED_EVENT_PUT, true, 11, SLICE("key"), 12, .value = SLICE("value"));
 	GOLDEN("feed-event-large", feed_event, FEED_EVENT_PUT, false, 11, SLICE("key"), .large_size = 13);
 	GOLDEN("feed-event-erased", feed_event, FEED_EVENT_ERASED, false, 11, SLICE("s"), .cursor = SLICE("c"));
-	GOLDEN("feed-page", feed_page, 11, 12, 13, true, SLICE("cursor"), SLICE("\7version!\1\0\0\0k"));
+	GOLDEN("feed-page", feed_page, 11, 12, 13, true, SLICE("cursor"), .events = SLICE("\7version!\1\0\0\0k"));
+	GOLDEN("feed-page-limit", feed_page, 11, 12, 13, true, SLICE("c"), SLICE("\7version!\1\0\0\0k"), 14);
+	GOLDEN("feed-mark-limit", mark_limit, 11, 12);
 	GOLDEN("feed-backlog", feed_backlog, 11, 12, 13, true);
 }
 
