@@ -81,6 +81,7 @@ static void step_codec(struct codec codec, struct feed_step *step)
 	codec_bool(codec, &step->empties);
 	codec_bytes(codec, &step->rows, FEED_STEP_SIZE_MAX);
 	CODEC_CHECK(codec, removals_are_valid(step));
+	codec_tail_flag(codec, &step->starts_pass);
 }
 CODEC_ENCODER(feed_step_encode, step_codec, struct feed_step)
 

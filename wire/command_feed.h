@@ -9,8 +9,8 @@ enum feed_step_kind {
 	FEED_STEP_SYNC = 1, /* Lists all feeds that the shard captures. STALE_MAP if an earlier one had a newer map. */
 	FEED_STEP_REMOVE,   /* Deletes the rows that it names. CONFLICT if the queue's revision has changed. */
 	FEED_STEP_LOSE,	    /* The feed has a gap. The shard stops capturing it and refuses its readers. */
-	/* For an erasure: deletes the rows that it names, whatever the revision. A row named with size 0 stays, and its
-	 * expansion starts again. */
+	/* For an erasure: deletes the rows that it names, whatever the revision. A row named with size 0 stays: its
+	 * expansion starts again or, if it reports a removal, it owes a pass. */
 	FEED_STEP_SCRUB,
 };
 
@@ -38,6 +38,7 @@ struct feed_step {
 	uint64_t head_version; /* below this version. */
 	bool empties;	       /* REMOVE: a deleted or lost feed has no other rows. */
 	struct bytes rows;     /* REMOVE, SCRUB: struct feed_removal. */
+	bool starts_pass;      /* REMOVE: one of the rows owes an erasure pass. */
 };
 
 struct feed_capture {

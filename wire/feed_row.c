@@ -37,6 +37,8 @@ static void row_codec(struct codec codec, struct feed_row *row)
 	}
 	if (feed_row_expands(row))
 		codec_bytes(codec, &row->after, ROW_KEY_MAX);
+	if (feed_row_is_removal(row))
+		codec_tail_flag(codec, &row->owes_pass);
 }
 CODEC_ENCODER(feed_row_encode, row_codec, struct feed_row)
 

@@ -39,12 +39,23 @@ struct feed_row {
 	struct bytes prefix;		/* and have this prefix as well as the feed's. */
 	struct bytes after;		/* FILL, ARRIVED: keys up to this one are acknowledged. Empty: nothing is. */
 
+	/* DELETE, EXPIRE, LEFT, ERASED: an erasure on demand has left the row for the consumer, and owes its name a
+	 * pass. */
+	bool owes_pass;
+
 	uint64_t feed; /* Not encoded. For a reader's filter: the feed's ID, or 0 for a key of an expansion. */
 };
 
 static inline bool feed_row_expands(const struct feed_row *row)
 {
 	return row->kind == FEED_ROW_FILL || row->kind == FEED_ROW_ARRIVED;
+}
+
+/* Whether it tells the consumer that data is gone. */
+static inline bool feed_row_is_removal(const struct feed_row *row)
+{
+	return row->kind == FEED_ROW_DELETE || row->kind == FEED_ROW_EXPIRE || row->kind == FEED_ROW_LEFT ||
+	       row->kind == FEED_ROW_ERASED;
 }
 
 void feed_row_encode(const struct feed_row *row, struct packer *packer);

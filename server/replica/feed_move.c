@@ -19,7 +19,7 @@ static void take_notice(struct driver *driver, struct engine_batch *batch, struc
 
 /* A feed row's version is in its key, so the overlay holds its size in place of that. 0: absent. */
 static enum status stored_size(
-	const struct driver *driver, const struct overlay *overlay, struct bytes key, size_t *size)
+	const struct driver *driver, const struct overlay *overlay, struct bytes key, size_t *size, bool *owes_pass)
 {
 	struct key_state written;
 	struct buffer *row = NULL;
@@ -31,6 +31,7 @@ static enum status stored_size(
 	const enum status status = engine_get(driver->engine, ENGINE_SPACE_KEYS, key, &row);
 
 	*size = buffer_bytes(row).size;
+	*owes_pass = row != NULL && feed_row_owes_pass(buffer_bytes(row));
 	buffer_unref(row);
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
@@ -40,15 +41,17 @@ enum status feed_move_import(
 {
 	struct feed_key name;
 	size_t old_size;
+	bool owes_pass = false;
 
 	if (feed_key_decode(row->key, &name) && name.version == FEED_NOTICE_VERSION) {
 		take_notice(driver, batch, name, row->value);
 		return STATUS_OK;
 	}
-	const enum status status = stored_size(driver, overlay, row->key, &old_size);
+	const enum status status = stored_size(driver, overlay, row->key, &old_size, &owes_pass);
 
 	if (status != STATUS_OK)
 		return status;
+	driver->feeds.pass_due |= owes_pass && row->version == 0;
 	if (row->version == 0)
 		feed_row_delete(driver, batch, row->key, old_size);
 	else

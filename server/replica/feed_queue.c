@@ -40,6 +40,14 @@ const struct feed_queue *driver_feed(const struct driver *driver, uint64_t id)
 	return find_queue(&driver->feeds, id);
 }
 
+bool driver_feeds_take_pass(struct driver *driver)
+{
+	const bool due = driver->feeds.pass_due;
+
+	driver->feeds.pass_due = false;
+	return due;
+}
+
 /* --- marks -------------------------------------------------------------------------------------------------- */
 
 static struct bytes queue_key(const struct feed_queue *queue, uint8_t key[QUEUE_KEY_SIZE])
@@ -200,6 +208,14 @@ void feed_row_delete(struct driver *driver, struct engine_batch *batch, struct b
 		uncount_row(queue, key.size + old_size);
 }
 
+bool feed_row_owes_pass(struct bytes stored)
+{
+	struct stored_value value;
+	struct feed_row row;
+
+	return stored_value_decode(stored, &value) == STATUS_OK && feed_row_decode(value.value, &row) && row.owes_pass;
+}
+
 void feed_row_add(
 	struct driver *driver, struct engine_batch *batch, const struct feed_key *key, const struct feed_row *row)
 {
@@ -340,6 +356,7 @@ static void apply_removal(
 		if (!feed_queue_captures(queue))
 			engine_batch_frees(batch, removal.key.size + removal.size);
 	}
+	driver->feeds.pass_due |= step->starts_pass;
 	if (step->stamp != 0) {
 		queue->head_stamp = step->stamp;
 		queue->head_version = step->head_version;
@@ -349,6 +366,19 @@ static void apply_removal(
 	queue->dirty = true;
 	if (step->empties && !feed_queue_captures(queue))
 		end_queue(&driver->feeds, batch, queue);
+}
+
+static void owe_pass(
+	struct driver *driver, struct engine_batch *batch, struct bytes key, struct feed_row row, size_t old_size)
+{
+	uint8_t record[FEED_ROW_HEAD_MAX];
+	struct packer packer;
+
+	row.owes_pass = true;
+	pack_init(&packer, record, sizeof(record));
+	feed_row_encode(&row, &packer);
+	assert(!packer.overflow);
+	feed_row_put(driver, batch, key, pack_result(&packer), bytes_of(NULL, 0), old_size);
 }
 
 static enum status scrub_row(struct driver *driver, struct engine_batch *batch, const struct feed_removal *removal)
@@ -361,9 +391,14 @@ static enum status scrub_row(struct driver *driver, struct engine_batch *batch, 
 
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
-	feed_row_delete(driver, batch, removal->key, found->size);
-	if (removal->size == 0 && stored_value_decode(buffer_bytes(found), &stored) == STATUS_OK &&
-		feed_row_decode(stored.value, &row) && feed_key_decode(removal->key, &name)) {
+	const bool stays = removal->size == 0 && stored_value_decode(buffer_bytes(found), &stored) == STATUS_OK &&
+			   feed_row_decode(stored.value, &row) && feed_key_decode(removal->key, &name);
+
+	if (stays && feed_row_is_removal(&row))
+		owe_pass(driver, batch, removal->key, row, found->size);
+	else
+		feed_row_delete(driver, batch, removal->key, found->size);
+	if (stays && feed_row_expands(&row)) {
 		row.after = FEED_BEFORE_KEYS;
 		feed_row_add(driver, batch, &name, &row);
 	}

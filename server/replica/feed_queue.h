@@ -31,6 +31,7 @@ struct feed_queues {
 	uint64_t map_epoch;    /* Of the last SYNC; 0: there was none. */
 	struct feed_step sync; /* The last SYNC. Its lists are empty if there was none. */
 	struct buffer *mark;   /* What `sync` borrows from. */
+	bool pass_due;	       /* See driver_feeds_take_pass(). Not stored. */
 };
 
 static inline bool feed_queue_captures(const struct feed_queue *queue)
@@ -41,6 +42,8 @@ static inline bool feed_queue_captures(const struct feed_queue *queue)
 /* Both results are valid until the next entry is applied. The first is never NULL. */
 const struct feed_queues *driver_feeds(const struct driver *driver);
 const struct feed_queue *driver_feed(const struct driver *driver, uint64_t id);
+/* True once after a row that owed an erasure pass has been removed. */
+bool driver_feeds_take_pass(struct driver *driver);
 
 /* The rest is for the driver's own files. */
 
@@ -50,6 +53,8 @@ const struct feed_queue *driver_feed(const struct driver *driver, uint64_t id);
 void feed_row_put(struct driver *driver, struct engine_batch *batch, struct bytes key, struct bytes record,
 	struct bytes tail, size_t old_size);
 void feed_row_delete(struct driver *driver, struct engine_batch *batch, struct bytes key, size_t old_size);
+/* Whoever deletes a row with such a stored value also sets `pass_due`. Any thread. */
+bool feed_row_owes_pass(struct bytes stored);
 /* Queues a new row. */
 void feed_row_add(
 	struct driver *driver, struct engine_batch *batch, const struct feed_key *key, const struct feed_row *row);

@@ -5,7 +5,7 @@
 enum {
 	REMOVALS_BYTES = 256 << 10, /* A step ends with the removal that reaches this. */
 	REMOVAL_SIZE_MAX = 3 * 4 + FEED_KEY_MAX + FEED_ROW_FILL_MAX,
-	STEP_HEAD_SIZE = 2 + 4 * 8 + 4,
+	STEP_HEAD_SIZE = 3 + 4 * 8 + 4,
 };
 
 struct item {
@@ -103,9 +103,15 @@ void feed_reader_deliver(
 
 /* --- removals ----------------------------------------------------------------------------------------------- */
 
-static void pack_deletion(const struct item *item, struct packer *rows)
+struct removals {
+	struct packer rows;
+	bool starts_pass;
+};
+
+static void pack_deletion(const struct item *item, struct removals *removals)
 {
-	feed_removal_encode(&(struct feed_removal){ .key = item->key, .size = item->stored_size }, rows);
+	removals->starts_pass |= item->row.owes_pass;
+	feed_removal_encode(&(struct feed_removal){ .key = item->key, .size = item->stored_size }, &removals->rows);
 }
 
 static void pack_progress(const struct item *item, struct bytes after, struct packer *rows)
@@ -123,35 +129,35 @@ static void pack_progress(const struct item *item, struct bytes after, struct pa
 
 /* False if the row stays because its expansion is unfinished. */
 static bool acknowledge(
-	const struct feed_reader *reader, struct feed_filter filter, const struct item *item, struct packer *rows)
+	const struct feed_reader *reader, struct feed_filter filter, const struct item *item, struct removals *removals)
 {
 	const struct bytes after = reader->progress_exists ? reader->given.after : FEED_BEFORE_KEYS;
 
 	if (!selects(filter, item)) /* FQ4: it was not delivered. */
 		return true;
 	if (reader->given.after.size == 0 || !bytes_equal(item->key, reader->given.row)) {
-		pack_deletion(item, rows);
+		pack_deletion(item, removals);
 		return true;
 	}
 	if (feed_row_expands(&item->row) && feed_progress_exceeds(after, item->row.after))
-		pack_progress(item, after, rows);
+		pack_progress(item, after, &removals->rows);
 	return false;
 }
 
 /* Returns the version of the first row that is not passed. */
-static uint64_t pack_removals(
-	const struct feed_reader *reader, struct feed_filter filter, struct packer *rows, struct feed_result *result)
+static uint64_t pack_removals(const struct feed_reader *reader, struct feed_filter filter, struct removals *removals,
+	struct feed_result *result)
 {
 	for (uint32_t i = 0; i < reader->item_count; i++) {
 		const struct item item = item_at(reader, i);
 
-		if (rows->size >= REMOVALS_BYTES) {
+		if (removals->rows.size >= REMOVALS_BYTES) {
 			result->more = true;
 			return item.version;
 		}
 		if (reader->query.use == FEED_QUERY_DROP)
-			pack_deletion(&item, rows);
-		else if (!acknowledge(reader, filter, &item, rows))
+			pack_deletion(&item, removals);
+		else if (!acknowledge(reader, filter, &item, removals))
 			return item.version;
 	}
 	return reader->next_version;
@@ -183,7 +189,8 @@ enum status feed_reader_remove(
 		.feed = reader->query.feed,
 		.revision = reader->queue.revision,
 		.stamp = reader->stamp };
-	struct packer rows, encoded;
+	struct removals removals = { .starts_pass = false };
+	struct packer encoded;
 
 	assert(reader->query.use != FEED_QUERY_READ && reader->step == NULL);
 	*command = (struct command){ 0 };
@@ -191,13 +198,14 @@ enum status feed_reader_remove(
 	reader->step = buffer_new(room + STEP_HEAD_SIZE + room);
 	if (reader->step == NULL)
 		return STATUS_NO_MEMORY;
-	pack_init(&rows, reader->step->data, room);
-	step.head_version = pack_removals(reader, filter, &rows, result);
-	step.rows = pack_result(&rows);
+	pack_init(&removals.rows, reader->step->data, room);
+	step.head_version = pack_removals(reader, filter, &removals, result);
+	step.rows = pack_result(&removals.rows);
+	step.starts_pass = removals.starts_pass;
 	step.empties = reader->query.use == FEED_QUERY_DROP && !result->more;
 	pack_init(&encoded, reader->step->data + room, STEP_HEAD_SIZE + room);
 	feed_step_encode(&step, &encoded);
-	assert(!rows.overflow && !encoded.overflow);
+	assert(!removals.rows.overflow && !encoded.overflow);
 	if (changes_queue(reader, &step))
 		*command = (struct command){ .kind = COMMAND_FEED, .value = pack_result(&encoded) };
 	return STATUS_OK;

@@ -35,6 +35,7 @@ struct sweep_page {
 	uint8_t secret[16];
 	struct buffer *first; /* The cursor before the step. */
 	bool feeds_follow;    /* The feed rows come after this iterator. */
+	bool starts_pass;     /* A selected feed row owes an erasure pass. */
 	size_t spent;	      /* Of the step's budget. */
 	struct packer rows;   /* For each selected row: key, version, expiry time and stored size. */
 	uint8_t storage[];
@@ -272,6 +273,7 @@ static enum status visit_row(void *arg, struct bytes key, struct bytes row)
 	page->spent += key.size + row.size + SWEEP_ROW_COST;
 	if (!sweep_selects(&page->step, key, page->secret))
 		return STATUS_OK;
+	page->starts_pass |= key_is_feed_row(key) && feed_row_owes_pass(row);
 	pack_bytes(&page->rows, key);
 	pack_u64(&page->rows, stored.version);
 	pack_u64(&page->rows, stored.expires_us);
@@ -342,6 +344,7 @@ static void delete_rows(
 {
 	struct unpacker rows;
 
+	driver->feeds.pass_due |= page->starts_pass;
 	unpack_init(&rows, pack_result(&page->rows));
 	while (rows.at < rows.size) {
 		const struct bytes key = unpack_bytes(&rows, ROW_KEY_MAX);

@@ -109,6 +109,12 @@ const struct true_name *truth_subject(struct bytes key)
 	return has_subject(key, &subject) ? slot_of(subject.hash.low)->name : NULL;
 }
 
+void truth_key_erased(struct bytes key)
+{
+	for (uint32_t at = truth_key(key)->last; at != 0; at = truth_change(at)->previous)
+		truth->changes[at - 1].optional |= truth_change(at)->kinds == 1U << CONSUMED_PUT;
+}
+
 static struct true_name *add_name(uint64_t hash, struct bytes text)
 {
 	struct name_slot *slot = slot_of(hash);

@@ -45,5 +45,7 @@ const struct true_name *truth_name(unsigned number); /* NULL after the last. */
 /* Both return NULL if nothing has ever happened to it. A subject is found by its name or any of its keys. */
 const struct true_name *truth_key(struct bytes key);
 const struct true_name *truth_subject(struct bytes key);
+/* An erasure on demand removes the key's pending puts from the feeds. */
+void truth_key_erased(struct bytes key);
 
 #endif

@@ -1,17 +1,21 @@
 /* Scenarios for erasure on demand. Each round writes a canary, deletes it under a different disturbance, and polls the
- * nodes as a client would. A node that confirms must have no byte of the canary in any file, and once all have
- * confirmed twice no node may have one. */
+ * nodes as a client would. A node that confirms must have no byte of the canary in any file, unless it says that a
+ * feed keeps it, and once all have confirmed twice no node may have one. */
 #define _GNU_SOURCE
 #include "tests/sim/story_receipts.h"
 
 #include <stdio.h>
 #include <string.h>
 
+#include "base/time_units.h"
+#include "policy/erase_feeds.h"
 #include "policy/erase_scope.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/moves.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
+#include "tests/sim/feed_app.h"
+#include "tests/sim/feeds.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
 
@@ -45,7 +49,8 @@ static struct {
 	size_t encoded_size;
 	struct erase_start starts[WORLD_NODES_MAX];
 	bool confirmed[WORLD_NODES_MAX];
-	uint64_t number; /* Of the current polls; earlier answers are ignored. */
+	uint64_t number;	/* Of the current polls; earlier answers are ignored. */
+	uint64_t kept_until_us; /* The latest that a node has stated for a feed; 0 if none has. */
 	unsigned checks;
 	bool found;
 } run;
@@ -86,6 +91,20 @@ static bool holds_canary(const struct world_node *node)
 	return run.found;
 }
 
+static bool notes_kept_name(struct bytes feeds)
+{
+	struct unpacker entries;
+	struct erase_feed feed;
+	bool kept = false;
+
+	for (unpack_init(&entries, feeds); erase_feed_next(&entries, &feed);) {
+		kept |= feed.kept_until_us != 0;
+		if (feed.kept_until_us > run.kept_until_us)
+			run.kept_until_us = feed.kept_until_us;
+	}
+	return kept;
+}
+
 void receipts_replied(struct world *world, unsigned client, const struct message *message)
 {
 	const unsigned slot = client - RECEIPT_CLIENT;
@@ -102,7 +121,7 @@ void receipts_replied(struct world *world, unsigned client, const struct message
 	if (!answer.outcome.confirmed)
 		world_log(world, "node %u: %.*s", slot, (int)answer.outcome.reason.size,
 			(const char *)answer.outcome.reason.data);
-	else if (holds_canary(&world->nodes[slot]))
+	else if (!notes_kept_name(answer.outcome.confirmation.feeds) && holds_canary(&world->nodes[slot]))
 		world_fail(world, "node %u confirmed an erasure while the key is in its files", slot);
 	run.checks += answer.outcome.confirmed;
 }
@@ -169,8 +188,9 @@ static void plant_canary(struct world *world)
 	unsigned holders = 0;
 
 	memcpy(run.key, PREFIX, sizeof(PREFIX) - 1);
+	/* The checker of feeds takes a key with 0xFF for a subject's row. */
 	for (size_t i = sizeof(PREFIX) - 1; i < sizeof(run.key); i++)
-		run.key[i] = (uint8_t)(0x80 | prng_below(&world->faults, 0x80));
+		run.key[i] = (uint8_t)(0x80 | prng_below(&world->faults, world->knobs.feeds ? 0x7f : 0x80));
 	write_key(world, COMMAND_PUT, canary_key());
 	story_wait_ms(world, 500);
 	for (unsigned i = 0; i < world->node_count; i++)
@@ -261,7 +281,7 @@ static void delete_canary(struct world *world)
 	run.encoded_size = 0;
 }
 
-static void finish_erasure(struct world *world)
+static void await_receipt(struct world *world)
 {
 	for (unsigned pass = 0; pass < 2; pass++) {
 		if (!poll_for(world, PATIENCE_MS))
@@ -269,9 +289,13 @@ static void finish_erasure(struct world *world)
 		memset(run.confirmed, 0, sizeof(run.confirmed));
 		run.number++;
 	}
+}
+
+static void check_gone(struct world *world, const char *when)
+{
 	for (unsigned i = 0; i < world->node_count; i++)
 		if (holds_canary(&world->nodes[i]))
-			world_fail(world, "node %u has a key whose erasure every node confirmed", i);
+			world_fail(world, "node %u has an erased key %s", i, when);
 }
 
 /* --- disturbances --- */
@@ -444,7 +468,8 @@ static void play_round(struct world *world, enum disturbance disturbance)
 	} else if (disturbance == WRITTEN_AGAIN) {
 		write_again(world);
 	}
-	finish_erasure(world);
+	await_receipt(world);
+	check_gone(world, "although every node has confirmed");
 	slow_disks(world, false);
 	memcpy(world->delay_ns, delays_ns, sizeof(delays_ns));
 	settle(world);
@@ -467,7 +492,79 @@ static void receipts_knobs(struct world_knobs *knobs)
 	knobs->clients_per_region = 1;
 }
 
+/* --- feeds --- */
+
+enum { KEPT_WITHIN_S = 50, AFTER_ACK_MS = 10000 };
+
+/* The receipt does not wait for the feed's consumer, and says that the feed keeps the key. */
+static struct feed_app *erase_under_feed(struct world *world)
+{
+	memset(&run, 0, sizeof(run));
+	story_wait_ms(world, 2000);
+	struct feed_app *app = feeds_add_unread(world, PREFIX, NULL, 0);
+
+	plant_canary(world);
+	delete_canary(world);
+	truth_key_erased(canary_key());
+	await_receipt(world);
+	if (run.kept_until_us == 0)
+		world_fail(world, "no node says that a feed keeps the key");
+	world->stats.faults++;
+	return app;
+}
+
+/* Before the consumer returns, the seed chooses nothing, a power cut, a split or a rebind. */
+static void play_acknowledged(struct world *world)
+{
+	struct feed_app *app = erase_under_feed(world);
+
+	if (world->seed % 4 == 1) {
+		for (unsigned slot = 0; slot < world->node_count; slot++)
+			story_kill(world, slot, true);
+		for (unsigned slot = 0; slot < world->node_count; slot++)
+			story_start(world, slot);
+	} else if (world->seed % 4 == 2) {
+		disturb_before_deletion(world, SHARD_SPLIT);
+	} else if (world->seed % 4 == 3) {
+		rebind(world);
+	}
+	story_wait_ms(world, 5000);
+	settle(world);
+	app->paused_until_ns = 0;
+	story_wait_ms(world, AFTER_ACK_MS);
+	check_gone(world, "after the feed has acknowledged it");
+}
+
+static void play_unacknowledged(struct world *world)
+{
+	erase_under_feed(world);
+	if (run.kept_until_us > world_wall_us(world) + KEPT_WITHIN_S * SECOND_US)
+		world_fail(world, "a receipt lets a feed keep a key for longer than erase_within");
+	while (world->failure[0] == '\0' && world_wall_us(world) + SECOND_US < run.kept_until_us)
+		story_wait_ms(world, 500);
+	check_gone(world, "at the time that its receipt states");
+}
+
+static void feed_knobs(struct world_knobs *knobs)
+{
+	receipts_knobs(knobs);
+	knobs->feeds = true;
+	knobs->clock_jumps = knobs->watched = false;
+	knobs->value_size_max = 0;
+	knobs->erase_within_s = ERASE_WITHIN_S_DEFAULT;
+}
+
+static void short_feed_knobs(struct world_knobs *knobs)
+{
+	feed_knobs(knobs);
+	knobs->erase_within_s = KEPT_WITHIN_S;
+}
+
 static const struct scenario scenarios[] = {
+	{ "feed-receipt-acked", "a name that a feed kept leaves the disks soon after the acknowledgement", feed_knobs,
+		play_acknowledged },
+	{ "feed-receipt-unread", "a name that no consumer acknowledges leaves the disks by the receipt's time",
+		short_feed_knobs, play_unacknowledged },
 	{ "receipts", "a node confirms an erasure on demand only after the bytes are gone", receipts_knobs,
 		play_receipts },
 };

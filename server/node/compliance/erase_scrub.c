@@ -60,7 +60,7 @@ void erase_scrub_free(struct erase_scrub *scrub)
 struct queued_row {
 	struct feed_key name;
 	struct feed_row record;
-	bool removed, restarted;
+	bool removed, rewritten;
 };
 
 /* The consumer learns of the erasure from this row, so it stays. */
@@ -83,6 +83,16 @@ static enum status note_kept(struct erase_lookup *lookup, const struct feed_key 
 	return ARRAY_APPEND(lookup->kept, lookup->kept_count, kept) ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
+/* FE10. The scrub that follows an erasure's job makes no pass, and a level 2 client's has no particular name. */
+static void require_pass(struct queued_row *row, struct erase_lookup *lookup)
+{
+	if (row->record.owes_pass || !feed_row_is_removal(&row->record) || lookup->last_version != 0 ||
+		erase_lookup_is_anonymous(lookup))
+		return;
+	lookup->queued = true;
+	row->rewritten = row->rewritten || lookup->scrubs;
+}
+
 static enum status owner_matched(void *arg, struct erase_lookup *lookup)
 {
 	struct queued_row *row = arg;
@@ -95,8 +105,10 @@ static enum status owner_matched(void *arg, struct erase_lookup *lookup)
 	if (erase_lookup_is_anonymous(lookup) ? !is_notice(lookup, row->record.kind)
 					      : !erase_lookup_covered(lookup, row->name.owner))
 		return STATUS_OK;
-	if (is_notice(lookup, row->record.kind))
+	if (is_notice(lookup, row->record.kind)) {
+		require_pass(row, lookup);
 		return note_kept(lookup, &row->name);
+	}
 	lookup->queued = true;
 	row->removed = row->removed || lookup->scrubs;
 	return STATUS_OK;
@@ -109,7 +121,7 @@ static enum status progress_matched(void *arg, struct erase_lookup *lookup)
 	if (erase_lookup_is_anonymous(lookup))
 		return STATUS_OK;
 	lookup->queued = true;
-	row->restarted = row->restarted || lookup->scrubs;
+	row->rewritten = row->rewritten || lookup->scrubs;
 	return STATUS_OK;
 }
 
@@ -139,7 +151,7 @@ static enum status visit_row(void *arg, struct bytes key, struct bytes value)
 	if (status == STATUS_OK && row.record.after.size > 0 && !key_is_feed_row(row.record.after))
 		status = erase_lookup_each(scrub->lookups, scrub->count, row.record.after, progress_matched, &row);
 	/* A later row may be of a write that has brought the name back. */
-	if (status != STATUS_OK || !(row.removed || row.restarted) || row.name.version > scrub->version)
+	if (status != STATUS_OK || !(row.removed || row.rewritten) || row.name.version > scrub->version)
 		return status;
 	struct found_row *found = row_reader_add(&scrub->reader, key);
 

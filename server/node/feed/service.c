@@ -3,6 +3,7 @@
 
 #include "base/buffer.h"
 #include "server/metrics/metrics.h"
+#include "server/node/compliance/erase_demand.h"
 #include "server/node/feed/internal.h"
 
 enum { SWEEP_MS = 500 };
@@ -34,6 +35,8 @@ void feed_proposed(struct node *node, struct hosted *hosted, uint64_t token, enu
 
 static void replica_turned(struct node *node, struct hosted *hosted)
 {
+	if (driver_feeds_take_pass(hosted->driver))
+		(void)erase_demand(node, hosted, node_now_ns(node));
 	feed_polls_notice(node, hosted);
 	if (driver_feeds(hosted->driver)->count > 0)
 		feed_retention_check(node, hosted);

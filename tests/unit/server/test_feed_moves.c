@@ -11,6 +11,7 @@
 #include "policy/erase_scope.h"
 #include "policy/feed.h"
 #include "server/daemon/own_client.h"
+#include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erase_scrub.h"
 #include "server/node/placement/copy_feeds.h"
 #include "server/node/placement/moves.h"
@@ -451,6 +452,21 @@ static void a_running_consumer_leaves_no_name_behind(void **state)
 	assert_false(is_on_disk("Hn5tR9cYb3Jd"));
 }
 
+static void a_kept_name_leaves_the_disk_with_its_acknowledgement(void **state)
+{
+	(void)state;
+	create("running", "cust/", 0, NULL);
+	put("cust/Wc7gT4sQx9Nf/mail", "v");
+	ok(dom_subject_erase(client(), text("cust/Wc7gT4sQx9Nf"), NULL));
+	take_receipt(dom_subject_receipt(client(), text("cust/Wc7gT4sQx9Nf"), NULL, &patient));
+	assert_int_equal(count("name:running,acknowledged:false,lost:false,name_kept_until:2"), 1);
+	assert_true(is_on_disk("Wc7gT4sQx9Nf"));
+	assert_false(is_on_disk("Wc7gT4sQx9Nf/"));
+	assert_string_equal(consume("running"), "erased cust/Wc7gT4sQx9Nf;");
+	UNTIL(erase_backlog(server->node).demands == 0);
+	assert_false(is_on_disk("Wc7gT4sQx9Nf"));
+}
+
 static void the_receipt_of_a_key_waits_for_the_departure_of_its_subject(void **state)
 {
 	(void)state;
@@ -658,6 +674,7 @@ int main(void)
 		cmocka_unit_test(unacknowledged_rows_keep_a_subject_binding_out),
 		cmocka_unit_test(an_erasure_does_not_wait_for_a_stopped_consumer),
 		cmocka_unit_test(a_running_consumer_leaves_no_name_behind),
+		cmocka_unit_test(a_kept_name_leaves_the_disk_with_its_acknowledgement),
 		cmocka_unit_test(the_receipt_of_a_key_waits_for_the_departure_of_its_subject),
 		cmocka_unit_test(an_old_client_gets_its_receipt_after_the_acknowledgement),
 		cmocka_unit_test(a_purge_with_the_wrong_subject_removes_no_change),

@@ -218,12 +218,14 @@ static void test_feed_queues(void **state)
 	GOLDEN("feed-row-put", feed_row, FEED_ROW_PUT, 2, 3, .expires_us = 4, .value = SLICE("value"));
 	GOLDEN("feed-row-large", feed_row, FEED_ROW_PUT, .version = 3, .large_size = 4);
 	GOLDEN("feed-row-erased", feed_row, FEED_ROW_ERASED, .version = 3);
+	GOLDEN("feed-row-owes-pass", feed_row, FEED_ROW_ERASED, .version = 3, .owes_pass = true);
 	GOLDEN("feed-row-arrived", feed_row, FEED_ROW_ARRIVED, .version = 3, .after = SLICE("a"));
 	GOLDEN("feed-row-fill", feed_row, FEED_ROW_FILL, 2, 3, .hash_first = 4, 5, SLICE("p"), SLICE("a"));
 	GOLDEN("feed-cursor", feed_cursor, 7, SLICE(ROW_OF_FEED_2), SLICE("a"));
 	GOLDEN("feed-sync", feed_step, FEED_STEP_SYNC, .feeds = SLICE("\2\0\0\0\0\0\0\0\1\0\0\0p\3"),
 		.bindings = SLICE("\1\0\0\0s\3"));
 	GOLDEN("feed-remove", feed_step, FEED_STEP_REMOVE, 2, .revision = 3, 4, 5, true, SLICE(REMOVAL));
+	GOLDEN("feed-remove-pass", feed_step, FEED_STEP_REMOVE, 2, .rows = SLICE(REMOVAL), .starts_pass = true);
 	GOLDEN("feed-lose", feed_step, FEED_STEP_LOSE, 2, .loss = FEED_LOSS_MOVE);
 	GOLDEN("feed-scrub", feed_step, FEED_STEP_SCRUB, 2, .rows = SLICE(REMOVAL));
 	GOLDEN("guard-with-name", command_guard, GUARD_ARRIVES, SLICE("s/\377m0123456789abcdef"), 2, 3, SLICE("c"),
