@@ -140,12 +140,15 @@ static void take_replicas(struct findings *findings)
 			subtract(&findings->bytes.plain, counts.plain);
 			continue;
 		}
+		const bool witness = is_witness(findings, field_u64(entry, "shard"));
 		json_t *item = protection_item(findings, entry);
 
 		set(item, "shard", json_id(field_u64(entry, "shard")));
+		if (witness && field_is(entry, "state", "serving")) /* Its plain bytes are no keys or values. */
+			set(item, "state", json_string("witness"));
 		set_counts(item, counts, true);
 		json_array_append_new(findings->replicas, item);
-		findings->has_copy |= !is_witness(findings, field_u64(entry, "shard"));
+		findings->has_copy |= !witness;
 	}
 }
 

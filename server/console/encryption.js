@@ -7,7 +7,7 @@ import { Bad, Command, Good, Table } from './parts.js';
 const REPLICAS_MAX = 200;
 const good = ['encrypted', 'available', 'serving'];
 const failed = ['overdue', 'locked', 'unknown'];
-const neutral = ['off', 'unsupported', 'plain'];
+const neutral = ['off', 'unsupported', 'plain', 'witness'];
 
 function State({ name }) {
 	if (good.includes(name)) return html`<${Good} /> ${name}`;
@@ -20,11 +20,11 @@ const key = (name) => (name ? html`<code>${name}</code>` : '–');
 const remaining = (row) => row.plain_bytes + row.older_bytes;
 
 function replica_state(replica) {
-	if (replica.state === 'locked') return 'locked';
+	if (replica.state !== 'serving') return replica.state;
 	if (replica.data_key === null) return 'plain';
 	return remaining(replica) > 0 ? 'rewriting' : 'encrypted';
 }
-const urgency = (replica) => ['locked', 'rewriting', 'encrypted', 'plain'].indexOf(replica_state(replica));
+const urgency = (replica) => ['locked', 'rewriting', 'encrypted', 'plain', 'witness'].indexOf(replica_state(replica));
 
 const size_columns = [
 	['Size', (row) => bytes(row.bytes), 'number'],

@@ -113,10 +113,12 @@ static void write_bytes(const struct byte_counts *bytes, struct json_writer *jso
 static void write_replicas(const struct node *node, struct json_writer *json)
 {
 	const struct usage *usage = &encryption_state(node)->usage;
+	/* A node without a key measures only for the verb, so its status would list replicas that are long gone. */
+	const size_t status_limit = encryption_settings(node)->key != NULL ? STATUS_REPLICAS_MAX : 0;
 	size_t listed = 0;
 
 	json_begin_array(json, "replicas");
-	while (listed < usage->replica_count && has_room(json) && (json->grows || listed < STATUS_REPLICAS_MAX)) {
+	while (listed < usage->replica_count && has_room(json) && (json->grows || listed < status_limit)) {
 		const struct replica_usage *replica = &usage->replicas[listed++];
 		const struct data_key *key = active_data_key(node, replica->policy);
 
