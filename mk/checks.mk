@@ -71,6 +71,7 @@ QUICK_DEPS := libcmocka-dev=pc:cmocka openssl=cmd:openssl python3=file:/usr/bin/
 TEST_DEPS := git=cmd:git patch=cmd:patch ca-certificates=file:/etc/ssl/certs/ca-certificates.crt systemd=cmd:systemd-analyze \
 	clang-tidy=cmd:clang-tidy shellcheck=cmd:shellcheck flake8=cmd:flake8 mypy=cmd:mypy \
 	clang=cmd:clang clang-format=cmd:clang-format libclang-rt-14-dev=clang-rt:libclang_rt.fuzzer \
+	python3-cryptography=file:/usr/lib/python3/dist-packages/cryptography \
 	python3-yaml=file:/usr/lib/python3/dist-packages/yaml tshark=cmd:tshark \
 	redis-server=cmd:redis-server python3-redis=file:/usr/lib/python3/dist-packages/redis nodejs=cmd:node npm=cmd:npm \
 	python3-django-redis=file:/usr/lib/python3/dist-packages/django_redis python3-limits=file:/usr/lib/python3/dist-packages/limits \
@@ -159,7 +160,8 @@ lifecycle: $(BUILD)/sick.so driver-python $(if $(BIN),,$(OUT)/bin/domiciled $(OU
 	$(Q)PYTHONPATH=$(PYTHON_SITE) \
 	  tests/lifecycle/run --bin $(or $(BIN),$(OUT)/bin) --clock-shim $< --keep $(BUILD)/lifecycle $(if $(SEED),--seed $(SEED)) \
 	  $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(STEPS),--steps $(STEPS)) $(if $(SHRINK),--shrink $(SHRINK)) \
-	  $(if $(KEEP_GOING),--keep-going) $(if $(TARGETS),--targets $(TARGETS)) $(if $(REPLAY),--replay '$(REPLAY)')
+	  $(if $(KEEP_GOING),--keep-going) $(if $(TARGETS),--targets $(TARGETS)) $(if $(ENCRYPTION),--encryption $(ENCRYPTION)) \
+	  $(if $(REPLAY),--replay '$(REPLAY)')
 
 # --- installation ----------------------------------------------------------------------------------
 INSTALL ?= install

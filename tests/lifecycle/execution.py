@@ -10,6 +10,7 @@ from processes import Programs
 from rules import Features
 from steps import FEATURES, KINDS, WAY_BACK, WITHOUT_SCAN, Step
 from steps_cluster import reshard
+from steps_encryption import change_keys
 from violation import Violation
 from world import State, World
 
@@ -21,6 +22,8 @@ def perform(world: World, step: Step) -> None:
     KINDS[step.name].function(world, **step.arguments)
     if world.site.state is State.SERVING and world.chance.random() < CHANCE_TO_RESHARD:
         reshard(world)
+    if world.site.state is State.SERVING:
+        change_keys(world)
     check_all(world, scans=step.name not in WITHOUT_SCAN)
     check_listings(world)
     run_consumers(world)
@@ -40,7 +43,9 @@ def prepare_for(world: World, step: Step) -> bool:
 
 def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool) -> list[tuple[int, Violation]]:
     """Returns each violation with the index of its step. The first step chooses the features."""
-    features = Features(**{name: steps[0].arguments.get(name, "yes") == "yes" for name in FEATURES})
+    encryption = steps[0].arguments.get("encryption", "no") if programs.help_has("encryption", "rotate") else "no"
+    features = Features(encryption=encryption,
+                        **{name: steps[0].arguments.get(name, "yes") == "yes" for name in FEATURES})
     world = World(programs, home, features, any(step.name == "step_clocks" for step in steps), keeps_going)
     world.fills_disks = any(step.name == "fill_disks" for step in steps)
     found: list[tuple[int, Violation]] = []
@@ -52,10 +57,13 @@ def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool
         start_serving(world)
         for index, step in enumerate(steps[1:], 1):
             world.chance.seed("; ".join(map(str, steps[:index + 1])))
+            world.key_chance.seed(f"keys after {steps[:index + 1]}")
             if prepare_for(world, step):
                 perform(world, step)
             if index == len(steps) - 1:
                 run_consumers(world, drain=True)
+                if encryption == "yes" and world.model.by_canary and not world.has_decrypted_values:
+                    raise RuntimeError("the model never decrypted a value, so its searches of files proved nothing")
             found += [(index, violation) for violation in world.violations[len(found):]]
     except Violation as violation:
         found += [(index, other) for other in [*world.violations[len(found):], violation]]

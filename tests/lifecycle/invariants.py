@@ -8,11 +8,13 @@ from pathlib import Path
 from administration import insist
 from application import Refusal
 from model import CANARY_LETTERS, CANARY_SIZE, Value
-from processes import PLACES, attempts
+from processes import PLACES, Node, attempts
 from rules import ALIASES, KEYS, SUBJECTS, aliases_under, subject_of
 from violation import Invariant, Violation
 from world import State, World
 
+# Shorter names would occur by chance in random bytes.
+SEARCHED_KEYS = [key for key in KEYS if len(key) >= 7]
 _MARK_LETTERS = bytes(byte in CANARY_LETTERS for byte in range(256))
 
 
@@ -33,18 +35,36 @@ def files_under(directory: Path) -> Iterator[tuple[str, bytes]]:
                 continue
 
 
+def values_in(world: World, data: bytes) -> set[Value]:
+    return {world.model.by_canary[canary] for canary in canaries_in(data) if canary in world.model.by_canary}
+
+
+def check_file(world: World, node: Node, path: str, data: bytes) -> set[Value]:
+    """Returns the values that the file has, in plain text or encrypted."""
+    model, cluster = world.model, world.site.cluster
+    area = re.sub(r"^data/([^/]*).*", r"\1", path)
+    values = values_in(world, data)
+    if not cluster.may_have_plain_text:
+        for found in [*values, *(key for key in SEARCHED_KEYS if key.encode() in data)]:
+            world.report(Invariant.ENCRYPTED, f"plain text is in a file ({area})", f"{found} in {path} of {node.label}")
+    for value in values.union(*(values_in(world, text) for text in cluster.decryptor.plain_texts(data))):
+        where = f"{value} is in {path} of {node.label}"
+        values.add(value)
+        if value in model.erased:
+            world.report(Invariant.ERASED, f"an erased value is in a file ({area})", where)
+        elif node.region not in model.allowed[value]:
+            world.report(Invariant.RESIDENCY, f"a value is in a forbidden region ({area})",
+                         f"{where}, but only allowed in {sorted(model.allowed[value])}")
+    return values
+
+
 def check_files(world: World) -> None:
-    model = world.model
-    for node in world.site.cluster.nodes:
+    cluster = world.site.cluster
+    for node in cluster.nodes:
+        cluster.decryptor.learn_keys(node.directory / "data")
         for path, data in files_under(node.directory):
-            for value in {model.by_canary[canary] for canary in canaries_in(data) if canary in model.by_canary}:
-                area = re.sub(r"^data/([^/]*).*", r"\1", path)
-                where = f"{value} is in {path} of {node.label}"
-                if value in model.erased:
-                    world.report(Invariant.ERASED, f"an erased value is in a file ({area})", where)
-                elif node.region not in model.allowed[value]:
-                    world.report(Invariant.RESIDENCY, f"a value is in a forbidden region ({area})",
-                                 f"{where}, but only allowed in {sorted(model.allowed[value])}")
+            if check_file(world, node, path, data) and not cluster.may_have_plain_text:
+                world.has_decrypted_values = True
 
 
 def check_bucket(world: World) -> None:

@@ -13,6 +13,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from decryption import Decryptor
 from violation import Invariant, Violation
 
 CLUSTER = "acme"
@@ -24,6 +25,8 @@ CLOCK_STEP_S = int(os.environ.get("CLOCK_STEP", "3600"))
 # In the error of a transaction across shards whose way out is to wait.
 CLOCKS_WERE_AHEAD = "written while the clocks were ahead"
 DISK_BYTES = 192 << 20
+# The policy that has its own encryption key, on the nodes in the EU.
+LOCKABLE_POLICY = "home-eu"
 
 _children: set["subprocess.Popen[bytes]"] = set()
 _children_lock = threading.Lock()
@@ -135,7 +138,7 @@ def reserve_network() -> tuple[str, socket.socket]:
 class Cluster:
     """The processes and files of one cluster. All clusters of a run share the CAs and certificates in `home`."""
 
-    def __init__(self, programs: Programs, home: Path, name: str, uses_shim: bool) -> None:
+    def __init__(self, programs: Programs, home: Path, name: str, uses_shim: bool, encrypts: bool) -> None:
         self.programs = programs
         self.home = home
         self.directory = home / name
@@ -149,6 +152,23 @@ class Cluster:
             (home / shared).mkdir(mode=0o700, exist_ok=True)
             (self.directory / shared).symlink_to(home / shared)
         self.network, self.reservation = reserve_network()
+        # Whether nodes get a key when they start.
+        self.encrypts = encrypts
+        self.may_have_plain_text = not encrypts
+        self.decryptor = Decryptor()
+        self.node_key, self.policy_key = self.create_key("node.key"), self.create_key("policy.key")
+
+    def create_key(self, name: str) -> Path:
+        path = self.directory / name
+        self.decryptor.outer_keys.append(os.urandom(32))
+        path.touch(mode=0o600)
+        path.write_text(self.decryptor.outer_keys[-1].hex())
+        return path
+
+    def encryption_flags(self, node: Node) -> list[str]:
+        own = {LOCKABLE_POLICY: f"file:{self.policy_key}"} if node.region != "nyc" else {}
+        return [f"--encryption.key=file:{self.node_key}", f"--encryption.policies={json.dumps(own)}",
+                "--encryption.check_every=300ms", "--encryption.rewrite_within=10s"] if self.encrypts else []
 
     @property
     def running(self) -> list[Node]:
@@ -177,7 +197,7 @@ class Cluster:
                 "SICK_CLOCK_S": str(CLOCK_STEP_S), "SICK_DATA": str(node.directory.resolve() / "data"),
                 "SICK_DISK_BYTES": str(DISK_BYTES), "SICK_OCCUPIED": str(node.directory.resolve() / "occupied")}
         command = [str(self.programs.directory / "domiciled"), "--config", "domiciled.yaml", "--certs", "certs",
-                   "--data", "data"]
+                   "--data", "data", *self.encryption_flags(node)]
         with open(node.directory / "log", "ab") as log:
             node.process = spawn(command, cwd=node.directory, stdout=log, stderr=log,
                                  env=shim if self.uses_shim else {})

@@ -47,12 +47,15 @@ class Features:
     read_anywhere: bool
     write_anywhere: bool
     own_directory: bool
+    # "yes", "late" or "no"; see steps_encryption.py.
+    encryption: str
 
     def policy(self, place: str) -> dict[str, Any]:
         """The three nodes in the EU all have a copy, so that one is left when two are lost."""
         return {"store_in": [place], "copies": 1 if place == "us" else 3, "shards": 1,
                 "read_from": ["*" if self.read_anywhere else place],
-                "write_from": ["*" if self.write_anywhere else place]}
+                "write_from": ["*" if self.write_anywhere else place],
+                **({"encrypted": True} if self.encryption == "yes" else {})}
 
     def policy_file(self, kept: "Rules | None" = None) -> dict[str, Any]:
         """The first rules, or the file that an operator has kept up to date with a lost cluster's."""

@@ -1,4 +1,4 @@
-"""The four invariants, and the record of a broken one."""
+"""The five invariants, and the record of a broken one."""
 from enum import Enum
 
 
@@ -7,6 +7,7 @@ class Invariant(Enum):
     RESIDENCY = "2: canaries are only where the rules allow"
     WHOLE = "3: exit 0 means the whole job was done, and a dry run predicts the real run"
     WAY_OUT = "4: every state has a way out that the error message names"
+    ENCRYPTED = "5: a node that encrypts has no key or value in plain text"
 
 
 class Violation(Exception):

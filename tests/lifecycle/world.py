@@ -56,9 +56,12 @@ class World:
     key_files: dict[str, str] = field(default_factory=dict)
     clusters_ever: int = 0
     fills_disks: bool = False
+    has_decrypted_values: bool = False
     violations: list[Violation] = field(default_factory=list)
     # For choices within a step. It is seeded from the steps so far, so that a replay makes the same ones.
     chance: random.Random = field(default_factory=random.Random)
+    # The same for encryption, whose choices do not change the others.
+    key_chance: random.Random = field(default_factory=random.Random)
 
     @property
     def has_level_3(self) -> bool:
@@ -79,7 +82,7 @@ class World:
         """`parent` is the site whose backups the new one will restore."""
         self.clusters_ever += 1
         cluster = Cluster(self.programs, self.home, f"cluster-{self.clusters_ever}",
-                          self.shifts_clocks or self.fills_disks)
+                          self.shifts_clocks or self.fills_disks, self.features.encryption == "yes")
         if parent is None:
             self.sites.append(Site(cluster, Model(), Application(cluster, "none")))
         else:
