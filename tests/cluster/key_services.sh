@@ -1,4 +1,5 @@
 # shellcheck shell=bash
+# shellcheck disable=SC2154 # lib.sh sets output
 # Sourced after lib.sh. Runs Vault on loopback, with TLS and in-memory storage, and makes SoftHSM tokens. Their files are
 # in $SCRATCH, and the server ends with the test.
 

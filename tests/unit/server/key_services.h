@@ -18,6 +18,11 @@ static struct key_services *services;
 static struct wrapped_secret wrapped;
 static struct key_error error;
 
+static inline int run_shell(const char *command)
+{
+	return system(command); /* NOLINT(cert-env33-c): the tests write every command. */
+}
+
 static inline void use_timeout(uint32_t timeout_ms)
 {
 	key_services_free(services);
@@ -45,7 +50,7 @@ static inline int tear_down(void **state)
 	key_services_free(services);
 	services = NULL;
 	snprintf(command, sizeof(command), "rm -r %s", directory);
-	return chdir("/") || system(command);
+	return chdir("/") || run_shell(command);
 }
 
 static inline void write_file(const char *path, struct bytes content)

@@ -30,7 +30,7 @@ static void make_token(void)
 {
 	char text[256];
 
-	if (access(MODULE, F_OK) != 0 || system("command -v softhsm2-util >log && command -v pkcs11-tool >log") != 0)
+	if (access(MODULE, F_OK) != 0 || run_shell("command -v softhsm2-util >log && command -v pkcs11-tool >log") != 0)
 		skip();
 	snprintf(text, sizeof(text), "directories.tokendir = %s/tokens\nlog.level = ERROR\n", directory);
 	write_file("softhsm2.conf", bytes_text(text));
@@ -38,9 +38,9 @@ static void make_token(void)
 	setenv("SOFTHSM2_CONF", text, 1);
 	write_file("pin", bytes_text("1234\n"));
 	assert_int_equal(
-		system("mkdir tokens && softhsm2-util --init-token --free --label eu --pin 1234 --so-pin 0000 >log"),
+		run_shell("mkdir tokens && softhsm2-util --init-token --free --label eu --pin 1234 --so-pin 0000 >log"),
 		0);
-	assert_int_equal(system(TOOL("1234") GENERATE " --id 01"), 0);
+	assert_int_equal(run_shell(TOOL("1234") GENERATE " --id 01"), 0);
 	expect(wrap(main_key()), STATUS_OK, "");
 }
 
@@ -72,7 +72,7 @@ static void an_absent_token_is_an_outage_and_an_absent_key_a_refusal(void **stat
 	(void)state;
 	make_token();
 	expect(unwrap(uri("id=%01")), STATUS_OK, "");
-	assert_int_equal(system("mv tokens away && mkdir tokens"), 0);
+	assert_int_equal(run_shell("mv tokens away && mkdir tokens"), 0);
 	expect(unwrap(main_key()), STATUS_CANNOT_CONNECT, "no token matches");
 	assert_int_equal(rename("away", "tokens"), 0);
 	expect(unwrap(main_key()), STATUS_OK, "");
@@ -80,9 +80,9 @@ static void an_absent_token_is_an_outage_and_an_absent_key_a_refusal(void **stat
 	expect(unwrap(main_key()), STATUS_DENIED, "a different key");
 	wrapped.bytes[wrapped.size - 1] ^= 1;
 
-	assert_int_equal(system(TOOL("1234") GENERATE " --id 02"), 0);
+	assert_int_equal(run_shell(TOOL("1234") GENERATE " --id 02"), 0);
 	expect(unwrap(main_key()), STATUS_CANNOT_CONNECT, "several keys");
-	assert_int_equal(system(TOOL("1234") " --delete-object --type secrkey --id 01"), 0);
+	assert_int_equal(run_shell(TOOL("1234") " --delete-object --type secrkey --id 01"), 0);
 	expect(unwrap(main_key()), STATUS_DENIED, "a different key");
 	expect(unwrap(uri("id=%01")), STATUS_DENIED, "no such AES key");
 }
@@ -93,9 +93,9 @@ static void a_rejected_pin_is_not_tried_again_until_its_file_changes(void **stat
 
 	(void)state;
 	make_token();
-	assert_int_equal(system(TOOL("1234") " --change-pin --new-pin 5678"), 0);
+	assert_int_equal(run_shell(TOOL("1234") " --change-pin --new-pin 5678"), 0);
 	expect(unwrap(main_key()), STATUS_DENIED, "rejected the PIN");
-	assert_int_equal(system(TOOL("5678") " --change-pin --new-pin 1234"), 0);
+	assert_int_equal(run_shell(TOOL("5678") " --change-pin --new-pin 1234"), 0);
 	expect(unwrap(main_key()), STATUS_DENIED, "rejected the PIN");
 	assert_int_equal(utimensat(AT_FDCWD, "pin", other_time, 0), 0);
 	expect(unwrap(main_key()), STATUS_OK, "");

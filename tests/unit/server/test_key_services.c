@@ -81,7 +81,7 @@ static void a_command_follows_the_protocol(void **state)
 	(void)state;
 	expect(wrap(ROT13), STATUS_OK, "");
 	expect(unwrap(ROT13), STATUS_OK, "");
-	assert_int_equal(system("printf 'wrap\\nunwrap\\nunwrap\\n' | cmp - ops"), 0);
+	assert_int_equal(run_shell("printf 'wrap\\nunwrap\\nunwrap\\n' | cmp - ops"), 0);
 	expect(unwrap("exec:exit 77"), STATUS_DENIED, "refuses");
 	expect(unwrap("exec:echo " SECRET_BASE64 "; exit 1"), STATUS_CANNOT_CONNECT, "status 1");
 	expect(unwrap("exec:./missing"), STATUS_CANNOT_CONNECT, "missing or not executable");
