@@ -326,7 +326,9 @@ static bool set_duration(struct setter *setter, const struct yaml_node *node, ui
 {
 	if (node->kind == YAML_SCALAR && parse_duration_us(node->text, out) && *out >= min_us && *out <= max_us)
 		return true;
-	return schema_mistake(&setter->reader, node, what, "write a number with us, ms, s or m");
+	return schema_mistake(&setter->reader, node, what,
+		max_us < UINT64_C(3600000000) ? "write a number with us, ms, s or m"
+					      : "write a number with ms, s, m, h or d");
 }
 
 static bool set_lease(struct setter *setter, const struct yaml_node *node)
