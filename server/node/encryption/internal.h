@@ -59,13 +59,13 @@ struct key_change {
 };
 
 /* A request that has not been answered. */
-struct waiter {
+struct waiting_request {
 	uint64_t connection, request;
 };
 
 struct rotation {
 	struct rotation_request request; /* Its kind is 0 if there is none. */
-	struct waiter waiter;
+	struct waiting_request waiter;
 	bool started;
 };
 
@@ -141,8 +141,8 @@ struct encryption {
 	struct usage usage;
 	struct rewriting rewriting;
 	struct retiring retiring;
-	struct waiter *waiters;	   /* Status requests that wait for a measurement. */
-	struct data_key *recorded; /* The keys as the ledger has them, by ID. */
+	struct waiting_request *waiters; /* Status requests that wait for a measurement. */
+	struct data_key *recorded;	 /* The keys as the ledger has them, by ID. */
 	size_t waiter_count, recorded_count;
 	uint64_t refusals, outages; /* Failed calls to the key service. */
 };

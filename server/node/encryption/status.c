@@ -157,7 +157,7 @@ void encryption_json(const struct node *node, bool details, struct json_writer *
 	json_end(json);
 }
 
-static void answer(struct node *node, struct waiter waiter)
+static void answer(struct node *node, struct waiting_request waiter)
 {
 	struct text text = { 0 };
 	struct json_writer json = { .text = &text, .grows = true };
@@ -182,7 +182,7 @@ void status_answer_waiters(struct node *node)
 	struct encryption *state = encryption_state(node);
 
 	for (size_t i = 0; i < state->waiter_count; i++) {
-		const struct waiter waiter = state->waiters[i];
+		const struct waiting_request waiter = state->waiters[i];
 
 		if (state->usage.status == STATUS_OK)
 			answer(node, waiter);
@@ -197,7 +197,7 @@ void status_answer_waiters(struct node *node)
 void encryption_status_requested(struct node *node, const struct verb_call *call)
 {
 	struct encryption *state = encryption_state(node);
-	const struct waiter waiter = { call->connection, call->request };
+	const struct waiting_request waiter = { call->connection, call->request };
 
 	if (!node_running(node) || (state->usage.status == STATUS_OK && node_now_ns(node) < state->usage.rested_ns))
 		answer(node, waiter);

@@ -22,7 +22,7 @@ enum { FLUSHES_MAX = 16, FLUSHES_MAX_WHEN_FULL = 1 }; /* Flushes that run togeth
 struct disk_space {
 	bool moving_closed;		 /* The logs of closed replicas are being copied forward. */
 	uint64_t closed_mark;		 /* The journal's mark for that. */
-	uint64_t closed_written;	 /* The bytes that the journal had written when that last ended. */
+	uint64_t closed_size;		 /* The journal's size when that last ended; 0 without closed replicas. */
 	uint64_t reserve, start_reserve; /* Bytes that the files hold. */
 	enum disk_level level;
 	bool journal_full; /* At the last check. */
@@ -154,17 +154,17 @@ static void move_closed_logs(struct node *node, const struct disk_budget *budget
 {
 	struct disk_space *space = disk_space_state(node);
 	struct journal *journal = node_journal(node);
-	struct journal_stats stats;
 	bool in_the_way = false;
 
+	if (node_closed_count(node) == 0)
+		space->closed_size = 0;
 	for (size_t i = 0; i < node_closed_count(node) && !in_the_way; i++)
 		in_the_way = journal_last_beyond(journal, node_closed_at(node, i)->group, budget->journal_limit) != 0;
 	if (space->moving_closed ? !journal_erased(journal, space->closed_mark) : !in_the_way)
 		return;
-	journal_stats(journal, &stats);
 	if (space->moving_closed)
-		space->closed_written = stats.bytes_written;
-	space->moving_closed = in_the_way && stats.bytes_written - space->closed_written > budget->journal_limit / 2 &&
+		space->closed_size = journal_size(journal);
+	space->moving_closed = in_the_way && journal_size(journal) > space->closed_size + budget->journal_limit / 2 &&
 			       journal_erase(journal, &space->closed_mark) == STATUS_OK;
 }
 
