@@ -17,6 +17,7 @@
 #include "server/replica/invariants.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
+#include "tests/sim/keys.h"
 #include "tests/sim/ledgers.h"
 #include "tests/sim/txn_state.h"
 
@@ -276,6 +277,7 @@ void checkers_observe(struct world *world, struct world_node *node)
 	}
 	if (node->node->running && disk_loss_unbounded(node->node) && !node->lost_state && !node->flipped)
 		world_fail(world, "node %u reports a loss of state that did not happen", node->slot);
+	keys_observe(world, node);
 	ledgers_observe(world, world->checkers->ledgers, node);
 	if (world->checkers->observed % CHECK_EVERY == 0)
 		check_invariants(node->node, world->checkers->observed);
@@ -371,7 +373,7 @@ static void search_file(void *arg, const char *path, struct bytes content)
 	if (!has_canary(content))
 		return;
 	search->eu_rows++;
-	if (!search->allowed)
+	if (!search->allowed || keys_always_encrypted(&search->world->nodes[search->slot]))
 		world_fail(search->world, "bytes of an eu-only key lie in %s", path);
 }
 

@@ -568,6 +568,10 @@ enum status disk_kind(const char *path, enum disk_kind *kind)
 	const char *name = split(path, parent);
 	const struct directory *directory = directory_of(parent);
 
+	if (parent[0] == '\0') { /* A data directory, which no directory lists. */
+		*kind = DISK_DIRECTORY;
+		return STATUS_OK;
+	}
 	for (size_t i = 0; i < directory->current.count; i++) {
 		if (strcmp(directory->current.at[i].text, name) != 0)
 			continue;

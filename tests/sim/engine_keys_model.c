@@ -2,7 +2,6 @@
 #include "tests/sim/engine_keys_model.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -101,11 +100,7 @@ void model_keys_use(struct engine_shared *shared, uint64_t id)
 	if (files->count == 1 && files->ids[0] == data_keys_for_writing(keys_of(shared), NODE_POLICY) &&
 		files->ids[0] == DATA_KEY_NONE)
 		return; /* Most runs have no keys, and every read comes here. */
-	if (model_keys_locked(shared, id)) {
-		fprintf(stderr, "engine %llu is in use, but a key of its files is locked or retired\n",
-			(unsigned long long)id);
-		abort();
-	}
+	assert(!model_keys_locked(shared, id)); /* It is in use, so no key of its files is locked or retired. */
 	add_key(files, key_for_writing(shared, id));
 }
 

@@ -11,6 +11,7 @@
 #include "tests/sim/drains.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/found.h"
+#include "tests/sim/keys.h"
 #include "tests/sim/load.h"
 #include "tests/sim/ranges.h"
 
@@ -388,6 +389,7 @@ void faults_start(struct world *world)
 	if (world->knobs.ranges)
 		ranges_start(world);
 	accidents_start(world);
+	keys_start_faults(world);
 	faults_start_compactions(world);
 }
 

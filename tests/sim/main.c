@@ -22,6 +22,7 @@
 #include "tests/sim/found.h"
 #include "tests/sim/freshness.h"
 #include "tests/sim/history.h"
+#include "tests/sim/keys.h"
 #include "tests/sim/load.h"
 #include "tests/sim/scenarios.h"
 #include "tests/sim/signing.h"
@@ -78,7 +79,7 @@ static void heal_and_check(struct world *world)
 	load_stop(world);
 	end_ns = world->now_ns + HEAL_SECONDS * (uint64_t)WORLD_SECOND;
 	while (!load_idle(world) || !drains_done(world) || !checkers_settled(world) || !checkers_converged(world) ||
-		!accidents_recovered(world) || feeds_unsettled(world) != NULL) {
+		!accidents_recovered(world) || feeds_unsettled(world) != NULL || keys_unsettled(world) != NULL) {
 		if (world->failure[0] != '\0')
 			return;
 		if (world->now_ns > end_ns) {
@@ -86,6 +87,8 @@ static void heal_and_check(struct world *world)
 			drains_describe(world);
 			if (feeds_unsettled(world) != NULL)
 				world_fail(world, "%s after healing", feeds_unsettled(world));
+			if (keys_unsettled(world) != NULL)
+				world_fail(world, "%s after healing", keys_unsettled(world));
 			world_fail(world, !load_idle(world) ? "operations never end after healing"
 					  : !drains_done(world)
 						  ? "an operation never ends after healing, or what was drained "
@@ -245,9 +248,9 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 			fflush(stdout);
 		}
 		if (!good) {
-			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%s%s%sSEED=%" PRIu64 "\n", seed,
-				failure, feeds_everywhere ? "FEEDS=1 " : "", signing_everywhere ? "SIGNED=1 " : "",
-				backups ? "BACKUPS=1 " : "",
+			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%s%s%s%sSEED=%" PRIu64 "\n", seed,
+				failure, keys_everywhere ? "ENCRYPTION=1 " : "", feeds_everywhere ? "FEEDS=1 " : "",
+				signing_everywhere ? "SIGNED=1 " : "", backups ? "BACKUPS=1 " : "",
 				txns		   ? "TXNS=1 "
 				: aliases	   ? "ALIASES=1 "
 				: subjects	   ? "SUBJECTS=1 "
@@ -300,6 +303,7 @@ int main(int argc, char **argv)
 		{ "signed", 0, NULL, 'g' },
 		{ "backups", 0, NULL, 'b' },
 		{ "feeds", 0, NULL, 'e' },
+		{ "encryption", 0, NULL, 'k' },
 		{ "scenario", 1, NULL, 'c' },
 		{ 0 },
 	};
@@ -349,6 +353,9 @@ int main(int argc, char **argv)
 		case 'e':
 			feeds_everywhere = true;
 			break;
+		case 'k':
+			keys_everywhere = true;
+			break;
 		case 'b':
 			backups = true;
 			break;
@@ -367,7 +374,7 @@ int main(int argc, char **argv)
 		default:
 			fputs("usage: sim [--seed N] [--runs N] [--jobs N] [--fail-fast] [--scenario NAME|all] "
 			      "[--subjects] [--aliases] [--txns] [--backups] [--signed] [--level1] [--verbose] "
-			      "[--feeds] [--trace GROUP] [--digests]\n",
+			      "[--feeds] [--encryption] [--trace GROUP] [--digests]\n",
 				stderr);
 			return 2;
 		}
@@ -417,6 +424,10 @@ int main(int argc, char **argv)
 	const char *rare = feeds_everywhere ? feeds_report(&totals.stats, totals.runs) : NULL;
 	if (rare != NULL) {
 		printf("FAILED: the feeds had too few %s\n", rare);
+		totals.failed++;
+	}
+	if (keys_everywhere && jobs == 1 && !keys_report(totals.runs)) {
+		printf("FAILED: too few replicas were reopened, or too few keys retired\n");
 		totals.failed++;
 	}
 	if (txns && totals.runs >= TXN_RUNS_JUDGED &&

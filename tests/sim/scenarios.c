@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "tests/sim/story.h"
+#include "tests/sim/story_locking.h"
 
 static const struct stories *const themes[] = { &stories_faults, &stories_witness, &stories_moves, &stories_leads,
 	&stories_latency, &stories_drains, &stories_bindings, &stories_batches, &stories_ranges, &stories_erasure,
@@ -11,7 +11,8 @@ static const struct stories *const themes[] = { &stories_faults, &stories_witnes
 	&stories_autopilot, &stories_accidents, &stories_lost_quorum, &stories_snapshots, &stories_split,
 	&stories_online, &stories_pause, &stories_receipts, &stories_backups, &stories_backup_intents,
 	&stories_subjects, &stories_subject_requests, &stories_subject_outsiders, &stories_lost_subjects,
-	&stories_reconcile, &stories_signed, &stories_restore_fence, &stories_disk_space, &stories_feeds };
+	&stories_reconcile, &stories_signed, &stories_restore_fence, &stories_disk_space, &stories_feeds,
+	&stories_locking };
 
 const struct scenario *scenario_at(unsigned index)
 {

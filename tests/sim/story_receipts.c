@@ -17,6 +17,7 @@
 #include "tests/sim/feed_app.h"
 #include "tests/sim/feeds.h"
 #include "tests/sim/found.h"
+#include "tests/sim/keys.h"
 #include "tests/sim/story.h"
 
 #define PREFIX "r/"
@@ -485,6 +486,24 @@ static void play_receipts(struct world *world)
 		world_fail(world, "only %u confirmations were checked: the run does not count", run.checks);
 }
 
+/* A follower's key is revoked, so its node can neither search nor clean the replica. */
+static void play_locked(struct world *world)
+{
+	memset(&run, 0, sizeof(run));
+	keys_enable(world);
+	run.form = (enum poll_form)(world->seed % POLL_FORMS);
+	plant_canary(world);
+	const unsigned follower = a_follower(world);
+
+	keys_set_access(world, follower, KEY_OF_NODE, KEY_REVOKED);
+	story_wait_ms(world, 5000);
+	delete_canary(world);
+	poll_for(world, 2 * HOLD_MS);
+	keys_set_access(world, follower, KEY_OF_NODE, KEY_GRANTED);
+	await_receipt(world);
+	check_gone(world, "although every node has confirmed");
+}
+
 static void receipts_knobs(struct world_knobs *knobs)
 {
 	story_five_regions(knobs);
@@ -567,5 +586,7 @@ static const struct scenario scenarios[] = {
 		short_feed_knobs, play_unacknowledged },
 	{ "receipts", "a node confirms an erasure on demand only after the bytes are gone", receipts_knobs,
 		play_receipts },
+	{ "locked-receipt", "a node confirms no erasure while it has the key in a locked replica", receipts_knobs,
+		play_locked },
 };
 const struct stories stories_receipts = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

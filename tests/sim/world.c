@@ -17,6 +17,7 @@
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/feeds.h"
+#include "tests/sim/keys.h"
 #include "tests/sim/signing.h"
 
 const char *const world_places[WORLD_REGIONS_MAX] = { "eu/ie/eu-west-1", "eu/de/eu-central-1", "us/us-east-1",
@@ -758,6 +759,7 @@ void node_start(struct world *world, unsigned slot)
 		.fatal = io_fatal,
 		.block = io_block,
 		.transfer = io_block,
+		.key_service = io_block,
 		.open_store = backups_open_store,
 		.random = io_random,
 		.sign = io_sign,
@@ -771,6 +773,7 @@ void node_start(struct world *world, unsigned slot)
 	if (node->lost)
 		return;
 	signing_set_io(&io);
+	keys_configure(node, &options.encryption);
 	memcpy(options.issuer_spki_sha256, node->who.issuer_spki_sha256, 32);
 	options.certificate = bytes_of(node->who.issuer_spki_sha256, 32); /* what it is worth is who signed it */
 	options.addresses.count = 1;
@@ -798,8 +801,9 @@ void node_start(struct world *world, unsigned slot)
 		node->node = NULL;
 		return;
 	}
-	if (status == STATUS_NO_SPACE && !world->healing) {
-		world_log(world, "node %u does not start: its disk is full", slot);
+	if ((status == STATUS_NO_SPACE && !world->healing) ||
+		(status == STATUS_KEY_UNAVAILABLE && keys_withheld(node))) {
+		world_log(world, "node %u does not start yet: %s", slot, why);
 		node->node = NULL;
 		world_at(world, world->now_ns + WORLD_SECOND / 2, on_supervisor, node, node->incarnation, NULL);
 		return;
@@ -926,6 +930,7 @@ void node_pause(struct world *world, unsigned slot, uint64_t for_ns)
 void world_heal(struct world *world)
 {
 	world->healing = true;
+	keys_heal();
 	world->congested = 0;
 	world->writers = world->silent = 0;
 	memset(world->cut, 0, sizeof(world->cut));
@@ -1104,6 +1109,7 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 	}
 	world->checkers = checkers_new(world);
 	feeds_begin(world);
+	keys_begin(world);
 	return world;
 }
 
