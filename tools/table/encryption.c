@@ -7,7 +7,7 @@ FLAG(encryption_wait, "wait", 0, FLAG_SWITCH, NULL,
 	"wait until nothing is in plain text or under an older key, up to --timeout if given");
 FLAG(data_keys, "data", 0, FLAG_SWITCH, NULL, "replace the data keys, and rewrite all files in the background");
 
-static const struct command commands[] = {
+static const struct command encryption_commands[] = {
 	{ .noun = "encryption",
 		.verb = "status",
 		.summary = "show which keys protect each node and replica, and what remains to be rewritten",
@@ -32,4 +32,4 @@ static const struct command commands[] = {
 		.run = run_encryption_rotate },
 };
 
-const struct command_group encryption_group = COMMAND_GROUP(commands);
+const struct command_group encryption_group = COMMAND_GROUP(encryption_commands);
