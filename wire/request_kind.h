@@ -28,6 +28,7 @@ enum request_rights {
 	RIGHTS_WRITE_KEY,
 	RIGHTS_OF_EACH_PART,
 	RIGHTS_READ_PREFIX,
+	RIGHTS_READ_SUBJECT,
 	RIGHTS_HOME_OF_SUBJECT,
 };
 
@@ -96,8 +97,8 @@ struct request_info {
 	X(OPERATION_ALIAS_GET, 14, .scope = REQUEST_ON_KEY, .rights = RIGHTS_READ_KEY, \
 		.feature = FEATURE_ALIASES, .traits = REQUEST_MAY_MISS) \
 	/* A page of the text rows of the subject `key` that follow `after`. It is answered and counted like a SCAN. */ \
-	X(OPERATION_ALIAS_LIST, 15, .scope = REQUEST_ON_KEY, .rights = RIGHTS_READ_KEY, .feature = FEATURE_ALIASES, \
-		.traits = REQUEST_BULK)
+	X(OPERATION_ALIAS_LIST, 15, .scope = REQUEST_ON_KEY, .rights = RIGHTS_READ_SUBJECT, \
+		.feature = FEATURE_ALIASES, .traits = REQUEST_BULK)
 /* clang-format on */
 
 enum operation {

@@ -151,8 +151,6 @@ struct request_verdict request_judge(
 	case RIGHTS_NONE:
 		return verdict(true, 0, NULL);
 	case RIGHTS_READ_KEY:
-		if (ask->operation == OPERATION_ALIAS_LIST)
-			return judge_subject(&request, ACCESS_READ);
 		return judge_get(&request);
 	case RIGHTS_WRITE_KEY:
 		return judge_write(&request);
@@ -160,6 +158,8 @@ struct request_verdict request_judge(
 		return judge_transaction(&request);
 	case RIGHTS_READ_PREFIX:
 		return judge_range(&request);
+	case RIGHTS_READ_SUBJECT:
+		return judge_subject(&request, ACCESS_READ);
 	case RIGHTS_HOME_OF_SUBJECT:
 		return judge_subject(&request, ACCESS_HOME);
 	case RIGHTS_UNSTATED:

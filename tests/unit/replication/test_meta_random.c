@@ -475,6 +475,9 @@ static void random_change(
 		change->shard = map->shards[prng_below(prng, map->shard_count)].id;
 		while (change->away_count < 2)
 			change->away[change->away_count++] = map->nodes[prng_below(prng, map->node_count)].id;
+	} else if (dice < 50) {
+		change->kind = CHANGE_ALIAS_SECRET;
+		change->hash_secret[0] = (uint8_t)prng_next(prng);
 	} else if (dice < 55) {
 		random_decision(prng, map, change);
 	} else if (dice < 59) {
@@ -519,6 +522,8 @@ static void run_random(uint64_t seed, unsigned *accepted, unsigned *refused, uns
 		struct meta_result result = apply(map, &change.change), second;
 		decoded(&change, &again);
 		check_restores(other->restores, map->restores);
+		if (other->has_alias_secret) /* AL4: no change replaces it. */
+			assert_memory_equal(map->alias_secret, other->alias_secret, sizeof(map->alias_secret));
 		meta_apply(other, &again.change, &second);
 		assert_int_equal(second.status, result.status);
 		assert_int_equal(second.id, result.id);
@@ -541,8 +546,7 @@ static void run_random(uint64_t seed, unsigned *accepted, unsigned *refused, uns
 static unsigned uncovered_kind(const unsigned *accepted, const unsigned *refused)
 {
 	for (unsigned kind = CHANGE_REGION_ADD; kind <= CHANGE_KIND_LAST; kind++) {
-		if (kind != CHANGE_NODE_ADDRESSES && kind != CHANGE_ALIAS_SECRET &&
-			(accepted[kind] == 0 || refused[kind] == 0))
+		if (kind != CHANGE_NODE_ADDRESSES && (accepted[kind] == 0 || refused[kind] == 0))
 			return kind;
 	}
 	return 0;

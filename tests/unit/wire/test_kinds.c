@@ -46,8 +46,10 @@ static void test_an_operation_needs_rights_on_what_it_touches(void **state)
 	for (unsigned number = 1; number <= OPERATION_LAST; number++) {
 		const struct request_info *info = request_info((uint8_t)number);
 		const bool writes = operation_is_write((uint8_t)number);
+		/* The key of this one is a subject's name. */
+		const uint8_t read = number == OPERATION_ALIAS_LIST ? RIGHTS_READ_SUBJECT : RIGHTS_READ_KEY;
 		const uint8_t rights[] = { [REQUEST_ON_NODE] = RIGHTS_NONE,
-			[REQUEST_ON_KEY] = writes ? RIGHTS_WRITE_KEY : RIGHTS_READ_KEY,
+			[REQUEST_ON_KEY] = writes ? RIGHTS_WRITE_KEY : read,
 			[REQUEST_ON_PARTS] = RIGHTS_OF_EACH_PART,
 			[REQUEST_ON_PREFIX] = writes ? RIGHTS_UNSTATED : RIGHTS_READ_PREFIX,
 			[REQUEST_ON_SUBJECT] = RIGHTS_HOME_OF_SUBJECT };
