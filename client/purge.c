@@ -171,6 +171,10 @@ static bool take_answer(const struct cluster_map *map, struct purge *purge, uint
 		purge->heard_epoch = answer.map_epoch;
 	if (answer.erased_in != 0)
 		purge->erased_in = answer.erased_in;
+	if (answer.needs_index && !purge->target.has_aliases) {
+		purge->target.has_aliases = true;
+		purge->planned_epoch = 0;
+	}
 	const struct policy *found_in = map_policy_find(map, answer.found_in);
 	if (found_in != NULL && !purge->no_wait) {
 		snprintf(purge->found_in, sizeof(purge->found_in), "%s", found_in->name);

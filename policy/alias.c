@@ -38,6 +38,11 @@ struct bytes alias_index_key(const struct map_binding *binding, struct hash128 h
 	return subject_row_key(&(struct subject){ binding, hash }, SUBJECT_ROW_ALIAS, out);
 }
 
+struct bytes alias_index_prefix(const struct map_binding *binding, uint8_t out[SUBJECT_ROW_KEY_MAX])
+{
+	return bytes_of(out, alias_index_key(binding, (struct hash128){ 0 }, out).size - sizeof(struct hash128));
+}
+
 bool alias_index_of_key(const struct cluster_map *map, struct bytes key, struct subject *row)
 {
 	return key.size <= SUBJECT_ROW_KEY_MAX && subject_of_key(map, key, row) == SUBJECT_KEY_RESERVED &&

@@ -14,6 +14,8 @@ struct hash128 alias_stored_hash(const struct cluster_map *map, struct hash128 t
 
 /* `hash` is a token in a request, and a stored hash in a shard. */
 struct bytes alias_index_key(const struct map_binding *binding, struct hash128 hash, uint8_t out[SUBJECT_ROW_KEY_MAX]);
+/* What all such keys of the binding begin with. */
+struct bytes alias_index_prefix(const struct map_binding *binding, uint8_t out[SUBJECT_ROW_KEY_MAX]);
 /* Whether the key is such a key. If so, *row has its binding and hash. */
 bool alias_index_of_key(const struct cluster_map *map, struct bytes key, struct subject *row);
 

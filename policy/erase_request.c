@@ -179,6 +179,7 @@ static void answer_codec(struct codec codec, struct erase_answer *answer)
 		CODEC_SET(codec, answer->evidence, true);
 		codec_u64(codec, &answer->found_in);
 		codec_u64(codec, &answer->erased_in);
+		codec_tail_flag(codec, &answer->needs_index);
 	}
 }
 CODEC_ENCODER(erase_answer_encode, answer_codec, struct erase_answer)

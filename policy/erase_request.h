@@ -111,6 +111,7 @@ struct erase_answer {
 	bool evidence;	    /* As in the query. Only then are the next fields sent. */
 	uint64_t found_in;  /* A policy in which the name exists, and the client must delete it again; or 0. */
 	uint64_t erased_in; /* A policy that has the tombstone of the erased subject; or 0. */
+	bool needs_index;   /* The cluster has aliases, so the request must cover the subject's directory. */
 };
 void erase_answer_encode(const struct erase_answer *answer, struct packer *packer);
 enum status erase_answer_decode(struct bytes bytes, struct erase_answer *answer) MUST;

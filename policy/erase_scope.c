@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "policy/subject.h"
 #include "policy/subject_binding.h"
 
 static bool contains(const uint64_t ids[], uint32_t count, uint64_t id)
@@ -58,7 +59,8 @@ void erase_allow_homes(
 			shared |=
 				writable[i] && contains(binding->among, binding->among_count, request->policies[i].id);
 		for (uint32_t i = 0; shared && i < request->policy_count; i++)
-			allowed[i] |= contains(binding->among, binding->among_count, request->policies[i].id);
+			allowed[i] |= contains(binding->among, binding->among_count, request->policies[i].id) ||
+				      (request->kind == ERASE_SUBJECT && request->policies[i].id == binding->directory);
 	}
 }
 
@@ -123,6 +125,30 @@ const struct map_binding *erase_query_binding(const struct cluster_map *map, con
 	const struct map_binding *binding = query->evidence ? map_binding_of(map, query->known) : NULL;
 
 	return binding != NULL && binding->subject != SUBJECT_NONE ? binding : NULL;
+}
+
+bool erase_lacks_index(
+	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
+{
+	const struct map_binding *binding = erase_query_binding(map, query);
+
+	if (request->kind != ERASE_SUBJECT || binding == NULL || !map->has_alias_secret)
+		return false;
+	const struct erase_policy *listed = erase_request_policy(request, binding->directory);
+
+	return listed == NULL || listed->shard != 0;
+}
+
+bool erase_is_only_directory(const struct cluster_map *map, const struct erase_query *query, uint64_t policy)
+{
+	const struct map_binding *binding = erase_query_binding(map, query);
+
+	if (binding == NULL || binding->directory != policy || subject_may_live_in(binding, policy))
+		return false;
+	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++)
+		if (at->kind == OPERATION_BINDING && contains(at->sources, at->source_count, policy))
+			return false;
+	return true;
 }
 
 bool erase_is_named(const struct cluster_map *map, const struct erase_request *request, struct bytes known)
@@ -304,6 +330,16 @@ static bool add_subject_homes(const struct cluster_map *map, struct erase_target
 	return fits;
 }
 
+/* The directory that may have index rows of the subject's aliases, in any of its shards; 0 if there is none. */
+static uint64_t index_of(const struct cluster_map *map, const struct erase_target *target)
+{
+	const struct map_binding *binding = map_binding_of(map, target->name);
+
+	if (target->kind != ERASE_SUBJECT || binding == NULL || binding->subject == SUBJECT_NONE)
+		return 0;
+	return target->has_aliases || map->has_alias_secret ? binding->directory : 0;
+}
+
 static uint64_t last_move_of(const struct cluster_map *map, const struct erase_request *request, uint64_t last_rebind)
 {
 	struct erase_shards shards;
@@ -322,10 +358,10 @@ static uint64_t last_move_of(const struct cluster_map *map, const struct erase_r
 
 enum status erase_plan(const struct cluster_map *map, const struct erase_target *target, struct erase_request *request)
 {
-	const uint64_t last_rebind = last_rebind_of(map, target);
+	const uint64_t last_rebind = last_rebind_of(map, target), index = index_of(map, target);
 	struct erase_target widened = *target;
 
-	if (!add_subject_homes(map, &widened))
+	if (!add_subject_homes(map, &widened) || (index != 0 && !erase_target_add(&widened, index)))
 		return STATUS_TOO_LARGE;
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		if (map->operations[i].id <= last_rebind && covers_target(map, &map->operations[i], target) &&
@@ -341,7 +377,7 @@ enum status erase_plan(const struct cluster_map *map, const struct erase_target 
 	request->policy_count = widened.policy_count;
 	for (uint32_t i = 0; i < widened.policy_count; i++) {
 		const struct policy *policy = map_policy_find(map, widened.policies[i]);
-		const struct map_shard *shard = policy == NULL || target->shard_key.size == 0
+		const struct map_shard *shard = policy == NULL || policy->id == index || target->shard_key.size == 0
 							? NULL
 							: map_shard_of(map, policy->id, target->shard_key);
 

@@ -10,6 +10,7 @@ struct erase_target {
 	uint8_t kind;		/* ERASE_KEY matches `name` exactly; other kinds treat it as a prefix. */
 	struct bytes name;	/* Never copied into the request. */
 	struct bytes shard_key; /* Selects one shard per policy; empty selects all. */
+	bool has_aliases;	/* A node has said that the cluster has some, which a client's map does not show. */
 	uint32_t policy_count;
 	uint64_t policies[ERASE_POLICIES_MAX];
 };
@@ -27,7 +28,8 @@ const struct erase_policy *erase_request_policy(const struct erase_request *requ
 const struct erase_node *erase_request_node(const struct erase_request *request, uint64_t node);
 /* Whether keys that `policy` has or had may have been rebound to or from `other`. */
 bool erase_rebind_links(const struct cluster_map *map, uint64_t policy, uint64_t other);
-/* Sets allowed[i] for each policy of the request that is a home in the same subject binding as a writable one. */
+/* Sets allowed[i] for each policy of the request that is a home in the same subject binding as a writable one, and in
+ * the erasure of a subject for that binding's directory. */
 void erase_allow_homes(
 	const struct cluster_map *map, const struct erase_request *request, const bool writable[], bool allowed[]);
 
@@ -51,6 +53,11 @@ static inline bool erase_is_of_keys(uint8_t kind)
 }
 /* The subject binding of the name, or NULL if it has none or the query lacks the subject's hash. */
 const struct map_binding *erase_query_binding(const struct cluster_map *map, const struct erase_query *query);
+/* AL10: whether the request erases a subject, and leaves out directory shards that may have its aliases' index rows. */
+bool erase_lacks_index(
+	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query);
+/* Whether the policy is the directory of the name's subject, and cannot have had its keys. */
+bool erase_is_only_directory(const struct cluster_map *map, const struct erase_query *query, uint64_t policy);
 /* Whether `known` is the whole key or prefix of the request. */
 bool erase_is_named(const struct cluster_map *map, const struct erase_request *request, struct bytes known);
 

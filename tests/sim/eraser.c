@@ -85,8 +85,11 @@ void eraser_delete(const struct restore_name *name, bool again)
 static void plan(const struct cluster_map *map, const struct restore_name *name, uint64_t home)
 {
 	static struct erase_request newer;
-	const struct erase_target target = { name->is_subject ? ERASE_SUBJECT : ERASE_KEY, bytes_text(name->text),
-		bytes_text(name->text), 1, { home } };
+	const struct erase_target target = { .kind = name->is_subject ? ERASE_SUBJECT : ERASE_KEY,
+		.name = bytes_text(name->text),
+		.shard_key = bytes_text(name->text),
+		.policy_count = 1,
+		.policies = { home } };
 	struct packer packer;
 
 	if (erase_plan(map, &target, &newer) != STATUS_OK)

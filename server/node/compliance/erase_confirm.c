@@ -172,6 +172,7 @@ static void survey_replicas(const struct node *node, struct erase_poll *poll)
 		poll->version = latest > poll->version ? latest : poll->version;
 		poll->has_home |= hosted->policy == poll->query.home;
 		poll->recovered |=
+			!erase_is_only_directory(node_map_in_force(node), &poll->query, hosted->policy) &&
 			group_status(driver_group(hosted->driver), node_now_ns(node)).term >= REBUILD_TERM_JUMP;
 	}
 }
@@ -196,6 +197,8 @@ static void explain_presence(struct erase_poll *poll, const struct hosted *hoste
 			" has not caught up with a leader and looked for the name" },
 		[ERASE_PRESENT] = { "shard ", " still has the name; stop whatever writes it, and repeat the erasure" },
 		[ERASE_IN_JOB] = { "shard ", " is still moving or erasing the subject" },
+		[ERASE_IN_INDEX] = { "directory shard ",
+			" still has an alias of the subject; if it stays, run `domctl cluster check --repair`" },
 		[ERASE_LOCKED] = { "a transaction in shard ", " has locked the name" },
 		[ERASE_LEFTOVER] = { "shard ",
 			" has rows of the name that do not belong there; run `domctl cluster check`" },
@@ -321,6 +324,12 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	if (!erase_request_matches(map, &poll->request) ||
 		erase_request_node(&poll->request, node_self(node)) == NULL) {
 		erase_poll_wait(poll, "the request does not match its cluster map of epoch ", map->epoch, "");
+		return;
+	}
+	poll->answer.needs_index = erase_lacks_index(map, &poll->request, &poll->query);
+	if (poll->answer.needs_index) {
+		erase_poll_wait(
+			poll, "the request does not cover the directory, which may have the subject's aliases", 0, "");
 		return;
 	}
 	erase_shards_of(map, &poll->request, &poll->shards);

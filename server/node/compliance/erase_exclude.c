@@ -173,7 +173,7 @@ static struct exclusion_doubts doubts_of(const struct node *node, const struct e
 	if (counts_everywhere(node, poll) || poll->vouched_ns != 0 || home_decides)
 		return doubts;
 	for (uint32_t i = 0; i < request->policy_count; i++) {
-		if (poll->writable[i])
+		if (poll->writable[i] || erase_is_only_directory(map, &poll->query, request->policies[i].id))
 			continue;
 		if (request->policies[i].name.size == 0) {
 			doubts.deleted = unchecked_key;

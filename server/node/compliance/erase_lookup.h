@@ -25,6 +25,9 @@ struct erase_lookup {
 	uint8_t subject_by;
 	uint16_t binding_size;
 	struct hash128 subject;
+	/* For an erased subject in its directory, the prefix of the index rows of aliases. Otherwise it is empty. */
+	uint8_t index[SUBJECT_ROW_KEY_MAX];
+	uint16_t index_size;
 
 	/* The results. */
 	struct buffer *found; /* The key of a row that belongs to the name, or NULL. The owner frees it. */
@@ -46,6 +49,8 @@ struct erase_lookup {
 bool erase_lookup_is_anonymous(const struct erase_lookup *lookup);
 /* Whether the key belongs to the name. `lookup` is a struct erase_lookup. */
 bool erase_lookup_matches(const void *lookup, struct bytes key);
+/* Whether the key is that of an index row which the lookup searches, whoever's alias it is. */
+bool erase_lookup_is_index_row(const struct erase_lookup *lookup, struct bytes key);
 /* Whether the lookup would have found this key. A client may give a subject that does not fit the hashed name. */
 bool erase_lookup_covered(const struct erase_lookup *lookup, struct bytes key);
 /* Replaces the results. */

@@ -6,6 +6,7 @@
 
 #include "base/large_key.h"
 #include "base/time_units.h"
+#include "policy/alias.h"
 #include "policy/erase_scope.h"
 #include "policy/feed.h"
 #include "server/node/compliance/erase_demand.h"
@@ -88,6 +89,8 @@ static enum erase_presence presence_of(
 		return search->locked ? ERASE_LOCKED : ERASE_ABSENT;
 	if (shard == NULL || !map_lives_in(map, shard, key_owner(buffer_bytes(lookup->found))))
 		return ERASE_LEFTOVER;
+	if (erase_lookup_is_index_row(lookup, buffer_bytes(lookup->found)))
+		return ERASE_IN_INDEX;
 	if (lookup->subject_by == SUBJECT_NONE)
 		return ERASE_PRESENT;
 	return lookup->has_job ? ERASE_IN_JOB : lookup->open ? ERASE_PRESENT : ERASE_LEFTOVER;
@@ -355,9 +358,10 @@ bool erase_search_is_possible(
 	return erase_is_of_keys(request->kind) || erase_query_binding(map, query) != NULL;
 }
 
-/* A node that has the name works out the subject itself, since it may vouch for the client's right to it. */
-static struct erase_lookup lookup_of(
-	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
+/* A node that has the name works out the subject itself, since it may vouch for the client's right to it. `policy` is
+ * the replica's, or 0 to leave out the alias index. */
+static struct erase_lookup lookup_of(const struct cluster_map *map, uint64_t policy,
+	const struct erase_request *request, const struct erase_query *query)
 {
 	const struct map_binding *binding = erase_query_binding(map, query);
 	struct subject subject = { binding, query->subject };
@@ -376,6 +380,8 @@ static struct erase_lookup lookup_of(
 		lookup.subject_by = subject.binding->subject;
 		lookup.binding_size = subject.binding->prefix_size;
 		lookup.subject = subject.hash;
+		if (request->kind == ERASE_SUBJECT && policy == subject.binding->directory)
+			lookup.index_size = (uint16_t)alias_index_prefix(subject.binding, lookup.index).size;
 	}
 	return lookup;
 }
@@ -435,7 +441,8 @@ struct erase_finding *erase_search(struct node *node, struct hosted *hosted, con
 		free_search(searches, search);
 		search = NULL;
 	}
-	if (search == NULL && (search = add(searches, id, lookup_of(node_map_in_force(node), request, query))) == NULL)
+	if (search == NULL && (search = add(searches, id,
+				       lookup_of(node_map_in_force(node), hosted->policy, request, query))) == NULL)
 		return NULL;
 	list_remove(&search->link);
 	list_push_back(&searches->all, &search->link);
@@ -459,7 +466,7 @@ void erase_search_scrub(struct node *node, struct hosted *hosted, const struct s
 
 	if (searches == NULL || !erase_search_is_possible(node_map_in_force(node), &request, &query))
 		return;
-	struct search *search = add(searches, no_id, lookup_of(node_map_in_force(node), &request, &query));
+	struct search *search = add(searches, no_id, lookup_of(node_map_in_force(node), 0, &request, &query));
 
 	if (search == NULL)
 		return;

@@ -16,6 +16,7 @@ enum erase_presence {
 	ERASE_ABSENT,
 	ERASE_PRESENT,	  /* A client can delete it. */
 	ERASE_IN_JOB,	  /* A subject's move or erasure has not removed it yet. */
+	ERASE_IN_INDEX,	  /* A directory has the index row of one of the subject's aliases. */
 	ERASE_LOCKED,	  /* A prepared transaction names it. */
 	ERASE_LEFTOVER,	  /* It does not live in this shard, and nothing is removing it. */
 	ERASE_UNREADABLE, /* The rows could not be read. */

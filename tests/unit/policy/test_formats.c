@@ -557,7 +557,9 @@ static void test_erasure_records(void **state)
 				.replicas = 16,
 				.certificate = SLICE("cert"),
 				.signature = SLICE("sig") } },
-		true, 17, 18);
+		true, 17, 18, false);
+	GOLDEN("erase-answer-index", erase_answer, .evidence = true, .needs_index = true,
+		.outcome.reason = SLICE("reason"));
 	GOLDEN("erase-answer-feeds", erase_answer, .evidence = true, .outcome.confirmed = true,
 		.outcome.confirmation.feeds = SLICE("\13\0\0\0\0\0\0\0\1\0\0\0f\1\14\0\0\0\0\0\0\0"));
 	GOLDEN("erase-answer-level-2", erase_answer, .awaits_targets = true, .outcome.reason = SLICE("reason"));

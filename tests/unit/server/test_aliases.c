@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <ftw.h>
 
 #include "policy/alias.h"
 #include "server/daemon/own_client.h"
@@ -332,6 +333,65 @@ static void test_a_list_is_complete_and_sorted(void **state)
 	dom_call_free(call);
 }
 
+static uint8_t sought[8];
+
+static int file_has_sought(const char *path, const struct stat *info, int type, struct FTW *walk)
+{
+	FILE *file = type == FTW_F ? fopen(path, "rb") : NULL;
+
+	(void)walk;
+	if (file == NULL)
+		return 0;
+	uint8_t *content = malloc((size_t)info->st_size + 1);
+	assert_non_null(content);
+	const bool found = contains(
+		bytes_of(content, fread(content, 1, (size_t)info->st_size, file)), bytes_of(sought, sizeof(sought)));
+	free(content);
+	fclose(file);
+	return found;
+}
+
+/* Looks for the last 8 bytes of the index row's key. They are random, so compression leaves them as they are. */
+static bool files_have_index_row(const char *alias)
+{
+	uint8_t memory[SUBJECT_ROW_KEY_MAX];
+	const struct bytes key = alias_index_key(map_binding_of(map(), bytes_text("seg/")),
+		alias_stored_hash(map(), alias_token(map(), alias_digest(bytes_text(alias)))), memory);
+
+	memcpy(sought, memory + key.size - sizeof(sought), sizeof(sought));
+	return nftw(server->config.data, file_has_sought, 8, FTW_PHYS) == 1;
+}
+
+/* AL10. The aliases spread over both shards of the directory, and one was released before. */
+static void test_a_receipt_covers_the_index_rows(void **state)
+{
+	enum { COUNT = 12 };
+	const dom_options patient = { .size = sizeof(patient), .timeout_ms = 60000 };
+	char aliases[COUNT][16];
+	bool done = false;
+
+	(void)state;
+	assert_int_equal(set("stays", "seg/stays"), DOM_OK);
+	set_many("seg/gone", 0, COUNT);
+	for (unsigned i = 0; i < COUNT; i++) {
+		snprintf(aliases[i], sizeof(aliases[i]), "%03u@seg/gone", i);
+		assert_true(files_have_index_row(aliases[i]));
+	}
+	assert_int_equal(outcome(dom_alias_delete(client, text(aliases[0]), NULL)), DOM_OK);
+	assert_int_equal(outcome(dom_subject_erase(client, text("seg/gone"), NULL)), DOM_OK);
+	dom_call *call = dom_subject_receipt(client, text("seg/gone"), NULL, &patient);
+	dom_call_on_done(call, on_done, &done);
+	while (!done)
+		event_base_loop(server->base, EVLOOP_ONCE);
+	assert_string_equal(dom_call_message(call), "");
+	assert_true(contains(
+		bytes_of(dom_call_receipt(call).data, dom_call_receipt(call).size), bytes_text("\"directory\"")));
+	dom_call_free(call);
+	for (unsigned i = 0; i < COUNT; i++)
+		assert_false(files_have_index_row(aliases[i]));
+	assert_resolves("stays", "seg/stays", "west");
+}
+
 static void test_the_directory_and_the_map_confirm_no_guess(void **state)
 {
 	const struct bytes alias = bytes_text("eve@e"), name = bytes_text("seg/eve");
@@ -431,6 +491,7 @@ int main(void)
 		cmocka_unit_test(test_a_race_has_one_winner_and_leaves_no_loser),
 		cmocka_unit_test(test_a_claim_notices_a_new_binding),
 		cmocka_unit_test(test_aliases_follow_moves_and_erasures),
+		cmocka_unit_test(test_a_receipt_covers_the_index_rows),
 		cmocka_unit_test(test_the_directory_and_the_map_confirm_no_guess),
 		cmocka_unit_test(test_other_requests_cannot_touch_the_rows),
 		cmocka_unit_test(test_bad_input),

@@ -12,6 +12,7 @@
 #include "base/large_key.h"
 #include "client/embed.h"
 #include "client/purge.h"
+#include "policy/alias.h"
 #include "policy/backup_change.h"
 #include "policy/erase_scope.h"
 #include "policy/subject.h"
@@ -23,6 +24,7 @@
 #include "server/node/node_internal.h"
 #include "server/replica/intents.h"
 #include "tests/unit/server/birth.h"
+#include "wire/alias.h"
 #include "wire/txn.h"
 
 static struct {
@@ -312,6 +314,44 @@ static void a_subject_without_an_entry_is_erased_where_it_is_found(void **state)
 		STATUS_NOT_FOUND);
 }
 
+/* AL10. The row is written directly, as if the home had lost its text row. */
+static void an_index_row_of_an_alias_counts(void **state)
+{
+	static const uint8_t sealed[ALIAS_TAG_SIZE + ALIAS_PADDING];
+	uint8_t memory[SUBJECT_ROW_KEY_MAX], value[ALIAS_ENTRY_SIZE_MAX], parts[512];
+	struct subject subject;
+	struct packer packer;
+
+	(void)state;
+	assert_int_equal(outcome(dom_alias_set(own(), text("other@a"), text("cust/other"), NULL)), DOM_OK);
+	assert_int_equal(subject_of_key(map(), bytes_text("cust/orphan"), &subject), SUBJECT_KEY_USER);
+	const struct bytes key = alias_index_key(subject.binding, (struct hash128){ .high = 7 }, memory);
+	const struct alias_entry entry = {
+		.subject = subject.hash.low, .home = id_of("near"), .sealed = bytes_of(sealed, sizeof(sealed))
+	};
+	pack_init(&packer, parts, sizeof(parts));
+	txn_part_pack(
+		&(struct txn_part){ .kind = TXN_PUT, .key = key, .value = alias_entry_encode(&entry, value) }, &packer);
+	apply("near", (struct command){ .kind = COMMAND_TXN, .value = pack_result(&packer) });
+	expect_refusal(ERASE_SUBJECT, "cust/orphan", "cust/", "still has an alias of the subject");
+	assert_int_equal(asked.answer.found_in, 0);
+	expect_confirmation(ERASE_SUBJECT, "cust/nobody", "cust/");
+	apply_part("near", TXN_DELETE, key, (struct command){ 0 });
+	expect_confirmation(ERASE_SUBJECT, "cust/orphan", "cust/");
+}
+
+/* AL10. A client plans like this until it hears that the cluster has aliases. */
+static void a_request_must_cover_the_whole_directory(void **state)
+{
+	(void)state;
+	assert_int_equal(outcome(dom_alias_set(own(), text("other@a"), text("cust/other"), NULL)), DOM_OK);
+	begin_poll(ERASE_SUBJECT, "cust/nobody", "cust/");
+	asked.request.policies[0].shard = replica_of("near")->group;
+	settle();
+	assert_false(asked.answer.outcome.confirmed);
+	assert_true(asked.answer.needs_index);
+}
+
 static void a_moved_subject_may_exist_only_in_its_new_home(void **state)
 {
 	(void)state;
@@ -497,6 +537,8 @@ int main(void)
 		cmocka_unit_test_setup(a_leftover_in_another_policy_is_found, with_cluster),
 		cmocka_unit_test_setup(a_job_of_its_subject_delays_the_erasure_of_a_key, with_cluster),
 		cmocka_unit_test_setup(a_subject_without_an_entry_is_erased_where_it_is_found, with_cluster),
+		cmocka_unit_test_setup(an_index_row_of_an_alias_counts, with_cluster),
+		cmocka_unit_test_setup(a_request_must_cover_the_whole_directory, with_cluster),
 		cmocka_unit_test_setup(a_moved_subject_may_exist_only_in_its_new_home, with_cluster),
 		cmocka_unit_test_setup(a_key_that_comes_back_is_deleted_again, with_cluster),
 		cmocka_unit_test_setup(an_erasure_that_overlapped_a_level_2_restore_is_not_confirmed, with_cluster),
