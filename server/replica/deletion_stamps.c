@@ -15,9 +15,24 @@ static uint64_t *slot_of(const struct deletion_stamps *stamps, uint64_t hash)
 	return &stamps->slots[hash % SLOTS * SLOT_WORDS];
 }
 
+/* A replica keeps slots from its first deletion on, since a second read may go to one that never served a first. */
+static bool have_slots(struct deletion_stamps *stamps)
+{
+	if (stamps->slots != NULL)
+		return true;
+	stamps->slots = calloc(SLOTS, SLOT_WORDS * sizeof(*stamps->slots));
+	if (stamps->slots == NULL) {
+		stamps->unnoted = stamps->index;
+		return false;
+	}
+	for (uint64_t i = 0; i < SLOTS; i++)
+		slot_of(stamps, i)[WORD_LAST] = slot_of(stamps, i)[WORD_OTHERS] = stamps->unnoted;
+	return true;
+}
+
 void deletion_stamps_note(struct deletion_stamps *stamps, struct bytes key)
 {
-	if (stamps->slots == NULL)
+	if (!have_slots(stamps))
 		return;
 	const uint64_t hash = hash64(key);
 	uint64_t *slot = slot_of(stamps, hash);
@@ -36,12 +51,9 @@ void deletion_stamps_clear(struct deletion_stamps *stamps)
 /* While a lock is held, only an intent that was there before can write the key, and only once. */
 uint64_t driver_absent_since(struct driver *driver, struct bytes key)
 {
-	struct deletion_stamps *stamps = &driver->deletions;
+	const struct deletion_stamps *stamps = &driver->deletions;
 	uint64_t index = driver->last_deletion;
 
-	if (stamps->slots == NULL && (stamps->slots = calloc(SLOTS, SLOT_WORDS * sizeof(*stamps->slots))) != NULL)
-		for (uint64_t i = 0; i < SLOTS; i++)
-			slot_of(stamps, i)[WORD_LAST] = slot_of(stamps, i)[WORD_OTHERS] = index;
 	if (stamps->slots != NULL) {
 		const uint64_t hash = hash64(key), *slot = slot_of(stamps, hash);
 		index = slot[slot[WORD_HASH] == hash ? WORD_LAST : WORD_OTHERS];

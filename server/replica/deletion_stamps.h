@@ -6,8 +6,9 @@
 #include "base/bytes.h"
 
 struct deletion_stamps {
-	uint64_t *slots; /* Log indexes. NULL until a reader asks; driver_last_deletion() then covers all keys. */
-	uint64_t index;	 /* The last one of the batch that is being applied. */
+	uint64_t *slots;  /* Log indexes. NULL until a deletion; driver_last_deletion() then covers all keys. */
+	uint64_t index;	  /* The last one of the batch that is being applied. */
+	uint64_t unnoted; /* While that is applied without slots: no key was deleted after this index. */
 };
 
 void deletion_stamps_note(struct deletion_stamps *stamps, struct bytes key);

@@ -730,6 +730,7 @@ static enum status apply_write(struct driver *driver, struct apply *apply)
 	size_t keys = 0;
 	apply->deletions = &driver->deletions;
 	apply->deletions->index = driver->applied + apply->count;
+	apply->deletions->unnoted = driver->last_deletion;
 	apply->markers = &driver->markers;
 	markers_batch_begin(driver);
 	for (uint32_t i = 0; i < apply->count; i++)

@@ -785,6 +785,20 @@ static void test_absence_is_dated(void **state)
 	assert_int_equal(driver_absent_since(driver, key), later);
 }
 
+/* A hedged read asks a replica that did not serve the earlier one. */
+static void test_a_replica_that_was_never_asked_blames_no_other_key(void **state)
+{
+	(void)state;
+	assert_int_equal(status_of(TXN(putting("other", "1"))), STATUS_OK);
+	const uint64_t index = outcome_at(leader(), TXN(deleting("other"))).index;
+
+	assert_converged(&cluster, SLOT_SHARD);
+	for (uint64_t node = 1; node <= 3; node++) {
+		assert_true(driver_absent_since(driver_at(node), bytes_text("a")) < index);
+		assert_int_equal(driver_absent_since(driver_at(node), bytes_text("other")), index);
+	}
+}
+
 static void test_the_state_survives_a_restart(void **state)
 {
 	(void)state;
@@ -890,6 +904,7 @@ int main(void)
 		TEST(test_another_shard_cannot_move_the_clock_far),
 		TEST(test_a_silent_shard_draws_no_more_locks),
 		TEST(test_absence_is_dated),
+		TEST(test_a_replica_that_was_never_asked_blames_no_other_key),
 		TEST(test_the_state_survives_a_restart),
 		TEST(test_a_reservation_survives_a_restart),
 		TEST(test_the_order_of_locks_does_not_matter),
