@@ -73,7 +73,7 @@ uint32_t client_embed_copies(const dom_call *call);
  * if it cannot tell yet, as for a subject's key. */
 enum { CLIENT_WHY_MAX = 224 };
 enum client_refusal client_embed_check(const dom_client *client, struct bytes key, bool write, char *why);
-/* As dom_scan, but leaves out the policies that this node may not read, unless that is all of them. */
+/* As dom_scan, but leaves out the policies that this node or options.read_for may not read, unless that is all. */
 DOM_MUST dom_call *client_embed_scan_readable(
 	dom_client *client, struct bytes prefix, struct bytes after, uint32_t limit, const dom_options *options);
 /* NONE unless this client refused the call itself. A node counts the calls that it refuses. */

@@ -130,6 +130,14 @@ void part_ended(struct dom_call *call, struct part *part)
 
 /* --- the plan ------------------------------------------------------------------------------------------------- */
 
+static enum status may_read(const struct dom_call *call, uint64_t policy, char why[ROUTER_WHY_MAX])
+{
+	const struct router *router = call->client->router;
+	const enum status status = router_may_access(router, policy, false, why);
+	return status == STATUS_OK && call->written_for ? router_may_read_for(router, policy, call->written_for, why)
+							: status;
+}
+
 /* Every policy must let us read. */
 static void judge(struct dom_call *call, const uint64_t policies[], unsigned count)
 {
@@ -144,9 +152,7 @@ static void judge(struct dom_call *call, const uint64_t policies[], unsigned cou
 			return;
 		}
 		char why[ROUTER_WHY_MAX];
-		enum status status = router_may_access(router, policies[i], false, why);
-		if (status == STATUS_OK && call->written_for)
-			status = router_may_read_for(router, policies[i], call->written_for, why);
+		const enum status status = may_read(call, policies[i], why);
 		if (status != STATUS_OK) {
 			parts_fail(call, NULL, status, why);
 			return;
@@ -215,12 +221,12 @@ bool parts_plan_subject(struct dom_call *call)
 }
 
 /* Removes the policies that we may not read. If that is all of them, the first stays, so that judge() refuses it. */
-static unsigned keep_readable(const struct router *router, uint64_t policies[], unsigned count)
+static unsigned keep_readable(const struct dom_call *call, uint64_t policies[], unsigned count)
 {
 	char why[ROUTER_WHY_MAX];
 	unsigned kept = 0;
 	for (unsigned i = 0; i < count; i++)
-		if (router_may_access(router, policies[i], false, why) == STATUS_OK)
+		if (may_read(call, policies[i], why) == STATUS_OK)
 			policies[kept++] = policies[i];
 	return kept == 0 && count > 0 ? 1 : kept;
 }
@@ -250,7 +256,7 @@ bool parts_plan(struct dom_call *call)
 	uint64_t policies[MAP_POLICIES_MAX];
 	unsigned count = map_policies_under(map, call->key, policies, MAP_POLICIES_MAX);
 	if (call->skips_unreadable && count <= policies_max)
-		count = keep_readable(call->client->router, policies, count);
+		count = keep_readable(call, policies, count);
 	assert(parts->count == 0);
 	parts->failed = STATUS_OK;
 	parts->map_epoch = map->epoch;

@@ -195,6 +195,16 @@ static bool set_redis_mset(struct setter *setter, const struct yaml_node *node)
 	return true;
 }
 
+static bool set_redis_scans(struct setter *setter, const struct yaml_node *node)
+{
+	static const char *const words[] = { "readable", "whole" };
+	size_t at;
+	if (!schema_word(&setter->reader, node, words, COUNT(words), &at))
+		return false;
+	setter->config->redis_scans_whole = at == 1;
+	return true;
+}
+
 static bool set_redis_auth(struct setter *setter, const struct yaml_node *node)
 {
 	static const char *const words[] = { "auto", "required" };
@@ -563,6 +573,8 @@ static const struct server_config_key keys[] = {
 	{ "redis.databases", "map", "{}", "key prefix for each Redis database number" },
 	{ "redis.mode", "word", "standalone", "mode reported by INFO and HELLO: standalone or cluster" },
 	{ "redis.mset", "word", "whole", "whole (MSET is atomic) or split (MSET writes each key separately)" },
+	{ "redis.scans", "word", "readable",
+		"readable (scans skip policies that may not be read here) or whole (they fail)" },
 	{ "redis.tls", "file", "off",
 		"off, node (use the node's certificate), or a PEM file with a certificate and key" },
 	{ "redis.users", "file", "", "file with the Redis users and their passwords" },
@@ -630,6 +642,7 @@ static bool (*const setters[])(struct setter *setter, const struct yaml_node *no
 	set_redis_databases,
 	set_redis_mode,
 	set_redis_mset,
+	set_redis_scans,
 	set_redis_tls,
 	set_redis_users,
 	set_redis_auth,

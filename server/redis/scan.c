@@ -2,7 +2,8 @@
  * is left, the time is up, or their client has gone. What they see is what dom_scan gives: each page is true of its
  * time, all of them together of no single one.
  *
- * SCAN, KEYS, DBSIZE and RANDOMKEY leave out what this node or the user may not read.
+ * SCAN, KEYS, DBSIZE and RANDOMKEY leave out keys on which the user has no right, and policies that may not be read
+ * from this node's place or the user's. With `redis.scans: whole`, such a policy makes them fail.
  *
  * A node that does not know a SCAN cursor searches for the key that it names (cursors.h). If that key is gone, the scan
  * starts over: SCAN may return a key twice, but must not miss one.
@@ -35,6 +36,7 @@ struct walk {
 	int64_t scan_count; /* SCAN's COUNT, while `count` is that of a search. */
 	bool from_hint;	    /* The search began at another cursor's position, not at the first key. */
 	bool deleted;	    /* FLUSH: a key is gone, or may be. */
+	const char *place;  /* The user's, which the scan checks for each policy. NULL: it checks only the node's. */
 	uint64_t deadline_ns;
 	int64_t count;
 	bool nothing;	      /* of another type than there is */
@@ -87,6 +89,7 @@ static struct walk *begin(struct request *request, void (*page)(struct request *
 	}
 	writer_init(&walk->keys, request->reply.protocol);
 	walk->page = page;
+	walk->place = request->command->flags & COMMAND_WRITES ? NULL : request_place(request);
 	walk->count = PAGE_MAX;
 	walk->deadline_ns = clock_boot_ns() + (uint64_t)TIME_MAX_S * 1000000000;
 	request->walk = walk;
@@ -95,6 +98,7 @@ static struct walk *begin(struct request *request, void (*page)(struct request *
 }
 
 static void scan_page(struct request *request, dom_call *call);
+static void next_page(struct request *request);
 
 static void fail(struct request *request, const char *error)
 {
@@ -115,6 +119,13 @@ static void on_page(dom_call *call, void *arg)
 		request->walk->page(request, call);
 		return;
 	}
+	/* A scan that skips policies fails only if the node may read none. If only the user may not, it is empty. */
+	if (dom_call_status(call) == DOM_RESIDENCY_REFUSED && request->walk->place && !request->redis->scans_whole) {
+		dom_call_free(call);
+		request->walk->place = NULL;
+		next_page(request);
+		return;
+	}
 	fail(request, store_error(request, call, text));
 	dom_call_free(call);
 }
@@ -126,11 +137,13 @@ static void next_page(struct request *request)
 		fail(request, "ERR the command timed out after 60 s because there are too many keys; use SCAN");
 		return;
 	}
-	const dom_options options = traced((dom_options)DOM_OPTIONS, request);
+	dom_options options = traced((dom_options)DOM_OPTIONS, request);
+	const bool flushes = request->command->flags & COMMAND_WRITES;
 	const struct bytes prefix = bytes_of(walk->prefix, walk->prefix_size);
 	const struct bytes after = bytes_of(walk->after, walk->after_size);
 	dom_client *client = request->redis->client;
-	if (request->command->flags & COMMAND_WRITES) /* A flush must not pass over keys and report success. */
+	options.read_for = walk->place;
+	if (flushes || request->redis->scans_whole) /* A flush must not pass over keys and report success. */
 		request->call =
 			dom_scan(client, public_bytes(prefix), public_bytes(after), (uint32_t)walk->count, &options);
 	else
@@ -141,10 +154,13 @@ static void next_page(struct request *request)
 		fail(request, "OOM out of memory");
 }
 
+/* A subject's key does not show its home, so only the scan can check the user's place for it. */
 static bool is_visible(const struct request *request, struct bytes key)
 {
 	char why[STORE_ERROR_MAX];
-	return user_may(request, key, false, why) && rights_held(request, ACCESS_READ, key);
+	const bool checked =
+		request->walk->place && client_embed_subject(request->redis->client, key, NULL) != CLIENT_SUBJECT_NONE;
+	return (checked || user_may(request, key, false, why)) && rights_held(request, ACCESS_READ, key);
 }
 
 static void set_after(struct walk *walk, struct bytes key)

@@ -229,7 +229,7 @@ static void test_every_key_has_flag_and_variable(void **state)
 	(void)state;
 	uint32_t count;
 	const struct server_config_key *keys = server_config_keys(&count);
-	assert_int_equal(count, 59);
+	assert_int_equal(count, 60);
 	for (uint32_t i = 0; i < count; i++) {
 		char flag[128], variable[128] = "DOMICILED_";
 		assert_true(keys[i].what[0] != 0);
