@@ -248,6 +248,7 @@ static bool dir_exists(const char *path)
 static void join_shared(struct engine *engine)
 {
 	struct engine_shared *shared = engine->shared;
+	miss_tracker_init(&engine->misses, shared->cache_blocks);
 	pthread_rwlock_init(&engine->swap, NULL);
 	engine_rows_forget(engine);
 	pthread_mutex_lock(&shared->lock);

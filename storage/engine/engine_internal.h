@@ -51,6 +51,7 @@ struct engine_shared {
 	uint64_t write_buffer_budget, write_buffer_size;
 	rocksdb_env_t *env;
 	rocksdb_cache_t *cache;
+	uint64_t cache_blocks;	    /* How many table blocks it holds when it is full. */
 	rocksdb_options_t *options; /* of every engine */
 	rocksdb_block_based_table_options_t *table;
 	rocksdb_readoptions_t *read;

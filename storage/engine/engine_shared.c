@@ -340,6 +340,7 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	shared->file_system = engine_env_attach(shared->env, shared);
 	uint64_t cache_size = options->cache_size ? options->cache_size : 64 << 20;
 	shared->cache = rocksdb_cache_create_lru((size_t)(cache_size - cache_size / ROWS_PART));
+	shared->cache_blocks = (cache_size - cache_size / ROWS_PART) / TABLE_BLOCK_SIZE;
 	shared->options = rocksdb_options_create();
 	shared->table = rocksdb_block_based_options_create();
 	shared->read = rocksdb_readoptions_create();

@@ -33,13 +33,17 @@ static void set_option(const char *name, const char *value)
 	assert_null(message);
 }
 
+/* Less than the rows that the test of bypassing writes, and more than it may cache. */
+static struct engine_options small_cache = { .dir = dir, .cache_size = 2816 << 10 };
+
+/* The initial state is the engine's options, or NULL for the defaults. */
 static int set_up(void **state)
 {
-	(void)state;
+	const struct engine_options defaults = { .dir = dir };
 	snprintf(dir, sizeof(dir), "/tmp/domicile-scale-XXXXXX");
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){ DESCRIPTOR_LIMIT, DESCRIPTOR_LIMIT }), 0);
-	assert_int_equal(engine_shared_open(&(struct engine_options){ .dir = dir }, &shared), STATUS_OK);
+	assert_int_equal(engine_shared_open(*state ? *state : &defaults, &shared), STATUS_OK);
 	prng_seed(&prng, 1);
 	/* Small files stand in for a large engine, and only erasure compacts. */
 	rocksdb_options_set_target_file_size_base(shared->options, 128 << 10);
@@ -422,7 +426,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_scan_stays_within_its_prefix, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_cached_scan_gives_up, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(lookups_bypass_the_block_cache_while_they_miss, set_up, tear_down),
+		cmocka_unit_test_prestate_setup_teardown(
+			lookups_bypass_the_block_cache_while_they_miss, set_up, tear_down, &small_cache),
 		cmocka_unit_test_setup_teardown(a_cached_scan_does_not_end_at_a_cold_table, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_scan_reports_a_damaged_first_block, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_snapshot_reports_a_damaged_first_block, set_up, tear_down),
