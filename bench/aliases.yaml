@@ -5,5 +5,4 @@ policies:
   other: { <<: *open, store_in: [lan/lan-c] }
   directory: { <<: *open, store_in: [lan/lan-a] }
 bindings:
-  "plain/": directory
   "cust/": { subject: segment, among: [home, other], default: home, directory: directory }

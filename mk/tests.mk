@@ -255,8 +255,7 @@ bench-encryption: all
 	$(Q)BUILD=$(BUILD) bench/bench-encryption $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(RECORDS),--records $(RECORDS))
 .PHONY: bench-aliases
 bench-aliases: all
-	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH domctl demo -q lan3 --policies bench/aliases.yaml -- \
-	  dombench aliases $(if $(ALIASES),--aliases $(ALIASES))
+	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH bench/bench-aliases $(if $(ALIASES),--aliases $(ALIASES))
 .PHONY: bench-feed
 bench-feed: all
 	$(Q)BUILD=$(BUILD) bench/bench-feed $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(OUTAGE),--outage $(OUTAGE))
