@@ -102,6 +102,7 @@ static void take_policies(struct findings *findings)
 		json_t *item = protection_item(findings, entry);
 
 		set(item, "created_at", time_field(entry, "created_at"));
+		set(item, "older_keys", json_integer((json_int_t)field_u64(entry, "older_keys")));
 		json_array_append_new(findings->policies, item);
 		if (field_u64(entry, "created_at") > findings->newest_key_us)
 			findings->newest_key_us = field_u64(entry, "created_at");

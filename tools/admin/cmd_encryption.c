@@ -216,6 +216,7 @@ static int await_rewrite(struct rotation *rotation)
 	bool late = false;
 
 	survey->all_nodes = false;
+	survey->awaits_retirement = flag_given(survey->session.invocation, "data");
 	survey->count = rotation->counts[ROTATED];
 	memcpy(survey->nodes, rotation->rotated, sizeof(survey->nodes));
 	int code = encryption_survey_repeat(survey);

@@ -42,6 +42,19 @@ dom_call *encryption_survey_call(
 	return call;
 }
 
+static bool has_older_keys(const json_t *item)
+{
+	const json_t *policy;
+	size_t at;
+
+	json_array_foreach(json_object_get(item, "policies"), at, policy)
+	{
+		if (field_u64(policy, "older_keys") > 0)
+			return true;
+	}
+	return false;
+}
+
 static void take_answer(struct encryption_survey *survey, uint32_t at, dom_call *call)
 {
 	const struct cluster_map *map = survey->session.map;
@@ -58,8 +71,13 @@ static void take_answer(struct encryption_survey *survey, uint32_t at, dom_call 
 		json = json_loadb(answer.data, answer.size, 0, NULL);
 		report.json = field_text(json, "state")[0] != '\0' ? json : NULL;
 	}
-	json_array_append_new(survey->items,
-		encryption_item(map, map_policy_find(map, survey->policy), &report, &survey->verdicts[at]));
+	json_t *item = encryption_item(map, map_policy_find(map, survey->policy), &report, &survey->verdicts[at]);
+
+	if (survey->awaits_retirement && is_good(survey->verdicts[at]) && has_older_keys(item)) {
+		survey->verdicts[at] = ENCRYPTION_REWRITING;
+		set(item, "detail", json_string("an older data key has not been destroyed yet"));
+	}
+	json_array_append_new(survey->items, item);
 	json_decref(json);
 }
 

@@ -8,8 +8,9 @@
 
 struct encryption_survey {
 	struct session session;
-	uint64_t policy; /* ID from --policy; 0 for all. */
-	bool all_nodes;	 /* `nodes` follows the map. */
+	uint64_t policy;	/* ID from --policy; 0 for all. */
+	bool all_nodes;		/* `nodes` follows the map. */
+	bool awaits_retirement; /* A node that still has an older data key counts as rewriting. */
 	uint32_t count;
 	uint64_t nodes[MAP_NODES_MAX];
 	/* The last answers, in the order of `nodes`. */

@@ -24,7 +24,8 @@ static const struct command encryption_commands[] = {
 		.summary = "wrap the data keys again under the current outer key, or replace them",
 		.detail = "Run it after you rotate a key in the key service; it rewrites no data. Nodes that do not\n"
 			  "encrypt are skipped. Exits 0 once the new keys are durable on all others, and 15 if a node\n"
-			  "fails or does not answer. It is safe to repeat.",
+			  "fails or does not answer. It is safe to repeat. With --data, --wait also waits until the\n"
+			  "older data keys are destroyed.",
 		.example = "domctl encryption rotate --data --wait",
 		.flags = FLAGS(&flag_data_keys, &flag_encryption_policy, &flag_encryption_node, &flag_encryption_wait),
 		.kind = "KeyRotationList",

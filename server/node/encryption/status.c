@@ -87,6 +87,15 @@ static bool has_room(const struct json_writer *json)
 	return json->grows || json->text->size <= json->text->capacity / 2;
 }
 
+static uint64_t older_key_count(const struct encryption *state, uint64_t policy)
+{
+	uint64_t count = 0;
+
+	for (size_t i = 0; i < state->key_count; i++)
+		count += state->keys[i].policy == policy && !state->keys[i].active;
+	return count;
+}
+
 static void write_policies(const struct node *node, struct json_writer *json)
 {
 	const struct encryption *state = encryption_state(node);
@@ -98,6 +107,7 @@ static void write_policies(const struct node *node, struct json_writer *json)
 		json_begin_object(json, NULL);
 		write_protection(node, key->policy, key, json);
 		write_time(json, "created_at", key->created_us);
+		json_write_u64(json, "older_keys", older_key_count(state, key->policy));
 		json_end(json);
 	}
 	json_end(json);
