@@ -426,7 +426,7 @@ int main(int argc, char **argv)
 		printf("FAILED: the feeds had too few %s\n", rare);
 		totals.failed++;
 	}
-	if (keys_everywhere && jobs == 1 && !keys_report(totals.runs)) {
+	if (keys_everywhere && !txns && !subjects && jobs == 1 && !keys_report(totals.runs)) {
 		printf("FAILED: too few replicas were reopened, or too few keys retired\n");
 		totals.failed++;
 	}

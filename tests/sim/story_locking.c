@@ -2,6 +2,7 @@
 #include "tests/sim/story_locking.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "replication/group/group_internal.h"
 #include "server/node/compliance/erasure.h"
@@ -120,7 +121,7 @@ static void expect_no_offer(struct world *world, unsigned slot)
 			world_fail(world, "a locked replica may be offered the leadership");
 }
 
-/* K1, K5. The node restarts while it is locked. */
+/* K1, K5. The leader's resignation is lost, and its node restarts while it is locked. */
 static void play_leader(struct world *world)
 {
 	keys_enable(world);
@@ -128,6 +129,12 @@ static void play_leader(struct world *world)
 	const uint64_t replica = node_replica_of(world->nodes[slot].node, eu_shard(world)->id);
 
 	set_locked(world, slot, true);
+	memset(world->cut[slot], true, sizeof(world->cut[slot]));
+	story_wait_ms(world, 5);
+	memset(world->cut[slot], false, sizeof(world->cut[slot]));
+	story_wait_ms(world, 4000);
+	if (story_leader_slot_of(world, eu_shard(world)->id) < 0)
+		world_fail(world, "a closed leader is not replaced");
 	expect_eu_writes(world);
 	story_kill(world, slot, true);
 	story_start(world, slot);
