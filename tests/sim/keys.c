@@ -8,6 +8,7 @@
 #include "server/node/encryption/internal.h"
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver_internal.h"
+#include "storage/engine/engine_encryption.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
 
@@ -259,6 +260,44 @@ static void watch_closed(struct world *world, const struct world_node *node, str
 	totals.closed += keys->closed_count - kept;
 }
 
+struct use_check {
+	const struct retiring *retiring;
+	bool found;
+};
+
+static void check_use(void *arg, uint32_t key, uint64_t bytes)
+{
+	struct use_check *check = arg;
+
+	(void)bytes;
+	for (size_t i = 0; i < check->retiring->count; i++)
+		check->found = check->found || check->retiring->ids[i] == key;
+}
+
+/* The search of the data directory does not see the modelled engines, and no run deletes a policy. */
+static void check_retiring(struct world *world, const struct world_node *node)
+{
+	struct use_check check = { .retiring = &encryption_state(node->node)->retiring };
+
+	if (check.retiring->count == 0 || check.retiring->search == NULL)
+		return;
+	for (size_t i = 0; i < node->node->table_size; i++) {
+		const struct hosted *hosted = node->node->table[i];
+
+		if (hosted != NULL && engine_key_usage(node->node->engines, driver_replica_id(hosted->driver),
+					      check_use, &check) != STATUS_OK)
+			world_fail(world, "the keys of an engine of node %u cannot be read", node->slot);
+	}
+	if (check.found)
+		world_fail(world, "node %u is about to retire a key that an engine needs", node->slot);
+	for (size_t i = 0; i < check.retiring->count; i++) {
+		const struct data_key *key = known_key(node->node, check.retiring->ids[i]);
+
+		if (key != NULL && key->active)
+			world_fail(world, "node %u is about to retire the active key of a policy", node->slot);
+	}
+}
+
 void keys_observe(struct world *world, const struct world_node *node)
 {
 	struct node_keys *keys = &nodes[node->slot];
@@ -272,6 +311,7 @@ void keys_observe(struct world *world, const struct world_node *node)
 		totals.retired += keys->key_count - encryption_state(node->node)->key_count;
 	keys->key_count = encryption_state(node->node)->key_count;
 	watch_closed(world, node, keys);
+	check_retiring(world, node);
 	for (size_t i = 0; i < node->node->table_size; i++)
 		if (node->node->table[i] != NULL)
 			check_no_repair(world, node, node->node->table[i]);
