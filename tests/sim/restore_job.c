@@ -50,9 +50,12 @@ static void take_answer(struct restore_job *job, struct restore_peer *peer, cons
 
 	peer->request = 0;
 	peer->left_out = reply->status != STATUS_OK;
-	if (flushes && reply->status == STATUS_INVALID)
-		world_fail(job->client.world, "a node cannot store its exclusions: %.*s", (int)reply->detail.size,
-			(const char *)reply->detail.data);
+	if (flushes && reply->status == STATUS_INVALID) {
+		snprintf(job->failure, sizeof(job->failure), "a node cannot store its exclusions: %.*s",
+			(int)reply->detail.size, (const char *)reply->detail.data);
+		if (!job->may_fail)
+			world_fail(job->client.world, "%s", job->failure);
+	}
 	if (peer->left_out || (flushes && reply->detail.size == 0))
 		return;
 	if (reply->detail.size != (flushes ? sizeof(peer->flush_start) : sizeof(peer->registration)))
@@ -113,6 +116,7 @@ static void begin_step(struct restore_job *job, enum restore_step step)
 void restore_job_renew_ticket(struct restore_job *job)
 {
 	job->ticket++;
+	job->failure[0] = '\0';
 	memset(job->peers, 0, sizeof(job->peers));
 	begin_step(job, RESTORE_STEP_REGISTER);
 }
@@ -131,7 +135,7 @@ static void continue_step(struct restore_job *job)
 			*peer = (struct restore_peer){ .left_out = true };
 		waiting |= peer->request != 0;
 	}
-	if (!waiting)
+	if (!waiting && job->failure[0] == '\0')
 		begin_step(job, job->step + 1);
 }
 

@@ -26,7 +26,9 @@ struct restore_job {
 	struct client_process client;
 	struct restore_name names[RESTORE_NAMES_MAX];
 	unsigned name_count, next_name;
-	bool paused; /* It keeps its ticket, and writes only for restore_job_write(). */
+	bool paused;   /* It keeps its ticket, and writes only for restore_job_write(). */
+	bool may_fail; /* A node's refusal to store its exclusions goes into `failure`, and does not fail the world. */
+	char failure[256]; /* Once this is set, the job does nothing until it renews its ticket. */
 	enum restore_step step;
 	uint64_t ticket;
 	struct restore_peer {

@@ -1,10 +1,11 @@
-/* See story_locking.h. K1 to K9 are the rules in docs/internals/locking.md. */
+/* See story_locking.h. K1 and so on are the rules in docs/internals/locking.md. */
 #include "tests/sim/story_locking.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "replication/group/group_internal.h"
+#include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erasure.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
@@ -209,6 +210,57 @@ static void play_erasure(struct world *world)
 		world_fail(world, "a locked replica misses its erasure deadline, and nothing says so");
 }
 
+/* K11. The replica's first debt arises while ERASURES rests between two stores, and the node crashes as it closes. */
+static void play_new_debt(struct world *world)
+{
+	keys_enable(world);
+	const unsigned slot = eu_slot(world, false);
+	const uint64_t group = eu_shard(world)->id;
+	struct node *node = world->nodes[slot].node;
+
+	load_stop(world);
+	story_wait_ms(world, 2000 * ERASE_WITHIN_S_MIN);
+	if (going(world) && node_hosted(node, group)->clean->debt.owed)
+		world_fail(world, "an idle replica still has a debt: the run does not count");
+	load_start(world);
+	const uint64_t end_ns = world->now_ns + 30 * (uint64_t)WORLD_SECOND;
+
+	for (bool revoked = false; going(world) && node_closed(node, group) == NULL;) {
+		if (!revoked && node_hosted(node, group)->clean->debt.owed) {
+			keys_set_access(world, slot, KEY_OF_EU, KEY_REVOKED);
+			revoked = true;
+		}
+		erasure_state(node)->stored_ns = node_now(&world->nodes[slot]).now_ns;
+		if (!world_step(world) || world->now_ns > end_ns)
+			world_fail(world, "node %u gets no debt, or does not close its replica", slot);
+	}
+	story_kill(world, slot, false);
+	story_start(world, slot);
+	story_wait_ms(world, 1500 * ERASE_WITHIN_S_MIN);
+	if (going(world) && !node_closed(world->nodes[slot].node, group)->late)
+		world_fail(world, "a crash has lost the debt of a replica that was just closed");
+}
+
+/* K13. */
+static void play_all_policies(struct world *world)
+{
+	keys_enable(world);
+	const unsigned slot = eu_slot(world, false);
+	struct node *node = world->nodes[slot].node;
+	const struct node_service before = node_service(node, node_now(&world->nodes[slot]), NULL);
+
+	keys_set_access(world, slot, KEY_OF_NODE, KEY_REVOKED);
+	set_locked(world, slot, true);
+	story_wait_ms(world, 3000);
+	const struct node_service after = node_service(node, node_now(&world->nodes[slot]), NULL);
+
+	if (after.serving != 0 || after.replicas != before.replicas)
+		world_fail(world, "readiness counts %u of %u locked replicas, and %u as serving", after.replicas,
+			before.replicas, after.serving);
+	if (erase_backlog(node).deletions != before.replicas)
+		world_fail(world, "a node says that its locked replicas hold no deleted keys");
+}
+
 /* K8. */
 static void play_drained(struct world *world)
 {
@@ -254,6 +306,8 @@ static const struct scenario scenarios[] = {
 	{ "locked-witness", "one of two copies is locked, and the witness stands in", witnessed, play_witness },
 	{ "locked-lost", "a node loses its journal while a replica is locked", plain, play_lost_journal },
 	{ "locked-erasure", "a replica is locked beyond its erasure deadline", erasing, play_erasure },
+	{ "locked-new-debt", "a node crashes as it closes a replica with a new debt", erasing, play_new_debt },
+	{ "locked-all", "a node reports on its replicas while all of them are locked", plain, play_all_policies },
 	{ "locked-drained", "a node is drained while a replica is locked", with_spares, play_drained },
 	{ "locked-small-disk", "the journal outgrows its limit while a replica is locked", busy, play_small_disk },
 };

@@ -7,9 +7,11 @@
 #include <string.h>
 
 #include "server/node/node_internal.h"
+#include "tests/sim/backups.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/eraser.h"
 #include "tests/sim/found.h"
+#include "tests/sim/keys.h"
 #include "tests/sim/story.h"
 
 #define KEYS	 "k/"
@@ -414,6 +416,51 @@ static void play(struct world *world)
 	eraser_stop();
 }
 
+static void set_key_access(struct world *world, enum key_access access)
+{
+	for (unsigned i = 0; i < REPLICAS; i++)
+		keys_set_access(world, replica_slot(world, i), KEY_OF_NODE, access);
+	story_wait_ms(world, 5000);
+}
+
+/* Rule K12 of docs/internals/locking.md. The target is down during the erasure, so only the outbox has the exclusion.
+ */
+static void play_locked(struct world *world)
+{
+	memset(&run, 0, sizeof(run));
+	keys_enable(world);
+	if (!apply_policies(world))
+		return;
+	struct sim_target *target = &world->backups->targets[TARGET_EU];
+
+	world->reply_filter = route_reply;
+	restore_job_start(&run.job, world, 0);
+	eraser_start(world, world->nodes[0].region);
+	const struct restore_name *victim = restore_subject(world);
+
+	hold_new_ticket(world);
+	target->down_until_ns = UINT64_MAX;
+	eraser_delete(victim, false);
+	AWAIT(world, victim_is_gone(world, HOME) && victim_is_gone(world, DIRECTORY), "the erasure of a subject");
+	set_key_access(world, KEY_REVOKED);
+	target->down_until_ns = 0;
+	run.job.may_fail = true;
+	restore_job_renew_ticket(&run.job);
+	AWAIT(world, run.job.failure[0] != '\0' || restore_job_is_idle(&run.job), "a ticket or its refusal");
+	if (run.job.failure[0] == '\0' && !victim->excluded)
+		world_fail(world, "a restore may write a subject whose exclusion is in a locked replica");
+	if (strstr(run.job.failure, "policy " RESTORE_JOB_HOME " is locked") == NULL)
+		world_fail(world, "the refusal does not name the locked policy: %s", run.job.failure);
+	set_key_access(world, KEY_GRANTED);
+	run.job.may_fail = false;
+	restore_job_renew_ticket(&run.job);
+	AWAIT(world, restore_job_is_idle(&run.job), "a ticket");
+	if (!victim->excluded)
+		world_fail(world, "the exclusion does not reach the target after the key is back");
+	restore_job_stop(&run.job);
+	eraser_stop();
+}
+
 static void fence_knobs(struct world_knobs *knobs)
 {
 	story_calm(knobs);
@@ -426,5 +473,6 @@ static void fence_knobs(struct world_knobs *knobs)
 static const struct scenario scenarios[] = {
 	{ "restore-fence", "a running restore never brings back a name whose erasure was confirmed", fence_knobs,
 		play },
+	{ "locked-restore", "a restore fails while a locked replica may have an exclusion", fence_knobs, play_locked },
 };
 const struct stories stories_restore_fence = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -25,7 +25,7 @@ static int refuse(
 	const struct session *session, const struct map_node *node, const struct backup_target *target, const char *why)
 {
 	return fail(session->invocation, "DOM-E001", "the restore could undo recent erasures, so it was not started",
-		"make the target writable from that node, and repeat the command",
+		"make the target writable from that node, or unlock the policy if one is named, and repeat the command",
 		"%s cannot store exclusions in target %s: %s", node->place.text, target->name, why);
 }
 

@@ -1,12 +1,14 @@
 /* The command that erases a subject, or opens it in a new home, also writes an outbox row, whose version is that of
  * the event. A pass reads a shard's rows a slice at a time and stores them in every target that may hold their
  * subjects. Only then does a leader delete them (E4). Any replica can make a pass, since the rows are committed. */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/time_units.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/core.h"
 #include "server/node/directory/subject_rows.h"
+#include "server/node/encryption/locking.h"
 #include "wire/txn.h"
 
 enum { ROW_TYPES = 2, PASS_GAP_MS = 20, RECHECK_MS = 500, RETRY_MS = 5000, IDLE_MS = 120000 };
@@ -120,6 +122,44 @@ enum exclusion_outcome exclusion_outbox_flush(
 	if (outcome == EXCLUSION_PENDING && (!outbox->running || outbox->began_ns <= since_ns))
 		schedule(node, outbox, since_ns + 1);
 	return outcome;
+}
+
+struct locked_home {
+	struct node *node;
+	uint64_t target;
+	uint64_t group, policy; /* Of the replica that was found; group 0 if none was. */
+};
+
+static void find_locked_home(void *arg, uint64_t group, uint64_t replica, uint64_t policy)
+{
+	struct locked_home *found = arg;
+	const struct map_binding *binding;
+
+	(void)replica;
+	for (uint32_t i = 0; found->group == 0 && (binding = subject_jobs_binding(found->node, i)) != NULL; i++) {
+		if ((policy == 0 || subject_may_live_in(binding, policy)) &&
+			backup_target_may_hold_subjects(node_map_in_force(found->node), binding, found->target)) {
+			found->group = group;
+			found->policy = policy;
+		}
+	}
+}
+
+/* The other replicas cannot be relied on, since a key is usually revoked for all of them. */
+enum status exclusion_outboxes_readable(
+	struct node *node, const struct exclusion_target *target, struct backup_error *error)
+{
+	struct locked_home found = { .node = node, .target = target->id };
+
+	locking_each_copy(node, find_locked_home, &found);
+	if (found.group == 0)
+		return STATUS_OK;
+	const struct policy *policy = map_policy_find(node_map_in_force(node), found.policy);
+
+	return backup_fail(error, STATUS_KEY_UNAVAILABLE,
+		"%s%s is locked, and shard %" PRIu64 " may have erasures or moves that the target lacks; "
+		"restore access to the policy's encryption key",
+		policy != NULL ? "policy " : "a policy", policy != NULL ? policy->name : "", found.group);
 }
 
 /* False for a row that is gone, or that a split has left behind. */

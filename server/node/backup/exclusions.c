@@ -315,14 +315,18 @@ static void map_changed(struct node *node)
 		node_wake(node, SERVICE_ID(backup_exclusions), 0);
 }
 
-/* Asks for everything that this node holds to be stored in the target, as of `since_ns`. */
-static enum exclusion_outcome flush(struct node *node, struct exclusion_target *target, uint64_t since_ns)
+/* Asks for everything that this node holds to be stored in the target, as of `since_ns`. Sets `error` if that
+ * has failed. */
+static enum exclusion_outcome flush(
+	struct node *node, struct exclusion_target *target, uint64_t since_ns, struct backup_error *error)
 {
 	if (backup_exclusions_state(node)->file.loaded != NULL)
 		return EXCLUSION_PENDING;
 	if (target->queued == 0 &&
 		!backup_access_needed(node, backup_target_find(&node_map_in_force(node)->backup, target->id)))
 		return EXCLUSION_DONE;
+	if (exclusion_outboxes_readable(node, target, error) != STATUS_OK)
+		return EXCLUSION_FAILED;
 	enum exclusion_outcome worst = exclusion_rounds_ask(node, &target->stores, since_ns);
 
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
@@ -333,12 +337,14 @@ static enum exclusion_outcome flush(struct node *node, struct exclusion_target *
 		const enum exclusion_outcome outcome = exclusion_outbox_flush(node, hosted, target, since_ns);
 		worst = outcome > worst ? outcome : worst;
 	}
+	*error = target->error;
 	return worst;
 }
 
 void exclusions_flush_requested(struct node *node, const struct verb_call *call)
 {
 	struct unpacker unpacker;
+	struct backup_error error;
 	struct message reply;
 	struct packer packer;
 	uint8_t answer[16];
@@ -357,10 +363,11 @@ void exclusions_flush_requested(struct node *node, const struct verb_call *call)
 		return;
 	}
 	struct exclusion_target *target = listed != NULL ? exclusion_target_of(node, listed->id) : NULL;
-	const enum exclusion_outcome outcome = target != NULL ? flush(node, target, since_ns) : EXCLUSION_PENDING;
+	const enum exclusion_outcome outcome =
+		target != NULL ? flush(node, target, since_ns, &error) : EXCLUSION_PENDING;
 
 	if (outcome == EXCLUSION_FAILED) {
-		verb_reply(node, call, STATUS_INVALID, target->error.text);
+		verb_reply(node, call, STATUS_INVALID, error.text);
 		return;
 	}
 	pack_init(&packer, answer, sizeof(answer));

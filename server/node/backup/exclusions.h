@@ -73,6 +73,9 @@ void exclusion_outbox_notice(struct node *node, const struct hosted *hosted); /*
 /* Whether the target has all rows that the replica had applied at `since_ns`. */
 enum exclusion_outcome exclusion_outbox_flush(
 	struct node *node, const struct hosted *hosted, const struct exclusion_target *target, uint64_t since_ns);
+/* KEY_UNAVAILABLE if a locked replica may have rows for the target. */
+enum status exclusion_outboxes_readable(
+	struct node *node, const struct exclusion_target *target, struct backup_error *error) MUST;
 void exclusion_outboxes_run(struct node *node);
 void exclusion_outboxes_close(struct node *node);
 

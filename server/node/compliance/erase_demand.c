@@ -4,6 +4,7 @@
 #include "server/node/compliance/erase_search.h"
 #include "server/node/compliance/erasure.h"
 #include "server/node/core.h"
+#include "server/node/encryption/locking.h"
 
 enum {
 	POLL_MS = 20,
@@ -140,6 +141,13 @@ uint64_t erase_demand_run(struct node *node)
 	return next_ns;
 }
 
+/* Its files cannot be checked, and it counts after reopening too, as after a restart. */
+static void count_locked(void *backlog, uint64_t group, uint64_t replica, uint64_t policy)
+{
+	(void)group, (void)replica, (void)policy;
+	((struct erase_backlog *)backlog)->deletions++;
+}
+
 struct erase_backlog erase_backlog(const struct node *node)
 {
 	struct erase_backlog backlog = { 0 };
@@ -147,12 +155,13 @@ struct erase_backlog erase_backlog(const struct node *node)
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		const struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted == NULL || hosted == node_meta(node) || driver_is_witness(hosted->driver))
+		if (hosted == NULL || hosted == node_meta(node) || hosted->closing || driver_is_witness(hosted->driver))
 			continue;
 		const uint64_t deleted = driver_last_deletion(hosted->driver);
 		backlog.deletions += deleted != 0 && !cleaned_through(hosted, deleted);
 		backlog.demands += is_pending(hosted) || erase_search_is_pending(hosted);
 	}
+	locking_each_copy(node, count_locked, &backlog);
 	return backlog;
 }
 

@@ -381,6 +381,14 @@ void erasure_closing(struct node *node, struct hosted *hosted)
 	look_by(node, now_of(node));
 }
 
+void erasure_store(struct node *node)
+{
+	if (!erasure_state(node)->dirty)
+		return;
+	store(node);
+	erasure_state(node)->dirty = true; /* The records of the other replicas are still to be updated. */
+}
+
 /* NULL unless the closed replica may hold deleted or overwritten data. */
 static struct erasure *closed_debt(const struct node *node, const struct closed_replica *closed)
 {

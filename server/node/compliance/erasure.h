@@ -63,6 +63,8 @@ void erasure_leaving(struct node *node, uint64_t group, uint64_t replica, uint64
 void erasure_left(struct node *node, uint64_t replica);
 /* Before a replica is closed: notes what it owes, which it takes up again when it is reopened. */
 void erasure_closing(struct node *node, struct hosted *hosted);
+/* Stores what was noted without the usual delay. If the disk is full, that is tried again later. */
+void erasure_store(struct node *node);
 /* Before `child` gets hard links to the files of `parent`: it takes over the deadline for what was deleted in them.
  * Returns false, and must be called again, if that could not be stored. */
 bool erasure_inherit(struct node *node, struct hosted *child, struct hosted *parent) MUST;

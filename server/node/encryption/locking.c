@@ -5,6 +5,7 @@
 #include "base/array.h"
 #include "base/time_units.h"
 #include "server/node/closed.h"
+#include "server/node/compliance/erasure.h"
 
 enum { RETRY_MS = 20 };
 
@@ -80,17 +81,46 @@ void locking_each(const struct node *node, locking_replica_fn *fn, void *arg)
 	}
 }
 
+static bool is_witness(const struct node *node, const struct closed_replica *closed)
+{
+	const struct map_shard *shard = map_shard_find(node_map_in_force(node), closed->group);
+	const struct map_replica *own =
+		shard != NULL ? map_replica_on(shard->replicas, shard->replica_count, node_self(node)) : NULL;
+
+	return own != NULL && own->replica == closed->replica && own->role == ROLE_WITNESS;
+}
+
+void locking_each_copy(const struct node *node, locking_replica_fn *fn, void *arg)
+{
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+
+		if (hosted != NULL && hosted->closing && !driver_is_witness(hosted->driver))
+			fn(arg, hosted->group, driver_replica_id(hosted->driver), hosted->key_policy);
+	}
+	for (size_t i = 0; i < node_closed_count(node); i++) {
+		const struct closed_replica *closed = node_closed_at(node, i);
+
+		if (!is_witness(node, closed))
+			fn(arg, closed->group, closed->replica, closed->policy);
+	}
+}
+
 /* A replica that has stopped is closed even if its policy is no longer held. Returns false if one is left. */
 static bool close_replicas(struct node *node)
 {
-	bool done = true;
+	bool done = true, stopped = false;
 
 	for (size_t i = 0; i < node_hosted_slots(node) && !node_failed(node); i++) {
 		struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted != NULL && !hosted->closing && locking_holds(node, hosted->key_policy))
+		if (hosted != NULL && !hosted->closing && locking_holds(node, hosted->key_policy)) {
 			hosted_stop(node, hosted);
+			stopped = true;
+		}
 	}
+	if (stopped && !node_failed(node))
+		erasure_store(node); /* Closing flushes the engines, after which a replay would not find a new debt. */
 	for (size_t i = 0; i < node_hosted_slots(node) && !node_failed(node);) {
 		struct hosted *hosted = node_hosted_at(node, i);
 

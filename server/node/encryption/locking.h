@@ -19,6 +19,9 @@ bool locking_closed(const struct node *node, uint64_t policy);
 /* Visits the closed replicas, including those that are about to be reopened. */
 typedef void locking_replica_fn(void *arg, uint64_t group, uint64_t replica, uint64_t policy);
 void locking_each(const struct node *node, locking_replica_fn *fn, void *arg);
+/* Visits the stopped and closed replicas that may have data, which leaves out witnesses. `policy` is 0 if it is
+ * unknown. Whatever reports on all of the node's data must count these. */
+void locking_each_copy(const struct node *node, locking_replica_fn *fn, void *arg);
 
 /* Whether another node has recently said that it holds the policy. Safety never depends on this. */
 bool locking_peer_holds(const struct node *node, uint64_t peer, uint64_t policy);

@@ -15,6 +15,7 @@
 #include "server/node/control/map_gate.h"
 #include "server/node/control/outside.h"
 #include "server/node/directory/subject_jobs.h"
+#include "server/node/encryption/locking.h"
 #include "server/node/large/collector.h"
 #include "server/node/placement/rtt.h"
 #include "server/node/telemetry/lag.h"
@@ -375,6 +376,19 @@ static bool leader_of_late(const struct node *node, const struct hosted *hosted)
 		       liveness_alive(node->liveness, hosted->leader_seen, then_ns));
 }
 
+struct locked_count {
+	const struct policy *only; /* NULL: all policies. */
+	uint32_t replicas;
+};
+
+static void count_locked(void *arg, uint64_t group, uint64_t replica, uint64_t policy)
+{
+	struct locked_count *count = arg;
+
+	(void)group, (void)replica;
+	count->replicas += count->only == NULL || count->only->id == policy;
+}
+
 struct node_service node_service(struct node *node, struct node_time time, const char *policy_name)
 {
 	const struct policy *policy =
@@ -397,5 +411,10 @@ struct node_service node_service(struct node *node, struct node_time time, const
 		service.replicas++;
 		service.serving += leader_of_late(node, hosted);
 	}
+	struct locked_count locked = { .only = policy };
+
+	if (policy_name == NULL || policy != NULL)
+		locking_each_copy(node, count_locked, &locked);
+	service.replicas += locked.replicas;
 	return service;
 }
