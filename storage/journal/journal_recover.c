@@ -23,9 +23,9 @@ struct found { /* a segment file */
 	uint64_t sequence, size;
 	struct disk_file *file;
 	struct segment_header header;
-	bool headed;		       /* the header is good and says that this segment was begun under this name */
-	bool begun;		       /* headed, or there is a batch in it */
-	bool has_encrypted, has_plain; /* As in struct recover, if the segment is needed. */
+	bool headed; /* the header is good and says that this segment was begun under this name */
+	bool begun;  /* headed, or there is a batch in it */
+	bool has_encrypted, has_plain, has_unknown_key; /* As in struct recover, if the segment is needed. */
 };
 
 struct window { /* a sliding view of one file */
@@ -45,10 +45,10 @@ struct recover {
 	/* of the walk under way */
 	const struct found *at;
 	uint64_t records;
-	bool has_encrypted, has_plain; /* Entries of that kind were found. */
-	uint64_t flush;		       /* number of the last batch that was walked; 0: none */
-	uint64_t needed;	       /* of the last MARK of a batch that is whole or proven */
-	uint64_t end;		       /* behind the last good byte */
+	bool has_encrypted, has_plain, has_unknown_key; /* Entries of that kind were found. */
+	uint64_t flush;					/* number of the last batch that was walked; 0: none */
+	uint64_t needed;				/* of the last MARK of a batch that is whole or proven */
+	uint64_t end;					/* behind the last good byte */
 	bool cut;
 };
 
@@ -148,6 +148,9 @@ static void apply_entry(struct recover *recover, struct group_log *log, const st
 	struct journal_index *index = &recover->journal->index;
 	bool lost = record->type == RECORD_LOST;
 	recover->has_encrypted = recover->has_encrypted || (!lost && record->key != DATA_KEY_NONE);
+	struct data_key key;
+	if (!lost && record->key != DATA_KEY_NONE && !recover->has_unknown_key)
+		recover->has_unknown_key = !data_keys_find(recover->journal->keys.data_keys, record->key, &key);
 	recover->has_plain = recover->has_plain || (!lost && record->key == DATA_KEY_NONE);
 	if (record->index <= log->base_index)
 		return;
@@ -602,12 +605,13 @@ static void walk_chain(struct recover *recover, struct found **chain, size_t cou
 		}
 		fail(recover, index_segment_add(&journal->index, found->sequence));
 		recover->records = 0;
-		recover->has_encrypted = recover->has_plain = false;
+		recover->has_encrypted = recover->has_plain = recover->has_unknown_key = false;
 		window_turn(recover, found);
 		journal->unknown_loss = journal->unknown_loss || (found->headed && found->header.unknown_loss);
 		walk_segment(recover, limit, !known, found->headed ? found->header.first_flush : 0);
 		found->has_encrypted = recover->has_encrypted;
 		found->has_plain = recover->has_plain;
+		found->has_unknown_key = recover->has_unknown_key;
 		if (next && (!known || recover->flush + 1 != next->header.first_flush))
 			unknown_loss(recover);
 		fail(recover, journal_segment_push(journal, (struct segment){ .sequence = found->sequence,
@@ -685,7 +689,9 @@ static void note_encryption(struct recover *recover)
 		segment->encrypted = (found->headed && found->header.encrypted) || found->has_encrypted;
 		segment->no_plain_text = found->headed && found->header.no_plain_text && !found->has_plain;
 		if (segment->encrypted || !found->headed)
-			fail(recover, journal_usage_scan(&journal->usage, segment->sequence, segment->file));
+			fail(recover,
+				journal_usage_scan(&journal->usage, segment->sequence, segment->file,
+					journal->keys.data_keys, !segment->no_plain_text && !found->has_unknown_key));
 		journal->keys.encrypting = journal->keys.encrypting || segment->encrypted;
 	}
 }

@@ -63,24 +63,36 @@ bool journal_usage_add(struct journal_usage *usage, uint64_t segment, uint32_t k
 	return true;
 }
 
+struct scan {
+	struct journal_usage *usage;
+	uint64_t segment;
+	struct data_keys *keys;
+	bool known_only;
+};
+
 /* It does not skip an envelope's text, since a later batch may have been written over it. */
-static bool scan_window(struct journal_usage *usage, uint64_t segment, const uint8_t *window, size_t size)
+static bool scan_window(const struct scan *scan, const uint8_t *window, size_t size)
 {
 	struct envelope envelope;
+	struct data_key known;
 
 	for (size_t at = 0; at < SCAN_STEP && at + ENVELOPE_HEADER_SIZE <= size; at += ENVELOPE_ALIGNMENT) {
 		if (memcmp(window + at, ENVELOPE_MAGIC, ENVELOPE_MAGIC_SIZE) != 0 ||
 			!envelope_parse(bytes_of(window + at, size - at), &envelope))
 			continue;
-		if (!journal_usage_add(
-			    usage, segment, envelope.key, record_size((uint64_t)ENVELOPE_HEADER_SIZE + envelope.size)))
+		if (scan->known_only && !data_keys_find(scan->keys, envelope.key, &known))
+			continue;
+		if (!journal_usage_add(scan->usage, scan->segment, envelope.key,
+			    record_size((uint64_t)ENVELOPE_HEADER_SIZE + envelope.size)))
 			return false;
 	}
 	return true;
 }
 
-enum status journal_usage_scan(struct journal_usage *usage, uint64_t segment, struct disk_file *file)
+enum status journal_usage_scan(
+	struct journal_usage *usage, uint64_t segment, struct disk_file *file, struct data_keys *keys, bool known_only)
 {
+	const struct scan scan = { usage, segment, keys, known_only };
 	const size_t capacity = SCAN_STEP + ENVELOPE_HEADER_SIZE;
 	uint8_t *window = malloc(capacity);
 	enum status status = window ? STATUS_OK : STATUS_NO_MEMORY;
@@ -88,7 +100,7 @@ enum status journal_usage_scan(struct journal_usage *usage, uint64_t segment, st
 
 	for (uint64_t offset = 0; status == STATUS_OK && got == capacity; offset += SCAN_STEP) {
 		status = disk_read(file, offset, window, capacity, &got);
-		if (status == STATUS_OK && !scan_window(usage, segment, window, got))
+		if (status == STATUS_OK && !scan_window(&scan, window, got))
 			status = STATUS_NO_MEMORY;
 	}
 	free(window);

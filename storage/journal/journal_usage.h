@@ -17,8 +17,10 @@ struct journal_usage {
 void journal_usage_deinit(struct journal_usage *usage);
 /* Ignores DATA_KEY_NONE. False if out of memory. */
 bool journal_usage_add(struct journal_usage *usage, uint64_t segment, uint32_t key, uint64_t bytes) MUST;
-/* Adds every envelope in the file, also those of torn batches and of its earlier names. Reads all of it. */
-enum status journal_usage_scan(struct journal_usage *usage, uint64_t segment, struct disk_file *file) MUST;
+/* Adds every envelope in the file, also those of torn batches and of its earlier names. Reads all of it. With
+ * `known_only`, it skips those whose key is not in `keys`: a value in plain text may look like an envelope. */
+enum status journal_usage_scan(struct journal_usage *usage, uint64_t segment, struct disk_file *file,
+	struct data_keys *keys, bool known_only) MUST;
 void journal_usage_rename(struct journal_usage *usage, uint64_t from, uint64_t to);
 void journal_usage_drop(struct journal_usage *usage, uint64_t segment);
 void journal_usage_report(const struct journal_usage *usage, key_usage_fn *fn, void *arg);

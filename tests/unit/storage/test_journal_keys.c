@@ -400,6 +400,40 @@ static void fill_segments(struct journal *journal, unsigned count, size_t body_s
 	}
 }
 
+/* A node does not start if its journal names a key that it lacks, so a user's value must not be able to name one. */
+static void a_plain_body_in_a_recycled_file_names_no_key(void **state)
+{
+	enum { FOREIGN_KEY = 5, ALIGNMENTS = 8 };
+	struct journal *journal = open_with_keys();
+	struct sealer sealer = { .cipher = cipher_new(&OTHER_SECRET), .key = FOREIGN_KEY };
+	const struct bytes text = bytes_text("x");
+	uint8_t body[ALIGNMENTS * (ENVELOPE_HEADER_SIZE + 1)];
+	size_t size = 0, foreign = 0;
+
+	(void)state;
+	while (size < sizeof(body))
+		size += sealer_seal(&sealer, &text, 1, body + size);
+	sealer_close(&sealer);
+	for (unsigned i = 0; i < 3000; i++) {
+		struct journal_entry entry = next_canary(journal, SHARD);
+
+		entry.body = bytes_of(body + i % ALIGNMENTS, sizeof(body) - ALIGNMENTS);
+		assert_int_equal(journal_append_entry(journal, &entry, NULL), STATUS_OK);
+	}
+	while (flush_once(journal))
+		continue;
+	fill_segments(journal, 1, 80 << 10);
+	enable();
+	fill_segments(journal, 6, 65 << 10);
+	journal = reopen(journal);
+	scan_files();
+	for (size_t i = 0; i < in_files.count; i++)
+		foreign += in_files.envelopes[i].key == FOREIGN_KEY;
+	assert_true(foreign > 0);
+	assert_int_equal(usage_of(journal, FOREIGN_KEY), 0);
+	journal_close(journal);
+}
+
 /* Small batches leave gaps, in which a recycled file keeps what it had. */
 static void recycled_files_count_until_they_are_erased(void **state)
 {
@@ -566,6 +600,7 @@ int main(void)
 		KEYS_TEST(without_keys_nothing_is_lost_or_written_in_plain_text),
 		KEYS_TEST(damage_in_a_locked_group_is_reported_by_the_replay),
 		KEYS_TEST(an_undeclared_group_keeps_its_policy),
+		KEYS_TEST(a_plain_body_in_a_recycled_file_names_no_key),
 		KEYS_TEST(recycled_files_count_until_they_are_erased),
 		KEYS_TEST(a_rewrite_includes_what_is_pending_or_being_copied),
 		KEYS_TEST(the_largest_plain_entry_can_be_encrypted),
