@@ -216,6 +216,13 @@ static enum status attach_journal(struct node *node)
 			hosted_protect(node, hosted, hosted->key_policy);
 		i++;
 	}
+	/* Otherwise a rewrite would put their plain entries under the node's key, which no lock covers. */
+	for (size_t i = 0; i < node->closed_count; i++) {
+		const struct closed_replica *closed = &node->closed[i];
+
+		if (closed->policy != 0 && journal_protect(node->journal, closed->group, closed->policy) != STATUS_OK)
+			return STATUS_NO_MEMORY;
+	}
 	return STATUS_OK;
 }
 

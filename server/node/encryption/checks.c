@@ -158,9 +158,11 @@ void locks_apply(struct node *node)
 		if (!key->active || key->policy == NODE_POLICY)
 			continue;
 		const bool locked = policy_locked(node, key->policy);
-		if (locked && !locking_holds(node, key->policy))
+		if (locked && !locking_holds(node, key->policy)) {
 			locking_close(node, key->policy);
-		else if (!locked && locking_holds(node, key->policy))
+		} else if (!locked && locking_holds(node, key->policy)) {
 			locking_reopen(node, key->policy);
+			rewrite_unlocked(node);
+		}
 	}
 }

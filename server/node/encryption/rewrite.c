@@ -71,6 +71,15 @@ static void rewrite_journal(struct node *node)
 	node_flush_wanted(node);
 }
 
+/* Passes over the journal leave a locked policy's plain entries, and so have backed off. */
+void rewrite_unlocked(struct node *node)
+{
+	struct rewriting *rewriting = &encryption_state(node)->rewriting;
+
+	rewriting->passes = 0;
+	rewriting->erase_ns = 0;
+}
+
 void rewrite_run(struct node *node)
 {
 	if (!encryption_active(node) || node_resigning(node))

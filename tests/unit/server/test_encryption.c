@@ -291,6 +291,30 @@ static void test_plain_data_is_rewritten_once_every_policy_has_its_key(void **st
 	assert_int_equal(events[ENCRYPTION_REWRITTEN], 1);
 }
 
+static void test_a_policy_that_starts_locked_is_not_rewritten_under_the_node_key(void **state)
+{
+	const struct encryption_settings wanted = settings;
+
+	(void)state;
+	settings = (struct encryption_settings){ 0 };
+	create_cluster();
+	assert_int_equal(ask(OPERATION_PUT, "owned", CANARY), STATUS_OK);
+	stop();
+	settings = wanted;
+	assert_int_equal(try_start(), STATUS_OK);
+	WITHIN(CHECK_S, encryption_active(node));
+	stop();
+	assert_true(shell("grep -rq " CANARY " journal"));
+	OWN_KEY->mode = KEY_REVOKED;
+	start();
+	pass(REWRITE_WITHIN_S);
+	assert_true(shell("grep -rq " CANARY " journal"));
+	OWN_KEY->mode = KEY_WORKS;
+	WITHIN(120, bytes_due() == 0);
+	assert_false(canary_is_on_disk());
+	assert_true(serves("owned"));
+}
+
 static void test_an_outer_rotation_keeps_the_data_keys(void **state)
 {
 	(void)state;
@@ -485,6 +509,7 @@ int main(void)
 		TEST(test_a_refusal_locks_at_once_and_survives_a_restart),
 		TEST(test_a_policy_waits_for_its_own_key),
 		TEST(test_plain_data_is_rewritten_once_every_policy_has_its_key),
+		TEST(test_a_policy_that_starts_locked_is_not_rewritten_under_the_node_key),
 		TEST(test_an_outer_rotation_keeps_the_data_keys),
 		TEST(test_a_changed_setting_needs_the_previous_key_once),
 		TEST(test_a_key_replaced_under_its_name_falls_back_to_the_previous_one),
