@@ -20,7 +20,7 @@ static bool shell(const char *command)
 	char line[600];
 
 	snprintf(line, sizeof(line), "cd %s && %s", data, command);
-	return system(line) == 0;
+	return system(line) == 0; /* NOLINT(cert-env33-c): the tests write every command. */
 }
 
 static bool canary_is_on_disk(void)
