@@ -99,7 +99,7 @@ void model_keys_use(struct engine_shared *shared, uint64_t id)
 		return;
 	if (files->count == 1 && files->ids[0] == data_keys_for_writing(keys_of(shared), NODE_POLICY) &&
 		files->ids[0] == DATA_KEY_NONE)
-		return; /* Most runs have no keys, and every read comes here. */
+		return;				/* Most runs have no keys, and every read comes here. */
 	assert(!model_keys_locked(shared, id)); /* It is in use, so no key of its files is locked or retired. */
 	add_key(files, key_for_writing(shared, id));
 }

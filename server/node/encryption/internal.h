@@ -211,7 +211,7 @@ void usage_close(struct node *node);
 void rewrite_run(struct node *node);
 void retire_measured(struct node *node);
 void rewrite_unlocked(struct node *node); /* A policy's key is back. */
-void retire_settle(struct node *node); /* Takes the result of a search. */
+void retire_settle(struct node *node);	  /* Takes the result of a search. */
 void retire_close(struct node *node);
 
 /* record.c */
