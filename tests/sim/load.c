@@ -247,7 +247,10 @@ static void finish(struct world *world, struct sim_client *client, struct sim_op
 		world->stats.unknown++;
 	else
 		world->stats.refused++;
-	if (action->status == STATUS_RESIDENCY_REFUSED && record->key < world->knobs.keys &&
+	/* A node that restarts just after the cluster's creation may hand out a map from before the first binding. */
+	const struct cluster_map *map = router_map(client->router);
+	const bool unbound = map->binding_count == 0;
+	if (action->status == STATUS_RESIDENCY_REFUSED && record->key < world->knobs.keys && !unbound &&
 		!(world->removed >> client->region & 1)) /* who is in no region is nobody's client */
 		world_fail(world, "client %u was refused by residency where all may read and write", client->number);
 	operation->busy = false;
