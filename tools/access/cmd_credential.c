@@ -168,7 +168,7 @@ static int run(const struct invocation *invocation, bool is_token)
 	if (code == EXIT_OK)
 		code = read_principal(&command);
 	if (code == EXIT_OK && command.has_secret)
-		code = secret_obtain(invocation, is_token, &command.secret);
+		code = secret_obtain(invocation, is_token ? command.name : NULL, &command.secret);
 	if (code == EXIT_OK)
 		code = access_session_open(&command.session, invocation);
 	if (code == EXIT_OK)

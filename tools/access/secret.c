@@ -54,6 +54,20 @@ static const char *secret_flaw(struct bytes secret, bool is_token)
 	return NULL;
 }
 
+/* Whether this is the NAME:SECRET that domctl prints for a generated token. Other secrets may contain a colon. */
+static bool is_printed_token(const char *line, size_t size, const char *token)
+{
+	const size_t start = strlen(token) + 1;
+
+	if (size != start + 2 * (size_t)RANDOM_SIZE || memcmp(line, token, start - 1) != 0 || line[start - 1] != ':')
+		return false;
+	for (size_t i = start; i < size; i++) {
+		if ((line[i] < '0' || line[i] > '9') && (line[i] < 'a' || line[i] > 'f'))
+			return false;
+	}
+	return true;
+}
+
 static int hash(const struct invocation *invocation, struct bytes text, uint32_t iterations, struct new_secret *secret)
 {
 	const enum status status = password_hash_new(text, iterations, &secret->hash);
@@ -75,7 +89,7 @@ static int generate(const struct invocation *invocation, struct new_secret *secr
 	return hash(invocation, bytes_text(secret->generated), PASSWORD_ITERATIONS_RANDOM, secret);
 }
 
-int secret_obtain(const struct invocation *invocation, bool is_token, struct new_secret *secret)
+int secret_obtain(const struct invocation *invocation, const char *token, struct new_secret *secret)
 {
 	const char *path = flag_text(invocation, "secret-file");
 	char line[LINE_MAX_SIZE];
@@ -85,9 +99,13 @@ int secret_obtain(const struct invocation *invocation, bool is_token, struct new
 	if (path == NULL)
 		return generate(invocation, secret);
 	int code = read_line(invocation, path, line, &size);
-	const char *flaw = secret_flaw(bytes_of(line, size), is_token);
+	const char *flaw = secret_flaw(bytes_of(line, size), token != NULL);
 	if (code == EXIT_OK && flaw != NULL)
 		code = fail(invocation, "DOM-G011", "invalid secret", generate_fix, "%s", flaw);
+	if (code == EXIT_OK && token != NULL && is_printed_token(line, size, token))
+		code = fail(invocation, "DOM-G011", "invalid secret",
+			"pass only the part after the colon: `cut -d: -f2 FILE | domctl ... --secret-file -`",
+			"the file has a whole token, NAME:SECRET");
 	if (code == EXIT_OK)
 		code = hash(invocation, bytes_of(line, size), PASSWORD_ITERATIONS_CHOSEN, secret);
 	password_wipe(line, sizeof(line));

@@ -11,7 +11,8 @@ struct new_secret {
 	char generated[PASSWORD_LENGTH_MAX + 1]; /* Empty if the user supplied the secret. */
 };
 
-/* Reads --secret-file if it is given, and generates a secret otherwise. Returns an exit code. */
-int secret_obtain(const struct invocation *invocation, bool is_token, struct new_secret *secret);
+/* Reads --secret-file if it is given, and generates a secret otherwise. `token` is the token's name, or
+ * NULL for a Redis user. Returns an exit code. */
+int secret_obtain(const struct invocation *invocation, const char *token, struct new_secret *secret);
 
 #endif
