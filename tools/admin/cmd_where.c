@@ -69,8 +69,8 @@ int run_key_where(const struct invocation *invocation)
 		{ .title = "SHARD", .field = "shard", .right = true }, { .title = "POLICY", .field = "policy" },
 		{ .title = "REPLICA", .field = "replica", .right = true }, { .title = "REGION", .field = "region" },
 		{ .title = "NODE", .field = "label" }, { .title = "ROLE", .field = "duty" },
-		{ .title = "LAG", .field = "lag", .right = true }, { .title = "PLACE", .field = "place", .wide = true },
-		{ 0 } };
+		{ .title = "LAG-ENTRIES", .field = "lag", .right = true },
+		{ .title = "PLACE", .field = "place", .wide = true }, { 0 } };
 	static struct statuses statuses;
 	struct session session;
 	json_t *items = json_array();
