@@ -129,12 +129,20 @@ static bool endpoints_valid(const char *text)
 	}
 }
 
-static const char *connect_fix(const char *why)
+/* NULL unless the node refused our certificate for a reason that no retry changes. */
+static const char *own_certificate_fix(const char *why)
 {
 	if (strstr(why, "alert certificate revoked") != NULL)
 		return "this certificate is revoked; ask for a new one";
 	if (strstr(why, "alert certificate expired") != NULL)
 		return "this certificate has expired; ask for a new one";
+	return NULL;
+}
+
+static const char *connect_fix(const char *why)
+{
+	if (own_certificate_fix(why) != NULL)
+		return own_certificate_fix(why);
 	if (certificate_fault_of(why) == CERTIFICATE_FAULT_EXPIRED)
 		return "the node's certificate or its CA has expired; issue a new one and send the node SIGHUP";
 	if (certificate_fault_of(why) == CERTIFICATE_FAULT_NOT_YET_VALID)
@@ -183,7 +191,8 @@ static int connect_session(
 	if (invocation->timeout_ms < 3000)
 		options.connect_timeout_ms = invocation->timeout_ms;
 	status = dom_connect(&options, &session->client);
-	if (status == DOM_OK || (status == DOM_CANNOT_CONNECT && !required))
+	if (status == DOM_OK ||
+		(status == DOM_CANNOT_CONNECT && !required && own_certificate_fix(dom_connect_message()) == NULL))
 		return EXIT_OK;
 	snprintf(what, sizeof(what), "cannot reach the cluster at %.100s", invocation->endpoint);
 	return fail(invocation, error_code_of(status, false), what, connect_fix(dom_connect_message()), "%s",
