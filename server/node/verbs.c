@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "policy/access/admin_rules.h"
+#include "policy/backup_task.h"
 #include "server/node/access/gate.h"
 #include "server/node/core.h"
 #include "server/node/reply.h"
@@ -207,6 +208,17 @@ static bool guard_admits(const struct guard *guard, const struct node *node, con
 	return false;
 }
 
+/* One verb carries every kind of backup task. Auditors may use the kind that only lists a target. */
+static uint8_t callers_of(const struct verb *verb, struct bytes body)
+{
+	struct backup_task task;
+
+	if (verb->requested == backup_task_requested && backup_task_decode(body, &task) &&
+		task.kind == BACKUP_TASK_LIST)
+		return READERS;
+	return verb->callers;
+}
+
 void verb_requested(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
@@ -215,7 +227,7 @@ void verb_requested(
 	const struct guard *guard = verb->guard;
 	const bool needs_backups = guard != NULL && guard->needs_backups;
 
-	if (node_access_refuses_verb(node, &call, verb->callers))
+	if (node_access_refuses_verb(node, &call, callers_of(verb, call.body)))
 		return;
 	if (verb->requested == NULL || (needs_backups && !node_running(node)))
 		verb_reply_unknown(node, &call);

@@ -297,12 +297,13 @@ static struct task *task_new(struct node *node, const struct backup_task *reques
 	return *chosen = task;
 }
 
-static struct task *find_task(const struct node *node, uint64_t id)
+/* The kind must match too: callers choose IDs, and an auditor's listing must not join or block another kind of task. */
+static struct task *find_task(const struct node *node, const struct backup_task *request)
 {
 	for (unsigned i = 0; i < TASKS_MAX; i++) {
 		struct task *task = backup_tasks_state(node)->slots[i];
 
-		if (task && task->work.request.id == id)
+		if (task && task->work.request.id == request->id && task->work.request.kind == request->kind)
 			return task;
 	}
 	return NULL;
@@ -317,7 +318,7 @@ void backup_task_requested(struct node *node, const struct verb_call *call)
 			"cannot decode the request; use the same version of domctl and domiciled");
 		return;
 	}
-	struct task *task = find_task(node, request.id);
+	struct task *task = find_task(node, &request);
 	bool is_new = task == NULL;
 
 	if (is_new)
@@ -349,7 +350,7 @@ static void start_retention(struct node *node, const struct backup_target *targe
 	};
 
 	snprintf(request.target, sizeof(request.target), "%s", target->name);
-	struct task *task = find_task(node, request.id) ? NULL : task_new(node, &request);
+	struct task *task = find_task(node, &request) ? NULL : task_new(node, &request);
 
 	if (!task)
 		return;
