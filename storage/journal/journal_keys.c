@@ -162,6 +162,7 @@ enum status journal_decrypt(struct data_keys *data_keys, struct record *record, 
 	assert(record->key != DATA_KEY_NONE);
 	if (status != STATUS_OK)
 		return status;
+	assert(text != NULL);
 	unpack_init(&unpacker, buffer_bytes(text));
 	record->key_hash = unpack_u64(&unpacker);
 	record->key = DATA_KEY_NONE;
