@@ -8,8 +8,8 @@
  *   POWERCUT_FAIL_SYNC=k        the k-th sync of a file (from 1) fails with EIO, the next ones succeed
  *   dir/.full exists            writes that make a file longer, and allocations, fail with ENOSPC
  *   dir/.cut exists             the cut
- *   dir/.cut-at holds k         the cut takes the place of the k-th sync (from 1) since the file appeared
- *   POWERCUT_UNCOUNTED=suffix   syncs of files whose names end so do not count for .cut-at
+ *   dir/.cut-at holds "k"       syncs are listed on stderr, and the cut takes the place of the k-th (from 1)
+ *   dir/.cut-at holds "k glob"  the same, but only syncs count whose path below dir matches: "2 /shards/[0-9]*.sst"
  *
  * gcc -shared -fPIC -o libpowercut.so tests/lib/powercut.c -ldl -lpthread
  *
@@ -23,6 +23,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdarg.h>
@@ -543,29 +544,27 @@ int sync_file_range(int fd, off64_t offset, off64_t size, unsigned flags)
 	return real_sync_file_range(fd, offset, size, flags);
 }
 
-static bool is_uncounted(const char *name)
-{
-	const char *suffix = getenv("POWERCUT_UNCOUNTED");
-	return suffix && strlen(name) >= strlen(suffix) && strcmp(name + strlen(name) - strlen(suffix), suffix) == 0;
-}
-
 /* With the lock. The count starts again whenever a sync finds no .cut-at. */
 static void count_sync(int fd)
 {
 	static long counted;
-	char path[PATH_MAX + 16], number[32] = { 0 };
+	const char *name = names[fd] + root_size;
+	char path[PATH_MAX + 16], line[PATH_MAX + 32], order[PATH_MAX] = { 0 }, *pattern;
 	snprintf(path, sizeof(path), "%s/.cut-at", root);
 	int control = real_open(path, O_RDONLY | O_CLOEXEC);
-	bool armed = control >= 0 && read(control, number, sizeof(number) - 1) > 0;
+	bool armed = control >= 0 && read(control, order, sizeof(order) - 1) > 0;
 	if (control >= 0)
 		real_close(control);
-	counted = armed ? counted + !is_uncounted(names[fd]) : 0;
-	if (!armed || counted < strtol(number, NULL, 10))
+	if (!armed) {
+		counted = 0;
 		return;
-	say("powercut: cut at the sync of ");
-	say(names[fd]);
-	say("\n");
-	cut_with_lock();
+	}
+	snprintf(line, sizeof(line), "powercut: sync of %s\n", name);
+	say(line);
+	order[strcspn(order, "\n")] = '\0';
+	const long wanted = strtol(order, &pattern, 10);
+	if ((pattern[0] != ' ' || fnmatch(pattern + 1, name, 0) == 0) && ++counted >= wanted)
+		cut_with_lock();
 }
 
 static int sync_noted(int fd, int (*real)(int))
