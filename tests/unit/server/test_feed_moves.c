@@ -356,6 +356,7 @@ static void unacknowledged_rows_keep_a_subject_binding_out(void **state)
 
 /* --- erasures --- */
 
+/* Search for the middle of a random text: compression may take its first or last byte into a match. */
 static bool is_on_disk(const char *words)
 {
 	char command[512];
@@ -425,13 +426,13 @@ static void an_erasure_does_not_wait_for_a_stopped_consumer(void **state)
 	put("cust/10/mail", "kept");
 	advance_fill("stopped", "k/e/1");
 	lose(0, "broken");
-	assert_true(is_on_disk("Zq8vX2mKp4Lw"));
+	assert_true(is_on_disk("8vX2mKp4"));
 	ok(dom_subject_erase(client(), text("cust/1"), NULL));
 	take_receipt(dom_erase(client(), text("k/e/1"), 0, &patient));
 	assert_int_equal(count("name:stopped,acknowledged:false,lost:false,name_kept_until:2"), 1);
 	assert_int_equal(count("name:broken,acknowledged:false,lost:true,name_kept_until:null"), 1);
 	assert_int_equal(count("acknowledged:"), 2);
-	assert_false(is_on_disk("Zq8vX2mKp4Lw"));
+	assert_false(is_on_disk("8vX2mKp4"));
 	assert_int_equal(rows_with("a", "k/e/1") - rows_with("a", "k/e/10"), 1);
 	assert_string_equal(consume("stopped"), "put k/e/z=old;put k/e/10=kept;delete k/e/1;");
 	UNTIL(rows_with("a", "cust/1/") == 0); /* Nobody has asked for its receipt. */
@@ -449,7 +450,7 @@ static void a_running_consumer_leaves_no_name_behind(void **state)
 	assert_non_null(strstr(consume("running"), "erased cust/Hn5tR9cYb3Jd;"));
 	take_receipt(dom_subject_receipt(client(), text("cust/Hn5tR9cYb3Jd"), NULL, &patient));
 	assert_int_equal(count("name:running,acknowledged:true,lost:false,name_kept_until:null"), 1);
-	assert_false(is_on_disk("Hn5tR9cYb3Jd"));
+	assert_false(is_on_disk("5tR9cYb3"));
 }
 
 static void a_kept_name_leaves_the_disk_with_its_acknowledgement(void **state)
@@ -460,11 +461,11 @@ static void a_kept_name_leaves_the_disk_with_its_acknowledgement(void **state)
 	ok(dom_subject_erase(client(), text("cust/Wc7gT4sQx9Nf"), NULL));
 	take_receipt(dom_subject_receipt(client(), text("cust/Wc7gT4sQx9Nf"), NULL, &patient));
 	assert_int_equal(count("name:running,acknowledged:false,lost:false,name_kept_until:2"), 1);
-	assert_true(is_on_disk("Wc7gT4sQx9Nf"));
+	UNTIL(is_on_disk("7gT4sQx9"));
 	assert_false(is_on_disk("Wc7gT4sQx9Nf/"));
 	assert_string_equal(consume("running"), "erased cust/Wc7gT4sQx9Nf;");
 	UNTIL(erase_backlog(server->node).demands == 0);
-	assert_false(is_on_disk("Wc7gT4sQx9Nf"));
+	assert_false(is_on_disk("7gT4sQx9"));
 }
 
 static void the_receipt_of_a_key_waits_for_the_departure_of_its_subject(void **state)
