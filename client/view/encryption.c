@@ -104,8 +104,11 @@ static void take_policies(struct findings *findings)
 		set(item, "created_at", time_field(entry, "created_at"));
 		set(item, "older_keys", json_integer((json_int_t)field_u64(entry, "older_keys")));
 		json_array_append_new(findings->policies, item);
-		if (field_u64(entry, "created_at") > findings->newest_key_us)
-			findings->newest_key_us = field_u64(entry, "created_at");
+		/* A key from a time when the clock was ahead would outdate every measurement. */
+		const uint64_t created_us = field_u64(entry, "created_at");
+		if (created_us > findings->newest_key_us &&
+			created_us <= field_u64(findings->report->json, "reported_at"))
+			findings->newest_key_us = created_us;
 	}
 }
 

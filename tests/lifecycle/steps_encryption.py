@@ -13,7 +13,7 @@ def mode_of_seed(seed: int) -> str:
 
 
 def wait_for_rewriting(world: World) -> None:
-    items = insist(world.site, "encryption", "status", "--wait").items
+    items = insist(world.site, "encryption", "status", "--wait", "--timeout", "60s").items
     if not items:
         world.report(Invariant.WHOLE, "encryption status is empty", "")
     world.site.cluster.may_have_plain_text = False

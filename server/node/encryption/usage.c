@@ -169,15 +169,17 @@ static void count_use(struct byte_counts *counts, const struct key_use *use, boo
 void usage_count(struct node *node)
 {
 	struct usage *usage = &encryption_state(node)->usage;
-	const uint64_t within_us = encryption_settings(node)->rewrite_within_us;
+	const uint64_t within_us = encryption_settings(node)->rewrite_within_us, now_us = node_time(node).wall_us;
 
 	usage->total = (struct byte_counts){ 0 };
 	usage->deadline_us = 0;
 	for (size_t i = 0; i < usage->replica_count; i++)
 		usage->replicas[i].bytes = (struct byte_counts){ 0 };
 	for (struct key_use *use = usage->uses; use < usage->uses + usage->use_count; use++) {
-		const uint64_t since_us = use->bytes > 0 ? due_since_us(node, use) : 0;
+		uint64_t since_us = use->bytes > 0 ? due_since_us(node, use) : 0;
 
+		if (since_us > now_us) /* The key was created while the clock was ahead. */
+			since_us = now_us;
 		use->due = since_us != 0;
 		count_use(&usage->total, use, use->due);
 		if (use->store == STORE_ENGINE) {

@@ -79,6 +79,8 @@ static void test_a_weak_measurement_is_no_evidence(void **state)
 	expect(NULL, "{'measured_at':null}", "unmeasured");
 	expect(NULL, "{'reported_at':200000000}", "unmeasured");
 	expect(NULL, "{'measured_at':999}", "unmeasured"); /* Before the newest key. */
+	/* The clock was ahead when the key was created. */
+	expect(NULL, "{'measured_at':800,'reported_at':900}", "encrypted");
 	expect(NULL, "{'plain_bytes':null}", "unmeasured");
 	expect(NULL, "{'replicas':[]}", "unmeasured");
 	expect(NULL, "{'replicas':[],'replicas_omitted':1}", "encrypted");
