@@ -88,6 +88,11 @@ def replace(world: World, old: list[Node]) -> None:
             break
     else:
         raise Violation(Invariant.WAY_OUT, "a new node does not join", f"only {sorted(alive)} are alive")
+    # A new node reports that it encrypts only after it has joined.
+    for _ in attempts() if cluster.encrypts else ():
+        if all("too few nodes encrypt" not in str(cluster.domctl("node", "drain", node.label, "--dry-run"))
+               for node in old):
+            break
     for node in old:
         insist(site, "node", "drain", node.label, "--wait")
     for node in old:
