@@ -127,6 +127,13 @@ void health_of(const struct cluster_map *map, const struct statuses *statuses, s
 		shard_health(map, statuses, &map->shards[i], health);
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		health->operations += map->operations[i].state == OPERATION_RUNNING;
+	for (uint32_t i = 0; i < statuses->count; i++) {
+		const struct map_node *node = map_node_find(map, statuses->at[i].node);
+		const json_t *encryption = json_object_get(statuses->at[i].json, "encryption");
+
+		health->unreported += node != NULL && node->state != NODE_GONE && !node->encrypts &&
+				      strcmp(field_text(encryption, "state"), "on") == 0;
+	}
 	if (health->meta_voters < health->meta_voters_wanted)
 		worse(health, VERDICT_DEGRADED, "meta has too few voters%s", "", 0);
 	if (health->meta_voters_alive < health->meta_voters)

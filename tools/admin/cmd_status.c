@@ -227,11 +227,14 @@ int run_cluster_wait(const struct invocation *invocation)
 	while (code == EXIT_OK && !reached) {
 		session_statuses(&session, STATUS_TIMEOUT_MS, &statuses);
 		health_of(session.map, &statuses, &health);
-		reached = health.verdict == VERDICT_WELL && (!settled || health.operations == 0);
+		reached = health.verdict == VERDICT_WELL && health.unreported == 0 &&
+			  (!settled || health.operations == 0);
 		if (!reached && clock_boot_ns() >= end_ns) {
 			code = fail(invocation, "DOM-Q003", "timed out waiting for the cluster",
 				"run `domctl doctor`, or increase --timeout", "%s",
-				health.problem[0] == '\0' ? "operations are running" : health.problem);
+				health.problem[0] != '\0' ? health.problem
+				: health.unreported > 0	  ? "meta has not recorded that a node encrypts"
+							  : "operations are running");
 		} else if (!reached) {
 			statuses_free(&statuses);
 			usleep(WAIT_STEP_MS * 1000);

@@ -121,7 +121,7 @@ static bool is_settled(struct up *up, char reason[REASON_SIZE])
 	statuses_free(&statuses);
 	snprintf(reason, REASON_SIZE, "%s",
 		health.verdict != VERDICT_WELL ? health.problem : "the cluster is applying changes");
-	return health.verdict == VERDICT_WELL && current && health.operations == 0 &&
+	return health.verdict == VERDICT_WELL && current && health.operations == 0 && health.unreported == 0 &&
 	       health.meta_voters >= health.meta_voters_wanted;
 }
 

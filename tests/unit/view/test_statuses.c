@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "client/view/form.h"
+#include "client/view/health.h"
 #include "client/view/items.h"
 #include "client/view/json.h"
 #include "client/view/states.h"
@@ -121,6 +122,26 @@ static void an_even_split_isolates_the_side_without_meta(void **state)
 	assert_isolated(2, 1, "II....");
 }
 
+static void a_node_that_encrypts_counts_until_the_map_says_so(void **state)
+{
+	static struct map_region region;
+	static struct map_node nodes[3] = { { .id = 1 }, { .id = 2 }, { .id = 3, .encrypts = true } };
+	const struct cluster_map map = { .regions = &region, .region_count = 1, .nodes = nodes, .node_count = 3 };
+	static struct health health;
+
+	(void)state;
+	statuses.count = 3;
+	say(0, "{\"encryption\":{\"state\":\"off\"}}");
+	say(1, "{\"encryption\":{\"state\":\"on\"}}");
+	say(2, "{\"encryption\":{\"state\":\"on\"}}");
+	health_of(&map, &statuses, &health);
+	assert_int_equal(health.unreported, 1);
+	nodes[1].encrypts = true;
+	health_of(&map, &statuses, &health);
+	assert_int_equal(health.unreported, 0);
+	statuses_free(&statuses);
+}
+
 static void what_is_no_json_is_no_answer(void **state)
 {
 	(void)state;
@@ -153,6 +174,7 @@ int main(void)
 		cmocka_unit_test(leaders_are_found_by_the_highest_term),
 		cmocka_unit_test(a_cut_between_two_regions_is_seen_from_the_third),
 		cmocka_unit_test(an_even_split_isolates_the_side_without_meta),
+		cmocka_unit_test(a_node_that_encrypts_counts_until_the_map_says_so),
 		cmocka_unit_test(what_is_no_json_is_no_answer),
 		cmocka_unit_test(what_is_no_text_is_null),
 	};
