@@ -56,7 +56,8 @@ def check_while_locked(world: World) -> None:
     for subject in SUBJECTS:
         if world.model.homes.get(subject) == LOCKABLE_POLICY:
             read = site.cluster.domctl("key", "get", f"{subject}/p", "--as-region", "fra", "--timeout", "1s")
-            if read.exit in (0, 1):
+            # A subject that has been erased has no home to ask.
+            if read.exit == 0 or (read.exit == 1 and None not in world.model.current[f"{subject}/p"]):
                 world.report(Invariant.WHOLE, "a locked policy answers a read", str(read))
     other = persist(site, "key", "get", "other/1", "--as-region", "fra", final=[1])
     if other.exit not in (0, 1):
