@@ -48,8 +48,8 @@ void markers_check(struct driver *driver)
 	uint32_t found = 0;
 	enum status status;
 
-	assert(markers->arrival_index <= markers->applied);
 	/* A cache for another index is emptied before its next use. */
+	assert(markers->applied != driver->applied || markers->arrival_index <= markers->applied);
 	if (markers->cache.count == 0 || markers->applied != driver->applied ||
 		engine_iter_open(driver->engine, ENGINE_SPACE_KEYS, none, none, &iter) != STATUS_OK)
 		return;

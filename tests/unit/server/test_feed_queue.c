@@ -134,6 +134,7 @@ static enum status scan(enum feed_query_use use, uint32_t limit, struct feed_rea
 	const struct feed_query query = { .use = use,
 		.feed = FEED,
 		.ownership = consumer.ownership,
+		.now_us = cluster.time.wall_us,
 		.cursor = buffer_bytes(consumer.cursor),
 		.events_max = limit,
 		.bytes_max = FEED_PAGE_BYTES };
@@ -446,6 +447,29 @@ static void test_a_subject_arrives_with_its_keys(void **state)
 	assert_string_equal(first_page(ALL), "*f/s/4=1 *f/s/4/a=2");
 }
 
+static bool is_always_incoming(void *arg, struct driver *driver, struct bytes key)
+{
+	(void)arg;
+	(void)driver;
+	(void)key;
+	return true;
+}
+
+/* The old home may have reported its expiry already. */
+static void test_an_arrival_omits_a_copy_that_has_expired(void **state)
+{
+	(void)state;
+	for (uint64_t id = 1; id <= 3; id++)
+		cluster.owners[id].is_incoming = is_always_incoming;
+	apply(set_marker("f/s/4", GUARD_SILENT, SUBJECT_INCOMING));
+	start_feed("f/", false);
+	apply(guarded("f/s/4", GUARD_SILENT, TXN(putting("f/s/4/a", "1"))));
+	apply(guarded("f/s/4", GUARD_SILENT, expiring(TXN(putting("f/s/4/t", "2")))));
+	cluster_run(&cluster, 1000);
+	apply(set_marker("f/s/4", GUARD_ARRIVES, SUBJECT_OPEN));
+	assert_string_equal(next_page(ALL), "arrived:f/s/4 *f/s/4/a=1");
+}
+
 static void test_earlier_subjects_are_created_first(void **state)
 {
 	(void)state;
@@ -531,6 +555,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_lost_and_deleted_feeds_are_emptied, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_imported_copy_expires_after_the_switch, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_subject_arrives_with_its_keys, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_an_arrival_omits_a_copy_that_has_expired, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_earlier_subjects_are_created_first, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_departures_name_the_subject, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_event_without_a_name_is_never_skipped, setup, teardown),
