@@ -1,7 +1,7 @@
 // The placement controller: its state, dead nodes, what it is waiting for, and its decisions with their reasons.
 import { html } from 'htm/preact';
 import { usePolled } from './live.js';
-import { Command, Table } from './parts.js';
+import { Command, outcome, Table, time, Toned } from './parts.js';
 
 /**
  * The fields of docs/schema/Autopilot.json that this page uses.
@@ -12,7 +12,7 @@ import { Command, Table } from './parts.js';
  */
 /**
  * @template Row
- * @typedef {[string, (row: Row) => string | number, string?][]} Columns
+ * @typedef {[string, (row: Row) => unknown, string?][]} Columns
  */
 
 const states = {
@@ -21,11 +21,9 @@ const states = {
 	holding: 'Holding back, because too many nodes are unreachable at once.',
 	unavailable: 'Unavailable until the upgrade is finalized.',
 };
-/** @param {string} at */
-const time = (at) => (at ? new Date(at).toLocaleString() : '–');
 /** @type {Columns<DeadNode>} */
 const dead_columns = [
-	['Node', (one) => one.place],
+	['Node', (one) => html`<${Toned} tone="bad">${one.place}<//>`],
 	['Dead since', (one) => time(one.since)],
 	['Replicas', (one) => one.replicas, 'number'],
 ];
@@ -34,23 +32,23 @@ const waiting_columns = [
 	['Node', (one) => one.place],
 	['Policy', (one) => one.policy ?? 'meta vote'],
 	['Replicas', (one) => one.replicas, 'number'],
-	['Reason', (one) => one.reason],
-	['Fix', (one) => one.fix],
+	['Reason', (one) => one.reason, 'prose'],
+	['Fix', (one) => one.fix, 'prose'],
 ];
 /** @type {Columns<Decision>} */
 const decision_columns = [
 	['Time', (one) => time(one.at)],
-	['Decision', (one) => one.action],
-	['Reason', (one) => one.reason],
+	['Decision', (one) => one.action, 'prose'],
+	['Reason', (one) => one.reason, 'prose'],
 	['Operation', (one) => one.operation ?? '–', 'number'],
-	['Outcome', (one) => one.outcome ?? '–'],
+	['Outcome', (one) => outcome(one.outcome)],
 ];
 
 export function Autopilot() {
 	const autopilot = /** @type {?Status[]} */ (usePolled('v1/autopilot'))?.[0];
 	if (!autopilot) return html`<p class="faint">Loading.</p>`;
 	const { state, dead_nodes, waiting, decisions } = autopilot;
-	return html`<p>${states[state]}</p>
+	return html`<p class=${state === 'active' ? '' : 'warn'}>${states[state]}</p>
 		${dead_nodes.length > 0 && html`<${Table} caption="Dead nodes" rows=${dead_nodes} columns=${dead_columns} />`}
 		${waiting.length > 0 && html`<${Table} caption="Waiting" rows=${waiting} columns=${waiting_columns} />`}
 		<${Table} caption="Decisions, newest first" rows=${decisions} columns=${decision_columns} empty="None yet." />

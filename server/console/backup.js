@@ -1,7 +1,7 @@
 // Each policy's latest backup, and the running and recent backups.
 import { html } from 'htm/preact';
 import { usePolled } from './live.js';
-import { Command, Table } from './parts.js';
+import { Command, none_wanted, outcome, Table, time } from './parts.js';
 
 /**
  * The fields of docs/schema/BackupStatus.json that this page uses.
@@ -23,15 +23,13 @@ const archives = {
 	non_compliant: 'stopped: the policy forbids this target',
 	no_target: 'no compliant target',
 };
-/** @param {?string} at */
-const time = (at) => (at ? new Date(at).toLocaleString() : 'never');
 /** @type {import('./autopilot.js').Columns<Policy>} */
 const policy_columns = [
 	['Policy', (one) => one.policy],
 	['Target', (one) => one.target ?? '–'],
-	['Last backup', (one) => time(one.last_backup_at)],
+	['Last backup', (one) => time(one.last_backup_at, 'never')],
 	['Archive', (one) => archives[one.archive]],
-	['Failures', (one) => one.failures, 'number'],
+	['Failures', (one) => none_wanted(one.failures), 'number'],
 ];
 /** @type {import('./autopilot.js').Columns<Run>} */
 const run_columns = [
@@ -39,8 +37,8 @@ const run_columns = [
 	['Started', (one) => time(one.started_at)],
 	['By', (one) => one.trigger],
 	['Type', (one) => one.type],
-	['State', (one) => one.state],
-	['Cause', (one) => one.cause ?? '–'],
+	['State', (one) => outcome(one.state)],
+	['Cause', (one) => one.cause ?? '–', 'prose'],
 ];
 
 export function Backup() {

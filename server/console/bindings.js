@@ -28,9 +28,9 @@ function describe_keys({ match, text, subject, policy, default: first_home }) {
 	return text === '' ? 'all other keys' : html`<code>${text}</code>…`;
 }
 
-/** @type {[string, (row: Row) => unknown][]} */
+/** @type {[string, (row: Row) => unknown, string?][]} */
 const columns = [
-	['Keys', describe_keys],
+	['Keys', describe_keys, 'prose'],
 	['Policy', ({ policy }) => html`<a href=${`#/world/${encodeURIComponent(policy)}`}>${policy}</a>`],
 	['Stored in', ({ rules }) => selectors(rules?.store_in ?? [], rules?.never_in)],
 	['Read from', ({ rules }) => selectors(rules?.read_from ?? [])],

@@ -2,7 +2,7 @@
 import { html } from 'htm/preact';
 import { ago, plural, size } from './cluster.js';
 import { usePolled } from './live.js';
-import { Bad, Command, Good, Table } from './parts.js';
+import { Command, Table, time, Toned } from './parts.js';
 
 /**
  * The fields of docs/schema/EncryptionStatus.json that this page uses.
@@ -25,12 +25,9 @@ const neutral = ['off', 'unsupported', 'plain', 'witness'];
 
 /** @param {{ name: string }} properties */
 function State({ name }) {
-	if (good.includes(name)) return html`<${Good} /> ${name}`;
-	if (failed.includes(name)) return html`<span class="refused"><${Bad} /> ${name}</span>`;
-	return html`<span class=${neutral.includes(name) ? 'faint' : 'warn'}>${name}</span>`;
+	const tone = good.includes(name) ? 'good' : failed.includes(name) ? 'bad' : neutral.includes(name) ? 'faint' : 'warn';
+	return html`<${Toned} tone=${tone}>${name}<//>`;
 }
-/** @param {?string} at */
-const time = (at) => (at ? new Date(at).toLocaleString() : '–');
 /** @param {?number} count */
 const bytes = (count) => (count == null ? '–' : size(count));
 /** @param {?string} name */
@@ -63,7 +60,7 @@ const node_columns = [
 /** @type {Columns<OuterKey>} */
 const key_columns = [
 	['Node', (row) => row.label],
-	['Outer key', (row) => key(row.name)],
+	['Outer key', (row) => key(row.name), 'prose'],
 	['State', (row) => html`<${State} name=${row.state} />`],
 	['Wrapped', (row) => time(row.wrapped_at)],
 	['Locks at', (row) => time(row.locks_at)],
@@ -77,7 +74,7 @@ const replica_columns = [
 	['State', (row) => html`<${State} name=${replica_state(row)} />`],
 	...size_columns,
 	['Data key', (row) => row.data_key ?? '–', 'number'],
-	['Outer key', (row) => key(row.outer_key)],
+	['Outer key', (row) => key(row.outer_key), 'prose'],
 ];
 
 /**

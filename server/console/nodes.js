@@ -2,7 +2,7 @@
 import { html } from 'htm/preact';
 import { regions_of, size } from './cluster.js';
 import { live, useLive } from './live.js';
-import { Bad, Command, Good, Table } from './parts.js';
+import { Bad, Command, Good, Table, Toned } from './parts.js';
 
 const SOON_DAYS = 21;
 
@@ -23,7 +23,7 @@ function State({ node }) {
 const condition_columns = [
 	['Node', ({ label }) => label],
 	['Condition', ({ name }) => name],
-	['Severity', ({ severity }) => severity],
+	['Severity', ({ severity }) => html`<${Toned} tone=${severity === 'degraded' ? 'bad' : 'warn'}>${severity}<//>`],
 	['Detail', ({ detail }) => detail, 'prose'],
 	['Effect', ({ effect }) => effect, 'prose'],
 	['Suggested fix', ({ fix }) => fix, 'prose'],

@@ -3,7 +3,7 @@
 import { html } from 'htm/preact';
 import { ago, duration, layer_name, plural, presence, regions_of, selectors, strays_of } from './cluster.js';
 import { live, useLive } from './live.js';
-import { Bad, Command, Good, Table } from './parts.js';
+import { Bad, Command, Good, none_wanted, Table } from './parts.js';
 
 // A policy in a region. A tick where nothing may be and nothing is.
 function Presence({ here }) {
@@ -13,7 +13,6 @@ function Presence({ here }) {
 	if (here.copies === 0) return html`<span class="faint">allowed</span>`;
 	return html`<b>${here.copies}</b>${here.leads > 0 && html`${' '}<span class="faint">leads ${here.leads}</span>`}`;
 }
-const none_wanted = (count) => (count > 0 ? html`<${Bad} /> ${count}` : html`<${Good} /> 0`);
 
 // The doors that bytes pass (docs/internals/architecture.md), each with what all nodes counted there.
 function doors_of(nodes) {
@@ -31,7 +30,7 @@ function doors_of(nodes) {
 
 const policy_columns = (regions) => [
 	['Policy', ({ name }) => html`<a href=${`#/world/${encodeURIComponent(name)}`}>${name}</a>`],
-	['Stored in', (policy) => selectors(policy.store_in, policy.never_in)],
+	['Stored in', (policy) => selectors(policy.store_in, policy.never_in), 'prose'],
 	...regions.map(({ name }) => [name, (policy) => html`<${Presence} here=${policy.found.get(name)} />`]),
 	['Erased within', (policy) => duration(policy.erase_within_s), 'number'],
 ];

@@ -2,7 +2,7 @@
 import { html } from 'htm/preact';
 import { duration, plural, size } from './cluster.js';
 import { useLive } from './live.js';
-import { Command, Table } from './parts.js';
+import { Command, outcome, Table, Toned } from './parts.js';
 
 const LISTED_MAX = 200;
 const WIDTH = 1000; // of a range, in its own units
@@ -36,13 +36,14 @@ function Range({ policy, map, regions }) {
 		<span class="faint">${plural(shards.length, 'shard')}, ${size(bytes)}</span></div>`;
 }
 
+const tones = { leaderless: 'bad', under: 'warn', moving: 'faint' };
 const shard_columns = [
 	['Shard', (shard) => shard.id],
-	['State', (shard) => trouble(shard).text],
+	['State', (shard) => html`<${Toned} tone=${tones[trouble(shard).kind]}>${trouble(shard).text}<//>`],
 	['Policy', (shard) => shard.policy],
 	['Live copies', (shard) => `${shard.copies_live} of ${shard.copies_wanted}`, 'number'],
 	['Leader', (shard) => shard.leader ?? '–'],
-	['Replicas', (shard) => shard.replicas.map(replica_label).join(', ')],
+	['Replicas', (shard) => shard.replicas.map(replica_label).join(', '), 'prose'],
 	['Operation', (shard) => shard.operation ?? '–', 'number'],
 ];
 
@@ -55,7 +56,7 @@ function left(operation) {
 const operation_columns = [
 	['Id', (one) => one.id],
 	['Kind', (one) => one.operation_kind],
-	['State', (one) => one.state],
+	['State', (one) => outcome(one.state)],
 	[
 		'Steps',
 		(one) => html`<span class="cost">
@@ -63,7 +64,7 @@ const operation_columns = [
 		<span>${one.steps_done} of ${one.steps}</span></span>`,
 	],
 	['Remaining', left, 'number'],
-	['Description', (one) => one.text],
+	['Description', (one) => one.text, 'prose'],
 ];
 
 export function Shards() {
@@ -86,7 +87,7 @@ export function Shards() {
 		<${Table} caption=${running.length > 0 ? `${plural(running.length, 'operation')} running` : 'Running operations'}
 			rows=${newest(running)} columns=${operation_columns} empty="None." />
 		<details class="tables finished" hidden=${finished.length === 0}>
-			<summary>${plural(finished.length, 'finished operation')}${failed > 0 && html`, <span class="warn">${failed} failed</span>`}</summary>
+			<summary>${plural(finished.length, 'finished operation')}${failed > 0 && html`, <span class="refused">${failed} failed</span>`}</summary>
 			<${Table} caption="Finished operations" rows=${newest(finished)} columns=${operation_columns} />
 		</details>
 		<${Command} line=${running.length > 0 ? 'domctl operation list' : 'domctl shard list'} />`;

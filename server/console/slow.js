@@ -3,7 +3,7 @@
 import { html } from 'htm/preact';
 import { ms } from './cluster.js';
 import { usePolled } from './live.js';
-import { Command, Table } from './parts.js';
+import { Command, Table, time } from './parts.js';
 
 const phases = {
 	queue: 'waiting to be proposed',
@@ -17,14 +17,14 @@ const phases = {
 const colour = (phase) => `phase-${phase}`;
 
 function Waits({ one, longest }) {
-	const part = (time) => `${(100 * time) / longest}%`;
+	const part = (took) => `${(100 * took) / longest}%`;
 	return html`<span class="cost"><span class="waits" aria-hidden="true">
 		${Object.keys(phases).map((phase) => html`<i class=${colour(phase)} style=${{ width: part(one.phases_ms[phase]) }}></i>`)}
 		${one.expected_ms != null && html`<u style=${{ left: part(one.expected_ms) }}></u>`}</span>
 		<span>${one.waited_for} ${ms(one.phases_ms[one.waited_for])}</span></span>`;
 }
 const columns = (longest) => [
-	['Time', (one) => new Date(one.at).toLocaleTimeString()],
+	['Time', (one) => time(one.at)],
 	['Operation', (one) => [one.read, one.op].filter(Boolean).join(' ')],
 	['Client in', (one) => one.region ?? '–'],
 	['Node', (one) => one.label],

@@ -4,28 +4,17 @@
 // Pictures stay in OUT.
 // usage: node tests/console/look.js PACKAGES CHROMIUM OUT
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, readSync, writeSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { join, resolve } from 'node:path';
+import { readFileSync, readSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { check, fail, launch, page_tests, View } from './browser.js';
 
-const [packages, chromium_path, out] = process.argv.slice(2);
-const require = createRequire(join(resolve(packages), 'package.json'));
-const { chromium } = require('playwright-core');
-const axe = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
+const out = process.argv[4];
 const { DEMO_HTTP: base, DEMO_DIR: demo, DEMO_PROXY_FD: proxy_fd, DEMO_HTTP_TOKEN: token } = process.env;
 const CODE_MAX = 60 * 1024,
 	LAND_MAX = 25 * 1024,
 	SEEN_MS = 3000, // both as docs/operations/console.md promises
 	HEALED_MS = 5000;
 
-let failed = 0;
-const fail = (text) => {
-	console.log(`  FAILED: ${text}`);
-	failed++;
-};
-const check = (good, text) => {
-	if (!good) fail(text);
-};
 async function within(ms, text, wait) {
 	const begin = performance.now();
 	await wait(ms).catch(() => fail(`${text}: not within ${ms} ms`));
@@ -75,62 +64,13 @@ async function weigh() {
 	check(land > 0 && land <= LAND_MAX, `the land has ${land} bytes, zipped; at most ${LAND_MAX}`);
 }
 
-// By axe: in the first theme all its rules, in another one what colours can break.
-async function judge(page, name, first) {
-	const rules = first ? {} : { runOnly: ['color-contrast'] };
-	const found = await page.evaluate(`${axe}; axe.run(document, ${JSON.stringify({ ...rules, resultTypes: ['violations'] })})`);
-	for (const { id, impact, help, nodes } of found.violations) {
-		if (impact === 'serious' || impact === 'critical')
-			fail(
-				`${name}: ${id}: ${help}: ${nodes
-					.slice(0, 3)
-					.map((node) => node.target.join(' '))
-					.join('; ')}`,
-			);
-	}
-}
-
-// What each page must show of this cluster, besides being fit for everybody.
-const pages = {
-	world: ['.site >> nth=2', '[data-link="us-east-1 eu-west-1"]', '.claim:has-text("0")'],
-	'world/eu-only': ['.land.home >> nth=20', '.site.barred >> nth=1', 'text=not allowed'],
-	latency: ['.matrix td.measured >> nth=2', 'text=refused', 'section:has(h2:has-text("Requests at eu-west-1")) circle'],
-	bindings: ['tr:has(code:text-is("eu/")) a:text-is("eu-only")', 'text=all other keys'],
-	residency: ['.never >> nth=1', 'td:has-text("leads 8")'],
-	key: ['form input[type=text]'],
-	shards: ['.range rect >> nth=23', 'details.finished:not([open]) td:text-is("done")'],
-	autopilot: ['caption:has-text("Decisions")', 'text=Active.'],
-	backup: ['text=There is no backup target', 'td:text-is("no compliant target")'],
-	encryption: ['td:has-text("set encryption.key") >> nth=8', 'text=No node encrypts its files'],
-	slow: ['caption:has-text("Slow operations")', 'text=other replicas'],
-	nodes: ['tbody tr >> nth=8'],
-};
-
-async function look_at_pages(page, theme) {
-	await page.emulateMedia({ colorScheme: theme });
-	for (const [name, wanted] of Object.entries(pages)) {
-		await page.goto(`${base}/#/${name}`);
-		for (const selector of wanted)
-			await page
-				.waitForSelector(selector, { timeout: 10000, state: 'attached' })
-				.catch(() => fail(`${name} does not show ${selector}`));
-		if (name === 'key') {
-			await page.fill('form input[type=text]', 'eu/4711');
-			await page
-				.waitForSelector('.barrier', { timeout: 5000, state: 'attached' })
-				.catch(() => fail('a refused write has no barrier'));
-			await page.selectOption('select', 'eu-west-1');
-			await page
-				.waitForSelector('.answer', { timeout: 5000, state: 'attached' })
-				.catch(() => fail('an allowed write has no answer'));
-			check(!page.url().includes('4711'), 'the key is in the address');
-		}
-		if (name === 'slow') {
-			const colours = await page.$$eval('.swatch', (all) => all.map((one) => getComputedStyle(one).backgroundColor));
-			check(new Set(colours).size === 7, `the seven phases do not have seven colours: ${colours}`);
-		}
-		await judge(page, `${name}, ${theme}`, theme === 'light');
-		await page.screenshot({ path: join(out, `${name.replace('/', '-')}-${theme}.png`) });
+async function look_at_pages(view, theme) {
+	await view.page.emulateMedia({ colorScheme: theme });
+	for (const [name, test] of await page_tests()) {
+		await view.open(name);
+		await test.demo?.(view);
+		await view.audit(theme === 'light' ? undefined : ['color-contrast']);
+		await view.picture(theme);
 	}
 }
 
@@ -174,7 +114,8 @@ async function look_at_life(page) {
 }
 
 // Replays the live cluster's events with a condition and a diverged replica added.
-async function look_at_faults(page) {
+async function look_at_faults(view) {
+	const { page } = view;
 	const load = async (name) => (await fetch(`${base}/v1/${name}`)).json();
 	const events = { status: await load('status'), map: await load('map') };
 	const detail = '<b>index 7</b>';
@@ -184,48 +125,24 @@ async function look_at_faults(page) {
 	const body = Object.entries(events).map(([name, data]) => `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`);
 	await page.route('**/v1/watch', (route) => route.fulfill({ contentType: 'text/event-stream', body: body.join('') }));
 	for (const [name, texts] of Object.entries({ nodes: [detail, 'wiped'], shards: ['2 of 3', '(diverged)'] })) {
-		await page.goto(`${base}/#/${name}`);
-		for (const text of texts)
-			await within(10000, `${name} lacks ${text}`, (timeout) => page.waitForSelector(`td:has-text("${text}")`, { timeout }));
-		await page.screenshot({ path: join(out, `${name}-faults.png`) });
+		await view.open(name);
+		await view.shows(...texts.map((text) => `td:has-text("${text}")`));
+		await view.picture('faults');
 	}
 	await page.close();
-}
-
-mkdirSync(out, { recursive: true });
-// The Backup page with a target and a finished backup.
-async function look_at_backup(page) {
-	const [key, target] = ['backup.key', 'backups'].map((name) => join(demo, name));
-	mkdirSync(target);
-	execFileSync('domctl', ['backup', 'keygen', key]);
-	execFileSync('domctl', ['backup', 'target', 'add', 'dublin', `file://${target}`, '--place', 'eu-west-1', '--key-file', key]);
-	execFileSync('domctl', ['backup', 'create', '--policy', 'eu-only', '--wait']);
-	await page.goto(`${base}/#/backup`);
-	for (const selector of ['td:text-is("dublin")', 'td:text-is("complete")'])
-		await page.waitForSelector(selector, { timeout: 10000 }).catch(() => fail(`backup does not show ${selector}`));
-	await page.screenshot({ path: join(out, 'backup-taken.png') });
 }
 
 await weigh();
 // The Latency page must show this write, although it precedes the browser and goes to another node than the console's.
 execFileSync('domctl', ['--as-region', 'eu-west-1', 'key', 'put', 'eu/early', 'x']);
 execFileSync('domctl', ['binding', 'set', 'clinic/', 'eu-only', '--yes', '--wait']); // Leaves a finished operation.
-const browser = await chromium.launch({
-	executablePath: chromium_path,
-	args: process.getuid() === 0 ? ['--no-sandbox'] : [],
-});
+const browser = await launch();
 try {
-	const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
-	page.on('pageerror', (error) => fail(`the script stops: ${error.message}`));
-	page.on(
-		'console',
-		(message) => message.type() === 'error' && /Security Policy|Refused to/.test(message.text()) && fail(message.text()),
-	);
-	page.on('request', (request) => request.url().startsWith(base) || fail(`asks ${request.url()}`));
-	await look_at_pages(page, 'light');
-	await look_at_pages(page, 'dark');
-	await look_at_faults(await browser.newPage());
-	await look_at_backup(await browser.newPage());
+	const view = await View.create(browser, base);
+	const { page } = view;
+	await look_at_pages(view, 'light');
+	await look_at_pages(view, 'dark');
+	await look_at_faults(await View.create(browser, base));
 	await look_at_life(page);
 	await page.setViewportSize({ width: 390, height: 844 });
 	check(
@@ -236,4 +153,4 @@ try {
 } finally {
 	await browser.close();
 }
-process.exit(failed ? 1 : 0);
+process.exit();

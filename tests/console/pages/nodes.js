@@ -1,0 +1,5 @@
+// The Nodes page. See ../browser.js.
+
+export async function demo(view) {
+	await view.shows('tbody tr >> nth=8');
+}
