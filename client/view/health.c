@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "policy/consent/approval.h"
 #include "policy/latency.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
@@ -228,6 +229,16 @@ static void set_worst_rtt(json_t *item, const struct cluster_map *map, const str
 	set(item, "worst_rtt", rtt);
 }
 
+static json_t *proposals_json(const struct cluster_map *map)
+{
+	const struct waiting_proposals waiting = proposals_waiting(map);
+	json_t *item = json_object();
+
+	set(item, "waiting", json_integer(waiting.count));
+	set(item, "oldest_at", json_time_us(waiting.oldest_us));
+	return item;
+}
+
 json_t *health_item(const struct cluster_map *map, const struct statuses *statuses, const struct health *health)
 {
 	const struct write_obstacle *obstacle = write_obstacle_find(map);
@@ -273,6 +284,7 @@ json_t *health_item(const struct cluster_map *map, const struct statuses *status
 	set(item, "meta_voters_wanted", json_integer(health->meta_voters_wanted));
 	set(item, "residency", residency);
 	set(item, "erasure", erasure);
+	set(item, "proposals", proposals_json(map));
 	set(item, "regions", regions);
 	set(item, "nodes", nodes_json(map, statuses));
 	set_worst_rtt(item, map, statuses);

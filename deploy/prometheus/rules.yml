@@ -221,3 +221,11 @@ groups:
         annotations:
           summary: "Feed {{ $labels.feed }} has lost changes in {{ $value }} shards"
           action: "Delete the feed, create it again with the existing keys, and rebuild the consumer's copy."
+
+      - alert: DomicileProposalWaiting
+        expr: max by (job) (domicile_proposal_oldest_seconds) > 86400
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A change of the rules has waited {{ $value | humanizeDuration }} for an owner's approval"
+          action: "Run `domctl policy proposals` to see who must approve it, or drop it with `domctl policy withdraw`."

@@ -217,3 +217,19 @@ tests:
           - { labels: '{alertname="DomicileKeyLocked", instance="revoked"}', value: 1 }
           - { labels: '{alertname="DomicileKeyServiceUnreachable", instance="outage"}', value: 1 }
           - { labels: '{alertname="DomicileNodeCondition", instance="late"}', value: 1 }
+
+  - interval: 1m
+    input_series:
+      - series: 'domicile_proposal_oldest_seconds{job="forgotten", instance="n1"}'
+        values: "86400+60x10"
+      - series: 'domicile_proposal_oldest_seconds{job="forgotten", instance="n2"}'
+        values: "86400+60x10"
+      - series: 'domicile_proposal_oldest_seconds{job="recent", instance="n1"}'
+        values: "3600+60x10"
+      - series: 'domicile_proposal_oldest_seconds{job="approved", instance="n1"}'
+        values: "90000+60x8 0 0"
+    promql_expr_test:
+      - expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="DomicileProposalWaiting", job="forgotten"}', value: 1 }

@@ -192,3 +192,17 @@ void region_set_describe(const struct cluster_map *map, region_set regions, stru
 		separator = ", ";
 	}
 }
+
+struct waiting_proposals proposals_waiting(const struct cluster_map *map)
+{
+	struct waiting_proposals waiting = { 0 };
+	struct consent_record record;
+
+	for (struct consent_cursor cursor = { 0 }; consent_next(&map->consent, &cursor, &record);) {
+		if (record.kind != CONSENT_PROPOSAL || record.sequence != map->signed_rules.seal->statement.sequence)
+			continue;
+		if (waiting.count++ == 0) /* Records are stored oldest first. */
+			waiting.oldest_us = record.proposed_us;
+	}
+	return waiting;
+}

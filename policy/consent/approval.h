@@ -32,6 +32,13 @@ bool consent_check_form(
 bool consent_verify(const struct cluster_map *before, const struct cluster_map *after,
 	const struct rules_verifier *verifier, struct rules_verdict *verdict) MUST;
 
+struct waiting_proposals {
+	uint32_t count;
+	uint64_t oldest_us; /* Wall clock; 0 if there is none. */
+};
+/* Outdated proposals do not count, because nobody can approve them. */
+struct waiting_proposals proposals_waiting(const struct cluster_map *map);
+
 /* Names separated by commas. */
 void region_set_describe(const struct cluster_map *map, region_set regions, struct text *text);
 

@@ -33,6 +33,9 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(MAPS_REJECTED, "maps_rejected", COUNTER, "", "reason",                                                       \
 		"Verifications of a cluster map that failed. reason: unsigned, forged, signer, rollback, placement, "  \
 		"consent")                                                                                             \
+	X(PROPOSALS, "proposals_waiting", GAUGE, "", "", "Changes of the rules that wait for an owner's approval")     \
+	X(PROPOSAL_AGE, "proposal_oldest_seconds", GAUGE, "seconds", "",                                               \
+		"Age of the oldest of those proposals; 0 if there is none")                                            \
 	X(MAP_SENT, "map_sent_bytes", COUNTER, "bytes", "form",                                                        \
 		"Bytes of cluster map sent to clients and peers, before compression. form: full, delta")               \
 	X(CONDITION, "node_condition", GAUGE, "", "condition",                                                         \

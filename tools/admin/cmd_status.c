@@ -71,6 +71,15 @@ static void warn_of_backups(const struct cluster_map *map)
 	json_decref(findings);
 }
 
+static void show_proposals(const json_t *proposals)
+{
+	const uint64_t count = field_u64(proposals, "waiting");
+
+	if (count > 0)
+		printf("%sproposals%s   %" PRIu64 " waiting for approval since %s; see `domctl policy proposals`\n",
+			paint(stdout, PAINT_WARN), paint(stdout, PAINT_OFF), count, field_text(proposals, "oldest_at"));
+}
+
 static void print_node_problems(const json_t *node)
 {
 	const json_t *condition;
@@ -163,6 +172,7 @@ static void print_status(const struct session *session, const struct health *hea
 	suggest_recovery(health);
 	warn_of_certificates(item);
 	warn_of_backups(session->map);
+	show_proposals(json_object_get(item, "proposals"));
 	show_restores(session->map->restores);
 	if (details) {
 		printf("\n");

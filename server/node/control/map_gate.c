@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/text.h"
+#include "policy/consent/approval.h"
 #include "policy/signed/report.h"
 #include "server/metrics/metrics.h"
 #include "server/node/compliance/node_ledger.h"
@@ -251,6 +252,18 @@ void map_gate_status_requested(struct node *node, const struct verb_call *call)
 	node->io.reply(node->io.arg, call->connection, &reply);
 }
 
+static void proposal_metrics(const struct node *node, struct metrics *metrics)
+{
+	const struct waiting_proposals waiting = proposals_waiting(node_map_in_force(node));
+	const uint64_t now_us = node->time.wall_us;
+	const uint64_t age_us = waiting.count > 0 && now_us > waiting.oldest_us ? now_us - waiting.oldest_us : 0;
+
+	metrics_family(metrics, METRIC_PROPOSALS);
+	metrics_add(metrics, waiting.count, NULL);
+	metrics_family(metrics, METRIC_PROPOSAL_AGE);
+	metrics_add(metrics, (double)age_us / 1e6, NULL);
+}
+
 void map_gate_metrics(const struct node *node, struct metrics *metrics)
 {
 	const struct map_gate *gate = node->map_gate;
@@ -260,6 +273,7 @@ void map_gate_metrics(const struct node *node, struct metrics *metrics)
 	for (unsigned i = RULES_OK + 1; i < RULES_FAULTS; i++)
 		metrics_add(
 			metrics, (double)gate->rejections[i], "reason", rules_fault_name((enum rules_fault)i), NULL);
+	proposal_metrics(node, metrics);
 }
 
 const struct service map_gate_service = {
