@@ -6,7 +6,7 @@
 # Searching the built-in rules for every source and header would take most of make's own time.
 MAKEFLAGS += --no-builtin-rules
 
-VERSION   := 0.1.0
+VERSION   := 0.3.0
 VARIANT   ?= release
 BUILD     ?= build
 OUT       := $(BUILD)/$(VARIANT)
@@ -139,17 +139,18 @@ $(OUT)/lib/libhttp.a: $(OUT)/obj/console_files.o
 
 link = $(Q)mkdir -p $(@D); $(if $(filter 1,$(V)),,echo "  LINK    $@";) $(CC) $(LDFLAGS_ALL) -o $@
 
-$(OUT)/bin/domiciled: $(call objects,server/daemon/main.c) $(call archives,$(USES_server))
+COMMIT_OBJECT := $(OUT)/obj/build_commit.o
+$(OUT)/bin/domiciled: $(COMMIT_OBJECT) $(call objects,server/daemon/main.c) $(call archives,$(USES_server))
 	$(link) $^ $(LIBS_domiciled) $(call libs,$(USES_server))
-$(OUT)/bin/domctl: $(call objects,$(call sources,tools)) $(call archives,$(USES_tools))
+$(OUT)/bin/domctl: $(COMMIT_OBJECT) $(call objects,$(call sources,tools)) $(call archives,$(USES_tools))
 	$(link) $^ $(LIBS_domctl) $(LIBS_tools) $(call libs,$(USES_tools))
-$(OUT)/bin/dombench: $(call objects,$(call sources,bench) $(wildcard tests/lib/linearizability.c)) $(call archives,$(USES_bench))
+$(OUT)/bin/dombench: $(COMMIT_OBJECT) $(call objects,$(call sources,bench) $(wildcard tests/lib/linearizability.c)) $(call archives,$(USES_bench))
 	$(link) $^ $(LIBS_bench) $(LIBS_tools) $(call libs,$(USES_bench))
 
 # The WAN lab: not installed, and nothing of it enters the product.
 .PHONY: wanlab
 wanlab: $(OUT)/bin/wanlab
-$(OUT)/bin/wanlab: $(call objects,$(call sources,bench/wan) bench/histogram.c) $(call archives,config policy base)
+$(OUT)/bin/wanlab: $(COMMIT_OBJECT) $(call objects,$(call sources,bench/wan) bench/histogram.c) $(call archives,config policy base)
 	$(link) $^ $(LIBS_tools) $(call libs,config policy base)
 
 CLIENT_ARCHIVES := $(call archives,$(USES_client))
@@ -203,6 +204,7 @@ THREADED = $$(nm -uA $(1) | grep -E 'pthread_create|rocksdb_open' | cut -d: -f1 
 unit: $(UNIT_BINS)
 	$(Q)$(UNIT_ENV_$(VARIANT)) tests/run-unit $(if $(filter tsan,$(VARIANT)),$(call THREADED,$^),$^)
 
+-include mk/version.mk
 -include mk/checks.mk
 -include mk/tests.mk
 -include mk/console.mk

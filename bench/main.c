@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/build_commit.h"
 #include "base/man.h"
 #include "base/text.h"
 #include "bench/bench.h"
@@ -84,7 +85,7 @@ int main(int argc, char **argv)
 	if (argc >= 2 && strcmp(argv[1], FLAGS_PAGE) == 0)
 		return man(argv[2]);
 	if (argc >= 2 && (strcmp(argv[1], "version") == 0 || strcmp(argv[1], "--version") == 0)) {
-		puts("dombench " DOMICILE_VERSION);
+		printf("dombench %s (commit %s)\n", DOMICILE_VERSION, build_commit);
 		return 0;
 	}
 	if (argc >= 2 && (strcmp(argv[1], "help") == 0 || strcmp(argv[1], "--help") == 0))

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/build_commit.h"
 #include "bench/wan/control.h"
 #include "bench/wan/namespace.h"
 #include "bench/wan/state.h"
@@ -151,7 +152,7 @@ int main(int argc, char **argv)
 		return WANLAB_OK;
 	}
 	if (argc == 2 && (strcmp(argv[1], "version") == 0 || strcmp(argv[1], "--version") == 0)) {
-		puts("wanlab " DOMICILE_VERSION);
+		printf("wanlab %s (commit %s)\n", DOMICILE_VERSION, build_commit);
 		return WANLAB_OK;
 	}
 	if (argc == 2 && (strcmp(argv[1], "help") == 0 || strcmp(argv[1], "--help") == 0))

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/build_commit.h"
 #include "config/server.h"
 #include "server/daemon/check_config.h"
 #include "server/daemon/crash.h"
@@ -163,7 +164,7 @@ int main(int argc, char **argv)
 		else if (command.metrics)
 			print_metrics();
 		else
-			printf("domiciled %s\n", DOMICILE_VERSION);
+			printf("domiciled %s (commit %s)\n", DOMICILE_VERSION, build_commit);
 		return 0;
 	}
 	config_errors_init(&errors);

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/build_commit.h"
 #include "base/clock.h"
 #include "server/http/http.h"
 #include "server/daemon/listener.h"
@@ -83,7 +84,7 @@ struct buffer *shell_metrics(struct server *server, bool open)
 		return NULL;
 	metrics_init(&metrics, text, PAGE_SIZE_MAX, open);
 	metrics_family(&metrics, METRIC_BUILD);
-	metrics_add(&metrics, 1, "version", DOMICILE_VERSION, NULL);
+	metrics_add(&metrics, 1, "version", DOMICILE_VERSION, "commit", build_commit, NULL);
 	metrics_family(&metrics, METRIC_UPTIME);
 	metrics_add(&metrics, (double)((clock_boot_ns() - server->started_ns) / 1000000) / 1000, NULL);
 	metrics_family(&metrics, METRIC_CERTIFICATE);

@@ -18,7 +18,7 @@ enum { METRICS_POLICIES_MAX = 32 };
 enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO };
 /* id, name (without prefix and _total), kind, unit, labels, what it is */
 #define METRICS_LIST(X)                                                                                                \
-	X(BUILD, "build", INFO, "", "version", "Build version; always 1")                                              \
+	X(BUILD, "build", INFO, "", "version, commit", "Version and source commit of the program; always 1")           \
 	X(UPTIME, "uptime_seconds", GAUGE, "seconds", "", "Time since the process started")                            \
 	X(LOOP_DELAY, "loop_delay_seconds", HISTOGRAM, "seconds", "",                                                  \
 		"How late the event loop ran a 10 ms timer. Requests and lease renewals wait as long")                 \

@@ -20,11 +20,12 @@ static void add_node(struct upgrade *upgrade, const struct map_node *node, const
 {
 	bool behind = !feature_range_has(node->features, upgrade->next);
 	uint64_t clients = field_u64(said->json, "old_clients");
-	json_t *item = json_object();
+	json_t *item = json_object(), *commit = json_object_get(said->json, "commit");
 
 	set(item, "node", json_id(node->id));
 	set(item, "place", json_string(node->place.text));
 	set(item, "version", said->json == NULL ? json_null() : json_string(field_text(said->json, "version")));
+	set(item, "commit", commit == NULL ? json_null() : json_incref(commit));
 	set(item, "oldest_level", json_integer(node->features.oldest));
 	set(item, "newest_level", json_integer(node->features.newest));
 	set(item, "old_clients", said->json == NULL ? json_null() : json_integer((json_int_t)clients));
@@ -64,7 +65,7 @@ static void show(const struct session *session, const struct upgrade *upgrade)
 		{ .title = "MIN LEVEL", .field = "oldest_level", .right = true },
 		{ .title = "MAX LEVEL", .field = "newest_level", .right = true },
 		{ .title = "OLD CLIENTS", .field = "old_clients", .right = true },
-		{ .title = "BLOCKED BY", .field = "in_the_way" }, { 0 } };
+		{ .title = "BLOCKED BY", .field = "in_the_way" }, { .title = "COMMIT", .field = "commit" }, { 0 } };
 	const struct cluster_map *map = upgrade->map;
 	json_t *items = json_array(), *item = json_object();
 

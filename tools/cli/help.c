@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/build_commit.h"
 #include "base/text.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -185,9 +186,10 @@ int run_version(const struct invocation *invocation)
 	snprintf(text, sizeof(text), "%u.%u.%u", library >> 16, library >> 8 & 0xff, library & 0xff);
 	set(item, "domctl", json_string(DOMICILE_VERSION));
 	set(item, "library", json_string(text));
+	set(item, "commit", json_string(build_commit));
 	json_array_append_new(items, item);
 	if (!output_machine(invocation, "Version", NULL, items, "domctl"))
-		printf("domctl %s   libdomicile %s\n", DOMICILE_VERSION, text);
+		printf("domctl %s   libdomicile %s   (commit %s)\n", DOMICILE_VERSION, text, build_commit);
 	json_decref(items);
 	return EXIT_OK;
 }

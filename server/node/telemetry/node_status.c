@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/build_commit.h"
 #include "base/json_writer.h"
 #include "base/units.h"
 #include "server/node/access/gate.h"
@@ -268,6 +269,7 @@ static struct buffer *status_make(const struct node *node, bool slow)
 	json_write_u64(json, "wall_us", node_wall_us(node, node->clock.system_offset_us));
 	slow_json(node, slow ? SLOW_TOLD : 0, json);
 	json_write_string(json, "version", DOMICILE_VERSION);
+	json_write_string(json, "commit", build_commit);
 	json_end(json);
 	buffer->size = text.size; /* it is nobody else's yet */
 	return buffer;
