@@ -2,8 +2,8 @@
 #include <stdlib.h>
 
 #include "client/view/access.h"
+#include "client/view/refusals.h"
 #include "policy/access/admin_rules.h"
-#include "policy/access/refusals.h"
 #include "tools/access/edit.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -83,70 +83,18 @@ int run_access_list(const struct invocation *invocation)
 
 /* --- refusals ------------------------------------------------------------------------------------------------ */
 
-struct survey {
-	const struct cluster_map *map;
-	struct access_refusal *refusals; /* Summed over the nodes. */
-	uint32_t count;
-	json_t *silent; /* Places of the nodes that did not answer. */
-};
-
-static void take_refusals(void *arg, uint32_t at, struct bytes answer, const char *why)
+/* While access control is off, the caller's own refusals are left out: it gets the admin role on enabling. */
+static json_t *survey_status(struct session *session)
 {
-	struct survey *survey = arg;
-	struct access_refusal refusal;
-	struct unpacker unpacker;
-
-	if (why != NULL)
-		json_array_append_new(survey->silent, json_string(survey->map->nodes[at].place.text));
-	unpack_init(&unpacker, answer);
-	for (unsigned taken = 0; taken < ACCESS_REFUSALS_MAX && access_refusal_next(&unpacker, &refusal); taken++) {
-		struct access_refusal *sum = survey->refusals;
-
-		while (sum < survey->refusals + survey->count && strcmp(sum->principal, refusal.principal) != 0)
-			sum++;
-		if (sum == survey->refusals + survey->count) {
-			survey->refusals[survey->count++] = refusal;
-			continue;
-		}
-		sum->missing |= refusal.missing;
-		sum->count += refusal.count;
-		sum->last_us = refusal.last_us > sum->last_us ? refusal.last_us : sum->last_us;
-	}
-}
-
-static json_t *refusal_item(const struct access_refusal *refusal)
-{
-	json_t *item = json_object(), *missing = access_view_flags(access_right_names, refusal->missing);
-
-	if ((refusal->missing & ACCESS_NEEDS_ROLE) != 0)
-		json_array_append_new(missing, json_string("role"));
-	set(item, "principal", json_string(refusal->principal));
-	set(item, "missing", missing);
-	set(item, "requests", json_integer((json_int_t)refusal->count));
-	set(item, "last", json_time_us(refusal->last_us));
-	return item;
-}
-
-/* Sets "refusals" and "unreachable". The caller is left out: it has, or on enabling gets, the admin role. */
-static void survey_refusals(struct session *session, json_t *item)
-{
-	struct survey survey = { .map = session->map, .silent = json_array() };
-	json_t *refusals = json_array();
+	struct refusal_survey survey;
 	char own[PRINCIPAL_TEXT_MAX];
 
-	survey.refusals = calloc((size_t)session->map->node_count * ACCESS_REFUSALS_MAX, sizeof(*survey.refusals));
-	if (survey.refusals == NULL)
+	if (!refusal_survey_begin(&survey, session->map))
 		abort();
 	access_own_principal(session, own);
 	if (session->map->access.changed_epoch != 0)
-		session_ask_each(session, ACCESS_VERB_REFUSALS, ASK_TIMEOUT_MS, take_refusals, &survey);
-	for (uint32_t i = 0; i < survey.count; i++) {
-		if (session->map->access.settings.enabled || strcmp(survey.refusals[i].principal, own) != 0)
-			json_array_append_new(refusals, refusal_item(&survey.refusals[i]));
-	}
-	set(item, "refusals", refusals);
-	set(item, "unreachable", survey.silent);
-	free(survey.refusals);
+		session_ask_each(session, ACCESS_VERB_REFUSALS, ASK_TIMEOUT_MS, refusal_survey_take, &survey);
+	return refusal_survey_end(&survey, session->map->access.settings.enabled ? NULL : own);
 }
 
 static void print_refusals(FILE *out, const json_t *item, const char *title)
@@ -187,14 +135,8 @@ int run_access_status(const struct invocation *invocation)
 
 	if (code == EXIT_OK) {
 		const struct access_table *table = &session.map->access;
-		json_t *items = json_array(), *item = json_object();
+		json_t *items = json_array(), *item = survey_status(&session);
 
-		set(item, "state", json_string(table->settings.enabled ? "on" : "off"));
-		set(item, "principals", json_integer(table->principal_count));
-		set(item, "grants", json_integer(table->grant_count));
-		set(item, "changed_epoch", json_integer((json_int_t)table->changed_epoch));
-		set(item, "changed_by", table->changed_epoch != 0 ? json_string(table->changed_by) : json_null());
-		survey_refusals(&session, item);
 		json_array_append_new(items, item);
 		if (!output_machine(invocation, "AccessStatus", session_cluster(&session), items, "state"))
 			print_status(table, item);
@@ -219,9 +161,8 @@ static int set_enabled(struct session *session, struct access_draft *draft, void
 
 static void preview(struct session *session)
 {
-	json_t *item = json_object();
+	json_t *item = survey_status(session);
 
-	survey_refusals(session, item);
 	if (session->map->access.grant_count == 0)
 		fputs("warning: there are no grants, so every request on keys is refused once access control is on\n",
 			stderr);

@@ -6,7 +6,7 @@
 
 #include "policy/consent/approval.h"
 #include "policy/consent/operator.h"
-#include "replication/meta/meta.h"
+#include "replication/meta/meta_proposal.h"
 #include "tools/admin/widenings.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -17,12 +17,9 @@
 
 /* A proposal applied to a copy of the session's map. */
 struct draft {
-	struct change change;
-	struct meta_result result;
-	bool outdated;
-	struct cluster_map *map; /* Meaningful only if the draft applies. */
-	struct policy policies[MAP_POLICIES_MAX];
-	struct change_binding bindings[MAP_BINDINGS_MAX];
+	struct proposal_outcome outcome;
+	struct proposal_draft work;
+	struct cluster_map *map;
 };
 
 static struct draft *draft_new(const struct cluster_map *map, const struct consent_record *proposal)
@@ -32,20 +29,9 @@ static struct draft *draft_new(const struct cluster_map *map, const struct conse
 
 	if (draft == NULL || memory == NULL)
 		abort();
-	const struct change_scratch scratch = { draft->policies, MAP_POLICIES_MAX, draft->bindings, MAP_BINDINGS_MAX };
-
 	draft->map = cluster_map_init(memory, &map_limits_default);
-	draft->outdated = change_decode(proposal->change, &scratch, &draft->change) != STATUS_OK ||
-			  proposal->sequence != map->signed_rules.seal->statement.sequence ||
-			  !cluster_map_copy(map, draft->map);
-	if (!draft->outdated)
-		meta_apply(draft->map, &draft->change, &draft->result);
+	draft->outcome = meta_try_proposal(map, proposal, &draft->work, draft->map);
 	return draft;
-}
-
-static bool draft_applies(const struct draft *draft)
-{
-	return !draft->outdated && draft->result.status == STATUS_OK;
 }
 
 static void draft_free(struct draft *draft)
@@ -55,38 +41,6 @@ static void draft_free(struct draft *draft)
 }
 
 /* --- listing --- */
-
-static json_t *proposer_of(const struct cluster_map *map, const struct change *change)
-{
-	struct rules_text text;
-	struct signer_identity signer;
-
-	if (!signature_check(
-		    &change->signature, rules_signed_text(map->cluster, change->signed_digest, &text), &signer) ||
-		!signer.admin || !map_authority_counts(map, NULL, signer.issuer_key))
-		return json_null();
-	return json_string(signer.name);
-}
-
-static json_t *proposal_item(
-	const struct cluster_map *map, const struct consent_record *proposal, const struct draft *draft)
-{
-	const struct rules_verifier verifier = { .check = signature_check };
-	char id[PROPOSAL_ID_TEXT_SIZE];
-	json_t *item = json_object();
-	const region_set owners = widenings_set(item, map, draft_applies(draft) ? draft->map : NULL);
-
-	set(item, "id", json_string(proposal_id_text(&proposal->proposal, id)));
-	set(item, "state", json_string(draft->outdated ? "outdated" : draft_applies(draft) ? "waiting" : "blocked"));
-	set(item, "detail",
-		draft_applies(draft) ? json_null()
-		: draft->outdated ? json_string("the rules have changed since; its proposer must run the command again")
-				  : json_string(draft->result.flaw.reason));
-	set(item, "proposer", proposer_of(map, &draft->change));
-	set(item, "proposed_at", json_time_us(proposal->proposed_us));
-	set(item, "waiting_for", region_names(map, approvals_missing(map, draft->map, owners, &verifier)));
-	return item;
-}
 
 static void print_proposal(const json_t *item)
 {
@@ -147,7 +101,7 @@ int run_policy_proposals(const struct invocation *invocation)
 			continue;
 		struct draft *draft = draft_new(session.map, &record);
 
-		json_array_append_new(items, proposal_item(session.map, &record, draft));
+		json_array_append_new(items, proposal_item(session.map, &record, &draft->outcome));
 		draft_free(draft);
 	}
 	if (session.is_operator && json_array_size(items) > 0)
@@ -216,10 +170,10 @@ static int check_approvable(const struct session *session, const json_t *item, c
 {
 	const struct map_region *region = operator_region(session->map, &session->place);
 
-	if (!draft_applies(draft))
+	if (draft->outcome.after == NULL)
 		return fail(session->invocation, "DOM-P005", "nothing was approved",
-			draft->outdated ? NULL : "approve it again once that has changed", "the proposal is %s: %s",
-			field_text(item, "state"), field_text(item, "detail"));
+			draft->outcome.obstacle == NULL ? NULL : "approve it again once that has changed",
+			"the proposal is %s: %s", field_text(item, "state"), field_text(item, "detail"));
 	if (widenings_find(session->map, draft->map, NULL, NULL) >> (region - session->map->regions) & 1)
 		return EXIT_OK;
 	return fail(session->invocation, "DOM-O002", "nothing was approved",
@@ -259,7 +213,7 @@ static int approve_proposal(struct session *session, const struct proposal_id *i
 			"it may have been applied or withdrawn; see `domctl policy proposals`", "got '%s'",
 			session->invocation->arguments[0]);
 	struct draft *draft = draft_new(session->map, &proposal);
-	json_t *item = proposal_item(session->map, &proposal, draft);
+	json_t *item = proposal_item(session->map, &proposal, &draft->outcome);
 	int code = check_approvable(session, item, draft);
 
 	if (code == EXIT_OK)

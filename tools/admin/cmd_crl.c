@@ -13,19 +13,6 @@
 #include "wire/crl.h"
 #include "wire/revocations.h"
 
-static json_t *crl_item(const char *node, const char *ca, const struct crl_summary *summary)
-{
-	json_t *item = json_object();
-
-	set(item, "node", json_string(node));
-	set(item, "ca", json_string(ca));
-	set(item, "number", json_string(summary->number));
-	set(item, "revoked", json_integer(summary->revoked));
-	set(item, "issued_at", json_time_us(summary->issued_s * 1000000));
-	set(item, "expires_at", json_time_us(summary->expires_s * 1000000));
-	return item;
-}
-
 struct publication {
 	struct session *session;
 	json_t *items;
@@ -152,45 +139,6 @@ int run_cert_publish_crl(const struct invocation *invocation)
 	return code;
 }
 
-const char *crl_ca_name(const struct cluster_map *map, const uint8_t ca[SHA256_SIZE])
-{
-	for (uint32_t i = 0; i < map->region_count; i++)
-		if (map_authority_counts(map, &map->regions[i], ca))
-			return map->regions[i].name;
-	return map_authority_counts(map, NULL, ca) ? "admin" : NULL;
-}
-
-struct listing {
-	const struct cluster_map *map;
-	json_t *items;
-	unsigned silent;
-	char why[256]; /* Of the last node that did not answer. */
-};
-
-static void on_listed(void *arg, uint32_t position, struct bytes answer, const char *why)
-{
-	struct listing *listing = arg;
-	const char *node = listing->map->nodes[position].place.text;
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, answer);
-	while (!unpacker.bad && unpacker.at < unpacker.size) {
-		const struct bytes ca = unpack_raw(&unpacker, SHA256_SIZE);
-		struct crl_summary summary;
-
-		crl_summary_decode(&unpacker, &summary);
-		if (unpacker.bad)
-			break;
-		const char *name = crl_ca_name(listing->map, ca.data);
-
-		json_array_append_new(listing->items, crl_item(node, name != NULL ? name : "(replaced)", &summary));
-	}
-	if (why == NULL && !unpacker.bad)
-		return;
-	listing->silent++;
-	snprintf(listing->why, sizeof(listing->why), "%.100s: %.150s", node, why != NULL ? why : "malformed reply");
-}
-
 struct newest_crl {
 	struct settings_crl id; /* Its number is empty until a CRL is found. */
 	struct crl_summary *summary;
@@ -237,13 +185,14 @@ int run_cert_list_crls(const struct invocation *invocation)
 	int code = session_open_with_map(&session, invocation, AS_ADMIN);
 
 	if (code == EXIT_OK) {
-		struct listing listing = { .map = session.map, .items = json_array() };
+		struct crl_survey listing = { .map = session.map, .items = json_array(), .silent = json_array() };
 
-		session_ask_each(&session, CRL_VERB_LIST, invocation->timeout_ms, on_listed, &listing);
+		session_ask_each(&session, CRL_VERB_LIST, invocation->timeout_ms, crl_survey_take, &listing);
 		code = output_items(invocation, "CrlList", session_cluster(&session), listing.items, columns, "node");
-		if (listing.silent > 0)
+		if (json_array_size(listing.silent) > 0)
 			code = fail(invocation, "DOM-A043", "not every node has listed its CRLs", NULL,
-				"%u did not, such as %s", listing.silent, listing.why);
+				"%zu did not, such as %s", json_array_size(listing.silent), listing.why);
+		json_decref(listing.silent);
 	}
 	session_close(&session);
 	return code;

@@ -21,32 +21,12 @@ static const struct rules_statement *statement_of(const struct session *session)
 
 /* --- status --------------------------------------------------------------------------------------------------- */
 
-static const char *state_name(const struct node_rules *node)
+static bool all_agree(const struct cluster_map *map, const struct node_rules *nodes)
 {
-	static const char *const names[] = { [RULES_AGREE] = "current",
-		[RULES_NODE_BEHIND] = "behind",
-		[RULES_NODE_AHEAD] = "ahead",
-		[RULES_NODE_DIFFERS] = "differs",
-		[RULES_NODE_REJECTS] = "rejecting" };
-	return node->answered ? names[node->agreement] : "unreachable";
-}
-
-static json_t *node_items(const struct cluster_map *map, const struct node_rules *nodes, int *code)
-{
-	json_t *items = json_array();
-	for (uint32_t i = 0; i < map->node_count; i++) {
-		const struct node_rules *node = &nodes[i];
-		json_t *item = json_object();
-		set(item, "node", json_id(map->nodes[i].id));
-		set(item, "place", json_string(map->nodes[i].place.text));
-		set(item, "sequence", node->answered ? json_integer((json_int_t)node->sequence) : json_null());
-		set(item, "state", json_string(state_name(node)));
-		set(item, "detail", node->detail[0] != '\0' ? json_string(node->detail) : json_null());
-		json_array_append_new(items, item);
-		if (signing_node_counts(map, i) && (!node->answered || node->agreement != RULES_AGREE))
-			*code = EXIT_CHECK;
-	}
-	return items;
+	for (uint32_t i = 0; i < map->node_count; i++)
+		if (signing_node_counts(map, i) && (!nodes[i].answered || nodes[i].agreement != RULES_AGREE))
+			return false;
+	return true;
 }
 
 static int show_status(struct session *session)
@@ -56,25 +36,20 @@ static int show_status(struct session *session)
 		{ .title = "DETAIL", .field = "detail" }, { 0 } };
 	const struct rules_statement *statement = statement_of(session);
 	struct rules_verdict verdict;
-	struct signer_identity signer;
-	int code = EXIT_OK;
 	if (!signing_verify_map(session, &verdict))
 		return fail(session->invocation, "DOM-V001", "the cluster map cannot be verified",
 			"check that cas.pem has the admin CA that signed last, or pass a node that you trust to "
 			"--endpoint",
 			"%s", verdict.reason);
-	const bool known = rules_signer(session->map, signature_check, &signer);
 	struct node_rules *nodes = signing_ask_nodes(session);
-	json_t *item = json_object(), *items = json_array();
-	set(item, "required", json_boolean(statement->required));
-	set(item, "sequence", json_integer((json_int_t)statement->sequence));
-	set(item, "signer", known ? json_string(signer.name) : json_null());
-	set(item, "nodes", node_items(session->map, nodes, &code));
+	json_t *item = signed_rules_item(session->map, nodes), *items = json_array();
+	const char *signer = json_string_value(json_object_get(item, "signer"));
+	const int code = all_agree(session->map, nodes) ? EXIT_OK : EXIT_CHECK;
 	json_array_append_new(items, item);
 	if (!output_machine(session->invocation, "SignedRules", session_cluster(session), items, "sequence")) {
-		if (statement->required && known)
+		if (statement->required && signer != NULL)
 			printf("signatures are required; sequence %llu was signed by %s\n\n",
-				(unsigned long long)statement->sequence, signer.name);
+				(unsigned long long)statement->sequence, signer);
 		else
 			printf("signatures are off; `domctl rules enable` turns them on\n\n");
 		output_table(stdout, json_object_get(item, "nodes"), columns, false);
@@ -147,7 +122,7 @@ static int await_nodes(struct session *session)
 		if (i < map->node_count && clock_boot_ns() >= end_ns)
 			code = fail(session->invocation, "DOM-V005",
 				"the rules are signed, but a node has not verified them", "see `domctl rules status`",
-				"node %s is %s%s%s", map->nodes[i].place.text, state_name(&nodes[i]),
+				"node %s is %s%s%s", map->nodes[i].place.text, node_rules_state(&nodes[i]),
 				nodes[i].detail[0] != '\0' ? ": " : "", nodes[i].detail);
 		free(nodes);
 		if (i == map->node_count || code != EXIT_OK)
@@ -184,7 +159,7 @@ int rules_check_can_sign(struct session *session)
 			nodes[i].agreement != RULES_NODE_BEHIND)
 			code = fail(session->invocation, "DOM-V002", "the rules cannot be signed",
 				"see `domctl rules status`", "node %s is %s", map->nodes[i].place.text,
-				state_name(&nodes[i]));
+				node_rules_state(&nodes[i]));
 	}
 	free(nodes);
 	return code;

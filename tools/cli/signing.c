@@ -76,18 +76,9 @@ static void take_report(void *arg, uint32_t at, struct bytes answer, const char 
 {
 	const struct survey *survey = arg;
 	const struct cluster_map *map = survey->map;
-	struct node_rules *node = &survey->nodes[at];
 	struct rules_report report;
-	node->answered = why == NULL && rules_report_decode(answer, &report);
-	if (!node->answered) {
-		(void)snprintf(node->detail, sizeof(node->detail), "%s", why != NULL ? why : "its answer is malformed");
-		return;
-	}
-	node->trusts_us = report.trusts_asker;
-	node->sequence = report.sequence;
-	node->agreement = rules_report_compare(&report, map);
-	memcpy(node->detail, report.rejection.reason, sizeof(node->detail));
-	if (survey->confirmed == NULL || !signing_node_counts(map, at))
+	if (!node_rules_take(&survey->nodes[at], map, answer, why, &report) || survey->confirmed == NULL ||
+		!signing_node_counts(map, at))
 		return;
 	for (uint32_t move = 0; move < map->signed_rules.move_count; move++)
 		if (!survey->confirmed[move] && rules_move_failed(map, move))

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TOOLS_CLI_SIGNING_H
 #define DOMICILE_TOOLS_CLI_SIGNING_H
 
-#include "policy/signed/report.h"
+#include "client/view/signed_rules.h"
 #include "tools/cli/session.h"
 #include "wire/signature.h"
 
@@ -17,13 +17,6 @@ bool signing_verify_map(const struct session *session, struct rules_verdict *ver
 bool signing_verify_archived(const struct session *session, const struct cluster_map *map, uint64_t sequence_min,
 	struct rules_verdict *verdict) MUST;
 
-struct node_rules {
-	bool answered;
-	bool trusts_us;
-	uint64_t sequence;
-	enum rules_agreement agreement;				  /* With session->map. */
-	char detail[sizeof(((struct rules_verdict *)0)->reason)]; /* Why it rejects a map or did not answer. */
-};
 /* Asks every node of session->map. The result is in the map's order; the caller frees it. */
 struct node_rules *signing_ask_nodes(struct session *session);
 /* False for nodes that are fenced or decommissioned, whose answers do not count. */
