@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "config/schema.h"
+#include "config/sections.h"
 #include "policy/prefix_lint.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -204,25 +204,29 @@ static bool read_section(struct schema_reader *reader, const struct yaml_node *e
 		return schema_is_extension(entry->key) ||
 		       schema_unknown(reader, entry->key, "in an access file", known, COUNT(known));
 	file->sets_enabled = true;
-	file->draft.settings.enabled = schema_is_true(entry);
-	return schema_is_true(entry) || schema_is_false(entry) || schema_mistake(reader, entry, "true or false", NULL);
+	return schema_boolean(reader, entry, &file->draft.settings.enabled);
 }
 
-/* Frees the tree. A file without `principals` is refused, since applying it would revoke everything. */
-static bool read_file(struct yaml *yaml, struct access_file *file, struct config_errors *errors)
+/* A file without `principals` is refused, since applying it would revoke everything. */
+bool access_file_read(struct schema_reader *reader, const struct yaml_node *root, struct access_file *file)
 {
-	struct schema_reader reader = { .source = yaml->source, .errors = errors };
-	const struct yaml_node *root = yaml->root;
-	bool ok = root->kind != YAML_MAP || schema_no_duplicates(&reader, root), has_principals = false;
+	bool ok = root->kind != YAML_MAP || schema_no_duplicates(reader, root), has_principals = false;
 
 	for (const struct yaml_node *entry = root->kind == YAML_MAP ? root->first : NULL; entry != NULL;
 		entry = entry->next) {
-		ok = read_section(&reader, entry, file) && ok;
+		ok = read_section(reader, entry, file) && ok;
 		has_principals = has_principals || schema_is(entry->key, "principals");
 	}
-	if (ok && !has_principals)
-		ok = schema_fault(&reader, root, "start from the output of `domctl access export`",
-			"the file has no `principals` section");
+	return ok && (has_principals || schema_fault(reader, root, "start from the output of `domctl access export`",
+						"the file has no `principals` section"));
+}
+
+/* Frees the tree. */
+static bool read_file(struct yaml *yaml, struct access_file *file, struct config_errors *errors)
+{
+	struct schema_reader reader = { .source = yaml->source, .errors = errors };
+	const bool ok = access_file_read(&reader, yaml->root, file);
+
 	yaml_free(yaml);
 	if (!ok)
 		access_draft_free(&file->draft);

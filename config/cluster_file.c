@@ -13,20 +13,29 @@
 #define DEFAULT_PORT ":7470"
 
 /* In both lists the required keys come first. */
-enum { TOP_CLUSTER, TOP_REGIONS, TOP_NODES, TOP_SETTINGS, TOP_POLICIES, TOP_BINDINGS, TOP_COUNT };
-static const char *const top_keys[] = { "cluster", "regions", "nodes", "settings", "policies", "bindings" };
+enum {
+	TOP_CLUSTER,
+	TOP_REGIONS,
+	TOP_NODES,
+	TOP_SETTINGS,
+	TOP_POLICIES,
+	TOP_BINDINGS,
+	TOP_SIGNED_RULES, /* From here on null is refused: an unset template variable must not drop a protection. */
+	TOP_ENCRYPTION,
+	TOP_ACCESS,
+	TOP_CREDENTIALS,
+	TOP_BACKUP,
+	TOP_COUNT
+};
+static const char *const top_keys[] = { "cluster", "regions", "nodes", "settings", "policies", "bindings",
+	"signed_rules", "encryption", "access", "credentials", "backup" };
 enum { NODE_REGION, NODE_ZONE, NODE_ADDRESS, NODE_SETTINGS, NODE_COUNT };
 static const char *const node_keys[] = { "region", "zone", "address", "settings" };
 
-struct map_shape {
-	const char *const *keys;
-	size_t count, required;
-	const char *what, *where; /* For error messages. */
-};
 static const struct map_shape top_shape = { top_keys, TOP_COUNT, TOP_SETTINGS, "a map with cluster, regions and nodes",
-	"at the top" };
+	"at the top", TOP_SIGNED_RULES };
 static const struct map_shape node_shape = { node_keys, NODE_COUNT, NODE_SETTINGS,
-	"a map with region, zone and address", "in a node" };
+	"a map with region, zone and address", "in a node", NODE_COUNT };
 
 struct parser {
 	struct schema_reader reader;
@@ -35,35 +44,7 @@ struct parser {
 	const struct yaml_node *nodes[MAP_NODES_MAX][NODE_COUNT];
 };
 
-/* Sets fields[i] to the value of shape->keys[i]. Absent and null values leave it NULL. */
-static bool read_fields(struct schema_reader *reader, const struct yaml_node *map, const struct map_shape *shape,
-	const struct yaml_node *fields[])
-{
-	bool ok = true;
-
-	if (!schema_is_map(reader, map, shape->what) || !schema_no_duplicates(reader, map))
-		return false;
-	for (const struct yaml_node *entry = map->first; entry != NULL; entry = entry->next) {
-		size_t i = 0;
-
-		while (i < shape->count && !schema_is(entry->key, shape->keys[i]))
-			i++;
-		if (i < shape->count)
-			fields[i] = schema_is_null(entry) ? NULL : entry;
-		else if (!schema_is_extension(entry->key))
-			ok = schema_unknown(reader, entry->key, shape->where, shape->keys, shape->count) && ok;
-	}
-	for (size_t i = 0; i < shape->required && ok; i++) {
-		ok = fields[i] != NULL;
-		if (!ok)
-			yaml_fault(reader->errors, reader->source, map, "add it", shape->keys[i], " is missing ",
-				shape->where, NULL);
-	}
-	return ok;
-}
-
-/* Names become DNS labels in certificates, and directory names. */
-static bool check_name(struct schema_reader *reader, const struct yaml_node *node, const char *what)
+bool cluster_check_name(struct schema_reader *reader, const struct yaml_node *node, const char *what)
 {
 	struct place place;
 	const char *why;
@@ -115,7 +96,7 @@ static bool read_place(struct parser *parser, const struct yaml_node *name, uint
 	}
 	if (found == SIZE_MAX && !schema_word(reader, region, names, topology->region_count, &found))
 		return false;
-	if (!check_name(reader, name, "a node name") || !check_name(reader, zone, "a zone name"))
+	if (!cluster_check_name(reader, name, "a node name") || !cluster_check_name(reader, zone, "a zone name"))
 		return false;
 	if (schema_is(zone, "client"))
 		return schema_fault(
@@ -164,8 +145,8 @@ static bool read_nodes(struct parser *parser)
 	for (const struct yaml_node *entry = nodes->first; entry != NULL; entry = entry->next) {
 		const uint32_t i = parser->file->node_count++;
 
-		if (!read_fields(reader, entry, &node_shape, parser->nodes[i]) || !read_place(parser, entry->key, i) ||
-			!read_address(parser, i))
+		if (!schema_fields(reader, entry, &node_shape, parser->nodes[i]) ||
+			!read_place(parser, entry->key, i) || !read_address(parser, i))
 			ok = false;
 	}
 	return ok;
@@ -213,6 +194,7 @@ static bool configure_node(struct parser *parser, uint32_t index, const struct y
 	const struct yaml_node place = derived_value(node->place.text, origin);
 	const struct yaml_node advertise = derived_value(node->address, origin);
 	const struct yaml_node listen = derived_value(wildcard, origin);
+	const struct yaml_node key = derived_value("file:" CLUSTER_NODE_KEY_PATH, origin);
 
 	node_settings_set(&settings, "cluster", parser->top[TOP_CLUSTER]);
 	node_settings_set(&settings, "place", &place);
@@ -221,15 +203,87 @@ static bool configure_node(struct parser *parser, uint32_t index, const struct y
 	if (!node_settings_validate(reader, &settings, origin))
 		return false;
 	node_settings_set(&settings, "listen", config_listens_here_only(node->address) ? &advertise : &listen);
+	if (parser->file->encryption)
+		node_settings_set(&settings, "encryption.key", &key);
 	if (!node_settings_merge(reader, &settings, parser->top[TOP_SETTINGS]) ||
 		!node_settings_merge(reader, &settings, parser->nodes[index][NODE_SETTINGS]) ||
 		!node_settings_validate(reader, &settings, origin))
 		return false;
+	const struct yaml_node *chosen_key = node_settings_get(&settings, "encryption.key");
+
+	if (parser->file->encryption && schema_is_false(chosen_key))
+		return schema_fault(reader, chosen_key, "remove one of them", "this contradicts `encryption: true`");
+	if (!parser->file->encryption && parser->top[TOP_ENCRYPTION] != NULL && chosen_key != NULL &&
+		!schema_is_false(chosen_key))
+		return schema_fault(reader, chosen_key, "remove one of them", "this contradicts `encryption: false`");
+	node->generates_key = chosen_key == &key;
 	/* Only a node without `join` accepts the request to initialize a cluster. */
 	if (index > 0)
 		node_settings_set(&settings, "join", seeds);
 	node->configuration = node_settings_render(&settings);
 	return true;
+}
+
+static bool read_encryption(struct parser *parser)
+{
+	const struct yaml_node *node = parser->top[TOP_ENCRYPTION];
+
+	if (node != NULL && node->kind == YAML_MAP)
+		return schema_fault(&parser->reader, node->key,
+			"write `encryption: true`, and put these keys under `settings`",
+			"encryption is true or false at the top");
+	return schema_boolean(&parser->reader, node, &parser->file->encryption);
+}
+
+static bool is_region(const struct topology *topology, const char *text)
+{
+	for (uint32_t i = 0; i < topology->region_count; i++) {
+		if (strcmp(text, topology->regions[i].name) == 0 ||
+			strcmp(text, topology->regions[i].site.place.text) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Meta would refuse these only after the rest of the file has been applied. */
+static bool check_protections(struct parser *parser, const struct policy *policy)
+{
+	const struct cluster_file *file = parser->file;
+	const struct yaml_node at = { .line = policy->line, .column = 1 };
+	struct schema_reader *reader = &parser->reader;
+
+	if (policy->encrypted && parser->top[TOP_ENCRYPTION] != NULL && !file->encryption)
+		return schema_fault(reader, &at, "set `encryption: true`", "the policy needs nodes that encrypt");
+	if (policy->owners.count > 0 && file->signed_rules == SIGNED_RULES_OFF)
+		return schema_fault(reader, &at, "set `signed_rules: true`", "a policy with owners needs signed rules");
+	if (file->signed_rules != SIGNED_RULES_ON || file->topology.region_count == TOPOLOGY_REGIONS_MAX)
+		return true;
+	for (unsigned i = 0; i < policy->owners.count; i++) {
+		if (is_region(&file->topology, policy->owners.at[i].text))
+			continue;
+		yaml_fault(reader->errors, reader->source, &at, "use a name listed under `regions`", "owner ",
+			policy->owners.at[i].text, " of policy ", policy->name, " is not a region", NULL);
+		return false;
+	}
+	return true;
+}
+
+static bool read_protections(struct parser *parser)
+{
+	const struct yaml_node *const *top = parser->top;
+	struct schema_reader *reader = &parser->reader;
+	struct cluster_file *file = parser->file;
+	bool signs = false, ok = schema_boolean(reader, top[TOP_SIGNED_RULES], &signs);
+
+	if (ok && top[TOP_SIGNED_RULES] != NULL)
+		file->signed_rules = signs ? SIGNED_RULES_ON : SIGNED_RULES_OFF;
+	for (uint32_t i = 0; i < file->policies.policy_count; i++)
+		ok = check_protections(parser, &file->policies.policies[i]) && ok;
+	ok = (top[TOP_ACCESS] == NULL || cluster_access_read(reader, top[TOP_ACCESS], file)) &&
+	     (top[TOP_CREDENTIALS] == NULL || cluster_credentials_read(reader, top[TOP_CREDENTIALS], file)) && ok;
+	return (top[TOP_BACKUP] == NULL ||
+		       backup_targets_read(reader, top[TOP_BACKUP], &file->topology, &file->targets)) &&
+	       ok;
 }
 
 static bool read_cluster(struct parser *parser, const struct yaml_node *root)
@@ -238,11 +292,11 @@ static bool read_cluster(struct parser *parser, const struct yaml_node *root)
 	struct cluster_file *file = parser->file;
 	struct yaml_node storage[TOPOLOGY_REGIONS_MAX];
 
-	if (!read_fields(reader, root, &top_shape, parser->top) ||
-		!check_name(reader, parser->top[TOP_CLUSTER], "a cluster name") ||
+	if (!schema_fields(reader, root, &top_shape, parser->top) ||
+		!cluster_check_name(reader, parser->top[TOP_CLUSTER], "a cluster name") ||
 		!schema_text(reader, parser->top[TOP_CLUSTER], "a cluster name", file->name, sizeof(file->name)) ||
 		!topology_read_regions(reader, parser->top[TOP_REGIONS], &file->topology) || !check_regions(parser) ||
-		!read_nodes(parser))
+		!read_nodes(parser) || !read_encryption(parser))
 		return false;
 	const struct yaml_node seeds = seed_list(parser, storage);
 	for (uint32_t i = 0; i < file->node_count; i++) {
@@ -253,7 +307,9 @@ static bool read_cluster(struct parser *parser, const struct yaml_node *root)
 		if (parser->top[i] != NULL && !policy_file_read_section(reader, parser->top[i], &file->policies))
 			return false;
 	}
-	return policy_file_check_bindings(&file->policies, reader->source, NULL, NULL, reader->errors);
+	const bool bound = policy_file_check_bindings(&file->policies, reader->source, NULL, NULL, reader->errors);
+
+	return read_protections(parser) && bound;
 }
 
 static bool read_document(struct yaml *yaml, struct cluster_file *file, struct config_errors *errors)
@@ -288,4 +344,8 @@ void cluster_file_free(struct cluster_file *file)
 		free(file->nodes[i].configuration);
 	file->node_count = 0;
 	policy_file_free(&file->policies);
+	access_draft_free(&file->access.draft);
+	free(file->credentials);
+	file->credentials = NULL;
+	file->credential_count = 0;
 }

@@ -6,18 +6,32 @@
  *   nodes:
  *     n1: { region: eu-west-1, zone: a, address: n1.example.net }
  *   settings: { cache: 1GiB }    # optional keys of domiciled.yaml; a node can have its own too
- *   policies: ...                # optional, as in a policy file; so is `bindings` */
+ *   policies: ...                # optional, as in a policy file; so is `bindings`
+ *
+ * The optional keys signed_rules, encryption, access, credentials and backup are in docs/reference/topology.md. */
 #ifndef DOMICILE_CONFIG_CLUSTER_FILE_H
 #define DOMICILE_CONFIG_CLUSTER_FILE_H
 
+#include "config/access_file.h"
+#include "config/backup_targets.h"
 #include "config/map_file.h"
 #include "config/policy_file.h"
+
+#define CLUSTER_NODE_KEY_PATH "/etc/domicile/node-encryption.key"
+
+enum signed_rules_setting { SIGNED_RULES_UNSET, SIGNED_RULES_OFF, SIGNED_RULES_ON };
+
+struct file_credential {
+	char principal[PRINCIPAL_TEXT_MAX]; /* token:NAME or redis:NAME; the access section lists it. */
+	struct secret_file secret;
+};
 
 struct cluster_file_node {
 	struct place place;		/* Ends in the node's name, which is unique in the file. */
 	uint32_t region;		/* Index into topology.regions. */
 	char address[ADDRESS_TEXT_MAX]; /* HOST:PORT that peers and clients dial; unique in the file. */
 	char *configuration;		/* The validated contents of the node's domiciled.yaml. */
+	bool generates_key; /* Its encryption key is CLUSTER_NODE_KEY_PATH, which `cluster prepare` creates. */
 };
 
 struct cluster_file {
@@ -26,6 +40,13 @@ struct cluster_file {
 	uint32_t node_count;	  /* At least 1. The first node bootstraps the cluster. */
 	struct cluster_file_node nodes[MAP_NODES_MAX];
 	struct policy_file policies;
+	enum signed_rules_setting signed_rules;
+	bool encryption;      /* Every node must encrypt its files. */
+	uint32_t access_line; /* 0 if there is no access section; the cluster then keeps its rights. */
+	struct access_file access;
+	uint32_t credential_count;
+	struct file_credential *credentials;
+	struct file_targets targets;
 };
 
 /* On failure, `errors` has the causes and there is nothing to free. On success it may have warnings. */

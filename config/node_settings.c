@@ -43,6 +43,14 @@ void node_settings_set(struct node_settings *settings, const char *name, const s
 	settings->values[key] = value;
 }
 
+const struct yaml_node *node_settings_get(const struct node_settings *settings, const char *name)
+{
+	const int key = find_key(name, '\0');
+
+	assert(key >= 0);
+	return settings->values[key];
+}
+
 static bool read_setting(
 	struct schema_reader *reader, struct node_settings *layer, const char *name, const struct yaml_node *entry)
 {

@@ -14,6 +14,9 @@ struct node_settings {
 /* `name` must be a key of domiciled.yaml, dotted if nested. */
 void node_settings_set(struct node_settings *settings, const char *name, const struct yaml_node *value);
 
+/* NULL if it is not set. */
+const struct yaml_node *node_settings_get(const struct node_settings *settings, const char *name);
+
 /* Overrides settings with those in `map`, which may be NULL. Refuses the keys that the topology determines. */
 bool node_settings_merge(struct schema_reader *reader, struct node_settings *settings, const struct yaml_node *map);
 

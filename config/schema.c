@@ -209,3 +209,39 @@ const struct yaml_node *schema_as_list(const struct yaml_node *node, struct yaml
 		.first = &storage[1] };
 	return &storage[0];
 }
+
+bool schema_fields(struct schema_reader *reader, const struct yaml_node *map, const struct map_shape *shape,
+	const struct yaml_node *fields[])
+{
+	bool ok = true;
+
+	if (!schema_is_map(reader, map, shape->what) || !schema_no_duplicates(reader, map))
+		return false;
+	for (const struct yaml_node *entry = map->first; entry != NULL; entry = entry->next) {
+		size_t i = 0;
+
+		while (i < shape->count && !schema_is(entry->key, shape->keys[i]))
+			i++;
+		if (i < shape->count && i >= shape->nullable && schema_is_null(entry))
+			ok = schema_fault(reader, entry->key, "give it a value, or remove it", "this key has no value");
+		else if (i < shape->count)
+			fields[i] = schema_is_null(entry) ? NULL : entry;
+		else if (!schema_is_extension(entry->key))
+			ok = schema_unknown(reader, entry->key, shape->where, shape->keys, shape->count) && ok;
+	}
+	for (size_t i = 0; i < shape->required && ok; i++) {
+		ok = fields[i] != NULL;
+		if (!ok)
+			yaml_fault(reader->errors, reader->source, map, "add it", shape->keys[i], " is missing ",
+				shape->where, NULL);
+	}
+	return ok;
+}
+
+bool schema_boolean(struct schema_reader *reader, const struct yaml_node *node, bool *out)
+{
+	if (node == NULL)
+		return true;
+	*out = schema_is_true(node);
+	return *out || schema_is_false(node) || schema_mistake(reader, node, "true or false", NULL);
+}

@@ -38,6 +38,19 @@ bool schema_text(
 	struct schema_reader *reader, const struct yaml_node *node, const char *what, char *out, size_t capacity);
 bool schema_is(const struct yaml_node *node, const char *text); /* a scalar of just this text */
 
+/* Leaves *out alone if `node` is NULL. */
+bool schema_boolean(struct schema_reader *reader, const struct yaml_node *node, bool *out);
+
+struct map_shape {
+	const char *const *keys;
+	size_t count, required;	  /* The required keys come first. */
+	const char *what, *where; /* For error messages. */
+	size_t nullable; /* So many of the first keys count as absent if they are null. The others are refused. */
+};
+/* Sets fields[i] to the value of shape->keys[i]. An absent key leaves it NULL. */
+bool schema_fields(struct schema_reader *reader, const struct yaml_node *map, const struct map_shape *shape,
+	const struct yaml_node *fields[]);
+
 /* Keywords are recognized in any letter case. */
 bool schema_is_keyword(const struct yaml_node *node, const char *keyword);
 bool schema_is_true(const struct yaml_node *node);  /* true, yes, on */

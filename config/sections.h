@@ -1,9 +1,8 @@
-/* Readers for the sections that a topology file shares with policy files and demo maps. Internal to config/. */
+/* Readers for the sections of a topology file, some of which other files share. Internal to config/. */
 #ifndef DOMICILE_CONFIG_SECTIONS_H
 #define DOMICILE_CONFIG_SECTIONS_H
 
-#include "config/map_file.h"
-#include "config/policy_file.h"
+#include "config/cluster_file.h"
 #include "config/schema.h"
 
 /* Reads a `regions` map into a zeroed topology. */
@@ -14,5 +13,17 @@ bool policy_file_read_section(struct schema_reader *reader, const struct yaml_no
 
 /* Reads a policy name into POLICY_NAME_MAX bytes. */
 bool policy_file_read_name(struct schema_reader *reader, const struct yaml_node *node, const char *what, char *name);
+
+/* Reads the root of an access file. The caller frees the draft, also after a failure. */
+bool access_file_read(struct schema_reader *reader, const struct yaml_node *root, struct access_file *file);
+
+/* For names that become DNS labels in certificates, or directory names. */
+bool cluster_check_name(struct schema_reader *reader, const struct yaml_node *node, const char *what);
+/* These need the file's regions, and the credentials also its access section. */
+bool cluster_access_read(struct schema_reader *reader, const struct yaml_node *node, struct cluster_file *file);
+bool cluster_credentials_read(struct schema_reader *reader, const struct yaml_node *node, struct cluster_file *file);
+bool backup_targets_read(struct schema_reader *reader, const struct yaml_node *node, const struct topology *topology,
+	struct file_targets *targets);
+bool secret_file_read(struct schema_reader *reader, const struct yaml_node *node, struct secret_file *file);
 
 #endif

@@ -10,11 +10,11 @@
 #include "base/text.h"
 #include "tools/cli/errors.h"
 
-enum { RANDOM_SIZE = 32, LINE_MAX_SIZE = PASSWORD_LENGTH_MAX + 3 /* With CR, LF and a byte that shows excess. */ };
+enum { RANDOM_SIZE = 32 };
 
 static const char generate_fix[] = "correct the file, or leave out --secret-file to have a secret generated";
 
-static int read_line(const struct invocation *invocation, const char *path, char line[LINE_MAX_SIZE], size_t *size)
+static int read_line(const struct invocation *invocation, const char *path, char line[SECRET_LINE_MAX], size_t *size)
 {
 	const bool standard = strcmp(path, "-") == 0;
 
@@ -22,7 +22,7 @@ static int read_line(const struct invocation *invocation, const char *path, char
 		return fail(invocation, "DOM-G011", "cannot read the secret", "pipe it in, or name a file",
 			"standard input is a terminal, which would show it");
 	FILE *file = standard ? stdin : fopen(path, "re");
-	*size = file != NULL ? fread(line, 1, LINE_MAX_SIZE, file) : 0;
+	*size = file != NULL ? fread(line, 1, SECRET_LINE_MAX, file) : 0;
 	const int error = file == NULL || ferror(file) ? errno : 0;
 	if (file != NULL && !standard)
 		fclose(file);
@@ -89,25 +89,40 @@ static int generate(const struct invocation *invocation, struct new_secret *secr
 	return hash(invocation, bytes_text(secret->generated), PASSWORD_ITERATIONS_RANDOM, secret);
 }
 
+int secret_read(const struct invocation *invocation, const char *path, const char *token, struct secret_text *secret)
+{
+	const int code = read_line(invocation, path, secret->line, &secret->size);
+
+	if (code != EXIT_OK)
+		return code;
+	const char *flaw = secret_flaw(bytes_of(secret->line, secret->size), token != NULL);
+
+	if (flaw != NULL)
+		return fail(invocation, "DOM-G011", "invalid secret",
+			flag_given(invocation, "secret-file") ? generate_fix : "correct the file", "%s", flaw);
+	if (token != NULL && is_printed_token(secret->line, secret->size, token))
+		return fail(invocation, "DOM-G011", "invalid secret",
+			"pass only the part after the colon: `cut -d: -f2 FILE | domctl ... --secret-file -`",
+			"the file has a whole token, NAME:SECRET");
+	return EXIT_OK;
+}
+
+int secret_hash(const struct invocation *invocation, const struct secret_text *text, struct new_secret *secret)
+{
+	return hash(invocation, bytes_of(text->line, text->size), PASSWORD_ITERATIONS_CHOSEN, secret);
+}
+
 int secret_obtain(const struct invocation *invocation, const char *token, struct new_secret *secret)
 {
 	const char *path = flag_text(invocation, "secret-file");
-	char line[LINE_MAX_SIZE];
-	size_t size = 0;
+	struct secret_text text = { 0 };
 
 	*secret = (struct new_secret){ 0 };
 	if (path == NULL)
 		return generate(invocation, secret);
-	int code = read_line(invocation, path, line, &size);
-	const char *flaw = secret_flaw(bytes_of(line, size), token != NULL);
-	if (code == EXIT_OK && flaw != NULL)
-		code = fail(invocation, "DOM-G011", "invalid secret", generate_fix, "%s", flaw);
-	if (code == EXIT_OK && token != NULL && is_printed_token(line, size, token))
-		code = fail(invocation, "DOM-G011", "invalid secret",
-			"pass only the part after the colon: `cut -d: -f2 FILE | domctl ... --secret-file -`",
-			"the file has a whole token, NAME:SECRET");
+	int code = secret_read(invocation, path, token, &text);
 	if (code == EXIT_OK)
-		code = hash(invocation, bytes_of(line, size), PASSWORD_ITERATIONS_CHOSEN, secret);
-	password_wipe(line, sizeof(line));
+		code = secret_hash(invocation, &text, secret);
+	password_wipe(&text, sizeof(text));
 	return code;
 }

@@ -7,6 +7,7 @@
 #include "policy/consent/approval.h"
 #include "policy/consent/operator.h"
 #include "replication/meta/meta_proposal.h"
+#include "tools/admin/approvals.h"
 #include "tools/admin/widenings.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -203,7 +204,8 @@ static int report_approval(struct session *session, const json_t *item, const st
 	return session_report_change(session, others > 0 ? what : "approved and applied", answer);
 }
 
-static int approve_proposal(struct session *session, const struct proposal_id *id)
+/* Reports the approval, unless the caller asks for the answer in `unreported`. */
+static int approve_proposal(struct session *session, const struct proposal_id *id, struct change_answer *unreported)
 {
 	struct consent_record proposal;
 	struct change_answer answer;
@@ -218,11 +220,29 @@ static int approve_proposal(struct session *session, const struct proposal_id *i
 
 	if (code == EXIT_OK)
 		code = send_approval(session, draft->map, id, &answer);
-	if (code == EXIT_OK)
+	if (code == EXIT_OK && unreported != NULL)
+		*unreported = answer;
+	else if (code == EXIT_OK)
 		code = report_approval(session, item, &answer);
 	json_decref(item);
 	draft_free(draft);
 	return code;
+}
+
+int approvals_give(struct session *session, const struct proposal_id *id, struct change_answer *answer)
+{
+	const int code = check_with_own_nodes(session, "nothing was approved");
+
+	return code == EXIT_OK ? approve_proposal(session, id, answer) : code;
+}
+
+json_t *approvals_describe(const struct cluster_map *map, const struct consent_record *proposal)
+{
+	struct draft *draft = draft_new(map, proposal);
+	json_t *item = proposal_item(map, proposal, &draft->outcome);
+
+	draft_free(draft);
+	return item;
 }
 
 int run_policy_approve(const struct invocation *invocation)
@@ -241,7 +261,7 @@ int run_policy_approve(const struct invocation *invocation)
 		return code;
 	code = check_with_own_nodes(&session, "nothing was approved");
 	if (code == EXIT_OK && !current)
-		code = approve_proposal(&session, &id);
+		code = approve_proposal(&session, &id, NULL);
 	else if (code == EXIT_OK && (code = send_approval(&session, session.map, &id, &answer)) == EXIT_OK)
 		code = session_report_change(&session, "approved the current rules", &answer);
 	session_close(&session);

@@ -378,6 +378,25 @@ int policies_apply(struct session *session, const struct policy_file *file, stru
 	return apply_planned(session, file, 0, answer, NULL);
 }
 
+int policies_check(struct session *session, const struct policy_file *file)
+{
+	static struct invocation dry_run;
+	static struct change change;
+	const struct invocation *invocation = session->invocation;
+	struct change_answer answer;
+
+	dry_run = *invocation;
+	dry_run.dry_run = dry_run.quiet = true;
+	change_of(file, session->map, &change);
+	session->invocation = &dry_run;
+	const int code = session_change(session, &change, "the policies were not applied", &answer);
+
+	session->invocation = invocation;
+	free(change.policies);
+	free(change.bindings);
+	return code;
+}
+
 /* --- plan ------------------------------------------------------------------------------------------- */
 
 static int show_plan(struct session *session, struct change *change)

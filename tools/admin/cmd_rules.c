@@ -173,6 +173,16 @@ int rules_sign_from(struct session *session, uint64_t sequence)
 	return code == EXIT_OK ? sign(session, &change, &answer) : code;
 }
 
+int rules_require(struct session *session, bool required)
+{
+	struct change change = { .kind = CHANGE_SIGNING, .state = required };
+	struct change_answer answer;
+	const int code =
+		required && map_feature(session->map, FEATURE_SIGNED_RULES) ? check_nodes_ready(session) : EXIT_OK;
+
+	return code == EXIT_OK ? sign(session, &change, &answer) : code;
+}
+
 int run_rules_enable(const struct invocation *invocation)
 {
 	struct change change = { .kind = CHANGE_SIGNING, .state = 1 };

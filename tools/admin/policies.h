@@ -8,6 +8,8 @@
 /* Prints what is wrong with the file; the exit code. */
 int policies_load(const struct invocation *invocation, const char *path, struct policy_file *file);
 int policies_apply(struct session *session, const struct policy_file *file, struct change_answer *answer);
+/* Asks meta whether it would accept a file that has passed rules_check_file(). Prints only a refusal. */
+int policies_check(struct session *session, const struct policy_file *file);
 /* The rules that it had at that epoch. Prints what is wrong; the exit code. */
 int policies_as_of(const struct session *session, const char *name, const char *epoch_text, struct policy *rules);
 /* Ids of the operations under way; the count. */

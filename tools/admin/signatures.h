@@ -1,4 +1,5 @@
-/* What `rules enable` shares with a restore. Both functions print their failure and return its exit code. */
+/* What `rules enable` shares with a restore and `cluster up`. The functions print their failure and return its exit
+ * code. */
 #ifndef DOMICILE_TOOLS_ADMIN_SIGNATURES_H
 #define DOMICILE_TOOLS_ADMIN_SIGNATURES_H
 
@@ -8,5 +9,7 @@
 int rules_check_can_sign(struct session *session);
 /* Requires signatures from this sequence on, waits for the nodes, and refreshes session->map. */
 int rules_sign_from(struct session *session, uint64_t sequence);
+/* `rules enable` or `rules disable`, without a report. Refreshes session->map. */
+int rules_require(struct session *session, bool required);
 
 #endif

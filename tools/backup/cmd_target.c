@@ -10,12 +10,11 @@
 #include "base/time_units.h"
 #include "base/units.h"
 #include "client/view/backup.h"
+#include "config/backup_targets.h"
 #include "tools/backup/control.h"
 #include "tools/backup/target_keys.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
-
-enum { FULL_EVERY_DEFAULT_S = 7 * 24 * 3600 };
 
 #define ADD_USAGE "domctl backup target add NAME URL --place PLACE --key-file FILE"
 
@@ -53,13 +52,14 @@ static int add_target(struct session *session)
 {
 	const struct invocation *invocation = session->invocation;
 	struct backup_change backup = { .action = BACKUP_ADD_TARGET };
+	const struct target_secrets secrets = { flag_text(invocation, "key-file"),
+		flag_text(invocation, "credentials-file"), flag_given(invocation, "node-credentials") };
 	int code = read_target(session, &backup.target);
 
 	if (code == EXIT_OK)
 		code = backup_check_with_meta(session, &backup, "the target was not added");
 	if (code == EXIT_OK && !invocation->dry_run)
-		code = backup_distribute_keys(session, &backup.target, flag_text(invocation, "key-file"),
-			flag_text(invocation, "credentials-file"));
+		code = backup_distribute_keys(session, &backup.target, &secrets);
 	if (code == EXIT_OK)
 		code = backup_submit_and_report(session, &backup, "backup target add", "the target was not added");
 	return code;
@@ -205,16 +205,11 @@ int run_backup_keygen(const struct invocation *invocation)
 static int period_flag(const struct invocation *invocation, const char *name, uint32_t *seconds)
 {
 	const char *given = flag_text(invocation, name);
-	uint64_t us = 0;
 
-	if (given == NULL)
+	if (given == NULL || backup_period_parse(given, seconds))
 		return EXIT_OK;
-	if ((strcmp(given, "off") != 0 && !parse_duration_us(given, &us)) || us % SECOND_US != 0 ||
-		us / SECOND_US > UINT32_MAX)
-		return fail(invocation, "DOM-U003", "invalid duration",
-			"give whole seconds, such as 90s, 6h or 30d, or off", "--%s is '%s'", name, given);
-	*seconds = (uint32_t)(us / SECOND_US);
-	return EXIT_OK;
+	return fail(invocation, "DOM-U003", "invalid duration", "give whole seconds, such as 90s, 6h or 30d, or off",
+		"--%s is '%s'", name, given);
 }
 
 static int read_schedule(const struct invocation *invocation, struct backup_schedule *schedule)
@@ -223,7 +218,7 @@ static int read_schedule(const struct invocation *invocation, struct backup_sche
 	int code = period_flag(invocation, "every", &schedule->every_s);
 
 	if (is_new && schedule->every_s != 0)
-		schedule->full_every_s = FULL_EVERY_DEFAULT_S;
+		schedule->full_every_s = BACKUP_FULL_EVERY_DEFAULT_S;
 	if (code == EXIT_OK)
 		code = period_flag(invocation, "full-every", &schedule->full_every_s);
 	if (code == EXIT_OK)

@@ -1,13 +1,9 @@
 /* See control.h. */
 #include "tools/backup/control.h"
 
-#include <string.h>
-
-#include "base/units.h"
+#include "config/backup_targets.h"
 #include "tools/cli/backup_warnings.h"
 #include "tools/cli/errors.h"
-
-enum { RATE_MIN = 1024 };
 
 int backup_submit(
 	struct session *session, const struct backup_change *backup, const char *failure, struct change_answer *answer)
@@ -60,16 +56,8 @@ int backup_find_target(const struct session *session, const char *name, struct b
 int backup_rate_flag(const struct invocation *invocation, uint64_t *rate)
 {
 	const char *given = flag_text(invocation, "rate");
-	char size[2 * UNITS_TEXT_MAX];
-	struct text text;
 
-	if (given == NULL)
-		return EXIT_OK;
-	text_init(&text, size, sizeof(size));
-	text_add(&text, strcmp(given, "off") == 0 ? "0" : given);
-	if (text.size > 2 && strcmp(size + text.size - 2, "/s") == 0)
-		size[text.size - 2] = '\0';
-	if (!text_full(&text) && parse_size(size, rate) && (*rate == 0 || (*rate >= RATE_MIN && *rate <= INT64_MAX)))
+	if (given == NULL || backup_rate_parse(given, rate))
 		return EXIT_OK;
 	return fail(invocation, "DOM-U003", "invalid --rate", "give bytes per second, such as 50MiB, or off",
 		"'%s' is not a size of at least 1KiB", given);

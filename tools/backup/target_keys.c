@@ -132,10 +132,12 @@ static int read_settings_for_nodes(
 	return fail(invocation, "DOM-U003", distribution->failure, "correct or unset AWS_REGION", "%s", why);
 }
 
-static int read_credentials(struct distribution *distribution, const struct backup_url *url, const char *path)
+static int read_credentials(
+	struct distribution *distribution, const struct backup_url *url, const struct target_secrets *secrets)
 {
 	const struct invocation *invocation = distribution->session->invocation;
-	const bool from_node = flag_given(invocation, "node-credentials");
+	const char *path = secrets->credentials_file;
+	const bool from_node = secrets->node_credentials;
 	struct s3_settings settings = { 0 };
 
 	if (!url->s3)
@@ -560,24 +562,54 @@ static int distribute(struct distribution *distribution)
 	return code;
 }
 
-int backup_distribute_keys(
-	struct session *session, struct backup_target *target, const char *key_file, const char *credentials_file)
+static int read_secrets(struct distribution *distribution, const struct target_secrets *secrets)
+{
+	struct backup_url url;
+	const char *why;
+
+	if (!backup_url_parse(distribution->target->url, &url, &why))
+		return fail(distribution->session->invocation, "DOM-U003", distribution->failure, NULL,
+			"invalid URL: %s", why);
+	distribution->is_temporary = backup_url_is_temporary(&url);
+	const int code = distribution_read_key(distribution, secrets->key_file, &distribution->key_file);
+
+	return code == EXIT_OK ? read_credentials(distribution, &url, secrets) : code;
+}
+
+int backup_distribute_keys(struct session *session, struct backup_target *target, const struct target_secrets *secrets)
 {
 	struct distribution distribution = {
 		.session = session, .target = target, .failure = "the target was not added"
 	};
-	struct backup_url url;
-	const char *why;
+	int code = read_secrets(&distribution, secrets);
 
-	if (!backup_url_parse(target->url, &url, &why))
-		return fail(session->invocation, "DOM-U003", distribution.failure, NULL, "invalid URL: %s", why);
-	distribution.is_temporary = backup_url_is_temporary(&url);
-	int code = distribution_read_key(&distribution, key_file, &distribution.key_file);
-
-	if (code == EXIT_OK)
-		code = read_credentials(&distribution, &url, credentials_file);
 	if (code == EXIT_OK)
 		code = distribute(&distribution);
+	distribution_end(&distribution);
+	return code;
+}
+
+static int compare_key(struct distribution *distribution, const struct backup_target *old)
+{
+	int code = trust_check(distribution->session, distribution->failure);
+
+	distribution->secrets.revision = old->revision;
+	if (code == EXIT_OK)
+		code = distribution_begin(distribution);
+	return code == EXIT_OK ? derive_keys(distribution, old) : code;
+}
+
+int backup_check_keys(struct session *session, const struct backup_target *target, const struct target_secrets *secrets)
+{
+	const struct backup_target *old = backup_target_by_name(&session->map->backup, target->name);
+	struct backup_target copy = *target;
+	struct distribution distribution = {
+		.session = session, .target = &copy, .failure = "a backup target cannot be used"
+	};
+	int code = read_secrets(&distribution, secrets);
+
+	if (code == EXIT_OK && old != NULL)
+		code = compare_key(&distribution, old);
 	distribution_end(&distribution);
 	return code;
 }

@@ -5,11 +5,19 @@
 #include "policy/backup.h"
 #include "tools/cli/session.h"
 
-/* Call it before the map change. `target` has its name, URL and place; this sets its fingerprint and history. It checks
- * the URL, creates or checks the target's identity object through the nodes, and refuses a key that differs from the
- * one in the target or the map. `credentials_file` may be NULL. Returns an exit code, and has printed the error if it
- * is not 0. */
-int backup_distribute_keys(
-	struct session *session, struct backup_target *target, const char *key_file, const char *credentials_file);
+struct target_secrets {
+	const char *key_file;
+	const char *credentials_file; /* May be NULL. */
+	bool node_credentials;
+};
+
+/* These return an exit code, and have printed the error if it is not 0. `target` has its name, URL and place. */
+
+/* Call it before the map change. It sets the target's fingerprint and history. It checks the URL, creates or checks the
+ * target's identity object through the nodes, and refuses a key that differs from the one in the target or the map. */
+int backup_distribute_keys(struct session *session, struct backup_target *target, const struct target_secrets *secrets);
+/* Changes nothing. Reads the files and, if the map has the target, checks that the key is its key. */
+int backup_check_keys(
+	struct session *session, const struct backup_target *target, const struct target_secrets *secrets);
 
 #endif

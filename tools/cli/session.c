@@ -19,6 +19,8 @@
 #include "tools/pki/pki.h"
 #include "wire/certificate_fault.h"
 
+#define PROPOSAL_MARKER " as proposal " /* Follows META_AWAITS_OWNERS and their names. */
+
 enum { BAR_WIDTH = 24, REFRESHES_MAX = 50, WAIT_STEP_MS = 100, CHANGE_BYTES_MAX = 4 << 20 };
 
 /* --- certificates ----------------------------------------------------------------------------------- */
@@ -298,7 +300,15 @@ int session_change(struct session *session, struct change *change, const char *w
 					    ? "DOM-O001"
 					    : error_code_of(dom_call_status(call), true);
 
-		code = fail(session->invocation, error, what, NULL, "%s", dom_call_message(call));
+		const char *proposal = strstr(dom_call_message(call), PROPOSAL_MARKER);
+		char id[PROPOSAL_ID_TEXT_SIZE];
+
+		if (proposal != NULL && session->on_proposal != NULL) {
+			snprintf(id, sizeof(id), "%s", proposal + strlen(PROPOSAL_MARKER));
+			code = session->on_proposal(session->on_proposal_arg, id, what, answer);
+		} else {
+			code = fail(session->invocation, error, what, NULL, "%s", dom_call_message(call));
+		}
 	} else {
 		answer->id = dom_call_rows(call) > 0 ? dom_call_version(call, 0) : 0;
 		bytes = dom_call_rows(call) > 0 ? dom_call_value(call, 0) : (dom_bytes){ 0 };

@@ -17,6 +17,7 @@ enum session_as {
 	AS_READER,    /* as AS_ADMIN where there is one, else a client's: for what both may see */
 	AS_OPERATOR,  /* operator.crt */
 };
+struct change_answer;
 struct session {
 	const struct invocation *invocation;
 	dom_client *client;
@@ -25,6 +26,9 @@ struct session {
 	struct place place;	   /* of the client; "" for an administrator */
 	bool is_operator;	   /* It uses operator.crt. */
 	bool expects_cancellation; /* A cancelled operation counts as success when waiting. */
+	/* If set, session_change() calls it when meta keeps a change as a proposal, and returns its exit code. */
+	int (*on_proposal)(void *arg, const char *id, const char *what, struct change_answer *answer);
+	void *on_proposal_arg;
 };
 int session_open(struct session *session, const struct invocation *invocation, enum session_as as);
 /* Like session_open, but an unreachable endpoint is not an error: it leaves session->client NULL. */

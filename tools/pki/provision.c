@@ -5,12 +5,16 @@
 #include <fcntl.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "base/operator_name.h"
+#include "base/password.h"
+#include "base/random.h"
 #include "tools/pki/pki_internal.h"
 
-enum { RENEW_BEFORE_S = 30 * 86400, LOCK_ATTEMPTS = 100, LOCK_RETRY_US = 10000 };
+enum { RENEW_BEFORE_S = 30 * 86400, LOCK_ATTEMPTS = 100, LOCK_RETRY_US = 10000, SECRET_SIZE = 32 };
 
 const char *provision_ca_path(const struct provision_ca *ca, const char *extension, char path[PKI_PATH_MAX])
 {
@@ -113,7 +117,10 @@ bool provision_user(const struct provision_ca *ca, const char *out, const char *
 	snprintf(subject.name, sizeof(subject.name), "%s", name);
 	if (ca->region != NULL) {
 		snprintf(subject.place, sizeof(subject.place), "%s", ca->region->text);
-		snprintf(stem, sizeof(stem), "client-%s", place_last(ca->region));
+		if (operator_name_is(name))
+			snprintf(stem, sizeof(stem), "operator");
+		else
+			snprintf(stem, sizeof(stem), "client-%s", place_last(ca->region));
 	}
 	return provision_leaf(ca, out, stem, &subject, why);
 }
@@ -156,4 +163,30 @@ bool provision_file(const char *dir, const char *name, const char *contents, uns
 		return false;
 	status = pki_finish(file, temporary, fputs(contents, file) >= 0, why);
 	return pki_put(temporary, path, status, why) == STATUS_OK;
+}
+
+bool provision_secret(const char *dir, const char *name, bool *created, struct text *why)
+{
+	char path[PKI_PATH_MAX], line[2 * SECRET_SIZE + 2];
+	uint8_t secret[SECRET_SIZE];
+	struct stat about;
+
+	*created = false;
+	if (!pki_path_of(path, dir, name, "", why))
+		return false;
+	if (lstat(path, &about) == 0)
+		return true;
+	if (errno != ENOENT) {
+		pki_explain(why, path, " cannot be read: ", strerror(errno));
+		return false;
+	}
+	if (random_bytes(secret, sizeof(secret)) != STATUS_OK) {
+		text_add(why, "the kernel gave no random bytes");
+		return false;
+	}
+	memcpy(line + hex_encode(line, sizeof(line), bytes_of(secret, sizeof(secret))), "\n", 2);
+	*created = pki_make_directory(dir, why) == STATUS_OK && provision_file(dir, name, line, 0600, why);
+	password_wipe(secret, sizeof(secret));
+	password_wipe(line, sizeof(line));
+	return *created;
 }

@@ -22,7 +22,8 @@ bool provision_read_ca(const struct provision_ca *ca, struct pki_info *info, str
 bool provision_ca(const struct provision_ca *ca, struct text *why) MUST;
 
 /* These keep a certificate in `out` that is valid for another 30 days, and otherwise issue one. Both refresh cas.pem.
- * provision_user issues a client certificate from a region's CA, or an admin certificate from the admin CA. */
+ * provision_user issues a client's or, by its name, an operator's certificate from a region's CA, or an admin
+ * certificate from the admin CA. */
 bool provision_node(const struct provision_ca *ca, const char *out, const struct place *node, struct text *why) MUST;
 bool provision_user(const struct provision_ca *ca, const char *out, const char *name, struct text *why) MUST;
 
@@ -31,5 +32,8 @@ int provision_lock(const char *dir, struct text *why);
 
 /* Atomically replaces DIR/NAME, by way of DIR/NAME.new. The caller must hold the lock. */
 bool provision_file(const char *dir, const char *name, const char *contents, unsigned mode, struct text *why) MUST;
+
+/* Writes 32 random bytes in hexadecimal to DIR/NAME, unless it exists. The caller must hold the lock. */
+bool provision_secret(const char *dir, const char *name, bool *created, struct text *why) MUST;
 
 #endif

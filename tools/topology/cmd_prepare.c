@@ -1,12 +1,14 @@
-/* `domctl cluster prepare`: generates CAs, certificates and node configurations from a topology file, offline.
- * With --region or --admin it reads and writes only that CA's key, so each key can stay with its owner. */
+/* `domctl cluster prepare`: generates CAs, certificates, secrets and node configurations from a topology file,
+ * offline. With --region or --admin it reads and writes only that CA's key, so each key can stay with its owner. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/admin/deployment.h"
+#include "base/operator_name.h"
 #include "tools/cli/errors.h"
 #include "tools/pki/provision.h"
+#include "tools/topology/deployment.h"
 
 struct authorities {
 	uint32_t count; /* One per region in the file's order, then the admin CA. */
@@ -87,15 +89,46 @@ static int require_all_certificates(const struct deployment *deployment, const s
 		"%s needs %s", deployment->ca_dir, names);
 }
 
+static bool create_secret(const struct deployment *deployment, const char *dir, const char *name, struct text *why)
+{
+	bool created;
+
+	if (!provision_secret(dir, name, &created, why))
+		return false;
+	if (created)
+		deployment_progress(deployment, "created the secret %s/%s", dir, name);
+	return true;
+}
+
+/* A node that was prepared with a key may have data under it, so a missing key is not replaced. */
+static bool create_node_key(const struct deployment *deployment, const char *dir, struct text *why)
+{
+	const char *name = strrchr(CLUSTER_NODE_KEY_PATH, '/') + 1;
+	char *configuration = deployment_read_configuration(dir), path[PKI_PATH_MAX + 32];
+	const bool had_key = configuration != NULL && strstr(configuration, CLUSTER_NODE_KEY_PATH) != NULL;
+
+	free(configuration);
+	if (!had_key)
+		return create_secret(deployment, dir, name, why);
+	snprintf(path, sizeof(path), "%s/%s", dir, name);
+	if (access(path, F_OK) != 0)
+		fprintf(stderr,
+			"warning: %s is missing, and is not replaced because the node's data needs it; for a node "
+			"without data, delete %s and run this again\n",
+			path, dir);
+	return true;
+}
+
 static bool write_node(const struct deployment *deployment, const struct provision_ca *ca,
 	const struct cluster_file_node *node, struct text *why)
 {
 	char dir[PKI_PATH_MAX], certs[PKI_PATH_MAX + 8];
 
-	snprintf(dir, sizeof(dir), "%s/nodes/%s", deployment->dir, place_last(&node->place));
+	deployment_subdir(deployment, "nodes", place_last(&node->place), dir);
 	snprintf(certs, sizeof(certs), "%s/certs", dir);
 	/* The settings may contain credentials. */
 	if (!provision_node(ca, certs, &node->place, why) ||
+		(node->generates_key && !create_node_key(deployment, dir, why)) ||
 		!provision_file(dir, "domiciled.yaml", node->configuration, 0600, why))
 		return false;
 	if (deployment->invocation->quiet)
@@ -105,12 +138,70 @@ static bool write_node(const struct deployment *deployment, const struct provisi
 	return true;
 }
 
+/* Issues the certificate that the principal names, if it comes from this CA. */
+static bool issue_principal(
+	const struct deployment *deployment, const struct provision_ca *ca, const char *principal, struct text *why)
+{
+	const struct bytes region = principal_region(bytes_text(principal));
+	char name[PRINCIPAL_TEXT_MAX], dir[PKI_PATH_MAX];
+
+	if (principal_kind_of(bytes_text(principal), NULL) !=
+			(ca->region != NULL ? PRINCIPAL_CLIENT : PRINCIPAL_ADMIN) ||
+		(region.size > 0 && !bytes_equal(region, bytes_text(place_last(ca->region)))))
+		return true;
+	snprintf(name, sizeof(name), "%s", strchr(principal, ':') + 1);
+	name[strcspn(name, "@")] = '\0';
+	if (strcmp(name, DEPLOYMENT_USER) == 0 || operator_name_is(name))
+		return true;
+	return provision_user(
+		ca, deployment_subdir(deployment, ca->region != NULL ? "clients" : "admins", name, dir), name, why);
+}
+
+static bool issue_users(const struct deployment *deployment, const struct provision_ca *ca, struct text *why)
+{
+	const struct access_draft *rights = &deployment->file.access.draft;
+	char dir[PKI_PATH_MAX];
+	bool ok = provision_user(ca, deployment->certs_dir, DEPLOYMENT_USER, why);
+
+	if (ok && ca->region != NULL && deployment->file.signed_rules == SIGNED_RULES_ON)
+		ok = provision_user(ca, deployment_subdir(deployment, "operators", place_last(ca->region), dir),
+			"ops" OPERATOR_SUFFIX, why);
+	for (uint32_t i = 0; i < rights->count && ok; i++)
+		ok = issue_principal(deployment, ca, rights->principals[i].name, why);
+	return ok;
+}
+
+/* A file with an absolute path is the user's to provide. */
+static bool create_if_inside(const struct deployment *deployment, const struct secret_file *secret, struct text *why)
+{
+	char dir[PKI_PATH_MAX];
+
+	snprintf(dir, sizeof(dir), "%s/secrets", deployment->dir);
+	return secret->path[0] == '/' || create_secret(deployment, dir, strrchr(secret->path, '/') + 1, why);
+}
+
+static bool create_cluster_secrets(const struct deployment *deployment, struct text *why)
+{
+	const struct cluster_file *file = &deployment->file;
+	bool ok = true;
+
+	for (uint32_t i = 0; i < file->credential_count && ok; i++)
+		ok = create_if_inside(deployment, &file->credentials[i].secret, why);
+	/* A read-only target has another cluster's backups, and so has a key already. */
+	for (uint32_t i = 0; i < file->targets.count && ok; i++)
+		ok = file->targets.at[i].target.read_only ||
+		     create_if_inside(deployment, &file->targets.at[i].key, why);
+	return ok;
+}
+
 static bool issue_all(const struct deployment *deployment, const struct authorities *all, struct text *why)
 {
 	for (uint32_t i = 0; i < all->count; i++) {
-		if (all->owned[i] && !provision_user(&all->ca[i], deployment->certs_dir, "operator", why))
+		if (all->owned[i] && !issue_users(deployment, &all->ca[i], why))
 			return false;
 	}
+	if (all->owned[all->count - 1] && !create_cluster_secrets(deployment, why))
+		return false;
 	for (uint32_t i = 0; i < deployment->file.node_count; i++) {
 		const struct cluster_file_node *node = &deployment->file.nodes[i];
 

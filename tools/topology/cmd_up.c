@@ -1,0 +1,351 @@
+/* `domctl cluster up`: forms the cluster in a topology file from its running nodes. It keeps no state: each step
+ * compares the file with the cluster map and does what is missing, so an interrupted run can be repeated. */
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/secret.h"
+#include "client/view/json.h"
+#include "tools/admin/bootstrap.h"
+#include "tools/admin/policies.h"
+#include "tools/admin/rule_checks.h"
+#include "tools/admin/signatures.h"
+#include "tools/cli/errors.h"
+#include "tools/topology/up.h"
+
+enum { DEFAULT_TIMEOUT_MS = 120000, REQUEST_TIMEOUT_MS = 10000, STATUS_TIMEOUT_MS = 3000, POLL_US = 200000 };
+
+int up_keep_waiting(struct up *up, const char *reason)
+{
+	if (clock_boot_ns() >= up->deadline_ns)
+		return fail(&up->admin, "DOM-Q003", "the cluster is not up yet",
+			"check that the nodes are running and read their logs, then run this command again", "%s",
+			reason);
+	if (strcmp(up->waiting_for, reason) != 0)
+		deployment_progress(up->deployment, "waiting: %s", reason);
+	snprintf(up->waiting_for, sizeof(up->waiting_for), "%s", reason);
+	usleep(POLL_US);
+	return EXIT_OK;
+}
+
+/* Opens the session to a member of the cluster, or to the first node if every node says that it has no cluster.
+ * An unreachable node might be a member, and initializing without it could create a second cluster. */
+static int find_cluster(struct up *up)
+{
+	for (;;) {
+		char unreachable[REASON_SIZE] = "";
+
+		for (uint32_t i = 0; i < up->file->node_count; i++) {
+			const struct cluster_file_node *node = &up->file->nodes[i];
+
+			up->admin.endpoint = node->address;
+			int code = session_try_open(&up->session, &up->admin, AS_ADMIN);
+			if (code == EXIT_OK && up->session.client == NULL) {
+				snprintf(unreachable, sizeof(unreachable), "cannot reach node %s: %s",
+					place_last(&node->place), dom_connect_message());
+				if (clock_boot_ns() >= up->deadline_ns)
+					break;
+				continue;
+			}
+			if (code == EXIT_OK)
+				code = session_fetch_map(&up->session);
+			if (code != EXIT_OK || up->session.map->epoch > 0)
+				return code;
+			session_close(&up->session);
+		}
+		if (unreachable[0] == '\0')
+			break;
+		int code = up_keep_waiting(up, unreachable);
+		if (code != EXIT_OK)
+			return code;
+	}
+	up->admin.endpoint = up->file->nodes[0].address;
+	deployment_progress(up->deployment, "initializing cluster %s on %s", up->file->name, up->admin.endpoint);
+	return session_open(&up->session, &up->admin, AS_ADMIN);
+}
+
+static int check_members(const struct up *up)
+{
+	const struct cluster_map *map = up->session.map;
+
+	if (map_node_by_place(map, up->file->nodes[0].place.text) == NULL)
+		return fail(&up->admin, "DOM-P005",
+			"the first node in the file is not a member of the existing cluster",
+			"list a member first, run `domctl cluster prepare`, and reinstall the new node's configuration",
+			"%s has no `join` setting, so it cannot join", up->file->nodes[0].place.text);
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		bool listed = false;
+
+		for (uint32_t j = 0; j < up->file->node_count; j++)
+			listed |= place_equal(&map->nodes[i].place, &up->file->nodes[j].place);
+		if (!listed)
+			deployment_progress(up->deployment,
+				"note: node %s is not in the file; it stays until you drain and decommission it",
+				map->nodes[i].place.text);
+	}
+	return EXIT_OK;
+}
+
+static bool is_settled(struct up *up, char reason[REASON_SIZE])
+{
+	static struct statuses statuses;
+	static struct health health;
+	const struct cluster_map *map = up->session.map;
+	bool current = true;
+
+	for (uint32_t i = 0; i < up->file->node_count; i++) {
+		if (map_node_by_place(map, up->file->nodes[i].place.text) == NULL) {
+			snprintf(reason, REASON_SIZE, "node %s has not joined", up->file->nodes[i].place.text);
+			return false;
+		}
+	}
+	session_statuses(&up->session, STATUS_TIMEOUT_MS, &statuses);
+	health_of(map, &statuses, &health);
+	for (uint32_t i = 0; i < statuses.count; i++)
+		current &= field_u64(statuses.at[i].json, "map_epoch") == map->epoch;
+	statuses_free(&statuses);
+	snprintf(reason, REASON_SIZE, "%s",
+		health.verdict != VERDICT_WELL ? health.problem : "the cluster is applying changes");
+	return health.verdict == VERDICT_WELL && current && health.operations == 0 && health.unreported == 0 &&
+	       health.meta_voters >= health.meta_voters_wanted;
+}
+
+int up_wait_until_settled(struct up *up)
+{
+	char reason[REASON_SIZE];
+	int code = session_refresh(&up->session);
+
+	while (code == EXIT_OK && !is_settled(up, reason)) {
+		code = up_keep_waiting(up, reason);
+		if (code == EXIT_OK)
+			code = session_refresh(&up->session);
+	}
+	return code;
+}
+
+static int form_cluster(struct up *up)
+{
+	const struct cluster_file *file = up->file;
+	int code = find_cluster(up);
+
+	up->session.on_proposal = up_collect_approvals;
+	up->session.on_proposal_arg = up;
+	if (code == EXIT_OK && up->session.map != NULL)
+		code = check_members(up);
+	if (code != EXIT_OK)
+		return code;
+	up->changed = up->session.map == NULL;
+	for (uint32_t i = 0; i < file->topology.region_count && up->session.map != NULL; i++) {
+		if (map_region_find(up->session.map, file->topology.regions[i].name) != NULL)
+			continue;
+		up->changed = true;
+		deployment_progress(up->deployment, "adding region %s", file->topology.regions[i].name);
+	}
+	code = bootstrap_regions(
+		&up->session, file->name, &file->topology, file->nodes[0].region, up->deployment->ca_dir);
+	return code == EXIT_OK ? up_wait_until_settled(up) : code;
+}
+
+/* Node settings reach a node only through its directory. Other regions' directories may be elsewhere. */
+static void warn_of_stale_configurations(const struct up *up)
+{
+	for (uint32_t i = 0; i < up->file->node_count; i++) {
+		const struct cluster_file_node *node = &up->file->nodes[i];
+		char dir[PKI_PATH_MAX];
+		char *prepared = deployment_read_configuration(
+			deployment_subdir(up->deployment, "nodes", place_last(&node->place), dir));
+
+		if (prepared != NULL && strcmp(prepared, node->configuration) != 0)
+			deployment_progress(up->deployment,
+				"note: %s has other settings than the file; run `domctl cluster prepare`, install it "
+				"and restart the node",
+				dir);
+		free(prepared);
+	}
+}
+
+static int await_encryption(struct up *up)
+{
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; i < up->file->node_count && up->file->encryption && code == EXIT_OK;) {
+		const struct map_node *node = map_node_by_place(up->session.map, up->file->nodes[i].place.text);
+		char reason[REASON_SIZE];
+
+		if (node != NULL && (node->encrypts || node->state == NODE_GONE)) {
+			i++;
+			continue;
+		}
+		snprintf(reason, sizeof(reason),
+			"node %s does not encrypt; install its prepared directory and restart it, or see `domctl "
+			"encryption status`",
+			up->file->nodes[i].place.text);
+		code = up_keep_waiting(up, reason);
+		if (code == EXIT_OK)
+			code = session_refresh(&up->session);
+	}
+	return code;
+}
+
+void up_difference(struct up *up, const char *format, ...)
+{
+	char text[REASON_SIZE];
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(text, sizeof(text), format, arguments);
+	va_end(arguments);
+	if (up->difference_count++ == 0) {
+		memcpy(up->first_difference, text, sizeof(text));
+		if (up->shows_differences)
+			fprintf(stderr, "Differences between %s and the cluster:\n", up->deployment->path);
+	}
+	if (up->shows_differences)
+		fprintf(stderr, "  %s\n", text);
+}
+
+static bool signing_differs(const struct up *up, enum signed_rules_setting wanted)
+{
+	return up->file->signed_rules == wanted &&
+	       signed_rules_required(&up->session.map->signed_rules) != (wanted == SIGNED_RULES_ON);
+}
+
+/* Counts the differences, and sets *policies_differ. */
+static int compare(struct up *up, bool show, bool *policies_differ)
+{
+	up->shows_differences = show && deployment_is_verbose(up->deployment);
+	up->difference_count = up->harmless_count = 0;
+	if (signing_differs(up, SIGNED_RULES_ON))
+		up_difference(up, "signed rules: off -> on");
+	if (signing_differs(up, SIGNED_RULES_OFF))
+		up_difference(up, "signed rules: on -> off");
+	const int code = up_access_compare(up);
+
+	if (code != EXIT_OK)
+		return code;
+	*policies_differ = up_policies_compare(up);
+	up_backup_compare(up);
+	return EXIT_OK;
+}
+
+/* Rights come before policies, so that no key is ever served without them. Targets do too, so that a new owned policy
+ * needs no approval for them. A proposal ends the run, because any further signed change would outdate it. */
+static int apply(struct up *up, bool policies_differ)
+{
+	const bool enables = signing_differs(up, SIGNED_RULES_ON);
+	int code = policies_differ ? rules_check_file(&up->session, &up->file->policies) : EXIT_OK;
+
+	/* Meta refuses owners while signatures are off, even in a dry run. */
+	if (code == EXIT_OK && enables)
+		code = rules_require(&up->session, true);
+	if (code == EXIT_OK && policies_differ)
+		code = policies_check(&up->session, &up->file->policies);
+	if (code == EXIT_OK)
+		code = up_access_apply(up);
+	if (code == EXIT_OK)
+		code = up_targets_apply(up, false);
+	if (code == EXIT_OK && policies_differ)
+		code = up_policies_apply(up);
+	if (code == EXIT_OK && policies_differ)
+		code = up_targets_apply(up, true);
+	if (code == EXIT_OK)
+		code = up_schedules_apply(up);
+	if (code == EXIT_OK && signing_differs(up, SIGNED_RULES_OFF))
+		code = rules_require(&up->session, false);
+	return code;
+}
+
+static int reconcile(struct up *up)
+{
+	bool policies_differ = false;
+	int code = up_backup_check(up);
+
+	if (code == EXIT_OK)
+		code = compare(up, true, &policies_differ);
+	if (code != EXIT_OK || up->difference_count == 0)
+		return code;
+	/* An outdated file must not silently undo a later command, which could move data between countries or bring
+	 * back a revoked right. A cluster without policies has no data. */
+	if (up->session.map->policy_count > 0 && up->difference_count > up->harmless_count && !up->admin.yes)
+		return fail(&up->admin, "DOM-A001",
+			policies_differ ? "the file's policies differ from the cluster's"
+					: "the file differs from the cluster",
+			"pass --yes to apply the differences, which may move data or change rights, or correct the "
+			"file",
+			"%s", up->first_difference);
+	up->changed = true;
+	code = apply(up, policies_differ);
+	if (code == EXIT_OK)
+		code = compare(up, false, &policies_differ);
+	if (code == EXIT_OK && up->difference_count > 0)
+		return fail(&up->admin, "DOM-P004",
+			policies_differ ? "the policies were not fully applied" : "the file was not fully applied",
+			"see `domctl operation list`", "%s", up->first_difference);
+	return code;
+}
+
+int up_find_secret(const struct up *up, const struct secret_file *secret)
+{
+	char path[PKI_PATH_MAX];
+	struct stat about;
+
+	if (deployment_secret_path(up->deployment, secret, path) == NULL)
+		return EXIT_OK;
+	if (stat(path, &about) != 0 || access(path, R_OK) != 0)
+		return fail(&up->admin, "DOM-D003", "a secret cannot be read",
+			"put the file there; `domctl cluster prepare` creates new keys, tokens and passwords in "
+			"secrets/",
+			"%s:%u:%u: %s: %s", up->deployment->path, secret->line, secret->column, path, strerror(errno));
+	if (!S_ISREG(about.st_mode) || !secret_kept(&about))
+		return fail(&up->admin, "DOM-D003", "a secret cannot be used", "name a file with mode 600",
+			"%s:%u:%u: %s %s", up->deployment->path, secret->line, secret->column, path,
+			S_ISREG(about.st_mode) ? "can be read by other users" : "is not a regular file");
+	return EXIT_OK;
+}
+
+static int bring_up(const struct deployment *deployment)
+{
+	const struct invocation *invocation = deployment->invocation;
+	const struct cluster_file *file = &deployment->file;
+	const uint64_t timeout_ms = flag_given(invocation, "timeout") ? invocation->timeout_ms : DEFAULT_TIMEOUT_MS;
+	struct up up = { .deployment = deployment,
+		.file = file,
+		.admin = *invocation,
+		.deadline_ns = clock_boot_ns() + timeout_ms * 1000000 };
+
+	up.admin.certs = deployment->certs_dir;
+	up.admin.timeout_ms = REQUEST_TIMEOUT_MS;
+	if (access(up.admin.certs, F_OK) != 0)
+		return fail(invocation, "DOM-U007", "the directory is not prepared",
+			"run `domctl cluster prepare` first", "%s does not exist", up.admin.certs);
+	int code = up_access_read_secrets(&up);
+	if (code == EXIT_OK)
+		code = up_backup_find_secrets(&up);
+	warn_of_stale_configurations(&up);
+	if (code == EXIT_OK)
+		code = form_cluster(&up);
+	if (code == EXIT_OK)
+		code = await_encryption(&up);
+	if (code == EXIT_OK)
+		code = reconcile(&up);
+	if (code == EXIT_OK && up.session.map->binding_count == 0)
+		deployment_progress(deployment, "note: no key can be written until you add policies and bindings");
+	session_close(&up.session);
+	up_access_forget_secrets(&up);
+	if (code != EXIT_OK)
+		return code;
+	if (!up.changed)
+		deployment_progress(deployment, "No changes: the cluster matches %s.", deployment->path);
+	deployment_progress(deployment, "The cluster is up. Set DOMCTL_ENDPOINT to %s and DOMCTL_CERTS to %s.",
+		up.admin.endpoint, up.admin.certs);
+	return run_cluster_show(&up.admin);
+}
+
+int run_cluster_up(const struct invocation *invocation)
+{
+	return deployment_run(invocation, bring_up);
+}

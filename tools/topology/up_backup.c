@@ -1,0 +1,298 @@
+/* The `backup` steps of `cluster up`: targets, first backups and schedules. See up.h. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/time_units.h"
+#include "base/units.h"
+#include "policy/backup_secrets.h"
+#include "policy/backup_summary.h"
+#include "tools/backup/control.h"
+#include "tools/backup/target_keys.h"
+#include "tools/cli/backup_warnings.h"
+#include "tools/cli/errors.h"
+#include "tools/topology/up.h"
+
+struct secret_paths {
+	char key[PKI_PATH_MAX], credentials[PKI_PATH_MAX];
+};
+
+static struct target_secrets secrets_of(
+	const struct up *up, const struct file_target *wanted, struct secret_paths *paths)
+{
+	return (struct target_secrets){ deployment_secret_path(up->deployment, &wanted->key, paths->key),
+		deployment_secret_path(up->deployment, &wanted->credentials, paths->credentials),
+		wanted->node_credentials };
+}
+
+static const struct backup_target *active_target(const struct up *up, const struct backup_target *wanted)
+{
+	return backup_target_by_name(&up->session.map->backup, wanted->name);
+}
+
+static struct backup_change addition_of(const struct up *up, const struct backup_target *wanted)
+{
+	const struct backup_target *active = active_target(up, wanted);
+	struct backup_change change = { .action = BACKUP_ADD_TARGET, .target = *wanted };
+
+	change.target.schedule = (struct backup_schedule){ 0 };
+	if (active != NULL)
+		memcpy(change.target.fingerprint, active->fingerprint, sizeof(active->fingerprint));
+	return change;
+}
+
+static int submit(struct up *up, const struct backup_change *change, const char *failure, struct change_answer *answer)
+{
+	const int code = backup_submit(&up->session, change, failure, answer);
+
+	return code == EXIT_OK ? session_refresh_upto(&up->session, answer->epoch) : code;
+}
+
+/* --- checks --------------------------------------------------------------------------------------------------- */
+
+int up_backup_find_secrets(const struct up *up)
+{
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; i < up->file->targets.count && code == EXIT_OK; i++) {
+		code = up_find_secret(up, &up->file->targets.at[i].key);
+		if (code == EXIT_OK)
+			code = up_find_secret(up, &up->file->targets.at[i].credentials);
+	}
+	return code;
+}
+
+static int check_target(struct up *up, const struct file_target *wanted)
+{
+	const struct backup_target *target = &wanted->target, *active = active_target(up, target);
+	struct secret_paths paths;
+	const struct target_secrets secrets = secrets_of(up, wanted, &paths);
+	const char *fixed = active == NULL				   ? NULL
+			    : strcmp(active->url, target->url) != 0	   ? "url"
+			    : !place_equal(&active->place, &target->place) ? "place"
+			    : active->read_only != target->read_only	   ? "read_only"
+									   : NULL;
+
+	if (fixed != NULL)
+		return fail(&up->admin, "DOM-P005", "a backup target cannot be changed",
+			"give the new target another name, or first run `domctl backup target remove`",
+			"%s:%u: target %s exists with another %s", up->deployment->path, wanted->line, target->name,
+			fixed);
+	return backup_check_keys(&up->session, target, &secrets);
+}
+
+int up_backup_check(struct up *up)
+{
+	const struct backup_state *state = &up->session.map->backup;
+	const struct file_targets *targets = &up->file->targets;
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; i < targets->count && code == EXIT_OK; i++)
+		code = check_target(up, &targets->at[i]);
+	for (uint32_t i = 0; i < state->target_count && targets->count > 0 && code == EXIT_OK; i++) {
+		bool listed = false;
+
+		for (uint32_t j = 0; j < targets->count; j++)
+			listed |= strcmp(state->targets[i].name, targets->at[j].target.name) == 0;
+		if (!listed)
+			deployment_progress(up->deployment,
+				"note: backup target %s is not in the file; it stays until `domctl backup target "
+				"remove`",
+				state->targets[i].name);
+	}
+	return code;
+}
+
+/* --- comparing ------------------------------------------------------------------------------------------------ */
+
+static bool schedule_equal(const struct backup_schedule *a, const struct backup_schedule *b)
+{
+	return a->every_s == b->every_s && a->full_every_s == b->full_every_s && a->keep_s == b->keep_s &&
+	       a->rate == b->rate;
+}
+
+static const char *period_text(char text[UNITS_TEXT_MAX], uint32_t seconds)
+{
+	return seconds == 0 ? "off" : format_duration(text, UNITS_TEXT_MAX, (uint64_t)seconds * SECOND_US);
+}
+
+static const char *schedule_text(char text[REASON_SIZE], const struct backup_schedule *schedule)
+{
+	char every[UNITS_TEXT_MAX], full[UNITS_TEXT_MAX], keep[UNITS_TEXT_MAX], rate[UNITS_TEXT_MAX];
+
+	if (schedule_equal(schedule, &(struct backup_schedule){ 0 }))
+		return "none";
+	snprintf(text, REASON_SIZE, "every %s, full every %s, keep %s%s%s", period_text(every, schedule->every_s),
+		period_text(full, schedule->full_every_s), period_text(keep, schedule->keep_s),
+		schedule->rate != 0 ? ", rate " : "",
+		schedule->rate != 0 ? format_size(rate, sizeof(rate), schedule->rate) : "");
+	return text;
+}
+
+static bool is_directory(const struct cluster_map *map, const struct policy *policy)
+{
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		if (map->bindings[i].subject != SUBJECT_NONE && map->bindings[i].directory == policy->id)
+			return true;
+	}
+	return false;
+}
+
+/* Packs the IDs of the policies that the target's schedule covers and that it has no backup of. A directory goes
+ * along with its homes. While a restore holds the schedules back, a backup would hide the one that it needs. */
+static struct bytes policies_without_backup(
+	const struct up *up, const struct backup_target *wanted, uint64_t ids[MAP_POLICIES_MAX])
+{
+	const struct cluster_map *map = up->session.map;
+	const struct backup_target *target = active_target(up, wanted);
+	const bool covers =
+		target != NULL && wanted->schedule.every_s != 0 && backup_schedule_hold_of(map) == BACKUP_HOLD_NONE;
+	struct packer packer;
+
+	pack_init(&packer, ids, MAP_POLICIES_MAX * sizeof(*ids));
+	for (uint32_t i = 0; covers && i < map->policy_count; i++) {
+		const struct policy *policy = &map->policies[i];
+		const struct backup_stream *stream = backup_stream_find(&map->backup, policy->id, target->id);
+
+		if ((stream == NULL || stream->last == 0) && backup_place_complies(map, policy, &target->place) &&
+			!is_directory(map, policy))
+			pack_u64(&packer, policy->id);
+	}
+	return pack_result(&packer);
+}
+
+static void compare_target(struct up *up, const struct backup_target *wanted)
+{
+	static const struct backup_schedule none;
+	const struct backup_target *active = active_target(up, wanted);
+	const struct backup_schedule *schedule = active != NULL ? &active->schedule : &none;
+	char before[REASON_SIZE], after[REASON_SIZE];
+	uint64_t ids[MAP_POLICIES_MAX];
+
+	if (active == NULL)
+		up_difference(up, "backup target %s is new: %s in %s", wanted->name, wanted->url, wanted->place.text);
+	else if (active->archive != wanted->archive)
+		up_difference(
+			up, "backup target %s: archive %s", wanted->name, wanted->archive ? "off -> on" : "on -> off");
+	if (!schedule_equal(schedule, &wanted->schedule)) {
+		up_difference(up, "schedule of %s: %s -> %s", wanted->name, schedule_text(before, schedule),
+			schedule_text(after, &wanted->schedule));
+		up->harmless_count += active != NULL && active->scheduled_us == 0 && schedule_equal(schedule, &none);
+	}
+	if (policies_without_backup(up, wanted, ids).size > 0) {
+		up_difference(up, "backup target %s lacks the first backup of a policy", wanted->name);
+		up->harmless_count++;
+	}
+}
+
+void up_backup_compare(struct up *up)
+{
+	for (uint32_t i = 0; i < up->file->targets.count; i++)
+		compare_target(up, &up->file->targets.at[i].target);
+}
+
+/* --- applying ------------------------------------------------------------------------------------------------- */
+
+static bool a_node_has_master_key(const struct cluster_map *map, const struct backup_target *target)
+{
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		if (map->nodes[i].state != NODE_GONE && backup_may_hold_master(&map->nodes[i].place, &target->place))
+			return true;
+	}
+	return false;
+}
+
+static int add_target(struct up *up, const struct file_target *wanted)
+{
+	static const char failure[] = "the target was not added";
+	struct backup_change change = addition_of(up, &wanted->target);
+	struct secret_paths paths;
+	const struct target_secrets secrets = secrets_of(up, wanted, &paths);
+	struct change_answer answer;
+
+	deployment_progress(up->deployment, "%s backup target %s",
+		active_target(up, &wanted->target) == NULL ? "adding" : "updating", wanted->target.name);
+	int code = backup_check_with_meta(&up->session, &change, failure);
+
+	if (code == EXIT_OK)
+		code = backup_distribute_keys(&up->session, &change.target, &secrets);
+	return code == EXIT_OK ? submit(up, &change, failure, &answer) : code;
+}
+
+int up_targets_apply(struct up *up, bool policies_changed)
+{
+	uint64_t ids[MAP_POLICIES_MAX];
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; i < up->file->targets.count && code == EXIT_OK; i++) {
+		const struct backup_target *wanted = &up->file->targets.at[i].target,
+					   *active = active_target(up, wanted);
+
+		if (active == NULL || active->archive != wanted->archive ||
+			(!a_node_has_master_key(up->session.map, active) &&
+				(policies_changed || policies_without_backup(up, wanted, ids).size > 0)))
+			code = add_target(up, &up->file->targets.at[i]);
+	}
+	return code;
+}
+
+/* Waits for backup `id` to end, or with 0 until none is running. */
+static int await_backup(struct up *up, uint64_t id)
+{
+	int code = EXIT_OK;
+
+	while (code == EXIT_OK && up->session.map->backup.run.id != 0 &&
+		(id == 0 || up->session.map->backup.run.id == id)) {
+		code = up_keep_waiting(up, "a backup is running");
+		if (code == EXIT_OK)
+			code = session_refresh_upto(&up->session, up->session.map->epoch);
+	}
+	return code;
+}
+
+static int take_first_backup(struct up *up, const struct backup_target *wanted)
+{
+	struct backup_change change = { .action = BACKUP_CREATE, .rate = wanted->schedule.rate };
+	uint64_t ids[MAP_POLICIES_MAX];
+	struct change_answer answer;
+	int code = policies_without_backup(up, wanted, ids).size > 0 ? await_backup(up, 0) : EXIT_OK;
+
+	change.policies = policies_without_backup(up, wanted, ids);
+	if (code != EXIT_OK || change.policies.size == 0)
+		return code;
+	memcpy(change.target.name, wanted->name, sizeof(wanted->name));
+	deployment_progress(up->deployment, "taking a first backup in %s", wanted->name);
+	code = submit(up, &change, "the first backup was not started", &answer);
+	if (code == EXIT_OK)
+		code = await_backup(up, answer.id);
+	if (code != EXIT_OK || policies_without_backup(up, wanted, ids).size == 0)
+		return code;
+	const struct backup_result *result = backup_result_find(&up->session.map->backup, answer.id);
+
+	return fail(&up->admin, "DOM-P004", "the first backup failed", "remove the cause and run this command again",
+		"target %s: %s", wanted->name,
+		result != NULL && result->outcome == BACKUP_FAILED ? result->cause : "see `domctl backup status`");
+}
+
+/* Schedules come last: a new one starts a backup at once, which the first backups would have to wait for. */
+int up_schedules_apply(struct up *up)
+{
+	const struct file_targets *targets = &up->file->targets;
+	struct change_answer answer;
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; i < targets->count && code == EXIT_OK; i++)
+		code = take_first_backup(up, &targets->at[i].target);
+	for (uint32_t i = 0; i < targets->count && code == EXIT_OK; i++) {
+		const struct backup_target *wanted = &targets->at[i].target;
+		struct backup_change change = { .action = BACKUP_SET_SCHEDULE };
+
+		code = backup_find_target(&up->session, wanted->name, &change.target);
+		if (code != EXIT_OK || schedule_equal(&change.target.schedule, &wanted->schedule))
+			continue;
+		change.target.schedule = wanted->schedule;
+		code = submit(up, &change, "the schedule was not changed", &answer);
+	}
+	if (code == EXIT_OK && targets->count > 0 && deployment_is_verbose(up->deployment))
+		backup_warn_of_setup(&up->session, up->session.map->epoch);
+	return code;
+}
