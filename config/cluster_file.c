@@ -268,6 +268,22 @@ static bool check_protections(struct parser *parser, const struct policy *policy
 	return true;
 }
 
+/* Tokens and passwords are handed out, and travel with each request. */
+static bool check_secrets_apart(struct schema_reader *reader, const struct cluster_file *file)
+{
+	for (uint32_t i = 0; i < file->credential_count; i++) {
+		const struct secret_file *secret = &file->credentials[i].secret;
+
+		for (uint32_t j = 0; j < file->targets.count; j++) {
+			if (strcmp(secret->path, file->targets.at[j].key.path) == 0)
+				return schema_fault(reader,
+					&(struct yaml_node){ .line = secret->line, .column = secret->column },
+					"give it a file of its own", "this file is also a backup key");
+		}
+	}
+	return true;
+}
+
 static bool read_protections(struct parser *parser)
 {
 	const struct yaml_node *const *top = parser->top;
@@ -281,9 +297,10 @@ static bool read_protections(struct parser *parser)
 		ok = check_protections(parser, &file->policies.policies[i]) && ok;
 	ok = (top[TOP_ACCESS] == NULL || cluster_access_read(reader, top[TOP_ACCESS], file)) &&
 	     (top[TOP_CREDENTIALS] == NULL || cluster_credentials_read(reader, top[TOP_CREDENTIALS], file)) && ok;
-	return (top[TOP_BACKUP] == NULL ||
-		       backup_targets_read(reader, top[TOP_BACKUP], &file->topology, &file->targets)) &&
-	       ok;
+	ok = (top[TOP_BACKUP] == NULL ||
+		     backup_targets_read(reader, top[TOP_BACKUP], &file->topology, &file->targets)) &&
+	     ok;
+	return ok && check_secrets_apart(reader, file);
 }
 
 static bool read_cluster(struct parser *parser, const struct yaml_node *root)

@@ -40,11 +40,14 @@ policies:
   eu: { <<: *protected, store_in: [eu], spread: zone, owners: [eu-west-1, eu-central-1] }
   us: { <<: *protected, store_in: [us], spread: zone, owners: [us-east-1] }
   global: { <<: *protected, store_in: ["*"], spread: region }
+  # Finds each customer's home. It holds keyed hashes, and no names or values.
+  cust-directory: { store_in: [eu, us], copies: 3, spread: region, shards: 8, reads: local, encrypted: true }
 
 bindings:
   "eu/": eu
   "us/": us
-  "cust/": { subject: segment, among: [eu, us] } # Each customer, such as cust/42, has a home of their own.
+  # Each customer, such as cust/42, has a home of their own.
+  "cust/": { subject: segment, among: [eu, us], directory: cust-directory }
   "": global
 
 # Whatever is not granted here is denied. Each admin: and client: principal gets a certificate.

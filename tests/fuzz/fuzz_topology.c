@@ -18,6 +18,14 @@ static const char *const templates[][2] = {
 	{ NODES "settings: ", "" },
 	{ NODES "settings:\n data: ", "" },
 	{ NODES "settings:\n redis.databases:\n  1: ", "" },
+	{ NODES "encryption: true\nsettings:\n encryption: ", "" },
+	{ NODES "signed_rules: true\npolicies:\n p: { store_in: eu, owners: ", " }" },
+	{ NODES "access:\n principals:\n  ", "" },
+	{ NODES "access: { principals: { 'token:t': { role: auditor } } }\ncredentials:\n ", "" },
+	{ NODES "backup:\n ", "" },
+	{ NODES "backup:\n b:\n  url: file:///b\n  place: r\n  key_file: secrets/k\n  ", "" },
+	{ NODES "backup:\n b:\n  place: r\n  key_file: /k\n  node_credentials: true\n  url: s3://", "" },
+	{ NODES "backup:\n b:\n  url: file:///b\n  place: r\n  key_file: secrets/", "" },
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -26,6 +34,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 const char *__lsan_default_suppressions(void) /* NOLINT: the sanitizer defines this name. */
 {
 	return "leak:libfyaml.so\n";
+}
+
+/* `cluster prepare` creates the files with relative paths, so those must stay inside secrets/. */
+static void check_secret(const struct secret_file *secret)
+{
+	const char *path = secret->path;
+
+	assert(path[0] == '/' || (strncmp(path, "secrets/", 8) == 0 && strchr(path + 8, '/') == NULL &&
+					 path[8] != '.' && path[8] != '\0'));
+	assert(secret->line > 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -58,6 +76,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		assert(strchr(file.nodes[i].place.text, '.') == NULL);
 		yaml_free(&generated);
 	}
+	for (uint32_t i = 0; i < file.credential_count; i++)
+		check_secret(&file.credentials[i].secret);
+	for (uint32_t i = 0; i < file.targets.count; i++)
+		check_secret(&file.targets.at[i].key);
 	cluster_file_free(&file);
 	return 0;
 }

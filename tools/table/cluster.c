@@ -15,6 +15,10 @@ FLAG(keep_findings, "keep", 0, FLAG_TEXT, "FINDING",
 FLAG(erase_findings, "erase", 0, FLAG_TEXT, "FINDING",
 	"with --repair: delete the data of undecided findings; repeatable");
 
+FLAG(for_restore, "for-restore", 0, FLAG_SWITCH, NULL,
+	"add only the regions and backup targets; a restore brings the rest");
+FLAG(drill_targets, "read-only", 0, FLAG_SWITCH, NULL, "with --for-restore: add the targets as read-only, for a drill");
+
 static const struct command cluster_commands[] = {
 	{ .noun = "cluster",
 		.verb = "prepare",
@@ -24,11 +28,13 @@ static const struct command cluster_commands[] = {
 		.complete = COMPLETE_FILE,
 		.summary = "generate certificates and node configurations from a topology file",
 		.detail = "Writes the CAs to DIR/ca, admin and client certificates to DIR/certs, and each\n"
-			  "node's /etc/domicile to DIR/nodes/NAME. It is safe to repeat: CAs are kept,\n"
+			  "node's /etc/domicile to DIR/nodes/NAME. The certificates of operators and of the\n"
+			  "principals in FILE go to DIR/operators, DIR/admins and DIR/clients, and missing\n"
+			  "secrets to DIR/secrets. It is safe to repeat: CAs and secrets are kept,\n"
 			  "certificates are renewed only in their last 30 days, and configurations are\n"
 			  "rewritten. To keep each CA key with its owner, run it in each region with --region\n"
 			  "and once with --admin; it exits 15 until you have exchanged the ca-*.crt files.\n"
-			  "docs/operations/install.md describes FILE.",
+			  "docs/reference/topology.md describes FILE.",
 		.example = "domctl cluster prepare cluster.yaml acme",
 		.flags = FLAGS(&flag_own_region, &flag_own_admin),
 		.only_does = true,
@@ -39,14 +45,18 @@ static const struct command cluster_commands[] = {
 		.argument_min = 2,
 		.argument_max = 2,
 		.complete = COMPLETE_FILE,
-		.summary = "form the cluster in a topology file from its running nodes",
-		.detail = "Initializes the cluster, registers its regions, waits for every node and applies the\n"
-			  "policies. It uses the addresses in FILE and the certificates that `cluster prepare`\n"
-			  "wrote to DIR, not --endpoint and --certs, and needs no CA key. Run it again to\n"
-			  "resume, or after adding regions or nodes; it removes nothing. If the cluster already\n"
-			  "has policies, changing them needs --yes. Exit 7 after --timeout (default 2m).",
+		.summary = "form the cluster in a topology file, or apply the file's changes",
+		.detail = "Initializes the cluster, registers its regions and waits for every node. It then shows\n"
+			  "how the cluster differs from FILE, and applies signed rules, access rights, backup\n"
+			  "targets, policies, first backups and schedules. It uses the addresses in FILE and the\n"
+			  "certificates in DIR, not --endpoint and --certs, and needs no CA key. Run it again to\n"
+			  "resume, or after editing FILE. It removes no node, region, policy, binding or target.\n"
+			  "\n"
+			  "Once the cluster has policies, differences need --yes (exit 12). If owners must agree,\n"
+			  "--yes approves with the keys in DIR/operators; for any other owner it leaves a proposal\n"
+			  "and exits 16. Exit 7 after --timeout (default 2m).",
 		.example = "domctl cluster up cluster.yaml acme",
-		.flags = FLAGS(&flag_allow_unmatched),
+		.flags = FLAGS(&flag_allow_unmatched, &flag_for_restore, &flag_drill_targets),
 		.kind = "Cluster",
 		.only_does = true,
 		.run = run_cluster_up },

@@ -138,6 +138,10 @@ static int form_cluster(struct up *up)
 		code = check_members(up);
 	if (code != EXIT_OK)
 		return code;
+	if (flag_given(&up->admin, "for-restore") && up->session.map != NULL && up->session.map->policy_count > 0)
+		return fail(&up->admin, "DOM-P005", "--for-restore is for a new cluster",
+			"give the file the addresses of nodes with empty data directories",
+			"the cluster at %s has policies", up->admin.endpoint);
 	up->changed = up->session.map == NULL;
 	for (uint32_t i = 0; i < file->topology.region_count && up->session.map != NULL; i++) {
 		if (map_region_find(up->session.map, file->topology.regions[i].name) != NULL)
@@ -307,10 +311,43 @@ int up_find_secret(const struct up *up, const struct secret_file *secret)
 	return EXIT_OK;
 }
 
+/* A restore brings back the rules, rights and schedules itself, and keeps those that it finds. The result borrows from
+ * `file`. */
+static const struct cluster_file *without_restored_parts(const struct cluster_file *file, bool read_only)
+{
+	static struct cluster_file rest;
+
+	rest = *file;
+	rest.policies = (struct policy_file){ 0 };
+	rest.signed_rules = SIGNED_RULES_UNSET;
+	rest.access_line = rest.credential_count = 0;
+	for (uint32_t i = 0; i < rest.targets.count; i++) {
+		rest.targets.at[i].target.schedule = (struct backup_schedule){ 0 };
+		rest.targets.at[i].target.read_only |= read_only;
+	}
+	return &rest;
+}
+
+static int check_flags(const struct deployment *deployment)
+{
+	const struct invocation *invocation = deployment->invocation;
+	const bool for_restore = flag_given(invocation, "for-restore");
+
+	if (!for_restore && flag_given(invocation, "read-only"))
+		return fail(invocation, "DOM-U003", "--read-only needs --for-restore", "pass both for a drill", NULL);
+	if (for_restore && deployment->file.targets.count == 0)
+		return fail(invocation, "DOM-U003", "there is nothing to restore from",
+			"list the targets under `backup`", "%s has no backup target", deployment->path);
+	return EXIT_OK;
+}
+
 static int bring_up(const struct deployment *deployment)
 {
 	const struct invocation *invocation = deployment->invocation;
-	const struct cluster_file *file = &deployment->file;
+	const bool for_restore = flag_given(invocation, "for-restore");
+	const struct cluster_file *file =
+		for_restore ? without_restored_parts(&deployment->file, flag_given(invocation, "read-only"))
+			    : &deployment->file;
 	const uint64_t timeout_ms = flag_given(invocation, "timeout") ? invocation->timeout_ms : DEFAULT_TIMEOUT_MS;
 	struct up up = { .deployment = deployment,
 		.file = file,
@@ -322,7 +359,9 @@ static int bring_up(const struct deployment *deployment)
 	if (access(up.admin.certs, F_OK) != 0)
 		return fail(invocation, "DOM-U007", "the directory is not prepared",
 			"run `domctl cluster prepare` first", "%s does not exist", up.admin.certs);
-	int code = up_access_read_secrets(&up);
+	int code = check_flags(deployment);
+	if (code == EXIT_OK)
+		code = up_access_read_secrets(&up);
 	if (code == EXIT_OK)
 		code = up_backup_find_secrets(&up);
 	warn_of_stale_configurations(&up);
@@ -333,7 +372,8 @@ static int bring_up(const struct deployment *deployment)
 	if (code == EXIT_OK)
 		code = reconcile(&up);
 	if (code == EXIT_OK && up.session.map->binding_count == 0)
-		deployment_progress(deployment, "note: no key can be written until you add policies and bindings");
+		deployment_progress(deployment, "note: no key can be written until you %s",
+			for_restore ? "run `domctl backup restore`" : "add policies and bindings");
 	session_close(&up.session);
 	up_access_forget_secrets(&up);
 	if (code != EXIT_OK)

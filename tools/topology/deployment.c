@@ -19,7 +19,9 @@ static int check_own_role(const struct deployment *deployment)
 	struct pki_info info;
 	struct text ignored;
 
-	if (!rights->settings.enabled)
+	/* A region's directory does not have the admin certificate. */
+	if (!rights->settings.enabled ||
+		(flag_given(deployment->invocation, "region") && !flag_given(deployment->invocation, "admin")))
 		return EXIT_OK;
 	text_init(&ignored, unused, sizeof(unused));
 	snprintf(path, sizeof(path), "%s/admin.crt", deployment->certs_dir);

@@ -42,7 +42,8 @@ int up_access_read_secrets(struct up *up)
 
 void up_access_forget_secrets(struct up *up)
 {
-	password_wipe(up->secrets, up->file->credential_count * sizeof(*up->secrets));
+	if (up->secrets != NULL)
+		password_wipe(up->secrets, up->file->credential_count * sizeof(*up->secrets));
 	free(up->secrets);
 	up->secrets = NULL;
 }

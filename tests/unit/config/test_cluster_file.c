@@ -9,8 +9,11 @@
 #include "config/cluster_file.h"
 #include "config/server.h"
 
-#define HEAD	 "cluster: acme\nregions: { ie: { place: eu/ie }, us: { place: us } }\nnodes:\n"
-#define ONE_NODE HEAD " n1: { region: ie, zone: a, address: one }\n"
+#define HEAD	  "cluster: acme\nregions: { ie: { place: eu/ie }, us: { place: us } }\nnodes:\n"
+#define ONE_NODE  HEAD " n1: { region: ie, zone: a, address: one }\n"
+#define TARGET	  ONE_NODE "backup:\n b:\n  key_file: secrets/k\n"
+#define DIRECTORY TARGET "  url: file:///b\n  place: eu\n"
+#define TOKEN	  ONE_NODE "access: { principals: { 'token:t': { role: auditor } } }\ncredentials:\n"
 
 static struct cluster_file file;
 static struct config_errors errors;
@@ -79,6 +82,68 @@ static void passes_encryption_settings_on(void **state)
 	cluster_file_free(&file);
 }
 
+static void leaves_protections_alone_by_default(void **state)
+{
+	(void)state;
+	assert_true(parse(ONE_NODE));
+	assert_int_equal(file.signed_rules, SIGNED_RULES_UNSET);
+	assert_int_equal(file.access_line, 0);
+	assert_int_equal(file.targets.count, 0);
+	assert_false(file.nodes[0].generates_key);
+	assert_null(strstr(file.nodes[0].configuration, "encryption"));
+	cluster_file_free(&file);
+}
+
+static void generates_a_key_unless_one_is_named(void **state)
+{
+	(void)state;
+	assert_true(
+		parse(ONE_NODE " n2: { region: us, zone: a, address: two, settings: { encryption.key: 'file:/us' } }\n"
+			       "encryption: true\n"));
+	load_node(0);
+	assert_string_equal(config.encryption.key, "file:" CLUSTER_NODE_KEY_PATH);
+	assert_true(file.nodes[0].generates_key);
+	load_node(1);
+	assert_string_equal(config.encryption.key, "file:/us");
+	assert_false(file.nodes[1].generates_key);
+	cluster_file_free(&file);
+}
+
+static void reads_rights_and_credentials(void **state)
+{
+	(void)state;
+	assert_true(parse(TOKEN " token:t: secrets/t\nsigned_rules: yes\n"));
+	assert_int_equal(file.signed_rules, SIGNED_RULES_ON);
+	assert_true(file.access.draft.settings.enabled);
+	assert_int_equal(access_draft_find(&file.access.draft, "token:t")->roles, ACCESS_ROLE_AUDITOR);
+	assert_int_equal(file.credential_count, 1);
+	assert_string_equal(file.credentials[0].principal, "token:t");
+	assert_string_equal(file.credentials[0].secret.path, "secrets/t");
+	assert_int_equal(file.credentials[0].secret.line, 7);
+	cluster_file_free(&file);
+}
+
+static void reads_backup_targets(void **state)
+{
+	const struct file_target *first = &file.targets.at[0], *second = &file.targets.at[1];
+
+	(void)state;
+	assert_true(parse(DIRECTORY
+		"  every: 1h\n  keep: 30 days\n  rate: 2MiB/s\n"
+		" c: { url: 's3://bucket/p', place: ie, key_file: /k, credentials_file: /c, archive: off }\n"));
+	assert_int_equal(file.targets.count, 2);
+	assert_true(first->target.archive);
+	assert_int_equal(first->target.schedule.every_s, 3600);
+	assert_int_equal(first->target.schedule.full_every_s, 7 * 86400);
+	assert_int_equal(first->target.schedule.keep_s, 30 * 86400);
+	assert_int_equal(first->target.schedule.rate, 2 << 20);
+	assert_string_equal(second->target.place.text, "eu/ie");
+	assert_string_equal(second->credentials.path, "/c");
+	assert_false(second->target.archive);
+	assert_int_equal(second->target.schedule.full_every_s, 0);
+	cluster_file_free(&file);
+}
+
 static void reports_each_mistake_once(void **state)
 {
 	static const struct {
@@ -102,6 +167,43 @@ static void reports_each_mistake_once(void **state)
 		{ ONE_NODE "settings: { log.level: warn, log: { level: info } }\n", 5, "twice" },
 		{ ONE_NODE "bindings: { a: absent }\n", 5, "absent" },
 		{ "cluster: a\nregions: { eu: { place: eu }, ie: { place: eu/ie } }\nnodes: {}\n", 2, "nested" },
+		{ ONE_NODE "signed_rules: maybe\n", 5, "true or false" },
+		{ ONE_NODE "signed_rules:\n", 5, "no value" },
+		{ ONE_NODE "signed_rules: false\npolicies:\n p: { store_in: eu, owners: ie }\n", 7,
+			"needs signed rules" },
+		{ ONE_NODE "signed_rules: true\npolicies:\n p: { store_in: eu, owners: fr }\n", 7, "owner fr" },
+		{ ONE_NODE "encryption: { key: 'file:/k' }\n", 5, "under `settings`" },
+		{ ONE_NODE "encryption: true\nsettings: { encryption.key: off }\n", 6, "contradicts" },
+		{ ONE_NODE "encryption: false\nsettings: { encryption.key: 'file:/k' }\n", 6, "contradicts" },
+		{ ONE_NODE "encryption: false\npolicies:\n p: { store_in: eu, encrypted: true }\n", 7,
+			"nodes that encrypt" },
+		{ ONE_NODE "access:\n", 5, "no value" },
+		{ ONE_NODE "access: { enabled: true }\n", 5, "no `principals`" },
+		{ ONE_NODE "access:\n principals:\n  app@fr: { grants: { a/: read } }\n", 7, "'fr' is not ie or us" },
+		{ ONE_NODE "access:\n principals:\n  app: { grants: { a/: raed } }\n", 7, "did you mean read" },
+		{ TOKEN " token:other: secrets/t\n", 7, "listed in access.principals" },
+		{ TOKEN " admin:t: secrets/t\n", 7, "token:NAME" },
+		{ TOKEN " token:t: hunter2hunter2hunter2\n", 7, "not the path" },
+		{ TOKEN " token:t: secrets/../ca/ca-admin.key\n", 7, "directly in secrets/" },
+		{ TOKEN " token:t: secrets/k\nbackup: { b: { url: 'file:///b', place: eu, key_file: secrets/k } }\n", 7,
+			"backup key" },
+		{ TARGET "  url: file:///b\n", 7, "place is missing" },
+		{ TARGET "  url: s3://me:hunter2@bucket\n  place: eu\n", 8, "invalid URL" },
+		{ TARGET "  url: s3://bucket\n  place: eu\n", 8, "one source of credentials" },
+		{ TARGET "  url: file:///b\n  place: Eu/\n", 9, "not a place" },
+		{ DIRECTORY "  credentials_file: /c\n", 10, "has no credentials" },
+		{ DIRECTORY "  evry: 1h\n", 10, "did you mean every" },
+		{ DIRECTORY "  every:\n", 10, "no value" },
+		{ DIRECTORY "  every: daily\n", 10, "not a period" },
+		{ DIRECTORY "  keep: 30\n", 10, "not a period" },
+		{ DIRECTORY "  full_every: 1d\n", 10, "add `every`" },
+		{ DIRECTORY "  rate: 5\n", 10, "at least 1KiB" },
+		{ DIRECTORY "  read_only: true\n  keep: 1d\n", 10, "cannot have a schedule" },
+		{ DIRECTORY " c: { url: 'file:///b', place: eu, key_file: /k }\n", 10, "same URL" },
+		{ "cluster: a\nregions: { west-1: { place: eu/west-1 } }\nnodes: { n: { region: west-1, zone: a, "
+		  "address: h } }\n"
+		  "backup: { b: { url: 'file:///b', place: wset-1, key_file: /k } }\n",
+			4, "did you mean west-1" },
 	};
 	char text[CONFIG_ERROR_TEXT_MAX];
 
@@ -112,6 +214,7 @@ static void reports_each_mistake_once(void **state)
 		if (errors.count != 1 || errors.at[0].line != cases[i].line || strstr(text, cases[i].message) == NULL)
 			fail_msg("case %zu: %u errors: %s", i, errors.count, text);
 		assert_string_equal(errors.at[0].source, "f");
+		assert_null(strstr(text, "hunter2"));
 	}
 }
 
@@ -120,6 +223,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(generates_configurations),
 		cmocka_unit_test(passes_encryption_settings_on),
+		cmocka_unit_test(leaves_protections_alone_by_default),
+		cmocka_unit_test(generates_a_key_unless_one_is_named),
+		cmocka_unit_test(reads_rights_and_credentials),
+		cmocka_unit_test(reads_backup_targets),
 		cmocka_unit_test(reports_each_mistake_once),
 	};
 
