@@ -58,18 +58,21 @@ void leading_decay(struct leading *leading, uint64_t now_ns)
 
 /* --- who leads -------------------------------------------------------------------------------------------- */
 
-void leading_tried(struct leading *leading, bool follow, uint64_t now_ns)
+void leading_tried(struct leading *leading, enum leading_reason reason, uint64_t now_ns)
 {
 	leading->tried_ns = now_ns;
-	leading->tried_follow = follow;
+	leading->tried_reason = reason;
 }
 
 static void gave_away(struct leading *leading, uint64_t now_ns)
 {
+	static const uint32_t first_pause_ms[] = { [LEADING_BY_RANK] = LEADING_PAUSE_RANK_MS,
+		[LEADING_FOLLOWS] = LEADING_PAUSE_MS,
+		[LEADING_CENTRAL] = LEADING_PAUSE_CENTRAL_MS };
 	const bool again =
 		leading->pause_ms != 0 && within(leading->moved_ns, (uint64_t)LEADING_CALM * leading->pause_ms, now_ns);
 	if (!again)
-		leading->pause_ms = leading->tried_follow ? LEADING_PAUSE_MS : LEADING_PAUSE_RANK_MS;
+		leading->pause_ms = first_pause_ms[leading->tried_reason];
 	else
 		leading->pause_ms *= 2;
 	if (leading->pause_ms > LEADING_PAUSE_MAX_MS)
@@ -157,7 +160,7 @@ unsigned leading_best_rank(const struct leading_candidate candidates[], unsigned
 {
 	unsigned best = own;
 	for (unsigned i = 0; i < count; i++)
-		if (candidates[i].able && candidates[i].rank < candidates[best].rank)
+		if (candidates[i].able && (candidates[i].central || candidates[i].rank < candidates[best].rank))
 			best = i;
 	return best;
 }
@@ -173,7 +176,7 @@ struct leading_choice leading_choose(struct leading *leading, const struct leadi
 		latency ? by_latency(leading, candidates, count, own) : leading_best_rank(candidates, count, own);
 	if (best == own) {
 		leading->wanted = 0;
-		return (struct leading_choice){ 0, false };
+		return (struct leading_choice){ .to = 0 };
 	}
 	if (leading->wanted == 0)
 		leading->wanted_since_ns = now_ns;
@@ -183,5 +186,9 @@ struct leading_choice leading_choose(struct leading *leading, const struct leadi
 	if (latency)
 		waits = waits || within(leading->wanted_since_ns, LEADING_HOLD_MS, now_ns) ||
 			within(leading->led_since_ns, pause_ms, now_ns);
-	return (struct leading_choice){ waits ? 0 : leading->wanted, waits };
+	const bool central = !latency && candidates[best].rank == candidates[own].rank;
+	if (central)
+		waits = waits || within(leading->wanted_since_ns, LEADING_HOLD_MS, now_ns);
+	const enum leading_reason reason = central ? LEADING_CENTRAL : follow ? LEADING_FOLLOWS : LEADING_BY_RANK;
+	return (struct leading_choice){ waits ? 0 : leading->wanted, waits, reason };
 }

@@ -5,10 +5,10 @@
  * Without follow the able candidate of the best rank of lead_in leads, at once. With follow it is the one at which the
  * writes there are take the least time, each region's weighted by its writes; it must save more than
  * LEADING_GAIN_PERCENT and LEADING_GAIN_US, for LEADING_HOLD_MS. Who leads where the policy lets nobody lead gives way
- * as without follow.
+ * as without follow. Within a rank, the candidate marked `central` leads, once it has been so for LEADING_HOLD_MS.
  *
  * No storm: a lead is not given away within the pause after the last time, unless nobody may lead here; with follow
- * neither within the pause after it was taken. The pause begins at LEADING_PAUSE_MS (LEADING_PAUSE_RANK_MS by rank) and
+ * neither within the pause after it was taken. The first pause depends on the reason for the transfer. It
  * doubles up to LEADING_PAUSE_MAX_MS while the node gives the lead away again within LEADING_CALM pauses. Each node
  * counts its own moves only, and nothing is sent: where a lead goes to and fro, each end meets its own memory of it. */
 #ifndef DOMICILE_POLICY_LEADING_H
@@ -26,10 +26,13 @@ enum {
 	LEADING_HOLD_MS = 10000,
 	LEADING_PAUSE_MS = 30000,
 	LEADING_PAUSE_RANK_MS = 3000,
+	LEADING_PAUSE_CENTRAL_MS = 10000,
 	LEADING_PAUSE_MAX_MS = 480000,
 	LEADING_CALM = 8,
 	LEADING_TRIED_MS = 10000, /* a lead lost so soon after it was offered was given away */
 };
+
+enum leading_reason { LEADING_BY_RANK, LEADING_FOLLOWS, LEADING_CENTRAL };
 
 struct leading_region {
 	uint32_t region;
@@ -43,7 +46,7 @@ struct leading {
 	uint64_t wanted, wanted_since_ns; /* replica that would be best; since when somebody is better; 0: nobody */
 	uint64_t tried_ns, moved_ns;	  /* offered, given away, last; 0: never */
 	uint32_t pause_ms;		  /* 0: nothing was given away yet */
-	bool tried_follow;
+	enum leading_reason tried_reason;
 };
 
 /* Zeroed memory is a leading that knows nothing. */
@@ -56,18 +59,20 @@ struct leading_candidate {
 	uint64_t replica;
 	unsigned rank; /* policy_lead_rank: UINT_MAX: may not lead */
 	bool able;     /* a voter, reachable, caught up; of the leader itself: true */
+	bool central;  /* Chosen by policy/central.h. No able candidate has a better rank. */
 	/* By position in leading->regions: what a write from there takes with this leader, and how far it is. */
 	uint32_t write_us[LEADING_REGIONS_MAX], to_leader_us[LEADING_REGIONS_MAX];
 };
 struct leading_choice {
 	uint64_t to; /* offer the lead to this replica now; 0: stay */
 	bool waits;  /* somebody would be better, and hold or pause are not over: ask again in a few seconds */
+	enum leading_reason reason;
 };
 /* candidates[own] leads now. */
 struct leading_choice leading_choose(struct leading *leading, const struct leading_candidate candidates[],
 	unsigned count, unsigned own, bool follow, uint64_t now_ns);
 /* The able candidate of the best rank; `own` when nobody is better. */
 unsigned leading_best_rank(const struct leading_candidate candidates[], unsigned count, unsigned own);
-void leading_tried(struct leading *leading, bool follow, uint64_t now_ns); /* the lead is being offered */
+void leading_tried(struct leading *leading, enum leading_reason reason, uint64_t now_ns); /* A transfer starts. */
 
 #endif

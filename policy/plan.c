@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <string.h>
 
+#include "policy/central.h"
 #include "policy/placement.h"
 #include "policy/subject_binding.h"
 
@@ -181,8 +182,29 @@ uint64_t plan_id(const struct cluster_map *map, const struct change *change)
 
 /* --- what is expected ------------------------------------------------------------------------------------ */
 
-uint64_t plan_leader(
-	const struct cluster_map *map, const struct policy *policy, const struct map_shard *shard, uint64_t leader)
+/* Where leadership goes from the node `leader`, whose rank is the best. */
+static uint64_t central_node(const struct cluster_map *map, const struct rtt_matrix *matrix,
+	const struct policy *policy, const struct map_shard *shard, uint64_t leader, unsigned rank)
+{
+	struct membership membership;
+	struct central_shard central = { map, matrix, policy, &membership, shard->hash_first, ~(member_set)0, 0 };
+	unsigned from = 0;
+	if (!placement_membership(map, policy, shard->wanted, shard->wanted_count, &membership))
+		return leader;
+	for (unsigned i = 0; i < membership.count; i++) {
+		const struct map_node *node = map_node_find(map, membership.at[i].node);
+		struct site site;
+		if (node && membership.at[i].role_new == ROLE_VOTER && map_site(map, &node->place, &site) &&
+			policy_lead_rank(policy, &site) == rank)
+			central.permitted |= (member_set)1 << i;
+		if (membership.at[i].node == leader)
+			from = i;
+	}
+	return membership.at[central_leader(&central, central.permitted, from)].node;
+}
+
+uint64_t plan_leader(const struct cluster_map *map, const struct rtt_matrix *matrix, const struct policy *policy,
+	const struct map_shard *shard, uint64_t leader)
 {
 	uint64_t best = 0;
 	unsigned best_rank = UINT_MAX;
@@ -201,7 +223,7 @@ uint64_t plan_leader(
 			best_rank = rank;
 		}
 	}
-	return best;
+	return best == 0 || policy->follow ? best : central_node(map, matrix, policy, shard, best, best_rank);
 }
 
 enum survive plan_survives(const struct cluster_map *map, const struct policy *policy,

@@ -6,6 +6,7 @@
 #define DOMICILE_POLICY_PLAN_H
 
 #include "policy/change.h"
+#include "policy/paths.h"
 
 /* Names the outcome of a change of rules: a digest of what it says (policies in their order and bindings, not their
  * lines in a file) and of all in the map that decides on where copies go: the places, tags and states of regions, the
@@ -16,10 +17,10 @@
 uint64_t plan_id(const struct cluster_map *map, const struct change *change);
 
 /* The node that is to lead the shard when its copies are where it is wanted: an administrator's choice, else the best
- * place of lead_in, and of equals `leader`, who leads now (0: nobody known). Where the leader follows the writers, it
- * is `leader` as long as it may. */
-uint64_t plan_leader(
-	const struct cluster_map *map, const struct policy *policy, const struct map_shard *shard, uint64_t leader);
+ * place of lead_in, and of equals the choice of policy/central.h, starting from `leader`, who leads now (0: nobody
+ * known). Where the leader follows the writers, it is `leader` as long as it may. */
+uint64_t plan_leader(const struct cluster_map *map, const struct rtt_matrix *matrix, const struct policy *policy,
+	const struct map_shard *shard, uint64_t leader);
 
 /* The widest loss that these replicas survive under the policy; *sound: each set that elects meets each that commits.
  */

@@ -253,7 +253,7 @@ static struct means means_of(const struct view *view, uint32_t region, bool afte
 			continue;
 		leader = statuses_leader(view->statuses, shard.id);
 		if (after) {
-			leader = plan_leader(map, policy, &shard, leader);
+			leader = plan_leader(map, view->matrix, policy, &shard, leader);
 			memcpy(shard.replicas, shard.wanted, sizeof(shard.replicas));
 			shard.replica_count = shard.wanted_count;
 		}
@@ -334,7 +334,7 @@ static json_t *leads_of(const struct view *view, bool after)
 		if (shard->policy != policy->id)
 			continue;
 		if (after)
-			leader = plan_leader(map, policy, shard, leader);
+			leader = plan_leader(map, view->matrix, policy, shard, leader);
 		region = leader == 0 ? "?" : region_of_node(map, leader);
 		set(object, region, json_integer((json_int_t)field_u64(object, region) + 1));
 	}

@@ -9,11 +9,14 @@
 #include <assert.h>
 #include <limits.h>
 
+#include "base/hash.h"
 #include "base/log.h"
+#include "policy/central.h"
 #include "server/node/encryption/locking.h"
 #include "server/node/health/fitness.h"
 #include "server/node/placement/leading.h"
 #include "server/node/placement/mover.h"
+#include "server/node/placement/moves.h"
 #include "server/node/placement/rtt.h"
 #include "wire/txn.h"
 
@@ -94,6 +97,45 @@ static void expect(struct node *node, const struct hosted *hosted, const struct 
 	}
 }
 
+/* Marks the candidate that should lead among those of the best rank. Returns true if a better one is reachable but
+ * cannot lead yet. */
+static bool mark_central(struct node *node, struct hosted *hosted, const struct map_shard *shard, member_set reachable,
+	struct leading_candidate candidates[], unsigned own)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct membership *membership = group_membership(driver_group(hosted->driver));
+	const unsigned from = leading_best_rank(candidates, membership->count, own);
+	uint64_t rtt_version;
+	struct central_shard central = { .map = map,
+		.matrix = rtt_steady(node, &rtt_version),
+		.policy = map_policy_find(map, shard->policy),
+		.membership = membership,
+		.hash_first = shard->hash_first,
+		.reachable = reachable };
+	const uint64_t inputs[] = { map->epoch, rtt_version, membership->index, reachable, from };
+	const uint64_t inputs_hash = hash64(bytes_of(inputs, sizeof(inputs)));
+	member_set able = 0;
+
+	if (shard->operation != 0 || membership->joint || moves_copying(hosted))
+		return false; /* The members are about to change, or a new leader would restart the copy. */
+	if (candidates[from].rank == UINT_MAX || inputs_hash == hosted->leading->central_inputs)
+		return false;
+	for (unsigned i = 0; i < membership->count; i++) {
+		if (i == from ||
+			(membership->at[i].role_new == ROLE_VOTER && candidates[i].rank == candidates[from].rank))
+			central.permitted |= (member_set)1 << i;
+		able |= (member_set)candidates[i].able << i;
+	}
+	const unsigned best = central_leader(&central, able, from);
+	const bool later =
+		(central.permitted & reachable & ~able) != 0 && central_leader(&central, reachable, from) != best;
+
+	candidates[best].central = true;
+	if (best == own && !later)
+		hosted->leading->central_inputs = inputs_hash;
+	return later;
+}
+
 /* The replica that an administrator wants to lead; 0: none, or it cannot now. */
 static uint64_t named(
 	const struct map_shard *shard, const struct membership *membership, const struct leading_candidate candidates[])
@@ -150,10 +192,11 @@ struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, c
 	struct leading_candidate candidates[REPLICAS_MAX];
 	struct leading_choice choice;
 	member_set there = 0;
+	bool central_later = false;
 	unsigned to;
 
 	if (policy == NULL || own < 0 || !driver_leads(hosted->driver))
-		return (struct leading_choice){ 0, false };
+		return (struct leading_choice){ .to = 0 };
 	for (unsigned i = 0; i < membership->count; i++) {
 		const struct member *member = &membership->at[i];
 		const bool is_own = (int)i == own;
@@ -167,43 +210,48 @@ struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, c
 	if (node_resigning(node) || fitness_impaired(node)) { /* whoever else may, and at once */
 		candidates[own].rank = UINT_MAX;
 		to = leading_best_rank(candidates, membership->count, (unsigned)own);
-		return (struct leading_choice){ (int)to == own ? 0 : candidates[to].replica, false };
+		return (struct leading_choice){ .to = (int)to == own ? 0 : candidates[to].replica };
 	}
 	if (node_named(node, shard) == node_self(node))
-		return (struct leading_choice){ 0, false };
+		return (struct leading_choice){ .to = 0 };
 	if (node_named(node, shard) != 0) { /* not taken back while that node is only slow */
-		choice.to = named(shard, membership, candidates);
+		choice = (struct leading_choice){ .to = named(shard, membership, candidates) };
 		choice.waits = choice.to == 0;
 		return choice;
 	}
 	leading_decay(&hosted->leading->writers, node_now_ns(node));
 	if (policy->follow && !membership->joint)
 		expect(node, hosted, policy, membership, there, candidates);
+	if (!policy->follow)
+		central_later = mark_central(node, hosted, shard, there, candidates, (unsigned)own);
 	choice = leading_choose(&hosted->leading->writers, candidates, membership->count, (unsigned)own,
 		policy->follow && !membership->joint, node_now_ns(node));
 	if (choice.to != 0 && candidates[own].rank != UINT_MAX && snapshot_under_way(hosted, membership))
-		return (struct leading_choice){ 0, true };
+		return (struct leading_choice){ .waits = true };
 	if (choice.to != 0 && group_drains_backlog(driver_group(hosted->driver), node_now_ns(node)))
-		return (struct leading_choice){ 0, true };
-	choice.waits = choice.waits || (choice.to == 0 && better_later(node, membership, candidates, (unsigned)own));
+		return (struct leading_choice){ .waits = true };
+	choice.waits = choice.waits || central_later ||
+		       (choice.to == 0 && better_later(node, membership, candidates, (unsigned)own));
 	return choice;
 }
 
-void leading_offer(struct node *node, struct hosted *hosted, const struct map_shard *shard, uint64_t to)
+void leading_offer(
+	struct node *node, struct hosted *hosted, const struct map_shard *shard, struct leading_choice choice)
 {
-	const struct policy *policy = map_policy_find(node_map_in_force(node), shard->policy);
+	static const char *const reasons[] = {
+		[LEADING_BY_RANK] = "rank", [LEADING_FOLLOWS] = "follow", [LEADING_CENTRAL] = "latency"
+	};
 	const bool asked = node_named(node, shard) != 0;
 
 	assert(driver_leads(hosted->driver));
-	log_info("transferring leadership", LOG_H("group", hosted->group), LOG_U("replica", to),
-		LOG_S("why", node_resigning(node)	? "resigning"
-			     : fitness_impaired(node)	? "impaired"
-			     : asked			? "requested"
-			     : hosted->leading->follows ? "follow"
-							: "rank"));
+	log_info("transferring leadership", LOG_H("group", hosted->group), LOG_U("replica", choice.to),
+		LOG_S("why", node_resigning(node)     ? "resigning"
+			     : fitness_impaired(node) ? "impaired"
+			     : asked		      ? "requested"
+						      : reasons[choice.reason]));
 	if (!asked && !node_resigning(node) && !fitness_impaired(node))
-		leading_tried(&hosted->leading->writers, policy != NULL && policy->follow, node_now_ns(node));
-	driver_transfer(hosted->driver, to, node_time(node));
+		leading_tried(&hosted->leading->writers, choice.reason, node_now_ns(node));
+	driver_transfer(hosted->driver, choice.to, node_time(node));
 	node_touch(node, hosted);
 }
 
@@ -218,6 +266,14 @@ bool leading_noticed(struct node *node, struct hosted *hosted, const struct map_
 	return hosted->leading->follows;
 }
 
+/* While the round trips are steady, no shard is looked at. */
+static void leading_tick(struct node *node)
+{
+	if (rtt_steady_update(node))
+		mover_now(node);
+}
+
 const struct service leading_service = {
 	.replica_size = sizeof(struct leading_replica),
+	.tick = leading_tick,
 };

@@ -53,7 +53,8 @@ struct mover_replica {
 enum {
 	REPORT_PERIOD_MS = 1000, /* an unanswered report is sent again */
 	TRANSFER_PERIOD_MS = 3000,
-	GONE_TOLD_MS = 6000, /* who is outside of meta has asked for the map a few times */
+	CENTRAL_TRANSFERS_MAX = 64, /* Per MOVER_PERIOD_MS. */
+	GONE_TOLD_MS = 6000,	    /* who is outside of meta has asked for the map a few times */
 };
 
 /* The wanted membership of a shard as the log should carry it. */
@@ -372,6 +373,20 @@ static bool has_come(const struct map_shard *shard, const struct membership *mem
 	return shard->operation != 0 && replicas_equal(shard->wanted, shard->wanted_count, membership);
 }
 
+/* Transfers that only lower latency are paced: thousands of elections at once would stall the event loop. */
+static bool take_transfer_slot(struct node *node, enum leading_reason reason)
+{
+	struct mover *mover = node->mover;
+
+	if (reason != LEADING_CENTRAL)
+		return true;
+	if (period_elapsed(node->time.now_ns, mover->central_ns, MOVER_PERIOD_MS * MS_NS)) {
+		mover->central_ns = node->time.now_ns;
+		mover->central_count = 0;
+	}
+	return mover->central_count++ < CENTRAL_TRANSFERS_MAX;
+}
+
 static bool move_shard(struct node *node, struct hosted *hosted, const struct map_shard *shard)
 {
 	const struct group *group = driver_group(hosted->driver);
@@ -404,9 +419,10 @@ static bool move_shard(struct node *node, struct hosted *hosted, const struct ma
 		node->mover->leads_move = true;
 	if (lead.to != 0) {
 		settled = false;
-		if (period_elapsed(node->time.now_ns, hosted->mover->transfer_ns, TRANSFER_PERIOD_MS * MS_NS)) {
+		if (period_elapsed(node->time.now_ns, hosted->mover->transfer_ns, TRANSFER_PERIOD_MS * MS_NS) &&
+			take_transfer_slot(node, lead.reason)) {
 			hosted->mover->transfer_ns = node->time.now_ns;
-			leading_offer(node, hosted, shard, lead.to);
+			leading_offer(node, hosted, shard, lead);
 		}
 	}
 	return settled;

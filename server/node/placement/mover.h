@@ -21,8 +21,10 @@ struct mover {
 	bool leads_move; /* A leader here may have to move although nothing else changes, so each tick starts a run. */
 	uint64_t addresses_ns, issuer_ns, features_ns; /* When meta was last sent each of these. */
 	bool addresses_agreed;			       /* Since this start, the map has had the configured addresses. */
-	uint64_t gone;	  /* On meta's leader: a hash of the decommissioned nodes outside meta, or 0. */
-	uint64_t gone_ns; /* When `gone` last changed. */
+	uint64_t gone;		/* On meta's leader: a hash of the decommissioned nodes outside meta, or 0. */
+	uint64_t gone_ns;	/* When `gone` last changed. */
+	uint64_t central_ns;	/* When the current period of transfers for latency began. */
+	unsigned central_count; /* Transfers in that period. */
 };
 
 void mover_soon(struct node *node); /* Runs it after a pause, so that one run serves many shards. */

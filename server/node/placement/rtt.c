@@ -10,6 +10,7 @@
 #include "server/node/verbs.h"
 
 enum { RTT_VERSION = 2, RTT_CHANGE_US = 1000, RTT_BODY_MAX = 11 + 6 * MAP_REGIONS_MAX };
+enum { STEADY_CHANGE_US = 500, STEADY_CHANGE_PERCENT = 2 }; /* Well below the gain that moves a leader. */
 
 static uint64_t digest_of(const struct cluster_map *map, uint32_t count)
 {
@@ -44,6 +45,8 @@ static void regions_look(struct node *node)
 	rtt->regions = digest;
 	rtt->region_count = map->region_count;
 	rtt->told_ns = rtt->matrix_ns = 0;
+	rtt_matrix_init(&rtt->steady, map->region_count);
+	rtt->steady_version++;
 }
 
 static bool over(const struct node *node, uint64_t since_ns, uint64_t ms)
@@ -177,6 +180,35 @@ const struct rtt_matrix *rtt_matrix_now(struct node *node)
 	for (uint32_t i = 0; own != NULL && i < map->region_count; i++)
 		rtt_matrix_add(&rtt->matrix, own->region, i, row_us[i]);
 	return &rtt->matrix;
+}
+
+const struct rtt_matrix *rtt_steady(struct node *node, uint64_t *version)
+{
+	regions_look(node);
+	*version = rtt_state(node)->steady_version;
+	return &rtt_state(node)->steady;
+}
+
+bool rtt_steady_update(struct node *node)
+{
+	const struct rtt_matrix *now = rtt_matrix_now(node);
+	struct rtt_rows *rtt = rtt_state(node);
+	bool changed = false;
+
+	for (uint32_t i = 0; now->count > 1 && i < now->count; i++) {
+		for (uint32_t j = 0; j <= i; j++) {
+			const uint64_t a_us = now->us[i][j], b_us = rtt->steady.us[i][j];
+			const uint64_t change_us = a_us > b_us ? a_us - b_us : b_us - a_us;
+
+			if (change_us > STEADY_CHANGE_US && change_us * 100 > a_us * STEADY_CHANGE_PERCENT)
+				changed = true;
+		}
+	}
+	if (changed) {
+		rtt->steady = *now;
+		rtt->steady_version++;
+	}
+	return changed;
 }
 
 const struct service rtt_service = {

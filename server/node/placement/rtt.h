@@ -31,7 +31,9 @@ struct rtt_rows {
 	uint64_t told_ns;		   /* 0: never */
 	struct rtt_heard heard[MAP_REGIONS_MAX][MAP_REGIONS_MAX];
 	struct rtt_matrix matrix;
-	uint64_t matrix_ns; /* when it was put together; 0: never */
+	uint64_t matrix_ns;	  /* when it was put together; 0: never */
+	struct rtt_matrix steady; /* `matrix` as of its last significant change. */
+	uint64_t steady_version;  /* Increases whenever `steady` changes. */
 };
 
 void rtt_tick(struct node *node); /* tells our row if it is time */
@@ -39,5 +41,8 @@ void rtt_tick(struct node *node); /* tells our row if it is time */
 void rtt_own_row(const struct node *node, uint32_t row_us[MAP_REGIONS_MAX]);
 /* What is known now; at most RTT_MATRIX_MS old. Valid until the next call. */
 const struct rtt_matrix *rtt_matrix_now(struct node *node);
+/* A copy of the matrix that ignores small changes, so that decisions based on it need not be repeated. */
+const struct rtt_matrix *rtt_steady(struct node *node, uint64_t *version);
+bool rtt_steady_update(struct node *node); /* Returns true if the copy changed. */
 
 #endif

@@ -25,7 +25,7 @@ struct shard {
 	unsigned leader, moves;
 	uint64_t now_ns, moved_ns[1024];
 	unsigned rank[PLACES];
-	bool able[PLACES], follow;
+	bool able[PLACES], central[PLACES], follow;
 	const uint32_t (*ms)[PLACES]; /* of a write: [leader][region] */
 };
 
@@ -56,6 +56,7 @@ static struct leading_choice choose(struct shard *shard)
 		candidates[i] = (struct leading_candidate){
 			.replica = i + 1, .rank = shard->rank[i], .able = shard->able[i] || i == shard->leader
 		};
+		candidates[i].central = shard->central[i];
 		for (unsigned r = 0; r < leading->count; r++) {
 			candidates[i].write_us[r] = shard->ms[i][leading->regions[r].region] * 1000;
 			candidates[i].to_leader_us[r] = rtt_ms[i][leading->regions[r].region] * 1000;
@@ -77,7 +78,7 @@ static void run(struct shard *shard, unsigned seconds, const unsigned writes[PLA
 		struct leading_choice choice = choose(shard);
 		if (choice.to == 0)
 			continue;
-		leading_tried(&shard->leading[shard->leader], shard->follow, shard->now_ns);
+		leading_tried(&shard->leading[shard->leader], choice.reason, shard->now_ns);
 		lead(shard, (unsigned)choice.to - 1);
 		assert_true(shard->moves < 1024);
 		shard->moved_ns[shard->moves++] = shard->now_ns;
@@ -281,6 +282,43 @@ static void test_by_rank(void **state)
 	assert_int_equal(shard.moves, moves);
 }
 
+static void test_central_waits_for_the_hold(void **state)
+{
+	(void)state;
+	struct shard shard;
+	shard_init(&shard, 2, via_ms);
+	shard.follow = false;
+	for (unsigned i = 0; i < 20; i++) {
+		shard.central[1] = i % 2 == 0;
+		run(&shard, 2 * PERIOD_S, nobody);
+	}
+	assert_int_equal(shard.moves, 0);
+	shard.central[1] = true;
+	run(&shard, 3 * PERIOD_S, nobody);
+	assert_int_equal(shard.leader, 1);
+	shard_init(&shard, 2, via_ms); /* A better rank needs no hold, and its central candidate is taken. */
+	shard.follow = false;
+	shard.rank[2] = 1;
+	shard.central[1] = true;
+	run(&shard, PERIOD_S, nobody);
+	assert_int_equal(shard.leader, 1);
+}
+
+/* For two hours, two nodes each find the other central. Without a back-off there would be 480 transfers. */
+static void test_central_backs_off(void **state)
+{
+	(void)state;
+	struct shard shard;
+	shard_init(&shard, 0, via_ms);
+	shard.follow = false;
+	for (unsigned s = 0; s < 7200; s += PERIOD_S) {
+		shard.central[0] = shard.leader == 1;
+		shard.central[1] = shard.leader == 0;
+		run(&shard, PERIOD_S, nobody);
+	}
+	assert_in_range(shard.moves, 2, 45);
+}
+
 static void test_writing_regions(void **state)
 {
 	(void)state;
@@ -311,6 +349,8 @@ int main(void)
 		cmocka_unit_test(test_no_storm),
 		cmocka_unit_test(test_the_pause_ends),
 		cmocka_unit_test(test_by_rank),
+		cmocka_unit_test(test_central_waits_for_the_hold),
+		cmocka_unit_test(test_central_backs_off),
 		cmocka_unit_test(test_writing_regions),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

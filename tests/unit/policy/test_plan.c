@@ -125,19 +125,21 @@ static void test_who_is_to_lead(void **state)
 	struct map_shard shard = map->shards[0];
 	uint64_t eu = map->nodes[0].id, us = map->nodes[1].id, ap = map->nodes[2].id;
 	struct policy policy = policy_of("named", "eu us ap");
-	assert_int_equal(plan_leader(map, &policy, &shard, 0), eu);  /* the first */
-	assert_int_equal(plan_leader(map, &policy, &shard, ap), ap); /* stays */
+	static struct rtt_matrix matrix;
+	rtt_matrix_init(&matrix, map->region_count); /* test_central.c has the cases with known round trips. */
+	assert_int_equal(plan_leader(map, &matrix, &policy, &shard, 0), eu);  /* the first */
+	assert_int_equal(plan_leader(map, &matrix, &policy, &shard, ap), ap); /* stays */
 	policy.lead_in = selectors("us eu");
-	assert_int_equal(plan_leader(map, &policy, &shard, ap), us);
-	assert_int_equal(plan_leader(map, &policy, &shard, eu), us);
+	assert_int_equal(plan_leader(map, &matrix, &policy, &shard, ap), us);
+	assert_int_equal(plan_leader(map, &matrix, &policy, &shard, eu), us);
 	policy.follow = true; /* the order means nothing then */
-	assert_int_equal(plan_leader(map, &policy, &shard, eu), eu);
-	assert_int_equal(plan_leader(map, &policy, &shard, ap), eu);
+	assert_int_equal(plan_leader(map, &matrix, &policy, &shard, eu), eu);
+	assert_int_equal(plan_leader(map, &matrix, &policy, &shard, ap), eu);
 	shard.lead_wanted = ap;
-	assert_int_equal(plan_leader(map, &policy, &shard, eu), ap);
+	assert_int_equal(plan_leader(map, &matrix, &policy, &shard, eu), ap);
 	shard.lead_wanted = 0;
 	shard.wanted_count = 0;
-	assert_int_equal(plan_leader(map, &policy, &shard, eu), 0);
+	assert_int_equal(plan_leader(map, &matrix, &policy, &shard, eu), 0);
 }
 
 static void test_what_is_survived(void **state)
