@@ -75,21 +75,17 @@ static void print_policy(const struct topology *topology, const char *name, cons
 		name, of, topology->region_count, rest);
 }
 
-/* maj/ and loc/: a copy in each region, strong reads at the leader and at every copy; move/: as loc, its leader
- * anywhere; home/REGION/: the leader in that region; sun/: the leader follows the writers. */
-static void print_policies(const struct topology *topology, const struct floors *floors)
+/* maj/ and loc/: a copy in each region, strong reads at the leader and at every copy; move/: as loc, for
+ * `domctl shard lead`; home/REGION/: the leader in that region; sun/: the leader follows the writers. */
+static void print_policies(const struct topology *topology)
 {
-	const char *maj = topology->regions[floor_best_leader(floors, floor_origin_acks)].site.place.text,
-		   *loc = topology->regions[floor_best_leader(floors, floor_all_acks)].site.place.text;
 	char rest[PLACE_TEXT_MAX + 64];
 
-	printf("# For `dombench geo %s`: one replica per region, and the leader where mean latency is lowest.\n"
+	printf("# For `dombench geo %s`: one replica per region.\n"
 	       "policies:\n",
 		topology->name);
-	snprintf(rest, sizeof(rest), "lead_in: [%s]", maj);
-	print_policy(topology, "maj", "", rest);
-	snprintf(rest, sizeof(rest), "lead_in: [%s], reads: local", loc);
-	print_policy(topology, "loc", "", rest);
+	print_policy(topology, "maj", "", "reads: leader");
+	print_policy(topology, "loc", "", "reads: local");
 	print_policy(topology, "move", "", "reads: local");
 	print_policy(topology, "sun", "", "follow: true");
 	for (uint32_t i = 0; i < topology->region_count; i++) {
@@ -125,7 +121,7 @@ int bench_floors(int argc, char **argv)
 		return 2;
 	floors_of(&settings.topology, &floors);
 	if (policies)
-		print_policies(&settings.topology, &floors);
+		print_policies(&settings.topology);
 	else
 		print_floors(&settings.topology, &floors);
 	return 0;

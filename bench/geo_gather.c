@@ -217,26 +217,50 @@ static uint64_t fibre_floor(const struct geo_run *run, uint32_t region, bool put
 	return put ? floor_quorum(&fibre, region) : floor_read(&fibre, region);
 }
 
+static uint64_t expected_with(const struct geo_run *run, uint32_t region, uint8_t class, uint32_t leader)
+{
+	const struct floors *floors = &run->floors;
+	const uint64_t to_leader = floors->rtt_us[region][leader], nearest = floor_read(floors, region);
+
+	if (class == GEO_PUT && run->leader_name[0] != '\0')
+		return floor_via_leader(floors, region, leader);
+	if (class == GEO_PUT)
+		return run->reads_local ? floor_all_acks(floors, region, leader)
+					: floor_origin_acks(floors, region, leader);
+	if (class == GEO_STRONG && !run->reads_local && leader != region && to_leader != FLOOR_UNKNOWN &&
+		nearest != FLOOR_UNKNOWN)
+		return nearest + to_leader;
+	return nearest;
+}
+
+/* The upper median over the shards, since their leaders may be in several regions that are about equally good. */
+static uint64_t expected_median(const struct geo_run *run, uint32_t region, uint8_t class)
+{
+	const uint32_t *led = run->leaders[0], count = run->settings->topology.region_count;
+	uint64_t median_us = FLOOR_UNKNOWN;
+
+	for (uint32_t i = 0; i < count; i++) {
+		const uint64_t us = expected_with(run, region, class, i);
+		uint32_t within = 0, beyond = 0;
+
+		for (uint32_t j = 0; j < count; j++)
+			*(expected_with(run, region, class, j) <= us ? &within : &beyond) += led[j];
+		if (within > beyond && us < median_us)
+			median_us = us;
+	}
+	return median_us;
+}
+
 static void set_floors(struct geo_run *run, uint32_t region, uint8_t class)
 {
 	struct geo_row *row = &run->rows[region][class];
 	const struct floors *floors = &run->floors;
-	uint64_t to_leader;
 
 	row->fibre_us = fibre_floor(run, region, class == GEO_PUT);
 	row->floor_us = class == GEO_PUT ? floor_quorum(floors, region) : floor_read(floors, region);
 	row->expected_us = class == GEO_PUT ? FLOOR_UNKNOWN : row->floor_us;
-	if (run->leader < 0)
-		return;
-	to_leader = floors->rtt_us[region][run->leader];
-	if (class == GEO_PUT && run->leader_name[0] != '\0')
-		row->expected_us = floor_via_leader(floors, region, (uint32_t)run->leader);
-	else if (class == GEO_PUT)
-		row->expected_us = run->reads_local ? floor_all_acks(floors, region, (uint32_t)run->leader)
-						    : floor_origin_acks(floors, region, (uint32_t)run->leader);
-	else if (class == GEO_STRONG && !run->reads_local && (uint32_t)run->leader != region &&
-		 to_leader != FLOOR_UNKNOWN && row->floor_us != FLOOR_UNKNOWN)
-		row->expected_us = row->floor_us + to_leader;
+	if (run->leader >= 0)
+		row->expected_us = expected_median(run, region, class);
 }
 
 static bool measured(const struct geo_run *run, const struct record *record)

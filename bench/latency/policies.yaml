@@ -1,8 +1,8 @@
-# For bench/bench-latency: a copy in each region of wan3, and the leaders in the middle one.
+# For bench/bench-latency: a copy in each region of wan3.
 policies:
-  many: { store_in: ["*"], spread: region, lead_in: [eu] }
-  one: { store_in: ["*"], spread: region, lead_in: [eu], shards: 1 }
-  near: { store_in: ["*"], spread: region, lead_in: [eu], reads: { local_in: [us, eu] } }
+  many: { store_in: ["*"], spread: region }
+  one: { store_in: ["*"], spread: region, shards: 1 }
+  near: { store_in: ["*"], spread: region, reads: { local_in: [us, eu] } }
 bindings:
   "many/": many
   "one/": one
