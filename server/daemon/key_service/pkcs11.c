@@ -45,7 +45,7 @@ static enum status find_key(struct key_call *call, const struct token_session *s
 
 static CK_GCM_PARAMS gcm_with(uint8_t iv[IV_SIZE])
 {
-	return (CK_GCM_PARAMS){ .iv_ptr = iv, .iv_len = IV_SIZE, .iv_bits = IV_SIZE * 8UL, .tag_bits = TAG_SIZE * 8UL };
+	return (CK_GCM_PARAMS){ .pIv = iv, .ulIvLen = IV_SIZE, .ulIvBits = IV_SIZE * 8UL, .ulTagBits = TAG_SIZE * 8UL };
 }
 
 /* A token that chooses the IV itself writes it over ours, in `wrapped`. */
