@@ -13,12 +13,6 @@ $(BUILD)/npm/$(1)/node_modules/.package-lock.json: $(2)/package.json $(2)/packag
 endef
 $(eval $(call PACKAGES_RULE,console,server/console))
 $(eval $(call PACKAGES_RULE,tests,tests/console))
-$(eval $(call PACKAGES_RULE,kubernetes,tests/kubernetes))
-
-# Not the console's, but npm's too: do the manifests hold against Kubernetes' schemas?
-.PHONY: check-kubernetes
-check-kubernetes: $(BUILD)/npm/kubernetes/node_modules/.package-lock.json
-	$(Q)node tests/kubernetes/schema.js $(BUILD)/npm/kubernetes deploy/kubernetes/*.yaml
 
 # land.json is written last.
 $(BUILD)/console/land.json: $(BUILD)/npm/console/node_modules/.package-lock.json $(wildcard server/console/*)

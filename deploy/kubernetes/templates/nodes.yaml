@@ -1,0 +1,123 @@
+{{- $secrets := .Values.secrets }}
+{{- $mounted := concat (list $secrets.http $secrets.crl $secrets.encryption $secrets.backup) $secrets.extra | compact | uniq }}
+{{- range $label := list "topology.kubernetes.io/region" "topology.kubernetes.io/zone" }}
+  {{- if hasKey ($.Values.nodeSelector | default dict) $label }}
+    {{- fail (printf "nodeSelector: the chart sets %s from place, regionLabel and zones" $label) }}
+  {{- end }}
+{{- end }}
+{{- range $zone := .Values.zones }}
+{{- with $ }}
+---
+# One StatefulSet per zone, so that the zone in a node's certificate is the zone that it runs in.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: domicile-{{ $zone }}
+spec:
+  serviceName: domicile
+  replicas: {{ .Values.nodesPerZone }}
+  # Start all pods together: after a power loss, no node becomes ready without a quorum.
+  podManagementPolicy: Parallel
+  # No automatic rolling restart: it would restart a node of every zone at once.
+  updateStrategy: { type: OnDelete }
+  selector:
+    matchLabels: {{- include "domicile.selector" . | nindent 6 }}
+      app.kubernetes.io/component: {{ quote $zone }}
+  template:
+    metadata:
+      labels: {{- include "domicile.selector" . | nindent 8 }}
+        app.kubernetes.io/component: {{ quote $zone }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      {{- include "domicile.pod" . | nindent 6 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      nodeSelector:
+        topology.kubernetes.io/region: {{ include "domicile.regionLabel" . | quote }}
+        topology.kubernetes.io/zone: {{ quote $zone }}
+        {{- with .Values.nodeSelector }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "domicile.selector" . | nindent 18 }}
+      # On SIGTERM a node transfers leadership for up to 5 s, then flushes.
+      terminationGracePeriodSeconds: 90
+      containers:
+        - name: domiciled
+          {{- include "domicile.container" . | nindent 10 }}
+          command: [domiciled, --config, /etc/domicile/domiciled.yaml]
+          env:
+            - name: POD
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: INDEX
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
+            - { name: DOMICILED_PLACE, value: "{{ .Values.place }}/{{ $zone }}/n$(INDEX)" }
+            - { name: DOMICILED_ADVERTISE_DEFAULT, value: "$(POD).{{ include "domicile.domain" . }}:7470" }
+            - { name: DOMICILED_CERTS, value: /etc/domicile/certs/$(POD) }
+          ports:
+            - { name: domicile, containerPort: 7470 }
+            - { name: http, containerPort: 7471 }
+          # The port opens after recovery from disk, which may take long. From then on, only a stalled event loop or disk
+          # causes a restart; unreachable peers never do.
+          startupProbe:
+            httpGet: { path: /livez, port: http }
+            periodSeconds: 5
+            failureThreshold: 720
+          livenessProbe:
+            httpGet: { path: /livez, port: http }
+            periodSeconds: 10
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            periodSeconds: 2
+            failureThreshold: 1
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - { name: config, mountPath: /etc/domicile/domiciled.yaml, subPath: domiciled.yaml }
+            - { name: certs, mountPath: /etc/domicile/certs }
+            # No subPath: Kubernetes would not update the files when a Secret changes.
+            {{- range $mounted }}
+            - { name: secret-{{ . }}, mountPath: /etc/domicile/secrets/{{ . }} }
+            {{- end }}
+            - { name: data, mountPath: /var/lib/domicile }
+      volumes:
+        - name: config
+          configMap: { name: domicile }
+        # All pods of a StatefulSet get the same volumes, so each sees the certificates of its zone and uses its own.
+        - name: certs
+          projected:
+            defaultMode: 0440
+            sources:
+              {{- range $index := until (int .Values.nodesPerZone) }}
+              {{- $pod := printf "domicile-%s-%d" $zone $index }}
+              - secret:
+                  name: {{ $pod }}
+                  items:
+                    {{- range list "node.crt" "node.key" "cas.pem" }}
+                    - { key: {{ . }}, path: {{ $pod }}/{{ . }} }
+                    {{- end }}
+              {{- end }}
+        {{- range $mounted }}
+        - name: secret-{{ . }}
+          secret: { secretName: {{ quote . }}, defaultMode: 0440 }
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [{{ .Values.storage.accessMode }}]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources: { requests: { storage: {{ .Values.storage.size }} } }
+{{- end }}
+{{- end }}

@@ -1,0 +1,29 @@
+{{- if .Values.ops }}
+# Runs domctl next to the nodes for up to 12 hours: kubectl exec ops -- domctl status
+apiVersion: v1
+kind: Pod
+metadata:
+  name: ops
+spec:
+  {{- include "domicile.pod" . | nindent 2 }}
+  restartPolicy: Never
+  terminationGracePeriodSeconds: 0
+  nodeSelector:
+    topology.kubernetes.io/region: {{ include "domicile.regionLabel" . | quote }}
+  containers:
+    - name: ops
+      {{- include "domicile.container" . | nindent 6 }}
+      command: [sleep, 12h]
+      workingDir: /etc/domicile/ops
+      env:
+        - { name: DOMCTL_ENDPOINT, value: "clients:7470" }
+        - { name: DOMCTL_CERTS, value: /etc/domicile/ops }
+      resources:
+        requests: { cpu: 10m, memory: 32Mi }
+        limits: { memory: 256Mi }
+      volumeMounts:
+        - { name: ops, mountPath: /etc/domicile/ops }
+  volumes:
+    - name: ops
+      secret: { secretName: ops, defaultMode: 0440 }
+{{- end }}
