@@ -21,18 +21,18 @@ help:
 	  'make scale           simulate map size, traffic and recovery at NODES=200 SHARDS=50000' \
 	  'make idle            measure the cost of 10,000 idle Raft groups' \
 	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service check-header check-workflows' \
-	  'make check-kubernetes   deploy/kubernetes against its schemas (npm)' \
+	  'make check-kubernetes   the Helm chart against a real API server from conda-forge (micromamba)' \
 	  'make format          format the sources with clang-format' \
-	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, console, man pages, systemd unit' \
+	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, console, manual, alert rules, systemd unit' \
 	  'make drivers         packages for Python, Node.js, Go and Java in build/drivers; make driver-tests tests them' \
-	  'make deb             Debian packages in build/deb; needs debhelper' \
+	  'make deb             install the packaging tools, and build Debian packages in build/deb' \
 	  'make demo            nine nodes in three regions with WAN delays, and a guided tour' \
 	  'make example-bank    a small application on its own cluster; also -customers, -patient, -factory, -retail' \
 	  'make console         the web console, which the next make builds into the node (Node.js and npm)' \
 	  'make cluster         tests with real processes and injected faults; FILTER=kill selects by name' \
 	  'make upgrade-from    test a rolling upgrade from an older commit; REVISION=HEAD~1' \
 	  'make fuzz            FUZZ_SECONDS=60 each: frames, maps, policy and topology files, journal segments, ledgers, HTTP, Redis' \
-	  'make fresh           the tutorial and the packages in new Debian roots (root, debhelper, debootstrap)' \
+	  'make fresh           JOB=readme|tutorial|packages|arm64 in a new Debian root; DEBIAN=bookworm|trixie; root' \
 	  'make tsan-lan3       three nodes under ThreadSanitizer' \
 	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \
 	  'make bench-throughput   writes per second, compared with etcd (etcd-server golang-go golang-etcd-server-dev)' \
@@ -187,14 +187,25 @@ install: all
 	$(Q)$(INSTALL) -m 644 deploy/domiciled.service $(DESTDIR)$(PREFIX)/lib/systemd/system/
 	$(Q)$(INSTALL) -m 644 deploy/domicile.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/domicile.conf
 	$(Q)$(INSTALL) -m 644 deploy/domicile.tmpfiles $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/domicile.conf
+	$(Q)for file in $$(find README.md docs deploy/README.md deploy/kubernetes -type f ! -name '*.pyc'); do \
+	  $(INSTALL) -D -m $$([ -x $$file ] && echo 755 || echo 644) $$file $(DESTDIR)$(PREFIX)/share/doc/domicile/$$file || exit 1; done
+	$(Q)$(INSTALL) -D -m 644 -t $(DESTDIR)$(PREFIX)/share/domicile/prometheus deploy/prometheus/rules.yml
+	$(Q)$(INSTALL) -D -m 644 -t $(DESTDIR)$(PREFIX)/share/domicile/grafana deploy/grafana/domicile.json
+	$(Q)for folder in prometheus grafana; do \
+	  ln -sfn ../../../domicile/$$folder $(DESTDIR)$(PREFIX)/share/doc/domicile/deploy/$$folder || exit 1; done
 	$(Q)$(OUT)/bin/domctl completion bash > $(DESTDIR)$(PREFIX)/$(word 1,$(COMPLETIONS))/domctl
 	$(Q)$(OUT)/bin/domctl completion zsh > $(DESTDIR)$(PREFIX)/$(word 2,$(COMPLETIONS))/_domctl
 	$(Q)$(OUT)/bin/domctl completion fish > $(DESTDIR)$(PREFIX)/$(word 3,$(COMPLETIONS))/domctl.fish
 
-# Debian packages, in build/deb; needs debhelper. They have the console where npm can build it.
+# Debian packages, in build/deb. The console is built first unless CONSOLE names a prebuilt one.
+# dpkg-buildpackage accepts only installed packages, whatever else provides their files, so dpkg is asked.
+DEB_DEPS := $(foreach d,build-essential debhelper $(DEPS),$(firstword $(subst =, ,$(d)))=dpkg:)
+CONSOLE_DEPS := nodejs=cmd:node npm=cmd:npm ca-certificates=file:/etc/ssl/certs/ca-certificates.crt
 .PHONY: deb
 deb:
-	$(Q)+command -v npm >/dev/null && $(MAKE) --no-print-directory console || echo "deb: warning: packaging without the web console; building it needs npm and its registry"
+	$(Q)tests/checks/deps $(DEB_DEPS) $(if $(filter file,$(origin CONSOLE)),$(CONSOLE_DEPS))
+	$(Q)+[ '$(origin CONSOLE)' != file ] || $(MAKE) --no-print-directory console || \
+	  echo "deb: warning: packaging without the web console; building it needs the npm registry, or pass CONSOLE=DIR" >&2
 	$(Q)deploy/build-deb $(VERSION) $(BUILD)/deb $(CONSOLE)
 
 .PHONY: clean
@@ -205,12 +216,15 @@ clean:
 	$(Q)rmdir $(BUILD)/clang $(BUILD) 2>/dev/null || true
 
 # --- by night: what takes hours ---------------------------------------------------------------------
-# The tutorial and the packages in new Debian roots; root, debootstrap, a network.
+# One job of tests/run-fresh in a new Debian root. Needs root and a network.
 .PHONY: fresh
 fresh:
-	$(Q)tests/checks/deps debhelper=cmd:dh debootstrap=file:/usr/sbin/debootstrap
-	$(Q)+$(MAKE) --no-print-directory deb
-	$(Q)tests/run-fresh $(BUILD)/deb
+	$(Q)tests/checks/deps debootstrap=file:/usr/sbin/debootstrap
+	$(Q)tests/run-fresh $(or $(DEBIAN),bookworm) $(or $(JOB),readme)
+
+.PHONY: check-kubernetes
+check-kubernetes: $(OUT)/bin/domctl
+	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/kubernetes/api-server
 
 ROCKSDB_VERSIONS ?= 8 9 10
 .PHONY: rocksdb-versions

@@ -32,6 +32,18 @@
 
 static int client;
 
+#ifdef DOMICILE_TEST_QEMU
+#include <seccomp.h>
+
+/* qemu-user refuses system call filters, and a worker does not start without one. This replaces libseccomp's function.
+ */
+int seccomp_load(const scmp_filter_ctx filter)
+{
+	(void)filter;
+	return 0;
+}
+#endif
+
 static void open_port(struct script_settings settings)
 {
 	static const struct redis_database databases[] = { { 0, "" }, { 1, "one:" } };
@@ -437,6 +449,9 @@ static void a_confined_process_can_reach_nothing(void **state)
 	int status;
 
 	(void)state;
+#ifdef DOMICILE_TEST_QEMU
+	skip(); /* qemu-user applies neither the filter nor the limit on address space. */
+#endif
 	const pid_t child = fork();
 	if (child == 0) {
 		const bool denied = worker_confine() && open("/dev/null", O_RDONLY) < 0 && errno == EPERM &&
