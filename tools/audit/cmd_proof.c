@@ -9,6 +9,7 @@
 #include "policy/access/ledger_access.h"
 #include "policy/ledger_backup.h"
 #include "policy/ledger_encryption.h"
+#include "policy/subject.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/audit/proof_scope.h"
 #include "tools/audit/receipt_check.h"
@@ -251,63 +252,131 @@ static int prove_ancestor(const struct invocation *invocation, struct auditing *
 	return code;
 }
 
-static int export_proof(const struct invocation *invocation, const struct auditing *auditing,
-	const struct map_shard *shard, struct bytes key, struct proving *proving)
+/* The shards that a proof is about: one, or the key's shard in each home that its subject can have. */
+struct coverage {
+	const struct map_shard *shards[SUBJECT_HOMES_MAX];
+	unsigned count;
+	const char *homes; /* A name in `home_notes`; NULL if the key has no subject. */
+};
+
+static const struct {
+	const char *homes, *note;
+} home_notes[] = {
+	{ "current", "The proof covers the subject's current home, and none that it had before." },
+	{ "named", "The proof covers one home, which its maker named. The subject may have had others." },
+	{ "all", "The proof covers every home that the subject can have, and does not say which of them it had." },
+};
+
+static void print_home_note(FILE *out, const char *homes)
 {
+	for (size_t i = 0; homes != NULL && i < sizeof(home_notes) / sizeof(home_notes[0]); i++)
+		if (strcmp(home_notes[i].homes, homes) == 0)
+			fprintf(out, "%s\n", home_notes[i].note);
+}
+
+/* An auditor cannot look up a home, and an erased subject has none. Their proofs cover all homes. */
+static int find_coverage(const struct session *session, struct bytes key, struct coverage *coverage)
+{
+	const struct policy *home;
+	struct subject subject;
+	const bool has_subject = subject_of_key(session->map, key, &subject) == SUBJECT_KEY_USER;
+
+	*coverage = (struct coverage){ .count = 1, .homes = has_subject ? "named" : NULL };
+	if (!has_subject || flag_given(session->invocation, "home"))
+		return subject_home_shard(session, key, &coverage->shards[0]);
+	const int code = subject_home_if_permitted(session, key, &home);
+
+	coverage->homes = home != NULL ? "current" : "all";
+	coverage->count = home != NULL ? 1 : subject.binding->among_count;
+	for (unsigned i = 0; i < coverage->count; i++)
+		coverage->shards[i] =
+			map_shard_of(session->map, home != NULL ? home->id : subject.binding->among[i], key);
+	return code;
+}
+
+/* The first shard's part is the proof itself. All other parts go into "ancestors", which every release checks. */
+static int prove_shard(const struct invocation *invocation, const struct auditing *auditing,
+	const struct map_shard *shard, struct bytes key, json_t *proof)
+{
+	static struct proving proving;
 	const char *policy = map_policy_find(auditing->map, shard->policy)->name;
-	json_t *proof = json_pack("{sssi}", "kind", "ResidencyProof", "v", PROOF_VERSION);
-	json_t *absent = json_array(), *ancestors = json_array();
-	json_t *own = cluster_proof(auditing, shard, proving, absent);
+	const bool first = json_object_get(proof, "nodes") == NULL;
+	json_t *absent = first ? json_incref(json_object_get(proof, "absent")) : json_array(); /* The same for all. */
+	json_t *parts = json_object_get(proof, "ancestors");
 	int code = EXIT_OK;
 
-	json_object_update(proof, own);
+	proof_scope_build(&proving.scope, auditing, shard->id);
+	json_t *own = cluster_proof(auditing, shard, &proving, absent);
+
+	report_findings(&proving.scope, auditing);
+	proof_scope_free(&proving.scope);
+	if (first)
+		json_object_update(proof, own);
+	else
+		json_array_append(parts, own);
+	for (struct auditing *ancestor = auditing->next; ancestor != NULL && code == EXIT_OK;
+		ancestor = ancestor->next) {
+		const struct map_shard *earlier = ancestor_shard(ancestor->map, key, policy);
+
+		if (first || earlier != NULL)
+			code = prove_ancestor(invocation, ancestor, earlier, parts, absent);
+	}
 	json_decref(own);
-	set(proof, "absent", absent);
-	set(proof, "ancestors", ancestors);
-	for (struct auditing *ancestor = auditing->next; ancestor != NULL && code == EXIT_OK; ancestor = ancestor->next)
-		code = prove_ancestor(
-			invocation, ancestor, ancestor_shard(ancestor->map, key, policy), ancestors, absent);
+	json_decref(absent);
+	return code;
+}
+
+static int export_proof(const struct invocation *invocation, const struct auditing *auditing,
+	const struct coverage *coverage, struct bytes key)
+{
+	json_t *proof =
+		json_pack("{ss si s[] s[]}", "kind", "ResidencyProof", "v", PROOF_VERSION, "absent", "ancestors");
+	int code = EXIT_OK;
+
+	if (coverage->homes != NULL)
+		set(proof, "homes", json_string(coverage->homes));
+	for (unsigned i = 0; i < coverage->count && code == EXIT_OK; i++)
+		code = prove_shard(invocation, auditing, coverage->shards[i], key, proof);
 	if (code == EXIT_OK)
 		code = write_proof(invocation, proof);
 	json_decref(proof);
 	if (code != EXIT_OK)
 		return code;
-	report_findings(&proving->scope, auditing);
+	if (!invocation->quiet && !flag_given(invocation, "home"))
+		print_home_note(stderr, coverage->homes);
 	return auditing_report_gaps(invocation, auditing, AUDIT_HOLES_OF_RESTORES);
 }
 
 /* If *may_wait is set on entry, it stays set when the proof has to wait for a node to sign a finding. */
 static int prove(const struct invocation *invocation, struct auditing *auditing, struct bytes key, bool *may_wait)
 {
-	const struct cluster_map *map = auditing->session.map;
-	const struct map_binding *binding = map_binding_of(map, key);
-	const struct map_shard *shard;
-	static struct proving proving;
-	int code;
+	const struct audited *lagging = NULL;
+	struct coverage coverage;
+	int code = find_coverage(&auditing->session, key, &coverage);
 
-	if (binding != NULL && binding->subject != SUBJECT_NONE && !flag_given(invocation, "home"))
-		return fail(invocation, "DOM-U003", "--home is required for the key of a subject",
-			"make one proof for each home that the subject has had",
-			"a proof covers one shard, and the cluster keeps no history of homes");
-	code = subject_home_shard(&auditing->session, key, &shard);
 	if (code != EXIT_OK)
 		return code;
-	if (shard == NULL)
-		return fail(invocation, "DOM-R001", "no binding covers the key",
-			"see the bound prefixes with `domctl binding list`", NULL);
+	for (unsigned i = 0; i < coverage.count; i++)
+		if (coverage.shards[i] == NULL)
+			return fail(invocation, "DOM-R001", "no binding covers the key",
+				"see the bound prefixes with `domctl binding list`", NULL);
 	code = require_ledgers(invocation, auditing);
 	if (code != EXIT_OK)
 		return code;
-	proof_scope_build(&proving.scope, auditing, shard->id);
-	const struct audited *lagging = unsigned_finding(&proving.scope, auditing);
+	for (unsigned i = 0; i < coverage.count && lagging == NULL; i++) {
+		struct proof_scope scope;
+
+		proof_scope_build(&scope, auditing, coverage.shards[i]->id);
+		lagging = unsigned_finding(&scope, auditing);
+		proof_scope_free(&scope);
+	}
 	*may_wait = *may_wait && lagging != NULL && lagging->gone_us == 0;
 	if (lagging == NULL)
-		code = export_proof(invocation, auditing, shard, key, &proving);
+		code = export_proof(invocation, auditing, &coverage, key);
 	else if (!*may_wait)
 		code = fail(invocation, "DOM-L002", "a finding about the key's shard is not signed yet",
 			"check that the node can reach meta; for a decommissioned node, leave out its ledger", "%s",
 			lagging->chain.place.text);
-	proof_scope_free(&proving.scope);
 	return code;
 }
 
@@ -550,8 +619,10 @@ static int judge_proof(const struct invocation *invocation, const json_t *proof,
 		printf("The policy has been backed up to %s since %s.\n",
 			field_text(json_array_get(checking->backups, at), "place"),
 			field_text(json_array_get(checking->backups, at), "from"));
-	if (table)
+	if (table) {
+		print_home_note(stdout, field_text(proof, "homes"));
 		print_findings(checking->items);
+	}
 	if (checking->broken)
 		return fail(invocation, "DOM-L001", "the proof failed verification", NULL, "%s", first);
 	if (checking->findings > 0)

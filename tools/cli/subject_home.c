@@ -1,6 +1,8 @@
 /* See tools/cli/subject_home.h. */
 #include "tools/cli/subject_home.h"
 
+#include <dirent.h>
+#include <fnmatch.h>
 #include <string.h>
 
 #include "client/view/subjects.h"
@@ -20,8 +22,8 @@ int subject_home_named(
 		"choose one of those, or add the policy to the binding's among", "'%s' is not among %s", name, homes);
 }
 
-static int ask_directory(
-	const struct session *session, dom_client *client, struct bytes key, const struct policy **home)
+static int ask_directory(const struct session *session, dom_client *client, struct bytes key, bool may_be_refused,
+	const struct policy **home)
 {
 	dom_call *call = dom_subject_get(client, (dom_bytes){ key.data, key.size }, NULL);
 	int code = EXIT_OK;
@@ -31,14 +33,15 @@ static int ask_directory(
 	const enum dom_status status = dom_call_wait(call);
 	if (status == DOM_OK)
 		*home = map_policy_by_name(session->map, dom_call_home(call, 0));
-	else if (status != DOM_NOT_FOUND)
+	else if (status != DOM_NOT_FOUND &&
+		 !(may_be_refused && (status == DOM_ACCESS_DENIED || status == DOM_RESIDENCY_REFUSED)))
 		code = fail_call(
 			session->invocation, status, dom_call_message(call), "cannot look up the subject's home");
 	dom_call_free(call);
 	return code;
 }
 
-int subject_home_lookup(const struct session *session, struct bytes key, const struct policy **home)
+static int look_up(const struct session *session, struct bytes key, bool may_be_refused, const struct policy **home)
 {
 	struct subject subject;
 	struct session client;
@@ -46,13 +49,37 @@ int subject_home_lookup(const struct session *session, struct bytes key, const s
 	*home = NULL;
 	if (subject_of_key(session->map, key, &subject) != SUBJECT_KEY_USER)
 		return EXIT_OK;
-	if (session->place.text[0] != '\0')
-		return ask_directory(session, session->client, key, home);
+	if (session->place.text[0] != '\0' && !session->is_operator)
+		return ask_directory(session, session->client, key, may_be_refused, home);
 	int code = session_open(&client, session->invocation, AS_CLIENT);
 	if (code == EXIT_OK)
-		code = ask_directory(session, client.client, key, home);
+		code = ask_directory(session, client.client, key, may_be_refused, home);
 	session_close(&client);
 	return code;
+}
+
+int subject_home_lookup(const struct session *session, struct bytes key, const struct policy **home)
+{
+	return look_up(session, key, false, home);
+}
+
+static bool has_client_certificate(const char *certs)
+{
+	DIR *dir = opendir(certs);
+	bool found = false;
+
+	if (dir == NULL)
+		return false;
+	for (const struct dirent *entry; !found && (entry = readdir(dir)) != NULL;)
+		found = fnmatch("client-?*.crt", entry->d_name, 0) == 0;
+	closedir(dir);
+	return found;
+}
+
+int subject_home_if_permitted(const struct session *session, struct bytes key, const struct policy **home)
+{
+	*home = NULL;
+	return has_client_certificate(session->invocation->certs) ? look_up(session, key, true, home) : EXIT_OK;
 }
 
 int subject_home_for_write(const struct session *session, struct bytes key, const struct policy **home)

@@ -12,6 +12,8 @@ int subject_home_named(
 /* The current home of the key's subject; NULL if it has none or the key has no subject. The lookup sends only a hash,
  * and uses a client certificate even if the session is an administrator's. */
 int subject_home_lookup(const struct session *session, struct bytes key, const struct policy **home);
+/* The same, but *home is also NULL if there is no client certificate, or it may not look the subject up. */
+int subject_home_if_permitted(const struct session *session, struct bytes key, const struct policy **home);
 
 /* The home that a write would use: the current one, then --home, then the binding's default. */
 int subject_home_for_write(const struct session *session, struct bytes key, const struct policy **home);

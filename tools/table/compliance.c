@@ -89,7 +89,11 @@ static const struct command compliance_commands[] = {
 			  "records exist; proving that none was omitted needs the full ledgers. Pass the\n"
 			  "ledgers of decommissioned nodes (DATA/ledger/*.led) as FILE, or the proof lists\n"
 			  "those nodes as omitted. After a restore it includes the archived ledgers of the\n"
-			  "earlier cluster, and exits 15 if they end before the restore.",
+			  "earlier cluster, and exits 15 if they end before the restore.\n"
+			  "\n"
+			  "For a subject's key it covers the current home, or the one that --home names. If\n"
+			  "the subject has none, or no client certificate in --certs may look it up, the proof\n"
+			  "covers every home of the binding.",
 		.example = "domctl audit proof pat/eu/4711 --file proof.json",
 		.flags = FLAGS(&flag_file, &flag_key_format, &flag_assumed_home),
 		.run = run_audit_proof },
