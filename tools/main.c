@@ -17,6 +17,8 @@ int main(int argc, char **argv, char **environment)
 	int code;
 
 	signal(SIGPIPE, SIG_IGN);
+	if (argc == 2 && strcmp(argv[1], "--version") == 0)
+		argv[1] += strlen("--"); /* As for the other programs. */
 	if (!parse_invocation(argc, argv, environment, &invocation, &complaint)) {
 		paint_init(invocation.color);
 		return fail(&invocation, complaint.code, complaint.what, complaint.cure, "%s", complaint.why);
