@@ -5,7 +5,7 @@
 
 static uint8_t kind_of(uint8_t action)
 {
-	return action <= RESTORE_CANCEL ? CHANGE_RESTORE : CHANGE_RESTORE_STEP;
+	return action <= RESTORE_CANCEL || action == RESTORE_RECORD_DRILL ? CHANGE_RESTORE : CHANGE_RESTORE_STEP;
 }
 
 static bool is_of_node(uint8_t action)

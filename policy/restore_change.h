@@ -21,7 +21,9 @@ enum restore_action {
 	RESTORE_NODE_SILENT, /* id: a node. Its parts move if they can. */
 	RESTORE_NODE_DEAD,   /* id: a node. Its parts move or fail. */
 	RESTORE_EXPIRE,	     /* id: a verified restore whose writes domctl did not start. */
-	RESTORE_ACTION_LAST = RESTORE_EXPIRE,
+	/* An administrator's, in CHANGE_RESTORE. */
+	RESTORE_RECORD_DRILL, /* tasks: those that another cluster has run, with their sources and final progress. */
+	RESTORE_ACTION_LAST = RESTORE_RECORD_DRILL,
 };
 
 struct restore_change {

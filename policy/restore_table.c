@@ -7,6 +7,8 @@
 #include "policy/map_codec.h"
 #include "policy/signed/verify.h"
 
+enum { HAS_DRILLS = 0x80 }; /* A flag in the byte that counts the claims. */
+
 static uint32_t records_max(const struct map_limits *limits)
 {
 	return limits->operations < RESTORES_MAX ? limits->operations : RESTORES_MAX;
@@ -20,7 +22,7 @@ static uint32_t tasks_max(const struct map_limits *limits)
 size_t restore_table_size(const struct map_limits *limits)
 {
 	return sizeof(struct restore_table) + records_max(limits) * sizeof(struct restore_record) +
-	       tasks_max(limits) * sizeof(struct restore_task);
+	       tasks_max(limits) * sizeof(struct restore_task) + limits->policies * sizeof(struct restore_drill);
 }
 
 struct restore_table *restore_table_init(void *memory, const struct map_limits *limits)
@@ -30,12 +32,14 @@ struct restore_table *restore_table_init(void *memory, const struct map_limits *
 	*table = (struct restore_table){ .max = records_max(limits), .task_max = tasks_max(limits) };
 	table->records = (struct restore_record *)(table + 1);
 	table->tasks = (struct restore_task *)(table->records + table->max);
+	table->drills = (struct restore_drill *)(table->tasks + table->task_max);
+	table->drill_max = limits->policies;
 	return table;
 }
 
 void restore_table_clear(struct restore_table *table)
 {
-	table->count = table->task_count = table->claim_count = 0;
+	table->count = table->task_count = table->claim_count = table->drill_count = 0;
 }
 
 void restore_table_copy(const struct restore_table *table, struct restore_table *to)
@@ -43,6 +47,8 @@ void restore_table_copy(const struct restore_table *table, struct restore_table 
 	restore_table_clear(to);
 	to->claim_count = table->claim_count;
 	memcpy(to->claims, table->claims, sizeof(to->claims));
+	to->drill_count = table->drill_count <= to->drill_max ? table->drill_count : 0;
+	memcpy(to->drills, table->drills, to->drill_count * sizeof(*to->drills));
 	if (table->count > to->max || table->task_count > to->task_max)
 		return;
 	to->count = table->count;
@@ -113,20 +119,38 @@ static bool record_codec(struct codec codec, struct restore_table *table, uint32
 	return fits;
 }
 
+static void drills_codec(struct codec codec, struct restore_table *table, struct map_cutter *cutter)
+{
+	map_end_piece(codec, cutter);
+	CODEC_COUNT(codec, uint32_t, table->drill_count, table->drill_max);
+	CODEC_CHECK(codec, table->drill_count > 0);
+	for (uint32_t i = 0; i < table->drill_count; i++) {
+		codec_u64(codec, &table->drills[i].policy);
+		codec_u64(codec, &table->drills[i].target);
+		codec_u64(codec, &table->drills[i].ended_us);
+	}
+	map_end_piece(codec, cutter);
+}
+
 void restore_table_codec(struct codec codec, struct restore_table *table, struct map_cutter *cutter)
 {
 	if (codec.in)
 		restore_table_clear(table);
 	uint32_t count = table->count;
+	uint8_t head = (uint8_t)(table->claim_count | (table->drill_count > 0 ? HAS_DRILLS : 0));
 	bool fits = true;
 
 	map_end_piece(codec, cutter);
-	CODEC_COUNT(codec, uint8_t, table->claim_count, PRUNE_CLAIMS_MAX);
+	codec_u8(codec, &head);
+	CODEC_CHECK(codec, head % HAS_DRILLS <= PRUNE_CLAIMS_MAX);
+	CODEC_SET(codec, table->claim_count, codec_failed(codec) ? 0 : head % HAS_DRILLS);
 	for (uint32_t i = 0; i < table->claim_count; i++) {
 		codec_u64(codec, &table->claims[i].target);
 		codec_u64(codec, &table->claims[i].node);
 		codec_u64(codec, &table->claims[i].token);
 	}
+	if (head & HAS_DRILLS)
+		drills_codec(codec, table, cutter);
 	CODEC_COUNT(codec, uint8_t, count, RESTORES_MAX);
 	for (uint32_t i = 0; i < count && !codec_failed(codec); i++)
 		fits &= record_codec(codec, table, i, cutter);
@@ -141,6 +165,8 @@ uint64_t restore_table_digest(const struct restore_table *table)
 	uint64_t digest = hash64(bytes_of(table->claims, table->claim_count * sizeof(*table->claims)));
 	struct packer packer;
 
+	for (uint32_t i = 0; i < table->drill_count; i++)
+		digest = hash64_seeded(bytes_of(&table->drills[i], sizeof(table->drills[i])), digest);
 	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
 		pack_init(&packer, bytes, sizeof(bytes));
 		restore_options_codec(codec_writer(&packer), (struct restore_request *)&record->request);
@@ -179,6 +205,14 @@ const struct prune_claim *prune_claim_find(const struct restore_table *table, ui
 	for (uint32_t i = 0; i < table->claim_count; i++)
 		if (table->claims[i].node == node && table->claims[i].token == token)
 			return &table->claims[i];
+	return NULL;
+}
+
+const struct restore_drill *restore_drill_find(const struct restore_table *table, uint64_t policy)
+{
+	for (uint32_t i = 0; i < table->drill_count; i++)
+		if (table->drills[i].policy == policy)
+			return &table->drills[i];
 	return NULL;
 }
 

@@ -1,6 +1,6 @@
-/* The part of the cluster map that records running and recent restores, and the prunes that are deleting backups. Only
- * meta changes it (meta_restore.c), and it is not encoded below FEATURE_RESTORE_PLAN. The rules RP1 to RP9 are in
- * docs/internals/restore.md. Nothing here holds a user's key. Pure. */
+/* The part of the cluster map that records running and recent restores, drills, and the prunes that are deleting
+ * backups. Only meta changes it (meta_restore.c), and it is not encoded below FEATURE_RESTORE_PLAN. The rules RP1 to
+ * RP10 are in docs/internals/restore.md. Nothing here holds a user's key. Pure. */
 #ifndef DOMICILE_POLICY_RESTORE_TABLE_H
 #define DOMICILE_POLICY_RESTORE_TABLE_H
 
@@ -47,11 +47,18 @@ struct prune_claim {
 	uint64_t token; /* Random; chosen by the node. */
 };
 
+/* The latest time that another cluster restored a whole policy from this cluster's backups. */
+struct restore_drill {
+	uint64_t policy, target; /* Both are in the map. */
+	uint64_t ended_us;	 /* Wall clock. */
+};
+
 struct restore_table {
-	uint32_t count, task_count, claim_count;
-	uint32_t max, task_max;
+	uint32_t count, task_count, claim_count, drill_count;
+	uint32_t max, task_max, drill_max;
 	struct restore_record *records; /* In the order in which they were recorded. */
 	struct restore_task *tasks;	/* In the order of their records. */
+	struct restore_drill *drills;	/* At most one for each policy. */
 	struct prune_claim claims[PRUNE_CLAIMS_MAX];
 };
 
@@ -76,6 +83,7 @@ const struct restore_record *restore_record_find(const struct restore_table *tab
 const struct restore_task *restore_task_find(
 	const struct restore_table *table, const struct restore_record *record, const char *policy);
 const struct prune_claim *prune_claim_find(const struct restore_table *table, uint64_t node, uint64_t token);
+const struct restore_drill *restore_drill_find(const struct restore_table *table, uint64_t policy);
 static inline struct restore_task *restore_tasks_of(
 	const struct restore_table *table, const struct restore_record *record)
 {

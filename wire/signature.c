@@ -95,6 +95,8 @@ bool signature_ca_is_admins(const char *ca_file, const char *cluster, const uint
 
 bool signature_is_revoked(const struct signature *signature, const struct revocations *revocations)
 {
+	if (revocations == NULL)
+		return false;
 	X509 *certificate = decode(signature->certificate), *issuer = decode(signature->issuer);
 	const bool revoked =
 		certificate != NULL && issuer != NULL && revocations_hold(revocations, certificate, issuer);

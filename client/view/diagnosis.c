@@ -300,11 +300,25 @@ static void replicas_behind(struct diagnosis *diagnosis, const struct node_statu
 		"region rtt`), or move the replicas with `domctl node drain NODE`");
 }
 
+void diagnosis_certificate(const struct cluster_map *map, const struct node_status *status, json_t *items)
+{
+	const json_t *days = json_object_get(status->json, "certificate_days_left");
+	struct diagnosis diagnosis = { .items[VERDICT_WELL] = items };
+	char label[PLACE_TEXT_MAX];
+
+	node_label(map, status->node, label);
+	if (json_is_integer(days) && json_integer_value(days) < DAYS_SOON)
+		advise(&diagnosis, VERDICT_WELL,
+			json_sprintf("the certificate of node %s expires in %lld days", label,
+				(long long)json_integer_value(days)),
+			json_string("peers and clients refuse a node whose certificate has expired"),
+			"issue a new one with `domctl cert create-node` and send the node SIGHUP");
+}
+
 /* Of nodes that answer. */
 static void node_itself(struct diagnosis *diagnosis, const struct node_status *status)
 {
-	const json_t *days = json_object_get(status->json, "certificate_days_left"),
-		     *disk = json_object_get(status->json, "disk_free_bytes");
+	const json_t *disk = json_object_get(status->json, "disk_free_bytes");
 	char label[PLACE_TEXT_MAX];
 
 	node_label(diagnosis->map, status->node, label);
@@ -314,12 +328,7 @@ static void node_itself(struct diagnosis *diagnosis, const struct node_status *s
 				(long long)json_integer_value(disk) >> 20),
 			json_string("a node with a full disk can neither accept writes nor compact its data"),
 			"free disk space, or move shards away with `domctl shard rebalance`");
-	if (json_is_integer(days) && json_integer_value(days) < DAYS_SOON)
-		advise(diagnosis, VERDICT_WELL,
-			json_sprintf("the certificate of node %s expires in %lld days", label,
-				(long long)json_integer_value(days)),
-			json_string("peers and clients refuse a node whose certificate has expired"),
-			"issue a new one with `domctl cert create-node` and send the node SIGHUP");
+	diagnosis_certificate(diagnosis->map, status, diagnosis->items[VERDICT_WELL]);
 }
 
 /* All answered within took_ms: so far apart their clocks may seem to be. */

@@ -9,5 +9,7 @@
  * none: all is well. */
 json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *statuses, const struct health *health,
 	uint64_t now_us, uint32_t took_ms);
+/* Appends one of those items if the node's certificate expires soon. */
+void diagnosis_certificate(const struct cluster_map *map, const struct node_status *status, json_t *items);
 
 #endif

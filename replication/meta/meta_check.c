@@ -653,7 +653,7 @@ uint64_t meta_digest(const struct cluster_map *map)
 		mix_u64(&digest, at->restored_us);
 		mix_u64(&digest, at->version);
 	}
-	if (map->restores->count + map->restores->claim_count > 0)
+	if (map->restores->count + map->restores->claim_count + map->restores->drill_count > 0)
 		mix_u64(&digest, restore_table_digest(map->restores));
 	if (map->consent.size > 0)
 		mix(&digest, map->consent.data, map->consent.size);

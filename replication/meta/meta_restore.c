@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/restore_change.h"
+#include "replication/meta/meta_drill.h"
 #include "replication/meta/meta_internal.h"
 
 /* One change that is being applied. */
@@ -140,6 +141,7 @@ void meta_restore_observe(struct cluster_map *map, const struct change *change)
 	for (uint32_t i = table->claim_count; i-- > 0;)
 		if (restore_node_refusal(map, table->claims[i].node, "") != NULL)
 			remove_claim(table, i);
+	meta_drill_observe(map);
 }
 
 /* --- room --------------------------------------------------------------------------------------------------- */
@@ -546,6 +548,8 @@ static bool dispatch(struct step *step)
 		return leave_node(step, step->body.action == RESTORE_NODE_DEAD);
 	case RESTORE_EXPIRE:
 		return expire(step);
+	case RESTORE_RECORD_DRILL:
+		return meta_drill_record(step->map, step->change, step->body.tasks, step->result, &step->changed);
 	}
 	return refuse_malformed(step->result);
 }
@@ -608,6 +612,7 @@ void meta_restore_check(const struct cluster_map *map)
 		}
 	}
 	assert(first == table->task_count);
+	meta_drill_check(map);
 	for (uint32_t i = 0; i < table->claim_count; i++)
 		assert(map_node_find(map, table->claims[i].node) != NULL);
 }

@@ -4,6 +4,8 @@
 #include "base/clock.h"
 #include "client/view/access.h"
 #include "client/view/diagnosis.h"
+#include "client/view/production.h"
+#include "tools/admin/production_probes.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
@@ -33,6 +35,27 @@ static void print_opening(const struct session *session, const struct health *he
 		printf(" %zu finding%s%s:\n", count, count == 1 ? "" : "s", count == 1 ? "" : ", most urgent first");
 }
 
+/* Takes over the items of the diagnosis. */
+static json_t *with_production_findings(struct session *session, struct statuses *statuses, json_t *diagnosis)
+{
+	const uint64_t now_us = clock_wall_us();
+	json_t *findings = json_array();
+
+	production_measure(session, statuses);
+	production_advise(session->map, statuses, now_us, findings);
+	production_probe(session, now_us, findings);
+	return production_merge(diagnosis, findings);
+}
+
+static void print_production_verdict(const struct session *session, size_t obstacles)
+{
+	if (obstacles == 0)
+		printf("\n%s passes the production checks.\n", session->map->name);
+	else
+		printf("\n%s is not ready for production: %zu finding%s must be fixed.\n", session->map->name,
+			obstacles, obstacles == 1 ? "" : "s");
+}
+
 int run_doctor(const struct invocation *invocation)
 {
 	static struct statuses statuses;
@@ -40,7 +63,8 @@ int run_doctor(const struct invocation *invocation)
 	struct session session;
 	uint64_t begin_ns;
 	json_t *items;
-	int code = session_open_with_map(&session, invocation, AS_READER);
+	const bool production = flag_given(invocation, "production");
+	int code = session_open_with_map(&session, invocation, production ? AS_ADMIN : AS_READER);
 
 	if (code != EXIT_OK)
 		return code == EXIT_CONNECT ? EXIT_QUORUM : code; /* as `status` has it */
@@ -51,12 +75,18 @@ int run_doctor(const struct invocation *invocation)
 	items = diagnosis_items(
 		session.map, &statuses, &health, clock_wall_us(), (uint32_t)((clock_boot_ns() - begin_ns) / 1000000));
 	access_view_advise(session.map, items);
+	if (production)
+		items = with_production_findings(&session, &statuses, items);
+	const size_t obstacles = production ? production_obstacles(items) : 0;
+
 	if (!output_machine(invocation, "AdviceList", session_cluster(&session), items, "what")) {
 		print_opening(&session, &health, json_array_size(items));
 		print_advice(items);
+		if (production)
+			print_production_verdict(&session, obstacles);
 	}
 	json_decref(items);
 	statuses_free(&statuses);
 	session_close(&session);
-	return verdict_exit(health.verdict);
+	return health.verdict == VERDICT_WELL && obstacles > 0 ? EXIT_CHECK : verdict_exit(health.verdict);
 }

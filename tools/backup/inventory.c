@@ -3,7 +3,6 @@
 
 #include "client/view/json.h"
 #include "tools/backup/control.h"
-#include "tools/backup/task_call.h"
 #include "tools/cli/errors.h"
 
 int inventory_check_targets(const struct session *session)
@@ -127,6 +126,19 @@ static void add_answer(const struct invocation *invocation, json_t *items, const
 	json_decref(windows);
 }
 
+bool inventory_try_target(
+	struct session *session, const struct backup_target *target, json_t *items, struct task_call *call)
+{
+	struct backup_task task = { .kind = BACKUP_TASK_LIST };
+
+	if (!task_try(session, target, &task, call))
+		return false;
+	add_answer(session->invocation, items, call->result, target->name);
+	json_decref(call->result);
+	call->result = NULL;
+	return true;
+}
+
 int inventory_load(struct session *session, json_t **items)
 {
 	const struct backup_state *state = &session->map->backup;
@@ -135,20 +147,14 @@ int inventory_load(struct session *session, json_t **items)
 	*items = json_array();
 	for (uint32_t i = 0; i < state->target_count; i++) {
 		const struct backup_target *target = &state->targets[i];
-		struct backup_task task = { .kind = BACKUP_TASK_LIST };
-		json_t *answer;
+		struct task_call call;
 		char what[128];
 
 		if (!inventory_selects_target(session, target))
 			continue;
 		snprintf(what, sizeof(what), "cannot list the backups in target %s", target->name);
-		int listed = task_run(session, target, &task, what, &answer);
-
-		if (listed == EXIT_OK)
-			add_answer(session->invocation, *items, answer, target->name);
-		else
-			code = listed;
-		json_decref(answer);
+		if (!inventory_try_target(session, target, *items, &call))
+			code = task_fail(&call, what);
 	}
 	return code;
 }

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TOOLS_BACKUP_INVENTORY_H
 #define DOMICILE_TOOLS_BACKUP_INVENTORY_H
 
-#include "tools/cli/session.h"
+#include "tools/backup/task_call.h"
 
 /* Fails unless the cluster has a target, and the one that --target names. */
 int inventory_check_targets(const struct session *session);
@@ -13,5 +13,8 @@ bool inventory_selects_target(const struct session *session, const struct backup
 int inventory_load(struct session *session, json_t **items);
 /* Keeps the items of one backup, given by its whole ID or its number. NULL selects the newest. */
 int inventory_select(const struct session *session, json_t *items, const char *id);
+/* Adds the backups of one target to `items` and prints nothing. If it fails, `call` says why. */
+bool inventory_try_target(
+	struct session *session, const struct backup_target *target, json_t *items, struct task_call *call);
 
 #endif

@@ -402,10 +402,21 @@ static uint64_t as_of_us(const struct restore_plan *plan, const struct restore_r
 	return started_us != 0 && started_us < version_us ? started_us : version_us;
 }
 
+static json_t *cluster_id_json(const uint8_t cluster[LINEAGE_ID_SIZE])
+{
+	char text[2 * LINEAGE_ID_SIZE + 1];
+
+	hex_encode(text, sizeof(text), bytes_of(cluster, LINEAGE_ID_SIZE));
+	return json_string(text);
+}
+
 static json_t *report_json(
 	const struct session *session, const struct restore_plan *plan, const struct restore_report *report)
 {
 	static const char *const states[] = { "", "queued", "running", "complete", "failed", "cancelled" };
+	static const char *const scopes[] = {
+		[RESTORE_ALL] = "all", [RESTORE_PREFIX] = "prefix", [RESTORE_SUBJECT] = "subject"
+	};
 	static const char *const counts[RESTORE_COUNTS] = { "written", "replaced", "unchanged", "differing", "expired",
 		"excluded", "refused", "subjects", "bytes" };
 	const struct restore_progress *progress = &report->progress;
@@ -418,6 +429,9 @@ static json_t *report_json(
 	set(item, "policy", json_string(source->policy));
 	set(item, "backup", json_string(restore_label(source, label)));
 	set(item, "target", json_string(source->target));
+	set(item, "scope", json_string(scopes[report->request.selection.scope]));
+	set(item, "from_cluster", cluster_id_json(source->cluster));
+	set(item, "into_cluster", cluster_id_json(session->map->cluster));
 	set(item, "as_of", json_time_us(as_of_us(plan, report)));
 	set(item, "node", node != NULL ? json_string(node->place.text) : json_null());
 	set(item, "state", json_string(states[progress->state]));

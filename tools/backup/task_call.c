@@ -141,32 +141,40 @@ int task_fail(const struct task_call *call, const char *what)
 		invocation, error_code(call->status), what, NULL, "node %s: %s", call->node->place.text, call->error);
 }
 
-int task_run(struct session *session, const struct backup_target *target, struct backup_task *task, const char *what,
-	json_t **result)
+bool task_try(struct session *session, const struct backup_target *target, struct backup_task *task,
+	struct task_call *outcome)
 {
 	enum { KEYLESS_NODES_MAX = 3 }; /* Each of them first waits some seconds for its peers. */
 	uint32_t order[MAP_NODES_MAX], keyless = 0;
-	struct task_call call, reported = { .session = session, .node_silent = true, .status = STATUS_CANNOT_CONNECT };
+	struct task_call call;
 
-	*result = NULL;
+	*outcome = (struct task_call){ .session = session, .node_silent = true, .status = STATUS_CANNOT_CONNECT };
 	snprintf(task->target, sizeof(task->target), "%s", target->name);
 	nodes_by_nearness(session->map, &target->place, order);
 	for (uint32_t i = 0; i < session->map->node_count && keyless < KEYLESS_NODES_MAX; i++) {
 		task_call_start(&call, session, &session->map->nodes[order[i]], task);
 		task_call_finish(&call);
-		if (call.status == STATUS_OK) {
-			*result = call.result;
-			return EXIT_OK;
-		}
 		/* A node whose map does not have the target yet is as good as silent. */
 		bool ineligible =
 			call.node_silent || call.status == STATUS_RESIDENCY_REFUSED || call.status == STATUS_STALE_MAP;
 
-		if (!ineligible && call.status != STATUS_DENIED)
-			return task_fail(&call, what);
+		if (!ineligible && call.status != STATUS_DENIED) {
+			*outcome = call;
+			return call.status == STATUS_OK;
+		}
 		keyless += !ineligible;
 		if (i == 0 || (!ineligible && keyless == 1) || (call.node_silent && keyless == 0))
-			reported = call;
+			*outcome = call;
 	}
-	return task_fail(&reported, what);
+	return false;
+}
+
+int task_run(struct session *session, const struct backup_target *target, struct backup_task *task, const char *what,
+	json_t **result)
+{
+	struct task_call call;
+	const bool done = task_try(session, target, task, &call);
+
+	*result = done ? call.result : NULL;
+	return done ? EXIT_OK : task_fail(&call, what);
 }

@@ -30,6 +30,9 @@ void nodes_by_nearness(const struct cluster_map *map, const struct place *place,
  * printed the error under the heading `what` if that is not 0. */
 int task_run(struct session *session, const struct backup_target *target, struct backup_task *task, const char *what,
 	json_t **result);
+/* The same, but prints nothing. `outcome` has the result, or the failure to report. */
+bool task_try(struct session *session, const struct backup_target *target, struct backup_task *task,
+	struct task_call *outcome);
 int task_fail(const struct task_call *call, const char *what);
 
 #endif

@@ -121,6 +121,7 @@ int run_backup_cancel(const struct invocation *invocation);
 int run_backup_schedule(const struct invocation *invocation);
 int run_backup_list(const struct invocation *invocation);
 int run_backup_show(const struct invocation *invocation);
+int run_backup_record_drill(const struct invocation *invocation);
 int run_backup_verify(const struct invocation *invocation);
 int run_backup_prune(const struct invocation *invocation);
 int run_backup_restore(const struct invocation *invocation);

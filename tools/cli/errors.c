@@ -340,6 +340,11 @@ const struct error_code error_codes[] = {
 	{ "DOM-B025", EXIT_CONFIRM, "it is unclear which cluster's history a restore should continue",
 		"Several clusters have stored backups or erasures in the targets. One may be the successor of\n"
 		"another, or only a copy of it. Pass --history with the one that last served the applications." },
+	{ "DOM-B026", EXIT_INVALID, "the report shows no drill of this cluster",
+		"A drill counts if another cluster has completely restored a policy from this cluster's\n"
+		"backups, with the same target names. See docs/operations/disaster.md." },
+	{ "DOM-B027", EXIT_PARTIAL, "a drill was recorded for only some policies",
+		"The other policies in the report were not completely restored from this cluster's backups." },
 	{ "DOM-A001", EXIT_CONFIRM, "needs confirmation",
 		"Pass -y, or --confirm NAME if the command's help requires it." },
 	{ "DOM-D001", EXIT_CHECK, "the local cluster did not start",

@@ -14,6 +14,7 @@ FLAG(dev_redis, "redis", 0, FLAG_TEXT, "HOST:PORT", "Redis address (default: as 
 FLAG(nodes_per_region, "nodes-per-region", 0, FLAG_NUMBER, "N", "1 to 9 (default 3 for wan3, 1 for the others)");
 FLAG(no_measure, "no-measure", 0, FLAG_SWITCH, NULL, "start sooner: skip the check of round-trip times, and the tour");
 FLAG(encrypt, "encrypt", 0, FLAG_SWITCH, NULL, "encrypt data at rest, with a key file in each node's directory");
+FLAG(production, "production", 0, FLAG_SWITCH, NULL, "also list what the cluster lacks for real data");
 FLAG(last, "last", 0, FLAG_DURATION, "DURATION", "how far back to look, at most 1h (default 15m)");
 FLAG(over_floor, "over-floor", 0, FLAG_TEXT, "Nx", "show only requests that took N times the minimum possible latency");
 FLAG(by, "by", 0, FLAG_WORD, "shard|region", "how to group the load (default shard)");
@@ -34,8 +35,13 @@ static const struct command overview_commands[] = {
 		.summary = "diagnose problems and suggest fixes",
 		.detail = "Checks leaders, replicas, residency, erasure, certificates, disks, clocks, versions\n"
 			  "and, with an admin certificate, slow requests. The most urgent finding comes first.\n"
-			  "Exit codes are those of `status`; early warnings alone exit 0.",
-		.example = "domctl doctor",
+			  "Exit codes are those of `status`; early warnings alone exit 0.\n"
+			  "\n"
+			  "--production needs an admin certificate. It also checks signed rules and their signer,\n"
+			  "owners, access control, access logs, encryption, copies, backups and restore drills,\n"
+			  "and exits with 14 if one is missing or could not be checked.",
+		.example = "domctl doctor --production",
+		.flags = FLAGS(&flag_production),
 		.kind = "AdviceList",
 		.run = run_doctor },
 	{ .noun = "slow",

@@ -217,6 +217,7 @@ void admin_change_requested(struct node *node, const struct verb_call *call)
 		admin_answer_judged(node, call->connection, call->request, PENDING_CHANGE, &result);
 	} else if (change.dry_run) {
 		/* Judged by the leader's own map; nothing enters the log. */
+		change.now_us = node->time.wall_us;
 		meta_apply(node->map, &change, &result);
 		admin_answer_judged(node, call->connection, call->request, PENDING_CHANGE, &result);
 	} else {

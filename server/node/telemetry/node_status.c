@@ -175,6 +175,17 @@ static void status_certificate(const struct node *node, struct json_writer *json
 			days_until(node->options.certificate_ends_s, (int64_t)(node->time.wall_us / 1000000)));
 }
 
+static void status_signer(const struct node *node, struct json_writer *json)
+{
+	const struct signed_rules *rules = &node_map_in_force(node)->signed_rules;
+
+	if (!signed_rules_required(rules) || node->io.signer_revoked == NULL)
+		return;
+	const struct signature signature = rules_seal_signature(rules->seal);
+
+	json_write_bool(json, "signer_revoked", node->io.signer_revoked(node->io.arg, &signature));
+}
+
 /* While an authority's key is replaced: how many connections here still hang on the one that is to go. */
 static void status_old_authorities(const struct node *node, struct json_writer *json)
 {
@@ -264,6 +275,8 @@ static struct buffer *status_make(const struct node *node, bool slow)
 	erasure_json(node, json);
 	status_old_authorities(node, json);
 	status_certificate(node, json);
+	if (slow)
+		status_signer(node, json);
 	status_disk(node, json);
 	json_write_u64(json, "old_clients", node->io.old_clients == NULL ? 0 : node->io.old_clients(node->io.arg));
 	json_write_u64(json, "wall_us", node_wall_us(node, node->clock.system_offset_us));

@@ -309,6 +309,10 @@ static void test_map(void **state)
 	golden_check("map-with-feed", &map_block_format, &block, false);
 	memset(map->feeds, 0, sizeof(*map->feeds));
 	map->feed_count = 0;
+	FILL(map->restores->drills, map->restores->drill_count, { 11, 12, 13 });
+	golden_check("map-with-drill", &map_block_format, &block, false);
+	memset(map->restores->drills, 0, sizeof(*map->restores->drills));
+	map->restores->drill_count = 0;
 	fill_level_1(map);
 	fill_later_levels(map);
 	golden_check("map-level-3", &map_block_format, &block, true);
@@ -497,6 +501,7 @@ static void test_restore_records(void **state)
 		.request = { REQUEST(RESTORE_WRITE), .ancestors = { 2, { "a", "b" } } }, .task = TASK);
 	GOLDEN("restore-cancel", restore_change, .action = RESTORE_CANCEL, .task.progress.cause = "cause");
 	GOLDEN("restore-expire", restore_change, .action = RESTORE_EXPIRE);
+	GOLDEN("restore-drill", restore_change, .action = RESTORE_RECORD_DRILL, .tasks = SLICE("tasks"));
 	GOLDEN("restore-point", restore_point, RESTORE_POINT_DAMAGED, SOURCE, 11);
 	GOLDEN("restore-request", restore_request, REQUEST(RESTORE_COMPARE), .relocate = true);
 	GOLDEN("restore-rehash", restore_rehash, { 11, 12 }, { 13, 14 }, FILTER);

@@ -336,6 +336,11 @@ static void random_restore(struct prng *prng, const struct cluster_map *map, str
 		restore = adopting(restore.request.id, node, &tasks[0]);
 	} else if (action == RESTORE_CLAIM_PRUNE || action == RESTORE_RELEASE_PRUNE) {
 		restore = (struct restore_change){ action, node, .id = map->backup.targets[1].id };
+	} else if (action == RESTORE_RECORD_DRILL) {
+		memcpy(tasks[0].source.cluster, map->cluster, sizeof(map->cluster));
+		tasks[0].source.backup = map->id_next;
+		tasks[0].progress = (struct restore_progress){ .state = RESTORE_COMPLETE, .ended_us = 1 };
+		restore = (struct restore_change){ action, .tasks = planning(1, tasks, 1).tasks };
 	} else if (record != NULL && action != RESTORE_SUBMIT) {
 		const struct restore_task *task =
 			&restore_tasks_of(table, record)[prng_below(prng, record->task_count)];

@@ -337,6 +337,73 @@ static void test_only_ended_restores_make_room(void **state)
 	assert_null(restore_record_find(map->restores, ID + 1));
 }
 
+/* A part that another cluster has completed, from the latest backup. */
+static struct restore_task drilled(const char *policy, const char *target, uint64_t ended_us)
+{
+	struct restore_task task = task_of(policy, target, NODES(de));
+
+	memcpy(task.source.cluster, map->cluster, sizeof(map->cluster));
+	task.source.backup = last_result(map)->id;
+	task.progress = (struct restore_progress){ .state = RESTORE_COMPLETE, .ended_us = ended_us };
+	return task;
+}
+
+static struct meta_result record_drill(const struct restore_task tasks[], uint32_t count)
+{
+	const struct restore_change drill = { RESTORE_RECORD_DRILL, .tasks = planning(ID, tasks, count).tasks };
+	struct change change = restore_change_of(&drill);
+
+	change.now_us = NOON;
+	return apply(map, &change);
+}
+
+static uint64_t drilled_us(const char *policy)
+{
+	const struct restore_drill *drill = restore_drill_find(map->restores, map_policy_by_name(map, policy)->id);
+
+	return drill != NULL ? drill->ended_us : 0;
+}
+
+static void test_only_a_complete_restore_of_own_backups_is_a_drill(void **state)
+{
+	static const char *const reasons[] = { "another cluster", "did not complete", "refused", "future", "deleted",
+		"deleted", "no backup" };
+
+	(void)state;
+	create(map, "eu");
+	complete(map);
+	for (unsigned i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
+		struct restore_task tasks[] = { drilled("default", "eu", NOON),
+			drilled(i == 5 ? "gone" : "eu", i == 6 ? "us" : "eu", i == 3 ? NOON + 301 * SECOND : NOON) };
+
+		tasks[1].source.cluster[0] ^= i == 0;
+		tasks[1].progress.state = i == 1 ? RESTORE_FAILED : RESTORE_COMPLETE;
+		tasks[1].progress.counts[RESTORE_REFUSED] = i == 2;
+		if (i == 4)
+			tasks[1].source.backup = map_policy_by_name(map, "eu")->id - 1;
+		assert_refused(record_drill(tasks, 2), STATUS_CONFLICT, reasons[i]);
+	}
+	assert_refused(step((struct restore_change){ .action = RESTORE_RECORD_DRILL }), STATUS_INVALID, "malformed");
+	assert_int_equal(map->restores->drill_count, 0);
+}
+
+static void test_the_latest_drill_stays_while_its_target_does(void **state)
+{
+	(void)state;
+	create(map, "eu");
+	complete(map);
+	const struct restore_task first[] = { drilled("eu", "eu", NOON - 9), drilled("default", "eu", NOON - 9) };
+	const struct restore_task second[] = { drilled("eu", "eu", NOON - 10), drilled("default", "eu", NOON + 1) };
+
+	assert_int_equal(record_drill(first, 2).status, STATUS_OK);
+	assert_int_equal(record_drill(second, 2).status, STATUS_OK);
+	map = reopened(map);
+	assert_int_equal(drilled_us("eu"), NOON - 9);
+	assert_int_equal(drilled_us("default"), NOON);
+	assert_int_equal(submit(map, naming(BACKUP_REMOVE_TARGET, "eu")).status, STATUS_OK);
+	assert_int_equal(map->restores->drill_count, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -358,6 +425,8 @@ int main(void)
 		TEST(test_a_running_restore_keeps_its_target_and_policy),
 		TEST(test_nodes_record_the_jobs_of_an_older_domctl),
 		TEST(test_only_ended_restores_make_room),
+		TEST(test_only_a_complete_restore_of_own_backups_is_a_drill),
+		TEST(test_the_latest_drill_stays_while_its_target_does),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -36,7 +36,7 @@ VERB(access_grant) VERB(access_revoke) VERB(access_role) VERB(access_list) VERB(
 VERB(access_enable) VERB(access_disable) VERB(access_export) VERB(access_plan) VERB(access_apply)
 VERB(access_user) VERB(access_token) VERB(access_limit)
 VERB(rules_enable) VERB(rules_status) VERB(rules_sign) VERB(rules_disable)
-VERB(encryption_status) VERB(encryption_rotate)
+VERB(backup_record_drill) VERB(encryption_status) VERB(encryption_rotate)
 VERB(policy_proposals) VERB(policy_approve) VERB(policy_withdraw) VERB(cert_create_operator)
 VERB(autopilot_status) VERB(autopilot_pause) VERB(autopilot_resume)
 VERB(backup_keygen) VERB(backup_target) VERB(backup_create) VERB(backup_status) VERB(backup_cancel) VERB(backup_schedule)
