@@ -11,7 +11,7 @@ import { Timetable } from './timetable.js';
 const TYPING_MS = 250; // of silence before the node is asked
 
 // For a shell.
-const quoted = (text) => (/^[\w./:@%+=,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+export const quoted = (text) => (/^[\w./:@%+=,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
 function useExplained(key, op, from) {
 	const [answer, set_answer] = useState({});
@@ -86,7 +86,7 @@ function Explained({ explained, op, regions }) {
 		}`;
 }
 
-function Either({ name, options, chosen, choose }) {
+export function Either({ name, options, chosen, choose }) {
 	return html`<div role="radiogroup" aria-label=${name} class="either">${options.map(
 		([
 			value,

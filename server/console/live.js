@@ -34,8 +34,8 @@ export const age_ms = () => (live.heard_ms === 0 ? Infinity : performance.now() 
 export const silent = () => age_ms() > SILENT_MS;
 
 // An answer of the API: its items, or an error with the node's own words.
-export async function ask(path) {
-	const answer = await fetch(path, { headers: { Accept: 'application/json' } });
+export async function ask(path, options) {
+	const answer = await fetch(path, { ...options, headers: { Accept: 'application/json' } });
 	const body = await answer.json().catch(() => null);
 	if (!answer.ok || !body?.items)
 		throw Object.assign(new Error(body?.what ?? `HTTP status ${answer.status}`), {

@@ -5,12 +5,14 @@ import { Autopilot } from './autopilot.js';
 import { Backup } from './backup.js';
 import { Bindings } from './bindings.js';
 import { duration, links_of, plural, regions_of } from './cluster.js';
+import { Customer } from './customer.js';
 import { Encryption } from './encryption.js';
 import { age_ms, listen, live, silent, useLive } from './live.js';
 import { Key } from './key.js';
 import { Latency } from './latency.js';
 import { Nodes } from './nodes.js';
 import { Residency } from './residency.js';
+import { Security } from './security.js';
 import { Shards } from './shards.js';
 import { Slow } from './slow.js';
 import { World } from './world.js';
@@ -21,9 +23,11 @@ const pages = [
 	['residency', 'Residency', Residency],
 	['bindings', 'Bindings', Bindings],
 	['key', 'Key', Key],
+	['customer', 'Customer', Customer],
 	['shards', 'Shards', Shards],
 	['autopilot', 'Autopilot', Autopilot],
 	['backup', 'Backup', Backup],
+	['security', 'Security', Security],
 	['encryption', 'Encryption', Encryption],
 	['slow', 'Slow', Slow],
 	['nodes', 'Nodes', Nodes],

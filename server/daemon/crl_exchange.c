@@ -13,6 +13,7 @@
 #include "server/daemon/block_pool.h"
 #include "server/daemon/certificates.h"
 #include "server/daemon/listener.h"
+#include "server/daemon/own_client.h"
 #include "server/daemon/peers.h"
 #include "server/daemon/server_internal.h"
 #include "server/node/backup/settings_archive.h"
@@ -106,7 +107,10 @@ static void reply(const struct crl_exchange *exchange, const struct waiter *to, 
 		.request = to->request,
 		.reply = { .status = status, .map_epoch = node_map(exchange->server->node)->epoch, .detail = detail } };
 
-	listener_reply(exchange->server->listener, to->connection, &message);
+	if (to->connection == OWN_CONNECTION)
+		own_client_reply(exchange->server->own_client, &message);
+	else
+		listener_reply(exchange->server->listener, to->connection, &message);
 }
 
 static void pack_file(const struct crl_exchange *exchange, struct packer *packer)
@@ -444,7 +448,8 @@ bool crl_exchange_requested(struct crl_exchange *exchange, uint64_t connection, 
 	const bool publishes = bytes_equal(message->admin.verb, bytes_text(CRL_VERB_PUBLISH));
 	if (!publishes && !bytes_equal(message->admin.verb, bytes_text(CRL_VERB_LIST)))
 		return false;
-	if (node_access_roles(exchange->server->node, who) == 0) /* The listener has checked which role. */
+	/* The listener has checked which role. Nodes list CRLs for the console. */
+	if (node_access_roles(exchange->server->node, who) == 0 && (publishes || who->role != PEER_NODE))
 		reply(exchange, &waiter, STATUS_DENIED,
 			bytes_text("this command needs an admin certificate, or a region operator's"));
 	else if (publishes)

@@ -12,6 +12,7 @@
 #include "base/array.h"
 #include "client/embed.h"
 #include "client/restore.h"
+#include "server/daemon/crl_exchange.h"
 #include "server/daemon/server_internal.h"
 
 enum { ANSWERS_SIZE_MIN = 64 << 10, RESTORE_CALLS_MAX = 1 << 16 };
@@ -44,7 +45,8 @@ static enum status ask(void *arg, const struct message *message)
 	if (!server->node || own->waiting.size > server->limits.client_output)
 		return STATUS_BUSY;
 	memcpy(own->who.issuer_spki_sha256, server->own.issuer_spki_sha256, 32); /* may have been renewed */
-	node_requested(server_node(server), own->connection, &own->who, message, server_time());
+	if (!crl_exchange_requested(server->own.crls, own->connection, &own->who, message))
+		node_requested(server_node(server), own->connection, &own->who, message, server_time());
 	server_after(server);
 	return STATUS_OK;
 }

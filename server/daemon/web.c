@@ -2,6 +2,7 @@
 #include "server/daemon/web.h"
 
 #include <errno.h>
+#include <openssl/x509.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +11,8 @@
 #include "base/clock.h"
 #include "base/secret.h"
 #include "base/text.h"
+#include "client/view/consent.h"
+#include "replication/meta/meta_proposal.h"
 #include "server/daemon/block_pool.h"
 #include "server/daemon/certificates.h"
 #include "server/daemon/front_services.h"
@@ -141,7 +144,46 @@ static json_t *show_rates(void *arg)
 	return item;
 }
 
+static json_t *show_proposals(void *arg)
+{
+	const struct cluster_map *map = show_map(arg);
+	struct consent_record record;
+	json_t *items = json_array();
+
+	for (struct consent_cursor cursor = { 0 }; items != NULL && consent_next(&map->consent, &cursor, &record);) {
+		if (record.kind != CONSENT_PROPOSAL)
+			continue;
+		struct proposal_draft *draft = calloc(1, sizeof(*draft));
+		void *memory = calloc(1, cluster_map_size(&map_limits_default));
+
+		if (draft != NULL && memory != NULL) {
+			const struct proposal_outcome outcome =
+				meta_try_proposal(map, &record, draft, cluster_map_init(memory, &map_limits_default));
+
+			json_array_append_new(items, proposal_item(map, &record, &outcome));
+		} else {
+			json_decref(items);
+			items = NULL;
+		}
+		free(memory);
+		free(draft);
+	}
+	return items;
+}
+
 /* --- certificates ---------------------------------------------------------------------------------------- */
+
+static size_t show_cas(void *arg, X509 *cas[HTTP_CAS_MAX])
+{
+	const struct web *web = arg;
+	STACK_OF(X509) *trusted = X509_STORE_get1_all_certs(tls_context_store(web->server->tls));
+	size_t count = 0;
+
+	for (int i = 0; i < sk_X509_num(trusted) && count < HTTP_CAS_MAX; i++)
+		cas[count++] = sk_X509_value(trusted, i);
+	sk_X509_pop_free(trusted, X509_free); /* The store keeps its references. */
+	return count;
+}
 
 /* Whatever the port shows of itself, visitors' certificates are held against the native port's authorities and lists.
  */
@@ -299,6 +341,8 @@ bool web_open(struct server *server, struct server_failure *failure)
 			.ready = show_ready,
 			.metrics = show_metrics,
 			.rates = show_rates,
+			.proposals = show_proposals,
+			.cas = show_cas,
 			.tls_new = web->tls ? tls_for_visit : NULL,
 			.offload = offload,
 			.identify = identify } };

@@ -148,9 +148,12 @@ static bool from_elsewhere(const struct http_request *request)
 static const char *certificate_flaw(enum certificate_role role, enum route_rule rule)
 {
 	if (role == CERTIFICATE_ADMIN)
-		return rule == ROUTE_DATA ? "an admin certificate has no place and cannot access keys" : NULL;
+		return rule == ROUTE_DATA || rule == ROUTE_AUDIT
+			       ? "an admin certificate has no place and cannot access keys"
+			       : NULL;
 	if (role == CERTIFICATE_CLIENT)
-		return rule == ROUTE_VIEWER ? "only an administrator can view the cluster" : NULL;
+		return rule == ROUTE_VIEWER || rule == ROUTE_AUDIT ? "only an administrator can view the cluster"
+								   : NULL;
 	return "a node certificate cannot be used for this request";
 }
 
@@ -166,7 +169,9 @@ static bool accept_certificate(struct http *http, struct visit *visit, enum rout
 			return true;
 	}
 	http_refuse(http, visit, 403, "DOM-H003", "the certificate is not authorized for this request", why,
-		"use a client certificate of this cluster for keys, and an admin certificate for other routes");
+		rule == ROUTE_AUDIT ? "use a token with the auditor role instead of a certificate"
+				    : "use a client certificate of this cluster for keys, and an admin certificate for "
+				      "other routes");
 	return false;
 }
 
@@ -174,7 +179,8 @@ static bool accept_certificate(struct http *http, struct visit *visit, enum rout
 static bool accept_anonymous(
 	struct http *http, struct visit *visit, const struct http_request *request, enum route_rule rule)
 {
-	const bool needs_proof = rule == ROUTE_DATA || !http->local || front_enforces(&http->access);
+	const bool needs_proof =
+		rule == ROUTE_DATA || rule == ROUTE_AUDIT || !http->local || front_enforces(&http->access);
 
 	if (needs_proof && http->token[0] == '\0' && !cluster_has_tokens(http)) {
 		http_refuse(http, visit, 403, "DOM-H003", "a certificate or token is required",
@@ -348,8 +354,8 @@ bool auth_admit(struct http *http, struct visit *visit, const struct http_reques
 	if (!authenticate(http, visit, request, rule))
 		return false;
 	visit_peer_host(visit, visitor->actor.origin, sizeof(visitor->actor.origin));
-	visitor->viewing = rule == ROUTE_VIEWER;
-	if (rule == ROUTE_VIEWER)
+	visitor->viewing = rule == ROUTE_VIEWER || rule == ROUTE_AUDIT;
+	if (visitor->viewing)
 		return allows_viewing(http, visit);
 	return visitor->proof == PROOF_LOOPBACK || visitor->role == CERTIFICATE_ADMIN || is_within_rate(http, visit);
 }

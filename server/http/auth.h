@@ -11,6 +11,7 @@ enum route_rule {
 	ROUTE_PUBLIC,
 	ROUTE_EXPLAIN, /* For viewers, and for principals with any right on the key. */
 	ROUTE_VIEWER,  /* For the admin and auditor roles. */
+	ROUTE_AUDIT,   /* For those roles with a token. The handler also checks the rights on the key. */
 	ROUTE_DATA,    /* The handler checks the rights on the key, with auth_allows_key() or auth_allows_prefix(). */
 };
 

@@ -102,6 +102,9 @@ static const struct route routes[] = {
 	{ HTTP_ALIASES_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, aliases_serve,
 		{ .parameters = "subject", .fields = "Dom-Home,Dom-Read" } },
 	{ HTTP_ALIAS_LIST_PATH, ROUTE_DATA, HTTP_GET, aliases_serve, { .fields = "Dom-Read" } },
+	{ HTTP_SUBJECT_ACCESS_PATH, ROUTE_AUDIT, HTTP_GET, subject_access_serve, { .parameters = "days" } },
+	{ "/v1/receipt-check", ROUTE_VIEWER, HTTP_POST, receipt_serve, { .parameters = "name" } },
+	{ "/v1/security", ROUTE_VIEWER, HTTP_GET, security_serve, { 0 } },
 	{ HTTP_TXN_PATH, ROUTE_DATA, HTTP_POST, txn_serve, { .fields = "Dom-Home" } },
 	{ HTTP_READ_PATH, ROUTE_DATA, HTTP_POST, txn_serve, { 0 } },
 	{ HTTP_FEEDS_PATH, ROUTE_DATA, HTTP_GET, feeds_serve, { 0 } },
@@ -165,7 +168,7 @@ static void on_begun(void *arg, struct visit *visit, const struct http_request *
 		return;
 	warn_of_ignored(visit, request, route);
 	if (request->method == HTTP_POST)
-		*body_max = DOM_TXN_BYTES_MAX;
+		*body_max = route->show == receipt_serve ? HTTP_RECEIPT_MAX : DOM_TXN_BYTES_MAX;
 	if (request->method != HTTP_PUT)
 		return;
 	*body_max = VALUE_SIZE_MAX;
@@ -189,7 +192,7 @@ static void on_malformed(void *arg, struct visit *visit, unsigned status, const 
 		http_refuse(arg, visit, 413, "DOM-K002", "too large",
 			"the body exceeds 5 GiB for a key, or 1 MiB elsewhere", "split it across several keys");
 	else if (status == 413 && visit_method(visit) == HTTP_POST)
-		http_refuse(arg, visit, 413, "DOM-K002", "too large", "the body exceeds 16 MiB",
+		http_refuse(arg, visit, 413, "DOM-K002", "too large", "the body exceeds 16 MiB, or 1 MiB for a receipt",
 			"use several smaller requests");
 	else
 		http_refuse(arg, visit, status, "DOM-H002", "the request was rejected", why,
@@ -240,6 +243,7 @@ void http_close(struct http *http)
 		return;
 	visits_close(http->visits); /* first: who leaves is forgotten by the others */
 	feeds_close(http);
+	security_free(http->security);
 	watch_free(http->watch);
 	pages_free(http->pages);
 	free(http);

@@ -37,11 +37,13 @@
 #define HTTP_SUBJECT_EXPORT_PATH "/v1/subject-export/"
 enum { HTTP_MEMORY = 64 << 20 /* at most, for bodies and answers */ };
 enum { HTTP_TLS_MEMORY = 64 << 20 /* besides, with TLS: 256 KiB a connection */ };
+enum { HTTP_CAS_MAX = 4 * MAP_REGIONS_MAX };
 enum { HTTP_CHECKS_MAX = 8, HTTP_TOKEN_MIN = 16, HTTP_TOKEN_MAX = 256 };
 
 struct event_base;
 struct http;
 struct tls;
+struct x509_st;
 
 struct http_check {
 	const char *name;
@@ -59,6 +61,9 @@ struct http_sources {
 	unsigned (*ready)(void *arg, const char *policy, struct http_check checks[HTTP_CHECKS_MAX]);
 	struct buffer *(*metrics)(void *arg, bool open_metrics); /* NULL: no memory */
 	json_t *(*rates)(void *arg); /* an item of Rates: what this node did in the last second. Called once a second */
+	json_t *(*proposals)(void *arg); /* The items of ProposalList. NULL: no memory. */
+	/* The CAs that this node trusts, borrowed until control returns to the event loop. Returns their count. */
+	size_t (*cas)(void *arg, struct x509_st *cas[HTTP_CAS_MAX]);
 	/* For a connection that has come; it gives NULL without memory. NULL: the port has no TLS. */
 	struct tls *(*tls_new)(void *arg);
 	/* Runs job(job_arg) on another thread, then done(job_arg) on the loop, before http_close(). NULL: at once. */

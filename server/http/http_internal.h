@@ -14,18 +14,21 @@
 #define HTTP_DENIED_FIX	 "ask a cluster administrator to run `domctl access grant`"
 
 struct pages;
+struct security;
 struct watch;
 struct http {
 	struct event_base *base;
 	struct visits *visits;
 	struct pages *pages;
 	struct watch *watch;
+	struct security *security;		   /* NULL until its first request. */
 	char token[HTTP_TOKEN_MAX + 1], host[256]; /* "": none */
 	struct place place;
 	bool local;
 	dom_client *client;
 	uint32_t followers; /* of keys */
 	uint32_t streams;   /* Uploads and downloads of kv_stream.h. */
+	uint32_t searches;  /* Of access logs. */
 	size_t offloaded;   /* Bytes of transactions and their results that are with sources.offload. */
 	struct list feed_readers;
 	struct http_sources sources;
@@ -97,6 +100,18 @@ void subjects_serve(struct http *http, struct visit *visit, const struct http_re
 void aliases_serve(struct http *http, struct visit *visit, const struct http_request *request);
 json_t *aliases_listed(const dom_call *list, struct bytes subject); /* The rows of dom_alias_list() as items. */
 void aliases_refuse_taken(struct http *http, struct visit *visit, struct bytes alias);
+
+/* subject_access.c */
+#define HTTP_SUBJECT_ACCESS_PATH "/v1/subject-access/"
+void subject_access_serve(struct http *http, struct visit *visit, const struct http_request *request);
+
+/* receipt.c */
+enum { HTTP_RECEIPT_MAX = 1 << 20 }; /* Bytes. */
+void receipt_serve(struct http *http, struct visit *visit, const struct http_request *request);
+
+/* security.c */
+void security_serve(struct http *http, struct visit *visit, const struct http_request *request);
+void security_free(struct security *security); /* After all connections are closed. NULL is fine. */
 
 /* feeds.c */
 void feeds_serve(struct http *http, struct visit *visit, const struct http_request *request);

@@ -15,6 +15,7 @@ enum certificates {
 	ADMINS_AND_NODES,
 	ADMINS_AND_CLIENTS,
 	ADMINS_AND_OPERATORS,
+	ADMINS_OPERATORS_AND_NODES,
 	ADMINS_AND_OWN_OPERATORS, /* The operators of this node's region. */
 };
 
@@ -30,6 +31,7 @@ struct guard {
 #define BACKUP_LEDGERS BACKUPS(ADMINS_AND_OWN_OPERATORS)
 #define RIGHTS	       GUARD(ADMINS, ONLY("an administrator or auditor", "can read access rights"), false)
 #define ACCESS_LOG     GUARD(ADMINS, ONLY("an administrator or auditor", "can read the access log"), false)
+#define REFUSALS       GUARD(ADMINS_AND_NODES, ONLY("an administrator or auditor", "can read access rights"), false)
 #define CHECK	       GUARD(ADMINS, ONLY("an administrator", "can check or repair shards"), false) /* K4 */
 #define RECOVERY       GUARD(ADMINS, ONLY("an administrator", "can recover a group"), false)
 #define SEARCH	       GUARD(ADMINS, ONLY("an administrator", "may search a node's disk"), false)
@@ -45,7 +47,8 @@ struct guard {
 #define STATUS GUARD(ADMINS_AND_CLIENTS, "a node certificate cannot be used for this request", false)
 /* Operators may ask every node, since each one that holds their data must follow the rules. */
 #define RULES                                                                                                          \
-	GUARD(ADMINS_AND_OPERATORS, "use an admin or operator certificate to read the state of signed rules", false)
+	GUARD(ADMINS_OPERATORS_AND_NODES, "use an admin or operator certificate to read the state of signed rules",    \
+		false)
 #define CHANGE GUARD(ADMINS_AND_OPERATORS, "this certificate may not make that change; use an admin certificate", false)
 
 enum {
@@ -70,7 +73,9 @@ struct verb {
 
 static const struct verb verbs[] = {
 	REQUEST("access.read",             READERS,            RIGHTS,     access_table_requested),
-	REQUEST("access.refusals",         READERS,            RIGHTS,     access_refusals_requested),
+	REQUEST("access.refusals",         READERS | GATEWAY,  REFUSALS,   access_refusals_requested),
+	/* The handler admits only nodes that may store and read the policy's data. */
+	REQUEST("accesslog.find",          GATEWAY,            NULL,       access_log_find_requested),
 	REQUEST("accesslog.heads",         READERS,            ACCESS_LOG, access_log_heads_requested),
 	REQUEST("accesslog.list",          READERS,            ACCESS_LOG, access_log_list_requested),
 	REQUEST("accesslog.read",          READERS,            ACCESS_LOG, access_log_read_requested),
@@ -87,7 +92,7 @@ static const struct verb verbs[] = {
 	REQUEST("recover.rebuild",         ADMIN,              RECOVERY,   recover_rebuild_requested),
 	REQUEST("recover.replay",          ADMIN,              RECOVERY,   recover_replay_requested),
 	REQUEST("recover.survey",          READERS,            RECOVERY,   recover_survey_requested),
-	REQUEST("rules.status",            READERS | OPERATOR, RULES,      map_gate_status_requested),
+	REQUEST("rules.status",  READERS | OPERATOR | GATEWAY, RULES,      map_gate_status_requested),
 	REQUEST("slow.read",               READERS | OPERATOR, SLOW_LOG,   slow_requested),
 	/* Not for auditors: it reveals whether given bytes are stored. */
 	REQUEST("residency.search",        ADMIN,              SEARCH,     search_requested),
@@ -140,7 +145,7 @@ static const struct verb verbs[] = {
 	PEER("rtt",                  rtt_received),
 
 	DAEMON("crl.give",       ACCESS_BY_CLUSTER),
-	DAEMON("crl.list",       READERS | OPERATOR),
+	DAEMON("crl.list",       READERS | OPERATOR | GATEWAY),
 	DAEMON("crl.offer",      ACCESS_BY_CLUSTER),
 	DAEMON("crl.publish",    ADMIN | OPERATOR),
 	DAEMON("crl.want",       ACCESS_BY_CLUSTER),
@@ -202,6 +207,8 @@ static bool guard_admits(const struct guard *guard, const struct node *node, con
 		return who->role == PEER_ADMIN || who->role == PEER_CLIENT;
 	case ADMINS_AND_OPERATORS:
 		return node_access_roles(node, who) != 0;
+	case ADMINS_OPERATORS_AND_NODES:
+		return who->role == PEER_NODE || node_access_roles(node, who) != 0;
 	case ADMINS_AND_OWN_OPERATORS:
 		return node_access_may_inspect(node, who);
 	}

@@ -36,7 +36,8 @@ const char *verb_name_at(size_t row); /* NULL past the last row. */
 /* access/ */
 verb_request_fn access_table_requested, access_refusals_requested;
 /* access_log/ */
-verb_request_fn access_log_heads_requested, access_log_list_requested, access_log_read_requested;
+verb_request_fn access_log_find_requested, access_log_heads_requested, access_log_list_requested,
+	access_log_read_requested;
 verb_peer_fn anchor_asked, anchor_told, forward_received, forward_acknowledged;
 /* backup/ */
 verb_request_fn backup_keys_requested, backup_switched_requested, backup_task_requested, backup_progress_requested,

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "policy/access_log/archive.h"
-#include "policy/access_log/record.h"
+#include "policy/access_log/find.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -86,6 +86,25 @@ static void correct_hashes(uint8_t *segment, size_t size)
 	}
 }
 
+/* Subject 0 matches every record without a subject. The result must fit the room that a node gives it. */
+static void search_segment(struct bytes segment)
+{
+	const size_t room = segment.size + LOG_RECORD_MAX;
+	uint8_t *body = malloc(room), request[LOG_FIND_SIZE];
+	struct log_encoder found;
+	struct log_find find;
+
+	if (body == NULL)
+		abort();
+	if (log_find_decode(segment, &find) && !bytes_equal(log_find_encode(&find, request), segment))
+		abort();
+	log_encoder_init(&found, body, room);
+	(void)!log_find_in_segment(&(struct log_find){ 0 }, segment, &found);
+	assert(found.body.size <= segment.size);
+	read_body(pack_result(&found.body));
+	free(body);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	const struct log_anchor anchor = { .policy = 1, .at.sequence = 2, .time_us = 1 };
@@ -98,6 +117,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	read_archive(bytes_of(data, size));
 	memcpy(segment, data, size);
 	correct_hashes(segment, size);
+	search_segment(bytes_of(segment, size));
 	log_verifier_init(&verifier, &anchor, 0);
 	log_verifier_add(&verifier, bytes_of(segment, size), on_block, NULL);
 	/* No input has the anchor's hash, so an intact log must have trimmed that block. */

@@ -25,22 +25,13 @@ struct log_search {
 	bool signature_valid;
 };
 
-static json_t *policy_name(const struct access_query *query, uint64_t id)
-{
-	const struct policy *policy = map_policy_find(query->map, id);
-
-	if (id == CHECKPOINT_LOG)
-		return json_null();
-	return policy != NULL ? json_string(policy->name) : json_sprintf("deleted-%" PRIu64, id);
-}
-
 static json_t *add_problem(
 	const struct access_query *query, json_t *list, const struct log_source *source, uint64_t policy)
 {
 	json_t *item = json_object();
 
 	set(item, "node", source != NULL ? json_string(source->place->text) : json_null());
-	set(item, "policy", policy_name(query, policy));
+	set(item, "policy", access_log_policy(query->map, policy));
 	set(item, "ancestor", ancestor_label(query->ancestor));
 	json_array_append_new(list, item);
 	return item;
@@ -106,27 +97,11 @@ static bool is_expired(const struct access_query *query, uint64_t policy_id, uin
 
 static void add_recorded_gap(const struct log_search *search, uint8_t reason, uint64_t from_us, uint64_t until_us)
 {
-	static const struct {
-		const char *reason, *what;
-	} gaps[GAP_COUNT] = {
-		[GAP_CRASH] = { "crash", "the node crashed and may have lost its last records" },
-		[GAP_OFF] = { "off", "the policy had no access log" },
-		[GAP_OVERFLOW] = { "overflow", "the node dropped records, usually a flood of refusals" },
-		[GAP_TRIMMED] = { "trimmed", "the records were deleted to meet the policy's limits" },
-	};
-
 	if (!is_expired(search->query, search->policy, search->verifier.last.header.keep_s, until_us))
-		add_gap(search, (struct gap){ gaps[reason].reason, gaps[reason].what, from_us, until_us });
+		add_gap(search, (struct gap){ access_gap_name(reason), access_gap_text(reason), from_us, until_us });
 	else if (reason == GAP_TRIMMED && until_us > search->query->expired_until_us &&
 		 search->policy != CHECKPOINT_LOG && in_scope(&search->query->filter, search->policy))
 		search->query->expired_until_us = until_us;
-}
-
-static enum access_class class_of(const struct log_record *record)
-{
-	if (record->outcome == OUTCOME_DENIED || record->outcome == OUTCOME_RESIDENCY)
-		return CLASS_REFUSALS;
-	return record->action <= ACTION_CHECK || record->action == ACTION_LOOKUP ? CLASS_READS : CLASS_WRITES;
 }
 
 static bool matches(const struct access_filter *filter, const struct log_record *record)
@@ -134,45 +109,14 @@ static bool matches(const struct access_filter *filter, const struct log_record 
 	return (!filter->by_key || record->key == filter->key) &&
 	       (!filter->by_subject || record->subject == filter->subject) &&
 	       record->time_ms >= filter->since_us / 1000 && record->time_ms <= filter->until_us / 1000 &&
-	       (filter->only == CLASS_ALL || class_of(record) == filter->only) &&
+	       (filter->only == CLASS_ALL || access_class_of(record) == filter->only) &&
 	       (filter->principal == NULL || principal_matches(bytes_text(filter->principal), record->actor.principal));
-}
-
-/* The text comes from a file that may have been altered, and goes to a terminal. */
-static json_t *printable(struct bytes text)
-{
-	char copy[LOG_RECORD_MAX];
-
-	for (size_t i = 0; i < text.size; i++) {
-		const char letter = ((const char *)text.data)[i];
-
-		copy[i] = letter;
-		if (letter < ' ' || letter > '~')
-			copy[i] = '?';
-	}
-	return text.size == 0 ? json_null() : json_stringn(copy, text.size);
 }
 
 static json_t *record_item(const struct log_search *search, const struct log_record *record, bool anchored)
 {
-	const uint64_t forwarder = record->actor.forwarder;
-	const struct map_node *sender = map_node_find(search->query->map, forwarder);
-	json_t *item = json_object();
+	json_t *item = access_record_item(search->query->map, search->policy, search->source->place, record);
 
-	set(item, "time", json_time_us(record->time_ms * 1000));
-	set(item, "principal", printable(record->actor.principal));
-	set(item, "action", json_string(log_action_name(record->action)));
-	set(item, "outcome", json_string(log_outcome_name(record->outcome)));
-	set(item, "place", printable(record->actor.place));
-	set(item, "address", printable(record->actor.address));
-	set(item, "policy", policy_name(search->query, search->policy));
-	set(item, "key_hash", json_sprintf("%016" PRIx64, record->key));
-	set(item, "subject_hash", record->subject == 0 ? json_null() : json_sprintf("%016" PRIx64, record->subject));
-	set(item, "node", json_string(search->source->place->text));
-	set(item, "forwarded_by",
-		forwarder == 0	 ? json_null()
-		: sender != NULL ? json_string(sender->place.text)
-				 : json_id(forwarder));
 	set(item, "signed", json_boolean(anchored));
 	set(item, "ancestor", ancestor_label(search->query->ancestor));
 	return item;

@@ -2,10 +2,8 @@
 #ifndef DOMICILE_TOOLS_AUDIT_ACCESS_QUERY_H
 #define DOMICILE_TOOLS_AUDIT_ACCESS_QUERY_H
 
-#include "policy/access_log/record.h"
+#include "client/view/access_records.h"
 #include "tools/audit/archive.h"
-
-enum access_class { CLASS_ALL, CLASS_READS, CLASS_WRITES, CLASS_REFUSALS };
 
 struct access_filter {
 	bool by_key, by_subject;

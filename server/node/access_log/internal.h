@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_ACCESS_LOG_INTERNAL_H
 #define DOMICILE_SERVER_NODE_ACCESS_LOG_INTERNAL_H
 
-#include "policy/access_log/record.h"
+#include "policy/access_log/find.h"
 #include "server/node/core.h"
 #include "server/node/verbs.h"
 #include "storage/log_store.h"
@@ -87,13 +87,14 @@ struct log_anchoring {
 	uint64_t checkpoint_ns, ask_ns; /* Earliest time of the next checkpoint, and of the next question to meta. */
 };
 
-/* An auditor's request for one segment. */
+/* A request for one segment, or for a subject's records in it. */
 struct log_fetch {
 	struct list link;
 	uint64_t connection, request;
 	const struct log_store *store;
-	uint64_t sequence, since_us;
+	struct log_find find; /* Its subject is 0 for the whole segment. */
 	struct log_segment segment;
+	bool damaged; /* A search could not read all of the segment. */
 	enum status status;
 };
 
@@ -159,6 +160,7 @@ void forward_acknowledge(struct node *node, const struct policy_log *log, const 
 #define VERB_TELL_HEAD	 "accesslog.tell"
 #define VERB_FORWARD	 "accesslog.forward"
 #define VERB_ACKNOWLEDGE "accesslog.stored"
+void verbs_run_fetch(struct log_fetch *fetch);			     /* On the block pool. */
 void verbs_answer_fetch(struct node *node, struct log_fetch *fetch); /* Frees it. */
 
 #endif

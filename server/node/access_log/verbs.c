@@ -2,10 +2,12 @@
  *
  *	accesslog.heads  -> for each node and former node: u64 ID, and the head that meta keeps
  *	accesslog.list   -> for each log on this node: u64 policy, u8 whether records wait that a read would not return
- *	accesslog.read   u64 policy, sequence, since_us -> u64 next sequence, then a segment; see log_store_load() */
+ *	accesslog.read   u64 policy, sequence, since_us -> u64 next sequence, then a segment; see log_store_load()
+ *	accesslog.find   see policy/access_log/find.h */
 #include <stdlib.h>
 
 #include "server/node/access_log/internal.h"
+#include "server/node/compliance/residency.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 
@@ -64,18 +66,41 @@ static void pack_policies(const struct node *node, const void *arg, struct packe
 
 static void pack_segment(const struct node *node, const void *arg, struct packer *packer)
 {
-	const struct log_segment *segment = arg;
-	const struct bytes bytes = buffer_bytes(segment->bytes);
+	const struct log_fetch *fetch = arg;
+	const struct bytes bytes = buffer_bytes(fetch->segment.bytes);
 
 	(void)node;
-	pack_u64(packer, segment->next);
+	pack_u64(packer, fetch->segment.next);
+	if (fetch->find.subject != 0)
+		pack_u8(packer, !fetch->damaged);
 	pack_raw(packer, bytes.data, bytes.size);
+}
+
+void verbs_run_fetch(struct log_fetch *fetch)
+{
+	const struct log_find *find = &fetch->find;
+	struct log_encoder encoder;
+
+	fetch->status = log_store_load(fetch->store, find->sequence, find->since_us, &fetch->segment);
+	if (fetch->status != STATUS_OK || find->subject == 0)
+		return;
+	const struct bytes segment = buffer_bytes(fetch->segment.bytes);
+	struct buffer *found = buffer_new(segment.size + LOG_RECORD_MAX);
+	if (found == NULL) {
+		fetch->status = STATUS_NO_MEMORY;
+		return;
+	}
+	log_encoder_init(&encoder, found->data, found->size);
+	fetch->damaged = !log_find_in_segment(find, segment, &encoder);
+	found->size = encoder.body.size;
+	buffer_unref(fetch->segment.bytes);
+	fetch->segment.bytes = found;
 }
 
 void verbs_answer_fetch(struct node *node, struct log_fetch *fetch)
 {
 	if (fetch->status == STATUS_OK || fetch->status == STATUS_NOT_FOUND)
-		answer(node, fetch->connection, fetch->request, pack_segment, &fetch->segment);
+		answer(node, fetch->connection, fetch->request, pack_segment, fetch);
 	else
 		gateway_reply(
 			node, fetch->connection, fetch->request, STATUS_BUSY, "the node cannot read its access log");
@@ -84,24 +109,14 @@ void verbs_answer_fetch(struct node *node, struct log_fetch *fetch)
 	access_logs_state(node)->fetch_count--;
 }
 
-static void queue_fetch(struct node *node, const struct verb_call *call)
+static void queue_fetch(struct node *node, const struct verb_call *call, const struct log_find *find)
 {
 	struct access_logs *logs = access_logs_state(node);
-	struct log_fetch wanted = { .connection = call->connection, .request = call->request };
-	struct unpacker unpacker;
+	struct log_fetch wanted = { .connection = call->connection, .request = call->request, .find = *find };
+	const struct policy_log *log = logs_find(logs, find->policy);
 
-	unpack_init(&unpacker, call->body);
-	const uint64_t policy = unpack_u64(&unpacker);
-	wanted.sequence = unpack_u64(&unpacker);
-	wanted.since_us = unpack_u64(&unpacker);
-	if (!unpack_end(&unpacker)) {
-		verb_reply(node, call, STATUS_INVALID,
-			"cannot decode the request; check that domctl and the node have the same version");
-		return;
-	}
-	const struct policy_log *log = logs_find(logs, policy);
-	if (log == NULL && policy != CHECKPOINT_LOG) {
-		answer(node, call->connection, call->request, pack_segment, &wanted.segment);
+	if (log == NULL && find->policy != CHECKPOINT_LOG) {
+		answer(node, call->connection, call->request, pack_segment, &wanted);
 		return;
 	}
 	wanted.store = log != NULL ? log->store : logs->anchoring.store;
@@ -136,8 +151,43 @@ void access_log_list_requested(struct node *node, const struct verb_call *call)
 		answer(node, call->connection, call->request, pack_policies, NULL);
 }
 
+static void refuse_malformed(struct node *node, const struct verb_call *call)
+{
+	verb_reply(node, call, STATUS_INVALID,
+		"cannot decode the request; check that domctl and the node have the same version");
+}
+
 void access_log_read_requested(struct node *node, const struct verb_call *call)
 {
-	if (is_open(node, call))
-		queue_fetch(node, call);
+	struct log_find whole = { 0 };
+	struct unpacker unpacker;
+
+	if (!is_open(node, call))
+		return;
+	unpack_init(&unpacker, call->body);
+	whole.policy = unpack_u64(&unpacker);
+	whole.sequence = unpack_u64(&unpacker);
+	whole.since_us = unpack_u64(&unpacker);
+	if (unpack_end(&unpacker))
+		queue_fetch(node, call, &whole);
+	else
+		refuse_malformed(node, call);
+}
+
+/* Records go only to a node that could hold them itself, and whose clients may read the keys that they are about. */
+void access_log_find_requested(struct node *node, const struct verb_call *call)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct log_find find;
+
+	if (call->who->role != PEER_NODE)
+		verb_reply_unknown(node, call);
+	else if (!log_find_decode(call->body, &find))
+		refuse_malformed(node, call);
+	else if (!residency_allows_gateway(
+			 map, map_policy_find(map, find.policy), &call->who->place, RESIDENCY_STORE | RESIDENCY_READ))
+		verb_reply(node, call, STATUS_RESIDENCY_REFUSED,
+			"the asking node may not both store and read the policy's data");
+	else if (is_open(node, call))
+		queue_fetch(node, call, &find);
 }

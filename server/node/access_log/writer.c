@@ -152,9 +152,7 @@ static enum status job_run(void *arg)
 	anchor_run(&job->anchor, job->stores, job->count);
 	LIST_EACH_SAFE(link, &job->fetches)
 	{
-		struct log_fetch *fetch = LIST_ENTRY(link, struct log_fetch, link);
-
-		fetch->status = log_store_load(fetch->store, fetch->sequence, fetch->since_us, &fetch->segment);
+		verbs_run_fetch(LIST_ENTRY(link, struct log_fetch, link));
 	}
 	if (job->outdated != NULL)
 		job->reencrypted = log_store_reencrypt(job->outdated);

@@ -123,6 +123,9 @@ static const struct sample {
 	{ "/v1/explain", "GET /v1/explain?key=k", R | W | H | AUDITOR, false, NULL },
 	{ "/v1/watch", "HEAD /v1/watch", AUDITOR, false, NULL },
 	{ "/v1/", "GET /v1/policies", AUDITOR, false, NULL },
+	{ "/v1/security", "GET /v1/security", AUDITOR, true, NULL },
+	{ "/v1/receipt-check", "POST /v1/receipt-check?name=k", AUDITOR, true, "{}" },
+	{ "/v1/subject-access/", "GET /v1/subject-access/k", AUDITOR | R, true, NULL },
 	{ "/v1/changes/", "GET /v1/changes/k", R, true, NULL },
 	{ "/v1/keys/", "GET /v1/keys/k", R, true, NULL },
 	{ "/v1/subject-list/", "GET /v1/subject-list/k", R, true, NULL },
@@ -199,6 +202,22 @@ static void every_route_needs_exactly_its_rights(void **state)
 		snprintf(head, sizeof(head), "GET /v1/%s", pages_list[i].name);
 		assert_non_null(strstr(ask(head, BEARER(NODE_TOKEN)), "token:default needs the admin or auditor role"));
 	}
+}
+
+/* The map has no subject binding, so a request that is admitted gets 400. */
+static void the_access_log_needs_a_token_with_the_role_and_the_right(void **state)
+{
+	(void)state;
+	for (unsigned held = 0; held <= (R | W | H | AUDITOR); held++) {
+		FIXTURE_SET(true, { "token:a", SECRET, "k/", held & ACCESS_RIGHTS_ALL,
+					  (held & AUDITOR) != 0 ? ACCESS_ROLE_AUDITOR : 0, NULL });
+		assert_int_equal(status_of(ask("GET /v1/subject-access/k", BEARER("a:" SECRET))),
+			(held & (R | AUDITOR)) == (R | AUDITOR) ? 400 : 403);
+		assert_int_equal(status_of(ask("GET /v1/subject-access/l", BEARER("a:" SECRET))), 403);
+	}
+	assert_non_null(strstr(ask("GET /v1/subject-access/k?days=0", BEARER("a:" SECRET)), "`days` must be"));
+	FIXTURE_SET(false, { .name = "token:a", .secret = SECRET });
+	assert_int_equal(status_of(ask("GET /v1/subject-access/k", "")), 401);
 }
 
 static unsigned viewing(const char *fields)
@@ -332,6 +351,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_route_has_a_sample),
 		cmocka_unit_test_setup_teardown(every_route_needs_exactly_its_rights, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			the_access_log_needs_a_token_with_the_role_and_the_right, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(tokens_name_their_principal, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			browsers_are_asked_for_a_token_once_there_is_one, set_up_without_token, tear_down),

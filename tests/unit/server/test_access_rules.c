@@ -12,6 +12,7 @@
 #include "config/access_file.h"
 #include "policy/access/admin_rules.h"
 #include "policy/alias.h"
+#include "policy/access_log/find.h"
 #include "server/node/access/erase_rights.h"
 #include "server/node/access/gate.h"
 #include "server/node/access/request_rules.h"
@@ -117,7 +118,8 @@ static const struct {
 	const char *verb, *allowed;
 } wider_verbs[] = {
 	{ "access.read", "AU" },
-	{ "access.refusals", "AU" },
+	{ "access.refusals", "AUgen" },
+	{ "accesslog.find", "gen" },
 	{ "accesslog.heads", "AU" },
 	{ "accesslog.list", "AU" },
 	{ "accesslog.read", "AU" },
@@ -131,7 +133,7 @@ static const struct {
 	{ "backup.restore.ticket", "Agen" },
 	{ "backup.settings", "AUO" },
 	{ "change", "AO" },
-	{ "crl.list", "AUO" },
+	{ "crl.list", "AUOgen" },
 	{ "crl.publish", "AO" },
 	{ "encryption.status", "AUO" },
 	{ "erase.purge", EVERYBODY },
@@ -143,7 +145,7 @@ static const struct {
 	{ "node.status", CERTIFICATES },
 	{ "recover.survey", "AU" },
 	{ "restore.status", "AU" },
-	{ "rules.status", "AUO" },
+	{ "rules.status", "AUOgen" },
 	{ "slow.read", "AUO" },
 };
 
@@ -490,6 +492,26 @@ static void test_verbs(void **state)
 	check_verb("no.such.verb", "");
 }
 
+static uint32_t find_records(const struct caller *caller, const char *policy)
+{
+	const struct log_find find = { map_policy_by_name(node_map(server->node), policy)->id, 1, 0, 1 };
+	uint8_t body[LOG_FIND_SIZE];
+	struct message message = { .kind = MESSAGE_ADMIN,
+		.admin = { .verb = bytes_text(LOG_FIND_VERB), .body = log_find_encode(&find, body) } };
+
+	return send_as(caller, &message);
+}
+
+static void test_access_records_go_only_to_nodes_of_the_policy(void **state)
+{
+	const struct caller inside = { .who = { .role = PEER_NODE, .place = { REGION "/a/n1" } } };
+	const struct caller outside = { .who = { .role = PEER_NODE, .place = { "us/us-east-1/a/n1" } } };
+
+	(void)state;
+	assert_int_equal(find_records(&inside, "one"), STATUS_OK);
+	assert_int_equal(find_records(&outside, "one"), STATUS_RESIDENCY_REFUSED);
+}
+
 static bool change_exists(uint8_t kind)
 {
 	static struct change change = { .kind = CHANGE_CANCEL };
@@ -581,6 +603,7 @@ int main(void)
 		cmocka_unit_test(test_the_fast_read_path_needs_the_right),
 		cmocka_unit_test(test_only_a_writer_of_the_key_excludes_it_from_backups),
 		cmocka_unit_test(test_verbs),
+		cmocka_unit_test(test_access_records_go_only_to_nodes_of_the_policy),
 		cmocka_unit_test(test_changes),
 		cmocka_unit_test(test_only_administrators_change_rights),
 		cmocka_unit_test(test_who_sees_the_table),

@@ -1,0 +1,84 @@
+/* See client/view/access_records.h. */
+#include "client/view/access_records.h"
+
+#include <assert.h>
+#include <inttypes.h>
+
+#include "client/view/json.h"
+#include "policy/access_log/block.h"
+
+static const struct {
+	const char *name, *text;
+} gaps[GAP_COUNT] = {
+	[GAP_CRASH] = { "crash", "the node crashed and may have lost its last records" },
+	[GAP_OFF] = { "off", "the policy had no access log" },
+	[GAP_OVERFLOW] = { "overflow", "the node dropped records, usually a flood of refusals" },
+	[GAP_TRIMMED] = { "trimmed", "the records were deleted to meet the policy's limits" },
+};
+
+const char *access_gap_name(uint8_t reason)
+{
+	assert(reason != GAP_NONE && reason < GAP_COUNT);
+	return gaps[reason].name;
+}
+
+const char *access_gap_text(uint8_t reason)
+{
+	assert(reason != GAP_NONE && reason < GAP_COUNT);
+	return gaps[reason].text;
+}
+
+enum access_class access_class_of(const struct log_record *record)
+{
+	if (record->outcome == OUTCOME_DENIED || record->outcome == OUTCOME_RESIDENCY)
+		return CLASS_REFUSALS;
+	return record->action <= ACTION_CHECK || record->action == ACTION_LOOKUP ? CLASS_READS : CLASS_WRITES;
+}
+
+json_t *access_log_policy(const struct cluster_map *map, uint64_t id)
+{
+	const struct policy *policy = map_policy_find(map, id);
+
+	if (id == CHECKPOINT_LOG)
+		return json_null();
+	return policy != NULL ? json_string(policy->name) : json_sprintf("deleted-%" PRIu64, id);
+}
+
+/* The text comes from a file that may have been altered, and goes to a terminal. */
+json_t *access_actor_text(struct bytes text)
+{
+	char copy[LOG_RECORD_MAX];
+
+	for (size_t i = 0; i < text.size; i++) {
+		const char letter = ((const char *)text.data)[i];
+
+		copy[i] = letter;
+		if (letter < ' ' || letter > '~')
+			copy[i] = '?';
+	}
+	return text.size == 0 ? json_null() : json_stringn(copy, text.size);
+}
+
+json_t *access_record_item(
+	const struct cluster_map *map, uint64_t policy, const struct place *node, const struct log_record *record)
+{
+	const uint64_t forwarder = record->actor.forwarder;
+	const struct map_node *sender = map_node_find(map, forwarder);
+	json_t *item = json_object();
+
+	set(item, "time", json_time_us(record->time_ms * 1000));
+	set(item, "principal", access_actor_text(record->actor.principal));
+	set(item, "action", json_string(log_action_name(record->action)));
+	set(item, "outcome", json_string(log_outcome_name(record->outcome)));
+	set(item, "place", access_actor_text(record->actor.place));
+	set(item, "address", access_actor_text(record->actor.address));
+	set(item, "policy", access_log_policy(map, policy));
+	set(item, "key_hash", json_sprintf("%016" PRIx64, record->key));
+	set(item, "subject_hash", record->subject == 0 ? json_null() : json_sprintf("%016" PRIx64, record->subject));
+	set(item, "node", json_string(node->text));
+	set(item, "forwarded_by",
+		forwarder == 0	 ? json_null()
+		: sender != NULL ? json_string(sender->place.text)
+				 : json_id(forwarder));
+	return item;
+}

@@ -1,0 +1,200 @@
+/* See client/view/subject_access.h. */
+#include "client/view/subject_access.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/view/json.h"
+
+/* A principal at one place. */
+struct reader {
+	uint8_t principal[PRINCIPAL_TEXT_MAX], place[PLACE_TEXT_MAX];
+	size_t principal_size, place_size;
+	uint64_t counts[CLASS_REFUSALS + 1]; /* By enum access_class. */
+	uint64_t last_ms;
+};
+
+struct event {
+	uint64_t time_ms;
+	json_t *item;
+};
+
+struct subject_access {
+	struct reader readers[SUBJECT_READERS_MAX];
+	struct event events[SUBJECT_EVENTS_MAX]; /* Newest first. */
+	size_t reader_count, event_count;
+	json_t *gaps;
+	json_t *refusal; /* Why the readers are withheld. */
+	bool withheld;
+	bool truncated; /* One of the three lists was full. */
+};
+
+struct subject_access *subject_access_new(void)
+{
+	struct subject_access *access = calloc(1, sizeof(*access));
+
+	if (access == NULL || (access->gaps = json_array()) != NULL)
+		return access;
+	free(access);
+	return NULL;
+}
+
+void subject_access_free(struct subject_access *access)
+{
+	if (access == NULL)
+		return;
+	for (size_t i = 0; i < access->event_count; i++)
+		json_decref(access->events[i].item);
+	json_decref(access->gaps);
+	json_decref(access->refusal);
+	free(access);
+}
+
+/* Returns the borrowed gap, or NULL if there is no room. */
+static json_t *add_gap(struct subject_access *access, const struct cluster_map *map, struct access_log_id log,
+	const char *reason, const char *what)
+{
+	json_t *gap = json_array_size(access->gaps) < SUBJECT_GAPS_MAX ? json_object() : NULL;
+
+	set(gap, "node", log.node != NULL ? json_string(log.node->text) : json_null());
+	set(gap, "policy", access_log_policy(map, log.policy));
+	set(gap, "reason", json_string(reason));
+	set(gap, "from", json_null());
+	set(gap, "until", json_null());
+	set(gap, "what", json_string(what));
+	if (json_array_append_new(access->gaps, gap) == 0)
+		return gap;
+	access->truncated = true;
+	return NULL;
+}
+
+void subject_access_gap(struct subject_access *access, const struct cluster_map *map, struct access_log_id log,
+	const char *reason, const char *what)
+{
+	(void)add_gap(access, map, log, reason, what);
+}
+
+void subject_access_withhold_readers(struct subject_access *access, json_t *error)
+{
+	access->withheld = true;
+	access->refusal = error;
+}
+
+static struct reader *reader_of(struct subject_access *access, const struct log_actor *actor)
+{
+	struct reader *reader = access->readers;
+
+	for (; reader < access->readers + access->reader_count; reader++) {
+		if (bytes_equal(actor->principal, bytes_of(reader->principal, reader->principal_size)) &&
+			bytes_equal(actor->place, bytes_of(reader->place, reader->place_size)))
+			return reader;
+	}
+	if (access->reader_count == SUBJECT_READERS_MAX)
+		return NULL;
+	access->reader_count++;
+	reader->principal_size = actor->principal.size; /* The decoder bounds both sizes. */
+	reader->place_size = actor->place.size;
+	if (actor->principal.size > 0)
+		memcpy(reader->principal, actor->principal.data, actor->principal.size);
+	if (actor->place.size > 0)
+		memcpy(reader->place, actor->place.data, actor->place.size);
+	return reader;
+}
+
+static void add_event(struct subject_access *access, const struct cluster_map *map, struct access_log_id log,
+	const struct log_record *record)
+{
+	size_t at = 0;
+
+	while (at < access->event_count && access->events[at].time_ms > record->time_ms)
+		at++;
+	if (access->event_count == SUBJECT_EVENTS_MAX) {
+		access->truncated = true;
+		if (at == SUBJECT_EVENTS_MAX)
+			return;
+		json_decref(access->events[--access->event_count].item);
+	}
+	memmove(&access->events[at + 1], &access->events[at], (access->event_count++ - at) * sizeof(struct event));
+	access->events[at] = (struct event){ record->time_ms, access_record_item(map, log.policy, log.node, record) };
+}
+
+static void add_record(struct subject_access *access, const struct cluster_map *map, struct access_log_id log,
+	const struct log_record *record)
+{
+	if (record->gap != GAP_NONE) {
+		json_t *gap = add_gap(access, map, log, access_gap_name(record->gap), access_gap_text(record->gap));
+
+		set(gap, "from", json_time_us(record->gap_from_ms * 1000));
+		set(gap, "until", json_time_us(record->time_ms * 1000));
+		return;
+	}
+	struct reader *reader = reader_of(access, &record->actor);
+
+	if (reader != NULL) {
+		reader->counts[access_class_of(record)]++;
+		reader->last_ms = record->time_ms > reader->last_ms ? record->time_ms : reader->last_ms;
+	}
+	access->truncated |= reader == NULL;
+	if (record->action == ACTION_SET_HOME || record->action == ACTION_MOVE || record->action == ACTION_ERASE)
+		add_event(access, map, log, record);
+}
+
+bool subject_access_take(struct subject_access *access, const struct cluster_map *map, struct access_log_id log,
+	struct bytes answer, uint64_t *next)
+{
+	struct log_decoder decoder;
+	struct log_record record;
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, answer);
+	*next = unpack_u64(&unpacker);
+	const bool intact = unpack_u8(&unpacker) != 0;
+	log_decoder_init(&decoder, unpack_raw(&unpacker, unpacker.size - unpacker.at));
+	while (log_decoder_next(&decoder, &record))
+		add_record(access, map, log, &record);
+	if (unpacker.bad || decoder.body.bad) {
+		subject_access_gap(access, map, log, "unreachable", "the node sent a malformed reply");
+		return false;
+	}
+	if (!intact)
+		subject_access_gap(
+			access, map, log, "damaged", "a file of the log is corrupt, or was cut short by a crash");
+	return true;
+}
+
+static json_t *reader_item(const struct reader *reader)
+{
+	json_t *item = json_object();
+
+	set(item, "principal", access_actor_text(bytes_of(reader->principal, reader->principal_size)));
+	set(item, "place", access_actor_text(bytes_of(reader->place, reader->place_size)));
+	set(item, "reads", json_integer((json_int_t)reader->counts[CLASS_READS]));
+	set(item, "writes", json_integer((json_int_t)reader->counts[CLASS_WRITES]));
+	set(item, "refusals", json_integer((json_int_t)reader->counts[CLASS_REFUSALS]));
+	set(item, "last", json_time_us(reader->last_ms * 1000));
+	return item;
+}
+
+json_t *subject_access_item(const struct subject_access *access, uint64_t since_us)
+{
+	json_t *item = json_object(), *readers = json_array(), *events = json_array();
+
+	for (size_t i = 0; i < access->reader_count && !access->withheld; i++)
+		json_array_append_new(readers, reader_item(&access->readers[i]));
+	for (size_t i = 0; i < access->event_count; i++)
+		json_array_append(events, access->events[i].item);
+	set(item, "since", json_time_us(since_us));
+	set(item, "readers", readers);
+	set(item, "readers_withheld", json_incref(access->refusal));
+	set(item, "events", events);
+	set(item, "gaps", json_incref(access->gaps));
+	set(item, "truncated", json_boolean(access->truncated));
+	return item;
+}
+
+bool access_log_is_kept_at(const struct cluster_map *map, const struct policy *policy, const struct place *place)
+{
+	struct site site;
+
+	return map_site(map, place, &site) && policy_may_store(policy, &site);
+}

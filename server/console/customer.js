@@ -1,0 +1,169 @@
+// One customer, which is a subject: its home, copies, aliases and key names. The node decides what the viewer may see.
+// The name goes only to the node, and is in no page address and no history.
+import { html } from 'htm/preact';
+import { useState } from 'preact/hooks';
+import { Answered, Problem, useAsked } from './asked.js';
+import { AccessHistory } from './customer_access.js';
+import { Either, quoted } from './key.js';
+import { useLive, usePolled } from './live.js';
+import { Command, Table, time, Toned } from './parts.js';
+import { Receipt } from './receipt.js';
+
+/**
+ * The fields of docs/schema/ that this page uses.
+ * @typedef {{ name_b64: string, subject: string, among: string[], directory: string }} Binding
+ * @typedef {{ home: ?string, state: string, destination: ?string, shard: ?string }} Subject
+ * @typedef {{ node: string, label: string, region: string, role: string, state: string, health: string }} Replica
+ * @typedef {{ shards: { id: string, replicas: Replica[] }[], nodes: { id: string, place: string }[],
+ *   policies: { name: string, store_in: string[], read_from: string[] }[] }} ClusterMap
+ * @typedef {{ policies: { policy: string, target: ?string, last_backup_at: ?string }[] }} Backups
+ */
+/**
+ * @template Item
+ * @typedef {import('./asked.js').Answer<Item>} Answer
+ */
+
+const KEYS_MAX = 50;
+
+/** @param {string} base64 */
+const bytes_of = (base64) => Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
+/**
+ * For a URL. A name need not be UTF-8.
+ * @param {string} base64
+ */
+const escaped = (base64) => [...bytes_of(base64)].map((byte) => `%${byte.toString(16).padStart(2, '0')}`).join('');
+const useMap = () => /** @type {ClusterMap} */ (/** @type {unknown} */ (useLive().map));
+
+/** @param {{ subject: Subject }} properties */
+function Home({ subject: { home, state, destination } }) {
+	const policy = html`<a href=${`#/world/${encodeURIComponent(home ?? '')}`}>${home}</a>`;
+	if (state === 'moving') return html`<${Toned} tone="warn">is moving<//> from policy ${policy} to ${destination}.`;
+	if (state === 'erasing') return html`<${Toned} tone="warn">is being erased<//> in policy ${policy}.`;
+	if (state === 'settled') return html`has its home in policy ${policy}. No move or erasure is running.`;
+	return html`has its home in policy ${policy}. This place may not see whether a move or erasure is running.`;
+}
+
+/** @param {{ subject: Subject, binding: Binding }} properties */
+function Copies({ subject, binding }) {
+	const map = useMap();
+	const backups = /** @type {?Backups[]} */ (usePolled('v1/backup'))?.[0];
+	const policy = map.policies.find(({ name }) => name === subject.home);
+	const targets = backups?.policies.filter((one) => one.policy === subject.home && one.target !== null);
+	/** @type {import('./autopilot.js').Columns<Replica>} */
+	const columns = [
+		['Node', (one) => map.nodes.find(({ id }) => id === one.node)?.place ?? one.label, 'prose'],
+		['Role', (one) => (one.role === 'witness' ? 'witness, no data' : one.state === 'leader' ? 'leader' : one.role)],
+		['State', (one) => html`<${Toned} tone=${one.health === 'ok' ? 'good' : 'bad'}>${one.health}<//>`],
+	];
+	const rows = map.shards.find(({ id }) => id === subject.shard)?.replicas.map((one) => ({ ...one, id: one.node }));
+	rows?.sort((a, b) => a.label.localeCompare(b.label));
+	const backed_up = targets?.map((one) => html`<p>target ${one.target}, last backup ${time(one.last_backup_at, 'never')}</p>`);
+	return html`<div class="columns">
+		<${Table} caption="Copies" rows=${rows ?? []} columns=${columns} empty="The shard has changed. Look the customer up again." />
+		<section aria-label="Home"><h2>Home</h2><dl>
+			<div><dt>Stored in</dt><dd>${policy?.store_in.join(', ') ?? '–'}</dd></div>
+			<div><dt>Read from</dt><dd>${policy?.read_from.join(', ') ?? '–'}</dd></div>
+			<div><dt>Shard</dt><dd>${subject.shard ?? '–'}</dd></div>
+			<div><dt>Directory</dt><dd>policy ${binding.directory}, which holds a hash of the name</dd></div>
+			<div><dt>Backups</dt><dd>${backed_up?.length === 0 ? html`<${Toned} tone="warn">no target<//>` : (backed_up ?? '–')}</dd></div>
+		</dl></section></div>`;
+}
+
+/** @param {{ path: string }} properties */
+function Aliases({ path }) {
+	/** @param {{ alias: string }[]} items */
+	const draw = (items) =>
+		html`<${Table} caption="Aliases" rows=${items.map(({ alias }) => ({ name: alias }))} empty="The customer has no alias."
+			columns=${[['Alias', (/** @type {{ name: string }} */ row) => html`<code>${row.name}</code>`, 'prose']]} />`;
+	return html`<${Answered} title="Aliases" answer=${useAsked(`v1/subject-aliases/${path}`)} draw=${draw} />`;
+}
+
+/**
+ * Lists on request, because the access log records each listed key as read.
+ * @param {{ prefix: string, path: string, home: string }} properties
+ */
+function KeyNames({ prefix, path, home }) {
+	const [wanted, set_wanted] = useState(false);
+	const query = new URLSearchParams({ keys_only: 'true', home, limit: `${KEYS_MAX + 1}` });
+	const answer = useAsked(wanted ? `v1/keys/${path}?${query}` : null);
+	/** @type {import('./autopilot.js').Columns<{ key: string, written_at: ?string }>} */
+	const columns = [
+		['Key', (row) => html`<code>${row.key}</code>`, 'prose'],
+		['Written', (row) => time(row.written_at)],
+	];
+	/** @param {{ key: string }[]} items */
+	const draw = (items) => html`<div>
+		<${Table} caption="Key names" columns=${columns} empty=${`No key begins with ${prefix}`}
+			rows=${items.slice(0, KEYS_MAX).map((one) => ({ ...one, id: one.key }))} />
+		${items.length > KEYS_MAX && html`<p class="faint">Only the first ${KEYS_MAX} are shown.</p>`}</div>`;
+	if (wanted) return html`<${Answered} title="Key names" answer=${answer} draw=${draw} />`;
+	return html`<section aria-label="Key names"><h2>Key names</h2>
+		<p><button onClick=${() => set_wanted(true)}>List key names</button>${' '}
+		<span class="faint">The access log records this as a read. Values are never shown.</span></p></section>`;
+}
+
+/** @param {{ binding: Binding }} properties */
+function Found({ binding }) {
+	const name = new TextDecoder().decode(bytes_of(binding.name_b64));
+	const path = escaped(binding.name_b64);
+	const { items, error } = /** @type {Answer<Subject>} */ (useAsked(`v1/subjects/${path}`));
+	const subject = items?.[0];
+	const absent = error?.code === 'DOM-K001';
+	const slash = binding.subject === 'segment' ? '/' : '';
+	return html`<p class="lead" role="status">Customer <b class="prose">${name}</b>${' '}
+			${subject && html`<${Home} subject=${subject} />`}
+			${absent && 'has no home. It was erased, or never existed.'}
+			${!subject && !absent && `may have its home in ${binding.among.join(' or ')}.`}</p>
+		${error && !absent && html`<${Answered} title="Home, copies, aliases, key names, readers and moves" answer=${{ error }} />`}
+		${
+			subject &&
+			html`<${Copies} subject=${subject} binding=${binding} />
+			<div class="columns"><${Aliases} path=${path} />
+				${binding.subject !== 'key' && html`<${KeyNames} prefix=${name + slash} path=${path + slash} home=${subject.home} />`}</div>`
+		}
+		${(subject || absent) && html`<${AccessHistory} path=${path} />`}
+		<${Receipt} path=${path} name=${name} />
+		<${Command} line=${`domctl subject show ${quoted(name)} && domctl audit access --subject ${quoted(name)}`} />`;
+}
+
+/** @param {{ text: string, by: string }} properties */
+function Lookup({ text, by }) {
+	const typed = encodeURIComponent(text);
+	const alias = /** @type {Answer<{ subject_b64: string }>} */ (useAsked(by === 'alias' ? `v1/aliases/${typed}` : null));
+	const key = by === 'alias' ? alias.items && escaped(alias.items[0].subject_b64) : typed;
+	const explained = /** @type {Answer<{ subject?: Binding }>} */ (useAsked(key ? `v1/explain?op=get&key=${key}` : null));
+	const error = alias.error ?? explained.error;
+	const binding = explained.items?.[0].subject;
+	if (binding) return html`<${Found} binding=${binding} />`;
+	if (error) return html`<${Problem} error=${error} />`;
+	if (!explained.items) return html`<p class="faint">Loading.</p>`;
+	return html`<p class="lead" role="status"><${Toned} tone="bad">This is not a customer's name.<//>${' '}
+		Begin with the prefix of a <a href="#/bindings">subject binding</a>, as in cust/42.</p>`;
+}
+
+export function Customer() {
+	const [text, set_text] = useState('');
+	const [by, set_by] = useState('name');
+	const [asked, set_asked] = useState({ text: '', by, count: 0 });
+	/** @param {Event} event */
+	const submit = (event) => {
+		event.preventDefault();
+		set_asked({ text, by, count: asked.count + 1 });
+	};
+	const kinds = ['name', 'alias'].map((kind) => [kind, `by ${kind}`]);
+	return html`
+		<form onSubmit=${submit}>
+			<label class="wide">Customer${' '}<input type="text" value=${text} autocomplete="off" spellcheck=${false} autofocus
+				placeholder=${by === 'alias' ? 'ada@example.net' : 'cust/42'}
+				onInput=${(/** @type {{ target: HTMLInputElement }} */ event) => set_text(event.target.value)} /></label>
+			<${Either} name="Find" options=${kinds} chosen=${by} choose=${set_by} />
+			<button type="submit">Look up</button>
+		</form>
+		${
+			asked.text !== ''
+				? html`<${Lookup} key=${asked.count} text=${asked.text} by=${asked.by} />`
+				: html`<p class="lead faint">Enter a customer to see where their data is, who has read it, and their moves and erasure.${' '}
+					What is shown depends on your rights and on this node's place.</p>
+					<${Command} line="domctl subject show NAME" />`
+		}`;
+}
