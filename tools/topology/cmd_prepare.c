@@ -142,11 +142,10 @@ static bool write_node(const struct deployment *deployment, const struct provisi
 static bool issue_principal(
 	const struct deployment *deployment, const struct provision_ca *ca, const char *principal, struct text *why)
 {
-	const struct bytes region = principal_region(bytes_text(principal));
+	const struct bytes whole = bytes_of(principal, strlen(principal)), region = principal_region(whole);
 	char name[PRINCIPAL_TEXT_MAX], dir[PKI_PATH_MAX];
 
-	if (principal_kind_of(bytes_text(principal), NULL) !=
-			(ca->region != NULL ? PRINCIPAL_CLIENT : PRINCIPAL_ADMIN) ||
+	if (principal_kind_of(whole, NULL) != (ca->region != NULL ? PRINCIPAL_CLIENT : PRINCIPAL_ADMIN) ||
 		(region.size > 0 && !bytes_equal(region, bytes_text(place_last(ca->region)))))
 		return true;
 	snprintf(name, sizeof(name), "%s", strchr(principal, ':') + 1);

@@ -25,7 +25,7 @@ int up_access_read_secrets(struct up *up)
 		abort();
 	for (uint32_t i = 0; i < up->file->credential_count && code == EXIT_OK; i++) {
 		const struct file_credential *credential = &up->file->credentials[i];
-		const bool is_token = principal_kind_of(bytes_text(credential->principal), NULL) == PRINCIPAL_TOKEN;
+		const bool is_token = strncmp(credential->principal, "token:", strlen("token:")) == 0;
 		char path[PKI_PATH_MAX];
 
 		code = up_find_secret(up, &credential->secret);

@@ -10,6 +10,7 @@
 #include "tools/backup/target_keys.h"
 #include "tools/cli/backup_warnings.h"
 #include "tools/cli/errors.h"
+#include "tools/cli/signing.h"
 #include "tools/topology/up.h"
 
 struct secret_paths {
@@ -235,13 +236,12 @@ int up_targets_apply(struct up *up, bool policies_changed)
 	return code;
 }
 
-/* Waits for backup `id` to end, or with 0 until none is running. */
+/* A map that has not yet handed out the ID is from before the backup. */
 static int await_backup(struct up *up, uint64_t id)
 {
 	int code = EXIT_OK;
 
-	while (code == EXIT_OK && up->session.map->backup.run.id != 0 &&
-		(id == 0 || up->session.map->backup.run.id == id)) {
+	while (code == EXIT_OK && (up->session.map->id_next <= id || up->session.map->backup.run.id == id)) {
 		code = up_keep_waiting(up, "a backup is running");
 		if (code == EXIT_OK)
 			code = session_refresh_upto(&up->session, up->session.map->epoch);
@@ -249,24 +249,50 @@ static int await_backup(struct up *up, uint64_t id)
 	return code;
 }
 
+/* Leaves *id at 0 if a schedule has started another backup first. */
+static int try_start_backup(struct up *up, const struct backup_change *backup, uint64_t *id)
+{
+	struct backup_change_bytes storage;
+	struct change change;
+	int code;
+
+	backup_change_wrap(backup, &storage, &change);
+	dom_call *call = signing_send_change(&up->session, &change, &code);
+
+	if (call == NULL)
+		return code;
+	const enum dom_status status = dom_call_wait(call);
+
+	if (status == DOM_OK)
+		*id = dom_call_version(call, 0);
+	else if (status == DOM_CONFLICT && strstr(dom_call_message(call), " is still running") != NULL)
+		code = up_keep_waiting(up, "a backup is running");
+	else
+		code = fail(&up->admin, error_code_of(status, true), "the first backup was not started", NULL, "%s",
+			dom_call_message(call));
+	dom_call_free(call);
+	return code;
+}
+
 static int take_first_backup(struct up *up, const struct backup_target *wanted)
 {
 	struct backup_change change = { .action = BACKUP_CREATE, .rate = wanted->schedule.rate };
-	uint64_t ids[MAP_POLICIES_MAX];
-	struct change_answer answer;
-	int code = policies_without_backup(up, wanted, ids).size > 0 ? await_backup(up, 0) : EXIT_OK;
+	uint64_t ids[MAP_POLICIES_MAX], id = 0;
+	int code = EXIT_OK;
 
-	change.policies = policies_without_backup(up, wanted, ids);
-	if (code != EXIT_OK || change.policies.size == 0)
-		return code;
 	memcpy(change.target.name, wanted->name, sizeof(wanted->name));
+	while (code == EXIT_OK && id == 0 && (change.policies = policies_without_backup(up, wanted, ids)).size > 0) {
+		code = try_start_backup(up, &change, &id);
+		if (code == EXIT_OK && id == 0)
+			code = session_refresh(&up->session);
+	}
+	if (code != EXIT_OK || id == 0)
+		return code;
 	deployment_progress(up->deployment, "taking a first backup in %s", wanted->name);
-	code = submit(up, &change, "the first backup was not started", &answer);
-	if (code == EXIT_OK)
-		code = await_backup(up, answer.id);
+	code = await_backup(up, id);
 	if (code != EXIT_OK || policies_without_backup(up, wanted, ids).size == 0)
 		return code;
-	const struct backup_result *result = backup_result_find(&up->session.map->backup, answer.id);
+	const struct backup_result *result = backup_result_find(&up->session.map->backup, id);
 
 	return fail(&up->admin, "DOM-P004", "the first backup failed", "remove the cause and run this command again",
 		"target %s: %s", wanted->name,
