@@ -16,7 +16,6 @@
 #include "server/node/health/fitness.h"
 #include "server/node/placement/leading.h"
 #include "server/node/placement/mover.h"
-#include "server/node/placement/moves.h"
 #include "server/node/placement/rtt.h"
 #include "wire/txn.h"
 
@@ -116,8 +115,8 @@ static bool mark_central(struct node *node, struct hosted *hosted, const struct 
 	const uint64_t inputs_hash = hash64(bytes_of(inputs, sizeof(inputs)));
 	member_set able = 0;
 
-	if (shard->operation != 0 || membership->joint || moves_copying(hosted))
-		return false; /* The members are about to change, or a new leader would restart the copy. */
+	if (shard->operation != 0 || membership->joint)
+		return false; /* The members are about to change. */
 	if (candidates[from].rank == UINT_MAX || inputs_hash == hosted->leading->central_inputs)
 		return false;
 	for (unsigned i = 0; i < membership->count; i++) {

@@ -85,14 +85,6 @@ bool moves_plan(struct node *node, struct hosted *hosted, const struct map_shard
 	return !wanted;
 }
 
-bool moves_copying(const struct hosted *hosted)
-{
-	for (const struct move_task *task = hosted->move_tasks; task != NULL; task = task->next)
-		if (task->type == &copy_task_type)
-			return true;
-	return false;
-}
-
 static bool run_task(struct node *node, struct move_task *task)
 {
 	const struct map_operation *operation = map_operation_find(node_map_in_force(node), task->operation);

@@ -47,7 +47,6 @@ struct moves {
 
 /* Starts the tasks that the map wants of a shard led here. Returns false while it has any. */
 bool moves_plan(struct node *node, struct hosted *hosted, const struct map_shard *shard);
-bool moves_copying(const struct hosted *hosted);    /* Whether this leader is copying the shard's keys elsewhere. */
 void moves_wake(struct node *node, uint64_t at_ns); /* Runs the tasks at that time or earlier. */
 void moves_proposed(struct node *node, struct hosted *hosted, uint64_t task_id, enum status status);
 
