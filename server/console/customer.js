@@ -11,7 +11,7 @@ import { Receipt } from './receipt.js';
 
 /**
  * The fields of docs/schema/ that this page uses.
- * @typedef {{ name_b64: string, subject: string, among: string[], directory: string }} Binding
+ * @typedef {{ name: string, name_b64: string, subject: string, among: string[], directory: string }} Binding
  * @typedef {{ home: ?string, state: string, destination: ?string, shard: ?string }} Subject
  * @typedef {{ node: string, label: string, region: string, role: string, state: string, health: string }} Replica
  * @typedef {{ shards: { id: string, replicas: Replica[] }[], nodes: { id: string, place: string }[],
@@ -106,6 +106,7 @@ function KeyNames({ prefix, path, home }) {
 function Found({ binding }) {
 	const name = new TextDecoder().decode(bytes_of(binding.name_b64));
 	const path = escaped(binding.name_b64);
+	const argument = quoted(binding.name); // With the escapes that domctl reads, so that it names the same bytes.
 	const { items, error } = /** @type {Answer<Subject>} */ (useAsked(`v1/subjects/${path}`));
 	const subject = items?.[0];
 	const absent = error?.code === 'DOM-K001';
@@ -122,8 +123,8 @@ function Found({ binding }) {
 				${binding.subject !== 'key' && html`<${KeyNames} prefix=${name + slash} path=${path + slash} home=${subject.home} />`}</div>`
 		}
 		${(subject || absent) && html`<${AccessHistory} path=${path} />`}
-		<${Receipt} path=${path} name=${name} />
-		<${Command} line=${`domctl subject show ${quoted(name)} && domctl audit access --subject ${quoted(name)}`} />`;
+		<${Receipt} path=${path} argument=${argument} />
+		<${Command} line=${`domctl subject show ${argument} && domctl audit access --subject ${argument}`} />`;
 }
 
 /** @param {{ text: string, by: string }} properties */

@@ -2,7 +2,6 @@
 import { html } from 'htm/preact';
 import { useState } from 'preact/hooks';
 import { Problem, useAsked } from './asked.js';
-import { quoted } from './key.js';
 import { Table, time, Toned } from './parts.js';
 
 /**
@@ -63,15 +62,15 @@ function Contents({ receipt: { cluster, complete, erased, requested_by, policies
 		${feeds.length > 0 && html`<${Table} caption="Feeds" rows=${feeds} columns=${feed_columns} />`}`;
 }
 
-/** @param {{ path: string, name: string }} properties */
-export function Receipt({ path, name }) {
+/** @param {{ path: string, argument: string }} properties */
+export function Receipt({ path, argument }) {
 	const [file, set_file] = useState(/** @type {File | undefined} */ (undefined));
 	const { items, error } = /** @type {import('./asked.js').Answer<Verified>} */ (
 		useAsked(file ? `v1/receipt-check?name=${path}` : null, file)
 	);
 	return html`<section aria-label="Receipt"><h2>Receipt</h2>
 			<p class="faint prose">The cluster keeps no receipts. To erase this customer and get one, run${' '}
-				<code>domctl subject erase ${quoted(name)} --receipt FILE</code></p>
+				<code>domctl subject erase ${argument} --receipt FILE</code></p>
 			<label>Verify a receipt${' '}<input type="file" accept=".json,application/json"
 				onChange=${(/** @type {{ target: HTMLInputElement }} */ event) => set_file(event.target.files?.[0])} /></label>
 		</section>

@@ -17,7 +17,7 @@ import { Command, Table, time, Toned } from './parts.js';
  * @typedef {{ access: { state: string, changed_by: ?string, refusals: Refusal[], unreachable: string[] },
  *   principals: Principal[], rules: { required: boolean, sequence: number, signer: ?string, nodes: NodeRules[] },
  *   approvals: { policy: string, latest: { region: string, signer: string, sequence: number }[] }[], proposals: Proposal[],
- *   crls: Crl[], crls_unreachable: string[], authorities: Authority[], backup_keys: BackupKey[] }} State
+ *   signer_revoked: boolean, crls: Crl[], crls_unreachable: string[], authorities: Authority[], backup_keys: BackupKey[] }} State
  * @typedef {{ name: string, owners: string[], encrypted: boolean, access_log_keep_s: number }} Policy
  * @typedef {{ policies: Policy[], nodes: { place: string }[] }} ClusterMap
  * @typedef {{ label: string, verdict: string, outer_keys: { name: string, state: string }[] }} NodeKeys
@@ -126,7 +126,7 @@ const proposal_columns = [
 ];
 
 /** @param {{ state: State, map: ClusterMap }} properties */
-function Rules({ state: { rules, approvals, proposals }, map }) {
+function Rules({ state: { rules, signer_revoked, approvals, proposals }, map }) {
 	/** @param {Policy} policy */
 	const latest = ({ name }) => approvals.find((one) => one.policy === name)?.latest ?? [];
 	/** @type {Columns<Policy>} */
@@ -139,6 +139,11 @@ function Rules({ state: { rules, approvals, proposals }, map }) {
 	];
 	return html`<p class="lead">Signed rules are ${on_wanted(rules.required)}.${' '}
 			${rules.required ? `Sequence ${rules.sequence} was signed by ${rules.signer ?? 'an unknown signer'}.` : 'Nodes act on any rules that meta sends.'}</p>
+		${
+			signer_revoked &&
+			html`<p class="revoked"><${Toned} tone="bad">The signer's certificate is revoked, so a new node would reject the rules.<//>${' '}
+			Review them, then run <code>domctl rules sign</code> as another administrator.</p>`
+		}
 		${rules.required && html`<${Table} caption="Signed rules by node" rows=${numbered(sorted(rules.nodes, 'place'))} columns=${rules_columns} />`}
 		<${Table} caption="Owners" rows=${map.policies} columns=${policy_columns} />
 		<${Table} caption="Proposals" rows=${proposals} columns=${proposal_columns} empty="No change waits for approval." />`;

@@ -25,6 +25,7 @@
 #include "server/daemon/shell_metrics.h"
 #include "client/view/json.h"
 #include "wire/listening.h"
+#include "wire/signature.h"
 
 enum { EXIT_OTHER = 1, DISK_STUCK_MS = 30000, RATES_MS_MAX = 5000 };
 
@@ -172,6 +173,17 @@ static json_t *show_proposals(void *arg)
 }
 
 /* --- certificates ---------------------------------------------------------------------------------------- */
+
+static bool show_signer_revoked(void *arg)
+{
+	const struct web *web = arg;
+	const struct signed_rules *rules = &show_map(arg)->signed_rules;
+
+	if (!signed_rules_required(rules))
+		return false;
+	const struct signature signature = rules_seal_signature(rules->seal);
+	return signature_is_revoked(&signature, web->server->own.revocations);
+}
 
 static size_t show_cas(void *arg, X509 *cas[HTTP_CAS_MAX])
 {
@@ -342,6 +354,7 @@ bool web_open(struct server *server, struct server_failure *failure)
 			.metrics = show_metrics,
 			.rates = show_rates,
 			.proposals = show_proposals,
+			.signer_revoked = show_signer_revoked,
 			.cas = show_cas,
 			.tls_new = web->tls ? tls_for_visit : NULL,
 			.offload = offload,

@@ -61,7 +61,8 @@ struct http_sources {
 	unsigned (*ready)(void *arg, const char *policy, struct http_check checks[HTTP_CHECKS_MAX]);
 	struct buffer *(*metrics)(void *arg, bool open_metrics); /* NULL: no memory */
 	json_t *(*rates)(void *arg); /* an item of Rates: what this node did in the last second. Called once a second */
-	json_t *(*proposals)(void *arg); /* The items of ProposalList. NULL: no memory. */
+	json_t *(*proposals)(void *arg);   /* The items of ProposalList. NULL: no memory. */
+	bool (*signer_revoked)(void *arg); /* Whether this node's CRLs name the signer of the rules. */
 	/* The CAs that this node trusts, borrowed until control returns to the event loop. Returns their count. */
 	size_t (*cas)(void *arg, struct x509_st *cas[HTTP_CAS_MAX]);
 	/* For a connection that has come; it gives NULL without memory. NULL: the port has no TLS. */

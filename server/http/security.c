@@ -153,8 +153,9 @@ static struct buffer *make_body(const struct security *security)
 	struct crl_survey crls = { .map = map, .items = json_array(), .silent = json_array() };
 
 	each_answer(security, map, ASK_CRLS, crl_survey_take, &crls);
-	json_t *items = json_pack("[{so so so so so so so so so}]", "access", access_item(security, map), "principals",
-		access_view_principals(&map->access, NULL), "rules", rules_item(security, map), "approvals",
+	json_t *items = json_pack("[{so so so sb so so so so so so}]", "access", access_item(security, map),
+		"principals", access_view_principals(&map->access, NULL), "rules", rules_item(security, map),
+		"signer_revoked", http->sources.signer_revoked(http->sources.arg), "approvals",
 		approvals_by_policy(map), "proposals", http->sources.proposals(http->sources.arg), "crls", crls.items,
 		"crls_unreachable", crls.silent, "authorities", authority_items(http, map), "backup_keys",
 		backup_key_items(map));

@@ -54,7 +54,7 @@ export async function healthy(view) {
 		`${row('Backup keys')} code >> nth=1`,
 		`${row('Encryption keys', 'available')} >> nth=5`,
 	);
-	await view.lacks('main img', '.silent');
+	await view.lacks('main img', '.silent', '.revoked');
 
 	const { body } = await call(view.base, 'security', process.env.PRODUCTION_TOKEN);
 	const [state] = body.items;
