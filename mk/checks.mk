@@ -187,7 +187,7 @@ install: all
 	$(Q)$(INSTALL) -m 644 deploy/domiciled.service $(DESTDIR)$(PREFIX)/lib/systemd/system/
 	$(Q)$(INSTALL) -m 644 deploy/domicile.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/domicile.conf
 	$(Q)$(INSTALL) -m 644 deploy/domicile.tmpfiles $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/domicile.conf
-	$(Q)for file in $$(find README.md docs deploy/README.md deploy/kubernetes -type f ! -name '*.pyc'); do \
+	$(Q)for file in $$(find README.md docs deploy/README.md deploy/production.yaml deploy/kubernetes -type f ! -name '*.pyc'); do \
 	  $(INSTALL) -D -m $$([ -x $$file ] && echo 755 || echo 644) $$file $(DESTDIR)$(PREFIX)/share/doc/domicile/$$file || exit 1; done
 	$(Q)$(INSTALL) -D -m 644 -t $(DESTDIR)$(PREFIX)/share/domicile/prometheus deploy/prometheus/rules.yml
 	$(Q)$(INSTALL) -D -m 644 -t $(DESTDIR)$(PREFIX)/share/domicile/grafana deploy/grafana/domicile.json

@@ -132,7 +132,8 @@ static int form_cluster(struct up *up)
 	const struct cluster_file *file = up->file;
 	int code = find_cluster(up);
 
-	up->session.on_proposal = up_collect_approvals;
+	/* Only a file that manages signed rules has operators in its directory. */
+	up->session.on_proposal = file->signed_rules != SIGNED_RULES_UNSET ? up_collect_approvals : NULL;
 	up->session.on_proposal_arg = up;
 	if (code == EXIT_OK && up->session.map != NULL)
 		code = check_members(up);
