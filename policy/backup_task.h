@@ -9,6 +9,7 @@
 #include "policy/backup.h"
 
 #define BACKUP_VERB_TASK "backup.task"
+#define BACKUP_VERB_LIST "backup.list" /* The same for BACKUP_TASK_LIST only, which nodes may request too. */
 
 enum backup_task_kind {
 	BACKUP_TASK_PEEK = 1, /* Reads the target's salt. Needs only the credentials in `secrets`. */

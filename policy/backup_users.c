@@ -1,6 +1,8 @@
 /* See backup_users.h. */
 #include "policy/backup_users.h"
 
+#include <assert.h>
+
 #include "policy/backup_secrets.h"
 #include "policy/subject.h"
 
@@ -55,4 +57,19 @@ bool backup_target_used_by(
 			gets_exclusions(map, target, policy->id))
 			return true;
 	return false;
+}
+
+void nodes_by_nearness(const struct cluster_map *map, const struct place *place, uint32_t order[MAP_NODES_MAX])
+{
+	uint32_t count = 0;
+
+	for (unsigned nearness = PLACE_DEPTH_MAX + 1; nearness-- > 0;)
+		for (uint32_t i = 0; i < map->node_count; i++)
+			if (backup_nearness(&map->nodes[i].place, place) == nearness &&
+				backup_node_is_trusted(map, &map->nodes[i]))
+				order[count++] = i;
+	for (uint32_t i = 0; i < map->node_count; i++)
+		if (!backup_node_is_trusted(map, &map->nodes[i]))
+			order[count++] = i;
+	assert(count == map->node_count);
 }

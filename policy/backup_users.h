@@ -12,4 +12,7 @@ bool backup_node_is_trusted(const struct cluster_map *map, const struct map_node
 bool backup_target_used_by(
 	const struct cluster_map *map, const struct backup_target *target, const struct map_node *node);
 
+/* Positions in the map's nodes, those nearest to the place first and those that are not trusted last. */
+void nodes_by_nearness(const struct cluster_map *map, const struct place *place, uint32_t order[MAP_NODES_MAX]);
+
 #endif

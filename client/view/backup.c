@@ -1,8 +1,12 @@
 /* See backup.h. */
 #include "client/view/backup.h"
 
+#include "base/clock.h"
+#include "client/view/backup_findings.h"
 #include "client/view/json.h"
 #include "policy/backup_summary.h"
+#include "policy/restore_table.h"
+#include "wire/message.h"
 
 /* The same form as the labels of `backup list`. */
 static json_t *label_of(const struct cluster_map *map, uint64_t id)
@@ -147,15 +151,51 @@ static const char *archive_state(const struct cluster_map *map, const struct bac
 	return stream->gap ? "gap" : "on";
 }
 
+static json_t *shards_problem(uint32_t count, uint32_t total, const char *verb, const char *plural, const char *rest)
+{
+	return json_sprintf(
+		"%u of %u shard%s %s %s", count, total, total == 1 ? "" : "s", count == 1 ? verb : plural, rest);
+}
+
+/* Why the policy's changes do not reach the target now; NULL if nothing stops them. `now` and `statuses` are NULL if
+ * they are unknown. */
+static json_t *stall_of(const struct cluster_map *map, const struct statuses *statuses, const struct policy *policy,
+	const struct backup_progress *now)
+{
+	uint32_t total = 0;
+	const uint32_t leaderless = statuses == NULL ? 0 : statuses_leaderless(statuses, map, policy->id, &total);
+
+	if (leaderless > 0)
+		return shards_problem(leaderless, total, "has", "have", "no leader and cannot be backed up");
+	if (now != NULL && now->error[0] != '\0')
+		return text_or_null(now->error);
+	if (now != NULL && now->reporting < now->shards)
+		return shards_problem(
+			now->shards - now->reporting, now->shards, "does", "do", "not report to meta's leader");
+	return NULL;
+}
+
+/* Any other reason why the policy is not protected. */
+static json_t *problem_of(const struct cluster_map *map, const struct statuses *statuses, const struct policy *policy)
+{
+	const char *finding = backup_findings_of_policy(map, policy, clock_wall_us());
+
+	if (finding == NULL && statuses != NULL && statuses_leader(statuses, META_GROUP) == 0)
+		finding = "meta has no leader, so no backup can start";
+	return finding == NULL ? json_null() : json_string(finding);
+}
+
 /* `stream` is NULL for a policy that has none. */
-static json_t *policy_item(const struct cluster_map *map, const struct policy *policy,
+static json_t *policy_item(const struct cluster_map *map, const struct statuses *statuses, const struct policy *policy,
 	const struct backup_stream *stream, struct bytes progress)
 {
 	static const struct backup_stream none;
 	const struct backup_stream *known = stream == NULL ? &none : stream;
 	const struct backup_target *target = backup_target_find(&map->backup, known->target);
+	const struct restore_drill *drill = restore_drill_find(map->restores, policy->id);
 	struct backup_progress now;
 	const bool reported = known->id != 0 && find_progress(progress, known, &now);
+	json_t *stall = stall_of(map, statuses, policy, reported ? &now : NULL);
 	json_t *item = json_object();
 
 	set(item, "policy", json_string(policy->name));
@@ -167,13 +207,16 @@ static json_t *policy_item(const struct cluster_map *map, const struct policy *p
 	set(item, "last_backup", label_of(map, known->last));
 	set(item, "last_backup_at", json_time_us(backup_time_us(&map->backup, known->last, known->last_cut)));
 	set(item, "last_full_at", json_time_us(backup_time_us(&map->backup, known->base, known->base_cut)));
+	set(item, "last_drill_at", json_time_us(drill == NULL ? 0 : drill->ended_us));
 	set(item, "failures", json_integer(known->failures));
 	set(item, "lag_us", reported && now.reporting > 0 ? json_integer((json_int_t)now.lag_us) : json_null());
 	set(item, "error", text_or_null(reported ? now.error : ""));
+	set(item, "stalled", json_boolean(stall != NULL));
+	set(item, "problem", stall != NULL ? stall : problem_of(map, statuses, policy));
 	return item;
 }
 
-static json_t *policy_items(const struct cluster_map *map, struct bytes progress)
+static json_t *policy_items(const struct cluster_map *map, const struct statuses *statuses, struct bytes progress)
 {
 	json_t *items = json_array();
 
@@ -182,14 +225,15 @@ static json_t *policy_items(const struct cluster_map *map, struct bytes progress
 		const struct backup_stream *streams = backup_streams_of(&map->backup, map->policies[i].id, &count);
 
 		if (count == 0)
-			json_array_append_new(items, policy_item(map, &map->policies[i], NULL, progress));
+			json_array_append_new(items, policy_item(map, statuses, &map->policies[i], NULL, progress));
 		for (uint32_t j = 0; j < count; j++)
-			json_array_append_new(items, policy_item(map, &map->policies[i], &streams[j], progress));
+			json_array_append_new(
+				items, policy_item(map, statuses, &map->policies[i], &streams[j], progress));
 	}
 	return items;
 }
 
-json_t *backup_status_item(const struct cluster_map *map, struct bytes progress)
+static json_t *status_item(const struct cluster_map *map, const struct statuses *statuses, struct bytes progress)
 {
 	const struct backup_state *state = &map->backup;
 	const char *name = state->target_count == 0 ? "unconfigured" : "idle";
@@ -202,13 +246,21 @@ json_t *backup_status_item(const struct cluster_map *map, struct bytes progress)
 	for (uint32_t i = state->result_count; i-- > 0;)
 		json_array_append_new(recent, result_item(map, &state->results[i]));
 	set(item, "state", json_string(map_feature(map, FEATURE_BACKUP) ? name : "unavailable"));
-	set(item, "policies", policy_items(map, progress));
+	set(item, "policies", policy_items(map, statuses, progress));
 	set(item, "recent", recent);
 	return item;
 }
 
+json_t *backup_status_item(const struct cluster_map *map, struct bytes progress)
+{
+	return status_item(map, NULL, progress);
+}
+
 json_t *backup_status_items(const struct cluster_map *map, const struct statuses *statuses)
 {
-	(void)statuses;
-	return json_pack("[o]", backup_status_item(map, bytes_of(NULL, 0)));
+	struct buffer *progress = statuses_encoded(statuses, statuses_leader(statuses, META_GROUP), "backup_progress");
+	json_t *item = status_item(map, statuses, buffer_bytes(progress));
+
+	buffer_unref(progress);
+	return json_pack("[o]", item);
 }

@@ -10,7 +10,7 @@ json_t *backup_target_item(const struct cluster_map *map, const struct backup_ta
  * "backup.progress", and may be empty. */
 json_t *backup_run_item(const struct cluster_map *map, uint64_t id, struct bytes progress);
 json_t *backup_status_item(const struct cluster_map *map, struct bytes progress);
-/* The status without progress, as a page. `statuses` is not used. */
+/* The same as a page, with the progress in the status of meta's leader. */
 json_t *backup_status_items(const struct cluster_map *map, const struct statuses *statuses);
 
 #endif

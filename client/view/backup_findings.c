@@ -69,6 +69,15 @@ static enum problem backup_problem_of(const struct cluster_map *map, const struc
 	return backup_summary_age_s(&summary, now_us) > limit_s ? OVERDUE : PROBLEMS;
 }
 
+const char *backup_findings_of_policy(const struct cluster_map *map, const struct policy *policy, uint64_t now_us)
+{
+	enum problem problem = backup_problem_of(map, policy, now_us);
+
+	if (problem == PROBLEMS)
+		problem = setup_problem_of(map, policy);
+	return problem == PROBLEMS || problem == NO_DIRECTORY_TARGET ? NULL : problems[problem].what;
+}
+
 static void add_advice(json_t *items, json_t *what, const char *why, const char *fix)
 {
 	json_array_append_new(

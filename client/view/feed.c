@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "client/view/json.h"
+#include "client/view/names.h"
+#include "policy/feed.h"
 
 json_t *view_feed(const struct view_feed *feed, enum form form)
 {
@@ -20,6 +22,77 @@ json_t *view_feed(const struct view_feed *feed, enum form form)
 	set(item, "lag_ms", json_integer((json_int_t)feed->lag_ms));
 	set(item, "retention_percent", json_integer(feed->retention_percent));
 	return item;
+}
+
+/* Adds the backlog in the shards that one node leads, and returns how many those are. */
+static uint64_t add_backlog(struct view_feed *feed, uint64_t id, const struct node_status *status)
+{
+	const json_t *reports = json_object_get(status->json, "feeds");
+
+	for (size_t i = 0; i < json_array_size(reports); i++) {
+		const json_t *report = json_array_get(reports, i);
+
+		if (field_u64(report, "id") != id)
+			continue;
+		feed->lag_bytes += field_u64(report, "lag_bytes");
+		if (field_u64(report, "lag_ms") > feed->lag_ms)
+			feed->lag_ms = field_u64(report, "lag_ms");
+		if (field_u64(report, "retention_percent") > feed->retention_percent)
+			feed->retention_percent = (uint32_t)field_u64(report, "retention_percent");
+		if (json_is_true(json_object_get(report, "lost")))
+			feed->state = "lost";
+		return field_u64(report, "shards");
+	}
+	return 0;
+}
+
+static json_t *status_item(
+	const struct cluster_map *map, const struct statuses *statuses, const struct feed_definition *definition)
+{
+	struct view_feed feed = { .name = bytes_text(definition->name),
+		.home = definition->home == 0 ? "" : policy_name_of(map, definition->home),
+		.consumer = definition->consumer,
+		.with_existing = definition->existing,
+		.max_bytes = definition->retain_bytes };
+	uint64_t policies[MAP_POLICIES_MAX], shards = 0, led = 0, reporting = 0, max_age_us = 0;
+	const unsigned policy_count = map_feed_policies(map, definition, policies, MAP_POLICIES_MAX);
+	json_t *names = json_array();
+
+	for (unsigned i = 0; i < policy_count; i++) {
+		const struct policy *policy = map_policy_find(map, policies[i]);
+		uint32_t count;
+		const uint32_t leaderless = statuses_leaderless(statuses, map, policy->id, &count);
+
+		shards += count;
+		led += count - leaderless;
+		if (max_age_us == 0 || feed_retention_us(policy) < max_age_us)
+			max_age_us = feed_retention_us(policy);
+		json_array_append_new(names, json_string(policy->name));
+	}
+	for (uint32_t i = 0; i < statuses->count; i++)
+		reporting += add_backlog(&feed, definition->id, &statuses->at[i]);
+	if (reporting > led) /* A deposed leader may report a shard too. */
+		reporting = led;
+	if (feed.state == NULL)
+		feed.state = reporting < shards ? "unknown" : "active";
+	json_t *item = view_feed(&feed, FORM_UTF8);
+
+	set(item, "prefix", json_null());
+	set(item, "prefix_b64", json_null());
+	set(item, "policies", names);
+	set(item, "shards", json_integer((json_int_t)shards));
+	set(item, "shards_reporting", json_integer((json_int_t)reporting));
+	set(item, "max_age_s", max_age_us == 0 ? json_null() : json_integer((json_int_t)(max_age_us / 1000000)));
+	return item;
+}
+
+json_t *feed_status_items(const struct cluster_map *map, const struct statuses *statuses)
+{
+	json_t *items = json_array();
+
+	for (uint32_t i = 0; i < map->feed_count; i++)
+		json_array_append_new(items, status_item(map, statuses, &map->feeds[i]));
+	return items;
 }
 
 json_t *view_feed_event(

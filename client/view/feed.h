@@ -3,6 +3,7 @@
 #define DOMICILE_VIEW_FEED_H
 
 #include "client/view/change.h"
+#include "client/view/statuses.h"
 
 struct view_feed {
 	struct bytes name, prefix;
@@ -13,6 +14,9 @@ struct view_feed {
 	uint32_t retention_percent;
 };
 json_t *view_feed(const struct view_feed *feed, enum form form); /* An item of FeedList. */
+
+/* Items of FeedStatus, one for each of the map's feeds and in their order, with null for the prefix. */
+json_t *feed_status_items(const struct cluster_map *map, const struct statuses *statuses);
 
 /* `event` and `home` are the names of the event and its policy. The key of a subject's event is the subject's name. */
 json_t *view_feed_event(

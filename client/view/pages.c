@@ -7,6 +7,8 @@
 #include "client/view/health.h"
 #include "client/view/items.h"
 #include "client/view/json.h"
+#include "client/view/locks.h"
+#include "client/view/restore.h"
 
 static json_t *status_items(const struct cluster_map *map, const struct statuses *statuses)
 {
@@ -89,6 +91,8 @@ const struct page pages_list[PAGES] = {
 	{ "slow", "SlowList", true, slow_items },
 	{ "latency", "LatencyList", true, latency_items },
 	{ "autopilot", "Autopilot", false, autopilot_items },
-	{ "backup", "BackupStatus", false, backup_status_items },
+	{ "backup", "BackupStatus", true, backup_status_items },
 	{ "encryption", "EncryptionStatus", true, encryption_items },
+	{ "restores", "RestoreList", true, restore_items },
+	{ "locks", "LockList", true, lock_items },
 };

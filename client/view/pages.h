@@ -10,7 +10,7 @@ struct page {
 	bool nodes;		 /* it shows what nodes say of themselves */
 	json_t *(*items)(const struct cluster_map *map, const struct statuses *statuses);
 };
-enum { PAGES = 11 };
+enum { PAGES = 13 };
 extern const struct page pages_list[PAGES];
 
 #endif

@@ -154,3 +154,27 @@ void statuses_hearing(const struct statuses *statuses, const struct cluster_map 
 		}
 	}
 }
+
+uint32_t statuses_leaderless(
+	const struct statuses *statuses, const struct cluster_map *map, uint64_t policy, uint32_t *total)
+{
+	uint32_t count, leaderless = 0;
+	const struct map_shard *shards = map_shards_of(map, policy, &count);
+
+	for (*total = 0; *total < count && !map_shard_empty(&shards[*total]); ++*total)
+		leaderless += statuses_leader(statuses, shards[*total].id) == 0;
+	return leaderless;
+}
+
+struct buffer *statuses_encoded(const struct statuses *statuses, uint64_t node, const char *name)
+{
+	const struct node_status *status = statuses_node(statuses, node);
+	const char *text = json_string_value(json_object_get(status == NULL ? NULL : status->json, name));
+	struct buffer *decoded = text == NULL ? NULL : buffer_new(strlen(text) / 2);
+	size_t size;
+
+	if (decoded != NULL && hex_decode(decoded->data, decoded->size, bytes_text(text), &size))
+		return decoded;
+	buffer_unref(decoded);
+	return NULL;
+}

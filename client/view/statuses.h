@@ -6,6 +6,7 @@
 
 #include <jansson.h>
 
+#include "base/buffer.h"
 #include "policy/paths.h"
 
 struct replica_status {
@@ -36,6 +37,11 @@ const struct node_status *statuses_node(const struct statuses *statuses, uint64_
 const json_t *statuses_replica(const struct statuses *statuses, uint64_t node, uint64_t shard);
 /* The node that leads the shard, by the highest term; 0: none says so. */
 uint64_t statuses_leader(const struct statuses *statuses, uint64_t shard);
+/* How many of the policy's shards that have keys have no leader. Sets *total to the number of those that have keys. */
+uint32_t statuses_leaderless(
+	const struct statuses *statuses, const struct cluster_map *map, uint64_t policy, uint32_t *total);
+/* Decodes a hexadecimal member of a node's status. The caller releases it. NULL if there is no such member. */
+struct buffer *statuses_encoded(const struct statuses *statuses, uint64_t node, const char *name);
 /* Round trips between regions: the least that nodes of one measured to nodes of the other. */
 void statuses_rtt(const struct statuses *statuses, const struct cluster_map *map, struct rtt_matrix *matrix);
 

@@ -1,7 +1,7 @@
 // The placement controller: its state, dead nodes, what it is waiting for, and its decisions with their reasons.
 import { html } from 'htm/preact';
 import { usePolled } from './live.js';
-import { Command, outcome, Table, time, Toned } from './parts.js';
+import { Command, outcome, Table, time, Toned, Unreachable } from './parts.js';
 
 /**
  * The fields of docs/schema/Autopilot.json that this page uses.
@@ -49,6 +49,7 @@ export function Autopilot() {
 	if (!autopilot) return html`<p class="faint">Loading.</p>`;
 	const { state, dead_nodes, waiting, decisions } = autopilot;
 	return html`<p class=${state === 'active' ? '' : 'warn'}>${states[state]}</p>
+		<${Unreachable} before="Unreachable:" after="A node counts as dead after autopilot.dead_after. Until then nothing replaces it." />
 		${dead_nodes.length > 0 && html`<${Table} caption="Dead nodes" rows=${dead_nodes} columns=${dead_columns} />`}
 		${waiting.length > 0 && html`<${Table} caption="Waiting" rows=${waiting} columns=${waiting_columns} />`}
 		<${Table} caption="Decisions, newest first" rows=${decisions} columns=${decision_columns} empty="None yet." />

@@ -102,14 +102,19 @@ export function selectors(list, never = []) {
 	const text = list.map((one) => (one === '*' ? 'anywhere' : one)).join(', ') || '–';
 	return never.length > 0 ? `${text}, never ${never.join(', ')}` : text;
 }
+const UNITS = [
+	[86400, 'd'],
+	[3600, 'h'],
+	[60, 'min'],
+];
 export function duration(seconds) {
-	for (const [length, unit] of [
-		[86400, 'd'],
-		[3600, 'h'],
-		[60, 'min'],
-	])
-		if (seconds >= length) return `${Math.floor(seconds / length)} ${unit}`;
+	for (const [length, unit] of UNITS) if (seconds >= length) return `${Math.floor(seconds / length)} ${unit}`;
 	return `${Math.round(seconds)} s`;
+}
+// A setting, in the largest unit that does not round it.
+export function exactly(seconds) {
+	const [length, unit] = UNITS.find(([length]) => seconds >= length && seconds % length === 0) ?? [1, 's'];
+	return `${seconds / length} ${unit}`;
 }
 export const ago = (time) => `${duration(Math.max(0, (Date.now() - Date.parse(time)) / 1000))} ago`;
 export function size(bytes) {

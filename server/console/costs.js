@@ -37,3 +37,11 @@ export function useCosts(map, only) {
 	}, [map.epoch, only]);
 	return costs;
 }
+
+// Why a region has no figure for 'write' or 'read'; null if it has one. Nothing measures the distance to a lost region.
+export function without_cost(cost, op, lost) {
+	if (!cost) return '–';
+	if (!cost[`may_${op}`]) return 'refused';
+	if (cost[`${op}_ms`] == null) return 'unavailable';
+	return lost ? 'unknown' : null;
+}

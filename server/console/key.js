@@ -4,6 +4,7 @@
 import { html } from 'htm/preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ms, regions_of } from './cluster.js';
+import { without_cost } from './costs.js';
 import { ask, useLive } from './live.js';
 import { Bad, Command, Good, Table } from './parts.js';
 import { Timetable } from './timetable.js';
@@ -49,16 +50,18 @@ function Verdict({ explained, op }) {
 }
 
 // What it takes beside what physics asks for.
-function Cost({ value, floor, most }) {
-	if (value == null) return html`<span class="refused">refused</span>`;
+function Cost({ cost, op, most }) {
+	const why = without_cost(cost, op, cost.lost);
+	if (why) return html`<span class="refused">${why}</span>`;
+	const [value, floor] = [cost[`${op}_ms`], cost[`${op}_floor_ms`]];
 	const part = (time) => `${(100 * (time ?? 0)) / most}%`;
 	return html`<span class="cost"><span class="bar"><i style=${{ width: part(value) }}></i><u style=${{ left: part(floor) }}></u></span>
 		<b>${ms(value)}</b><span class="faint">${ms(floor)}</span></span>`;
 }
 const cost_columns = (most) => [
 	['Region', (one) => one.region],
-	['Write', (one) => html`<${Cost} value=${one.write_ms} floor=${one.write_floor_ms} most=${most} />`],
-	['Strong read', (one) => html`<${Cost} value=${one.read_ms} floor=${one.read_floor_ms} most=${most} />`],
+	['Write', (one) => html`<${Cost} cost=${one} op="write" most=${most} />`],
+	['Strong read', (one) => html`<${Cost} cost=${one} op="read" most=${most} />`],
 ];
 
 function described(replica) {
@@ -72,9 +75,12 @@ function Subject({ subject }) {
 }
 
 function Explained({ explained, op, regions }) {
-	const rows = explained.regions.map((one) => ({ ...one, id: one.region }));
+	const lost = (name) => regions.some((region) => region.name === name && region.lost);
+	const rows = explained.regions.map((one) => ({ ...one, id: one.region, lost: lost(one.region) }));
+	const leaderless = explained.policy !== null && !explained.replicas.some((replica) => replica.leads);
 	const most = Math.max(1, ...rows.flatMap((one) => [one.write_ms ?? 0, one.read_ms ?? 0]));
 	return html`<${Verdict} explained=${explained} op=${op} />
+		${leaderless && html`<p class="lead refused"><${Bad} /> Shard ${explained.shard} has no leader, so this key is unavailable.</p>`}
 		${explained.subject && html`<${Subject} subject=${explained.subject} />`}
 		${
 			explained.policy !== null &&

@@ -2,7 +2,7 @@
 // operations took at each node recently. Every figure stands beside its floor.
 import { html } from 'htm/preact';
 import { links_of, ms, plural, regions_of } from './cluster.js';
-import { useCosts } from './costs.js';
+import { useCosts, without_cost } from './costs.js';
 import { live, pair, useLive, usePolled } from './live.js';
 import { Command, useSize } from './parts.js';
 
@@ -50,7 +50,7 @@ function Matrix({ regions, rtt, links }) {
 // Each link as a line as long as its round trip: what light in fibre takes, and what the way there adds.
 function Links({ links }) {
 	const listed = links.filter((link) => !link.cut && link.ratio != null).sort((a, b) => b.ratio - a.ratio);
-	const longest = Math.max(1, ...listed.map((link) => link.rtt_ms));
+	const longest = Math.max(1, ...listed.flatMap((link) => [link.rtt_ms, link.floor_ms]));
 	const part = (time) => ({ width: `${(100 * time) / longest}%` });
 	return html`<section class="links"><h2>Fibre minimum + network overhead${' '}<span class="faint">highest ratio first</span></h2>
 		${listed.slice(0, BARS_MAX).map((link) => {
@@ -62,13 +62,13 @@ function Links({ links }) {
 	</section>`;
 }
 
-function Beside({ value, floor }) {
-	if (value == null) return html`<span class="refused">refused</span>`;
-	return html`<b>${ms(value)}</b>${' '}<span class="faint">${ms(floor)}</span>`;
+function Beside({ cost, op, lost }) {
+	const why = without_cost(cost, op, lost);
+	if (why) return html`<span class="refused">${why}</span>`;
+	return html`<b>${ms(cost[`${op}_ms`])}</b>${' '}<span class="faint">${ms(cost[`${op}_floor_ms`])}</span>`;
 }
 function Costs({ costs, regions }) {
-	const cells = (one) => html`<td><${Beside} value=${one?.write_ms} floor=${one?.write_floor_ms} /></td>
-		<td><${Beside} value=${one?.read_ms} floor=${one?.read_floor_ms} /></td>`;
+	const cells = (cost, lost) => ['write', 'read'].map((op) => html`<td><${Beside} cost=${cost} op=${op} lost=${lost} /></td>`);
 	return html`<div class="scroll" tabindex="0" role="region" aria-label="Expected times"><table class="paired">
 		<caption>Expected latency${' '}<span class="faint">ms; in grey, the floor: the minimum for any protocol at these distances</span></caption>
 		<thead>
@@ -77,7 +77,7 @@ function Costs({ costs, regions }) {
 		</thead>
 		<tbody>${costs.map(
 			(cost) =>
-				html`<tr key=${cost.name}><th scope="row">${cost.name}</th>${regions.map(({ name }) => cells(cost.regions.get(name)))}</tr>`,
+				html`<tr key=${cost.name}><th scope="row">${cost.name}</th>${regions.map(({ name, lost }) => cells(cost.regions.get(name), lost))}</tr>`,
 		)}</tbody>
 	</table></div>`;
 }

@@ -7,11 +7,14 @@ import { Bindings } from './bindings.js';
 import { duration, links_of, plural, regions_of } from './cluster.js';
 import { Customer } from './customer.js';
 import { Encryption } from './encryption.js';
+import { Feeds } from './feeds.js';
 import { age_ms, listen, live, silent, useLive } from './live.js';
 import { Key } from './key.js';
 import { Latency } from './latency.js';
+import { Locks } from './locks.js';
 import { Nodes } from './nodes.js';
 import { Residency } from './residency.js';
+import { Restores } from './restores.js';
 import { Security } from './security.js';
 import { Shards } from './shards.js';
 import { Slow } from './slow.js';
@@ -25,8 +28,11 @@ const pages = [
 	['key', 'Key', Key],
 	['customer', 'Customer', Customer],
 	['shards', 'Shards', Shards],
+	['feeds', 'Feeds', Feeds],
+	['locks', 'Locks', Locks],
 	['autopilot', 'Autopilot', Autopilot],
 	['backup', 'Backup', Backup],
+	['restores', 'Restores', Restores],
 	['security', 'Security', Security],
 	['encryption', 'Encryption', Encryption],
 	['slow', 'Slow', Slow],

@@ -7,6 +7,7 @@ import { Bad, Command, Good, Table, Toned } from './parts.js';
 const SOON_DAYS = 21;
 
 function Load({ node, most }) {
+	if (!node.alive) return '–';
 	const width = (count) => ({ width: `${(100 * count) / most}%` });
 	return html`<span class="cost"><span class="load"><i style=${width(node.replicas)}></i><u style=${width(node.leads)}></u></span>
 		<b>${node.replicas}</b><span class="faint">${node.leads}</span></span>`;

@@ -1,6 +1,7 @@
 // server/console/parts.js: small things that several pages show.
 import { html } from 'htm/preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLive } from './live.js';
 
 // The foot of each page: the same question to domctl, to be taken along.
 export function Command({ line }) {
@@ -89,4 +90,13 @@ export const utc = (at) => `${new Date(at).toISOString().slice(0, 19).replace('T
 export function time(at, absent = '–') {
 	if (!at) return absent;
 	return html`<time datetime=${at} title=${new Date(at).toLocaleString(undefined, { timeZoneName: 'short' })}>${utc(at)}</time>`;
+}
+
+/**
+ * Names the nodes that do not respond, between two texts. Shows nothing if all do.
+ * @param {{ before: string, after?: string }} properties
+ */
+export function Unreachable({ before, after = '' }) {
+	const labels = (useLive().status?.nodes ?? []).filter((node) => !node.alive).map((node) => node.label);
+	return labels.length > 0 && html`<p class="warn">${before} ${labels.join(', ')}.${after && ` ${after}`}</p>`;
 }

@@ -29,13 +29,15 @@ function Piece({ shard, regions }) {
 }
 function Range({ policy, map, regions }) {
 	const shards = map.shards.filter((shard) => shard.policy === policy.name && shard.hash_first);
+	const sized = shards.every((shard) => shard.sizes?.some((one) => one !== null));
 	const bytes = shards.reduce((sum, shard) => sum + Math.max(0, ...(shard.sizes ?? [])), 0);
 	return html`<div><b>${policy.name}</b>
 		<svg class="range" viewBox=${`0 0 ${WIDTH} 22`} preserveAspectRatio="none" aria-hidden="true">
 			${shards.map((shard) => html`<${Piece} key=${shard.id} shard=${shard} regions=${regions} />`)}</svg>
-		<span class="faint">${plural(shards.length, 'shard')}, ${size(bytes)}</span></div>`;
+		<span class="faint">${plural(shards.length, 'shard')}, ${sized ? size(bytes) : 'size unknown'}</span></div>`;
 }
 
+const trouble_names = { leaderless: 'no leader', under: 'degraded', moving: 'moving' };
 const tones = { leaderless: 'bad', under: 'warn', moving: 'faint' };
 const shard_columns = [
 	['Shard', (shard) => shard.id],
@@ -72,13 +74,15 @@ export function Shards() {
 	const regions = map.regions.map((region) => region.name);
 	const leading = regions.filter((region) => map.shards.some((shard) => shard.leader?.startsWith(region + '/')));
 	const troubled = map.shards.filter(trouble);
+	const troubles = [...new Set(troubled.map((shard) => trouble(shard).kind))];
 	const running = operations.filter((one) => one.state === 'running' || one.state === 'cancelling');
 	const finished = operations.filter((one) => !running.includes(one));
 	const failed = finished.filter((one) => one.state === 'failed').length;
 	const newest = (list) => [...list].sort((a, b) => Number(b.id) - Number(a.id)).slice(0, LISTED_MAX);
 	return html`
 		<section><h2>${plural(map.shards.length, 'shard')} by policy and hash range${' '}
-			<span class="faint">leader in ${leading.map((region) => html`<i class=${`swatch ${colour(regions, region)}`}></i>${` ${region} `}`)}</span></h2>
+			<span class="faint">leader in ${leading.map((region) => html`<i class=${`swatch ${colour(regions, region)}`}></i>${` ${region} `}`)}
+				${troubles.map((kind) => html`<i class=${`swatch ${kind}`}></i>${` ${trouble_names[kind]} `}`)}</span></h2>
 			<div class="ranges">
 				${map.policies.map((policy) => html`<${Range} key=${policy.name} policy=${policy} map=${map} regions=${regions} />`)}</div>
 		</section>

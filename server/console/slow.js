@@ -3,7 +3,7 @@
 import { html } from 'htm/preact';
 import { ms } from './cluster.js';
 import { usePolled } from './live.js';
-import { Command, Table, time } from './parts.js';
+import { Command, Table, time, Unreachable } from './parts.js';
 
 const phases = {
 	queue: 'waiting to be proposed',
@@ -41,5 +41,6 @@ export function Slow() {
 	return html`<p class="phases">${Object.entries(phases).map(([phase, what]) => html`<span><i class=${`swatch ${colour(phase)}`}></i>${` ${phase}: ${what}`}</span>`)}</p>
 		<${Table} caption="Slow operations" rows=${slow ?? []} columns=${columns(longest)}
 			empty=${slow ? 'None. Each node reports its latest 32.' : 'Loading.'} />
+		<${Unreachable} before="No data from" />
 		<${Command} line="domctl slow" />`;
 }

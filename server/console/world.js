@@ -2,7 +2,7 @@
 // of it is.
 import { html } from 'htm/preact';
 import { grades, links_of, ms, plural, presence, regions_of, selectors, strays_of } from './cluster.js';
-import { useCosts } from './costs.js';
+import { useCosts, without_cost } from './costs.js';
 import { useFlow } from './flow.js';
 import { useLive } from './live.js';
 import { Bad, Command, Good, Table } from './parts.js';
@@ -61,27 +61,35 @@ const policy_facts = (policy, map) => [
 	['Readers in', selectors(policy.read_from)],
 	['Writers in', selectors(policy.write_from)],
 ];
+const toned = (wrong, tone, text) => (wrong ? html`<span class=${tone}>${text}</span>` : text);
 const cluster_facts = (status) => [
 	['Refused', `${plural(status.residency.refused_total, 'request')}, by policy`],
-	['Degraded', plural(status.under_copied, 'shard')],
+	['No leader', toned(status.shards_led < status.shards, 'refused', plural(status.shards - status.shards_led, 'shard'))],
+	['Degraded', toned(status.under_copied > 0, 'warn', plural(status.under_copied, 'shard'))],
 	['Running', html`<a href="#/shards">${plural(status.operations_running, 'operation')}</a>`],
 	['Erasing', plural(status.erasure.purges_pending + status.erasure.deletions_pending, 'replica')],
-	['Meta', `${status.meta_voters_alive} of ${status.meta_voters} voters alive`],
+	[
+		'Meta',
+		toned(status.meta_voters_alive < status.meta_voters, 'warn', `${status.meta_voters_alive} of ${status.meta_voters} voters alive`),
+	],
 ];
 
 function Expected({ map, policy, regions }) {
 	const [cost] = useCosts(map, policy.name);
 	if (!cost) return null;
-	const figure = (value) => (value == null ? html`<span class="refused">refused</span>` : ms(value));
+	const figure = (one, op) => {
+		const why = without_cost(one, op, one.lost);
+		return why ? html`<span class="refused">${why}</span>` : ms(one[`${op}_ms`]);
+	};
 	const served = regions
-		.map(({ name }) => ({ name, ...cost.regions.get(name) }))
+		.map(({ name, lost }) => ({ name, lost, ...cost.regions.get(name) }))
 		.filter((one) => one.may_write || one.may_read);
 	const barred = regions.length - served.length;
 	return html`<div><table class="small"><caption>Expected, ms</caption>
 		<thead><tr><th scope="col">from</th><th scope="col" class="number">write</th><th scope="col" class="number">read</th></tr></thead>
 		<tbody>${served.map(
-			({ name, write_ms, read_ms }) => html`<tr key=${name}><th scope="row">${name}</th>
-				<td class="number">${figure(write_ms)}</td><td class="number">${figure(read_ms)}</td></tr>`,
+			(one) => html`<tr key=${one.name}><th scope="row">${one.name}</th>
+				<td class="number">${figure(one, 'write')}</td><td class="number">${figure(one, 'read')}</td></tr>`,
 		)}</tbody></table>
 		${barred > 0 && html`<p class="refused">refused from ${served.length > 0 ? 'the other ' : ''}${plural(barred, 'region')}</p>`}
 	</div>`;

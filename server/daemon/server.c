@@ -542,6 +542,12 @@ static const char *log_file(void)
 	return fstat(STDERR_FILENO, &st) == 0 && S_ISREG(st.st_mode) ? "/proc/self/fd/2" : NULL;
 }
 
+static struct buffer *io_restore_jobs(void *arg)
+{
+	const struct server *server = arg;
+	return server->restores ? restore_jobs_describe(server->restores) : NULL;
+}
+
 static struct buffer *io_metrics(void *arg)
 {
 	return shell_metrics(arg, false);
@@ -572,6 +578,7 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.connections_by = io_connections_by,
 		.old_clients = io_old_clients,
 		.metrics = io_metrics,
+		.restore_jobs = io_restore_jobs,
 	};
 	const struct server_config *config = &server->config;
 	struct node_time now = server_time();

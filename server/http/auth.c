@@ -320,6 +320,15 @@ bool auth_allows_prefix(struct http *http, struct visit *visit, struct bytes pre
 	       refuse_rights(http, visit, ACCESS_READ, prefix, true);
 }
 
+bool auth_viewer_may_read(const struct http *http, const struct visitor *visitor, struct bytes prefix)
+{
+	const struct access_caller caller = caller_of(http, visitor);
+
+	if (visitor->proof != PROOF_NODE_TOKEN && visitor->proof != PROOF_CLUSTER_TOKEN)
+		return false;
+	return !front_enforces(&http->access) || (access_rights(&caller, prefix) & ACCESS_READ) != 0;
+}
+
 static bool is_within_rate(struct http *http, struct visit *visit)
 {
 	const struct rate_request request = {

@@ -23,6 +23,8 @@ bool auth_allows_key(struct http *http, struct visit *visit, uint8_t rights, str
 bool auth_allows_describing(struct http *http, struct visit *visit, struct bytes key) MUST; /* Any right. */
 bool auth_allows_prefix(struct http *http, struct visit *visit, struct bytes prefix) MUST;  /* Read, on some key. */
 bool auth_allows_reading_subject(struct http *http, struct visit *visit, struct bytes name) MUST;
+/* For a viewer route: whether the caller has a token with the read right on every key with the prefix. */
+bool auth_viewer_may_read(const struct http *http, const struct visitor *visitor, struct bytes prefix);
 bool auth_is_viewer(const struct http *http, const struct visitor *visitor);
 
 #endif

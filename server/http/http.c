@@ -89,6 +89,8 @@ static const struct route routes[] = {
 		{ .parameters = "verbose,policy", .repeatable = "exclude" } },
 	{ "/healthz", ROUTE_PUBLIC, HTTP_GET, health_live, { .parameters = "verbose", .repeatable = "exclude" } },
 	{ "/v1/explain", ROUTE_EXPLAIN, HTTP_GET, pages_explain, { .parameters = "key,op,from" } },
+	{ "/v1/backup-periods", ROUTE_VIEWER, HTTP_GET, backup_periods_serve, { 0 } },
+	{ "/v1/feed-status", ROUTE_VIEWER, HTTP_GET, pages_feeds, { 0 } },
 	{ "/v1/watch", ROUTE_VIEWER, HTTP_GET, watch_begin, { 0 } },
 	{ HTTP_CHANGES_PATH, ROUTE_DATA, HTTP_GET, changes_begin, { .parameters = "home" } },
 	{ HTTP_KEYS_PATH, ROUTE_DATA, HTTP_GET, listing_serve,
@@ -246,6 +248,7 @@ void http_close(struct http *http)
 	security_free(http->security);
 	watch_free(http->watch);
 	pages_free(http->pages);
+	backup_periods_free(http->periods);
 	free(http);
 }
 

@@ -21,6 +21,7 @@ struct http {
 	struct visits *visits;
 	struct pages *pages;
 	struct watch *watch;
+	struct backup_periods *periods;		   /* NULL until the first request. */
 	struct security *security;		   /* NULL until its first request. */
 	char token[HTTP_TOKEN_MAX + 1], host[256]; /* "": none */
 	struct place place;
@@ -55,7 +56,12 @@ struct pages *pages_new(struct http *http); /* NULL: no memory */
 void pages_free(struct pages *pages);
 void pages_show(struct http *http, struct visit *visit, const struct http_request *request);
 void pages_explain(struct http *http, struct visit *visit, const struct http_request *request);
+void pages_feeds(struct http *http, struct visit *visit, const struct http_request *request);
 void pages_told(struct pages *pages); /* who waited for the nodes' answers is answered */
+
+/* backup_periods.c */
+void backup_periods_serve(struct http *http, struct visit *visit, const struct http_request *request);
+void backup_periods_free(struct backup_periods *periods); /* Accepts NULL. */
 
 /* watch.c */
 struct watch *watch_new(struct http *http); /* NULL: no memory */

@@ -8,8 +8,11 @@
 #include "base/list.h"
 #include "server/http/http_internal.h"
 #include "client/view/explanation.h"
+#include "client/view/feed.h"
 #include "client/view/json.h"
+#include "client/view/judge.h"
 #include "client/view/pages.h"
+#include "policy/feed.h"
 #include "policy/subject.h"
 #include "wire/message.h"
 
@@ -94,6 +97,34 @@ static void answer_page(struct http *http, struct visit *visit, const struct pag
 	http_answer(http, visit, body == NULL ? 503 : 200, "application/json", body == NULL ? NULL : buffer_ref(body));
 }
 
+/* Not in pages_list, because each viewer gets a different one. */
+static const struct page feed_page = { "feed-status", "FeedStatus", true, feed_status_items };
+
+/* A prefix is part of a key, so it is shown only to a caller that could read the feed through this port. */
+static bool shows_prefix(struct http *http, struct visit *visit, const struct feed_definition *feed)
+{
+	const struct cluster_map *map = http->sources.map(http->sources.arg);
+	const struct policy *home = map_policy_find(map, feed->home);
+	static struct judgement judgement;
+
+	if (!auth_viewer_may_read(http, visit_visitor(visit), map_feed_prefix(feed)))
+		return false;
+	judge_prefix(map, map_feed_prefix(feed), home != NULL ? home->name : "", &http->place, &judgement);
+	return judgement.code == NULL;
+}
+
+static void answer_feeds(struct http *http, struct visit *visit)
+{
+	const struct cluster_map *map = http->sources.map(http->sources.arg);
+	bool fresh;
+	json_t *items = feed_page.items(map, said(http, &fresh));
+
+	for (uint32_t i = 0; json_array_size(items) == map->feed_count && i < map->feed_count; i++)
+		if (shows_prefix(http, visit, &map->feeds[i]))
+			set_bytes(json_array_get(items, i), "prefix", FORM_UTF8, map_feed_prefix(&map->feeds[i]));
+	http_answer_json(http, visit, 200, json_envelope(feed_page.kind, map->name, items));
+}
+
 static void answer_explanation(struct waiting *waiting)
 {
 	static struct explanation explanation;
@@ -116,7 +147,9 @@ static void answer_explanation(struct waiting *waiting)
 
 static void answer_waiting(struct waiting *waiting)
 {
-	if (waiting->page != NULL)
+	if (waiting->page == &feed_page)
+		answer_feeds(waiting->http, waiting->visit);
+	else if (waiting->page != NULL)
 		answer_page(waiting->http, waiting->visit, waiting->page);
 	else
 		answer_explanation(waiting);
@@ -168,6 +201,17 @@ void pages_show(struct http *http, struct visit *visit, const struct http_reques
 	}
 	http_refuse(http, visit, 404, "DOM-H001", "path not found", "it is not an API route",
 		"docs/guides/http.md lists the paths");
+}
+
+void pages_feeds(struct http *http, struct visit *visit, const struct http_request *request)
+{
+	struct waiting *waiting = waiting_new(http, visit);
+
+	(void)request;
+	if (waiting == NULL)
+		return;
+	waiting->page = &feed_page;
+	answer_when_told(http->pages, waiting);
 }
 
 static void on_home(dom_call *call, void *arg)

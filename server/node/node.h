@@ -85,6 +85,8 @@ struct node_io {
 	uint32_t (*old_clients)(void *arg);
 	/* The page of metrics, as by HTTP; NULL: no memory. NULL: nobody makes it here. */
 	struct buffer *(*metrics)(void *arg);
+	/* This node's own restore jobs, as in an answer to restore.status. The hook and its result may be NULL. */
+	struct buffer *(*restore_jobs)(void *arg);
 };
 
 struct node_options {

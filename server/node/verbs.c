@@ -103,6 +103,7 @@ static const struct verb verbs[] = {
 
 	REQUEST("backup.exclusions",       ADMIN | GATEWAY,    BACKUPS(ADMINS_AND_NODES), exclusions_flush_requested),
 	REQUEST("backup.flush",            ADMIN,              BACKUPS(ADMINS), capture_flush_requested),
+	REQUEST("backup.list",             READERS | GATEWAY,  BACKUPS(ADMINS_AND_NODES), backup_list_requested),
 	REQUEST("backup.logs.access",      READERS,            BACKUPS(ADMINS), log_archive_access_requested),
 	REQUEST("backup.logs.catalog",     READERS | OPERATOR, BACKUP_LEDGERS,  log_archive_catalog_requested),
 	REQUEST("backup.logs.ledger",      READERS | OPERATOR, BACKUP_LEDGERS,  log_archive_ledger_requested),

@@ -44,7 +44,7 @@ verb_request_fn backup_keys_requested, backup_switched_requested, backup_task_re
 	backup_settings_requested, capture_flush_requested, exclusions_flush_requested, log_archive_catalog_requested,
 	log_archive_ledger_requested, log_archive_access_requested, restore_points_requested, restore_rules_requested,
 	restore_clusters_requested, restore_settings_requested, restore_crl_requested, restore_roster_requested,
-	restore_ticket_requested;
+	restore_ticket_requested, backup_list_requested;
 verb_peer_fn backup_reports_received, backup_commit_received, backup_committed_received, backup_retention_delegated,
 	key_exchange_wanted, key_exchange_received, capture_activity_heard, log_archiver_reported, restore_alive_heard;
 /* compliance/ */

@@ -16,6 +16,12 @@ struct txn_counts {
 	uint64_t tombstones; /* Records of aborted transactions. */
 	uint64_t oldest;     /* The lowest version of a piece; 0 if there is none. */
 };
+struct txn_locks {
+	uint64_t transactions, keys;
+	uint64_t oldest;  /* The lowest version of a piece; 0 if there is none. */
+	uint64_t awaited; /* At the leader: a shard for which a stalled transaction waits; 0 if there is none. */
+};
+struct txn_locks driver_txn_locks(const struct driver *driver, uint64_t now_ns);
 struct txn_counts driver_txn_counts(const struct driver *driver);
 /* Pieces and records of commits. It returns to 0 soon after the last transaction. */
 size_t driver_txn_count(const struct driver *driver);

@@ -451,6 +451,24 @@ static uint64_t awaited_shard(const struct txn_record *record)
 	return 0;
 }
 
+struct txn_locks driver_txn_locks(const struct driver *driver, uint64_t now_ns)
+{
+	struct txn_locks locks = { .oldest = driver_txn_counts(driver).oldest };
+
+	if (driver->intents.table == NULL)
+		return locks;
+	locks.keys = driver->intents.table->locks.count;
+	LIST_EACH_SAFE(link, &driver->intents.table->open)
+	{
+		const struct txn_record *record = LIST_ENTRY(link, struct txn_record, link);
+
+		locks.transactions++;
+		if (locks.awaited == 0 && ms_since(record->touched_ns, now_ns) >= STALLED_MS)
+			locks.awaited = awaited_shard(record);
+	}
+	return locks;
+}
+
 static void check_records(struct list *records, uint64_t now_ns, struct check_txns *txns)
 {
 	LIST_EACH_SAFE(link, records)

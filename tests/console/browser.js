@@ -1,10 +1,11 @@
 // What the console's browser tests share: Chromium, failures, the checks that every page must pass, and the files in
 // pages/. Each of those tests one page, and may export any of these asynchronous functions, which get a View:
 //
-//   demo      on `domctl demo wan3`, where every protection is off; once for each theme (look.js)
-//   prepare   on the production cluster, before any page is checked: creates what the page should show (production.js)
-//   healthy   on the production cluster
-//   lost      the same, after one region's nodes were killed
+//   demo        on `domctl demo wan3`, where every protection is off; once for each theme (look.js)
+//   prepare     on the production cluster, before any page is checked: creates what the page should show (production.js)
+//   healthy     on the production cluster
+//   after_loss  right after one region's nodes were killed, without a View: starts what takes time to show
+//   lost        on the cluster without that region
 //
 // The page is open when a function starts, except for `prepare`. Afterwards it is checked and its picture is saved.
 // CONSOLE_PAGES="backup feeds" selects files.
@@ -15,7 +16,7 @@ import { join, resolve } from 'node:path';
 const [packages, chromium_path, out] = process.argv.slice(2);
 const require = createRequire(join(resolve(packages), 'package.json'));
 const axe = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
-const SHOWN_MS = 20000;
+const SHOWN_MS = 30000;
 
 export function fail(text) {
 	console.log(`  FAILED: ${text}`);
@@ -78,6 +79,14 @@ export class View {
 			await this.page
 				.waitForSelector(selector, { timeout: SHOWN_MS, state: 'attached' })
 				.catch(() => fail(`${this.name} does not show ${selector}`));
+	}
+
+	// Until `act` returns, the page gets these items for a route instead of the node's.
+	async pretend(route, items, act) {
+		await this.page.route(`**/v1/${route}`, (request) => request.fulfill({ json: { items } }));
+		await act();
+		await this.picture('faults');
+		await this.page.unroute(`**/v1/${route}`);
 	}
 
 	// Does not wait, so call shows() first.

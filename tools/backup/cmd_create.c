@@ -228,8 +228,8 @@ static void print_status(const json_t *status, bool wide)
 		{ .title = "AS OF", .field = "last_backup_at" }, { .title = "ARCHIVE", .field = "archive" },
 		{ .title = "LAG", .field = "lag_us", .right = true, .form = FORM_MS },
 		{ .title = "FAILURES", .field = "failures", .right = true },
-		{ .title = "LAST FULL", .field = "last_full_at", .wide = true }, { .title = "ERROR", .field = "error" },
-		{ 0 } };
+		{ .title = "LAST FULL", .field = "last_full_at", .wide = true },
+		{ .title = "PROBLEM", .field = "problem" }, { 0 } };
 	static const struct column recent_columns[] = { { .title = "BACKUP", .field = "id" },
 		{ .title = "STARTED", .field = "started_at" }, { .title = "BY", .field = "trigger" },
 		{ .title = "TYPE", .field = "type" }, { .title = "STATE", .field = "state" },

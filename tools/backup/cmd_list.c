@@ -1,4 +1,5 @@
 /* domctl backup list and show. */
+#include "client/view/backup_list.h"
 #include "tools/backup/inventory.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -12,46 +13,6 @@ static void add_sizes(json_t *item)
 	set(item, "restore_size", json_size_text(field_u64(item, "restore_bytes")));
 }
 
-static bool same_field(const json_t *a, const json_t *b, const char *name)
-{
-	return json_equal(json_object_get(a, name), json_object_get(b, name));
-}
-
-/* Extends a window that the policy's interval overlaps, or adds one. Times compare as text. */
-static void merge_window(json_t *windows, const json_t *backup, const json_t *policy, const char *from, const char *to)
-{
-	const char *id = field_text(backup, "id");
-	json_t *added = json_pack("{ss ss ss# ss ss}", "policy", field_text(policy, "policy"), "target",
-		field_text(backup, "target"), "cluster", id, (int)strcspn(id, "-"), "from", from, "to", to);
-
-	for (size_t i = 0; i < json_array_size(windows) && added; i++) {
-		json_t *window = json_array_get(windows, i);
-
-		if (!same_field(window, added, "policy") || !same_field(window, added, "target") ||
-			!same_field(window, added, "cluster") || strcmp(from, field_text(window, "to")) > 0 ||
-			strcmp(to, field_text(window, "from")) < 0)
-			continue;
-		if (strcmp(to, field_text(window, "to")) > 0)
-			set(window, "to", json_string(to));
-		json_decref(added);
-		added = NULL;
-	}
-	if (added)
-		json_array_append_new(windows, added);
-}
-
-static void merge_windows(json_t *windows, const json_t *backup, const json_t *policy)
-{
-	const json_t *except = json_object_get(policy, "not_restorable");
-	const char *from = field_text(policy, "restorable_from");
-
-	for (size_t i = 0; i < json_array_size(except); i++) {
-		merge_window(windows, backup, policy, from, field_text(json_array_get(except, i), "from"));
-		from = field_text(json_array_get(except, i), "to");
-	}
-	merge_window(windows, backup, policy, from, field_text(policy, "restorable_to"));
-}
-
 static void print_list(const struct invocation *invocation, json_t *items)
 {
 	static const struct column columns[] = { { .title = "ID", .field = "id" }, { .title = "TIME", .field = "time" },
@@ -63,19 +24,14 @@ static void print_list(const struct invocation *invocation, json_t *items)
 	static const struct column window_columns[] = { { .title = "POLICY", .field = "policy" },
 		{ .title = "TARGET", .field = "target" }, { .title = "CLUSTER ID", .field = "cluster" },
 		{ .title = "RESTORABLE FROM", .field = "from" }, { .title = "TO", .field = "to" }, { 0 } };
-	json_t *windows = json_array();
+	json_t *windows = backup_list_periods(items);
 
 	for (size_t i = 0; i < json_array_size(items); i++) {
 		json_t *item = json_array_get(items, i), *names = json_array();
 		const json_t *policies = json_object_get(item, "policies");
 
-		for (size_t j = 0; j < json_array_size(policies); j++) {
-			const json_t *policy = json_array_get(policies, j);
-
-			json_array_append(names, json_object_get(policy, "policy"));
-			if (json_is_string(json_object_get(policy, "restorable_from")))
-				merge_windows(windows, item, policy);
-		}
+		for (size_t j = 0; j < json_array_size(policies); j++)
+			json_array_append(names, json_object_get(json_array_get(policies, j), "policy"));
 		set(item, "names", names);
 		add_sizes(item);
 	}

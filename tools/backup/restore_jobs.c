@@ -389,61 +389,14 @@ int restore_wait(struct session *session, struct restore_reports *reports)
 
 /* --- results ------------------------------------------------------------------------------------------------ */
 
-/* A version can be ahead of the clock, but no state is later than the start of its restore. */
-static uint64_t as_of_us(const struct restore_plan *plan, const struct restore_report *report)
-{
-	const uint64_t version_us = backup_cut_us(report->request.source.version),
-		       started_us = report->progress.started_us;
-
-	for (uint32_t i = 0; plan != NULL && i < plan->part_count; i++) {
-		if (strcmp(plan->parts[i].source.policy, report->request.source.policy) == 0)
-			return plan->parts[i].as_of_us;
-	}
-	return started_us != 0 && started_us < version_us ? started_us : version_us;
-}
-
-static json_t *cluster_id_json(const uint8_t cluster[LINEAGE_ID_SIZE])
-{
-	char text[2 * LINEAGE_ID_SIZE + 1];
-
-	hex_encode(text, sizeof(text), bytes_of(cluster, LINEAGE_ID_SIZE));
-	return json_string(text);
-}
-
 static json_t *report_json(
 	const struct session *session, const struct restore_plan *plan, const struct restore_report *report)
 {
-	static const char *const states[] = { "", "queued", "running", "complete", "failed", "cancelled" };
-	static const char *const scopes[] = {
-		[RESTORE_ALL] = "all", [RESTORE_PREFIX] = "prefix", [RESTORE_SUBJECT] = "subject"
-	};
-	static const char *const counts[RESTORE_COUNTS] = { "written", "replaced", "unchanged", "differing", "expired",
-		"excluded", "refused", "subjects", "bytes" };
-	const struct restore_progress *progress = &report->progress;
-	const struct restore_source *source = &report->request.source;
-	const struct map_node *node = map_node_find(session->map, report->node);
-	char label[RESTORE_LABEL_MAX];
-	json_t *item = json_object();
+	json_t *item = restore_item(session->map, report->node, &report->request, &report->progress);
 
-	set(item, "id", json_id(report->request.id));
-	set(item, "policy", json_string(source->policy));
-	set(item, "backup", json_string(restore_label(source, label)));
-	set(item, "target", json_string(source->target));
-	set(item, "scope", json_string(scopes[report->request.selection.scope]));
-	set(item, "from_cluster", cluster_id_json(source->cluster));
-	set(item, "into_cluster", cluster_id_json(session->map->cluster));
-	set(item, "as_of", json_time_us(as_of_us(plan, report)));
-	set(item, "node", node != NULL ? json_string(node->place.text) : json_null());
-	set(item, "state", json_string(states[progress->state]));
-	set(item, "dry_run", json_boolean(report->request.mode != RESTORE_WRITE));
-	set(item, "started", json_time_us(progress->started_us));
-	set(item, "ended", json_time_us(progress->ended_us));
-	set(item, "percent",
-		json_integer(progress->total > 0 ? (json_int_t)(100 * progress->done / progress->total) : 0));
-	for (unsigned i = 0; i < RESTORE_COUNTS; i++) {
-		set(item, counts[i], json_integer((json_int_t)progress->counts[i]));
-	}
-	set(item, "cause", progress->cause[0] != '\0' ? json_string(progress->cause) : json_null());
+	for (uint32_t i = 0; plan != NULL && i < plan->part_count; i++)
+		if (strcmp(plan->parts[i].source.policy, report->request.source.policy) == 0)
+			set(item, "as_of", json_time_us(plan->parts[i].as_of_us));
 	return item;
 }
 

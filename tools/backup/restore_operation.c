@@ -153,16 +153,13 @@ static int catch_up_with_meta(struct session *session)
 int restore_list_records(struct session *session, uint64_t id, struct restore_reports *reports)
 {
 	const int code = catch_up_with_meta(session);
-	const uint64_t oldest_us = clock_wall_us() - UINT64_C(1000000) * RESTORE_KEPT_S;
 	const struct restore_table *table = session->map->restores;
 
 	reports->recorded = true;
 	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
 		const struct restore_task *tasks = restore_tasks_of(table, record);
-		bool recent = !restore_record_ended(table, record);
+		const bool recent = restore_is_listed(table, record, clock_wall_us());
 
-		for (uint32_t i = 0; i < record->task_count; i++)
-			recent = recent || tasks[i].progress.ended_us >= oldest_us;
 		for (uint32_t i = 0; (id == 0 ? recent : record->request.id == id) && i < record->task_count; i++) {
 			struct restore_report *report = restore_add_report(reports, tasks[i].node);
 

@@ -6,6 +6,7 @@
 
 #include <jansson.h>
 
+#include "client/view/restore.h"
 #include "policy/restore_table.h"
 #include "tools/cli/form.h"
 #include "tools/cli/session.h"
@@ -50,8 +51,6 @@ struct restore_reports {
 	bool recorded;			 /* They are parts of records in the map. */
 };
 
-enum { RESTORE_LABEL_MAX = 32 };
-const char *restore_label(const struct restore_source *source, char out[RESTORE_LABEL_MAX]);
 void *restore_must(void *memory); /* Aborts if it is NULL. */
 
 /* Sends a verb that reads the source's target to a node that uses it. */

@@ -17,15 +17,6 @@ enum {
 	FLUSH_TIMEOUT_MS = 1000,
 };
 
-const char *restore_label(const struct restore_source *source, char out[RESTORE_LABEL_MAX])
-{
-	char cluster[16];
-
-	hex_encode(cluster, sizeof(cluster), bytes_of(source->cluster, 4));
-	snprintf(out, RESTORE_LABEL_MAX, "%.8s-%" PRIu64, cluster, source->backup);
-	return out;
-}
-
 bool choice_names_policy(const struct choice *choice, const char *policy)
 {
 	for (int at = -1; (at = flag_next(choice->invocation, "policy", at)) >= 0;) {

@@ -6,7 +6,6 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "policy/backup_secrets.h"
-#include "policy/backup_users.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 
@@ -92,21 +91,6 @@ void task_call_finish(struct task_call *call)
 		fputs("\r\033[K", stderr);
 	backup_wipe(call->body->data, call->body->size);
 	buffer_unref(call->body);
-}
-
-void nodes_by_nearness(const struct cluster_map *map, const struct place *place, uint32_t order[MAP_NODES_MAX])
-{
-	uint32_t count = 0;
-
-	for (unsigned nearness = PLACE_DEPTH_MAX + 1; nearness-- > 0;)
-		for (uint32_t i = 0; i < map->node_count; i++)
-			if (backup_nearness(&map->nodes[i].place, place) == nearness &&
-				backup_node_is_trusted(map, &map->nodes[i]))
-				order[count++] = i;
-	for (uint32_t i = 0; i < map->node_count; i++)
-		if (!backup_node_is_trusted(map, &map->nodes[i]))
-			order[count++] = i;
-	assert(count == map->node_count);
 }
 
 static const char *error_code(enum status status)

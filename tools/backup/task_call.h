@@ -4,6 +4,7 @@
 
 #include "base/buffer.h"
 #include "policy/backup_task.h"
+#include "policy/backup_users.h"
 #include "tools/cli/session.h"
 
 struct task_call {
@@ -24,8 +25,6 @@ void task_call_start(
 /* Waits while the node reports that it is working, but not beyond a --timeout that was given. */
 void task_call_finish(struct task_call *call);
 
-/* Positions in the map's nodes, those nearest to the place first and those that are not trusted last. */
-void nodes_by_nearness(const struct cluster_map *map, const struct place *place, uint32_t order[MAP_NODES_MAX]);
 /* Runs the task on the nearest node that answers, may read the data and has the key. Returns an exit code, and has
  * printed the error under the heading `what` if that is not 0. */
 int task_run(struct session *session, const struct backup_target *target, struct backup_task *task, const char *what,

@@ -15,6 +15,8 @@ struct restore_jobs *restore_jobs_new(struct server *server) MUST; /* The node i
 void restore_jobs_stop(struct restore_jobs *jobs);
 void restore_jobs_free(struct restore_jobs *jobs);
 void restore_jobs_map_changed(struct restore_jobs *jobs); /* Accepts NULL. */
+/* The encoded jobs that are writing or verifying here, or have done so. NULL: out of memory. */
+struct buffer *restore_jobs_describe(struct restore_jobs *jobs) MUST;
 /* False if the message is not one of these verbs. Otherwise it has been answered. */
 bool restore_jobs_requested(
 	struct restore_jobs *jobs, uint64_t connection, const struct peer_identity *who, const struct message *message);

@@ -34,6 +34,7 @@ static enum status start(struct restore_jobs *jobs, struct bytes body, const cha
 struct query {
 	uint64_t id;   /* 0: every restore. */
 	bool own_jobs; /* RESTORE_OWN_JOBS */
+	bool brief;    /* Without rehashes. */
 };
 
 static bool matches(const struct job_entry *entry, uint64_t id)
@@ -108,7 +109,7 @@ static void encode_jobs(struct restore_jobs *jobs, struct query query, struct pa
 		const struct restore_progress progress = restore_outage_progress(&entry->job);
 
 		restore_progress_encode(&progress, packer);
-		pack_bytes(packer, buffer_bytes(entry->job.rehashes));
+		pack_bytes(packer, buffer_bytes(query.brief ? NULL : entry->job.rehashes));
 		pthread_mutex_unlock(&entry->job.gate.lock);
 	}
 }
@@ -131,6 +132,11 @@ static struct buffer *describe(struct restore_jobs *jobs, struct query query)
 		}
 		buffer_unref(answer);
 	}
+}
+
+struct buffer *restore_jobs_describe(struct restore_jobs *jobs)
+{
+	return describe(jobs, (struct query){ .own_jobs = true, .brief = true });
 }
 
 bool restore_jobs_requested(

@@ -224,27 +224,39 @@ static void pack_progress(const struct node *node, const struct backup_coordinat
 	}
 }
 
+struct buffer *backup_progress_of(const struct node *node)
+{
+	const struct backup_coordinator *coordinator = backup_control_state(node)->coordination.coordinator;
+	struct packer packer;
+
+	if (node_meta(node) == NULL || !driver_leads(node_meta(node)->driver))
+		return NULL;
+	pack_init(&packer, NULL, 0);
+	pack_progress(node, coordinator, &packer);
+	struct buffer *progress = buffer_new(packer.size);
+
+	if (progress == NULL)
+		return NULL;
+	pack_init(&packer, progress->data, progress->size);
+	pack_progress(node, coordinator, &packer);
+	return progress;
+}
+
 void backup_progress_requested(struct node *node, const struct verb_call *call)
 {
 	struct message reply;
-	struct packer packer;
 
 	if (node_meta(node) == NULL || !driver_leads(node_meta(node)->driver)) {
 		admin_not_leader(node, call->connection, call->request);
 		return;
 	}
-	const struct backup_coordinator *coordinator = coordinator_of(node);
-
-	pack_init(&packer, NULL, 0);
-	pack_progress(node, coordinator, &packer);
-	struct buffer *answer = buffer_new(packer.size);
+	(void)coordinator_of(node); /* Creates it, if this node has only just become the leader. */
+	struct buffer *answer = backup_progress_of(node);
 
 	if (answer == NULL) {
 		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
 		return;
 	}
-	pack_init(&packer, answer->data, answer->size);
-	pack_progress(node, coordinator, &packer);
 	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = buffer_bytes(answer);
 	node_reply(node, call->connection, &reply);

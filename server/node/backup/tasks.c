@@ -341,6 +341,16 @@ void backup_task_requested(struct node *node, const struct verb_call *call)
 		answer(task);
 }
 
+void backup_list_requested(struct node *node, const struct verb_call *call)
+{
+	struct backup_task request;
+
+	if (backup_task_decode(call->body, &request) && request.kind != BACKUP_TASK_LIST)
+		verb_reply(node, call, STATUS_DENIED, "this command can only list a backup target");
+	else
+		backup_task_requested(node, call);
+}
+
 static void start_retention(struct node *node, const struct backup_target *target, bool may_delegate)
 {
 	struct backup_task request = {

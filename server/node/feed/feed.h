@@ -10,6 +10,7 @@
  *   holder.c     one consumer at a time
  *   query.c      reading a queue on the pool, and which of its rows the shard owns
  *   retention.c  giving up on a feed, and removing its rows
+ *   status.c     backlogs, for the node's status
  *   service.c    timers and metrics */
 #ifndef DOMICILE_SERVER_NODE_FEED_FEED_H
 #define DOMICILE_SERVER_NODE_FEED_FEED_H
@@ -22,6 +23,7 @@
 struct buffer;
 struct feed_call;
 struct hosted;
+struct json_writer;
 struct node;
 
 /* Whether the replica has applied the feeds of this node's map, or of a newer one. */
@@ -36,5 +38,8 @@ struct buffer *feeds_sync_payload(const struct node *node, struct hosted *hosted
 void feed_readable(struct node *node, struct hosted *hosted, uint64_t token);
 void feed_proposed(struct node *node, struct hosted *hosted, uint64_t token, enum status status);
 void feed_call_free(struct node *node, struct feed_call *call);
+
+/* For the node's status: each feed's backlog in the shards that this node leads. */
+void feeds_json(const struct node *node, struct json_writer *json);
 
 #endif

@@ -9,16 +9,20 @@
 #include "base/build_commit.h"
 #include "base/json_writer.h"
 #include "base/units.h"
+#include "replication/group/hlc.h"
 #include "server/node/access/gate.h"
+#include "server/node/backup/backup.h"
 #include "server/node/compliance/erasure.h"
 #include "server/node/control/outside.h"
 #include "server/node/encryption/encryption.h"
+#include "server/node/feed/feed.h"
 #include "server/node/placement/moves.h"
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
+#include "server/replica/intents.h"
 #include "storage/disk.h"
 
-enum { STATUS_JSON_MAX = 1 << 20 };
+enum { STATUS_JSON_MAX = 1 << 20, STATUS_ENCODED_MAX = 64 << 10 };
 
 static const char *member_role_name(uint8_t role)
 {
@@ -72,6 +76,22 @@ static void status_members(const struct hosted *hosted, uint64_t durable, struct
 	json_end(json);
 }
 
+/* Without the transactions' IDs, since knowing one is the right to resolve it. */
+static void status_locks(const struct node *node, const struct hosted *hosted, struct json_writer *json)
+{
+	const struct txn_locks locks = driver_txn_locks(hosted->driver, node->time.now_ns);
+	const uint64_t since_us = hlc_wall_us(locks.oldest), now_us = node_time(node).wall_us;
+
+	if (locks.transactions == 0)
+		return;
+	json_begin_object(json, "locks");
+	json_write_u64(json, "transactions", locks.transactions);
+	json_write_u64(json, "keys", locks.keys);
+	json_write_u64(json, "oldest_ms", since_us < now_us ? (now_us - since_us) / 1000 : 0);
+	json_write_id(json, "awaited", locks.awaited);
+	json_end(json);
+}
+
 static void status_replica(const struct node *node, const struct hosted *hosted, struct json_writer *json)
 {
 	static const char *const roles[] = { "none", "follower", "precandidate", "candidate", "leader" };
@@ -104,6 +124,7 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 		json_write_string(json, "state", "locked");
 	if (status.role == GROUP_LEADER) {
 		status_copies(node, hosted, json);
+		status_locks(node, hosted, json);
 		if (status.degraded)
 			json_write_bool(json, "degraded", true);
 		json_write_u64(json, "due_index", lag_due_index(node, hosted));
@@ -244,9 +265,31 @@ static void status_peers(const struct node *node, struct json_writer *json)
 	json_end(json);
 }
 
-static struct buffer *status_make(const struct node *node, bool slow)
+/* Releases `encoded`, which may be NULL. One that is too large is left out, and so is unknown to the reader. */
+static void status_encoded(const char *name, struct buffer *encoded, struct json_writer *json)
+{
+	if (encoded != NULL && encoded->size <= STATUS_ENCODED_MAX)
+		json_write_hex(json, name, buffer_bytes(encoded));
+	buffer_unref(encoded);
+}
+
+/* For administrators, auditors and other nodes, whose HTTP ports show it to the same. */
+static void status_progress(const struct node *node, struct json_writer *json)
+{
+	if (!node->running)
+		return;
+	status_encoded("backup_progress", backup_progress_of(node), json);
+	if (node->io.restore_jobs != NULL)
+		status_encoded("restore_jobs", node->io.restore_jobs(node->io.arg), json);
+	feeds_json(node, json);
+}
+
+enum status_reader { STATUS_FOR_CLIENT, STATUS_FOR_OPERATOR, STATUS_FOR_VIEWER };
+
+static struct buffer *status_make(const struct node *node, enum status_reader reader)
 {
 	const struct cluster_map *map = node_map_in_force(node);
+	const bool slow = reader != STATUS_FOR_CLIENT;
 	struct buffer *buffer = buffer_new(STATUS_JSON_MAX);
 	struct text text;
 	struct json_writer *json = &(struct json_writer){ .text = &text };
@@ -264,6 +307,8 @@ static struct buffer *status_make(const struct node *node, bool slow)
 		status_latency(node, json);
 	status_peers(node, json);
 	encryption_json(node, slow, json);
+	if (reader == STATUS_FOR_VIEWER)
+		status_progress(node, json);
 	json_begin_array(json, "replicas");
 	for (size_t i = 0; i < node->table_size; i++)
 		if (node->table[i] != NULL && text.size + 4096 <= text.capacity)
@@ -291,12 +336,19 @@ static struct buffer *status_make(const struct node *node, bool slow)
 struct buffer *node_status(struct node *node, struct node_time time)
 {
 	node_enter(node, time);
-	return status_make(node, true);
+	return status_make(node, STATUS_FOR_VIEWER);
+}
+
+static enum status_reader reader_of(const struct node *node, const struct peer_identity *who)
+{
+	if ((node_access_roles(node, who) & (ACCESS_ROLE_ADMIN | ACCESS_ROLE_AUDITOR)) != 0)
+		return STATUS_FOR_VIEWER;
+	return node_access_may_inspect(node, who) ? STATUS_FOR_OPERATOR : STATUS_FOR_CLIENT;
 }
 
 void node_status_requested(struct node *node, const struct verb_call *call)
 {
-	struct buffer *status = status_make(node, node_access_may_inspect(node, call->who));
+	struct buffer *status = status_make(node, reader_of(node, call->who));
 	struct message reply = { .kind = MESSAGE_REPLY, .request = call->request };
 
 	if (status == NULL) {
@@ -318,7 +370,7 @@ void node_ask_status(struct node *node, uint64_t peer)
 
 void node_status_asked(struct node *node, uint64_t from, struct bytes body)
 {
-	struct buffer *status = status_make(node, true);
+	struct buffer *status = status_make(node, STATUS_FOR_VIEWER);
 
 	(void)body;
 	if (status != NULL)

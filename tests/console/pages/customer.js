@@ -1,7 +1,7 @@
 // The Customer page, and the rights and places that its routes enforce. See ../browser.js.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { check, View } from '../browser.js';
-import { call, domctl, eventually, fits, http_of, scratch_file } from '../routes.js';
+import { app, call, domctl, eventually, fits, http_of, scratch_file } from '../routes.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 const ADA = `cust/${MARKUP}ä`,
@@ -11,8 +11,6 @@ const ADA = `cust/${MARKUP}ä`,
 const path = encodeURIComponent;
 const tokens = {};
 let receipt;
-
-const app = (region, ...words) => domctl('--certs', process.env.PRODUCTION_APP, '--as-region', region, ...words);
 
 export async function prepare() {
 	for (const name of ['support', 'shop']) {

@@ -122,6 +122,8 @@ static const struct sample {
 	{ "/", "GET /", 0, false, NULL },
 	{ "/v1/explain", "GET /v1/explain?key=k", R | W | H | AUDITOR, false, NULL },
 	{ "/v1/watch", "HEAD /v1/watch", AUDITOR, false, NULL },
+	{ "/v1/backup-periods", "GET /v1/backup-periods", AUDITOR, false, NULL },
+	{ "/v1/feed-status", "GET /v1/feed-status", AUDITOR, false, NULL },
 	{ "/v1/", "GET /v1/policies", AUDITOR, false, NULL },
 	{ "/v1/security", "GET /v1/security", AUDITOR, true, NULL },
 	{ "/v1/receipt-check", "POST /v1/receipt-check?name=k", AUDITOR, true, "{}" },

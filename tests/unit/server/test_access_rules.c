@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "config/access_file.h"
+#include "policy/backup_task.h"
 #include "policy/access/admin_rules.h"
 #include "policy/alias.h"
 #include "policy/access_log/find.h"
@@ -124,6 +125,7 @@ static const struct {
 	{ "accesslog.list", "AU" },
 	{ "accesslog.read", "AU" },
 	{ "backup.exclusions", "Agen" },
+	{ "backup.list", "AUgen" },
 	{ "backup.logs.access", "AU" },
 	{ "backup.logs.catalog", "AUO" },
 	{ "backup.logs.ledger", "AUO" },
@@ -512,6 +514,25 @@ static void test_access_records_go_only_to_nodes_of_the_policy(void **state)
 	assert_int_equal(find_records(&outside, "one"), STATUS_RESIDENCY_REFUSED);
 }
 
+static void test_a_node_can_only_list_a_backup_target(void **state)
+{
+	static struct backup_task task = { .target = "none" };
+	static uint8_t body[sizeof(task) + 64];
+	const struct caller *node = &callers[COUNT(callers) - 1];
+	struct packer packer;
+
+	(void)state;
+	for (task.kind = BACKUP_TASK_LIST; task.kind <= BACKUP_TASK_PRUNE; task.kind++) {
+		task.policy[0] = task.kind == BACKUP_TASK_VERIFY ? 'p' : '\0';
+		pack_init(&packer, body, sizeof(body));
+		backup_task_encode(&task, &packer);
+		struct message message = { .kind = MESSAGE_ADMIN,
+			.admin = { .verb = bytes_text(BACKUP_VERB_LIST), .body = pack_result(&packer) } };
+
+		assert_int_equal(send_as(node, &message), task.kind == BACKUP_TASK_LIST ? STATUS_OK : STATUS_DENIED);
+	}
+}
+
 static bool change_exists(uint8_t kind)
 {
 	static struct change change = { .kind = CHANGE_CANCEL };
@@ -603,6 +624,7 @@ int main(void)
 		cmocka_unit_test(test_the_fast_read_path_needs_the_right),
 		cmocka_unit_test(test_only_a_writer_of_the_key_excludes_it_from_backups),
 		cmocka_unit_test(test_verbs),
+		cmocka_unit_test(test_a_node_can_only_list_a_backup_target),
 		cmocka_unit_test(test_access_records_go_only_to_nodes_of_the_policy),
 		cmocka_unit_test(test_changes),
 		cmocka_unit_test(test_only_administrators_change_rights),

@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <unistd.h>
 
+#include "policy/restore_table.h"
 #include "tools/admin/cmd_debug.c"
 #include "tools/admin/tar.c"
 
@@ -18,6 +19,7 @@ static struct map_region region = { .name = "eu-west-1" };
 static struct map_node nodes[2] = { { .id = 1 }, { .id = 2 } };
 static struct map_binding bindings[2];
 static struct map_operation operation;
+static struct restore_table restores;
 static struct cluster_map map = { .name = "acme",
 	.hash_secret = { 1, 2, 3 },
 	.regions = &region,
@@ -28,6 +30,7 @@ static struct cluster_map map = { .name = "acme",
 	.policy_count = 1,
 	.bindings = bindings,
 	.binding_count = 2,
+	.restores = &restores,
 	.operations = &operation,
 	.operation_count = 1 };
 
