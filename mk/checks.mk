@@ -53,7 +53,7 @@ help:
 	  'make bench-deps         install the benchmark dependencies' \
 	  'make clean' \
 	  '' \
-	  'Variables:           VARIANT=release|debug|asan|ubsan|tsan  CC=gcc|clang  BUILD=dir  V=1'
+	  'Variables:           VARIANT=release|debug|asan|ubsan|tsan  CC=gcc|clang  BUILD=dir  V=1  BUILD_COMMIT=id (without git)'
 
 # --- dependencies --------------------------------------------------------------------------------
 # package=probe: what proves that it is there (tests/checks/deps).
