@@ -187,8 +187,10 @@ install: all
 	$(Q)$(INSTALL) -m 644 deploy/domiciled.service $(DESTDIR)$(PREFIX)/lib/systemd/system/
 	$(Q)$(INSTALL) -m 644 deploy/domicile.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/domicile.conf
 	$(Q)$(INSTALL) -m 644 deploy/domicile.tmpfiles $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/domicile.conf
-	$(Q)for file in $$(find README.md docs deploy/README.md deploy/production.yaml deploy/kubernetes -type f ! -name '*.pyc'); do \
-	  $(INSTALL) -D -m $$([ -x $$file ] && echo 755 || echo 644) $$file $(DESTDIR)$(PREFIX)/share/doc/domicile/$$file || exit 1; done
+	$(Q)$(INSTALL) -d $(DESTDIR)$(PREFIX)/share/doc/domicile/deploy
+	$(Q)tar -cf $(OUT)/manual.tar --exclude=__pycache__ --mode=u=rwX,go=rX README.md docs \
+	  deploy/README.md deploy/production.yaml deploy/kubernetes
+	$(Q)tar -xpf $(OUT)/manual.tar --no-same-owner -C $(DESTDIR)$(PREFIX)/share/doc/domicile && rm $(OUT)/manual.tar
 	$(Q)$(INSTALL) -D -m 644 -t $(DESTDIR)$(PREFIX)/share/domicile/prometheus deploy/prometheus/rules.yml
 	$(Q)$(INSTALL) -D -m 644 -t $(DESTDIR)$(PREFIX)/share/domicile/grafana deploy/grafana/domicile.json
 	$(Q)for folder in prometheus grafana; do \
