@@ -26,7 +26,7 @@ static bool mix_next(void *arg, uint32_t connection, uint64_t planned_ns, struct
 {
 	struct mix *mix = arg;
 	char *key = operation->memory;
-	uint64_t number = prng_below(&mix->prng, mix->keys), stamp = prng_next(&mix->prng);
+	uint64_t number = prng_below(&mix->prng, mix->keys);
 	const size_t prefix_size = strlen(mix->prefix);
 
 	(void)connection;
@@ -36,8 +36,12 @@ static bool mix_next(void *arg, uint32_t connection, uint64_t planned_ns, struct
 		(dom_bytes){ key, prefix_size + digits_write(key + prefix_size, mix->key_size - prefix_size, number) };
 	operation->class = prng_below(&mix->prng, 100) < mix->reads_percent ? CLASS_GET : CLASS_PUT;
 	operation->kind = operation->class == CLASS_GET ? LOAD_GET : LOAD_PUT;
-	/* Values differ, so that compression has no easy time. */
-	memcpy(mix->value, &stamp, mix->value_size < sizeof(stamp) ? mix->value_size : sizeof(stamp));
+	/* Every byte is new: a part shared between values would compress in table blocks and peer frames. */
+	for (uint64_t at = 0; operation->class == CLASS_PUT && at < mix->value_size; at += sizeof(uint64_t)) {
+		const uint64_t word = prng_next(&mix->prng);
+
+		memcpy(mix->value + at, &word, sizeof(word));
+	}
 	operation->value = (dom_bytes){ mix->value, mix->value_size };
 	return true;
 }
@@ -104,11 +108,9 @@ int bench_throughput(int argc, char **argv)
 		return 2;
 	}
 	prng_seed(&mix.prng, mix.seed);
-	mix.value = malloc(mix.value_size + 1);
+	mix.value = malloc(mix.value_size + sizeof(uint64_t)); /* mix_next() writes whole words. */
 	if (mix.value == NULL)
 		return DOM_NO_MEMORY;
-	for (uint64_t i = 0; i < mix.value_size; i++)
-		mix.value[i] = (uint8_t)prng_next(&mix.prng);
 	code = run_workload(&run, "Throughput", "throughput", &workload, &result, json_object());
 	if (json_file != NULL && (code == 0 || code == RUN_CHECK_FAILED)) {
 		int written = write_json(json_file, &run, &mix, &result);
