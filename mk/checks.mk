@@ -35,7 +35,7 @@ help:
 	  'make fresh           JOB=readme|tutorial|packages|arm64 in a new Debian root; DEBIAN=bookworm|trixie; root' \
 	  'make tsan-lan3       three nodes under ThreadSanitizer' \
 	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \
-	  'make bench-throughput   writes per second, compared with etcd (etcd-server golang-go golang-etcd-server-dev)' \
+	  'make bench-throughput   writes per second, compared with etcd; PEERS="etcd mongodb valkey"' \
 	  'make bench-txn          cross-shard transactions, compared with single writes and etcd; PARTS= ROUNDS=' \
 	  'make bench-redis        the Redis protocol, compared with redis-server (make test-deps); ROUNDS= READS=local' \
 	  'make bench-drivers      the language drivers, compared with C, redis-py and ioredis; ROUNDS=' \

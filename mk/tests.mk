@@ -264,6 +264,8 @@ bench-feed: all
 .PHONY: bench-geo bench-deps
 BENCH_DEPS := etcd-server=cmd:etcd etcd-client=cmd:etcdctl golang-go=cmd:go \
 	golang-etcd-server-dev=file:/usr/share/gocode/src/go.etcd.io/etcd/clientv3 gnuplot-nox=cmd:gnuplot \
+	golang-mongodb-mongo-driver-dev=file:/usr/share/gocode/src/go.mongodb.org/mongo-driver \
+	golang-github-gomodule-redigo-dev=file:/usr/share/gocode/src/github.com/gomodule/redigo \
 	python3-hiredis=file:/usr/lib/python3/dist-packages/hiredis
 bench-deps:
 	$(Q)tests/checks/deps $(BENCH_DEPS)

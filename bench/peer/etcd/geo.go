@@ -24,6 +24,7 @@ import (
 	"sync"
 	"time"
 
+	"../load"
 	"go.etcd.io/etcd/clientv3"
 	"golang.org/x/sys/unix"
 )
@@ -60,7 +61,7 @@ type geoWorker struct {
 func bootNs() int64 {
 	var at unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &at); err != nil {
-		die(err)
+		load.Check(err)
 	}
 	return at.Nano()
 }
@@ -87,12 +88,12 @@ func geoFlags(arguments []string) *geoWorker {
 		set.String(name, "", "of other workers")
 	}
 	if err := set.Parse(arguments); err != nil {
-		die(err)
+		load.Check(err)
 	}
 	for _, share := range strings.Split(*mix, ",") {
 		pair := strings.SplitN(share, "=", 2)
 		if len(pair) != 2 || (pair[0] != "put" && pair[0] != "strong") {
-			die(fmt.Errorf("etcd has puts and strong gets only: %s", *mix))
+			load.Check(fmt.Errorf("etcd has puts and strong gets only: %s", *mix))
 		}
 		if pair[0] == "put" {
 			w.putPercent, _ = strconv.Atoi(pair[1])
@@ -103,10 +104,10 @@ func geoFlags(arguments []string) *geoWorker {
 		w.index++
 	}
 	if w.index == len(w.regions) {
-		die(fmt.Errorf("DOMBENCH_REGIONS does not name %s", w.region))
+		load.Check(fmt.Errorf("DOMBENCH_REGIONS does not name %s", w.region))
 	}
 	if *filled {
-		die(fmt.Errorf("--filled is not for etcd"))
+		load.Check(fmt.Errorf("--filled is not for etcd"))
 	}
 	w.value = make([]byte, w.valueBytes)
 	rand.New(rand.NewSource(int64(w.seed))).Read(w.value)
@@ -137,7 +138,7 @@ func (w *geoWorker) operate(client *clientv3.Client, class, fill int, key uint64
 		} else if err == nil {
 			r.version = uint64(answer.Kvs[0].ModRevision)
 			if r.value, err = strconv.ParseUint(string(answer.Kvs[0].Value[:valueDigits]), 16, 64); err != nil {
-				die(err)
+				load.Check(err)
 			}
 		}
 	}
@@ -191,7 +192,7 @@ func (w *geoWorker) load(startNs int64) {
 func (w *geoWorker) measureRtt(when string) {
 	file, err := os.OpenFile(filepath.Join(w.out, w.region, "rtt.tsv"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
-		die(err)
+		load.Check(err)
 	}
 	defer file.Close()
 	for _, region := range w.regions {
@@ -220,14 +221,14 @@ func writeJSON(path string, value interface{}) {
 		err = ioutil.WriteFile(path, text, 0o644)
 	}
 	if err != nil {
-		die(err)
+		load.Check(err)
 	}
 }
 
 func (w *geoWorker) writeRecords() {
 	file, err := os.Create(filepath.Join(w.out, w.region, "records.tsv"))
 	if err != nil {
-		die(err)
+		load.Check(err)
 	}
 	sort.Slice(w.records, func(a, b int) bool { return w.records[a].answeredNs < w.records[b].answeredNs })
 	out := bufio.NewWriter(file)
@@ -237,10 +238,10 @@ func (w *geoWorker) writeRecords() {
 			r.version, r.plannedNs, r.sentNs, r.answeredNs)
 	}
 	if err := out.Flush(); err != nil {
-		die(err)
+		load.Check(err)
 	}
 	if err := file.Close(); err != nil {
-		die(err)
+		load.Check(err)
 	}
 }
 
@@ -287,11 +288,11 @@ func (w *geoWorker) report(startNs int64, cpu float64, leaders [2]string) {
 func geo(arguments []string) {
 	w := geoFlags(arguments)
 	endpoint := os.Getenv("ETCDCTL_ENDPOINTS")
-	config := tlsConfig(os.Getenv("ETCDCTL_CACERT"), os.Getenv("ETCDCTL_CERT"), os.Getenv("ETCDCTL_KEY"))
+	config := load.TLSConfig(os.Getenv("ETCDCTL_CACERT"), os.Getenv("ETCDCTL_CERT"), os.Getenv("ETCDCTL_KEY"))
 	for i := 0; i < w.connections; i++ {
 		client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(endpoint, ","), TLS: config, DialTimeout: 5 * time.Second})
 		if err != nil {
-			die(err)
+			load.Check(err)
 		}
 		defer client.Close()
 		w.clients = append(w.clients, client)
@@ -303,14 +304,14 @@ func geo(arguments []string) {
 	fmt.Println("ready")
 	var startNs int64
 	if _, err := fmt.Scanf("go %d\n", &startNs); err != nil {
-		die(fmt.Errorf("nobody said go: %v", err))
+		load.Check(fmt.Errorf("nobody said go: %v", err))
 	}
 	go func() { // the CPU of the measured time only
 		time.Sleep(time.Duration(startNs + int64(w.warmup)*int64(time.Second) - bootNs()))
-		cpuAtBegin <- cpuSeconds()
+		cpuAtBegin <- load.CPUSeconds()
 	}()
 	w.load(startNs)
-	cpu := (cpuSeconds() - <-cpuAtBegin) / float64(w.seconds)
+	cpu := (load.CPUSeconds() - <-cpuAtBegin) / float64(w.seconds)
 	w.measureRtt("after")
 	leaders[1] = w.leader()
 	w.report(startNs, cpu, leaders)
