@@ -39,6 +39,12 @@ static void set_value(struct geo_worker *worker, struct load_operation *operatio
 	step->value = ((uint64_t)worker->region + 1) << 40 | ++worker->values;
 	snprintf(digits, sizeof(digits), "%016" PRIx64, step->value);
 	memcpy(worker->value, digits, VALUE_DIGITS);
+	/* Fresh bytes each time, or a batch of writes would compress. */
+	for (uint64_t at = VALUE_DIGITS; at < worker->settings->value_size; at += sizeof(uint64_t)) {
+		const uint64_t word = prng_next(&worker->prng), left = worker->settings->value_size - at;
+
+		memcpy(worker->value + at, &word, left < sizeof(word) ? left : sizeof(word));
+	}
 	operation->value = (dom_bytes){ worker->value, worker->settings->value_size };
 }
 
@@ -336,14 +342,12 @@ int geo_work(const struct geo_settings *settings)
 	}
 	snprintf(worker.directory, sizeof(worker.directory), "%s/%s", settings->out, settings->worker);
 	prng_seed(&worker.prng, settings->seed * GEO_REGIONS_MAX + worker.region);
-	worker.value = malloc(settings->value_size);
+	worker.value = calloc(1, settings->value_size);
 	worker.users = calloc(2 * settings->users, sizeof(struct geo_user));
 	if (worker.value == NULL || worker.users == NULL || !geo_roam_init(&worker)) {
 		fputs("dombench: out of memory\n", stderr);
 		return DOM_NO_MEMORY;
 	}
-	for (uint64_t i = 0; i < settings->value_size; i++)
-		worker.value[i] = (uint8_t)prng_next(&worker.prng);
 	code = run(&worker);
 	geo_facts_forget(&worker);
 	geo_roam_deinit(&worker);
