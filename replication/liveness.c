@@ -30,6 +30,7 @@ struct peer {
 	uint64_t heard_ns;
 	uint64_t electable_ns; /* By then, on our clock, its wait after a restart has ended. 0: no wait is known. */
 	uint64_t ping_at_ns;
+	uint64_t shared_ping_ns; /* When a ping was last sent with a pong. */
 	uint64_t ping_interval_us;
 	uint64_t held_epoch, held_until_ns;
 	uint64_t held_boot;	    /* of the process that gave held_epoch: epochs of two do not compare */
@@ -460,28 +461,7 @@ static void ponged(struct liveness *liveness, struct peer *peer, const struct me
 	rise(liveness, peer, supported, now_ns, out);
 }
 
-void liveness_received(struct liveness *liveness, uint64_t from_node, const struct message *message, uint64_t now_ns,
-	uint64_t map_epoch, struct liveness_effects *out)
-{
-	assert(out->count + 8 <= LIVENESS_EFFECTS_MAX);
-	if (from_node == 0 || from_node == liveness->config.node)
-		return;
-	struct peer *peer = peer_find(liveness, from_node);
-	if (message->kind == MESSAGE_PING) {
-		/* Whoever asks is answered: it may know of a common group before we do. */
-		if (!peer)
-			peer = peer_add(liveness, from_node, now_ns);
-		if (!peer)
-			return;
-		lapse(liveness, peer, now_ns, out);
-		pinged(liveness, peer, &message->ping, now_ns, map_epoch, out);
-	} else if (message->kind == MESSAGE_PONG && peer) {
-		lapse(liveness, peer, now_ns, out);
-		ponged(liveness, peer, &message->pong, now_ns, out);
-	}
-}
-
-/* The next ping: at the heartbeat, a quarter of it at random earlier; to who stays silent ever more rarely. */
+/* Sends a ping. The next is due after a heartbeat, or up to 5% earlier at random; ever later if the peer is silent. */
 static void ping(
 	struct liveness *liveness, struct peer *peer, uint64_t now_ns, uint64_t map_epoch, struct liveness_effects *out)
 {
@@ -500,7 +480,45 @@ static void ping(
 		peer->ping_interval_us =
 			2 * peer->ping_interval_us < longest_us ? 2 * peer->ping_interval_us : longest_us;
 	uint64_t interval_ns = peer->ping_interval_us * 1000;
-	peer->ping_at_ns = now_ns + interval_ns - prng_below(&liveness->prng, interval_ns / 4 + 1);
+	peer->ping_at_ns = now_ns + interval_ns - prng_below(&liveness->prng, interval_ns / 20 + 1);
+}
+
+/* Of two nodes, the one with the higher ID sends its ping together with its answer to the other's, so that a round
+ * takes three packets instead of four. Its timer is then set a little late, and fires only if the other's next ping is.
+ */
+static void ping_with_pong(
+	struct liveness *liveness, struct peer *peer, uint64_t now_ns, uint64_t map_epoch, struct liveness_effects *out)
+{
+	const uint64_t heartbeat_ns = liveness->config.heartbeat_us * 1000;
+
+	if (peer->node > liveness->config.node || peer->watches == 0 ||
+		now_ns - peer->shared_ping_ns < heartbeat_ns / 2)
+		return;
+	ping(liveness, peer, now_ns, map_epoch, out);
+	peer->shared_ping_ns = now_ns;
+	peer->ping_at_ns = now_ns + heartbeat_ns + heartbeat_ns / 8;
+}
+
+void liveness_received(struct liveness *liveness, uint64_t from_node, const struct message *message, uint64_t now_ns,
+	uint64_t map_epoch, struct liveness_effects *out)
+{
+	assert(out->count + 8 <= LIVENESS_EFFECTS_MAX);
+	if (from_node == 0 || from_node == liveness->config.node)
+		return;
+	struct peer *peer = peer_find(liveness, from_node);
+	if (message->kind == MESSAGE_PING) {
+		/* Whoever asks is answered: it may know of a common group before we do. */
+		if (!peer)
+			peer = peer_add(liveness, from_node, now_ns);
+		if (!peer)
+			return;
+		lapse(liveness, peer, now_ns, out);
+		pinged(liveness, peer, &message->ping, now_ns, map_epoch, out);
+		ping_with_pong(liveness, peer, now_ns, map_epoch, out);
+	} else if (message->kind == MESSAGE_PONG && peer) {
+		lapse(liveness, peer, now_ns, out);
+		ponged(liveness, peer, &message->pong, now_ns, out);
+	}
 }
 
 void liveness_expired(struct liveness *liveness, uint64_t now_ns, uint64_t map_epoch, struct liveness_effects *out)

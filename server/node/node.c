@@ -265,10 +265,13 @@ static void liveness_carry_out(struct node *node)
 	for (uint32_t i = 0; i < node->liveness_out->count; i++) {
 		const struct liveness_effect *effect = &node->liveness_out->at[i];
 
-		if (effect->kind == LIVENESS_SEND)
-			node->io.send(node->io.arg, effect->node, &effect->message);
-		else
+		if (effect->kind != LIVENESS_SEND) {
 			peer_changed(node, effect->node, effect->change);
+			continue;
+		}
+		node->io.send(node->io.arg, effect->node, &effect->message);
+		if (effect->message.kind == MESSAGE_PING)
+			probes_pinged(node, effect->node);
 	}
 	node->liveness_out->count = 0;
 }

@@ -95,6 +95,26 @@ bool probes_sent_to(const struct node *node, uint64_t peer)
 	return other != NULL && is_probed(node, other);
 }
 
+static uint64_t period_ns(const struct node *node)
+{
+	const uint64_t period_us = node->options.support_us / 2;
+	return (period_us < PERIOD_MAX_US ? period_us : PERIOD_MAX_US) * 1000;
+}
+
+void probes_pinged(struct node *node, uint64_t peer)
+{
+	for (uint32_t i = 0; i < node->probes->count; i++) {
+		struct probed_peer *entry = &node->probes->peers[i];
+		if (entry->node != peer)
+			continue;
+		/* This is the last ping before the probe is due. */
+		if (node->time.now_ns + node->options.heartbeat_us * 1000 > entry->probed_ns + period_ns(node) &&
+			probes_sent_to(node, peer))
+			send_probe(node, entry);
+		return;
+	}
+}
+
 bool probes_heard_from(const struct node *node, uint64_t peer)
 {
 	for (uint32_t i = 0; i < node->probes->count; i++) {
@@ -233,16 +253,22 @@ void probes_received(struct node *node, uint64_t peer, const struct message *mes
 
 static void probes_expired(struct node *node)
 {
-	const uint64_t period_us = node->options.support_us / 2;
 	if (node->probes->next_ns > node->time.now_ns)
 		return;
-	node->probes->next_ns = node->time.now_ns + (period_us < PERIOD_MAX_US ? period_us : PERIOD_MAX_US) * 1000;
+	node->probes->next_ns = node->time.now_ns + period_ns(node);
 	disk_loss_tick(node);
 	fitness_update(node, compare_clocks(node));
 	const struct cluster_map *map = node_directory(node);
-	for (uint32_t i = 0; i < map->node_count; i++)
-		if (is_probed(node, &map->nodes[i]))
-			send_probe(node, peer_entry(node->probes, map->nodes[i].id));
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const uint64_t id = map->nodes[i].id;
+		if (!is_probed(node, &map->nodes[i]))
+			continue;
+		struct probed_peer *peer = peer_entry(node->probes, id);
+		const bool pinged =
+			liveness_watches(node->liveness, id) && liveness_alive(node->liveness, id, node->time.now_ns);
+		if (!pinged || !peer->answered)
+			send_probe(node, peer);
+	}
 }
 
 static uint64_t probes_deadline(const struct node *node)

@@ -11,6 +11,8 @@ struct node;
 struct probes;
 
 void probes_connected(struct node *node, uint64_t peer);
+/* A ping has just been sent to the peer. Its probes share packets with pings while it answers those. */
+void probes_pinged(struct node *node, uint64_t peer);
 void probes_received(struct node *node, uint64_t peer, const struct message *message);
 /* Whether Raft messages from the peer may be handled. After a restart they are dropped until the peer has answered a
  * probe, since it may know that this node's disk or clock is wrong. */

@@ -21,6 +21,7 @@ struct pair {
 	bool cut[3];	      /* messages towards the node are lost */
 	bool held[3];	      /* messages towards the node wait, as on a connection that a partition did not end */
 	unsigned up[3], down[3], restarted[3], pings[3];
+	unsigned packets; /* Calls that sent something. */
 	struct {
 		uint64_t at;
 		unsigned to;
@@ -74,6 +75,7 @@ static void pair_free(struct pair *pair)
 
 static void carry_out(struct pair *pair, unsigned node)
 {
+	const unsigned on_wire = pair->wire_count;
 	for (uint32_t i = 0; i < pair->out[node].count; i++) {
 		const struct liveness_effect *effect = &pair->out[node].at[i];
 		if (effect->kind == LIVENESS_SEND) {
@@ -91,6 +93,7 @@ static void carry_out(struct pair *pair, unsigned node)
 		pair->restarted[node] += effect->change == LIVENESS_RESTARTED;
 	}
 	pair->out[node].count = 0;
+	pair->packets += pair->wire_count > on_wire;
 	liveness_check(pair->at[node]);
 }
 
@@ -153,6 +156,28 @@ static void test_support_flows(void **state)
 		assert_int_equal(pair->down[node], 0);
 	}
 	pair_free(pair);
+}
+
+static void test_a_round_takes_three_packets(void **state)
+{
+	(void)state;
+	for (uint64_t latency_ms = 1; latency_ms < 150; latency_ms += 11) {
+		struct pair *pair = pair_new();
+		pair->latency = latency_ms * MS;
+		run_ms(pair, 2000);
+		pair->packets = pair->pings[A] = pair->pings[B] = 0;
+		run_ms(pair, 10000);
+		assert_in_range(pair->pings[A], 100, 106);
+		assert_in_range(pair->pings[B], 100, 106);
+		assert_true(pair->packets <= 3 * pair->pings[A] + 3);
+		/* B goes on by itself when A's pings stop. */
+		liveness_unwatch(pair->at[A], B);
+		pair->pings[B] = 0;
+		run_ms(pair, 1000);
+		assert_in_range(pair->pings[B], 9, 11);
+		assert_true(liveness_supported_epoch(pair->at[B], A) != 0);
+		pair_free(pair);
+	}
 }
 
 static void test_lapsed_support_has_another_epoch(void **state)
@@ -373,6 +398,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_support_flows),
+		cmocka_unit_test(test_a_round_takes_three_packets),
 		cmocka_unit_test(test_lapsed_support_has_another_epoch),
 		cmocka_unit_test(test_drifting_clocks),
 		cmocka_unit_test(test_a_restart_is_told_and_waits),
