@@ -52,10 +52,11 @@ enum feature {
 	FEATURE_CAPACITY = 3,		/* placement considers the size and free space of disks */
 	FEATURE_LOCAL_HOMES = 3,	/* an owned home serves its subjects while other homes are down */
 	FEATURE_OPTIONAL_DIRECTORY = 3, /* a backup of a subject's home needs no target for the directory */
-	FEATURE_LISTING = 3,	/* scans have bounds, a direction and keys only; subjects are listed and exported */
-	FEATURE_ALIASES = 3,	/* subjects have unique second names */
-	FEATURE_FEEDS = 3,	/* shards keep changes until a named consumer acknowledges them */
-	FEATURE_ENCRYPTION = 3, /* nodes encrypt their files, and policies set `encrypted` */
+	FEATURE_LISTING = 3,	    /* scans have bounds, a direction and keys only; subjects are listed and exported */
+	FEATURE_ALIASES = 3,	    /* subjects have unique second names */
+	FEATURE_FEEDS = 3,	    /* shards keep changes until a named consumer acknowledges them */
+	FEATURE_ENCRYPTION = 3,	    /* nodes encrypt their files, and policies set `encrypted` */
+	FEATURE_COMPACT_FRAMES = 3, /* small messages are sent as differences; by the level in the other end's HELLO */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_LINEAGE,

@@ -20,6 +20,7 @@
 #include "client/handover.h"
 #include "client/seeds.h"
 #include "wire/certificate_fault.h"
+#include "wire/compact.h"
 #include "wire/frame.h"
 
 enum {
@@ -136,7 +137,7 @@ static uint32_t dial_timeout_ms(const struct dom_client *client)
 static bool dial(struct endpoint *endpoint)
 {
 	struct dom_client *client = endpoint->client;
-	struct message hello = { .kind = MESSAGE_HELLO };
+	struct message hello = { .kind = MESSAGE_HELLO, .request = HELLO_COMPACT };
 	uint64_t now_ns = client_now();
 	struct connection_options options = {
 		.base = client->base,
@@ -456,7 +457,8 @@ static enum status on_established(struct connection *connection, void *arg, cons
 	connection_set_compress(connection, ours && !place_within(&theirs, ours->site.place.text));
 	endpoint->established = true;
 	endpoint->bad_certificate[0] = '\0';
-	return STATUS_OK;
+	*why = "out of memory";
+	return connection_accept_compact(connection);
 }
 
 /* Which node is it? Known by id and place once there is a map. False: it is not what it says. */

@@ -48,6 +48,7 @@ help:
 	  'make bench-reactors     CPU time per operation by thread, with 1 and 4 reactors' \
 	  'make bench-geo          cross-region latency and failover, compared with etcd; QUICK=1, MAPS=wan3; root' \
 	  'make bench-latency      latency under load and failover on wan3; PART=targets|leaders|sweep|loss; root' \
+	  'make bench-traffic      bytes that nodes send on wan3, idle and for each put; root' \
 	  'make bench-scale        moves, repair and storage at real data sizes; PARTS=moves KEYS=200000' \
 	  'make bench-backup       backups, restores and requests on S3 with weeks of history; DAYS=30 RATE=40 SHARDS=64' \
 	  'make bench-deps         install the benchmark dependencies' \
@@ -106,7 +107,7 @@ check-layers:
 
 # The pure objects: all of policy/ and replication/, and what of base/ and wire/ they may call.
 PURE_SOURCES := $(SRC_policy) $(SRC_replication) $(addprefix base/,status.c hash.c hash_index.c hash_slots.c feed_key.c large_key.c aes.c sha256.c pack.c codec.c prng.c heap.c text.c units.c needles.c search.c feature.c) \
-	$(wildcard wire/message*.c wire/command*.c wire/txn*.c wire/codec*.c) wire/feed_row.c wire/large.c wire/request_kind.c
+	$(wildcard wire/message*.c wire/command*.c wire/txn*.c wire/codec*.c) wire/compact.c wire/feed_row.c wire/large.c wire/request_kind.c
 check-purity: $(call objects,$(PURE_SOURCES))
 	$(Q)tests/checks/purity $^
 

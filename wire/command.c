@@ -372,6 +372,17 @@ static uint8_t peek_flags(struct bytes body)
 	return body.size > FLAGS_OFFSET ? ((const uint8_t *)body.data)[FLAGS_OFFSET] : 0;
 }
 
+struct command_head command_peek_head(struct bytes body)
+{
+	enum { SESSION_END = GUARD_OFFSET + 3 * 8 };
+	struct unpacker unpacker;
+
+	if (body.size < SESSION_END || (peek_flags(body) & BODY_GUARD) || !command_is_write(command_peek_kind(body)))
+		return (struct command_head){ .size = body.size < GUARD_OFFSET ? 0 : GUARD_OFFSET };
+	unpack_init(&unpacker, bytes_of((const uint8_t *)body.data + GUARD_OFFSET, 8));
+	return (struct command_head){ .size = SESSION_END, .client = unpack_u64(&unpacker) };
+}
+
 bool command_peek_guard(struct bytes body, struct command_guard *guard)
 {
 	struct unpacker unpacker;

@@ -77,6 +77,12 @@ bool command_record_next(struct unpacker *records, struct command_record *record
 uint32_t command_rows(struct bytes body);
 /* The kind that a body claims to have, or 0; it is not validated. */
 uint8_t command_peek_kind(struct bytes body);
+/* The numbers that a body starts with, before any key or value. The body is not validated. */
+struct command_head {
+	size_t size;	 /* In bytes; 0 if the body is too short. */
+	uint64_t client; /* 0 unless they include a session. */
+};
+struct command_head command_peek_head(struct bytes body);
 /* Decodes only the guard. False: the body has none. */
 bool command_peek_guard(struct bytes body, struct command_guard *guard);
 /* The body claims to be a FENCE with `split`; it is not validated. */

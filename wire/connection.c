@@ -30,6 +30,7 @@
 
 #include "base/clock.h"
 #include "wire/certificate_fault.h"
+#include "wire/compact.h"
 #include "wire/frame.h"
 #include "wire/resolve.h"
 
@@ -71,6 +72,7 @@ struct connection {
 	struct connection_gauges *gauges;			    /* NULL unless it was attached. */
 	void (*detached)(struct connection *connection, void *arg); /* Set while it waits to leave its loop. */
 	struct bytes payload;					    /* Of the message being delivered. */
+	struct compact_table *compact_in, *compact_out;		    /* NULL: no compact frames in that direction. */
 	struct connection_traffic traffic;
 	int64_t expires_s; /* the other side's certificate; wall clock */
 	struct certificate_name who;
@@ -242,6 +244,8 @@ static void connection_destroy(struct connection *connection)
 	tls_context_free(connection->options.tls);
 	free(connection->in.data);
 	free(connection->out.data);
+	free(connection->compact_in);
+	free(connection->compact_out);
 	free(connection);
 }
 
@@ -348,6 +352,30 @@ static void flush(struct connection *connection)
 	watch_reading(connection);
 }
 
+/* TOO_LARGE: the message needs an ordinary frame. */
+static enum status encode_compact(struct connection *connection, const struct message *message)
+{
+	struct array *out = &connection->out;
+	uint8_t payload[COMPACT_PAYLOAD_MAX];
+	struct packer packer;
+	pack_init(&packer, payload, sizeof(payload));
+	message_encode(message, &packer);
+	if (packer.overflow)
+		return STATUS_TOO_LARGE;
+	const size_t queued = connection_output_size(connection), bound = compact_size_bound(packer.size);
+	if (queued > 0 && queued + bound > connection->options.output_size_max)
+		return STATUS_BUSY;
+	const enum status status = reserve(connection, out, bound);
+	if (status != STATUS_OK)
+		return status;
+	/* This changes the table, so nothing may fail from here on. */
+	const size_t size =
+		compact_encode(connection->compact_out, message, pack_result(&packer), out->data + out->end);
+	out->end += size;
+	connection->traffic.sent += size;
+	return STATUS_OK;
+}
+
 /* The payload is encoded behind the header's place; to be compressed it must stand elsewhere, so further behind. */
 static enum status encode(struct connection *connection, const struct message *message, bool compress)
 {
@@ -396,7 +424,9 @@ enum status connection_send(struct connection *connection, const struct message 
 		return STATUS_CLOSED;
 	if (connection_output_size(connection) >= connection->options.output_size_max)
 		return STATUS_BUSY;
-	enum status status = encode(connection, message, connection->options.compress);
+	enum status status = connection->compact_out ? encode_compact(connection, message) : STATUS_TOO_LARGE;
+	if (status == STATUS_TOO_LARGE)
+		status = encode(connection, message, connection->options.compress);
 	if (status != STATUS_OK)
 		return status;
 	if (connection->state == OPEN && !connection->writing)
@@ -411,18 +441,10 @@ struct connection_traffic connection_traffic(const struct connection *connection
 
 /* --- input ------------------------------------------------------------------------------------- */
 
-static enum status deliver(struct connection *connection, const uint8_t *frame, const struct frame_header *header)
+/* `status` is that of decoding the frame. */
+static void deliver(struct connection *connection, enum status status, struct bytes payload)
 {
-	uint8_t *expanded = NULL;
-	struct bytes payload;
 	struct message message;
-	enum status status = STATUS_NO_MEMORY;
-	if (header->compressed) {
-		expanded = malloc(header->size);
-		if (!expanded)
-			goto done;
-	}
-	status = frame_payload_decode(frame, header, frame + FRAME_HEADER_SIZE, expanded, &payload);
 	if (status == STATUS_OK)
 		status = message_decode(payload, &scratch, &message);
 	if (status == STATUS_OK) {
@@ -435,39 +457,68 @@ static enum status deliver(struct connection *connection, const uint8_t *frame, 
 			status == STATUS_UNSUPPORTED ? "received a message of an unknown kind"
 						     : "received a malformed message");
 	}
-done:
+}
+
+/* These two deliver the frame that `input` begins with and return its size. 0: it is incomplete, or the connection has
+ * failed. */
+static size_t take_compact_frame(struct connection *connection, struct bytes input)
+{
+	uint8_t expanded[COMPACT_PAYLOAD_MAX];
+	struct bytes payload;
+	const size_t size = compact_frame_size(input);
+	if (size == 0)
+		return 0;
+	connection->traffic.received += size;
+	const enum status status =
+		compact_decode(connection->compact_in, bytes_of(input.data, size), expanded, &payload);
+	deliver(connection, status, payload);
+	return size;
+}
+
+static size_t take_frame(struct connection *connection, struct bytes input)
+{
+	const uint8_t *frame = input.data;
+	struct frame_header header;
+	struct bytes payload;
+	if (input.size < FRAME_HEADER_SIZE)
+		return 0;
+	enum status status = frame_header_decode(frame, connection->options.frame_size_max, &header);
+	if (status != STATUS_OK) {
+		fail(connection, status,
+			status == STATUS_TOO_LARGE     ? "received a frame above the size limit"
+			: status == STATUS_UNSUPPORTED ? "received a frame from a newer version of the protocol"
+						       : "received data that is not a valid frame");
+		return 0;
+	}
+	if (input.size - FRAME_HEADER_SIZE < header.wire_size)
+		return 0;
+	connection->traffic.received += FRAME_HEADER_SIZE + header.wire_size;
+	uint8_t *expanded = header.compressed ? malloc(header.size) : NULL;
+	if (header.compressed && !expanded) {
+		fail(connection, STATUS_NO_MEMORY, "out of memory");
+		return 0;
+	}
+	status = frame_payload_decode(frame, &header, frame + FRAME_HEADER_SIZE, expanded, &payload);
+	deliver(connection, status, payload);
 	free(expanded);
-	return status;
+	return FRAME_HEADER_SIZE + header.wire_size;
 }
 
 /* Whole frames of the input array. More than one turn's worth cannot be there: reading is bounded by turn. */
 static void parse(struct connection *connection)
 {
 	struct array *in = &connection->in;
-	while (connection->state == OPEN && array_size(in) >= FRAME_HEADER_SIZE) {
-		struct frame_header header;
-		const uint8_t *frame = in->data + in->begin;
+	while (connection->state == OPEN && array_size(in) > 0) {
+		const struct bytes input = bytes_of(in->data + in->begin, array_size(in));
 		if (blocked(connection)) {
 			connection->input_left = true;
 			return;
 		}
-		enum status status = frame_header_decode(frame, connection->options.frame_size_max, &header);
-		if (status != STATUS_OK) {
-			fail(connection, status,
-				status == STATUS_TOO_LARGE     ? "received a frame above the size limit"
-				: status == STATUS_UNSUPPORTED ? "received a frame from a newer version of the protocol"
-							       : "received data that is not a valid frame");
+		const bool compact = connection->compact_in && compact_frame_begins(in->data[in->begin]);
+		const size_t size = compact ? take_compact_frame(connection, input) : take_frame(connection, input);
+		if (size == 0)
 			return;
-		}
-		if (array_size(in) - FRAME_HEADER_SIZE < header.wire_size)
-			return;
-		connection->traffic.received += FRAME_HEADER_SIZE + header.wire_size;
-		status = deliver(connection, frame, &header);
-		if (status == STATUS_NO_MEMORY)
-			fail(connection, status, "out of memory");
-		if (status != STATUS_OK)
-			return;
-		array_consume(in, FRAME_HEADER_SIZE + header.wire_size);
+		array_consume(in, size);
 	}
 }
 
@@ -860,6 +911,27 @@ void connection_set_frame_size_max(struct connection *connection, uint32_t size_
 void connection_set_compress(struct connection *connection, bool compress)
 {
 	connection->options.compress = compress;
+}
+
+static enum status new_compact_table(const struct connection *connection, struct compact_table **table)
+{
+	const unsigned slots = connection_alpn(connection) == TLS_ALPN_PEER ? COMPACT_SLOTS_PEER : COMPACT_SLOTS_CLIENT;
+	assert(!*table);
+	void *memory = malloc(compact_table_size(slots));
+	if (!memory)
+		return STATUS_NO_MEMORY;
+	*table = compact_table_init(memory, slots);
+	return STATUS_OK;
+}
+
+enum status connection_accept_compact(struct connection *connection)
+{
+	return new_compact_table(connection, &connection->compact_in);
+}
+
+enum status connection_send_compact(struct connection *connection)
+{
+	return new_compact_table(connection, &connection->compact_out);
 }
 
 void connection_set_budget(struct connection *connection, struct connection_budget *budget)

@@ -69,6 +69,10 @@ void connection_set_arg(struct connection *connection, void *arg);
 void connection_set_events(struct connection *connection, const struct connection_events *events, void *arg);
 void connection_set_frame_size_max(struct connection *connection, uint32_t size_max);
 void connection_set_compress(struct connection *connection, bool compress);
+/* From now on, also reads compact frames (wire/compact.h), or writes them where it can. Each at most once, after
+ * `established`. */
+enum status connection_accept_compact(struct connection *connection) MUST;
+enum status connection_send_compact(struct connection *connection) MUST;
 void connection_set_idle_timeout(struct connection *connection, uint32_t timeout_ms);
 void connection_set_budget(struct connection *connection, struct connection_budget *budget); /* once; outlives it */
 size_t connection_memory(const struct connection *connection);				     /* bytes of its arrays */

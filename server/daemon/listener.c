@@ -22,6 +22,7 @@
 #include "server/daemon/restore/jobs.h"
 #include "server/daemon/server_internal.h"
 #include "server/node/verbs.h"
+#include "wire/compact.h"
 #include "wire/frame.h"
 #include "wire/listening.h"
 
@@ -451,7 +452,10 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 	if (incoming->peer) {
 		struct message notice;
 		incoming->bulk = message->request == HELLO_BULK;
-		if (!incoming->bulk && node_fence_notice(server->node, incoming->claimed, &notice))
+		if (!incoming->bulk)
+			status = connection_accept_compact(incoming->connection);
+		if (status == STATUS_OK && !incoming->bulk &&
+			node_fence_notice(server->node, incoming->claimed, &notice))
 			status = connection_send(incoming->connection, &notice);
 		attribute(incoming);
 		supersede(incoming);
@@ -463,7 +467,11 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 		if (server->reactors)
 			connection_detach(incoming->connection, on_detached);
 	}
-	return incoming->hello_deferred ? send_hello(incoming) : status;
+	if (status == STATUS_OK && incoming->hello_deferred)
+		status = send_hello(incoming);
+	if (status == STATUS_OK && !incoming->peer && message->request == HELLO_COMPACT)
+		status = connection_send_compact(incoming->connection);
+	return status;
 }
 
 /* --- requests ---------------------------------------------------------------------------------- */

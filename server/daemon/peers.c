@@ -210,6 +210,9 @@ static enum status on_received(struct connection *connection, void *arg, const s
 	peer->wiped_until_ns = message->hello.node == 0 ? server_time().now_ns + (uint64_t)WIPED_VALID_MS * 1000000 : 0;
 	if (!accept_hello(peer, connection, &peer->who, message))
 		return STATUS_OK;
+	if (message->hello.features.newest >= FEATURE_COMPACT_FRAMES &&
+		connection_send_compact(connection) != STATUS_OK)
+		return STATUS_NO_MEMORY;
 	peer->accepts_bulk = message->request == HELLO_BULK;
 	peer->bulk.dial_after_ns = 0;
 	peer->up = true;

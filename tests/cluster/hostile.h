@@ -9,6 +9,7 @@
 
 #include "policy/map.h"
 #include "wire/codec_internal.h"
+#include "wire/compact.h"
 #include "wire/frame.h"
 
 struct thief { /* files of the certificate that is used; the other side is not checked */
@@ -20,7 +21,8 @@ struct line {
 	uint8_t *in; /* size bytes of it wait */
 	size_t size, capacity, taken;
 	uint8_t *payload; /* of the last message heard */
-	char why[256];	  /* it ended */
+	struct compact_table *compact;
+	char why[256]; /* it ended */
 };
 enum heard { HEARD_MESSAGE, HEARD_END, HEARD_NOTHING };
 

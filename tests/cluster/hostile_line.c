@@ -161,6 +161,7 @@ void line_close(struct line *line)
 		close(line->fd);
 	free(line->in);
 	free(line->payload);
+	free(line->compact);
 	*line = (struct line){ .fd = -1 };
 }
 
@@ -218,6 +219,8 @@ static void ended(struct line *line, int result)
 /* A whole frame at the front of what is here? */
 static bool whole(struct line *line, struct frame_header *header)
 {
+	if (line->size > 0 && compact_frame_begins(line->in[0]))
+		return compact_frame_size(bytes_of(line->in, line->size)) > 0;
 	if (line->size < FRAME_HEADER_SIZE)
 		return false;
 	enum status status = frame_header_decode(line->in, FRAME_SIZE_MAX_PEER, header);
@@ -225,9 +228,34 @@ static bool whole(struct line *line, struct frame_header *header)
 	return line->size - FRAME_HEADER_SIZE >= header->wire_size;
 }
 
+static struct bytes take_compact(struct line *line)
+{
+	struct bytes payload;
+	if (!line->compact)
+		line->compact = compact_table_init(malloc(compact_table_size(COMPACT_SLOTS_PEER)), COMPACT_SLOTS_PEER);
+	line->payload = malloc(COMPACT_PAYLOAD_MAX);
+	line->taken = compact_frame_size(bytes_of(line->in, line->size));
+	const enum status status =
+		compact_decode(line->compact, bytes_of(line->in, line->taken), line->payload, &payload);
+	assert(status == STATUS_OK);
+	return payload;
+}
+
+static struct bytes take_frame(struct line *line, const struct frame_header *header)
+{
+	struct bytes payload;
+	line->payload = malloc(header->size);
+	assert(line->payload);
+	line->taken = FRAME_HEADER_SIZE + header->wire_size;
+	const enum status status =
+		frame_payload_decode(line->in, header, line->in + FRAME_HEADER_SIZE, line->payload, &payload);
+	assert(status == STATUS_OK);
+	return payload;
+}
+
 enum heard line_hear(struct line *line, int timeout_ms, struct message *message)
 {
-	struct frame_header header;
+	struct frame_header header = { 0 };
 	line->size -= line->taken;
 	if (line->taken > 0)
 		memmove(line->in, line->in + line->taken, line->size);
@@ -249,16 +277,10 @@ enum heard line_hear(struct line *line, int timeout_ms, struct message *message)
 		}
 		line->size += got;
 	}
-	struct bytes payload;
 	free(line->payload);
-	line->payload = malloc(header.size);
-	assert(line->payload);
-	enum status status =
-		frame_payload_decode(line->in, &header, line->in + FRAME_HEADER_SIZE, line->payload, &payload);
+	const struct bytes payload = compact_frame_begins(line->in[0]) ? take_compact(line) : take_frame(line, &header);
+	const enum status status = message_decode(payload, &scratch, message);
 	assert(status == STATUS_OK);
-	status = message_decode(payload, &scratch, message);
-	assert(status == STATUS_OK);
-	line->taken = FRAME_HEADER_SIZE + header.wire_size;
 	return HEARD_MESSAGE;
 }
 

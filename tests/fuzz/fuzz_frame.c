@@ -13,6 +13,7 @@
 #include "wire/codec.h"
 #include "wire/command.h"
 #include "wire/command_feed.h"
+#include "wire/compact.h"
 #include "wire/encryption.h"
 #include "wire/feed_page.h"
 #include "wire/frame.h"
@@ -107,6 +108,53 @@ static void check_command(struct bytes body)
 		check_parts(command.value);
 }
 
+static struct compact_table *new_table(void)
+{
+	enum { SLOTS = 3 };
+	return compact_table_init(block_of(compact_table_size(SLOTS)), SLOTS);
+}
+
+/* Twice, so that the second frame consists of differences. */
+static void check_compact_round_trip(const struct message *message, struct bytes payload)
+{
+	struct compact_table *sender = new_table(), *receiver = new_table();
+	uint8_t *frame = block_of(compact_size_bound(payload.size)), *out = block_of(COMPACT_PAYLOAD_MAX);
+
+	for (unsigned i = 0; i < 2 && payload.size <= COMPACT_PAYLOAD_MAX; i++) {
+		const struct bytes sent = bytes_of(frame, compact_encode(sender, message, payload, frame));
+		struct bytes decoded;
+		const enum status status = compact_decode(receiver, sent, out, &decoded);
+
+		assert(status == STATUS_OK && bytes_equal(decoded, payload) && compact_frame_size(sent) == sent.size);
+	}
+	free(sender);
+	free(receiver);
+	free(frame);
+	free(out);
+}
+
+/* Goes on after a bad frame, since few have the right checksum. */
+static void check_compact_frames(const uint8_t *data, size_t size)
+{
+	struct compact_table *table = new_table();
+	uint8_t *out = block_of(COMPACT_PAYLOAD_MAX);
+
+	while (size > 0 && compact_frame_begins(data[0])) {
+		const size_t frame_size = compact_frame_size(bytes_of(data, size));
+		struct bytes payload;
+
+		if (frame_size == 0)
+			break;
+		const enum status status = compact_decode(table, bytes_of(data, frame_size), out, &payload);
+
+		assert((status == STATUS_OK) == (payload.size > 0));
+		data += frame_size;
+		size -= frame_size;
+	}
+	free(table);
+	free(out);
+}
+
 static void check_message(struct bytes bytes)
 {
 	struct message message;
@@ -118,6 +166,7 @@ static void check_message(struct bytes bytes)
 	message_encode(&message, &packer);
 	assert(bytes_equal(pack_result(&packer), bytes));
 	free(again);
+	check_compact_round_trip(&message, bytes);
 	if (message.kind == MESSAGE_REQUEST && message.ask.operation == OPERATION_TXN)
 		check_parts(message.ask.value);
 	if (message.kind == MESSAGE_SUBJECT_STEP && message.subject_step.kind == SUBJECT_STEP_COPY)
@@ -268,6 +317,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	switch (data[0] % 5) {
 	case 0:
 		check_frame(block, size - 1);
+		check_compact_frames(block, size - 1);
 		break;
 	case 1:
 		check_forged_frame(block, size - 1);

@@ -489,11 +489,51 @@ static void check_frame(const void *frame, size_t size, enum status status, cons
 	close(pair[1]);
 }
 
+/* A message that the full queue refuses must leave the sender's table as the receiver's is. */
+static void compact_frames_mix_with_others_and_with_refusals(void **state)
+{
+	(void)state;
+	static const uint8_t detail[5000];
+	struct side client, server;
+	struct connection_options options = options_of(&client, false);
+	unsigned sent = 0, refused = 0;
+	options.output_size_max = 12000;
+	connect_sides(&client, options, &server, options_of(&server, true));
+	UNTIL(client.established && server.established);
+	assert_int_equal(connection_accept_compact(server.connection), STATUS_OK);
+	assert_int_equal(connection_send_compact(client.connection), STATUS_OK);
+	for (uint64_t request = 1; request <= 600; request++) {
+		const size_t size = request % 50 == 0 ? sizeof(detail) : request % 50 < 40 ? 500 : 0;
+		const struct message reply = { .kind = MESSAGE_REPLY,
+			.request = request,
+			.reply = { .version = request * request, .detail = bytes_of(detail, size) } };
+		const uint64_t before = connection_traffic(client.connection).sent;
+		const enum status status = connection_send(client.connection, &reply);
+		if (status == STATUS_OK) {
+			sent++;
+			if (size == 0)
+				assert_in_range(connection_traffic(client.connection).sent - before, 1, 20);
+			continue;
+		}
+		assert_int_equal(status, STATUS_BUSY);
+		refused++;
+		UNTIL(server.received == sent || server.closed);
+	}
+	UNTIL(server.received == sent || server.closed);
+	assert_false(server.closed);
+	assert_true(refused > 10);
+	assert_int_equal(connection_traffic(server.connection).received, connection_traffic(client.connection).sent);
+	finish(&client, &server);
+}
+
 static void wrong_frames_close(void **state)
 {
 	(void)state;
 	uint8_t frame[1000], payload[600];
 	check_frame("GET / HTTP/1.1\r\n\r\n", 18, STATUS_INVALID, "not a valid frame");
+	check_frame("\x8f\0\0\xfe"
+		    "compact, unasked",
+		16, STATUS_INVALID, "not a valid frame");
 	memset(payload, 0xee, sizeof(payload));
 	size_t size = frame_encode(bytes_of(payload, sizeof(payload)), false, frame, sizeof(frame));
 	check_frame(frame, size, STATUS_UNSUPPORTED, "unknown kind");
@@ -663,6 +703,7 @@ int main(void)
 		cmocka_unit_test(a_receiver_may_refuse_a_message),
 		cmocka_unit_test(a_wrong_certificate_closes_with_its_reason),
 		cmocka_unit_test(a_wrong_form_closes_with_its_reason),
+		cmocka_unit_test(compact_frames_mix_with_others_and_with_refusals),
 		cmocka_unit_test(wrong_frames_close),
 		cmocka_unit_test(a_dial_that_fails_says_why),
 		cmocka_unit_test(names_are_looked_up),
