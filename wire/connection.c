@@ -23,6 +23,7 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -165,6 +166,9 @@ static void account(struct connection *connection)
 	if (connection->gauges) {
 		connection->gauges->memory = now;
 		connection->gauges->output = connection_output_size(connection);
+		atomic_store_explicit(&connection->gauges->sent, connection->traffic.sent, memory_order_relaxed);
+		atomic_store_explicit(
+			&connection->gauges->received, connection->traffic.received, memory_order_relaxed);
 	}
 	if (now == connection->charged)
 		return;

@@ -96,6 +96,7 @@ struct bytes connection_payload(const struct connection *connection); /* Within 
 void connection_detach(struct connection *connection, void (*detached)(struct connection *connection, void *arg));
 struct connection_gauges {	       /* For other threads. Updated after each read and write, if there is a budget. */
 	_Atomic size_t memory, output; /* connection_memory() and connection_output_size(). */
+	_Atomic uint64_t sent, received; /* connection_traffic(). */
 };
 /* On the thread of `base`. After a failure the connection can only be freed. */
 enum status connection_attach(

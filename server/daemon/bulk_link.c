@@ -36,9 +36,9 @@ enum status bulk_link_send(struct bulk_link *link, const struct message *message
 	return STATUS_OK;
 }
 
-enum status bulk_send_shared(struct connection *connection, const struct message *message, size_t queue_max)
+enum status bulk_send_shared(struct link link, const struct message *message, size_t queue_max)
 {
-	return connection_output_size(connection) < queue_max / 2 ? connection_send(connection, message) : STATUS_BUSY;
+	return link_output_size(link) < queue_max / 2 ? link_send(link, message) : STATUS_BUSY;
 }
 
 void bulk_link_release(struct bulk_link *link, void (*send)(void *arg, const struct message *message), void *arg)

@@ -4,7 +4,7 @@
 #ifndef DOMICILE_SERVER_DAEMON_BULK_LINK_H
 #define DOMICILE_SERVER_DAEMON_BULK_LINK_H
 
-#include "wire/connection.h"
+#include "server/daemon/link.h"
 
 /* As the request ID of a HELLO between nodes. From the acceptor: it allows a bulk connection beside the main one. From
  * the dialler: this is that connection. The first release sends 0 and ignores the value. */
@@ -22,7 +22,7 @@ bool message_is_bulk(const struct message *message);
 /* Sends, or holds the message while the link is connecting. BUSY if more than `queue_max` bytes would wait. */
 enum status bulk_link_send(struct bulk_link *link, const struct message *message, size_t queue_max) MUST;
 /* Sends a bulk message on a connection shared with other traffic, which keeps half of `queue_max` to itself. */
-enum status bulk_send_shared(struct connection *connection, const struct message *message, size_t queue_max) MUST;
+enum status bulk_send_shared(struct link link, const struct message *message, size_t queue_max) MUST;
 /* Passes the held messages to `send` in order, or drops them if it is NULL. */
 void bulk_link_release(struct bulk_link *link, void (*send)(void *arg, const struct message *message), void *arg);
 

@@ -16,6 +16,7 @@
 #include "policy/access/admin_rules.h"
 #include "server/daemon/bulk_link.h"
 #include "server/daemon/crl_exchange.h"
+#include "server/daemon/link.h"
 #include "server/daemon/long_polls.h"
 #include "server/daemon/old_client.h"
 #include "server/daemon/peers.h"
@@ -42,8 +43,7 @@ enum {
 enum incoming_state { INCOMING_TLS, INCOMING_GREETING, INCOMING_OPEN };
 struct incoming {
 	struct listener *listener;
-	struct connection *connection; /* NULL once a reactor serves it. */
-	struct remote *remote;	       /* NULL until then. */
+	struct link link;
 	uint64_t number;
 	enum incoming_state state;
 	bool peer, paused, evicted, refused; /* refused: at the door, with an answer that says why */
@@ -155,34 +155,19 @@ static struct incoming *incoming_find(struct listener *listener, uint64_t number
 
 static enum status incoming_send(struct incoming *incoming, const struct message *message)
 {
-	if (incoming->remote)
-		return remote_send(incoming->remote, message);
-	return old_client_send(incoming->connection, incoming->old_level, message);
+	if (incoming->link.remote)
+		return remote_send(incoming->link.remote, message);
+	return old_client_send(incoming->link.connection, incoming->old_level, message);
 }
 
 static void incoming_close(struct incoming *incoming, const char *why)
 {
-	if (incoming->remote)
-		remote_close(incoming->remote, why);
-	else
-		connection_close(incoming->connection, why);
-}
-
-static size_t incoming_memory(const struct incoming *incoming)
-{
-	return incoming->remote ? remote_memory(incoming->remote) : connection_memory(incoming->connection);
-}
-
-static bool incoming_revoked(const struct incoming *incoming, const struct revocations *revocations)
-{
-	if (incoming->remote)
-		return remote_revoked(incoming->remote, revocations);
-	return connection_revoked(incoming->connection, revocations);
+	link_close(incoming->link, why);
 }
 
 static const char *incoming_address(const struct incoming *incoming)
 {
-	return incoming->remote ? incoming->who.address : connection_address(incoming->connection);
+	return incoming->link.remote ? incoming->who.address : connection_address(incoming->link.connection);
 }
 
 /* --- who may ---------------------------------------------------------------------------------- */
@@ -318,12 +303,13 @@ static enum status admit(
 	*why = "the certificate's place is malformed";
 	if (!server_identity(who, issuer, &incoming->who))
 		return STATUS_DENIED;
-	snprintf(incoming->who.address, sizeof(incoming->who.address), "%s", connection_address(incoming->connection));
+	snprintf(incoming->who.address, sizeof(incoming->who.address), "%s",
+		connection_address(incoming->link.connection));
 	enum status status =
-		server_admits(listener->server, who, &incoming->who, connection_alpn(incoming->connection), why);
+		server_admits(listener->server, who, &incoming->who, connection_alpn(incoming->link.connection), why);
 	if (status != STATUS_OK)
 		return status;
-	if (connection_revoked(incoming->connection, listener->server->own.revocations)) {
+	if (connection_revoked(incoming->link.connection, listener->server->own.revocations)) {
 		*why = server_revoked; /* while its hands were being shaken */
 		return STATUS_DENIED;
 	}
@@ -349,7 +335,7 @@ static enum status send_hello(struct incoming *incoming)
 		hello.hello.feature_level = 0;
 	else
 		hello.request = HELLO_BULK;
-	return connection_send(incoming->connection, &hello);
+	return connection_send(incoming->link.connection, &hello);
 }
 
 static enum status on_established(struct connection *connection, void *arg, const struct certificate_name *who,
@@ -385,8 +371,15 @@ static void attribute(struct incoming *incoming)
 	incoming->node = node && place_equal(&node->place, &incoming->who.place) ? node->id : 0;
 	if (incoming->node == 0)
 		node_stranger(server_node(server), server_time());
+	if (incoming->link.remote) {
+		if (incoming->node == 0) /* Its next connection stays on this loop, with the small limit. */
+			incoming_close(incoming, "the node is no longer in the map");
+		return;
+	}
 	connection_set_frame_size_max(
-		incoming->connection, incoming->node != 0 ? FRAME_SIZE_MAX_PEER : FRAME_SIZE_MAX_GREETING);
+		incoming->link.connection, incoming->node != 0 ? FRAME_SIZE_MAX_PEER : FRAME_SIZE_MAX_GREETING);
+	if (incoming->node != 0 && server->reactors)
+		connection_detach(incoming->link.connection, on_detached);
 }
 
 /* A node has one main connection to us and at most one bulk connection, which does not outlive the main one. */
@@ -412,10 +405,10 @@ static void relieve(struct listener *listener)
 		for (uint32_t i = 0; i < listener->slot_count; i++) {
 			struct incoming *incoming = listener->slots[i].incoming;
 			if (!incoming || incoming->state != INCOMING_OPEN || incoming->peer || incoming->evicted ||
-				incoming_memory(incoming) <= size)
+				link_memory(incoming->link) <= size)
 				continue;
 			largest = incoming;
-			size = incoming_memory(incoming);
+			size = link_memory(incoming->link);
 		}
 		if (!largest)
 			return;
@@ -453,24 +446,24 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 		struct message notice;
 		incoming->bulk = message->request == HELLO_BULK;
 		if (!incoming->bulk)
-			status = connection_accept_compact(incoming->connection);
+			status = connection_accept_compact(incoming->link.connection);
 		if (status == STATUS_OK && !incoming->bulk &&
 			node_fence_notice(server->node, incoming->claimed, &notice))
-			status = connection_send(incoming->connection, &notice);
+			status = connection_send(incoming->link.connection, &notice);
 		attribute(incoming);
 		supersede(incoming);
 		if (incoming->node != 0)
 			peers_heard(server->peers, incoming->node);
 	} else {
-		connection_set_frame_size_max(incoming->connection, FRAME_SIZE_MAX_CLIENT);
-		connection_set_budget(incoming->connection, &incoming->listener->budget);
+		connection_set_frame_size_max(incoming->link.connection, FRAME_SIZE_MAX_CLIENT);
+		connection_set_budget(incoming->link.connection, &incoming->listener->budget);
 		if (server->reactors)
-			connection_detach(incoming->connection, on_detached);
+			connection_detach(incoming->link.connection, on_detached);
 	}
 	if (status == STATUS_OK && incoming->hello_deferred)
 		status = send_hello(incoming);
 	if (status == STATUS_OK && !incoming->peer && message->request == HELLO_COMPACT)
-		status = connection_send_compact(incoming->connection);
+		status = connection_send_compact(incoming->link.connection);
 	return status;
 }
 
@@ -523,9 +516,9 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	listener->inflight_size += size;
 	if (message->kind == MESSAGE_REQUEST && operation_has_trait(message->ask.operation, REQUEST_LONG_POLL))
 		long_polls_add(&incoming->polls, message->request);
-	if (incoming->inflight >= INFLIGHT_MAX + incoming->polls.count && !incoming->paused && !incoming->remote) {
+	if (incoming->inflight >= INFLIGHT_MAX + incoming->polls.count && !incoming->paused && !incoming->link.remote) {
 		incoming->paused = true;
-		connection_pause_reading(incoming->connection, true);
+		connection_pause_reading(incoming->link.connection, true);
 	}
 	struct message translated;
 	message = old_client_request(node_map(server->node), incoming->old_level, message, &translated);
@@ -568,7 +561,7 @@ static void answered(struct incoming *incoming)
 	listener->inflight_size -= size;
 	if (incoming->paused && incoming->inflight <= INFLIGHT_RESUME + incoming->polls.count) {
 		incoming->paused = false;
-		connection_pause_reading(incoming->connection, false);
+		connection_pause_reading(incoming->link.connection, false);
 	}
 }
 
@@ -594,9 +587,10 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 {
 	struct incoming *incoming = arg;
 	struct listener *listener = incoming->listener;
+	(void)connection;
 	bool refused = status == STATUS_DENIED || incoming->refused;
 	if (incoming->peer && incoming->who.role == PEER_NODE)
-		traffic_add(&listener->server->traffic, &incoming->who.place, connection);
+		traffic_add(&listener->server->traffic, &incoming->who.place, link_traffic(incoming->link));
 	if (refused && listener->refusals_logged++ < REFUSALS_LOGGED_MAX)
 		log_warn("connection refused", LOG_S("address", incoming_address(incoming)),
 			LOG_S("place", incoming->who.place.text), LOG_S("why", why));
@@ -616,7 +610,7 @@ static const struct connection_events incoming_events = { on_established, on_rec
 
 static enum status on_remote_received(void *arg, const struct message *message)
 {
-	return request(arg, message);
+	return on_received(NULL, arg, message);
 }
 
 static void on_remote_read(void *arg, struct shared_read_cost cost)
@@ -643,9 +637,11 @@ static void on_detached(struct connection *connection, void *arg)
 		.budget = &incoming->listener->budget,
 		.events = &events,
 		.owner = incoming };
-	incoming->remote = reactors_adopt(server->reactors, connection, &options);
-	if (incoming->remote) {
-		incoming->connection = NULL;
+	incoming->link.remote = incoming->peer ? reactors_adopt_peer(server->reactors, connection,
+							 options.output_size_max, &events, incoming)
+					       : reactors_adopt(server->reactors, connection, &options);
+	if (incoming->link.remote) {
+		incoming->link.connection = NULL;
 		return;
 	}
 	on_closed(connection, incoming, STATUS_NO_MEMORY, "out of memory");
@@ -674,7 +670,7 @@ static void accept_one(struct listener *listener, int fd)
 		.events = &incoming_events,
 		.arg = incoming,
 	};
-	if (connection_accept(&options, fd, &incoming->connection) != STATUS_OK) {
+	if (connection_accept(&options, fd, &incoming->link.connection) != STATUS_OK) {
 		close(fd);
 		incoming_free(incoming);
 	}
@@ -815,7 +811,7 @@ void listener_traffic(const struct listener *listener, struct traffic *traffic)
 	for (uint32_t i = 0; i < listener->slot_count; i++) {
 		const struct incoming *incoming = listener->slots[i].incoming;
 		if (incoming && incoming->peer && incoming->who.role == PEER_NODE)
-			traffic_add(traffic, &incoming->who.place, incoming->connection);
+			traffic_add(traffic, &incoming->who.place, link_traffic(incoming->link));
 	}
 }
 
@@ -860,7 +856,7 @@ void listener_judge_anew(struct listener *listener)
 		const char *why = server_revoked;
 		if (!incoming || incoming->identity == 0)
 			continue;
-		if (incoming_revoked(incoming, server->own.revocations) ||
+		if (link_revoked(incoming->link, server->own.revocations) ||
 			node_admits(server->node, &incoming->who, &why) != STATUS_OK || outgrown(incoming, &why)) {
 			log_warn("closing a connection that is no longer authorized",
 				LOG_S("address", incoming_address(incoming)), LOG_S("place", incoming->who.place.text),
@@ -880,7 +876,7 @@ void listener_free(struct listener *listener)
 		struct incoming *incoming = listener->slots[i].incoming;
 		if (!incoming)
 			continue;
-		connection_free(incoming->connection);
+		connection_free(incoming->link.connection);
 		incoming_free(incoming);
 	}
 	struct event *const events[] = { listener->accept_event, listener->resume_event, listener->sweep_event };

@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "server/daemon/bulk_link.h"
 #include "server/daemon/crl_exchange.h"
+#include "server/daemon/link.h"
 #include "server/daemon/server_internal.h"
 #include "wire/certificate_fault.h"
 #include "wire/frame.h"
@@ -30,7 +31,8 @@ struct peer {
 	uint64_t id;
 	struct place place;		/* what its certificate must say */
 	char address[ADDRESS_TEXT_MAX]; /* "": the map has none for us */
-	struct connection *connection;	/* NULL: waiting */
+	struct link link;		/* Does not exist while it waits to dial. */
+	char dialled[ADDRESS_TEXT_MAX]; /* The address of `link`. */
 	struct peer_identity who;
 	bool up, kept, down_logged;
 	uint32_t attempts; /* since it was last up */
@@ -71,7 +73,7 @@ static void wait_to_dial(struct peer *peer)
 	uint64_t half_us = (uint64_t)peer->backoff_ms * 500;
 	uint64_t delay_us = half_us + prng_below(&peer->peers->server->prng, half_us + 1);
 	struct timeval delay = { (time_t)(delay_us / 1000000), (suseconds_t)(delay_us % 1000000) };
-	assert(!peer->connection);
+	assert(!link_exists(peer->link));
 	event_add(peer->timer, &delay);
 	peer->backoff_ms = peer->backoff_ms * 2 < BACKOFF_MAX_MS ? peer->backoff_ms * 2 : BACKOFF_MAX_MS;
 }
@@ -140,7 +142,7 @@ static void send_bulk(void *arg, const struct message *message)
 	struct peer *peer = arg;
 	const size_t queue_max = peer->peers->server->limits.peer_output;
 	enum status status = peer->bulk.connection ? bulk_link_send(&peer->bulk, message, queue_max)
-						   : bulk_send_shared(peer->connection, message, queue_max);
+						   : bulk_send_shared(peer->link, message, queue_max);
 	peer->peers->dropped += status != STATUS_OK;
 }
 
@@ -157,7 +159,7 @@ static enum status on_bulk_received(struct connection *connection, void *arg, co
 
 static void bulk_forget(struct peer *peer)
 {
-	traffic_add(&peer->peers->server->traffic, &peer->place, peer->bulk.connection);
+	traffic_add(&peer->peers->server->traffic, &peer->place, connection_traffic(peer->bulk.connection));
 	peer->bulk.connection = NULL;
 	peer->bulk.up = false;
 }
@@ -181,7 +183,7 @@ static void bulk_dial(struct peer *peer)
 {
 	struct connection_options options = dial_options(peer, &bulk_events);
 	options.idle_timeout_ms = BULK_IDLE_MS;
-	if (connection_dial(&options, connection_address(peer->connection), &peer->bulk.connection) != STATUS_OK)
+	if (connection_dial(&options, peer->dialled, &peer->bulk.connection) != STATUS_OK)
 		peer->bulk.dial_after_ns = server_time().now_ns + (uint64_t)BULK_RETRY_MS * 1000000;
 }
 
@@ -194,6 +196,8 @@ static void bulk_drop(struct peer *peer)
 	connection_free(connection);
 	bulk_link_release(&peer->bulk, NULL, NULL);
 }
+
+static void on_detached(struct connection *connection, void *arg);
 
 /* Only HELLO, or a fence notice, comes on a connection that we dialled; all else the other side sends on its own. */
 static enum status on_received(struct connection *connection, void *arg, const struct message *message)
@@ -213,6 +217,8 @@ static enum status on_received(struct connection *connection, void *arg, const s
 	if (message->hello.features.newest >= FEATURE_COMPACT_FRAMES &&
 		connection_send_compact(connection) != STATUS_OK)
 		return STATUS_NO_MEMORY;
+	if (server->reactors)
+		connection_detach(connection, on_detached);
 	peer->accepts_bulk = message->request == HELLO_BULK;
 	peer->bulk.dial_after_ns = 0;
 	peer->up = true;
@@ -229,20 +235,18 @@ static enum status on_received(struct connection *connection, void *arg, const s
 static void on_closed(struct connection *connection, void *arg, enum status status, const char *why)
 {
 	struct peer *peer = arg;
-	assert(connection == peer->connection);
+	assert(connection == peer->link.connection);
 	if (peer->up || !peer->down_logged)
 		log_warn("peer not connected", LOG_U("node", peer->id), LOG_S("place", peer->place.text),
-			LOG_S("address", connection_address(connection)), LOG_S("status", status_text(status)),
-			LOG_S("why", why));
-	traffic_add(&peer->peers->server->traffic, &peer->place, connection);
+			LOG_S("address", peer->dialled), LOG_S("status", status_text(status)), LOG_S("why", why));
+	traffic_add(&peer->peers->server->traffic, &peer->place, link_traffic(peer->link));
 	bulk_drop(peer);
-	if (certificate_fault_of(why) != CERTIFICATE_FAULT_NONE &&
-		strcmp(connection_address(connection), peer->address) == 0) {
+	if (certificate_fault_of(why) != CERTIFICATE_FAULT_NONE && strcmp(peer->dialled, peer->address) == 0) {
 		snprintf(peer->bad_certificate, sizeof(peer->bad_certificate), "%s", why);
 		peer->bad_certificate_until_ns = server_time().now_ns + (uint64_t)WIPED_VALID_MS * 1000000;
 	}
 	peer->down_logged = true;
-	peer->connection = NULL;
+	peer->link = (struct link){ 0 };
 	peer->up = false;
 	if (status == STATUS_DENIED) /* at its address: its region's authority may be another than our map's by now */
 		node_stranger(server_node(peer->peers->server), server_time());
@@ -252,6 +256,31 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 }
 
 static const struct connection_events peer_events = { on_established, on_received, on_closed };
+
+static enum status on_remote_received(void *arg, const struct message *message)
+{
+	return on_received(NULL, arg, message);
+}
+
+static void on_remote_closed(void *arg, enum status status, const char *why)
+{
+	on_closed(NULL, arg, status, why);
+}
+
+static void on_detached(struct connection *connection, void *arg)
+{
+	static const struct remote_events events = { .received = on_remote_received, .closed = on_remote_closed };
+	struct peer *peer = arg;
+	struct server *server = peer->peers->server;
+	struct remote *remote =
+		reactors_adopt_peer(server->reactors, connection, server->limits.peer_output, &events, peer);
+	if (remote) {
+		peer->link = (struct link){ .remote = remote };
+		return;
+	}
+	on_closed(connection, peer, STATUS_NO_MEMORY, "out of memory");
+	connection_free(connection);
+}
 
 static const char *address_to_try(const struct peer *peer)
 {
@@ -266,21 +295,22 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	const char *address = address_to_try(peer);
 	(void)fd;
 	(void)what;
-	assert(!peer->connection);
+	assert(!link_exists(peer->link));
 	if (!address[0]) {
 		wait_to_dial(peer);
 		return;
 	}
 	peer->attempts++;
 	struct connection_options options = dial_options(peer, &peer_events);
-	enum status status = connection_dial(&options, address, &peer->connection);
+	snprintf(peer->dialled, sizeof(peer->dialled), "%s", address);
+	enum status status = connection_dial(&options, address, &peer->link.connection);
 	if (status == STATUS_OK)
 		return;
 	if (!peer->down_logged)
 		log_warn("cannot start a connection to a peer", LOG_U("node", peer->id), LOG_S("address", address),
 			LOG_S("status", status_text(status)));
 	peer->down_logged = true;
-	peer->connection = NULL;
+	peer->link = (struct link){ 0 };
 	wait_to_dial(peer);
 }
 
@@ -302,7 +332,7 @@ static struct peer *peer_new(struct peers *peers, uint64_t id)
 static void peer_free(struct peer *peer)
 {
 	bulk_drop(peer);
-	connection_free(peer->connection);
+	link_free(peer->link);
 	event_free(peer->timer);
 	free(peer);
 }
@@ -344,10 +374,10 @@ static void peer_update(struct peer *peer, const struct map_node *node)
 		log_warn("a peer advertises no address for this node's place", LOG_U("node", peer->id),
 			LOG_S("place", peer->place.text));
 	/* The ID was first known from a directory, which gave it another place. */
-	if (peer->connection && moved)
-		connection_close(peer->connection, "the map gives this node another place");
+	if (link_exists(peer->link) && moved)
+		link_close(peer->link, "the map gives this node another place");
 	if (peer->up && node_admits(server->node, &peer->who, &why) != STATUS_OK)
-		connection_close(peer->connection, why);
+		link_close(peer->link, why);
 	if (peer->bulk.up && node_admits(server->node, &peer->bulk_who, &why) != STATUS_OK)
 		connection_close(peer->bulk.connection, why);
 }
@@ -392,7 +422,7 @@ void peers_heard(struct peers *peers, uint64_t node)
 		return;
 	peer->backoff_ms = BACKOFF_FIRST_MS;
 	peer->attempts = 0; /* to the map's address */
-	if (!peer->connection)
+	if (!link_exists(peer->link))
 		event_active(peer->timer, EV_TIMEOUT, 0);
 }
 
@@ -413,8 +443,8 @@ void peers_judge_anew(struct peers *peers)
 {
 	for (uint32_t i = 0; i < peers->count; i++) {
 		struct peer *peer = peers->at[i];
-		if (peer->connection && connection_revoked(peer->connection, peers->server->own.revocations))
-			connection_close(peer->connection, server_revoked);
+		if (link_exists(peer->link) && link_revoked(peer->link, peers->server->own.revocations))
+			link_close(peer->link, server_revoked);
 		if (peer->bulk.connection && connection_revoked(peer->bulk.connection, peers->server->own.revocations))
 			connection_close(peer->bulk.connection, server_revoked);
 	}
@@ -425,14 +455,14 @@ void peers_traffic(const struct peers *peers, struct traffic *traffic)
 	for (uint32_t i = 0; i < peers->count; i++) {
 		const struct peer *peer = peers->at[i];
 		struct region_traffic *region = traffic_of(traffic, &peer->place);
-		if (!region || !peer->connection)
+		if (!region || !link_exists(peer->link))
 			continue;
-		traffic_add(traffic, &peer->place, peer->connection);
-		region->queued += connection_output_size(peer->connection);
+		traffic_add(traffic, &peer->place, link_traffic(peer->link));
+		region->queued += link_output_size(peer->link);
 		region->connected += peer->up;
 		if (!peer->bulk.connection)
 			continue;
-		traffic_add(traffic, &peer->place, peer->bulk.connection);
+		traffic_add(traffic, &peer->place, connection_traffic(peer->bulk.connection));
 		region->queued += connection_output_size(peer->bulk.connection) + peer->bulk.held_bytes;
 	}
 }
@@ -447,6 +477,6 @@ void peers_send(struct peers *peers, uint64_t node, const struct message *messag
 		send_bulk(peer, message);
 		return;
 	}
-	if (!peer || !peer->up || connection_send(peer->connection, message) != STATUS_OK)
+	if (!peer || !peer->up || link_send(peer->link, message) != STATUS_OK)
 		peers->dropped++;
 }

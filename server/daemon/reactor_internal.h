@@ -2,7 +2,8 @@
  *
  * A connection's letters travel in order: ADOPT, then REQUEST, READS and REPLY, perhaps CLOSE, then CLOSED and RELEASE.
  * The reactor sends nothing after CLOSED, and the main loop nothing after RELEASE, so the reactor then frees the
- * `struct remote`. The four control letters are part of that struct, so closing needs no memory. */
+ * `struct remote`. The four control letters are part of that struct, so closing needs no memory. For a peer, REQUEST
+ * and REPLY are simply the messages from it and to it. */
 #ifndef DOMICILE_SERVER_DAEMON_REACTOR_INTERNAL_H
 #define DOMICILE_SERVER_DAEMON_REACTOR_INTERNAL_H
 
@@ -55,6 +56,7 @@ struct remote {
 	_Atomic size_t queued; /* Bytes of REPLY letters. */
 
 	/* The main loop's. */
+	bool abandoned;	       /* Its owner is gone. */
 	struct list parked;    /* REQUEST letters of GETs that wait for the client to read its replies. */
 	struct list of_parked; /* In reactors->parked while it has any. */
 
@@ -102,9 +104,16 @@ struct reactors {
 	struct event *admit_event, *unpark_timer;
 	struct list parked; /* Connections with parked requests. */
 	struct codec_scratch scratch;
+	struct connection_budget peer_budget; /* Unlimited. A connection updates its gauges only if it has a budget. */
+	struct reactor peers;		      /* It never takes `node_lock`, so clients cannot hold it up. */
 	uint32_t count;
 	struct reactor at[];
 };
+
+static inline bool remote_is_peer(const struct remote *remote)
+{
+	return remote->reactor == &remote->reactor->all->peers;
+}
 
 static inline struct bytes letter_bytes(const struct letter *letter)
 {

@@ -130,8 +130,9 @@ static bool answer_read(struct remote *remote, const struct message *request)
 static enum status on_received(struct connection *connection, void *arg, const struct message *message)
 {
 	struct remote *remote = arg;
+	const bool peer = remote_is_peer(remote);
 
-	if (answer_read(remote, message))
+	if (!peer && answer_read(remote, message))
 		return STATUS_OK;
 	const struct bytes payload = connection_payload(connection);
 	struct letter *letter = malloc(sizeof(*letter) + payload.size);
@@ -139,9 +140,9 @@ static enum status on_received(struct connection *connection, void *arg, const s
 		return STATUS_NO_MEMORY;
 	*letter = (struct letter){ .kind = LETTER_REQUEST, .remote = remote, .size = payload.size };
 	memcpy(letter + 1, payload.data, payload.size);
-	if (message->kind == MESSAGE_REQUEST && operation_has_trait(message->ask.operation, REQUEST_LONG_POLL))
+	if (!peer && message->kind == MESSAGE_REQUEST && operation_has_trait(message->ask.operation, REQUEST_LONG_POLL))
 		long_polls_add(&remote->polls, message->request);
-	if (++remote->inflight >= INFLIGHT_MAX + remote->polls.count)
+	if (!peer && ++remote->inflight >= INFLIGHT_MAX + remote->polls.count)
 		connection_pause_reading(connection, true);
 	send_to_main(remote->reactor, letter);
 	return STATUS_OK;
@@ -156,6 +157,12 @@ static void relay_reply(struct remote *remote, struct letter *letter)
 		return;
 	if (message_decode(letter_bytes(letter), &remote->reactor->scratch, &reply) != STATUS_OK) {
 		connection_close(remote->connection, "the node produced a malformed reply");
+		return;
+	}
+	if (remote_is_peer(remote)) {
+		/* remote_send() has checked for room. Beyond that, nodes tolerate lost messages. */
+		if (connection_send(remote->connection, &reply) == STATUS_OK)
+			remote->gauges.output = connection_output_size(remote->connection);
 		return;
 	}
 	long_polls_remove(&remote->polls, reply.request);
@@ -237,9 +244,10 @@ void reactor_receive(void *arg, struct list *batch)
 static void *run(void *arg)
 {
 	struct reactor *reactor = arg;
-	char name[32];
+	char name[32] = "peer-links";
 
-	snprintf(name, sizeof(name), "reactor-%td", reactor - reactor->all->at);
+	if (reactor != &reactor->all->peers)
+		snprintf(name, sizeof(name), "reactor-%td", reactor - reactor->all->at);
 	prctl(PR_SET_NAME, name, 0, 0, 0);
 	const int result = event_base_dispatch(reactor->base);
 	assert(result == 0); /* Otherwise its clients would hang. */

@@ -47,18 +47,15 @@ static void on_admit(evutil_socket_t fd, short what, void *arg)
 
 /* --- Connections --- */
 
-struct remote *reactors_adopt(
-	struct reactors *reactors, struct connection *connection, const struct remote_options *options)
+static struct remote *give(struct reactor *reactor, struct connection *connection, const struct remote_options *options)
 {
 	struct remote *remote = calloc(1, sizeof(*remote));
-	struct reactor *reactor = &reactors->at[0];
 
 	if (remote == NULL)
 		return NULL;
-	for (uint32_t i = 1; i < reactors->count; i++)
-		if (reactors->at[i].connections < reactor->connections)
-			reactor = &reactors->at[i];
 	reactor->connections++;
+	remote->gauges.sent = connection_traffic(connection).sent;
+	remote->gauges.received = connection_traffic(connection).received;
 	remote->reactor = reactor;
 	remote->options = *options;
 	remote->connection = connection;
@@ -75,6 +72,28 @@ struct remote *reactors_adopt(
 	list_init(&remote->of_parked);
 	mailbox_add(reactor->to_reactor, &remote->adopt.link);
 	return remote;
+}
+
+struct remote *reactors_adopt(
+	struct reactors *reactors, struct connection *connection, const struct remote_options *options)
+{
+	struct reactor *reactor = &reactors->at[0];
+
+	for (uint32_t i = 1; i < reactors->count; i++)
+		if (reactors->at[i].connections < reactor->connections)
+			reactor = &reactors->at[i];
+	return give(reactor, connection, options);
+}
+
+struct remote *reactors_adopt_peer(struct reactors *reactors, struct connection *connection, size_t output_size_max,
+	const struct remote_events *events, void *owner)
+{
+	const struct remote_options options = {
+		.output_size_max = output_size_max, .budget = &reactors->peer_budget, .events = events, .owner = owner
+	};
+
+	connection_set_budget(connection, &reactors->peer_budget);
+	return give(&reactors->peers, connection, &options);
 }
 
 static bool has_room(const struct remote *remote, size_t size)
@@ -94,8 +113,14 @@ enum status remote_send(struct remote *remote, const struct message *reply)
 	pack_init(&packer, small, sizeof(small));
 	message_encode(reply, &packer);
 	const size_t size = packer.size;
-	if (packer.overflow && remote->queued > 0 && !has_room(remote, size))
+	if (remote_is_peer(remote)) {
+		const size_t waiting = remote_output_size(remote);
+
+		if (waiting > 0 && waiting + size > remote->options.output_size_max)
+			return STATUS_BUSY;
+	} else if (packer.overflow && remote->queued > 0 && !has_room(remote, size)) {
 		return STATUS_BUSY;
+	}
 	struct letter *letter = malloc(sizeof(*letter) + size);
 	if (letter == NULL)
 		return STATUS_NO_MEMORY;
@@ -120,6 +145,24 @@ void remote_close(struct remote *remote, const char *why)
 	mailbox_add(remote->reactor->to_reactor, &remote->close.link);
 }
 
+void remote_abandon(struct remote *remote)
+{
+	remote->abandoned = true;
+	remote_close(remote, "the connection is no longer needed");
+}
+
+size_t remote_output_size(const struct remote *remote)
+{
+	const size_t queued = remote->queued; /* First, because bytes move from here to the output. */
+
+	return queued + remote->gauges.output;
+}
+
+struct connection_traffic remote_traffic(const struct remote *remote)
+{
+	return (struct connection_traffic){ remote->gauges.sent, remote->gauges.received };
+}
+
 size_t remote_memory(const struct remote *remote)
 {
 	return remote->gauges.memory + remote->queued;
@@ -135,9 +178,7 @@ bool remote_revoked(const struct remote *remote, const struct revocations *revoc
 /* The point at which a connection stops being read. The reactor has forwarded requests before it could know that. */
 static bool is_congested(const struct remote *remote)
 {
-	const size_t queued = remote->queued; /* First, because bytes move from here to the output. */
-
-	return queued + remote->gauges.output > remote->options.output_size_max / 2;
+	return !remote_is_peer(remote) && remote_output_size(remote) > remote->options.output_size_max / 2;
 }
 
 static void unpark_later(struct reactors *reactors)
@@ -233,7 +274,8 @@ static void handle_closed(struct reactor *reactor, struct remote *remote)
 {
 	remote->closing = true;
 	unpark(remote);
-	remote->options.events->closed(remote->options.owner, remote->closed_status, remote->closed_why);
+	if (!remote->abandoned)
+		remote->options.events->closed(remote->options.owner, remote->closed_status, remote->closed_why);
 	reactor->connections--;
 	mailbox_add(reactor->to_reactor, &remote->release.link);
 }
@@ -315,7 +357,9 @@ struct reactors *reactors_new(struct event_base *base, struct node *node, uint32
 	pthread_rwlockattr_destroy(&attributes);
 	reactors->admit_event = event_new(base, -1, 0, on_admit, reactors);
 	reactors->unpark_timer = evtimer_new(base, on_unpark, reactors);
-	bool started = reactors->admit_event != NULL && reactors->unpark_timer != NULL;
+	reactors->peer_budget.max = SIZE_MAX / 2;
+	bool started = start_reactor(reactors, &reactors->peers, base) && reactors->admit_event != NULL &&
+		       reactors->unpark_timer != NULL;
 	while (started && reactors->count < count)
 		started = start_reactor(reactors, &reactors->at[reactors->count++], base);
 	if (started)
@@ -390,6 +434,9 @@ void reactors_free(struct reactors *reactors)
 	reactors_stop(reactors);
 	for (uint32_t i = 0; i < reactors->count; i++)
 		free_reactor(&reactors->at[i]);
+	if (reactors->peers.started)
+		stop_thread(&reactors->peers);
+	free_reactor(&reactors->peers);
 	if (reactors->admit_event != NULL)
 		event_free(reactors->admit_event);
 	if (reactors->unpark_timer != NULL)

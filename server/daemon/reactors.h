@@ -1,6 +1,7 @@
 /* Threads that serve client connections when `reactors` is above 1. They encrypt, frame, decode and answer simple
- * reads, and pass all other requests to the main loop. This is the main loop's side of them, and of the native port:
- * every function and callback here runs on it. For the Redis port see redis_reactors.h. See docs/internals/threads.md.
+ * reads, and pass all other requests to the main loop. One more thread carries the messages between nodes. This is the
+ * main loop's side of them, and of the native port: every function and callback here runs on it. For the Redis port see
+ * redis_reactors.h. See docs/internals/threads.md.
  */
 #ifndef DOMICILE_SERVER_DAEMON_REACTORS_H
 #define DOMICILE_SERVER_DAEMON_REACTORS_H
@@ -22,7 +23,7 @@ struct remote; /* A connection that a reactor serves. */
 struct remote_events {
 	/* A status other than OK closes the connection. */
 	enum status (*received)(void *owner, const struct message *message);
-	/* The reactor has answered a read by itself. */
+	/* The reactor has answered a read by itself. Not for peers. */
 	void (*read)(void *owner, struct shared_read_cost cost);
 	/* The last call for a connection. Its `struct remote` must not be used afterwards. */
 	void (*closed)(void *owner, enum status status, const char *why);
@@ -30,7 +31,7 @@ struct remote_events {
 
 /* Starts the threads. Returns NULL on failure. */
 struct reactors *reactors_new(struct event_base *base, struct node *node, uint32_t count) MUST;
-/* Sends queued replies as far as the sockets take them, and ends the threads. */
+/* Sends queued replies as far as the sockets take them, and ends the clients' threads. */
 void reactors_stop(struct reactors *reactors);
 /* Stops the reactors and drops their connections without callbacks. Accepts NULL. */
 void reactors_free(struct reactors *reactors);
@@ -51,10 +52,17 @@ struct remote_options {
 struct remote *reactors_adopt(
 	struct reactors *reactors, struct connection *connection, const struct remote_options *options) MUST;
 
-/* These correspond to the functions of wire/connection.h. Each request must get exactly one reply. */
+/* The same for a connection between nodes, which goes to the thread for those. */
+struct remote *reactors_adopt_peer(struct reactors *reactors, struct connection *connection, size_t output_size_max,
+	const struct remote_events *events, void *owner) MUST;
+
+/* These correspond to the functions of wire/connection.h. Each request of a client must get exactly one reply. */
 enum status remote_send(struct remote *remote, const struct message *reply) MUST;
 void remote_close(struct remote *remote, const char *why);
+void remote_abandon(struct remote *remote); /* Closes it without any further callback. */
 size_t remote_memory(const struct remote *remote);
+size_t remote_output_size(const struct remote *remote);
+struct connection_traffic remote_traffic(const struct remote *remote);
 bool remote_revoked(const struct remote *remote, const struct revocations *revocations);
 
 #endif

@@ -76,7 +76,7 @@ static struct descriptor_demand current_demand(struct server *server)
 		.limit = descriptor_limit(),
 		.replicas = storage.replicas,
 		.journal_segments = storage.journal_segments,
-		.reserved = server->reactors ? server->config.reactors * REACTOR_DESCRIPTORS : 0,
+		.reserved = server->reactors ? (server->config.reactors + 1) * REACTOR_DESCRIPTORS : 0,
 		.peers = nodes > 0 ? nodes - 1 : 0,
 		.http = server->web != NULL,
 		.redis = server->redis != NULL,

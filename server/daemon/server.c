@@ -799,10 +799,10 @@ void server_free(struct server *server)
 	restore_jobs_free(server->restores);
 	server->restores = NULL;
 	join_free(server->join);
+	peers_free(server->peers);
 	reactors_free(server->reactors);
 	server->reactors = NULL;
 	listener_free(server->listener);
-	peers_free(server->peers);
 	server->listener = NULL;
 	server->peers = NULL;
 	if (server->node)

@@ -1,8 +1,6 @@
 /* server/traffic.c: see server/traffic.h. */
 #include "server/daemon/traffic.h"
 
-#include "wire/connection.h"
-
 struct region_traffic *traffic_of(struct traffic *traffic, const struct place *node)
 {
 	if (place_depth(node) < 3)
@@ -18,10 +16,9 @@ struct region_traffic *traffic_of(struct traffic *traffic, const struct place *n
 	return &traffic->at[traffic->count++];
 }
 
-void traffic_add(struct traffic *traffic, const struct place *node, const struct connection *connection)
+void traffic_add(struct traffic *traffic, const struct place *node, struct connection_traffic of)
 {
 	struct region_traffic *region = traffic_of(traffic, node);
-	struct connection_traffic of = connection_traffic(connection);
 	if (!region)
 		return;
 	region->sent += of.sent;

@@ -5,8 +5,7 @@
 #define DOMICILE_SERVER_TRAFFIC_H
 
 #include "policy/map.h"
-
-struct connection;
+#include "wire/connection.h"
 
 struct region_traffic {
 	struct place region;
@@ -19,6 +18,6 @@ struct traffic {
 };
 /* Of the region that the node is in; NULL: too many regions were seen. */
 struct region_traffic *traffic_of(struct traffic *traffic, const struct place *node);
-void traffic_add(struct traffic *traffic, const struct place *node, const struct connection *connection);
+void traffic_add(struct traffic *traffic, const struct place *node, struct connection_traffic of);
 
 #endif
