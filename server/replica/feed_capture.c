@@ -111,18 +111,30 @@ static void queue_change(struct feed_batch *capture, struct bytes key, const str
 			queue_row(capture, queues->at[i].id, key, row);
 }
 
-/* FQ3: a copy or a leftover of a subject's key expires too, while the key lives on in another home. */
-static bool is_at_home(struct feed_batch *capture, struct bytes key)
+/* The state of the key's subject in this home. A key outside the subject bindings counts as OPEN. */
+static uint8_t home_state(struct feed_batch *capture, struct bytes key)
 {
 	uint8_t marker[SUBJECT_ROW_KEY_MAX];
 	struct map_binding binding;
 	struct subject subject;
 
 	if (!binding_of(capture, key, &binding))
-		return true;
+		return SUBJECT_OPEN;
 	if (subject_with_secret(capture->driver->options.hash_secret, &binding, key, &subject) != SUBJECT_KEY_USER)
-		return false;
-	const uint8_t state = marker_of(capture, subject_row_key(&subject, SUBJECT_ROW_MARKER, marker)).state;
+		return 0;
+	return marker_of(capture, subject_row_key(&subject, SUBJECT_ROW_MARKER, marker)).state;
+}
+
+bool feed_capture_holds_expiry(struct feed_batch *capture, struct bytes key)
+{
+	return capture->driver->feeds.count > 0 && !key_is_internal(key) && home_state(capture, key) == SUBJECT_FROZEN;
+}
+
+/* FQ3: a copy or a leftover of a subject's key expires too, while the key lives on in another home. */
+static bool is_at_home(struct feed_batch *capture, struct bytes key)
+{
+	const uint8_t state = home_state(capture, key);
+
 	return state == SUBJECT_OPEN || state == SUBJECT_FROZEN;
 }
 

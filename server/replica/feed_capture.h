@@ -23,6 +23,9 @@ bool feed_capture_admits(const struct feed_batch *capture, const struct command 
 /* Borrows until feed_capture_end(). The value of a deleted row is empty. */
 void feed_capture_row_written(struct feed_batch *capture, struct bytes key, struct bytes value);
 void feed_capture_claim(struct feed_batch *capture, const struct command_guard *guard);
+/* FQ3: a frozen subject's key may have been copied for the last time, so its expiry waits. Also works outside a batch,
+ * with only `driver` set. */
+bool feed_capture_holds_expiry(struct feed_batch *capture, struct bytes key);
 void feed_capture_expiry(struct feed_batch *capture, struct bytes key);
 /* For a command that did all that it says. */
 void feed_capture_command(struct feed_batch *capture, const struct command *command);

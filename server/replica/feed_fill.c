@@ -1,6 +1,5 @@
 /* Expands a FILL or ARRIVED row into the keys that it stands for. Runs on a pool thread, and may see a newer state than
  * the scan of the queue: whatever changed in between has rows of its own. See docs/internals/feeds.md. */
-#include "replication/group/hlc.h"
 #include "server/replica/feed_capture.h"
 #include "server/replica/feed_reader_internal.h"
 
@@ -133,15 +132,6 @@ static enum status visit_marker(struct fill *fill, struct bytes key, const struc
 	return feed_reader_keep(reader, key, &(struct feed_row){ .kind = FEED_ROW_CREATED, .version = marker.id }, 0);
 }
 
-/* FQ7: the old home may have reported the key's expiry after it was copied, and a put must not follow that.
- * Versions may run ahead of the clock, so the clock must have passed the expiry too. */
-static bool expired_before_arrival(const struct fill *fill, const struct stored_value *stored)
-{
-	return fill->row->kind == FEED_ROW_ARRIVED && stored->expires_us != 0 &&
-	       stored->expires_us <= hlc_wall_us(fill->row->version) &&
-	       stored->expires_us <= fill->reader->query.now_us;
-}
-
 /* END: no further key can match. */
 static enum status visit_key(struct fill *fill, struct bytes key, struct bytes value)
 {
@@ -167,8 +157,6 @@ static enum status visit_key(struct fill *fill, struct bytes key, struct bytes v
 		reach(reader, key);
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
-	if (expired_before_arrival(fill, &stored))
-		return STATUS_OK;
 	const struct feed_row put = feed_row_of_value(&stored);
 	return feed_reader_keep(reader, key, &put, 0);
 }

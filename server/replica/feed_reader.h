@@ -24,7 +24,6 @@ struct feed_query {
 	 * value. It should be equal on all replicas, so that a new leader's readers skip the tombstones too. */
 	uint64_t ownership;
 	uint64_t tenure; /* READ, ACK: a cursor is valid only in queries with the same number. */
-	uint64_t now_us; /* The cluster time, since 1970. */
 	struct bytes cursor;
 	uint32_t events_max; /* READ; not 0. */
 	size_t bytes_max;    /* READ: of keys and values; not 0. The last event may exceed it. */

@@ -165,7 +165,7 @@ static bool key_is_locked(struct driver *driver, struct apply *apply, struct app
 static enum status expire_apply(struct driver *driver, struct apply *apply, struct applying *at)
 {
 	struct key_state state;
-	if (key_is_locked(driver, apply, at))
+	if (key_is_locked(driver, apply, at) || feed_capture_holds_expiry(&apply->capture, at->command.key))
 		return STATUS_OK;
 	enum status status = state_of(driver, apply, at->command.key, &state);
 	if (status == STATUS_OK && expire_reached(state, at->entry.version))

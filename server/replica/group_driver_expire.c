@@ -23,6 +23,7 @@
 
 #include "base/hash.h"
 #include "replication/group/hlc.h"
+#include "server/replica/feed_capture.h"
 #include "server/replica/upload_tracker.h"
 #include "wire/row.h"
 
@@ -192,14 +193,17 @@ static void propose(struct driver *driver, struct look *look, struct bytes key, 
 	driver_propose(driver, &command, hash64(key), TOKEN_EXPIRE, time);
 }
 
-/* FQ3: a feed would report the expiry of a copy, although the source may have renewed the key. */
+/* FQ3: a feed would report the expiry of a copy, although the source may have renewed the key. Or it would report
+ * that of an original whose copy lives on. */
 static bool defer_copy(struct driver *driver, uint64_t when_us, struct bytes key, struct node_time time)
 {
 	const struct driver_owner *owner = driver->owner;
 	struct expiring *expiring = &driver->expiring;
 
-	if (!driver->leads || driver->feeds.count == 0 || !owner->is_incoming ||
-		!owner->is_incoming(owner->arg, driver, key))
+	if (!driver->leads || driver->feeds.count == 0)
+		return false;
+	const bool incoming = owner->is_incoming && owner->is_incoming(owner->arg, driver, key);
+	if (!incoming && !feed_capture_holds_expiry(&(struct feed_batch){ .driver = driver }, key))
 		return false;
 	if (expiring->deferred_us == 0)
 		expiring->deferred_ns = time.now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000;

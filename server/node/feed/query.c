@@ -31,8 +31,7 @@ void feed_job_start(const struct feed_job *job)
 
 	if (copy != NULL) {
 		*copy = *job;
-		copy->query.now_us = node_time(job->node).wall_us;
-		status = feed_reader_open(job->hosted->driver, &copy->query, &copy->reader);
+		status = feed_reader_open(job->hosted->driver, &job->query, &copy->reader);
 	}
 	if (status == STATUS_OK) {
 		node_job_start(feed_reader_job(copy->reader), job->node, job->hosted, &job_type, copy);

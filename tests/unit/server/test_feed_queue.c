@@ -134,7 +134,6 @@ static enum status scan(enum feed_query_use use, uint32_t limit, struct feed_rea
 	const struct feed_query query = { .use = use,
 		.feed = FEED,
 		.ownership = consumer.ownership,
-		.now_us = cluster.time.wall_us,
 		.cursor = buffer_bytes(consumer.cursor),
 		.events_max = limit,
 		.bytes_max = FEED_PAGE_BYTES };
@@ -408,7 +407,7 @@ static struct command guarded(const char *name, uint8_t kind, struct command com
 static struct bytes marker_value(uint8_t state)
 {
 	static uint8_t value[SUBJECT_MARKER_SIZE];
-	const bool moves = state == SUBJECT_LEFT || state == SUBJECT_INCOMING;
+	const bool moves = state == SUBJECT_LEFT || state == SUBJECT_INCOMING || state == SUBJECT_FROZEN;
 
 	return subject_marker_encode(
 		&(struct subject_marker){ .state = state, .id = SUBJECT_ID, .generation = 1, .peer = moves }, value);
@@ -447,27 +446,23 @@ static void test_a_subject_arrives_with_its_keys(void **state)
 	assert_string_equal(first_page(ALL), "*f/s/4=1 *f/s/4/a=2");
 }
 
-static bool is_always_incoming(void *arg, struct driver *driver, struct bytes key)
-{
-	(void)arg;
-	(void)driver;
-	(void)key;
-	return true;
-}
-
-/* The old home may have reported its expiry already. */
-static void test_an_arrival_omits_a_copy_that_has_expired(void **state)
+/* Its copy would follow the expiry, as a put from the new home. */
+static void test_a_frozen_subject_keeps_its_expired_keys(void **state)
 {
 	(void)state;
-	for (uint64_t id = 1; id <= 3; id++)
-		cluster.owners[id].is_incoming = is_always_incoming;
-	apply(set_marker("f/s/4", GUARD_SILENT, SUBJECT_INCOMING));
 	start_feed("f/", false);
-	apply(guarded("f/s/4", GUARD_SILENT, TXN(putting("f/s/4/a", "1"))));
-	apply(guarded("f/s/4", GUARD_SILENT, expiring(TXN(putting("f/s/4/t", "2")))));
+	create("f/s/4", put("f/s/4/a", "1"));
+	apply(guarded("f/s/4", GUARD_CLIENT, expiring(put("f/s/4/t", "2"))));
+	apply(set_marker("f/s/4", GUARD_SILENT, SUBJECT_FROZEN));
+	const uint64_t applied = driver_applied(leader());
+	cluster_run(&cluster, 2000);
+	assert_int_equal(driver_applied(leader()), applied);
+	/* The leader may have proposed this before the freeze was applied. */
+	apply((struct command){ .kind = COMMAND_EXPIRE, .key = bytes_text("f/s/4/t") });
+	assert_null(strstr(next_page(ALL), "expire"));
+	apply(set_marker("f/s/4", GUARD_SILENT, SUBJECT_OPEN));
 	cluster_run(&cluster, 1000);
-	apply(set_marker("f/s/4", GUARD_ARRIVES, SUBJECT_OPEN));
-	assert_string_equal(next_page(ALL), "arrived:f/s/4 *f/s/4/a=1");
+	assert_string_equal(next_page(ALL), "expire:f/s/4/t");
 }
 
 static void test_earlier_subjects_are_created_first(void **state)
@@ -555,7 +550,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_lost_and_deleted_feeds_are_emptied, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_imported_copy_expires_after_the_switch, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_subject_arrives_with_its_keys, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_an_arrival_omits_a_copy_that_has_expired, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_frozen_subject_keeps_its_expired_keys, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_earlier_subjects_are_created_first, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_departures_name_the_subject, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_event_without_a_name_is_never_skipped, setup, teardown),
