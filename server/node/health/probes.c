@@ -264,8 +264,10 @@ static void probes_expired(struct node *node)
 		if (!is_probed(node, &map->nodes[i]))
 			continue;
 		struct probed_peer *peer = peer_entry(node->probes, id);
-		const bool pinged =
-			liveness_watches(node->liveness, id) && liveness_alive(node->liveness, id, node->time.now_ns);
+		/* Rare pings would delay the probes. */
+		const bool pinged = node->options.heartbeat_us * 1000 <= period_ns(node) / 2 &&
+				    liveness_watches(node->liveness, id) &&
+				    liveness_alive(node->liveness, id, node->time.now_ns);
 		if (!pinged || !peer->answered)
 			send_probe(node, peer);
 	}
