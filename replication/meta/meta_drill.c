@@ -27,6 +27,10 @@ static const char *flaw_of(const struct cluster_map *map, const struct restore_t
 		return "the policy was deleted after that backup";
 	if (target == NULL || backup_stream_find(&map->backup, policy->id, target->id) == NULL)
 		return "this cluster has no backup of the policy in a target of that name";
+	if (target->id > task->source.backup)
+		return "the target was added after that backup";
+	if (task->source.backup >= map->id_next)
+		return "this cluster has taken no backup with that ID";
 	return NULL;
 }
 

@@ -367,7 +367,7 @@ static uint64_t drilled_us(const char *policy)
 static void test_only_a_complete_restore_of_own_backups_is_a_drill(void **state)
 {
 	static const char *const reasons[] = { "another cluster", "did not complete", "refused", "future", "deleted",
-		"deleted", "no backup" };
+		"deleted", "no backup", "added after", "no backup with that ID" };
 
 	(void)state;
 	create(map, "eu");
@@ -381,6 +381,10 @@ static void test_only_a_complete_restore_of_own_backups_is_a_drill(void **state)
 		tasks[1].progress.counts[RESTORE_REFUSED] = i == 2;
 		if (i == 4)
 			tasks[1].source.backup = map_policy_by_name(map, "eu")->id - 1;
+		if (i == 7)
+			tasks[1].source.backup = backup_target_by_name(&map->backup, "eu")->id - 1;
+		if (i == 8)
+			tasks[1].source.backup = map->id_next;
 		assert_refused(record_drill(tasks, 2), STATUS_CONFLICT, reasons[i]);
 	}
 	assert_refused(step((struct restore_change){ .action = RESTORE_RECORD_DRILL }), STATUS_INVALID, "malformed");
