@@ -124,7 +124,7 @@ function Found({ binding }) {
 		}
 		${(subject || absent) && html`<${AccessHistory} path=${path} />`}
 		<${Receipt} path=${path} argument=${argument} />
-		<${Command} line=${`domctl subject show ${argument} && domctl audit access --subject ${argument}`} />`;
+		<${Command} line=${`domctl subject show ${argument}`} />`;
 }
 
 /** @param {{ text: string, by: string }} properties */

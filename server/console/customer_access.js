@@ -72,7 +72,7 @@ function draw([{ readers, readers_withheld: refusal, events, gaps, truncated }])
 		${gaps.length > 0 && html`<${Table} caption="Records may be missing" rows=${numbered(gaps)} columns=${gap_columns} />`}
 		${truncated && html`<p class="warn">There are more rows than these tables hold. Choose a shorter period.</p>`}
 		<p class="faint">A move is recorded in the home that the customer leaves. These records are unverified: for evidence,${' '}
-			run domctl audit access, which also reads the archives.</p>`;
+			run domctl audit access --subject, which also reads the archives.</p>`;
 }
 
 /** @param {{ path: string }} properties */

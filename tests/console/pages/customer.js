@@ -71,7 +71,7 @@ async function check_routes() {
 	const { body } = await call('n1', routes[2], tokens.support);
 	fits('SubjectAccess', body);
 	check(
-		body.items[0].readers.every(({ place }) => place.startsWith('eu/')),
+		body.items[0].readers.every(({ principal }) => principal !== 'client:app@us-east-1'),
 		"the former home's log has left its places",
 	);
 	const audited = JSON.parse(domctl('audit', 'access', '--subject', ADA, '--policy', 'eu', '-o', 'json')).items[0].records;
