@@ -248,19 +248,20 @@ bool auth_is_viewer(const struct http *http, const struct visitor *visitor)
 	return !front_enforces(&http->access) || has_viewer_role(http, visitor);
 }
 
-/* While access control is off, a missing role is only recorded, for the preview of `domctl access enable`. */
-static bool allows_viewing(struct http *http, struct visit *visit)
+/* While access control is off, a missing role is only recorded, for the preview of `domctl access enable`. The
+ * access log always needs it, as it does on the native port. */
+static bool allows_viewing(struct http *http, struct visit *visit, enum route_rule rule)
 {
+	const bool enforced = front_enforces(&http->access) || rule == ROUTE_AUDIT;
 	const struct visitor *visitor = visit_visitor(visit);
 	const struct front_refusal refusal = { .actor = &visitor->actor, .missing = ACCESS_NEEDS_ROLE };
 	char why[PRINCIPAL_TEXT_MAX + 64];
 
 	if (has_viewer_role(http, visitor) ||
-		(!front_enforces(&http->access) &&
-			(visitor->proof == PROOF_LOOPBACK || front_table(&http->access)->changed_epoch == 0)))
+		(!enforced && (visitor->proof == PROOF_LOOPBACK || front_table(&http->access)->changed_epoch == 0)))
 		return true;
 	front_refused(&http->access, &refusal);
-	if (!front_enforces(&http->access))
+	if (!enforced)
 		return true;
 	snprintf(why, sizeof(why), "%s needs the admin or auditor role", visitor->actor.principal);
 	http_refuse(http, visit, 403, HTTP_DENIED_CODE, "access denied", why,
@@ -365,7 +366,7 @@ bool auth_admit(struct http *http, struct visit *visit, const struct http_reques
 	visit_peer_host(visit, visitor->actor.origin, sizeof(visitor->actor.origin));
 	visitor->viewing = rule == ROUTE_VIEWER || rule == ROUTE_AUDIT;
 	if (visitor->viewing)
-		return allows_viewing(http, visit);
+		return allows_viewing(http, visit, rule);
 	return visitor->proof == PROOF_LOOPBACK || visitor->role == CERTIFICATE_ADMIN || is_within_rate(http, visit);
 }
 

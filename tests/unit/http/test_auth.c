@@ -220,6 +220,7 @@ static void the_access_log_needs_a_token_with_the_role_and_the_right(void **stat
 	assert_non_null(strstr(ask("GET /v1/subject-access/k?days=0", BEARER("a:" SECRET)), "`days` must be"));
 	FIXTURE_SET(false, { .name = "token:a", .secret = SECRET });
 	assert_int_equal(status_of(ask("GET /v1/subject-access/k", "")), 401);
+	assert_int_equal(status_of(ask("GET /v1/subject-access/k", BEARER("a:" SECRET))), 403);
 }
 
 static unsigned viewing(const char *fields)
