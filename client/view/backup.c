@@ -157,6 +157,22 @@ static json_t *shards_problem(uint32_t count, uint32_t total, const char *verb, 
 		"%u of %u shard%s %s %s", count, total, total == 1 ? "" : "s", count == 1 ? verb : plural, rest);
 }
 
+/* Such a transaction may yet commit at its old version, so no later time of the policy can be restored. */
+static bool has_stuck_transaction(const struct cluster_map *map, const struct statuses *statuses, uint64_t policy)
+{
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, policy, &count);
+
+	for (uint32_t i = 0; i < count; i++) {
+		const json_t *leader =
+			statuses_replica(statuses, statuses_leader(statuses, shards[i].id), shards[i].id);
+
+		if (field_u64(json_object_get(leader, "locks"), "awaited") != 0)
+			return true;
+	}
+	return false;
+}
+
 /* Why the policy's changes do not reach the target now; NULL if nothing stops them. `now` and `statuses` are NULL if
  * they are unknown. */
 static json_t *stall_of(const struct cluster_map *map, const struct statuses *statuses, const struct policy *policy,
@@ -172,6 +188,8 @@ static json_t *stall_of(const struct cluster_map *map, const struct statuses *st
 	if (now != NULL && now->reporting < now->shards)
 		return shards_problem(
 			now->shards - now->reporting, now->shards, "does", "do", "not report to meta's leader");
+	if (statuses != NULL && has_stuck_transaction(map, statuses, policy->id))
+		return json_string("a stuck transaction keeps later times from being restorable");
 	return NULL;
 }
 

@@ -36,6 +36,7 @@ export async function lost(view) {
 	await view.shows(
 		`${row('us')} .refused:has-text("1 of 1 shard has no leader")`,
 		`${row('us')} .refused:has-text("stalled")`,
+		`${row('global')} .refused:has-text("stuck transaction")`, // That of locks.js.
 		'[data-policy="us"] .refused:has-text("until")',
 		`${row('eu')}:has-text("backed up")`,
 	);
