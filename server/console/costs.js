@@ -6,12 +6,18 @@ import { ask, silent } from './live.js';
 const AGAIN_MS = 10000,
 	POLICIES_MAX = 12;
 
+// The regions of an explanation; `led` says whether the key's shard has a leader.
+export function costs_in(explained) {
+	const led = explained.replicas.some((replica) => replica.leads);
+	return explained.regions.map((one) => ({ ...one, led }));
+}
+
 async function costs_of(policy, map) {
 	const binding = map.bindings.find((one) => one.policy === policy.name && one.match === 'prefix');
 	if (!binding) return null;
 	const [explained] = await ask(`v1/explain?${new URLSearchParams({ key: `${binding.text}~`, op: 'put' })}`);
 	return explained.policy === policy.name
-		? { name: policy.name, regions: new Map(explained.regions.map((one) => [one.region, one])) }
+		? { name: policy.name, regions: new Map(costs_in(explained).map((one) => [one.region, one])) }
 		: null;
 }
 
@@ -42,6 +48,6 @@ export function useCosts(map, only) {
 export function without_cost(cost, op, lost) {
 	if (!cost) return '–';
 	if (!cost[`may_${op}`]) return 'refused';
-	if (cost[`${op}_ms`] == null) return 'unavailable';
-	return lost ? 'unknown' : null;
+	if (!cost.led) return 'unavailable';
+	return lost || cost[`${op}_ms`] == null ? 'unknown' : null;
 }

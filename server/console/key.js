@@ -4,7 +4,7 @@
 import { html } from 'htm/preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ms, regions_of } from './cluster.js';
-import { without_cost } from './costs.js';
+import { costs_in, without_cost } from './costs.js';
 import { ask, useLive } from './live.js';
 import { Bad, Command, Good, Table } from './parts.js';
 import { Timetable } from './timetable.js';
@@ -76,7 +76,7 @@ function Subject({ subject }) {
 
 function Explained({ explained, op, regions }) {
 	const lost = (name) => regions.some((region) => region.name === name && region.lost);
-	const rows = explained.regions.map((one) => ({ ...one, id: one.region, lost: lost(one.region) }));
+	const rows = costs_in(explained).map((one) => ({ ...one, id: one.region, lost: lost(one.region) }));
 	const leaderless = explained.policy !== null && !explained.replicas.some((replica) => replica.leads);
 	const most = Math.max(1, ...rows.flatMap((one) => [one.write_ms ?? 0, one.read_ms ?? 0]));
 	return html`<${Verdict} explained=${explained} op=${op} />

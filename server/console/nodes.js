@@ -31,7 +31,7 @@ const condition_columns = [
 ];
 const columns = (map, most) => [
 	['Place', (node) => node.place],
-	['State', (node) => html`<${State} node=${node} />`],
+	['State', (node) => html`<${State} node=${node} />`, 'prose'],
 	['Service', (node) => node.service],
 	['Meta', (node) => node.meta],
 	['Replicas, leaders', (node) => html`<${Load} node=${node} most=${most} />`],

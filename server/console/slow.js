@@ -28,7 +28,7 @@ const columns = (longest) => [
 	['Operation', (one) => [one.read, one.op].filter(Boolean).join(' ')],
 	['Client in', (one) => one.region ?? '–'],
 	['Node', (one) => one.label],
-	['Policy', (one) => one.policy],
+	['Policy', (one) => one.policy, 'prose'],
 	['Shard', (one) => one.shard, 'number'],
 	['Latency, ms', (one) => ms(one.took_ms), 'number'],
 	['Expected', (one) => ms(one.expected_ms), 'number'],

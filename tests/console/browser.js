@@ -43,7 +43,7 @@ export async function page_tests() {
 function find_flaws() {
 	const { document, innerWidth } = globalThis;
 	const flaws = document.documentElement.scrollWidth > innerWidth ? ['the page is wider than the window'] : [];
-	for (const one of document.querySelectorAll('nav, .scroll, th, td')) {
+	for (const one of document.querySelectorAll('nav, .command, .scroll, th, td')) {
 		const name = one.getAttribute('aria-label') ?? one.textContent.slice(0, 40);
 		if (one.scrollWidth > one.clientWidth + 1) flaws.push(`"${name}" is cut off by ${one.scrollWidth - one.clientWidth} px`);
 	}
