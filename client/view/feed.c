@@ -61,6 +61,9 @@ static json_t *status_item(
 	for (unsigned i = 0; i < policy_count; i++) {
 		const struct policy *policy = map_policy_find(map, policies[i]);
 		uint32_t count;
+
+		if (policy == NULL)
+			continue;
 		const uint32_t leaderless = statuses_leaderless(statuses, map, policy->id, &count);
 
 		shards += count;

@@ -78,7 +78,7 @@ function Explained({ explained, op, regions }) {
 	const lost = (name) => regions.some((region) => region.name === name && region.lost);
 	const rows = costs_in(explained).map((one) => ({ ...one, id: one.region, lost: lost(one.region) }));
 	const leaderless = explained.policy !== null && !explained.replicas.some((replica) => replica.leads);
-	const most = Math.max(1, ...rows.flatMap((one) => [one.write_ms ?? 0, one.read_ms ?? 0]));
+	const most = Math.max(1, ...rows.flatMap((one) => [one.write_ms, one.read_ms, one.write_floor_ms, one.read_floor_ms]));
 	return html`<${Verdict} explained=${explained} op=${op} />
 		${leaderless && html`<p class="lead refused"><${Bad} /> Shard ${explained.shard} has no leader, so this key is unavailable.</p>`}
 		${explained.subject && html`<${Subject} subject=${explained.subject} />`}

@@ -37,7 +37,7 @@ const columns = (longest) => [
 
 export function Slow() {
 	const slow = usePolled('v1/slow');
-	const longest = Math.max(1, ...(slow ?? []).map((one) => one.took_ms));
+	const longest = Math.max(1, ...(slow ?? []).flatMap((one) => [one.took_ms, one.expected_ms ?? 0]));
 	return html`<p class="phases">${Object.entries(phases).map(([phase, what]) => html`<span><i class=${`swatch ${colour(phase)}`}></i>${` ${phase}: ${what}`}</span>`)}</p>
 		<${Table} caption="Slow operations" rows=${slow ?? []} columns=${columns(longest)}
 			empty=${slow ? 'None. Each node reports its latest 32.' : 'Loading.'} />
