@@ -457,6 +457,14 @@ static void play_erasures(struct world *world)
 	end();
 }
 
+static bool takes_proposals(const struct rig_subject *subject, unsigned policy)
+{
+	const struct rig_leader leader = rig_leader(&play.rig, subject, policy);
+
+	return leader.at != NULL &&
+	       !group_status(driver_group(leader.hosted->driver), leader.at->last_local_ns).transferring;
+}
+
 /* One subject after the other is moved, erased or replaced by a new one. */
 static void churn(struct world *world, void *arg, uint64_t tick, struct buffer *bytes)
 {
@@ -470,8 +478,13 @@ static void churn(struct world *world, void *arg, uint64_t tick, struct buffer *
 	if (marker.state == SUBJECT_TOMBSTONE && marker.peer != 0) {
 		subject->home = 1 - subject->home;
 	} else if (marker.state == SUBJECT_TOMBSTONE) {
-		*subject = new_subject(subject->home, KEYS);
-		rig_propose_creation(&play.rig, subject);
+		const struct rig_subject next = new_subject(subject->home, KEYS);
+
+		/* The rig proposes the entry and the marker once each, so a refusal would leave half a subject. */
+		if (takes_proposals(&next, RIG_DIRECTORY) && takes_proposals(&next, next.home)) {
+			*subject = next;
+			rig_propose_creation(&play.rig, subject);
+		}
 	} else if (marker.state == SUBJECT_OPEN &&
 		   rig_row(home, rig_row_key(&play.rig, subject, SUBJECT_ROW_JOB)).version == 0) {
 		rig_propose_write(&play.rig, subject, 1, 20);
