@@ -256,6 +256,10 @@ bench-encryption: all
 .PHONY: bench-aliases
 bench-aliases: all
 	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH bench/bench-aliases $(if $(ALIASES),--aliases $(ALIASES))
+.PHONY: bench-erasure
+bench-erasure: all
+	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH DOMICILED_AUTOPILOT_SPLIT_SIZE=16TiB DOMICILED_AUTOPILOT_SPLIT_RATE=1000000 \
+	  domctl demo -q lan3 --policies bench/erasure.yaml -- bench/bench-erasure $(if $(MEGABYTES),--megabytes $(MEGABYTES))
 .PHONY: bench-feed
 bench-feed: all
 	$(Q)BUILD=$(BUILD) bench/bench-feed $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(OUTAGE),--outage $(OUTAGE))

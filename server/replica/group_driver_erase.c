@@ -10,12 +10,15 @@
 
 #include <assert.h>
 
+#include "storage/engine/engine_deletions.h"
+
 enum { ERASE_RETRY_MS = 250, COMPACTIONS_MAX = 2 };
 
 static enum status compact_run(void *arg)
 {
 	const struct driver *driver = arg;
-	return engine_compact_run(driver->engine);
+	return driver->erase.only_deleted ? engine_compact_deleted_run(driver->engine)
+					  : engine_compact_run(driver->engine);
 }
 
 static const struct pool_job_type compact_type = { .run = compact_run };
@@ -33,6 +36,12 @@ void driver_erase(struct driver *driver, uint64_t index)
 	assert(!pool_job_started(&driver->erase.job));
 	sweep_drop(&driver->erase);
 	driver->erase = (struct erasing){ .index = index, .retry_ns = driver->now_ns };
+}
+
+void driver_erase_deleted(struct driver *driver, uint64_t index)
+{
+	driver_erase(driver, index);
+	driver->erase.only_deleted = true;
 }
 
 bool driver_erased(const struct driver *driver)

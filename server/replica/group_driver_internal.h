@@ -126,6 +126,7 @@ struct flushing {
 struct erasing {
 	uint64_t index;	      /* what was deleted up to it must leave the files; 0: nothing is wanted */
 	bool urgent;	      /* Snapshots may no longer delay it. */
+	bool only_deleted;    /* Overwritten values of keys that were not deleted may stay. */
 	bool flush_awaited;   /* a flush was asked for */
 	bool swept;	      /* the ENDS name nothing that is gone, */
 	struct buffer *after; /* or not up to this row; NULL: the first */

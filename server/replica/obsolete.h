@@ -29,6 +29,8 @@ bool obsolete_put_replaces(struct driver *driver, struct bytes key);
 const struct obsolete *driver_obsolete(const struct driver *driver);
 /* An erasure pass will cover the entries up to `index`. */
 void driver_obsolete_watch(struct driver *driver, uint64_t index);
+/* Like driver_erase(), but the engine may keep overwritten values of keys that were not deleted. */
+void driver_erase_deleted(struct driver *driver, uint64_t index);
 /* Returns true if the unapplied entries up to `last` may delete or overwrite a value (obsolete_tail.c). */
 bool driver_tail_makes_obsolete(struct driver *driver, uint64_t last);
 

@@ -295,6 +295,7 @@ enum status engine_open(struct engine_shared *shared, uint64_t id, bool create, 
 		free(engine);
 		return status;
 	}
+	engine->tombstones.complete = create;
 	join_shared(engine);
 	*out = engine;
 	return STATUS_OK;
@@ -467,6 +468,7 @@ enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint
 		return status;
 	assert(index >= engine->applied_index);
 	assert(term >= engine->applied_term);
+	engine_deletions_note(engine, batch);
 	pthread_mutex_lock(&rows->lock);
 	if (batch->bulk || ahead_is_full(&engine->ahead))
 		status = engine_hand_over_locked(engine, batch->bulk != NULL);

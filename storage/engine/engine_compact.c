@@ -117,7 +117,7 @@ enum status engine_compact_begin(struct engine *engine)
 	engine->users++; /* no install takes the instance away */
 	engine->compacting = true;
 	engine->compaction_succeeded = false;
-	engine->deleted_at_begin = engine->deleted;
+	engine_deletions_take(engine);
 	return STATUS_OK;
 }
 
@@ -148,7 +148,7 @@ static void await_unfinished_tables(struct engine *engine, const struct names *n
 	}
 }
 
-enum status engine_compact_run(struct engine *engine)
+enum status engine_compact_with(struct engine *engine, engine_drop_fn *drop)
 {
 	struct names names = { .status = STATUS_OK };
 	char path[ENGINE_PATH_MAX];
@@ -158,7 +158,7 @@ enum status engine_compact_run(struct engine *engine)
 	if (pinned(engine))
 		return STATUS_BUSY;
 	engine_path(engine->shared, engine->id, "", path);
-	enum status status = engine_drop_obsolete(engine);
+	enum status status = drop(engine);
 	if (status == STATUS_OK)
 		status = engine_blobs_drop_garbage(engine);
 	if (status == STATUS_OK)
@@ -181,6 +181,11 @@ enum status engine_compact_run(struct engine *engine)
 		status = engine_blobs_check_deleted(engine);
 	engine->compaction_succeeded = status == STATUS_OK;
 	return status;
+}
+
+enum status engine_compact_run(struct engine *engine)
+{
+	return engine_compact_with(engine, engine_drop_obsolete);
 }
 
 void engine_compact_end(struct engine *engine)

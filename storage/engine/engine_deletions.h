@@ -1,12 +1,24 @@
-/* For a node whose disk is full, where any compaction that frees space is worth its cost. */
+/* What an engine knows about its deleted rows, and the compactions that use it. */
 #ifndef DOMICILE_STORAGE_ENGINE_DELETIONS_H
 #define DOMICILE_STORAGE_ENGINE_DELETIONS_H
 
 #include <stdbool.h>
 
+#include "base/status.h"
+
 struct engine;
 
 /* Whether rows were deleted since the last compaction, as far as this process knows. */
 bool engine_has_deletions(const struct engine *engine);
+
+/* Takes the place of engine_compact_run(), and erases the same except for overwritten values of keys that were not
+ * deleted. It reads and rewrites only the tables around the deleted keys, the ENDS, the feeds' rows and the MARKS. */
+enum status engine_compact_deleted_run(struct engine *engine) MUST;
+/* False if the engine is small, or was opened after its last compaction and so does not know what was deleted. */
+bool engine_compact_deleted_is_cheaper(struct engine *engine);
+
+/* That compaction may add a level, which costs later reads and writes. True when it is time to merge it. */
+bool engine_merge_due(const struct engine *engine);
+enum status engine_merge_run(struct engine *engine) MUST; /* Takes the place of engine_compact_run(). */
 
 #endif

@@ -183,6 +183,7 @@ enum status engine_flush_end(struct engine *engine, enum status ran, uint64_t *f
 		engine->flushed = engine->flush_index;
 		engine->unflushed -= engine->flushing_bytes;
 		engine_deletions_flushed(engine);
+		engine_levels_flushed(engine, engine->flushing_bytes);
 	}
 	*flushed = engine->flushed;
 	return ran;

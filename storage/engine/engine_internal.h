@@ -9,7 +9,8 @@
  *   engine_flush.c     when and how memtables go to the disk, and what happens when it is full
  *   engine_compact.c   what was deleted leaves the disk, and what is left of an engine that was removed
  *   engine_obsolete.c  finds and compacts the ranges that hold deleted or overwritten rows
- *   engine_deletions.c decides when deletions are worth a compaction
+ *   engine_deletions.c remembers where rows were deleted, and decides when that is worth a compaction
+ *   engine_levels.c    moves narrow ranges to the last level cheaply, with engine_tables.cc
  *   engine_iter.c      iterators, scan, digest, verify
  *   engine_release.c   frees a removed engine's disk space in the background
  *   engine_threads.c   RocksDB's background threads
@@ -35,6 +36,7 @@
 #include "storage/engine/engine.h"
 #include "storage/engine/engine_encryption.h"
 #include "storage/engine/engine_env.h"
+#include "storage/engine/key_ranges.h"
 #include "storage/engine/miss_tracker.h"
 #include "storage/engine/rows.h"
 
@@ -91,6 +93,18 @@ struct engine_blobs {
 	_Atomic bool enabled;	   /* The instance writes blob files. */
 };
 
+/* Where the files may hold deleted KEYS rows other than those of feeds. */
+struct engine_tombstones {
+	bool complete;		  /* False after an open, until a compaction has covered all rows. */
+	struct key_ranges recent; /* Deleted since the last compaction began; the writer's. */
+	struct key_ranges taken;  /* Deleted before that, and not compacted yet. Constant during a compaction. */
+};
+
+struct engine_levels {
+	uint64_t flushed; /* Bytes since the levels were last looked at; the writer's. */
+	_Atomic bool merge_due;
+};
+
 /* An engine's sealed rows on their way to RocksDB; under shared->rows.lock. */
 struct engine_transit {
 	enum { TRANSIT_NONE, TRANSIT_SEALED, TRANSIT_QUEUED, TRANSIT_WRITING } state;
@@ -133,6 +147,8 @@ struct engine {
 	struct engine_transit transit;
 	struct miss_tracker misses; /* Of engine_lookup. */
 	struct engine_blobs blobs;
+	struct engine_tombstones tombstones;
+	struct engine_levels levels;
 };
 
 struct engine_batch {
@@ -162,7 +178,18 @@ enum status engine_db_open(
 void engine_db_close(rocksdb_t *db);
 /* OK: the live tables hold nothing that was deleted or overwritten before the call. Replaced files may remain. */
 enum status engine_drop_obsolete(struct engine *engine) MUST;
+/* The same, except that it may leave the overwritten values of KEYS rows that were never deleted. */
+enum status engine_drop_deleted(struct engine *engine) MUST;
+typedef enum status engine_drop_fn(struct engine *engine);
+enum status engine_compact_with(struct engine *engine, engine_drop_fn *drop) MUST; /* See engine_compact_run(). */
+uint64_t engine_table_size(const struct engine *engine); /* Bytes after which a compaction ends a table. */
+/* Moves what the tables hold of these ranges to the last level. BUSY: cancelled, or other compactions are in the way.
+ */
+enum status engine_levels_sink(struct engine *engine, const struct key_ranges *ranges) MUST;
+void engine_levels_flushed(struct engine *engine, uint64_t bytes);
 void engine_deletions_add(struct engine *engine, uint64_t bytes);
+void engine_deletions_note(struct engine *engine, const struct engine_batch *batch); /* Before it is applied. */
+void engine_deletions_take(struct engine *engine);				     /* A compaction begins. */
 void engine_deletions_flushed(struct engine *engine);
 void engine_deletions_compacted(struct engine *engine);
 /* Rewrites the tables that overlap the range, down to the last level. Empty bounds with NULL data are open. */

@@ -7,15 +7,20 @@
  */
 #include "storage/engine/engine_internal.h"
 
+#include <assert.h>
 #include <string.h>
+
+#include "base/feed_key.h"
 
 enum {
 	SEGMENT_BYTES = 1 << 20, /* Live data that is classified as a unit. */
 	/* Each compaction also merges level 0, so ranges separated by little clean data are compacted together. */
 	GAP_BYTES_MIN = 16 << 20,
-	GAP_DIVISOR = 16,    /* The fraction of the engine's size that counts as little. */
-	COMPACTIONS_MAX = 3, /* Per range. A compaction may move a new file to the last level without rewriting it. */
-	FORCE_OPTIMIZED = 3, /* BottommostLevelCompaction::kForceOptimized. */
+	GAP_DIVISOR = 16,     /* The fraction of the engine's size that counts as little. */
+	COMPACTIONS_MAX = 4,  /* Per range. A compaction may move a new file to the last level without rewriting it. */
+	NARROW_TABLES = 2,    /* A range that holds more than this many tables' worth is left to CompactRange(). */
+	TABLES_PER_RANGE = 2, /* What moving a range to the last level rewrites, at least. */
+	FORCE_OPTIMIZED = 3,  /* BottommostLevelCompaction::kForceOptimized. */
 };
 
 struct bound {
@@ -89,19 +94,51 @@ void engine_compact_range(struct engine *engine, struct bytes first, struct byte
 	rocksdb_compactoptions_destroy(options);
 }
 
+/* Returns OK also if the range is not clean. */
+static enum status inspect_range(
+	const struct pass *pass, const struct bound *first, const struct bound *end, bool *clean)
+{
+	struct bound at = *first;
+	enum status status = engine_health(pass->engine);
+
+	*clean = true;
+	while (status == STATUS_OK && *clean && precedes(&at, end))
+		status = inspect_segment(pass, &at, end, clean);
+	return status;
+}
+
+/* CompactRange() stops at the last level that has a key in the range, and keeps a tombstone if a table below that spans
+ * its key. A range that starts with such a table's first key reaches its level. */
+static void compact_from_deepest_table(struct engine *engine, struct bytes first, struct bytes end)
+{
+	const rocksdb_livefiles_t *live = rocksdb_livefiles(engine->db);
+	struct bytes from = first, smallest, largest;
+	int deepest = 0;
+
+	for (int i = 0; i < rocksdb_livefiles_count(live); i++) {
+		smallest.data = rocksdb_livefiles_smallestkey(live, i, &smallest.size);
+		largest.data = rocksdb_livefiles_largestkey(live, i, &largest.size);
+		if (rocksdb_livefiles_level(live, i) > deepest && bytes_compare(smallest, first) < 0 &&
+			bytes_compare(largest, first) >= 0) {
+			deepest = rocksdb_livefiles_level(live, i);
+			from = smallest;
+		}
+	}
+	engine_compact_range(engine, from, end);
+	rocksdb_livefiles_destroy(live);
+}
+
 /* BUSY: obsolete entries remain, for example because an older snapshot needs them. */
 static enum status compact_and_verify(const struct pass *pass, const struct bound *first, const struct bound *end)
 {
 	for (unsigned i = 0; i < COMPACTIONS_MAX; i++) {
 		if (!engine_room_to_compact(pass->engine))
 			return STATUS_NO_SPACE;
-		engine_compact_range(pass->engine, bytes_of(first->key, first->size), bytes_of(end->key, end->size));
+		(i < COMPACTIONS_MAX / 2 ? engine_compact_range : compact_from_deepest_table)(
+			pass->engine, bytes_of(first->key, first->size), bytes_of(end->key, end->size));
 
-		struct bound at = *first;
-		bool clean = true;
-		enum status status = engine_health(pass->engine);
-		while (status == STATUS_OK && clean && precedes(&at, end))
-			status = inspect_segment(pass, &at, end, &clean);
+		bool clean;
+		const enum status status = inspect_range(pass, first, end, &clean);
 		if (status != STATUS_OK || clean)
 			return status;
 	}
@@ -148,4 +185,102 @@ enum status engine_drop_obsolete(struct engine *engine)
 		status = clean_range(&pass, &first, &end);
 	rocksdb_release_snapshot(engine->db, pass.snapshot);
 	return status;
+}
+
+/* --- only where rows were deleted ----------------------------------------------------------------- */
+
+static void set_bound(struct bound *bound, const struct key_bound *from)
+{
+	bound->size = from->size;
+	memcpy(bound->key, from->key, from->size);
+}
+
+/* Estimated from the tables' indexes. */
+static uint64_t bytes_between(struct engine *engine, const struct key_bound *first, const struct key_bound *end)
+{
+	const char *const keys[] = { (const char *)first->key, (const char *)end->key };
+	const size_t sizes[] = { first->size, end->size };
+	char *message = NULL;
+	uint64_t bytes = 0;
+
+	rocksdb_approximate_sizes(engine->db, 1, &keys[0], &sizes[0], &keys[1], &sizes[1], &bytes, &message);
+	rocksdb_free(message);
+	return bytes;
+}
+
+/* Rows of the ENDS, the feeds and the MARKS repeat keys and values, and their deletions are not noted. */
+static void list_ranges(struct engine *engine, struct key_ranges *ranges)
+{
+	static const struct key_range always[] = {
+		{ { 1, { ENGINE_SPACE_ENDS } }, { 1, { ENGINE_SPACE_ENDS + 1 } } },
+		{ { 1 + FEED_MAGIC_SIZE, "k" FEED_KEY_MAGIC }, { 1 + FEED_MAGIC_SIZE, "k" FEED_KEY_END } },
+		{ { 2, { ENGINE_SPACE_MARKS, 1 } }, { 1, { ENGINE_SPACE_MARKS + 1 } } },
+	};
+	static_assert(ENGINE_SPACE_KEYS == 'k', "the feeds' bounds begin with the tag");
+
+	*ranges = engine->tombstones.taken;
+	for (unsigned i = ranges->count; i-- > 1;)
+		if (bytes_between(engine, &ranges->at[i - 1].end, &ranges->at[i].first) < engine_table_size(engine) / 4)
+			key_ranges_join(ranges, i - 1);
+	for (size_t i = 0; i < sizeof(always) / sizeof(*always); i++)
+		key_ranges_add(ranges, &always[i]);
+}
+
+static void select_range(struct pass *pass, const struct key_range *range, struct bound *first, struct bound *end)
+{
+	set_bound(first, &range->first);
+	set_bound(end, &range->end);
+	pass->ignore_overwrites = range->first.key[0] == ENGINE_SPACE_MARKS;
+}
+
+static enum status find_narrow(struct pass *pass, const struct key_ranges *ranges, struct key_ranges *narrow)
+{
+	enum status status = STATUS_OK;
+	struct bound first, end;
+
+	for (const struct key_range *at = ranges->at; status == STATUS_OK && at < ranges->at + ranges->count; at++) {
+		bool clean = true;
+
+		select_range(pass, at, &first, &end);
+		if (bytes_between(pass->engine, &at->first, &at->end) <=
+			NARROW_TABLES * engine_table_size(pass->engine))
+			status = inspect_range(pass, &first, &end, &clean);
+		if (!clean)
+			key_ranges_add(narrow, at);
+	}
+	return status;
+}
+
+static enum status clean_ranges(struct pass *pass, const struct key_ranges *ranges, const struct key_ranges *narrow)
+{
+	enum status status = narrow->count > 0 ? engine_levels_sink(pass->engine, narrow) : STATUS_OK;
+	struct bound first, end;
+
+	if (status == STATUS_BUSY) /* clean_range() does the work instead. */
+		status = STATUS_OK;
+	for (unsigned i = 0; status == STATUS_OK && i < ranges->count; i++) {
+		select_range(pass, &ranges->at[i], &first, &end);
+		status = clean_range(pass, &first, &end);
+	}
+	return status;
+}
+
+enum status engine_drop_deleted(struct engine *engine)
+{
+	struct pass pass = { .engine = engine, .snapshot = rocksdb_create_snapshot(engine->db) };
+	struct key_ranges ranges, narrow = { 0 };
+	char *message = NULL;
+
+	rocksdb_flush(engine->db, engine->shared->flush, &message);
+	enum status status = message ? engine_failed(engine, message) : STATUS_OK;
+
+	list_ranges(engine, &ranges);
+	if (status == STATUS_OK)
+		status = find_narrow(&pass, &ranges, &narrow);
+	const bool scattered = narrow.count * engine_table_size(engine) * TABLES_PER_RANGE > engine_size(engine);
+
+	if (status == STATUS_OK && !scattered)
+		status = clean_ranges(&pass, &ranges, &narrow);
+	rocksdb_release_snapshot(engine->db, pass.snapshot);
+	return status == STATUS_OK && scattered ? engine_drop_obsolete(engine) : status;
 }

@@ -15,6 +15,7 @@
 #include "base/array.h"
 #include "base/io_error.h"
 #include "base/random.h"
+#include "storage/engine/engine_tables.h"
 #include "storage/engine/table_files.h"
 
 enum { ID_DIGITS = 16, MEMTABLE_ARENA_MIN = 64 << 10, ROWS_PART = 4 /* of the cache are rows */ };
@@ -359,6 +360,8 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	set_options(shared);
 	disable_manifest_growth(shared);
 	status = shared->file_system ? set_options_by_name(shared) : STATUS_UNSUPPORTED;
+	if (status == STATUS_OK && !engine_tables_attach(shared->options, shared->env))
+		status = STATUS_UNSUPPORTED;
 	uint64_t seed = 0;
 	if (status == STATUS_OK)
 		status = random_bytes(&seed, sizeof(seed));

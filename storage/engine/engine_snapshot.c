@@ -425,6 +425,7 @@ void engine_install_attach(struct engine_install *install)
 	pthread_mutex_lock(&install->shared->lock);
 	engine_memtable_gone(engine);
 	engine_rows_forget(engine);
+	engine->tombstones = (struct engine_tombstones){ .complete = true };
 	engine->errors_seen = 0;
 	engine->db = install->db;
 	pthread_mutex_unlock(&install->shared->lock);

@@ -1,6 +1,7 @@
 /* Flushes and compactions of the modelled engine. */
 #include <assert.h>
 
+#include "base/feed_key.h"
 #include "storage/disk.h"
 #include "storage/engine/engine_deletions.h"
 #include "tests/sim/engine_store.h"
@@ -93,7 +94,31 @@ enum status engine_compact_begin(struct engine *engine)
 	return STATUS_OK;
 }
 
-enum status engine_compact_run(struct engine *engine)
+static bool is_only_overwritten(const struct engine *engine, const struct row *row)
+{
+	bool deleted;
+
+	(void)table_find(engine->deleted, row_key(row), &deleted);
+	return !deleted && row->data[0] == ENGINE_SPACE_KEYS && !key_is_feed_row(row_untagged_key(row));
+}
+
+static void forget_deleted(const struct engine *engine, struct stored *stored)
+{
+	size_t kept = 0, marked = 0;
+
+	for (size_t i = 0; i < stored->stale_count; i++) {
+		if (!is_only_overwritten(engine, stored->stale[i])) {
+			row_unref(stored->stale[i]);
+			continue;
+		}
+		marked += i < stored->stale_marked;
+		stored->stale[kept++] = stored->stale[i];
+	}
+	stored->stale_count = kept;
+	stored->stale_marked = marked;
+}
+
+static enum status compact(struct engine *engine, bool only_deleted)
 {
 	struct stored *stored;
 
@@ -111,7 +136,41 @@ enum status engine_compact_run(struct engine *engine)
 	stored = stored_find(engine->shared->shelf, engine->id);
 	assert(stored != NULL);
 	stored_flush(stored, engine->table); /* it takes along what is in memory */
-	stored_forget_stale(stored);
+	if (only_deleted)
+		forget_deleted(engine, stored);
+	else
+		stored_forget_stale(stored);
+	table_unref(engine->deleted);
+	engine->deleted = table_new();
+	return STATUS_OK;
+}
+
+enum status engine_compact_run(struct engine *engine)
+{
+	return compact(engine, false);
+}
+
+enum status engine_compact_deleted_run(struct engine *engine)
+{
+	return compact(engine, engine->deleted != NULL);
+}
+
+/* Every modelled engine counts as large. */
+bool engine_compact_deleted_is_cheaper(struct engine *engine)
+{
+	return engine->deleted != NULL;
+}
+
+/* The model has no levels. */
+bool engine_merge_due(const struct engine *engine)
+{
+	(void)engine;
+	return false;
+}
+
+enum status engine_merge_run(struct engine *engine)
+{
+	assert(engine_merge_due(engine));
 	return STATUS_OK;
 }
 

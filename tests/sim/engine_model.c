@@ -100,6 +100,7 @@ enum status engine_open(struct engine_shared *shared, uint64_t id, bool create, 
 	engine->id = id;
 	engine->table = stored->flushed == NULL ? table_new() : table_ref(stored->flushed);
 	engine->flushed = engine->table->index;
+	engine->deleted = create ? table_new() : NULL;
 	stored->open = engine;
 	*out = engine;
 	return STATUS_OK;
@@ -166,6 +167,7 @@ void engine_close(struct engine *engine)
 	}
 	assert(!engine->flushing);
 	table_unref(engine->table);
+	table_unref(engine->deleted);
 	free(engine);
 }
 

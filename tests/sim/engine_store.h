@@ -48,6 +48,7 @@ struct engine {
 	uint64_t calls;
 	struct table *begun; /* the state when the flush began */
 	uint64_t begun_dirty;
+	struct table *deleted; /* The keys that were deleted since the last compaction; NULL if they are unknown. */
 };
 
 struct operation {

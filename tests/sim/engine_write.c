@@ -91,6 +91,8 @@ enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint
 		if (batch->operations[i].is_new)
 			(void)table_find(engine->table, row_key(batch->operations[i].row), &replaces);
 		assert(!replaces); /* The real engine could bring the old row back. */
+		if (batch->operations[i].deletes && engine->deleted != NULL)
+			table_put(engine->deleted, batch->operations[i].row);
 		if (batch->operations[i].deletes)
 			table_delete(engine->table, row_key(batch->operations[i].row));
 		else

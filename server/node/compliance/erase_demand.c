@@ -17,7 +17,7 @@ enum {
 
 static bool cleaned_through(const struct hosted *hosted, uint64_t index)
 {
-	return hosted->clean->known && hosted->clean->clean_index != UINT64_MAX && hosted->clean->clean_index >= index;
+	return hosted->clean->known && hosted->clean->deleted_index != 0 && hosted->clean->deleted_index >= index;
 }
 
 /* Trimming the log would cost a follower that lacks these entries a snapshot. */

@@ -19,9 +19,10 @@
 #include "server/replica/obsolete.h"
 #include "server/replica/split_point.h"
 #include "storage/disk.h"
+#include "storage/engine/engine_deletions.h"
 #include "storage/journal/journal.h"
 
-enum { LOOK_MS = 500, STORE_MS = 1000, COMPACTING_MAX = 2 };
+enum { LOOK_MS = 500, STORE_MS = 1000, COMPACTING_MAX = 2, PERIODIC_SOON_S = 600 };
 
 static int64_t now_of(const struct node *node)
 {
@@ -442,13 +443,18 @@ static void clean_ended(struct node *node, struct hosted *hosted)
 {
 	struct cleanliness *clean = hosted->clean;
 
-	if (!clean->doubtful)
+	if (!clean->doubtful && !clean->only_deleted)
 		erase_debt_settle(hosted, now_of(node));
 	clean->debt.owed_next = false;
-	clean->clean_index = clean->marked_index;
+	clean->deleted_index = clean->marked_index;
 	clean->state = CLEANING_IDLE;
-	clean->hurry = false;
+	clean->hurry = clean->on_demand = false;
 	erasure_state(node)->cleaned++;
+	if (clean->only_deleted) {
+		look_by(node, now_of(node)); /* The periodic pass is still due at its time. */
+		return;
+	}
+	clean->clean_index = clean->marked_index;
 	if (clean->doubtful)
 		return; /* not all that had been deleted before the mark */
 	clean->since_ns = clean->marked_ns;
@@ -493,7 +499,7 @@ static bool clean_engine(struct node *node, struct hosted *hosted, int64_t patie
 	clean->asking = false;
 	if (applied < clean->marked_index)
 		clean->marked_index = applied; /* what is cleaned; not all, when in doubt */
-	driver_erase(hosted->driver, clean->marked_index);
+	(clean->only_deleted ? driver_erase_deleted : driver_erase)(hosted->driver, clean->marked_index);
 	node_touch(node, hosted);
 	return true;
 }
@@ -538,8 +544,10 @@ void erasure_hurry(struct node *node, struct hosted *hosted, uint64_t index, uin
 		clean->marked_index = index;
 		clean->marked_ns = (int64_t)before_ns > clean->since_ns ? (int64_t)before_ns : clean->since_ns;
 	}
-	if (!clean->hurry)
+	if (!clean->hurry) {
+		clean->on_demand = true;
 		look_by(node, now_of(node));
+	}
 	clean->state = CLEANING_MARKED;
 	clean->hurry = true;
 }
@@ -555,6 +563,8 @@ bool erasure_goes_on(const struct hosted *hosted)
 	const struct cleanliness *clean = hosted->clean;
 
 	if (!clean->reclaim_queued && engine_reclaim_due(driver_engine(hosted->driver)))
+		return true;
+	if (!clean->merge_queued && engine_merge_due(driver_engine(hosted->driver)))
 		return true;
 	if (erase_debt_is_stale(hosted))
 		return true;
@@ -572,6 +582,24 @@ static int64_t schedule_ns(const struct node *node, const struct hosted *hosted)
 
 	return clean->feeds_ns != 0 && clean->feeds_ns >= clean->since_ns ? within_ns - within_ns / FEED_AGE_DIVISOR
 									  : within_ns;
+}
+
+/* An index row that another subject's alias has overwritten still refers to the first subject. */
+static bool may_have_alias_index(const struct cluster_map *map, uint64_t policy)
+{
+	for (uint32_t i = 0; map->has_alias_secret && i < map->binding_count; i++)
+		if (map->bindings[i].directory == policy)
+			return true;
+	return false;
+}
+
+/* A request needs only the deleted rows to go. If the periodic pass starts soon, the request starts that one, and so
+ * requests cannot delay it. */
+static bool erases_only_deleted(const struct node *node, const struct hosted *hosted, int64_t periodic_ns)
+{
+	return hosted->clean->on_demand && now_of(node) + PERIODIC_SOON_S * SIGNED_SECOND_NS < periodic_ns &&
+	       !may_have_alias_index(node_map_in_force(node), hosted->policy) &&
+	       engine_compact_deleted_is_cheaper(driver_engine(hosted->driver));
 }
 
 /* True: from now on this one is being compacted. */
@@ -605,8 +633,10 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 			mark(node, hosted);
 		}
 	}
-	if (clean->state == CLEANING_MARKED && (clean->hurry || now_of(node) >= due_ns - within_ns / 4) && !full)
+	if (clean->state == CLEANING_MARKED && (clean->hurry || now_of(node) >= due_ns - within_ns / 4) && !full) {
+		clean->only_deleted = erases_only_deleted(node, hosted, due_ns - within_ns / 4);
 		begun = clean_engine(node, hosted, due_ns - within_ns / 8);
+	}
 	if (begun)
 		clean->state = CLEANING_ENGINE;
 	if (clean->state != CLEANING_IDLE)

@@ -37,7 +37,12 @@ struct cleanliness {
 	bool asking;	  /* marked, and waits for what was in the log then to be applied */
 	bool doubtful;	  /* what is being cleaned is not all that may have been deleted before the mark */
 
+	bool on_demand;		/* Only a request has hurried the pass. */
+	bool only_deleted;	/* The running pass may leave overwritten values, so it does not meet the deadline. */
+	uint64_t deleted_index; /* What was deleted up to here has left the node's files; 0 before the first pass. */
+
 	bool reclaim_queued;   /* reclaim_run has seen that the engine is due. */
+	bool merge_queued;     /* The same for engine_merge_due(). */
 	bool reencrypt_queued; /* See reclaim_reencrypt. */
 	bool reencrypted_last; /* Its last job of reclaim.c was of that kind. */
 	struct erase_debt debt;
@@ -72,7 +77,7 @@ void erasure_take_gone(struct node *node);	   /* the ledger has removals that di
 bool erasure_owed(const struct node *node);	   /* replicas left, and are not known to be gone */
 bool erasure_goes_on(const struct hosted *hosted); /* what it waited for has come: a look is due */
 /* Cleans the replica up to the applied `index` now, which covers everything deleted before `before_ns`. Has no effect
- * while a pass is running; call it again until clean_index has reached `index`. */
+ * while a pass is running; call it again until deleted_index has reached `index`. */
 void erasure_hurry(struct node *node, struct hosted *hosted, uint64_t index, uint64_t before_ns);
 void erasure_wake(struct node *node); /* Checks all erasures at the end of this event. */
 void erasure_journal_flushed(struct node *node);

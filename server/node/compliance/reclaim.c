@@ -18,6 +18,8 @@ static enum status job_run(void *arg)
 {
 	const struct reclaim *reclaim = arg;
 
+	if (reclaim->merges)
+		return engine_merge_run(reclaim->job.engine);
 	return reclaim->reencrypts ? engine_reencrypt_run(reclaim->job.engine)
 				   : engine_compact_run(reclaim->job.engine);
 }
@@ -39,7 +41,7 @@ static const struct pool_job_type job_type = { .run = job_run, .done = job_done 
 
 static bool is_queued(const struct hosted *hosted)
 {
-	return hosted->clean->reclaim_queued || hosted->clean->reencrypt_queued;
+	return hosted->clean->reclaim_queued || hosted->clean->reencrypt_queued || hosted->clean->merge_queued;
 }
 
 static bool start_next_job(struct node *node)
@@ -63,6 +65,7 @@ static bool start_next_job(struct node *node)
 				      !(hosted->clean->reclaim_queued && hosted->clean->reencrypted_last);
 		hosted->clean->reencrypted_last = reclaim->reencrypts;
 		hosted->clean->reencrypt_queued &= !reclaim->reencrypts;
+		reclaim->merges = !reclaim->reencrypts && !hosted->clean->reclaim_queued;
 		node_job_start(&reclaim->job, node, hosted, &job_type, reclaim);
 		return true;
 	}
@@ -81,6 +84,7 @@ uint64_t reclaim_run(struct node *node)
 			continue;
 		const struct engine *engine = driver_engine(hosted->driver);
 		hosted->clean->reclaim_queued = full ? engine_has_deletions(engine) : engine_reclaim_due(engine);
+		hosted->clean->merge_queued = engine_merge_due(engine);
 		queued = queued || is_queued(hosted);
 	}
 	if (pool_job_running(&reclaim->job))

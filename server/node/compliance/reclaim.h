@@ -15,6 +15,7 @@ struct reclaim {
 	uint64_t rest_until_ns; /* No job starts earlier. */
 	size_t slot;		/* Where in the node's table the last candidate was, so that replicas take turns. */
 	bool reencrypts;	/* The running job rewrites the replica under its active data key. */
+	bool merges;		/* It only merges a level that an erasure has added. */
 };
 
 /* Returns when to call it again, or UINT64_MAX. */

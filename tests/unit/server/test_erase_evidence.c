@@ -21,8 +21,10 @@
 #include "server/node/backup/restore.h"
 #include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erase_search.h"
+#include "server/node/compliance/erasure.h"
 #include "server/node/node_internal.h"
 #include "server/replica/intents.h"
+#include "storage/engine/engine_internal.h"
 #include "tests/unit/server/birth.h"
 #include "wire/alias.h"
 #include "wire/txn.h"
@@ -226,6 +228,44 @@ static void a_name_that_was_found_is_looked_for_again(void **state)
 	while (!asked.answer.outcome.confirmed)
 		send_poll();
 	assert_int_equal(erase_backlog(server->node).deletions, 0);
+}
+
+/* Overwrites one key and erases another, in an engine that counts as large. Returns whether the pass was a full one. */
+static bool erasure_makes_a_full_pass(void)
+{
+	const struct hosted *hosted = replica_of("near");
+	rocksdb_options_t *options = driver_engine(hosted->driver)->shared->options;
+	const uint64_t table_size = rocksdb_options_get_target_file_size_base(options);
+
+	assert_int_equal(outcome(dom_put(own(), text("a/kept"), text("v"), NULL)), DOM_OK);
+	rocksdb_options_set_target_file_size_base(options, 16);
+	const int64_t since_ns = hosted->clean->since_ns;
+
+	expect_confirmation(ERASE_KEY, "a/none", "a/none");
+	rocksdb_options_set_target_file_size_base(options, table_size);
+	const bool full = hosted->clean->since_ns > since_ns;
+
+	assert_true(full || hosted->clean->debt.owed);
+	assert_int_equal(hosted->clean->clean_index == hosted->clean->deleted_index, full);
+	return full;
+}
+
+static void a_pass_over_deleted_rows_leaves_the_periodic_one_due(void **state)
+{
+	struct cleanliness *clean = replica_of("near")->clean;
+
+	(void)state;
+	assert_false(erasure_makes_a_full_pass());
+	assert_int_equal(erase_backlog(server->node).deletions, 0);
+	clean->since_ns -= ((int64_t)clean->within_s / 4 * 3 - 300) * 1000000000; /* It is due in 5 minutes. */
+	assert_true(erasure_makes_a_full_pass());
+}
+
+static void an_alias_index_gets_a_full_pass(void **state)
+{
+	(void)state;
+	assert_int_equal(outcome(dom_alias_set(own(), text("other@a"), text("cust/other"), NULL)), DOM_OK);
+	assert_true(erasure_makes_a_full_pass());
 }
 
 static void a_restore_without_tickets_outdates_a_search(void **state)
@@ -532,6 +572,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(a_name_that_exists_is_not_confirmed, with_cluster),
 		cmocka_unit_test_setup(a_name_that_was_found_is_looked_for_again, with_cluster),
+		cmocka_unit_test_setup(a_pass_over_deleted_rows_leaves_the_periodic_one_due, with_cluster),
 		cmocka_unit_test_setup(a_restore_without_tickets_outdates_a_search, with_cluster),
 		cmocka_unit_test_setup(a_chunk_counts_as_its_key, with_cluster),
 		cmocka_unit_test_setup(a_leftover_in_another_policy_is_found, with_cluster),
@@ -539,6 +580,7 @@ int main(void)
 		cmocka_unit_test_setup(a_subject_without_an_entry_is_erased_where_it_is_found, with_cluster),
 		cmocka_unit_test_setup(an_index_row_of_an_alias_counts, with_cluster),
 		cmocka_unit_test_setup(a_request_must_cover_the_whole_directory, with_cluster),
+		cmocka_unit_test_setup(an_alias_index_gets_a_full_pass, with_cluster),
 		cmocka_unit_test_setup(a_moved_subject_may_exist_only_in_its_new_home, with_cluster),
 		cmocka_unit_test_setup(a_key_that_comes_back_is_deleted_again, with_cluster),
 		cmocka_unit_test_setup(an_erasure_that_overlapped_a_level_2_restore_is_not_confirmed, with_cluster),
