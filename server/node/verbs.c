@@ -139,6 +139,7 @@ static const struct verb verbs[] = {
 	PEER("backup.retention",     backup_retention_delegated),
 	PEER("feed.limit",           feed_limit_told),
 	PEER("feed.limit-wanted",    feed_limit_asked),
+	PEER("links.lost",           rtt_lost_links_received),
 	PEER("load.poll",            autopilot_load_polled),
 	PEER("load.report",          autopilot_load_reported),
 	PEER("locking.closed",       locking_peer_told),

@@ -232,6 +232,25 @@ static void play_changes(struct world *world)
 	world->silent = 0;
 }
 
+static void play_cut_link(struct world *world)
+{
+	const uint64_t policy = create_on_wan3(world, 1 << EU);
+
+	if (world->failure[0] != '\0')
+		return;
+	const uint64_t shard = first_shard(world, policy);
+	story_name_leader(world, shard, world->nodes[AP].id);
+	story_wait_ms(world, 5000);
+	world->cut[EU][US] = world->cut[US][EU] = true;
+	story_name_leader(world, shard, 0);
+	story_wait_ms(world, 40000);
+	if (world->failure[0] == '\0' && story_leader_slot_of(world, shard) != AP)
+		world_fail(world, "a leader that reached both followers gave way to one that does not");
+	world->cut[EU][US] = world->cut[US][EU] = false;
+	expect_settled(world, policy, 1 << EU, "the link came back");
+	world->silent = 0;
+}
+
 static void play_equal_regions(struct world *world)
 {
 	set_rtt(world, EU, AP, 215);
@@ -284,6 +303,8 @@ static const struct scenario scenarios[] = {
 		play_settles },
 	{ "central-changes", "leaders obey an administrator, ignore congestion and follow a new route", steady_wan,
 		play_changes },
+	{ "central-cut", "leadership does not move to a voter that is cut off from another", steady_wan,
+		play_cut_link },
 	{ "central-equal", "jitter moves no leader between equally good regions", jittery_wan, play_equal_regions },
 	{ "central-balance", "the nodes of the best region share its leaders", three_nodes_each, play_balance },
 };

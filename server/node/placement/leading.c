@@ -96,6 +96,19 @@ static void expect(struct node *node, const struct hosted *hosted, const struct 
 	}
 }
 
+/* The members that would lose a follower if they led. */
+static member_set cut_off(struct node *node, const struct membership *membership, member_set reachable, unsigned own)
+{
+	member_set cut = 0;
+
+	for (unsigned i = 0; i < membership->count; i++)
+		for (unsigned j = 0; j < membership->count; j++)
+			if (i != j && i != own && (reachable >> j & 1) != 0 &&
+				rtt_link_lost(node, membership->at[i].node, membership->at[j].node))
+				cut |= (member_set)1 << i;
+	return cut;
+}
+
 /* Marks the candidate that should lead among those of the best rank. Returns true if a better one is reachable but
  * cannot lead yet. */
 static bool mark_central(struct node *node, struct hosted *hosted, const struct map_shard *shard, member_set reachable,
@@ -125,6 +138,7 @@ static bool mark_central(struct node *node, struct hosted *hosted, const struct 
 			central.permitted |= (member_set)1 << i;
 		able |= (member_set)candidates[i].able << i;
 	}
+	able &= ~cut_off(node, membership, reachable, own);
 	const unsigned best = central_leader(&central, able, from);
 	const bool later =
 		(central.permitted & reachable & ~able) != 0 && central_leader(&central, reachable, from) != best;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "server/node/core.h"
 #include "server/node/placement/leading.h"
 #include "server/node/verbs.h"
@@ -211,7 +212,77 @@ bool rtt_steady_update(struct node *node)
 	return changed;
 }
 
+/* Round trips are per region, so they do not show that one pair of nodes is cut off. Reports on every tick while any
+ * link is lost, and once more afterwards. */
+static void report_lost_links(struct node *node)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct liveness *liveness = node_liveness(node);
+	uint8_t body[(LOST_LINKS_MAX + 1) * sizeof(uint64_t)];
+	struct packer packer;
+
+	if (!map_feature(map, FEATURE_LOST_LINKS))
+		return;
+	pack_init(&packer, body, sizeof(body));
+	for (uint32_t i = 0; i < map->node_count && packer.size < sizeof(body); i++) {
+		const uint64_t id = map->nodes[i].id;
+
+		if (liveness_watches(liveness, id) && !liveness_alive(liveness, id, node_now_ns(node)))
+			pack_u64(&packer, id);
+	}
+	for (uint32_t i = 0; i < map->node_count && (packer.size > 0 || rtt_state(node)->told_lost); i++) {
+		const uint64_t id = map->nodes[i].id;
+
+		if (liveness_watches(liveness, id) && liveness_alive(liveness, id, node_now_ns(node)))
+			verb_send(node, id, "links.lost", pack_result(&packer));
+	}
+	rtt_state(node)->told_lost = packer.size > 0;
+}
+
+void rtt_lost_links_received(struct node *node, uint64_t from, struct bytes body)
+{
+	struct rtt_rows *rtt = rtt_state(node);
+	struct lost_links report = { .node = from, .until_ns = node_now_ns(node) + UINT64_C(3) * TICK_MS * MS_NS };
+	struct unpacker unpacker;
+	uint32_t kept = 0;
+
+	if (body.size % sizeof(uint64_t) != 0) {
+		node_count_dropped(node);
+		return;
+	}
+	report.count = (uint32_t)(body.size / sizeof(uint64_t));
+	unpack_init(&unpacker, body);
+	for (uint32_t i = 0; i < report.count && i < LOST_LINKS_MAX; i++)
+		report.peers[i] = unpack_u64(&unpacker);
+	for (uint32_t i = 0; i < rtt->lost_count; i++)
+		if (rtt->lost[i].node != from && rtt->lost[i].until_ns > node_now_ns(node))
+			rtt->lost[kept++] = rtt->lost[i];
+	if (report.count > 0 && kept < MAP_NODES_MAX)
+		rtt->lost[kept++] = report;
+	rtt->lost_count = kept;
+}
+
+bool rtt_link_lost(struct node *node, uint64_t from, uint64_t to)
+{
+	const struct rtt_rows *rtt = rtt_state(node);
+
+	for (const struct lost_links *report = rtt->lost; report < rtt->lost + rtt->lost_count; report++) {
+		if (report->node != from || report->until_ns <= node_now_ns(node))
+			continue;
+		for (uint32_t i = 0; i < report->count; i++)
+			if (i == LOST_LINKS_MAX || report->peers[i] == to)
+				return true;
+	}
+	return false;
+}
+
+static void tick(struct node *node)
+{
+	rtt_tick(node);
+	report_lost_links(node);
+}
+
 const struct service rtt_service = {
 	.state_size = sizeof(struct rtt_rows),
-	.tick = rtt_tick,
+	.tick = tick,
 };

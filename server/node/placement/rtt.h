@@ -24,6 +24,13 @@ struct rtt_heard {
 	uint32_t us;
 	uint64_t from, heard_ns; /* node; 0: nothing */
 };
+/* The peers that another node last said it does not hear. */
+enum { LOST_LINKS_MAX = 8 };
+struct lost_links {
+	uint64_t node, until_ns;
+	uint32_t count; /* Above LOST_LINKS_MAX, all its links count as lost. */
+	uint64_t peers[LOST_LINKS_MAX];
+};
 struct rtt_rows {
 	uint64_t map_epoch, regions; /* the list of regions that all here is by: of that map; its digest */
 	uint32_t region_count;
@@ -34,6 +41,9 @@ struct rtt_rows {
 	uint64_t matrix_ns;	  /* when it was put together; 0: never */
 	struct rtt_matrix steady; /* `matrix` as of its last significant change. */
 	uint64_t steady_version;  /* Increases whenever `steady` changes. */
+	bool told_lost;		  /* This node's last report named a lost link. */
+	uint32_t lost_count;
+	struct lost_links lost[MAP_NODES_MAX];
 };
 
 void rtt_tick(struct node *node); /* tells our row if it is time */
@@ -44,5 +54,7 @@ const struct rtt_matrix *rtt_matrix_now(struct node *node);
 /* A copy of the matrix that ignores small changes, so that decisions based on it need not be repeated. */
 const struct rtt_matrix *rtt_steady(struct node *node, uint64_t *version);
 bool rtt_steady_update(struct node *node); /* Returns true if the copy changed. */
+/* Whether node `from` has lately reported that it does not hear node `to`. */
+bool rtt_link_lost(struct node *node, uint64_t from, uint64_t to);
 
 #endif
