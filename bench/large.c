@@ -1,5 +1,5 @@
-/* dombench large: streams one value in and out, while a second client sends small puts and gets at a fixed rate. Prints
- * their latency before and during the transfers, and this process's extra memory, as JSON. */
+/* dombench large: streams a value in and out, first alone and then while a second client sends small puts and gets at a
+ * fixed rate. Prints the durations, the small requests' latency, and this process's extra memory, as JSON. */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <string.h>
@@ -11,9 +11,17 @@
 #include "bench/bench.h"
 #include "bench/run.h"
 
-enum { MIB = 1 << 20, PIECE_SIZE = 256 << 10, PERIOD_US = 2500, SMALL_KEYS = 100, SAMPLES_MAX = 1 << 20 };
+enum { MIB = 1 << 20, PIECE_SIZE = 256 << 10, PERIOD_US = 10000, SMALL_KEYS = 100, SAMPLES_MAX = 1 << 20 };
 enum { WARMUP_S = 3 }; /* A new cluster is still writing its files, which would raise the idle p99. */
-enum phase { PHASE_WARMUP, PHASE_IDLE, PHASE_UPLOAD, PHASE_DOWNLOAD, PHASE_END };
+enum phase {
+	PHASE_WARMUP,
+	PHASE_IDLE,
+	PHASE_UPLOAD_ALONE,
+	PHASE_UPLOAD,
+	PHASE_DOWNLOAD_ALONE,
+	PHASE_DOWNLOAD,
+	PHASE_END,
+};
 
 struct sample {
 	uint64_t sent_ns;
@@ -29,7 +37,19 @@ struct small_load {
 };
 
 static const char about[] = "dombench large: stream a large value, and measure small operations meanwhile";
-static const dom_bytes large_key = { "bench/large", 11 };
+
+static bool is_alone(enum phase phase)
+{
+	return phase == PHASE_UPLOAD_ALONE || phase == PHASE_DOWNLOAD_ALONE;
+}
+
+static void sleep_until(uint64_t due_ns)
+{
+	const uint64_t now_ns = clock_boot_ns();
+
+	if (due_ns > now_ns)
+		usleep((useconds_t)((due_ns - now_ns) / 1000));
+}
 
 static void on_answer(dom_call *call, void *arg)
 {
@@ -46,13 +66,19 @@ static void *send_small(void *arg)
 	static const char value[128];
 	struct small_load *load = arg;
 
-	for (; load->phase != PHASE_END && load->count < SAMPLES_MAX; load->count++) {
+	for (uint64_t due_ns = clock_boot_ns(); load->count < SAMPLES_MAX; due_ns += (uint64_t)PERIOD_US * 1000) {
+		sleep_until(due_ns);
+		const enum phase phase = load->phase;
+		if (phase == PHASE_END)
+			break;
+		if (is_alone(phase))
+			continue;
 		struct sample *sample = &load->samples[load->count];
 		char text[32];
 		const int size = snprintf(text, sizeof(text), "bench/small/%zu", load->count * 7 / 2 % SMALL_KEYS);
 		const dom_bytes key = { text, (size_t)size };
 
-		sample->phase = load->phase;
+		sample->phase = phase;
 		sample->sent_ns = clock_boot_ns();
 		dom_call *call = load->count % 2 == 0
 					 ? dom_put(load->client, key, (dom_bytes){ value, sizeof(value) }, NULL)
@@ -60,7 +86,7 @@ static void *send_small(void *arg)
 		if (call == NULL)
 			abort();
 		dom_call_on_done(call, on_answer, sample);
-		usleep(PERIOD_US);
+		load->count++;
 	}
 	for (size_t i = 0; i < load->count; i++)
 		while (load->samples[i].us == 0)
@@ -108,9 +134,9 @@ static dom_bytes piece_at(uint64_t number)
 	return (dom_bytes){ words, sizeof(words) };
 }
 
-static bool upload(dom_client *client, uint64_t pieces)
+static bool upload(dom_client *client, dom_bytes key, uint64_t pieces)
 {
-	dom_upload *stream = dom_upload_new(client, large_key, NULL);
+	dom_upload *stream = dom_upload_new(client, key, NULL);
 	bool good = stream != NULL;
 
 	for (uint64_t i = 0; good && i < pieces; i++)
@@ -141,9 +167,9 @@ static bool piece_matches(dom_download *stream, uint64_t number)
 	return true;
 }
 
-static bool download(dom_client *client, uint64_t pieces)
+static bool download(dom_client *client, dom_bytes key, uint64_t pieces)
 {
-	dom_download *stream = dom_download_new(client, large_key, NULL);
+	dom_download *stream = dom_download_new(client, key, NULL);
 	bool good = stream != NULL;
 
 	for (uint64_t i = 0; good && i < pieces; i++)
@@ -161,7 +187,9 @@ static double peak_mib(void)
 
 static int measure(dom_client *client, struct small_load *load, uint64_t mib, uint64_t idle_s)
 {
-	static const char *const names[] = { [PHASE_IDLE] = "idle", "upload", "download" };
+	static const char *const names[] = { [PHASE_IDLE] = "idle", "upload_alone", "upload", "download_alone", "download" };
+	/* Two keys, so that no phase includes the collection of a replaced value. */
+	static const dom_bytes keys[] = { { "bench/large", 11 }, { "bench/alone", 11 } };
 	uint64_t begin_ns[PHASE_END + 1];
 	pthread_t thread;
 	bool good = true;
@@ -176,7 +204,7 @@ static int measure(dom_client *client, struct small_load *load, uint64_t mib, ui
 		if (phase == PHASE_IDLE)
 			sleep((unsigned)idle_s);
 		else if (phase != PHASE_END && good)
-			good = (phase == PHASE_UPLOAD ? upload : download)(client, mib * (MIB / PIECE_SIZE));
+			good = (phase <= PHASE_UPLOAD ? upload : download)(client, keys[is_alone(phase)], mib * (MIB / PIECE_SIZE));
 	}
 	pthread_join(thread, NULL);
 	json_t *result = json_pack("{sIsf}", "mib", (json_int_t)mib, "client_extra_mib", peak_mib() - before_mib);
@@ -196,13 +224,13 @@ int bench_large(int argc, char **argv)
 	static struct sample samples[SAMPLES_MAX];
 	struct run_flags run = RUN_FLAGS;
 	struct small_load load = { .samples = samples };
-	uint64_t mib = 1024, idle_s = 10;
+	uint64_t mib = 512, idle_s = 10;
 	dom_client *client;
 	const struct flag flags[] = {
 		FLAG_TEXT("endpoint", &run.load.endpoints, "seed nodes as HOST:PORT[,...] (default DOMCTL_ENDPOINT)"),
 		FLAG_TEXT("certs", &run.load.certs, "certificate directory (default DOMCTL_CERTS)"),
 		FLAG_TEXT("as-region", &run.load.region, "connect with client-REGION.crt (default DOMCTL_AS_REGION)"),
-		FLAG_NUMBER("mib", &mib, 2, 5120, "size of the value in MiB (default 1024)"),
+		FLAG_NUMBER("mib", &mib, 2, 5120, "size of the value in MiB (default 512)"),
 		FLAG_NUMBER("idle", &idle_s, 1, 100, "seconds of small operations alone (default 10)"),
 	};
 	const int count = flags_parse(argc, argv, about, flags, sizeof(flags) / sizeof(flags[0]));
