@@ -181,6 +181,15 @@ enum status disk_allocate(struct disk_file *file, uint64_t size)
 	return status;
 }
 
+enum status disk_allocate_unwritten(struct disk_file *file, uint64_t size)
+{
+	uint64_t have = 0;
+	const enum status status = disk_size(file, &have);
+	if (status != STATUS_OK || have >= size || fallocate(file->fd, 0, (off_t)have, (off_t)(size - have)) == 0)
+		return status;
+	return errno == EOPNOTSUPP || errno == EINTR ? disk_allocate(file, size) : status_of(errno);
+}
+
 enum status disk_truncate(struct disk_file *file, uint64_t size)
 {
 	return ftruncate(file->fd, (off_t)size) == 0 ? STATUS_OK : status_of(errno);

@@ -41,6 +41,8 @@ enum status disk_sync(struct disk_file *file) MUST;
 /* Grows the file to at least size with real zeroes, so that writing there later changes no metadata and finds its
  * space reserved. Never shrinks. After NO_SPACE the file may have grown in part. */
 enum status disk_allocate(struct disk_file *file, uint64_t size) MUST;
+/* The same without writing the zeroes, where the file system can. The first write to each block changes metadata. */
+enum status disk_allocate_unwritten(struct disk_file *file, uint64_t size) MUST;
 enum status disk_truncate(struct disk_file *file, uint64_t size) MUST; /* To at most its present size. */
 
 enum status disk_rename(const char *from, const char *to) MUST; /* replaces `to` atomically */

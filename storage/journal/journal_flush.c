@@ -5,7 +5,7 @@
  * A batch lies in one segment, so one sync makes it durable. When the next record does not fit, the batch begins a new
  * segment: an old one by renaming it, or a fresh file. Any failure but a full disk is final.
  *
- * A full disk. Space is taken by writing zeroes ahead of need, and always so much that a reserve lies behind the batch,
+ * A full disk. Space is allocated in the file ahead of need, and always so much that a reserve lies behind the batch,
  * in the same segment. So a full disk shows before anything of the batch is written, and while there is still room for
  * it: what is pending then, and small records (votes) after it, go into the reserve, and journal_full tells the caller
  * to bring no more. When the reserve too is used up the flush says NO_SPACE and can be tried again, for nothing that
@@ -116,10 +116,13 @@ static struct segment *active_of(const struct journal *journal)
 static const struct segment *segment_to_empty(const struct journal *journal)
 {
 	size_t needed = 0;
+	bool blocks_reuse = false; /* Segments are freed oldest first, so it also keeps the empty ones behind it. */
 	const struct segment *oldest = NULL, *active = active_of(journal);
 	for (size_t i = 0; i < journal->segment_count; i++) {
-		if (index_segment_live(&journal->index, journal->segments[i].sequence) == 0)
+		if (index_segment_live(&journal->index, journal->segments[i].sequence) == 0) {
+			blocks_reuse = blocks_reuse || (oldest && &journal->segments[i] != active);
 			continue;
+		}
 		needed++;
 		if (!oldest)
 			oldest = &journal->segments[i];
@@ -129,7 +132,7 @@ static const struct segment *segment_to_empty(const struct journal *journal)
 	if (oldest->sequence <= erase_upto(journal))
 		return oldest;
 	uint64_t live = index_segment_live(&journal->index, oldest->sequence);
-	return needed > SEGMENTS_BEFORE_COPY && 4 * live <= oldest->records ? oldest : NULL;
+	return (needed > SEGMENTS_BEFORE_COPY || blocks_reuse) && 4 * live <= oldest->records ? oldest : NULL;
 }
 
 /* What the segment still holds is pushed (states) or listed (entries). */
@@ -603,7 +606,7 @@ static enum status allocate(struct journal_flush *flush, uint64_t end)
 {
 	uint64_t least = lower(end + flush->reserve, flush->segment_size);
 	/* Large bodies would need a whole step every few batches, which delays the small writes among them. So each one
-	 * adds only as much as it takes, and stays far enough ahead for those. */
+	 * adds only as much as it takes, and stays far enough ahead for those. Zeroes would double its writes. */
 	const bool streams = has_large_body(flush);
 	if (streams)
 		least = lower(least + ALLOCATE_STEP_MIN, flush->segment_size);
@@ -613,7 +616,7 @@ static enum status allocate(struct journal_flush *flush, uint64_t end)
 	step = step > ALLOCATE_STEP_MAX ? ALLOCATE_STEP_MAX : step < ALLOCATE_STEP_MIN ? ALLOCATE_STEP_MIN : step;
 	uint64_t size = align_up(least + (streams ? 0 : step), JOURNAL_BLOCK);
 	size = size > flush->segment_size ? flush->segment_size : size;
-	enum status status = disk_allocate(flush->target.file, size);
+	enum status status = (streams ? disk_allocate_unwritten : disk_allocate)(flush->target.file, size);
 	if (status == STATUS_OK)
 		flush->target.allocated = size;
 	flush->full = status == STATUS_NO_SPACE;

@@ -120,14 +120,16 @@ enum status record_unpack(const uint8_t *body, const struct record *record, uint
 	return size >= 0 && (uint32_t)size == record->body_size ? STATUS_OK : STATUS_CORRUPT;
 }
 
-/* A large body is tried only if its first 16 KiB shrink by an eighth. */
+/* A large body is tried only if 16 KiB from its middle shrink by an eighth. The start of a chunk's entry says nothing
+ * about its data, since it has 12 KiB of padded keys. */
 static bool worth_trying(struct bytes body, uint8_t *scratch)
 {
 	enum { SAMPLE_SIZE = 16 << 10, SAMPLED_ABOVE = 4 * SAMPLE_SIZE };
 
 	if (body.size <= SAMPLED_ABOVE)
 		return body.size > COMPRESS_ABOVE;
-	return LZ4_compress_default(body.data, (char *)scratch, SAMPLE_SIZE, SAMPLE_SIZE - SAMPLE_SIZE / 8) > 0;
+	const char *middle = (const char *)body.data + (body.size - SAMPLE_SIZE) / 2;
+	return LZ4_compress_default(middle, (char *)scratch, SAMPLE_SIZE, SAMPLE_SIZE - SAMPLE_SIZE / 8) > 0;
 }
 
 uint32_t record_pack(struct bytes body, uint8_t *out)

@@ -637,6 +637,11 @@ enum status disk_allocate(struct disk_file *file, uint64_t size)
 	return STATUS_OK;
 }
 
+enum status disk_allocate_unwritten(struct disk_file *file, uint64_t size)
+{
+	return disk_allocate(file, size);
+}
+
 /* Durable at once. */
 enum status disk_truncate(struct disk_file *file, uint64_t size)
 {

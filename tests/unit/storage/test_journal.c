@@ -530,6 +530,58 @@ static void removal_is_physical(void **state)
 }
 
 /* A long life: segments are used again, an idle group does not pin the oldest, restarts find what the model says. */
+/* A busy group trims as it writes, so only the first and the last segments have live records. */
+static void an_idle_group_does_not_keep_empty_segments(void **state)
+{
+	static uint8_t body[80 << 10];
+	struct journal_options options = options_of();
+	struct journal *journal;
+	struct journal_stats stats;
+	struct prng prng;
+
+	(void)state;
+	options.segment_size = 2 << 20;
+	assert_int_equal(journal_open(&options, &recovery, &journal), STATUS_OK);
+	prng_seed(&prng, 1);
+	for (size_t i = 0; i < sizeof(body); i++)
+		body[i] = (uint8_t)prng_next(&prng);
+	append(journal, 7, 1, 1);
+	for (uint64_t index = 1; index <= 200; index++) {
+		struct journal_entry entry = {
+			.group = 1, .index = index, .term = 1, .body = bytes_of(body, sizeof(body))
+		};
+		struct buffer *owner;
+
+		assert_int_equal(journal_append_entry(journal, &entry, NULL), STATUS_OK);
+		flush_all(journal);
+		assert_int_equal(journal_read_entry(journal, 1, index, &entry, &owner), STATUS_OK);
+		assert_true(bytes_equal(entry.body, bytes_of(body, sizeof(body))));
+		buffer_unref(owner);
+		if (index > 1)
+			assert_int_equal(journal_trim(journal, 1, index - 1), STATUS_OK);
+		journal_stats(journal, &stats);
+		assert_in_range(stats.segments, 1, 4);
+	}
+	check_read(journal, 7, 1, 1);
+	journal_close(journal);
+}
+
+/* The entry of a chunk begins with padded keys. */
+static void a_large_body_is_compressed_by_its_data(void **state)
+{
+	enum { KEYS_SIZE = 12 << 10, SIZE = 140 << 10 };
+	static uint8_t body[SIZE], stored[SIZE];
+	struct prng prng;
+
+	(void)state;
+	prng_seed(&prng, 1);
+	for (size_t i = KEYS_SIZE; i < SIZE; i++)
+		body[i] = (uint8_t)prng_next(&prng);
+	assert_int_equal(record_pack(bytes_of(body, SIZE), stored), SIZE);
+	memset(body + KEYS_SIZE, 'x', SIZE - KEYS_SIZE);
+	assert_in_range(record_pack(bytes_of(body, SIZE), stored), 1, SIZE / 10);
+}
+
 static void recycling(void **state)
 {
 	(void)state;
@@ -990,6 +1042,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(cut_reset_remove, setup, teardown),
 		cmocka_unit_test_setup_teardown(removal_is_physical, setup, teardown),
 		cmocka_unit_test_setup_teardown(recycling, setup, teardown),
+		cmocka_unit_test_setup_teardown(an_idle_group_does_not_keep_empty_segments, setup_in_memory, teardown),
+		cmocka_unit_test(a_large_body_is_compressed_by_its_data),
 		cmocka_unit_test_setup_teardown(narrow_flushes, setup, teardown),
 		cmocka_unit_test_setup_teardown(torn_at_each_byte, setup_in_memory, teardown),
 		cmocka_unit_test_setup_teardown(flipped_byte, setup_in_memory, teardown),
