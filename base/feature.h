@@ -58,6 +58,7 @@ enum feature {
 	FEATURE_ENCRYPTION = 3,	    /* nodes encrypt their files, and policies set `encrypted` */
 	FEATURE_COMPACT_FRAMES = 3, /* small messages are sent as differences; by the level in the other end's HELLO */
 	FEATURE_LOST_LINKS = 3,	    /* nodes report which peers they do not hear */
+	FEATURE_NEAR_CHUNKS = 3,    /* nodes limit chunks in memory by their size, so uploads may use larger ones */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_LINEAGE,

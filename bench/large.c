@@ -187,7 +187,9 @@ static double peak_mib(void)
 
 static int measure(dom_client *client, struct small_load *load, uint64_t mib, uint64_t idle_s)
 {
-	static const char *const names[] = { [PHASE_IDLE] = "idle", "upload_alone", "upload", "download_alone", "download" };
+	static const char *const names[] = {
+		[PHASE_IDLE] = "idle", "upload_alone", "upload", "download_alone", "download"
+	};
 	/* Two keys, so that no phase includes the collection of a replaced value. */
 	static const dom_bytes keys[] = { { "bench/large", 11 }, { "bench/alone", 11 } };
 	uint64_t begin_ns[PHASE_END + 1];
@@ -204,7 +206,8 @@ static int measure(dom_client *client, struct small_load *load, uint64_t mib, ui
 		if (phase == PHASE_IDLE)
 			sleep((unsigned)idle_s);
 		else if (phase != PHASE_END && good)
-			good = (phase <= PHASE_UPLOAD ? upload : download)(client, keys[is_alone(phase)], mib * (MIB / PIECE_SIZE));
+			good = (phase <= PHASE_UPLOAD ? upload : download)(
+				client, keys[is_alone(phase)], mib * (MIB / PIECE_SIZE));
 	}
 	pthread_join(thread, NULL);
 	json_t *result = json_pack("{sIsf}", "mib", (json_int_t)mib, "client_extra_mib", peak_mib() - before_mib);

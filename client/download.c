@@ -68,6 +68,8 @@ static bool read_row(struct dom_download *download, struct dom_call *call)
 		call_end(call, STATUS_INVALID, "the value has a format that this client cannot read; upgrade it");
 		return false;
 	}
+	if ((*child)->row.large)
+		stream_pace_init(&stream->pace, download->manifest.chunk_size, false);
 	download->row = *child;
 	*child = NULL;
 	return true;

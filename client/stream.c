@@ -22,7 +22,7 @@ bool stream_init(struct stream *stream, dom_client *client, dom_bytes key, const
 
 	atomic_init(&stream->refs, 1);
 	stream->client = client_ref(client);
-	stream_pace_init(&stream->pace);
+	stream_pace_init(&stream->pace, LARGE_CHUNK_SIZE, false);
 	if (name != NULL)
 		stream->key = bytes_of(memcpy(name, key.data, key.size), key.size);
 	if (!fits)
@@ -112,8 +112,9 @@ static void on_request_done(dom_call *call, void *arg)
 	struct stream *stream = request->stream;
 
 	request->ended = true;
+	request->ended_ns = client_now();
 	if (call->status == DOM_OK && call->value.size + dom_call_value(call, 0).size >= LARGE_CHUNK_SIZE)
-		stream_pace_update(&stream->pace, request->sent_ns, client_now(), call->more);
+		stream_pace_update(&stream->pace, request->sent_ns, request->ended_ns, call->more);
 	wake_waiter(stream);
 	stream_unref(stream);
 }

@@ -9,7 +9,7 @@
 struct stream_request {
 	struct stream *stream;
 	dom_call *call;
-	uint64_t sent_ns;
+	uint64_t sent_ns, ended_ns;
 	uint8_t attempts;
 	bool ended; /* Its callback has run. */
 };

@@ -14,9 +14,11 @@ enum {
 	ATTEMPTS_MAX = 4,	     /* Of a chunk whose outcome is unknown. */
 	CONDITION_ATTEMPTS_MAX = 32, /* Against a key that keeps changing. */
 	RENEWALS_PER_TIMEOUT = 256,  /* A lease is renewed at most so often, so it may end that much early. */
-	CHUNK_VALUE_MAX = LARGE_CHUNK_SIZE + LARGE_CHECKSUM_SIZE,
+	CHUNK_VALUE_MAX = LARGE_CHUNK_SIZE_NEAR + LARGE_CHECKSUM_SIZE,
 	PARTS_MAX = LARGE_TXN_OVERHEAD + CHUNK_VALUE_MAX,
 };
+
+static_assert(VALUE_SIZE_MAX % LARGE_CHUNK_SIZE_NEAR == 0, "the buffered start is a number of whole chunks");
 
 enum phase { PHASE_BUFFERING, PHASE_BEGINNING, PHASE_SENDING, PHASE_COMMITTING, PHASE_ABORTING };
 
@@ -35,6 +37,7 @@ struct dom_upload {
 	struct large_manifest manifest; /* `size` counts the bytes that were taken from writes. */
 	uint32_t next_index;
 	uint64_t renew_ns;   /* The first chunk after this time renews the lease. */
+	uint64_t sent_size;  /* `manifest.size` when the latest chunk or renewal was sent. */
 	uint8_t *buffer;     /* VALUE_SIZE_MAX bytes, of which sent..filled wait. */
 	size_t sent, filled; /* Offsets in `buffer`. */
 	uint8_t *scratch;    /* A chunk's value, then PARTS_MAX bytes. */
@@ -180,6 +183,32 @@ static dom_call *begin_request(const struct dom_upload *upload)
 	return lease_request(upload, pack_result(&parts));
 }
 
+static void pack_renewal_if_due(struct dom_upload *upload, struct packer *parts)
+{
+	upload->sent_size = upload->manifest.size;
+	if (client_now() < upload->renew_ns)
+		return;
+	large_pack_renewal(parts, &upload->ids);
+	upload->renew_ns = client_now() + (uint64_t)upload->idle_timeout_ms * 1000000 / RENEWALS_PER_TIMEOUT;
+}
+
+/* Every LARGE_CHUNK_SIZE bytes count as activity, also those that do not fill a larger chunk. */
+static bool needs_own_renewal(const struct dom_upload *upload)
+{
+	return upload->phase == PHASE_SENDING && upload->status == DOM_OK && upload->stream.count == 0 &&
+	       upload->filled - upload->sent < upload->manifest.chunk_size && client_now() >= upload->renew_ns &&
+	       upload->manifest.size / LARGE_CHUNK_SIZE > upload->sent_size / LARGE_CHUNK_SIZE;
+}
+
+static dom_call *renewal_request(struct dom_upload *upload)
+{
+	struct packer parts = begin_parts(upload);
+
+	large_pack_upload_expected(&parts, &upload->ids);
+	pack_renewal_if_due(upload, &parts);
+	return lease_request(upload, pack_result(&parts));
+}
+
 static dom_call *chunk_request(struct dom_upload *upload, size_t size)
 {
 	struct packer parts = begin_parts(upload);
@@ -188,10 +217,7 @@ static dom_call *chunk_request(struct dom_upload *upload, size_t size)
 	const uint64_t checksum = large_chunk_seal(upload->ids.id, upload->next_index, upload->scratch, size);
 	large_pack_chunk(
 		&parts, &upload->ids, upload->next_index, bytes_of(upload->scratch, size + LARGE_CHECKSUM_SIZE));
-	if (client_now() >= upload->renew_ns) {
-		large_pack_renewal(&parts, &upload->ids);
-		upload->renew_ns = client_now() + (uint64_t)upload->idle_timeout_ms * 1000000 / RENEWALS_PER_TIMEOUT;
-	}
+	pack_renewal_if_due(upload, &parts);
 	dom_call *request = lease_request(upload, pack_result(&parts));
 	if (request == NULL)
 		return NULL;
@@ -253,8 +279,13 @@ static bool finds_own_chunk(const dom_call *request)
 }
 
 /* A begin that is repeated may find its own upload row. */
-static void begun(struct dom_upload *upload, const dom_call *request)
+static void begun(struct dom_upload *upload, const struct stream_request *begin)
 {
+	const dom_call *request = begin->call;
+
+	if (map_feature(router_map(upload->stream.client->router), FEATURE_NEAR_CHUNKS))
+		upload->manifest.chunk_size = stream_pace_chunk_size(begin->ended_ns - begin->sent_ns);
+	stream_pace_init(&upload->stream.pace, upload->manifest.chunk_size, true);
 	if (request->status == DOM_OK || conflicts_on_internal_row(request))
 		upload->ids.version = dom_call_version(request, 0);
 	else
@@ -279,7 +310,7 @@ static bool reap(struct dom_upload *upload, struct dom_call *call)
 			continue;
 		}
 		if (upload->phase == PHASE_BEGINNING)
-			begun(upload, ended);
+			begun(upload, request);
 		else if (ended->status != DOM_OK && !finds_own_chunk(ended))
 			fail_like(upload, ended);
 		stream_pop(stream);
@@ -311,7 +342,6 @@ static bool begin(struct dom_upload *upload, struct dom_call *call)
 	upload->manifest.upload = upload->ids.id;
 	upload->manifest.chunk_size = LARGE_CHUNK_SIZE;
 	upload->phase = PHASE_BEGINNING;
-	upload->stream.pace.writes = true;
 	return stream_push(&upload->stream, call, begin_request(upload));
 }
 
@@ -321,12 +351,11 @@ static bool send_chunks(struct dom_upload *upload, struct dom_call *call, bool l
 	struct stream *stream = &upload->stream;
 
 	while (upload->phase == PHASE_SENDING && upload->status == DOM_OK && stream_has_room(stream)) {
-		const size_t waiting = upload->filled - upload->sent;
+		const size_t waiting = upload->filled - upload->sent, full = upload->manifest.chunk_size;
 
-		if (waiting == 0 || (waiting < LARGE_CHUNK_SIZE && !last))
+		if (waiting == 0 || (waiting < full && !last))
 			break;
-		if (!stream_push(stream, call,
-			    chunk_request(upload, waiting < LARGE_CHUNK_SIZE ? waiting : LARGE_CHUNK_SIZE)))
+		if (!stream_push(stream, call, chunk_request(upload, waiting < full ? waiting : full)))
 			return false;
 	}
 	return true;
@@ -335,7 +364,7 @@ static bool send_chunks(struct dom_upload *upload, struct dom_call *call, bool l
 /* Copies what fits of the call's bytes. `offset` advances, and `length` counts those that were taken. */
 static size_t take_bytes(struct dom_upload *upload, const struct dom_call *call, struct stream_call *state)
 {
-	const size_t limit = upload->phase == PHASE_BUFFERING ? VALUE_SIZE_MAX : LARGE_CHUNK_SIZE;
+	const size_t limit = upload->phase == PHASE_BUFFERING ? VALUE_SIZE_MAX : upload->manifest.chunk_size;
 	const size_t room = upload->filled < limit ? limit - upload->filled : 0;
 	const size_t left = call->value.size - (size_t)state->length;
 	const size_t size = left < room ? left : room;
@@ -376,7 +405,8 @@ static void write_step(struct dom_call *call)
 			return;
 		}
 	}
-	end_call(upload, call);
+	if (!needs_own_renewal(upload) || stream_push(&upload->stream, call, renewal_request(upload)))
+		end_call(upload, call);
 }
 
 dom_call *dom_upload_write(dom_upload *upload, dom_bytes data)

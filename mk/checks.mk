@@ -40,7 +40,7 @@ help:
 	  'make bench-redis        the Redis protocol, compared with redis-server (make test-deps); ROUNDS= READS=local' \
 	  'make bench-drivers      the language drivers, compared with C, redis-py and ioredis; ROUNDS=' \
 	  'make bench-data         gets and YCSB A to F on ten times more data than cache; RECORDS=' \
-	  'make bench-large        memory and small operations while a large value goes in and out; MIB=' \
+	  'make bench-large        a large value against dd, alone and beside small requests; MIB=' \
 	  'make bench-access       the cost of access control and of the access log; ROUNDS=' \
 	  'make bench-encryption   the cost of encryption at rest for writes and for gets from disk; ROUNDS= RECORDS=' \
 	  'make bench-erasure      bytes read and written to erase one subject; MEGABYTES=' \

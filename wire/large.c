@@ -136,6 +136,12 @@ void large_pack_commit(
 		&(struct txn_part){ .kind = TXN_PUT, .key = upload->key, .value = manifest, .large = true }, parts);
 }
 
+void large_pack_upload_expected(struct packer *parts, const struct large_upload *upload)
+{
+	assert(upload->version != 0);
+	pack_conditions(parts, upload, NULL);
+}
+
 void large_pack_renewal(struct packer *parts, const struct large_upload *upload)
 {
 	pack_row(parts, TXN_PUT, upload, LARGE_ROW_LEASE);

@@ -11,8 +11,9 @@
 #define LARGE_ERASURE	   ((uint64_t)0)		   /* The upload ID whose row asks to erase the others. */
 
 enum {
-	LARGE_CHUNK_SIZE = 64 << 10, /* Data bytes in the chunks that this version writes. */
-	LARGE_CHECKSUM_SIZE = 8,     /* Follows a chunk's data. */
+	LARGE_CHUNK_SIZE = 64 << 10,	   /* Data bytes in the chunks that this version writes, */
+	LARGE_CHUNK_SIZE_NEAR = 128 << 10, /* or, with FEATURE_NEAR_CHUNKS, when the quorum is near. */
+	LARGE_CHECKSUM_SIZE = 8,	   /* Follows a chunk's data. */
 	LARGE_MANIFEST_SIZE = 1 + 8 + 8 + 4 + 8,
 	/* Packed bytes of any transaction below, apart from a chunk's value. */
 	LARGE_TXN_OVERHEAD = 6 * (TXN_PART_HEAD_MAX + LARGE_KEY_SIZE) + LARGE_MANIFEST_SIZE,
@@ -50,10 +51,11 @@ void large_pack_begin(struct packer *parts, const struct large_upload *upload, c
 void large_pack_chunk(struct packer *parts, const struct large_upload *upload, uint32_t index, struct bytes value);
 void large_pack_commit(
 	struct packer *parts, const struct large_upload *upload, const uint64_t *expected, struct bytes manifest);
+void large_pack_upload_expected(struct packer *parts, const struct large_upload *upload); /* Precedes a renewal. */
 void large_pack_renewal(struct packer *parts, const struct large_upload *upload);
 void large_pack_abort(struct packer *parts, const struct large_upload *upload);
 
-/* Whether a transaction that has passed its checks writes a full chunk. */
+/* Whether a transaction that has passed its checks writes a chunk of about LARGE_CHUNK_SIZE or more. */
 bool large_txn_has_chunk(struct bytes parts);
 /* Whether the key is that of a LARGE_ERASURE row. */
 bool large_is_erasure(struct bytes key);

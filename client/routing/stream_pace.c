@@ -1,31 +1,43 @@
 /* See stream_pace.h. Chunks share event loops, links and the journal with small requests, so the window is only as
  * large as the network's delay requires. Near the nodes, a request's latency is mostly their work, so a transfer that
- * shares them leaves them free for at least half of the time. */
+ * shares them has one chunk in flight. A small request then waits for one chunk at most. */
 #include "client/routing/stream_pace.h"
 
 #include "base/time_units.h"
+#include "wire/large.h"
 
 enum {
-	WINDOW_MIN = 4,		  /* Unless the transfer yields. So many chunks may also queue. */
-	CHUNK_GAP_NS = MS_NS / 2, /* The window grows by at most one chunk for this much delay, which is 125 MiB/s. */
-	QUEUEING_SHARE = 4,	  /* A request that takes up to a quarter longer than the fastest has not queued. */
-	NEAR_NS = 10 * MS_NS,	  /* Above this latency, a request mostly travels. */
-	READ_PERIOD = 3,	  /* A download that yields requests a chunk every so many latencies. */
-	WRITE_PERIOD = 2,	  /* An upload's is lower, since it spends part of its latency waiting for disks. */
+	WINDOW_MIN = 4,		    /* Unless the transfer yields. So many chunks may also queue. */
+	CHUNK_GAP_NS = MS_NS / 2,   /* The window grows by at most one chunk for this much delay, which is 125 MiB/s. */
+	QUEUEING_SHARE = 4,	    /* A request that takes up to a quarter longer than the fastest has not queued. */
+	NEAR_NS = 10 * MS_NS,	    /* Above this latency, a request mostly travels. */
+	NEAR_BEGIN_NS = 25 * MS_NS, /* A request with 12 KiB of keys that is this fast shows at least 4 Mbit/s. */
+	READ_PERIOD = 300, /* A download that yields requests a chunk at intervals of this percentage of the latency. */
+	WRITE_PERIOD = 125, /* An upload's is lower, since it spends part of its latency waiting for disks. */
 	PAUSE_MAX_NS = 20 * MS_NS,
 	TIMER_SLACK_NS = 4 * MS_NS, /* The next pause makes up for a timer that was late by this much. */
 };
 
-void stream_pace_init(struct stream_pace *pace)
+/* Larger chunks cost the nodes less for each byte. On a distant or slow link, they would only take longer. */
+uint32_t stream_pace_chunk_size(uint64_t latency_ns)
 {
-	*pace = (struct stream_pace){ .window = WINDOW_MIN };
+	return latency_ns < NEAR_BEGIN_NS ? LARGE_CHUNK_SIZE_NEAR : LARGE_CHUNK_SIZE;
+}
+
+void stream_pace_init(struct stream_pace *pace, uint32_t chunk_size, bool writes)
+{
+	const uint32_t weight = (chunk_size + LARGE_CHUNK_SIZE - 1) / LARGE_CHUNK_SIZE;
+
+	*pace = (struct stream_pace){
+		.writes = writes, .weight = weight, .window = (WINDOW_MIN + weight - 1) / weight
+	};
 }
 
 static void yield(struct stream_pace *pace, uint64_t sent_ns, uint64_t now_ns)
 {
 	const uint64_t due_ns =
 		pace->resume_ns + TIMER_SLACK_NS >= sent_ns && pace->resume_ns <= sent_ns ? pace->resume_ns : sent_ns;
-	const uint64_t next_ns = due_ns + (pace->writes ? WRITE_PERIOD : READ_PERIOD) * (now_ns - sent_ns);
+	const uint64_t next_ns = due_ns + (pace->writes ? WRITE_PERIOD : READ_PERIOD) * (now_ns - sent_ns) / 100;
 
 	pace->window = 1;
 	pace->resume_ns = next_ns < now_ns + PAUSE_MAX_NS ? next_ns : now_ns + PAUSE_MAX_NS;
@@ -43,8 +55,9 @@ static void adapt_window(struct stream_pace *pace, uint64_t sent_ns, uint64_t no
 	if (queued >= 2 * WINDOW_MIN) {
 		pace->window -= queued / 2;
 		pace->shrunk_ns = now_ns;
-	} else if (pace->window < WINDOW_MIN || (queued < WINDOW_MIN && pace->window < STREAM_WINDOW_MAX &&
-							pace->window < pace->fastest_ns / CHUNK_GAP_NS)) {
+	} else if (pace->window < WINDOW_MIN ||
+		   (queued < WINDOW_MIN && pace->window < STREAM_WINDOW_MAX / pace->weight &&
+			   pace->window < pace->fastest_ns / CHUNK_GAP_NS)) {
 		pace->window++;
 	}
 }

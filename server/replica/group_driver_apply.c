@@ -97,7 +97,8 @@ static void write_row(struct driver *driver, struct apply *apply, struct bytes k
 	pack_row_expiry(&packer, state.expires_us, large);
 	if (large_row_of(key) == LARGE_ROW_CHUNK) {
 		engine_batch_bulk(apply->batch);
-		driver->flush.chunks++;
+		driver->flush.chunks += value.size > LARGE_CHUNK_SIZE ? (uint32_t)(value.size / LARGE_CHUNK_SIZE) : 1;
+		upload_tracker_chunk_written(apply->uploads, key, value.size);
 	}
 	engine_batch_put_two(apply->batch, ENGINE_SPACE_KEYS, key, pack_result(&packer), value);
 	expire_note(driver, apply->batch, key, state);

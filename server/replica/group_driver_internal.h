@@ -120,7 +120,7 @@ struct flushing {
 	bool restore_due;  /* the engine takes no writes until it is reopened and what it lost is applied again */
 	uint64_t retry_ns; /* not before; 0: at any time */
 	uint64_t rows;	   /* applied since the last one that was due began */
-	uint32_t chunks;   /* Those of them that are chunks of large values. */
+	uint32_t chunks;   /* Those of them that are chunks, in units of LARGE_CHUNK_SIZE. */
 };
 
 struct erasing {

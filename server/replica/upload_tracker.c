@@ -85,13 +85,19 @@ bool upload_tracker_dominates(const struct upload_tracker *tracker, uint64_t sha
 	return shard_size < COPIES_ON_DISK * tracker->largest;
 }
 
+void upload_tracker_chunk_written(struct upload_tracker *tracker, struct bytes key, size_t size)
+{
+	struct large_key chunk;
+
+	if (large_key_decode(key, &chunk))
+		upload_tracker_note_size(
+			tracker, ((uint64_t)chunk.index + 1) * (size > LARGE_CHUNK_SIZE ? size : LARGE_CHUNK_SIZE));
+}
+
 void upload_tracker_written(struct upload_tracker *tracker, struct bytes key, bool deleted)
 {
 	const enum large_row row = large_row_of(key);
-	struct large_key chunk;
 
-	if (row == LARGE_ROW_CHUNK && !deleted && large_key_decode(key, &chunk))
-		upload_tracker_note_size(tracker, ((uint64_t)chunk.index + 1) * LARGE_CHUNK_SIZE);
 	tracker->key_writes += row == LARGE_ROW_NONE;
 	tracker->needed = tracker->needed || row == LARGE_ROW_UPLOAD;
 	if (row == LARGE_ROW_NONE && tracker->keys.count > 0) {

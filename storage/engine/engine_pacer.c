@@ -109,6 +109,17 @@ static uint64_t time_to_wait_ns(const struct flush_pacer *pacer)
 	return due_ns > now_ns ? due_ns - now_ns : 0;
 }
 
+/* Takes the slices that are due. Those of a flush that is late go to the disk together, which costs less. */
+static uint64_t take_due(struct flush_pacer *pacer, uint64_t file_size, uint64_t *wait_ns)
+{
+	const uint64_t offset = pacer->written;
+
+	*wait_ns = 0;
+	while (pacer->written + SLICE_SIZE <= file_size && (*wait_ns = time_to_wait_ns(pacer)) == 0)
+		pacer->written += SLICE_SIZE;
+	return pacer->written - offset;
+}
+
 /* RocksDB computes for about a millisecond between two calls. Since Linux 6.12, a thread with a long time slice is
  * preempted by any other that wakes, and keeps its share of the CPU. Older C libraries have no sched_setattr(). */
 static void let_others_preempt(void)
@@ -140,15 +151,14 @@ static int write_back(int fd, const struct blob_file *blob)
 			pthread_mutex_unlock(&lock);
 			return 0;
 		}
-		const uint64_t offset = pacer->written, wait_ns = time_to_wait_ns(pacer);
-		if (wait_ns == 0)
-			pacer->written += SLICE_SIZE;
+		uint64_t wait_ns;
+		const uint64_t offset = pacer->written, size = take_due(pacer, (uint64_t)blob->file.st_size, &wait_ns);
 		pthread_mutex_unlock(&lock);
-		if (wait_ns > 0)
+		if (size == 0)
 			nanosleep(
 				&(struct timespec){ .tv_nsec = wait_ns < SLEEP_MAX_NS ? (long)wait_ns : SLEEP_MAX_NS },
 				NULL);
-		else if (system_call(fd, (off64_t)offset, SLICE_SIZE, SYNC_FILE_RANGE_WRITE) != 0)
+		else if (system_call(fd, (off64_t)offset, (off64_t)size, SYNC_FILE_RANGE_WRITE) != 0)
 			return -1;
 	}
 }

@@ -11,6 +11,7 @@
 #include "client/routing/patience.h"
 #include "client/routing/stream_pace.h"
 #include "tests/unit/client/world.h"
+#include "wire/large.h"
 
 #define MS ((uint64_t)1000000)
 
@@ -130,8 +131,7 @@ static uint64_t transfer_rate(uint64_t network_ns, uint64_t service_ns, bool sha
 	struct stream_pace pace;
 	uint64_t now_ns = 1000 * MS, free_ns = 0;
 
-	stream_pace_init(&pace);
-	pace.writes = writes;
+	stream_pace_init(&pace, LARGE_CHUNK_SIZE, writes);
 	for (uint32_t sent = 0, done = 0; done < CHUNKS;) {
 		if (sent < CHUNKS && sent - done < pace.window && now_ns >= pace.resume_ns) {
 			free_ns = (free_ns > now_ns ? free_ns : now_ns) + service_ns;
@@ -151,12 +151,25 @@ static void test_a_transfer_yields_only_nearby_and_when_asked(void **state)
 {
 	(void)state;
 	assert_in_range(transfer_rate(MS / 10, 2 * MS, false, true), 490, 500);
-	assert_in_range(transfer_rate(MS / 10, 2 * MS, true, true), 225, 250);
+	assert_in_range(transfer_rate(MS / 10, 2 * MS, true, true), 360, 400);
 	assert_in_range(transfer_rate(MS / 10, MS / 2, true, false), 500, 667);
 	for (int shared = 0; shared <= 1; shared++) {
 		assert_in_range(transfer_rate(70 * MS, 2 * MS, shared, true), 490, 500); /* The link is full, */
 		assert_true(transfer_rate(70 * MS, MS / 10, shared, true) > 1700);	 /* or the window. */
 	}
+}
+
+static void test_larger_chunks_are_written_only_nearby_and_take_no_more_memory(void **state)
+{
+	struct stream_pace pace;
+
+	(void)state;
+	assert_int_equal(stream_pace_chunk_size(2 * MS), LARGE_CHUNK_SIZE_NEAR);
+	assert_int_equal(stream_pace_chunk_size(70 * MS), LARGE_CHUNK_SIZE);
+	stream_pace_init(&pace, LARGE_CHUNK_SIZE_NEAR, false);
+	for (uint64_t now_ns = 1000 * MS; now_ns < 2000 * MS; now_ns += MS)
+		stream_pace_update(&pace, now_ns - 200 * MS, now_ns, false);
+	assert_int_equal(pace.window * LARGE_CHUNK_SIZE_NEAR, 8 << 20);
 }
 
 int main(void)
@@ -167,6 +180,7 @@ int main(void)
 		cmocka_unit_test(test_unanswered_samples),
 		cmocka_unit_test(test_delays),
 		cmocka_unit_test(test_a_transfer_yields_only_nearby_and_when_asked),
+		cmocka_unit_test(test_larger_chunks_are_written_only_nearby_and_take_no_more_memory),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "base/clock.h"
 #include "client/restore.h"
 #include "policy/subject.h"
 #include "server/daemon/own_client.h"
@@ -311,6 +312,54 @@ static void test_every_end_of_a_value_is_collected(void **state)
 	assert_int_equal(add_chunk(&aborted, HOUR_MS), DOM_CONFLICT);
 }
 
+/* The newest version among the key's internal rows of one type; 0 if there is none. */
+static uint64_t newest_version(const char *key, enum large_row type)
+{
+	uint8_t prefix[LARGE_KEY_SIZE];
+	struct engine_iter *iter = NULL;
+	struct bytes found, value;
+	struct stored_value row;
+	uint64_t version = 0;
+
+	large_key_encode(&(struct large_key){ .owner = bytes_text(key), .row = type }, prefix);
+	assert_int_equal(
+		engine_iter_open(engine(), ENGINE_SPACE_KEYS, bytes_of(prefix, LARGE_PREFIX_SIZE + 1), none, &iter),
+		STATUS_OK);
+	while (engine_iter_next(iter, &found, &value) == STATUS_OK) {
+		assert_int_equal(stored_value_decode(value, &row), STATUS_OK);
+		version = row.version > version ? row.version : version;
+	}
+	engine_iter_close(iter);
+	return version;
+}
+
+/* A renewal is due every 1/256 of the idle timeout. The writes follow each other more slowly. */
+static void test_every_64_kib_renew_the_lease_whatever_the_chunk_size(void **state)
+{
+	enum { IDLE_MS = 25600, PAUSE_NS = 110 * 1000 * 1000, START = VALUE_SIZE_MAX + LARGE_CHUNK_SIZE };
+	static const uint8_t data[START];
+	dom_upload *upload = dom_upload_new(client(), text("slow"), NULL);
+
+	(void)state;
+	dom_upload_set_idle_timeout(upload, IDLE_MS);
+	assert_int_equal(outcome(dom_upload_write(upload, (dom_bytes){ data, START })), DOM_OK);
+	for (unsigned i = 0; i < 3; i++) {
+		const uint64_t due_ns = clock_boot_ns() + PAUSE_NS;
+
+		UNTIL(put("k") == DOM_OK && clock_boot_ns() > due_ns);
+		const uint64_t lease = newest_version("slow", LARGE_ROW_LEASE);
+		assert_int_equal(outcome(dom_upload_write(upload, (dom_bytes){ data, LARGE_CHUNK_SIZE })), DOM_OK);
+		UNTIL(newest_version("slow", LARGE_ROW_LEASE) > lease);
+	}
+	assert_int_equal(outcome(dom_upload_commit(upload)), DOM_OK);
+	dom_call *get = wait_for(dom_get(client(), text("slow"), NULL));
+	assert_int_equal(dom_call_size(get, 0), START + 3 * LARGE_CHUNK_SIZE);
+	dom_call_free(get);
+	assert_int_equal(put("slow"), DOM_OK);
+	UNTIL(internal_rows("slow") == 0);
+	await_collector();
+}
+
 static void test_a_collection_yields_to_a_new_lease_or_manifest(void **state)
 {
 	(void)state;
@@ -571,6 +620,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_live_uploads_are_kept),
 		cmocka_unit_test(test_every_end_of_a_value_is_collected),
+		cmocka_unit_test(test_every_64_kib_renew_the_lease_whatever_the_chunk_size),
 		cmocka_unit_test(test_a_collection_yields_to_a_new_lease_or_manifest),
 		cmocka_unit_test(test_a_late_chunk_is_not_left_behind),
 		cmocka_unit_test(test_a_key_of_another_shard_is_left_alone),
