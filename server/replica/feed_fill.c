@@ -113,7 +113,8 @@ static void skip_internal_rows(const struct fill *fill, struct bytes key)
 }
 
 /* Leaves out a later subject, whose wait could be for a row behind this one. An attempt to move rewrites the marker,
- * and then only the ID tells its age. */
+ * and then only the ID tells its age. A subject that has gone since counts, because its last writes are still queued.
+ */
 static enum status visit_marker(struct fill *fill, struct bytes key, const struct stored_value *stored)
 {
 	struct feed_reader *reader = fill->reader;
@@ -126,7 +127,7 @@ static enum status visit_marker(struct fill *fill, struct bytes key, const struc
 	const bool existed =
 		stored->version <= fill->row->version || (marker.generation > 1 && marker.id <= fill->row->version);
 
-	if (!existed || (marker.state != SUBJECT_OPEN && marker.state != SUBJECT_FROZEN) ||
+	if (!existed || marker.state == SUBJECT_INCOMING ||
 		!has_hash(fill, subject_key_hash(reader->hash_secret, &fill->binding, key)))
 		return STATUS_OK;
 	return feed_reader_keep(reader, key, &(struct feed_row){ .kind = FEED_ROW_CREATED, .version = marker.id }, 0);

@@ -471,13 +471,14 @@ static void test_earlier_subjects_are_created_first(void **state)
 	create("f/s/1", put("f/s/1/a", "1"));
 	create("f/s/2", put("f/s/2/a", "2"));
 	apply(set_marker("f/s/4", GUARD_SILENT, SUBJECT_INCOMING));
+	apply(set_marker("f/s/5", GUARD_SILENT, SUBJECT_ERASING));
 	consumer.all_homes = true;
 	start_feed("f/", true);
 	create("f/s/3", put("f/s/3/a", "3"));
 	assert_string_equal(next_page(1), "created");
 	assert_int_equal(consumer.last.version, SUBJECT_ID);
 	remove_rows(FEED_QUERY_ACK);
-	assert_string_equal(first_page(ALL), "created *f/s/1/a=1 *f/s/2/a=2 created +f/s/3/a=3");
+	assert_string_equal(first_page(ALL), "created created *f/s/1/a=1 *f/s/2/a=2 created +f/s/3/a=3");
 	remove_rows(FEED_QUERY_ACK);
 	assert_int_equal(stored_rows(), 0);
 }
