@@ -252,6 +252,8 @@ static void handle_failure(struct feed_app *app)
 		app->losses++;
 		feed->existing = true;
 		feed->retain_bytes *= 4;
+		if (app->losses > 2) /* With tiny pages, it may never read the existing keys within the age limit. */
+			app->page_events = 0;
 		feed_app_replace_feed(app);
 	} else if (status == STATUS_RESIDENCY_REFUSED && world->removed >> app->client.region & 1) {
 		feed_app_crash(app);

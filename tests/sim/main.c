@@ -100,6 +100,7 @@ static void heal_and_check(struct world *world)
 		}
 		if (!drains_done(world))
 			repeat_unanswered_joins(world);
+		found_maps(world); /* As the daemon does, for a node that has restarted with an early map. */
 		if (!world_run_until(world, world->now_ns + WORLD_SECOND / 2))
 			return;
 	}

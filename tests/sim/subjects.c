@@ -208,6 +208,7 @@ static bool settle(struct subjects *run)
 		if (why == NULL)
 			return true;
 		checkers_report_damage(run->world);
+		found_maps(run->world);
 	}
 	checkers_describe(run->world);
 	world_fail(run->world, "%s after healing", why);

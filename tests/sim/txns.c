@@ -82,6 +82,7 @@ static const char *unsettled(struct txn_run *run)
 	struct world *world = run->world;
 
 	checkers_report_damage(world);
+	found_maps(world);
 	for (const struct world_node *at = world->nodes; at < world->nodes + world->node_count; at++)
 		if (at->node != NULL && txn_remains(at->node))
 			return "locks or transaction records remain";
