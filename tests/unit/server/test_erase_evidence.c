@@ -123,7 +123,10 @@ static void apply(const char *policy, struct command command)
 	driver_propose(hosted->driver, &command, 0, 0, server->node->time);
 	node_touch(server->node, hosted);
 	node_turn(server->node);
-	UNTIL(driver_applied(hosted->driver) > applied);
+	/* The leader's no-op may still have been ahead of it. */
+	UNTIL(driver_applied(hosted->driver) > applied &&
+		driver_applied(hosted->driver) ==
+			group_status(driver_group(hosted->driver), server->node->time.now_ns).last);
 }
 
 static void apply_part(const char *policy, uint8_t kind, struct bytes key, struct command command)
@@ -327,7 +330,7 @@ static void a_prepared_write_counts(void **state)
 	txn_step_encode(&step, &packer);
 	apply_part("near", TXN_PUT, bytes_text("a/intent"),
 		(struct command){ .client = 7, .sequence = 1, .txn_step = pack_result(&packer) });
-	assert_true(driver_key_has_intent(replica_of("near")->driver, bytes_text("a/intent"), UINT64_MAX));
+	UNTIL(driver_key_has_intent(replica_of("near")->driver, bytes_text("a/intent"), UINT64_MAX));
 	expect_refusal(ERASE_KEY, "a/intent", "a/intent", "has locked the name");
 }
 
