@@ -13,7 +13,7 @@ enum {
 	NEAR_NS = 10 * MS_NS,	    /* Above this latency, a request mostly travels. */
 	NEAR_BEGIN_NS = 25 * MS_NS, /* A request with 12 KiB of keys that is this fast shows at least 4 Mbit/s. */
 	READ_PERIOD = 300, /* A download that yields requests a chunk at intervals of this percentage of the latency. */
-	WRITE_PERIOD = 125, /* An upload's is lower, since it spends part of its latency waiting for disks. */
+	WRITE_PERIOD = 200, /* An upload's is lower, since it spends part of its latency waiting for disks. */
 	PAUSE_MAX_NS = 20 * MS_NS,
 	TIMER_SLACK_NS = 4 * MS_NS, /* The next pause makes up for a timer that was late by this much. */
 };

@@ -151,7 +151,7 @@ static void test_a_transfer_yields_only_nearby_and_when_asked(void **state)
 {
 	(void)state;
 	assert_in_range(transfer_rate(MS / 10, 2 * MS, false, true), 490, 500);
-	assert_in_range(transfer_rate(MS / 10, 2 * MS, true, true), 360, 400);
+	assert_in_range(transfer_rate(MS / 10, 2 * MS, true, true), 225, 250);
 	assert_in_range(transfer_rate(MS / 10, MS / 2, true, false), 500, 667);
 	for (int shared = 0; shared <= 1; shared++) {
 		assert_in_range(transfer_rate(70 * MS, 2 * MS, shared, true), 490, 500); /* The link is full, */
