@@ -69,17 +69,27 @@ uint32_t router_guess_us(const struct router *router, const struct half *half, c
 	return guess - depth * RTT_SHARED_COMPONENT_US / PLACE_DEPTH_MAX;
 }
 
+/* A new client has measured only its seed. However near that is, a node of the client's own region counts as nearer
+ * until one has been measured there. Scaling the guesses keeps their order. */
 uint32_t router_node_rtt_us(const struct router *router, const struct router_node *node)
 {
-	uint32_t nearest = 0;
+	uint32_t in_region_us = UINT32_MAX, anywhere_us = RTT_SAME_REGION_US;
 	if (node->rtt_us != 0)
 		return node->rtt_us;
 	for (uint32_t i = 0; i < router->in_use.node_count; i++) {
 		const struct router_node *other = &router->in_use.nodes[i];
-		if (other->region == node->region && other->rtt_us != 0 && (nearest == 0 || other->rtt_us < nearest))
-			nearest = other->rtt_us;
+		if (other->rtt_us == 0)
+			continue;
+		if (other->region == node->region && other->rtt_us < in_region_us)
+			in_region_us = other->rtt_us;
+		if (other->rtt_us < anywhere_us)
+			anywhere_us = other->rtt_us;
 	}
-	return nearest != 0 ? nearest : node->guess_us;
+	if (in_region_us != UINT32_MAX)
+		return in_region_us;
+	if (node->region != router->in_use.region)
+		return node->guess_us;
+	return node->guess_us * anywhere_us / RTT_SAME_REGION_US;
 }
 
 uint32_t router_rtt_us(const struct router *router, uint64_t node_id, bool *measured)

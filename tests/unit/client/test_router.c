@@ -155,6 +155,17 @@ static void expect_order(struct router *router, uint64_t shard, uint8_t operatio
 	assert_string_equal(got, order);
 }
 
+static void test_a_near_seed_does_not_hide_the_own_region(void **state)
+{
+	(void)state;
+	struct router *router = router_at("eu/ie/eu-west-1");
+	router_learn_rtt(router, US1, 300);
+	expect_order(router, EVERYWHERE * 10, OPERATION_GET, 0, "254");
+	router_learn_rtt(router, IE1, 400);
+	expect_order(router, EVERYWHERE * 10, OPERATION_GET, 0, "524");
+	free(router);
+}
+
 static void test_order_of_candidates(void **state)
 {
 	(void)state;
@@ -445,6 +456,7 @@ int main(void)
 		cmocka_unit_test(test_a_gateway_relays_what_it_may),
 		cmocka_unit_test(test_unbound_and_no_map),
 		cmocka_unit_test(test_maps_come_and_stay),
+		cmocka_unit_test(test_a_near_seed_does_not_hide_the_own_region),
 		cmocka_unit_test(test_order_of_candidates),
 		cmocka_unit_test(test_one_trial_at_a_time),
 		cmocka_unit_test(test_when_the_leader_goes_first),
