@@ -58,6 +58,8 @@ static void service_replica_opened(struct node *node, struct hosted *hosted)
 {
 	(void)hosted;
 	encryption_state(node)->retiring.openings++;
+	if (encryption_settings(node)->key != NULL)
+		usage_want(node, 0);
 }
 
 /* False if out of memory. */

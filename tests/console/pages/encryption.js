@@ -1,10 +1,4 @@
 // The Encryption page. See ../browser.js.
-import { domctl } from '../routes.js';
-
-// By themselves, nodes measure their files once a minute, and the shards are newer than that.
-export async function prepare() {
-	domctl('encryption', 'status', '--wait', '--timeout', '2m');
-}
 
 export async function demo(view) {
 	await view.shows('td:has-text("set encryption.key") >> nth=8', 'text=No node encrypts its files');

@@ -469,6 +469,16 @@ static void test_a_file_that_appears_after_the_first_search_keeps_its_key(void *
 	WITHIN(200, retired(key));
 }
 
+static void test_a_new_replica_is_measured_soon(void **state)
+{
+	(void)state;
+	create_cluster();
+	pass(10);
+	const uint64_t before_ns = encryption_state(node)->usage.began_ns;
+	encryption_service.replica_open(node, node_meta(node));
+	WITHIN(5, encryption_state(node)->usage.began_ns > before_ns);
+}
+
 static void test_a_new_replica_restarts_the_searches(void **state)
 {
 	(void)state;
@@ -517,6 +527,7 @@ int main(void)
 		TEST(test_a_data_rotation_resumes_after_a_restart),
 		TEST(test_a_locked_replica_keeps_its_old_key_and_misses_the_deadline),
 		TEST(test_a_file_that_appears_after_the_first_search_keeps_its_key),
+		TEST(test_a_new_replica_is_measured_soon),
 		TEST(test_a_new_replica_restarts_the_searches),
 		TEST(test_only_a_deleted_policy_loses_its_active_key),
 	};
