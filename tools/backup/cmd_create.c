@@ -226,7 +226,7 @@ static void print_status(const json_t *status, bool wide)
 	static const struct column policy_columns[] = { { .title = "POLICY", .field = "policy" },
 		{ .title = "TARGET", .field = "target" }, { .title = "LAST BACKUP", .field = "last_backup" },
 		{ .title = "AS OF", .field = "last_backup_at" }, { .title = "ARCHIVE", .field = "archive" },
-		{ .title = "LAG", .field = "lag_us", .right = true, .form = FORM_MS },
+		{ .title = "LAG-MS", .field = "lag_us", .right = true, .form = FORM_MS },
 		{ .title = "FAILURES", .field = "failures", .right = true },
 		{ .title = "LAST FULL", .field = "last_full_at", .wide = true },
 		{ .title = "PROBLEM", .field = "problem" }, { 0 } };
