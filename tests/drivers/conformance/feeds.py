@@ -70,6 +70,26 @@ async def feed_of_one_home(driver: Driver) -> None:
     await driver.nyc.ok("feed_delete", name=name)
 
 
+async def expiries_and_erasures_are_events(driver: Driver) -> None:
+    client, name, subject = driver.dub, f"{driver.name}-gone", driver.key("cust", "gone")
+    events: list[tuple[str, bytes]] = []
+
+    async def read_until(last: tuple[str, bytes]) -> None:
+        async for _ in until(f"the event {last}"):
+            events.extend((event.kind, event.key) for event in await catch_up(client, name)
+                          if event.key.startswith(subject))
+            if last in events:
+                break
+
+    await client.ok("feed_create", name=name, prefix=b"cust/", home="eu")
+    await client.put(subject + b"/k", b"1", home="eu", ttl_ms=1)
+    await read_until(("expire", subject + b"/k"))
+    await client.ok("subject_erase", subject=subject)
+    await read_until(("erased", subject))
+    equal(list(dict.fromkeys(kind for kind, _ in events)), ["put", "expire", "erased"])
+    await client.ok("feed_delete", name=name)
+
+
 async def cancelled_polls_lose_nothing(driver: Driver) -> None:
     """A cancellation races with each write's event. The acknowledgement after it must cover only what was returned."""
     if not driver.can_cancel:
@@ -93,4 +113,5 @@ async def cancelled_polls_lose_nothing(driver: Driver) -> None:
     await client.ok("feed_delete", name=name)
 
 
-CHECKS = [feeds_pass_between_languages, feed_of_one_home, cancelled_polls_lose_nothing]
+CHECKS = [feeds_pass_between_languages, feed_of_one_home, expiries_and_erasures_are_events,
+          cancelled_polls_lose_nothing]
