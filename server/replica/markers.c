@@ -186,6 +186,12 @@ bool driver_recorded_outcome(const struct driver *driver, const struct command *
 	return true;
 }
 
+bool driver_has_applied(const struct driver *driver, const struct command *write, struct driver_outcome *outcome)
+{
+	return write->txn_step.size == 0 && driver_rows_whole(driver) &&
+	       driver_recorded_outcome(driver, write, outcome) && outcome->duplicate;
+}
+
 /* --- the leader's check ------------------------------------------------------------------------------------- */
 
 static bool queued_guard(const struct driver *driver, uint32_t position, struct command_guard *guard)

@@ -37,6 +37,7 @@
 #include "server/node/reply.h"
 #include "server/node/txn/txn.h"
 #include "server/replica/disk_pressure.h"
+#include "server/replica/markers.h"
 #include "server/replica/upload_tracker.h"
 #include "wire/large.h"
 
@@ -352,17 +353,26 @@ void gateway_serve_write(struct node *node, const struct client_request *request
 	actor_copy(&pending->actor, &node->access->actor);
 	command_live(&command, ask, request->policy);
 	txn_track_write(node, pending, &command);
-	const uint64_t key_hash = command_key_hash(&command);
 	if (txn_step_resolves(pending->txn.step))
 		txn_propose_resolve(node, hosted, token, &command);
 	else if (route->kind != ROUTE_PLAIN)
 		subject_write(node, hosted, token, ask, route, &command);
-	else if (ask->restore_version != 0)
-		restore_fence_propose(node, hosted, &command, key_hash, token);
 	else
-		driver_propose(hosted->driver, &command, key_hash, token, node->time);
+		gateway_propose(node, hosted, token, &command);
 	if (!hosted->queued) /* else its turn comes, and looks anew at all that this does */
 		node_touch(node, hosted);
+}
+
+void gateway_propose(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command)
+{
+	struct driver_outcome outcome;
+
+	if (pending_find(node, token)->restore_version != 0)
+		restore_fence_propose(node, hosted, command, command_key_hash(command), token);
+	else if (driver_has_applied(hosted->driver, command, &outcome))
+		gateway_proposed(node, hosted, token, &outcome);
+	else
+		driver_propose(hosted->driver, command, command_key_hash(command), token, node->time);
 }
 
 static enum status check_parts(const struct node *node, const struct message_request *ask, const char **why)

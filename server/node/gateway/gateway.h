@@ -6,6 +6,7 @@
 #include "server/node/node.h"
 #include "server/node/telemetry/node_counts.h"
 
+struct command;
 struct driver_outcome;
 struct hosted;
 struct pending;
@@ -26,6 +27,8 @@ bool gateway_keys_fit(const struct cluster_map *map, const struct map_shard *sha
 void gateway_request(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome);
+/* Proposes a client's write. A copy of one that this replica has applied is answered before this returns. */
+void gateway_propose(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command);
 
 /* gateway_read.c */
 /* Checks the request against the current rules and map. True if it was refused, and has been answered. */

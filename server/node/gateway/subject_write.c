@@ -37,14 +37,10 @@ static bool may_claim(const struct node *node, const struct hosted *hosted, cons
 
 static void propose(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command)
 {
-	const uint64_t key_hash = command_key_hash(command);
 	struct command floored = *command;
 
 	floored.guard.version_floor = pending_find(node, token)->restore_version;
-	if (floored.guard.version_floor != 0)
-		restore_fence_propose(node, hosted, &floored, key_hash, token);
-	else
-		driver_propose(hosted->driver, &floored, key_hash, token, node_time(node));
+	gateway_propose(node, hosted, token, &floored);
 }
 
 static void propose_guarded(

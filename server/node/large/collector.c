@@ -176,6 +176,13 @@ static bool propose(const struct collector_job *job)
 	return true;
 }
 
+/* LV16: the erasure may have ended since the read, and a log entry would bring its key back. A later job decides. */
+static bool is_outdated_erasure(const struct collector_job *job)
+{
+	return job->inspection.erases &&
+	       (job->superseded || upload_tracker_is_queued(tracker_of(job->collector), buffer_bytes(job->key)));
+}
+
 /* False: the key has to be checked again. */
 static bool inspected(const struct collector_job *job)
 {
@@ -184,7 +191,7 @@ static bool inspected(const struct collector_job *job)
 	upload_tracker_note_size(tracker_of(job->collector), job->inspection.size);
 	if (!job->inspection.has_uploads && !job->superseded)
 		upload_tracker_forget(tracker_of(job->collector), buffer_bytes(job->key));
-	return job->inspection.parts == NULL || propose(job);
+	return job->inspection.parts == NULL || is_outdated_erasure(job) || propose(job);
 }
 
 static void end_job(void *arg)

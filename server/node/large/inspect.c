@@ -190,6 +190,7 @@ enum status inspect_uploads(
 		status = find_dead(&inspector, &upload, &result->has_uploads);
 	if (status != STATUS_OK && (status != STATUS_END || inspector.erasure == 0))
 		return status == STATUS_END ? STATUS_OK : status;
+	result->erases = inspector.erasure != 0;
 	struct buffer *buffer = buffer_new(PARTS_SIZE_MAX);
 	if (buffer == NULL)
 		return STATUS_NO_MEMORY;

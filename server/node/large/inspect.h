@@ -17,6 +17,7 @@ enum collect_reason {
 
 struct inspection {
 	bool has_uploads;     /* The key has an upload row, live or not. */
+	bool erases;	      /* An erasure of the key waits for the collector. */
 	uint64_t size;	      /* Bytes of the key's value if that is large; otherwise 0. */
 	struct buffer *parts; /* The caller's: a transaction that collects some rows. NULL: every upload is live. */
 	enum collect_reason reason; /* COLLECT_NONE unless `parts` is the first to collect from its upload. */

@@ -484,6 +484,55 @@ static void test_an_overtaken_acknowledgement_stays_out_of_the_log(void **state)
 	assert_int_equal(queue()->rows, 0);
 }
 
+static void test_a_repeated_write_stays_out_of_the_log(void **state)
+{
+	struct message_request write = {
+		.operation = OPERATION_PUT, .client = 2, .sequence = 1, .key = bytes_text("repeated/a")
+	};
+
+	(void)state;
+	define("repeated");
+	create();
+	const uint64_t version = await(send_request(write))->version;
+
+	write.retry = true;
+	const struct answer *again = send_request(write);
+
+	assert_true(again->arrived && again->reply.duplicate);
+	assert_int_equal(again->reply.status, STATUS_OK);
+	assert_int_equal(again->reply.version, version);
+	expect_page(ask(OPERATION_FEED_READ, none), "a");
+}
+
+static double gauge(const char *name)
+{
+	char page[8192], series[128];
+	struct metrics metrics;
+
+	metrics_init(&metrics, page, sizeof(page), false);
+	feeds_service.metrics(server->node, &metrics);
+	snprintf(series, sizeof(series), "domicile_feed_%s{feed=\"%s\"} ", name, feed.name);
+	const char *found = strstr(page, series);
+
+	assert_non_null(found);
+	return found != NULL ? strtod(found + strlen(series), NULL) : 0;
+}
+
+static void test_metrics_show_the_backlog(void **state)
+{
+	(void)state;
+	define("lag");
+	feed.retain_bytes = 16 * (uint64_t)FEED_RETAIN_BYTES_MIN;
+	create();
+	put("lag/a");
+	UNTIL(gauge("lag_seconds") > 0);
+	assert_true(gauge("lag_seconds") < 60 && gauge("backlog_bytes") > 100);
+	assert_true(gauge("retention_ratio") > 0.99 * gauge("backlog_bytes") / (double)feed.retain_bytes);
+	assert_true(gauge("retention_ratio") < 1);
+	assert_false(ask(OPERATION_FEED_ACK, expect_page(ask(OPERATION_FEED_READ, none), "a").cursor)->more);
+	assert_true(gauge("backlog_bytes") == 0 && gauge("lag_seconds") == 0 && gauge("retention_ratio") == 0);
+}
+
 static void test_a_feed_above_its_size_is_lost(void **state)
 {
 	char page[8192];
@@ -646,6 +695,8 @@ int main(void)
 		cmocka_unit_test(test_a_late_read_does_not_revive_a_cursor),
 		cmocka_unit_test(test_marks_are_limited_to_the_time_of_a_known_map),
 		cmocka_unit_test(test_an_overtaken_acknowledgement_stays_out_of_the_log),
+		cmocka_unit_test(test_a_repeated_write_stays_out_of_the_log),
+		cmocka_unit_test(test_metrics_show_the_backlog),
 		cmocka_unit_test(test_a_feed_above_its_size_is_lost),
 		cmocka_unit_test(test_each_event_is_in_the_access_log),
 		cmocka_unit_test(test_a_place_that_may_not_read_gets_only_the_status),

@@ -306,12 +306,29 @@ static struct message forge(
 	return forward;
 }
 
+static void test_an_overtaken_forward_stays_out_of_the_log(void **state)
+{
+	(void)state;
+	const uint64_t leader = cluster_leader(&cluster, SLOT_SHARD), origin = other_than(leader, 0);
+	const uint64_t last = group_status(driver_group(driver_at(leader)), cluster.time.now_ns).last;
+	struct forged forged;
+
+	for (uint64_t number = 1; number <= 2; number++) {
+		const struct command command = by(put("k", "v"), 77, 1, number == 1);
+		const struct message forward = forge(&forged, origin, leader, &command, number);
+
+		driver_received_forward(driver_at(leader), origin, &forward, false, cluster.time);
+		cluster_run(&cluster, 200);
+		assert_int_equal(group_status(driver_group(driver_at(leader)), cluster.time.now_ns).last, last + 1);
+	}
+}
+
 /* A copy of a forward that comes late proposes nothing: else a refusal could turn into a write. */
 static void test_a_forward_is_taken_once(void **state)
 {
 	(void)state;
 	uint64_t leader = cluster_leader(&cluster, SLOT_SHARD), origin = other_than(leader, 0);
-	struct command command = by(put("k", "v"), 77, 1, false);
+	struct command command = by(put("k", "v"), 77, 1, true);
 	struct forged forged;
 	struct message forward = forge(&forged, origin, leader, &command, 9);
 	uint64_t last = group_status(driver_group(driver_at(leader)), cluster.time.now_ns).last;
@@ -669,6 +686,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_fence_that_only_one_copy_meets_is_no_refusal, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			test_what_an_origin_answered_counts_once_at_the_leader, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_an_overtaken_forward_stays_out_of_the_log, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_forward_is_taken_once, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_forward_is_refused_once, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_nothing_more_is_sent_to_a_leader_that_gave_up, setup, teardown),

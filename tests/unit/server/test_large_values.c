@@ -486,6 +486,34 @@ static void test_an_erasure_waits_for_all_chunks(void **state)
 	}
 }
 
+/* Inspections end only when the event loop runs. */
+static void start_inspection(struct bytes key)
+{
+	upload_tracker_add(driver_upload_tracker(shard()->driver), key);
+	collectors_service.replica_turned(server->node, shard());
+	collectors_service.woken(server->node);
+}
+
+static void test_only_the_latest_inspection_ends_an_erasure(void **state)
+{
+	const struct large_key erasure = { bytes_text("twice"), LARGE_ROW_UPLOAD, LARGE_ERASURE, 0 };
+
+	(void)state;
+	await_collector();
+	UNTIL(server->node->collectors->reads == 0);
+	stop_collector();
+	large_pack_part(new_parts(), TXN_PUT, &erasure, 0, none);
+	assert_int_equal(send_parts(0, NULL), DOM_OK);
+	const uint64_t applied = driver_applied(shard()->driver);
+
+	server->node->collectors->reads -= 100;
+	start_inspection(erasure.owner);
+	start_inspection(erasure.owner);
+	UNTIL(internal_rows("twice") == 0 && server->node->collectors->reads == 0);
+	assert_int_equal(put("k"), DOM_OK);
+	assert_int_equal(driver_applied(shard()->driver), applied + 2);
+}
+
 static void test_an_upload_cannot_commit_during_an_erasure(void **state)
 {
 	(void)state;
@@ -626,6 +654,7 @@ int main(void)
 		cmocka_unit_test(test_a_key_of_another_shard_is_left_alone),
 		cmocka_unit_test(test_an_arriving_subject_is_left_alone_until_it_opens),
 		cmocka_unit_test(test_an_erasure_waits_for_all_chunks),
+		cmocka_unit_test(test_only_the_latest_inspection_ends_an_erasure),
 		cmocka_unit_test(test_an_upload_cannot_commit_during_an_erasure),
 		cmocka_unit_test(test_a_client_cannot_bypass_the_steps),
 		cmocka_unit_test(test_a_download_checks_chunks_and_their_sum),
