@@ -61,7 +61,7 @@ CFLAGS_server_redis_script_worker := $(patsubst -I%,-isystem %,$(shell pkg-confi
 CFLAGS_storage_engine := $(shell pkg-config --cflags rocksdb 2>/dev/null) \
 	-DROCKSDB_MAJOR=$(firstword $(subst ., ,$(shell pkg-config --modversion rocksdb 2>/dev/null)) 0) \
 	-DROCKSDB_LEAKS_BLOBS=$(shell pkg-config --exists 'rocksdb >= 9.4' 'rocksdb < 9.7.4' && echo 1 || echo 0)
-# For the two C++ files. RocksDB's headers need C++20 from 10.7 on. Some builds of it have no RTTI, and a class with RTTI
+# For the C++ files. RocksDB's headers need C++20 from 10.7 on. Some builds of it have no RTTI, and a class with RTTI
 # cannot derive from theirs. Hidden symbols keep our copies of its inline functions from replacing its own.
 CXXFLAGS_rocksdb := -std=gnu++$(shell pkg-config --exists 'rocksdb >= 10' && echo 20 || echo 17) -fno-rtti \
 	-fvisibility=hidden -fvisibility-inlines-hidden $(patsubst -I%,-isystem %,$(CFLAGS_storage_engine))
@@ -102,7 +102,7 @@ libs = $(foreach f,$(1),$(LIBS_$(f))) -lpthread
 # server/daemon/main.c, client-free entry points and the like never enter an archive.
 MAINS := server/daemon/main.c
 $(foreach f,$(FOLDERS),$(eval SRC_$(f) := $(filter-out $(MAINS),$(call sources,$(f)))))
-SRC_storage += storage/engine/engine_env.cc storage/engine/engine_tables.cc
+SRC_storage += $(wildcard storage/engine/*.cc)
 
 .PHONY: all
 all: $(OUT)/bin/domiciled $(OUT)/bin/domctl $(OUT)/bin/dombench $(OUT)/bin/wanlab $(OUT)/lib/libdomicile.so $(OUT)/lib/libdomicile.a $(OUT)/lib/domicile.pc

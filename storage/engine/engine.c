@@ -14,6 +14,7 @@
 #include "base/large_key.h"
 #include "base/pack.h"
 #include "storage/engine/engine_feed.h"
+#include "storage/engine/engine_page_cache.h"
 #include "storage/engine/table_files.h"
 #include "storage/small_file.h"
 
@@ -499,30 +500,54 @@ void engine_applied(const struct engine *engine, uint64_t *index, uint64_t *term
 
 /* --- reads --------------------------------------------------------------------------------------- */
 
+/* Takes over the results of rocksdb_get_pinned(). *row: the caller's reference. */
+static enum status take_row(struct engine *engine, rocksdb_pinnableslice_t *slice, char *message, struct buffer **row)
+{
+	size_t size = 0;
+	if (message)
+		return engine_failed(engine, message);
+	if (!slice)
+		return STATUS_NOT_FOUND;
+	const char *value = rocksdb_pinnableslice_value(slice, &size);
+	*row = buffer_copy(bytes_of(value, size));
+	rocksdb_pinnableslice_destroy(slice);
+	return *row ? STATUS_OK : STATUS_NO_MEMORY;
+}
+
+static enum status would_block(rocksdb_pinnableslice_t *slice, char *message)
+{
+	rocksdb_pinnableslice_destroy(slice);
+	rocksdb_free(message);
+	return STATUS_BUSY;
+}
+
 /* What RocksDB says. *row: the caller's reference. */
 static enum status ask(
 	struct engine *engine, const rocksdb_readoptions_t *how, struct bytes tagged, struct buffer **row)
 {
 	char *message = NULL;
-	rocksdb_pinnableslice_t *slice = rocksdb_get_pinned(engine->db, how, tagged.data, tagged.size, &message);
-	if (message && strncmp(message, "Result incomplete", strlen("Result incomplete")) == 0) {
-		rocksdb_free(message);
-		return STATUS_BUSY;
-	}
-	if (message)
-		return engine_failed(engine, message);
-	if (!slice)
-		return STATUS_NOT_FOUND;
 	size_t size = 0;
-	const char *value = rocksdb_pinnableslice_value(slice, &size);
+	rocksdb_pinnableslice_t *slice = rocksdb_get_pinned(engine->db, how, tagged.data, tagged.size, &message);
+	if (message && strncmp(message, "Result incomplete", strlen("Result incomplete")) == 0)
+		return would_block(slice, message);
+	if (slice)
+		rocksdb_pinnableslice_value(slice, &size);
 	/* If a table that may hold the key is not open, a cache-only read "finds" an empty value. */
-	if (size == 0 && how == engine->shared->read_cached) {
-		rocksdb_pinnableslice_destroy(slice);
-		return STATUS_BUSY;
-	}
-	*row = buffer_copy(bytes_of(value, size));
-	rocksdb_pinnableslice_destroy(slice);
-	return *row ? STATUS_OK : STATUS_NO_MEMORY;
+	if (slice && size == 0 && how == engine->shared->read_cached)
+		return would_block(slice, message);
+	return take_row(engine, slice, message, row);
+}
+
+/* Reads from the block cache or the page cache. Only the first counts as a hit. */
+static enum status probe_caches(
+	struct engine *engine, const rocksdb_readoptions_t *how, struct bytes tagged, struct buffer **row)
+{
+	char *message = NULL;
+	page_cache_only_begin();
+	rocksdb_pinnableslice_t *slice = rocksdb_get_pinned(engine->db, how, tagged.data, tagged.size, &message);
+	const enum page_cache_use use = page_cache_only_end();
+	miss_tracker_record(&engine->misses, use != PAGE_CACHE_UNUSED);
+	return use == PAGE_CACHE_REFUSED ? would_block(slice, message) : take_row(engine, slice, message, row);
 }
 
 static void keep(struct engine *engine, struct bytes tagged, struct buffer *value, uint64_t written)
@@ -545,19 +570,15 @@ enum { GET_MAY_BLOCK = 1, GET_ADAPTIVE = 2 /* See miss_tracker.h. */ };
 static enum status read_row(struct engine *engine, unsigned flags, bool chunk, struct bytes tagged, struct buffer **row)
 {
 	const struct engine_shared *shared = engine->shared;
-	const bool adaptive = flags & GET_ADAPTIVE && !chunk;
+	const bool adaptive = flags & GET_ADAPTIVE && !chunk, may_block = flags & GET_MAY_BLOCK;
 
 	rocksdb_set_perf_level(rocksdb_disable); /* Threads count by default. */
-	if (flags & GET_MAY_BLOCK) {
-		const bool fill = adaptive ? miss_tracker_should_fill(&engine->misses) : !chunk;
-		return ask(engine, fill ? shared->read : shared->read_once, tagged, row);
-	}
-	if (adaptive && !miss_tracker_should_probe(&engine->misses))
+	if (!may_block && !adaptive)
+		return ask(engine, shared->read_cached, tagged, row);
+	if (!may_block && !miss_tracker_should_probe(&engine->misses))
 		return STATUS_BUSY;
-	const enum status status = ask(engine, shared->read_cached, tagged, row);
-	if (adaptive)
-		miss_tracker_record(&engine->misses, status == STATUS_BUSY);
-	return status;
+	const bool fill = adaptive ? miss_tracker_should_fill(&engine->misses) : !chunk;
+	return (may_block ? ask : probe_caches)(engine, fill ? shared->read : shared->read_once, tagged, row);
 }
 
 static enum status get(

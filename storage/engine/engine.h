@@ -141,9 +141,9 @@ enum status engine_get(struct engine *engine, enum engine_space space, struct by
 /* The same without blocking: BUSY when it would have to read the disk. */
 enum status engine_get_cached(
 	struct engine *engine, enum engine_space space, struct bytes key, struct buffer **row) MUST;
-/* A client's read of a key: engine_get if `may_block`, or else engine_get_cached. While such reads mostly miss the
- * block cache they bypass it, so BUSY does not mean that the row is on disk, and may be the answer again after any
- * read. */
+/* A client's read of a key. Unless it `may_block`, it uses only the block cache and the kernel's page cache. While such
+ * reads mostly miss the block cache they try neither, so BUSY does not mean that the row is on disk, and may be the
+ * answer again after any read. */
 enum status engine_lookup(struct engine *engine, struct bytes key, bool may_block, struct buffer **row) MUST;
 
 /* Rows whose key begins with prefix, in bytewise order, behind `after` (empty: from the first), as of the call. On

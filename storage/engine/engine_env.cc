@@ -11,6 +11,8 @@
 #include <rocksdb/file_system.h>
 #include <string>
 
+#include "storage/engine/engine_page_cache.h"
+
 extern "C" {
 #include "storage/engine/engine_env.h"
 }
@@ -279,7 +281,7 @@ class plain_text_log final : public rocksdb::Logger
 class file_system final : public rocksdb::FileSystemWrapper
 {
       public:
-	explicit file_system(engine_shared *shared) : FileSystemWrapper(FileSystem::Default()), shared_(shared)
+	explicit file_system(engine_shared *shared) : FileSystemWrapper(page_cache_file_system()), shared_(shared)
 	{
 	}
 

@@ -27,7 +27,9 @@ enum {
 	MEMTABLE_LIMIT_MIN = 4 << 20,
 	MEMTABLE_LIMIT_MAX = 16 << 20,
 	MEMTABLE_BUDGET_DIVISOR = 4,
-	TABLE_BLOCK_SIZE = 16 << 10, /* Compactions and scans pay per block for a read, a cache lookup and LZ4. */
+	/* A get that misses the cache copies and verifies a whole block. A smaller one would be filled by the key of a
+	 * single chunk or alias, and the index would repeat each of those keys. */
+	TABLE_BLOCK_SIZE = 5 << 10,
 	INDEX_RESTART_INTERVAL = 16,
 	COMPACTION_READAHEAD = 256 << 10,
 	/* Tables reach the disk in steps, so that the journal's syncs do not queue behind a whole file. */

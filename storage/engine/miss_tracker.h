@@ -1,6 +1,6 @@
-/* Tracks whether an engine's point reads usually miss the block cache. While they do, the engine is "cold": looking in
- * the cache first would only repeat most of the lookup, and caching a whole block for one row would evict another that
- * is just as useful. Some reads still do both, so that popular blocks enter the cache and the engine can warm up.
+/* Tracks whether an engine's point reads usually miss the block cache. While they do, the engine is "cold": its reads
+ * are too costly for the event loop, and caching a whole block for one row would evict another that is just as useful.
+ * Some reads still do both, so that popular blocks enter the cache and the engine can warm up.
  *
  * A cache that is only filling must not count as that. Random reads of N uncached blocks miss at most 0.31 N times more
  * often than they hit, so an engine is cold only once its misses lead by a third of the blocks that the cache holds.
@@ -33,7 +33,7 @@ static inline bool miss_tracker_allows(struct miss_tracker *tracker, _Atomic uin
 	       atomic_fetch_add_explicit(count, 1, memory_order_relaxed) % interval == 0;
 }
 
-/* Whether a read that must not block should look in the block cache. */
+/* Whether a read that must not block should be tried at all. */
 static inline bool miss_tracker_should_probe(struct miss_tracker *tracker)
 {
 	return miss_tracker_allows(tracker, &tracker->probes, MISS_PROBE_INTERVAL);

@@ -6,14 +6,17 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
+#include "base/large_key.h"
 #include "base/prng.h"
 #include "storage/engine/engine_internal.h"
 #include "storage/engine/table_files.h"
@@ -25,6 +28,22 @@ static struct engine_shared *shared;
 static struct engine *engine;
 static struct prng prng;
 static uint8_t last_value[VALUE_SIZE];
+
+static unsigned cached_reads; /* So many more reads find their bytes in the page cache. */
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses the name. */
+ssize_t __wrap_preadv2(int fd, const struct iovec *to, int count, off_t offset, int flags);
+ssize_t __wrap_preadv2(int fd, const struct iovec *to, int count, off_t offset, int flags)
+{
+	assert_int_equal(flags, RWF_NOWAIT);
+	if (cached_reads == 0) {
+		errno = EAGAIN;
+		return -1;
+	}
+	cached_reads--;
+	return preadv(fd, to, count, offset);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static void set_option(const char *name, const char *value)
 {
@@ -359,7 +378,7 @@ static bool look_up(unsigned number)
 
 static void lookups_bypass_the_block_cache_while_they_miss(void **state)
 {
-	enum { ROWS = 4000, STRIDE = 20, HOT_ROWS = 100, BLOCK_SIZE = 16 << 10 };
+	enum { ROWS = 4000, STRIDE = 8, HOT_ROWS = 100, BLOCK_SIZE = 6 << 10 };
 	unsigned hits = 0;
 	(void)state;
 	write_rows("a", 0, ROWS, 1, VALUE_SIZE);
@@ -388,6 +407,65 @@ static void damage_start_of_a_middle_table(void)
 	const int fd = open(path, O_WRONLY);
 	assert_int_equal(pwrite(fd, "damage", 6, 100), 6);
 	close(fd);
+}
+
+/* The filter, the index and the data block are each missing once. An older table has another value. */
+static void a_lookup_reads_the_page_cache_and_never_waits(void **state)
+{
+	enum { BLOCKS = 3 };
+	const size_t capacity = rocksdb_cache_get_capacity(shared->cache);
+	(void)state;
+	write_rows("a", 0, 100, 1, VALUE_SIZE / 2);
+	flush();
+	write_rows("a", 0, 100, 1, VALUE_SIZE);
+	restart();
+	for (unsigned cached = 0; cached <= BLOCKS; cached++) {
+		rocksdb_cache_set_capacity(shared->cache, 0);
+		rocksdb_cache_set_capacity(shared->cache, capacity);
+		cached_reads = cached;
+		assert_int_equal(look_up(cached), cached == BLOCKS);
+		assert_int_equal(cached_reads, 0);
+		assert_int_equal(engine_health(engine), STATUS_OK);
+	}
+}
+
+static void a_lookup_opens_no_table_on_the_loop(void **state)
+{
+	enum { ROWS = 8000, STRIDE = 200 }; /* More tables than RocksDB opens at the start. */
+	unsigned deferred = 0;
+	(void)state;
+	for (unsigned i = 0; i < ROWS; i += STRIDE) {
+		write_rows("a", i, i + 2, 1, VALUE_SIZE);
+		flush();
+	}
+	restart();
+	cached_reads = ROWS;
+	for (unsigned i = 0; i < ROWS; i += STRIDE)
+		deferred += !look_up(i);
+	for (unsigned i = 1; i < ROWS; i += STRIDE)
+		assert_true(look_up(i));
+	cached_reads = 0;
+	assert_true(deferred > 0);
+}
+
+static void long_keys_share_blocks(void **state)
+{
+	enum { CHUNKS = 1000 };
+	static const char label[] = "# data blocks=";
+	struct engine_batch *batch = engine_batch_new();
+	uint8_t key[LARGE_KEY_SIZE];
+	(void)state;
+	for (uint32_t i = 0; i < CHUNKS; i++)
+		engine_batch_put(batch, ENGINE_SPACE_KEYS,
+			large_key_encode(&(struct large_key){ bytes_text("a"), LARGE_ROW_CHUNK, 1, i }, key),
+			bytes_text("blob address"));
+	assert_int_equal(engine_apply(engine, batch, 1, 1), STATUS_OK);
+	engine_batch_free(batch);
+	flush();
+	char *properties = rocksdb_property_value(engine->db, "rocksdb.aggregated-table-properties");
+	assert_memory_equal(properties, label, strlen(label));
+	assert_in_range(strtoul(properties + strlen(label), NULL, 10), 1, CHUNKS / 10);
+	rocksdb_free(properties);
 }
 
 static void a_scan_reports_a_damaged_first_block(void **state)
@@ -429,6 +507,9 @@ int main(void)
 		cmocka_unit_test_prestate_setup_teardown(
 			lookups_bypass_the_block_cache_while_they_miss, set_up, tear_down, &small_cache),
 		cmocka_unit_test_setup_teardown(a_cached_scan_does_not_end_at_a_cold_table, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_lookup_reads_the_page_cache_and_never_waits, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_lookup_opens_no_table_on_the_loop, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(long_keys_share_blocks, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_scan_reports_a_damaged_first_block, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_snapshot_reports_a_damaged_first_block, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(verification_reports_a_damaged_first_block, set_up, tear_down),

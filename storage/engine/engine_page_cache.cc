@@ -1,0 +1,154 @@
+/* See engine_page_cache.h. RocksDB's file class hides its descriptor, so this one replaces it. A failed read in Get()
+ * is returned to the caller; RocksDB neither caches it nor stops the instance. */
+#include "storage/engine/engine_page_cache.h"
+
+#include <cerrno>
+#include <fcntl.h>
+#include <string>
+#include <sys/uio.h>
+#include <system_error>
+#include <unistd.h>
+
+namespace
+{
+
+using rocksdb::IODebugContext;
+using rocksdb::IOOptions;
+using rocksdb::IOStatus;
+
+constexpr size_t SMALL_READ_MAX = size_t{ 24 } << 10; /* Bytes. Tables of earlier releases have 16 KiB blocks. */
+
+thread_local bool must_not_block;
+thread_local page_cache_use use;
+
+IOStatus refuse()
+{
+	use = PAGE_CACHE_REFUSED;
+	return IOStatus::IOError("the read would block");
+}
+
+IOStatus system_error(const std::string &path)
+{
+	const int error = errno;
+	const std::string text = std::generic_category().message(error);
+
+	return error == ENOENT ? IOStatus::PathNotFound(path, text) : IOStatus::IOError(path, text);
+}
+
+class readable_file final : public rocksdb::FSRandomAccessFile
+{
+      public:
+	readable_file(int fd, std::string path) : fd_(fd), path_(std::move(path))
+	{
+	}
+
+	~readable_file() override
+	{
+		close(fd_);
+	}
+
+	IOStatus Read(uint64_t offset, size_t size, const IOOptions &, rocksdb::Slice *result, char *scratch,
+		IODebugContext *) const override
+	{
+		IOStatus status =
+			must_not_block ? read_cached(offset, { scratch, size }) : read_blocking(offset, scratch, &size);
+
+		*result = rocksdb::Slice(scratch, status.ok() ? size : 0);
+		return status;
+	}
+
+	IOStatus Prefetch(uint64_t offset, size_t size, const IOOptions &, IODebugContext *) override
+	{
+		(void)readahead(fd_, static_cast<off_t>(offset), size); /* The read itself reports any error. */
+		return IOStatus::OK();
+	}
+
+	void Hint(AccessPattern pattern) override
+	{
+		(void)posix_fadvise(fd_, 0, 0, pattern == kRandom ? POSIX_FADV_RANDOM : POSIX_FADV_NORMAL);
+	}
+
+      private:
+	/* Any failure is a refusal, also from a file system without RWF_NOWAIT. The blocking read finds real ones. */
+	IOStatus read_cached(uint64_t offset, const iovec &to) const
+	{
+		if (use == PAGE_CACHE_REFUSED || to.iov_len > SMALL_READ_MAX ||
+			preadv2(fd_, &to, 1, static_cast<off_t>(offset), RWF_NOWAIT) !=
+				static_cast<ssize_t>(to.iov_len))
+			return refuse();
+		use = PAGE_CACHE_READ;
+		return IOStatus::OK();
+	}
+
+	/* Lowers *size at the end of the file. */
+	IOStatus read_blocking(uint64_t offset, char *to, size_t *size) const
+	{
+		for (size_t done = 0; done < *size;) {
+			const ssize_t got = pread(fd_, to + done, *size - done, static_cast<off_t>(offset + done));
+
+			if (got > 0)
+				done += static_cast<size_t>(got);
+			else if (got == 0)
+				*size = done;
+			else if (errno != EINTR)
+				return system_error(path_);
+		}
+		return IOStatus::OK();
+	}
+
+	const int fd_;
+	const std::string path_;
+};
+
+class file_system final : public rocksdb::FileSystemWrapper
+{
+      public:
+	file_system() : FileSystemWrapper(FileSystem::Default())
+	{
+	}
+
+	const char *Name() const override
+	{
+		return "DomicilePageCacheFileSystem";
+	}
+
+	IOStatus NewRandomAccessFile(const std::string &path, const rocksdb::FileOptions &,
+		std::unique_ptr<rocksdb::FSRandomAccessFile> *file, IODebugContext *) override
+	{
+		file->reset();
+		if (must_not_block)
+			return refuse();
+		const auto fd = static_cast<int>(TEMP_FAILURE_RETRY(open(path.c_str(), O_RDONLY | O_CLOEXEC)));
+
+		if (fd < 0)
+			return system_error(path);
+		*file = std::make_unique<readable_file>(fd, path);
+		return IOStatus::OK();
+	}
+
+	/* The first step in opening a blob file. */
+	IOStatus GetFileSize(
+		const std::string &path, const IOOptions &options, uint64_t *size, IODebugContext *debug) override
+	{
+		return must_not_block ? refuse() : target()->GetFileSize(path, options, size, debug);
+	}
+};
+
+} // namespace
+
+std::shared_ptr<rocksdb::FileSystem> page_cache_file_system()
+{
+	return std::make_shared<file_system>();
+}
+
+void page_cache_only_begin()
+{
+	must_not_block = true;
+	use = PAGE_CACHE_UNUSED;
+}
+
+page_cache_use page_cache_only_end()
+{
+	must_not_block = false;
+	return use;
+}
