@@ -106,7 +106,7 @@ fuzz: $(foreach f,$(call slice,$(FUZZERS)),$(FUZZ_OUT)/fuzz_$(f))
 	$(Q)tests/run-fuzz $(FUZZ_SECONDS) $(FUZZ_OUT) $^
 
 $(OUT)/tests/unit/storage/test_engine_encryption: LDFLAGS_ALL += -Wl,--wrap=disk_free_bytes
-$(OUT)/tests/unit/storage/test_engine_scale: LDFLAGS_ALL += -Wl,--wrap=preadv2
+$(OUT)/tests/unit/storage/test_engine_scale: LDFLAGS_ALL += -Wl,--wrap=preadv2,--wrap=pread
 $(OUT)/tests/unit/storage/test_encrypted_files: LDFLAGS_ALL += -Wl,--wrap=disk_sync_dir
 
 # --- the power-cut shim: LD_PRELOAD, no sanitizers ---------------------------------------------------

@@ -123,13 +123,6 @@ struct buffer *upload_tracker_take(struct upload_tracker *tracker)
 	return key;
 }
 
-bool upload_tracker_is_queued(const struct upload_tracker *tracker, struct bytes owner)
-{
-	const struct tracked_key *tracked = find(tracker, owner);
-
-	return tracked != NULL && bytes_equal(buffer_bytes(tracked->key), owner);
-}
-
 void upload_tracker_forget(struct upload_tracker *tracker, struct bytes owner)
 {
 	struct tracked_key *tracked = find(tracker, owner);

@@ -35,7 +35,6 @@ void upload_tracker_written(struct upload_tracker *tracker, struct bytes key, bo
 void upload_tracker_chunk_written(struct upload_tracker *tracker, struct bytes key, size_t size);
 /* The caller's reference to the next queued key, or NULL. A later write queues the key again. */
 struct buffer *upload_tracker_take(struct upload_tracker *tracker);
-bool upload_tracker_is_queued(const struct upload_tracker *tracker, struct bytes owner);
 /* The key that was taken last has no upload row. It stays tracked if it has been queued again. */
 void upload_tracker_forget(struct upload_tracker *tracker, struct bytes owner);
 

@@ -543,7 +543,8 @@ static enum status probe_caches(
 	struct engine *engine, const rocksdb_readoptions_t *how, struct bytes tagged, struct buffer **row)
 {
 	char *message = NULL;
-	page_cache_only_begin();
+	if (!page_cache_only_begin())
+		return ask(engine, engine->shared->read_cached, tagged, row);
 	rocksdb_pinnableslice_t *slice = rocksdb_get_pinned(engine->db, how, tagged.data, tagged.size, &message);
 	const enum page_cache_use use = page_cache_only_end();
 	miss_tracker_record(&engine->misses, use != PAGE_CACHE_UNUSED);

@@ -2,6 +2,7 @@
  * is returned to the caller; RocksDB neither caches it nor stops the instance. */
 #include "storage/engine/engine_page_cache.h"
 
+#include <atomic>
 #include <cerrno>
 #include <fcntl.h>
 #include <string>
@@ -20,6 +21,10 @@ constexpr size_t SMALL_READ_MAX = size_t{ 24 } << 10; /* Bytes. Tables of earlie
 
 thread_local bool must_not_block;
 thread_local page_cache_use use;
+
+/* RocksDB opens a table under a mutex, and any other reader of that table waits for it. */
+constexpr unsigned READS_TO_OPEN = 6; /* Encryption header, footer, list of blocks, properties, index and filter. */
+std::atomic<unsigned> opening_reads;  /* Those that are in progress, on any thread. */
 
 IOStatus refuse()
 {
@@ -50,9 +55,17 @@ class readable_file final : public rocksdb::FSRandomAccessFile
 	IOStatus Read(uint64_t offset, size_t size, const IOOptions &, rocksdb::Slice *result, char *scratch,
 		IODebugContext *) const override
 	{
+		const bool opens = !must_not_block && reads_ < READS_TO_OPEN;
+
+		if (opens) {
+			reads_++;
+			opening_reads++;
+		}
 		IOStatus status =
 			must_not_block ? read_cached(offset, { scratch, size }) : read_blocking(offset, scratch, &size);
 
+		if (opens)
+			opening_reads--;
 		*result = rocksdb::Slice(scratch, status.ok() ? size : 0);
 		return status;
 	}
@@ -98,6 +111,7 @@ class readable_file final : public rocksdb::FSRandomAccessFile
 
 	const int fd_;
 	const std::string path_;
+	mutable std::atomic<unsigned> reads_{ 0 }; /* Counted up to READS_TO_OPEN. */
 };
 
 class file_system final : public rocksdb::FileSystemWrapper
@@ -141,10 +155,11 @@ std::shared_ptr<rocksdb::FileSystem> page_cache_file_system()
 	return std::make_shared<file_system>();
 }
 
-void page_cache_only_begin()
+bool page_cache_only_begin()
 {
-	must_not_block = true;
+	must_not_block = opening_reads == 0;
 	use = PAGE_CACHE_UNUSED;
+	return must_not_block;
 }
 
 page_cache_use page_cache_only_end()

@@ -3,6 +3,8 @@
 #ifndef DOMICILE_STORAGE_ENGINE_PAGE_CACHE_H
 #define DOMICILE_STORAGE_ENGINE_PAGE_CACHE_H
 
+#include <stdbool.h>
+
 #ifdef __cplusplus
 #include <memory>
 #include <rocksdb/file_system.h>
@@ -18,8 +20,9 @@ enum page_cache_use {
 	PAGE_CACHE_REFUSED, /* RocksDB got an I/O error, which says nothing about the disk. Ignore its answer. */
 };
 
-/* Between these calls, RocksDB opens no file on this thread, and reads only small blocks that the kernel has cached. */
-void page_cache_only_begin(void);
+/* Between these calls, RocksDB opens no file on this thread, and reads only small blocks that the kernel has cached.
+ * False: nothing has begun, because another thread is opening a table and RocksDB might wait for it. */
+bool page_cache_only_begin(void);
 enum page_cache_use page_cache_only_end(void);
 
 #ifdef __cplusplus

@@ -19,6 +19,7 @@
 #include "base/large_key.h"
 #include "base/prng.h"
 #include "storage/engine/engine_internal.h"
+#include "storage/engine/engine_page_cache.h"
 #include "storage/engine/table_files.h"
 
 enum { VALUE_SIZE = 1000, DESCRIPTOR_LIMIT = 4096, SECRET_SIZE = 24 };
@@ -31,6 +32,8 @@ static uint8_t last_value[VALUE_SIZE];
 
 static unsigned cached_reads; /* So many more reads find their bytes in the page cache. */
 
+static _Thread_local void (*during_read)(void); /* Runs once, in the next blocking read. */
+
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses the name. */
 ssize_t __wrap_preadv2(int fd, const struct iovec *to, int count, off_t offset, int flags);
 ssize_t __wrap_preadv2(int fd, const struct iovec *to, int count, off_t offset, int flags)
@@ -42,6 +45,16 @@ ssize_t __wrap_preadv2(int fd, const struct iovec *to, int count, off_t offset, 
 	}
 	cached_reads--;
 	return preadv(fd, to, count, offset);
+}
+
+ssize_t __wrap_pread(int fd, void *to, size_t size, off_t offset);
+ssize_t __wrap_pread(int fd, void *to, size_t size, off_t offset)
+{
+	void (*hook)(void) = during_read;
+	during_read = NULL;
+	if (hook)
+		hook();
+	return preadv(fd, &(struct iovec){ to, size }, 1, offset);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -429,6 +442,11 @@ static void a_lookup_reads_the_page_cache_and_never_waits(void **state)
 	}
 }
 
+static void expect_no_probe(void)
+{
+	assert_false(page_cache_only_begin());
+}
+
 static void a_lookup_opens_no_table_on_the_loop(void **state)
 {
 	enum { ROWS = 8000, STRIDE = 200 }; /* More tables than RocksDB opens at the start. */
@@ -440,12 +458,13 @@ static void a_lookup_opens_no_table_on_the_loop(void **state)
 	}
 	restart();
 	cached_reads = ROWS;
+	during_read = expect_no_probe;
 	for (unsigned i = 0; i < ROWS; i += STRIDE)
 		deferred += !look_up(i);
 	for (unsigned i = 1; i < ROWS; i += STRIDE)
 		assert_true(look_up(i));
 	cached_reads = 0;
-	assert_true(deferred > 0);
+	assert_true(deferred > 0 && !during_read);
 }
 
 static void long_keys_share_blocks(void **state)
