@@ -300,6 +300,8 @@ static enum status restore(struct driver *driver, const struct log_start *start,
 	tail_reset(&driver->tail, last);
 	driver_pending_unknown(driver, last);
 	driver->commit = driver->applied;
+	if (driver->membership.rule_new.degrade != DEGRADE_NEVER) /* Session records do not say which writes were. */
+		driver->degraded = driver->applied;
 	driver->trimmed = start->index;
 	driver->started = true;
 	driver_step(driver, &event, time);

@@ -188,8 +188,11 @@ bool driver_recorded_outcome(const struct driver *driver, const struct command *
 
 bool driver_has_applied(const struct driver *driver, const struct command *write, struct driver_outcome *outcome)
 {
+	struct command first = *write;
+
+	first.retry = false; /* Only the log can decide about a retry that has no record. */
 	return write->txn_step.size == 0 && driver_rows_whole(driver) &&
-	       driver_recorded_outcome(driver, write, outcome) && outcome->duplicate;
+	       driver_recorded_outcome(driver, &first, outcome);
 }
 
 /* --- the leader's check ------------------------------------------------------------------------------------- */

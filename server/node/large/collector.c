@@ -2,6 +2,7 @@
  * done now is found by the next listing. */
 #include "server/node/large/collector.h"
 
+#include "base/large_key.h"
 #include "base/time_units.h"
 #include "policy/subject.h"
 #include "server/metrics/metrics.h"
@@ -10,6 +11,7 @@
 #include "server/replica/markers.h"
 #include "server/replica/row_reader.h"
 #include "server/replica/upload_tracker.h"
+#include "wire/large.h"
 #include "wire/row.h"
 
 enum {
@@ -176,11 +178,18 @@ static bool propose(const struct collector_job *job)
 	return true;
 }
 
-/* LV16: the erasure may have ended since the read, and a log entry would bring its key back. A later job decides. */
-static bool is_outdated_erasure(const struct collector_job *job)
+/* LV16: another job may have ended the erasure, and a log entry would bring its key back. The job has just read the
+ * row, so it is in memory. */
+static bool erasure_has_ended(const struct collector_job *job)
 {
-	return job->inspection.erases &&
-	       (job->superseded || upload_tracker_is_queued(tracker_of(job->collector), buffer_bytes(job->key)));
+	const struct large_key erasure = { buffer_bytes(job->key), LARGE_ROW_UPLOAD, LARGE_ERASURE, 0 };
+	uint8_t key[LARGE_KEY_SIZE];
+	struct buffer *row = NULL;
+	const enum status status = engine_get(driver_engine(job->collector->hosted->driver), ENGINE_SPACE_KEYS,
+		large_key_encode(&erasure, key), &row);
+
+	buffer_unref(row);
+	return status != STATUS_OK;
 }
 
 /* False: the key has to be checked again. */
@@ -191,7 +200,9 @@ static bool inspected(const struct collector_job *job)
 	upload_tracker_note_size(tracker_of(job->collector), job->inspection.size);
 	if (!job->inspection.has_uploads && !job->superseded)
 		upload_tracker_forget(tracker_of(job->collector), buffer_bytes(job->key));
-	return job->inspection.parts == NULL || is_outdated_erasure(job) || propose(job);
+	if (job->inspection.erases && erasure_has_ended(job))
+		return false;
+	return job->inspection.parts == NULL || propose(job);
 }
 
 static void end_job(void *arg)

@@ -502,6 +502,13 @@ static void test_a_repeated_write_stays_out_of_the_log(void **state)
 	assert_int_equal(again->reply.status, STATUS_OK);
 	assert_int_equal(again->reply.version, version);
 	expect_page(ask(OPERATION_FEED_READ, none), "a");
+
+	write.sequence += SESSION_RESULTS; /* It replaces the record. */
+	assert_int_equal(await(send_request(write))->status, STATUS_OK);
+	write.sequence = 1;
+	again = send_request(write);
+	assert_true(again->arrived);
+	assert_int_equal(again->reply.status, STATUS_UNKNOWN_OUTCOME);
 }
 
 static double gauge(const char *name)

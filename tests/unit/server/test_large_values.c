@@ -494,7 +494,19 @@ static void start_inspection(struct bytes key)
 	collectors_service.woken(server->node);
 }
 
-static void test_only_the_latest_inspection_ends_an_erasure(void **state)
+static void delete_row(const struct large_key *row)
+{
+	struct engine_batch *batch = engine_batch_new();
+	uint8_t key[LARGE_KEY_SIZE];
+	uint64_t index, term;
+
+	engine_applied(engine(), &index, &term);
+	engine_batch_delete(batch, ENGINE_SPACE_KEYS, large_key_encode(row, key));
+	assert_int_equal(engine_apply(engine(), batch, index, term), STATUS_OK);
+	engine_batch_free(batch);
+}
+
+static void test_an_ended_erasure_stays_out_of_the_log(void **state)
 {
 	const struct large_key erasure = { bytes_text("twice"), LARGE_ROW_UPLOAD, LARGE_ERASURE, 0 };
 
@@ -508,10 +520,10 @@ static void test_only_the_latest_inspection_ends_an_erasure(void **state)
 
 	server->node->collectors->reads -= 100;
 	start_inspection(erasure.owner);
-	start_inspection(erasure.owner);
-	UNTIL(internal_rows("twice") == 0 && server->node->collectors->reads == 0);
+	delete_row(&erasure); /* As another inspection's transaction would. */
+	UNTIL(server->node->collectors->reads == 0);
 	assert_int_equal(put("k"), DOM_OK);
-	assert_int_equal(driver_applied(shard()->driver), applied + 2);
+	assert_int_equal(driver_applied(shard()->driver), applied + 1);
 }
 
 static void test_an_upload_cannot_commit_during_an_erasure(void **state)
@@ -654,7 +666,7 @@ int main(void)
 		cmocka_unit_test(test_a_key_of_another_shard_is_left_alone),
 		cmocka_unit_test(test_an_arriving_subject_is_left_alone_until_it_opens),
 		cmocka_unit_test(test_an_erasure_waits_for_all_chunks),
-		cmocka_unit_test(test_only_the_latest_inspection_ends_an_erasure),
+		cmocka_unit_test(test_an_ended_erasure_stays_out_of_the_log),
 		cmocka_unit_test(test_an_upload_cannot_commit_during_an_erasure),
 		cmocka_unit_test(test_a_client_cannot_bypass_the_steps),
 		cmocka_unit_test(test_a_download_checks_chunks_and_their_sum),
