@@ -557,9 +557,11 @@ static void random_event(struct model *model)
 	case 2:
 		memset(model->down, 0, sizeof(model->down));
 		break;
-	case 3:
-		model_add_node(model, (unsigned)prng_below(prng, 4), (char)('a' + prng_below(prng, 3)));
+	case 3: {
+		const char zone = (char)('a' + prng_below(prng, 3));
+		model_add_node(model, (unsigned)prng_below(prng, 4), zone);
 		break;
+	}
 	case 4:
 		model_spread(model->bytes[policy], first, count, prng_below(prng, 3000 * MIB));
 		break;

@@ -54,6 +54,12 @@ static struct meta_result submit(struct change change)
 	return checked(result, epoch);
 }
 
+/* Reads `map` only after the argument has been evaluated, which may replace it. */
+static void finish_move(uint64_t operation)
+{
+	finish_fence(map, operation);
+}
+
 static struct policy health(const char *read_from, unsigned owners)
 {
 	struct policy policy = policy_of("health", "eu/de", 2, SPREAD_NODE);
@@ -221,8 +227,7 @@ static void test_node_that_missed_changes(void **state)
 	struct change_binding binding = binding_of("h/", "health");
 
 	(void)state;
-	finish_fence(map,
-		submit((struct change){ .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 }).id);
+	finish_move(submit((struct change){ .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 }).id);
 	copy(map, asleep);
 	widen("eu");
 	widen("*");
@@ -238,7 +243,7 @@ static void test_node_that_missed_changes(void **state)
 	binding = binding_of("h/", "eu");
 	assert_refused(submit((struct change){ .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 }),
 		STATUS_CONFLICT, META_AWAITS_OWNERS);
-	finish_fence(map, send_consent(CONSENT_APPROVE, approval_by(&anna, DE)).id);
+	finish_move(send_consent(CONSENT_APPROVE, approval_by(&anna, DE)).id);
 	assert_int_equal(binding_at(map, "h/")->policy, map_policy_by_name(map, "eu")->id);
 	assert_int_equal(fault_from(asleep, map), RULES_OK);
 	free(asleep);
@@ -264,7 +269,7 @@ static void test_node_that_missed_the_start_of_moves(void **state)
 
 	assert_int_not_equal(first, binding_at(map, "h/")->pending_operation);
 	copy(map, seen);
-	finish_fence(map, first);
+	finish_move(first);
 	assert_int_not_equal(binding_at(map, "h/")->pending_operation, 0);
 	assert_int_equal(fault_from(asleep, map), RULES_OK);
 
@@ -367,7 +372,7 @@ static void test_abandoned_move_stays_abandoned(void **state)
 	struct meta_result result;
 
 	(void)state;
-	finish_fence(map, submit(change).id);
+	finish_move(submit(change).id);
 	binding = binding_of("h/", "default");
 	assert_true(meta_draft_signed(map, &change, draft, &result));
 	draft->signed_rules.moves[0].since = UINT64_MAX; /* So no node takes the move for one that it has seen end. */

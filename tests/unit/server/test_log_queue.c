@@ -20,6 +20,13 @@
 
 enum { LINES = 30000, CHILD_TIMEOUT_S = 60 };
 
+/* qemu reports the child's abort on the same pipe, and would wait for room in it. */
+#ifdef DOMICILE_TEST_QEMU
+static const bool emulated = true;
+#else
+static const bool emulated = false;
+#endif
+
 struct child {
 	pid_t pid;
 	FILE *log;
@@ -82,6 +89,8 @@ static void every_line_is_written_or_counted_and_the_last_survives(void **state)
 		char line[LOG_LINE_MAX];
 		uint64_t count = 0, last = 0;
 		for (; fgets(line, sizeof(line), child.log); count++) {
+			if (emulated && strncmp(line, "qemu:", 5) == 0)
+				break;
 			assert_memory_equal(line, "time=", 5);
 			uint64_t number = strtoull(strrchr(line, '=') + 1, NULL, 10);
 			assert_true(number > last);
@@ -96,7 +105,7 @@ static void every_line_is_written_or_counted_and_the_last_survives(void **state)
 static void a_crash_does_not_hang_on_a_full_pipe(void **state)
 {
 	(void)state;
-	expect_abort(start_child(0));
+	expect_abort(start_child(emulated ? O_NONBLOCK : 0));
 }
 
 int main(void)
