@@ -107,6 +107,7 @@ fuzz: $(foreach f,$(call slice,$(FUZZERS)),$(FUZZ_OUT)/fuzz_$(f))
 
 $(OUT)/tests/unit/storage/test_engine_encryption: LDFLAGS_ALL += -Wl,--wrap=disk_free_bytes
 $(OUT)/tests/unit/storage/test_engine_scale: LDFLAGS_ALL += -Wl,--wrap=preadv2,--wrap=pread
+$(addprefix $(OUT)/tests/unit/wire/,test_coalescer test_connection): LDFLAGS_ALL += -Wl,--wrap=getsockopt
 $(OUT)/tests/unit/storage/test_encrypted_files: LDFLAGS_ALL += -Wl,--wrap=disk_sync_dir
 
 # --- the power-cut shim: LD_PRELOAD, no sanitizers ---------------------------------------------------

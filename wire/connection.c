@@ -31,6 +31,7 @@
 
 #include "base/clock.h"
 #include "wire/certificate_fault.h"
+#include "wire/coalescer.h"
 #include "wire/compact.h"
 #include "wire/frame.h"
 #include "wire/resolve.h"
@@ -75,6 +76,7 @@ struct connection {
 	struct bytes payload;					    /* Of the message being delivered. */
 	struct compact_table *compact_in, *compact_out;		    /* NULL: no compact frames in that direction. */
 	struct connection_traffic traffic;
+	struct coalescer coalescer;
 	int64_t expires_s; /* the other side's certificate; wall clock */
 	struct certificate_name who;
 	enum status close_status;
@@ -208,6 +210,7 @@ static void want_turn(struct connection *connection)
 
 static void drop_socket(struct connection *connection)
 {
+	coalescer_reset(&connection->coalescer);
 	if (connection->event_read)
 		event_free(connection->event_read);
 	if (connection->event_write)
@@ -422,6 +425,13 @@ static enum status encode(struct connection *connection, const struct message *m
 	return STATUS_OK;
 }
 
+static bool write_is_deferred(struct connection *connection)
+{
+	return connection->options.coalesce && !connection->turn_wanted &&
+	       array_size(&connection->out) < COALESCE_SIZE_MAX &&
+	       coalescer_defers(&connection->coalescer, connection->fd, connection->event_turn, clock_boot_ns());
+}
+
 enum status connection_send(struct connection *connection, const struct message *message)
 {
 	if (connection->state == CLOSED)
@@ -433,7 +443,7 @@ enum status connection_send(struct connection *connection, const struct message 
 		status = encode(connection, message, connection->options.compress);
 	if (status != STATUS_OK)
 		return status;
-	if (connection->state == OPEN && !connection->writing)
+	if (connection->state == OPEN && !connection->writing && !write_is_deferred(connection))
 		want_turn(connection);
 	return STATUS_OK;
 }
@@ -778,6 +788,7 @@ static void leave_loop(struct connection *connection)
 	struct event **const events[] = { &connection->event_read, &connection->event_write, &connection->event_turn,
 		&connection->event_timer };
 	void (*detached)(struct connection *, void *) = connection->detached;
+	coalescer_reset(&connection->coalescer);
 	for (unsigned i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
 		event_free(*events[i]);
 		*events[i] = NULL;

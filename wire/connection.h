@@ -49,6 +49,7 @@ struct connection_options {
 	uint32_t
 		unacked_timeout_ms; /* what the other side's kernel has not acknowledged for so long closes; 0: never */
 	bool compress;
+	bool coalesce; /* Small messages may wait for others; see wire/coalescer.h. */
 	const struct connection_events *events;
 	void *arg;
 };

@@ -9,7 +9,7 @@ enum {
 	LARGE_REPLICA_DESCRIPTORS = 80, /* A full table cache (64), plus a flush, a compaction and a snapshot. */
 	SPARE_REPLICAS = 2,		/* Covers replicas created before the limits are next derived. */
 	INBOUND_PER_PEER = 3,		/* Replication, the peer's embedded client and one reconnect. */
-	OUTBOUND_PER_PEER = 5,		/* Replication, our embedded client and DNS lookups. */
+	OUTBOUND_PER_PEER = 5,		/* Replication, our embedded client, and DNS lookups or the links' timers. */
 	SHARE_MIN = 4,
 	PORT_DESCRIPTORS_MIN = 8 * SHARE_MIN,
 	ADMINS_MAX = 64,

@@ -132,6 +132,7 @@ static struct connection_options dial_options(struct peer *peer, const struct co
 		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
 		.unacked_timeout_ms = PEER_UNACKED_MS,
 		.compress = !server_same_region(server, peer->place.text),
+		.coalesce = !server_same_region(server, peer->place.text),
 		.events = events,
 		.arg = peer,
 	};

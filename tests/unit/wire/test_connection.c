@@ -14,6 +14,7 @@
 
 #include "base/prng.h"
 #include "tests/unit/wire/authority.h"
+#include "tests/unit/wire/round_trip.h"
 #include "wire/connection.h"
 #include "wire/frame.h"
 
@@ -264,6 +265,36 @@ static void compressed_frames_go_through(void **state)
 	assert_int_equal(connection_send(client.connection, &small), STATUS_OK);
 	UNTIL(server.received == 21);
 	assert_int_equal(server.bytes, 15000 * 210 + 10);
+	finish(&client, &server);
+}
+
+/* Returns once a message has stayed in the queue over an iteration of the loop. */
+static void send_until_deferred(struct side *side, unsigned *sent)
+{
+	do {
+		const struct message message = request_of(++*sent, bytes_text("v"));
+		assert_in_range(*sent, 1, 10000);
+		assert_int_equal(connection_send(side->connection, &message), STATUS_OK);
+		event_base_loop(base, EVLOOP_NONBLOCK);
+	} while (connection_output_size(side->connection) == 0);
+}
+
+static void deferred_messages_arrive_in_order(void **state)
+{
+	(void)state;
+	struct side client, server;
+	struct connection_options options = options_of(&client, false);
+	unsigned sent = 0;
+	options.coalesce = true;
+	round_trip_us = 200000;
+	connect_sides(&client, options, &server, options_of(&server, true));
+	UNTIL(client.established && server.established);
+	send_until_deferred(&client, &sent);
+	UNTIL(server.received == sent);
+	send_until_deferred(&client, &sent);
+	connection_close(client.connection, "done");
+	UNTIL(client.closed && server.closed);
+	assert_int_equal(server.received, sent);
 	finish(&client, &server);
 }
 
@@ -694,6 +725,7 @@ int main(void)
 		cmocka_unit_test(messages_go_there_and_back),
 		cmocka_unit_test(small_messages_leave_no_buffers_behind),
 		cmocka_unit_test(compressed_frames_go_through),
+		cmocka_unit_test(deferred_messages_arrive_in_order),
 		cmocka_unit_test(one_turn_is_one_record),
 		cmocka_unit_test(output_is_bounded_and_a_deaf_peer_is_not_read),
 		cmocka_unit_test(a_full_queue_says_busy_and_takes_nothing),
