@@ -333,6 +333,8 @@ static struct peer *peer_new(struct peers *peers, uint64_t id)
 static void peer_free(struct peer *peer)
 {
 	bulk_drop(peer);
+	if (peer->up && peer->link.connection) /* This writes messages that were waiting to share a packet. */
+		connection_close(peer->link.connection, "the connection is no longer needed");
 	link_free(peer->link);
 	event_free(peer->timer);
 	free(peer);
