@@ -22,9 +22,29 @@ constexpr size_t SMALL_READ_MAX = size_t{ 24 } << 10; /* Bytes. Tables of earlie
 thread_local bool must_not_block;
 thread_local page_cache_use use;
 
-/* RocksDB opens a table under a mutex, and any other reader of that table waits for it. */
+/* RocksDB opens a table under a mutex, and any other reader of that table waits for it. Only the system calls of an
+ * open are visible here, so a lookup that starts between two of them can still wait. */
 constexpr unsigned READS_TO_OPEN = 6; /* Encryption header, footer, list of blocks, properties, index and filter. */
-std::atomic<unsigned> opening_reads;  /* Those that are in progress, on any thread. */
+std::atomic<unsigned> opening_calls;  /* Those that are in progress, on any thread. */
+
+class opening_call
+{
+      public:
+	explicit opening_call(bool counts) : counts_(counts)
+	{
+		if (counts_)
+			opening_calls++;
+	}
+
+	~opening_call()
+	{
+		if (counts_)
+			opening_calls--;
+	}
+
+      private:
+	const bool counts_;
+};
 
 IOStatus refuse()
 {
@@ -55,23 +75,18 @@ class readable_file final : public rocksdb::FSRandomAccessFile
 	IOStatus Read(uint64_t offset, size_t size, const IOOptions &, rocksdb::Slice *result, char *scratch,
 		IODebugContext *) const override
 	{
-		const bool opens = !must_not_block && reads_ < READS_TO_OPEN;
-
-		if (opens) {
-			reads_++;
-			opening_reads++;
-		}
+		const opening_call call(!must_not_block && reads_ < READS_TO_OPEN && reads_++ < READS_TO_OPEN);
 		IOStatus status =
 			must_not_block ? read_cached(offset, { scratch, size }) : read_blocking(offset, scratch, &size);
 
-		if (opens)
-			opening_reads--;
 		*result = rocksdb::Slice(scratch, status.ok() ? size : 0);
 		return status;
 	}
 
 	IOStatus Prefetch(uint64_t offset, size_t size, const IOOptions &, IODebugContext *) override
 	{
+		const opening_call call(reads_ < READS_TO_OPEN);
+
 		(void)readahead(fd_, static_cast<off_t>(offset), size); /* The read itself reports any error. */
 		return IOStatus::OK();
 	}
@@ -132,6 +147,7 @@ class file_system final : public rocksdb::FileSystemWrapper
 		file->reset();
 		if (must_not_block)
 			return refuse();
+		const opening_call call(true);
 		const auto fd = static_cast<int>(TEMP_FAILURE_RETRY(open(path.c_str(), O_RDONLY | O_CLOEXEC)));
 
 		if (fd < 0)
@@ -157,7 +173,7 @@ std::shared_ptr<rocksdb::FileSystem> page_cache_file_system()
 
 bool page_cache_only_begin()
 {
-	must_not_block = opening_reads == 0;
+	must_not_block = opening_calls == 0;
 	use = PAGE_CACHE_UNUSED;
 	return must_not_block;
 }

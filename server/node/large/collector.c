@@ -118,6 +118,17 @@ static enum status keep_entry(void *reader, struct bytes entry, struct bytes val
 	return row_reader_add(reader, entry) != NULL ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
+static bool has_erasure_row(struct engine *engine, const struct buffer *owner)
+{
+	const struct large_key erasure = { buffer_bytes(owner), LARGE_ROW_UPLOAD, LARGE_ERASURE, 0 };
+	uint8_t key[LARGE_KEY_SIZE];
+	struct buffer *row = NULL;
+	const enum status status = engine_get(engine, ENGINE_SPACE_KEYS, large_key_encode(&erasure, key), &row);
+
+	buffer_unref(row);
+	return status == STATUS_OK;
+}
+
 static enum status run_job(void *arg)
 {
 	struct collector_job *job = arg;
@@ -128,6 +139,8 @@ static enum status run_job(void *arg)
 			keep_entry, &job->reader);
 	const enum status status = inspect_uploads(pool->engine, pool->iter, buffer_bytes(job->key), &job->inspection);
 
+	if (job->inspection.erases) /* Caches the row for the event loop. */
+		(void)has_erasure_row(pool->engine, job->key);
 	if (status != STATUS_OK || job->inspection.parts == NULL || job->marker_key.size == 0)
 		return status;
 	return marker_read(pool->engine, job->marker_key, true, &job->marker);
@@ -178,20 +191,6 @@ static bool propose(const struct collector_job *job)
 	return true;
 }
 
-/* LV16: another job may have ended the erasure, and a log entry would bring its key back. The job has just read the
- * row, so it is in memory. */
-static bool erasure_has_ended(const struct collector_job *job)
-{
-	const struct large_key erasure = { buffer_bytes(job->key), LARGE_ROW_UPLOAD, LARGE_ERASURE, 0 };
-	uint8_t key[LARGE_KEY_SIZE];
-	struct buffer *row = NULL;
-	const enum status status = engine_get(driver_engine(job->collector->hosted->driver), ENGINE_SPACE_KEYS,
-		large_key_encode(&erasure, key), &row);
-
-	buffer_unref(row);
-	return status != STATUS_OK;
-}
-
 /* False: the key has to be checked again. */
 static bool inspected(const struct collector_job *job)
 {
@@ -200,7 +199,8 @@ static bool inspected(const struct collector_job *job)
 	upload_tracker_note_size(tracker_of(job->collector), job->inspection.size);
 	if (!job->inspection.has_uploads && !job->superseded)
 		upload_tracker_forget(tracker_of(job->collector), buffer_bytes(job->key));
-	if (job->inspection.erases && erasure_has_ended(job))
+	/* LV16: another job may have ended the erasure, and a log entry would bring its key back. */
+	if (job->inspection.erases && !has_erasure_row(driver_engine(job->collector->hosted->driver), job->key))
 		return false;
 	return job->inspection.parts == NULL || propose(job);
 }
