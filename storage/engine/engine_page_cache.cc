@@ -160,7 +160,9 @@ class file_system final : public rocksdb::FileSystemWrapper
 	IOStatus GetFileSize(
 		const std::string &path, const IOOptions &options, uint64_t *size, IODebugContext *debug) override
 	{
-		return must_not_block ? refuse() : target()->GetFileSize(path, options, size, debug);
+		if (must_not_block)
+			return refuse();
+		return target()->GetFileSize(path, options, size, debug);
 	}
 };
 

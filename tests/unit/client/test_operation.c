@@ -653,6 +653,7 @@ static void test_scan_of_one_shard(void **state)
 		.policy = EVERYWHERE,
 		.shard = EVERYWHERE * 10,
 		.map_epoch = 7 };
+	router_learn_rtt(router, IE1, 500);
 	router_learn_rtt(router, US1, 1);
 	struct operation_action action = operation_start(&operation, &spec, router, 1, 0);
 	assert_int_equal(action.node, US1);
