@@ -57,7 +57,9 @@ IOStatus system_error(const std::string &path)
 	const int error = errno;
 	const std::string text = std::generic_category().message(error);
 
-	return error == ENOENT ? IOStatus::PathNotFound(path, text) : IOStatus::IOError(path, text);
+	if (error == ENOENT)
+		return IOStatus::PathNotFound(path, text);
+	return IOStatus::IOError(path, text);
 }
 
 class readable_file final : public rocksdb::FSRandomAccessFile
