@@ -42,6 +42,7 @@ static bool step(struct world *world, unsigned region, uint8_t state, uint8_t ke
 		status = found_change(world, &change, 10 * (uint64_t)WORLD_SECOND);
 		if (status == wanted)
 			return true;
+		found_maps(world); /* As the daemon does, on a node that missed the CA which meta's leader now uses. */
 		story_wait_ms(world, 1000);
 	}
 	world_fail(world, "authority of %s, step %u: %s, wanted %s: %s", world_region_names[region], state,
