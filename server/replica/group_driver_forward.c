@@ -321,7 +321,7 @@ static enum status forward_take(struct driver *driver, uint64_t from, struct byt
 	bool of_one = command_scope(command.kind) == COMMAND_ON_KEY;
 	if (!command_is_write(command.kind) || command.client == 0 || (of_one && command.key.size == 0))
 		return STATUS_INVALID;
-	/* A retry has overtaken this first copy. The reply cannot carry an outcome, and the retry has brought it. */
+	/* Refuse an original whose retry has been applied. The client gets the result in the retry's reply. */
 	struct driver_outcome outcome;
 	if (!command.retry && driver_has_applied(driver, &command, &outcome))
 		return STATUS_UNKNOWN_OUTCOME;
