@@ -92,6 +92,8 @@ static enum status on_established(struct connection *connection, void *arg, cons
 	(void)issuer;
 	(void)why;
 	hello.hello.features = feature_range_own;
+	/* Otherwise the guest would close the connection itself, and tests would take that for a refusal. */
+	assert_int_equal(connection_accept_compact(connection), STATUS_OK);
 	return guest->quiet ? STATUS_OK : connection_send(connection, &hello);
 }
 

@@ -32,7 +32,6 @@ static void say_hello(struct guest *guest, uint64_t node, uint64_t request)
 	struct message hello = { .kind = MESSAGE_HELLO, .request = request };
 	hello.hello.features = feature_range_own;
 	hello.hello.node = node;
-	assert_int_equal(connection_accept_compact(guest->connection), STATUS_OK);
 	assert_int_equal(connection_send(guest->connection, &hello), STATUS_OK);
 }
 
