@@ -50,7 +50,6 @@ struct peers {
 	struct server *server;
 	struct peer **at; /* sorted by id */
 	uint32_t count;
-	uint64_t dropped;
 };
 
 static struct peer *peer_find(const struct peers *peers, uint64_t id)
@@ -142,9 +141,9 @@ static void send_bulk(void *arg, const struct message *message)
 {
 	struct peer *peer = arg;
 	const size_t queue_max = peer->peers->server->limits.peer_output;
-	enum status status = peer->bulk.connection ? bulk_link_send(&peer->bulk, message, queue_max)
-						   : bulk_send_shared(peer->link, message, queue_max);
-	peer->peers->dropped += status != STATUS_OK;
+	const enum status status = peer->bulk.connection ? bulk_link_send(&peer->bulk, message, queue_max)
+							 : bulk_send_shared(peer->link, message, queue_max);
+	(void)status; /* The sender repeats what is lost. */
 }
 
 static enum status on_bulk_received(struct connection *connection, void *arg, const struct message *message)
@@ -480,6 +479,6 @@ void peers_send(struct peers *peers, uint64_t node, const struct message *messag
 		send_bulk(peer, message);
 		return;
 	}
-	if (!peer || !peer->up || link_send(peer->link, message) != STATUS_OK)
-		peers->dropped++;
+	if (peer && peer->up)
+		(void)link_send(peer->link, message);
 }
