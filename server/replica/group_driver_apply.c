@@ -901,5 +901,6 @@ void driver_apply(struct driver *driver, struct node_time time)
 	driver_step(driver, &event, time);
 	driver_rounds_applied(driver);
 	driver_held_applied(driver);
+	driver_answer_duplicates(driver);
 	intents_wake(driver);
 }

@@ -4,6 +4,7 @@
  *     gathered --> forwarded --> seen in the own log --> applied: answered
  *        | ^           |                |
  *        | |           |                +-- cut from it again: unknown outcome
+ *        | |           +-- the leader has applied another copy: answered when this replica has, too
  *        | |           +-- refused by the leader: that refusal; no word in time: unknown outcome
  *        | +-------------- the leader leads no more: on to the next one, as a retry
  *        +-- no leader known for too long: NOT_LEADER, or unknown outcome if an earlier leader may have proposed it
@@ -17,6 +18,7 @@
 #include <stdlib.h>
 
 #include "server/replica/disk_pressure.h"
+#include "server/replica/duplicates.h"
 
 enum {
 	FORWARD_PATIENCE = 6, /* elections' times until a forward that nobody speaks of is given up */
@@ -126,10 +128,24 @@ static struct buffer *as_retry(struct buffer *body)
 	return retry;
 }
 
+/* Whether this replica has applied another copy of the write. `outcome` may borrow from the body. */
+static bool has_applied(const struct driver *driver, const struct proposal *proposal, struct driver_outcome *outcome)
+{
+	struct command command;
+	return command_decode(buffer_bytes(proposal->body), &command) == STATUS_OK &&
+	       driver_has_applied(driver, &command, outcome);
+}
+
 /* For the next leader, whoever that is: under the same client and sequence, so that it takes effect once. */
 static void forward_again(struct driver *driver, struct forward *forward, bool doubtful)
 {
 	struct proposal *proposal = &forward->proposal;
+	struct driver_outcome outcome;
+	if (has_applied(driver, proposal, &outcome)) { /* This replica may be the next leader. */
+		driver_tell(driver, proposal->token, &outcome);
+		buffer_unref(proposal->body);
+		return;
+	}
 	proposal->doubtful |= doubtful;
 	if (proposal->doubtful)
 		proposal->body = as_retry(proposal->body);
@@ -188,11 +204,33 @@ void driver_forward_seen(struct driver *driver, const struct entry *entry, struc
 		driver_fail(driver, STATUS_NO_MEMORY, "out of memory while forwarding a write");
 }
 
+void driver_answer_duplicates(struct driver *driver)
+{
+	struct forwards *forwards = &driver->forwards;
+	struct driver_outcome outcome;
+	for (size_t i = 0; forwards->duplicates > 0 && i < forwards_count(forwards);) {
+		struct forward forward = forwards->at[forwards->begin + i];
+		if (!forward.duplicate || !has_applied(driver, &forward.proposal, &outcome)) {
+			i++;
+			continue;
+		}
+		const bool taken = forwards_take_number(forwards, forward.number, &forward);
+		assert(taken);
+		driver_tell(driver, forward.proposal.token, &outcome);
+		buffer_unref(forward.proposal.body);
+	}
+}
+
 void driver_forward_refused(struct driver *driver, const struct message *message)
 {
 	const struct message_forward_reply *reply = &message->forward_reply;
 	if (message->from != driver->leader || reply->count > APPEND_ENTRIES_MAX)
 		return;
+	if (reply->status == STATUS_UNKNOWN_OUTCOME) { /* See forward_take(). */
+		forwards_mark_duplicates(&driver->forwards, reply->first, reply->count);
+		driver_answer_duplicates(driver);
+		return;
+	}
 	struct forward forward;
 	for (uint64_t i = 0; i < reply->count; i++) {
 		if (!forwards_take_number(&driver->forwards, reply->first + i, &forward))
@@ -321,9 +359,9 @@ static enum status forward_take(struct driver *driver, uint64_t from, struct byt
 	bool of_one = command_scope(command.kind) == COMMAND_ON_KEY;
 	if (!command_is_write(command.kind) || command.client == 0 || (of_one && command.key.size == 0))
 		return STATUS_INVALID;
-	/* Refuse an original whose retry has been applied. The client gets the result in the retry's reply. */
+	/* The origin then waits until it has applied the same entry. One of level 1 or 2 lets its client retry. */
 	struct driver_outcome outcome;
-	if (!command.retry && driver_has_applied(driver, &command, &outcome))
+	if (driver_has_applied(driver, &command, &outcome))
 		return STATUS_UNKNOWN_OUTCOME;
 	status = driver_room_for_proposal(driver);
 	if (status != STATUS_OK)

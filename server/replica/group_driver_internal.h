@@ -322,6 +322,8 @@ void driver_tell(struct driver *driver, uint64_t token, const struct driver_outc
 void driver_forward_some(struct driver *driver, uint32_t count); /* of the gathered proposals, to the leader */
 void driver_forward_seen(struct driver *driver, const struct entry *entry, struct bytes body);
 void driver_forward_refused(struct driver *driver, const struct message *message);
+/* Answers the forwards that the leader found to be duplicates, if this replica has applied their writes by now. */
+void driver_answer_duplicates(struct driver *driver);
 void driver_forwards_again(struct driver *driver);
 void driver_forwards_lost(struct driver *driver);
 bool driver_awaits_leader(const struct driver *driver);	  /* proposals wait for one to be known */

@@ -230,6 +230,7 @@ static void forwards_remove(struct forwards *forwards, size_t i, struct forward 
 {
 	*forward = forwards->at[i];
 	forwards->size -= forward->proposal.body->size;
+	forwards->duplicates -= forward->duplicate;
 	/* Nearly always the first. */
 	memmove(forwards->at + forwards->begin + 1, forwards->at + forwards->begin,
 		(i - forwards->begin) * sizeof(*forwards->at));
@@ -258,6 +259,17 @@ bool forwards_take_number(struct forwards *forwards, uint64_t number, struct for
 		return true;
 	}
 	return false;
+}
+
+void forwards_mark_duplicates(struct forwards *forwards, uint64_t first, uint32_t count)
+{
+	for (size_t i = forwards->begin; i < forwards->end; i++) {
+		struct forward *forward = &forwards->at[i];
+		if (forward->duplicate || forward->number < first || forward->number - first >= count)
+			continue;
+		forward->duplicate = true;
+		forwards->duplicates++;
+	}
 }
 
 void forwards_deinit(struct forwards *forwards)

@@ -70,9 +70,11 @@ struct forward {
 	uint64_t number, client, sequence, until_ns;
 	struct entry entry;
 	struct proposal proposal;
+	bool duplicate; /* The leader has applied another copy, and will not log this one. */
 };
 struct forwards {
 	struct forward *at;
+	size_t duplicates; /* How many have `duplicate` set. */
 	size_t begin, end, capacity;
 	uint64_t size; /* bytes of bodies */
 };
@@ -82,6 +84,8 @@ enum status forwards_push(struct forwards *forwards, const struct forward *forwa
  * none. */
 bool forwards_take(struct forwards *forwards, uint64_t client, uint64_t sequence, struct forward *forward);
 bool forwards_take_number(struct forwards *forwards, uint64_t number, struct forward *forward);
+/* Sets `duplicate` in those whose numbers are among the `count` from `first` on. */
+void forwards_mark_duplicates(struct forwards *forwards, uint64_t first, uint32_t count);
 void forwards_deinit(struct forwards *forwards);
 static inline size_t forwards_count(const struct forwards *forwards)
 {

@@ -131,7 +131,7 @@ enum status driver_marker(struct driver *driver, struct bytes key, bool may_bloc
 	return driver_rows_whole(driver) ? lookup(driver, key, may_block, row) : STATUS_BUSY;
 }
 
-/* --- fences and sessions -------------------------------------------------------------------------------------- */
+/* --- fences ------------------------------------------------------------------------------------------------- */
 
 static bool reserved_key_fenced(const struct driver *driver, struct bytes key)
 {
@@ -160,39 +160,6 @@ bool driver_guard_fenced(const struct driver *driver, const struct command *comm
 		if (reserved_key_fenced(driver, part.key))
 			return true;
 	return false;
-}
-
-bool driver_recorded_outcome(const struct driver *driver, const struct command *write, struct driver_outcome *outcome)
-{
-	struct session_result result;
-	struct txn_part part = { 0 };
-
-	if (write->client == 0)
-		return false;
-	const enum session_verdict verdict = session_check(
-		driver->sessions, write->client, write->sequence, write->low_water, write->retry, &result);
-	*outcome = (struct driver_outcome){ .status = STATUS_UNKNOWN_OUTCOME };
-	if (verdict != SESSION_REPEAT)
-		return verdict == SESSION_UNKNOWN;
-	if (write->kind == COMMAND_TXN && result.status == STATUS_CONFLICT)
-		(void)txn_part_at(write->value, result.part, &part);
-	*outcome = (struct driver_outcome){ .status = (enum status)result.status,
-		.version = result.version,
-		.index = result.index,
-		.part = result.part,
-		.key = part.key,
-		.duplicate = true,
-		.degraded = result.index <= driver->degraded };
-	return true;
-}
-
-bool driver_has_applied(const struct driver *driver, const struct command *write, struct driver_outcome *outcome)
-{
-	struct command first = *write;
-
-	first.retry = false; /* Only the log can decide about a retry that has no record. */
-	return write->txn_step.size == 0 && driver_rows_whole(driver) &&
-	       driver_recorded_outcome(driver, &first, outcome);
 }
 
 /* --- the leader's check ------------------------------------------------------------------------------------- */

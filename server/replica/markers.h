@@ -20,11 +20,6 @@ enum status driver_marker(struct driver *driver, struct bytes key, bool may_bloc
 enum status marker_read(struct engine *engine, struct bytes key, bool may_block, struct marker_row *row) MUST;
 /* No GUARD_ARRIVES command was applied after this log index. */
 uint64_t driver_arrival_index(struct driver *driver);
-/* True if the sessions decide the outcome of this write: it was applied, or that can no longer be told. */
-bool driver_recorded_outcome(const struct driver *driver, const struct command *write, struct driver_outcome *outcome);
-/* True if this is another copy of an applied write, or one that its client has finished with. It must stay out of the
- * log, where it could put a key back after its erasure. The steps of a cross-shard transaction are not recognized. */
-bool driver_has_applied(const struct driver *driver, const struct command *write, struct driver_outcome *outcome);
 /* Whether a fence keeps out a command that has a guard. */
 bool driver_guard_fenced(const struct driver *driver, const struct command *command);
 

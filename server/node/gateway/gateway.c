@@ -37,7 +37,7 @@
 #include "server/node/reply.h"
 #include "server/node/txn/txn.h"
 #include "server/replica/disk_pressure.h"
-#include "server/replica/markers.h"
+#include "server/replica/duplicates.h"
 #include "server/replica/upload_tracker.h"
 #include "wire/large.h"
 

@@ -12,6 +12,7 @@
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/subject_gateway.h"
 #include "server/node/reply.h"
+#include "server/replica/duplicates.h"
 #include "wire/txn.h"
 
 enum {

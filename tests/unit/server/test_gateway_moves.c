@@ -11,7 +11,7 @@
 #include "server/daemon/own_client.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/moves.h"
-#include "server/replica/markers.h"
+#include "server/replica/duplicates.h"
 #include "server/replica/move_marks.h"
 #include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"

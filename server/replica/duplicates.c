@@ -1,0 +1,65 @@
+/* See server/replica/duplicates.h. */
+#include "server/replica/duplicates.h"
+
+#include "server/replica/group_driver_internal.h"
+#include "wire/txn.h"
+
+static bool session_outcome(
+	const struct driver *driver, const struct command *write, bool retry, struct driver_outcome *outcome)
+{
+	struct session_result result;
+	struct txn_part part = { 0 };
+
+	if (write->client == 0)
+		return false;
+	const enum session_verdict verdict =
+		session_check(driver->sessions, write->client, write->sequence, write->low_water, retry, &result);
+	if (verdict == SESSION_NEW)
+		return false;
+	if (verdict == SESSION_UNKNOWN) {
+		*outcome = (struct driver_outcome){ .status = STATUS_UNKNOWN_OUTCOME };
+		return true;
+	}
+	if (write->kind == COMMAND_TXN && result.status == STATUS_CONFLICT)
+		(void)txn_part_at(write->value, result.part, &part);
+	*outcome = (struct driver_outcome){ .status = (enum status)result.status,
+		.version = result.version,
+		.index = result.index,
+		.part = result.part,
+		.key = part.key,
+		.duplicate = true,
+		.degraded = result.index <= driver->degraded };
+	return true;
+}
+
+bool driver_recorded_outcome(const struct driver *driver, const struct command *write, struct driver_outcome *outcome)
+{
+	return session_outcome(driver, write, write->retry, outcome);
+}
+
+/* The steps after PREPARE have no session record. Only a COMMIT that repeats its piece's writes has keys. */
+static bool piece_is_resolved(const struct driver *driver, const struct command *write, struct driver_outcome *outcome)
+{
+	struct txn_step step;
+
+	if (write->value.size == 0 || !txn_step_decode(write->txn_step, &step) || driver_holds_piece(driver, &step))
+		return false;
+	/* An origin can apply a PREPARE before the leader does. Its version is at most the commit version. */
+	if (driver->version_max < step.version)
+		return false;
+	*outcome = (struct driver_outcome){ .status = STATUS_OK,
+		.index = driver->applied,
+		.duplicate = true,
+		.degraded = driver->applied <= driver->degraded };
+	return true;
+}
+
+bool driver_has_applied(const struct driver *driver, const struct command *write, struct driver_outcome *outcome)
+{
+	if (!driver_rows_whole(driver))
+		return false;
+	if (txn_step_kind(write->txn_step) >= TXN_STEP_COMMIT)
+		return piece_is_resolved(driver, write, outcome);
+	/* Only the log can decide about a retry that has no record. */
+	return session_outcome(driver, write, false, outcome);
+}

@@ -1,0 +1,15 @@
+/* Recognizes further copies of a write that a replica has applied. Applying such a copy would change nothing, but its
+ * log entry could put a key back on disk after the key's erasure. So the gateway and the leader both keep it out of the
+ * log, and the origin answers it from its own applied state. Runs on the event loop. */
+#ifndef DOMICILE_SERVER_REPLICA_DUPLICATES_H
+#define DOMICILE_SERVER_REPLICA_DUPLICATES_H
+
+#include "server/replica/group_driver.h"
+
+/* True if the sessions decide the outcome of this write: it was applied, or its record may be gone. */
+bool driver_recorded_outcome(const struct driver *driver, const struct command *write, struct driver_outcome *outcome);
+/* True if this is another copy of an applied write, or one that its client has finished with. `outcome` is then what
+ * applying it would give, and may borrow from `write`. */
+bool driver_has_applied(const struct driver *driver, const struct command *write, struct driver_outcome *outcome);
+
+#endif

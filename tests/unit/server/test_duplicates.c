@@ -1,0 +1,172 @@
+/* Late copies of applied writes get the first copy's outcome, and no log entry. */
+#include "tests/unit/server/driver_cluster.h"
+
+#include "server/replica/group_driver_internal.h"
+#include "tests/unit/server/txn_parts.h"
+
+enum { CLIENT = 77 };
+
+static struct cluster cluster;
+static uint64_t leader, origin;
+
+static int setup(void **state)
+{
+	(void)state;
+	cluster_open(&cluster);
+	cluster_of_three(&cluster, SLOT_SHARD);
+	leader = cluster_leader(&cluster, SLOT_SHARD);
+	origin = leader % 3 + 1;
+	cluster_run(&cluster, 200);
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	cluster_close(&cluster);
+	return 0;
+}
+
+static struct driver *driver_at(uint64_t node)
+{
+	return cluster.nodes[node].drivers[SLOT_SHARD];
+}
+
+static uint64_t last_index(void)
+{
+	return group_status(driver_group(driver_at(leader)), cluster.time.now_ns).last;
+}
+
+static void pause_applying(uint64_t node, bool paused)
+{
+	driver_at(node)->apply_stalled = paused;
+}
+
+static struct driver_outcome outcome_at(uint64_t node, struct command command)
+{
+	return await(&cluster, propose(&cluster, node, &command))->outcome;
+}
+
+/* The leader applies the write, and then a follower that has not applied it forwards a retry. */
+static const struct answer *retry_through_lagging_follower(struct command write, struct driver_outcome *first)
+{
+	pause_applying(origin, true);
+	*first = outcome_at(leader, write);
+	const uint64_t last = last_index();
+
+	write.retry = true;
+	const struct answer *answer = &cluster.answers[propose(&cluster, origin, &write)];
+	cluster_run(&cluster, 200);
+	assert_false(answer->done);
+	pause_applying(origin, false);
+	cluster_run(&cluster, 200);
+	assert_true(answer->done && answer->outcome.duplicate);
+	assert_int_equal(answer->outcome.status, first->status);
+	assert_int_equal(answer->outcome.index, first->index);
+	assert_int_equal(last_index(), last);
+	return answer;
+}
+
+static void test_a_forwarded_retry(void **state)
+{
+	struct driver_outcome first;
+
+	(void)state;
+	const struct answer *answer = retry_through_lagging_follower(by(put("k", "v"), CLIENT, 1, false), &first);
+	assert_int_equal(first.status, STATUS_OK);
+	assert_int_equal(answer->outcome.version, first.version);
+
+	answer =
+		retry_through_lagging_follower(by(TXN(putting("a", "1"), expecting("k", 0)), CLIENT, 2, false), &first);
+	assert_int_equal(first.status, STATUS_CONFLICT);
+	assert_string_equal(answer->key, "k");
+}
+
+static void test_an_origin_that_has_caught_up_answers_at_once(void **state)
+{
+	(void)state;
+	const uint64_t version = outcome_at(origin, by(put("k", "v"), CLIENT, 1, false)).version;
+
+	cluster_run(&cluster, 200);
+	const uint64_t last = last_index();
+	assert_int_equal(outcome_at(origin, by(put("k", "v"), CLIENT, 1, true)).version, version);
+	assert_int_equal(last_index(), last);
+}
+
+static void test_an_origin_that_becomes_leader(void **state)
+{
+	const struct command retry = by(put("k", "v"), CLIENT, 1, true);
+
+	(void)state;
+	cluster.nodes[origin].cut = true; /* The forward is lost. */
+	const uint64_t token = propose(&cluster, origin, &retry);
+	(void)node_turn(&cluster.nodes[origin]);
+	cluster.nodes[origin].cut = false;
+	const uint64_t version = outcome_at(leader, by(put("k", "v"), CLIENT, 1, false)).version;
+
+	cluster_run(&cluster, 200);
+	driver_transfer(driver_at(leader), replica_of(origin, SLOT_SHARD), cluster.time);
+	assert_int_equal(await(&cluster, token)->outcome.version, version);
+	cluster_run(&cluster, 200);
+	assert_true(driver_leads(driver_at(origin)));
+	assert_int_equal(cluster.retries_sent, 0);
+}
+
+static struct command prepare_of(struct txn_step *step)
+{
+	const struct txn_participant participants[] = { { SHARD_GROUP, 1 }, { SHARD_GROUP + 1, 1 } };
+	struct command prepare = TXN(putting("k", "v"));
+
+	*step = (struct txn_step){ .kind = TXN_STEP_PREPARE, .id = { 1, 1 }, .start_us = cluster.time.wall_us };
+	prepare.txn_step = step_bytes(*step, participants, 2);
+	return by(prepare, CLIENT, 1, false);
+}
+
+static struct command commit_of(struct txn_step step, uint64_t version)
+{
+	struct command command = TXN(putting("k", "v"));
+
+	step.kind = TXN_STEP_COMMIT;
+	step.version = version;
+	command.txn_step = step_bytes(step, NULL, 0);
+	return by(command, CLIENT, 2, false);
+}
+
+static void test_the_steps_of_a_transaction(void **state)
+{
+	struct driver_outcome prepared, committed;
+	struct txn_step step;
+	char value[8];
+
+	(void)state;
+	const struct answer *answer = retry_through_lagging_follower(prepare_of(&step), &prepared);
+	assert_int_equal(prepared.status, STATUS_OK);
+	assert_int_equal(answer->outcome.version, prepared.version);
+	(void)retry_through_lagging_follower(commit_of(step, prepared.version), &committed);
+	assert_int_equal(read_at(&cluster, leader, "k", value, sizeof(value)), prepared.version);
+}
+
+static void test_a_commit_ahead_of_the_leader_is_no_duplicate(void **state)
+{
+	struct txn_step step;
+	char value[8];
+
+	(void)state;
+	pause_applying(leader, true);
+	const uint64_t version = outcome_at(origin, prepare_of(&step)).version;
+	assert_int_equal(outcome_at(origin, commit_of(step, version)).status, STATUS_OK);
+	pause_applying(leader, false);
+	assert_int_equal(read_at(&cluster, leader, "k", value, sizeof(value)), version);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_a_forwarded_retry, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_an_origin_that_has_caught_up_answers_at_once, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_an_origin_that_becomes_leader, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_the_steps_of_a_transaction, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_commit_ahead_of_the_leader_is_no_duplicate, setup, teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
