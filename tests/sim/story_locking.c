@@ -1,4 +1,4 @@
-/* See story_locking.h. K1 and so on are the rules in docs/internals/locking.md. */
+/* See story_locking.h. LK1 and so on are the rules in docs/internals/locking.md. */
 #include "tests/sim/story_locking.h"
 
 #include <stdio.h>
@@ -122,7 +122,7 @@ static void expect_no_offer(struct world *world, unsigned slot)
 			world_fail(world, "a locked replica may be offered the leadership");
 }
 
-/* K1, K5. The leader's resignation is lost, and its node restarts while it is locked. */
+/* LK1, LK5. The leader's resignation is lost, and its node restarts while it is locked. */
 static void play_leader(struct world *world)
 {
 	keys_enable(world);
@@ -145,7 +145,7 @@ static void play_leader(struct world *world)
 		world_fail(world, "the locked replica was replaced");
 }
 
-/* K2 to K5. The key is back before the follower's promises have ended. */
+/* LK2 to LK5. The key is back before the follower's promises have ended. */
 static void play_follower(struct world *world)
 {
 	keys_enable(world);
@@ -167,7 +167,7 @@ static void play_follower(struct world *world)
 	}
 }
 
-/* K5. */
+/* LK5. */
 static void play_witness(struct world *world)
 {
 	keys_enable(world);
@@ -181,7 +181,7 @@ static void play_witness(struct world *world)
 	}
 }
 
-/* K6. */
+/* LK6. */
 static void play_lost_journal(struct world *world)
 {
 	keys_enable(world);
@@ -195,7 +195,7 @@ static void play_lost_journal(struct world *world)
 		world_fail(world, "a locked replica that has lost its log is no longer suspected");
 }
 
-/* K7. */
+/* LK7. */
 static void play_erasure(struct world *world)
 {
 	struct erasure_numbers numbers;
@@ -210,7 +210,7 @@ static void play_erasure(struct world *world)
 		world_fail(world, "a locked replica misses its erasure deadline, and nothing says so");
 }
 
-/* K11. The replica's first debt arises while ERASURES rests between two stores, and the node crashes as it closes. */
+/* LK11. The replica's first debt arises while ERASURES rests between two stores, and the node crashes as it closes. */
 static void play_new_debt(struct world *world)
 {
 	keys_enable(world);
@@ -241,7 +241,7 @@ static void play_new_debt(struct world *world)
 		world_fail(world, "a crash has lost the debt of a replica that was just closed");
 }
 
-/* K13. */
+/* LK13. */
 static void play_all_policies(struct world *world)
 {
 	keys_enable(world);
@@ -261,7 +261,7 @@ static void play_all_policies(struct world *world)
 		world_fail(world, "a node says that its locked replicas hold no deleted keys");
 }
 
-/* K8. */
+/* LK8. */
 static void play_drained(struct world *world)
 {
 	keys_enable(world);
@@ -276,7 +276,7 @@ static void play_drained(struct world *world)
 	story_insist(world, CHANGE_NODE_STATE, world->nodes[slot].id, NODE_ACTIVE);
 }
 
-/* K9. Each flush takes at least a block of the journal. */
+/* LK9. Each flush takes at least a block of the journal. */
 static void play_small_disk(struct world *world)
 {
 	char path[WORLD_DIR_MAX + 16];

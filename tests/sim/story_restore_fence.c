@@ -423,7 +423,7 @@ static void set_key_access(struct world *world, enum key_access access)
 	story_wait_ms(world, 5000);
 }
 
-/* Rule K12 of docs/internals/locking.md. The target is down during the erasure, so only the outbox has the exclusion.
+/* Rule LK12 of docs/internals/locking.md. The target is down during the erasure, so only the outbox has the exclusion.
  */
 static void play_locked(struct world *world)
 {
