@@ -1,13 +1,13 @@
 /* base/feature.h: feature levels: what the nodes of a cluster may say to one another and write to disk. A version of
  * Domicile speaks a range of levels; the cluster is at one of them, which stands in its map and rises when an
- * administrator says so, once every node speaks the next (docs/upgrade.md). Until then any node may go back to the
- * version before. Here because messages (wire/), the map (policy/) and the client all speak of it.
+ * administrator says so, once every node speaks the next (docs/operations/upgrade.md). Until then any node may go back
+ * to the version before. Here because messages (wire/), the map (policy/) and the client all speak of it.
  *
  * Every feature is listed here and nowhere else. What is new in a format is a feature with a level of its own:
  *  - whoever would write or send it asks map_feature(map, FEATURE_X) first;
  *  - whoever reads knows all forms of the range, whatever the map says: others may have heard of the new level before;
  *  - when FEATURE_OLDEST passes it, the question goes, and the older form of messages; that of what lies on disk stays.
- * docs/upgrade.md says how each format grows. HELLO never does. */
+ * docs/development/formats.md says how each format grows. HELLO never does. */
 #ifndef DOMICILE_BASE_FEATURE_H
 #define DOMICILE_BASE_FEATURE_H
 
@@ -59,6 +59,7 @@ enum feature {
 	FEATURE_COMPACT_FRAMES = 3, /* small messages are sent as differences; by the level in the other end's HELLO */
 	FEATURE_LOST_LINKS = 3,	    /* nodes report which peers they do not hear */
 	FEATURE_NEAR_CHUNKS = 3,    /* nodes limit chunks in memory by their size, so uploads may use larger ones */
+	FEATURE_DUPLICATES = 3,	    /* an origin answers a forwarded write that the leader refuses as a duplicate */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_LINEAGE,

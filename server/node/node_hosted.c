@@ -208,6 +208,11 @@ static void on_membership_changed(void *arg, struct driver *driver, bool committ
 	mover_soon(node);
 }
 
+static bool has_feature(void *arg, enum feature feature)
+{
+	return map_feature(node_map_in_force(arg), feature);
+}
+
 static void on_forwarded(void *arg, struct driver *driver, uint16_t origin, struct bytes body)
 {
 	struct node *node = arg;
@@ -397,6 +402,7 @@ const struct driver_owner hosted_callbacks = {
 	.holds_write = on_holds_write,
 	.proposing = on_proposing,
 	.forwarded = on_forwarded,
+	.has_feature = has_feature,
 	.flush_wanted = on_flush_wanted,
 	.fatal = on_fatal,
 	.watch = on_watch,

@@ -63,3 +63,22 @@ bool driver_has_applied(const struct driver *driver, const struct command *write
 	/* Only the log can decide about a retry that has no record. */
 	return session_outcome(driver, write, false, outcome);
 }
+
+enum status driver_screen_forward(const struct driver *driver, const struct command *write)
+{
+	const struct driver_owner *owner = driver->owner;
+	struct driver_outcome outcome;
+
+	if (driver_has_applied(driver, write, &outcome)) {
+		/* An older origin passes the refusal on. That is harmless only if a retry has got the result. */
+		const bool overtaken = !write->retry && write->txn_step.size == 0;
+
+		return overtaken || owner->has_feature == NULL || owner->has_feature(owner->arg, FEATURE_DUPLICATES)
+			       ? STATUS_UNKNOWN_OUTCOME
+			       : STATUS_OK;
+	}
+	/* Its retry may have been applied in the shard that the keys have moved to. */
+	const bool stale = !write->retry && write->map_epoch < driver->write_epoch;
+
+	return stale && txn_step_kind(write->txn_step) < TXN_STEP_COMMIT ? STATUS_STALE_MAP : STATUS_OK;
+}

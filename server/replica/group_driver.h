@@ -68,6 +68,8 @@ struct driver_owner {
 	bool (*proposing)(void *arg, struct driver *driver);
 	/* A proposal of this leader is another replica's: its client waits there. NULL: not told. */
 	void (*forwarded)(void *arg, struct driver *driver, uint16_t origin, struct bytes body);
+	/* Whether the cluster's feature level has this. NULL: it has every feature. */
+	bool (*has_feature)(void *arg, enum feature feature);
 	void (*flush_wanted)(void *arg);
 	void (*fatal)(void *arg, struct driver *driver, enum status status, const char *what);
 	void (*watch)(void *arg, uint64_t node, bool watch); /* liveness: a member came or went */

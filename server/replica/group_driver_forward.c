@@ -226,7 +226,7 @@ void driver_forward_refused(struct driver *driver, const struct message *message
 	const struct message_forward_reply *reply = &message->forward_reply;
 	if (message->from != driver->leader || reply->count > APPEND_ENTRIES_MAX)
 		return;
-	if (reply->status == STATUS_UNKNOWN_OUTCOME) { /* See forward_take(). */
+	if (reply->status == STATUS_UNKNOWN_OUTCOME) { /* See driver_screen_forward(). */
 		forwards_mark_duplicates(&driver->forwards, reply->first, reply->count);
 		driver_answer_duplicates(driver);
 		return;
@@ -359,10 +359,9 @@ static enum status forward_take(struct driver *driver, uint64_t from, struct byt
 	bool of_one = command_scope(command.kind) == COMMAND_ON_KEY;
 	if (!command_is_write(command.kind) || command.client == 0 || (of_one && command.key.size == 0))
 		return STATUS_INVALID;
-	/* The origin then waits until it has applied the same entry. One of level 1 or 2 lets its client retry. */
-	struct driver_outcome outcome;
-	if (driver_has_applied(driver, &command, &outcome))
-		return STATUS_UNKNOWN_OUTCOME;
+	status = driver_screen_forward(driver, &command);
+	if (status != STATUS_OK)
+		return status;
 	status = driver_room_for_proposal(driver);
 	if (status != STATUS_OK)
 		return status;

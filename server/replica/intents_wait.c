@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "server/replica/duplicates.h"
 #include "server/replica/group_driver_internal.h"
 
 enum { HOLD_CHECK_NS = 10 * 1000 * 1000 };
@@ -132,6 +133,12 @@ static bool resume(struct driver *driver, const struct lock_waiter *waiter)
 	}
 	const enum status status = command_decode(buffer_bytes(waiter->write.body), &command);
 	assert(status == STATUS_OK);
+	struct driver_outcome outcome;
+	if (driver_has_applied(driver, &command, &outcome)) {
+		driver_tell(driver, waiter->write.token, &outcome);
+		buffer_unref(waiter->write.body);
+		return true;
+	}
 	const struct entry entry = {
 		.kind = ENTRY_COMMAND, .key_hash = waiter->key_hash, .size = (uint32_t)waiter->write.body->size
 	};

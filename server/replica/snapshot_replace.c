@@ -108,6 +108,7 @@ static enum replace_outcome report_installed(
 		driver_waiters_lost(driver, 0);
 		driver_log_reset(driver, snapshot->index, snapshot->term);
 		driver_rounds_applied(driver);
+		driver_answer_duplicates(driver);
 	}
 	if (!driver->failed)
 		driver_step(driver, &event, time);
@@ -126,6 +127,7 @@ static enum replace_outcome report_applied(struct driver *driver, uint64_t index
 	event.applied.index = index;
 	driver_step(driver, &event, time);
 	driver_rounds_applied(driver);
+	driver_answer_duplicates(driver);
 	return REPLACE_DONE;
 }
 

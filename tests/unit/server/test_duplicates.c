@@ -93,6 +93,53 @@ static void test_an_origin_that_has_caught_up_answers_at_once(void **state)
 	assert_int_equal(last_index(), last);
 }
 
+static bool is_at_level_2(void *arg, enum feature feature)
+{
+	(void)arg;
+	return feature <= 2;
+}
+
+static void test_a_retry_is_logged_at_level_2(void **state)
+{
+	(void)state;
+	cluster.owners[leader].has_feature = is_at_level_2;
+	const struct driver_outcome first = outcome_at(origin, by(put("k", "v"), CLIENT, 1, false));
+
+	cluster_run(&cluster, 200);
+	assert_int_equal(outcome_at(origin, by(put("k", "v"), CLIENT, 1, true)).version, first.version);
+	assert_int_equal(last_index(), first.index + 1);
+}
+
+static bool holds_for_a_second(void *arg, const struct command *command, uint64_t since_ns)
+{
+	(void)arg;
+	(void)command;
+	return cluster.time.now_ns < since_ns + 1000000000;
+}
+
+static void test_a_copy_that_waited_for_its_turn(void **state)
+{
+	const struct command write = by(put("k", "v"), CLIENT, 1, false);
+
+	(void)state;
+	cluster.owners[leader].holds_write = holds_for_a_second;
+	const uint64_t token = propose(&cluster, leader, &write);
+	const struct driver_outcome retried = outcome_at(origin, by(write, CLIENT, 1, true));
+
+	assert_int_equal(await(&cluster, token)->outcome.version, retried.version);
+	assert_int_equal(last_index(), retried.index);
+}
+
+static void test_a_forward_from_before_a_move(void **state)
+{
+	const struct command unfence = { .kind = COMMAND_UNFENCE, .operation = 1, .map_epoch = 9 };
+
+	(void)state;
+	const uint64_t last = outcome_at(leader, unfence).index;
+	assert_int_equal(outcome_at(origin, by(put("k", "v"), CLIENT, 1, false)).status, STATUS_STALE_MAP);
+	assert_int_equal(last_index(), last);
+}
+
 static void test_an_origin_that_becomes_leader(void **state)
 {
 	const struct command retry = by(put("k", "v"), CLIENT, 1, true);
@@ -164,6 +211,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_a_forwarded_retry, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_origin_that_has_caught_up_answers_at_once, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_retry_is_logged_at_level_2, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_copy_that_waited_for_its_turn, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_forward_from_before_a_move, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_origin_that_becomes_leader, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_the_steps_of_a_transaction, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_commit_ahead_of_the_leader_is_no_duplicate, setup, teardown),
