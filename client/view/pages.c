@@ -12,7 +12,7 @@
 
 static json_t *status_items(const struct cluster_map *map, const struct statuses *statuses)
 {
-	static struct health health;
+	struct health health;
 	json_t *items = json_array();
 
 	health_of(map, statuses, &health);

@@ -462,8 +462,9 @@ static void apply_certificates(struct server *server, struct reload *reload)
 	trust_map(loaded->tls, node_directory(server->node));
 	adopt(server, loaded);
 	loaded->tls = NULL;
+	uint8_t der[LEDGER_DER_MAX];
 	node_set_certificate(
-		server_node(server), loaded->issuer_spki_sha256, loaded->ends_s, ledger_certificate(server->tls));
+		server_node(server), loaded->issuer_spki_sha256, loaded->ends_s, ledger_certificate(server->tls, der));
 	if (server->redis && (tls = take_port_certificate(&reload->redis)))
 		redis_set_tls(server->redis, tls);
 	if (server->web && (tls = take_port_certificate(&reload->http)))

@@ -55,6 +55,7 @@ struct crl_exchange {
 	} storing;
 	struct waiter waiters[WAITERS_MAX];
 	unsigned waiter_count;
+	char refusal[256]; /* The last message of check_order(). */
 	struct event *timer;
 	uint32_t next_peer; /* Position in the map's nodes. */
 };
@@ -244,10 +245,8 @@ static const struct crl *find_digest(const struct crl_exchange *exchange, struct
 /* A publisher's CRL must replace every CRL of its CA. A peer's is refused only if one of those replaces it: the peer
  * may have accepted it without knowing them, and nodes must end up with the same set. */
 static enum status check_order(
-	const struct crl_exchange *exchange, const struct published_crl *fresh, bool from_peer, const char **why)
+	struct crl_exchange *exchange, const struct published_crl *fresh, bool from_peer, const char **why)
 {
-	static char text[256];
-
 	for (unsigned i = 0; i < exchange->count; i++) {
 		const struct crl *held = &exchange->crls[i].crl;
 
@@ -257,10 +256,10 @@ static enum status check_order(
 			if (!from_peer && !revocations_may_replace(held->list, fresh->crl.list, why))
 				return STATUS_CONFLICT;
 		} else if (!from_peer || revocations_may_replace(fresh->crl.list, held->list, why)) {
-			snprintf(text, sizeof(text),
+			snprintf(exchange->refusal, sizeof(exchange->refusal),
 				"CRL number %s is not above the published number %s; issue a newer CRL",
 				fresh->crl.summary.number, held->summary.number);
-			*why = text;
+			*why = exchange->refusal;
 			return STATUS_CONFLICT;
 		}
 	}
@@ -424,7 +423,7 @@ static void publish(
 
 static void list(const struct crl_exchange *exchange, const struct waiter *waiter)
 {
-	static uint8_t answer[CRLS_MAX * (SHA256_SIZE + sizeof(struct crl_summary))];
+	uint8_t answer[CRLS_MAX * (SHA256_SIZE + sizeof(struct crl_summary))];
 	struct packer packer;
 
 	pack_init(&packer, answer, sizeof(answer));

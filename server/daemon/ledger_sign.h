@@ -6,7 +6,10 @@
 #include "base/bytes.h"
 #include "wire/tls.h"
 
-struct bytes ledger_certificate(const struct tls_context *context); /* DER; until the next call; empty: none */
+enum { LEDGER_DER_MAX = 16 << 10 };
+
+/* Encodes the certificate into `der`. Empty if there is none. */
+struct bytes ledger_certificate(const struct tls_context *context, uint8_t der[LEDGER_DER_MAX]);
 bool ledger_sign(
 	const struct tls_context *context, struct bytes text, uint8_t *signature, size_t capacity, size_t *size);
 /* False if the certificate or its signatures are too large for the ledger. */

@@ -112,7 +112,7 @@ static bool judge(void *arg, const char *text, dom_bytes given, bool write, char
 /* On the heap; NULL with count 0 where the configuration names no file. */
 static bool load_users(const char *path, struct redis_user **users, uint32_t *count, struct server_failure *failure)
 {
-	static struct config_errors errors;
+	struct config_errors errors;
 	char line[CONFIG_ERROR_TEXT_MAX];
 	struct users_file file;
 	*users = NULL;

@@ -65,7 +65,7 @@ enum { EXIT_OTHER = 1, EXIT_CONFLICT = 16 };
 /* Hundreds of thousands of events a second ask: the wall clock goes along with the other for a millisecond. */
 struct node_time server_time(void)
 {
-	static struct node_time last;
+	static _Thread_local struct node_time last;
 	uint64_t now_ns = clock_boot_ns(), since_ns = now_ns - last.now_ns;
 	if (since_ns < WALL_NS)
 		return (struct node_time){ now_ns, last.wall_us + since_ns / 1000 };
@@ -609,7 +609,8 @@ static bool open_node(struct server *server, struct server_failure *failure)
 	const char *why = "";
 	memcpy(options.issuer_spki_sha256, server->own.issuer_spki_sha256, 32);
 	options.certificate_ends_s = server->own.ends_s;
-	options.certificate = ledger_certificate(server->tls);
+	uint8_t der[LEDGER_DER_MAX];
+	options.certificate = ledger_certificate(server->tls, der);
 	enum status status = key_wait_open_node(server, &options, &io, &why);
 	if (status == STATUS_OK)
 		return true;

@@ -110,7 +110,7 @@ static inline struct node *server_node(const struct server *server)
 	return server->mutable_node;
 }
 
-struct node_time server_time(void);		 /* a fresh read of both clocks */
+struct node_time server_time(void);		 /* Both clocks. Any thread may call it. */
 void server_after(struct server *server);	 /* after any node_* call: once, at the end of this turn of the loop */
 void server_notify_state(struct server *server); /* Tells the service manager whether the node is ready. */
 /* From a certificate. False: not a place. */

@@ -19,7 +19,7 @@ enum { PAGE_SIZE_MAX = 2 << 20 };
 
 static void peers_metrics(const struct server *server, struct metrics *metrics)
 {
-	static struct traffic traffic;
+	struct traffic traffic;
 	const struct cluster_map *map = node_map(server->node);
 	uint64_t own = node_id(server->node), queued = 0;
 	struct listener_load load = listener_load(server->listener);

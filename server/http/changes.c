@@ -147,8 +147,9 @@ static void tell_trouble(struct follower *follower, enum dom_status status, cons
 static void on_done(dom_call *call, void *arg)
 {
 	struct follower *follower = arg;
-	const struct judgement *barred =
-		kv_prefix_barred(follower->http, follower->visit, buffer_bytes(follower->prefix), follower->home);
+	struct judgement judgement;
+	const struct judgement *barred = kv_prefix_barred(
+		follower->http, follower->visit, buffer_bytes(follower->prefix), follower->home, &judgement);
 	enum dom_status status = barred != NULL ? DOM_RESIDENCY_REFUSED : dom_call_status(call);
 	struct timeval soon = { 0, LOOK_MS * 1000 }, later = { 1, 0 };
 
@@ -239,6 +240,7 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 	uint8_t prefix[KEY_SIZE_MAX], token[TOKEN_MAX];
 	char home[POLICY_NAME_MAX];
 	size_t prefix_size, token_size = 0;
+	struct judgement judgement;
 	const struct judgement *barred;
 	struct follower *follower;
 
@@ -259,7 +261,7 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 	}
 	if (!auth_allows_prefix(http, visit, bytes_of(prefix, prefix_size)))
 		return;
-	barred = kv_prefix_barred(http, visit, bytes_of(prefix, prefix_size), home);
+	barred = kv_prefix_barred(http, visit, bytes_of(prefix, prefix_size), home, &judgement);
 	if (barred != NULL) {
 		kv_count_refusal(http, NULL);
 		kv_refuse_by_rule(http, visit, barred);

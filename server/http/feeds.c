@@ -69,7 +69,7 @@ static bool may_read(const struct feed_request *asked)
 {
 	const struct visitor *visitor = visit_visitor(asked->visit);
 	const struct policy *home = map_policy_find(map_of(asked), asked->feed.home);
-	static struct judgement judgement;
+	struct judgement judgement;
 
 	if (!auth_allows_prefix(asked->http, asked->visit, map_feed_prefix(&asked->feed)))
 		return false;

@@ -85,10 +85,11 @@ void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, str
 /* The same for a call that reads all keys with a prefix, in the policy `home` unless that is "". */
 void kv_refuse_prefix(
 	struct http *http, struct visit *visit, const dom_call *call, struct bytes prefix, const char *home);
-/* What the place in the visitor's certificate may not read of the keys with this prefix; valid until the next call.
+/* What the place in the visitor's certificate may not read of the keys with this prefix, in `judgement`.
  * NULL: nothing, or it has shown none. */
 struct judgement;
-const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit, struct bytes prefix, const char *home);
+const struct judgement *kv_prefix_barred(
+	struct http *http, struct visit *visit, struct bytes prefix, const char *home, struct judgement *judgement);
 /* Counts a residency refusal: that of `call` (may be NULL) if it was refused, else a read that the place in the
  * client's certificate does not allow. */
 void kv_count_refusal(struct http *http, const dom_call *call);

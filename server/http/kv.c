@@ -96,7 +96,7 @@ static void log_refusal(struct http *http, struct visit *visit, const dom_call *
 static bool place_may(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write)
 {
 	const struct visitor *visitor = visit_visitor(visit);
-	static struct judgement judgement;
+	struct judgement judgement;
 
 	if (!visitor->certified || has_subject(http, key))
 		return true;
@@ -112,7 +112,7 @@ static bool place_may(struct http *http, struct visit *visit, const dom_call *ca
 bool kv_place_may_read(struct http *http, struct visit *visit, struct bytes key)
 {
 	const struct visitor *visitor = visit_visitor(visit);
-	static struct judgement judgement;
+	struct judgement judgement;
 
 	if (!visitor->certified || has_subject(http, key))
 		return true;
@@ -120,15 +120,15 @@ bool kv_place_may_read(struct http *http, struct visit *visit, struct bytes key)
 	return judgement.code == NULL;
 }
 
-const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit, struct bytes prefix, const char *home)
+const struct judgement *kv_prefix_barred(
+	struct http *http, struct visit *visit, struct bytes prefix, const char *home, struct judgement *judgement)
 {
 	const struct visitor *visitor = visit_visitor(visit);
-	static struct judgement judgement;
 
 	if (!visitor->certified)
 		return NULL;
-	judge_prefix(newest_map(http), prefix, home, &visitor->place, &judgement);
-	return judgement.code != NULL ? &judgement : NULL;
+	judge_prefix(newest_map(http), prefix, home, &visitor->place, judgement);
+	return judgement->code != NULL ? judgement : NULL;
 }
 
 /* --- the answer ------------------------------------------------------------------------------------------ */
@@ -184,7 +184,7 @@ static void refuse_for_residency(struct http *http, struct visit *visit, const d
 
 void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write)
 {
-	static struct judgement judgement;
+	struct judgement judgement;
 
 	if (dom_call_status(call) != DOM_RESIDENCY_REFUSED) {
 		refuse_with(http, visit, dom_call_status(call), dom_call_message(call));
@@ -198,7 +198,7 @@ void kv_refuse_prefix(
 	struct http *http, struct visit *visit, const dom_call *call, struct bytes prefix, const char *home)
 {
 	const struct cluster_map *map = http->sources.map(http->sources.arg);
-	static struct judgement judgement;
+	struct judgement judgement;
 	uint64_t policies[MAP_POLICIES_MAX];
 
 	/* A prefix that no binding covers is refused like such a key. */

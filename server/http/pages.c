@@ -105,7 +105,7 @@ static bool shows_prefix(struct http *http, struct visit *visit, const struct fe
 {
 	const struct cluster_map *map = http->sources.map(http->sources.arg);
 	const struct policy *home = map_policy_find(map, feed->home);
-	static struct judgement judgement;
+	struct judgement judgement;
 
 	if (!auth_viewer_may_read(http, visit_visitor(visit), map_feed_prefix(feed)))
 		return false;
@@ -127,7 +127,7 @@ static void answer_feeds(struct http *http, struct visit *visit)
 
 static void answer_explanation(struct waiting *waiting)
 {
-	static struct explanation explanation;
+	struct explanation explanation;
 	struct http *http = waiting->http;
 	const struct cluster_map *map = http->sources.map(http->sources.arg);
 	json_t *items = json_array();

@@ -37,7 +37,7 @@ static bool is_signed(struct http *http, struct visit *visit, const struct recei
 
 static void check(struct http *http, struct visit *visit, json_t *file, struct bytes evidence, struct bytes name)
 {
-	static struct receipt receipt;
+	struct receipt receipt = { 0 };
 
 	if (receipt_decode(evidence, &receipt) != STATUS_OK) {
 		refuse_invalid(http, visit, "its evidence is missing or malformed", NULL);

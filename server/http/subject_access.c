@@ -151,7 +151,7 @@ static bool is_withheld(const struct http *http, const struct policy *policy, st
 static void choose_logs(struct search *search, const struct map_binding *binding)
 {
 	const struct cluster_map *map = map_of(search->http);
-	static struct judgement judgement;
+	struct judgement judgement;
 
 	for (unsigned i = 0; i < binding->among_count; i++) {
 		const struct policy *policy = map_policy_find(map, binding->among[i]);
@@ -205,7 +205,7 @@ static void on_home(dom_call *call, void *arg)
 	struct http *http = search->http;
 	const struct bytes name = bytes_of(search->name, search->name_size);
 	const struct policy *home = map_policy_by_name(map_of(http), dom_call_home(call, 0));
-	static struct judgement judgement;
+	struct judgement judgement;
 	struct subject subject;
 
 	if (dom_call_status(call) != DOM_OK && dom_call_status(call) != DOM_NOT_FOUND) {
