@@ -905,11 +905,6 @@ void connection_free(struct connection *connection)
 		connection_destroy(connection);
 }
 
-void connection_set_arg(struct connection *connection, void *arg)
-{
-	connection->options.arg = arg;
-}
-
 void connection_set_events(struct connection *connection, const struct connection_events *events, void *arg)
 {
 	assert(events);

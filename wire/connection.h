@@ -66,7 +66,6 @@ enum status connection_send(struct connection *connection, const struct message 
  * loop. */
 void connection_close(struct connection *connection, const char *why);
 void connection_free(struct connection *connection); /* at once, no callback; not from within one. NULL is fine */
-void connection_set_arg(struct connection *connection, void *arg);
 void connection_set_events(struct connection *connection, const struct connection_events *events, void *arg);
 void connection_set_frame_size_max(struct connection *connection, uint32_t size_max);
 void connection_set_compress(struct connection *connection, bool compress);

@@ -743,19 +743,6 @@ void node_check(const struct node *node)
 		meta_check(node->map);
 }
 
-uint64_t node_digest(const struct node *node)
-{
-	uint64_t digest = hash64(bytes_of(&node->identity.node, sizeof(node->identity.node)));
-
-	/* Summed, so that the order of the table (a function of its growth) does not matter. */
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] != NULL)
-			digest += group_digest(driver_group(node->table[i]->driver)) * 31 +
-				  driver_digest(node->table[i]->driver);
-	}
-	return digest;
-}
-
 const struct group *node_group(const struct node *node, uint64_t group)
 {
 	const struct hosted *hosted = node_hosted(node, group);

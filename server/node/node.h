@@ -234,7 +234,6 @@ void node_count_refusal(struct node *node, enum residency_layer layer); /* For t
 
 /* For the simulator and tests: invariants, digest, per-group view. */
 void node_check(const struct node *node);
-uint64_t node_digest(const struct node *node);
 struct group;
 const struct group *node_group(const struct node *node, uint64_t group);
 

@@ -89,11 +89,6 @@ struct bytes whole_key(const struct whole *whole, uint32_t step)
 	return whole->view.keys[step].name;
 }
 
-int64_t whole_now_ms(const struct request *holder)
-{
-	return holder->whole->now_ms;
-}
-
 void whole_free(struct whole *whole)
 {
 	if (!whole)

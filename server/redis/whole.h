@@ -27,6 +27,5 @@ bool whole_call(struct request *holder, const struct request *script, const stru
 bool whole_fetch(struct request *holder, task_fn *done) MUST;
 /* Ends a run for which the script function returned SCRIPT_RUNNING. May free the holder and the script. */
 void whole_script_done(struct request *holder, enum script_result result);
-int64_t whole_now_ms(const struct request *holder); /* Constant during one run. */
 
 #endif

@@ -10,7 +10,6 @@
 #include "storage/backup/store.h"
 
 enum {
-	BACKUP_OBJECT_GOAL = 16 << 20, /* Bytes at which to end a chunk or segment. */
 	BACKUP_BLOB_MAX = 256 << 20,
 };
 

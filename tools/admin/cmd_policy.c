@@ -465,17 +465,6 @@ static bool plan_given(const char *text, uint64_t *plan)
 	return *plan != 0;
 }
 
-int policies_running(const struct session *session, uint64_t ids[MAP_OPERATIONS_MAX])
-{
-	int count = 0;
-
-	for (uint32_t i = 0; i < session->map->operation_count; i++) {
-		if (session->map->operations[i].state == OPERATION_RUNNING)
-			ids[count++] = session->map->operations[i].id;
-	}
-	return count;
-}
-
 /* The id of the operation that is still changing this binding of the file, or 0. */
 static uint64_t pending_operation(const struct cluster_map *map, const struct binding_text *text)
 {

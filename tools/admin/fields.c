@@ -238,15 +238,6 @@ const struct policy_field_entry policy_fields[] = {
 };
 const size_t policy_field_count = sizeof(policy_fields) / sizeof(policy_fields[0]);
 
-const struct policy_field_entry *policy_field_find(const char *name)
-{
-	for (size_t i = 0; i < policy_field_count; i++) {
-		if (strcmp(policy_fields[i].name, name) == 0)
-			return &policy_fields[i];
-	}
-	return NULL;
-}
-
 json_t *policy_summary(const struct policy *policy)
 {
 	char line[POLICY_TEXT_MAX];

@@ -12,7 +12,5 @@ int policies_apply(struct session *session, const struct policy_file *file, stru
 int policies_check(struct session *session, const struct policy_file *file);
 /* The rules that it had at that epoch. Prints what is wrong; the exit code. */
 int policies_as_of(const struct session *session, const char *name, const char *epoch_text, struct policy *rules);
-/* Ids of the operations under way; the count. */
-int policies_running(const struct session *session, uint64_t ids[MAP_OPERATIONS_MAX]);
 
 #endif
