@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "server/replica/row_reader.h"
 
 #define MARK_PREFIX "effects/"
 enum {
@@ -154,8 +155,9 @@ uint64_t archive_effects_drop_oldest(struct archive_effects *effects, struct eng
 	return upto;
 }
 
-static enum status load_block(struct archive_effects *effects, struct bytes key, struct bytes value)
+static enum status load_block(void *arg, struct bytes key, struct bytes value)
 {
+	struct archive_effects *effects = arg;
 	uint64_t number, lowest;
 
 	if (key.size != MARK_KEY_SIZE || value.size != BITS_SIZE + sizeof(lowest))
@@ -172,20 +174,7 @@ static enum status load_block(struct archive_effects *effects, struct bytes key,
 
 enum status archive_effects_load(struct archive_effects *effects, struct engine *engine)
 {
-	struct engine_iter *iter = NULL;
-	enum status status =
-		engine_iter_open(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), bytes_of(NULL, 0), &iter);
-
-	while (status == STATUS_OK) {
-		struct bytes key, value;
-
-		status = engine_iter_next(iter, &key, &value);
-		if (status == STATUS_OK)
-			status = load_block(effects, key, value);
-	}
-	if (iter != NULL)
-		engine_iter_close(iter);
-	return status == STATUS_END ? STATUS_OK : status;
+	return rows_load(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), load_block, effects);
 }
 
 void archive_effects_free(struct archive_effects *effects)

@@ -10,6 +10,7 @@
 #include "policy/subject.h"
 #include "server/replica/feed_reader_internal.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/row_reader.h"
 #include "storage/engine/engine_feed.h"
 
 #define SYNC_MARK    "feeds"
@@ -120,8 +121,10 @@ static bool adopt_sync(struct feed_queues *queues, struct buffer *mark)
 	return true;
 }
 
-static enum status load_queue(struct driver *driver, struct bytes value)
+static enum status load_queue(void *arg, struct bytes key, struct bytes value)
 {
+	(void)key;
+	struct driver *driver = arg;
 	struct feed_queues *queues = &driver->feeds;
 	struct feed_queue queue = { 0 };
 	struct unpacker unpacker;
@@ -140,7 +143,7 @@ enum status feed_queues_load(struct driver *driver)
 
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
-	status = state_load_rows(driver, ENGINE_SPACE_MARKS, bytes_text(QUEUE_PREFIX), load_queue);
+	status = rows_load(driver->engine, ENGINE_SPACE_MARKS, bytes_text(QUEUE_PREFIX), load_queue, driver);
 	const bool valid = adopt_sync(&driver->feeds, mark);
 	return status == STATUS_OK && !valid ? STATUS_CORRUPT : status;
 }

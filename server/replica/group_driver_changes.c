@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "server/replica/entry_rows.h"
+#include "server/replica/row_reader.h"
 
 #define EFFECTS_MARK "changes"
 enum { EFFECTS_MAX = 16384, PER_BYTE = 4, CODES_SIZE = EFFECTS_MAX / PER_BYTE };
@@ -76,8 +77,10 @@ enum status driver_effects_save(struct driver *driver)
 }
 
 /* The mark may be from an earlier stop, or from another replica by way of a snapshot or a split. */
-static enum status restore_effects(struct driver *driver, struct bytes mark)
+static enum status restore_effects(void *arg, struct bytes key, struct bytes mark)
 {
+	(void)key;
+	struct driver *driver = arg;
 	struct unpacker fields;
 
 	unpack_init(&fields, mark);
@@ -100,7 +103,7 @@ static enum status restore_effects(struct driver *driver, struct bytes mark)
 enum status driver_effects_load(struct driver *driver)
 {
 	assert(driver->effects.codes == NULL);
-	return state_load_rows(driver, ENGINE_SPACE_MARKS, bytes_text(EFFECTS_MARK), restore_effects);
+	return rows_load(driver->engine, ENGINE_SPACE_MARKS, bytes_text(EFFECTS_MARK), restore_effects, driver);
 }
 
 /* --- the changes of one ------------------------------------------------------------------------------------- */

@@ -420,8 +420,6 @@ void state_put_move(struct driver *driver, struct engine_batch *batch);
 void state_unfence(struct driver *driver, struct engine_batch *batch, uint64_t operation);
 bool state_key_fenced(const struct driver *driver, struct bytes key);
 void state_record(struct driver *driver, struct engine_batch *batch, const struct session_result *result);
-enum status state_load_rows(struct driver *driver, enum engine_space space, struct bytes prefix,
-	enum status (*take)(struct driver *driver, struct bytes row)) MUST;
 enum status state_load_birth(struct driver *driver) MUST;
 enum status state_load(struct driver *driver) MUST;
 void state_forget(struct driver *driver);

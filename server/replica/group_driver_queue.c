@@ -112,13 +112,8 @@ enum status waiters_push(struct waiters *waiters, struct waiter waiter)
 				waiters->reached[stage] < waiters->begin ? waiters->reached[stage] : waiters->begin;
 		waiters->begin = 0;
 		waiters->end = count;
-	} else if (waiters->end == waiters->capacity) {
-		size_t capacity = capacity_after(waiters->capacity);
-		struct waiter *at = realloc(waiters->at, capacity * sizeof(*at));
-		if (!at)
-			return STATUS_NO_MEMORY;
-		waiters->at = at;
-		waiters->capacity = capacity;
+	} else if (!ARRAY_RESERVE(waiters->at, waiters->capacity, waiters->end, 1)) {
+		return STATUS_NO_MEMORY;
 	}
 	waiters->at[waiters->end++] = waiter;
 	return STATUS_OK;
@@ -206,13 +201,7 @@ static enum status forwards_room(struct forwards *forwards)
 		forwards->end = count;
 		return STATUS_OK;
 	}
-	size_t capacity = capacity_after(forwards->capacity);
-	struct forward *at = realloc(forwards->at, capacity * sizeof(*at));
-	if (!at)
-		return STATUS_NO_MEMORY;
-	forwards->at = at;
-	forwards->capacity = capacity;
-	return STATUS_OK;
+	return ARRAY_RESERVE(forwards->at, forwards->capacity, forwards->end, 1) ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
 enum status forwards_push(struct forwards *forwards, const struct forward *forward)

@@ -28,6 +28,7 @@
 #include "base/array.h"
 #include "base/large_key.h"
 #include "base/hash.h"
+#include "server/replica/row_reader.h"
 
 enum { ROW_VERSION = 3, ROW_SIZE_MAX = 64, FENCE_KEY_SIZE = 6 + 8, SESSION_KEY_SIZE = 8 + 4 };
 
@@ -294,8 +295,10 @@ enum status driver_session_decode(struct bytes row, struct session_result *resul
 	return version == ROW_VERSION ? STATUS_OK : STATUS_UNSUPPORTED;
 }
 
-static enum status session_row(struct driver *driver, struct bytes row)
+static enum status session_row(void *arg, struct bytes key, struct bytes row)
 {
+	(void)key;
+	struct driver *driver = arg;
 	struct session_result result;
 	enum status status = driver_session_decode(row, &result);
 	if (status != STATUS_OK)
@@ -413,24 +416,10 @@ static enum status load_membership(struct driver *driver)
 	return status;
 }
 
-enum status state_load_rows(struct driver *driver, enum engine_space space, struct bytes prefix,
-	enum status (*take)(struct driver *driver, struct bytes row))
+static enum status fence_row(void *arg, struct bytes key, struct bytes row)
 {
-	struct engine_iter *iter = NULL;
-	enum status status = engine_iter_open(driver->engine, space, prefix, bytes_of(NULL, 0), &iter);
-	while (status == STATUS_OK) {
-		struct bytes key, row;
-		status = engine_iter_next(iter, &key, &row);
-		if (status == STATUS_OK)
-			status = take(driver, row);
-	}
-	if (iter)
-		engine_iter_close(iter);
-	return status == STATUS_END ? STATUS_OK : status;
-}
-
-static enum status fence_row(struct driver *driver, struct bytes row)
-{
+	(void)key;
+	struct driver *driver = arg;
 	struct command command;
 	enum status status = command_decode(row, &command);
 	if (status != STATUS_OK)
@@ -479,9 +468,9 @@ enum status state_load(struct driver *driver)
 	if (status == STATUS_OK)
 		status = load_membership(driver);
 	if (status == STATUS_OK)
-		status = state_load_rows(driver, ENGINE_SPACE_MARKS, bytes_text("fence/"), fence_row);
+		status = rows_load(driver->engine, ENGINE_SPACE_MARKS, bytes_text("fence/"), fence_row, driver);
 	if (status == STATUS_OK && driver->sessions)
-		status = state_load_rows(driver, ENGINE_SPACE_SESSIONS, bytes_of(NULL, 0), session_row);
+		status = rows_load(driver->engine, ENGINE_SPACE_SESSIONS, bytes_of(NULL, 0), session_row, driver);
 	if (status == STATUS_OK && driver->sessions)
 		status = move_marks_load(&driver->move_marks, driver->engine);
 	if (status == STATUS_OK && driver->sessions)

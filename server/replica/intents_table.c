@@ -11,6 +11,7 @@
 
 #include "base/hash.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/row_reader.h"
 #include "wire/txn.h"
 
 enum { PREFIX_SIZE = 4, RECORD_KEY_SIZE = PREFIX_SIZE + 16, PIECE_KEY_SIZE = RECORD_KEY_SIZE + 2 };
@@ -364,8 +365,9 @@ static enum status load_piece(struct driver *driver, struct unpacker *row)
 }
 
 /* A record's key sorts before those of its pieces. */
-static enum status load_row(struct driver *driver, struct bytes key_bytes, struct bytes row_bytes)
+static enum status load_row(void *arg, struct bytes key_bytes, struct bytes row_bytes)
 {
+	struct driver *driver = arg;
 	struct unpacker key, row;
 
 	if (intents_make_table(driver) != STATUS_OK)
@@ -387,20 +389,7 @@ static enum status load_row(struct driver *driver, struct bytes key_bytes, struc
 
 enum status intents_load(struct driver *driver)
 {
-	struct engine_iter *iter = NULL;
-	enum status status =
-		engine_iter_open(driver->engine, ENGINE_SPACE_MARKS, bytes_text(prefix), bytes_of(NULL, 0), &iter);
-
-	while (status == STATUS_OK) {
-		struct bytes key, row;
-
-		status = engine_iter_next(iter, &key, &row);
-		if (status == STATUS_OK)
-			status = load_row(driver, key, row);
-	}
-	if (iter != NULL)
-		engine_iter_close(iter);
-	return status == STATUS_END ? STATUS_OK : status;
+	return rows_load(driver->engine, ENGINE_SPACE_MARKS, bytes_text(prefix), load_row, driver);
 }
 
 /* --- counts ------------------------------------------------------------------------------------------------- */

@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/row_reader.h"
 
 #define MARK_PREFIX "move/"
 enum { PREFIX_SIZE = sizeof(MARK_PREFIX) - 1, MARK_KEY_SIZE = PREFIX_SIZE + 2 * 8, RECENT_MS = 30000 };
@@ -116,8 +117,9 @@ enum status move_marks_checkpoint(
 	return STATUS_OK;
 }
 
-static enum status load_mark(struct move_marks *marks, struct bytes key, struct bytes value)
+static enum status load_mark(void *arg, struct bytes key, struct bytes value)
 {
+	struct move_marks *marks = arg;
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, key);
@@ -139,20 +141,7 @@ static enum status load_mark(struct move_marks *marks, struct bytes key, struct 
 
 enum status move_marks_load(struct move_marks *marks, struct engine *engine)
 {
-	struct engine_iter *iter = NULL;
-	enum status status =
-		engine_iter_open(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), bytes_of(NULL, 0), &iter);
-
-	while (status == STATUS_OK) {
-		struct bytes key, value;
-
-		status = engine_iter_next(iter, &key, &value);
-		if (status == STATUS_OK)
-			status = load_mark(marks, key, value);
-	}
-	if (iter != NULL)
-		engine_iter_close(iter);
-	return status == STATUS_END ? STATUS_OK : status;
+	return rows_load(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), load_mark, marks);
 }
 
 void move_marks_free(struct move_marks *marks)

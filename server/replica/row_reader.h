@@ -10,6 +10,7 @@
 
 #include "base/buffer.h"
 #include "server/replica/pool_job.h"
+#include "storage/engine/engine.h"
 
 /* The reader owns the buffers. */
 struct found_row {
@@ -46,6 +47,10 @@ struct row_limits {
 
 /* The key and value are borrowed for the call. OK: continue. END: stop at this row. Anything else fails the scan. */
 typedef enum status row_visit_fn(void *arg, struct bytes key, struct bytes value);
+
+/* Visits every row under the prefix on the caller's thread, without a bound. Only for a replica's own metadata. */
+enum status rows_load(
+	struct engine *engine, enum engine_space space, struct bytes prefix, row_visit_fn *visit, void *arg) MUST;
 
 /* Names a key before the start, or keeps one during a scan. The result lasts until the next call. NULL: no memory. */
 struct found_row *row_reader_add(struct row_reader *reader, struct bytes key) MUST;

@@ -140,8 +140,9 @@ void sweeps_note_deletion(struct sweeps *sweeps, struct engine_batch *batch, str
 	}
 }
 
-static enum status load_mark(struct sweeps *sweeps, struct bytes key, struct bytes value)
+static enum status load_mark(void *arg, struct bytes key, struct bytes value)
 {
+	struct sweeps *sweeps = arg;
 	struct unpacker name, fields;
 	struct sweep sweep = { 0 };
 
@@ -166,20 +167,7 @@ static enum status load_mark(struct sweeps *sweeps, struct bytes key, struct byt
 
 enum status sweeps_load(struct sweeps *sweeps, struct engine *engine)
 {
-	struct engine_iter *iter = NULL;
-	enum status status =
-		engine_iter_open(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), bytes_of(NULL, 0), &iter);
-
-	while (status == STATUS_OK) {
-		struct bytes key, value;
-
-		status = engine_iter_next(iter, &key, &value);
-		if (status == STATUS_OK)
-			status = load_mark(sweeps, key, value);
-	}
-	if (iter != NULL)
-		engine_iter_close(iter);
-	return status == STATUS_END ? STATUS_OK : status;
+	return rows_load(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), load_mark, sweeps);
 }
 
 /* --- reading a step's rows ---------------------------------------------------------------------------------- */
