@@ -56,6 +56,15 @@ static inline struct codec codec_reader(struct unpacker *unpacker)
 	{                                                                                                              \
 		description(codec_reader(unpacker), record);                                                           \
 	}
+/* Defines `bool name(struct bytes, type *)`, which is true if the bytes are exactly one valid record. */
+#define CODEC_PARSER(name, description, type)                                                                          \
+	bool name(struct bytes bytes, type *record) /* NOLINT(bugprone-macro-parentheses): a type */                   \
+	{                                                                                                              \
+		struct unpacker unpacker;                                                                              \
+		unpack_init(&unpacker, bytes);                                                                         \
+		description(codec_reader(&unpacker), record);                                                          \
+		return unpack_end(&unpacker);                                                                          \
+	}
 /* Defines `bool name(struct unpacker *, type *)`, which reads the next record of a sequence. It returns false at the
  * end of the input and after an error. */
 #define CODEC_ITERATOR(name, description, type)                                                                        \

@@ -18,12 +18,4 @@ static void task_codec(struct codec codec, struct backup_task *task)
 		CODEC_BLOB(codec, task->history, task->history_size);
 }
 CODEC_ENCODER(backup_task_encode, task_codec, struct backup_task)
-
-bool backup_task_decode(struct bytes bytes, struct backup_task *task)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	task_codec(codec_reader(&unpacker), task);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(backup_task_decode, task_codec, struct backup_task)

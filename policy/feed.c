@@ -16,15 +16,7 @@ void feed_definition_codec(struct codec codec, struct feed_definition *feed)
 	CODEC_BLOB(codec, feed->prefix, feed->prefix_size);
 }
 CODEC_ENCODER(feed_definition_encode, feed_definition_codec, struct feed_definition)
-
-bool feed_definition_decode(struct bytes bytes, struct feed_definition *feed)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	feed_definition_codec(codec_reader(&unpacker), feed);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(feed_definition_decode, feed_definition_codec, struct feed_definition)
 
 const struct feed_definition *map_feed_by_id(const struct cluster_map *map, uint64_t id)
 {

@@ -19,15 +19,7 @@ static void record_codec(struct codec codec, struct settings_record *record)
 	codec_bytes(codec, &record->map, UINT32_MAX);
 }
 CODEC_ENCODER(settings_record_encode, record_codec, struct settings_record)
-
-bool settings_record_decode(struct bytes bytes, struct settings_record *record)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	record_codec(codec_reader(&unpacker), record);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(settings_record_decode, record_codec, struct settings_record)
 
 bool settings_crl_number_valid(const char *number)
 {

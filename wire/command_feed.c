@@ -84,12 +84,4 @@ static void step_codec(struct codec codec, struct feed_step *step)
 	codec_tail_flag(codec, &step->starts_pass);
 }
 CODEC_ENCODER(feed_step_encode, step_codec, struct feed_step)
-
-bool feed_step_decode(struct bytes bytes, struct feed_step *step)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	step_codec(codec_reader(&unpacker), step);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(feed_step_decode, step_codec, struct feed_step)

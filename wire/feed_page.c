@@ -50,15 +50,7 @@ static void page_codec(struct codec codec, struct feed_page *page)
 	}
 }
 CODEC_ENCODER(feed_page_encode, page_codec, struct feed_page)
-
-bool feed_page_decode(struct bytes bytes, struct feed_page *page)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	page_codec(codec_reader(&unpacker), page);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(feed_page_decode, page_codec, struct feed_page)
 
 static void backlog_codec(struct codec codec, struct feed_backlog *backlog)
 {
@@ -68,15 +60,7 @@ static void backlog_codec(struct codec codec, struct feed_backlog *backlog)
 	codec_bool(codec, &backlog->lost);
 }
 CODEC_ENCODER(feed_backlog_encode, backlog_codec, struct feed_backlog)
-
-bool feed_backlog_decode(struct bytes bytes, struct feed_backlog *backlog)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	backlog_codec(codec_reader(&unpacker), backlog);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(feed_backlog_decode, backlog_codec, struct feed_backlog)
 
 static void limit_codec(struct codec codec, struct mark_limit *limit)
 {
@@ -84,15 +68,7 @@ static void limit_codec(struct codec codec, struct mark_limit *limit)
 	codec_u64(codec, &limit->version);
 }
 CODEC_ENCODER(mark_limit_encode, limit_codec, struct mark_limit)
-
-bool mark_limit_decode(struct bytes bytes, struct mark_limit *limit)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	limit_codec(codec_reader(&unpacker), limit);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(mark_limit_decode, limit_codec, struct mark_limit)
 
 double feed_backlog_share(const struct feed_backlog *backlog, uint64_t retain_bytes)
 {

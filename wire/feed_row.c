@@ -41,15 +41,7 @@ static void row_codec(struct codec codec, struct feed_row *row)
 		codec_tail_flag(codec, &row->owes_pass);
 }
 CODEC_ENCODER(feed_row_encode, row_codec, struct feed_row)
-
-bool feed_row_decode(struct bytes bytes, struct feed_row *row)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	row_codec(codec_reader(&unpacker), row);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(feed_row_decode, row_codec, struct feed_row)
 
 static void cursor_codec(struct codec codec, struct feed_cursor *cursor)
 {
@@ -62,12 +54,4 @@ static void cursor_codec(struct codec codec, struct feed_cursor *cursor)
 	CODEC_CHECK(codec, cursor->row.size > 0 ? feed_key_decode(cursor->row, &key) : cursor->after.size == 0);
 }
 CODEC_ENCODER(feed_cursor_encode, cursor_codec, struct feed_cursor)
-
-bool feed_cursor_decode(struct bytes bytes, struct feed_cursor *cursor)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	cursor_codec(codec_reader(&unpacker), cursor);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(feed_cursor_decode, cursor_codec, struct feed_cursor)

@@ -37,15 +37,7 @@ static void index_codec(struct codec codec, struct log_index *index)
 	CODEC_BLOB(codec, index->signature, index->signature_size);
 }
 CODEC_ENCODER(log_index_encode, index_codec, struct log_index)
-
-bool log_index_decode(struct bytes bytes, struct log_index *index)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	index_codec(codec_reader(&unpacker), index);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(log_index_decode, index_codec, struct log_index)
 
 struct bytes log_index_text(const struct log_index *index, uint8_t out[SHA256_SIZE])
 {
@@ -118,12 +110,4 @@ static void request_codec(struct codec codec, struct log_archive_request *reques
 	codec_u64(codec, &request->since_us);
 }
 CODEC_ENCODER(log_archive_request_encode, request_codec, struct log_archive_request)
-
-bool log_archive_request_decode(struct bytes bytes, struct log_archive_request *request)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	request_codec(codec_reader(&unpacker), request);
-	return unpack_end(&unpacker);
-}
+CODEC_PARSER(log_archive_request_decode, request_codec, struct log_archive_request)
