@@ -5,13 +5,14 @@
 
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "policy/quorum.h"
 #include "replication/recovery/poll.h"
 #include "server/replica/group_driver_internal.h"
 
 enum { BACKOFF_MAX = 4 };
 /* With `accept_data_loss`, how long a round waits for the last voters. */
-static const uint64_t STRAGGLER_WAIT_NS = 10000000000;
+static const uint64_t STRAGGLER_WAIT_NS = 10 * SECOND_NS;
 
 struct polling {
 	struct recovery_poll poll;

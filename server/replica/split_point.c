@@ -4,12 +4,13 @@
 #include <assert.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/replica/group_driver_internal.h"
 #include "storage/engine/engine_checkpoint.h"
 
 enum { BASE_TERM = 1 }; /* Term of the child's log base. No replica ever leads in it. */
 static const uint64_t PAUSE_MAX_NS = 2000000000;
-static const uint64_t LIFETIME_NS = 10000000000; /* Of a checkpoint that no child claims. */
+static const uint64_t LIFETIME_NS = 10 * SECOND_NS; /* Of a checkpoint that no child claims. */
 
 enum split_stage driver_split_stage(const struct driver *parent, uint64_t operation)
 {

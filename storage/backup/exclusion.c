@@ -5,11 +5,12 @@
 #include <stdio.h>
 
 #include "base/array.h"
+#include "base/time_units.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/object.h"
 
 /* Covers a backup whose manifest is not written yet, and a move that was in progress at a cut. */
-#define PRUNE_MARGIN_US ((uint64_t)86400 * 1000000)
+#define PRUNE_MARGIN_US (DAY_S * SECOND_US)
 
 enum { NUMBER_DIGITS = 16 };
 

@@ -8,13 +8,14 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "policy/backup_url.h"
 
 #define MARGIN_US                                                                                                      \
-	((uint64_t)300 * 1000000)	      /* Renewal begins this long before expiry, or at half of a shorter life. \
-					       */
-#define PAUSE_NS       ((uint64_t)1000000000) /* Between attempts without usable credentials. */
-#define EARLY_PAUSE_NS (10 * PAUSE_NS)	      /* Between failed attempts with them. */
+	((uint64_t)300 * 1000000)      /* Renewal begins this long before expiry, or at half of a shorter life.        \
+					*/
+#define PAUSE_NS       SECOND_NS       /* Between attempts without usable credentials. */
+#define EARLY_PAUSE_NS (10 * PAUSE_NS) /* Between failed attempts with them. */
 
 enum { WAIT_SLICE_US = 20000 };
 

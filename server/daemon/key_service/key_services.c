@@ -10,14 +10,13 @@
 
 #include "base/clock.h"
 #include "base/random.h"
+#include "base/time_units.h"
 #include "server/daemon/key_service/call.h"
 #include "server/daemon/worker_thread.h"
 
 enum {
 	POLL_MS = 20,
 	CANCEL_WAIT_MS = 500, /* For a cancelled call to close its connection or kill its command. */
-	NS_PER_MILLISECOND = 1000000,
-	NS_PER_SECOND = 1000000000,
 };
 static_assert((int)KEY_NAME_MAX == (int)OUTER_KEY_NAME_MAX, "DATA_KEYS stores the names that config/ accepts");
 
@@ -89,11 +88,11 @@ static void free_job(struct job *job)
 
 static bool join_within(const struct job *job, uint32_t wait_ms, const atomic_bool *stopping)
 {
-	const uint64_t deadline_ns = clock_boot_ns() + (uint64_t)wait_ms * NS_PER_MILLISECOND;
+	const uint64_t deadline_ns = clock_boot_ns() + wait_ms * MS_NS;
 
 	do {
-		const uint64_t until_ns = clock_wall_us() * 1000 + (uint64_t)POLL_MS * NS_PER_MILLISECOND;
-		const struct timespec until = { (time_t)(until_ns / NS_PER_SECOND), (long)(until_ns % NS_PER_SECOND) };
+		const uint64_t until_ns = clock_wall_us() * 1000 + POLL_MS * MS_NS;
+		const struct timespec until = { (time_t)(until_ns / SECOND_NS), (long)(until_ns % SECOND_NS) };
 
 		if (pthread_timedjoin_np(job->thread, NULL, &until) == 0)
 			return true;

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/daemon/own_client.h"
 #include "server/daemon/restore/queue.h"
 #include "server/daemon/server_internal.h"
@@ -290,7 +291,7 @@ void restore_queue_cancel(struct job_entry *entry)
 
 void restore_queue_be_patient(struct job_entry *entry)
 {
-	entry->patient_until_ns = server_time().now_ns + UINT64_C(1000000000) * KEY_WAIT_S;
+	entry->patient_until_ns = server_time().now_ns + KEY_WAIT_S * SECOND_NS;
 }
 
 struct restore_progress restore_queue_progress(struct job_entry *entry)

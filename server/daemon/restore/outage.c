@@ -76,7 +76,7 @@ static bool waits_out(struct wait *wait, enum status *status, struct backup_erro
 	announce(wait, error);
 	wait->pause_ms = wait->pause_ms == 0 ? FIRST_PAUSE_MS : 2 * wait->pause_ms;
 	wait->pause_ms = wait->pause_ms < PAUSE_MAX_MS ? wait->pause_ms : PAUSE_MAX_MS;
-	if (clock_boot_ns() - wait->since_ns >= UINT64_C(1000000000) * WAIT_MAX_S) {
+	if (clock_boot_ns() - wait->since_ns >= WAIT_MAX_S * SECOND_NS) {
 		backup_fail(error, *status, "the target was unreachable for %u hours: %s",
 			(unsigned)(WAIT_MAX_S / HOUR_S), error->text);
 		return false;

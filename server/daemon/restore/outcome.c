@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/time_units.h"
 #include "server/daemon/restore/writer_internal.h"
 #include "wire/large.h"
 
@@ -93,7 +94,7 @@ static enum status retry(
 		return backup_no_memory(writer->error);
 	if (writer->gate->resumed_ns > writer->success_ns) /* Nothing was written while the target was unreachable. */
 		writer->success_ns = writer->gate->resumed_ns;
-	if (!refused && clock_boot_ns() - writer->success_ns > UINT64_C(1000000000) * STALL_S)
+	if (!refused && clock_boot_ns() - writer->success_ns > STALL_S * SECOND_NS)
 		return backup_fail(writer->error, STATUS_QUORUM_UNAVAILABLE, "no write has succeeded for %d s: %s",
 			STALL_S, dom_call_message(call));
 	enum status status = catch_up(writer, batch, why == DOM_ACCESS_DENIED || found_home != 0);
@@ -183,7 +184,7 @@ static void finish_write(struct restore_writer *writer, const struct restore_bat
 static enum status finish_alias(struct restore_writer *writer, struct restore_batch *batch)
 {
 	struct alias_outcome outcome = restore_alias_continue(writer, batch);
-	const bool stalled = clock_boot_ns() - writer->success_ns > UINT64_C(1000000000) * STALL_S;
+	const bool stalled = clock_boot_ns() - writer->success_ns > STALL_S * SECOND_NS;
 	enum status status = STATUS_OK;
 
 	if (outcome.next == ALIAS_COUNTED) {

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/large_key.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/daemon/restore/outage.h"
 #include "server/node/backup/restore_formats.h"
 #include "server/node/compliance/residency.h"
@@ -211,7 +212,7 @@ static enum status pace(struct run *run, uint64_t position)
 		const uint64_t earliest_ns = now_ns - UINT64_C(1000) * PAUSE_MAX_US;
 
 		run->paced_ns = run->paced_ns > earliest_ns ? run->paced_ns : earliest_ns;
-		run->paced_ns += run->unpaced * UINT64_C(1000000000) / rate;
+		run->paced_ns += run->unpaced * SECOND_NS / rate;
 	}
 	while (run->paced_ns > now_ns && !run->job->gate.stop) {
 		const uint64_t left_us = (run->paced_ns - now_ns) / 1000 + 1;

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/time_units.h"
 #include "client/admin.h"
 #include "policy/erase_request.h"
 #include "server/node/backup/restore.h"
@@ -86,7 +87,7 @@ static enum status await_flush(
 static enum status flush(struct round *round, uint64_t target, struct backup_error *error)
 {
 	static const uint8_t no_start[START_SIZE];
-	const uint64_t end_ns = clock_boot_ns() + UINT64_C(1000000000) * WAIT_S;
+	const uint64_t end_ns = clock_boot_ns() + WAIT_S * SECOND_NS;
 	enum status status = STATUS_OK;
 
 	for (uint32_t i = 0; i < round->map->node_count; i++)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/io_error.h"
+#include "base/time_units.h"
 #include "policy/backup_users.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/link.h"
@@ -11,8 +12,8 @@
 #include "server/node/compliance/residency.h"
 #include "server/node/core.h"
 
-#define KEY_WAIT_NS	   ((uint64_t)3 * 1000000000)
-#define KEY_WAIT_FORGET_NS ((uint64_t)120 * 1000000000)
+#define KEY_WAIT_NS	   (3 * SECOND_NS)
+#define KEY_WAIT_FORGET_NS (120 * SECOND_NS)
 
 struct handle {
 	struct backup_access access;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "policy/backup_users.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
@@ -11,7 +12,7 @@
 #include "server/node/verbs.h"
 
 #define ASK_PAUSE_MIN_NS ((uint64_t)200 * 1000000)
-#define ASK_PAUSE_MAX_NS ((uint64_t)60 * 1000000000)
+#define ASK_PAUSE_MAX_NS (60 * SECOND_NS)
 
 enum { PEERS_PER_ROUND = 4 }; /* From inside the target's place, and as many from outside. */
 

@@ -3,10 +3,11 @@
 #include "server/node/backup/keyring.h"
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/backup/link.h"
 #include "storage/encryption/private_file.h"
 
-#define GRACE_NS ((uint64_t)600 * 1000000000)
+#define GRACE_NS (600 * SECOND_NS)
 
 static const struct small_file format = { "BACKUP_KEYS", "BACKUP_KEYS.new", "DOMBKEYS", 1 };
 

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/time_units.h"
 #include "policy/backup_fence.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
@@ -11,7 +12,7 @@
 #include "storage/backup/cache.h"
 #include "storage/backup/identity.h"
 
-#define RECHECK_NS ((uint64_t)BACKUP_RECHECK_S * 1000000000)
+#define RECHECK_NS (BACKUP_RECHECK_S * SECOND_NS)
 
 enum { RUNNING_MAX = 8 }; /* Threads that one hanging target can occupy. */
 

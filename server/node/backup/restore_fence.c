@@ -22,6 +22,7 @@
 #include "base/array.h"
 #include "base/hash_index.h"
 #include "base/large_key.h"
+#include "base/time_units.h"
 #include "server/node/backup/backup.h"
 #include "server/node/compliance/erase_search.h"
 #include "server/node/core.h"
@@ -32,7 +33,7 @@
 #include "wire/txn.h"
 
 enum { TICKETS_MAX = 1024, SHAPES_MAX = 256 };
-#define TICKET_IDLE_NS (UINT64_C(600) * 1000000000)
+#define TICKET_IDLE_NS (600 * SECOND_NS)
 
 struct leadership {
 	uint64_t group, term, range_epoch;

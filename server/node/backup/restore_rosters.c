@@ -1,11 +1,12 @@
 /* See restore_rosters.h. The roster of a dry run is only in memory, and lasts an hour beyond its last use. */
 #include "server/node/backup/restore_rosters.h"
 
+#include "base/time_units.h"
 #include "server/node/backup/restore.h"
 #include "server/node/core.h"
 #include "server/node/verbs.h"
 
-#define DRY_RUN_IDLE_NS (UINT64_C(3600) * 1000000000)
+#define DRY_RUN_IDLE_NS (3600 * SECOND_NS)
 
 void node_restore_find_roster(const struct node *node, uint64_t id, struct restore_roster *roster)
 {

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/restore_watch.h"
 #include "server/node/backup/retention.h"
@@ -19,7 +20,7 @@
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 
-#define HOLD_NS	     ((uint64_t)1000000000)
+#define HOLD_NS	     SECOND_NS
 #define FORGET_NS    (15 * HOLD_NS)
 #define KEY_RETRY_NS (HOLD_NS / 10)
 /* How long a prune waits for its claim, and how long it uses the claim without contact with meta. */

@@ -13,7 +13,7 @@
 #include "wire/txn.h"
 
 enum { WAITING_BYTES_MAX = 32 << 20, WAITING_OVERHEAD = 16 << 10, LEDGER_POLL_MS = 4, LEDGER_WAIT_MS = 200 };
-#define AHEAD_US_MAX ((uint64_t)366 * 86400 * 1000000)
+#define AHEAD_US_MAX (366 * DAY_S * SECOND_US)
 
 /* A request whose row is not in memory, or whose ledger record is not durable yet. */
 struct waiting_step {

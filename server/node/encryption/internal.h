@@ -5,12 +5,11 @@
 #ifndef DOMICILE_SERVER_NODE_ENCRYPTION_INTERNAL_H
 #define DOMICILE_SERVER_NODE_ENCRYPTION_INTERNAL_H
 
+#include "base/time_units.h"
 #include "server/node/core.h"
 #include "server/node/encryption/encryption.h"
 #include "server/node/encryption/key_call.h"
 #include "wire/encryption.h"
-
-#define SECOND_NS 1000000000ull
 
 enum root_state {
 	ROOT_AVAILABLE,

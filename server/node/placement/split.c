@@ -11,10 +11,10 @@
 #include "server/node/core.h"
 #include "server/replica/split_point.h"
 
-static const uint64_t RESEND_NS = 1000000000;
-static const uint64_t MAP_POLL_NS = 1200000000;	  /* Nodes outside meta ask for the map once a second. */
-static const uint64_t DEFER_MAX_NS = 10000000000; /* After this a snapshot is better than waiting for the parent. */
-static const uint64_t TIMEOUT_MIN_NS = 5000000000;
+static const uint64_t RESEND_NS = SECOND_NS;
+static const uint64_t MAP_POLL_NS = 1200 * MS_NS;    /* Nodes outside meta ask for the map once a second. */
+static const uint64_t DEFER_MAX_NS = 10 * SECOND_NS; /* After this a snapshot is better than waiting for the parent. */
+static const uint64_t TIMEOUT_MIN_NS = 5 * SECOND_NS;
 enum { TIMEOUT_LEASES = 5 };
 
 static const struct map_operation *split_of_child(const struct node *node, uint64_t shard)

@@ -12,7 +12,7 @@
 
 enum { TARGET_WAIT_MS = 10000 };
 /* A batch is named after its highest version. A target that was down gets late exclusions with the earlier ones. */
-#define BATCH_DELAY_MAX ((uint64_t)30 * 86400 * 1000000 << BACKUP_VERSION_SHIFT)
+#define BATCH_DELAY_MAX (30 * DAY_S * SECOND_US << BACKUP_VERSION_SHIFT)
 
 struct lost_erasure {
 	struct hash128 hash;
