@@ -469,6 +469,17 @@ static void test_a_file_that_appears_after_the_first_search_keeps_its_key(void *
 	WITHIN(200, retired(key));
 }
 
+/* A search cannot see what a store has not written yet. */
+static void test_a_key_is_searched_for_only_after_its_stores_are_rewritten(void **state)
+{
+	(void)state;
+	create_cluster();
+	write_both();
+	assert_int_equal(rotate(ROTATE_DATA, policy_id("owned")), STATUS_OK);
+	WITHIN(120, encryption_state(node)->retiring.step_ns > 0);
+	assert_int_equal(bytes_due(), 0);
+}
+
 static void test_a_new_replica_is_measured_soon(void **state)
 {
 	(void)state;
@@ -527,6 +538,7 @@ int main(void)
 		TEST(test_a_data_rotation_resumes_after_a_restart),
 		TEST(test_a_locked_replica_keeps_its_old_key_and_misses_the_deadline),
 		TEST(test_a_file_that_appears_after_the_first_search_keeps_its_key),
+		TEST(test_a_key_is_searched_for_only_after_its_stores_are_rewritten),
 		TEST(test_a_new_replica_is_measured_soon),
 		TEST(test_a_new_replica_restarts_the_searches),
 		TEST(test_only_a_deleted_policy_loses_its_active_key),

@@ -236,6 +236,28 @@ static void test_only_effective_changes_are_queued(void **state)
 	assert_string_equal(next_page(ALL), "");
 }
 
+/* The transaction may commit at the version of its PREPARE. */
+static void test_a_prepared_write_holds_the_mark_back(void **state)
+{
+	const struct txn_participant participants[] = { { SHARD_GROUP, 1 }, { SHARD_GROUP + 1, 1 } };
+	struct txn_step step = { .kind = TXN_STEP_PREPARE, .id = { 1, 1 }, .start_us = cluster.time.wall_us };
+
+	(void)state;
+	start_feed("f/", false);
+	struct command piece = TXN(putting("f/a", "1"));
+	piece.txn_step = step_bytes(step, participants, 2);
+	step.version = apply(by(piece, 1, 1, false));
+	const uint64_t later = apply(put("f/b", "2"));
+	assert_string_equal(next_page(ALL), "+f/b=2");
+	assert_true(consumer.result.settled_version < step.version);
+
+	step.kind = TXN_STEP_COMMIT;
+	piece.txn_step = step_bytes(step, NULL, 0);
+	apply(piece);
+	assert_string_equal(next_page(ALL), "+f/a=1");
+	assert_true(consumer.result.settled_version >= later);
+}
+
 static void test_the_position_survives_a_crash(void **state)
 {
 	(void)state;
@@ -543,6 +565,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_only_effective_changes_are_queued, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_prepared_write_holds_the_mark_back, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_the_position_survives_a_crash, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_foreign_rows_wait_for_their_owner, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_backlog_goes_in_bounded_steps, setup, teardown),
