@@ -19,18 +19,6 @@ enum {
 	RECORD_SIZE = 32,
 };
 
-struct copy_batch {
-	struct list link;
-	uint64_t round, position;
-	struct packer rows, records; /* Both own their memory. */
-	uint32_t row_count;
-	/* Of the send in flight: */
-	uint64_t number; /* 0: not in flight. */
-	uint64_t node, stage_epoch, sent_ns;
-	size_t queued_bytes; /* Of the link, when it was sent. */
-	bool closes;
-};
-
 static const struct shard_call_rules call_rules = {
 	.timeout_ms = 1500, .pause_ms = RETRY_MS, .pauses_after_timeout = true
 };
@@ -242,7 +230,8 @@ static void acknowledged(struct node *node, struct copy_link *link, struct copy_
 		bool ends_round =
 			next == &link->batches || LIST_ENTRY(next, struct copy_batch, link)->round != batch->round;
 
-		link->window += ends_round && link->window < WINDOW_INITIAL;
+		/* M17: an empty batch follows every conflict, and delivers nothing. */
+		link->window += ends_round && batch_size(batch) > 0 && link->window < WINDOW_INITIAL;
 		link->deadline_ns = 0;
 		for (; next != &link->batches; next = next->next)
 			if (LIST_ENTRY(next, struct copy_batch, link)->number != 0)

@@ -7,6 +7,18 @@
 #include "server/node/shard_call.h"
 #include "server/replica/snapshot_window.h"
 
+struct copy_batch {
+	struct list link;
+	uint64_t round, position;
+	struct packer rows, records; /* Both own their memory. */
+	uint32_t row_count;
+	/* Of the send in flight: */
+	uint64_t number; /* 0: not in flight. */
+	uint64_t node, stage_epoch, sent_ns;
+	size_t queued_bytes; /* Of the link, when it was sent. */
+	bool closes;
+};
+
 struct copy_link {
 	uint64_t shard;
 	struct list batches; /* Oldest first. */
