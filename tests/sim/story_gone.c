@@ -206,6 +206,33 @@ static void play_gone_again(struct world *world)
 	world_fail(world, "nobody is forgotten");
 }
 
+static bool knows_it_is_gone(const struct world_node *node)
+{
+	const struct map_node *own = node->node == NULL ? NULL : map_node_find(node_map(node->node), node->id);
+
+	return own != NULL && own->state == NODE_GONE;
+}
+
+/* Meta's state on its disk is older than the removal, and no peer need ever repeat that. So it must stop before it
+ * has heard from anyone. */
+static void play_gone_power_cut(struct world *world)
+{
+	unsigned slot = 0;
+
+	story_wait_ms(world, 5000);
+	while (story_is_outside(world, slot) || story_in_map(world, slot)->meta_voting)
+		slot++;
+	story_insist(world, CHANGE_NODE_STATE, world->nodes[slot].id, NODE_DRAINING);
+	story_wait_ms(world, 15000);
+	search_for_long(world, slot);
+	story_insist(world, CHANGE_NODE_REMOVE, world->nodes[slot].id, 0);
+	for (unsigned ms = 0; ms < 10000 && !knows_it_is_gone(&world->nodes[slot]); ms++)
+		story_wait_ms(world, 1);
+	story_kill(world, slot, true);
+	story_start(world, slot);
+	story_check_stopped(world, slot);
+}
+
 static const struct scenario scenarios[] = {
 	{ "told", "nodes outside of meta are decommissioned one upon the other, and each stops", story_leaving,
 		play_told },
@@ -219,5 +246,7 @@ static const struct scenario scenarios[] = {
 		play_meta_full },
 	{ "gone-again", "one that purges its disk has lost its place in meta, and starts again", twenty_five,
 		play_gone_again },
+	{ "gone-power-cut", "a node loses power just after it learns that it is decommissioned", twenty_five,
+		play_gone_power_cut },
 };
 const struct stories stories_gone = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
