@@ -95,6 +95,7 @@ expect() {
 	printf '%s\n' "$output" | head -n 12 | sed 's/^/      /'
 	return 1
 }
+lacks() { [[ $output != *"$1"* ]] || fail "the answer has '$1': $output"; }
 contains() { # the last expect's output
 	case $output in *"$1"*) return 0 ;; esac
 	fail "the answer lacks '$1'"
