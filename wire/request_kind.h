@@ -114,39 +114,39 @@ enum { OPERATION_LAST = sizeof((char[]){ OPERATION_LIST(X) }) };
 
 extern const struct request_info request_kinds[OPERATION_LAST + 1];
 
-static inline bool operation_is_known(uint8_t operation)
+static inline bool operation_is_known(unsigned operation)
 {
 	return operation >= 1 && operation <= OPERATION_LAST;
 }
 
 /* An unknown operation gets a row of zeros. */
-static inline const struct request_info *request_info(uint8_t operation)
+static inline const struct request_info *request_info(unsigned operation)
 {
 	return &request_kinds[operation <= OPERATION_LAST ? operation : 0];
 }
 
-static inline enum request_scope operation_scope(uint8_t operation)
+static inline enum request_scope operation_scope(unsigned operation)
 {
 	return (enum request_scope)request_info(operation)->scope;
 }
 
 /* Whether it has any of these enum request_trait. */
-static inline bool operation_has_trait(uint8_t operation, unsigned traits)
+static inline bool operation_has_trait(unsigned operation, unsigned traits)
 {
 	return (request_info(operation)->traits & traits) != 0;
 }
 
-static inline bool operation_is_write(uint8_t operation)
+static inline bool operation_is_write(unsigned operation)
 {
 	return request_info(operation)->command != 0;
 }
 
-static inline bool operation_has_parts(uint8_t operation)
+static inline bool operation_has_parts(unsigned operation)
 {
 	return operation_scope(operation) == REQUEST_ON_PARTS;
 }
 
-static inline bool operation_has_prefix(uint8_t operation)
+static inline bool operation_has_prefix(unsigned operation)
 {
 	return operation_scope(operation) == REQUEST_ON_PREFIX;
 }
