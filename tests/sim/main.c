@@ -4,6 +4,7 @@
 #include <getopt.h>
 #include <inttypes.h>
 #include <malloc.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -115,7 +116,7 @@ static void heal_and_check(struct world *world)
 }
 
 static uint64_t trace_group, failures_max = 10;
-static bool subjects, aliases, txns, backups, print_digests;
+static bool subjects, aliases, txns, backups, level1, print_digests;
 
 /* Adds the run to the totals and frees its world. Returns true if it passed. */
 static bool conclude(struct world *world, struct totals *totals, char *failure, size_t failure_size)
@@ -232,6 +233,27 @@ static void report(const struct totals *totals, double seconds)
 			stats->subjects_erased);
 }
 
+/* The line that repeats the run in progress. */
+static char repeat_line[192];
+
+static void set_repeat_line(uint64_t seed, const struct scenario *scenario)
+{
+	const char *workload = txns ? "TXNS=1 " : aliases ? "ALIASES=1 " : subjects ? "SUBJECTS=1 " : "";
+
+	snprintf(repeat_line, sizeof(repeat_line), "    make sim %s%s%s%s%s%sSEED=%" PRIu64 "%s%s\n",
+		level1 ? "LEVEL1=1 " : "", keys_everywhere ? "ENCRYPTION=1 " : "", feeds_everywhere ? "FEEDS=1 " : "",
+		signing_everywhere ? "SIGNED=1 " : "", backups ? "BACKUPS=1 " : "", workload, seed,
+		scenario == NULL ? "" : " SCENARIO=", scenario == NULL ? "" : scenario->name);
+}
+
+/* Names the run in which an assertion failed. abort() ends the process when this returns. */
+static void on_abort(int number)
+{
+	(void)number;
+	if (write(STDERR_FILENO, repeat_line, strlen(repeat_line)) < 0)
+		_exit(1);
+}
+
 /* Seeds first, first + step, ... One child of --jobs. */
 static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct scenario *scenario, bool verbose,
 	struct totals *totals)
@@ -241,6 +263,8 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 	for (uint64_t i = 0; i < count; i++) {
 		uint64_t seed = first + i * step;
 		struct totals again = { 0 };
+
+		set_repeat_line(seed, scenario);
 		const bool good = run(seed, scenario, verbose, totals, failure, sizeof(failure));
 
 		if (print_digests) {
@@ -249,15 +273,7 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 			fflush(stdout);
 		}
 		if (!good) {
-			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%s%s%s%sSEED=%" PRIu64 "\n", seed,
-				failure, keys_everywhere ? "ENCRYPTION=1 " : "", feeds_everywhere ? "FEEDS=1 " : "",
-				signing_everywhere ? "SIGNED=1 " : "", backups ? "BACKUPS=1 " : "",
-				txns		   ? "TXNS=1 "
-				: aliases	   ? "ALIASES=1 "
-				: subjects	   ? "SUBJECTS=1 "
-				: scenario == NULL ? ""
-						   : "SCENARIO=",
-				scenario == NULL ? "" : scenario->name, scenario == NULL ? "" : " ", seed);
+			printf("FAILED seed %" PRIu64 ": %s\n%s", seed, failure, repeat_line);
 			fflush(stdout);
 			if (totals->failed >= failures_max)
 				return;
@@ -267,9 +283,8 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 
 			(void)run(seed, scenario, false, &again, failure, sizeof(failure));
 			if (again.digest != digest) {
-				printf("FAILED seed %" PRIu64 ": two runs of it differ\n    make sim SEED=%" PRIu64
-				       "\n",
-					seed, seed);
+				printf("FAILED seed %" PRIu64 ": two runs of it differ\n%s", seed, repeat_line);
+				fflush(stdout);
 				totals->failed++;
 			}
 		}
@@ -346,6 +361,7 @@ int main(int argc, char **argv)
 			print_digests = true;
 			break;
 		case '1':
+			level1 = true;
 			feature_levels_limit_to_first();
 			break;
 		case 'g':
@@ -380,6 +396,7 @@ int main(int argc, char **argv)
 			return 2;
 		}
 	}
+	signal(SIGABRT, on_abort);
 	mallopt(M_MMAP_THRESHOLD, 1 << 20); /* maps are megabytes of zeroes, hardly touched */
 	mallopt(M_TRIM_THRESHOLD, 1 << 23); /* or they come from there, and are zeroed by hand */
 	if (runs == 0)
