@@ -67,11 +67,12 @@ static void replacement_free(struct driver *driver)
 
 /* A witness has no rows. It writes the snapshot's position and membership as if it had applied them. Returns false
  * without failing the driver if the disk is full. */
-static bool replace_position(struct driver *driver, const struct received_snapshot *snapshot)
+static bool replace_position(struct driver *driver, const struct received_snapshot *snapshot, struct node_time time)
 {
 	uint64_t flushed = 0;
 	assert(snapshot->index > driver->applied);
-	if (engine_flush(driver->engine, &flushed) != STATUS_OK)
+	/* Through the driver, which reopens an engine whose flush ran out of space. */
+	if (driver_flush(driver, UINT64_MAX, time) != STATUS_OK)
 		return false;
 	struct engine_batch *batch = engine_batch_new();
 	if (!batch)
@@ -143,7 +144,7 @@ static enum replace_outcome replace_under_log(
 	if (index < driver->applied || index > driver->commit)
 		return REPLACE_REFUSED; /* A new leader may not have applied yet what this replica had. */
 	if (driver->options.witness)
-		return replace_position(driver, snapshot) ? report_applied(driver, index, time) : REPLACE_REFUSED;
+		return replace_position(driver, snapshot, time) ? report_applied(driver, index, time) : REPLACE_REFUSED;
 	return swap_start(driver, snapshot, true) ? REPLACE_PENDING : REPLACE_REFUSED;
 }
 
@@ -184,7 +185,7 @@ enum replace_outcome replace_begin(
 	assert(driver->install_index == snapshot->index);
 	driver->install_index = 0;
 	if (driver->options.witness)
-		return report_installed(driver, snapshot, replace_position(driver, snapshot), time);
+		return report_installed(driver, snapshot, replace_position(driver, snapshot, time), time);
 	return swap_start(driver, snapshot, false) ? REPLACE_PENDING : report_installed(driver, snapshot, false, time);
 }
 

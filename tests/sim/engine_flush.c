@@ -18,6 +18,11 @@ static bool disk_short(const struct engine *engine, uint64_t except)
 	       engine->table->index % 4 != except;
 }
 
+void engine_model_exhaust_flush(struct engine *engine)
+{
+	engine->exhausts_flush = true;
+}
+
 enum status engine_flush_begin(struct engine *engine)
 {
 	assert(!engine->detached);
@@ -49,7 +54,8 @@ enum status engine_flush_run(struct engine *engine)
 		return (enum status)engine->shared->shelf->failing;
 	if (engine_meets_damage(engine))
 		return STATUS_CORRUPT;
-	if (disk_short(engine, 1)) {
+	if (disk_short(engine, 1) || engine->exhausts_flush) {
+		engine->exhausts_flush = false;
 		engine->stuck = true;
 		return STATUS_NO_SPACE;
 	}

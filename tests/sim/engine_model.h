@@ -33,6 +33,9 @@ void engine_model_fail(const char *dir, int status);
 /* Something that was flushed of one engine under dir is not any more what was written: sooner or later a call meets it.
  * False: nothing is there. */
 bool engine_model_damage(const char *dir, struct prng *prng);
+void engine_model_damage_one(const char *dir, uint64_t id);
+/* The engine's next flush runs out of space after it has begun. */
+void engine_model_exhaust_flush(struct engine *engine);
 /* While on, engine_get returns the rows of a damaged engine too. For checkers, which must not miss a change. */
 void engine_model_inspect(bool on);
 bool engine_model_damaged(void);			  /* some engine anywhere, found or not */

@@ -201,6 +201,11 @@ void engine_model_fail(const char *dir, int status)
 	shelf_of(dir)->failing = status;
 }
 
+void engine_model_damage_one(const char *dir, uint64_t id)
+{
+	stored_find(shelf_of(dir), id)->damaged = true;
+}
+
 bool engine_model_damage(const char *dir, struct prng *prng)
 {
 	struct shelf *shelf = shelf_of(dir);

@@ -42,6 +42,7 @@ struct engine {
 	struct table *table;
 	uint64_t flushed, dirty; /* dirty: bytes applied since */
 	bool flushing, stuck;	 /* stuck: a flush found the disk full */
+	bool exhausts_flush;
 	bool compacting;
 	bool detached; /* An install is replacing it. */
 	bool damaged;  /* something has met the damage */

@@ -8,6 +8,7 @@
 #include "storage/journal/journal_limit.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/disk_model.h"
+#include "tests/sim/engine_model.h"
 #include "tests/sim/load.h"
 
 enum { MIB = 1 << 20, SMALL_DISK = 24 * MIB, LARGE_DISK = 256 * MIB };
@@ -30,6 +31,13 @@ static void backed_up(struct world_knobs *knobs)
 	knobs->keys = 15;
 	knobs->clients_per_region = 1;
 	knobs->value_size_max = 0;
+}
+
+static void witnessed(struct world_knobs *knobs)
+{
+	plain(knobs);
+	knobs->witness = true;
+	knobs->compactions = false;
 }
 
 static void fill(struct world *world, unsigned slot)
@@ -166,10 +174,49 @@ static void play_small(struct world *world)
 		world_fail(world, "log that was not archived is gone, and no full backup followed");
 }
 
+static void trim_logs(struct world_node *node)
+{
+	for (size_t i = 0; node->node != NULL && i < node_hosted_slots(node->node); i++)
+		if (node_hosted_at(node->node, i) != NULL)
+			(void)!driver_flush(node_hosted_at(node->node, i)->driver, 0, node_time(node->node));
+}
+
+static unsigned exhaust_witness_flushes(struct node *node)
+{
+	unsigned count = 0;
+
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+
+		if (hosted != NULL && driver_is_witness(hosted->driver)) {
+			engine_model_exhaust_flush(driver_engine(hosted->driver));
+			count++;
+		}
+	}
+	return count;
+}
+
+/* A witness with nothing to apply starts no flush of its own that would notice the failed one. */
+static void play_filled_witness(struct world *world)
+{
+	const unsigned slot = 2; /* Outside the EU. */
+
+	story_wait_ms(world, 5000);
+	trim_logs(&world->nodes[slot]);
+	story_kill(world, slot, false);
+	story_wait_ms(world, 10000);
+	for (unsigned i = 0; i < world->node_count; i++)
+		trim_logs(&world->nodes[i]);
+	story_start(world, slot);
+	if (exhaust_witness_flushes(world->nodes[slot].node) == 0)
+		world_fail(world, "node %u has no witness: the run does not count", slot);
+}
+
 static const struct scenario scenarios[] = {
 	{ "small-disks", "the log outgrows the disks while a follower and a backup target are down", backed_up,
 		play_small },
 	{ "filled-disks", "all nodes start on disks that another program has filled, twice", plain, play_filled },
+	{ "filled-witness", "a witness runs out of space as it installs a snapshot", witnessed, play_filled_witness },
 	{ "filled-followers", "another program fills the disks of two copies out of three", plain,
 		play_filled_followers },
 };
