@@ -220,6 +220,9 @@ bool driver_leads(const struct driver *driver);
 bool driver_is_witness(const struct driver *driver);
 /* It said so of late: it cannot lead until it is mended, whatever of the log it has. */
 bool driver_peer_damaged(const struct driver *driver, uint64_t replica, uint64_t now_ns);
+/* For a replica of meta that is not a member, and so hears of no leader: asks for a snapshot if its engine is damaged.
+ */
+void driver_reseed_spare(struct driver *driver, const struct map_node *leader, struct node_time time);
 uint64_t driver_leader_node(const struct driver *driver); /* 0: unknown */
 bool driver_awaits_durable(const struct driver *driver);
 bool driver_needs_turn(const struct driver *driver);

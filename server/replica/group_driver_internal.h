@@ -450,6 +450,7 @@ void reseed_ended(struct driver *driver);
 void reseed_settle(struct driver *driver);
 void driver_reseed_expired(struct driver *driver, struct node_time time);
 uint64_t driver_reseed_deadline(const struct driver *driver);
+bool driver_may_reseed(const struct driver *driver, uint64_t replica);
 void driver_reseed_asked(struct driver *driver, uint64_t replica, struct node_time time);
 
 /* group_driver_label.c */

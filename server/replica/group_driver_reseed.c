@@ -150,13 +150,28 @@ static void hand_over(struct driver *driver, struct node_time time)
 	}
 }
 
-static void ask(struct driver *driver, struct node_time time)
+static struct message reseed_request(const struct driver *driver, struct node_time time)
 {
-	const struct membership *membership = members_of(driver);
-	struct message message = { .kind = MESSAGE_REPAIR,
+	return (struct message){ .kind = MESSAGE_REPAIR,
 		.group = driver->options.group,
 		.from = driver->options.replica,
 		.term = group_status(driver->group, time.now_ns).term };
+}
+
+void driver_reseed_spare(struct driver *driver, const struct map_node *leader, struct node_time time)
+{
+	assert(driver_is_meta(driver));
+	if (driver->failed || !driver->reseed.running || leader->id == driver->options.node)
+		return;
+	struct message message = reseed_request(driver, time);
+	message.to = leader->meta_replica;
+	driver->owner->send(driver->owner->arg, driver, leader->id, &message);
+}
+
+static void ask(struct driver *driver, struct node_time time)
+{
+	const struct membership *membership = members_of(driver);
+	struct message message = reseed_request(driver, time);
 	for (unsigned i = 0; i < membership->count; i++) {
 		if (membership->at[i].replica == driver->options.replica || member_is_witness(&membership->at[i]))
 			continue;
@@ -207,6 +222,16 @@ static void heard(struct driver *driver, uint64_t replica, uint64_t now_ns)
 			oldest = at;
 	}
 	peers[oldest] = (struct damaged_peer){ replica, now_ns };
+}
+
+/* Every node has a replica of meta. One that is not a member is a spare, and may hold the map like any member. */
+bool driver_may_reseed(const struct driver *driver, uint64_t replica)
+{
+	if (membership_find(members_of(driver), replica) >= 0)
+		return true;
+	const struct map_node *node =
+		driver_is_meta(driver) ? map_node_find(driver->options.map, driver_node_of(driver, replica)) : NULL;
+	return node != NULL && node->meta_replica == replica && node->state != NODE_GONE;
 }
 
 void driver_reseed_asked(struct driver *driver, uint64_t replica, struct node_time time)

@@ -283,6 +283,12 @@ static enum status out_open(struct driver *driver, uint64_t to, bool witness, st
 	return STATUS_OK;
 }
 
+static bool may_receive(const struct driver *driver, uint64_t replica)
+{
+	return membership_find(group_membership(driver->group), replica) >= 0 ||
+	       (driver_peer_damaged(driver, replica, driver->now_ns) && driver_may_reseed(driver, replica));
+}
+
 void driver_snapshot_start(struct driver *driver, uint64_t to, struct node_time time)
 {
 	assert(to != 0);
@@ -295,7 +301,7 @@ void driver_snapshot_start(struct driver *driver, uint64_t to, struct node_time 
 	const struct membership *membership = group_membership(driver->group);
 	const int member = membership_find(membership, to);
 	const bool witness = member >= 0 && member_is_witness(&membership->at[member]);
-	out = member >= 0 && may_start(driver, witness) ? calloc(1, sizeof(*out)) : NULL;
+	out = may_receive(driver, to) && may_start(driver, witness) ? calloc(1, sizeof(*out)) : NULL;
 	enum status status = out ? out_open(driver, to, witness, out) : STATUS_BUSY;
 	if (status != STATUS_OK) {
 		free(out);
@@ -334,7 +340,7 @@ void driver_snapshot_acked(struct driver *driver, const struct message *message,
 
 static void out_timed_out(struct driver *driver, struct snapshot_out *out)
 {
-	if (++out->retries > SNAPSHOT_RETRIES_MAX || membership_find(group_membership(driver->group), out->to) < 0) {
+	if (++out->retries > SNAPSHOT_RETRIES_MAX || !may_receive(driver, out->to)) {
 		out_end(driver, out, false);
 		return;
 	}

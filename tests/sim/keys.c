@@ -341,6 +341,23 @@ const char *keys_unsettled(const struct world *world)
 	return NULL;
 }
 
+void keys_describe(struct world *world)
+{
+	for (const struct world_node *node = world->nodes; node < world->nodes + world->node_count; node++) {
+		if (node->node == NULL || !encryption_active(node->node))
+			continue;
+		const struct usage *usage = &encryption_state(node->node)->usage;
+
+		for (const struct key_use *use = usage->uses; use < usage->uses + usage->use_count; use++)
+			if (use->due)
+				world_log(world,
+					"node %u must rewrite %" PRIu64 " bytes under key %" PRIu32
+					" in store %d, group %" PRIx64,
+					node->slot, use->bytes, use->key, (int)use->store,
+					use->store == STORE_ENGINE ? usage->replicas[use->replica].group : 0);
+	}
+}
+
 bool keys_report(uint64_t runs)
 {
 	printf("replicas locked %" PRIu64 ", reopened %" PRIu64 "; data keys retired %" PRIu64 "\n", totals.closed,

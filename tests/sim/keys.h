@@ -24,6 +24,8 @@ void keys_observe(struct world *world, const struct world_node *node); /* After 
 bool keys_always_encrypted(const struct world_node *node);	       /* It has had keys since its first start. */
 /* After healing: NULL once nothing is locked, plain or under an older key. Otherwise what is. */
 const char *keys_unsettled(const struct world *world);
+/* Logs the bytes that are still to be rewritten. */
+void keys_describe(struct world *world);
 /* Prints the totals of all runs in this process. False if they are too few to count. */
 bool keys_report(uint64_t runs);
 

@@ -86,6 +86,7 @@ static void heal_and_check(struct world *world)
 		if (world->now_ns > end_ns) {
 			checkers_describe(world);
 			drains_describe(world);
+			keys_describe(world);
 			if (feeds_unsettled(world) != NULL)
 				world_fail(world, "%s after healing", feeds_unsettled(world));
 			if (keys_unsettled(world) != NULL)

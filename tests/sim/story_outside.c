@@ -8,6 +8,7 @@
 #include "server/node/control/outside.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
+#include "tests/sim/engine_model.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
 
@@ -313,7 +314,10 @@ static void play_old_map(struct world *world)
 	story_kill(world, heir, false);
 	disk_model_flip(world->nodes[heir].dir, "MAP", &world->faults);
 	story_start(world, heir);
-	story_wait_ms(world, 10000);
+	for (unsigned i = 0; i < 20; i++) {
+		found_maps(world); /* As the daemon does: without any map, a node knows only its join addresses. */
+		story_wait_ms(world, 500);
+	}
 	if (world->nodes[heir].node == NULL)
 		world_fail(world, "node %u, who votes in meta, does not start", heir);
 	story_check_newest(world, "after that");
@@ -358,6 +362,36 @@ static void play_false_directory(struct world *world)
 	free(map);
 }
 
+static void expect_spare_repaired(struct world *world, unsigned slot)
+{
+	if (!story_is_outside(world, slot))
+		world_fail(world, "node %u is a member of meta: the run does not count", slot);
+	engine_model_damage_one(world->nodes[slot].dir, story_in_map(world, slot)->meta_replica);
+	world->stats.damages++;
+	for (unsigned starts = 0; starts < 2; starts++) {
+		story_kill(world, slot, false);
+		story_start(world, slot);
+		story_wait_ms(world, 5000);
+	}
+	if (engine_model_damaged())
+		world_fail(world, "the spare replica of meta on node %u stays damaged", slot);
+}
+
+/* One spare has never been a member, and the other has been a voter. */
+static void play_damaged_spares(struct world *world)
+{
+	story_wait_ms(world, 10000);
+	const unsigned voter = story_first(world, false, false);
+
+	expect_spare_repaired(world, story_first(world, true, false));
+	story_insist(world, CHANGE_NODE_STATE, world->nodes[voter].id, NODE_DRAINING);
+	story_wait_ms(world, 20000);
+	expect_spare_repaired(world, voter);
+	story_apply_world(world, true, 3);
+	story_wait_ms(world, 20000);
+	story_check_newest(world, "after the repairs");
+}
+
 static const struct scenario scenarios[] = {
 	{ "followers", "most nodes are no members of meta: they follow the map, report, and come in when a voter goes",
 		story_outside, play_outside },
@@ -367,6 +401,8 @@ static const struct scenario scenarios[] = {
 		play_sources_gone },
 	{ "stale-pair", "the same for two nodes, which could ask each other for ever", pair, play_stale_pair },
 	{ "old-map", "a voter of meta has a damaged map of when it was outside", story_outside, play_old_map },
+	{ "damaged-spares", "the engine of meta is damaged on nodes that are not members", story_outside,
+		play_damaged_spares },
 	{ "false-directory", "who is outside of meta names itself as its only member", story_outside,
 		play_false_directory },
 	{ "crowd", "forty nodes: most members of meta are down, then a region goes", crowd, play_crowd },

@@ -57,8 +57,11 @@ static bool start_next_job(struct node *node)
 		if (driver_is_sweeping(hosted->driver, node_now_ns(node)))
 			continue; /* It would rewrite rows that are about to be deleted. */
 		struct engine *engine = driver_engine(hosted->driver);
-		if (engine_install_pending(engine) || engine_compact_begin(engine) != STATUS_OK)
+		if (engine_install_pending(engine) || engine_compact_begin(engine) != STATUS_OK) {
+			if (engine_damaged(engine)) /* An idle replica would not notice. */
+				node_touch(node, hosted);
 			continue;
+		}
 		reclaim->start_ns = node_now_ns(node);
 		/* One that keeps failing must not keep the replica from its compaction. */
 		reclaim->reencrypts = hosted->clean->reencrypt_queued &&

@@ -269,6 +269,14 @@ static bool is_source(const struct node *node, uint64_t from)
 	return false;
 }
 
+static void repair_spare(struct node *node)
+{
+	const struct map_node *leader = map_node_find(node_map_in_force(node), node->outside->leader);
+
+	if (node->outside->is && node->meta != NULL && leader != NULL)
+		driver_reseed_spare(node->meta->driver, leader, node->time);
+}
+
 static void answered(struct node *node, uint64_t from, const struct message_map_reply *reply)
 {
 	struct outside *outside = node->outside;
@@ -284,6 +292,7 @@ static void answered(struct node *node, uint64_t from, const struct message_map_
 	if (leader != 0) {
 		outside->leader = leader;
 		outside->leader_ns = node->time.now_ns;
+		repair_spare(node);
 	} else if (outside->is) {
 		period_ms = ASK_AGAIN_MS; /* another one may know */
 	}
