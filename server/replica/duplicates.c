@@ -77,8 +77,9 @@ enum status driver_screen_forward(const struct driver *driver, const struct comm
 			       ? STATUS_UNKNOWN_OUTCOME
 			       : STATUS_OK;
 	}
-	/* Its retry may have been applied in the shard that the keys have moved to. */
-	const bool stale = !write->retry && write->map_epoch < driver->write_epoch;
+	/* Another copy may have been applied in the shard that the keys have moved to. A subject's marker has moved
+	 * too, so its guard proves nothing here. */
+	const bool stale = write->map_epoch < driver->write_epoch;
 
 	return stale && txn_step_kind(write->txn_step) < TXN_STEP_COMMIT ? STATUS_STALE_MAP : STATUS_OK;
 }

@@ -137,6 +137,7 @@ static void test_a_forward_from_before_a_move(void **state)
 	(void)state;
 	const uint64_t last = outcome_at(leader, unfence).index;
 	assert_int_equal(outcome_at(origin, by(put("k", "v"), CLIENT, 1, false)).status, STATUS_STALE_MAP);
+	assert_int_equal(outcome_at(origin, by(put("k", "v"), CLIENT, 1, true)).status, STATUS_STALE_MAP);
 	assert_int_equal(last_index(), last);
 }
 
