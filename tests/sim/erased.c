@@ -7,10 +7,11 @@
 
 #include "server/replica/group_driver.h"
 #include "server/node/node_internal.h"
+#include "storage/journal/journal_record.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
 
-enum { GROUPS = 64, TYPE_MARK = 1, BLOCK = 4096, TYPE_ENTRY = 4, HEADER = 80, BODY_MAX = 1 << 20 };
+enum { GROUPS = 64, TYPE_MARK = 1, BLOCK = 4096, TYPE_ENTRY = 4, TYPE_ENCRYPTED = 9, HEADER = 80, BODY_MAX = 1 << 20 };
 
 struct watched {
 	uint64_t hosted_ns; /* when it was last seen to be hosted; 0: never */
@@ -71,17 +72,22 @@ static void look_at_file(void *arg, const char *path, struct bytes content)
 		return;
 	for (size_t at = 0; at + HEADER <= content.size; at += 8) {
 		uint64_t group, index;
-		uint32_t stored_size, body_size;
+		uint32_t stored_size, body_size, checksum[2];
+		const uint32_t overhead = data[at + 24] == TYPE_ENCRYPTED ? ENCRYPTION_OVERHEAD : 0;
 
 		memcpy(&group, data + at + 32, 8);
-		if (group != look->group || data[at + 24] != TYPE_ENTRY)
+		if (group != look->group || (data[at + 24] != TYPE_ENTRY && data[at + 24] != TYPE_ENCRYPTED))
 			continue;
 		if (at % BLOCK == 24 && data[at] == TYPE_MARK)
 			continue; /* Read from its type byte on, a MARK's record count looks like a group. */
+		memcpy(checksum, data + at + 8, 8);
+		if (checksum[0] <= BODY_MAX && checksum[1] <= BODY_MAX)
+			continue; /* These are the sizes of a record that began eight bytes earlier. */
 		memcpy(&index, data + at + 40, 8);
 		memcpy(&stored_size, data + at + 16, 4);
 		memcpy(&body_size, data + at + 20, 4);
-		if (index > look->upto || stored_size == 0 || stored_size > body_size || body_size > BODY_MAX)
+		if (index > look->upto || stored_size <= overhead || stored_size - overhead > body_size ||
+			body_size > BODY_MAX)
 			continue;
 		world_fail(look->world, "%s of group %llx: entry %llu lies at %zu of %s", look->what,
 			(unsigned long long)look->group, (unsigned long long)index, at, path);

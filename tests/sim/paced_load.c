@@ -73,8 +73,6 @@ static void start_request(struct world *world, void *arg, uint64_t number, struc
 	const struct cluster_map *map = node_map(world->nodes[sender->stream->region].node);
 
 	(void)bytes;
-	if (world->now_ns >= paced.end_ns)
-		return;
 	assert(number < REQUESTS_MAX);
 	struct request *request = &sender->requests[number];
 	do
@@ -90,7 +88,8 @@ static void start_request(struct world *world, void *arg, uint64_t number, struc
 
 	const double uniform = (double)(1 + prng_below(&world->load, 1 << 20)) / (1 << 20);
 	const double gap_ns = -log(uniform) * WORLD_SECOND / sender->stream->rate;
-	world_at(world, world->now_ns + (uint64_t)gap_ns, start_request, sender, number + 1, NULL);
+	if (world->now_ns + (uint64_t)gap_ns < paced.end_ns) /* A later one could fall into the next measurement. */
+		world_at(world, world->now_ns + (uint64_t)gap_ns, start_request, sender, number + 1, NULL);
 }
 
 static bool take_reply(struct world *world, unsigned client, const struct message *reply)

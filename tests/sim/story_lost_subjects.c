@@ -100,7 +100,7 @@ static bool begin(struct world *world, unsigned home)
 		return false;
 	world->silent = ~0U;
 	world->step_filter = filter_step;
-	story_wait_ms(world, 5000);
+	story_wait_ms(world, 15000); /* The cuts and the filter assume that the leaders have settled. */
 	create_subject();
 	if (!rig_cast_of(&play.rig, &play.subject, home, &play.cast))
 		return false;

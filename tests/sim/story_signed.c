@@ -434,7 +434,8 @@ static void play_split_view(struct world *world)
 	node_kick(attacker);
 	story_wait_ms(world, 4000);
 	const uint64_t dropped = frozen->node->dropped;
-	story_wait_ms(world, 4000);
+	for (unsigned i = 0; i < 15 && going(world) && frozen->node->dropped == dropped; i++)
+		story_wait_ms(world, 4000); /* Until a client writes to one of its shards. */
 	if (going(world) && frozen->node->dropped == dropped)
 		world_fail(world, "a node that missed a change of places still takes data");
 	frozen->node->outside->keeping = false;

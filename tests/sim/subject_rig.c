@@ -38,6 +38,7 @@ static bool init(struct rig *rig, struct world *world, bool apart)
 	static struct change change;
 
 	*rig = (struct rig){ .world = world };
+	writes = 0;
 	for (unsigned i = 0; i < RIG_POLICIES; i++) {
 		found_policy_other(&policies[i], world->knobs.local_reads);
 		policies[i].shards = 1;
@@ -70,7 +71,6 @@ static bool init(struct rig *rig, struct world *world, bool apart)
 
 bool rig_init(struct rig *rig, struct world *world)
 {
-	writes = 0;
 	return init(rig, world, false);
 }
 

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "policy/subject.h"
 #include "server/node/node_internal.h"
 #include "server/node/txn/txn.h"
 #include "server/replica/intents.h"
@@ -10,6 +11,7 @@
 #include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/feed_rows.h"
 #include "tests/sim/feeds.h"
 #include "tests/sim/found.h"
 #include "tests/sim/ranges.h"
@@ -77,9 +79,19 @@ static bool txn_remains(const struct node *node)
 	return node->txns->memory.proposed > 0 || (node->txns->memory.held > 0) != tombstones;
 }
 
+static void note_job(void *arg, uint64_t policy, struct bytes key, struct bytes value)
+{
+	struct hash128 hash;
+
+	(void)policy;
+	(void)value;
+	*(bool *)arg |= guard_parse_key(key, &hash) == SUBJECT_ROW_JOB;
+}
+
 static const char *unsettled(struct txn_run *run)
 {
 	struct world *world = run->world;
+	bool moving = false;
 
 	checkers_report_damage(world);
 	found_maps(world);
@@ -88,6 +100,9 @@ static const char *unsettled(struct txn_run *run)
 			return "locks or transaction records remain";
 	if (!checkers_settled(world))
 		return "a split, merge or rebind never ends";
+	feed_rows_scan(world, bytes_text("s/"), note_job, &moving);
+	if (moving)
+		return "a subject's move never ends";
 	return accidents_recovered(world) && checkers_converged(world) ? feeds_unsettled(world)
 								       : "replicas do not become equal";
 }
@@ -119,14 +134,17 @@ static bool outlive_dead_client(struct txn_run *run)
 	if (!await(run, clients_busy, 10))
 		return false;
 	txn_client_doom(run, victim, 0);
-	const uint64_t deadline_ns = world->now_ns + MS(BLOCKED_MS_MAX - 10);
+	const uint64_t deadline_ns = world->now_ns + MS(BLOCKED_MS_MAX);
 	if (!world_run_until(world, world->now_ns + MS(IN_FLIGHT_MS)))
 		return false;
-	txn_client_call(
-		run, (victim + 1) % TXN_CLIENTS, draw(world, 2) == 0 ? WORKLOAD_DEAL : WORKLOAD_AUDIT, deadline_ns);
-	const bool good = await(run, clients_busy, 10);
+	txn_client_call(run, (victim + 1) % TXN_CLIENTS, draw(world, 2) == 0 ? WORKLOAD_DEAL : WORKLOAD_AUDIT,
+		world->now_ns + MS(PATIENT_MS));
+	/* The call has a later deadline, because a client does not begin an attempt that its deadline might cut short.
+	 */
+	if (await(run, clients_busy, 10) && world->now_ns > deadline_ns)
+		world_fail(world, "a dead client kept its keys locked for more than %d ms", BLOCKED_MS_MAX);
 	world->healing = false;
-	return good;
+	return world->failure[0] == '\0';
 }
 
 /* A restart this short is over before the next fault, and makes the node rebuild its locks from disk. */
