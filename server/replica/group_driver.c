@@ -744,13 +744,13 @@ bool driver_is_witness(const struct driver *driver)
 
 bool driver_leads(const struct driver *driver)
 {
-	return driver->leads;
+	return driver->leads && !driver->reseed.caretaker;
 }
 
 uint64_t driver_leader_node(const struct driver *driver)
 {
 	if (driver->leader == driver->options.replica)
-		return driver->options.node;
+		return driver->reseed.caretaker ? 0 : driver->options.node;
 	return driver->leader ? driver_node_of(driver, driver->leader) : 0;
 }
 

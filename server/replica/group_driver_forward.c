@@ -64,7 +64,7 @@ static bool can_be_named(uint64_t origin, uint64_t leader)
 
 bool driver_takes_writes(const struct driver *driver)
 {
-	if (driver->leads)
+	if (driver_leads(driver))
 		return true;
 	if (driver_is_meta(driver) || !driver->started || driver->reseed.running || driver->options.witness)
 		return false;

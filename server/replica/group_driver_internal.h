@@ -170,6 +170,8 @@ struct reseeding {
 	uint64_t ask_ns; /* next round */
 	uint32_t rounds,
 		all_damaged; /* made so far; the last ones in a row in which every other copy was damaged too */
+	uint32_t unanswered_rounds;
+	bool caretaker; /* It was allowed to campaign. If it leads, its owner sees no leader. */
 };
 
 struct recovered {

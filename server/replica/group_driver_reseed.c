@@ -5,7 +5,7 @@
  *   - the journal is what it was: term, vote and log are whole, so the replica votes, takes entries and acknowledges
  *     them as ever, and is never shorter than what it said;
  *   - it applies nothing, so a snapshot must reach what it had applied (after a start: where its log begins, for the
- *     journal has all above). It reads nothing, and does not campaign; if it leads, it hands over: it can still
+ *     journal has all above). It reads nothing, and campaigns last; if it leads, it hands over: it can still
  *     replicate and commit, and so bring a successor up to date, however many tries that takes.
  *
  * Asking is a MESSAGE_REPAIR for entry 0, to every other member with data, again and again. It says by itself that the
@@ -19,7 +19,7 @@
 #include "base/log.h"
 #include "policy/quorum.h"
 
-enum { ROUNDS_MAX = 10, HEARD_ROUNDS = 4, TRANSFER_ROUNDS = 4 };
+enum { ROUNDS_MAX = 10, HEARD_ROUNDS = 4, TRANSFER_ROUNDS = 4, CARETAKER_ROUNDS = ROUNDS_MAX + 2 };
 
 static uint64_t round_ns(const struct driver *driver)
 {
@@ -185,6 +185,22 @@ static void ask(struct driver *driver, struct node_time time)
 	driver_send(driver, message.to, &message);
 }
 
+/* If this replica's vote is needed and its log is the newest, no other can be elected. So after a long time without a
+ * snapshot it may campaign as a caretaker, which only replicates its log and hands over. That log must have an entry,
+ * since the new term's first version must be above all earlier ones and the engine cannot tell them. */
+static void campaign_if_unanswered(struct driver *driver)
+{
+	struct reseeding *reseed = &driver->reseed;
+	if (driver->leads || driver->snapshots.in || group_last_position(driver->group).index <= driver->trimmed) {
+		if (reseed->unanswered_rounds >= CARETAKER_ROUNDS)
+			group_set_damaged(driver->group, true);
+		reseed->unanswered_rounds = 0;
+	} else if (++reseed->unanswered_rounds == CARETAKER_ROUNDS) {
+		reseed->caretaker = true;
+		group_set_damaged(driver->group, false);
+	}
+}
+
 void driver_reseed_expired(struct driver *driver, struct node_time time)
 {
 	struct reseeding *reseed = &driver->reseed;
@@ -197,6 +213,7 @@ void driver_reseed_expired(struct driver *driver, struct node_time time)
 	}
 	reseed->ask_ns = time.now_ns + round_ns(driver);
 	ask(driver, time);
+	campaign_if_unanswered(driver);
 	if (driver->leads && reseed->rounds % TRANSFER_ROUNDS == 0)
 		hand_over(driver, time);
 	reseed->rounds++;

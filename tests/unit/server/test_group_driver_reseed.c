@@ -206,6 +206,49 @@ static void test_it_neither_reads_nor_leads(void **state)
 	assert_there(bad, "x", 60);
 }
 
+/* The leader is gone, and the intact survivor lacks committed entries. */
+static void newest_log_is_damaged(bool restarts)
+{
+	write_some("x", 60);
+	cluster_run(&cluster, 1000);
+	const uint64_t leader = cluster_leader(&cluster, SLOT_SHARD), bad = leader % 3 + 1, behind = bad % 3 + 1;
+	struct test_node *node = &cluster.nodes[bad];
+	flush_shard(node, 0);
+	node_stop(&cluster.nodes[behind], false);
+	write_some("y", 20);
+	node_stop(&cluster.nodes[leader], false);
+	if (restarts)
+		node_stop(node, false);
+	damage(node, replica_of(bad, SLOT_SHARD), "*.sst");
+	if (restarts)
+		node_start(node);
+	else
+		read_all(bad);
+	node_start(&cluster.nodes[behind]);
+	for (unsigned i = 0; i < 3000 && !driver_leads(cluster.nodes[behind].drivers[SLOT_SHARD]); i++) {
+		cluster_run(&cluster, 10);
+		assert_false(driver_leads(node->drivers[SLOT_SHARD]));
+	}
+	assert_true(driver_leads(cluster.nodes[behind].drivers[SLOT_SHARD]));
+	write_some("z", 5);
+	node_start(&cluster.nodes[leader]);
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_there(bad, "x", 60);
+	assert_there(bad, "y", 20);
+}
+
+static void test_the_newest_log_is_on_the_damaged_copy(void **state)
+{
+	(void)state;
+	newest_log_is_damaged(false);
+}
+
+static void test_the_same_after_a_restart(void **state)
+{
+	(void)state;
+	newest_log_is_damaged(true);
+}
+
 /* Two of three are damaged at once: the third has it all. */
 static void test_two_of_three(void **state)
 {
@@ -298,6 +341,8 @@ int main(void)
 		TEST(test_a_follower_in_use),
 		TEST(test_a_leader_in_use),
 		TEST(test_it_neither_reads_nor_leads),
+		TEST(test_the_newest_log_is_on_the_damaged_copy),
+		TEST(test_the_same_after_a_restart),
 		TEST(test_two_of_three),
 		TEST(test_every_copy),
 		TEST(test_meta),
