@@ -407,15 +407,21 @@ void checkers_ledgers(struct world *world)
 bool checkers_converged(struct world *world)
 {
 	for (unsigned g = 0; g < world->checkers->group_count; g++) {
-		uint64_t group = world->checkers->groups[g].group, applied = 0, digest = 0;
+		uint64_t group = world->checkers->groups[g].group, applied = 0, digest = 0, witnessed = UINT64_MAX;
 		bool first = true;
 
 		for (unsigned i = 0; i < world->node_count; i++) {
 			const struct hosted *hosted =
 				world->nodes[i].node == NULL ? NULL : node_hosted(world->nodes[i].node, group);
 
-			if (hosted == NULL || driver_is_witness(hosted->driver)) /* it has no state to compare */
+			if (hosted == NULL)
 				continue;
+			if (driver_is_witness(hosted->driver)) { /* It has no state to compare, only a log. */
+				const uint64_t last = group_last_position(driver_group(hosted->driver)).index;
+
+				witnessed = last < witnessed ? last : witnessed;
+				continue;
+			}
 			if (group == META_GROUP && world->nodes[i].node->outside->is) {
 				if (node_map(world->nodes[i].node)->epoch != world_newest_map(world)->epoch)
 					return false;
@@ -439,6 +445,8 @@ bool checkers_converged(struct world *world)
 				return false;
 			}
 		}
+		if (witnessed < applied)
+			return false;
 	}
 	return true;
 }

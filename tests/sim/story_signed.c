@@ -31,6 +31,12 @@ static void signed_outside(struct world_knobs *knobs)
 	knobs->drains = knobs->watched = false;
 }
 
+static void signed_many_keys(struct world_knobs *knobs)
+{
+	signed_outside(knobs);
+	knobs->keys = 15; /* So that most shards are written. */
+}
+
 /* Makes meta's voter in the US its leader, and returns it. NULL if the world has failed. */
 static struct world_node *take_over(struct world *world)
 {
@@ -478,7 +484,7 @@ static const struct scenario scenarios[] = {
 		play_forged_log },
 	{ "rolled-back-rules", "meta's leader brings back rules that were signed once, across restarts", signed_outside,
 		play_rollback },
-	{ "split-view", "meta's leader shows nodes different maps, each of them valid", signed_outside,
+	{ "split-view", "meta's leader shows nodes different maps, each of them valid", signed_many_keys,
 		play_split_view },
 	{ "forged-directory", "a node that asks whom to talk to gets a forged answer", signed_outside,
 		play_forged_directory },
