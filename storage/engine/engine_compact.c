@@ -194,6 +194,7 @@ void engine_compact_end(struct engine *engine)
 	assert(engine->users > 0);
 	if (engine->compaction_succeeded)
 		engine_deletions_compacted(engine);
+	engine_unflushed_recount(engine);
 	engine->compacting = false;
 	engine->users--;
 }

@@ -69,6 +69,17 @@ static void measure(struct engine *engine)
 		resize(engine, size + engine->ahead.size);
 }
 
+void engine_unflushed_recount(struct engine *engine)
+{
+	if (engine->flushing) /* Its end will. */
+		return;
+	pthread_mutex_lock(&engine->shared->lock);
+	measure(engine);
+	if (engine->unflushed > engine->memtable)
+		engine->unflushed = engine->memtable;
+	pthread_mutex_unlock(&engine->shared->lock);
+}
+
 /* What is wanted already brings the sum down; for what is above the budget then, the largest of the others. */
 static void want_largest(struct engine *writer)
 {
@@ -182,6 +193,7 @@ enum status engine_flush_end(struct engine *engine, enum status ran, uint64_t *f
 	if (ran == STATUS_OK) {
 		engine->flushed = engine->flush_index;
 		engine->unflushed -= engine->flushing_bytes;
+		engine_unflushed_recount(engine);
 		engine_deletions_flushed(engine);
 		engine_levels_flushed(engine, engine->flushing_bytes);
 	}

@@ -224,6 +224,8 @@ void engine_counters_stop(rocksdb_perfcontext_t *counters);
 void engine_grown(struct engine *engine, size_t size);
 /* The engine begins anew with an empty memtable. Under shared->lock. */
 void engine_memtable_gone(struct engine *engine);
+/* After RocksDB may have written more rows to files than `flushing_bytes` counted. Takes the shared lock. */
+void engine_unflushed_recount(struct engine *engine);
 /* There is no room for `size` bytes and a reserve. */
 bool engine_disk_short(const struct engine_shared *shared, uint64_t size);
 /* Reads the applied position of an instance; 0, 0 when it has none. */

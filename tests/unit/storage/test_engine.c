@@ -129,6 +129,33 @@ static void size_is_of_the_rows(void **state)
 	engine_close(engine);
 }
 
+/* A compaction writes the memtable too, and a flush may take rows that were applied after it began. */
+static void size_counts_each_row_once(void **state)
+{
+	(void)state;
+	enum { ROWS = 50, SIZE = 15000 };
+	struct engine *engine = open_engine(1, true);
+	struct prng prng;
+	char value[SIZE + 1] = { 0 };
+	uint64_t flushed;
+	prng_seed(&prng, 7);
+	for (uint64_t i = 1; i <= 2 * ROWS; i++) {
+		for (unsigned j = 0; j < SIZE; j++)
+			value[j] = (char)(1 + prng_below(&prng, 255));
+		put(engine, (char[]){ (char)i, 0 }, value, i);
+		if (i != ROWS)
+			continue;
+		assert_int_equal(engine_compact_begin(engine), STATUS_OK);
+		assert_int_equal(engine_compact_run(engine), STATUS_OK);
+		engine_compact_end(engine);
+		assert_true(size_about(engine, ROWS * SIZE));
+		assert_int_equal(engine_flush_begin(engine), STATUS_OK);
+	}
+	assert_int_equal(engine_flush_end(engine, engine_flush_run(engine), &flushed), STATUS_OK);
+	assert_true(size_about(engine, 2 * ROWS * SIZE));
+	engine_close(engine);
+}
+
 static void rows_and_position(void **state)
 {
 	(void)state;
@@ -613,6 +640,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(size_is_of_the_rows, setup, teardown),
+		cmocka_unit_test_setup_teardown(size_counts_each_row_once, setup, teardown),
 		cmocka_unit_test_setup_teardown(rows_and_position, setup, teardown),
 		cmocka_unit_test_setup_teardown(iterators, setup, teardown),
 		cmocka_unit_test_setup_teardown(snapshot_round_trip, setup, teardown),
