@@ -64,6 +64,11 @@ bool driver_has_applied(const struct driver *driver, const struct command *write
 	return session_outcome(driver, write, false, outcome);
 }
 
+bool driver_write_is_stale(const struct driver *driver, const struct command *write)
+{
+	return write->map_epoch < driver->write_epoch && txn_step_kind(write->txn_step) < TXN_STEP_COMMIT;
+}
+
 enum status driver_screen_forward(const struct driver *driver, const struct command *write)
 {
 	const struct driver_owner *owner = driver->owner;
@@ -77,9 +82,6 @@ enum status driver_screen_forward(const struct driver *driver, const struct comm
 			       ? STATUS_UNKNOWN_OUTCOME
 			       : STATUS_OK;
 	}
-	/* Another copy may have been applied in the shard that the keys have moved to. A subject's marker has moved
-	 * too, so its guard proves nothing here. */
-	const bool stale = write->map_epoch < driver->write_epoch;
-
-	return stale && txn_step_kind(write->txn_step) < TXN_STEP_COMMIT ? STATUS_STALE_MAP : STATUS_OK;
+	/* Another copy may have been applied in the shard that the keys have moved to. */
+	return driver_write_is_stale(driver, write) ? STATUS_STALE_MAP : STATUS_OK;
 }

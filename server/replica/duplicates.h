@@ -11,6 +11,8 @@ bool driver_recorded_outcome(const struct driver *driver, const struct command *
 /* True if this is another copy of an applied write, or one that its client has finished with. `outcome` is then what
  * applying it would give, and may borrow from `write`. */
 bool driver_has_applied(const struct driver *driver, const struct command *write, struct driver_outcome *outcome);
+/* True if the write was routed by a map from before the last move, so that it cannot take effect here. */
+bool driver_write_is_stale(const struct driver *driver, const struct command *write);
 /* At the leader: OK if a forwarded write may enter the log, or else the refusal. UNKNOWN_OUTCOME tells the origin to
  * wait until driver_has_applied() is true there as well. */
 enum status driver_screen_forward(const struct driver *driver, const struct command *write) MUST;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "replication/group/hlc.h"
+#include "server/replica/duplicates.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/marker_slot.h"
 #include "wire/command_keys.h"
@@ -251,6 +252,14 @@ static enum status screen_guard(struct driver *driver, const struct command_guar
 	return status == STATUS_OK && row.version != guard->version ? STATUS_NOT_HOME : status;
 }
 
+static bool queued_is_stale(const struct driver *driver, uint32_t position)
+{
+	const struct bytes body = buffer_bytes(driver->proposals.about[driver->proposals.begin + position].body);
+	struct command write;
+
+	return command_decode(body, &write) == STATUS_OK && driver_write_is_stale(driver, &write);
+}
+
 uint32_t markers_screen(struct driver *driver, uint32_t count, struct node_time time, enum status *refusal)
 {
 	struct command_guard guard;
@@ -266,10 +275,13 @@ uint32_t markers_screen(struct driver *driver, uint32_t count, struct node_time 
 			return passed;
 		ready = true;
 		status = driver_rows_whole(driver) ? screen_guard(driver, &guard, time) : STATUS_CLOSED;
+		/* The marker may be absent only because it has moved to another shard. */
+		if (status == STATUS_OK && guard.version == 0 && queued_is_stale(driver, passed))
+			status = STATUS_STALE_MAP;
 		if (status != STATUS_OK)
 			break;
 	}
 	if (passed == 0 && (status != STATUS_BUSY || !load_start(driver, count)))
-		*refusal = status == STATUS_NOT_HOME ? status : STATUS_BUSY;
+		*refusal = status == STATUS_NOT_HOME || status == STATUS_STALE_MAP ? status : STATUS_BUSY;
 	return passed;
 }

@@ -201,6 +201,16 @@ static void assert_reads_held_by(struct command command)
 	assert_int_equal(status_of(write), STATUS_OK);
 }
 
+static void test_a_claim_from_before_a_move(void **state)
+{
+	const struct command unfence = { .kind = COMMAND_UNFENCE, .operation = 1, .map_epoch = 9 };
+
+	(void)state;
+	assert_int_equal(commit(&cluster, &unfence).status, STATUS_OK);
+	assert_int_equal(status_of(submit(leader(), claim("s/1/late", 0))), STATUS_STALE_MAP);
+	assert_false(is_logged(leader(), "s/1/late"));
+}
+
 static void test_reads_wait_for_the_marker(void **state)
 {
 	(void)state;
@@ -255,6 +265,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_claim_must_precede_its_deadline, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_stale_write_stays_out_of_the_log, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_new_leader_applies_before_it_checks, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_claim_from_before_a_move, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_reads_wait_for_the_marker, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_range_fence_goes_by_the_subject, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_copied_rows_keep_their_versions, setup, teardown),
