@@ -301,8 +301,11 @@ void driver_received(struct driver *driver, uint64_t from_node, const struct mes
 		driver_install_note_append(driver, message);
 		group_received(driver, message, time);
 		break;
-	case MESSAGE_APPEND_REPLY:
 	case MESSAGE_VOTE:
+		reseed_note_candidate(driver, message);
+		group_received(driver, message, time);
+		break;
+	case MESSAGE_APPEND_REPLY:
 	case MESSAGE_VOTE_REPLY:
 	case MESSAGE_TIMEOUT_NOW:
 	case MESSAGE_READ_INDEX:

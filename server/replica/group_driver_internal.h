@@ -169,9 +169,11 @@ struct reseeding {
 	bool mended;	 /* it is replaced, and the group does not know yet */
 	uint64_t ask_ns; /* next round */
 	uint32_t rounds,
-		all_damaged; /* made so far; the last ones in a row in which every other copy was damaged too */
-	uint32_t unanswered_rounds;
-	bool caretaker; /* It was allowed to campaign. If it leads, its owner sees no leader. */
+		all_damaged;	     /* made so far; the last ones in a row in which every other copy was damaged too */
+	uint64_t candidate_until_ns; /* An intact copy that this log can bring up to date has asked for a vote. */
+	uint32_t leaderless_rounds;
+	member_set probed; /* In this round, by reseed_probes_instead(). */
+	bool caretaker;	   /* It was allowed to campaign. If it leads, its owner sees no leader. */
 };
 
 struct recovered {
@@ -452,6 +454,8 @@ void reseed_ended(struct driver *driver);
 void reseed_settle(struct driver *driver);
 void driver_reseed_expired(struct driver *driver, struct node_time time);
 uint64_t driver_reseed_deadline(const struct driver *driver);
+void reseed_note_candidate(struct driver *driver, const struct message *vote);
+bool reseed_probes_instead(struct driver *driver, uint64_t replica);
 bool driver_may_reseed(const struct driver *driver, uint64_t replica);
 void driver_reseed_asked(struct driver *driver, uint64_t replica, struct node_time time);
 

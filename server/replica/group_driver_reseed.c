@@ -185,20 +185,45 @@ static void ask(struct driver *driver, struct node_time time)
 	driver_send(driver, message.to, &message);
 }
 
-/* If this replica's vote is needed and its log is the newest, no other can be elected. So after a long time without a
- * snapshot it may campaign as a caretaker, which only replicates its log and hands over. That log must have an entry,
- * since the new term's first version must be above all earlier ones and the engine cannot tell them. */
-static void campaign_if_unanswered(struct driver *driver)
+static uint64_t log_base(const struct driver *driver)
+{
+	return group_status(driver->group, driver->now_ns).first - 1;
+}
+
+void reseed_note_candidate(struct driver *driver, const struct message *vote)
+{
+	if (driver->reseed.running && vote->vote.last_index >= log_base(driver) &&
+		!driver_peer_damaged(driver, vote->from, driver->now_ns))
+		driver->reseed.candidate_until_ns = driver->now_ns + HEARD_ROUNDS * round_ns(driver);
+}
+
+/* If this replica's vote is needed and its log is the newest, no other can be elected. So when an intact copy has
+ * campaigned in vain for long, this one campaigns as a caretaker, which only replicates its log and hands over. That
+ * log must have an entry, since the new term's first version must exceed all earlier ones and the engine cannot tell
+ * them. */
+static void campaign_if_needed(struct driver *driver)
 {
 	struct reseeding *reseed = &driver->reseed;
-	if (driver->leads || driver->snapshots.in || group_last_position(driver->group).index <= driver->trimmed) {
-		if (reseed->unanswered_rounds >= CARETAKER_ROUNDS)
+	if (driver->leads || driver->now_ns >= reseed->candidate_until_ns ||
+		group_last_position(driver->group).index == log_base(driver)) {
+		if (reseed->leaderless_rounds >= CARETAKER_ROUNDS)
 			group_set_damaged(driver->group, true);
-		reseed->unanswered_rounds = 0;
-	} else if (++reseed->unanswered_rounds == CARETAKER_ROUNDS) {
+		reseed->leaderless_rounds = 0;
+	} else if (++reseed->leaderless_rounds == CARETAKER_ROUNDS) {
 		reseed->caretaker = true;
 		group_set_damaged(driver->group, false);
 	}
+}
+
+/* A follower with a conflicting tail reports less than it has. Without a snapshot to send, try the oldest entry. */
+bool reseed_probes_instead(struct driver *driver, uint64_t replica)
+{
+	const int at = membership_find(members_of(driver), replica);
+	if (!driver->reseed.running || at < 0 || (driver->reseed.probed >> at & 1))
+		return false;
+	driver->reseed.probed |= (member_set)1 << at;
+	group_snapshot_sent(driver->group, replica, log_base(driver), true);
+	return true;
 }
 
 void driver_reseed_expired(struct driver *driver, struct node_time time)
@@ -213,7 +238,8 @@ void driver_reseed_expired(struct driver *driver, struct node_time time)
 	}
 	reseed->ask_ns = time.now_ns + round_ns(driver);
 	ask(driver, time);
-	campaign_if_unanswered(driver);
+	campaign_if_needed(driver);
+	reseed->probed = 0;
 	if (driver->leads && reseed->rounds % TRANSFER_ROUNDS == 0)
 		hand_over(driver, time);
 	reseed->rounds++;

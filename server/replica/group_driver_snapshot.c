@@ -292,7 +292,7 @@ static bool may_receive(const struct driver *driver, uint64_t replica)
 void driver_snapshot_start(struct driver *driver, uint64_t to, struct node_time time)
 {
 	assert(to != 0);
-	if (!driver->leads)
+	if (!driver->leads || reseed_probes_instead(driver, to))
 		return;
 	driver->now_ns = time.now_ns;
 	struct snapshot_out *out = out_find(driver, to);

@@ -66,7 +66,7 @@ static void replacement_free(struct driver *driver)
 }
 
 /* A witness has no rows. It writes the snapshot's position and membership as if it had applied them. Returns false
- * without failing the driver if the disk is full. */
+ * without failing the driver if the disk is full before that write. */
 static bool replace_position(struct driver *driver, const struct received_snapshot *snapshot, struct node_time time)
 {
 	uint64_t flushed = 0;

@@ -194,8 +194,9 @@ static void test_it_neither_reads_nor_leads(void **state)
 	damage(node, replica_of(bad, SLOT_SHARD), "*.sst");
 	read_all(bad);
 	uint64_t term = status_of(bad).term;
-	cluster_run(&cluster, 5000);
+	cluster_run(&cluster, 20000);
 	assert_int_equal(status_of(bad).term, term);
+	assert_int_equal(status_of(bad).role, GROUP_FOLLOWER);
 	uint64_t token = token_next(&cluster);
 	driver_read(node->drivers[SLOT_SHARD], token, cluster.time);
 	assert_int_equal(await(&cluster, token)->outcome.status, STATUS_NOT_LEADER);
@@ -204,6 +205,15 @@ static void test_it_neither_reads_nor_leads(void **state)
 		cluster.nodes[id].cut = false;
 	assert_converged(&cluster, SLOT_SHARD);
 	assert_there(bad, "x", 60);
+}
+
+static void assert_hands_over(uint64_t bad, uint64_t successor)
+{
+	for (unsigned i = 0; i < 3000 && !driver_leads(cluster.nodes[successor].drivers[SLOT_SHARD]); i++) {
+		cluster_run(&cluster, 10);
+		assert_false(driver_leads(cluster.nodes[bad].drivers[SLOT_SHARD]));
+	}
+	assert_true(driver_leads(cluster.nodes[successor].drivers[SLOT_SHARD]));
 }
 
 /* The leader is gone, and the intact survivor lacks committed entries. */
@@ -225,11 +235,7 @@ static void newest_log_is_damaged(bool restarts)
 	else
 		read_all(bad);
 	node_start(&cluster.nodes[behind]);
-	for (unsigned i = 0; i < 3000 && !driver_leads(cluster.nodes[behind].drivers[SLOT_SHARD]); i++) {
-		cluster_run(&cluster, 10);
-		assert_false(driver_leads(node->drivers[SLOT_SHARD]));
-	}
-	assert_true(driver_leads(cluster.nodes[behind].drivers[SLOT_SHARD]));
+	assert_hands_over(bad, behind);
 	write_some("z", 5);
 	node_start(&cluster.nodes[leader]);
 	assert_converged(&cluster, SLOT_SHARD);
@@ -247,6 +253,31 @@ static void test_the_same_after_a_restart(void **state)
 {
 	(void)state;
 	newest_log_is_damaged(true);
+}
+
+static void test_the_successor_has_a_conflicting_tail(void **state)
+{
+	(void)state;
+	write_some("x", 60);
+	cluster_run(&cluster, 1000);
+	const uint64_t old = cluster_leader(&cluster, SLOT_SHARD);
+	const struct command lost = put("lost", "v");
+	flush_shard(&cluster.nodes[old % 3 + 1], 0);
+	flush_shard(&cluster.nodes[(old + 1) % 3 + 1], 0);
+	cluster.nodes[old].cut = true;
+	(void)propose(&cluster, old, &lost);
+	cluster_run(&cluster, 100);
+	node_stop(&cluster.nodes[old], false);
+	cluster.nodes[old].cut = false;
+	write_some("y", 20);
+	const uint64_t leader = cluster_leader(&cluster, SLOT_SHARD), bad = 6 - old - leader;
+	node_stop(&cluster.nodes[leader], false);
+	damage(&cluster.nodes[bad], replica_of(bad, SLOT_SHARD), "*.sst");
+	read_all(bad);
+	node_start(&cluster.nodes[old]);
+	assert_hands_over(bad, old);
+	cluster_run(&cluster, 5000);
+	assert_there(bad, "y", 20);
 }
 
 /* Two of three are damaged at once: the third has it all. */
@@ -343,6 +374,7 @@ int main(void)
 		TEST(test_it_neither_reads_nor_leads),
 		TEST(test_the_newest_log_is_on_the_damaged_copy),
 		TEST(test_the_same_after_a_restart),
+		TEST(test_the_successor_has_a_conflicting_tail),
 		TEST(test_two_of_three),
 		TEST(test_every_copy),
 		TEST(test_meta),
