@@ -35,10 +35,11 @@ static enum status write_batch(struct engine *engine)
 	for (size_t i = 0; i < count; i++)
 		engine_row_put(batch, rows[i]);
 	engine_position_put(batch, engine->transit.index, engine->transit.term);
-	free((void *)rows);
 	rocksdb_set_perf_level(rocksdb_disable); /* Otherwise this thread counts every key comparison. */
 	rocksdb_write(engine->transit.db, engine->shared->write, batch, &message);
 	rocksdb_writebatch_destroy(batch);
+	rows_prefetch_sealed(rows, count);
+	free((void *)rows);
 	return message != NULL ? engine_failed(engine, message) : STATUS_OK;
 }
 

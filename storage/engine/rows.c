@@ -290,6 +290,14 @@ void rows_sort_sealed(const struct rows_ahead *ahead, struct row **sorted)
 	qsort(sorted, count, sizeof(struct row *), by_key);
 }
 
+void rows_prefetch_sealed(struct row *const *sorted, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		prefetch(sorted[i], sizeof(struct row) + 1);
+	for (size_t i = 0; i < count; i++)
+		prefetch(sorted[i]->value, sizeof(struct buffer));
+}
+
 void rows_handed_over(struct rows *rows, struct rows_ahead *ahead)
 {
 	LIST_EACH_SAFE(link, &ahead->sealed)

@@ -81,6 +81,8 @@ void rows_put(struct rows *rows, struct rows_ahead *ahead, struct list *batch);
 void rows_seal(struct rows_ahead *ahead);
 /* The sealed rows were handed over. */
 void rows_handed_over(struct rows *rows, struct rows_ahead *ahead);
+/* Loads what rows_handed_over() reads, whose list would wait for one cache miss after another. Needs no lock. */
+void rows_prefetch_sealed(struct row *const *sorted, size_t count);
 /* Takes over what was read of RocksDB when so many were `written`: what came since may have changed it. */
 void rows_keep(struct rows *rows, const struct rows_ahead *ahead, struct row *row, uint64_t written);
 /* The tagged keys are being written directly to RocksDB, so neither cached rows nor reads in progress may be kept. */
