@@ -75,6 +75,7 @@ struct connection {
 	void (*detached)(struct connection *connection, void *arg); /* Set while it waits to leave its loop. */
 	struct bytes payload;					    /* Of the message being delivered. */
 	struct compact_table *compact_in, *compact_out;		    /* NULL: no compact frames in that direction. */
+	bool to_client;						    /* Set with compact_out. */
 	struct connection_traffic traffic;
 	struct coalescer coalescer;
 	int64_t expires_s; /* the other side's certificate; wall clock */
@@ -425,6 +426,15 @@ static enum status encode(struct connection *connection, const struct message *m
 	return STATUS_OK;
 }
 
+/* A client in this region that pipelines its requests is limited by CPU time, and its bytes cross no region. */
+static bool compact_pays_off(const struct connection *connection)
+{
+	enum { PIPELINED_BYTES = 256 };
+
+	return connection->compact_out && (connection->options.compress || !connection->to_client ||
+						  array_size(&connection->out) < PIPELINED_BYTES);
+}
+
 static bool write_is_deferred(struct connection *connection)
 {
 	return connection->options.coalesce && !connection->turn_wanted &&
@@ -438,7 +448,7 @@ enum status connection_send(struct connection *connection, const struct message 
 		return STATUS_CLOSED;
 	if (connection_output_size(connection) >= connection->options.output_size_max)
 		return STATUS_BUSY;
-	enum status status = connection->compact_out ? encode_compact(connection, message) : STATUS_TOO_LARGE;
+	enum status status = compact_pays_off(connection) ? encode_compact(connection, message) : STATUS_TOO_LARGE;
 	if (status == STATUS_TOO_LARGE)
 		status = encode(connection, message, connection->options.compress);
 	if (status != STATUS_OK)
@@ -941,6 +951,7 @@ enum status connection_accept_compact(struct connection *connection)
 
 enum status connection_send_compact(struct connection *connection)
 {
+	connection->to_client = connection_alpn(connection) != TLS_ALPN_PEER;
 	return new_compact_table(connection, &connection->compact_out);
 }
 

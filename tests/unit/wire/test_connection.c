@@ -533,6 +533,7 @@ static void compact_frames_mix_with_others_and_with_refusals(void **state)
 	UNTIL(client.established && server.established);
 	assert_int_equal(connection_accept_compact(server.connection), STATUS_OK);
 	assert_int_equal(connection_send_compact(client.connection), STATUS_OK);
+	connection_set_compress(client.connection, true); /* As between regions. */
 	for (uint64_t request = 1; request <= 600; request++) {
 		const size_t size = request % 50 == 0 ? sizeof(detail) : request % 50 < 40 ? 500 : 0;
 		const struct message reply = { .kind = MESSAGE_REPLY,
@@ -554,6 +555,32 @@ static void compact_frames_mix_with_others_and_with_refusals(void **state)
 	assert_false(server.closed);
 	assert_true(refused > 10);
 	assert_int_equal(connection_traffic(server.connection).received, connection_traffic(client.connection).sent);
+	finish(&client, &server);
+}
+
+static uint64_t reply_size(struct connection *connection, uint64_t request)
+{
+	const uint64_t before = connection_traffic(connection).sent;
+	assert_int_equal(
+		connection_send(connection, &(struct message){ .kind = MESSAGE_REPLY, .request = request }), STATUS_OK);
+	return connection_traffic(connection).sent - before;
+}
+
+static void a_local_pipeline_gets_ordinary_frames(void **state)
+{
+	(void)state;
+	struct side client, server;
+	connect_sides(&client, options_of(&client, false), &server, options_of(&server, true));
+	UNTIL(client.established && server.established);
+	assert_int_equal(connection_accept_compact(client.connection), STATUS_OK);
+	assert_int_equal(connection_send_compact(server.connection), STATUS_OK);
+	for (uint64_t request = 1; request < 100; request++)
+		(void)reply_size(server.connection, request);
+	assert_true(reply_size(server.connection, 100) > 50);
+	UNTIL(client.received == 100 || client.closed);
+	assert_in_range(reply_size(server.connection, 101), 1, 20);
+	UNTIL(client.received == 101 || client.closed);
+	assert_false(client.closed);
 	finish(&client, &server);
 }
 
@@ -736,6 +763,7 @@ int main(void)
 		cmocka_unit_test(a_wrong_certificate_closes_with_its_reason),
 		cmocka_unit_test(a_wrong_form_closes_with_its_reason),
 		cmocka_unit_test(compact_frames_mix_with_others_and_with_refusals),
+		cmocka_unit_test(a_local_pipeline_gets_ordinary_frames),
 		cmocka_unit_test(wrong_frames_close),
 		cmocka_unit_test(a_dial_that_fails_says_why),
 		cmocka_unit_test(names_are_looked_up),
