@@ -105,6 +105,9 @@ bool sweep_plan(const struct cluster_map *map, const struct map_operation *opera
 	} else if (operation->kind == OPERATION_BINDING && !operation->exact) {
 		step->prefix = bytes_of(operation->prefix, operation->prefix_size);
 		keep_nested_bindings(map, shard->policy, step);
+		/* M18: a member of a batch may lie inside a kept prefix. */
+		if (operation->batch_size > 1 && step->kept_prefix_count > 0)
+			return false;
 	} else {
 		return false;
 	}

@@ -261,6 +261,27 @@ static void test_a_plan_never_selects_keys_that_live_in_the_shard(void **state)
 	assert_false(sweep_plan(&map, &rebind, &shard, &step));
 }
 
+static void test_a_batch_leaves_nothing_under_a_kept_prefix(void **state)
+{
+	(void)state;
+	static struct map_binding bindings[4];
+	static struct cluster_map map = { .bindings = bindings, .binding_count = 4 };
+	static const struct map_operation batch = {
+		.kind = OPERATION_BINDING, .prefix = "p/", .prefix_size = 2, .batch_size = 2
+	};
+	const struct map_shard shard = { .policy = SOURCE, .hash_last = UINT64_MAX };
+	struct sweep_step step;
+
+	bindings[0] = binding_of("p/kept/moved/", TARGET);
+	bindings[1] = binding_of("p/moved/", TARGET);
+	bindings[2] = binding_of("p/kept/", SOURCE);
+	bindings[3] = binding_of("", TARGET);
+	assert_false(sweep_plan(&map, &batch, &shard, &step));
+	bindings[2].policy = TARGET;
+	assert_true(sweep_plan(&map, &batch, &shard, &step));
+	assert_true(sweep_selects(&step, bytes_text("p/kept/moved/a"), map.hash_secret));
+}
+
 static void test_a_range_sweep_hashes_subjects_as_the_map_does(void **state)
 {
 	(void)state;
@@ -309,6 +330,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_late_step_spares_keys_that_came_back, setup, teardown),
 		cmocka_unit_test(test_a_malformed_step_is_not_a_command),
 		cmocka_unit_test(test_a_plan_never_selects_keys_that_live_in_the_shard),
+		cmocka_unit_test(test_a_batch_leaves_nothing_under_a_kept_prefix),
 		cmocka_unit_test(test_a_range_sweep_hashes_subjects_as_the_map_does),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
