@@ -609,8 +609,7 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 		return;
 	}
 	if (ended != STATUS_OK) {
-		node->failed = true;
-		node->io.fatal(node->io.arg, ended, "the journal could not be synced");
+		node_fail(node, ended, "the journal could not be synced");
 		return;
 	}
 	erasure_journal_flushed(node);

@@ -310,8 +310,7 @@ static void on_fatal(void *arg, struct driver *driver, enum status status, const
 	struct node *node = arg;
 
 	(void)driver;
-	node->failed = true;
-	node->io.fatal(node->io.arg, status, what);
+	node_fail(node, status, what);
 }
 
 static void on_watch(void *arg, uint64_t peer, bool watch)
@@ -625,7 +624,7 @@ void node_unhost(struct node *node, struct hosted *hosted)
 	log_info("replica removed", LOG_H("group", group), LOG_U("replica", replica),
 		LOG_S("status", status_name(status)));
 	if (status != STATUS_OK) {
-		node->io.fatal(node->io.arg, status, "a removed replica's files could not be deleted");
+		node_fail(node, status, "a removed replica's files could not be deleted");
 		return;
 	}
 	node_ledger_removed(node, group, replica);

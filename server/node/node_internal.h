@@ -20,7 +20,8 @@ struct node {
 	size_t addresses_size;
 	struct identity identity;
 	struct identity_lock *lock;
-	bool running; /* admitted: journal, engines, meta's replica exist */
+	bool running;		 /* admitted: journal, engines, meta's replica exist */
+	uint64_t interrupted_id; /* Its ID in a join or `cluster init` that stopped early; 0 if none did. */
 	uint64_t boot;
 	struct data_keys *data_keys;
 	struct journal *journal;

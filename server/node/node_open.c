@@ -475,6 +475,7 @@ static void unbegin(struct node *node)
 	engine_shared_close(node->engines);
 	node->journal = NULL;
 	node->engines = NULL;
+	node->interrupted_id = node->identity.node;
 	node->identity.node = 0;
 	node->running = false;
 }
@@ -660,17 +661,17 @@ enum status node_joined(struct node *node, const struct message *message, struct
 	node->identity.node = own->id;
 	memcpy(node->identity.cluster, node->bootstrap_map->cluster, 16);
 	status = node_begin(node, why);
-	if (status != STATUS_OK) { /* Services and engines are half open, so the node cannot try again. */
-		node_fail(node, status, *why);
-		return status;
-	}
-	if (node->meta == NULL) {
+	if (status == STATUS_OK && node->meta == NULL) {
 		status = node_host(node, META_GROUP, own->meta_replica, false, 0, NULL);
 		*why = "meta's replica could not be created";
 	}
+	if (status != STATUS_OK) { /* Services and engines are half open, so only a restart can try again. */
+		node_fail(node, status, *why);
+		return status;
+	}
 	node_map_noticed(node);
 	node_turn(node);
-	return status;
+	return STATUS_OK;
 }
 
 bool node_unmapped(const struct node *node)

@@ -9,6 +9,7 @@
 #include "server/node/control/attest.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/checkers.h"
+#include "tests/sim/disk_model.h"
 #include "tests/sim/signing.h"
 
 static struct {
@@ -65,8 +66,14 @@ void found_replied(struct world *world, unsigned client, const struct message *r
 			reply->reply.status != STATUS_OK)
 			return;
 		status = node_joined(node->node, reply, node_now(node), &why);
-		if (status != STATUS_OK)
+		if (status == STATUS_NO_SPACE && world->knobs.disk_full && !world->healing)
+			world_log(world, "node %u has no space to join: %s", node->slot, why);
+		else if (status != STATUS_OK)
 			world_fail(world, "node %u could not join: %s: %s", node->slot, status_name(status), why);
+		if (status != STATUS_OK) {
+			node_kick(node);
+			return;
+		}
 		node->id = node_id(node->node);
 		world_log(world, "node %u joined as %llu", node->slot, (unsigned long long)node->id);
 		for (unsigned i = 0; i < world->node_count; i++) {
@@ -321,6 +328,29 @@ static bool fail_change(struct world *world, const char *what, enum status statu
 	return false;
 }
 
+/* The disk is too full for an engine, or the power fails before the first change is durable. */
+static void interrupt_init(struct world *world, const struct change *change)
+{
+	const struct message request = { .kind = MESSAGE_ADMIN,
+		.request = ++admin.request_last,
+		.admin = { bytes_text("cluster.init"), encode(change), 1000 } };
+	struct world_node *first = &world->nodes[0];
+	const uint64_t end_ns = world->now_ns + WORLD_SECOND;
+
+	if (world->seed % 2 == 0)
+		disk_model_quota(first->dir, 1 << 20);
+	world_request(world, ADMIN_CLIENT, 0, &world->admin, 0, &request);
+	while (first->node != NULL && node_id(first->node) == 0 && world->now_ns < end_ns)
+		if (!world_run_until(world, world->now_ns + 10000))
+			return;
+	disk_model_quota(first->dir, UINT64_MAX);
+	if (first->node != NULL) {
+		node_crash(world, 0, true);
+		node_start(world, 0);
+	}
+	world_run_until(world, end_ns);
+}
+
 bool found_nodes(struct world *world)
 {
 	static struct change change;
@@ -337,6 +367,8 @@ bool found_nodes(struct world *world)
 	change.kind = CHANGE_INIT;
 	strcpy(change.name, "sim");
 	found_region(&change.region, 0);
+	if (world->knobs.init_interrupted)
+		interrupt_init(world, &change);
 	if (!ask(world, 0, "cluster.init", encode(&change), 10 * (uint64_t)WORLD_SECOND) || admin.status != STATUS_OK)
 		return fail_change(world, "init", admin.status);
 	world->nodes[0].id = node_id(world->nodes[0].node);

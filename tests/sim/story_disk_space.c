@@ -8,7 +8,9 @@
 #include "storage/journal/journal_limit.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/disk_model.h"
+#include "tests/sim/drains.h"
 #include "tests/sim/engine_model.h"
+#include "tests/sim/found.h"
 #include "tests/sim/load.h"
 
 enum { MIB = 1 << 20, SMALL_DISK = 24 * MIB, LARGE_DISK = 256 * MIB };
@@ -212,11 +214,53 @@ static void play_filled_witness(struct world *world)
 		world_fail(world, "node %u has no witness: the run does not count", slot);
 }
 
+static void replaceable(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->nodes_per_region = 2;
+	knobs->drains = knobs->disk_full = true;
+	knobs->init_interrupted = true;
+}
+
+static void offer_joins(struct world *world, unsigned seconds)
+{
+	for (unsigned i = 0; i < 2 * seconds; i++) {
+		found_joins(world);
+		story_wait_ms(world, 500);
+	}
+}
+
+/* The cluster admits a node, whose disk then fills. The seed chooses how many of its first files still fit. */
+static void play_filled_joiner(struct world *world)
+{
+	const struct world_node *node = &world->nodes[world->node_count - 1];
+
+	story_insist(world, CHANGE_NODE_STATE, node->id, NODE_DRAINING);
+	story_insist(world, CHANGE_NODE_REMOVE, node->id, 0);
+	for (unsigned i = 0; i < 60 && node->former_count == 0; i++) {
+		story_wait_ms(world, 1000);
+		drains_replace(world);
+	}
+	disk_model_quota(node->dir, UINT64_C(16) << world->seed * 7 % 20);
+	world->stats.faults++;
+	offer_joins(world, 10);
+	disk_model_quota(node->dir, UINT64_MAX);
+	offer_joins(world, 20);
+	if (node->former_count == 0)
+		world_fail(world, "node %u was not replaced: the run does not count", node->slot);
+	else if (node->node == NULL || node->id == 0)
+		world_fail(world, "node %u has space again and has not joined", node->slot);
+	else if (node->node->meta == NULL && !story_is_outside(world, node->slot))
+		world_fail(world, "node %u has space again and no replica of meta", node->slot);
+}
+
 static const struct scenario scenarios[] = {
 	{ "small-disks", "the log outgrows the disks while a follower and a backup target are down", backed_up,
 		play_small },
 	{ "filled-disks", "all nodes start on disks that another program has filled, twice", plain, play_filled },
 	{ "filled-witness", "a witness runs out of space as it installs a snapshot", witnessed, play_filled_witness },
+	{ "filled-joiner", "`cluster init` is interrupted, and a new node's disk fills as it joins", replaceable,
+		play_filled_joiner },
 	{ "filled-followers", "another program fills the disks of two copies out of three", plain,
 		play_filled_followers },
 };

@@ -1023,7 +1023,7 @@ void world_knobs_from_seed(struct world *world)
 	if (knobs->drains && knobs->nodes_per_region == 1)
 		knobs->nodes_per_region = 2; /* or there is hardly a place to go to */
 	if (knobs->drains)
-		knobs->disk_full = false; /* who is admitted on a full disk is in the map, and never comes */
+		knobs->disk_full = false; /* The scenarios filled-joiner and split-crowded combine the two. */
 	knobs->lives = prng_below(&prng, 2) == 0;
 	knobs->txns = prng_below(&prng, 3) == 0;
 	knobs->watched = prng_below(&prng, 3) == 0;

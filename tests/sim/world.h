@@ -64,6 +64,7 @@ struct world_knobs {
 	uint64_t job_late_us;	/* so late at most a node hears that a blocking job has run */
 	unsigned cold;		/* one read in so many misses an engine's cache and blocks; 0: none */
 	/* fault classes in force in this run */
+	bool init_interrupted; /* The first `cluster init` fails, and is repeated. */
 	bool crashes, power_cuts, all_power_cut, partitions, one_way, pauses, clock_jumps, disk_slow, disk_full, moves,
 		transfers, bindings, bit_flips, splits, compactions, overlap, congestion, damages;
 	bool witness;	     /* the EU's policy: two copies, and a witness outside */

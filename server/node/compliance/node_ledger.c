@@ -257,8 +257,7 @@ static void fail(struct node *node, enum status status)
 {
 	if (node->failed)
 		return;
-	node->failed = true;
-	node->io.fatal(node->io.arg, status, "the ledger could not be written");
+	node_fail(node, status, "the ledger could not be written");
 }
 
 /* BUSY: too much waits for the disk, nothing was taken. */
@@ -459,7 +458,6 @@ static void record_if_missing(struct node *node, uint64_t group, uint64_t replic
 
 /* A crash came between a replica's files and its record: what is on the disk is true, and the record says that it was
  * found so. A replica without any record of its creation cannot come about by that; an audit asks about it. */
-/* Records where the replicas on the disk differ from those in the ledger. */
 static enum status node_ledger_reconcile(struct node *node, const char **why)
 {
 	struct node_ledger *ledger = node->ledger;
@@ -517,6 +515,12 @@ enum status node_ledger_host(struct node *node, uint64_t group, uint64_t replica
 		.policy = policy };
 	enum status status = STATUS_OK;
 
+	if (recorded != NULL && recorded->unmade && group == META_GROUP) {
+		/* A join or `cluster init` stopped before the replica held anything. The node cannot run without it, so
+		 * it cannot wait for the usual purge. */
+		append_fact(node, &(struct ledger_record){ .kind = LEDGER_PURGED, .shard = group, .replica = replica });
+		recorded = replica_find(ledger, group, replica);
+	}
 	if (recorded != NULL && recorded->gone) {
 		assert(recorded->unmade); /* ids of replicas are never given twice */
 		return STATUS_BUSY;	  /* a crash came before it was made: as soon as that is settled, it is */
@@ -831,8 +835,7 @@ static void kept_head_look(struct node *node)
 
 	if (own == NULL || node->failed || own->ledger.at.sequence <= ledger_durable(node->ledger->ledger).sequence)
 		return;
-	node->failed = true;
-	node->io.fatal(node->io.arg, STATUS_CORRUPT,
+	node_fail(node, STATUS_CORRUPT,
 		"the ledger is shorter than its signed head in meta: this data directory was rolled back");
 }
 

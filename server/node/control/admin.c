@@ -229,25 +229,52 @@ void admin_change_requested(struct node *node, const struct verb_call *call)
 /* --- birth of a cluster ---------------------------------------------------------------------------------------------
  */
 
+/* Whether an earlier `cluster init` on this node stopped before the first map. If its change is only waiting to be
+ * applied, meta refuses a second one. */
+static bool init_interrupted(const struct node *node)
+{
+	if (!node->running)
+		return node->interrupted_id == META_FIRST_NODE;
+	return node->identity.node == META_FIRST_NODE && node->identity.map_epoch == 0 && node->map->epoch == 0 &&
+	       !node->cluster_init->pending;
+}
+
+static enum status begin_as_first_node(struct node *node, const struct change *change, const char **why)
+{
+	const struct membership birth = { .count = 1,
+		.at = { { .replica = META_FIRST_REPLICA, .node = META_FIRST_NODE, .role_new = ROLE_VOTER } } };
+
+	memcpy(node->identity.cluster, change->cluster, sizeof(change->cluster));
+	node->identity.node = META_FIRST_NODE;
+	enum status status = encryption_admitted(node, change->node.features.newest, why);
+	if (status == STATUS_OK)
+		status = node_begin(node, why);
+	if (status != STATUS_OK)
+		return status;
+	*why = "cannot create the first meta replica; see the node's log";
+	return node_host(node, META_GROUP, META_FIRST_REPLICA, false, 0, &birth);
+}
+
 void cluster_init_requested(struct node *node, const struct verb_call *call)
 {
+	const bool repeated = init_interrupted(node);
+	const bool member = !repeated && (node->running || node->interrupted_id != 0);
 	struct change change;
-	struct membership birth;
 	const char *why = NULL;
 	void *memory;
 	enum status status;
 
-	if (!node->running && node->options.min_rules_sequence != 0) {
+	if (!member && node->options.min_rules_sequence != 0) {
 		verb_reply(node, call, STATUS_CONFLICT,
 			"a new cluster has no signed rules yet; remove min_rules_sequence from this node's "
 			"configuration");
 		return;
 	}
-	if (node->running || node->options.join) {
+	if (member || node->options.join) {
 		verb_reply(node, call, STATUS_CONFLICT,
-			node->running ? "this node already belongs to a cluster"
-				      : "this node is configured to join a cluster; run `cluster init` on a node "
-					"without `join`");
+			member ? "this node already belongs to a cluster"
+			       : "this node is configured to join a cluster; run `cluster init` on a node "
+				 "without `join`");
 		return;
 	}
 	status = admin_change_decode(call->body, &change, &memory);
@@ -289,24 +316,12 @@ void cluster_init_requested(struct node *node, const struct verb_call *call)
 	memcpy(change.node.issuer_spki_sha256, node->options.issuer_spki_sha256, 32);
 	change.node.features = feature_range_own;
 
-	memcpy(node->identity.cluster, change.cluster, 16);
-	node->identity.node = META_FIRST_NODE;
-	status = encryption_admitted(node, change.node.features.newest, &why);
-	if (status == STATUS_OK)
-		status = node_begin(node, &why);
-	if (status == STATUS_OK) {
-		memset(&birth, 0, sizeof(birth));
-		birth.count = 1;
-		birth.at[0] = (struct member){
-			.replica = META_FIRST_REPLICA, .node = META_FIRST_NODE, .role_new = ROLE_VOTER
-		};
-		status = node_host(node, META_GROUP, META_FIRST_REPLICA, false, 0, &birth);
-		why = "cannot create the first meta replica; see the node's log";
-	}
+	if (repeated) /* The journal and the ledger already carry this ID. */
+		memcpy(change.cluster, node->identity.cluster, sizeof(change.cluster));
+	status = node->running ? STATUS_OK : begin_as_first_node(node, &change, &why);
 	if (status != STATUS_OK) {
 		verb_reply(node, call, status, why);
-		node->failed = true;
-		node->io.fatal(node->io.arg, status, why);
+		node_fail(node, status, why);
 		return;
 	}
 	/* The only voter elects itself within the first event; the change is gathered until then. */

@@ -115,8 +115,7 @@ static void save(struct node *node)
 	gate->unsaved = status != STATUS_OK;
 	if (status == STATUS_OK || status == STATUS_NO_SPACE || status == STATUS_NO_MEMORY)
 		return;
-	node->failed = true;
-	node->io.fatal(node->io.arg, status, "cannot write the RULES file in the data directory");
+	node_fail(node, status, "cannot write the RULES file in the data directory");
 }
 
 static void forget(struct map_gate *gate)

@@ -358,8 +358,7 @@ static void outside_told(struct node *node, uint64_t from, const struct message 
 		return;
 	status = map_is_delta(reply->map) ? received_delta(node, reply->map) : received_map(node, reply->map);
 	if (status == STATUS_UNSUPPORTED) {
-		node->failed = true;
-		node->io.fatal(node->io.arg, status,
+		node_fail(node, status,
 			"this version is too old for the cluster's feature level; install the version that the other "
 			"nodes run");
 	} else if (status != STATUS_OK) {

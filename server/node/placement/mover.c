@@ -600,8 +600,7 @@ static bool identity_kept(struct node *node, const struct identity *before)
 		node->identity = *before;
 		return false;
 	}
-	node->failed = true;
-	node->io.fatal(node->io.arg, status, "cannot write the IDENTITY file in the data directory");
+	node_fail(node, status, "cannot write the IDENTITY file in the data directory");
 	return false;
 }
 
@@ -827,8 +826,7 @@ static void withdraw(struct node *node)
 
 	node->identity.map_epoch = IDENTITY_WITHDRAWN;
 	status = identity_store(node->data, &node->identity);
-	node->failed = true;
-	node->io.fatal(node->io.arg, status == STATUS_OK ? STATUS_DENIED : status,
+	node_fail(node, status == STATUS_OK ? STATUS_DENIED : status,
 		"this node was decommissioned; to add it again, start it with an empty data directory");
 }
 
