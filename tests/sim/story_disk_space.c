@@ -230,13 +230,18 @@ static void offer_joins(struct world *world, unsigned seconds)
 	}
 }
 
+static void decommission(struct world *world, const struct world_node *node)
+{
+	story_insist(world, CHANGE_NODE_STATE, node->id, NODE_DRAINING);
+	story_insist(world, CHANGE_NODE_REMOVE, node->id, 0);
+}
+
 /* The cluster admits a node, whose disk then fills. The seed chooses how many of its first files still fit. */
 static void play_filled_joiner(struct world *world)
 {
 	const struct world_node *node = &world->nodes[world->node_count - 1];
 
-	story_insist(world, CHANGE_NODE_STATE, node->id, NODE_DRAINING);
-	story_insist(world, CHANGE_NODE_REMOVE, node->id, 0);
+	decommission(world, node);
 	for (unsigned i = 0; i < 60 && node->former_count == 0; i++) {
 		story_wait_ms(world, 1000);
 		drains_replace(world);
@@ -252,6 +257,9 @@ static void play_filled_joiner(struct world *world)
 		world_fail(world, "node %u has space again and has not joined", node->slot);
 	else if (node->node->meta == NULL && !story_is_outside(world, node->slot))
 		world_fail(world, "node %u has space again and no replica of meta", node->slot);
+	decommission(world, node);
+	story_wait_ms(world, 30000);
+	story_check_stopped(world, node->slot);
 }
 
 static const struct scenario scenarios[] = {

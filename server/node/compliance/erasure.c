@@ -115,7 +115,7 @@ void erasure_take_gone(struct node *node)
 bool erasure_owed(const struct node *node)
 {
 	for (uint32_t i = 0; i < erasure_state(node)->owed.count; i++)
-		if (erasure_state(node)->owed.at[i].left)
+		if (erasure_pending(node, &erasure_state(node)->owed.at[i]))
 			return true;
 	return false;
 }
