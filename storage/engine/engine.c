@@ -257,6 +257,16 @@ static void join_shared(struct engine *engine)
 	pthread_mutex_unlock(&shared->lock);
 }
 
+/* RocksDB creates its first files in several steps. Without a table or a label, nothing was ever stored in them. */
+static bool never_stored(const struct engine *engine, const char *path)
+{
+	struct buffer *label;
+	uint64_t tables = 0;
+	const enum status status = engine_label_read(engine->shared, engine->id, &label);
+	buffer_unref(label);
+	return status == STATUS_NOT_FOUND && disk_list(path, count_table, &tables) == STATUS_OK && tables == 0;
+}
+
 static enum status db_of(struct engine *engine, bool create)
 {
 	char path[ENGINE_PATH_MAX];
@@ -267,7 +277,7 @@ static enum status db_of(struct engine *engine, bool create)
 	enum status status =
 		engine_db_open(engine->shared, engine, path, create ? ENGINE_NEW : ENGINE_EXISTS, &engine->db);
 	if (status != STATUS_OK)
-		return status;
+		return status == STATUS_CORRUPT && never_stored(engine, path) ? STATUS_NOT_FOUND : status;
 	uint64_t index, term;
 	status = create ? disk_sync_dir(engine->shared->dir) : engine_blobs_check_present(engine);
 	if (status == STATUS_OK)

@@ -66,7 +66,8 @@ enum status engine_remove(struct engine_shared *shared, uint64_t id) MUST;
  * *left: how many names are there still. */
 enum status engine_leftovers(struct engine_shared *shared, uint64_t id, uint64_t *left) MUST;
 
-/* create: CONFLICT if it exists. Otherwise NOT_FOUND if it does not. CORRUPT: it can not be opened. */
+/* create: CONFLICT if it exists. Otherwise NOT_FOUND if it does not, or if a crash cut its creation short, after which
+ * engine_remove deletes the remains. CORRUPT: it can not be opened. */
 enum status engine_open(struct engine_shared *shared, uint64_t id, bool create, struct engine **engine) MUST;
 /* For one that cannot be opened, or read: a handle at position 0 for which everything says CORRUPT until an install
  * takes its place. Its files stay until then. */

@@ -6,6 +6,7 @@
  *
  *   POWERCUT_DIR=dir            what is covered; required
  *   POWERCUT_FAIL_SYNC=k        the k-th sync of a file (from 1) fails with EIO, the next ones succeed
+ *   POWERCUT_KILL=1             the cut undoes nothing, like SIGKILL
  *   dir/.full exists            writes that make a file longer, and allocations, fail with ENOSPC
  *   dir/.cut exists             the cut
  *   dir/.cut-at holds "k"       syncs are listed on stderr, and the cut takes the place of the k-th (from 1)
@@ -277,6 +278,8 @@ static void undo(const struct change *change)
 /* Paths of notes follow their files, so that undoing finds them: newest first, each under the name of its time. */
 static void cut_with_lock(void)
 {
+	if (getenv("POWERCUT_KILL"))
+		_exit(137);
 	for (const struct change *change = newest; change; change = change->older)
 		undo(change);
 	_exit(137);

@@ -569,6 +569,25 @@ static void corruption_is_found(void **state)
 	free_chunks();
 }
 
+static void interrupted_creation_is_not_damage(void **state)
+{
+	(void)state;
+	struct engine *engine;
+	char path[400];
+	for (uint64_t id = 1; id <= 2; id++) {
+		engine = open_engine(id, true);
+		if (id == 2)
+			assert_int_equal(engine_label_write(shared, id, bytes_text("a replica")), STATUS_OK);
+		engine_close(engine);
+		snprintf(path, sizeof(path), "%s/%016x/CURRENT", shards, (unsigned)id);
+		assert_int_equal(remove(path), 0);
+	}
+	assert_int_equal(engine_open(shared, 2, false, &engine), STATUS_CORRUPT);
+	assert_int_equal(engine_open(shared, 1, false, &engine), STATUS_NOT_FOUND);
+	assert_int_equal(engine_remove(shared, 1), STATUS_OK);
+	engine_close(open_engine(1, true));
+}
+
 /* One that cannot be opened has a handle all the same, and is replaced through it. */
 static void opened_though_damaged(void **state)
 {
@@ -650,6 +669,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(flush_in_steps, setup, teardown),
 		cmocka_unit_test_setup_teardown(budget, setup, teardown),
 		cmocka_unit_test_setup_teardown(corruption_is_found, setup, teardown),
+		cmocka_unit_test_setup_teardown(interrupted_creation_is_not_damage, setup, teardown),
 		cmocka_unit_test_setup_teardown(opened_though_damaged, setup, teardown),
 		cmocka_unit_test_setup_teardown(labels, setup, teardown),
 	};
