@@ -1,6 +1,8 @@
 /* Scenarios for the in-place split (docs/internals/split.md). story_ranges.c mixes splits with other operations. */
 #include "tests/sim/story.h"
 
+#include <string.h>
+
 #include "policy/change.h"
 #include "policy/quorum.h"
 #include "server/node/compliance/erasure.h"
@@ -380,6 +382,36 @@ static void play_erased(struct world *world)
 	}
 }
 
+static void one_node_a_region(struct world_knobs *knobs)
+{
+	story_five_regions(knobs);
+	knobs->nodes_per_region = 1;
+	knobs->wide = false;
+	knobs->job_wait_us = 300000;
+}
+
+/* A node misses a split, and catches up just as the policy moves to the EU. The audit at the end checks its ledger. */
+static void play_late_and_moved(struct world *world)
+{
+	for (unsigned round = 0; round < 8 && !failed(world); round++) {
+		unsigned slot = 0;
+		struct split split;
+
+		while (strncmp(world_region_names[world->nodes[slot].region], "us-", 3) != 0)
+			slot++;
+		story_apply_world(world, false, 5);
+		story_wait_ms(world, 8000);
+		story_kill(world, slot, false);
+		story_wait_ms(world, 3000);
+		const bool done = begin_split(world, &split) && await_end(world, &split);
+		story_start(world, slot);
+		for (unsigned ms = 0; done && ms < 2000 && replica_at(world, slot, split.child) == NULL; ms++)
+			story_wait_ms(world, 1);
+		story_apply_world(world, true, 3);
+		story_wait_ms(world, 8000);
+	}
+}
+
 static const struct scenario scenarios[] = {
 	{ "split-in-place", "a split over a WAN sends no data and blocks keys for about a second at most",
 		wide_and_calm, play_in_place },
@@ -388,6 +420,8 @@ static const struct scenario scenarios[] = {
 	{ "split-crashes", "one node or all of them crash at each step of a split", slow_jobs, play_crashes },
 	{ "split-unlinked", "replicas cannot make a checkpoint for a split", story_calm, play_unlinked },
 	{ "split-accidents", "shards split while files are lost and disks rolled back", losing_state, faults_start },
+	{ "split-late-and-moved", "a replica reaches a split point after its policy has left the node",
+		one_node_a_region, play_late_and_moved },
 	{ "split-erased", "a new shard meets the erasure deadline of the files that it shares", erasing, play_erased },
 };
 const struct stories stories_split = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -6,6 +6,7 @@
 #include "policy/placement.h"
 #include "server/node/compliance/erasure.h"
 #include "server/node/compliance/node_ledger.h"
+#include "server/node/compliance/residency.h"
 #include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
 #include "server/node/core.h"
@@ -89,9 +90,17 @@ static void deliver_deferred(struct node *node, struct hosted *child)
 		driver_received(child->driver, progress->append.node, &message, node_time(node));
 }
 
+/* S8: a lagging replica can reach the split point after its policy has moved away from this node. */
+static bool may_store(const struct node *node, const struct hosted *parent)
+{
+	return residency_allows_peer(node_map_in_force(node), parent->policy, node_self(node));
+}
+
 /* Records in the ledger that keys pass between the two replicas. Returns true once both records are durable. */
 static bool record_transfer(struct node *node, uint64_t operation, struct hosted *parent, struct hosted *child)
 {
+	if (!may_store(node, parent))
+		return false;
 	struct keys_moved moved = { operation, child->group, child->policy, node_self(node), .sent = true };
 	const enum status sent = node_ledger_keys(node, parent, &moved);
 
@@ -113,7 +122,7 @@ static bool seed_child(struct node *node, const struct map_operation *operation,
 		return stage == SPLIT_NONE;
 	/* The map knows the first members only until the child reports others. */
 	if (shard == NULL || shard->policy != parent->policy || shard->membership_index != 0 ||
-		!placement_birth(map, shard, &members) ||
+		!may_store(node, parent) || !placement_birth(map, shard, &members) ||
 		map_replica_on(shard->replicas, shard->replica_count, node_self(node)) == NULL ||
 		(child != NULL && !driver_is_empty(child->driver))) {
 		driver_split_discard(parent->driver);
