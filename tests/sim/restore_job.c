@@ -58,9 +58,11 @@ static void take_answer(struct restore_job *job, struct restore_peer *peer, cons
 	}
 	if (peer->left_out || (flushes && reply->detail.size == 0))
 		return;
-	if (reply->detail.size != (flushes ? sizeof(peer->flush_start) : sizeof(peer->registration)))
+	const size_t size = flushes ? sizeof(peer->flush_start) : sizeof(peer->registration);
+
+	if (reply->detail.size < size || (reply->detail.size - size) % (2 * sizeof(uint64_t)) != 0)
 		abort();
-	memcpy(flushes ? peer->flush_start : peer->registration, reply->detail.data, reply->detail.size);
+	memcpy(flushes ? peer->flush_start : peer->registration, reply->detail.data, size);
 	peer->flushing = flushes;
 }
 

@@ -442,8 +442,8 @@ static int fail_job(const struct session *session, const struct restore_report *
 			"repair the target, or name an older backup from `domctl backup list`", "policy %s: %s", policy,
 			progress->cause);
 	if (progress->state == RESTORE_COMPLETE)
-		return fail(session->invocation, "DOM-B024", "today's rules refuse some of the keys",
-			"correct the rules, then run the restore again", "policy %s: %" PRIu64 " refused: %s", policy,
+		return fail(session->invocation, "DOM-B024", "some of the keys were refused",
+			"remove the cause, then run the restore again", "policy %s: %" PRIu64 " refused: %s", policy,
 			progress->counts[RESTORE_REFUSED], progress->cause);
 	return fail(session->invocation, "DOM-B024", "the restore did not finish",
 		"the keys that were written stay; run the restore again to add the rest", "policy %s: %s", policy,

@@ -334,7 +334,7 @@ const struct error_code error_codes[] = {
 		"A policy cannot be placed on these nodes, or a binding conflicts with an existing one. A\n"
 		"restore keeps the policies and bindings that exist, so apply your own first." },
 	{ "DOM-B024", EXIT_PARTIAL, "a restore is incomplete",
-		"It failed, was cancelled, has keys that today's rules refuse, or lacks a policy or changes\n"
+		"It failed, was cancelled, has keys that were refused, or lacks a policy or changes\n"
 		"that were asked for. What was written stays.\n"
 		"Running the same restore again writes only what is still missing." },
 	{ "DOM-B025", EXIT_CONFIRM, "it is unclear which cluster's history a restore should continue",

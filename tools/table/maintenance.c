@@ -37,7 +37,7 @@ FLAG(overwrite, "overwrite", 0, FLAG_SWITCH, NULL, "replace keys that differ; ne
 FLAG(relocate, "relocate", 0, FLAG_SWITCH, NULL,
 	"allow places that the backup's policies did not; needs --confirm CLUSTER");
 FLAG(ignore_lost_erasures, "ignore-lost-erasures", 0, FLAG_SWITCH, NULL,
-	"go on if the target has lost records of erasures; needs --confirm CLUSTER");
+	"go on if the target may lack records of erasures; needs --confirm CLUSTER");
 FLAG(restore_settings, "settings", 0, FLAG_TEXT, "MODE",
 	"keep: restore no settings; replace: discard this cluster's rights, with --confirm CLUSTER");
 FLAG(restore_rate, "rate", 0, FLAG_TEXT, "SIZE", "bytes per second for each policy (default: no limit)");

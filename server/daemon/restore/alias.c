@@ -45,7 +45,8 @@ static void add_call(
 	const struct restore_route index = { .policy = directory, .entries = true };
 	struct restore_alias *alias = batch->alias;
 
-	batch->ticket = directory == 0 && operation_is_write(request.operation) ? alias->text_ticket : writer->ticket;
+	batch->ticket =
+		directory == 0 && operation_is_write(request.operation) ? alias->text_ticket : writer->ticket.id;
 	dom_call *call = restore_start_call(writer, directory != 0 ? &index : &batch->route, batch->ticket, request);
 	if (call == NULL || !ARRAY_APPEND(alias->calls, alias->call_count, call)) {
 		restore_end_call(call);
@@ -252,7 +253,7 @@ enum status restore_alias_start(
 		restore_count_refused(writer, row, "%s", refusal);
 		return STATUS_OK;
 	}
-	struct restore_batch *batch = restore_batch_new(route, writer->ticket);
+	struct restore_batch *batch = restore_batch_new(route, writer->ticket.id);
 	struct restore_alias *alias =
 		batch != NULL && restore_batch_append(batch, row) ? calloc(1, sizeof(*alias)) : NULL;
 	if (alias == NULL) {
@@ -262,7 +263,7 @@ enum status restore_alias_start(
 	struct restore_cursor rows = restore_batch_rows(batch);
 	(void)restore_batch_next(&rows, &alias->row);
 	alias->directory = binding->directory;
-	alias->text_ticket = writer->ticket;
+	alias->text_ticket = writer->ticket.id;
 	alias->index_key_size =
 		alias_index_key(binding, alias_token(writer->map, alias_row_digest(row->key)), alias->index_key).size;
 	batch->alias = alias;

@@ -210,7 +210,7 @@ static dom_call *start_lease_step(struct restore_writer *writer, const struct up
 
 	pack_init(&parts, memory, sizeof(memory));
 	step(&parts, &(struct large_upload){ upload->key, upload->id, 0 });
-	return restore_start_call(writer, &upload->route, writer->ticket,
+	return restore_start_call(writer, &upload->route, writer->ticket.id,
 		(struct restore_call){
 			.operation = OPERATION_TXN, .value = pack_result(&parts), .life_us = LARGE_LEASE_US_MAX });
 }

@@ -75,8 +75,8 @@ static enum status catch_up(struct restore_writer *writer, const struct restore_
 		if (status == STATUS_OK)
 			status = backup_exclusions_refresh(writer->exclusions, writer->error);
 	}
-	return status == STATUS_OK && needs_ticket && batch->ticket == writer->ticket ? restore_renew_ticket(writer)
-										      : status;
+	return status == STATUS_OK && needs_ticket && batch->ticket == writer->ticket.id ? restore_renew_ticket(writer)
+											 : status;
 }
 
 static enum status retry(

@@ -1,16 +1,20 @@
 /* Judges each row of a restore by the exclusions, and chooses its batch by today's map. A row passes through here again
  * whenever its batch fails. Runs on the restore's thread. */
-#include "policy/consent/reach.h"
+#include <inttypes.h>
+#include <unistd.h>
+
 #include "base/clock.h"
 #include "base/large_key.h"
 #include "client/routing/router.h"
+#include "policy/consent/reach.h"
 #include "server/daemon/restore/writer_internal.h"
 #include "storage/backup/rules.h"
 #include "wire/alias.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
 
-enum { OPEN_BYTES_MAX = 16 << 20 }; /* In batches that are still filling. */
+enum { OPEN_BYTES_MAX = 16 << 20 };			       /* In batches that are still filling. */
+enum { HOME_PAUSE_FIRST_MS = 100, HOME_PAUSE_LAST_MS = 6400 }; /* The pauses double, and last 13 s in all. */
 
 enum status restore_refresh_map(struct restore_writer *writer)
 {
@@ -47,7 +51,7 @@ enum status restore_refresh_map(struct restore_writer *writer)
 static enum status send_chunk(
 	struct restore_writer *writer, const struct restore_route *route, const struct restore_row *row)
 {
-	struct restore_batch *batch = restore_batch_new(route, writer->ticket);
+	struct restore_batch *batch = restore_batch_new(route, writer->ticket.id);
 
 	if (batch == NULL || !restore_batch_append(batch, row)) {
 		restore_batch_free(batch);
@@ -78,7 +82,7 @@ static enum status put_in_batch(
 			batch->route.policy != route.policy || !hash128_equal(batch->route.hash, route.hash)))
 		restore_send_open(writer, slot);
 	if (writer->open[slot] == NULL)
-		writer->open[slot] = restore_batch_new(&route, writer->ticket);
+		writer->open[slot] = restore_batch_new(&route, writer->ticket.id);
 	batch = writer->open[slot];
 	const size_t before = batch != NULL ? batch->parts.size : 0;
 	if (batch == NULL || !restore_batch_append(batch, row))
@@ -104,6 +108,37 @@ static enum status compare_planned(
 	return STATUS_OK;
 }
 
+/* F7: the subject may have moved to any of its binding's homes, and been erased there. `fenced` is the home that gets
+ * the row, or 0. Its leader takes no write until its outbox is collected. */
+static const struct uncollected_shard *find_uncollected(
+	const struct restore_writer *writer, const struct map_binding *binding, uint64_t hash, uint64_t fenced)
+{
+	if (writer->request->skips_lost_exclusions)
+		return NULL;
+	for (size_t i = 0; i < writer->ticket.uncollected_count; i++) {
+		const struct uncollected_shard *shard = &writer->ticket.uncollected[i];
+
+		if (shard->hash_first <= hash && hash <= shard->hash_last &&
+			subject_may_live_in(binding, shard->policy) &&
+			(shard->policy != fenced || !map_feature(writer->map, FEATURE_RESTORE_FENCE)))
+			return shard;
+	}
+	return NULL;
+}
+
+/* Returns STATUS_NOT_LEADER if the row is to wait for the shard. Otherwise counts it as refused. */
+static enum status hold_back(
+	struct restore_writer *writer, const struct restore_row *row, const struct uncollected_shard *shard)
+{
+	if (!writer->gave_up_on_homes)
+		return STATUS_NOT_LEADER;
+	restore_count_refused(writer, row,
+		"shard %" PRIu64 " of home %s is unavailable, and may have erasures or moves that the target lacks; "
+		"bring it back, or pass --ignore-lost-erasures",
+		shard->id, map_policy_find(writer->map, shard->policy)->name);
+	return STATUS_OK;
+}
+
 static enum status route_key(struct restore_writer *writer, const struct restore_row *row, const char *moved_to)
 {
 	bool planned;
@@ -125,6 +160,10 @@ static enum status route_key(struct restore_writer *writer, const struct restore
 		return STATUS_OK;
 	if (planned)
 		return compare_planned(writer, binding, row);
+	const struct uncollected_shard *uncollected = find_uncollected(writer, binding, subject.hash.low, policy->id);
+
+	if (uncollected != NULL)
+		return hold_back(writer, row, uncollected);
 	const struct restore_route route = {
 		.policy = policy->id, .shard = binding->subject == SUBJECT_NONE, .hash = subject.hash
 	};
@@ -158,13 +197,18 @@ static enum status route_subject(
 		restore_count_written(writer, true, &row);
 	if (home == NULL || planned)
 		return STATUS_OK;
+	const struct uncollected_shard *uncollected = find_uncollected(writer, now, subject->hash.low, 0);
+
+	if (uncollected != NULL)
+		return hold_back(writer, &row, uncollected);
 	row.key = subject_row_key(subject, SUBJECT_ROW_ENTRY, key);
 	row.value = subject_entry_encode(&(struct subject_entry){ .generation = 1, .home = home->id }, value);
 	return put_in_batch(
 		writer, (struct restore_route){ .policy = now->directory, .entries = true }, subject->hash.low, &row);
 }
 
-static enum status route(struct restore_writer *writer, const struct backup_row *stored, const struct restore_row *row)
+static enum status try_route(
+	struct restore_writer *writer, const struct backup_row *stored, const struct restore_row *row)
 {
 	const struct policy *found = map_policy_find(writer->map, row->history.found_home);
 	const char *home = found != NULL && restore_approves(writer, found) ? found->name : NULL;
@@ -180,6 +224,26 @@ static enum status route(struct restore_writer *writer, const struct backup_row 
 		return STATUS_OK;
 	return stored->kind == BACKUP_ROW_SUBJECT ? route_subject(writer, &stored->subject, *row, verdict.home)
 						  : route_key(writer, row, verdict.home);
+}
+
+/* An election or a split leaves a shard uncollected for a moment, so its rows first wait for a few more tickets. */
+static enum status route(struct restore_writer *writer, const struct backup_row *stored, const struct restore_row *row)
+{
+	enum status status = try_route(writer, stored, row);
+
+	for (unsigned pause_ms = HOME_PAUSE_FIRST_MS; status == STATUS_NOT_LEADER; pause_ms *= 2) {
+		assert(!writer->gave_up_on_homes);
+		for (unsigned ms = 0; ms < pause_ms && !writer->gate->stop; ms += HOME_PAUSE_FIRST_MS)
+			usleep(HOME_PAUSE_FIRST_MS * 1000);
+		status = restore_refresh_map(writer);
+		if (status == STATUS_OK)
+			status = restore_renew_ticket(writer);
+		if (status != STATUS_OK)
+			return status;
+		writer->gave_up_on_homes = pause_ms >= HOME_PAUSE_LAST_MS;
+		status = try_route(writer, stored, row);
+	}
+	return status;
 }
 
 enum status restore_route_new(struct restore_writer *writer, const struct backup_row *row)

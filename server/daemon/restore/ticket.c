@@ -3,20 +3,23 @@
 
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "base/time_units.h"
 #include "client/admin.h"
 #include "policy/erase_request.h"
+#include "policy/subject_binding.h"
 #include "server/node/backup/restore.h"
 
-enum { CALL_TIMEOUT_MS = 2000, POLL_US = 5000, WAIT_S = 60, START_SIZE = 16 };
+enum { CALL_TIMEOUT_MS = 2000, POLL_US = 5000, WAIT_S = 60, START_SIZE = 16, REGISTRATION_SIZE = 8 };
 
 struct round {
 	struct restore_gate *gate;
 	const struct cluster_map *map;
 	/* By position in the map. */
 	bool left_out[MAP_NODES_MAX];
-	uint8_t registrations[MAP_NODES_MAX][sizeof(uint64_t)];
+	dom_call
+		*registrations[MAP_NODES_MAX]; /* Each answer is a registration, then the shards that the node leads. */
 	dom_call *calls[MAP_NODES_MAX];
 };
 
@@ -45,17 +48,31 @@ static bool answers_with(dom_call *call, size_t size)
 	return call != NULL && dom_call_wait(call) == DOM_OK && dom_call_value(call, 0).size == size;
 }
 
-/* Registers the ticket the first time, and opens it the second. */
-static void send_ticket(struct round *round, uint64_t ticket)
+static void register_ticket(struct round *round, uint64_t ticket)
 {
-	const size_t size = sizeof(round->registrations[0]);
+	static const uint8_t none[REGISTRATION_SIZE];
 
 	for (uint32_t i = 0; i < round->map->node_count; i++)
-		round->calls[i] = ask(round, i, RESTORE_VERB_TICKET, ticket, bytes_of(round->registrations[i], size));
+		round->registrations[i] = ask(round, i, RESTORE_VERB_TICKET, ticket, bytes_of(none, sizeof(none)));
 	for (uint32_t i = 0; i < round->map->node_count; i++) {
-		round->left_out[i] = !answers_with(round->calls[i], size);
+		dom_call *call = round->registrations[i];
+
+		round->left_out[i] = call == NULL || dom_call_wait(call) != DOM_OK ||
+				     dom_call_value(call, 0).size < REGISTRATION_SIZE;
+	}
+}
+
+/* A node that has restarted since it registered the ticket refuses. */
+static void open_ticket(struct round *round, uint64_t ticket)
+{
+	for (uint32_t i = 0; i < round->map->node_count; i++) {
+		round->calls[i] = NULL;
 		if (!round->left_out[i])
-			memcpy(round->registrations[i], dom_call_value(round->calls[i], 0).data, size);
+			round->calls[i] = ask(round, i, RESTORE_VERB_TICKET, ticket,
+				bytes_of(dom_call_value(round->registrations[i], 0).data, REGISTRATION_SIZE));
+	}
+	for (uint32_t i = 0; i < round->map->node_count; i++) {
+		round->left_out[i] = !answers_with(round->calls[i], REGISTRATION_SIZE);
 		dom_call_free(round->calls[i]);
 	}
 }
@@ -100,8 +117,63 @@ static enum status flush(struct round *round, uint64_t target, struct backup_err
 	return status;
 }
 
+/* `collected` is by position in the map. */
+static void mark_led_shards(const struct cluster_map *map, const dom_call *registration, bool *collected)
+{
+	const dom_bytes answer = dom_call_value(registration, 0);
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, bytes_of(answer.data, answer.size));
+	(void)unpack_u64(&unpacker);
+	for (size_t left = (answer.size - REGISTRATION_SIZE) / (2 * sizeof(uint64_t)); left > 0; left--) {
+		const struct map_shard *shard = map_shard_find(map, unpack_u64(&unpacker));
+		const uint64_t range_epoch = unpack_u64(&unpacker);
+
+		if (shard != NULL && shard->range_epoch == range_epoch)
+			collected[shard - map->shards] = true;
+	}
+}
+
+/* Below level 3 a node does not say what it leads, so any voting copy counts. */
+static void mark_copies(const struct cluster_map *map, uint64_t node, bool *collected)
+{
+	for (uint32_t i = 0; i < map->shard_count; i++) {
+		const struct map_replica *replica =
+			map_replica_on(map->shards[i].replicas, map->shards[i].member_count, node);
+
+		collected[i] |= replica != NULL && replica->role == ROLE_VOTER;
+	}
+}
+
+static enum status list_uncollected(
+	const struct round *round, struct restore_ticket *ticket, struct backup_error *error)
+{
+	const struct cluster_map *map = round->map;
+	bool *collected = calloc((size_t)map->shard_count + 1, sizeof(*collected));
+	bool stored = collected != NULL;
+
+	for (uint32_t i = 0; i < map->node_count && stored; i++) {
+		if (round->left_out[i])
+			continue;
+		if (round->registrations[i] != NULL)
+			mark_led_shards(map, round->registrations[i], collected);
+		else
+			mark_copies(map, map->nodes[i].id, collected);
+	}
+	for (uint32_t i = 0; i < map->shard_count && stored; i++) {
+		const struct map_shard *shard = &map->shards[i];
+
+		if (!collected[i] && map_stores_subjects_in(map, shard->policy))
+			stored = ARRAY_APPEND(ticket->uncollected, ticket->uncollected_count,
+				(struct uncollected_shard){
+					shard->id, shard->policy, shard->hash_first, shard->hash_last });
+	}
+	free(collected);
+	return stored ? STATUS_OK : backup_no_memory(error);
+}
+
 enum status restore_ticket_take(struct restore_gate *gate, const struct cluster_map *map, uint64_t target,
-	uint64_t ticket, struct backup_error *error)
+	struct restore_ticket *ticket, struct backup_error *error)
 {
 	const struct backup_target *listed = backup_target_find(&map->backup, target);
 	const bool fenced = map_feature(map, FEATURE_RESTORE_FENCE);
@@ -110,12 +182,16 @@ enum status restore_ticket_take(struct restore_gate *gate, const struct cluster_
 	if (listed == NULL) /* It would get no more exclusions. */
 		return backup_fail(error, STATUS_NOT_FOUND, "the target was removed; add it again");
 	if (fenced)
-		send_ticket(&round, ticket);
-	const enum status status = listed->read_only ? STATUS_OK : flush(&round, target, error);
+		register_ticket(&round, ticket->id);
+	enum status status = listed->read_only ? STATUS_OK : flush(&round, target, error);
 
 	if (gate->stop)
-		return restore_cancelled(error);
+		status = restore_cancelled(error);
 	if (status == STATUS_OK && fenced)
-		send_ticket(&round, ticket);
+		open_ticket(&round, ticket->id);
+	if (status == STATUS_OK && !listed->read_only)
+		status = list_uncollected(&round, ticket, error);
+	for (uint32_t i = 0; i < map->node_count; i++)
+		dom_call_free(round.registrations[i]);
 	return status;
 }

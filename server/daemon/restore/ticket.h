@@ -4,10 +4,21 @@
 
 #include "server/daemon/restore/writer.h"
 
+/* A shard of a subject home whose outbox was not collected. The target may lack erasures and moves in its range. */
+struct uncollected_shard {
+	uint64_t id, policy, hash_first, hash_last;
+};
+
+struct restore_ticket {
+	uint64_t id;
+	struct uncollected_shard *uncollected; /* Owned. */
+	size_t uncollected_count;
+};
+
 /* Has the nodes store their queued exclusions in the target with this ID, unless it is read-only, and open the ticket.
- * The caller then loads the exclusions. Below level 3 the nodes only store. A node that does not answer is left out,
- * and refuses the ticket. */
+ * The caller sets the ticket's ID, and loads the exclusions afterwards. Below level 3 the nodes only store. A node that
+ * does not answer is left out, and refuses the ticket. */
 enum status restore_ticket_take(struct restore_gate *gate, const struct cluster_map *map, uint64_t target,
-	uint64_t ticket, struct backup_error *error) MUST;
+	struct restore_ticket *ticket, struct backup_error *error) MUST;
 
 #endif

@@ -36,20 +36,24 @@ enum status restore_fetch_map(struct restore_gate *gate, struct cluster_map **ma
 
 static enum status take_ticket(struct restore_writer *writer)
 {
-	uint64_t ticket = 0;
+	struct restore_ticket ticket = { 0 };
 	enum status status = STATUS_OK;
 
-	if (random_bytes(&ticket, sizeof(ticket)) != STATUS_OK)
+	if (random_bytes(&ticket.id, sizeof(ticket.id)) != STATUS_OK)
 		return backup_fail(writer->error, STATUS_IO, "cannot get random bytes from the kernel");
-	ticket |= 1;
+	ticket.id |= 1;
 	restore_send_all_open(writer); /* Rows under the new ticket do not join batches that would be refused. */
 	if (writer->request->mode == RESTORE_WRITE)
-		status = restore_ticket_take(writer->gate, writer->map, writer->target, ticket, writer->error);
+		status = restore_ticket_take(writer->gate, writer->map, writer->target, &ticket, writer->error);
 	if (status == STATUS_OK)
 		status = backup_exclusions_refresh(writer->exclusions, writer->error);
-	if (status == STATUS_OK)
-		writer->ticket = ticket;
-	return status;
+	if (status != STATUS_OK) {
+		free(ticket.uncollected);
+		return status;
+	}
+	free(writer->ticket.uncollected);
+	writer->ticket = ticket;
+	return STATUS_OK;
 }
 
 /* During an outage the nodes cannot store their exclusions. A read waits for its end, and the first attempt may have
@@ -142,6 +146,7 @@ void restore_writer_close(struct restore_writer *writer)
 		writer->open[slot] = NULL;
 	}
 	restore_large_end(writer);
+	free(writer->ticket.uncollected);
 	free(writer->open);
 	if (writer->map != NULL)
 		backup_rules_free(writer->map);

@@ -8,6 +8,7 @@
 #include "base/hash_table.h"
 #include "base/list.h"
 #include "client/restore.h"
+#include "server/daemon/restore/ticket.h"
 #include "server/daemon/restore/window.h"
 #include "server/daemon/restore/writer.h"
 
@@ -72,7 +73,8 @@ struct restore_writer {
 	struct backup_exclusions *exclusions;
 	struct restore_progress *progress;
 	struct backup_error *error;
-	uint64_t ticket; /* Random. The exclusions were loaded after it was taken. */
+	struct restore_ticket ticket; /* The exclusions were loaded after it was taken. */
+	bool gave_up_on_homes;	      /* A row has waited in vain for an uncollected shard, so no other row waits. */
 	struct cluster_map *map;
 	bool same_secret;		    /* The map and the rules hash subjects alike. */
 	bool has_owners;		    /* The restored policy had owners in the rules, or has some today. */

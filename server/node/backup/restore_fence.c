@@ -134,8 +134,8 @@ static bool leadership_of(const struct node *node, const struct hosted *hosted, 
 	return shard != NULL;
 }
 
-/* Returns the registration, or 0 without memory. */
-static uint64_t register_ticket(struct node *node, uint64_t id)
+/* NULL without memory. */
+static struct ticket *register_ticket(struct node *node, uint64_t id)
 {
 	struct restore_fence *fence = restore_fence_state(node);
 	struct ticket *earlier = find_ticket(fence, id);
@@ -151,10 +151,10 @@ static uint64_t register_ticket(struct node *node, uint64_t id)
 			stored = ARRAY_APPEND(ticket.led, ticket.led_count, leadership);
 	if (!stored || !ARRAY_APPEND(fence->tickets, fence->ticket_count, ticket)) {
 		free(ticket.led);
-		return 0;
+		return NULL;
 	}
 	node_wake(node, SERVICE_ID(restore_fence), ticket.used_ns + TICKET_IDLE_NS);
-	return ticket.registration;
+	return &fence->tickets[fence->ticket_count - 1];
 }
 
 static bool has_led_since(const struct ticket *ticket, const struct leadership *now)
@@ -394,9 +394,30 @@ bool restore_fence_is_pending(struct node *node, uint64_t noted_ns)
 
 /* --- hooks -------------------------------------------------------------------------------------------------- */
 
+/* Such a leader has applied every write that the shard has acknowledged. Its last entry is of its own term. */
+static bool leads_with_all_rows(const struct node *node, const struct hosted *hosted)
+{
+	const struct group *group = driver_group(hosted->driver);
+	const struct group_status status = group_status(group, node_now_ns(node));
+	const uint64_t applied = driver_applied(hosted->driver);
+
+	return !hosted->doomed && driver_rows_whole(hosted->driver) && status.lead_until_ns > node_now_ns(node) &&
+	       (applied == status.last || group_term_of(group, applied) == status.term);
+}
+
+/* F7: a registration is followed by the shards whose whole outbox this node can store. */
+static void pack_led_shards(const struct node *node, const struct ticket *ticket, struct packer *packer)
+{
+	for (size_t i = 0; i < ticket->led_count; i++) {
+		if (leads_with_all_rows(node, node_hosted(node, ticket->led[i].group))) {
+			pack_u64(packer, ticket->led[i].group);
+			pack_u64(packer, ticket->led[i].range_epoch);
+		}
+	}
+}
+
 void restore_ticket_requested(struct node *node, const struct verb_call *call)
 {
-	uint8_t answer[sizeof(uint64_t)];
 	struct unpacker unpacker;
 	struct message reply;
 	struct packer packer;
@@ -411,13 +432,23 @@ void restore_ticket_requested(struct node *node, const struct verb_call *call)
 	}
 	if (given != 0)
 		ticket->open = true;
-	const uint64_t registration = given != 0 ? given : register_ticket(node, id);
+	else
+		ticket = register_ticket(node, id);
+	const size_t size = ticket != NULL ? sizeof(uint64_t) * (1 + 2 * ticket->led_count) : 0;
+	uint8_t *answer = size > 0 ? malloc(size) : NULL;
 
-	pack_init(&packer, answer, sizeof(answer));
-	pack_u64(&packer, registration);
-	gateway_reply_begin(node, &reply, call->request, registration != 0 ? STATUS_OK : STATUS_BUSY);
-	reply.reply.detail = registration != 0 ? pack_result(&packer) : bytes_text("this node is out of memory");
+	if (answer == NULL) {
+		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
+		return;
+	}
+	pack_init(&packer, answer, size);
+	pack_u64(&packer, ticket->registration);
+	if (given == 0)
+		pack_led_shards(node, ticket, &packer);
+	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
+	reply.reply.detail = pack_result(&packer);
 	node_reply(node, call->connection, &reply);
+	free(answer);
 }
 
 static void run(struct node *node)

@@ -41,6 +41,9 @@ static struct fixture {
 	uint64_t open_ticket;		   /* The only one that admits a write. */
 	uint64_t silent_node;		   /* It registers tickets, and answers nothing else in time. */
 	unsigned flushes, openings;
+	uint64_t leader;	    /* The node that leads every shard, or 0. */
+	unsigned elected_after;	    /* Flushes. */
+	uint8_t registration[1024]; /* The leader's answer. */
 	bool was_written[KEYS];
 	const char *named_policy; /* By the last request. */
 	bool chunk_comes_first;	  /* In the backup, before its manifest. */
@@ -169,6 +172,20 @@ dom_call *client_map_of(dom_client *client, uint64_t node, uint32_t timeout_ms)
 	return answer(DOM_OK, 0, buffer_bytes(f.rules));
 }
 
+static struct bytes registration_of_leader(void)
+{
+	struct packer packer;
+
+	pack_init(&packer, f.registration, sizeof(f.registration));
+	pack_u64(&packer, 1);
+	for (uint32_t i = 0; i < f.map->shard_count; i++) {
+		pack_u64(&packer, f.map->shards[i].id);
+		pack_u64(&packer, f.map->shards[i].range_epoch);
+	}
+	assert_false(packer.overflow);
+	return pack_result(&packer);
+}
+
 dom_call *client_admin(dom_client *client, uint64_t node, const char *verb, struct bytes body, uint32_t timeout_ms)
 {
 	struct unpacker unpacker;
@@ -182,6 +199,8 @@ dom_call *client_admin(dom_client *client, uint64_t node, const char *verb, stru
 			assert_int_not_equal(node, f.silent_node);
 			f.open_ticket = ticket;
 			f.openings++;
+		} else if (node == f.leader && f.flushes >= f.elected_after) {
+			return answer(DOM_OK, 0, registration_of_leader());
 		}
 		return answer(DOM_OK, 0, bytes_text("8 bytes."));
 	}
@@ -563,6 +582,72 @@ static void test_a_read_only_target_gets_no_flush(void **state)
 	assert_true(f.flushes == 0 && f.job.progress.counts[RESTORE_WRITTEN] == KEYS);
 }
 
+/* Each key becomes a subject that is restored to policy default, and that may have moved to policy eu. */
+static void add_another_home(void)
+{
+	struct map_binding *binding = &f.map->bindings[map_binding_of(f.map, bytes_text("a")) - f.map->bindings];
+
+	binding->subject = SUBJECT_BY_KEY;
+	binding->directory = binding->among[0] = binding->policy;
+	binding->among[1] = map_policy_by_name(f.map, "eu")->id;
+	binding->among_count = 2;
+	binding->policy = 0;
+	f.leader = f.map->nodes[1].id;
+	publish_map();
+}
+
+static void test_subjects_are_refused_while_another_home_is_down(void **state)
+{
+	(void)state;
+	add_another_home();
+	f.silent_node = f.leader;
+	run_to(RESTORE_COMPLETE);
+	assert_true(f.job.progress.counts[RESTORE_REFUSED] == KEYS && f.clock == CUT);
+	assert_non_null(strstr(f.job.progress.cause, "of home eu is unavailable"));
+	assert_in_range(f.flushes / f.map->node_count, 2, 10); /* Only the first row waits. */
+
+	f.job.progress = (struct restore_progress){ 0 };
+	f.job.request.skips_lost_exclusions = true;
+	run_to(RESTORE_COMPLETE);
+	assert_int_equal(f.job.progress.counts[RESTORE_WRITTEN], KEYS);
+}
+
+static void test_subjects_wait_for_an_election_in_another_home(void **state)
+{
+	(void)state;
+	add_another_home();
+	f.elected_after = 3 * f.map->node_count;
+	run_to(RESTORE_COMPLETE);
+	assert_int_equal(f.flushes, f.elected_after + f.map->node_count);
+	assert_int_equal(f.job.progress.counts[RESTORE_WRITTEN], KEYS);
+}
+
+static void test_a_leader_of_another_range_does_not_count(void **state)
+{
+	(void)state;
+	add_another_home();
+	for (uint32_t i = 0; i < f.map->shard_count; i++)
+		f.map->shards[i].range_epoch++;
+	run_to(RESTORE_COMPLETE);
+	assert_int_equal(f.job.progress.counts[RESTORE_REFUSED], KEYS);
+}
+
+static void test_level_2_needs_a_copy_of_each_home(void **state)
+{
+	(void)state;
+	f.map->feature_level = FEATURE_BACKUP;
+	add_another_home();
+	f.flush_status = DOM_TIMED_OUT;
+	run_to(RESTORE_COMPLETE);
+	assert_int_equal(f.job.progress.counts[RESTORE_REFUSED], KEYS);
+
+	f.job.progress = (struct restore_progress){ 0 };
+	f.flush_status = DOM_OK;
+	f.silent_node = f.leader;
+	run_to(RESTORE_COMPLETE);
+	assert_int_equal(f.job.progress.counts[RESTORE_WRITTEN], KEYS);
+}
+
 static void test_level_2_has_no_tickets(void **state)
 {
 	(void)state;
@@ -894,6 +979,10 @@ int main(void)
 		TEST(test_a_read_only_target_gets_no_flush),
 		TEST(test_an_alias_that_is_claimed_meanwhile_is_left),
 		TEST(test_an_alias_that_is_erased_meanwhile_leaves_no_index_row),
+		TEST(test_subjects_are_refused_while_another_home_is_down),
+		TEST(test_subjects_wait_for_an_election_in_another_home),
+		TEST(test_a_leader_of_another_range_does_not_count),
+		TEST(test_level_2_needs_a_copy_of_each_home),
 		TEST(test_level_2_has_no_tickets),
 		TEST(test_a_subject_in_a_wider_home_needs_relocate),
 		TEST(test_owners_follow_only_a_move_that_their_backup_shows),
