@@ -351,9 +351,9 @@ static void group_received(struct node *node, uint64_t from, const struct messag
 		node->dropped++;
 		return;
 	}
-	if (!residency_receive(node, hosted, from, message) || split_defers(node, hosted, from, message))
+	if (!residency_receive(node, hosted, from, message) || split_defers(node, hosted, from, message) ||
+		!node_ledger_snapshot(node, hosted, from, message, false))
 		return;
-	node_ledger_snapshot(node, hosted, from, message, false);
 	if (message->kind == MESSAGE_FORWARD)
 		driver_received_forward(hosted->driver, from, message, residency_evacuates(node, hosted), node->time);
 	else

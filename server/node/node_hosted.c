@@ -140,9 +140,8 @@ static void on_send(void *arg, struct driver *driver, uint64_t to, const struct 
 	struct hosted *hosted = hosted_of(node, driver);
 
 	if (hosted == NULL || to == node->identity.node || map_node_fenced(node_directory(node), to) ||
-		!residency_send(node, hosted, to, message))
+		!residency_send(node, hosted, to, message) || !node_ledger_snapshot(node, hosted, to, message, true))
 		return;
-	node_ledger_snapshot(node, hosted, to, message, true);
 	map_gate_send(node, to, message);
 }
 

@@ -54,7 +54,8 @@ uint64_t shard_call_route(
 	if (hint->node != 0 && !has_witness_on(shard, hint->node) &&
 		residency_adopt_send(node, shard->policy, hint->node))
 		return hint->node;
-	if (hosted != NULL && !hosted->doomed && driver_leads(hosted->driver))
+	if (hosted != NULL && !hosted->doomed && driver_leads(hosted->driver) &&
+		residency_adopt_send(node, shard->policy, node_self(node)))
 		return node_self(node);
 	for (unsigned i = 0; i < shard->replica_count; i++) {
 		const struct map_replica *replica = &shard->replicas[(attempts + i) % shard->replica_count];
@@ -127,7 +128,7 @@ void shard_call_send(struct node *node, struct shard_call *call, uint64_t to, co
 	const struct map_shard *shard = map_shard_find(
 		map, message->kind == MESSAGE_ADOPT ? message->adopt.shard : message->subject_step.shard);
 
-	assert(shard != NULL && (to == node_self(node) || residency_allows_peer(map, shard->policy, to)));
+	assert(shard != NULL && residency_allows_peer(map, shard->policy, to));
 	call->node = to;
 	deliver(node, to, message);
 }

@@ -18,6 +18,7 @@
 #include "policy/ledger_encryption.h"
 #include "policy/signed/ledger_rejection.h"
 #include "server/node/compliance/ledger_head.h"
+#include "server/node/compliance/residency.h"
 #include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
 #include "server/node/health/disk_loss.h"
@@ -504,6 +505,15 @@ static void node_ledger_end(struct node *node)
 
 /* --- replicas ---------------------------------------------------------------------------------------- */
 
+/* An audit checks each record against the last version of its policy in the ledger, so the node must act on that
+ * version. After a restart, the map can be older than the ledger. */
+static bool is_last_recorded(struct node *node, const struct policy *rules)
+{
+	const struct recorded_policy *known = rules != NULL ? policy_find(node->ledger, rules->id, 0) : NULL;
+
+	return known != NULL && known->epoch == rules->epoch;
+}
+
 enum status node_ledger_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy)
 {
 	struct node_ledger *ledger = node->ledger;
@@ -528,9 +538,8 @@ enum status node_ledger_host(struct node *node, uint64_t group, uint64_t replica
 	if (recorded == NULL) {
 		if (policy != 0) {
 			const struct policy *rules = map_policy_find(node_map_in_force(node), policy);
-			const struct recorded_policy *known = policy_find(ledger, policy, 0);
 
-			if (rules == NULL || known == NULL || known->epoch != rules->epoch)
+			if (!is_last_recorded(node, rules))
 				return STATUS_BUSY;
 			record.policy_epoch = rules->epoch;
 		}
@@ -647,7 +656,7 @@ void node_ledger_erased(struct node *node, uint64_t group, uint64_t replica)
 
 /* --- snapshots --------------------------------------------------------------------------------------- */
 
-void node_ledger_snapshot(
+bool node_ledger_snapshot(
 	struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message, bool sent)
 {
 	struct snapshot_told *told = &hosted->ledger->snapshots;
@@ -655,17 +664,21 @@ void node_ledger_snapshot(
 	struct ledger_record record = { .kind = sent ? LEDGER_SNAPSHOT_SENT : LEDGER_SNAPSHOT_TAKEN };
 
 	if (message->kind != MESSAGE_SNAPSHOT_CHUNK || message->chunk.sequence != 0 || node->ledger == NULL)
-		return;
+		return true;
 	if (message->chunk.last && message->chunk.count == 0)
-		return; /* a witness's */
+		return true; /* a witness's */
 	there = map_node_find(node_map_in_force(node), peer);
 	if (node_map_in_force(node)->epoch != node->ledger->map_epoch)
 		node_ledger_map(node); /* the rules stand in the ledger before what happens by them */
+	const struct recorded_policy *known = policy_find(node->ledger, hosted->policy, 0);
+
+	if (known != NULL && known->epoch > node_map_in_force(node)->epoch)
+		return false;
 	if (there == NULL)
-		return; /* not a member then: the group does not look at it */
+		return true; /* not a member then: the group does not look at it */
 	for (unsigned i = 0; i < SNAPSHOTS_TOLD_MAX; i++) {
 		if (told->at[i].peer == peer && told->at[i].sent == sent && told->at[i].index == message->chunk.index)
-			return;
+			return true;
 	}
 	told->at[told->next % SNAPSHOTS_TOLD_MAX].peer = peer;
 	told->at[told->next % SNAPSHOTS_TOLD_MAX].sent = sent;
@@ -677,6 +690,7 @@ void node_ledger_snapshot(
 	record.last = message->chunk.index;
 	append_fact(node, &record);
 	write_begin(node);
+	return true;
 }
 
 enum status node_ledger_rebuilt(struct node *node, struct hosted *hosted, uint64_t last_index, uint64_t base_index)
@@ -728,8 +742,7 @@ enum status node_ledger_append(struct node *node, const struct policy *rules, st
 {
 	if (node_map_in_force(node)->epoch != node->ledger->map_epoch)
 		node_ledger_map(node);
-	const struct recorded_policy *known = rules != NULL ? policy_find(node->ledger, rules->id, 0) : NULL;
-	const bool ready = rules == NULL || (known != NULL && known->epoch == rules->epoch);
+	const bool ready = rules == NULL || is_last_recorded(node, rules);
 	const enum status status = ready ? append(node, record) : STATUS_BUSY;
 
 	if (status == STATUS_OK)
@@ -743,10 +756,12 @@ enum status node_ledger_keys(struct node *node, struct hosted *hosted, const str
 	struct keys_told *told = &hosted->ledger->keys;
 	const struct policy *rules = map_policy_find(node_map_in_force(node), moved->policy);
 	const struct map_node *there = map_node_find(node_map_in_force(node), moved->peer);
-	const struct recorded_policy *known;
+	const uint64_t destination = moved->sent ? moved->policy : hosted->policy;
 	struct ledger_record record = { .kind = moved->sent ? LEDGER_KEYS_SENT : LEDGER_KEYS_TAKEN };
 	enum status status;
 
+	if (!residency_allows_peer(node_map_in_force(node), destination, moved->sent ? moved->peer : node_self(node)))
+		return STATUS_RESIDENCY_REFUSED;
 	if (ledger == NULL)
 		return STATUS_OK;
 	for (unsigned i = 0; i < told->count; i++) {
@@ -760,8 +775,8 @@ enum status node_ledger_keys(struct node *node, struct hosted *hosted, const str
 	}
 	if (node_map_in_force(node)->epoch != ledger->map_epoch)
 		node_ledger_map(node);
-	known = policy_find(ledger, moved->policy, 0);
-	if (rules == NULL || there == NULL || known == NULL || known->epoch != rules->epoch)
+	if (there == NULL || !is_last_recorded(node, rules) ||
+		!is_last_recorded(node, map_policy_find(node_map_in_force(node), destination)))
 		return STATUS_BUSY; /* their rules stand in the ledger before them */
 	record.shard = hosted->group;
 	record.replica = driver_replica_id(hosted->driver);

@@ -52,15 +52,15 @@ bool node_ledger_unborn(struct node *node, uint64_t group, uint64_t wanted);
 bool node_ledger_here(const struct node *node, uint32_t *at, uint64_t *group);
 /* The group and policy that a replica was created with; the policy may be 0. False if it has no record. */
 bool node_ledger_replica(const struct node *node, uint64_t replica, uint64_t *group, uint64_t *policy);
-/* Of every message of a group that passed the doors: the first chunk of a snapshot is recorded, except of a witness's,
- * in which there is nothing. */
-void node_ledger_snapshot(
-	struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message, bool sent);
+/* Takes each group message that passed the residency check, and records the first chunk of a snapshot with rows.
+ * Returns false if the chunk must be dropped, because the ledger has a later version of its policy than the map. */
+bool node_ledger_snapshot(
+	struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message, bool sent) MUST;
 /* Before the group is rebuilt from this replica, whose log ends at `last_index`. BUSY: not durable yet, ask again. */
 enum status node_ledger_rebuilt(
 	struct node *node, struct hosted *hosted, uint64_t last_index, uint64_t base_index) MUST;
 /* Before the first of them leave, or are taken. BUSY: not durable yet, ask again. Operation 0 stands for the moves of
- * subjects, and one record covers those of the next minute. */
+ * subjects, and one record covers those of the next minute. RESIDENCY_REFUSED: their destination is forbidden. */
 enum status node_ledger_keys(struct node *node, struct hosted *hosted, const struct keys_moved *moved) MUST;
 /* Appends a record that refers to these rules, which may be NULL, and sets its sequence. BUSY: they are not in the
  * ledger yet. */

@@ -99,8 +99,6 @@ static bool may_store(const struct node *node, const struct hosted *parent)
 /* Records in the ledger that keys pass between the two replicas. Returns true once both records are durable. */
 static bool record_transfer(struct node *node, uint64_t operation, struct hosted *parent, struct hosted *child)
 {
-	if (!may_store(node, parent))
-		return false;
 	struct keys_moved moved = { operation, child->group, child->policy, node_self(node), .sent = true };
 	const enum status sent = node_ledger_keys(node, parent, &moved);
 
