@@ -80,8 +80,13 @@ FUZZ_LIBS_exclusions    := $(LIBS_base)
 FUZZERS += txn_document
 FUZZ_SOURCES_txn_document := tests/fuzz/fuzz_txn_document.c client/view/txn_document.c base/text.c base/units.c
 FUZZ_LIBS_txn_document    := $(LIBS_view)
-FUZZERS += credential
-FUZZ_SOURCES_credential := tests/fuzz/fuzz_credential.c policy/access/credential.c base/pack.c
+FUZZERS += fields
+FUZZ_SOURCES_fields := tests/fuzz/fuzz_fields.c client/session.c server/redis/glob.c wire/certificate.c wire/pem.c wire/resolve.c \
+	wire/trace.c $(call sources,policy) $(filter-out tests/%,$(FUZZ_SOURCES_frame))
+FUZZ_LIBS_fields    := $(FUZZ_LIBS_rebuild)
+FUZZERS += change
+FUZZ_SOURCES_change := tests/fuzz/fuzz_change.c $(filter-out tests/%,$(FUZZ_SOURCES_map))
+FUZZ_LIBS_change    := $(FUZZ_LIBS_map)
 FUZZERS += restore
 FUZZ_SOURCES_restore := tests/fuzz/fuzz_restore.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_restore    := $(FUZZ_LIBS_ledger)

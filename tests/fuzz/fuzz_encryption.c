@@ -7,6 +7,7 @@
 #include "storage/encryption/file_scan.h"
 #include "storage/encryption/key_table.h"
 #include "storage/log_segment.h"
+#include "tests/fuzz/edits.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -49,6 +50,14 @@ static void check_segment(struct bytes input, size_t cut)
 	if (log_segment_encrypt(keys, data_keys_for_writing(keys, NODE_POLICY), input, &stored) != STATUS_OK)
 		abort();
 	struct buffer *torn = buffer_copy(bytes_of(stored->data, cut % (stored->size + 1)));
+	struct buffer *edited = buffer_copy(buffer_bytes(stored));
+	struct unpacker script;
+
+	unpack_init(&script, input);
+	apply_edits(&script, edited->data, edited->size);
+	if (log_segment_decrypt(keys, edited) == STATUS_OK)
+		assert(edited->size <= stored->size);
+	buffer_unref(edited);
 	if (log_segment_decrypt(keys, stored) != STATUS_OK || log_segment_decrypt(keys, torn) != STATUS_OK)
 		abort();
 	assert(bytes_equal(buffer_bytes(stored), input));
