@@ -29,7 +29,7 @@ static int refuse(
 		"%s cannot store exclusions in target %s: %s", node->place.text, target->name, why);
 }
 
-/* Frees the call. A node that does not answer is passed over, since the other replicas have the same exclusions. */
+/* Frees the call. A node that does not answer is passed over. The jobs check whether they needed it (F7). */
 static int await_node(
 	const struct session *session, const struct map_node *node, const struct backup_target *target, dom_call *call)
 {

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/large_key.h"
+#include "base/time_units.h"
 #include "client/routing/router.h"
 #include "policy/consent/reach.h"
 #include "server/daemon/restore/writer_internal.h"
@@ -13,8 +14,9 @@
 #include "wire/subject.h"
 #include "wire/txn.h"
 
-enum { OPEN_BYTES_MAX = 16 << 20 };			       /* In batches that are still filling. */
-enum { HOME_PAUSE_FIRST_MS = 100, HOME_PAUSE_LAST_MS = 6400 }; /* The pauses double, and last 13 s in all. */
+enum { OPEN_BYTES_MAX = 16 << 20 }; /* In batches that are still filling. */
+/* The pause doubles with each ticket, so a row waits 13 s in all. */
+enum { HOME_PAUSE_US = 100000, HOME_TICKETS_MAX = 7, HOME_RECHECK_S = 5 };
 
 enum status restore_refresh_map(struct restore_writer *writer)
 {
@@ -110,33 +112,21 @@ static enum status compare_planned(
 
 /* F7: the subject may have moved to any of its binding's homes, and been erased there. `fenced` is the home that gets
  * the row, or 0. Its leader takes no write until its outbox is collected. */
-static const struct uncollected_shard *find_uncollected(
-	const struct restore_writer *writer, const struct map_binding *binding, uint64_t hash, uint64_t fenced)
+static bool must_wait(struct restore_writer *writer, const struct map_binding *binding, uint64_t hash, uint64_t fenced)
 {
 	if (writer->request->skips_lost_exclusions)
-		return NULL;
+		return false;
 	for (size_t i = 0; i < writer->ticket.uncollected_count; i++) {
 		const struct uncollected_shard *shard = &writer->ticket.uncollected[i];
 
 		if (shard->hash_first <= hash && hash <= shard->hash_last &&
 			subject_may_live_in(binding, shard->policy) &&
-			(shard->policy != fenced || !map_feature(writer->map, FEATURE_RESTORE_FENCE)))
-			return shard;
+			(shard->policy != fenced || !map_feature(writer->map, FEATURE_RESTORE_FENCE))) {
+			writer->awaited = *shard;
+			return true;
+		}
 	}
-	return NULL;
-}
-
-/* Returns STATUS_NOT_LEADER if the row is to wait for the shard. Otherwise counts it as refused. */
-static enum status hold_back(
-	struct restore_writer *writer, const struct restore_row *row, const struct uncollected_shard *shard)
-{
-	if (!writer->gave_up_on_homes)
-		return STATUS_NOT_LEADER;
-	restore_count_refused(writer, row,
-		"shard %" PRIu64 " of home %s is unavailable, and may have erasures or moves that the target lacks; "
-		"bring it back, or pass --ignore-lost-erasures",
-		shard->id, map_policy_find(writer->map, shard->policy)->name);
-	return STATUS_OK;
+	return false;
 }
 
 static enum status route_key(struct restore_writer *writer, const struct restore_row *row, const char *moved_to)
@@ -160,10 +150,8 @@ static enum status route_key(struct restore_writer *writer, const struct restore
 		return STATUS_OK;
 	if (planned)
 		return compare_planned(writer, binding, row);
-	const struct uncollected_shard *uncollected = find_uncollected(writer, binding, subject.hash.low, policy->id);
-
-	if (uncollected != NULL)
-		return hold_back(writer, row, uncollected);
+	if (must_wait(writer, binding, subject.hash.low, policy->id))
+		return STATUS_NOT_LEADER;
 	const struct restore_route route = {
 		.policy = policy->id, .shard = binding->subject == SUBJECT_NONE, .hash = subject.hash
 	};
@@ -197,16 +185,15 @@ static enum status route_subject(
 		restore_count_written(writer, true, &row);
 	if (home == NULL || planned)
 		return STATUS_OK;
-	const struct uncollected_shard *uncollected = find_uncollected(writer, now, subject->hash.low, 0);
-
-	if (uncollected != NULL)
-		return hold_back(writer, &row, uncollected);
+	if (must_wait(writer, now, subject->hash.low, 0))
+		return STATUS_NOT_LEADER;
 	row.key = subject_row_key(subject, SUBJECT_ROW_ENTRY, key);
 	row.value = subject_entry_encode(&(struct subject_entry){ .generation = 1, .home = home->id }, value);
 	return put_in_batch(
 		writer, (struct restore_route){ .policy = now->directory, .entries = true }, subject->hash.low, &row);
 }
 
+/* STATUS_NOT_LEADER: the row must wait for the shard `writer->awaited`. */
 static enum status try_route(
 	struct restore_writer *writer, const struct backup_row *stored, const struct restore_row *row)
 {
@@ -226,24 +213,38 @@ static enum status try_route(
 						  : route_key(writer, row, verdict.home);
 }
 
-/* An election or a split leaves a shard uncollected for a moment, so its rows first wait for a few more tickets. */
+/* An election or a split leaves a shard uncollected for a moment, so a row first waits for a few more tickets. Once one
+ * has waited in vain, the rows after it only take a ticket now and then, to notice that the shard is back. */
+static unsigned tickets_to_wait(const struct restore_writer *writer)
+{
+	if (writer->gave_up_ns == 0)
+		return HOME_TICKETS_MAX;
+	return clock_boot_ns() - writer->gave_up_ns >= HOME_RECHECK_S * SECOND_NS;
+}
+
 static enum status route(struct restore_writer *writer, const struct backup_row *stored, const struct restore_row *row)
 {
 	enum status status = try_route(writer, stored, row);
+	const unsigned tickets = status == STATUS_NOT_LEADER ? tickets_to_wait(writer) : 0;
 
-	for (unsigned pause_ms = HOME_PAUSE_FIRST_MS; status == STATUS_NOT_LEADER; pause_ms *= 2) {
-		assert(!writer->gave_up_on_homes);
-		for (unsigned ms = 0; ms < pause_ms && !writer->gate->stop; ms += HOME_PAUSE_FIRST_MS)
-			usleep(HOME_PAUSE_FIRST_MS * 1000);
+	for (unsigned i = 0; i < tickets && status == STATUS_NOT_LEADER; i++) {
+		for (unsigned pauses = 1u << i; pauses > 0 && !writer->gate->stop; pauses--)
+			usleep(HOME_PAUSE_US);
 		status = restore_refresh_map(writer);
 		if (status == STATUS_OK)
 			status = restore_renew_ticket(writer);
 		if (status != STATUS_OK)
 			return status;
-		writer->gave_up_on_homes = pause_ms >= HOME_PAUSE_LAST_MS;
 		status = try_route(writer, stored, row);
+		writer->gave_up_ns = status == STATUS_NOT_LEADER ? clock_boot_ns() : 0;
 	}
-	return status;
+	if (status != STATUS_NOT_LEADER)
+		return status;
+	restore_count_refused(writer, row,
+		"shard %" PRIu64 " of home %s is unavailable, and may have erasures or moves that the target lacks; "
+		"bring it back, or pass --ignore-lost-erasures",
+		writer->awaited.id, map_policy_find(writer->map, writer->awaited.policy)->name);
+	return STATUS_OK;
 }
 
 enum status restore_route_new(struct restore_writer *writer, const struct backup_row *row)

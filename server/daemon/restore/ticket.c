@@ -7,7 +7,10 @@
 #include "base/clock.h"
 #include "base/time_units.h"
 #include "client/admin.h"
+#include "policy/consent/reach.h"
 #include "policy/erase_request.h"
+#include "policy/placement.h"
+#include "policy/quorum.h"
 #include "policy/subject_binding.h"
 #include "server/node/backup/restore.h"
 
@@ -134,15 +137,29 @@ static void mark_led_shards(const struct cluster_map *map, const dom_call *regis
 	}
 }
 
-/* Below level 3 a node does not say what it leads, so any voting copy counts. */
-static void mark_copies(const struct cluster_map *map, uint64_t node, bool *collected)
+/* Below level 3 a node does not say what it leads. Members that could elect a leader have every committed entry. */
+static bool quorum_answered(const struct round *round, const struct map_shard *shard)
 {
-	for (uint32_t i = 0; i < map->shard_count; i++) {
-		const struct map_replica *replica =
-			map_replica_on(map->shards[i].replicas, map->shards[i].member_count, node);
+	const struct cluster_map *map = round->map;
+	struct membership members;
+	member_set answered = 0;
 
-		collected[i] |= replica != NULL && replica->role == ROLE_VOTER;
-	}
+	if (!placement_membership(
+		    map, map_policy_find(map, shard->policy), shard->replicas, shard->member_count, &members))
+		return false;
+	for (unsigned i = 0; i < members.count; i++)
+		answered |= (member_set)!round->left_out[map_node_find(map, members.at[i].node) - map->nodes] << i;
+	return quorum_elects(&members, answered);
+}
+
+/* A closed policy has been given up, and would hold back the other homes of its bindings for good. */
+static bool needs_leader(const struct round *round, const struct map_shard *shard)
+{
+	const struct cluster_map *map = round->map;
+
+	return map_stores_subjects_in(map, shard->policy) &&
+	       !policy_is_closed(map, map_policy_find(map, shard->policy)) &&
+	       (map_feature(map, FEATURE_RESTORE_FENCE) || !quorum_answered(round, shard));
 }
 
 static enum status list_uncollected(
@@ -157,13 +174,11 @@ static enum status list_uncollected(
 			continue;
 		if (round->registrations[i] != NULL)
 			mark_led_shards(map, round->registrations[i], collected);
-		else
-			mark_copies(map, map->nodes[i].id, collected);
 	}
 	for (uint32_t i = 0; i < map->shard_count && stored; i++) {
 		const struct map_shard *shard = &map->shards[i];
 
-		if (!collected[i] && map_stores_subjects_in(map, shard->policy))
+		if (!collected[i] && needs_leader(round, shard))
 			stored = ARRAY_APPEND(ticket->uncollected, ticket->uncollected_count,
 				(struct uncollected_shard){
 					shard->id, shard->policy, shard->hash_first, shard->hash_last });

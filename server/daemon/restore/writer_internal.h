@@ -73,8 +73,9 @@ struct restore_writer {
 	struct backup_exclusions *exclusions;
 	struct restore_progress *progress;
 	struct backup_error *error;
-	struct restore_ticket ticket; /* The exclusions were loaded after it was taken. */
-	bool gave_up_on_homes;	      /* A row has waited in vain for an uncollected shard, so no other row waits. */
+	struct restore_ticket ticket;	  /* The exclusions were loaded after it was taken. */
+	struct uncollected_shard awaited; /* By the last row that had to wait for one. */
+	uint64_t gave_up_ns;		  /* When a row last waited for one in vain; 0 if the last wait succeeded. */
 	struct cluster_map *map;
 	bool same_secret;		    /* The map and the rules hash subjects alike. */
 	bool has_owners;		    /* The restored policy had owners in the rules, or has some today. */

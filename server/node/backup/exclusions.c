@@ -332,7 +332,9 @@ static enum exclusion_outcome flush(
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		const struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted == NULL || hosted == node_meta(node) || hosted->doomed || !driver_rows_whole(hosted->driver))
+		/* A restore relies on the leader's outbox, so that one waits until its rows are whole. */
+		if (hosted == NULL || hosted == node_meta(node) || hosted->doomed ||
+			(!driver_rows_whole(hosted->driver) && !driver_leads(hosted->driver)))
 			continue;
 		const enum exclusion_outcome outcome = exclusion_outbox_flush(node, hosted, target, since_ns);
 		worst = outcome > worst ? outcome : worst;

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "base/time_units.h"
 #include "client/admin.h"
 #include "client/restore.h"
 #include "server/daemon/restore/outage.h"
@@ -40,6 +41,7 @@ static struct fixture {
 	bool rebound;			   /* Transactions meet another policy until the job fetches the map. */
 	uint64_t open_ticket;		   /* The only one that admits a write. */
 	uint64_t silent_node;		   /* It registers tickets, and answers nothing else in time. */
+	uint64_t only_node;		   /* If not 0, no other node stores its exclusions in time. */
 	unsigned flushes, openings;
 	uint64_t leader;	    /* The node that leads every shard, or 0. */
 	unsigned elected_after;	    /* Flushes. */
@@ -208,6 +210,8 @@ dom_call *client_admin(dom_client *client, uint64_t node, const char *verb, stru
 	if (f.on_flush != NULL)
 		f.on_flush();
 	f.on_flush = NULL;
+	if (f.only_node != 0 && node != f.only_node)
+		return answer(DOM_TIMED_OUT, 0, bytes_text(""));
 	return answer(node == f.silent_node ? DOM_TIMED_OUT : f.flush_status, 0, bytes_text(""));
 }
 
@@ -632,18 +636,20 @@ static void test_a_leader_of_another_range_does_not_count(void **state)
 	assert_int_equal(f.job.progress.counts[RESTORE_REFUSED], KEYS);
 }
 
-static void test_level_2_needs_a_copy_of_each_home(void **state)
+static void test_level_2_needs_a_quorum_of_each_home(void **state)
 {
 	(void)state;
 	f.map->feature_level = FEATURE_BACKUP;
 	add_another_home();
-	f.flush_status = DOM_TIMED_OUT;
+	for (uint32_t i = 0; i < f.map->shard_count; i++)
+		if (f.map->shards[i].policy == map_policy_by_name(f.map, "eu")->id)
+			f.only_node = f.map->shards[i].replicas[0].node;
 	run_to(RESTORE_COMPLETE);
 	assert_int_equal(f.job.progress.counts[RESTORE_REFUSED], KEYS);
 
 	f.job.progress = (struct restore_progress){ 0 };
-	f.flush_status = DOM_OK;
-	f.silent_node = f.leader;
+	f.silent_node = f.only_node;
+	f.only_node = 0;
 	run_to(RESTORE_COMPLETE);
 	assert_int_equal(f.job.progress.counts[RESTORE_WRITTEN], KEYS);
 }
@@ -834,36 +840,89 @@ static void test_a_closed_home_hides_no_destination_from_its_owner(void **state)
 	assert_ptr_equal(restore_choose_policy(&writer, &binding, false, &row, ""), wider);
 }
 
-/* A client of policy eu erased the key there. That must count before the home has vouched for all policies. */
-static void test_a_key_is_judged_by_the_home_where_its_subject_was_found(void **state)
+static struct restore_writer *open_writer(void)
 {
-	const struct backup_manifest_policy part = { .stream.policy = "default" };
-	const struct backup_replay_options replay = {
-		.store = f.access.store, .catalog = &f.access.catalog, .policy = &part, .version = CUT, .rules = f.map
-	};
-	struct backup_error error;
+	static const struct backup_manifest_policy part = { .stream.policy = "default" };
+	static struct backup_replay_options replay;
+	static struct backup_error error;
 	struct restore_writer_options options = { .gate = &f.job.gate,
 		.request = &f.job.request,
 		.rules = f.map,
 		.target = f.job.target,
 		.progress = &f.job.progress,
 		.error = &error };
-	struct restore_row row = { .key = bytes_text("a"), .value = bytes_text("old") };
 	struct restore_writer *writer;
+
+	replay = (struct backup_replay_options){
+		.store = f.access.store, .catalog = &f.access.catalog, .policy = &part, .version = CUT, .rules = f.map
+	};
+	assert_int_equal(
+		backup_exclusions_open(&replay, f.job.exclusion_scratch, &options.exclusions, &error), STATUS_OK);
+	assert_int_equal(restore_writer_open(&options, &writer), STATUS_OK);
+	return writer;
+}
+
+static void close_writer(struct restore_writer *writer)
+{
+	struct backup_exclusions *exclusions = writer->exclusions;
+
+	restore_writer_close(writer);
+	backup_exclusions_close(exclusions);
+}
+
+/* A client of policy eu erased the key there. That must count before the home has vouched for all policies. */
+static void test_a_key_is_judged_by_the_home_where_its_subject_was_found(void **state)
+{
+	struct restore_row row = { .key = bytes_text("a"), .value = bytes_text("old") };
 
 	(void)state;
 	strcpy(f.excluded_in, "eu");
 	exclude_a_and_b();
-	assert_int_equal(
-		backup_exclusions_open(&replay, f.job.exclusion_scratch, &options.exclusions, &error), STATUS_OK);
-	assert_int_equal(restore_writer_open(&options, &writer), STATUS_OK);
+	struct restore_writer *writer = open_writer();
+
 	assert_int_equal(restore_route_again(writer, &row, false), STATUS_OK);
 	assert_int_equal(f.job.progress.counts[RESTORE_EXCLUDED], 0);
 	row.history.found_home = map_policy_by_name(f.map, "eu")->id;
 	assert_int_equal(restore_route_again(writer, &row, false), STATUS_OK);
 	assert_int_equal(f.job.progress.counts[RESTORE_EXCLUDED], 1);
-	restore_writer_close(writer);
-	backup_exclusions_close(options.exclusions);
+	close_writer(writer);
+}
+
+static void test_refusals_end_when_the_home_is_back(void **state)
+{
+	const struct restore_row row = { .key = bytes_text("a"), .value = bytes_text("old") };
+
+	(void)state;
+	add_another_home();
+	f.silent_node = f.leader;
+	struct restore_writer *writer = open_writer();
+
+	assert_int_equal(restore_route_again(writer, &row, false), STATUS_OK);
+	f.silent_node = 0;
+	writer->gave_up_ns -= 60 * SECOND_NS;
+	assert_int_equal(restore_route_again(writer, &row, false), STATUS_OK);
+	assert_int_equal(restore_writer_flush(writer), STATUS_OK);
+	assert_true(f.job.progress.counts[RESTORE_REFUSED] == 1 && f.job.progress.counts[RESTORE_WRITTEN] == 1);
+	close_writer(writer);
+}
+
+static void test_a_closed_home_holds_nothing_back(void **state)
+{
+	struct policy *closed = &f.map->policies[map_policy_by_name(f.map, "eu") - f.map->policies];
+	struct restore_ticket ticket = { .id = 1 };
+	struct backup_error error;
+
+	(void)state;
+	add_another_home();
+	f.silent_node = f.leader;
+	closed->owners.count = 1;
+	assert_true(selector_parse(f.map->regions[0].site.place.text, &closed->owners.at[0], NULL));
+	closed->read_from.count = 0;
+	assert_int_equal(restore_ticket_take(&f.job.gate, f.map, f.job.target, &ticket, &error), STATUS_OK);
+	assert_int_not_equal(ticket.uncollected_count, 0);
+	for (size_t i = 0; i < ticket.uncollected_count; i++)
+		assert_int_not_equal(ticket.uncollected[i].policy, closed->id);
+	free(ticket.uncollected);
 }
 
 static void test_a_request_for_a_subject_names_its_home(void **state)
@@ -982,13 +1041,15 @@ int main(void)
 		TEST(test_subjects_are_refused_while_another_home_is_down),
 		TEST(test_subjects_wait_for_an_election_in_another_home),
 		TEST(test_a_leader_of_another_range_does_not_count),
-		TEST(test_level_2_needs_a_copy_of_each_home),
+		TEST(test_level_2_needs_a_quorum_of_each_home),
 		TEST(test_level_2_has_no_tickets),
 		TEST(test_a_subject_in_a_wider_home_needs_relocate),
 		TEST(test_owners_follow_only_a_move_that_their_backup_shows),
 		TEST(test_keys_of_a_closed_policy_are_not_relocated),
 		TEST(test_a_closed_home_hides_no_destination_from_its_owner),
 		TEST(test_a_key_is_judged_by_the_home_where_its_subject_was_found),
+		TEST(test_refusals_end_when_the_home_is_back),
+		TEST(test_a_closed_home_holds_nothing_back),
 		TEST(test_a_request_for_a_subject_names_its_home),
 		TEST(test_a_dry_run_refuses_what_the_restore_does),
 		TEST(test_a_deleted_exclusion_stops_the_job),
