@@ -201,7 +201,7 @@ static struct restore_record *extend(struct restore_table *table, const struct r
 	struct restore_record *record = find_record(table, request->id);
 
 	if (record == NULL) {
-		assert(table->count < table->max);
+		assert(table->records != NULL && table->count < table->max);
 		record = &table->records[table->count++];
 		*record = (struct restore_record){ .request = *request, .first = table->task_count };
 	}

@@ -83,7 +83,7 @@ class readable_file final : public rocksdb::FSRandomAccessFile
 
 		*result = rocksdb::Slice(scratch, status.ok() ? size : 0);
 		return status;
-	}
+	} // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): the returned status owns its message.
 
 	IOStatus Prefetch(uint64_t offset, size_t size, const IOOptions &, IODebugContext *) override
 	{

@@ -164,6 +164,7 @@ static bool is_named(const struct choice *choice, const struct restore_point *po
 
 static bool is_of(const struct restore_point *point, const uint8_t cluster[16])
 {
+	assert(point != NULL);
 	return memcmp(point->source.cluster, cluster, sizeof(point->source.cluster)) == 0;
 }
 

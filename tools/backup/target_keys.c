@@ -59,10 +59,11 @@ int distribution_read_key(const struct distribution *distribution, const char *p
 	const struct invocation *invocation = distribution->session->invocation;
 	int code = read_file(distribution, path, true, SECRET_FILE_MAX, key_file);
 
-	if (code == EXIT_OK && (*key_file)->size < KEY_FILE_MIN)
+	if (code == EXIT_OK && buffer_bytes(*key_file).size < KEY_FILE_MIN)
 		return fail(invocation, "DOM-D003", distribution->failure,
 			"create a key with `domctl backup keygen FILE`",
-			"%s has %zu bytes, and a key needs at least %d", path, (*key_file)->size, KEY_FILE_MIN);
+			"%s has %zu bytes, and a key needs at least %d", path, buffer_bytes(*key_file).size,
+			KEY_FILE_MIN);
 	return code;
 }
 
@@ -74,7 +75,7 @@ static int read_ca_bundle(struct distribution *distribution, struct bytes name)
 	snprintf(path, sizeof(path), "%.*s", (int)name.size, (const char *)name.data);
 	int code = read_file(distribution, path, false, BACKUP_CA_BUNDLE_MAX, &distribution->ca_bundle);
 
-	if (code == EXIT_OK && distribution->ca_bundle->size == 0)
+	if (code == EXIT_OK && buffer_bytes(distribution->ca_bundle).size == 0)
 		return fail(invocation, "DOM-D003", distribution->failure, "name a file with PEM certificates",
 			"%s is empty", path);
 	if (code != EXIT_OK)

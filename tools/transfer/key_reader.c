@@ -145,7 +145,7 @@ static void read_expiry(const struct table_row *cells, struct key_row *row)
 
 static void read_home(struct key_reader *reader, const struct table_row *cells, struct key_row *row)
 {
-	char home[WORD_MAX];
+	char home[WORD_MAX] = "";
 
 	if (!read_word(cells, HOME, home))
 		return;

@@ -264,8 +264,10 @@ static void finish_chunk(const struct capture_context *context, const struct chu
 		capture_fail(context, &scan->fault, job->upload->status, &job->upload->error);
 		return;
 	}
-	buffer_unref(scan->after);
+	struct buffer *before = scan->after;
+
 	scan->after = job->slice.ended ? NULL : buffer_ref(job->slice.last);
+	buffer_unref(before);
 	scan->stored.cursor = job->chunk.to;
 	scan->stored.bytes += job->bytes;
 	capture_succeed(context->node, &scan->fault);

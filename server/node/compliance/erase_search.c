@@ -69,6 +69,7 @@ struct erase_searches {
 static void free_search(struct erase_searches *searches, struct search *search)
 {
 	list_remove(&search->link);
+	assert(searches->all.next != &search->link && searches->all.prev != &search->link);
 	searches->count--;
 	buffer_unref(search->lookup.known);
 	buffer_unref(search->lookup.found);

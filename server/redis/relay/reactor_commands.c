@@ -28,7 +28,7 @@ static uint32_t *key_item(struct relay_reactor_side *side, struct bytes name)
 /* Whether later commands depend on this one only through the keys that it names. */
 static bool is_simple(const struct reader *reader, const struct command *command)
 {
-	if (command == NULL || !command_arity_fits(command, reader->count) || (command->flags & COMMAND_ALONE))
+	if (!command_arity_fits(command, reader->count) || (command->flags & COMMAND_ALONE))
 		return false;
 	if (command->kind != COMMAND_ONE && command->kind != COMMAND_COUNT && command->kind != COMMAND_EACH &&
 		command->run != run_mset && command->answer != answer_ping)
@@ -203,7 +203,7 @@ void relay_take_commands(struct redis_relay *relay)
 
 		if (result == READER_MORE && is_small(reader))
 			return;
-		side->in_sync = is_simple(reader, command);
+		side->in_sync = command != NULL && is_simple(reader, command);
 		if (!side->in_sync)
 			break;
 		if (!answer_read(relay, command))

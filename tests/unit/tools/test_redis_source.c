@@ -54,6 +54,7 @@ static redisReply *array_reply(size_t count)
 
 static size_t number_of(struct bytes word)
 {
+	/* NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): it cannot tell which command has how many words. */
 	return strtoul(word.data, NULL, 10);
 }
 
