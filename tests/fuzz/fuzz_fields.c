@@ -128,10 +128,16 @@ static void check_subject_rows(struct bytes input)
 	struct subject_entry entry;
 	struct subject_job job;
 
-	if (subject_entry_decode(input, 0, &entry) == STATUS_OK)
-		assert(bytes_equal(subject_entry_encode(&entry, encoded), input));
-	if (subject_job_decode(input, &job) == STATUS_OK)
-		assert(bytes_equal(subject_job_encode(&job, encoded), input));
+	if (subject_entry_decode(input, 0, &entry) == STATUS_OK) {
+		const struct bytes again = subject_entry_encode(&entry, encoded);
+
+		assert(bytes_equal(again, input));
+	}
+	if (subject_job_decode(input, &job) == STATUS_OK) {
+		const struct bytes again = subject_job_encode(&job, encoded);
+
+		assert(bytes_equal(again, input));
+	}
 }
 
 /* The rows that a key owns, such as the chunks of its value, belong to its subject. */
