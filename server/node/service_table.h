@@ -35,6 +35,7 @@
 	SERVICE(autopilot, struct autopilot)                                                                           \
 	SERVICE(moves, struct moves)                                                                                   \
 	SERVICE(subject_jobs, struct subject_jobs)                                                                     \
+	SERVICE(freshness, void)                                                                                       \
 	SERVICE(collectors, struct collectors)                                                                         \
 	SERVICE(txns, struct node_txns)                                                                                \
 	SERVICE(backup_targets, struct backup_targets)                                                                 \

@@ -33,6 +33,8 @@ void gateway_propose(struct node *node, struct hosted *hosted, uint64_t token, c
 /* gateway_read.c */
 /* Checks the request against the current rules and map. True if it was refused, and has been answered. */
 bool gateway_refused(struct node *node, const struct hosted *hosted, struct pending *pending);
+/* Whether the replica has confirmed its age since keys last moved between shards. */
+bool gateway_fresh_since_switch(const struct node *node, const struct hosted *hosted);
 /* Call it after reading rows. False: the lease has expired, and the read returns after a ReadIndex round. */
 bool gateway_lease_stood(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
 void gateway_reply_page(struct node *node, struct hosted *hosted, struct pending *pending, enum status status,

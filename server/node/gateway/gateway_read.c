@@ -69,7 +69,7 @@ static bool young_enough(const struct node *node, const struct hosted *hosted, c
 }
 
 /* Keys may have come here from another shard: what the state was before that is no answer by the map. */
-static bool since_switch(const struct node *node, const struct hosted *hosted)
+bool gateway_fresh_since_switch(const struct node *node, const struct hosted *hosted)
 {
 	return driver_fresh_ns(hosted->driver) >= node->switched_ns;
 }
@@ -640,7 +640,7 @@ static void read_begin(struct node *node, struct hosted *hosted, struct pending 
 	else if (pending->level != READ_STRONG && !driver_may_read(hosted->driver, node->time.now_ns))
 		old_will_do = young_enough(node, hosted, pending);
 	const bool hint = pending->subject.hint && driver_rows_whole(hosted->driver);
-	if (!hint && (!old_will_do || !since_switch(node, hosted))) {
+	if (!hint && (!old_will_do || !gateway_fresh_since_switch(node, hosted))) {
 		read_strong(node, hosted, pending, token);
 		return;
 	}
