@@ -197,6 +197,8 @@ bool driver_tracks_keys(const struct driver *driver);
 /* Our clock's instant before which all that was acknowledged anywhere is applied here, as the last round of ReadIndex
  * told; 0: none did yet. driver_refresh wants another such round. */
 uint64_t driver_fresh_ns(const struct driver *driver);
+/* A ReadIndex round is unanswered, or its index is not applied yet. */
+bool driver_awaits_round(const struct driver *driver);
 void driver_refresh(struct driver *driver);
 /* The end of the node's turn: proposes and asks what was gathered, applies what was committed. */
 void driver_turn(struct driver *driver, struct node_time time);

@@ -215,6 +215,14 @@ uint64_t driver_fresh_ns(const struct driver *driver)
 	return driver->flush.restore_due || driver->reseed.running ? 0 : driver->fresh_ns;
 }
 
+bool driver_awaits_round(const struct driver *driver)
+{
+	for (unsigned i = 0; i < GROUP_READS_MAX; i++)
+		if (driver->rounds[i].request != 0)
+			return true;
+	return false;
+}
+
 void driver_refresh(struct driver *driver)
 {
 	driver->refresh_due = true;

@@ -29,7 +29,9 @@ static void refresh(struct node *node, struct hosted *hosted, const struct polic
 		fresh_ns != 0 && gateway_fresh_since_switch(node, hosted) ? fresh_ns + period_ns(policy) : 0;
 
 	wake_at(node, due_ns);
-	if (due_ns <= node_now_ns(node) && driver_rows_whole(hosted->driver) && node_leader_heard(node, hosted)) {
+	/* One round at a time, or a lagging copy would use up those that its reads need. */
+	if (due_ns <= node_now_ns(node) && !driver_awaits_round(hosted->driver) && driver_rows_whole(hosted->driver) &&
+		node_leader_heard(node, hosted)) {
 		driver_refresh(hosted->driver);
 		node_touch(node, hosted);
 	}
