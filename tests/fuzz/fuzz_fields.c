@@ -146,6 +146,8 @@ static void check_subject_key(struct bytes key)
 	static const uint8_t secret[HASH_SECRET_SIZE];
 	struct subject subject, owner;
 
+	if (key_is_internal(key_owner(key))) /* No application may write such an owner. */
+		return;
 	for (unsigned kind = SUBJECT_BY_SEGMENT; kind <= SUBJECT_BY_KEY; kind++) {
 		const struct map_binding binding = { .subject = (uint8_t)kind };
 
