@@ -93,8 +93,8 @@ static void fill_backup(struct change *change, struct step step)
 		.cause = "cause" };
 
 	if (step.b % 2) {
-		strcpy(backup.target.url, "file:///n");
-		strcpy(backup.target.place.text, "us/va");
+		snprintf(backup.target.url, sizeof(backup.target.url), "file:///n");
+		backup.target.place = (struct place){ "us/va" };
 	}
 	if (backup.action == BACKUP_CREATE && step.b == 0)
 		backup.target.name[0] = '\0';

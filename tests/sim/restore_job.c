@@ -60,7 +60,8 @@ static void take_answer(struct restore_job *job, struct restore_peer *peer, cons
 		return;
 	const size_t size = flushes ? sizeof(peer->flush_start) : sizeof(peer->registration);
 
-	if (reply->detail.size < size || (reply->detail.size - size) % (2 * sizeof(uint64_t)) != 0)
+	/* Only a registration is followed by pairs of shard ID and range epoch. */
+	if (flushes ? reply->detail.size != size : reply->detail.size % (2 * sizeof(uint64_t)) != size)
 		abort();
 	memcpy(flushes ? peer->flush_start : peer->registration, reply->detail.data, size);
 	peer->flushing = flushes;

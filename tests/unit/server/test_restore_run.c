@@ -876,7 +876,7 @@ static void test_a_key_is_judged_by_the_home_where_its_subject_was_found(void **
 	struct restore_row row = { .key = bytes_text("a"), .value = bytes_text("old") };
 
 	(void)state;
-	strcpy(f.excluded_in, "eu");
+	snprintf(f.excluded_in, sizeof(f.excluded_in), "eu");
 	exclude_a_and_b();
 	struct restore_writer *writer = open_writer();
 
