@@ -8,7 +8,7 @@
 enum { PRINCIPAL_TEXT_MAX = 136, ORIGIN_TEXT_MAX = 64 }; /* Bytes, with the NUL. */
 
 struct dom_actor {
-	char principal[PRINCIPAL_TEXT_MAX]; /* See policy/access/principal.h. Empty: the certificate's own. */
+	char principal[PRINCIPAL_TEXT_MAX]; /* See policy/map/principal.h. Empty: the certificate's own. */
 	char origin[ORIGIN_TEXT_MAX];	    /* The network address of the front end's client. May be empty. */
 };
 

@@ -1,6 +1,7 @@
 /* base/search.h: a search of everything that a node has on its disk, in slices: what is asked for one slice, and what
  * is found in it. Whoever asks goes on from where the slice ended, so a node remembers nothing between two of them.
- * Plain structs and their bytes, shared by who asks (tools/) and who searches (storage/search.h, server/search.c).
+ * Plain structs and their bytes, shared by who asks (tools/) and who searches (storage/erasure/search.h,
+ * server/search.c).
  *
  * A request carries needles (base/needles.h), never a byte of what is looked for. Pure; caller's memory, which is
  * large.

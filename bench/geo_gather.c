@@ -9,7 +9,7 @@
 
 #include "bench/crew.h"
 #include "bench/geo_run.h"
-#include "policy/latency.h"
+#include "policy/placement/latency.h"
 
 enum { HELD_US = 3000, LATENESS_US = 300 };
 

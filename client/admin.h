@@ -4,7 +4,7 @@
 #define DOMICILE_CLIENT_ADMIN_H
 
 #include "client/domicile.h"
-#include "policy/change.h"
+#include "policy/map/change.h"
 
 enum { ADMIN_ANY_NODE = 0 };
 

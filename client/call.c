@@ -7,10 +7,10 @@
 #include "base/time_units.h"
 #include "client/client_internal.h"
 #include "client/composite.h"
-#include "client/coordination.h"
-#include "client/listing.h"
+#include "client/txn/coordination.h"
+#include "client/scan/listing.h"
 #include "client/routing/alias_lookup.h"
-#include "client/subject.h"
+#include "client/subject/subject.h"
 
 enum { ANSWER_SIZE_MIN = 256, READ_ANSWER_SIZE = 2048 };
 

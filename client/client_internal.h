@@ -235,12 +235,12 @@ struct dom_call {
 	struct parts *parts;	 /* SCAN, FEED */
 	struct dom_watch *watch; /* NEXT, FEED */
 	struct page *pages;	 /* NEXT: what its rows point into */
-	struct listing *listing; /* SCAN with a cursor (client/listing.h); otherwise NULL. */
+	struct listing *listing; /* SCAN with a cursor (client/scan/listing.h); otherwise NULL. */
 	struct ask *ask;
 	struct row_event *events;	   /* Owned. Of dom_feed_next; otherwise NULL. */
 	struct shard_answer *answer;	   /* Owned. Of client/shard_request.h; otherwise NULL. */
 	struct composite *composite;	   /* COMPOSITE */
-	struct coordination *coordination; /* Only in the internal call of client/coordination.h. */
+	struct coordination *coordination; /* Only in the internal call of client/txn/coordination.h. */
 	struct coordinator *coordinator;   /* Runs this call, or NULL. Valid while the call is open. */
 	uint64_t refused_policy;	   /* COORDINATED: as in struct coordinator_outcome. */
 	uint32_t part_count;		   /* In `value`, if a coordinator may run the call; otherwise 0. */
@@ -363,7 +363,7 @@ struct part { /* one shard */
 	bool at_size_limit;  /* Its last reply had fewer rows than `limit`, although more follow. */
 	uint32_t limit;	     /* Rows that it last asked for. */
 	struct bytes cursor; /* last key that came, kept or dropped; in a page */
-	/* Of a scan across subjects (client/scan_subjects.h). */
+	/* Of a scan across subjects (client/subject/scan.h). */
 	bool in_home;		     /* Its policy is a home of subjects under the prefix. */
 	bool arrived;		     /* A subject has arrived since its first page. */
 	uint64_t first_index;	     /* Log index of its first page; 0 before that. */

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "client/composite.h"
-#include "client/coordination.h"
+#include "client/txn/coordination.h"
 #include "client/credentials.h"
 
 enum { RETIRED_MAX = 1024 }; /* About 2 KiB each. */

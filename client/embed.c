@@ -6,7 +6,7 @@
 
 #include "base/buffer.h"
 #include "client/client_internal.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "wire/txn.h"
 
 dom_client *client_embed(const struct client_embed_options *options)

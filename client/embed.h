@@ -42,7 +42,7 @@ struct client_embed_options {
 	void (*count_refusal)(void *arg, enum client_refusal refusal); /* May be NULL. */
 	bool (*is_crowded)(void *arg); /* Whether a port is; see client/routing/stall.h. May be NULL. */
 	void *arg;
-	uint64_t restore_version;	    /* If not 0, the client restores backups; see client/restore.h. */
+	uint64_t restore_version;	    /* If not 0, the client restores backups; see client/restore/restore.h. */
 	uint32_t in_flight_max, timeout_ms; /* as in dom_connect_options */
 };
 DOM_MUST dom_client *client_embed(const struct client_embed_options *options); /* NULL: no memory */

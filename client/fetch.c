@@ -9,7 +9,7 @@
 #include "base/time_units.h"
 #include "client/credentials.h"
 #include "client/seeds.h"
-#include "policy/map_delta.h"
+#include "policy/map/delta.h"
 
 enum {
 	FETCH_PATIENCE_MS = 1000, /* then another node is asked */

@@ -1,7 +1,7 @@
-/* dom_get_many: packs the keys as the parts of a read, for client/coordination.h. */
+/* dom_get_many: packs the keys as the parts of a read, for client/txn/coordination.h. */
 #include <stdlib.h>
 
-#include "client/absence.h"
+#include "client/txn/absence.h"
 #include "client/client_internal.h"
 #include "wire/txn.h"
 

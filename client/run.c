@@ -5,11 +5,11 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "client/alias.h"
-#include "client/coordination.h"
+#include "client/subject/alias.h"
+#include "client/txn/coordination.h"
 #include "client/routing/alias_lookup.h"
 #include "client/shard_request.h"
-#include "client/subject.h"
+#include "client/subject/subject.h"
 #include "client/unavailable.h"
 
 void run_init(struct run *run, struct dom_call *call)

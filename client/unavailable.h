@@ -4,7 +4,7 @@
 #define DOMICILE_CLIENT_UNAVAILABLE_H
 
 #include "client/client_internal.h"
-#include "policy/outage.h"
+#include "policy/map/outage.h"
 
 /* Whether the status says that nodes or their quorum were missing. */
 bool unavailable_status(enum status status);

@@ -3,7 +3,7 @@
 #define DOMICILE_CONFIG_ACCESS_DRAFT_H
 
 #include "base/buffer.h"
-#include "policy/access/table.h"
+#include "policy/map/access_table.h"
 
 struct draft_grant {
 	uint8_t rights; /* 0: revoked. */

@@ -7,8 +7,8 @@
 #include "base/time_units.h"
 #include "base/units.h"
 #include "config/sections.h"
-#include "policy/backup_url.h"
-#include "policy/resolve.h"
+#include "policy/backup/url.h"
+#include "policy/map/resolve.h"
 
 enum { RATE_MIN = 1024 };
 

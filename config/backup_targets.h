@@ -6,7 +6,7 @@
 #define DOMICILE_CONFIG_BACKUP_TARGETS_H
 
 #include "config/secret_file.h"
-#include "policy/backup.h"
+#include "policy/map/backup.h"
 
 enum { BACKUP_FULL_EVERY_DEFAULT_S = 7 * 24 * 3600 };
 

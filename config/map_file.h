@@ -14,7 +14,7 @@
 
 #include "base/bytes.h"
 #include "config/errors.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 enum { TOPOLOGY_REGIONS_MAX = 16, TOPOLOGY_NAME_MAX = 64 };
 

@@ -14,8 +14,8 @@
 #include "config/sections.h"
 #include "config/subject_binding.h"
 #include "policy/prefix_lint.h"
-#include "policy/resolve.h"
-#include "policy/subject_binding.h"
+#include "policy/map/resolve.h"
+#include "policy/map/subject_binding.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 

@@ -12,7 +12,7 @@
 
 #include "base/bytes.h"
 #include "config/errors.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 enum { BINDING_KEY_MAX = 4096 }; /* bytes of an exact key; a prefix: BINDING_PREFIX_MAX */
 

@@ -10,7 +10,7 @@
 #include "base/units.h"
 #include "config/encryption.h"
 #include "config/schema.h"
-#include "policy/host.h"
+#include "policy/map/host.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 enum { LABEL_MAX = 96, FLAG_NAME_MAX = 64, REDIS_DATABASE_END = 10000 };

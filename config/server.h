@@ -9,9 +9,9 @@
 #include "base/log.h"
 #include "config/errors.h"
 #include "config/key_name.h"
-#include "policy/controller/settings.h"
-#include "policy/map.h"
-#include "policy/s3_source.h"
+#include "policy/autopilot/settings.h"
+#include "policy/map/map.h"
+#include "policy/backup/s3_source.h"
 
 enum { CONFIG_PATH_MAX = 1024, CONFIG_JOIN_MAX = 16, CONFIG_DATABASES_MAX = 64, CONFIG_PREFIX_MAX = 64 };
 enum { CONFIG_HOST_NODES_MAX = 64 };

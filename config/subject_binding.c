@@ -7,7 +7,7 @@
 
 #include "base/text.h"
 #include "config/sections.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 
 enum field { SUBJECT, AMONG, DEFAULT, DIRECTORY, FIELD_COUNT };
 static const char *const field_names[FIELD_COUNT] = { "subject", "among", "default", "directory" };

@@ -22,7 +22,7 @@ FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call s
 FUZZ_LIBS_policy     := $(LIBS_config) $(LIBS_base) -lm
 FUZZ_SOURCES_topology := tests/fuzz/fuzz_topology.c $(filter-out tests/%,$(FUZZ_SOURCES_policy))
 FUZZ_LIBS_topology   := $(FUZZ_LIBS_policy)
-FUZZ_SOURCES_journal := tests/fuzz/fuzz_journal.c $(filter-out storage/engine/engine%.c storage/backup/% storage/ledger.c storage/log_%.c,$(call sources,storage)) $(FUZZ_BASE)
+FUZZ_SOURCES_journal := tests/fuzz/fuzz_journal.c $(filter-out storage/engine/engine%.c storage/backup/% storage/ledger/% storage/access_log/%,$(call sources,storage)) $(FUZZ_BASE)
 FUZZ_LIBS_journal    := $(LIBS_storage) $(LIBS_base)
 FUZZ_SOURCES_recovery := tests/fuzz/fuzz_recovery.c storage/progress.c replication/recovery/term_history.c replication/txn/admission.c $(FUZZ_BASE)
 FUZZ_LIBS_recovery   := $(LIBS_base)
@@ -30,8 +30,8 @@ FUZZ_SOURCES_rebuild := tests/fuzz/fuzz_rebuild.c tools/recover/plan.c wire/rebu
 FUZZ_LIBS_rebuild    := $(FUZZ_LIBS_frame) -lm
 FUZZ_SOURCES_ledger  := tests/fuzz/fuzz_ledger.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_ledger     := $(LIBS_base) -lm
-FUZZ_SOURCES_receipt := tests/fuzz/fuzz_receipt.c client/cursor.c client/receipt.c policy/erase_request.c policy/erase_backups.c \
-	policy/erase_feeds.c wire/certificate.c wire/pem.c $(FUZZ_BASE)
+FUZZ_SOURCES_receipt := tests/fuzz/fuzz_receipt.c client/scan/cursor.c client/erasure/receipt.c policy/erasure/request.c policy/erasure/backups.c \
+	policy/erasure/feeds.c wire/certificate.c wire/pem.c $(FUZZ_BASE)
 FUZZ_LIBS_receipt    := $(LIBS_base) $(call PKG,openssl)
 FUZZ_SOURCES_autopilot := tests/fuzz/fuzz_autopilot.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_autopilot  := $(FUZZ_LIBS_ledger)
@@ -57,7 +57,7 @@ FUZZERS += access_log
 FUZZ_SOURCES_access_log := tests/fuzz/fuzz_access_log.c $(call sources,policy/access_log) policy/ledger_record.c policy/place.c $(FUZZ_BASE)
 FUZZ_LIBS_access_log    := $(FUZZ_LIBS_ledger)
 FUZZERS += encryption
-FUZZ_SOURCES_encryption := tests/fuzz/fuzz_encryption.c $(call sources,storage/encryption) storage/log_segment.c \
+FUZZ_SOURCES_encryption := tests/fuzz/fuzz_encryption.c $(call sources,storage/encryption) storage/access_log/segment.c \
 	storage/small_file.c storage/disk.c $(filter-out tests/%,$(FUZZ_SOURCES_access_log))
 FUZZ_LIBS_encryption    := $(FUZZ_LIBS_ledger)
 FUZZERS += crl
@@ -65,7 +65,7 @@ FUZZ_SOURCES_crl := tests/fuzz/fuzz_crl.c wire/crl.c wire/revocations.c wire/cer
 FUZZ_LIBS_crl    := $(FUZZ_LIBS_frame)
 FUZZERS += access
 FUZZ_SOURCES_access := tests/fuzz/fuzz_access.c policy/prefix_lint.c $(FUZZ_BASE) \
-	$(addprefix policy/access/,evaluate.c principal.c refusals.c sort_keys.c table.c) \
+	policy/access/evaluate.c policy/access/refusals.c $(addprefix policy/map/,principal.c access_sort_keys.c access_table.c) \
 	$(addprefix config/,access_draft.c access_file.c errors.c schema.c yaml.c)
 FUZZ_LIBS_access    := $(FUZZ_LIBS_policy)
 FUZZERS += signed
@@ -75,7 +75,7 @@ FUZZERS += consent
 FUZZ_SOURCES_consent := tests/fuzz/fuzz_consent.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_consent    := $(FUZZ_LIBS_map)
 FUZZERS += exclusions
-FUZZ_SOURCES_exclusions := tests/fuzz/fuzz_exclusions.c storage/backup/exclusion_batch.c policy/lineage.c $(FUZZ_BASE)
+FUZZ_SOURCES_exclusions := tests/fuzz/fuzz_exclusions.c storage/backup/exclusion_batch.c policy/map/lineage.c $(FUZZ_BASE)
 FUZZ_LIBS_exclusions    := $(LIBS_base)
 FUZZERS += txn_document
 FUZZ_SOURCES_txn_document := tests/fuzz/fuzz_txn_document.c client/view/txn_document.c base/text.c base/units.c

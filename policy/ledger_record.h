@@ -6,7 +6,7 @@
  * i = SHA-256(hash behind record i - 1, SHA-256(record i)). So a proof may show some records and only the digests of
  * the others.
  *
- * Written by storage/ledger.c, read by domctl and the simulator too, therefore here. Pure. */
+ * Written by storage/ledger/ledger.c, read by domctl and the simulator too, therefore here. Pure. */
 #ifndef DOMICILE_POLICY_LEDGER_RECORD_H
 #define DOMICILE_POLICY_LEDGER_RECORD_H
 

@@ -38,7 +38,7 @@ enum ack_kind { ACK_MAJORITY = 0, ACK_COPIES = 1, ACK_REGIONS = 2, ACK_ALL_OF = 
 enum reads { READS_LEADER = 0, READS_LOCAL = 1 };
 enum transit { TRANSIT_STAY = 0, TRANSIT_ANY = 1 };
 
-/* Sums up the previous versions of a policy that the map no longer keeps; see policy/versions.h. */
+/* Sums up the previous versions of a policy that the map no longer keeps; see policy/map/versions.h. */
 struct forgotten_versions {
 	bool any;
 	uint64_t regions; /* Where they may have put data: a bit for each position in the map's regions. */

@@ -1,5 +1,5 @@
 /* storage/last_map.h: MAP, the newest map that a node was given which is no member of meta: the members have it in
- * meta's replica. Its bytes are the caller's (policy/map.h). Through storage/disk.h; one thread. */
+ * meta's replica. Its bytes are the caller's (policy/map/map.h). Through storage/disk.h; one thread. */
 #ifndef DOMICILE_STORAGE_LAST_MAP_H
 #define DOMICILE_STORAGE_LAST_MAP_H
 

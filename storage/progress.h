@@ -4,7 +4,7 @@
 #define DOMICILE_STORAGE_PROGRESS_H
 
 #include "base/disk_mark.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "storage/small_file.h"
 
 enum { PROGRESS_STARTS_MAX = 64, PROGRESS_SUSPECTS_MAX = 1024 };

@@ -93,7 +93,7 @@ struct check_row {
 /* A text row or index row of an alias. Once a scan has met one, the items of its answers are the number that it has
  * sent before, as a u64, and then the new ones. The items of a request are the tags of text rows to delete. */
 struct check_alias {
-	struct hash128 hash; /* The stored one (policy/alias.h). */
+	struct hash128 hash; /* The stored one (policy/subject/alias.h). */
 	uint64_t subject;    /* The low half of its hash. */
 	uint64_t binding;    /* hash64_seeded() of its prefix, with seed 0. */
 	uint64_t home, version;

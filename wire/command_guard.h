@@ -36,7 +36,7 @@ static inline bool guard_is_job_step(const struct command_guard *guard)
 	return guard->kind >= GUARD_SILENT;
 }
 
-/* A key of the form of an entry, job or marker (policy/subject.h) ends with its subject's hash. Without the map, an
+/* A key of the form of an entry, job or marker (policy/map/subject.h) ends with its subject's hash. Without the map, an
  * ordinary key of that form cannot be told from one. Returns the row type, or 0 for any other key. */
 uint8_t guard_parse_key(struct bytes key, struct hash128 *hash);
 bool guard_is_marker_key(struct bytes key);

@@ -269,7 +269,7 @@ struct message_hello {
 };
 struct message_map_request {
 	uint64_t epoch; /* I have this one; 0: none */
-	bool delta;	/* Level 2: the reply may be a delta against that map (policy/map_delta.h). */
+	bool delta;	/* Level 2: the reply may be a delta against that map (policy/map/delta.h). */
 };
 struct message_map_reply {
 	uint64_t epoch;
@@ -281,7 +281,7 @@ struct message_map_reply {
 struct message_join {
 	struct bytes place;
 	uint64_t incarnation;	/* random, made with the data directory */
-	struct bytes addresses; /* packed: policy/map.h address list */
+	struct bytes addresses; /* packed: policy/map/map.h address list */
 	struct feature_range features;
 };
 
@@ -400,7 +400,7 @@ struct message_request {
 	struct request_listing listing;
 	/* Level 2. If not 0, a node asks for a restore of this version, and a write gets a higher one. */
 	uint64_t restore_version;
-	uint64_t restore_ticket; /* Level 3, with a restore's write: see server/node/backup/restore_fence.c. 0: none. */
+	uint64_t restore_ticket; /* Level 3, with a restore's write: see server/node/restore/fence.c. 0: none. */
 	/* Level 2. The struct dom_actor for which a node asks; refused from other certificates. No origin without a
 	 * principal. */
 	struct bytes principal, origin;
@@ -441,7 +441,7 @@ struct message_reply {
 };
 struct message_admin {
 	struct bytes verb; /* "change", "node.status", "shard.transfer", "cluster.init", ... */
-	struct bytes body; /* "change": a packed change (policy/change.h); else as the verb says */
+	struct bytes body; /* "change": a packed change (policy/map/change.h); else as the verb says */
 	uint32_t timeout_ms;
 };
 

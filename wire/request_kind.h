@@ -93,7 +93,7 @@ struct request_info {
 		.traits = REQUEST_OF_FEED | REQUEST_LEADER_ONLY | REQUEST_MAY_MISS | REQUEST_MAY_CONFLICT | REQUEST_BULK) \
 	X(OPERATION_FEED_STATUS, 13, .scope = REQUEST_ON_PREFIX, .rights = RIGHTS_READ_PREFIX, .feature = FEATURE_FEEDS, \
 		.traits = REQUEST_OF_FEED | REQUEST_LEADER_ONLY | REQUEST_MAY_MISS | REQUEST_BULK) \
-	/* Reads the index row whose token is in `key` (policy/alias.h). It is answered and counted like a GET. */ \
+	/* Reads the index row whose token is in `key` (policy/subject/alias.h). It is answered and counted like a GET. */ \
 	X(OPERATION_ALIAS_GET, 14, .scope = REQUEST_ON_KEY, .rights = RIGHTS_READ_KEY, \
 		.feature = FEATURE_ALIASES, .traits = REQUEST_MAY_MISS) \
 	/* A page of the text rows of the subject `key` that follow `after`. It is answered and counted like a SCAN. */ \

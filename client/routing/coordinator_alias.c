@@ -3,7 +3,7 @@
  * subject bindings to be absent. The AL rules are those of docs/internals/aliases.md. */
 #include "client/routing/alias_lookup.h"
 #include "client/routing/coordinator_internal.h"
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "wire/alias.h"
 
 static const char bindings_changed[] = "the subject bindings changed meanwhile; nothing was changed; retry";

@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "base/time_units.h"
 #include "client/routing/feed_source.h"
-#include "policy/feed.h"
+#include "policy/map/feed.h"
 
 enum {
 	POLL_MS = 2000,	   /* How long a read waits for events, and so how old an idle shard's mark can be. */

@@ -35,7 +35,7 @@
 
 #include "client/routing/lanes.h"
 #include "client/routing/router.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "wire/subject.h"
 
 enum { OPERATION_OPEN_MAX = 8 };

@@ -7,7 +7,7 @@
 
 #include "base/time_units.h"
 #include "client/routing/router_internal.h"
-#include "policy/latency.h"
+#include "policy/placement/latency.h"
 
 enum {
 	RTT_SAME_REGION_US = 1000, /* guesses, until measured */

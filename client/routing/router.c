@@ -8,8 +8,8 @@
 #include "base/text.h"
 #include "client/routing/router_internal.h"
 #include "policy/signed/verify.h"
-#include "policy/resolve.h"
-#include "policy/subject.h"
+#include "policy/map/resolve.h"
+#include "policy/map/subject.h"
 #include "wire/txn.h"
 
 static size_t aligned(size_t size)

@@ -10,7 +10,7 @@
 #define DOMICILE_CLIENT_ROUTER_H
 
 #include "client/routing/subject_cache.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/message.h"
 
 enum { ROUTER_WHY_MAX = 320 };

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 /* Items of docs/schema/PrincipalList.json. With `filter`, only the records that concern that principal. */
 json_t *access_view_principals(const struct access_table *table, const char *filter);

@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "policy/access_log/record.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 enum access_class { CLASS_ALL, CLASS_READS, CLASS_WRITES, CLASS_REFUSALS };
 enum access_class access_class_of(const struct log_record *record); /* Never CLASS_ALL. */

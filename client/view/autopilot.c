@@ -2,8 +2,8 @@
 #include "client/view/autopilot.h"
 
 #include "client/view/json.h"
-#include "policy/controller/describe.h"
-#include "policy/controller/waiting.h"
+#include "policy/autopilot/describe.h"
+#include "policy/autopilot/waiting.h"
 
 static const struct {
 	const char *name, *reason, *fix;

@@ -4,9 +4,9 @@
 #include "base/clock.h"
 #include "client/view/backup_findings.h"
 #include "client/view/json.h"
-#include "policy/backup_summary.h"
+#include "policy/backup/summary.h"
 #include "policy/consent/reach.h"
-#include "policy/restore_table.h"
+#include "policy/map/restore_table.h"
 #include "wire/message.h"
 
 /* The same form as the labels of `backup list`. */

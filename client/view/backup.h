@@ -3,7 +3,7 @@
 #define DOMICILE_VIEW_BACKUP_H
 
 #include "client/view/statuses.h"
-#include "policy/backup_report.h"
+#include "policy/backup/report.h"
 
 json_t *backup_target_item(const struct cluster_map *map, const struct backup_target *target);
 /* The running backup or a recent result; NULL if the map has neither with this ID. `progress` is the answer to

@@ -2,8 +2,8 @@
 #include "client/view/backup_findings.h"
 
 #include "client/view/json.h"
-#include "policy/backup_need.h"
-#include "policy/backup_summary.h"
+#include "policy/backup/need.h"
+#include "policy/backup/summary.h"
 #include "policy/consent/reach.h"
 
 /* The alert DomicileBackupTooOld has the same limits. */

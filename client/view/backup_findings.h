@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 /* Appends items of docs/schema/AdviceList.json. `now_us` is the wall clock. */
 void backup_findings_advise(const struct cluster_map *map, uint64_t now_us, json_t *items);

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/crl.h"
 
 /* A region's name, or "admin". NULL if the map pins no CA with this key. */

@@ -9,7 +9,7 @@
 #include "client/view/json.h"
 #include "client/view/names.h"
 #include "client/view/subjects.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 
 bool explanation_from(const struct cluster_map *map, const char *text, struct place *from)
 {

@@ -5,7 +5,7 @@
 
 #include "client/view/json.h"
 #include "client/view/names.h"
-#include "policy/feed.h"
+#include "policy/map/feed.h"
 
 json_t *view_feed(const struct view_feed *feed, enum form form)
 {

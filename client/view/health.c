@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "policy/consent/approval.h"
-#include "policy/latency.h"
+#include "policy/placement/latency.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
 #include "client/view/conditions.h"

@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "policy/controller/replace.h"
-#include "policy/host.h"
+#include "policy/autopilot/replace.h"
+#include "policy/map/host.h"
 
 #define OR_RENAME "; if these are different machines, give each its own `host` setting"
 

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 /* Appends items of AdviceList: at most one for meta, and one for each policy. */
 void host_findings_advise(const struct cluster_map *map, json_t *items);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 
 void selectors_text(const struct selectors *selectors, char *out, size_t capacity)
 {

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_VIEW_JUDGE_H
 #define DOMICILE_VIEW_JUDGE_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 struct judgement {
 	const char *code;		   /* "DOM-R002"; NULL: allowed */

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "policy/outage.h"
+#include "policy/map/outage.h"
 
 const char *policy_name_of(const struct cluster_map *map, uint64_t policy)
 {

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_VIEW_NAMES_H
 #define DOMICILE_VIEW_NAMES_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 const char *policy_name_of(const struct cluster_map *map, uint64_t policy); /* "?" when unknown */
 /* "eu-west-1/a/n1": a node as tables show it. */

@@ -3,7 +3,7 @@
 #define DOMICILE_VIEW_OUTAGES_H
 
 #include "client/view/statuses.h"
-#include "policy/outage.h"
+#include "policy/map/outage.h"
 
 /* What the faults of one node account for. */
 struct node_blame {

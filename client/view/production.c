@@ -9,10 +9,10 @@
 #include "client/view/encryption.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
-#include "policy/backup_need.h"
-#include "policy/backup_summary.h"
+#include "policy/backup/need.h"
+#include "policy/backup/summary.h"
 #include "policy/consent/reach.h"
-#include "policy/restore_table.h"
+#include "policy/map/restore_table.h"
 
 enum { DAY_S = 24 * 3600 };
 

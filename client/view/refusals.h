@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "policy/access/refusals.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 struct refusal_survey {
 	const struct cluster_map *map;

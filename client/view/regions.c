@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "policy/latency.h"
+#include "policy/placement/latency.h"
 #include "client/view/items.h"
 #include "client/view/json.h"
 #include "client/view/names.h"

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "client/view/json.h"
-#include "policy/restore_waiting.h"
+#include "policy/map/restore_waiting.h"
 
 const char *restore_label(const struct restore_source *source, char out[RESTORE_LABEL_MAX])
 {

@@ -3,7 +3,7 @@
 #define DOMICILE_VIEW_RESTORE_H
 
 #include "client/view/statuses.h"
-#include "policy/restore_table.h"
+#include "policy/map/restore_table.h"
 
 enum { RESTORE_LABEL_MAX = 32 };
 const char *restore_label(const struct restore_source *source, char out[RESTORE_LABEL_MAX]); /* Of the backup. */

@@ -3,7 +3,7 @@
 
 #include "client/view/health.h"
 #include "policy/prefix_lint.h"
-#include "policy/resolve.h"
+#include "policy/map/resolve.h"
 
 void rule_findings_visit(const struct cluster_map *map, rule_finding_fn *visit, void *arg)
 {

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 struct rule_finding {
 	uint64_t policy;

@@ -7,7 +7,7 @@
 #include "client/view/json.h"
 #include "client/view/names.h"
 #include "client/view/subjects.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 
 static json_t *selectors_json(const struct selectors *selectors)
 {

@@ -7,7 +7,7 @@
 #include <jansson.h>
 
 #include "base/buffer.h"
-#include "policy/paths.h"
+#include "policy/placement/paths.h"
 
 struct replica_status {
 	uint64_t shard;

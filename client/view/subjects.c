@@ -3,7 +3,7 @@
 
 #include "client/view/json.h"
 #include "client/view/names.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 
 void subject_binding_summary(
 	const struct cluster_map *map, const struct map_binding *binding, char out[SUBJECT_SUMMARY_MAX])

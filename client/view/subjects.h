@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "client/view/form.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 enum { SUBJECT_SUMMARY_MAX = (SUBJECT_HOMES_MAX + 3) * (POLICY_NAME_MAX + 2) };
 

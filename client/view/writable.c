@@ -1,6 +1,6 @@
 /* A write needs a policy, an active binding to it, and a client in a place that the policy's write_from allows. */
 #include "client/view/writable.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 
 /* Clients have a region's place; the Redis and HTTP front ends have their node's. */
 static bool has_writer(const struct cluster_map *map, const struct policy *policy)

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_VIEW_WRITABLE_H
 #define DOMICILE_VIEW_WRITABLE_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 struct write_obstacle {
 	const char *reason, *fix;

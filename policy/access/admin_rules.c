@@ -1,7 +1,7 @@
 /* See policy/access/admin_rules.h. */
 #include "policy/access/admin_rules.h"
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 
 enum {
 	ADMIN = ACCESS_ROLE_ADMIN,

@@ -4,7 +4,7 @@
 #ifndef DOMICILE_POLICY_ACCESS_ADMIN_RULES_H
 #define DOMICILE_POLICY_ACCESS_ADMIN_RULES_H
 
-#include "policy/access/principal.h"
+#include "policy/map/principal.h"
 
 #define ACCESS_VERB_READ     "access.read"     /* The table as in a map, with each credential replaced by one byte. */
 #define ACCESS_VERB_REFUSALS "access.refusals" /* See policy/access/refusals.h. */

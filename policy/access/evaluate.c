@@ -1,7 +1,7 @@
 /* See policy/access/evaluate.h. */
 #include "policy/access/evaluate.h"
 
-#include "policy/access/sort_keys.h"
+#include "policy/map/access_sort_keys.h"
 
 struct access_caller access_caller_of(const struct access_table *table, struct bytes principal)
 {

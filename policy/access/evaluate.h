@@ -5,7 +5,7 @@
 #ifndef DOMICILE_POLICY_ACCESS_EVALUATE_H
 #define DOMICILE_POLICY_ACCESS_EVALUATE_H
 
-#include "policy/access/table.h"
+#include "policy/map/access_table.h"
 
 enum { CALLER_ENTRIES = 2 };
 

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_POLICY_ACCESS_KEY_FILTER_H
 #define DOMICILE_POLICY_ACCESS_KEY_FILTER_H
 
-#include "policy/access/table.h"
+#include "policy/map/access_table.h"
 
 enum key_filter_verdict {
 	KEY_FILTER_PASS,

@@ -4,7 +4,7 @@
 #ifndef DOMICILE_POLICY_ACCESS_LEDGER_ACCESS_H
 #define DOMICILE_POLICY_ACCESS_LEDGER_ACCESS_H
 
-#include "policy/access/table.h"
+#include "policy/map/access_table.h"
 #include "policy/ledger_record.h"
 
 struct ledger_access {

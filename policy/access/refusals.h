@@ -3,7 +3,7 @@
 #ifndef DOMICILE_POLICY_ACCESS_REFUSALS_H
 #define DOMICILE_POLICY_ACCESS_REFUSALS_H
 
-#include "policy/access/table.h"
+#include "policy/map/access_table.h"
 
 enum {
 	ACCESS_REFUSALS_MAX = 64,

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 
 struct binding_options binding_options_of(const struct cluster_map *map, const struct map_binding *binding)
 {

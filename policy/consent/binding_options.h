@@ -2,7 +2,7 @@
 #ifndef DOMICILE_POLICY_CONSENT_BINDING_OPTIONS_H
 #define DOMICILE_POLICY_CONSENT_BINDING_OPTIONS_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 /* One policy, or the homes of a subject binding. A count of 0 means that the binding does not exist. */
 struct homes {

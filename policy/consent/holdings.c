@@ -6,7 +6,7 @@
 
 #include "policy/consent/binding_options.h"
 #include "policy/consent/reach.h"
-#include "policy/signed/statement.h"
+#include "policy/map/statement.h"
 
 enum tag {
 	TAG_END,

@@ -8,7 +8,7 @@
 #define DOMICILE_POLICY_CONSENT_HOLDINGS_H
 
 #include "base/sha256.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 enum holdings_time {
 	HOLDINGS_NOW,

@@ -3,7 +3,7 @@
 #define DOMICILE_POLICY_CONSENT_OPERATOR_H
 
 #include "base/operator_name.h"
-#include "policy/change.h"
+#include "policy/map/change.h"
 
 /* The region of an operator whose certificate has this place, or NULL if the place is not exactly a region's. */
 const struct map_region *operator_region(const struct cluster_map *map, const struct place *place);

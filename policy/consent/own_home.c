@@ -4,7 +4,7 @@
 #include <assert.h>
 
 #include "policy/consent/reach.h"
-#include "policy/resolve.h"
+#include "policy/map/resolve.h"
 
 static bool is_within(region_set inner, region_set outer)
 {

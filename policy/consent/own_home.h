@@ -3,7 +3,7 @@
 #ifndef DOMICILE_POLICY_CONSENT_OWN_HOME_H
 #define DOMICILE_POLICY_CONSENT_OWN_HOME_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 /* `home` and `silent` are homes of `binding`. `caller` is where the request comes from. */
 bool home_is_usable_without(const struct cluster_map *map, const struct map_binding *binding, const struct policy *home,

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_POLICY_CONSENT_PROPOSAL_OUTCOME_H
 #define DOMICILE_POLICY_CONSENT_PROPOSAL_OUTCOME_H
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 
 /* If `after` and `obstacle` are both NULL, the proposal is outdated: the rules have changed since it was made. */
 struct proposal_outcome {

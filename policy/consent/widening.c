@@ -8,7 +8,7 @@
 
 #include "policy/consent/binding_options.h"
 #include "policy/consent/reach.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 
 static_assert(MAP_REGIONS_MAX <= 64, "a region_set has a bit per region");
 

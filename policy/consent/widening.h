@@ -3,7 +3,7 @@
 #ifndef DOMICILE_POLICY_CONSENT_WIDENING_H
 #define DOMICILE_POLICY_CONSENT_WIDENING_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 /* Each comment says what widening.where is. */
 enum widening_kind {

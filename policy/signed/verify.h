@@ -3,7 +3,7 @@
 #ifndef DOMICILE_POLICY_SIGNED_VERIFY_H
 #define DOMICILE_POLICY_SIGNED_VERIFY_H
 
-#include "policy/signed/statement.h"
+#include "policy/map/statement.h"
 
 struct rules_verifier {
 	signature_check_fn *check;

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "policy/plan.h"
+#include "policy/placement/plan.h"
 #include "replication/meta/meta_access.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"
@@ -17,7 +17,7 @@
 #include "replication/meta/meta_lost.h"
 #include "replication/meta/meta_restore.h"
 #include "replication/meta/meta_signed.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 
 enum { META_GROUP_ID = 1, NODE_DEPTH = 2 };
 

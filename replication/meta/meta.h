@@ -58,8 +58,8 @@
  *    by now, so `replicas` names it until a report is without it. The generation is one higher then: what was
  *    reported of before is stale. That a report leaves out nobody who could still become a member, the shard's leader
  *    sees to (server/mover.c).
- *  - ... with the id of a plan: only if just that plan would be carried out (policy/plan.h), else CONFLICT. The id is
- *    looked at here, in the log's order, so nothing can come between.
+ *  - ... with the id of a plan: only if just that plan would be carried out (policy/placement/plan.h), else CONFLICT.
+ * The id is looked at here, in the log's order, so nothing can come between.
  *  - LEDGER_HEAD: kept if it is ahead of the one kept. One that goes back, or has another hash at the same
  *    sequence: CONFLICT, the node's past is not what it said it was.
  *  - META_REPORT: which nodes are meta voters in fact (meta_voting). Decommissioned nodes that are no members of
@@ -73,8 +73,8 @@
  *    FENCED, of a region: its nodes take nothing, and what can be placed elsewhere is; the rest stays wanted there
  *    until the same change comes again, or another that drains.
  *  - REBALANCE: replicas move from nodes that carry many to such as carry few, where the policies let them
- *    (policy/level.h), all in one OPERATION_REBALANCE; shards that another operation moves, splits or merges stay.
- *    Nothing to move: OK, no operation, or the id of one that is still at it.
+ *    (policy/placement/level.h), all in one OPERATION_REBALANCE; shards that another operation moves, splits or merges
+ * stay. Nothing to move: OK, no operation, or the id of one that is still at it.
  *  - NODE_FEATURES: what a node's version speaks; UNSUPPORTED without the level in force, as of a node that asks to be
  *    admitted.
  *  - FEATURE_LEVEL: CONFLICT while a node does not speak the new one, or does not answer meta's leader.
@@ -89,8 +89,8 @@
 #ifndef DOMICILE_REPLICATION_META_H
 #define DOMICILE_REPLICATION_META_H
 
-#include "policy/change.h"
-#include "policy/placement.h"
+#include "policy/map/change.h"
+#include "policy/placement/placement.h"
 
 /* Ids that INIT gives: the first node and meta's first replica. */
 enum { META_FIRST_NODE = 2, META_FIRST_REPLICA = 3 };

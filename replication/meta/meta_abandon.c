@@ -4,7 +4,7 @@
 #include <assert.h>
 
 #include "policy/consent/reach.h"
-#include "policy/outage.h"
+#include "policy/map/outage.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/meta_restore.h"

@@ -1,4 +1,4 @@
-/* Changes of the access table (policy/access/table.h). */
+/* Changes of the access table (policy/map/access_table.h). */
 #ifndef DOMICILE_REPLICATION_META_META_ACCESS_H
 #define DOMICILE_REPLICATION_META_META_ACCESS_H
 

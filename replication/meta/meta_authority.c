@@ -1,5 +1,5 @@
 /* replication/meta_authority.c: whose signatures count: how the key of a region's authority, or of the administrators',
- * is replaced while nodes and clients go on (policy/map.h has the states).
+ * is replaced while nodes and clients go on (policy/map/map.h has the states).
  *
  * START pins the successor beside the authority in force. From then on each certificate of the region can be made anew,
  * in any order. FINISH leaves the successor alone, CANCEL the one that was there before it. Both shut out whoever still

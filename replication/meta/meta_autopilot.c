@@ -3,7 +3,7 @@
  * what has happened to the shard since. A refused decision changes nothing, and the controller decides anew. */
 #include "replication/meta/meta_autopilot.h"
 
-#include "policy/controller/replace.h"
+#include "policy/autopilot/replace.h"
 #include "replication/meta/meta_internal.h"
 
 static_assert((int)DEAD_NODES_MAX >= (int)MAP_NODES_MAX, "every node can be marked dead");

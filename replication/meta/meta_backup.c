@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "policy/backup_need.h"
+#include "policy/backup/need.h"
 #include "replication/meta/meta_internal.h"
 
 bool meta_backup_supported(const struct cluster_map *map, struct meta_result *result)

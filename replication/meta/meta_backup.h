@@ -3,7 +3,7 @@
 #ifndef DOMICILE_REPLICATION_META_BACKUP_H
 #define DOMICILE_REPLICATION_META_BACKUP_H
 
-#include "policy/backup_change.h"
+#include "policy/backup/change.h"
 #include "replication/meta/meta.h"
 
 bool meta_backup_supported(const struct cluster_map *map, struct meta_result *result);

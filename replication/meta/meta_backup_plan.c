@@ -1,10 +1,10 @@
 /* Decides which policies a backup covers, in which targets, and which of them it scans. See meta_backup.h. */
 #include <string.h>
 
-#include "policy/backup_need.h"
+#include "policy/backup/need.h"
 #include "policy/clock_doubt.h"
 #include "policy/consent/reach.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_internal.h"
 

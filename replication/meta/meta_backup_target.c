@@ -1,7 +1,7 @@
 /* Adds, schedules and removes backup targets. See meta_backup.h. */
 #include <string.h>
 
-#include "policy/backup_url.h"
+#include "policy/backup/url.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/meta_restore.h"

@@ -7,7 +7,7 @@
 #ifndef DOMICILE_REPLICATION_META_BATCH_H
 #define DOMICILE_REPLICATION_META_BATCH_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 enum {
 	BATCH_THRESHOLD = 32,			    /* Up to this many moving bindings get one operation each. */

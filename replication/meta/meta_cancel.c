@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "policy/controller/revert.h"
+#include "policy/autopilot/revert.h"
 
 /* --- moves ------------------------------------------------------------------------------------------------ */
 

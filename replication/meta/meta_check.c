@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "policy/consent/reach.h"
-#include "policy/restore_table.h"
+#include "policy/map/restore_table.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_restore.h"
 #include "replication/meta/meta_subjects.h"

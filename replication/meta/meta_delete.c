@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 #include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_restore.h"
 

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "policy/host.h"
+#include "policy/map/host.h"
 #include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_autopilot.h"
 

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "policy/restore_table.h"
+#include "policy/map/restore_table.h"
 #include "replication/meta/meta_internal.h"
 
 static const uint64_t CLOCK_MARGIN_US = 300 * 1000000ULL; /* How far the drill's clock may be ahead of meta's. */

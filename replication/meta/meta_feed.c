@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "policy/feed.h"
+#include "policy/map/feed.h"
 
 static bool check_supported(const struct cluster_map *map, struct meta_result *result)
 {

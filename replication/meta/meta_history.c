@@ -9,7 +9,7 @@
 
 #include <assert.h>
 
-#include "policy/versions.h"
+#include "policy/map/versions.h"
 
 static_assert(MAP_REGIONS_MAX <= 64, "forgotten.regions has a bit for each region");
 

@@ -6,8 +6,8 @@
 #ifndef DOMICILE_REPLICATION_META_INTERNAL_H
 #define DOMICILE_REPLICATION_META_INTERNAL_H
 
-#include "policy/map_loads.h"
-#include "policy/placement.h"
+#include "policy/map/loads.h"
+#include "policy/placement/placement.h"
 #include "replication/meta/meta.h"
 
 struct number {

@@ -2,8 +2,8 @@
  * replicas of different versions must reach the same map from the same log. */
 #include "replication/meta/meta_internal.h"
 
-#include "policy/plan.h"
-#include "policy/resolve.h"
+#include "policy/placement/plan.h"
+#include "policy/map/resolve.h"
 #include "replication/meta/meta_access.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"

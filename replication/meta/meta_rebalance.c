@@ -1,13 +1,13 @@
 /* replication/meta_rebalance.c: what nodes carry is levelled, when an administrator says so. Which replicas move is
- * policy/level.h's answer; here it becomes one operation, which goes on as a drain does: who comes catches up, before
- * who goes leaves. */
+ * policy/placement/level.h's answer; here it becomes one operation, which goes on as a drain does: who comes catches
+ * up, before who goes leaves. */
 #include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>
 
 #include "base/text.h"
-#include "policy/level.h"
+#include "policy/placement/level.h"
 
 /* Is a shard of one of the moves before. */
 static bool moved_before(const struct level_plan *plan, uint32_t at)

@@ -24,7 +24,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 
 void meta_phase_begin(
 	struct cluster_map *map, struct map_operation *operation, enum operation_phase phase, const uint64_t policies[])

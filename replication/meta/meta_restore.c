@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "policy/restore_change.h"
+#include "policy/restore/change.h"
 #include "replication/meta/meta_drill.h"
 #include "replication/meta/meta_internal.h"
 

@@ -1,9 +1,9 @@
 /* See meta_room.h. Pure. */
 #include "replication/meta/meta_room.h"
 
-#include "policy/controller/describe.h"
-#include "policy/controller/replace.h"
-#include "policy/controller/room.h"
+#include "policy/autopilot/describe.h"
+#include "policy/autopilot/replace.h"
+#include "policy/autopilot/room.h"
 #include "replication/meta/meta_internal.h"
 
 enum {

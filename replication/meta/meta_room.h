@@ -4,7 +4,7 @@
 #ifndef DOMICILE_REPLICATION_META_ROOM_H
 #define DOMICILE_REPLICATION_META_ROOM_H
 
-#include "policy/controller/controller.h"
+#include "policy/autopilot/controller.h"
 #include "replication/meta/meta.h"
 
 /* False if the change moves no copy, or if every node could take all that it might move. */

@@ -6,7 +6,7 @@
 #include <limits.h>
 #include <string.h>
 
-#include "policy/controller/revert.h"
+#include "policy/autopilot/revert.h"
 
 #include "base/text.h"
 

@@ -6,8 +6,8 @@
 
 #include <assert.h>
 
-#include "policy/map_delta.h"
-#include "policy/subject_binding.h"
+#include "policy/map/delta.h"
+#include "policy/map/subject_binding.h"
 
 enum {
 	ADD_LIMIT_MIB = 10,  /* For new policies, bindings and shards. */

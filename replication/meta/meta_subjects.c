@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "replication/meta/meta_internal.h"
 
 struct quoted_prefix {

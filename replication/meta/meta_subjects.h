@@ -10,7 +10,7 @@
 #ifndef DOMICILE_REPLICATION_META_META_SUBJECTS_H
 #define DOMICILE_REPLICATION_META_META_SUBJECTS_H
 
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 #include "replication/meta/meta.h"
 
 /* Refuses a change with subject bindings below feature level 2. */

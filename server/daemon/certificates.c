@@ -15,7 +15,7 @@
 #include "base/log.h"
 #include "base/secret.h"
 #include "base/units.h"
-#include "server/daemon/block_pool.h"
+#include "server/daemon/thread/block_pool.h"
 #include "server/daemon/crl_exchange.h"
 #include "server/daemon/crl_record.h"
 #include "server/daemon/ledger_sign.h"

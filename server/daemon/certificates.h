@@ -8,7 +8,7 @@
 #ifndef DOMICILE_SERVER_CERTIFICATES_H
 #define DOMICILE_SERVER_CERTIFICATES_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "server/daemon/server.h"
 
 enum { CERTIFICATE_DAYS_SOON = 30 }; /* days left below which the log warns */

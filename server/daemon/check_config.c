@@ -12,7 +12,7 @@
 
 #include "config/users_file.h"
 #include "server/daemon/certificates.h"
-#include "server/daemon/key_service/key_services.h"
+#include "server/daemon/encryption/key_services.h"
 #include "server/daemon/otlp_client.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/web.h"

@@ -4,7 +4,7 @@
 #include <signal.h>
 #include <stddef.h>
 
-#include "server/daemon/log_queue.h"
+#include "server/daemon/thread/log_queue.h"
 
 static void on_fatal_signal(int number)
 {

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 
 #include "base/log.h"
-#include "server/daemon/block_pool.h"
+#include "server/daemon/thread/block_pool.h"
 #include "server/daemon/certificates.h"
 #include "server/daemon/listener.h"
 #include "server/daemon/own_client.h"

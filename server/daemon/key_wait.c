@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "server/daemon/key_service/key_services.h"
+#include "server/daemon/encryption/key_services.h"
 #include "server/daemon/notify.h"
 
 enum { RETRY_FIRST_MS = 250, RETRY_MAX_MS = 15000, POLL_MS = 50, STATE_MAX = 200, EXIT_INVALID = 10 };

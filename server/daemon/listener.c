@@ -14,7 +14,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "policy/access/admin_rules.h"
-#include "server/daemon/block_pool.h"
+#include "server/daemon/thread/block_pool.h"
 #include "server/daemon/bulk_link.h"
 #include "server/daemon/crl_exchange.h"
 #include "server/daemon/link.h"

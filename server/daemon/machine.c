@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/units.h"
-#include "policy/host.h"
+#include "policy/map/host.h"
 
 enum { LINE_SIZE = 64, HOSTNAME_SIZE = 256 };
 

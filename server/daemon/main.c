@@ -15,7 +15,7 @@
 #include "server/daemon/check_config.h"
 #include "server/daemon/crash.h"
 #include "server/daemon/help.h"
-#include "server/daemon/log_queue.h"
+#include "server/daemon/thread/log_queue.h"
 #include "server/daemon/machine.h"
 #include "server/metrics/metrics.h"
 #include "server/redis/compat.h"

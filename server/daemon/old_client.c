@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "base/pack.h"
-#include "policy/change.h"
-#include "policy/plan.h"
-#include "policy/subject_binding.h"
+#include "policy/map/change.h"
+#include "policy/placement/plan.h"
+#include "policy/map/subject_binding.h"
 #include "server/node/control/admin.h"
 #include "wire/large.h"
 

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_OLD_CLIENT_H
 #define DOMICILE_SERVER_OLD_CLIENT_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/connection.h"
 #include "wire/message.h"
 

@@ -14,7 +14,7 @@
 #include "base/units.h"
 #include "server/daemon/otlp_settings.h"
 #include "server/daemon/server_internal.h"
-#include "server/daemon/worker_thread.h"
+#include "server/daemon/thread/worker_thread.h"
 #include "wire/pem.h"
 
 enum { REQUEST_TIMEOUT_S = 10, CANCEL_TIMEOUT_S = 2, RESPONSE_MAX = 4096 };

@@ -11,7 +11,7 @@
 
 #include "base/array.h"
 #include "client/embed.h"
-#include "client/restore.h"
+#include "client/restore/restore.h"
 #include "server/daemon/crl_exchange.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/web.h"

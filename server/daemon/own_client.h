@@ -21,8 +21,8 @@ void own_client_free(struct own_client *own);
 dom_client *own_client_handle(const struct own_client *own);
 uint32_t own_client_inflight(const struct own_client *own); /* calls that are open */
 void own_client_reply(struct own_client *own, const struct message *message);
-/* A second client (client/restore.h), so that restores share no connection or limit with the front ends. It is created
- * on demand and freed with the first. NULL: out of memory. */
+/* A second client (client/restore/restore.h), so that restores share no connection or limit with the front ends. It is
+ * created on demand and freed with the first. NULL: out of memory. */
 dom_client *own_client_restorer(struct server *server, uint64_t version);
 void own_client_restorer_reply(struct own_client *own, const struct message *message);
 void own_client_map_changed(struct own_client *own);

@@ -7,7 +7,7 @@
 #include "base/hash_slots.h"
 #include "base/list.h"
 #include "base/random.h"
-#include "server/daemon/block_pool.h"
+#include "server/daemon/thread/block_pool.h"
 
 enum { RESULTS_MAX = 1 << 14, ATTEMPTS_MAX = 256 };
 

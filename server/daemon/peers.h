@@ -7,7 +7,7 @@
 #ifndef DOMICILE_SERVER_PEERS_H
 #define DOMICILE_SERVER_PEERS_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/message.h"
 
 struct peers;

@@ -11,7 +11,7 @@
 #include <stdatomic.h>
 
 #include "server/daemon/long_polls.h"
-#include "server/daemon/mailbox.h"
+#include "server/daemon/thread/mailbox.h"
 #include "server/daemon/reactors.h"
 
 enum { CLOSE_REASON_SIZE = 256 };

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "server/daemon/old_client.h"
 #include "server/daemon/reactor_internal.h"
-#include "server/daemon/worker_thread.h"
+#include "server/daemon/thread/worker_thread.h"
 
 enum {
 	BACKLOG_MAX = 1 << 20, /* Bytes. Above this the thread waits for the main loop. */

@@ -10,18 +10,18 @@
 #include "base/text.h"
 #include "client/embed.h"
 #include "config/users_file.h"
-#include "policy/paths.h"
-#include "policy/resolve.h"
+#include "policy/placement/paths.h"
+#include "policy/map/resolve.h"
 #include "server/daemon/certificates.h"
 #include "server/daemon/front_services.h"
 #include "server/daemon/own_client.h"
 #include "server/daemon/redis_reactors.h"
 #include "server/redis/redis.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/placement/rtt.h"
 #include "server/daemon/server.h"
 #include "server/daemon/server_internal.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 
 enum { EXIT_OTHER = 1 };
 

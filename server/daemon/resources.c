@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "server/daemon/connection_limits.h"
 #include "server/daemon/listener.h"
-#include "server/daemon/log_queue.h"
+#include "server/daemon/thread/log_queue.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/web.h"
 #include "server/metrics/metrics.h"

@@ -4,7 +4,7 @@
 #ifndef DOMICILE_SERVER_TRAFFIC_H
 #define DOMICILE_SERVER_TRAFFIC_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/connection.h"
 
 struct region_traffic {

@@ -14,8 +14,8 @@
 #include "client/view/backup_list.h"
 #include "client/view/json.h"
 #include "client/view/states.h"
-#include "policy/backup_task.h"
-#include "policy/backup_users.h"
+#include "policy/backup/task.h"
+#include "policy/backup/users.h"
 #include "server/http/http_internal.h"
 
 enum {

@@ -14,7 +14,7 @@
 #include "client/view/feed.h"
 #include "client/view/json.h"
 #include "client/view/judge.h"
-#include "policy/feed.h"
+#include "policy/map/feed.h"
 #include "server/http/http_internal.h"
 
 enum { READERS_MAX = MAP_FEEDS_MAX, READER_IDLE_S = 300, WAIT_MAX_US = 30000000, BATCH_TEXT_MAX = 17 };

@@ -12,7 +12,7 @@
 #include "server/http/kv_stream.h"
 #include "server/http/preconditions.h"
 #include "client/embed.h"
-#include "client/upload.h"
+#include "client/large/upload.h"
 #include "client/view/judge.h"
 #include "wire/message.h"
 

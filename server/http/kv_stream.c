@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/upload.h"
+#include "client/large/upload.h"
 #include "server/http/range.h"
 #include "wire/large.h"
 

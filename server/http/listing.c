@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/units.h"
-#include "client/cursor.h"
+#include "client/scan/cursor.h"
 #include "client/embed.h"
 #include "client/view/form.h"
 #include "client/view/json.h"

@@ -12,8 +12,8 @@
 #include "client/view/json.h"
 #include "client/view/judge.h"
 #include "client/view/pages.h"
-#include "policy/feed.h"
-#include "policy/subject.h"
+#include "policy/map/feed.h"
+#include "policy/map/subject.h"
 #include "wire/message.h"
 
 enum { PAGE_FRESH_MS = 1000 };

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "client/receipt_verify.h"
+#include "client/erasure/receipt_verify.h"
 #include "client/view/form.h"
 #include "client/view/json.h"
 #include "client/view/receipt_file.h"

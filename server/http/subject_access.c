@@ -16,7 +16,7 @@
 #include "client/view/judge.h"
 #include "client/view/subject_access.h"
 #include "policy/access_log/find.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "server/http/http_internal.h"
 
 enum { SEARCHES_MAX = 4, ASK_TIMEOUT_MS = 5000, SEARCH_TIMEOUT_MS = 30000, DAYS_DEFAULT = 30, DAYS_MAX = 36500 };

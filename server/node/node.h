@@ -15,8 +15,8 @@
 #define DOMICILE_SERVER_NODE_H
 
 #include "base/status.h"
-#include "policy/controller/settings.h"
-#include "policy/map.h"
+#include "policy/autopilot/settings.h"
+#include "policy/map/map.h"
 #include "server/node/encryption/settings.h"
 #include "server/node/health/conditions.h"
 #include "server/replica/node_time.h"

@@ -6,8 +6,8 @@
 
 #include "base/array.h"
 #include "base/log.h"
-#include "server/node/compliance/erasure.h"
-#include "server/node/compliance/node_ledger.h"
+#include "server/node/erasure/erasure.h"
+#include "server/node/ledger/node_ledger.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/placement/mover.h"
 #include "storage/engine/engine_encryption.h"

@@ -10,13 +10,13 @@
 
 #include "base/log.h"
 #include "server/node/backup/capture.h"
-#include "server/node/backup/restore_fence.h"
-#include "server/node/compliance/erasure.h"
-#include "server/node/compliance/node_ledger.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/restore/fence.h"
+#include "server/node/erasure/erasure.h"
+#include "server/node/ledger/node_ledger.h"
+#include "server/node/residency.h"
 #include "server/node/control/map_gate.h"
 #include "server/node/control/outside.h"
-#include "server/node/directory/subject_jobs.h"
+#include "server/node/subject/subject_jobs.h"
 #include "server/node/encryption/encryption.h"
 #include "server/node/encryption/locking.h"
 #include "server/node/gateway/fairness.h"
@@ -31,7 +31,7 @@
 #include "server/node/placement/rebind.h"
 #include "server/node/placement/split.h"
 #include "server/node/txn/txn.h"
-#include "server/replica/split_point.h"
+#include "server/replica/placement/split_point.h"
 #include "storage/engine/engine_encryption.h"
 
 static void host_members_watch(struct node *node, uint64_t peer, bool watch);

@@ -10,7 +10,7 @@
 #ifndef DOMICILE_SERVER_NODE_SHARD_CALL_H
 #define DOMICILE_SERVER_NODE_SHARD_CALL_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/message.h"
 
 struct hosted;

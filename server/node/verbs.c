@@ -4,7 +4,7 @@
 #include <assert.h>
 
 #include "policy/access/admin_rules.h"
-#include "policy/backup_task.h"
+#include "policy/backup/task.h"
 #include "server/node/access/gate.h"
 #include "server/node/core.h"
 #include "server/node/reply.h"

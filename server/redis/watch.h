@@ -5,7 +5,7 @@
 #define DOMICILE_SERVER_REDIS_WATCH_H
 
 #include "base/status.h"
-#include "client/absence.h"
+#include "client/txn/absence.h"
 
 struct request;
 struct view;

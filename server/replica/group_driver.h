@@ -3,18 +3,18 @@
  * repairs lost records, and answers who waits. The one file that does so, in the server and in the simulator.
  *
  * Two kinds of replica: a shard's, whose entries are wire/command.h applied to an engine; and meta's, whose entries are
- * policy/change.h applied to the cluster map in memory (checkpointed into its engine as one row).
+ * policy/map/change.h applied to the cluster map in memory (checkpointed into its engine as one row).
  *
  * One thread: the node's. Everything asynchronous comes back through the callbacks of struct driver_owner, which must
  * not call back into the driver (queue instead). */
 #ifndef DOMICILE_SERVER_GROUP_DRIVER_H
 #define DOMICILE_SERVER_GROUP_DRIVER_H
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "replication/group/group.h"
 #include "replication/meta/meta.h"
 #include "replication/session.h"
-#include "server/replica/snapshot.h"
+#include "server/replica/snapshot/snapshot.h"
 #include "storage/engine/engine.h"
 #include "storage/journal/journal.h"
 #include "wire/command.h"

@@ -15,8 +15,8 @@
 
 #include "replication/group/hlc.h"
 #include "server/replica/absent_run.h"
-#include "server/replica/feed_capture.h"
-#include "server/replica/feed_move.h"
+#include "server/replica/feed/capture.h"
+#include "server/replica/feed/move.h"
 #include "server/replica/session_rows.h"
 #include "wire/command_keys.h"
 #include "wire/large.h"

@@ -5,16 +5,16 @@
  *   group_driver_forward.c   writes handed to the leader by their origin
  *   group_driver_read.c      reads by lease, held on what is pending; how old the state is
  *   group_driver_log.c       the log's entries: journal writes, the tail's bodies, appends filled in, trimming
- *   group_driver_erase.c     what was deleted leaves the disk
+ *   erasure/erase.c     what was deleted leaves the disk
  *   group_driver_flush.c     what is applied goes to the disk, on another thread; what happens when the disk is full
- *   group_driver_recover.c   what the journal and the engine held at start becomes GROUP_RESTORED
+ *   recovery/recover.c   what the journal and the engine held at start becomes GROUP_RESTORED
  *   group_driver_apply.c     a shard's committed commands become engine batches and outcomes
- *   group_driver_expire.c    values that end
+ *   expiry/expire.c    values that end
  *   group_driver_meta.c      meta's committed changes become the cluster map, and its checkpoints
  *   group_driver_state.c     the rows of the engine that are not keys: membership, fences, sessions, marks
- *   snapshot_internal.h      lists the files that send and receive snapshots
- *   group_driver_repair.c    entries that the disk lost, fetched from peers
- *   group_driver_reseed.c    an engine that the disk damaged, replaced by a peer's state
+ *   snapshot/internal.h      lists the files that send and receive snapshots
+ *   recovery/repair.c    entries that the disk lost, fetched from peers
+ *   recovery/reseed.c    an engine that the disk damaged, replaced by a peer's state
  *   group_driver_label.c     what a replica knows of itself outside of its engine, for that
  *   intents_internal.h       lists the files for transactions across shards
  *   polling.c                recovery after the disk lost votes or entries
@@ -28,28 +28,28 @@
 #include "server/replica/group_driver.h"
 
 #include "base/buffer.h"
-#include "server/replica/alias_owners.h"
-#include "server/replica/archive_log.h"
+#include "server/replica/subject/alias_owners.h"
+#include "server/replica/backup/archive_log.h"
 #include "server/replica/commit_stall.h"
-#include "server/replica/deletion_stamps.h"
-#include "server/replica/divergence.h"
-#include "server/replica/expiry_page.h"
-#include "server/replica/feed_queue.h"
+#include "server/replica/txn/deletion_stamps.h"
+#include "server/replica/recovery/divergence.h"
+#include "server/replica/expiry/page.h"
+#include "server/replica/feed/queue.h"
 #include "server/replica/group_driver_overlay.h"
 #include "server/replica/group_driver_queue.h"
 #include "server/replica/group_driver_tail.h"
-#include "server/replica/intents_internal.h"
-#include "server/replica/markers.h"
-#include "server/replica/move_marks.h"
+#include "server/replica/txn/intents_internal.h"
+#include "server/replica/subject/markers.h"
+#include "server/replica/placement/move_marks.h"
 #include "server/replica/node_time.h"
-#include "server/replica/polling.h"
-#include "server/replica/obsolete.h"
+#include "server/replica/recovery/polling.h"
+#include "server/replica/erasure/obsolete.h"
 #include "server/replica/pool_job.h"
 #include "server/replica/prefetch.h"
-#include "server/replica/snapshot_internal.h"
-#include "server/replica/split_point.h"
-#include "server/replica/sweep.h"
-#include "server/replica/upload_tracker.h"
+#include "server/replica/snapshot/internal.h"
+#include "server/replica/placement/split_point.h"
+#include "server/replica/placement/sweep.h"
+#include "server/replica/large/upload_tracker.h"
 #include "wire/codec.h"
 
 enum {
@@ -380,7 +380,7 @@ void driver_flush_when_due(struct driver *driver, struct node_time time);
 uint64_t driver_flush_deadline(const struct driver *driver);
 void driver_flush_drop(struct driver *driver); /* the driver ends */
 
-/* group_driver_recover.c */
+/* recovery/recover.c */
 void driver_recovery_drop(struct driver *driver);
 
 /* group_driver_apply.c */
@@ -393,12 +393,12 @@ void driver_answer(struct driver *driver, uint64_t index, uint64_t term, const s
 
 uint64_t driver_expires_us(const struct command *command, uint64_t version); /* a value's end; 0: none */
 
-/* group_driver_changes.c */
+/* watch/changes.c */
 void driver_effect_note(struct driver *driver, uint64_t index, enum effect effect); /* of an entry being applied */
 enum status driver_effects_save(struct driver *driver) MUST;			    /* Before the last flush. */
 enum status driver_effects_load(struct driver *driver) MUST;
 
-/* group_driver_expire.c */
+/* expiry/expire.c */
 void driver_expire_look(struct driver *driver, struct node_time time); /* when its time has come */
 void driver_expire_arm(struct driver *driver, struct node_time time);  /* after whatever may have changed that */
 void driver_expire_decided(struct driver *driver, enum status status); /* one that was proposed */
@@ -434,13 +434,13 @@ enum status state_load_birth(struct driver *driver) MUST;
 enum status state_load(struct driver *driver) MUST;
 void state_forget(struct driver *driver);
 
-/* group_driver_erase.c */
+/* erasure/erase.c */
 void driver_erase_settle(struct driver *driver, struct node_time time);
 uint64_t driver_erase_deadline(const struct driver *driver);
 void driver_erase_restored(struct driver *driver); /* the engine is as it was flushed last */
 void driver_erase_drop(struct driver *driver);	   /* the driver ends */
 
-/* group_driver_repair.c */
+/* recovery/repair.c */
 enum status repair_add(struct driver *driver, uint64_t index, uint64_t term) MUST;
 bool repair_awaits(const struct driver *driver, uint64_t index);
 bool repair_awaits_upto(const struct driver *driver, uint64_t index);
@@ -451,7 +451,7 @@ void driver_repair_expired(struct driver *driver, struct node_time time);
 void driver_repair_asked(struct driver *driver, const struct message *message, struct node_time time);
 void driver_repair_received(struct driver *driver, const struct message *message, struct node_time time);
 
-/* group_driver_reseed.c */
+/* recovery/reseed.c */
 /* What the engine said: damaged, it is replaced; else the replica cannot go on. */
 void driver_engine_failed(struct driver *driver, enum status status, const char *what);
 void reseed_notice(struct driver *driver);

@@ -2,7 +2,7 @@
 #include "storage/backup/clusters.h"
 
 #include "base/array.h"
-#include "policy/history.h"
+#include "policy/map/history.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/rules.h"
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "base/array.h"
-#include "policy/restore_roster.h"
+#include "policy/restore/roster.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/scratch.h"
 

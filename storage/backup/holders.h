@@ -2,8 +2,8 @@
 #ifndef DOMICILE_STORAGE_BACKUP_HOLDERS_H
 #define DOMICILE_STORAGE_BACKUP_HOLDERS_H
 
-#include "policy/erase_backups.h"
-#include "policy/erase_request.h"
+#include "policy/erasure/backups.h"
+#include "policy/erasure/request.h"
 #include "storage/backup/listing.h"
 #include "storage/backup/store_versions.h"
 

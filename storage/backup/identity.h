@@ -3,7 +3,7 @@
 #ifndef DOMICILE_STORAGE_BACKUP_IDENTITY_H
 #define DOMICILE_STORAGE_BACKUP_IDENTITY_H
 
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 #include "storage/backup/store.h"
 
 /* The target's salt is the first half of the identity object's. Manifests repeat it, so that losing that object loses

@@ -6,7 +6,7 @@
 
 #include "base/array.h"
 #include "base/text.h"
-#include "policy/ledger_segment.h"
+#include "policy/ledger/segment.h"
 
 enum { DIGITS = 16 };
 

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_STORAGE_BACKUP_LOG_UPKEEP_H
 #define DOMICILE_STORAGE_BACKUP_LOG_UPKEEP_H
 
-#include "policy/log_archive_rules.h"
+#include "policy/backup/log_archive_rules.h"
 #include "storage/backup/prune.h"
 #include "storage/backup/verify.h"
 

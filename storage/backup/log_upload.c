@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "base/io_error.h"
-#include "policy/ledger_segment.h"
+#include "policy/ledger/segment.h"
 #include "storage/disk.h"
-#include "storage/log_segment.h"
+#include "storage/access_log/segment.h"
 
 static enum status put(
 	struct log_uploader *uploader, struct backup_name name, const struct backup_key *key, struct bytes content)

@@ -5,7 +5,7 @@
 
 #include "base/backup_key.h"
 #include "base/buffer.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "storage/backup/names.h"
 
 /* A finished scan of one hash range. */

@@ -2,7 +2,7 @@
  * which ones it supersedes. Those are deleted one round later, when no listing in progress can have missed it. */
 #include "storage/backup/merge.h"
 
-#include "policy/backup.h"
+#include "policy/map/backup.h"
 #include "storage/backup/bundle_set.h"
 #include "storage/backup/cache.h"
 

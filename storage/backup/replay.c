@@ -4,7 +4,7 @@
 
 #include "base/array.h"
 #include "base/large_key.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 #include "storage/backup/change_reader.h"
 #include "storage/backup/scratch.h"
 

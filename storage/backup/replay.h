@@ -4,11 +4,11 @@
 #ifndef DOMICILE_STORAGE_BACKUP_REPLAY_H
 #define DOMICILE_STORAGE_BACKUP_REPLAY_H
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "storage/backup/manifest.h"
 #include "storage/backup/record.h"
 
-/* What storage/ cannot decode, because its format belongs to wire/. server/node/backup/restore_formats.h has the one
+/* What storage/ cannot decode, because its format belongs to wire/. server/node/restore/formats.h has the one
  * implementation. */
 struct backup_formats {
 	/* Whether the value of a CLEAR record selects the key. */

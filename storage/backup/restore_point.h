@@ -2,7 +2,7 @@
 #ifndef DOMICILE_STORAGE_BACKUP_RESTORE_POINT_H
 #define DOMICILE_STORAGE_BACKUP_RESTORE_POINT_H
 
-#include "policy/restore_timeline.h"
+#include "policy/restore/timeline.h"
 #include "storage/backup/replay.h"
 
 /* Loads the source's manifest, and replaces its rules with those at the source's version. The caller clears the

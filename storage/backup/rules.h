@@ -5,7 +5,7 @@
 
 #include "base/backup_key.h"
 #include "base/buffer.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "storage/backup/archive.h"
 
 struct buffer *backup_rules_encode(const struct cluster_map *map) MUST; /* NULL: out of memory. */

@@ -5,7 +5,7 @@
 #ifndef DOMICILE_STORAGE_BACKUP_S3_FETCH_H
 #define DOMICILE_STORAGE_BACKUP_S3_FETCH_H
 
-#include "policy/s3_source.h"
+#include "policy/backup/s3_source.h"
 #include "storage/backup/error.h"
 #include "storage/backup/s3_keys.h"
 

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_STORAGE_BACKUP_S3_KEYS_H
 #define DOMICILE_STORAGE_BACKUP_S3_KEYS_H
 
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 
 struct s3_keys {
 	char access_key[BACKUP_CREDENTIAL_MAX + 1], secret_key[BACKUP_CREDENTIAL_MAX + 1];

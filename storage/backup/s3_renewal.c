@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/time_units.h"
-#include "policy/backup_url.h"
+#include "policy/backup/url.h"
 
 #define MARGIN_US                                                                                                      \
 	((uint64_t)300 * 1000000)      /* Renewal begins this long before expiry, or at half of a shorter life.        \

@@ -3,8 +3,8 @@
 #ifndef DOMICILE_STORAGE_BACKUP_S3_REQUEST_H
 #define DOMICILE_STORAGE_BACKUP_S3_REQUEST_H
 
-#include "policy/backup_secrets.h"
-#include "policy/backup_url.h"
+#include "policy/backup/secrets.h"
+#include "policy/backup/url.h"
 #include "storage/backup/s3_xml.h"
 #include "storage/backup/store.h"
 

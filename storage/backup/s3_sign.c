@@ -9,7 +9,7 @@
 #include <time.h>
 
 #include "base/sha256.h"
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 
 #define ALGORITHM "AWS4-HMAC-SHA256"
 

@@ -2,8 +2,8 @@
 #ifndef DOMICILE_STORAGE_BACKUP_S3_STORE_H
 #define DOMICILE_STORAGE_BACKUP_S3_STORE_H
 
-#include "policy/backup_secrets.h"
-#include "policy/backup_url.h"
+#include "policy/backup/secrets.h"
+#include "policy/backup/url.h"
 #include "storage/backup/store.h"
 
 enum { S3_PART_SIZE = 8 << 20 }; /* Larger objects are uploaded in parts, so that a retry repeats only one. */

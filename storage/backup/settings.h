@@ -1,12 +1,12 @@
-/* A cluster's settings in a target: one object for the newest record (policy/settings_record.h), and one for the newest
- * CRL of each CA. Names carry the map's epoch or the CRL's number, so writers need no coordination, and a late one
- * cannot undo a revocation. All calls block. */
+/* A cluster's settings in a target: one object for the newest record (policy/backup/settings_record.h), and one for the
+ * newest CRL of each CA. Names carry the map's epoch or the CRL's number, so writers need no coordination, and a late
+ * one cannot undo a revocation. All calls block. */
 #ifndef DOMICILE_STORAGE_BACKUP_SETTINGS_H
 #define DOMICILE_STORAGE_BACKUP_SETTINGS_H
 
 #include "base/backup_key.h"
 #include "base/buffer.h"
-#include "policy/settings_record.h"
+#include "policy/backup/settings_record.h"
 #include "storage/backup/names.h"
 
 struct backup_crl {

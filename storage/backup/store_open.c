@@ -1,7 +1,7 @@
 /* See storage/backup/store_open.h. */
 #include "storage/backup/store_open.h"
 
-#include "policy/backup_url.h"
+#include "policy/backup/url.h"
 #include "storage/backup/s3_store.h"
 #include "storage/backup/store_file.h"
 

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_STORAGE_BACKUP_STORE_OPEN_H
 #define DOMICILE_STORAGE_BACKUP_STORE_OPEN_H
 
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 #include "storage/backup/store.h"
 
 /* Does no I/O, and copies the credentials. NULL on failure. */

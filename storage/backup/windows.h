@@ -2,7 +2,7 @@
 #ifndef DOMICILE_STORAGE_BACKUP_WINDOWS_H
 #define DOMICILE_STORAGE_BACKUP_WINDOWS_H
 
-#include "policy/restore_timeline.h"
+#include "policy/restore/timeline.h"
 #include "storage/backup/listing.h"
 
 /* Versions from policy->base_cut to `through` can be restored. If `through` is below the manifest's cut, segments that

@@ -7,7 +7,7 @@
 
 #include <openssl/ssl.h>
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/codec_internal.h"
 #include "wire/compact.h"
 #include "wire/frame.h"

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "tests/cluster/hostile.h"
 #include "wire/certificate.h"
 #include "wire/txn.h"

@@ -14,7 +14,7 @@
 
 #include "base/clock.h"
 #include "base/prng.h"
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "tests/cluster/hostile.h"
 
 #define BARRIER_NS 5000000000ull

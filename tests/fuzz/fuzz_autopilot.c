@@ -1,8 +1,8 @@
 /* Load reports and the autopilot's part of the map: whatever decodes must be complete, and encode to the same bytes. */
 #include <assert.h>
 
-#include "policy/controller/describe.h"
-#include "policy/controller/load_report.h"
+#include "policy/autopilot/describe.h"
+#include "policy/autopilot/load_report.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

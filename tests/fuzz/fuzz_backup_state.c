@@ -1,8 +1,8 @@
 /* The map's backup state, its changes and the shards' reports: whatever decodes must encode to the same bytes. */
 #include <assert.h>
 
-#include "policy/backup_change.h"
-#include "policy/backup_report.h"
+#include "policy/backup/change.h"
+#include "policy/backup/report.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

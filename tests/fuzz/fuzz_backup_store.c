@@ -3,8 +3,8 @@
  */
 #include <stdio.h>
 
-#include "policy/backup_task.h"
-#include "policy/backup_url.h"
+#include "policy/backup/task.h"
+#include "policy/backup/url.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/object.h"
 #include "storage/backup/s3_keys.h"

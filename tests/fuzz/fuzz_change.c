@@ -4,8 +4,8 @@
 #include <assert.h>
 #include <stdio.h>
 
-#include "policy/backup_change.h"
-#include "policy/restore_change.h"
+#include "policy/backup/change.h"
+#include "policy/restore/change.h"
 #include "tests/fuzz/edits.h"
 #include "tests/unit/replication/meta_map.h"
 

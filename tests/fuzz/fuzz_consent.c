@@ -2,7 +2,7 @@
  */
 #include <assert.h>
 
-#include "policy/consent/records.h"
+#include "policy/map/consent_records.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,7 +6,7 @@
 
 #include "storage/encryption/file_scan.h"
 #include "storage/encryption/key_table.h"
-#include "storage/log_segment.h"
+#include "storage/access_log/segment.h"
 #include "tests/fuzz/edits.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

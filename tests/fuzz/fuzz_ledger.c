@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "policy/audit.h"
-#include "policy/ledger_segment.h"
+#include "policy/ledger/audit.h"
+#include "policy/ledger/segment.h"
 #include "tests/fuzz/edits.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

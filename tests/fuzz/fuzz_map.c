@@ -2,7 +2,7 @@
  * the input also drives a generator of well-formed deltas, whose results go to the map decoder. */
 #include <assert.h>
 
-#include "policy/map_delta.h"
+#include "policy/map/delta.h"
 #include "tests/unit/replication/meta_map.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -11,7 +11,7 @@
 #include "config/map_file.h"
 #include "config/policy_file.h"
 #include "config/server.h"
-#include "policy/resolve.h"
+#include "policy/map/resolve.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 const char *__lsan_default_suppressions(void);

@@ -2,8 +2,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "client/cursor.h"
-#include "client/receipt.h"
+#include "client/scan/cursor.h"
+#include "client/erasure/receipt.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,13 +1,13 @@
 /* The messages and job files of a restore: whatever decodes must encode to the same bytes. */
 #include <stdlib.h>
 
-#include "policy/restore_roster.h"
-#include "policy/restore_timeline.h"
-#include "policy/settings_record.h"
-#include "policy/ledger_encryption.h"
-#include "policy/ledger_key.h"
-#include "policy/ledger_restore.h"
-#include "policy/restore_change.h"
+#include "policy/restore/roster.h"
+#include "policy/restore/timeline.h"
+#include "policy/backup/settings_record.h"
+#include "policy/ledger/encryption.h"
+#include "policy/ledger/key.h"
+#include "policy/ledger/restore.h"
+#include "policy/restore/change.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,8 +5,8 @@
 
 #include <string.h>
 
-#include "policy/change.h"
-#include "policy/signed/statement.h"
+#include "policy/map/change.h"
+#include "policy/map/statement.h"
 
 struct toy_signer {
 	uint8_t ca;

@@ -8,7 +8,7 @@
 
 #include "base/prng.h"
 #include "client/routing/router.h"
-#include "policy/map_delta.h"
+#include "policy/map/delta.h"
 #include "server/node/control/map_feed.h"
 
 enum { SHARD_MB = 256, COPY_MB_PER_SECOND = 50 }; /* A shard has half to one and a half times the mean size. */

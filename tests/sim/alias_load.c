@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "tests/sim/found.h"
 #include "tests/sim/sim_client.h"
 #include "tests/sim/subjects_internal.h"

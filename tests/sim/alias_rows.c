@@ -1,5 +1,5 @@
 /* Checks that the text rows and index rows of aliases match one to one at the end of a subjects run. */
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "tests/sim/subjects_internal.h"
 #include "wire/alias.h"
 

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "server/node/backup/restore_formats.h"
+#include "server/node/restore/formats.h"
 #include "storage/backup/exclusion_set.h"
 #include "storage/backup/listing.h"
 #include "storage/backup/rules.h"

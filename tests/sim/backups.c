@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/backup_change.h"
+#include "policy/backup/change.h"
 #include "server/node/backup/access.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/found.h"

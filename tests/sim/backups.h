@@ -2,7 +2,7 @@
 #ifndef DOMICILE_TESTS_SIM_BACKUPS_H
 #define DOMICILE_TESTS_SIM_BACKUPS_H
 
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 #include "storage/backup/store_memory.h"
 #include "tests/sim/world.h"
 

@@ -10,7 +10,7 @@
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_check.h"
 #include "server/node/control/outside.h"
-#include "server/node/directory/job_check.h"
+#include "server/node/subject/job_check.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/erase_scope.h"
+#include "policy/erasure/scope.h"
 #include "tests/sim/story.h"
 
 enum { POLL_MS = 20, PATIENCE_MS = 60000, DELETE_TIMEOUT_S = 3, POLL_TIMEOUT_S = 1 };

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "server/replica/group_driver.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/accidents.h"

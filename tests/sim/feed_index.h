@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TESTS_SIM_FEED_INDEX_H
 #define DOMICILE_TESTS_SIM_FEED_INDEX_H
 
-#include "policy/feed.h"
+#include "policy/map/feed.h"
 #include "tests/sim/feed_truth.h"
 
 struct feed_index {

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "policy/feed.h"
+#include "policy/map/feed.h"
 #include "replication/group/hlc.h"
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver_internal.h"

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TESTS_SIM_FOUND_H
 #define DOMICILE_TESTS_SIM_FOUND_H
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "tests/sim/world.h"
 
 enum { ADMIN_CLIENT = 1000, JOIN_CLIENT = 2000 };

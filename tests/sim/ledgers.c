@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/audit.h"
-#include "policy/ledger_segment.h"
-#include "server/node/compliance/node_ledger.h"
+#include "policy/ledger/audit.h"
+#include "policy/ledger/segment.h"
+#include "server/node/ledger/node_ledger.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/erased.h"

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "client/routing/lanes.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 enum { PACED_CLIENT = 900, STREAMS_MAX = 6, REQUESTS_MAX = 1 << 13, LANES = 64, KEYS = 1000000 };
 enum { DRAIN_MS = 1000, TIMEOUT_MS = 5000, RETRY_NS = 20000000 };

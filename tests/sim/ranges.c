@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/found.h"
 #include "tests/sim/load.h"

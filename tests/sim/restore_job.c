@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/erase_request.h"
-#include "server/node/backup/restore.h"
+#include "policy/erasure/request.h"
+#include "server/node/restore/restore.h"
 #include "storage/backup/exclusion.h"
 #include "tests/sim/backup_read.h"
 #include "wire/txn.h"

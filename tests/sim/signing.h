@@ -2,7 +2,7 @@
 #ifndef DOMICILE_TESTS_SIM_SIGNING_H
 #define DOMICILE_TESTS_SIM_SIGNING_H
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "tests/sim/world.h"
 
 enum { SIGNING_ADMIN_CA = 0xad };

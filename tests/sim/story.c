@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
 #include "server/node/node_internal.h"

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "policy/controller/replace.h"
+#include "policy/autopilot/replace.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/faults.h"

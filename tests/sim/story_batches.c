@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "replication/meta/meta_batch.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/found.h"

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/leading.h"
-#include "policy/plan.h"
+#include "policy/placement/leading.h"
+#include "policy/placement/plan.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/mover.h"
 #include "server/node/placement/rtt.h"

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/time_units.h"
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "tests/sim/found.h"
 #include "tests/sim/keys.h"
 #include "tests/sim/sim_client.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/rtt.h"
 #include "tests/sim/drains.h"

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "policy/change.h"
-#include "server/node/compliance/erasure.h"
+#include "policy/map/change.h"
+#include "server/node/erasure/erasure.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/erased.h"
 #include "tests/sim/found.h"

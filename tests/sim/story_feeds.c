@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "base/time_units.h"
-#include "server/replica/feed_queue.h"
+#include "server/replica/feed/queue.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/feed_app.h"
 #include "tests/sim/feeds.h"

@@ -2,7 +2,7 @@
  * each hears of it, erases what it has, and stops. */
 #include <stdlib.h>
 
-#include "server/node/compliance/erasure.h"
+#include "server/node/erasure/erasure.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/mover.h"
 #include "tests/sim/disk_model.h"

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "policy/paths.h"
+#include "policy/placement/paths.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/leading.h"
 #include "server/replica/group_driver.h"

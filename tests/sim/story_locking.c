@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "replication/group/group_internal.h"
-#include "server/node/compliance/erase_demand.h"
-#include "server/node/compliance/erasure.h"
+#include "server/node/erasure/demand.h"
+#include "server/node/erasure/erasure.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/leading.h"

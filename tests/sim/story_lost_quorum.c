@@ -5,7 +5,7 @@
 
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver_internal.h"
-#include "server/replica/rebuild.h"
+#include "server/replica/recovery/rebuild.h"
 #include "tests/sim/accidents.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/found.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/time_units.h"
-#include "server/node/directory/subject_jobs.h"
+#include "server/node/subject/subject_jobs.h"
 #include "server/node/gateway/subject_gateway.h"
 #include "tests/sim/found.h"
 #include "tests/sim/operator.h"

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "policy/change.h"
-#include "server/node/compliance/residency.h"
+#include "policy/map/change.h"
+#include "server/node/residency.h"
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver.h"
 #include "tests/sim/checkers.h"

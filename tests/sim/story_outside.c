@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "server/node/compliance/node_ledger.h"
+#include "server/node/ledger/node_ledger.h"
 #include "server/node/control/map_feed.h"
 #include "server/node/control/outside.h"
 #include "server/node/node_internal.h"

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "policy/change.h"
-#include "server/node/compliance/node_ledger.h"
+#include "policy/map/change.h"
+#include "server/node/ledger/node_ledger.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/drains.h"

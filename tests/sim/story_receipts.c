@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "base/time_units.h"
-#include "policy/erase_feeds.h"
-#include "policy/erase_scope.h"
+#include "policy/erasure/feeds.h"
+#include "policy/erasure/scope.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/moves.h"
 #include "tests/sim/disk_model.h"

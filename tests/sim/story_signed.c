@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/routing/router.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/control/map_gate.h"
 #include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"

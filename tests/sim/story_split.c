@@ -3,11 +3,11 @@
 
 #include <string.h>
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "policy/quorum.h"
-#include "server/node/compliance/erasure.h"
+#include "server/node/erasure/erasure.h"
 #include "server/node/node_internal.h"
-#include "server/replica/split_point.h"
+#include "server/replica/placement/split_point.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/erased.h"
 #include "tests/sim/faults.h"

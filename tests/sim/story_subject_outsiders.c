@@ -6,7 +6,7 @@
 
 #include "base/time_units.h"
 #include "client/routing/operation.h"
-#include "server/node/directory/subject_jobs.h"
+#include "server/node/subject/subject_jobs.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TESTS_SIM_SUBJECT_RIG_H
 #define DOMICILE_TESTS_SIM_SUBJECT_RIG_H
 
-#include "server/node/directory/runner.h"
+#include "server/node/subject/runner.h"
 #include "tests/sim/world.h"
 
 enum { RIG_DIRECTORY = 2, RIG_POLICIES = 3 }; /* Policies 0 and 1 are the homes. */

@@ -6,7 +6,7 @@
 #include "base/large_key.h"
 #include "server/node/control/outside.h"
 #include "server/node/node_internal.h"
-#include "server/replica/intents.h"
+#include "server/replica/txn/intents.h"
 #include "tests/sim/subjects_internal.h"
 
 struct stored_subject {

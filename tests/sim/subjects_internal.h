@@ -2,7 +2,7 @@
 #ifndef DOMICILE_TESTS_SIM_SUBJECTS_INTERNAL_H
 #define DOMICILE_TESTS_SIM_SUBJECTS_INTERNAL_H
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "tests/lib/linearizability.h"
 #include "tests/sim/world.h"
 #include "wire/subject.h"

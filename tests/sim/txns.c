@@ -3,10 +3,10 @@
 
 #include <inttypes.h>
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "server/node/node_internal.h"
 #include "server/node/txn/txn.h"
-#include "server/replica/intents.h"
+#include "server/replica/txn/intents.h"
 #include "tests/sim/accidents.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"

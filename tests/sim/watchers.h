@@ -1,6 +1,7 @@
 /* tests/sim/watchers.h: clients that follow keys, one in each region: in the EU all, elsewhere those of the world. They
- * ask replicas as client/watch.c does, and are judged by what the others wrote: every acknowledged write is told once
- * and in order, unless a gap was told after it began; and what was told last of a key is what is there in the end. */
+ * ask replicas as client/watch/watch.c does, and are judged by what the others wrote: every acknowledged write is told
+ * once and in order, unless a gap was told after it began; and what was told last of a key is what is there in the end.
+ */
 #ifndef DOMICILE_TESTS_SIM_WATCHERS_H
 #define DOMICILE_TESTS_SIM_WATCHERS_H
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "policy/access/credential.h"
-#include "policy/resolve.h"
+#include "policy/map/resolve.h"
 #include "tools/access/edit.h"
 #include "tools/access/secret.h"
 #include "tools/cli/errors.h"

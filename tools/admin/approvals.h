@@ -2,7 +2,7 @@
 #ifndef DOMICILE_TOOLS_ADMIN_APPROVALS_H
 #define DOMICILE_TOOLS_ADMIN_APPROVALS_H
 
-#include "policy/consent/records.h"
+#include "policy/map/consent_records.h"
 #include "tools/cli/session.h"
 
 json_t *approvals_describe(const struct cluster_map *map, const struct consent_record *proposal); /* Of ProposalList. */

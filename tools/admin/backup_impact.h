@@ -2,7 +2,7 @@
 #ifndef DOMICILE_TOOLS_ADMIN_BACKUP_IMPACT_H
 #define DOMICILE_TOOLS_ADMIN_BACKUP_IMPACT_H
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "tools/cli/session.h"
 
 /* One item per policy and target, which the caller releases. The session's map must be from before the change. */

@@ -4,14 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/placement.h"
+#include "policy/placement/placement.h"
 #include "tools/admin/rule_checks.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
 #include "client/view/items.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 #include "tools/admin/subject_rules.h"
 
 static const struct column binding_columns[] = { { .title = "BINDING", .field = "text" },

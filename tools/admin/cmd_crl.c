@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/settings_record.h"
+#include "policy/backup/settings_record.h"
 #include "tools/admin/crls.h"
 #include "tools/cli/settings_wait.h"
 #include "tools/cli/errors.h"

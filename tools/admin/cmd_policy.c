@@ -18,7 +18,7 @@
 #include "tools/cli/session.h"
 #include "client/view/items.h"
 #include "client/view/judge.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 #include "tools/admin/subject_rules.h"
 #include "tools/admin/widenings.h"
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/units.h"
-#include "policy/latency.h"
+#include "policy/placement/latency.h"
 #include "tools/admin/change_region.h"
 #include "tools/admin/rule_checks.h"
 #include "tools/cli/errors.h"

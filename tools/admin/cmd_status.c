@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "policy/restore_table.h"
+#include "policy/map/restore_table.h"
 #include "tools/admin/change_region.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"

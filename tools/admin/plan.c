@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "policy/placement.h"
-#include "policy/plan.h"
+#include "policy/placement/placement.h"
+#include "policy/placement/plan.h"
 #include "tools/cli/errors.h"
 #include "tools/admin/fields.h"
 #include "tools/cli/form.h"

@@ -1,6 +1,6 @@
 /* tools/plan.h: what a file of policies would do, from two maps: the one in force, and the one that meta's own code
  * made of it (client_plan). Where copies go is meta's answer; bytes are what nodes report of their copies; times are
- * those of policy/paths.h, the same as `key explain` prints. */
+ * those of policy/placement/paths.h, the same as `key explain` prints. */
 #ifndef DOMICILE_TOOLS_PLAN_H
 #define DOMICILE_TOOLS_PLAN_H
 

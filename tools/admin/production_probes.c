@@ -12,7 +12,7 @@
 #include "client/view/encryption.h"
 #include "client/view/json.h"
 #include "client/view/production.h"
-#include "policy/backup_summary.h"
+#include "policy/backup/summary.h"
 #include "tools/admin/crls.h"
 #include "tools/backup/inventory.h"
 #include "tools/cli/signing.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "policy/prefix_lint.h"
-#include "policy/resolve.h"
+#include "policy/map/resolve.h"
 #include "tools/admin/subject_rules.h"
 #include "tools/cli/errors.h"
 

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/subject.h"
-#include "policy/subject_binding.h"
-#include "policy/subject_directory.h"
+#include "policy/map/subject.h"
+#include "policy/map/subject_binding.h"
+#include "policy/map/subject_directory.h"
 #include "tools/cli/errors.h"
 
 struct homes {

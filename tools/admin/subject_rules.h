@@ -3,7 +3,7 @@
 #define DOMICILE_TOOLS_ADMIN_SUBJECT_RULES_H
 
 #include "config/policy_file.h"
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "tools/cli/session.h"
 
 /* Names a directory in each subject binding that has none, and appends the policies to create or update for them.

@@ -9,7 +9,7 @@
 #include "base/array.h"
 #include "base/buffer.h"
 #include "policy/access_log/verify.h"
-#include "policy/versions.h"
+#include "policy/map/versions.h"
 #include "tools/cli/output.h"
 #include "wire/certificate.h"
 

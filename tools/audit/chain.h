@@ -5,8 +5,8 @@
 
 #include <jansson.h>
 
-#include "policy/audit.h"
-#include "policy/ledger_segment.h"
+#include "policy/ledger/audit.h"
+#include "policy/ledger/segment.h"
 #include "tools/cli/session.h"
 
 struct x509_st;

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "policy/access/principal.h"
-#include "policy/subject.h"
+#include "policy/map/principal.h"
+#include "policy/map/subject.h"
 #include "tools/audit/access_query.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/cli/errors.h"

@@ -1,10 +1,10 @@
 /* tools/cmd_audit.c: domctl audit heads, show, verify. */
 #include "policy/access/ledger_access.h"
 #include "policy/signed/ledger_rejection.h"
-#include "policy/ledger_backup.h"
-#include "policy/ledger_encryption.h"
-#include "policy/ledger_key.h"
-#include "policy/ledger_restore.h"
+#include "policy/ledger/backup.h"
+#include "policy/ledger/encryption.h"
+#include "policy/ledger/key.h"
+#include "policy/ledger/restore.h"
 #include "tools/audit/cmd_audit.h"
 
 #include <assert.h>

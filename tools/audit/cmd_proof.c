@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "policy/access/ledger_access.h"
-#include "policy/ledger_backup.h"
-#include "policy/ledger_encryption.h"
-#include "policy/subject.h"
+#include "policy/ledger/backup.h"
+#include "policy/ledger/encryption.h"
+#include "policy/map/subject.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/audit/proof_scope.h"
 #include "tools/audit/receipt_check.h"

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "client/view/rule_findings.h"
-#include "policy/placement.h"
-#include "policy/plan.h"
+#include "policy/placement/placement.h"
+#include "policy/placement/plan.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/receipt_verify.h"
+#include "client/erasure/receipt_verify.h"
 #include "client/view/receipt_file.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/cli/errors.h"

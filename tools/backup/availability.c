@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "client/view/states.h"
-#include "policy/placement.h"
+#include "policy/placement/placement.h"
 #include "policy/quorum.h"
 #include "wire/message.h"
 

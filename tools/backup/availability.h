@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TOOLS_BACKUP_AVAILABILITY_H
 #define DOMICILE_TOOLS_BACKUP_AVAILABILITY_H
 
-#include "policy/outage.h"
+#include "policy/map/outage.h"
 #include "tools/cli/session.h"
 
 /* How long a command waits for a stranded target that it can do without. */

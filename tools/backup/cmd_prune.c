@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "base/units.h"
-#include "policy/restore_table.h"
+#include "policy/map/restore_table.h"
 #include "tools/backup/inventory.h"
 #include "tools/backup/task_call.h"
 #include "tools/backup/versioning.h"

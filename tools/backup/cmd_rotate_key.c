@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "policy/backup_users.h"
+#include "policy/backup/users.h"
 #include "tools/backup/control.h"
 #include "tools/backup/distribution.h"
 #include "tools/backup/fence_wait.h"

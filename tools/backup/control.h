@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TOOLS_BACKUP_CONTROL_H
 #define DOMICILE_TOOLS_BACKUP_CONTROL_H
 
-#include "policy/backup_change.h"
+#include "policy/backup/change.h"
 #include "tools/cli/session.h"
 
 int backup_submit(

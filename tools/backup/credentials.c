@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "policy/backup_url.h"
+#include "policy/backup/url.h"
 
 #define VARIABLE_PREFIX "AWS_"
 

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_TOOLS_BACKUP_CREDENTIALS_H
 #define DOMICILE_TOOLS_BACKUP_CREDENTIALS_H
 
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 
 struct s3_settings {
 	struct backup_credentials credentials; /* Without `ca_bundle`. */

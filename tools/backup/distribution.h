@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TOOLS_BACKUP_DISTRIBUTION_H
 #define DOMICILE_TOOLS_BACKUP_DISTRIBUTION_H
 
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 #include "tools/backup/task_call.h"
 
 struct distribution {

@@ -2,8 +2,8 @@
 #ifndef DOMICILE_TOOLS_BACKUP_FENCE_WAIT_H
 #define DOMICILE_TOOLS_BACKUP_FENCE_WAIT_H
 
-#include "policy/backup_fence.h"
-#include "policy/map.h"
+#include "policy/backup/fence.h"
+#include "policy/map/map.h"
 
 /* The last write may retry for 30 s, and its last attempt may take 10 s to connect and stall for 20 s. */
 enum { FENCE_WAIT_S = BACKUP_RECHECK_S + 60 };

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_TOOLS_BACKUP_TARGET_KEYS_H
 #define DOMICILE_TOOLS_BACKUP_TARGET_KEYS_H
 
-#include "policy/backup.h"
+#include "policy/map/backup.h"
 #include "tools/cli/session.h"
 
 struct target_secrets {

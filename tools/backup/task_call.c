@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 

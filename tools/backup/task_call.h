@@ -1,10 +1,10 @@
-/* Runs a task (policy/backup_task.h) on a node and waits for its result. */
+/* Runs a task (policy/backup/task.h) on a node and waits for its result. */
 #ifndef DOMICILE_TOOLS_BACKUP_TASK_CALL_H
 #define DOMICILE_TOOLS_BACKUP_TASK_CALL_H
 
 #include "base/buffer.h"
-#include "policy/backup_task.h"
-#include "policy/backup_users.h"
+#include "policy/backup/task.h"
+#include "policy/backup/users.h"
 #include "tools/backup/availability.h"
 
 struct task_call {

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "policy/backup_users.h"
+#include "policy/backup/users.h"
 #include "tools/cli/errors.h"
 
 enum { MAP_TIMEOUT_MS = 2000 };

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "policy/backup.h"
+#include "policy/map/backup.h"
 
 /* For `target add`, on stderr. `versioning` is that member of a CLAIM's result, and NULL if there is none. */
 void versioning_print_findings(const struct backup_target *target, const json_t *versioning);

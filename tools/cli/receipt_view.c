@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "client/receipt.h"
+#include "client/erasure/receipt.h"
 #include "tools/cli/output.h"
 
 static void print_summary(const json_t *receipt, bool each_node)

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/time_units.h"
-#include "policy/settings_record.h"
+#include "policy/backup/settings_record.h"
 
 enum { WAIT_S = 5, STRANDED_WAIT_S = 1, ASK_TIMEOUT_MS = 1000, POLL_US = 20000 };
 

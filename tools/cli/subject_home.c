@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "client/view/subjects.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "tools/cli/errors.h"
 
 int subject_home_named(

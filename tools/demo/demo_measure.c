@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "policy/latency.h"
+#include "policy/placement/latency.h"
 #include "tools/cli/output.h"
 
 enum { PINGS = 21, ATTEMPTS = 12, ROUNDS = 9, PING_TIMEOUT_MS = 5000, STATUS_TIMEOUT_MS = 3000 };

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "client/view/subjects.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"

@@ -4,7 +4,7 @@
 
 #include "base/units.h"
 #include "client/view/feed.h"
-#include "policy/access/principal.h"
+#include "policy/map/principal.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"

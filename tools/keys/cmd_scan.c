@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/listing.h"
+#include "client/scan/listing.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"

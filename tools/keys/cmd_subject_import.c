@@ -8,7 +8,7 @@
 
 #include "base/text.h"
 #include "client/view/subjects.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"

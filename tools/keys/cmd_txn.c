@@ -10,7 +10,7 @@
 #include "tools/keys/freshness.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
-#include "client/txn.h"
+#include "client/txn/txn.h"
 #include "client/view/judge.h"
 #include "client/view/txn_document.h"
 #include "tools/cli/subject_home.h"

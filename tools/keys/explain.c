@@ -12,7 +12,7 @@
 #include "client/view/json.h"
 #include "client/view/names.h"
 #include "tools/cli/subject_home.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 
 enum { STATUS_TIMEOUT_MS = 3000, RULES_WIDTH = 88 };
 

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "tools/cli/errors.h"
-#include "tools/transfer/whole_file.h"
+#include "tools/cli/whole_file.h"
 
 enum { PIECE_SIZE = 256 << 10 };
 

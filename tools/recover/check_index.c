@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "policy/alias.h"
-#include "policy/subject_binding.h"
+#include "policy/subject/alias.h"
+#include "policy/map/subject_binding.h"
 #include "tools/recover/check_pass.h"
 
 struct listed_alias {

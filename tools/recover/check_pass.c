@@ -1,8 +1,8 @@
 /* Reads every shard once, and lists what seems wrong; see check_pass.h. */
 #include "tools/recover/check_pass.h"
 
-#include "policy/strays.h"
-#include "policy/subject_binding.h"
+#include "policy/recovery/strays.h"
+#include "policy/map/subject_binding.h"
 #include "replication/group/hlc.h"
 
 bool check_arrivals_lost(const struct checked_shard *shard, const struct map_operation *operation)

@@ -9,8 +9,8 @@
 #ifndef DOMICILE_TOOLS_RECOVER_CHECK_PASS_H
 #define DOMICILE_TOOLS_RECOVER_CHECK_PASS_H
 
-#include "policy/subject.h"
-#include "replication/directory/reconcile.h"
+#include "policy/map/subject.h"
+#include "replication/subject/reconcile.h"
 #include "tools/recover/check.h"
 
 struct finding {

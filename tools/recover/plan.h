@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TOOLS_RECOVER_PLAN_H
 #define DOMICILE_TOOLS_RECOVER_PLAN_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/rebuild.h"
 
 struct surveyed_node {

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 
 static const char NO_COPY_FIX[] = "start a node that has a copy; or pass --start-empty, and then restore a backup";
 static const char RUN_AGAIN[] = "run the command again; it continues an interrupted recovery";

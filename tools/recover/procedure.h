@@ -4,7 +4,7 @@
 #ifndef DOMICILE_TOOLS_RECOVER_PROCEDURE_H
 #define DOMICILE_TOOLS_RECOVER_PROCEDURE_H
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "tools/recover/plan.h"
 
 enum { RECOVERY_TEXT_MAX = 1024 };

@@ -7,7 +7,7 @@
 #ifndef DOMICILE_TOOLS_TOPOLOGY_UP_H
 #define DOMICILE_TOOLS_TOPOLOGY_UP_H
 
-#include "policy/outage.h"
+#include "policy/map/outage.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/session.h"
 #include "tools/topology/deployment.h"

@@ -4,9 +4,9 @@
 
 #include "base/time_units.h"
 #include "base/units.h"
-#include "policy/backup_secrets.h"
-#include "policy/backup_summary.h"
-#include "policy/backup_users.h"
+#include "policy/backup/secrets.h"
+#include "policy/backup/summary.h"
+#include "policy/backup/users.h"
 #include "tools/backup/control.h"
 #include "tools/backup/target_keys.h"
 #include "tools/cli/backup_warnings.h"

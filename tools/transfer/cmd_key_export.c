@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
@@ -12,7 +12,7 @@
 #include "tools/keys/progress.h"
 #include "tools/transfer/key_reader.h"
 #include "tools/transfer/key_writer.h"
-#include "tools/transfer/whole_file.h"
+#include "tools/cli/whole_file.h"
 
 /* A scan returns at most 1,000 rows or 1 MiB from each shard, so a high limit uses all that one round trip fetches. */
 enum { PAGE_ROWS = 64000, LOOKAHEAD_ROWS = 2048 };

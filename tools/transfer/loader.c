@@ -14,7 +14,7 @@
 #include "base/time_units.h"
 #include "client/view/judge.h"
 #include "client/view/subjects.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "tools/transfer/large_loader.h"
 #include "tools/transfer/row_batch.h"
 #include "wire/message.h"

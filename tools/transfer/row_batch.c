@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/time_units.h"
 #include "client/embed.h"
-#include "client/txn.h"
+#include "client/txn/txn.h"
 
 enum {
 	BATCH_BYTES = 256 << 10, /* Of keys and values. A batch ends with the row that reaches it. */

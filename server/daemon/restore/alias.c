@@ -1,7 +1,7 @@
 /* Restores an alias from its text row, and rebuilds its index row. A restore has no transactions across shards, so it
  * writes the text row, then the index row, and then reads both again. It takes back what it wrote if the alias was
  * claimed, or the subject erased or moved, in between. See docs/internals/restore.md. Runs on the restore's thread. */
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "base/array.h"
 #include "server/daemon/restore/writer_internal.h"
 #include "wire/alias.h"

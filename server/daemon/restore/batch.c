@@ -3,7 +3,7 @@
 #include "base/array.h"
 #include "base/clock.h"
 #include "server/daemon/restore/writer_internal.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "wire/large.h"
 
 dom_call *restore_start_call(

@@ -4,10 +4,10 @@
  * created. Later maps can only stop it. */
 #include <stdio.h>
 
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 #include "server/daemon/restore/queue.h"
 #include "server/daemon/server_internal.h"
-#include "server/node/backup/restore.h"
+#include "server/node/restore/restore.h"
 
 enum { REPEAT_MS = 1000, STEPS_PER_PASS_MAX = 16 };
 enum { WRITES_PER_PASS_MAX = 8 }; /* New WRITE jobs. Each blocks the event loop until its file is durable. */

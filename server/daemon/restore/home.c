@@ -1,11 +1,11 @@
 /* Decides which policy gets a key of a restore, and refuses those that the plan does not approve: rules W1 and W2 in
  * docs/internals/restore.md. A dry run decides in the same way. Runs on the restore's thread. */
 #include "policy/consent/reach.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 #include "server/daemon/restore/writer_internal.h"
 
 /* domctl creates the bindings that another cluster lacks, but in the backup's own cluster only those whose keys would
- * have none (tools/backup/restore_rules.c). */
+ * have none (tools/restore/rules.c). */
 const struct map_binding *restore_binding_of(const struct restore_writer *writer, struct bytes key, bool *planned)
 {
 	const struct map_binding *now = map_binding_of(writer->map, key);

@@ -11,8 +11,8 @@
 #include "server/daemon/own_client.h"
 #include "server/daemon/restore/queue.h"
 #include "server/daemon/server_internal.h"
-#include "server/daemon/worker_thread.h"
-#include "server/node/backup/restore.h"
+#include "server/daemon/thread/worker_thread.h"
+#include "server/node/restore/restore.h"
 #include "server/node/encryption/encryption.h"
 #include "storage/backup/scratch.h"
 

@@ -1,4 +1,4 @@
-/* The restore jobs of this node: their admin verbs (policy/restore.h), their queue and their threads. From feature
+/* The restore jobs of this node: their admin verbs (policy/map/restore.h), their queue and their threads. From feature
  * level 3 on the map says which of them run. Jobs that were writing when the node stopped are resumed. Runs on the
  * event loop. */
 #ifndef DOMICILE_SERVER_DAEMON_RESTORE_JOBS_H

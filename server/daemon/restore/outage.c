@@ -9,7 +9,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/time_units.h"
-#include "policy/restore_waiting.h"
+#include "policy/map/restore_waiting.h"
 #include "wire/large.h"
 
 enum { FIRST_PAUSE_MS = 250, PAUSE_MAX_MS = 4000, PAUSE_SLICE_MS = 50 };

@@ -3,12 +3,12 @@
  * result. Runs on the restore's thread. */
 #include "base/clock.h"
 #include "base/time_units.h"
-#include "policy/alias.h"
-#include "policy/backup_need.h"
-#include "policy/versions.h"
-#include "policy/restore_waiting.h"
+#include "policy/subject/alias.h"
+#include "policy/backup/need.h"
+#include "policy/map/versions.h"
+#include "policy/map/restore_waiting.h"
 #include "server/daemon/restore/writer_internal.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "wire/alias.h"
 #include "wire/subject.h"
 

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_DAEMON_RESTORE_RUN_H
 #define DOMICILE_SERVER_DAEMON_RESTORE_RUN_H
 
-#include "policy/restore_roster.h"
+#include "policy/restore/roster.h"
 #include "server/daemon/restore/writer.h"
 #include "server/node/backup/access.h"
 #include "storage/disk.h"

@@ -1,9 +1,9 @@
 /* Predicts that full disks or an evacuation will refuse a job's writes, so that the job fails at once and as its dry
  * run did. The nodes are asked once, before the first write. Blocks; runs on the restore's thread. */
 #include "client/admin.h"
-#include "policy/controller/replace.h"
+#include "policy/autopilot/replace.h"
 #include "server/daemon/restore/writer_internal.h"
-#include "server/node/backup/restore.h"
+#include "server/node/restore/restore.h"
 
 enum { CALL_TIMEOUT_MS = 2000 };
 

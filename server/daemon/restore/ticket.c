@@ -8,10 +8,10 @@
 #include "base/time_units.h"
 #include "client/admin.h"
 #include "policy/consent/reach.h"
-#include "policy/erase_request.h"
-#include "policy/placement.h"
+#include "policy/erasure/request.h"
+#include "policy/placement/placement.h"
 #include "policy/quorum.h"
-#include "server/node/backup/restore.h"
+#include "server/node/restore/restore.h"
 
 enum { CALL_TIMEOUT_MS = 2000, POLL_US = 5000, WAIT_S = 60, START_SIZE = 16, REGISTRATION_SIZE = 8 };
 

@@ -1,8 +1,8 @@
-/* The job's side of the restore fence (server/node/backup/restore_fence.c). Blocks; runs on a restore's thread. */
+/* The job's side of the restore fence (server/node/restore/fence.c). Blocks; runs on a restore's thread. */
 #ifndef DOMICILE_SERVER_DAEMON_RESTORE_TICKET_H
 #define DOMICILE_SERVER_DAEMON_RESTORE_TICKET_H
 
-#include "policy/outage.h"
+#include "policy/map/outage.h"
 #include "server/daemon/restore/writer.h"
 
 /* A shard whose leader did not complete the ticket. If it is a subject home's, the target may lack erasures and moves

@@ -1,6 +1,6 @@
 /* The admin verbs that start, list and cancel this node's restore jobs. Below feature level 3 they are all that domctl
  * has. From level 3 on they serve dry runs, live progress and a domctl of level 2. See queue.h. */
-#include "policy/restore_table.h"
+#include "policy/map/restore_table.h"
 #include "server/daemon/listener.h"
 #include "server/daemon/restore/outage.h"
 #include "server/daemon/restore/queue.h"

@@ -7,7 +7,7 @@
 
 #include "base/large_key.h"
 #include "client/domicile.h"
-#include "policy/restore.h"
+#include "policy/map/restore.h"
 #include "storage/backup/exclusion_set.h"
 
 /* The event loop may close the client once it has set `client` to NULL. That also ends the calls that are waited for.

@@ -7,7 +7,7 @@
 
 #include "base/hash_table.h"
 #include "base/list.h"
-#include "client/restore.h"
+#include "client/restore/restore.h"
 #include "server/daemon/restore/ticket.h"
 #include "server/daemon/restore/window.h"
 #include "server/daemon/restore/writer.h"

@@ -1,7 +1,7 @@
 /* See server/node/access/erase_rights.h. */
 #include "server/node/access/erase_rights.h"
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 
 static bool may_write(const struct access_caller *caller, struct bytes prefix)
 {

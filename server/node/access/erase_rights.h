@@ -4,7 +4,7 @@
 #define DOMICILE_SERVER_NODE_ACCESS_ERASE_RIGHTS_H
 
 #include "policy/access/evaluate.h"
-#include "policy/erase_request.h"
+#include "policy/erasure/request.h"
 
 /* `name` is the erased key or prefix. It is empty on nodes that may not learn it. */
 bool erase_rights_admit(const struct access_caller *caller, struct bytes name);

@@ -1,8 +1,8 @@
 /* See server/node/access/front.h. */
 #include "server/node/access/front.h"
 
-#include "policy/resolve.h"
-#include "policy/subject_binding.h"
+#include "policy/map/resolve.h"
+#include "policy/map/subject_binding.h"
 #include "server/node/access/gate.h"
 #include "server/node/core.h"
 

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_NODE_ACCESS_FRONT_H
 #define DOMICILE_SERVER_NODE_ACCESS_FRONT_H
 
-#include "policy/access/table.h"
+#include "policy/map/access_table.h"
 #include "server/node/node.h"
 
 /* Valid until the node is next called. */

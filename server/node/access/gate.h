@@ -9,7 +9,7 @@
 
 #include "policy/access/evaluate.h"
 #include "policy/access/refusals.h"
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "server/node/control/map_feed.h"
 #include "server/node/node.h"
 

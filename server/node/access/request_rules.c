@@ -1,7 +1,7 @@
 /* See server/node/access/request_rules.h. */
 #include "server/node/access/request_rules.h"
 
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "wire/alias.h"
 #include "wire/subject.h"
 #include "wire/txn.h"

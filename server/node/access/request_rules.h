@@ -3,7 +3,7 @@
 #define DOMICILE_SERVER_NODE_ACCESS_REQUEST_RULES_H
 
 #include "policy/access/evaluate.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/message.h"
 
 struct request_verdict {

@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "base/time_units.h"
 #include "server/node/access_log/internal.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/verbs.h"
 
 enum { RESEND_NS = 2 * SECOND_NS };

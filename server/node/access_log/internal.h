@@ -6,7 +6,7 @@
 #include "policy/access_log/find.h"
 #include "server/node/core.h"
 #include "server/node/verbs.h"
-#include "storage/log_store.h"
+#include "storage/access_log/store.h"
 
 enum {
 	CHUNK_SIZE = 64 << 10,

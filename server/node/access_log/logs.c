@@ -6,7 +6,7 @@
 #include "base/time_units.h"
 #include "server/metrics/metrics.h"
 #include "server/node/access_log/internal.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/encryption/encryption.h"
 
 static uint32_t position_of(const struct access_logs *logs, uint64_t policy)

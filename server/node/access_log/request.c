@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/access_log/internal.h"

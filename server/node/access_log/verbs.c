@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "server/node/access_log/internal.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 

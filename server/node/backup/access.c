@@ -5,11 +5,11 @@
 
 #include "base/io_error.h"
 #include "base/time_units.h"
-#include "policy/backup_users.h"
+#include "policy/backup/users.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/link.h"
 #include "server/node/backup/targets.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/core.h"
 
 #define KEY_WAIT_NS	   (3 * SECOND_NS)

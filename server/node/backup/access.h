@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_BACKUP_ACCESS_H
 #define DOMICILE_SERVER_NODE_BACKUP_ACCESS_H
 
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 #include "storage/backup/store.h"
 
 struct node;
@@ -33,7 +33,7 @@ enum status backup_access_open_download(struct node *node, const char *target, c
 /* The check of an upload, for callers that record it in the ledger first, or start it some time after opening. */
 enum status backup_access_check_upload(
 	const struct node *node, uint64_t policy, uint64_t target, struct backup_error *error) MUST;
-/* Whether this node is meant to have the target's credentials (policy/backup_users.h). */
+/* Whether this node is meant to have the target's credentials (policy/backup/users.h). */
 bool backup_access_needed(const struct node *node, const struct backup_target *target);
 /* Accepts NULL. Not while a job uses it; that job's `done` may call it. A rotation of the key waits for this. */
 void backup_access_close(struct backup_access *access);

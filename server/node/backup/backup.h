@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_BACKUP_BACKUP_H
 #define DOMICILE_SERVER_BACKUP_BACKUP_H
 
-#include "policy/backup_report.h"
+#include "policy/backup/report.h"
 #include "server/node/node.h"
 
 struct hosted;

@@ -5,7 +5,7 @@
 #include <assert.h>
 
 #include "server/node/backup/capture_internal.h"
-#include "server/replica/intents.h"
+#include "server/replica/txn/intents.h"
 
 /* A position up to which the stream is, or is about to be, declared complete. */
 static void check_claim(

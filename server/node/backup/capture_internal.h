@@ -15,7 +15,7 @@
 #include "server/node/backup/access.h"
 #include "server/node/backup/backup.h"
 #include "server/node/core.h"
-#include "server/replica/archive_log.h"
+#include "server/replica/backup/archive_log.h"
 #include "storage/backup/bundle.h"
 
 enum { CAPTURE_RETRY_MS = 500 };

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/time_units.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "server/node/backup/capture.h"
 #include "server/node/backup/capture_internal.h"
 #include "server/node/node_job.h"

@@ -4,7 +4,7 @@
 #ifndef DOMICILE_SERVER_BACKUP_CONTROL_H
 #define DOMICILE_SERVER_BACKUP_CONTROL_H
 
-#include "policy/backup_coordinator.h"
+#include "policy/backup/coordinator.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/rules_archive.h"
 #include "server/node/backup/settings_archive.h"

@@ -1,4 +1,4 @@
-/* Runs the backup coordinator (policy/backup_coordinator.h) on meta's leader: feeds it reports, proposes its steps,
+/* Runs the backup coordinator (policy/backup/coordinator.h) on meta's leader: feeds it reports, proposes its steps,
  * asks nodes to write manifests, and starts automatic pruning. See control.h. */
 #include <stdlib.h>
 

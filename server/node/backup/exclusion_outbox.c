@@ -6,7 +6,7 @@
 #include "base/time_units.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/core.h"
-#include "server/node/directory/subject_rows.h"
+#include "server/node/subject/subject_rows.h"
 #include "wire/txn.h"
 
 enum { ROW_TYPES = 2, PASS_GAP_MS = 20, RECHECK_MS = 500, RETRY_MS = 5000, IDLE_MS = 120000 };

@@ -1,6 +1,6 @@
 /* See exclusions.h. */
-#include "policy/subject.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject.h"
+#include "policy/map/subject_binding.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/core.h"

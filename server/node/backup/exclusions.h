@@ -9,7 +9,7 @@
 #define DOMICILE_SERVER_NODE_BACKUP_EXCLUSIONS_H
 
 #include "base/list.h"
-#include "policy/erase_request.h"
+#include "policy/erasure/request.h"
 #include "server/node/backup/backup.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/holders.h"
@@ -89,7 +89,7 @@ struct exclusion_doubts {
 	const char *foreign; /* If the target has backups that another cluster made. */
 	const char *deleted; /* If it has backups of a policy that no longer exists. */
 };
-/* Appends the target's entry of policy/erase_backups.h. False if its listing is not there yet. */
+/* Appends the target's entry of policy/erasure/backups.h. False if its listing is not there yet. */
 bool exclusion_request_report(struct node *node, const struct erase_request *request, uint64_t target,
 	uint64_t since_ns, const struct exclusion_doubts *doubts, struct packer *packer) MUST;
 

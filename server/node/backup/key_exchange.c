@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 #include "base/time_units.h"
-#include "policy/backup_users.h"
+#include "policy/backup/users.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
 #include "server/node/core.h"

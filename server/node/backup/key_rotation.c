@@ -1,10 +1,10 @@
 /* A node's part in the rotation of a master key; see server/node/backup/targets.h. The rules are in
  * docs/internals/backup-keys.md. Runs on the event loop. */
-#include "policy/ledger_key.h"
+#include "policy/ledger/key.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/link.h"
 #include "server/node/backup/targets.h"
-#include "server/node/compliance/node_ledger.h"
+#include "server/node/ledger/node_ledger.h"
 #include "server/node/core.h"
 
 #define LEDGER_POLL_NS ((uint64_t)100 * 1000000)

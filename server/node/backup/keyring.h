@@ -3,7 +3,7 @@
 #define DOMICILE_SERVER_NODE_BACKUP_KEYRING_H
 
 #include "base/buffer.h"
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 
 struct backup_link;
 struct data_keys;

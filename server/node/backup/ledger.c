@@ -1,13 +1,13 @@
-/* See ledger.h, and policy/ledger_backup.h for the record. */
+/* See ledger.h, and policy/ledger/backup.h for the record. */
 #include "server/node/backup/ledger.h"
 
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "policy/ledger_backup.h"
-#include "policy/ledger_restore.h"
+#include "policy/ledger/backup.h"
+#include "policy/ledger/restore.h"
 #include "server/node/backup/control.h"
-#include "server/node/compliance/node_ledger.h"
+#include "server/node/ledger/node_ledger.h"
 #include "server/node/core.h"
 
 /* The latest record of one policy and target. */

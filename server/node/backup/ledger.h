@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_BACKUP_LEDGER_H
 #define DOMICILE_SERVER_BACKUP_LEDGER_H
 
-#include "policy/restore.h"
+#include "policy/map/restore.h"
 
 struct node;
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/time_units.h"
-#include "policy/backup_fence.h"
+#include "policy/backup/fence.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
 #include "server/node/core.h"

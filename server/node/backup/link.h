@@ -4,7 +4,7 @@
 #define DOMICILE_SERVER_NODE_BACKUP_LINK_H
 
 #include "base/list.h"
-#include "policy/backup_secrets.h"
+#include "policy/backup/secrets.h"
 #include "storage/backup/store.h"
 
 struct node;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/time_units.h"
-#include "policy/log_archive_rules.h"
+#include "policy/backup/log_archive_rules.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/control/outside.h"

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_BACKUP_LOG_ARCHIVER_H
 #define DOMICILE_SERVER_NODE_BACKUP_LOG_ARCHIVER_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/message.h"
 
 /* To meta's leader, while a backup runs: the u64 epoch of the latest COMMIT stage for which the node has uploaded. */

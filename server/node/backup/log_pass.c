@@ -6,14 +6,14 @@
 
 #include "base/log.h"
 #include "base/time_units.h"
-#include "policy/log_archive_rules.h"
+#include "policy/backup/log_archive_rules.h"
 #include "server/node/access_log/extent.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/backup/ledger.h"
 #include "server/node/backup/log_archiver.h"
-#include "server/node/compliance/ledger_head.h"
-#include "server/node/compliance/node_ledger.h"
+#include "server/node/ledger/head.h"
+#include "server/node/ledger/node_ledger.h"
 #include "server/node/core.h"
 #include "storage/backup/rules.h"
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/log_archive_rules.h"
+#include "policy/backup/log_archive_rules.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"

@@ -1,7 +1,7 @@
 /* The backup metrics of each policy. They have no samples until the cluster has a target. See control.h. */
 #include "server/metrics/metrics.h"
 
-#include "policy/backup_summary.h"
+#include "policy/backup/summary.h"
 #include "server/node/backup/control.h"
 #include "server/node/core.h"
 

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_NODE_BACKUP_RETENTION_H
 #define DOMICILE_SERVER_NODE_BACKUP_RETENTION_H
 
-#include "policy/backup.h"
+#include "policy/map/backup.h"
 
 struct node;
 

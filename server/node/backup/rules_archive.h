@@ -4,7 +4,7 @@
 #ifndef DOMICILE_SERVER_BACKUP_RULES_ARCHIVE_H
 #define DOMICILE_SERVER_BACKUP_RULES_ARCHIVE_H
 
-#include "policy/backup.h"
+#include "policy/map/backup.h"
 #include "storage/backup/error.h"
 
 struct node;

@@ -1,6 +1,6 @@
 /* Connects target access, the key exchange and tasks to the node; see server/node/backup/backup.h. */
 #include "base/log.h"
-#include "policy/backup_task.h"
+#include "policy/backup/task.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
 #include "server/node/backup/tasks.h"

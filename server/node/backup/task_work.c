@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/json_writer.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/cache.h"
 #include "storage/backup/identity.h"

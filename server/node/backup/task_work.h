@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_NODE_BACKUP_TASK_WORK_H
 #define DOMICILE_SERVER_NODE_BACKUP_TASK_WORK_H
 
-#include "policy/backup_task.h"
+#include "policy/backup/task.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/target_history.h"
 #include "storage/backup/log_upkeep.h"

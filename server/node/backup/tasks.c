@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "base/time_units.h"
 #include "server/node/backup/backup.h"
-#include "server/node/backup/restore_watch.h"
+#include "server/node/restore/watch.h"
 #include "server/node/backup/retention.h"
 #include "server/node/backup/targets.h"
 #include "server/node/backup/task_work.h"

@@ -1,4 +1,4 @@
-/* Runs the tasks of policy/backup_task.h, and automatic pruning. Runs on the event loop. */
+/* Runs the tasks of policy/backup/task.h, and automatic pruning. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_BACKUP_TASKS_H
 #define DOMICILE_SERVER_NODE_BACKUP_TASKS_H
 

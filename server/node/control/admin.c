@@ -8,7 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
-#include "policy/host.h"
+#include "policy/map/host.h"
 #include "server/node/access/gate.h"
 #include "server/node/control/admin.h"
 #include "server/node/control/attest.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/hash_index.h"
-#include "policy/map_delta.h"
+#include "policy/map/delta.h"
 
 struct map_piece {
 	uint64_t hash;

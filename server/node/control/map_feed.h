@@ -1,6 +1,6 @@
 /* Encodes the cluster map for clients and for nodes outside meta, in full or as a delta. Runs on the event loop.
  *
- * The feed keeps no old maps. For each piece of the current encoding (policy/map_delta.h) it remembers the epoch since
+ * The feed keeps no old maps. For each piece of the current encoding (policy/map/delta.h) it remembers the epoch since
  * which it has seen that piece, so it can serve any base epoch, including one that the requester got from another node.
  * The map is encoded only when requested. If a piece changes and changes back between two requests, a delta can be
  * wrong for a requester whose map dates from that interval. Its checksum then fails, and it asks for the full map. */
@@ -8,7 +8,7 @@
 #define DOMICILE_SERVER_MAP_FEED_H
 
 #include "base/buffer.h"
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 enum map_form { MAP_FORM_FULL, MAP_FORM_DELTA, MAP_FORMS };
 

@@ -10,7 +10,7 @@
 #include "policy/consent/approval.h"
 #include "policy/signed/report.h"
 #include "server/metrics/metrics.h"
-#include "server/node/compliance/node_ledger.h"
+#include "server/node/ledger/node_ledger.h"
 #include "server/node/node_internal.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"

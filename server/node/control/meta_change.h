@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_NODE_CONTROL_META_CHANGE_H
 #define DOMICILE_SERVER_NODE_CONTROL_META_CHANGE_H
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 
 struct node;
 

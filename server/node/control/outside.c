@@ -20,7 +20,7 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "base/time_units.h"
-#include "policy/map_delta.h"
+#include "policy/map/delta.h"
 #include "replication/meta/meta.h"
 #include "server/node/control/map_feed.h"
 #include "server/node/control/outside.h"

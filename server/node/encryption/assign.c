@@ -7,7 +7,7 @@
 
 #include "base/array.h"
 #include "base/log.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 
 bool assign_may_start(const struct node *node)
 {

@@ -5,7 +5,7 @@
 #include "base/array.h"
 #include "base/time_units.h"
 #include "server/node/closed.h"
-#include "server/node/compliance/erasure.h"
+#include "server/node/erasure/erasure.h"
 
 enum { RETRY_MS = 20 };
 

@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "server/node/core.h"
 #include "storage/encryption/private_file.h"
-#include "storage/log_store.h"
+#include "storage/access_log/store.h"
 
 enum { FILE_NAME_MAX = 256 };
 

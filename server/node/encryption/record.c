@@ -4,8 +4,8 @@
 
 #include "base/array.h"
 #include "base/text.h"
-#include "policy/ledger_encryption.h"
-#include "server/node/compliance/node_ledger.h"
+#include "policy/ledger/encryption.h"
+#include "server/node/ledger/node_ledger.h"
 
 /* False: the ledger has no room now. */
 static bool append(struct node *node, struct ledger_encryption entry, const struct data_key *key)

@@ -15,7 +15,7 @@
 #include "base/log.h"
 #include "server/node/encryption/locking.h"
 #include "server/node/node_job.h"
-#include "server/replica/split_point.h"
+#include "server/replica/placement/split_point.h"
 #include "storage/encryption/file_scan.h"
 #include "storage/engine/engine.h"
 

@@ -2,7 +2,7 @@
  * turn among the compactions of compliance/reclaim.c. */
 #include "server/node/encryption/internal.h"
 
-#include "server/node/compliance/reclaim.h"
+#include "server/node/erasure/reclaim.h"
 #include "server/node/encryption/other_files.h"
 #include "storage/journal/journal.h"
 

@@ -4,7 +4,7 @@
 
 #include "base/array.h"
 #include "base/json_writer.h"
-#include "server/node/compliance/erasure.h"
+#include "server/node/erasure/erasure.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 

@@ -5,7 +5,7 @@
 #include "base/time_units.h"
 #include "server/node/core.h"
 #include "server/node/feed/feed.h"
-#include "server/replica/feed_reader.h"
+#include "server/replica/feed/reader.h"
 
 enum { FEED_KEY_HASH = 1 }; /* For log entries. With 0 they would hold every read by lease until they commit. */
 

@@ -5,7 +5,7 @@
 #include "server/node/control/outside.h"
 #include "server/node/feed/internal.h"
 #include "server/node/verbs.h"
-#include "server/replica/archive_log.h"
+#include "server/replica/backup/archive_log.h"
 
 enum { ASK_MS = 900 }; /* Every second sweep. */
 

@@ -5,8 +5,8 @@
 #include "replication/group/hlc.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/feed/internal.h"
-#include "server/replica/archive_log.h"
-#include "server/replica/intents.h"
+#include "server/replica/backup/archive_log.h"
+#include "server/replica/txn/intents.h"
 
 enum {
 	BATCH_MS =

@@ -9,7 +9,7 @@
 #include "server/node/feed/internal.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/reply.h"
-#include "server/replica/archive_log.h"
+#include "server/replica/backup/archive_log.h"
 
 enum { CALLS_MAX = PENDING_MAX / 4, WAIT_MAX_MS = CHANGES_WAIT_MS / 2 };
 

@@ -4,7 +4,7 @@
 #include "replication/group/hlc.h"
 #include "server/node/feed/internal.h"
 #include "server/node/health/disk_space.h"
-#include "server/replica/archive_log.h"
+#include "server/replica/backup/archive_log.h"
 
 enum {
 	RETRY_MS = 500,

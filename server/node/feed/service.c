@@ -3,7 +3,7 @@
 
 #include "base/buffer.h"
 #include "server/metrics/metrics.h"
-#include "server/node/compliance/erase_demand.h"
+#include "server/node/erasure/demand.h"
 #include "server/node/feed/internal.h"
 
 enum { SWEEP_MS = 500 };

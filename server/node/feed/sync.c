@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/buffer.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 #include "server/node/feed/internal.h"
 
 static_assert((FEED_BINDINGS_KIB_MAX << 10) + MAP_FEEDS_MAX * (BINDING_PREFIX_MAX + 32) <= FEED_STEP_SIZE_MAX,

@@ -5,10 +5,10 @@
 #include "policy/access/admin_rules.h"
 #include "server/node/access/gate.h"
 #include "server/node/access/rate.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/control/admin.h"
 #include "server/node/core.h"
-#include "server/replica/archive_log.h"
+#include "server/replica/backup/archive_log.h"
 
 static bool is_admin(const struct node *node, const struct peer_identity *who)
 {

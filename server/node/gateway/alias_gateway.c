@@ -2,10 +2,10 @@
  * name reaches a log or disk (AL4). Everything else is an ordinary read, scan or transaction. */
 #include "server/node/gateway/alias_gateway.h"
 
-#include "policy/alias.h"
-#include "server/node/compliance/residency.h"
+#include "policy/subject/alias.h"
+#include "server/node/residency.h"
 #include "server/node/core.h"
-#include "server/node/directory/alias_secret.h"
+#include "server/node/subject/alias_secret.h"
 #include "server/node/reply.h"
 #include "wire/alias.h"
 

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_ALIAS_ROUTE_H
 #define DOMICILE_SERVER_NODE_GATEWAY_ALIAS_ROUTE_H
 
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "wire/message.h"
 
 /* Both return why the request is invalid, or NULL. */

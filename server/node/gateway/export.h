@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_EXPORT_H
 #define DOMICILE_SERVER_NODE_GATEWAY_EXPORT_H
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "server/node/core.h"
 
 /* The longest beginning of `key` that all keys of its subject share. */

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/large_key.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "server/replica/group_driver.h"
 #include "wire/large.h"
 

@@ -12,13 +12,13 @@
 
 #include "base/buffer.h"
 #include "base/text.h"
-#include "policy/outage.h"
+#include "policy/map/outage.h"
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
-#include "server/node/backup/restore_fence.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/restore/fence.h"
+#include "server/node/residency.h"
 #include "server/node/control/map_gate.h"
-#include "server/node/directory/subject_jobs.h"
+#include "server/node/subject/subject_jobs.h"
 #include "server/node/encryption/locking.h"
 #include "server/node/gateway/alias_gateway.h"
 #include "server/node/gateway/alias_route.h"
@@ -40,7 +40,7 @@
 #include "server/node/txn/txn.h"
 #include "server/replica/disk_pressure.h"
 #include "server/replica/duplicates.h"
-#include "server/replica/upload_tracker.h"
+#include "server/replica/large/upload_tracker.h"
 #include "wire/large.h"
 
 static bool key_fits(const struct cluster_map *map, const struct map_shard *shard, uint64_t policy, struct bytes key)

@@ -20,7 +20,7 @@
 #include "base/time_units.h"
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/feed/feed.h"
 #include "server/node/gateway/alias_gateway.h"
 #include "server/node/gateway/export.h"

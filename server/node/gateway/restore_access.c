@@ -1,8 +1,8 @@
 /* See restore_access.h. A node that may store the policy may do anything. Other nodes never get a value or a name. */
 #include "server/node/gateway/restore_access.h"
 
-#include "server/node/backup/restore_rosters.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/restore/rosters.h"
+#include "server/node/residency.h"
 #include "server/node/gateway/subject_route.h"
 
 /* Whether the reply says no more than that to a conditional write: a version, or the rows that locate a subject. */

@@ -6,7 +6,7 @@
 
 #include "base/large_key.h"
 #include "policy/access/key_filter.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "server/node/gateway/subject_names.h"
 #include "server/replica/group_driver.h"
 #include "wire/alias.h"

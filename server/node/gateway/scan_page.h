@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_SCAN_PAGE_H
 #define DOMICILE_SERVER_NODE_GATEWAY_SCAN_PAGE_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "server/node/gateway/subject_scan.h"
 #include "storage/engine/engine.h"
 #include "wire/message.h"

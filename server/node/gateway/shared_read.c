@@ -7,7 +7,7 @@
 #include "server/node/access/gate.h"
 #include "server/node/access/rate.h"
 #include "server/node/access_log/access_log.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/read_at_once.h"
 #include "server/node/gateway/subject_gateway.h"

@@ -4,7 +4,7 @@
 #define DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_GATEWAY_H
 
 #include "server/node/gateway/subject_route.h"
-#include "server/replica/markers.h"
+#include "server/replica/subject/markers.h"
 
 struct node;
 struct hosted;

@@ -2,12 +2,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "replication/directory/progress.h"
+#include "replication/subject/progress.h"
 #include "server/node/core.h"
 #include "server/node/gateway/subject_gateway.h"
 #include "server/node/node_job.h"
 #include "server/node/reply.h"
-#include "server/replica/rebuild.h"
+#include "server/replica/recovery/rebuild.h"
 
 enum { LOADS_MAX = 1024 }; /* Pool jobs of one replica. */
 

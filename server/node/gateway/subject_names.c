@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 
 static bool is_too_low(const struct scan_query *query, struct bytes name)
 {

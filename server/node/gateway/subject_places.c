@@ -1,7 +1,7 @@
 /* See subject_places.h. */
 #include "server/node/gateway/subject_places.h"
 
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/gateway/subject_route.h"
 
 bool subject_job_is_allowed(struct node *node, const struct policy *home, const struct peer_identity *who,

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_ROUTE_H
 #define DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_ROUTE_H
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "wire/message.h"
 
 enum route_kind {

@@ -1,7 +1,7 @@
 /* See server/node/gateway/subject_scan.h. */
 #include "server/node/gateway/subject_scan.h"
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 
 enum status subject_scan_judge(
 	struct subject_scan *scan, const struct cluster_map *map, size_t prefix_size, struct bytes key)

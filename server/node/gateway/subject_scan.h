@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_SCAN_H
 #define DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_SCAN_H
 
-#include "server/replica/markers.h"
+#include "server/replica/subject/markers.h"
 
 struct subject_scan {
 	struct engine *engine; /* NULL: the scan meets no subject binding. */

@@ -7,7 +7,7 @@
 
 #include "base/buffer.h"
 #include "replication/group/hlc.h"
-#include "server/node/backup/restore_fence.h"
+#include "server/node/restore/fence.h"
 #include "server/node/core.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/subject_gateway.h"

@@ -7,7 +7,7 @@
 #include "base/io_error.h"
 #include "base/log.h"
 #include "server/node/closed.h"
-#include "server/node/compliance/node_ledger.h"
+#include "server/node/ledger/node_ledger.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
 #include "storage/progress.h"

@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "server/node/closed.h"
-#include "server/node/compliance/erasure.h"
+#include "server/node/erasure/erasure.h"
 #include "server/node/core.h"
 #include "server/node/placement/move_room.h"
 #include "server/node/verbs.h"

@@ -4,13 +4,13 @@
 
 #include "base/large_key.h"
 #include "base/time_units.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "server/metrics/metrics.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
-#include "server/replica/markers.h"
+#include "server/replica/subject/markers.h"
 #include "server/replica/row_reader.h"
-#include "server/replica/upload_tracker.h"
+#include "server/replica/large/upload_tracker.h"
 #include "wire/large.h"
 #include "wire/row.h"
 

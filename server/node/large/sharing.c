@@ -2,7 +2,7 @@
 #include "server/node/large/sharing.h"
 
 #include "server/node/core.h"
-#include "server/replica/upload_tracker.h"
+#include "server/replica/large/upload_tracker.h"
 #include "wire/large.h"
 
 struct sharing {

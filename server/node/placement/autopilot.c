@@ -5,10 +5,10 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
-#include "policy/controller/controller.h"
-#include "policy/controller/describe.h"
-#include "policy/controller/replace.h"
-#include "policy/controller/room.h"
+#include "policy/autopilot/controller.h"
+#include "policy/autopilot/describe.h"
+#include "policy/autopilot/replace.h"
+#include "policy/autopilot/room.h"
 #include "replication/meta/meta_room.h"
 #include "server/metrics/metrics.h"
 #include "server/node/control/meta_change.h"
@@ -16,7 +16,7 @@
 #include "server/node/health/disk_space.h"
 #include "server/node/placement/move_room.h"
 #include "server/node/verbs.h"
-#include "server/replica/upload_tracker.h"
+#include "server/replica/large/upload_tracker.h"
 #include "storage/disk.h"
 
 /* Per node; all zeros is the initial state. */

@@ -1,9 +1,9 @@
-/* Runs the placement controller (policy/controller/) on meta's leader, and answers its polls on every node. Nothing is
+/* Runs the placement controller (policy/autopilot/) on meta's leader, and answers its polls on every node. Nothing is
  * sent or decided below FEATURE_AUTOPILOT. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_AUTOPILOT_H
 #define DOMICILE_SERVER_AUTOPILOT_H
 
-#include "policy/controller/state.h"
+#include "policy/map/autopilot_state.h"
 #include "wire/message.h"
 
 struct change;

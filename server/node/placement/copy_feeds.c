@@ -3,10 +3,10 @@
 
 #include <assert.h>
 
-#include "policy/feed.h"
+#include "policy/map/feed.h"
 #include "server/node/core.h"
 #include "server/node/placement/rebind.h"
-#include "server/replica/feed_move.h"
+#include "server/replica/feed/move.h"
 
 /* --- following the log -------------------------------------------------------------------------------------- */
 

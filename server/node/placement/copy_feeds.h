@@ -4,7 +4,7 @@
 #define DOMICILE_SERVER_NODE_PLACEMENT_COPY_FEEDS_H
 
 #include "server/node/placement/copy_stream.h"
-#include "server/replica/feed_queue.h"
+#include "server/replica/feed/queue.h"
 
 /* Names the feed rows that a log entry may have queued or removed. `writes`: it names a moving key. False: no memory.
  */

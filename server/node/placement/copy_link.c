@@ -7,7 +7,7 @@
 #include "base/array.h"
 #include "server/node/core.h"
 #include "server/node/placement/rebind.h"
-#include "server/replica/archive_marks.h"
+#include "server/replica/backup/archive_marks.h"
 #include "wire/command_copy.h"
 
 enum {

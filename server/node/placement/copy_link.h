@@ -5,7 +5,7 @@
 
 #include "server/node/placement/moves.h"
 #include "server/node/shard_call.h"
-#include "server/replica/snapshot_window.h"
+#include "server/replica/snapshot/window.h"
 
 struct copy_batch {
 	struct list link;

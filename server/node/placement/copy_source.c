@@ -11,7 +11,7 @@
 #include "server/node/core.h"
 #include "server/node/placement/copy_stream.h"
 #include "server/replica/duplicates.h"
-#include "server/replica/move_marks.h"
+#include "server/replica/placement/move_marks.h"
 
 enum {
 	WINDOW_BYTES = 8 << 20, /* Unacknowledged; then no further round is read. */

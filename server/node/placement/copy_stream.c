@@ -7,7 +7,7 @@
 #include "server/node/core.h"
 #include "server/node/placement/copy_feeds.h"
 #include "server/node/placement/rebind.h"
-#include "server/replica/move_marks.h"
+#include "server/replica/placement/move_marks.h"
 #include "wire/command_keys.h"
 #include "wire/txn.h"
 

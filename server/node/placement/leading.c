@@ -1,6 +1,6 @@
 /* server/leading.c: where the lead of the shards that this node leads belongs: who an administrator named; else where
- * policy/leading.h says, given who writes, who is fit to lead, and the round trips between regions. The mover offers
- * the lead there.
+ * policy/placement/leading.h says, given who writes, who is fit to lead, and the round trips between regions. The mover
+ * offers the lead there.
  *
  * A write that a client hands to this node counts for the client's region; one that another replica forwards counts for
  * that replica's. A strong read counts for the region of the replica that receives it, which tells the leader at the
@@ -12,7 +12,7 @@
 
 #include "base/hash.h"
 #include "base/log.h"
-#include "policy/central.h"
+#include "policy/placement/central.h"
 #include "server/node/encryption/locking.h"
 #include "server/node/health/fitness.h"
 #include "server/node/placement/leading.h"

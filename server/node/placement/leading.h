@@ -2,8 +2,8 @@
 #ifndef DOMICILE_SERVER_NODE_PLACEMENT_LEADING_H
 #define DOMICILE_SERVER_NODE_PLACEMENT_LEADING_H
 
-#include "policy/leading.h"
-#include "policy/map.h"
+#include "policy/placement/leading.h"
+#include "policy/map/map.h"
 #include "wire/message.h"
 
 struct hosted;

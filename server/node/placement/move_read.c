@@ -5,11 +5,11 @@
 #include <string.h>
 
 #include "base/large_key.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
 #include "server/node/placement/moves.h"
-#include "server/replica/feed_move.h"
+#include "server/replica/feed/move.h"
 
 enum {
 	RETURNED_BYTES_MAX = 512 << 10,

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_PLACEMENT_MOVE_READ_H
 #define DOMICILE_SERVER_NODE_PLACEMENT_MOVE_READ_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "server/replica/row_reader.h"
 #include "storage/engine/engine.h"
 

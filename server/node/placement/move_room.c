@@ -3,8 +3,8 @@
 
 #include "base/log.h"
 #include "base/time_units.h"
-#include "policy/controller/replace.h"
-#include "policy/controller/room.h"
+#include "policy/autopilot/replace.h"
+#include "policy/autopilot/room.h"
 #include "policy/quorum.h"
 #include "server/node/core.h"
 #include "server/node/health/disk_space.h"

@@ -1,6 +1,6 @@
 /* Stops a running move before it fills a disk. The controller's polls are too far apart for that, so each node measures
  * its own room while it receives data, and tells its peers with its health replies. A node has room while it could lose
- * its reserve (policy/controller/room.h) without refusing writes. Needs FEATURE_MOVE_ROOM. Runs on the event loop. */
+ * its reserve (policy/autopilot/room.h) without refusing writes. Needs FEATURE_MOVE_ROOM. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_PLACEMENT_MOVE_ROOM_H
 #define DOMICILE_SERVER_NODE_PLACEMENT_MOVE_ROOM_H
 

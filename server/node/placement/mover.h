@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_PLACEMENT_MOVER_H
 #define DOMICILE_SERVER_NODE_PLACEMENT_MOVER_H
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 
 struct command;
 struct hosted;

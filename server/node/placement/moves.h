@@ -5,7 +5,7 @@
 #define DOMICILE_SERVER_NODE_PLACEMENT_MOVES_H
 
 #include "base/list.h"
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "wire/command.h"
 #include "wire/message.h"
 

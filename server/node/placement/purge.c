@@ -4,13 +4,13 @@
  * PURGE commands. Those carry the rows' versions, so a late one cannot remove anything written since. */
 #include <stdlib.h>
 
-#include "policy/feed.h"
+#include "policy/map/feed.h"
 #include "server/node/core.h"
 #include "server/node/placement/move_read.h"
 #include "server/node/placement/moves.h"
 #include "server/node/placement/sweep_plan.h"
-#include "server/replica/feed_queue.h"
-#include "server/replica/sweep.h"
+#include "server/replica/feed/queue.h"
+#include "server/replica/placement/sweep.h"
 
 enum {
 	STEPS_MAX = 2,	       /* Sweep steps in flight. A client's write can queue behind all of them. */

@@ -25,7 +25,7 @@
 #include "base/buffer.h"
 #include "base/time_units.h"
 #include "replication/group/hlc.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/control/meta_change.h"
 #include "server/node/core.h"
 #include "server/node/placement/copy_feeds.h"
@@ -34,7 +34,7 @@
 #include "server/node/placement/moves.h"
 #include "server/node/placement/old_fences.h"
 #include "server/node/reply.h"
-#include "server/replica/feed_move.h"
+#include "server/replica/feed/move.h"
 #include "wire/command_copy.h"
 
 enum {

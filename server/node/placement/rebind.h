@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_NODE_PLACEMENT_REBIND_H
 #define DOMICILE_SERVER_NODE_PLACEMENT_REBIND_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "server/node/shard_call.h"
 #include "wire/command.h"
 #include "wire/message.h"

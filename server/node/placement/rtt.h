@@ -14,7 +14,7 @@
 #ifndef DOMICILE_SERVER_RTT_H
 #define DOMICILE_SERVER_RTT_H
 
-#include "policy/paths.h"
+#include "policy/placement/paths.h"
 
 enum { RTT_TELL_MS = 10000, RTT_REPEAT_MS = 30000, RTT_FRESH_MS = 120000, RTT_MATRIX_MS = 1000 };
 

@@ -3,14 +3,14 @@
 
 #include "base/log.h"
 #include "base/time_units.h"
-#include "policy/placement.h"
-#include "server/node/compliance/erasure.h"
-#include "server/node/compliance/node_ledger.h"
-#include "server/node/compliance/residency.h"
+#include "policy/placement/placement.h"
+#include "server/node/erasure/erasure.h"
+#include "server/node/ledger/node_ledger.h"
+#include "server/node/residency.h"
 #include "server/node/control/meta_change.h"
 #include "server/node/control/outside.h"
 #include "server/node/core.h"
-#include "server/replica/split_point.h"
+#include "server/replica/placement/split_point.h"
 
 static const uint64_t RESEND_NS = SECOND_NS;
 static const uint64_t MAP_POLL_NS = 1200 * MS_NS;    /* Nodes outside meta ask for the map once a second. */

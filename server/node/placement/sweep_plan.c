@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 
 static_assert((int)BINDING_PREFIX_MAX <= (int)SWEEP_PREFIX_MAX, "a step holds any binding's prefix");
 

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_NODE_PLACEMENT_SWEEP_PLAN_H
 #define DOMICILE_SERVER_NODE_PLACEMENT_SWEEP_PLAN_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 #include "wire/command_sweep.h"
 
 /* Describes the rows that the operation left in the shard. The step borrows from the map, and has no budget yet.

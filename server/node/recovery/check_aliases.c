@@ -1,8 +1,8 @@
 /* Lists the text rows and index rows that a check's scan meets; see check_session.h. What leaves the node is what a
  * directory stores: keyed hashes, and names that only a node which knows the alias can decrypt (K7). */
 #include "base/array.h"
-#include "policy/alias.h"
-#include "server/node/directory/alias_secret.h"
+#include "policy/subject/alias.h"
+#include "server/node/subject/alias_secret.h"
 #include "server/node/recovery/check_session.h"
 #include "wire/alias.h"
 

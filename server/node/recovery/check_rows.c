@@ -1,7 +1,7 @@
 /* Scans all rows of a shard for a check, and deletes those with a fault that the request names; see check_session.h.
  * A slice reads rows, and then the markers of their subjects. Only counts and hashes leave the node (K7). */
 #include "base/time_units.h"
-#include "policy/strays.h"
+#include "policy/recovery/strays.h"
 #include "replication/group/hlc.h"
 #include "server/node/recovery/check_session.h"
 #include "wire/txn.h"

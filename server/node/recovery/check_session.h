@@ -11,7 +11,7 @@
 #define DOMICILE_SERVER_NODE_RECOVERY_CHECK_SESSION_H
 
 #include "base/time_units.h"
-#include "server/node/directory/subject_rows.h"
+#include "server/node/subject/subject_rows.h"
 #include "server/node/core.h"
 #include "wire/check.h"
 

@@ -1,5 +1,5 @@
 /* Lists a shard's entries, markers and jobs by their subjects' hashes, and rewrites entries and markers as
- * replication/directory/reconcile.h has decided; see check_session.h. */
+ * replication/subject/reconcile.h has decided; see check_session.h. */
 #include "base/log.h"
 #include "server/node/recovery/check_session.h"
 #include "wire/alias.h"

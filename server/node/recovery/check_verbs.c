@@ -5,7 +5,7 @@
 #include "server/node/recovery/check_session.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
-#include "server/replica/rebuild.h"
+#include "server/replica/recovery/rebuild.h"
 
 enum { SESSIONS_MAX = 4 }; /* Of one replica. */
 

@@ -4,8 +4,8 @@
 
 #include "base/log.h"
 #include "replication/meta/meta_lost.h"
-#include "server/node/compliance/node_ledger.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/ledger/node_ledger.h"
+#include "server/node/residency.h"
 #include "server/node/core.h"
 #include "server/node/feed/feed.h"
 #include "server/node/health/disk_loss.h"
@@ -13,7 +13,7 @@
 #include "server/node/recovery/survey.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
-#include "server/replica/rebuild.h"
+#include "server/replica/recovery/rebuild.h"
 
 struct outcome {
 	enum status status;

@@ -2,11 +2,11 @@
 #include "server/node/recovery/survey.h"
 
 #include "server/node/closed.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/core.h"
 #include "server/node/health/probes.h"
 #include "server/node/recovery/fence.h"
-#include "server/replica/rebuild.h"
+#include "server/replica/recovery/rebuild.h"
 
 enum replica_condition survey_condition(struct node *node, const struct hosted *hosted)
 {

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "policy/paths.h"
+#include "policy/placement/paths.h"
 #include "server/node/core.h"
 #include "server/node/placement/leading.h"
 #include "server/node/placement/rtt.h"

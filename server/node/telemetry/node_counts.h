@@ -4,7 +4,7 @@
 #define DOMICILE_SERVER_NODE_COUNTS_H
 
 #include "base/status.h"
-#include "policy/paths.h"
+#include "policy/placement/paths.h"
 #include "server/metrics/latency_history.h"
 #include "server/metrics/metrics.h"
 #include "wire/message.h"

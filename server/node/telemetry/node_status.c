@@ -13,7 +13,7 @@
 #include "replication/group/hlc.h"
 #include "server/node/access/gate.h"
 #include "server/node/backup/backup.h"
-#include "server/node/compliance/erasure.h"
+#include "server/node/erasure/erasure.h"
 #include "server/node/control/outside.h"
 #include "server/node/encryption/encryption.h"
 #include "server/node/feed/feed.h"
@@ -21,7 +21,7 @@
 #include "server/node/placement/moves.h"
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
-#include "server/replica/intents.h"
+#include "server/replica/txn/intents.h"
 #include "storage/disk.h"
 
 enum { STATUS_JSON_MAX = 1 << 20, STATUS_ENCODED_MAX = 64 << 10 };

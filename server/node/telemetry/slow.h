@@ -1,6 +1,6 @@
 /* server/slow.h: the operations of clients that took this node much longer than they should have, and what they waited
  * for. Slow is what takes longer than a limit, and than a few times what the shard's copies, its leader and the round
- * trips let one expect (policy/paths.h, as `key explain`): what is far away is not slow.
+ * trips let one expect (policy/placement/paths.h, as `key explain`): what is far away is not slow.
  *
  * Time counts from the request's arrival here to its answer. It is divided among the phases below without a rest; the
  * way to the client is not seen from here, and is told beside it as nodes measure it. Never a key.
@@ -10,7 +10,7 @@
 #ifndef DOMICILE_SERVER_SLOW_H
 #define DOMICILE_SERVER_SLOW_H
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 enum { SLOW_KEPT = 2048, /* what one answer has room for */ SLOW_TOLD = 32 /* to who asks how the node is */ };
 

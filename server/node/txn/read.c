@@ -4,7 +4,7 @@
  * acknowledged when it began, so it may precede them, and a stream of them cannot starve it. */
 #include <stdlib.h>
 
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
 #include "server/node/core.h"

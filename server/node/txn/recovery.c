@@ -1,4 +1,4 @@
-/* Carries queries about transactions between shards, for server/replica/intents_recover.c. They hold only IDs and
+/* Carries queries about transactions between shards, for server/replica/txn/intents_recover.c. They hold only IDs and
  * versions, so they may go to any place. */
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /* A client's transaction steps at the gateway. They take the path of any write; this file has the differences. */
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "replication/group/hlc.h"
 #include "server/metrics/metrics.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/core.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/health/disk_space.h"

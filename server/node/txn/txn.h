@@ -5,7 +5,7 @@
 
 #include "server/node/shard_call.h"
 #include "server/node/txn/memory.h"
-#include "server/replica/intents.h"
+#include "server/replica/txn/intents.h"
 
 struct hosted;
 struct metrics;

@@ -18,7 +18,7 @@
 #include "base/clock.h"
 #include "client/admin.h"
 #include "client/client_internal.h"
-#include "policy/map_delta.h"
+#include "policy/map/delta.h"
 #include "tests/unit/policy/policies.h"
 #include "tests/unit/wire/authority.h"
 #include "wire/connection.h"

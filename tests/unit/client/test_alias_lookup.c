@@ -8,7 +8,7 @@
 
 #include "base/time_units.h"
 #include "client/routing/alias_lookup.h"
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "tests/unit/client/subject_world.h"
 
 #define ALIAS	"ada@example.com"

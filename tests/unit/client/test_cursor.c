@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "client/cursor.h"
+#include "client/scan/cursor.h"
 
 const struct golden_recording golden_recordings[] = {
 	{ "scan", 0x0093067e921d9637, "010100000063020100000000000000010000006102000000000000000100000062" },

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "policy/outage.h"
+#include "policy/map/outage.h"
 #include "tests/unit/client/world.h"
 
 static const struct outage_group meta = { 0 }, eu = { EU_ONLY, 0 }, everywhere = { EVERYWHERE, 0 };

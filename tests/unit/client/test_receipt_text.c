@@ -7,7 +7,7 @@
 #include <cmocka.h>
 #include <stdlib.h>
 
-#include "client/receipt.h"
+#include "client/erasure/receipt.h"
 
 static const char expected[] =
 	"{\n"

@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "client/embed.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "tests/unit/client/subject_world.h"
 #include "wire/subject.h"
 #include "wire/txn.h"

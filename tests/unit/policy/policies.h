@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/map.h"
+#include "policy/map/map.h"
 
 static inline struct selector selector(const char *text)
 {

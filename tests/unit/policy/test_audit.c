@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "policy/audit.h"
-#include "policy/ledger_backup.h"
+#include "policy/ledger/audit.h"
+#include "policy/ledger/backup.h"
 #include "tests/unit/policy/policies.h"
 
 enum { FINDINGS_MAX = 8 };

@@ -7,9 +7,9 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "policy/central.h"
-#include "policy/placement.h"
-#include "policy/plan.h"
+#include "policy/placement/central.h"
+#include "policy/placement/placement.h"
+#include "policy/placement/plan.h"
 #include "tests/unit/policy/policies.h"
 
 enum { US, EU, AP, EU_B, EU_C }; /* Positions of nodes in the map. The first three are also those of regions. */

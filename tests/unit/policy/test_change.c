@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "policy/change.h"
+#include "policy/map/change.h"
 
 enum { POLICIES_MAX = 4, BINDINGS_MAX = 8, BYTES_MAX = 128 * 1024 };
 struct whole {

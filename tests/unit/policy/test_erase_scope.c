@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "policy/erase_scope.h"
+#include "policy/erasure/scope.h"
 #include "tests/unit/policy/policies.h"
 
 static struct cluster_map *map;

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "policy/history.h"
+#include "policy/map/history.h"
 
 enum { NEW = 1, PRODUCTION, DRILL, SUCCESSOR, STAGING, CLUSTERS_MAX };
 #define AT(us) ((uint64_t)(us) << BACKUP_VERSION_SHIFT)

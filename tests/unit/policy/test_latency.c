@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "policy/latency.h"
+#include "policy/placement/latency.h"
 #include "policy/quorum.h"
 
 /* Three regions: a-b 68 ms, a-c 215 ms, b-c 175 ms. */

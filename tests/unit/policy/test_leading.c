@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "policy/latency.h"
-#include "policy/leading.h"
+#include "policy/placement/latency.h"
+#include "policy/placement/leading.h"
 
 #define SECOND UINT64_C(1000000000)
 enum { PLACES = 3, PERIOD_S = 5 };

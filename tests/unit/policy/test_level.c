@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "policy/level.h"
+#include "policy/placement/level.h"
 
 enum { REGIONS = 4, ZONES = 3, COPIES = 3 };
 

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "policy/log_archive_rules.h"
+#include "policy/backup/log_archive_rules.h"
 
 enum { POLICY = 5, TARGET = 6, DAY_S = 86400 };
 

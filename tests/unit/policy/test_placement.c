@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "policy/placement.h"
+#include "policy/placement/placement.h"
 #include "tests/unit/policy/policies.h"
 
 static struct cluster_map *map;

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "policy/plan.h"
+#include "policy/placement/plan.h"
 #include "tests/unit/policy/policies.h"
 
 static struct cluster_map *map;

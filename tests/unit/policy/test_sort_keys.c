@@ -9,7 +9,7 @@
 
 #include "base/prng.h"
 #include "policy/access/evaluate.h"
-#include "policy/access/sort_keys.h"
+#include "policy/map/access_sort_keys.h"
 
 enum { GRANTS_MAX = 40, TEXT_MAX = 24, CAPACITY = 2047 };
 

@@ -11,7 +11,7 @@
 #include "base/prng.h"
 #include "policy/consent/holdings.h"
 #include "policy/consent/widening.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject_binding.h"
 #include "tests/unit/policy/policies.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))

@@ -14,7 +14,7 @@
 #include "base/bytes.h"
 #include "base/list.h"
 #include "base/prng.h"
-#include "client/absence.h"
+#include "client/txn/absence.h"
 #include "client/domicile.h"
 #include "client/embed.h"
 

@@ -6,8 +6,8 @@
 #include <stdio.h>
 
 #include "base/prng.h"
-#include "policy/controller/controller.h"
-#include "policy/controller/replace.h"
+#include "policy/autopilot/controller.h"
+#include "policy/autopilot/replace.h"
 #include "replication/meta/meta_internal.h"
 #include "tests/unit/replication/meta_apply.h"
 

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TESTS_REPLICATION_BACKUP_CLUSTER_H
 #define DOMICILE_TESTS_REPLICATION_BACKUP_CLUSTER_H
 
-#include "policy/backup_change.h"
+#include "policy/backup/change.h"
 #include "tests/unit/replication/meta_apply.h"
 
 #define SECOND UINT64_C(1000000)

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "replication/meta/meta.h"
 
 static const struct map_limits test_limits = { .access_size = 4096,

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "policy/restore_change.h"
+#include "policy/restore/change.h"
 
 /* `candidates` ends with 0. */
 static inline struct restore_task task_of(const char *policy, const char *target, const uint64_t candidates[])

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "policy/placement.h"
+#include "policy/placement/placement.h"
 #include "policy/quorum.h"
 #include "tests/unit/replication/meta_map.h"
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "policy/controller/waiting.h"
+#include "policy/autopilot/waiting.h"
 #include "tests/unit/replication/autopilot_model.h"
 
 enum { HOUR = 3600, DEAD_AFTER = 300, COOLDOWN = 300 };

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "policy/backup_coordinator.h"
-#include "policy/restore_table.h"
+#include "policy/backup/coordinator.h"
+#include "policy/map/restore_table.h"
 #include "tests/unit/replication/backup_cluster.h"
 
 enum { REPORTS = 32, NOTICE_US = 50000 };

@@ -1,4 +1,4 @@
-/* The decisions of the jobs that move and erase subjects (replication/directory/). */
+/* The decisions of the jobs that move and erase subjects (replication/subject/). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "replication/directory/progress.h"
-#include "replication/directory/step.h"
+#include "replication/subject/progress.h"
+#include "replication/subject/step.h"
 #include "replication/group/hlc.h"
 
 enum { ID = 77, SOURCE = 10, DESTINATION = 20, NOW_US = 1000000, UNTIL_US = 5000000 };

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "policy/host.h"
-#include "policy/level.h"
+#include "policy/map/host.h"
+#include "policy/placement/level.h"
 #include "tests/unit/replication/autopilot_model.h"
 
 enum { HOUR = 3600, PER_HOST = 3 };

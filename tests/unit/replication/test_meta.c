@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "policy/plan.h"
+#include "policy/placement/plan.h"
 #include "tests/unit/replication/meta_binding.h"
 
 /* --- regions and nodes ---------------------------------------------------------------------------------- */

@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "policy/backup_summary.h"
+#include "policy/backup/summary.h"
 #include "replication/meta/meta_backup.h"
-#include "policy/backup_need.h"
+#include "policy/backup/need.h"
 #include "tests/unit/replication/backup_cluster.h"
 
 static bool complies(const struct cluster_map *map, const char *store_in, const char *never_in, const char *text)

@@ -7,10 +7,10 @@
 
 #include <cmocka.h>
 
-#include "policy/backup_secrets.h"
-#include "policy/plan.h"
-#include "policy/restore.h"
-#include "policy/restore_table.h"
+#include "policy/backup/secrets.h"
+#include "policy/placement/plan.h"
+#include "policy/map/restore.h"
+#include "policy/map/restore_table.h"
 #include "tests/unit/replication/meta_apply.h"
 
 static const struct map_node *node_named(const struct cluster_map *map, const char *name)

@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "policy/erase_scope.h"
-#include "policy/versions.h"
-#include "policy/signed/statement.h"
+#include "policy/erasure/scope.h"
+#include "policy/map/versions.h"
+#include "policy/map/statement.h"
 #include "tests/unit/replication/meta_apply.h"
 
 enum { EU_NODES = 6, ALL_NODES = 8, OLD_LEVEL = FEATURE_FORGOTTEN_VERSIONS - 1 };

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "policy/backup_change.h"
+#include "policy/backup/change.h"
 #include "tests/unit/replication/meta_binding.h"
 #include "tests/unit/replication/restore_changes.h"
 

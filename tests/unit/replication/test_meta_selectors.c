@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "policy/plan.h"
-#include "policy/resolve.h"
+#include "policy/placement/plan.h"
+#include "policy/map/resolve.h"
 #include "tests/unit/replication/meta_apply.h"
 
 static struct policy never_in(const char *selector)

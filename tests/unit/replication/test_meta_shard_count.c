@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "policy/map_delta.h"
-#include "policy/plan.h"
+#include "policy/map/delta.h"
+#include "policy/placement/plan.h"
 #include "tests/unit/replication/meta_binding.h"
 
 static struct policy sized_policy(const char *name, uint16_t shards)

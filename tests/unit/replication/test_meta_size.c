@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "policy/feed.h"
+#include "policy/map/feed.h"
 #include "tests/unit/replication/meta_map.h"
 
 enum {

@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-#include "policy/subject.h"
-#include "policy/subject_binding.h"
+#include "policy/map/subject.h"
+#include "policy/map/subject_binding.h"
 #include "tests/unit/replication/meta_binding.h"
 
 static uint64_t id_of(const struct cluster_map *map, const char *policy)

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "replication/directory/reconcile.h"
+#include "replication/subject/reconcile.h"
 
 enum { A, B, POLICY_A = 71, POLICY_B, OLD = 50, LOST = 150, NEW = 250 };
 static const struct shard_loss LOSS = { .survived = 100, .resumed = 200 };

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-#include "policy/subject_directory.h"
+#include "policy/map/subject_directory.h"
 #include "tests/unit/replication/meta_apply.h"
 
 static struct policy home_in(const char *place)

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
-#include "policy/change.h"
+#include "policy/map/change.h"
 #include "server/node/encryption/internal.h"
 #include "storage/journal/journal.h"
 #include "tests/unit/wire/authority.h"

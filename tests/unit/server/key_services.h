@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "server/daemon/key_service/key_services.h"
+#include "server/daemon/encryption/key_services.h"
 
 static const struct cipher_secret secret = { "a root key of thirty-two bytes." };
 static char directory[64];

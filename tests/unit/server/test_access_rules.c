@@ -10,9 +10,9 @@
 #include <cmocka.h>
 
 #include "config/access_file.h"
-#include "policy/backup_task.h"
+#include "policy/backup/task.h"
 #include "policy/access/admin_rules.h"
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "policy/access_log/find.h"
 #include "server/node/access/erase_rights.h"
 #include "server/node/access/gate.h"

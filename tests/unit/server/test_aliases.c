@@ -10,10 +10,10 @@
 #include <cmocka.h>
 #include <ftw.h>
 
-#include "policy/alias.h"
+#include "policy/subject/alias.h"
 #include "server/daemon/own_client.h"
 #include "server/node/access/gate.h"
-#include "server/replica/intents.h"
+#include "server/replica/txn/intents.h"
 #include "storage/backup/rules.h"
 #include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"

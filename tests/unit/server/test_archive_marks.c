@@ -1,5 +1,5 @@
 /* A shard's replicated state for backups, and the changes that its log yields. */
-#include "server/replica/archive_log.h"
+#include "server/replica/backup/archive_log.h"
 #include "tests/unit/server/driver_cluster.h"
 #include "tests/unit/server/txn_parts.h"
 #include "wire/command_sweep.h"

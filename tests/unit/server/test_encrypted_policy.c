@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "server/daemon/old_client.h"
-#include "server/node/compliance/residency.h"
+#include "server/node/residency.h"
 #include "server/node/core.h"
 #include "tests/unit/server/encrypting_node.h"
 

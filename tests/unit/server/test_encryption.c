@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "policy/ledger_encryption.h"
+#include "policy/ledger/encryption.h"
 #include "storage/encryption/envelope.h"
-#include "storage/ledger.h"
+#include "storage/ledger/ledger.h"
 #include "tests/unit/server/encrypting_node.h"
 
 #define CANARY "canary-4f1d9b7e"

@@ -9,10 +9,10 @@
 #include <cmocka.h>
 
 #include "client/embed.h"
-#include "client/purge.h"
+#include "client/erasure/purge.h"
 #include "server/daemon/own_client.h"
-#include "server/node/compliance/erase_demand.h"
-#include "server/node/compliance/erasure.h"
+#include "server/node/erasure/demand.h"
+#include "server/node/erasure/erasure.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/server/birth.h"
 

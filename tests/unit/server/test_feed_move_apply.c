@@ -1,8 +1,8 @@
 /* How replicas apply imports, sweeps and scrubs of feed rows, and what a recovery does to feeds. */
-#include "server/replica/feed_queue.h"
-#include "server/replica/rebuild.h"
+#include "server/replica/feed/queue.h"
+#include "server/replica/recovery/rebuild.h"
 #include "server/replica/row_reader.h"
-#include "server/replica/sweep.h"
+#include "server/replica/placement/sweep.h"
 #include "tests/unit/server/driver_cluster.h"
 #include "wire/command_copy.h"
 #include "wire/command_sweep.h"

@@ -8,14 +8,14 @@
 
 #include <cmocka.h>
 
-#include "policy/erase_scope.h"
-#include "policy/feed.h"
+#include "policy/erasure/scope.h"
+#include "policy/map/feed.h"
 #include "server/daemon/own_client.h"
-#include "server/node/compliance/erase_demand.h"
-#include "server/node/compliance/erase_scrub.h"
+#include "server/node/erasure/demand.h"
+#include "server/node/erasure/scrub.h"
 #include "server/node/placement/copy_feeds.h"
 #include "server/node/placement/moves.h"
-#include "server/replica/feed_queue.h"
+#include "server/replica/feed/queue.h"
 #include "tests/unit/server/direct_requests.h"
 
 enum { KEYS = 24 };

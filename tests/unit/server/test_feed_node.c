@@ -10,7 +10,7 @@
 #include "config/access_file.h"
 #include "server/metrics/metrics.h"
 #include "server/node/access_log/internal.h"
-#include "server/node/compliance/erasure.h"
+#include "server/node/erasure/erasure.h"
 #include "server/node/feed/internal.h"
 #include "server/replica/group_driver_internal.h"
 #include "tests/unit/server/direct_requests.h"

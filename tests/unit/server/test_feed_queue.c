@@ -1,10 +1,10 @@
 /* A feed's queue in three replicas: capture, reading, acknowledging and dropping. */
 #include "tests/unit/server/driver_cluster.h"
 
-#include "policy/subject.h"
-#include "server/replica/feed_reader.h"
-#include "server/replica/markers.h"
-#include "server/replica/obsolete.h"
+#include "policy/map/subject.h"
+#include "server/replica/feed/reader.h"
+#include "server/replica/subject/markers.h"
+#include "server/replica/erasure/obsolete.h"
 #include "storage/engine/engine_deletions.h"
 #include "tests/unit/server/txn_parts.h"
 #include "wire/large.h"

@@ -13,7 +13,7 @@
 #include "server/node/placement/moves.h"
 #include "server/node/placement/old_fences.h"
 #include "server/replica/duplicates.h"
-#include "server/replica/move_marks.h"
+#include "server/replica/placement/move_marks.h"
 #include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"
 

@@ -7,10 +7,10 @@
 
 #include <cmocka.h>
 
-#include "client/restore.h"
+#include "client/restore/restore.h"
 #include "server/daemon/own_client.h"
-#include "server/node/backup/restore_fence.h"
-#include "server/node/backup/restore_rosters.h"
+#include "server/node/restore/fence.h"
+#include "server/node/restore/rosters.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/server/birth.h"

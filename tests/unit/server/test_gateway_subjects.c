@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "policy/subject.h"
-#include "server/replica/markers.h"
+#include "policy/map/subject.h"
+#include "server/replica/subject/markers.h"
 #include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"
 

@@ -2,8 +2,8 @@
 #include "tests/unit/server/driver_cluster.h"
 
 #include "replication/group/hlc.h"
-#include "server/replica/markers.h"
-#include "server/replica/move_marks.h"
+#include "server/replica/subject/markers.h"
+#include "server/replica/placement/move_marks.h"
 #include "wire/txn.h"
 
 /* The subject's ring hash is 0x0101010101010101. */

@@ -1,7 +1,7 @@
 /* How a shard applies the batches, checkpoints and fences of an online move. */
 #include "replication/group/hlc.h"
 #include "server/replica/duplicates.h"
-#include "server/replica/move_marks.h"
+#include "server/replica/placement/move_marks.h"
 #include "tests/unit/server/driver_cluster.h"
 
 enum { OPERATION = 40, SOURCE = 5, EPOCH = 7 };

@@ -9,15 +9,15 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "client/restore.h"
-#include "policy/subject.h"
+#include "client/restore/restore.h"
+#include "policy/map/subject.h"
 #include "server/daemon/own_client.h"
 #include "server/node/large/collector.h"
 #include "server/node/large/inspect.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/moves.h"
 #include "server/replica/group_driver_internal.h"
-#include "server/replica/upload_tracker.h"
+#include "server/replica/large/upload_tracker.h"
 #include "tests/unit/server/birth.h"
 #include "wire/large.h"
 

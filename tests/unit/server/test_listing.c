@@ -18,7 +18,7 @@
 #include "server/daemon/own_client.h"
 #include "server/node/gateway/export.h"
 #include "server/node/gateway/export_page.h"
-#include "server/replica/intents.h"
+#include "server/replica/txn/intents.h"
 #include "server/replica/group_driver_internal.h"
 #include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"

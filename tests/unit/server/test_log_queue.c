@@ -16,7 +16,7 @@
 
 #include "base/log.h"
 #include "server/daemon/crash.h"
-#include "server/daemon/log_queue.h"
+#include "server/daemon/thread/log_queue.h"
 
 enum { LINES = 30000, CHILD_TIMEOUT_S = 60 };
 

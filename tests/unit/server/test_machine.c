@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "policy/host.h"
+#include "policy/map/host.h"
 #include "server/daemon/machine.h"
 
 enum { PATHS_MAX = 32, PATH_SIZE = 256, MIB = 1 << 20 };

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "policy/map_delta.h"
+#include "policy/map/delta.h"
 #include "server/node/control/map_feed.h"
 #include "tests/unit/replication/meta_binding.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "server/node/compliance/node_ledger.h"
+#include "server/node/ledger/node_ledger.h"
 #include "server/node/node_internal.h"
 #include "server/node/shard_call.h"
 #include "tests/unit/server/birth.h"

@@ -10,10 +10,10 @@
 #include "tests/unit/server/reactors_fixture.h"
 
 #include "base/clock.h"
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "server/node/access/gate.h"
 #include "server/node/node_internal.h"
-#include "server/replica/markers.h"
+#include "server/replica/subject/markers.h"
 
 enum { REQUESTS_MAX = 4096 };
 

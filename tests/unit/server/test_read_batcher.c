@@ -1,7 +1,7 @@
 /* The test plays the block pool, and only a slow read advances its clock and its count of context switches. */
 #define getrusage     test_getrusage
 #define clock_boot_ns test_clock_ns
-#include "server/daemon/read_batcher.c" // NOLINT(bugprone-suspicious-include)
+#include "server/daemon/thread/read_batcher.c" // NOLINT(bugprone-suspicious-include)
 
 #include <setjmp.h>
 #include <stdarg.h>

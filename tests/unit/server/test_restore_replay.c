@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "policy/restore_roster.h"
-#include "server/node/backup/restore_formats.h"
+#include "policy/restore/roster.h"
+#include "server/node/restore/formats.h"
 #include "storage/backup/bundle.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/exclusion_set.h"

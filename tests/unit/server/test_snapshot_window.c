@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "server/replica/snapshot_window.h"
+#include "server/replica/snapshot/window.h"
 
 enum { MS = 1000000, MB = 1000000 };
 

@@ -1,5 +1,5 @@
 /* The replicas' part of an in-place split, with real engines: the split point, and the child's first state. */
-#include "server/replica/split_point.h"
+#include "server/replica/placement/split_point.h"
 
 #include "tests/unit/server/driver_cluster.h"
 

@@ -1,7 +1,7 @@
 /* How a shard applies SWEEP commands, and which steps a leader may propose. */
-#include "policy/subject.h"
+#include "policy/map/subject.h"
 #include "server/node/placement/sweep_plan.h"
-#include "server/replica/sweep.h"
+#include "server/replica/placement/sweep.h"
 #include "tests/unit/server/driver_cluster.h"
 
 enum { OPERATION = 40, EPOCH = 7, ONE_ROW = 1 /* As a budget. */ };

@@ -14,8 +14,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "server/daemon/block_pool.h"
-#include "server/daemon/journal_thread.h"
+#include "server/daemon/thread/block_pool.h"
+#include "server/daemon/thread/journal_thread.h"
 #include "storage/journal/journal.h"
 
 enum { JOBS = 2000 };

@@ -9,7 +9,7 @@
 #include <event2/event.h>
 #include <unistd.h>
 
-#include "server/daemon/block_pool.h"
+#include "server/daemon/thread/block_pool.h"
 
 static void hang(void *arg)
 {

@@ -20,7 +20,7 @@
 
 #include "base/clock.h"
 #include "base/prng.h"
-#include "policy/s3_source.h"
+#include "policy/backup/s3_source.h"
 #include "storage/backup/identity.h"
 #include "storage/backup/s3_request.h"
 #include "storage/backup/s3_store.h"

@@ -5,8 +5,8 @@
 
 #include "storage/encryption/file_scan.h"
 #include "storage/encryption/private_file.h"
-#include "storage/log_store.h"
-#include "storage/search.h"
+#include "storage/access_log/store.h"
+#include "storage/erasure/search.h"
 
 enum { POLICY = 7, PIECE_SIZE = 256 << 10 };
 static const char CANARY[] = "pat/eu/4711";

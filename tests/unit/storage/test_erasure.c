@@ -16,7 +16,7 @@
 #include "base/prng.h"
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
-#include "storage/erasures.h"
+#include "storage/erasure/erasures.h"
 #include "storage/journal/journal.h"
 #include "storage/journal/journal_record.h"
 

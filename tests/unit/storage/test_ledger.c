@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "storage/ledger.h"
+#include "storage/ledger/ledger.h"
 
 static char dir[128];
 static const uint64_t incarnation = 77;

@@ -12,8 +12,8 @@
 #include "storage/backup/log_upkeep.h"
 #include "storage/backup/log_upload.h"
 #include "storage/backup/store_memory.h"
-#include "storage/ledger.h"
-#include "storage/log_store.h"
+#include "storage/ledger/ledger.h"
+#include "storage/access_log/store.h"
 
 enum { NODE = 4, POLICY = 7, KEEP_S = 8000, SMALL = 100, LARGE = LOG_OBJECT_GOAL };
 #define SECOND_US UINT64_C(1000000)

@@ -14,7 +14,7 @@
 #include "policy/access_log/record.h"
 #include "policy/access_log/verify.h"
 #include "storage/disk.h"
-#include "storage/log_store.h"
+#include "storage/access_log/store.h"
 
 enum { POLICY = 7, KEEP_S = 800, SECOND_US = 1000000, BODY_SIZE = 50 << 10, SMALL = 100 };
 

@@ -16,7 +16,7 @@
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
 #include "storage/journal/journal.h"
-#include "storage/search.h"
+#include "storage/erasure/search.h"
 
 enum { SECRETS = 32, WHOLE = 1 << 30 };
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "policy/backup_url.h"
+#include "policy/backup/url.h"
 #include "tools/backup/credentials.c" /* NOLINT(bugprone-suspicious-include): tools/ has no archive. */
 
 static struct backup_url parsed_url(const char *text)

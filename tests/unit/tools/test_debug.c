@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <unistd.h>
 
-#include "policy/restore_table.h"
+#include "policy/map/restore_table.h"
 #include "tools/admin/cmd_debug.c"
 #include "tools/admin/tar.c"
 

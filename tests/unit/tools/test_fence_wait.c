@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "policy/backup_users.h"
+#include "policy/backup/users.h"
 #include "tools/backup/fence_wait.c" // NOLINT(bugprone-suspicious-include)
 
 static struct cluster_map map;

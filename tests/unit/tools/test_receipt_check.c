@@ -7,7 +7,7 @@
 
 #include "tests/unit/wire/authority.h"
 /* tools/ has no archive to link. NOLINTBEGIN(bugprone-suspicious-include) */
-#include "policy/erase_feeds.h"
+#include "policy/erasure/feeds.h"
 #include "tools/audit/chain.c"
 #include "tools/audit/receipt_check.c"
 #include "tools/cli/advice.c"

@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "tests/unit/policy/policies.h"
-#include "tools/backup/restore_bindings.c"  // NOLINT(bugprone-suspicious-include)
-#include "tools/backup/restore_omissions.c" // NOLINT(bugprone-suspicious-include)
+#include "tools/restore/bindings.c"  // NOLINT(bugprone-suspicious-include)
+#include "tools/restore/omissions.c" // NOLINT(bugprone-suspicious-include)
 
 enum { WORLD, EU, US, DIRECTORY, UNUSED, FIRST_ID = 10 }; /* Positions of the policies. */
 

@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-#include "tools/backup/restore_time.c" // NOLINT(bugprone-suspicious-include)
+#include "tools/restore/time.c" // NOLINT(bugprone-suspicious-include)
 
 #define US(seconds)	 ((uint64_t)(seconds)*1000000)
 #define VERSION(seconds) (US(seconds) << BACKUP_VERSION_SHIFT)

@@ -10,7 +10,7 @@
 
 #include "client/view/json.h"
 #include "client/view/production.h"
-#include "policy/restore_table.h"
+#include "policy/map/restore_table.h"
 
 #define DAY_US (UINT64_C(86400) * 1000000)
 #define NOW_US (20000 * DAY_US)

@@ -1,0 +1,421 @@
+/* dom_erase(): deletes a key, or the keys with a prefix a page at a time, and then purges the policies that they were
+ * in (purge.h). It starts over if a node still finds a key. Runs on the loop. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/large_key.h"
+#include "client/composite.h"
+#include "client/erasure/uploads.h"
+#include "client/erasure/purge.h"
+#include "client/unavailable.h"
+#include "policy/erasure/scope.h"
+#include "policy/map/subject.h"
+#include "policy/map/subject_binding.h"
+
+enum {
+	PAGE_KEYS = 128,
+	SLOT_MAIN = PAGE_KEYS, /* The scan or the purge. Lower slots hold deletes. */
+	FLAGS_KNOWN = DOM_ERASE_PREFIX | DOM_ERASE_NO_WAIT,
+};
+
+enum erase_phase {
+	ERASE_STARTING,
+	ERASE_SCANNING,
+	ERASE_DELETING,
+	ERASE_UPLOADS,
+	ERASE_LOCATING,
+	ERASE_AWAITING_MOVE,
+	ERASE_PURGING
+};
+
+struct erase {
+	struct composite composite;
+	unsigned flags;
+	enum erase_phase phase;
+	uint64_t deleted;
+	uint64_t home;	 /* Of the keys' subject; 0 if there is none. */
+	unsigned purges; /* That have found a key. */
+};
+
+static dom_bytes public_key(const struct dom_call *call)
+{
+	return (dom_bytes){ call->key.data, call->key.size };
+}
+
+static dom_options child_options(const struct dom_call *call, bool write)
+{
+	dom_options options = DOM_OPTIONS;
+
+	options.timeout_ms = composite_left_ms(call);
+	options.session = call->session;
+	options.actor = &call->actor;
+	options.policy = call->policy[0] != '\0' ? call->policy : NULL;
+	options.written_for = write && call->written_for != NULL ? call->written_for->text : NULL;
+	return options;
+}
+
+/* For a single request, which takes long only during an outage. */
+static dom_options request_options(const struct dom_call *call, bool write)
+{
+	dom_options options = child_options(call, write);
+
+	if (unavailable_limits_wait(call->client) && options.timeout_ms > OUTAGE_WAIT_MS)
+		options.timeout_ms = OUTAGE_WAIT_MS;
+	return options;
+}
+
+static void fail(struct dom_call *call, const struct erase *erase, enum dom_status status, const char *why)
+{
+	char message[MESSAGE_SIZE];
+
+	if (erase->deleted == 0)
+		snprintf(message, sizeof(message), "%s", why);
+	else
+		snprintf(message, sizeof(message), "stopped after deleting %" PRIu64 " key%s: %.268s", erase->deleted,
+			erase->deleted == 1 ? "" : "s", why);
+	call_end(call, (enum status)status, message);
+}
+
+static bool spans_shards(const struct dom_call *call, const struct erase *erase)
+{
+	struct subject subject;
+
+	return (erase->flags & DOM_ERASE_PREFIX) != 0 &&
+	       !subject_of_prefix(router_map(call->client->router), call->key, &subject);
+}
+
+/* Where the keys may live now; the purge adds where they lived before. False: the call has ended. */
+static bool find_policies(struct dom_call *call, const struct erase *erase, struct erase_target *target)
+{
+	const struct cluster_map *map = router_map(call->client->router);
+	const struct map_binding *binding = map_binding_of(map, call->key);
+	unsigned count = 0;
+
+	if (spans_shards(call, erase)) {
+		count = map_policies_under(map, call->key, target->policies, ERASE_POLICIES_MAX);
+	} else if (binding != NULL) {
+		const uint64_t *homes = binding_homes(binding, &count);
+
+		memcpy(target->policies, homes, count * sizeof(*homes));
+	}
+	target->policy_count = count;
+	if (count == 0)
+		fail(call, erase, DOM_RESIDENCY_REFUSED, "no binding covers the keys");
+	else if (count > ERASE_POLICIES_MAX)
+		fail(call, erase, DOM_INVALID, "the prefix spans more than 64 policies; use a longer prefix");
+	return !call->done;
+}
+
+static void start_purge(struct dom_call *call, struct erase *erase)
+{
+	struct erase_target target;
+
+	if (!find_policies(call, erase, &target))
+		return;
+	const struct purge_options options = { .policies = target.policies,
+		.policy_count = target.policy_count,
+		.kind = (erase->flags & DOM_ERASE_PREFIX) != 0 ? ERASE_PREFIX : ERASE_KEY,
+		.name = call->key,
+		.shard_key = spans_shards(call, erase) ? bytes_of(NULL, 0) : call->key,
+		.home = erase->home,
+		.written_for = call->written_for,
+		.deleted = erase->deleted,
+		.no_wait = (erase->flags & DOM_ERASE_NO_WAIT) != 0,
+		.timeout_ms = composite_left_ms(call) };
+	composite_drop(call, SLOT_MAIN);
+	if (composite_adopt(call, SLOT_MAIN, client_purge(call->client, &options)))
+		erase->phase = ERASE_PURGING;
+}
+
+/* While a subject moves, its other home has a live copy of the key, which no purge would remove. Afterwards the former
+ * home still has the job, whose name may be the key. From level 3 that home's nodes wait for it, since there may be no
+ * place that may read both homes. So a subject without a job needs no wait, and unlike a wait, the look-up works
+ * without the directory's quorum. */
+static void await_move(struct dom_call *call, struct erase *erase)
+{
+	dom_options options = DOM_OPTIONS;
+	struct subject subject;
+
+	if (spans_shards(call, erase) ||
+		subject_of_key(router_map(call->client->router), call->key, &subject) != SUBJECT_KEY_USER) {
+		start_purge(call, erase);
+		return;
+	}
+	options.actor = &call->actor;
+	composite_drop(call, SLOT_MAIN);
+	const bool nodes_wait = map_feature(router_map(call->client->router), FEATURE_ERASE_EVIDENCE);
+	dom_call *next;
+
+	erase->phase = nodes_wait && erase->phase != ERASE_LOCATING ? ERASE_LOCATING : ERASE_AWAITING_MOVE;
+	options.timeout_ms =
+		erase->phase == ERASE_LOCATING ? request_options(call, false).timeout_ms : composite_left_ms(call);
+	if (erase->phase == ERASE_LOCATING)
+		next = dom_subject_get(call->client, public_key(call), &options);
+	else if (nodes_wait)
+		next = dom_subject_wait(call->client, public_key(call), &options);
+	else
+		next = client_wait_former_homes(call->client, public_key(call), NULL, &options);
+	if (!composite_adopt(call, SLOT_MAIN, next))
+		return;
+}
+
+static enum status may_write(const struct dom_call *call, uint64_t policy, char why[ROUTER_WHY_MAX])
+{
+	const enum status status = router_may_access(call->client->router, policy, true, why);
+
+	return status == STATUS_OK && call->written_for != NULL
+		       ? router_may_write_for(call->client->router, policy, call->written_for, why)
+		       : status;
+}
+
+static void move_ended(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *wait = erase->composite.children[SLOT_MAIN];
+	const struct policy *home = map_policy_by_name(router_map(call->client->router), dom_call_home(wait, 0));
+	char why[MESSAGE_SIZE];
+
+	/* Only a home that the deletes may have gone to gets the name. */
+	erase->home =
+		home != NULL && may_write(call, home->id, (char[ROUTER_WHY_MAX]){ 0 }) == STATUS_OK ? home->id : 0;
+	snprintf(why, sizeof(why),
+		"cannot confirm that the subject has stopped moving; repeat the erasure later; %.240s", wait->message);
+	if (unavailable_status((enum status)wait->status))
+		fail(call, erase, wait->status, why);
+	else if (erase->phase == ERASE_LOCATING &&
+		 (wait->status != DOM_OK || dom_call_subject_state(wait) != DOM_SUBJECT_SETTLED))
+		await_move(call, erase);
+	else if (wait->status != DOM_OK && wait->status != DOM_NOT_FOUND)
+		fail(call, erase, wait->status, wait->message);
+	else if (dom_call_subject_state(wait) == DOM_SUBJECT_UNKNOWN)
+		fail(call, erase, DOM_RESIDENCY_REFUSED,
+			"this client cannot see whether the subject is moving; erase from a place that may read its "
+			"home");
+	else
+		start_purge(call, erase);
+}
+
+/* Such a prefix would need a wait for every subject, including those whose keys are hidden during a move. */
+static bool spans_subjects(const struct dom_call *call, const struct erase *erase)
+{
+	const struct cluster_map *map = router_map(call->client->router);
+
+	if (!spans_shards(call, erase))
+		return false;
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		const struct bytes bound = bytes_of(map->bindings[i].prefix, map->bindings[i].prefix_size);
+
+		if (map->bindings[i].subject != SUBJECT_NONE &&
+			(bytes_starts_with(bound, call->key) || bytes_starts_with(call->key, bound)))
+			return true;
+	}
+	return false;
+}
+
+/* Continues after the page in SLOT_MAIN, if there is one. */
+static void start_scan(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *page = erase->composite.children[SLOT_MAIN];
+	const dom_options options = request_options(call, false);
+	const dom_bytes after = page == NULL ? (dom_bytes){ NULL, 0 } : dom_call_key(page, dom_call_rows(page) - 1);
+	dom_call *scan = client_call(
+		call->client, OPERATION_SCAN, call->key, bytes_of(NULL, 0), bytes_of(after.data, after.size), &options);
+
+	if (scan != NULL) {
+		scan->limit = PAGE_KEYS;
+		scan->erases = true;
+		call_submit(scan);
+	}
+	composite_drop(call, SLOT_MAIN);
+	if (composite_adopt(call, SLOT_MAIN, scan))
+		erase->phase = ERASE_SCANNING;
+}
+
+static bool start_delete(struct dom_call *call, struct erase *erase, uint32_t slot, dom_bytes key)
+{
+	const dom_options options = request_options(call, true);
+
+	erase->phase = ERASE_DELETING;
+	return composite_adopt(call, slot, dom_delete(call->client, key, &options));
+}
+
+/* A policy that forbids writes stops the erasure before the keys of other policies are deleted. False: the call has
+ * ended. */
+static bool may_delete_prefix(struct dom_call *call, const struct erase *erase)
+{
+	struct erase_target target;
+
+	if (!find_policies(call, erase, &target))
+		return false;
+	for (uint32_t i = 0; i < target.policy_count; i++) {
+		char why[ROUTER_WHY_MAX];
+		const enum status status = may_write(call, target.policies[i], why);
+
+		if (status != STATUS_OK) {
+			fail(call, erase, (enum dom_status)status, why);
+			return false;
+		}
+	}
+	return true;
+}
+
+static void deleted(struct dom_call *call, struct erase *erase);
+
+static void scanned(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *page = erase->composite.children[SLOT_MAIN];
+
+	if (page->status != DOM_OK) {
+		fail(call, erase, page->status, page->message);
+		return;
+	}
+	if (spans_shards(call, erase) && !may_delete_prefix(call, erase))
+		return;
+	if (dom_call_rows(page) == 0) {
+		await_move(call, erase);
+		return;
+	}
+	uint32_t count = 0;
+	for (uint32_t row = 0; row < dom_call_rows(page); row++)
+		if (!key_is_internal(page->rows[row].key) &&
+			!start_delete(call, erase, count++, dom_call_key(page, row)))
+			return;
+	erase->phase = ERASE_DELETING;
+	if (count == 0)
+		deleted(call, erase);
+}
+
+/* After the deletes, since the chunks of a key's current value are kept. True: the step must return. */
+static bool start_erasing_uploads(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *page = erase->composite.children[SLOT_MAIN];
+	const dom_options options = child_options(call, true);
+	struct bytes previous = { 0 };
+	uint32_t count = 0;
+
+	erase->phase = ERASE_UPLOADS;
+	for (uint32_t i = 0; i < (page != NULL ? dom_call_rows(page) : 1); i++) {
+		const struct bytes key = page != NULL ? key_owner(page->rows[i].key) : call->key;
+
+		if ((page != NULL && !page->rows[i].large && !key_is_internal(page->rows[i].key)) ||
+			bytes_equal(key, previous))
+			continue;
+		previous = key;
+		if (!composite_adopt(call, count++, client_erase_uploads(call->client, key, &options)))
+			break;
+	}
+	return count > 0;
+}
+
+static void deleted(struct dom_call *call, struct erase *erase)
+{
+	dom_call **children = erase->composite.children;
+	uint32_t count = 0;
+
+	for (; count < PAGE_KEYS && children[count] != NULL; count++) {
+		erase->deleted += erase->phase == ERASE_DELETING && children[count]->status == DOM_OK;
+		if (erase->deleted > 0 || dom_status_maybe_applied(children[count]->status))
+			call->effect = EFFECT_POSSIBLE;
+	}
+	for (uint32_t i = 0; i < count; i++) {
+		if (children[i]->status != DOM_OK && children[i]->status != DOM_NOT_FOUND) {
+			call->refused_by_node = children[i]->refused_by_node;
+			fail(call, erase, children[i]->status, children[i]->message);
+			return;
+		}
+		composite_drop(call, i);
+	}
+	if (erase->phase == ERASE_DELETING && start_erasing_uploads(call, erase))
+		return;
+	if (children[SLOT_MAIN] != NULL && dom_call_more(children[SLOT_MAIN]))
+		start_scan(call, erase);
+	else
+		await_move(call, erase);
+}
+
+static void purged(struct dom_call *call, const struct erase *erase)
+{
+	const dom_call *purge = erase->composite.children[SLOT_MAIN];
+	const dom_bytes receipt = dom_call_receipt(purge);
+	char message[MESSAGE_SIZE];
+
+	if (receipt.size == 0) {
+		fail(call, erase, purge->status, purge->message);
+		return;
+	}
+	snprintf(message, sizeof(message), "%s", purge->message);
+	if (call_set_value(call, bytes_of(receipt.data, receipt.size), 0))
+		call_end(call, (enum status)purge->status, message);
+	else
+		call_end(call, STATUS_NO_MEMORY, NULL);
+}
+
+/* Each child has the call's deadline. */
+static bool children_ended(const struct erase *erase)
+{
+	for (uint32_t i = 0; i <= SLOT_MAIN; i++)
+		if (erase->composite.children[i] != NULL && !erase->composite.children[i]->done)
+			return false;
+	return true;
+}
+
+static void step(struct dom_call *call)
+{
+	struct erase *erase = (struct erase *)call->composite;
+
+	if (!composite_has_feature(call, FEATURE_ERASE_ON_DEMAND, ERASE_NEEDS_LEVEL) || !children_ended(erase))
+		return;
+	if (erase->phase == ERASE_PURGING && client_purge_found_in(erase->composite.children[SLOT_MAIN]) != NULL &&
+		++erase->purges < ERASE_ROUNDS_MAX) {
+		composite_drop(call, SLOT_MAIN);
+		erase->phase = ERASE_STARTING;
+	}
+	if (erase->phase == ERASE_PURGING)
+		purged(call, erase);
+	else if (erase->phase == ERASE_LOCATING || erase->phase == ERASE_AWAITING_MOVE)
+		move_ended(call, erase);
+	else if (spans_subjects(call, erase))
+		fail(call, erase, DOM_INVALID,
+			"the prefix spans several subjects; erase each with `domctl subject erase`, or give a prefix "
+			"within one");
+	else if (erase->phase == ERASE_DELETING || erase->phase == ERASE_UPLOADS)
+		deleted(call, erase);
+	else if (erase->phase == ERASE_SCANNING)
+		scanned(call, erase);
+	else if ((erase->flags & DOM_ERASE_PREFIX) != 0)
+		start_scan(call, erase);
+	else
+		start_delete(call, erase, 0, public_key(call));
+}
+
+dom_call *dom_erase(dom_client *client, dom_bytes key, unsigned flags, const dom_options *options)
+{
+	static const struct bytes none;
+	const bool fits = key.size <= KEY_SIZE_MAX;
+	struct erase *erase = calloc(1, sizeof(*erase));
+	struct dom_call *call = erase == NULL
+					? NULL
+					: client_call(client, OPERATION_DELETE,
+						  fits ? bytes_of(key.data, key.size) : none, none, none, options);
+
+	if (call == NULL) {
+		free(erase);
+		return NULL;
+	}
+	erase->composite.step = step;
+	erase->flags = flags;
+	if (!fits)
+		call_refuse(call, DOM_TOO_LARGE, "the key exceeds 4 KiB");
+	else if ((flags & ~(unsigned)FLAGS_KNOWN) != 0)
+		call_refuse(call, DOM_INVALID, "unknown flag; use DOM_ERASE_PREFIX, DOM_ERASE_NO_WAIT or 0");
+	else if (key.size == 0)
+		call_refuse(call, DOM_INVALID,
+			(flags & DOM_ERASE_PREFIX) != 0 ? "the prefix is empty, which would erase every key"
+							: "the key is empty");
+	return composite_submit(call, &erase->composite);
+}
+
+dom_bytes dom_call_receipt(const dom_call *call)
+{
+	return call->kind == CALL_COMPOSITE ? dom_call_value(call, 0) : (dom_bytes){ NULL, 0 };
+}

@@ -1,0 +1,41 @@
+/* The second step of an erasure: has every node that may hold deleted data of some policies remove it from its files
+ * now, and collects their signed confirmations in a receipt. It deletes nothing, so the keys must be gone already.
+ * Works from any thread and in the embedded client. Not exported from the shared library. */
+#ifndef DOMICILE_CLIENT_PURGE_H
+#define DOMICILE_CLIENT_PURGE_H
+
+#include "client/domicile.h"
+#include "policy/erasure/request.h"
+
+struct purge_options {
+	const uint64_t *policies; /* IDs. The caller needs write access to each, or an admin certificate. */
+	uint32_t policy_count;	  /* 1 to ERASE_POLICIES_MAX. */
+	/* `name` is what the receipt is about. Only its salted hash is sent or recorded. Policies that it was rebound
+	 * from or to are added, treating it as a key for ERASE_KEY and as a prefix otherwise. So are all homes of its
+	 * subject binding, except for ERASE_OLD_HOME. */
+	enum erase_kind kind;
+	struct bytes name;
+	struct bytes shard_key; /* If not empty, purge only the shard that this key hashes to in each policy. */
+	/* The subject's home now, or 0. Its nodes may learn a key or prefix, and do not look for a moved subject. */
+	uint64_t home;
+	const struct place *written_for; /* Whom a gateway acts for, or NULL. */
+	uint64_t deleted;		 /* How many keys the caller deleted, for the receipt. */
+	bool no_wait;			 /* End with DOM_OK once every node has started. */
+	uint32_t timeout_ms;		 /* 0: the client's default. */
+};
+
+/* Copies the options. Ends with DOM_OK if every node has confirmed, and with DOM_UNKNOWN_OUTCOME at the timeout if some
+ * have not; dom_call_receipt() has the receipt in both cases. Below feature level 2 it ends with DOM_INVALID. */
+DOM_MUST dom_call *client_purge(dom_client *client, const struct purge_options *options);
+/* For a purge that has ended: the policy in which a node found that the name exists, or NULL. The receipt is then
+ * incomplete, and the caller should delete the name and purge again, up to ERASE_ROUNDS_MAX times in all. */
+const char *client_purge_found_in(const dom_call *purge);
+/* Like dom_subject_erase(), but begins with the subject's marker in that policy instead of the directory. */
+DOM_MUST dom_call *client_erase_subject_in(
+	dom_client *client, dom_bytes subject, const char *home, const dom_options *options);
+/* Like dom_subject_wait(), but until the job row with the subject's name is gone from every possible home, as a purge
+ * requires. If `former` is not NULL, it waits only for the job in that policy. */
+DOM_MUST dom_call *client_wait_former_homes(
+	dom_client *client, dom_bytes subject, const char *former, const dom_options *options);
+
+#endif

@@ -1,0 +1,29 @@
+/* What dom_scan_range(), dom_subject_list() and dom_subject_export() add to a scan's call. */
+#ifndef DOMICILE_CLIENT_LISTING_H
+#define DOMICILE_CLIENT_LISTING_H
+
+#include "client/scan/cursor.h"
+#include "client/domicile.h"
+
+struct listing {
+	uint8_t flags;		  /* enum listing_flag */
+	struct bytes start, end;  /* As in dom_range; in `memory`. */
+	struct cursor from;	  /* All zero for the first page; borrows from `memory`. */
+	char *next;		  /* The text of the next page's cursor; NULL if there is no such page. */
+	struct bytes cursor_text; /* The caller's; in `memory`. */
+	uint8_t memory[];
+};
+
+/* dom_scan_range() that, without a cursor, begins beyond the key `after` in its direction. */
+dom_call *listing_scan_after(
+	dom_client *client, const dom_range *range, struct bytes after, const dom_options *options);
+
+/* The rest runs on the loop. */
+
+const struct listing *listing_of(const dom_call *call); /* All zero for dom_scan(). */
+/* Checks the call against the map, and reads its cursor. False: it has ended. */
+bool listing_start(dom_call *call) MUST;
+bool listing_set_next(dom_call *call, const struct cursor *next) MUST; /* False: no memory. */
+void listing_free(struct listing *listing);
+
+#endif

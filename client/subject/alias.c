@@ -1,0 +1,397 @@
+/* The dom_alias_* calls. A lookup asks the directory of each subject binding at once, and a list reads the subject's
+ * home. Writes are transactions, which client/routing/coordinator_alias.c completes. */
+#include "client/subject/alias.h"
+
+#include <stdlib.h>
+
+#include "client/composite.h"
+#include "client/routing/alias_lookup.h"
+#include "client/subject/subject.h"
+#include "policy/subject/alias.h"
+#include "wire/alias.h"
+
+static_assert(DOM_ALIAS_SIZE_MAX == ALIAS_SIZE_MAX, "same limit");
+
+static const struct bytes none;
+
+struct alias_call {
+	struct composite composite;
+	uint32_t asked;		  /* Children in use, from slot 0. The lookups are the group instead. */
+	uint64_t bindings_digest; /* Of the map by which the lookups were started. */
+	bool releasing;		  /* A delete has started its transaction. */
+	struct part listed;	  /* Only its rows and pages are used. */
+};
+
+static struct alias_call *state_of(const struct dom_call *call)
+{
+	return (struct alias_call *)call->composite;
+}
+
+enum dom_status alias_check_text(dom_bytes alias, const char **why)
+{
+	*why = alias.size == 0 ? "the alias is empty" : "the alias exceeds 512 bytes";
+	return alias.size == 0 ? DOM_INVALID : alias.size > ALIAS_SIZE_MAX ? DOM_TOO_LARGE : DOM_OK;
+}
+
+enum dom_status alias_check_subject(dom_bytes subject, const char **why)
+{
+	*why = subject.size == 0 ? "the subject's name is empty" : "the subject's name exceeds 4 KiB";
+	return subject.size == 0 ? DOM_INVALID : subject.size > KEY_SIZE_MAX ? DOM_TOO_LARGE : DOM_OK;
+}
+
+struct bytes alias_subject_name(dom_client *client, dom_bytes key, uint8_t out[KEY_SIZE_MAX])
+{
+	struct bytes name = bytes_of(key.data, key.size);
+	struct subject subject;
+
+	if (dom_client_forked(client))
+		return name;
+	pthread_mutex_lock(&client->map_lock);
+	if (client->router && router_epoch(client->router) != 0 &&
+		subject_of_key(router_map(client->router), name, &subject) == SUBJECT_KEY_USER)
+		name = subject_name(subject.binding, name, out);
+	pthread_mutex_unlock(&client->map_lock);
+	return name;
+}
+
+/* A child with the parent's options, not yet submitted. NULL: no memory. */
+static struct dom_call *child_of(
+	const struct dom_call *call, enum operation operation, struct bytes key, struct bytes value, struct bytes after)
+{
+	const dom_options options = { .size = sizeof(options),
+		.timeout_ms = composite_left_ms(call),
+		.session = call->session,
+		.policy = call->policy[0] != '\0' ? call->policy : NULL,
+		.written_for = call->written_for && operation_is_write(operation) ? call->written_for->text : NULL,
+		.read_for = call->written_for && !operation_is_write(operation) ? call->written_for->text : NULL };
+	struct dom_call *child = client_call(call->client, operation, key, value, after, &options);
+
+	if (child == NULL)
+		return NULL;
+	if (!operation_is_write(call->operation)) {
+		child->level = call->level;
+		child->staleness_max_ms = call->staleness_max_ms;
+	}
+	child->trace = call->trace;
+	actor_copy(&child->actor, &call->actor);
+	return child;
+}
+
+static bool start_child(struct dom_call *call, struct dom_call *child)
+{
+	return composite_adopt(call, state_of(call)->asked++, child ? call_submit(child) : NULL);
+}
+
+static void drop_children(struct dom_call *call)
+{
+	while (state_of(call)->asked > 0)
+		composite_drop(call, --state_of(call)->asked);
+	composite_drop_group(call);
+}
+
+static void end_like(struct dom_call *call, const struct dom_call *child, const char *message)
+{
+	memcpy(call->served_by, child->served_by, strlen(child->served_by) + 1);
+	call->version = child->version;
+	call->staleness_ms = child->staleness_ms;
+	call->degraded = child->degraded;
+	call->refused_by_node = child->refused_by_node;
+	call_end(call, (enum status)child->status, message ? message : child->message);
+}
+
+/* --- get and delete ------------------------------------------------------------------------------------------ */
+
+static void accept_hint(struct dom_call *lookup, struct bytes alias)
+{
+	if (!subject_call_attach(lookup, 1))
+		return;
+	lookup->subject->lookup = malloc(sizeof(*lookup->subject->lookup));
+	if (lookup->subject->lookup != NULL)
+		alias_lookup_init(lookup->subject->lookup, alias);
+	else
+		call_refuse(lookup, DOM_NO_MEMORY, NULL);
+}
+
+static void start_lookups(struct dom_call *call)
+{
+	const struct cluster_map *map = router_map(call->client->router);
+	const struct hash128 token = alias_token(map, alias_digest(call->key));
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	const struct map_binding *binding = alias_next_binding(map, NULL);
+	uint32_t count = 1;
+
+	assert(binding != NULL);
+	while ((binding = alias_next_binding(map, binding)) != NULL)
+		count++;
+	struct dom_call **lookups = calloc(count, sizeof(*lookups));
+
+	if (lookups == NULL) {
+		call_end(call, STATUS_NO_MEMORY, NULL);
+		return;
+	}
+	state_of(call)->bindings_digest = alias_bindings_digest(map);
+	/* Submitting a call may replace the map, so all are made first. */
+	for (uint32_t i = 0; i < count; i++) {
+		binding = alias_next_binding(map, binding);
+		lookups[i] = child_of(call, OPERATION_ALIAS_GET, alias_index_key(binding, token, key), none, none);
+		if (lookups[i] == NULL)
+			continue;
+		lookups[i]->directory = binding->directory;
+		if (!operation_is_write(call->operation)) /* A delete needs the directory's quorum anyway. */
+			accept_hint(lookups[i], call->key);
+	}
+	composite_start_group(call, lookups, count);
+}
+
+static void start_release(struct dom_call *call, struct bytes subject)
+{
+	uint8_t key[LARGE_KEY_SIZE], packed[TXN_PART_HEAD_MAX + LARGE_KEY_SIZE];
+	const struct txn_part part = alias_row_part(TXN_DELETE, call->key, subject, key);
+	struct packer parts;
+
+	pack_init(&parts, packed, sizeof(packed));
+	txn_part_pack(&part, &parts);
+	struct dom_call *release = child_of(call, OPERATION_TXN, none, pack_result(&parts), none);
+	if (release != NULL) {
+		release->kind = CALL_COORDINATED;
+		release->part_count = 1;
+	}
+	drop_children(call);
+	state_of(call)->releasing = true;
+	(void)start_child(call, release);
+}
+
+static void found(struct dom_call *call, const struct dom_call *lookup)
+{
+	uint8_t opened[ALIAS_SEALED_MAX];
+	struct alias_entry entry;
+	const struct bytes name =
+		alias_entry_decode(lookup->row.value, 0, &entry)
+			? alias_entry_subject(router_map(call->client->router), lookup->key, call->key, &entry, opened)
+			: none;
+	char *home_name = call->subject->rows[0].home;
+
+	if (name.size == 0) {
+		call_end(call, STATUS_INVALID,
+			"the directory's answer does not belong to the alias; run domctl cluster check");
+		return;
+	}
+	subject_name_policy(call->client, entry.home, home_name);
+	call->subject->state = DOM_SUBJECT_UNKNOWN;
+	if (operation_is_write(call->operation))
+		start_release(call, name);
+	else if (call->policy[0] != '\0' && strcmp(call->policy, home_name) != 0)
+		call_end(call, STATUS_POLICY_MISMATCH, "the home of the alias's subject is not options.policy");
+	else if (call_set_value(call, name, lookup->version))
+		end_like(call, lookup, NULL);
+	else
+		call_end(call, STATUS_NO_MEMORY, NULL);
+}
+
+/* The lookup with the highest rank decides. A binding that the caller may not see counts only if all are such. */
+static unsigned rank_of(const struct dom_call *lookup)
+{
+	enum { HIDDEN, ABSENT, FAILED, RUNNING, FOUND };
+
+	if (!lookup->done)
+		return RUNNING;
+	if (lookup->status == DOM_ACCESS_DENIED || lookup->status == DOM_RESIDENCY_REFUSED)
+		return HIDDEN;
+	return lookup->status == DOM_OK ? FOUND : lookup->status == DOM_NOT_FOUND ? ABSENT : FAILED;
+}
+
+static void collect_lookups(struct dom_call *call)
+{
+	const struct alias_call *state = state_of(call);
+	const struct dom_call *best = state->composite.group[0];
+
+	for (uint32_t i = 1; i < state->composite.group_count; i++)
+		if (rank_of(state->composite.group[i]) > rank_of(best))
+			best = state->composite.group[i];
+	if (!best->done)
+		return;
+	if (state->bindings_digest != alias_bindings_digest(router_map(call->client->router))) {
+		drop_children(call);
+		composite_wake_at(call, client_now());
+	} else if (best->status == DOM_OK) {
+		found(call, best);
+	} else if (operation_is_write(call->operation) && status_retryable((enum status)best->status)) {
+		end_like(call, best, alias_change_failure(best->message, (char[ROUTER_WHY_MAX]){ "" }));
+	} else {
+		end_like(call, best, best->status == DOM_NOT_FOUND ? "no subject has this alias" : NULL);
+	}
+}
+
+/* No directory would tell this client that its map is out of date. False: the step must return. */
+static bool has_bindings(struct dom_call *call)
+{
+	const struct dom_call *refresh = call->composite->children[0];
+
+	if (alias_next_binding(router_map(call->client->router), NULL) != NULL) {
+		composite_drop(call, 0);
+		return true;
+	}
+	if (refresh == NULL && !composite_adopt(call, 0, client_map(call->client, composite_left_ms(call))))
+		return false;
+	if (refresh != NULL && refresh->done && refresh->status != DOM_OK)
+		call_end(call, (enum status)refresh->status, refresh->message);
+	else if (refresh != NULL && refresh->done)
+		call_end(call, STATUS_NOT_FOUND, "the cluster has no subject binding, and so no aliases");
+	return false;
+}
+
+static void step_lookup(struct dom_call *call)
+{
+	const struct alias_call *state = state_of(call);
+
+	if (state->releasing) {
+		if (state->composite.children[0]->done)
+			end_like(call, state->composite.children[0], NULL);
+	} else if (state->composite.group_count > 0) {
+		collect_lookups(call);
+	} else if (composite_has_feature(call, FEATURE_ALIASES, ALIASES_NEED_LEVEL) && has_bindings(call)) {
+		start_lookups(call);
+	}
+}
+
+/* --- list ---------------------------------------------------------------------------------------------------- */
+
+static void take_rows(struct dom_call *call, struct part *part)
+{
+	call->rows = part->rows;
+	call->row_count = part->row_count;
+	call->pages = part->pages;
+	part->rows = NULL;
+	part->pages = NULL;
+}
+
+enum status alias_keep_page(struct dom_call *call, const struct message_reply *reply)
+{
+	struct part page = { 0 };
+	bool kept = true;
+
+	for (uint32_t i = 0; i < reply->row_count && kept; i++)
+		kept = part_keep(
+			&page, &(struct reply_row){ .key = reply->rows[i].value, .version = reply->rows[i].version });
+	take_rows(call, &page);
+	return kept ? STATUS_OK : STATUS_NO_MEMORY;
+}
+
+/* Continues after the last alias so far. The shard orders them by their digests. */
+static void start_page(struct dom_call *call)
+{
+	const struct part *listed = &state_of(call)->listed;
+	uint8_t name_bytes[KEY_SIZE_MAX], key[LARGE_KEY_SIZE];
+	const struct bytes name =
+		alias_subject_name(call->client, (dom_bytes){ call->key.data, call->key.size }, name_bytes);
+	const struct bytes after =
+		listed->row_count > 0
+			? alias_row_part(TXN_DELETE, listed->rows[listed->row_count - 1].key, name, key).key
+			: none;
+
+	drop_children(call);
+	(void)start_child(call, child_of(call, OPERATION_ALIAS_LIST, name, none, after));
+}
+
+static int compare_rows(const void *a, const void *b)
+{
+	return bytes_compare(((const struct call_row *)a)->key, ((const struct call_row *)b)->key);
+}
+
+static void page_ended(struct dom_call *call, const struct dom_call *page)
+{
+	struct part *listed = &state_of(call)->listed;
+
+	for (size_t i = 0; i < page->row_count; i++) {
+		if (!part_keep(listed,
+			    &(struct reply_row){ .key = page->rows[i].key, .version = page->rows[i].version })) {
+			call_end(call, STATUS_NO_MEMORY, NULL);
+			return;
+		}
+	}
+	if (page->more && page->row_count > 0) {
+		start_page(call);
+		return;
+	}
+	if (listed->row_count > 1)
+		qsort(listed->rows, listed->row_count, sizeof(*listed->rows), compare_rows);
+	take_rows(call, listed);
+	end_like(call, page, NULL);
+}
+
+static void step_list(struct dom_call *call)
+{
+	const struct dom_call *page = call->composite->children[0];
+
+	if (state_of(call)->asked == 0) {
+		if (composite_has_feature(call, FEATURE_ALIASES, ALIASES_NEED_LEVEL))
+			start_page(call);
+	} else if (page->done && page->status == DOM_OK) {
+		page_ended(call, page);
+	} else if (page->done && page->status == DOM_NOT_FOUND) { /* The subject has no keys. */
+		call_end(call, STATUS_OK, NULL);
+	} else if (page->done) {
+		end_like(call, page, NULL);
+	}
+}
+
+/* --- the calls ----------------------------------------------------------------------------------------------- */
+
+static void release_state(struct composite *composite)
+{
+	struct part *listed = &((struct alias_call *)composite)->listed;
+
+	free(listed->rows);
+	rows_free(listed->pages);
+}
+
+static bool is_releasing(const struct composite *composite)
+{
+	return ((const struct alias_call *)composite)->releasing;
+}
+
+static dom_call *submit(dom_client *client, enum operation operation, dom_bytes name, const dom_options *options)
+{
+	const bool lists = operation == OPERATION_ALIAS_LIST;
+	const char *why;
+	const enum dom_status status = (lists ? alias_check_subject : alias_check_text)(name, &why);
+	struct dom_call *call = client_call(
+		client, operation, status == DOM_OK ? bytes_of(name.data, name.size) : none, none, none, options);
+
+	if (call == NULL)
+		return NULL;
+	if (status != DOM_OK)
+		return call_submit(call_refuse(call, status, why));
+	struct alias_call *state = subject_call_attach(call, 1) ? calloc(1, sizeof(*state)) : NULL;
+	if (state == NULL)
+		return call_submit(call_refuse(call, DOM_NO_MEMORY, NULL));
+	state->composite.step = lists ? step_list : step_lookup;
+	state->composite.release = release_state;
+	state->composite.in_doubt = is_releasing;
+	return composite_submit(call, &state->composite);
+}
+
+dom_call *dom_alias_get(dom_client *client, dom_bytes alias, const dom_options *options)
+{
+	return submit(client, OPERATION_ALIAS_GET, alias, options);
+}
+
+dom_call *dom_alias_delete(dom_client *client, dom_bytes alias, const dom_options *options)
+{
+	return submit(client, OPERATION_TXN, alias, options);
+}
+
+dom_call *dom_alias_list(dom_client *client, dom_bytes subject, const dom_options *options)
+{
+	return submit(client, OPERATION_ALIAS_LIST, subject, options);
+}
+
+dom_call *dom_alias_set(dom_client *client, dom_bytes alias, dom_bytes subject, const dom_options *options)
+{
+	dom_txn *txn = dom_txn_new(client);
+
+	if (txn == NULL)
+		return NULL;
+	dom_txn_alias_set(txn, alias, subject);
+	return dom_txn_commit(txn, options);
+}

@@ -1,0 +1,186 @@
+/* See client/subject/subject.h. */
+#include "client/subject/subject.h"
+
+#include <stdlib.h>
+
+#include "client/erasure/purge.h"
+
+bool subject_call_attach(struct dom_call *call, size_t count)
+{
+	call->subject = calloc(1, sizeof(*call->subject) + count * sizeof(*call->subject->rows));
+	if (!call->subject) {
+		call_refuse(call, DOM_NO_MEMORY, NULL);
+		return false;
+	}
+	call->subject->count = count;
+	return true;
+}
+
+void subject_call_free(struct subject_call *subject)
+{
+	if (!subject)
+		return;
+	subject_import_free(subject->import);
+	free(subject->lookup);
+	free(subject);
+}
+
+void subject_name_policy(const struct dom_client *client, uint64_t policy_id, char name[POLICY_NAME_MAX])
+{
+	const struct policy *policy = map_policy_find(router_map(client->router), policy_id);
+
+	name[0] = '\0';
+	if (policy)
+		memcpy(name, policy->name, strlen(policy->name) + 1);
+}
+
+void subject_call_ended(struct dom_call *call)
+{
+	static const enum dom_subject_state states[] = {
+		[SUBJECT_IS_ABSENT] = DOM_SUBJECT_NONE,
+		[SUBJECT_IS_SETTLED] = DOM_SUBJECT_SETTLED,
+		[SUBJECT_IS_MOVING] = DOM_SUBJECT_MOVING,
+		[SUBJECT_IS_ERASING] = DOM_SUBJECT_ERASING,
+		[SUBJECT_IS_UNKNOWN] = DOM_SUBJECT_UNKNOWN,
+	};
+	const struct operation_machine *operation = &call->run.operation;
+
+	if (operation->step == 0)
+		return;
+	const struct subject_result *result = &operation->subject.result;
+	call->subject->state = states[result->state];
+	subject_name_policy(call->client, result->home, call->subject->rows[0].home);
+	subject_name_policy(call->client, result->destination, call->subject->destination);
+}
+
+static dom_call *task_call(
+	dom_client *client, enum subject_task task, dom_bytes subject, const char *policy, const dom_options *options)
+{
+	static const struct bytes none;
+	static const enum operation operations[] = {
+		[SUBJECT_TASK_SET] = OPERATION_CAS,
+		[SUBJECT_TASK_GET] = OPERATION_GET,
+		[SUBJECT_TASK_WAIT] = OPERATION_GET,
+		[SUBJECT_TASK_WAIT_FORMER] = OPERATION_GET,
+		[SUBJECT_TASK_MOVE] = OPERATION_SUBJECT_JOB,
+		[SUBJECT_TASK_ERASE] = OPERATION_SUBJECT_JOB,
+	};
+	const bool fits = subject.size <= KEY_SIZE_MAX;
+	struct dom_call *call = client_call(
+		client, operations[task], fits ? bytes_of(subject.data, subject.size) : none, none, none, options);
+
+	if (!call)
+		return NULL;
+	call->task = (uint8_t)task;
+	call->level = READ_STRONG;
+	call->staleness_max_ms = 0;
+	call->life_us = call->expires_us = 0;
+	call->home[0] = '\0';
+	if (!fits)
+		call_refuse(call, DOM_TOO_LARGE, "the subject's name exceeds 4 KiB");
+	else if (subject.size == 0)
+		call_refuse(call, DOM_INVALID, "the subject's name is empty");
+	else if (subject_call_attach(call, 1) && (policy || task == SUBJECT_TASK_SET || task == SUBJECT_TASK_MOVE))
+		call_home(call, policy ? policy : "");
+	return call_submit(call);
+}
+
+dom_call *dom_subject_set(dom_client *client, dom_bytes subject, const char *policy, const dom_options *options)
+{
+	return task_call(client, SUBJECT_TASK_SET, subject, policy, options);
+}
+
+dom_call *dom_subject_get(dom_client *client, dom_bytes subject, const dom_options *options)
+{
+	return task_call(client, SUBJECT_TASK_GET, subject, NULL, options);
+}
+
+dom_call *dom_subject_move(dom_client *client, dom_bytes subject, const char *policy, const dom_options *options)
+{
+	return task_call(client, SUBJECT_TASK_MOVE, subject, policy, options);
+}
+
+dom_call *dom_subject_erase(dom_client *client, dom_bytes subject, const dom_options *options)
+{
+	return task_call(client, SUBJECT_TASK_ERASE, subject, NULL, options);
+}
+
+dom_call *dom_subject_wait(dom_client *client, dom_bytes subject, const dom_options *options)
+{
+	return task_call(client, SUBJECT_TASK_WAIT, subject, NULL, options);
+}
+
+dom_call *client_wait_former_homes(
+	dom_client *client, dom_bytes subject, const char *former, const dom_options *options)
+{
+	return task_call(client, SUBJECT_TASK_WAIT_FORMER, subject, former, options);
+}
+
+dom_call *client_erase_subject_in(dom_client *client, dom_bytes subject, const char *home, const dom_options *options)
+{
+	return task_call(client, SUBJECT_TASK_ERASE, subject, home, options);
+}
+
+const char *dom_subject_state_name(enum dom_subject_state state)
+{
+	static const char *const names[] = { [DOM_SUBJECT_NONE] = "none",
+		[DOM_SUBJECT_SETTLED] = "settled",
+		[DOM_SUBJECT_MOVING] = "moving",
+		[DOM_SUBJECT_ERASING] = "erasing",
+		[DOM_SUBJECT_UNKNOWN] = "unknown" };
+
+	return names[(unsigned)state <= DOM_SUBJECT_UNKNOWN ? state : DOM_SUBJECT_UNKNOWN];
+}
+
+/* NULL unless it is a subject call that has ended. */
+static const struct subject_call *result_of(const dom_call *call)
+{
+	return atomic_load_explicit(&call->done, memory_order_acquire) ? call->subject : NULL;
+}
+
+const char *dom_call_home(const dom_call *call, size_t row)
+{
+	const struct subject_call *subject = result_of(call);
+
+	if (dom_call_event(call, row) != DOM_EVENT_NONE)
+		return call->events[row].home;
+	return subject && row < subject->count ? subject->rows[row].home : "";
+}
+
+const char *dom_call_destination(const dom_call *call)
+{
+	const struct subject_call *subject = result_of(call);
+
+	return subject ? subject->destination : "";
+}
+
+enum dom_subject_state dom_call_subject_state(const dom_call *call)
+{
+	const struct subject_call *subject = result_of(call);
+
+	return subject ? subject->state : DOM_SUBJECT_NONE;
+}
+
+static bool has_row_results(const dom_call *call)
+{
+	return dom_call_status(call) == DOM_OK && call->subject && call->subject->import;
+}
+
+enum dom_status dom_call_row_status(const dom_call *call, size_t row)
+{
+	if (!has_row_results(call))
+		return dom_call_status(call);
+	return row < call->subject->count ? call->subject->rows[row].status : DOM_INVALID;
+}
+
+const char *dom_call_row_message(const dom_call *call, size_t row)
+{
+	if (!has_row_results(call))
+		return dom_call_message(call);
+	if (row >= call->subject->count)
+		return "the call has no such row";
+	const struct subject_outcome *outcome = &call->subject->rows[row];
+	if (outcome->status == DOM_OK)
+		return "";
+	return outcome->message ? outcome->message : status_text((enum status)outcome->status);
+}

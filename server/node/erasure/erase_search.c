@@ -1,0 +1,532 @@
+/* See erase_search.h. A replica reads for one round at a time. A round takes every search for which the replica has
+ * caught up, does their point reads, and then one scan for all that need it, in slices. A scan of the feeds follows.
+ * Before its first search for a subject of a binding, a directory also scans that binding's alias index. */
+#include "server/node/erasure/erase_search.h"
+
+#include <stdlib.h>
+
+#include "base/large_key.h"
+#include "base/time_units.h"
+#include "policy/subject/alias.h"
+#include "policy/erasure/scope.h"
+#include "policy/map/feed.h"
+#include "server/node/erasure/demand.h"
+#include "server/node/erasure/lookup.h"
+#include "server/node/erasure/scrub.h"
+#include "server/node/erasure/erasure.h"
+#include "server/node/core.h"
+#include "server/node/node_job.h"
+#include "server/replica/feed/queue.h"
+#include "server/replica/txn/intents.h"
+
+enum {
+	SEARCHES_MAX = 16384,
+	POLL_MS = 10,
+	SLOW_POLL_MS = 500, /* Once the replica has been catching up for FAST_FOR_MS. */
+	FAST_FOR_MS = 5000,
+	ASK_AGAIN_MS = 100,
+	REPEAT_MS = 100,
+	REPEAT_PAUSES = 4, /* A search that found the name rests this many times as long as it read. */
+	IDLE_MS = 60000,
+	GRACE_MS = 3000, /* For the consumers of feeds to acknowledge the erasure. */
+};
+
+struct search {
+	struct list link;
+	uint8_t id[SHA256_SIZE];
+	uint64_t wanted_ns; /* It must see all that was committed before this time; 0 if it is not waiting to read. */
+	uint64_t polled_ns;
+	uint64_t began_ns;  /* Of its last round. */
+	uint64_t repeat_ns; /* The earliest time at which a poll starts it again. */
+	bool reading;	    /* It is in the round. Only the round's job may then touch `lookup`. */
+	bool locked;
+	bool reports_feeds;    /* The client's receipt can say that a feed keeps the name. */
+	bool only_scrubs;      /* It has no client, and ends when the feeds have no pending change of the name. */
+	uint64_t grace_end_ns; /* 0 until the name is first found only in feeds. */
+	struct erase_finding finding;
+	struct erase_lookup lookup;
+};
+
+struct round {
+	struct node *node;
+	struct hosted *hosted;
+	struct row_reader reader; /* Does the point reads, and then each slice. It keeps no rows. */
+	struct erase_scrub *scrub;
+	uint64_t began_ns, now_us;
+	struct alias_owners *owners; /* NULL unless a lookup needs them. The job may change them. */
+	size_t indexed;		     /* The owners cover the lookups before this one. */
+	bool scanning;		     /* The point reads are done. */
+	struct bytes scope;
+	size_t count; /* Once it is scanning, of the lookups that need the scan. */
+	struct erase_lookup *lookups[];
+};
+
+struct erase_searches {
+	struct list all; /* The one that was polled last comes last. */
+	size_t count;
+	struct round *round;
+	uint64_t asked_ns;    /* When the leader was last asked for its commit index. */
+	uint64_t outdated_ns; /* A round that began up to this time does not show that a name is absent. */
+};
+
+static void free_search(struct erase_searches *searches, struct search *search)
+{
+	list_remove(&search->link);
+	assert(searches->all.next != &search->link && searches->all.prev != &search->link);
+	searches->count--;
+	buffer_unref(search->lookup.known);
+	buffer_unref(search->lookup.found);
+	free(search->lookup.kept);
+	free(search);
+}
+
+/* --- results --- */
+
+static enum erase_presence presence_of(
+	const struct node *node, const struct hosted *hosted, const struct search *search)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, hosted->group);
+	const struct erase_lookup *lookup = &search->lookup;
+
+	if (lookup->found == NULL)
+		return search->locked ? ERASE_LOCKED : ERASE_ABSENT;
+	if (shard == NULL || !map_lives_in(map, shard, key_owner(buffer_bytes(lookup->found))))
+		return ERASE_LEFTOVER;
+	if (erase_lookup_is_index_row(lookup, buffer_bytes(lookup->found)))
+		return ERASE_IN_INDEX;
+	if (lookup->subject_by == SUBJECT_NONE)
+		return ERASE_PRESENT;
+	return lookup->has_job ? ERASE_IN_JOB : lookup->open ? ERASE_PRESENT : ERASE_LEFTOVER;
+}
+
+/* The rows of a deleted or lost feed are being removed, and no consumer is waiting for them. */
+static bool is_kept_in_vain(const struct node *node, const struct hosted *hosted, const struct erase_lookup *lookup)
+{
+	for (uint32_t i = 0; i < lookup->kept_count; i++) {
+		const struct feed_queue *queue = driver_feed(hosted->driver, lookup->kept[i].feed);
+
+		if (queue == NULL || !feed_queue_captures(queue) ||
+			map_feed_by_id(node_map_in_force(node), queue->id) == NULL)
+			return true;
+	}
+	return false;
+}
+
+/* For a name that the keys do not have. */
+static enum erase_presence presence_in_feeds(const struct round *round, struct search *search)
+{
+	const struct erase_lookup *lookup = &search->lookup;
+
+	if (!lookup->queued && lookup->kept_count == 0)
+		return ERASE_ABSENT;
+	if (search->grace_end_ns == 0)
+		search->grace_end_ns = node_now_ns(round->node) + GRACE_MS * MS_NS;
+	if (lookup->queued || !lookup->scrubs || is_kept_in_vain(round->node, round->hosted, lookup))
+		return ERASE_IN_FEED;
+	return search->reports_feeds ? ERASE_ABSENT : ERASE_UNREPORTED;
+}
+
+static void end_search(const struct round *round, struct search *search)
+{
+	struct node *node = round->node;
+	struct erase_finding *finding = &search->finding;
+
+	search->reading = false;
+	search->repeat_ns =
+		node_now_ns(node) + REPEAT_MS * MS_NS + REPEAT_PAUSES * (node_now_ns(node) - round->began_ns);
+	finding->presence =
+		round->reader.job.status == STATUS_OK ? presence_of(node, round->hosted, search) : ERASE_UNREADABLE;
+	finding->ended_ns = node_now_ns(node);
+	finding->subject_open = search->lookup.open;
+	finding->erased = search->lookup.erased;
+	finding->kept = search->lookup.kept;
+	finding->kept_count = search->lookup.kept_count;
+	if (finding->presence == ERASE_ABSENT)
+		finding->presence = presence_in_feeds(round, search);
+	if (finding->presence == ERASE_ABSENT) { /* It never reads again, and the name need not stay in memory. */
+		buffer_unref(search->lookup.known);
+		search->lookup.known = NULL;
+	}
+}
+
+static void free_round(struct erase_searches *searches)
+{
+	erase_scrub_free(searches->round->scrub);
+	row_reader_clear(&searches->round->reader);
+	free(searches->round);
+	searches->round = NULL;
+}
+
+/* The pass starts whatever was found, because a client that does not wait has stopped polling. Only a search that waits
+ * for feeds goes on by itself. */
+static void end_round(struct erase_searches *searches)
+{
+	struct round *round = searches->round;
+	bool erases = false;
+
+	LIST_EACH_SAFE(at, &searches->all)
+	{
+		struct search *search = LIST_ENTRY(at, struct search, link);
+
+		if (!search->reading)
+			continue;
+		end_search(round, search);
+		if (search->finding.presence == ERASE_IN_FEED)
+			continue;
+		if (search->only_scrubs)
+			free_search(searches, search);
+		else
+			erases = true;
+	}
+	if (erases)
+		(void)erase_demand(round->node, round->hosted, node_now_ns(round->node));
+	free_round(searches);
+}
+
+/* --- reading --- */
+
+static enum status read_points(struct round *round)
+{
+	size_t scans = 0;
+
+	if (round->owners != NULL)
+		alias_owners_sort(round->owners);
+	for (size_t i = 0; i < round->count; i++) {
+		const enum status status =
+			erase_lookup_read(round->reader.job.engine, round->owners, round->lookups[i], round->now_us);
+
+		if (status != STATUS_OK)
+			return status;
+		if (round->lookups[i]->needs_scan)
+			round->lookups[scans++] = round->lookups[i];
+	}
+	round->count = scans;
+	round->scanning = true;
+	if (scans > 0)
+		round->scope = erase_lookup_plan_scan(round->lookups, scans);
+	return STATUS_OK;
+}
+
+static enum status read_rows(void *arg)
+{
+	struct round *round = arg;
+
+	for (; !round->scanning && round->indexed < round->count; round->indexed++) {
+		const struct erase_lookup *lookup = round->lookups[round->indexed];
+		const struct bytes index = bytes_of(lookup->index, lookup->index_size);
+
+		if (index.size > 0 && !alias_owners_cover(round->owners, index))
+			return alias_owners_scan(round->owners, &round->reader, index);
+	}
+	if (!round->scanning)
+		return read_points(round);
+	const enum status status = erase_lookup_scan(&round->reader, round->lookups, round->count, round->now_us);
+
+	if (round->reader.last == NULL)
+		round->count = 0;
+	return status;
+}
+
+static void read_ended(void *arg)
+{
+	const struct round *round = arg;
+
+	erasure_state(round->node)->next_ns = node_now_ns(round->node);
+}
+
+static const struct pool_job_type read_type = { .run = read_rows, .done = read_ended };
+
+static void start_read(struct round *round)
+{
+	struct engine *engine = driver_engine(round->hosted->driver);
+	struct pool_job *job = &round->reader.job;
+	const struct bytes after = buffer_bytes(round->reader.last);
+	const enum status status =
+		round->scope.size == 0 ? engine_iter_open_bulk(engine, after, &job->iter)
+				       : engine_iter_open(engine, ENGINE_SPACE_KEYS, round->scope, after, &job->iter);
+
+	if (status == STATUS_OK)
+		node_job_start(job, round->node, round->hosted, &read_type, round);
+	else
+		pool_job_end(job, status);
+}
+
+/* Locks are checked before the rows are read, so a transaction that commits meanwhile is seen in one of them. */
+static void begin_round(struct node *node, struct hosted *hosted, struct erase_searches *searches)
+{
+	const uint64_t fresh_ns = driver_fresh_ns(hosted->driver);
+	struct round *round = calloc(1, sizeof(*round) + searches->count * sizeof(*round->lookups));
+
+	if (round == NULL)
+		return;
+	round->node = node;
+	round->hosted = hosted;
+	round->began_ns = node_now_ns(node);
+	round->now_us = node_time(node).wall_us;
+	LIST_EACH_SAFE(at, &searches->all)
+	{
+		struct search *search = LIST_ENTRY(at, struct search, link);
+
+		if (search->wanted_ns == 0 || search->wanted_ns > fresh_ns)
+			continue;
+		search->lookup.scrubs = search->grace_end_ns != 0 && search->grace_end_ns <= round->began_ns;
+		search->wanted_ns = 0;
+		search->reading = true;
+		search->began_ns = round->began_ns;
+		search->locked = driver_any_lock(hosted->driver, erase_lookup_matches, &search->lookup);
+		round->lookups[round->count++] = &search->lookup;
+		if (search->lookup.index_size > 0)
+			round->owners = &hosted->demand->owners;
+	}
+	if (round->count == 0) {
+		free(round);
+		return;
+	}
+	if (round->owners != NULL)
+		alias_owners_update(round->owners, hosted->driver);
+	round->scrub = erase_scrub_new(node, hosted, round->lookups, round->count);
+	searches->round = round;
+}
+
+/* Searches the feeds once the keys are done. Returns true when the round has its results. */
+static bool finish_round(struct round *round, bool readable)
+{
+	struct pool_job *job = &round->reader.job;
+
+	if (!pool_job_ended(job))
+		return false;
+	if (job->status != STATUS_OK)
+		return true;
+	if (round->count > 0 || !readable)
+		return false;
+	const enum status status = round->scrub != NULL ? erase_scrub_run(round->scrub) : STATUS_NO_MEMORY;
+
+	if (status != STATUS_BUSY)
+		job->status = status;
+	return status != STATUS_BUSY;
+}
+
+static void run_rounds(struct node *node, struct hosted *hosted, struct erase_searches *searches, bool wanted)
+{
+	const bool readable =
+		driver_rows_whole(hosted->driver) && !engine_install_pending(driver_engine(hosted->driver));
+
+	if (searches->round != NULL && finish_round(searches->round, readable))
+		end_round(searches);
+	if (searches->round == NULL && wanted && readable)
+		begin_round(node, hosted, searches);
+	if (searches->round != NULL && !pool_job_running(&searches->round->reader.job) && searches->round->count > 0 &&
+		readable)
+		start_read(searches->round);
+}
+
+static void catch_up(struct node *node, struct hosted *hosted, struct erase_searches *searches, uint64_t wanted_ns)
+{
+	if (driver_fresh_ns(hosted->driver) >= wanted_ns ||
+		(searches->asked_ns >= wanted_ns && node_now_ns(node) < searches->asked_ns + ASK_AGAIN_MS * MS_NS))
+		return;
+	searches->asked_ns = node_now_ns(node);
+	driver_refresh(hosted->driver);
+	node_touch(node, hosted);
+}
+
+uint64_t erase_search_run(struct node *node, struct hosted *hosted)
+{
+	struct erase_searches *searches = hosted->demand->searches;
+	const uint64_t now_ns = node_now_ns(node);
+	uint64_t wanted_ns = 0;
+	bool awaits_feeds = false;
+
+	if (searches == NULL)
+		return UINT64_MAX;
+	LIST_EACH_SAFE(at, &searches->all)
+	{
+		struct search *search = LIST_ENTRY(at, struct search, link);
+
+		if (search->finding.presence == ERASE_IN_FEED && now_ns < search->polled_ns + IDLE_MS * MS_NS) {
+			awaits_feeds = true;
+			if (search->wanted_ns == 0 && !search->reading && now_ns >= search->repeat_ns)
+				search->wanted_ns = now_ns;
+		}
+		awaits_feeds = awaits_feeds || (search->reading && driver_feeds(hosted->driver)->count > 0);
+		if (search->wanted_ns > wanted_ns)
+			wanted_ns = search->wanted_ns;
+		if (search->wanted_ns == 0 && !search->reading && now_ns >= search->polled_ns + IDLE_MS * MS_NS)
+			free_search(searches, search);
+	}
+	if (searches->count == 0) {
+		erase_search_drop(hosted);
+		return UINT64_MAX;
+	}
+	catch_up(node, hosted, searches, wanted_ns);
+	run_rounds(node, hosted, searches, wanted_ns != 0);
+	if (searches->round == NULL && wanted_ns == 0)
+		return now_ns + (awaits_feeds ? REPEAT_MS : IDLE_MS) * MS_NS;
+	return now_ns +
+	       (searches->round != NULL || now_ns < wanted_ns + FAST_FOR_MS * MS_NS ? POLL_MS : SLOW_POLL_MS) * MS_NS;
+}
+
+/* --- polls --- */
+
+bool erase_search_is_possible(
+	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
+{
+	return erase_is_of_keys(request->kind) || erase_query_binding(map, query) != NULL;
+}
+
+/* A node that has the name works out the subject itself, since it may vouch for the client's right to it. `policy` is
+ * the replica's, or 0 to leave out the alias index. */
+static struct erase_lookup lookup_of(const struct cluster_map *map, uint64_t policy,
+	const struct erase_request *request, const struct erase_query *query)
+{
+	const struct map_binding *binding = erase_query_binding(map, query);
+	struct subject subject = { binding, query->subject };
+	struct erase_lookup lookup = { .kind = request->kind,
+		.hash = request->name_hash,
+		.prefix_size = request->prefix_size,
+		.known = buffer_copy(query->known),
+		.named = erase_is_named(map, request, query->known) };
+
+	memcpy(lookup.secret, map->hash_secret, sizeof(lookup.secret));
+	if (lookup.named &&
+		!(request->kind == ERASE_KEY ? subject_of_key(map, query->known, &subject) == SUBJECT_KEY_USER
+					     : subject_of_prefix(map, query->known, &subject)))
+		subject.binding = NULL;
+	if (subject.binding != NULL) {
+		lookup.subject_by = subject.binding->subject;
+		lookup.binding_size = subject.binding->prefix_size;
+		lookup.subject = subject.hash;
+		if (request->kind == ERASE_SUBJECT && policy == subject.binding->directory)
+			lookup.index_size = (uint16_t)alias_index_prefix(subject.binding, lookup.index).size;
+	}
+	return lookup;
+}
+
+static struct search *find(const struct erase_searches *searches, const uint8_t id[SHA256_SIZE])
+{
+	for (struct list *at = searches->all.prev; at != &searches->all; at = at->prev)
+		if (memcmp(LIST_ENTRY(at, struct search, link)->id, id, SHA256_SIZE) == 0)
+			return LIST_ENTRY(at, struct search, link);
+	return NULL;
+}
+
+/* A result that makes room is only searched for again. */
+static struct search *add(struct erase_searches *searches, const uint8_t id[SHA256_SIZE], struct erase_lookup lookup)
+{
+	if (searches->count == SEARCHES_MAX) {
+		struct search *oldest = LIST_ENTRY(searches->all.next, struct search, link);
+
+		if (oldest->wanted_ns == 0 && !oldest->reading)
+			free_search(searches, oldest);
+	}
+	struct search *search =
+		searches->count < SEARCHES_MAX && lookup.known != NULL ? calloc(1, sizeof(*search)) : NULL;
+
+	if (search == NULL) {
+		buffer_unref(lookup.known);
+		return NULL;
+	}
+	memcpy(search->id, id, SHA256_SIZE);
+	search->lookup = lookup;
+	list_init(&search->link);
+	searches->count++;
+	return search;
+}
+
+/* NULL: no memory. */
+static struct erase_searches *searches_of(struct hosted *hosted)
+{
+	struct erase_demand *demand = hosted->demand;
+
+	if (demand->searches == NULL && (demand->searches = calloc(1, sizeof(*demand->searches))) != NULL)
+		list_init(&demand->searches->all);
+	return demand->searches;
+}
+
+struct erase_finding *erase_search(struct node *node, struct hosted *hosted, const uint8_t id[SHA256_SIZE],
+	const struct erase_request *request, const struct erase_query *query)
+{
+	struct erase_searches *searches = searches_of(hosted);
+
+	if (searches == NULL)
+		return NULL;
+	struct search *search = find(searches, id);
+
+	if (search != NULL && search->finding.presence == ERASE_ABSENT &&
+		(search->began_ns <= searches->outdated_ns || is_kept_in_vain(node, hosted, &search->lookup))) {
+		free_search(searches, search);
+		search = NULL;
+	}
+	if (search == NULL && (search = add(searches, id,
+				       lookup_of(node_map_in_force(node), hosted->policy, request, query))) == NULL)
+		return NULL;
+	list_remove(&search->link);
+	list_push_back(&searches->all, &search->link);
+	search->polled_ns = node_now_ns(node);
+	search->reports_feeds = query->evidence;
+	if (search->finding.presence != ERASE_ABSENT && search->wanted_ns == 0 && !search->reading &&
+		node_now_ns(node) >= search->repeat_ns)
+		search->wanted_ns = erasure_state(node)->next_ns = node_now_ns(node);
+	return &search->finding;
+}
+
+/* If this fails or the leader changes, retention still removes the rows within erase_within. */
+void erase_search_scrub(struct node *node, struct hosted *hosted, const struct subject *subject)
+{
+	const struct erase_request request = { .kind = ERASE_SUBJECT };
+	const struct erase_query query = { .evidence = true,
+		.known = bytes_of(subject->binding->prefix, subject->binding->prefix_size),
+		.subject = subject->hash };
+	const uint8_t no_id[SHA256_SIZE] = { 0 };
+	struct erase_searches *searches = driver_feeds(hosted->driver)->count > 0 ? searches_of(hosted) : NULL;
+
+	if (searches == NULL || !erase_search_is_possible(node_map_in_force(node), &request, &query))
+		return;
+	struct search *search = add(searches, no_id, lookup_of(node_map_in_force(node), 0, &request, &query));
+
+	if (search == NULL)
+		return;
+	list_push_back(&searches->all, &search->link);
+	search->only_scrubs = true;
+	search->lookup.last_version = driver_version_max(hosted->driver);
+	search->finding.presence = ERASE_IN_FEED;
+	search->polled_ns = erasure_state(node)->next_ns = node_now_ns(node);
+	search->repeat_ns = search->grace_end_ns = node_now_ns(node) + GRACE_MS * MS_NS;
+}
+
+void erase_search_outdate(const struct node *node, struct hosted *hosted)
+{
+	if (hosted != NULL && hosted->demand->searches != NULL)
+		hosted->demand->searches->outdated_ns = node_now_ns(node);
+}
+
+bool erase_search_is_pending(const struct hosted *hosted)
+{
+	struct erase_searches *searches = hosted->demand->searches;
+
+	if (searches == NULL)
+		return false;
+	LIST_EACH_SAFE(at, &searches->all)
+	{
+		if (LIST_ENTRY(at, struct search, link)->wanted_ns != 0)
+			return true;
+	}
+	return searches->round != NULL;
+}
+
+void erase_search_drop(struct hosted *hosted)
+{
+	struct erase_searches *searches = hosted->demand->searches;
+
+	if (searches == NULL)
+		return;
+	if (searches->round != NULL)
+		free_round(searches);
+	LIST_EACH_SAFE(at, &searches->all)
+	{
+		free_search(searches, LIST_ENTRY(at, struct search, link));
+	}
+	free(searches);
+	hosted->demand->searches = NULL;
+}

@@ -1,0 +1,58 @@
+/* Says in a confirmation which feeds cover the erased name, and whether they still keep it. See erasure/poll.h. */
+#include <assert.h>
+
+#include "base/time_units.h"
+#include "replication/group/hlc.h"
+#include "server/node/erasure/lookup.h"
+#include "server/node/erasure/poll.h"
+#include "server/node/core.h"
+#include "server/replica/feed/queue.h"
+
+/* A node that has only the beginning of the name lists every feed that may cover it. */
+static bool may_cover(const struct erase_poll *poll, const struct feed_definition *feed)
+{
+	const bool whole_key = poll->named && poll->request.kind == ERASE_KEY;
+
+	return bytes_starts_with(poll->query.known, map_feed_prefix(feed)) ||
+	       (!whole_key && bytes_starts_with(map_feed_prefix(feed), poll->query.known));
+}
+
+static uint64_t kept_until_us(const struct erase_finding *finding, uint64_t feed, const struct policy *policy)
+{
+	const uint64_t within_s = policy != NULL ? policy->erase_within_s : ERASE_WITHIN_S_MAX;
+
+	for (uint32_t i = 0; i < finding->kept_count; i++)
+		if (finding->kept[i].feed == feed)
+			return hlc_wall_us(finding->kept[i].version) + within_s * SECOND_US;
+	return 0;
+}
+
+void erase_feeds_note(const struct node *node, struct erase_poll *poll, const struct hosted *hosted,
+	const struct erase_finding *finding)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+
+	for (uint32_t i = 0; i < map->feed_count; i++) {
+		const struct feed_definition *feed = &map->feeds[i];
+		const struct feed_queue *queue = driver_feed(hosted->driver, feed->id);
+		const struct erase_feed entry = { .id = feed->id,
+			.name = bytes_text(feed->name),
+			.lost = queue != NULL && queue->loss != FEED_LOSS_NONE,
+			.kept_until_us = kept_until_us(finding, feed->id, map_policy_find(map, hosted->policy)) };
+
+		if (entry.kept_until_us != 0 || (queue != NULL && !queue->deleted && may_cover(poll, feed)))
+			erase_feed_merge(&poll->feeds[i], &entry);
+	}
+}
+
+void erase_feeds_report(struct erase_poll *poll)
+{
+	struct packer packer;
+
+	pack_init(&packer, poll->packed_feeds, sizeof(poll->packed_feeds));
+	for (uint32_t i = 0; poll->query.evidence && i < MAP_FEEDS_MAX; i++)
+		if (poll->feeds[i].id != 0)
+			erase_feed_encode(&poll->feeds[i], &packer);
+	assert(!packer.overflow);
+	poll->answer.outcome.confirmation.feeds = pack_result(&packer);
+}

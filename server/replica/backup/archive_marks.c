@@ -1,0 +1,359 @@
+/* See archive_marks.h. The state is one row of the engine's marks. */
+#include "server/replica/backup/archive_marks.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/replica/group_driver_internal.h"
+
+#define MARK_KEY "archive"
+enum { ROW_VERSION = 1, ROW_SIZE_MAX = 2048 };
+
+/* --- the row ------------------------------------------------------------------------------------------------ */
+
+/* Encodes if `out` is set, and otherwise decodes. */
+struct row_codec {
+	struct packer *out;
+	struct unpacker *in;
+};
+
+static void code(const struct row_codec *codec, uint64_t *field)
+{
+	if (codec->out != NULL)
+		pack_u64(codec->out, *field);
+	else
+		*field = unpack_u64(codec->in);
+}
+
+static uint32_t code_small(const struct row_codec *codec, uint32_t value, uint32_t most)
+{
+	if (codec->out != NULL) {
+		pack_u8(codec->out, (uint8_t)value);
+		return value;
+	}
+	value = unpack_u8(codec->in);
+	codec->in->bad = codec->in->bad || value > most;
+	return value > most ? 0 : value;
+}
+
+static void code_range(const struct row_codec *codec, struct hash_range *range)
+{
+	code(codec, &range->first);
+	code(codec, &range->last);
+}
+
+static void code_handoff(const struct row_codec *codec, struct archive_handoff *handoff)
+{
+	code(codec, &handoff->index);
+	code(codec, &handoff->version);
+	code(codec, &handoff->since);
+	code(codec, &handoff->operation);
+	code(codec, &handoff->map_epoch);
+	code_range(codec, &handoff->range);
+}
+
+static void code_stream(const struct row_codec *codec, struct archive_stream *stream)
+{
+	code(codec, &stream->id);
+	code(codec, &stream->started);
+	code(codec, &stream->map_epoch);
+	stream->gap = code_small(codec, stream->gap, 1) != 0;
+	code(codec, &stream->position.index);
+	code(codec, &stream->position.version);
+	code_range(codec, &stream->position.range);
+	code(codec, &stream->scan.base);
+	code(codec, &stream->scan.cursor);
+	code(codec, &stream->scan.bytes);
+	code_range(codec, &stream->scan.range);
+}
+
+static void code_marks(const struct row_codec *codec, struct archive_marks *marks)
+{
+	code(codec, &marks->group);
+	code_range(codec, &marks->range);
+	code(codec, &marks->map_epoch);
+	code(codec, &marks->forgotten);
+	code_handoff(codec, &marks->open);
+	marks->stream_count = code_small(codec, marks->stream_count, ARCHIVE_STREAMS_MAX);
+	for (uint32_t i = 0; i < marks->stream_count; i++)
+		code_stream(codec, &marks->streams[i]);
+	marks->resize_count = code_small(codec, marks->resize_count, ARCHIVE_RESIZES_MAX);
+	for (uint32_t i = 0; i < marks->resize_count; i++)
+		code_handoff(codec, &marks->resizes[i]);
+}
+
+static void store(struct archive_marks *marks, struct engine_batch *batch)
+{
+	uint8_t row[ROW_SIZE_MAX];
+	struct packer packer;
+
+	pack_init(&packer, row, sizeof(row));
+	pack_u8(&packer, ROW_VERSION);
+	code_marks(&(struct row_codec){ .out = &packer }, marks);
+	assert(!packer.overflow);
+	engine_batch_put(batch, ENGINE_SPACE_MARKS, bytes_text(MARK_KEY), pack_result(&packer));
+}
+
+/* The row is the parent's, at the split point. The parent archives the child's hashes up to there. */
+static void inherit(struct archive_marks *marks, uint64_t group)
+{
+	const struct archive_handoff split = marks->open;
+
+	marks->group = group;
+	marks->range = split.range;
+	marks->map_epoch = split.map_epoch + 1; /* No earlier map gives the child a range. */
+	marks->forgotten = marks->resize_count = 0;
+	marks->open = (struct archive_handoff){ 0 };
+	for (uint32_t i = 0; i < marks->stream_count; i++)
+		marks->streams[i].position = (struct archive_position){ split.index, split.version, split.range };
+}
+
+static enum status decode(struct driver *driver, struct bytes row)
+{
+	struct unpacker unpacker;
+	struct archive_marks *marks = calloc(1, sizeof(*marks));
+
+	if (marks == NULL)
+		return STATUS_NO_MEMORY;
+	driver->archive.marks = marks;
+	unpack_init(&unpacker, row);
+	if (unpack_u8(&unpacker) != ROW_VERSION)
+		return STATUS_UNSUPPORTED;
+	code_marks(&(struct row_codec){ .in = &unpacker }, marks);
+	if (!unpack_end(&unpacker) || (marks->group != driver->options.group && marks->open.index == 0))
+		return STATUS_CORRUPT;
+	if (marks->group != driver->options.group)
+		inherit(marks, driver->options.group);
+	return STATUS_OK;
+}
+
+enum status archive_load(struct driver *driver)
+{
+	struct buffer *row = NULL;
+	enum status status = engine_get(driver->engine, ENGINE_SPACE_MARKS, bytes_text(MARK_KEY), &row);
+
+	if (status != STATUS_OK)
+		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+	status = decode(driver, buffer_bytes(row));
+	buffer_unref(row);
+	return status == STATUS_OK ? archive_effects_load(&driver->archive.effects, driver->engine) : status;
+}
+
+void archive_forget(struct driver *driver)
+{
+	free(driver->archive.marks);
+	driver->archive.marks = NULL;
+	archive_effects_free(&driver->archive.effects);
+}
+
+/* --- ARCHIVE commands --------------------------------------------------------------------------------------- */
+
+const struct archive_marks *driver_archive(const struct driver *driver)
+{
+	return driver->archive.marks;
+}
+
+const struct archive_stream *archive_stream_find(const struct archive_marks *marks, uint64_t id)
+{
+	for (uint32_t i = 0; marks != NULL && i < marks->stream_count; i++)
+		if (marks->streams[i].id == id)
+			return &marks->streams[i];
+	return NULL;
+}
+
+/* A handoff that the proposer's map does not show may have changed the range. */
+static bool misses_handoff(const struct driver *driver, uint64_t map_epoch)
+{
+	for (uint32_t i = 0; i < driver->fence_count; i++)
+		if (driver->fences[i].range && driver->fences[i].map_epoch > map_epoch)
+			return true;
+	return map_epoch < driver->move_epoch;
+}
+
+static void start(struct archive_marks *marks, struct archive_stream *stream, const struct entry *entry,
+	const struct command *command, const struct archive_step *step)
+{
+	if (marks->open.index != 0 || !hash_range_equal(marks->range, step->range) ||
+		(stream == NULL && marks->stream_count == ARCHIVE_STREAMS_MAX))
+		return;
+	if (stream == NULL)
+		stream = &marks->streams[marks->stream_count++];
+	*stream = (struct archive_stream){ .id = step->stream,
+		.started = entry->version,
+		.map_epoch = command->map_epoch,
+		.gap = step->gap,
+		.position = { entry->index, entry->version, step->range },
+		.scan = { .base = step->base, .range = step->range } };
+}
+
+static void set_range(struct archive_marks *marks, const struct entry *entry, const struct command *command,
+	const struct archive_step *step)
+{
+	struct archive_handoff resize = marks->open;
+
+	if (step->index != resize.index || command->map_epoch < resize.map_epoch ||
+		command->map_epoch < marks->map_epoch)
+		return;
+	marks->open = (struct archive_handoff){ 0 };
+	marks->map_epoch = command->map_epoch;
+	if (hash_range_equal(marks->range, step->range))
+		return;
+	marks->range = resize.range = step->range;
+	if (resize.index == 0 || marks->resize_count == ARCHIVE_RESIZES_MAX)
+		marks->forgotten = entry->index;
+	else
+		marks->resizes[marks->resize_count++] = resize;
+}
+
+static void apply_step(struct archive_marks *marks, const struct entry *entry, const struct command *command,
+	const struct archive_step *step)
+{
+	struct archive_stream *stream = (struct archive_stream *)archive_stream_find(marks, step->stream);
+
+	if (step->kind == ARCHIVE_RANGE)
+		set_range(marks, entry, command, step);
+	if (step->started != (stream == NULL ? 0 : stream->started))
+		return;
+	if (step->kind == ARCHIVE_START)
+		start(marks, stream, entry, command, step);
+	if (stream == NULL)
+		return;
+	if (step->kind == ARCHIVE_STOP) {
+		*stream = marks->streams[--marks->stream_count];
+	} else if (step->kind == ARCHIVE_ADVANCE && step->index >= stream->position.index) {
+		stream->position = (struct archive_position){ step->index, step->version, step->range };
+	} else if (step->kind == ARCHIVE_SCAN && step->base >= stream->scan.base) {
+		stream->scan = (struct archive_scan){ step->base, step->cursor, step->bytes, step->range };
+		stream->gap = false;
+	}
+}
+
+/* Drops what every stream has passed. */
+static void release(struct driver *driver, struct engine_batch *batch)
+{
+	struct archive_marks *marks = driver->archive.marks;
+	uint64_t lowest = UINT64_MAX;
+
+	for (uint32_t i = 0; i < marks->stream_count; i++)
+		if (marks->streams[i].position.index < lowest)
+			lowest = marks->streams[i].position.index;
+	archive_effects_drop(&driver->archive.effects, batch, lowest);
+	while (marks->resize_count > 0 && marks->resizes[0].index < lowest)
+		memmove(marks->resizes, marks->resizes + 1, --marks->resize_count * sizeof(*marks->resizes));
+}
+
+enum status archive_apply(
+	struct driver *driver, struct engine_batch *batch, const struct entry *entry, const struct command *command)
+{
+	struct archive_step step;
+	bool valid = archive_step_decode(command->value, &step);
+
+	assert(valid); /* command_decode has checked it. */
+	driver->archive.commands++;
+	if (driver->archive.marks == NULL) {
+		if (step.kind != ARCHIVE_START || misses_handoff(driver, command->map_epoch))
+			return STATUS_OK;
+		driver->archive.marks = malloc(sizeof(*driver->archive.marks));
+		if (driver->archive.marks == NULL)
+			return STATUS_NO_MEMORY;
+		*driver->archive.marks = (struct archive_marks){
+			.group = driver->options.group, .range = step.range, .map_epoch = command->map_epoch
+		};
+	}
+	apply_step(driver->archive.marks, entry, command, &step);
+	release(driver, batch);
+	if (driver->archive.marks->stream_count > 0) {
+		store(driver->archive.marks, batch);
+		return STATUS_OK;
+	}
+	engine_batch_delete(batch, ENGINE_SPACE_MARKS, bytes_text(MARK_KEY));
+	archive_forget(driver);
+	return STATUS_OK;
+}
+
+/* --- other commands ----------------------------------------------------------------------------------------- */
+
+uint64_t driver_handoff_version(const struct driver *driver)
+{
+	const struct archive_marks *marks = driver->archive.marks;
+
+	if (marks == NULL || marks->open.index == 0 || !hash_range_equal(marks->open.range, marks->range) ||
+		archive_effects_next(&driver->archive.effects, marks->open.index) != UINT64_MAX)
+		return driver->version_max;
+	return marks->open.version;
+}
+
+static void note_handoff(
+	struct driver *driver, struct engine_batch *batch, const struct entry *entry, const struct command *command)
+{
+	struct archive_marks *marks = driver->archive.marks;
+	struct archive_handoff handoff = { entry->index, entry->version, entry->version, command->operation,
+		command->map_epoch, { command->hash_first, command->hash_last } };
+	struct import_batch import;
+
+	if (command->kind == COMMAND_IMPORT && import_batch_decode(command->value, &import) && import.closes) {
+		handoff.since = command->version;
+		handoff.map_epoch = import.stage_epoch;
+	} else if (command->kind != COMMAND_FENCE) {
+		return;
+	}
+	if (marks->open.index != 0 && marks->open.operation != command->operation)
+		marks->forgotten = entry->index; /* The outcome of the earlier one will never be logged. */
+	/* The destination may already have the version of a fence that is being repeated. */
+	if (command->kind == COMMAND_FENCE && marks->open.operation == command->operation &&
+		archive_effects_next(&driver->archive.effects, marks->open.index) == UINT64_MAX)
+		marks->open.map_epoch = handoff.map_epoch;
+	else
+		marks->open = handoff;
+	store(marks, batch);
+}
+
+static unsigned effect_of(const struct command *command, const struct driver_outcome *outcome, bool removed)
+{
+	const bool done = outcome->status == STATUS_OK;
+
+	if (outcome->duplicate)
+		return 0;
+	if (command_is_write(command->kind))
+		return (done && command_changes_keys(command) ? ARCHIVE_ROWS : 0U) |
+		       (outcome->claimed ? ARCHIVE_CLAIM : 0U);
+	if (!done || command->kind == COMMAND_EXPIRE) /* The archived row has its expiry time. */
+		return 0;
+	if (command_has_trait(command->kind, COMMAND_REMOVES))
+		return removed ? ARCHIVE_ROWS : 0;
+	return command_has_trait(command->kind, COMMAND_STORES) ? ARCHIVE_ROWS : 0;
+}
+
+void archive_break(struct driver *driver, struct engine_batch *batch, uint64_t index)
+{
+	if (driver->archive.marks == NULL)
+		return;
+	driver->archive.marks->forgotten = index;
+	store(driver->archive.marks, batch);
+}
+
+enum status archive_note(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
+	const struct command *command, const struct driver_outcome *outcome, bool removed)
+{
+	struct archive_effects *effects = &driver->archive.effects;
+	struct archive_marks *marks = driver->archive.marks;
+
+	if (marks == NULL)
+		return STATUS_OK;
+	if (command->range) { /* The rows of a split or merge stay in their policy. */
+		if (outcome->status == STATUS_OK)
+			note_handoff(driver, batch, entry, command);
+		return STATUS_OK;
+	}
+	const unsigned effect = effect_of(command, outcome, removed);
+	if (effect == 0)
+		return STATUS_OK;
+	if (archive_effects_full(effects)) {
+		const uint64_t dropped = archive_effects_drop_oldest(effects, batch);
+
+		marks->forgotten = dropped > marks->forgotten ? dropped : marks->forgotten;
+		store(marks, batch);
+	}
+	return archive_effects_add(effects, batch, entry->index, effect, command_row_version(command, UINT64_MAX));
+}

@@ -1,0 +1,442 @@
+/* server/replica/expiry/expire.c: values that end. When a value ends is in its row, put there by the log; that it is
+ * gone is an entry too: EXPIRE, about its key, which the leader proposes when its clock has passed the time. Until that
+ * is applied the key is there, for everybody, and a local reader holds its read on the entry as on a delete. No clock
+ * is asked at a read.
+ *
+ * What ends next is in a space of the engine ordered by time, the ENDS: a row is u64 when (big-endian), then the key.
+ * They follow from the keys' rows, and are each replica's own: written in the same batch as the value, in no digest and
+ * no snapshot. So what is left of values that were overwritten, which a blind put cannot know of, is cleaned away by
+ * each replica for itself: nothing of that is in the log, and no read waits for it.
+ *
+ *     the value's row says when --> ENDS: at its slot, before it ends --> at the very time --> EXPIRE proposed
+ *
+ * The slot is the end rounded down by an eighth of the life at most, and as much again before that as the key's hash
+ * wills. A value that is put again and again, its life begun anew each time, so leaves a few rows behind, not one for
+ * each put; and what was written together is not looked at together.
+ *
+ * What holds: a value that ends has a row at its slot or at its very end; any other row means nothing. No row is before
+ * `next_us` (or `page_from_us`, while a page is read). At most EXPIRES_MAX entries are under way, and the next ones
+ * follow when all of those are decided. */
+#include "server/replica/group_driver_internal.h"
+
+#include <assert.h>
+
+#include "base/hash.h"
+#include "replication/group/hlc.h"
+#include "server/replica/feed/capture.h"
+#include "server/replica/large/upload_tracker.h"
+#include "wire/row.h"
+
+enum {
+	EXPIRES_MAX = 256, /* proposed at a time, */
+	EXPIRES_BYTES = 256 << 10,
+	EXPIRE_RETRY_MS = 500, /* after a refusal: no room, or no leader any more */
+	TIDY_MS = 10000,       /* who does not lead only cleans, and so much later */
+	WHEN_SIZE = 8,
+	SLOT_SHIFT = 3, /* the life's eighth */
+};
+#define SLOT_MIN_US ((uint64_t)1 << 20) /* below it the very end will do */
+#define WAIT_US_MAX ((uint64_t)366 * 86400 * 1000000)
+
+/* --- rows of the ENDS --------------------------------------------------------------------------------- */
+
+struct ends_key {
+	uint8_t data[WHEN_SIZE + ROW_KEY_MAX];
+	size_t size;
+};
+
+static void ends_key(struct ends_key *out, uint64_t when_us, struct bytes key)
+{
+	assert(key.size <= ROW_KEY_MAX);
+	for (unsigned i = 0; i < WHEN_SIZE; i++)
+		out->data[i] = (uint8_t)(when_us >> (8 * (WHEN_SIZE - 1 - i)));
+	if (key.size > 0)
+		memcpy(out->data + WHEN_SIZE, key.data, key.size);
+	out->size = WHEN_SIZE + key.size;
+}
+
+bool ends_key_read(struct bytes row, uint64_t *when_us, struct bytes *key)
+{
+	if (row.size <= WHEN_SIZE)
+		return false;
+	*when_us = 0;
+	for (unsigned i = 0; i < WHEN_SIZE; i++)
+		*when_us = *when_us << 8 | ((const uint8_t *)row.data)[i];
+	*key = bytes_of((const uint8_t *)row.data + WHEN_SIZE, row.size - WHEN_SIZE);
+	return true;
+}
+
+/* Upload rows never expire, but are listed here for the collector. */
+static bool is_upload(struct bytes key)
+{
+	return large_row_of(key) == LARGE_ROW_UPLOAD;
+}
+
+static uint64_t slot_us(struct bytes key, struct key_state state)
+{
+	if (is_upload(key))
+		return UPLOAD_INDEX_US;
+	uint64_t written_us = hlc_wall_us(state.version), width_us = SLOT_MIN_US;
+	uint64_t life_us = state.expires_us > written_us ? state.expires_us - written_us : 0;
+	if (life_us >> SLOT_SHIFT < width_us)
+		return state.expires_us;
+	while (width_us <= life_us >> (SLOT_SHIFT + 1))
+		width_us *= 2;
+	return (state.expires_us & ~(width_us - 1)) - (hash64(key) & (width_us - 1));
+}
+
+static void ends_put(struct engine_batch *batch, uint64_t when_us, struct bytes key)
+{
+	struct ends_key row;
+	ends_key(&row, when_us, key);
+	engine_batch_put(batch, ENGINE_SPACE_ENDS, bytes_of(row.data, row.size), bytes_of(NULL, 0));
+}
+
+static void ends_delete(struct engine_batch *batch, uint64_t when_us, struct bytes key)
+{
+	struct ends_key row;
+	ends_key(&row, when_us, key);
+	engine_batch_delete(batch, ENGINE_SPACE_ENDS, bytes_of(row.data, row.size));
+}
+
+void expire_note(struct driver *driver, struct engine_batch *batch, struct bytes key, struct key_state state)
+{
+	if (state.expires_us == 0 && !is_upload(key))
+		return;
+	uint64_t when_us = slot_us(key, state);
+	ends_put(batch, when_us, key);
+	if (when_us < driver->expiring.next_us)
+		driver->expiring.next_us = when_us;
+}
+
+void expire_forget(struct engine_batch *batch, struct bytes key, struct key_state state)
+{
+	if (is_upload(key))
+		ends_delete(batch, UPLOAD_INDEX_US, key);
+	if (state.expires_us == 0)
+		return;
+	uint64_t when_us = slot_us(key, state);
+	ends_delete(batch, when_us, key);
+	if (when_us != state.expires_us)
+		ends_delete(batch, state.expires_us, key);
+}
+
+void expire_derive(struct engine_batch *batch, struct bytes key, struct bytes row)
+{
+	struct stored_value stored;
+	if (stored_value_decode(row, &stored) != STATUS_OK || (stored.expires_us == 0 && !is_upload(key)) ||
+		key.size > ROW_KEY_MAX)
+		return;
+	ends_put(batch, slot_us(key, (struct key_state){ stored.version, stored.expires_us }), key);
+}
+
+bool expire_reached(struct key_state state, uint64_t version)
+{
+	return state.expires_us != 0 && state.expires_us <= hlc_wall_us(version);
+}
+
+/* The log's time stands still ahead of all clocks where a leader's once was ahead: of an end that lay behind it when
+ * the value was written it says nothing. That is left to the EXPIRE, which comes when the leader's clock says so. */
+bool expire_found(struct key_state state, uint64_t version)
+{
+	return expire_reached(state, version) && !expire_reached(state, state.version);
+}
+
+/* --- the look ------------------------------------------------------------------------------------------ */
+
+struct look {
+	struct engine_batch *batch; /* what is cleaned */
+	uint64_t wall_us, next_us;  /* next_us: of the first row that stays */
+	uint32_t proposed;
+	uint32_t locked; /* Rows that are read again when a transaction releases their keys. */
+	size_t proposed_bytes;
+	bool waits; /* a value that has ended was not proposed: there is no room, or another leads */
+};
+
+static void stays(struct look *look, uint64_t when_us)
+{
+	if (when_us < look->next_us)
+		look->next_us = when_us;
+}
+
+static enum status value_state(struct driver *driver, struct bytes key, struct key_state *state)
+{
+	struct buffer *row = NULL;
+	struct stored_value stored = { 0 };
+	enum status status = engine_get(driver->engine, ENGINE_SPACE_KEYS, key, &row);
+	if (status == STATUS_OK)
+		status = stored_value_decode(buffer_bytes(row), &stored);
+	buffer_unref(row);
+	*state = (struct key_state){ stored.version, stored.expires_us };
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+/* The row is of the value that the key has. */
+static bool is_own(struct bytes key, struct key_state state, uint64_t when_us)
+{
+	if (is_upload(key))
+		return state.version != 0;
+	return state.expires_us != 0 && (when_us == state.expires_us || when_us == slot_us(key, state));
+}
+
+static void propose(struct driver *driver, struct look *look, struct bytes key, struct node_time time)
+{
+	const struct command command = { .kind = COMMAND_EXPIRE, .key = key };
+	if (!driver->leads || look->proposed == EXPIRES_MAX || look->proposed_bytes >= EXPIRES_BYTES ||
+		driver_room_for_proposal(driver) != STATUS_OK) {
+		look->waits = true;
+		return;
+	}
+	look->proposed++;
+	look->proposed_bytes += key.size;
+	driver->expiring.proposed++;
+	driver_propose(driver, &command, hash64(key), TOKEN_EXPIRE, time);
+}
+
+/* FQ3: a feed would report the expiry of a copy, although the source may have renewed the key. Or it would report
+ * that of an original whose copy lives on. */
+static bool defer_copy(struct driver *driver, uint64_t when_us, struct bytes key, struct node_time time)
+{
+	const struct driver_owner *owner = driver->owner;
+	struct expiring *expiring = &driver->expiring;
+
+	if (!driver->leads || driver->feeds.count == 0)
+		return false;
+	const bool incoming = owner->is_incoming && owner->is_incoming(owner->arg, driver, key);
+	if (!incoming && !feed_capture_holds_expiry(&(struct feed_batch){ .driver = driver }, key))
+		return false;
+	if (expiring->deferred_us == 0)
+		expiring->deferred_ns = time.now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000;
+	if (expiring->deferred_us == 0 || when_us < expiring->deferred_us)
+		expiring->deferred_us = when_us;
+	return true;
+}
+
+static enum status row_look(
+	struct driver *driver, struct look *look, uint64_t when_us, struct bytes key, struct node_time time)
+{
+	struct key_state state;
+	enum status status = value_state(driver, key, &state);
+	if (status != STATUS_OK)
+		return status;
+	if (is_own(key, state, when_us) && state.expires_us <= look->wall_us) {
+		bool first;
+		if (defer_copy(driver, when_us, key, time)) {
+			look->locked++;
+			return STATUS_OK;
+		}
+		/* One EXPIRE reserves the key, so that overlapping locks cannot keep it alive. */
+		if (driver->leads && intents_defer_expiry(driver, key, when_us, &first)) {
+			look->locked++;
+			if (first)
+				propose(driver, look, key, time);
+			return STATUS_OK;
+		}
+		stays(look, when_us); /* until the entry is applied */
+		propose(driver, look, key, time);
+		return STATUS_OK;
+	}
+	ends_delete(look->batch, when_us, key);
+	if (is_own(key, state, when_us)) {
+		ends_put(look->batch, state.expires_us, key);
+		stays(look, state.expires_us);
+	}
+	return STATUS_OK;
+}
+
+static enum status rows_look(struct driver *driver, struct look *look, struct node_time time)
+{
+	const struct expiry_page *page = driver->expiring.page;
+	enum status status = page->reader.job.status;
+	for (uint32_t i = 0; status == STATUS_OK && i < page->reader.count; i++) {
+		const struct expiry_row row = expiry_page_row(page, i);
+		status = row_look(driver, look, row.when_us, row.key, time);
+	}
+	/* Pages begin at a time, so a whole page of locked rows with one time would be read for ever. */
+	const bool stuck = look->locked > 0 && look->locked == page->reader.count &&
+			   expiry_page_row(page, 0).when_us == page->next_us;
+	stays(look, stuck ? page->next_us + 1 : page->next_us);
+	return status;
+}
+
+/* From here on `next_us` collects the rows that are written meanwhile, which the page does not have. */
+static enum status page_start(struct driver *driver, struct node_time time)
+{
+	struct expiring *expiring = &driver->expiring;
+	struct ends_key from;
+	if (expiring->deferred_us != 0 && expiring->deferred_ns <= time.now_ns) {
+		if (expiring->deferred_us < expiring->next_us)
+			expiring->next_us = expiring->deferred_us;
+		expiring->deferred_us = 0;
+	}
+	ends_key(&from, expiring->next_us, bytes_of(NULL, 0)); /* what was deleted before costs nothing */
+	enum status status = expiry_page_start(driver, bytes_of(from.data, from.size), time.wall_us, &expiring->page);
+	if (status == STATUS_OK) {
+		expiring->page_from_us = expiring->next_us;
+		expiring->next_us = UINT64_MAX;
+	}
+	return status;
+}
+
+/* No row of the page, or after it, is before `next_us` any more. */
+static void page_end(struct expiring *expiring, uint64_t next_us)
+{
+	if (expiring->page && next_us < expiring->next_us)
+		expiring->next_us = next_us;
+	expiry_page_release(&expiring->page);
+}
+
+/* What cleaning has gathered. It is no entry's: the position stays. */
+static enum status clean(struct driver *driver, struct engine_batch *batch)
+{
+	if (engine_batch_size(batch) == 0)
+		return STATUS_OK;
+	return engine_apply(driver->engine, batch, driver->applied, driver->applied_term);
+}
+
+/* False: the engine is not to be written now, or not any more. */
+static bool cleaned(struct driver *driver, enum status status)
+{
+	if (status == STATUS_NO_SPACE) /* of a flush: the engine is brought back first */
+		driver->flush.restore_due = true;
+	else if (status != STATUS_OK)
+		driver_engine_failed(driver, status, "cannot read the expiry index");
+	return status == STATUS_OK;
+}
+
+static void retry_in(struct driver *driver, uint64_t ms, struct node_time time)
+{
+	driver->expiring.retry_ns = time.now_ns + ms * 1000000;
+}
+
+void driver_expire_look(struct driver *driver, struct node_time time)
+{
+	struct expiring *expiring = &driver->expiring;
+	struct look look = { .wall_us = time.wall_us, .next_us = UINT64_MAX };
+	if (driver->failed || driver_expire_deadline(driver) > time.now_ns)
+		return;
+	if (!driver_rows_whole(driver) || engine_full(driver->engine)) {
+		page_end(expiring, expiring->page_from_us);
+		retry_in(driver, EXPIRE_RETRY_MS, time);
+		return;
+	}
+	if (!expiring->page && !cleaned(driver, page_start(driver, time)))
+		return;
+	if (!pool_job_ended(&expiring->page->reader.job))
+		return;
+	look.batch = engine_batch_new();
+	enum status status = look.batch ? rows_look(driver, &look, time) : STATUS_NO_MEMORY;
+	if (status == STATUS_OK)
+		status = clean(driver, look.batch);
+	engine_batch_free(look.batch);
+	page_end(expiring, status == STATUS_OK ? look.next_us : expiring->page_from_us);
+	if (!cleaned(driver, status))
+		return;
+	if (look.waits && look.proposed == 0)
+		retry_in(driver, driver->leads ? EXPIRE_RETRY_MS : TIDY_MS, time);
+}
+
+void driver_expire_decided(struct driver *driver, enum status status)
+{
+	assert(driver->expiring.proposed > 0);
+	driver->expiring.proposed--;
+	if (status != STATUS_OK)
+		driver->expiring.retry_ns = driver->now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000;
+}
+
+/* --- when ---------------------------------------------------------------------------------------------- */
+
+void driver_expire_arm(struct driver *driver, struct node_time time)
+{
+	struct expiring *expiring = &driver->expiring;
+	expiring->look_ns = UINT64_MAX;
+	if ((expiring->next_us == UINT64_MAX && expiring->deferred_us == 0) || expiring->proposed > 0)
+		return;
+	uint64_t wait_us = expiring->next_us > time.wall_us ? expiring->next_us - time.wall_us : 0;
+	if (!driver->leads)
+		wait_us += (uint64_t)TIDY_MS * 1000;
+	if (wait_us > WAIT_US_MAX)
+		wait_us = WAIT_US_MAX;
+	expiring->look_ns = time.now_ns + wait_us * 1000;
+	if (expiring->deferred_us != 0 && expiring->deferred_ns < expiring->look_ns)
+		expiring->look_ns = expiring->deferred_ns;
+	/* A new leader does not sit out the longer pause that it took as a follower. */
+	if (driver->leads && expiring->retry_ns > time.now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000)
+		expiring->retry_ns = time.now_ns;
+	if (expiring->look_ns < expiring->retry_ns)
+		expiring->look_ns = expiring->retry_ns;
+}
+
+uint64_t driver_expire_deadline(const struct driver *driver)
+{
+	if (driver->expiring.page)
+		return pool_job_ended(&driver->expiring.page->reader.job) ? driver->now_ns : UINT64_MAX;
+	return driver->expiring.look_ns;
+}
+
+enum status expire_load(struct driver *driver)
+{
+	struct engine_iter *iter = NULL;
+	struct bytes row, value, key;
+	uint64_t when_us;
+	expiry_page_release(&driver->expiring.page);
+	enum status status =
+		engine_iter_open(driver->engine, ENGINE_SPACE_ENDS, bytes_of(NULL, 0), bytes_of(NULL, 0), &iter);
+	if (status == STATUS_OK)
+		status = engine_iter_next(iter, &row, &value);
+	if (status == STATUS_OK && !ends_key_read(row, &when_us, &key))
+		status = STATUS_CORRUPT;
+	driver->expiring.next_us = status == STATUS_OK ? when_us : UINT64_MAX;
+	if (status == STATUS_OK) {
+		engine_iter_skip_to(iter, upload_index_prefix());
+		status = engine_iter_next(iter, &row, &value);
+	}
+	driver->uploads.needed = status == STATUS_OK;
+	upload_tracker_reset(&driver->uploads, false);
+	if (iter)
+		engine_iter_close(iter);
+	return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* --- erasure -------------------------------------------------------------------------------------------- */
+
+static enum status sweep_page(struct driver *driver, const struct expiry_page *page)
+{
+	struct engine_batch *batch = engine_batch_new();
+	enum status status = batch ? page->reader.job.status : STATUS_NO_MEMORY;
+	for (uint32_t i = 0; status == STATUS_OK && i < page->reader.count; i++) {
+		const struct expiry_row row = expiry_page_row(page, i);
+		struct key_state state;
+		status = value_state(driver, row.key, &state);
+		if (status == STATUS_OK && !is_own(row.key, state, row.when_us))
+			ends_delete(batch, row.when_us, row.key);
+	}
+	if (status == STATUS_OK)
+		status = clean(driver, batch);
+	engine_batch_free(batch);
+	return status;
+}
+
+/* A part of the ENDS behind *after. Rows that are of no value name keys that may have been deleted. BUSY: the part is
+ * being read into erase.page. */
+enum status expire_sweep(struct driver *driver, struct buffer **after, bool *ended)
+{
+	struct expiry_page **at = &driver->erase.page;
+	enum status status = *at ? STATUS_OK : expiry_page_start(driver, buffer_bytes(*after), UINT64_MAX, at);
+	if (status != STATUS_OK)
+		return status;
+	const struct expiry_page *page = *at;
+	if (!pool_job_ended(&page->reader.job))
+		return STATUS_BUSY;
+	status = sweep_page(driver, page);
+	*ended = status == STATUS_OK && page->next_us == UINT64_MAX;
+	if (status == STATUS_OK && page->reader.count > 0) {
+		buffer_unref(*after);
+		*after = buffer_ref(page->reader.rows[page->reader.count - 1].key);
+	}
+	expiry_page_release(at);
+	/* An older page may name erased keys, and cleaning its rows would write them to disk again as tombstones. */
+	if (*ended)
+		page_end(&driver->expiring, driver->expiring.page_from_us);
+	return status;
+}

@@ -1,0 +1,239 @@
+/* See feed/capture.h. The FQ rules are those of docs/internals/feeds.md. */
+#include "server/replica/feed/capture.h"
+
+#include "base/array.h"
+#include "server/replica/entry_rows.h"
+#include "server/replica/group_driver_internal.h"
+#include "wire/large.h"
+
+static_assert((int)FEED_ROW_PREFIX_MAX == (int)BINDING_PREFIX_MAX, "a SYNC can name every binding");
+
+struct marker_write {
+	struct bytes key, value;
+};
+
+bool feed_binding_of(struct bytes bindings, struct bytes key, struct map_binding *binding)
+{
+	struct feed_binding listed;
+	struct unpacker list;
+
+	for (unpack_init(&list, bindings); feed_binding_next(&list, &listed);) {
+		if (!bytes_starts_with(key, listed.prefix))
+			continue;
+		binding->subject = listed.kind;
+		binding->prefix_size = (uint16_t)listed.prefix.size;
+		if (listed.prefix.size > 0)
+			memcpy(binding->prefix, listed.prefix.data, listed.prefix.size);
+		return true;
+	}
+	return false;
+}
+
+struct feed_row feed_row_of_value(const struct stored_value *value)
+{
+	struct feed_row row = { .kind = FEED_ROW_PUT, .version = value->version, .expires_us = value->expires_us };
+	struct large_manifest manifest;
+
+	if (!value->large)
+		row.value = value->value;
+	else if (large_manifest_decode(value->value, &manifest))
+		row.large_size = manifest.size;
+	return row;
+}
+
+void feed_capture_begin_entry(struct feed_batch *capture, const struct entry *entry)
+{
+	capture->version = entry->version;
+	capture->order = 0;
+}
+
+void feed_capture_end(struct feed_batch *capture)
+{
+	free(capture->markers);
+}
+
+static bool binding_of(const struct feed_batch *capture, struct bytes key, struct map_binding *binding)
+{
+	return feed_binding_of(capture->driver->feeds.sync.bindings, key, binding);
+}
+
+static void queue_row(struct feed_batch *capture, uint64_t feed, struct bytes owner, const struct feed_row *row)
+{
+	feed_row_add(capture->driver, capture->batch,
+		&(struct feed_key){ feed, capture->version, capture->order++, owner }, row);
+}
+
+/* --- markers ------------------------------------------------------------------------------------------------ */
+
+/* Also without feeds, since a later entry of the batch may start one. */
+void feed_capture_row_written(struct feed_batch *capture, struct bytes key, struct bytes value)
+{
+	if (guard_is_marker_key(key) &&
+		!ARRAY_APPEND(capture->markers, capture->marker_count, (struct marker_write){ key, value }))
+		capture->status = STATUS_NO_MEMORY;
+}
+
+/* As of this point of the batch. Its state is 0 if there is none. */
+static struct subject_marker marker_of(struct feed_batch *capture, struct bytes key)
+{
+	struct marker_row row = { 0 };
+
+	for (uint32_t i = capture->marker_count; i-- > 0;) {
+		if (!bytes_equal(capture->markers[i].key, key))
+			continue;
+		const enum status status = subject_marker_decode(capture->markers[i].value, &row.marker);
+		return status == STATUS_OK ? row.marker : (struct subject_marker){ 0 };
+	}
+	if (capture->status == STATUS_OK)
+		capture->status = markers_lookup(capture->driver, key, &row);
+	return row.marker;
+}
+
+/* --- keys --------------------------------------------------------------------------------------------------- */
+
+static bool is_reserved(const struct feed_batch *capture, struct bytes key)
+{
+	struct map_binding binding;
+
+	return memchr(key.data, SUBJECT_RESERVED_BYTE, key.size) != NULL && binding_of(capture, key, &binding) &&
+	       key.size > binding.prefix_size &&
+	       ((const uint8_t *)key.data)[binding.prefix_size] == SUBJECT_RESERVED_BYTE;
+}
+
+static void queue_change(struct feed_batch *capture, struct bytes key, const struct feed_row *row)
+{
+	const struct feed_queues *queues = &capture->driver->feeds;
+
+	if (key.size == 0 || key_is_internal(key) || is_reserved(capture, key))
+		return;
+	for (uint32_t i = 0; i < queues->count; i++)
+		if (feed_queue_captures(&queues->at[i]) && bytes_starts_with(key, queues->at[i].prefix))
+			queue_row(capture, queues->at[i].id, key, row);
+}
+
+/* The state of the key's subject in this home. A key outside the subject bindings counts as OPEN. */
+static uint8_t home_state(struct feed_batch *capture, struct bytes key)
+{
+	uint8_t marker[SUBJECT_ROW_KEY_MAX];
+	struct map_binding binding;
+	struct subject subject;
+
+	if (!binding_of(capture, key, &binding))
+		return SUBJECT_OPEN;
+	if (subject_with_secret(capture->driver->options.hash_secret, &binding, key, &subject) != SUBJECT_KEY_USER)
+		return 0;
+	return marker_of(capture, subject_row_key(&subject, SUBJECT_ROW_MARKER, marker)).state;
+}
+
+bool feed_capture_holds_expiry(struct feed_batch *capture, struct bytes key)
+{
+	return capture->driver->feeds.count > 0 && !key_is_internal(key) && home_state(capture, key) == SUBJECT_FROZEN;
+}
+
+/* FQ3: a copy or a leftover of a subject's key expires too, while the key lives on in another home. */
+static bool is_at_home(struct feed_batch *capture, struct bytes key)
+{
+	const uint8_t state = home_state(capture, key);
+
+	return state == SUBJECT_OPEN || state == SUBJECT_FROZEN;
+}
+
+void feed_capture_expiry(struct feed_batch *capture, struct bytes key)
+{
+	if (!key_is_internal(key) && is_at_home(capture, key))
+		queue_change(capture, key, &(struct feed_row){ .kind = FEED_ROW_EXPIRE, .version = capture->version });
+}
+
+static void capture_write(struct feed_batch *capture, const struct command *command)
+{
+	struct entry_rows rows = entry_rows_of(command, capture->version);
+
+	for (struct command_row row; entry_rows_next(&rows, &row);) {
+		struct feed_row change = { .kind = FEED_ROW_DELETE, .version = rows.stamp };
+
+		if (row.version != 0)
+			change = feed_row_of_value(
+				&(struct stored_value){ row.version, row.expires_us, row.value, row.large });
+		queue_change(capture, row.key, &change);
+	}
+}
+
+/* --- subjects ----------------------------------------------------------------------------------------------- */
+
+/* Whether the feed may have keys of the subject. Without a name, or with tags, only the binding tells. */
+static bool covers_subject(const struct feed_queue *queue, const struct map_binding *binding, struct bytes name)
+{
+	const struct bytes scope = bytes_of(binding->prefix, binding->prefix_size);
+
+	if (!feed_queue_captures(queue))
+		return false;
+	if (name.size == 0 || binding->subject == SUBJECT_BY_TAG)
+		return bytes_starts_with(scope, queue->prefix) || bytes_starts_with(queue->prefix, scope);
+	return bytes_starts_with(name, queue->prefix) ||
+	       (binding->subject == SUBJECT_BY_SEGMENT && bytes_starts_with(queue->prefix, name) &&
+		       ((const uint8_t *)queue->prefix.data)[name.size] == '/');
+}
+
+/* A subject's ID is above the version of any earlier erasure, whatever this home's clock says. */
+void feed_capture_claim(struct feed_batch *capture, const struct command_guard *guard)
+{
+	const struct feed_queues *queues = &capture->driver->feeds;
+	struct feed_row row = { .kind = FEED_ROW_CREATED, .version = capture->version };
+	struct subject_marker marker;
+	struct map_binding binding;
+
+	if (!binding_of(capture, guard->marker, &binding))
+		return;
+	if (subject_marker_decode(guard->claim, &marker) == STATUS_OK && marker.id > row.version)
+		row.version = marker.id;
+	for (uint32_t i = 0; i < queues->count; i++)
+		if (covers_subject(&queues->at[i], &binding, bytes_of(NULL, 0)))
+			queue_row(capture, queues->at[i].id, guard->marker, &row);
+}
+
+static bool guard_is_event(const struct command_guard *guard)
+{
+	return guard->kind == GUARD_LEAVES || guard->kind == GUARD_ARRIVES;
+}
+
+bool feed_capture_admits(const struct feed_batch *capture, const struct command *command)
+{
+	struct map_binding binding;
+
+	return !guard_is_event(&command->guard) || command->guard.name.size > 0 ||
+	       command->map_epoch >= capture->driver->feeds.map_epoch ||
+	       !binding_of(capture, command->guard.marker, &binding);
+}
+
+static void capture_event(struct feed_batch *capture, const struct command_guard *guard)
+{
+	const struct feed_queues *queues = &capture->driver->feeds;
+	struct feed_row row = { .kind = FEED_ROW_ARRIVED, .version = capture->version };
+	struct map_binding binding;
+
+	if (!binding_of(capture, guard->marker, &binding))
+		return;
+	const struct subject_marker marker = marker_of(capture, guard->marker);
+	if (guard->kind == GUARD_LEAVES)
+		row.kind = marker.state == SUBJECT_ERASING ? FEED_ROW_ERASED : FEED_ROW_LEFT;
+	if (row.kind == FEED_ROW_ERASED && row.version <= marker.id) /* It follows the subject's CREATED. */
+		row.version = marker.id + 1;
+	for (uint32_t i = 0; i < queues->count; i++) {
+		if (!covers_subject(&queues->at[i], &binding, guard->name))
+			continue;
+		if (guard->name.size > 0)
+			queue_row(capture, queues->at[i].id, guard->name, &row);
+		else /* A repair by the cluster check, which knows only the subject's hash. */
+			feed_mark_lost(capture->driver, capture->batch, queues->at[i].id, FEED_LOSS_RECOVERY);
+	}
+}
+
+void feed_capture_command(struct feed_batch *capture, const struct command *command)
+{
+	if (capture->driver->feeds.count == 0 || !command_is_write(command->kind))
+		return;
+	if (guard_is_event(&command->guard))
+		capture_event(capture, &command->guard);
+	else if (!guard_is_job_step(&command->guard))
+		capture_write(capture, command);
+}

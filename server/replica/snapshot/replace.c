@@ -1,0 +1,238 @@
+/* Offers a received snapshot to the group and, if it is needed, puts it in place of the engine. The files are swapped
+ * on the block pool. Meanwhile the replica applies nothing and ignores its group's messages, so that its log stays as
+ * the group judged it.
+ *
+ * The new engine is durable before the journal's RESET(index, term) is appended. A restart therefore finds one of:
+ *   - old engine, old log: nothing happened, and the leader sends again;
+ *   - new engine, old log: if the log ends below the engine's index or has another term there, driver_started writes
+ *     the missing RESET; otherwise the log continues above that index, as after any flush;
+ *   - new engine, RESET: the install is complete.
+ * A RESET above the engine's index means that engine files were lost (recovery/reseed.c). */
+#include <assert.h>
+#include <stdlib.h>
+
+#include "server/replica/group_driver_internal.h"
+#include "storage/engine/engine_snapshot.h"
+
+struct replacement {
+	struct pool_job job;
+	const struct received_snapshot *snapshot;
+	bool keeps_log; /* The log covers the snapshot, which replaces a corrupt engine or lost entry bodies. */
+	struct engine_shared *engines;
+	uint64_t replica;
+	struct buffer *label; /* Written after the swap. NULL leaves that to label_check. */
+};
+
+static enum status swap_run(void *arg)
+{
+	const struct replacement *replacement = arg;
+	const enum status swapped = engine_install_swap(replacement->snapshot->install);
+	if (swapped != STATUS_OK || !replacement->label)
+		return swapped;
+	enum status status =
+		engine_label_write(replacement->engines, replacement->replica, buffer_bytes(replacement->label));
+	(void)status; /* label_check notices and tries again. */
+	return STATUS_OK;
+}
+
+static const struct pool_job_type swap_type = { .run = swap_run };
+
+/* False: nothing has changed. */
+static bool swap_start(struct driver *driver, const struct received_snapshot *snapshot, bool keeps_log)
+{
+	assert(snapshot->index > driver->applied || (driver->reseed.running && snapshot->index == driver->applied));
+	struct replacement *replacement = malloc(sizeof(*replacement));
+	if (!replacement || engine_install_detach(snapshot->install) != STATUS_OK) {
+		free(replacement);
+		return false;
+	}
+	*replacement = (struct replacement){ .snapshot = snapshot,
+		.keeps_log = keeps_log,
+		.engines = driver->options.engines,
+		.replica = driver->options.replica };
+	if (!driver_is_meta(driver)) /* Meta's label holds the map, which is known only after loading. */
+		replacement->label = label_with_membership(driver, &snapshot->membership);
+	driver->snapshots.replacement = replacement;
+	driver_engine_suspend(driver, true);
+	driver_job_start(&replacement->job, driver, &swap_type, replacement);
+	return true;
+}
+
+static void replacement_free(struct driver *driver)
+{
+	buffer_unref(driver->snapshots.replacement->label);
+	free(driver->snapshots.replacement);
+	driver->snapshots.replacement = NULL;
+}
+
+/* A witness has no rows. It writes the snapshot's position and membership as if it had applied them. Returns false
+ * without failing the driver if the disk is full before that write. */
+static bool replace_position(struct driver *driver, const struct received_snapshot *snapshot, struct node_time time)
+{
+	uint64_t flushed = 0;
+	assert(snapshot->index > driver->applied);
+	/* Through the driver, which reopens an engine whose flush ran out of space. */
+	if (driver_flush(driver, UINT64_MAX, time) != STATUS_OK)
+		return false;
+	struct engine_batch *batch = engine_batch_new();
+	if (!batch)
+		return false;
+	state_put_membership(batch, &snapshot->membership);
+	enum status status = engine_apply(driver->engine, batch, snapshot->index, snapshot->term);
+	engine_batch_free(batch);
+	if (status == STATUS_OK)
+		status = engine_flush(driver->engine, &flushed);
+	if (status == STATUS_OK)
+		status = state_load(driver);
+	if (status != STATUS_OK) {
+		driver_fail(driver, status, "cannot install a snapshot");
+		return false;
+	}
+	label_write(driver);
+	return true;
+}
+
+/* Answers the group's GROUP_INSTALL. If the state was replaced, the log restarts above the snapshot. */
+static enum replace_outcome report_installed(
+	struct driver *driver, const struct received_snapshot *snapshot, bool replaced, struct node_time time)
+{
+	struct group_event event = { .kind = GROUP_INSTALLED };
+	event.installed.index = snapshot->index;
+	event.installed.term = snapshot->term;
+	event.installed.failed = !replaced;
+	if (replaced) {
+		assert(!driver->leads);
+		assert(driver->commit < snapshot->index);
+		event.installed.version_max = driver->version_max;
+		event.installed.membership = driver->membership;
+		driver->commit = snapshot->index;
+		driver_waiters_lost(driver, 0);
+		driver_log_reset(driver, snapshot->index, snapshot->term);
+		driver_rounds_applied(driver);
+		driver_answer_duplicates(driver);
+	}
+	if (!driver->failed)
+		driver_step(driver, &event, time);
+	return replaced ? REPLACE_DONE : REPLACE_REFUSED;
+}
+
+/* The state has jumped to `index` and the log is unchanged, so no acknowledgement is taken back. */
+static enum replace_outcome report_applied(struct driver *driver, uint64_t index, struct node_time time)
+{
+	for (struct waiter *first; (first = waiters_first(&driver->waiters)) && first->index <= index;) {
+		struct driver_outcome outcome = { .status = STATUS_UNKNOWN_OUTCOME, .index = first->index };
+		driver_answer(driver, first->index, first->term, &outcome);
+	}
+	repair_release(driver, index);
+	struct group_event event = { .kind = GROUP_APPLIED };
+	event.applied.index = index;
+	driver_step(driver, &event, time);
+	driver_rounds_applied(driver);
+	driver_answer_duplicates(driver);
+	return REPLACE_DONE;
+}
+
+/* The group did not ask for an install. The snapshot is still used if the replica cannot apply its own log. */
+static enum replace_outcome replace_under_log(
+	struct driver *driver, const struct received_snapshot *snapshot, struct node_time time)
+{
+	const uint64_t index = snapshot->index;
+	if (group_status(driver->group, time.now_ns).commit < index)
+		return REPLACE_REFUSED;
+	if (!driver->reseed.running && (!repair_awaits_upto(driver, index) || index <= driver->applied))
+		return REPLACE_DONE;
+	if (index < driver->applied || index > driver->commit)
+		return REPLACE_REFUSED; /* A new leader may not have applied yet what this replica had. */
+	if (driver->options.witness)
+		return replace_position(driver, snapshot, time) ? report_applied(driver, index, time) : REPLACE_REFUSED;
+	return swap_start(driver, snapshot, true) ? REPLACE_PENDING : REPLACE_REFUSED;
+}
+
+/* A damaged engine is never reopened, so its replacement must not wait for that. */
+bool replace_blocked_by_full_disk(const struct driver *driver)
+{
+	return driver->flush.restore_due && !driver->reseed.running;
+}
+
+bool replace_possible(const struct driver *driver, const struct received_snapshot *snapshot)
+{
+	if (pool_job_started(&driver->flush.job) || pool_job_started(&driver->erase.job) ||
+		replace_blocked_by_full_disk(driver))
+		return false;
+	return !snapshot->install || engine_install_request(snapshot->install);
+}
+
+enum replace_outcome replace_begin(
+	struct driver *driver, const struct received_snapshot *snapshot, struct node_time time)
+{
+	if (driver_diverged(driver))
+		return REPLACE_REFUSED; /* It diverged after the last chunk arrived, and must keep its state. */
+	struct message message = { .kind = MESSAGE_SNAPSHOT,
+		.group = driver->options.group,
+		.from = snapshot->from,
+		.to = driver->options.replica,
+		.term = snapshot->sender_term };
+	message.snapshot.index = snapshot->index;
+	message.snapshot.term = snapshot->term;
+	message.snapshot.membership = snapshot->membership;
+	struct group_event event = { .kind = GROUP_RECEIVED };
+	event.received.message = &message;
+	driver_step(driver, &event, time);
+	if (driver->failed)
+		return REPLACE_REFUSED;
+	if (driver->install_index == 0)
+		return replace_under_log(driver, snapshot, time);
+	assert(driver->install_index == snapshot->index);
+	driver->install_index = 0;
+	if (driver->options.witness)
+		return report_installed(driver, snapshot, replace_position(driver, snapshot, time), time);
+	return swap_start(driver, snapshot, false) ? REPLACE_PENDING : report_installed(driver, snapshot, false, time);
+}
+
+enum replace_outcome replace_continue(struct driver *driver, struct node_time time)
+{
+	if (replace_job_running(driver))
+		return REPLACE_PENDING;
+	const struct received_snapshot *snapshot = driver->snapshots.replacement->snapshot;
+	const bool keeps_log = driver->snapshots.replacement->keeps_log;
+	enum status status = driver->snapshots.replacement->job.status;
+	replacement_free(driver);
+	if (driver->applied > 0 || keeps_log) /* The old log may hold values that the snapshot no longer has. */
+		obsolete_note(driver, snapshot->index);
+	if (status == STATUS_OK) {
+		engine_install_attach(snapshot->install);
+		driver_engine_suspend(driver, false);
+		status = state_load(driver);
+	}
+	if (status == STATUS_OK && (driver->applied != snapshot->index || driver->applied_term != snapshot->term))
+		status = STATUS_IO;
+	if (status != STATUS_OK) {
+		driver_fail(driver, status, "cannot install a snapshot");
+		return REPLACE_REFUSED;
+	}
+	driver->installed = true;
+	label_check(driver);
+	reseed_ended(driver);
+	return keeps_log ? report_applied(driver, snapshot->index, time)
+			 : report_installed(driver, snapshot, true, time);
+}
+
+bool replace_job_running(const struct driver *driver)
+{
+	return driver->snapshots.replacement && pool_job_running(&driver->snapshots.replacement->job);
+}
+
+/* The driver is closing without an engine, so it must not write to one. A restart recovers as after a crash. */
+void replace_abandon(struct driver *driver)
+{
+	if (!driver_replacing_engine(driver))
+		return;
+	assert(!replace_job_running(driver));
+	replacement_free(driver);
+	driver->failed = true;
+}
+
+bool driver_replacing_engine(const struct driver *driver)
+{
+	return driver->snapshots.replacement != NULL;
+}

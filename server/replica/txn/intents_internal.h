@@ -1,0 +1,150 @@
+/* The transaction state of one replica, shared by the driver's own files:
+ *
+ *   intents_table.c    records, pieces and locks in memory, and their rows
+ *   intents_apply.c    what log entries do to them
+ *   intents_wait.c     reads and writes that wait for locks
+ *   intents_recover.c  queries, recovery and the removal of records
+ *
+ * Fields are replicated state unless they say otherwise. */
+#ifndef DOMICILE_SERVER_REPLICA_INTENTS_INTERNAL_H
+#define DOMICILE_SERVER_REPLICA_INTENTS_INTERNAL_H
+
+#include "base/hash_table.h"
+#include "base/list.h"
+#include "replication/txn/outcome.h"
+#include "server/replica/group_driver_queue.h"
+#include "server/replica/txn/intents.h"
+
+/* Of the driver's own proposals. */
+#define TOKEN_TXN_MAINTAIN (UINT64_MAX - 1)
+#define TOKEN_TXN_PREVENT  (UINT64_MAX - 2)
+
+struct txn_record {
+	struct hash_link by_id;
+	struct list link; /* In `open` while it has pieces, and otherwise in `closed`. */
+	struct list pieces;
+	struct txn_id id;
+	struct txn_standing standing;
+	uint64_t begun_ns;	/* Local: when it was created. */
+	uint64_t asked_ns;	/* Local: when recovery began; 0 if it has not. */
+	uint64_t touched_ns;	/* Local: when a piece was last prepared or committed. */
+	struct txn_vote *votes; /* Local: one per participant, once the leader has begun to ask. */
+	bool decided;		/* Local: recovery has been counted. */
+	uint32_t list_size;
+	uint8_t list[]; /* The participants. Empty for a reader, and for a transaction that was only prevented. */
+};
+
+struct txn_lock {
+	struct hash_link by_key;
+	struct bytes key;
+	struct txn_piece *piece;
+	bool exclusive;
+};
+
+struct txn_piece {
+	struct hash_link by_number;
+	struct list link; /* In its record. */
+	struct txn_record *record;
+	struct buffer *body; /* Of the PREPARE or LOCK. The next two fields and the locks borrow from it. */
+	struct command command;
+	struct txn_step step;
+	uint64_t version;
+	uint64_t index;	    /* Local: its locks have been held since this log index. */
+	uint64_t expiry_us; /* Local: the earliest row of the expiry index that was skipped for it; 0 if none. */
+	bool writes;
+	uint32_t lock_count;
+	struct txn_lock locks[];
+};
+
+struct intent_table {
+	struct txn_admission admission;
+	struct hash_table records, pieces, locks;
+	struct list open, closed;
+	uint64_t bytes;	     /* Of the pieces' bodies and the records' lists. */
+	uint64_t tombstones; /* Records with TXN_ABORTED. */
+	uint64_t commits;    /* Records with TXN_COMMITTED. */
+};
+
+struct lock_waiter {
+	struct proposal write; /* Without a body for a read. */
+	uint64_t key_hash, until_ns;
+	bool held; /* It has not been proposed, and waits for the owner's holds_write() instead of a lock. */
+	uint64_t held_since_ns;
+};
+
+struct intents {
+	struct intent_table *table; /* NULL until the shard has taken part in a transaction. */
+	/* The rest is local, and outlives the table when the state is reloaded. */
+	struct lock_waiter *waiters;
+	size_t waiter_count, waiter_capacity;
+	uint64_t waiting_bytes; /* Of the waiting writes; at most `tail_size_max` plus one write. */
+	uint64_t wait_until_ns; /* The earliest `until_ns`; valid while there are waiters. */
+	bool released;		/* Locks or records were dropped since the waiters were last checked. */
+	uint32_t maintaining;	/* Undecided proposals with TOKEN_TXN_MAINTAIN, */
+	uint32_t preventing;	/* and with TOKEN_TXN_PREVENT. */
+	uint64_t ask_ns;	/* No query about open records is sent before this time, */
+	uint64_t collect_ns;	/* and none about closed ones before this one. */
+	uint64_t report_ns;	/* No warning about a stuck transaction is logged before this time. */
+	uint64_t *partial;	/* Versions of the transactions of which a rebuild may have lost a part. */
+	uint32_t partial_count;
+};
+
+/* intents_table.c. A function that takes a batch writes the matching rows; the batch is NULL while they are loaded. */
+enum status intents_load(struct driver *driver) MUST;
+void intents_forget(struct driver *driver);
+enum status intents_make_table(struct driver *driver) MUST;
+void intents_store_admission(const struct driver *driver, struct engine_batch *batch);
+struct txn_record *txn_record_find(const struct driver *driver, struct txn_id id);
+struct txn_record *txn_record_add(struct driver *driver, const struct txn_step *step); /* NULL: out of memory. */
+void txn_record_set_outcome(struct driver *driver, struct engine_batch *batch, struct txn_record *record,
+	uint8_t outcome, uint64_t version);
+void txn_record_remove(struct driver *driver, struct engine_batch *batch, struct txn_record *record);
+struct txn_piece *txn_piece_find(const struct driver *driver, const struct txn_step *step);
+enum status txn_piece_add(
+	struct driver *driver, struct engine_batch *batch, struct buffer *body, uint64_t version) MUST;
+/* Also removes the record, if it then has neither pieces nor an outcome. */
+void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct txn_piece *piece);
+/* Iterate over the locks on a key. NULL: there are no more. */
+struct txn_lock *txn_lock_first(const struct driver *driver, struct bytes key);
+struct txn_lock *txn_lock_next(const struct txn_lock *lock);
+
+/* intents_apply.c */
+struct txn_entry {
+	struct engine_batch *batch;
+	const struct entry *entry;
+	const struct command *command;
+	struct buffer *body;
+	struct driver_outcome *outcome;
+	bool *obsoletes; /* Set if values are discarded, which erasure must then remove from disk. */
+};
+/* For a write or EXPIRE without a step. True if it has to wait for a lock. */
+bool intents_block_write(struct driver *driver, const struct txn_entry *at);
+/* Whether a parked write or fence would get STATUS_LOCKED again. */
+bool intents_still_block(const struct driver *driver, const struct command *command);
+/* For a PREPARE or LOCK; needs the table. If it returns true, the caller checks the expectations. Then comes
+ * intents_end_prepare(). */
+bool intents_admit(struct driver *driver, const struct txn_entry *at);
+enum status intents_end_prepare(struct driver *driver, const struct txn_entry *at) MUST;
+/* For any other step. After a COMMIT whose outcome is OK and no duplicate, the caller writes the parts. */
+enum status intents_resolve(struct driver *driver, const struct txn_entry *at) MUST;
+/* True if a new fence has to wait for transactions, which are then drained. */
+bool intents_block_fence(struct driver *driver, const struct txn_entry *at);
+/* Called for a key that has expired. True if it is locked; the index is then read again when the lock is released.
+ * *first says whether this is the first such key of that piece. */
+bool intents_defer_expiry(struct driver *driver, struct bytes key, uint64_t when_us, bool *first);
+
+/* Before a COMMIT is proposed: its entry must get a version above the commit version. */
+void intents_raise_versions(struct driver *driver, const struct command *command);
+
+/* intents_wait.c */
+/* Takes over the waiter of an entry that got STATUS_LOCKED. False: out of memory. */
+bool intents_park(struct driver *driver, const struct waiter *waiter, const struct entry *entry, struct buffer *body);
+/* True if the owner wants a new write to wait. It then takes over `body`, and proposes the write later. */
+bool intents_hold_write(
+	struct driver *driver, const struct command *command, struct buffer *body, uint64_t key_hash, uint64_t token);
+/* Resumes the waiters whose locks are gone, and refuses those that have waited too long. */
+void intents_wake(struct driver *driver);
+uint64_t intents_deadline(const struct driver *driver);
+void intents_end(struct driver *driver); /* The replica is closing. */
+
+#endif

@@ -1,0 +1,687 @@
+/* See storage/access_log/store.h. After a failed write or sync, the next append writes the same range of the file
+ * again, so it does not rely on pages that the kernel may have dropped. */
+#include "storage/access_log/store.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "storage/small_file.h"
+
+enum {
+	HEX_DIGITS = 16,
+	SEGMENTS_PER_LIMIT = 8, /* A segment spans at most this fraction of the size and age limits. */
+	BATCH_MAX = 64,		/* Blocks per sync. */
+	REENCRYPT_MAX = 8,	/* Segments per call. */
+};
+static const char REWRITE_NAME[] = "rewrite.new";
+
+struct segment_file {
+	uint64_t first;		       /* Sequence of its first block. */
+	uint64_t previous_us, time_us; /* From that block's header; 0 if it is unreadable. */
+	uint64_t size;
+	uint32_t key;
+};
+
+struct log_store {
+	const char *data;
+	struct data_keys *keys;
+	uint64_t policy;
+	struct segment_file *files; /* Oldest first. */
+	size_t count, capacity;
+	uint64_t size; /* Of all files. */
+	struct log_block last;
+	bool appendable; /* The newest file ends with `last`. */
+	bool failed;	 /* A write to it failed, and must be overwritten before another file begins. */
+};
+
+static void directory_path(const struct log_store *store, char path[DISK_PATH_MAX])
+{
+	snprintf(path, DISK_PATH_MAX, "%s/access/%016" PRIx64, store->data, store->policy);
+}
+
+static void segment_path(const struct log_store *store, uint64_t first, char path[DISK_PATH_MAX])
+{
+	snprintf(
+		path, DISK_PATH_MAX, "%s/access/%016" PRIx64 "/%016" PRIx64 ".alog", store->data, store->policy, first);
+}
+
+static bool parse_name(const char *name, const char *suffix, uint64_t *number)
+{
+	if (strspn(name, "0123456789abcdef") != HEX_DIGITS || strcmp(name + HEX_DIGITS, suffix) != 0)
+		return false;
+	*number = strtoull(name, NULL, 16);
+	return true;
+}
+
+struct policy_listing {
+	bool (*fn)(void *arg, uint64_t policy);
+	void *arg;
+};
+
+static bool on_directory(void *arg, const char *name)
+{
+	const struct policy_listing *listing = arg;
+	uint64_t policy;
+
+	return !parse_name(name, "", &policy) || listing->fn(listing->arg, policy);
+}
+
+enum status log_store_list(const char *data, bool (*fn)(void *arg, uint64_t policy), void *arg)
+{
+	struct policy_listing listing = { fn, arg };
+	char path[DISK_PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/access", data);
+	const enum status status = disk_list(path, on_directory, &listing);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+struct log_store *log_store_new(const char *data, struct data_keys *keys, uint64_t policy)
+{
+	struct log_store *store = calloc(1, sizeof(*store));
+
+	if (store != NULL)
+		*store = (struct log_store){ .data = data, .keys = keys, .policy = policy };
+	return store;
+}
+
+void log_store_free(struct log_store *store)
+{
+	if (store != NULL)
+		free(store->files);
+	free(store);
+}
+
+static bool reserve_file(struct log_store *store)
+{
+	return ARRAY_RESERVE(store->files, store->capacity, store->count, 1);
+}
+
+/* Reads at most `max` bytes from the start of a segment's file. */
+static enum status read_file(
+	const struct log_store *store, uint64_t first, uint64_t max, struct buffer **bytes, uint64_t *file_size)
+{
+	char path[DISK_PATH_MAX];
+	struct disk_file *file;
+
+	*bytes = NULL;
+	segment_path(store, first, path);
+	enum status status = disk_open(path, DISK_READ_ONLY, &file);
+	if (status != STATUS_OK)
+		return status;
+	status = disk_size(file, file_size);
+	if (status == STATUS_OK && (*bytes = buffer_new(*file_size < max ? *file_size : max)) == NULL)
+		status = STATUS_NO_MEMORY;
+	if (status == STATUS_OK)
+		status = disk_read(file, 0, (*bytes)->data, (*bytes)->size, &(*bytes)->size);
+	disk_close(file);
+	if (status != STATUS_OK) {
+		buffer_unref(*bytes);
+		*bytes = NULL;
+	}
+	return status;
+}
+
+/* The same, decrypted. Sets file->size and file->key. */
+static enum status read_segment(
+	const struct log_store *store, struct segment_file *file, uint64_t max, struct buffer **bytes)
+{
+	enum status status = read_file(store, file->first, max, bytes, &file->size);
+
+	if (status != STATUS_OK)
+		return status;
+	file->key = log_segment_key(buffer_bytes(*bytes));
+	status = log_segment_decrypt(store->keys, *bytes);
+	if (status != STATUS_OK) {
+		buffer_unref(*bytes);
+		*bytes = NULL;
+	}
+	return status;
+}
+
+struct file_listing {
+	struct log_store *store;
+	enum status status;
+};
+
+static bool on_file(void *arg, const char *name)
+{
+	struct file_listing *listing = arg;
+	struct log_store *store = listing->store;
+	struct segment_file file = { 0 };
+	struct log_header header;
+	struct buffer *bytes;
+	uint32_t body_size;
+
+	if (!parse_name(name, ".alog", &file.first))
+		return true;
+	listing->status = reserve_file(store)
+				  ? read_segment(store, &file, ENVELOPE_HEADER_SIZE + LOG_HEADER_SIZE, &bytes)
+				  : STATUS_NO_MEMORY;
+	if (listing->status != STATUS_OK)
+		return false;
+	if (log_header_decode(buffer_bytes(bytes), &header, &body_size)) {
+		file.previous_us = header.previous_us;
+		file.time_us = header.time_us;
+	}
+	buffer_unref(bytes);
+	store->files[store->count++] = file;
+	store->size += file.size;
+	return true;
+}
+
+static int compare_files(const void *a, const void *b)
+{
+	const struct segment_file *left = a;
+	const struct segment_file *right = b;
+
+	return (left->first > right->first) - (left->first < right->first);
+}
+
+/* The process may have died before it synced what can be read now. */
+static enum status sync_segment(const char *path)
+{
+	struct disk_file *file;
+	enum status status = disk_open(path, 0, &file);
+
+	if (status != STATUS_OK)
+		return status;
+	status = disk_sync(file);
+	disk_close(file);
+	return status;
+}
+
+/* What encryption adds to a block, in bytes. */
+static size_t block_overhead(uint32_t key)
+{
+	return key == DATA_KEY_NONE ? 0 : ENVELOPE_HEADER_SIZE;
+}
+
+/* Finds the last block in the newest segment. A segment without one is deleted, because its name is needed again. */
+static enum status recover_newest(struct log_store *store)
+{
+	struct segment_file newest = store->files[store->count - 1];
+	char path[DISK_PATH_MAX];
+	struct buffer *bytes;
+	size_t end = 0, overhead = 0;
+
+	const enum status status = read_segment(store, &newest, LOG_STORED_MAX, &bytes);
+	if (status != STATUS_OK)
+		return status;
+	for (; log_block_next(buffer_bytes(bytes), &end, &store->last); overhead += block_overhead(newest.key))
+		store->last.body = bytes_of(NULL, 0);
+	buffer_unref(bytes);
+	segment_path(store, newest.first, path);
+	if (end > 0) {
+		store->appendable = end + overhead == newest.size;
+		return sync_segment(path);
+	}
+	store->size -= newest.size;
+	store->count--;
+	return disk_remove(path);
+}
+
+static enum status remove_rewrite(const char *directory)
+{
+	char path[DISK_PATH_MAX];
+	enum disk_kind kind;
+	enum status status = small_file_path(directory, REWRITE_NAME, path);
+
+	if (status == STATUS_OK)
+		status = disk_kind(path, &kind);
+	if (status == STATUS_OK)
+		status = disk_remove(path);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+enum status log_store_open(struct log_store *store)
+{
+	struct file_listing listing = { store, STATUS_OK };
+	char path[DISK_PATH_MAX];
+
+	directory_path(store, path);
+	enum status status = remove_rewrite(path);
+	if (status == STATUS_OK)
+		status = disk_list(path, on_file, &listing);
+	if (status == STATUS_OK)
+		status = listing.status;
+	if (store->count > 1)
+		qsort(store->files, store->count, sizeof(*store->files), compare_files);
+	while (status == STATUS_OK && store->count > 0 && store->last.after.sequence == 0)
+		status = recover_newest(store);
+	return status == STATUS_OK ? disk_sync_dir(path) : status;
+}
+
+const struct log_block *log_store_last(const struct log_store *store)
+{
+	return &store->last;
+}
+
+uint64_t log_store_size(const struct log_store *store)
+{
+	return store->size;
+}
+
+bool log_store_is_empty(const struct log_store *store)
+{
+	uint64_t limit = 2 * (uint64_t)LOG_BLOCK_OVERHEAD;
+
+	if (store->count > 2)
+		return false;
+	for (size_t i = 0; i < store->count; i++) {
+		const uint64_t next = i + 1 < store->count ? store->files[i + 1].first : store->last.after.sequence + 1;
+
+		limit += block_overhead(store->files[i].key) * (next - store->files[i].first > 1 ? 2 : 1);
+	}
+	return store->size <= limit;
+}
+
+bool log_store_has_only_empty_blocks(const struct log_store *store)
+{
+	for (size_t i = 0; i < store->count; i++) {
+		const struct segment_file *file = &store->files[i];
+		const uint64_t next = i + 1 < store->count ? file[1].first : store->last.after.sequence + 1;
+
+		if (file->size != (next - file->first) * (LOG_BLOCK_OVERHEAD + block_overhead(file->key)))
+			return false;
+	}
+	return true;
+}
+
+static uint64_t file_end_us(const struct log_store *store, size_t index)
+{
+	return index + 1 < store->count ? store->files[index + 1].previous_us : store->last.header.time_us;
+}
+
+uint64_t log_store_expiry_us(const struct log_store *store, uint32_t keep_s)
+{
+	return store->count == 0 ? UINT64_MAX : file_end_us(store, 0) + (uint64_t)keep_s * 1000000;
+}
+
+static uint64_t segment_limit(const struct log_header *header)
+{
+	const uint64_t share = ((uint64_t)header->size_mib << 20) / SEGMENTS_PER_LIMIT;
+
+	return share < LOG_SEGMENT_SIZE ? share : LOG_SEGMENT_SIZE;
+}
+
+static bool needs_new_file(const struct log_store *store, const struct log_header *header, uint32_t key)
+{
+	if (!store->appendable)
+		return true;
+	const struct segment_file *newest = &store->files[store->count - 1];
+	return newest->key != key || newest->size >= segment_limit(header) ||
+	       newest->time_us + (uint64_t)header->keep_s * 1000000 / SEGMENTS_PER_LIMIT < header->time_us;
+}
+
+/* The blocks that go into one file with one sync. */
+struct batch {
+	bool new_file;
+	uint32_t key;
+	uint64_t offset, size; /* In the file, in bytes. */
+	size_t count;
+	size_t trimmed; /* Old files that go once it is durable. */
+	struct log_block blocks[BATCH_MAX];
+	uint8_t headers[BATCH_MAX][LOG_HEADER_SIZE];
+	struct bytes slices[3 * BATCH_MAX];
+};
+
+static size_t files_to_trim(const struct log_store *store, const struct log_append *append, const struct batch *batch)
+{
+	const struct log_header *header = &append->header;
+	const size_t closed = batch->new_file ? store->count : store->count - 1;
+	uint64_t size = store->size + batch->size;
+	size_t trimmed = 0;
+
+	while (trimmed < closed &&
+		(append->trim_all || size > (uint64_t)header->size_mib << 20 ||
+			file_end_us(store, trimmed) + (uint64_t)header->keep_s * 1000000 <= header->time_us))
+		size -= store->files[trimmed++].size;
+	return trimmed;
+}
+
+static void plan_batch(const struct log_store *store, const struct log_append *append, struct batch *batch)
+{
+	const uint32_t key = data_keys_for_writing(store->keys, NODE_POLICY);
+
+	batch->new_file = !(store->failed && store->appendable) &&
+			  (append->trim_all || needs_new_file(store, &append->header, key));
+	batch->key = batch->new_file ? key : store->files[store->count - 1].key;
+	batch->offset = batch->new_file ? 0 : store->files[store->count - 1].size;
+	batch->size = 0;
+	batch->count = 0;
+	do
+		batch->size += block_overhead(batch->key) + LOG_BLOCK_OVERHEAD + append->bodies[batch->count++].size;
+	while (batch->count < append->count && batch->count < BATCH_MAX &&
+		batch->offset + batch->size < segment_limit(&append->header));
+	batch->trimmed = files_to_trim(store, append, batch);
+}
+
+/* The base follows from what is trimmed here, never from which files exist: those may have been deleted by hand. */
+static void seal_batch(const struct log_store *store, const struct log_append *append, struct batch *batch)
+{
+	const struct log_block *previous = &store->last;
+	uint64_t base = previous->header.base > 0 ? previous->header.base : 1;
+
+	if (batch->trimmed == store->count && batch->trimmed > 0)
+		base = previous->after.sequence + 1;
+	else if (batch->trimmed > 0 && store->files[batch->trimmed].first > base)
+		base = store->files[batch->trimmed].first;
+	for (size_t i = 0; i < batch->count; i++) {
+		struct log_block *block = &batch->blocks[i];
+
+		*block = (struct log_block){ .header = append->header, .body = append->bodies[i] };
+		block->header.policy = store->policy;
+		block->header.before = previous->after;
+		block->header.previous_us = previous->header.time_us;
+		if (block->header.time_us <= previous->header.time_us)
+			block->header.time_us = previous->header.time_us + 1;
+		block->header.base = base;
+		log_block_seal(block, batch->headers[i]);
+		batch->slices[3 * i] = bytes_of(batch->headers[i], LOG_HEADER_SIZE);
+		batch->slices[3 * i + 1] = block->body;
+		batch->slices[3 * i + 2] = bytes_of(block->after.hash, SHA256_SIZE);
+		previous = block;
+	}
+}
+
+static enum status make_directories(const struct log_store *store)
+{
+	char parent[DISK_PATH_MAX];
+	char path[DISK_PATH_MAX];
+
+	snprintf(parent, sizeof(parent), "%s/access", store->data);
+	directory_path(store, path);
+	enum status status = disk_make_dir(parent);
+	if (status == STATUS_OK)
+		status = disk_make_dir(path);
+	if (status == STATUS_OK)
+		status = disk_sync_dir(store->data);
+	return status == STATUS_OK ? disk_sync_dir(parent) : status;
+}
+
+static enum status write_encrypted(const struct log_store *store, const struct batch *batch, struct disk_file *file)
+{
+	uint8_t *sealed = malloc(batch->size);
+	struct sealer sealer;
+	struct bytes whole = { .data = sealed };
+
+	if (sealed == NULL)
+		return STATUS_NO_MEMORY;
+	enum status status = sealer_open(&sealer, store->keys, batch->key);
+	for (size_t i = 0; status == STATUS_OK && i < batch->count; i++)
+		whole.size += sealer_seal(&sealer, &batch->slices[3 * i], 3, sealed + whole.size);
+	sealer_close(&sealer);
+	if (status == STATUS_OK)
+		status = disk_write(file, batch->offset, &whole, 1);
+	free(sealed);
+	return status;
+}
+
+static enum status write_batch(const struct log_store *store, const struct batch *batch)
+{
+	char path[DISK_PATH_MAX];
+	struct disk_file *file = NULL;
+	enum status status =
+		batch->new_file && (store->count == 0 || !store->appendable) ? make_directories(store) : STATUS_OK;
+
+	segment_path(
+		store, batch->new_file ? store->last.after.sequence + 1 : store->files[store->count - 1].first, path);
+	if (status == STATUS_OK)
+		status = disk_open(path, batch->new_file ? DISK_CREATE : 0, &file);
+	if (status == STATUS_OK)
+		status = batch->key == DATA_KEY_NONE ? disk_write(file, batch->offset, batch->slices, 3 * batch->count)
+						     : write_encrypted(store, batch, file);
+	if (status == STATUS_OK)
+		status = disk_sync(file);
+	disk_close(file);
+	directory_path(store, path);
+	return status == STATUS_OK && batch->new_file ? disk_sync_dir(path) : status;
+}
+
+static void commit_batch(struct log_store *store, const struct batch *batch)
+{
+	const struct log_block *first = &batch->blocks[0];
+
+	if (batch->new_file)
+		store->files[store->count++] = (struct segment_file){ .first = first->after.sequence,
+			.previous_us = first->header.previous_us,
+			.time_us = first->header.time_us,
+			.key = batch->key };
+	store->files[store->count - 1].size += batch->size;
+	store->size += batch->size;
+	store->last = batch->blocks[batch->count - 1];
+	store->last.body = bytes_of(NULL, 0);
+	store->appendable = true;
+}
+
+static enum status trim(struct log_store *store)
+{
+	char path[DISK_PATH_MAX];
+	enum status status = STATUS_OK;
+	size_t removed = 0;
+
+	while (removed + 1 < store->count && store->files[removed + 1].first <= store->last.header.base) {
+		segment_path(store, store->files[removed].first, path);
+		status = disk_remove(path);
+		if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+			break;
+		status = STATUS_OK;
+		store->size -= store->files[removed++].size;
+	}
+	store->count -= removed;
+	memmove(store->files, store->files + removed, store->count * sizeof(*store->files));
+	directory_path(store, path);
+	return status == STATUS_OK && removed > 0 ? disk_sync_dir(path) : status;
+}
+
+/* The newest segment goes first, so that an interruption leaves a valid, shorter log. */
+enum status log_store_remove(struct log_store *store)
+{
+	char path[DISK_PATH_MAX];
+	enum status status;
+
+	store->appendable = store->failed = false;
+	while (store->count > 0) {
+		segment_path(store, store->files[store->count - 1].first, path);
+		status = disk_remove(path);
+		if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+			return status;
+		store->size -= store->files[--store->count].size;
+	}
+	store->last = (struct log_block){ 0 };
+	directory_path(store, path);
+	status = disk_remove_dir(path);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+enum status log_store_append(struct log_store *store, const struct log_append *append, size_t *written)
+{
+	struct log_append rest = *append;
+	struct batch batch;
+
+	assert(append->count > 0);
+	*written = 0;
+	while (rest.count > 0) {
+		if (!reserve_file(store))
+			return STATUS_NO_MEMORY;
+		plan_batch(store, &rest, &batch);
+		seal_batch(store, &rest, &batch);
+		enum status status = write_batch(store, &batch);
+		store->failed = status != STATUS_OK;
+		if (store->failed && (batch.new_file || status == STATUS_NOT_FOUND))
+			store->appendable = false; /* NOT_FOUND: the file was deleted, which verification reports. */
+		if (status != STATUS_OK)
+			return status;
+		commit_batch(store, &batch);
+		*written += batch.count;
+		rest.bodies += batch.count;
+		rest.count -= batch.count;
+		rest.trim_all = false;
+		status = trim(store);
+		if (status != STATUS_OK)
+			return status;
+	}
+	return STATUS_OK;
+}
+
+/* A failed write may have left bytes after the newest file's last block. */
+static enum status read_committed(const struct log_store *store, size_t index, struct buffer **bytes)
+{
+	struct segment_file file = store->files[index];
+
+	return read_segment(store, &file, file.size < LOG_STORED_MAX ? file.size : LOG_STORED_MAX, bytes);
+}
+
+enum status log_store_load(
+	const struct log_store *store, uint64_t sequence, uint64_t since_us, struct log_segment *segment)
+{
+	size_t index = 0;
+
+	*segment = (struct log_segment){ 0 };
+	if (store->count == 0)
+		return STATUS_NOT_FOUND;
+	for (; index + 1 < store->count; index++) {
+		const struct segment_file *next = &store->files[index + 1];
+
+		if (next->first > sequence && (next->time_us == 0 || next->previous_us >= since_us))
+			break;
+	}
+	segment->next = index + 1 < store->count ? store->files[index + 1].first : 0;
+	const enum status status = read_committed(store, index, &segment->bytes);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+/* --- encryption ----------------------------------------------------------------------------------------------- */
+
+/* Its index, or the count if there is none. A file whose last write failed must wait until that was overwritten. */
+static size_t first_outdated(const struct log_store *store, uint32_t key)
+{
+	const size_t settled = store->failed && store->appendable ? store->count - 1 : store->count;
+
+	for (size_t i = 0; key != DATA_KEY_NONE && i < settled; i++)
+		if (store->files[i].key != key)
+			return i;
+	return store->count;
+}
+
+bool log_store_reencrypt_due(const struct log_store *store)
+{
+	return first_outdated(store, data_keys_for_writing(store->keys, NODE_POLICY)) < store->count;
+}
+
+static void note_rewritten(struct log_store *store, struct segment_file *file, uint64_t size, uint32_t key)
+{
+	store->size += size - file->size;
+	file->size = size;
+	file->key = key;
+}
+
+/* A failure can come after the rename, so the record of the file then follows what is on disk. */
+static void refresh_file(struct log_store *store, struct segment_file *file)
+{
+	struct buffer *start;
+	uint64_t size;
+
+	if (read_file(store, file->first, ENVELOPE_HEADER_SIZE, &start, &size) == STATUS_OK &&
+		log_segment_key(buffer_bytes(start)) != file->key)
+		note_rewritten(store, file, size, file->key); /* The old key makes the next call repeat the rewrite. */
+	buffer_unref(start);
+}
+
+static enum status reencrypt_file(struct log_store *store, size_t index, uint32_t key)
+{
+	struct segment_file *file = &store->files[index];
+	struct replacement replacement = { .remove_on_failure = true };
+	char directory[DISK_PATH_MAX], name[HEX_DIGITS + sizeof(".alog")];
+	struct buffer *blocks, *stored = NULL;
+	enum status status = read_committed(store, index, &blocks);
+
+	if (status == STATUS_NOT_FOUND) { /* Verification reports it. */
+		file->key = key;
+		return STATUS_OK;
+	}
+	directory_path(store, directory);
+	snprintf(name, sizeof(name), "%016" PRIx64 ".alog", file->first);
+	if (status == STATUS_OK)
+		status = log_segment_encrypt(store->keys, key, buffer_bytes(blocks), &stored);
+	if (status == STATUS_OK)
+		status = replacement_begin(&replacement, directory, name, REWRITE_NAME);
+	if (status == STATUS_OK) {
+		const struct bytes content = buffer_bytes(stored);
+
+		status = replacement_commit(&replacement, &content, 1);
+	}
+	if (status == STATUS_OK)
+		note_rewritten(store, file, stored->size, key);
+	else
+		refresh_file(store, file);
+	disk_close(replacement.file);
+	buffer_unref(stored);
+	buffer_unref(blocks);
+	return status;
+}
+
+enum status log_store_reencrypt(struct log_store *store)
+{
+	const uint32_t key = data_keys_for_writing(store->keys, NODE_POLICY);
+	enum status status = STATUS_OK;
+
+	for (unsigned i = 0; status == STATUS_OK && i < REENCRYPT_MAX; i++) {
+		const size_t index = first_outdated(store, key);
+
+		if (index == store->count)
+			break;
+		if (index + 1 == store->count)
+			store->appendable = false;
+		status = reencrypt_file(store, index, key);
+	}
+	return status;
+}
+
+struct usage_listing {
+	struct log_store store; /* Only names the directory. */
+	key_usage_fn *fn;
+	void *arg;
+	enum status status;
+};
+
+static bool measure_file(void *arg, const char *name)
+{
+	struct usage_listing *listing = arg;
+	struct buffer *start;
+	uint64_t first, size;
+
+	if (!parse_name(name, ".alog", &first))
+		return true;
+	const enum status status = read_file(&listing->store, first, ENVELOPE_HEADER_SIZE, &start, &size);
+	if (status == STATUS_OK)
+		listing->fn(listing->arg, log_segment_key(buffer_bytes(start)), size);
+	buffer_unref(start);
+	listing->status = status == STATUS_NOT_FOUND ? STATUS_OK : status;
+	return listing->status == STATUS_OK;
+}
+
+static bool measure_log(void *arg, uint64_t policy)
+{
+	struct usage_listing *listing = arg;
+	char path[DISK_PATH_MAX];
+
+	listing->store.policy = policy;
+	directory_path(&listing->store, path);
+	const enum status status = disk_list(path, measure_file, listing);
+	if (listing->status == STATUS_OK && status != STATUS_NOT_FOUND) /* The log may just have been removed. */
+		listing->status = status;
+	return listing->status == STATUS_OK;
+}
+
+enum status log_store_key_usage(const char *data, key_usage_fn *fn, void *arg)
+{
+	struct usage_listing listing = { .store = { .data = data }, .fn = fn, .arg = arg };
+	const enum status status = log_store_list(data, measure_log, &listing);
+
+	return status == STATUS_OK ? listing.status : status;
+}

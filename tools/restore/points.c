@@ -1,0 +1,425 @@
+/* Asks nodes what the targets can restore, and keeps the backups of one cluster. See restore/choice.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/array.h"
+#include "base/clock.h"
+#include "policy/backup/need.h"
+#include "policy/backup/users.h"
+#include "tools/backup/inventory.h"
+#include "tools/restore/choice.h"
+#include "tools/cli/errors.h"
+
+enum {
+	RETRY_PAUSE_US = 100000,
+	TARGET_TIMEOUT_MS = 120000, /* A node's own retries of an unreachable target end sooner. */
+	FLUSH_WAIT_S = 30,
+	FLUSH_TIMEOUT_MS = 1000,
+};
+
+bool choice_names_policy(const struct choice *choice, const char *policy)
+{
+	for (int at = -1; (at = flag_next(choice->invocation, "policy", at)) >= 0;) {
+		if (strcmp(choice->invocation->given[at].value, policy) == 0)
+			return true;
+	}
+	return false;
+}
+
+bool choice_wants_policy(const struct choice *choice, const char *policy)
+{
+	return !flag_given(choice->invocation, "policy") || choice_names_policy(choice, policy);
+}
+
+/* --- reading targets ---------------------------------------------------------------------------------------- */
+
+bool restore_can_do_without(const struct restore_plan *plan, const struct backup_target *target)
+{
+	const struct cluster_map *map = plan->session.map;
+
+	if (flag_given(plan->session.invocation, "target") || availability_strands(&plan->availability, target) == NULL)
+		return false;
+	for (const struct policy *policy = map->policies; policy < map->policies + map->policy_count; policy++) {
+		uint32_t count;
+		const struct backup_stream *streams = backup_streams_of(&map->backup, policy->id, &count);
+		bool needed = backup_stream_find(&map->backup, policy->id, target->id) != NULL &&
+			      backup_need_of(map, policy->id) == BACKUP_NEED_KEYS &&
+			      !availability_is_down(&plan->availability, policy->name);
+
+		for (uint32_t i = 0; needed && i < count; i++)
+			needed = streams[i].target == target->id || streams[i].last == 0;
+		if (needed)
+			return false;
+	}
+	return true;
+}
+
+/* Returns the call, whose value starts with the status byte, or NULL with the node's failure in `why`. */
+static dom_call *ask_node(const struct restore_plan *plan, uint64_t node, const char *verb, struct bytes body,
+	uint32_t timeout_ms, char *why)
+{
+	for (unsigned tries = 0;; tries++) {
+		dom_call *call = restore_must(client_admin(plan->session.client, node, verb, body, timeout_ms));
+		const dom_bytes answer = dom_call_wait(call) == DOM_OK ? dom_call_value(call, 0) : (dom_bytes){ 0 };
+		const enum status status = answer.size > 0 ? *(const uint8_t *)answer.data : STATUS_CANNOT_CONNECT;
+
+		if (status == STATUS_OK)
+			return call;
+		if (answer.size > 0)
+			snprintf(why, RESTORE_CAUSE_MAX, "%.*s", (int)answer.size - 1, (const char *)answer.data + 1);
+		else
+			snprintf(why, RESTORE_CAUSE_MAX, "%s", dom_call_message(call));
+		dom_call_free(call);
+		if (status != STATUS_BUSY || tries == 100)
+			return NULL;
+		usleep(RETRY_PAUSE_US);
+	}
+}
+
+/* Asks up to two nodes, preferring those that answered and those inside the target's place. Returns as ask_node(). */
+dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
+	struct bytes more, char *why)
+{
+	const struct cluster_map *map = plan->session.map;
+	const struct backup_target *target = backup_target_by_name(&map->backup, source->target);
+	const bool brief =
+		target != NULL && strcmp(verb, RESTORE_VERB_POINTS) == 0 && restore_can_do_without(plan, target);
+	dom_call *call = NULL;
+	uint8_t body[512];
+	struct packer packer;
+	unsigned asked = 0;
+
+	pack_init(&packer, body, sizeof(body));
+	restore_source_encode(source, &packer);
+	pack_raw(&packer, more.data, more.size);
+	if (strcmp(verb, RESTORE_VERB_POINTS) == 0)
+		pack_u8(&packer, RESTORE_DETAIL_TIMELINE);
+	if (strcmp(verb, RESTORE_VERB_RULES) == 0 && map_feature(map, FEATURE_LINEAGE))
+		pack_u8(&packer, feature_range_own.newest);
+	snprintf(why, RESTORE_CAUSE_MAX, "no node is reachable");
+	for (uint32_t i = 0; target != NULL && call == NULL && asked < (brief ? 1U : 2U) && i < 2 * map->node_count;
+		i++) {
+		const uint32_t at = i % map->node_count;
+
+		if (!availability_is_silent(&plan->availability, at) &&
+			backup_target_used_by(map, target, &map->nodes[at]) &&
+			place_within(&map->nodes[at].place, target->place.text) == (i == at)) {
+			call = ask_node(plan, map->nodes[at].id, verb, pack_result(&packer),
+				brief ? STRANDED_TARGET_TIMEOUT_MS : TARGET_TIMEOUT_MS, why);
+			asked++;
+		}
+	}
+	return call;
+}
+
+int restore_fail_target(const struct restore_plan *plan, const char *target, const char *why)
+{
+	const struct backup_target *listed = backup_target_by_name(&plan->session.map->backup, target);
+	const char *down = listed != NULL ? availability_strands(&plan->availability, listed) : NULL;
+	char what[128], outage[AVAILABILITY_TEXT_MAX];
+
+	snprintf(what, sizeof(what), "cannot read backup target %s", target);
+	if (down != NULL)
+		return fail(plan->session.invocation, "DOM-B020", what,
+			flag_given(plan->session.invocation, "policy")
+				? "run the command again once that region is back"
+				: "wait for that region, or select the policies of other regions with --policy",
+			"%s; %s", why, availability_describe(&plan->availability, down, outage));
+	return fail(plan->session.invocation, "DOM-B020", what, "repair the target, or choose another with --target",
+		"%s", why);
+}
+
+int restore_ask_target(
+	struct restore_plan *plan, const char *verb, const struct restore_source *source, dom_call **call)
+{
+	char why[RESTORE_CAUSE_MAX];
+
+	*call = restore_try_target(plan, verb, source, bytes_of(NULL, 0), why);
+	return *call != NULL ? EXIT_OK : restore_fail_target(plan, source->target, why);
+}
+
+struct bytes restore_answer_of(const dom_call *call)
+{
+	const dom_bytes answer = dom_call_value(call, 0);
+
+	return bytes_of((const uint8_t *)answer.data + 1, answer.size - 1);
+}
+
+static void take_record(struct choice *choice, uint8_t kind, struct unpacker *unpacker)
+{
+	struct timeline *timeline = &choice->timeline;
+
+	if (kind == RESTORE_RECORD_REACH) {
+		if (!ARRAY_MAKE_ROOM(timeline->reaches, timeline->reach_count))
+			abort();
+		restore_reach_decode(unpacker, &timeline->reaches[timeline->reach_count++]);
+	} else if (kind == RESTORE_RECORD_DOUBT) {
+		if (!ARRAY_MAKE_ROOM(timeline->doubts, timeline->doubt_count))
+			abort();
+		restore_doubt_decode(unpacker, &timeline->doubts[timeline->doubt_count++]);
+	} else {
+		if (!ARRAY_MAKE_ROOM(choice->points, choice->count))
+			abort();
+		restore_point_decode(unpacker, &choice->points[choice->count++]);
+	}
+}
+
+/* A target that cannot be read is no failure yet: `unread` gets the cause. */
+static int list_target(struct choice *choice, const char *target, char unread[RESTORE_CAUSE_MAX])
+{
+	struct restore_source source = { 0 };
+	struct unpacker unpacker;
+	char why[RESTORE_CAUSE_MAX];
+
+	snprintf(source.target, sizeof(source.target), "%s", target);
+	dom_call *call = restore_try_target(choice->plan, RESTORE_VERB_POINTS, &source, bytes_of(NULL, 0), why);
+	if (call == NULL) {
+		snprintf(unread, RESTORE_CAUSE_MAX, "%s", why[0] != '\0' ? why : "no cause was given");
+		return EXIT_OK;
+	}
+	const struct bytes content = restore_answer_of(call);
+
+	for (unpack_init(&unpacker, content); !unpacker.bad && unpacker.at < unpacker.size;)
+		take_record(choice, ((const uint8_t *)content.data)[unpacker.at], &unpacker);
+	dom_call_free(call);
+	return unpacker.bad ? fail(choice->invocation, "DOM-X001", "cannot decode the list of backups",
+				      "use a domctl of the cluster's version", NULL)
+			    : EXIT_OK;
+}
+
+static bool is_named(const struct choice *choice, const struct restore_point *point)
+{
+	char label[RESTORE_LABEL_MAX];
+
+	restore_label(&point->source, label);
+	return choice->backup == NULL || strcmp(choice->backup, label) == 0 ||
+	       strcmp(choice->backup, strchr(label, '-') + 1) == 0;
+}
+
+static bool is_of(const struct restore_point *point, const uint8_t cluster[16])
+{
+	assert(point != NULL);
+	return memcmp(point->source.cluster, cluster, sizeof(point->source.cluster)) == 0;
+}
+
+/* After a partial restore, this cluster's own backups hide those that have the rest. */
+static void warn_of_ancestor(const struct choice *choice)
+{
+	const struct cluster_map *map = choice->plan->session.map;
+	char label[RESTORE_LABEL_MAX];
+
+	if (choice->backup != NULL || memcmp(choice->plan->source_cluster, map->cluster, sizeof(map->cluster)) != 0)
+		return;
+	for (uint32_t i = map->lineage.count; i-- > 0;) {
+		for (const struct restore_point *at = choice->points; at < choice->points + choice->count; at++) {
+			if (at->kind != RESTORE_POINT_HERE || !is_of(at, map->lineage.at[i].cluster) ||
+				!choice_wants_policy(choice, at->source.policy))
+				continue;
+			fprintf(stderr,
+				"note: using this cluster's own backups; to restore more from the cluster that it came "
+				"from, add --history %.8s\n",
+				restore_label(&at->source, label));
+			return;
+		}
+	}
+}
+
+/* Keeps the named points of the cluster whose history the restore continues. */
+static int keep_one_cluster(struct choice *choice)
+{
+	struct restore_plan *plan = choice->plan;
+	const uint8_t *named = NULL;
+	size_t kept = 0;
+
+	for (size_t i = 0; choice->backup != NULL && i < choice->count; i++) {
+		if (!is_named(choice, &choice->points[i]))
+			continue;
+		if (named != NULL && !is_of(&choice->points[i], named))
+			return fail(choice->invocation, "DOM-B021", "several clusters have a backup with that ID",
+				"pass the full name that `domctl backup list` shows", "got '%s'", choice->backup);
+		named = choice->points[i].source.cluster;
+	}
+	if (!plan->history_chosen && choice->count > 0 && (choice->backup == NULL || named != NULL)) {
+		const int code = restore_choose_history(plan, choice->points, choice->count, named);
+
+		if (code != EXIT_OK)
+			return code;
+		warn_of_ancestor(choice);
+	}
+	for (size_t i = 0; i < choice->count; i++) {
+		if (is_named(choice, &choice->points[i]) && is_of(&choice->points[i], plan->source_cluster))
+			choice->points[kept++] = choice->points[i];
+	}
+	choice->count = kept;
+	if (kept > 0)
+		return EXIT_OK;
+	/* The backup may be in a target that could not be read. */
+	for (uint32_t i = 0; i < plan->session.map->backup.target_count; i++)
+		if (choice->unread[i][0] != '\0')
+			return restore_fail_target(plan, plan->session.map->backup.targets[i].name, choice->unread[i]);
+	return fail(choice->invocation, "DOM-B021", choice->backup != NULL ? "no such backup" : "there is no backup",
+		"see `domctl backup list`, and check the URLs in `domctl backup target list`", "%s",
+		choice->backup != NULL ? choice->backup : "");
+}
+
+/* Whether the restore can do without the target, and no policy that is up has the selected keys there today. */
+static bool is_not_worth_asking(const struct restore_plan *plan, const struct backup_target *target)
+{
+	const struct cluster_map *map = plan->session.map;
+	uint64_t policies[MAP_POLICIES_MAX];
+
+	if (plan->request.selection.scope == RESTORE_ALL || !restore_can_do_without(plan, target))
+		return false;
+	for (unsigned i = map_policies_under(map, owned(&plan->name), policies, MAP_POLICIES_MAX); i-- > 0;)
+		if (backup_stream_find(&map->backup, policies[i], target->id) != NULL &&
+			!availability_is_down(&plan->availability, map_policy_find(map, policies[i])->name))
+			return false;
+	return true;
+}
+
+/* Such a point says that a policy's part of a backup is in a target that the restore does without. */
+static bool is_stranded(const struct choice *choice, const struct restore_point *point)
+{
+	const struct backup_state *state = &choice->plan->session.map->backup;
+	const struct backup_target *target = backup_target_by_name(state, point->source.target);
+
+	return target != NULL && choice->unread[target - state->targets][0] != '\0' &&
+	       restore_can_do_without(choice->plan, target);
+}
+
+static void drop_stranded_points(struct choice *choice)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < choice->count; i++)
+		if (!is_stranded(choice, &choice->points[i]))
+			choice->points[kept++] = choice->points[i];
+	choice->dropped_points |= kept < choice->count;
+	choice->count = kept;
+}
+
+int choice_list_points(struct choice *choice)
+{
+	const struct backup_state *state = &choice->plan->session.map->backup;
+	const bool selects =
+		flag_given(choice->invocation, "policy") || choice->plan->request.selection.scope != RESTORE_ALL;
+	int code = EXIT_OK;
+
+	if (state->target_count == 0 ||
+		(choice->target != NULL && backup_target_by_name(state, choice->target) == NULL))
+		return fail(choice->invocation, "DOM-M001", "no such backup target",
+			"register it with `domctl backup target add`", "%s",
+			choice->target != NULL ? choice->target : "this cluster has no targets");
+	choice->count = choice->timeline.reach_count = choice->timeline.doubt_count = 0;
+	for (uint32_t i = 0; code == EXIT_OK && i < state->target_count; i++) {
+		const struct backup_target *target = &state->targets[i];
+
+		if (choice->unread[i][0] != '\0' ||
+			(choice->target != NULL ? strcmp(choice->target, target->name) != 0
+						: inventory_is_irrelevant(&choice->plan->session, target)))
+			continue;
+		if (is_not_worth_asking(choice->plan, target))
+			snprintf(choice->unread[i], RESTORE_CAUSE_MAX, "the nodes near it are unavailable");
+		else
+			code = list_target(choice, target->name, choice->unread[i]);
+		if (choice->unread[i][0] != '\0' && !selects && !restore_can_do_without(choice->plan, target))
+			break;
+	}
+	drop_stranded_points(choice);
+	for (uint32_t i = 0; code == EXIT_OK && i < state->target_count; i++) {
+		if (choice->unread[i][0] != '\0' &&
+			(choice->count == 0 || !(selects || restore_can_do_without(choice->plan, &state->targets[i]))))
+			code = restore_fail_target(choice->plan, state->targets[i].name, choice->unread[i]);
+	}
+	if (code == EXIT_OK)
+		code = keep_one_cluster(choice);
+	choice->timeline.points = choice->points;
+	choice->timeline.count = choice->count;
+	choice->timeline.now_us = clock_wall_us();
+	return code;
+}
+
+int choice_fetch_rules(struct choice *choice, const struct restore_source *source, struct cluster_map **rules)
+{
+	dom_call *call;
+	int code = restore_ask_target(choice->plan, RESTORE_VERB_RULES, source, &call);
+
+	if (code != EXIT_OK)
+		return code;
+	free(*rules);
+	*rules = cluster_map_init(restore_must(calloc(1, cluster_map_size(&map_limits_default))), &map_limits_default);
+	if (cluster_map_decode(restore_answer_of(call), *rules) != STATUS_OK)
+		code = fail(choice->invocation, "DOM-X001", "cannot decode the backup's rules",
+			"use a domctl at least as new as the cluster that made it", NULL);
+	dom_call_free(call);
+	return code;
+}
+
+/* --- flushing ----------------------------------------------------------------------------------------------- */
+
+/* Whether this cluster is archiving a wanted policy and has not reached the version yet. Sets *ahead if an archive's
+ * versions are ahead of the clock, so that they cannot tell. */
+static bool archive_lags(const struct choice *choice, uint64_t version, bool *ahead)
+{
+	const struct cluster_map *map = choice->plan->session.map;
+	bool lags = false;
+
+	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
+		const struct backup_stream *stream = &map->backup.streams[i];
+		const char *policy = map_policy_find(map, stream->policy)->name;
+		const struct restore_point *last = timeline_last(&choice->timeline, policy);
+
+		if (stream->id == 0 || stream->gap || last == NULL || !choice_wants_policy(choice, policy) ||
+			availability_is_down(&choice->plan->availability, policy))
+			continue;
+		lags |= last->through < version;
+		*ahead |= timeline_doubt(&choice->timeline, policy, backup_cut_us(version)).through_us != 0;
+	}
+	return lags;
+}
+
+/* Returns whether a node has yet to archive a change from before the last flush. `only_ask` starts no new one. */
+static bool flush_nodes(const struct restore_plan *plan, bool only_ask)
+{
+	const struct cluster_map *map = plan->session.map;
+	bool pending = false;
+
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		if (availability_is_silent(&plan->availability, i))
+			continue;
+		dom_call *call = restore_must(client_admin(plan->session.client, map->nodes[i].id, "backup.flush",
+			bytes_text(only_ask ? "?" : ""), FLUSH_TIMEOUT_MS));
+
+		pending |=
+			dom_call_wait(call) != DOM_OK || (dom_call_rows(call) > 0 && dom_call_value(call, 0).size > 0);
+		dom_call_free(call);
+	}
+	return pending;
+}
+
+int choice_flush_archive(struct choice *choice)
+{
+	const uint64_t version = (choice->to_us != 0 ? choice->to_us : clock_wall_us()) << BACKUP_VERSION_SHIFT;
+	const uint64_t end_ns = clock_boot_ns() + UINT64_C(1000000000) * FLUSH_WAIT_S;
+	bool ahead = false, pending = true;
+	int code = EXIT_OK;
+
+	if (!is_of(choice->points, choice->plan->session.map->cluster))
+		return EXIT_OK;
+	choice->flushed = version;
+	for (unsigned round = 0; code == EXIT_OK && clock_boot_ns() < end_ns; round++) {
+		const bool lags = archive_lags(choice, version, &ahead);
+
+		if (!lags && !(ahead && pending))
+			break;
+		if (round == 20 && !choice->invocation->quiet)
+			fputs("waiting for the latest changes to be archived\n", stderr);
+		if (round % 10 == 0 || ahead)
+			pending = flush_nodes(choice->plan, round > 0 && !(lags && round % 10 == 0));
+		usleep(RETRY_PAUSE_US);
+		code = choice_list_points(choice);
+	}
+	return code;
+}

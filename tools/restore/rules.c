@@ -1,0 +1,420 @@
+/* Compares a backup's rules with today's. Rules that exist are never changed. Another cluster gets the policies and
+ * bindings that it lacks; the cluster that made the backup gets only those whose keys would have no binding at all. A
+ * partial restore also creates the bindings inside those, so that no omitted prefix falls to a wider policy. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "policy/map/subject_binding.h"
+#include "tools/restore/plan.h"
+#include "tools/restore/bindings.h"
+#include "tools/restore/settings.h"
+#include "tools/cli/errors.h"
+
+enum { AMONG_TEXT_MAX = SUBJECT_HOMES_MAX * POLICY_NAME_MAX, ACTIVE_WAIT_S = 600, POLL_US = 20000 };
+enum { PENALTY_OUTSIDE_TARGET = 1, PENALTY_DESTINATION = 2, PENALTY_SILENT = 4 };
+
+#define CURE_OF_RULES "add nodes, or apply your own policy of that name and run the restore again"
+#define CURE_OF_GUARDS                                                                                                 \
+	"; a policy that is not restored is needed too, or its keys would fall to the enclosing binding: give yours "  \
+	"a "                                                                                                           \
+	"write_from without clients, or leave the enclosing binding's policy out with --policy"
+
+struct missing {
+	struct change change;
+	uint32_t lost_exact; /* Exact bindings that this cluster cannot express. */
+	uint32_t guards;     /* Bindings in the change of which no key is restored. */
+};
+
+static struct bytes prefix_of(const struct map_binding *binding)
+{
+	return bytes_of(binding->prefix, binding->prefix_size);
+}
+
+static bool shares_secret(const struct restore_plan *plan)
+{
+	return memcmp(plan->rules->hash_secret, plan->session.map->hash_secret, sizeof(plan->rules->hash_secret)) == 0;
+}
+
+static struct restore_part *part_of(const struct restore_plan *plan, uint64_t policy)
+{
+	const struct policy *then = map_policy_find(plan->rules, policy);
+
+	for (uint32_t i = 0; then != NULL && i < plan->part_count; i++) {
+		if (strcmp(plan->parts[i].source.policy, then->name) == 0)
+			return &plan->parts[i];
+	}
+	return NULL;
+}
+
+static struct binding_question question_of(const struct restore_plan *plan)
+{
+	struct binding_question question = { plan->rules, plan->session.map, plan->request.selection.scope,
+		owned(&plan->name), .restored = { false } };
+
+	for (uint32_t i = 0; i < plan->rules->policy_count; i++)
+		question.restored[i] = part_of(plan, plan->rules->policies[i].id) != NULL;
+	return question;
+}
+
+/* Returns the policy's name. */
+static const char *need_policy(const struct restore_plan *plan, struct change *change, uint64_t id)
+{
+	const struct policy *then = map_policy_find(plan->rules, id);
+	bool known = map_policy_by_name(plan->session.map, then->name) != NULL;
+
+	for (uint32_t i = 0; i < change->policy_count; i++) {
+		known = known || strcmp(change->policies[i].name, then->name) == 0;
+	}
+	if (!known) {
+		struct policy *policy = &change->policies[change->policy_count++];
+
+		*policy = *then;
+		policy->id = policy->epoch = policy->changed_us = 0;
+		policy->follow_auto &= map_feature(plan->session.map, FEATURE_FOLLOW_READS);
+	}
+	return then->name;
+}
+
+static bool rehash(const struct restore_reports *checks, struct change_binding *binding)
+{
+	struct unpacker unpacker;
+	struct restore_rehash found;
+
+	for (size_t i = 0; checks != NULL && i < checks->count; i++) {
+		unpack_init(&unpacker, owned(&checks->at[i].rehashes));
+		while (!unpacker.bad && unpacker.at < unpacker.size) {
+			restore_rehash_decode(&unpacker, &found);
+			if (!unpacker.bad && hash128_equal(found.old_hash, binding->hash)) {
+				binding->hash = found.hash;
+				binding->filter = found.filter;
+				return true;
+			}
+		}
+	}
+	return false;
+}
+
+static void need_binding(const struct restore_plan *plan, const struct map_binding *then,
+	const struct restore_reports *checks, struct missing *missing)
+{
+	struct change *change = &missing->change;
+	struct change_binding binding = { .exact = then->exact,
+		.hash = then->hash,
+		.prefix_size = then->prefix_size,
+		.filter = then->filter,
+		.subject = then->subject };
+	struct text among;
+
+	memcpy(binding.prefix, then->prefix, then->prefix_size);
+	snprintf(binding.policy, sizeof(binding.policy), "%s",
+		need_policy(plan, change, then->subject != SUBJECT_NONE ? then->directory : then->policy));
+	if (then->exact && !shares_secret(plan) && !rehash(checks, &binding)) {
+		missing->lost_exact++;
+		return;
+	}
+	if (then->exact && map_binding_by_hash(plan->session.map, binding.hash) != NULL)
+		return;
+	if (then->subject != SUBJECT_NONE) {
+		text_init(&among, restore_must(malloc(AMONG_TEXT_MAX)), AMONG_TEXT_MAX);
+		for (uint8_t i = 0; i < then->among_count; i++) {
+			text_add(&among, i > 0 ? "," : "");
+			text_add(&among, need_policy(plan, change, then->among[i]));
+			binding.default_home = then->among[i] == then->default_home ? i + 1 : binding.default_home;
+		}
+		binding.among = bytes_of(among.data, among.size);
+	}
+	change->bindings[change->binding_count++] = binding;
+}
+
+static struct missing *find_missing(const struct restore_plan *plan, const struct restore_reports *checks)
+{
+	const struct cluster_map *rules = plan->rules;
+	struct missing *missing = restore_must(calloc(1, sizeof(*missing)));
+	struct change *change = &missing->change;
+
+	change->kind = CHANGE_APPLY;
+	change->policies = restore_must(calloc(rules->policy_count + 1, sizeof(*change->policies)));
+	change->bindings = restore_must(calloc(rules->binding_count + 1, sizeof(*change->bindings)));
+	for (uint32_t i = 0; i < rules->policy_count; i++) {
+		if (memcmp(rules->cluster, plan->session.map->cluster, sizeof(rules->cluster)) != 0 &&
+			part_of(plan, rules->policies[i].id) != NULL)
+			need_policy(plan, change, rules->policies[i].id);
+	}
+	const struct binding_question question = question_of(plan);
+
+	for (uint32_t i = 0; i < rules->binding_count; i++) {
+		const enum binding_fate fate = binding_fate_of(&question, &rules->bindings[i]);
+
+		if (fate == BINDING_FOR_KEYS || fate == BINDING_AS_GUARD)
+			need_binding(plan, &rules->bindings[i], checks, missing);
+		missing->guards += fate == BINDING_AS_GUARD;
+	}
+	return missing;
+}
+
+static void missing_free(struct missing *missing)
+{
+	for (uint32_t i = 0; i < missing->change.binding_count; i++) {
+		free((void *)missing->change.bindings[i].among.data);
+	}
+	free(missing->change.bindings);
+	free(missing->change.policies);
+	free(missing);
+}
+
+/* Subjects and exact bindings are known only by hashes with the backup's secret. A cluster can adopt it as long as it
+ * has no shard, since each replica keeps the secret that it was created with. */
+static int adopt_secret(struct restore_plan *plan)
+{
+	struct change_answer answer;
+
+	if (shares_secret(plan) || plan->session.map->policy_count > 0 || plan->session.invocation->dry_run)
+		return EXIT_OK;
+	struct change *change = restore_must(calloc(1, sizeof(*change)));
+	change->kind = CHANGE_HASH_SECRET;
+	memcpy(change->hash_secret, plan->rules->hash_secret, sizeof(change->hash_secret));
+	const int code = session_change(&plan->session, change, "cannot prepare the cluster for the restore", &answer);
+	free(change);
+	return code == EXIT_OK ? session_refresh_upto(&plan->session, answer.epoch) : code;
+}
+
+static int try_missing(struct restore_plan *plan)
+{
+	const struct invocation *invocation = plan->session.invocation;
+	struct missing *missing = find_missing(plan, NULL);
+	struct change *change = &missing->change;
+
+	change->dry_run = true;
+	int code = restore_settings_waive_owners(plan, change);
+	if (code == EXIT_OK && change->policy_count + change->binding_count > 0) {
+		dom_call *call = restore_must(client_change(plan->session.client, change, invocation->timeout_ms));
+		const enum dom_status status = dom_call_wait(call);
+
+		if (dom_status_retryable(status) && status != DOM_POLICY_MISMATCH)
+			code = fail_call(invocation, status, dom_call_message(call), "cannot check the backup's rules");
+		else if (status != DOM_OK && (code = adopt_secret(plan)) == EXIT_OK)
+			code = fail(invocation, "DOM-B023",
+				"the backup's rules do not fit this cluster; nothing was restored",
+				missing->guards > 0 ? CURE_OF_RULES CURE_OF_GUARDS : CURE_OF_RULES, "%s",
+				dom_call_message(call));
+		else if (status == DOM_OK && invocation->dry_run)
+			fprintf(stderr, "would create %u policies and %u bindings\n", change->policy_count,
+				change->binding_count + missing->lost_exact);
+		dom_call_free(call);
+	}
+	missing_free(missing);
+	return code;
+}
+
+/* --- residency ---------------------------------------------------------------------------------------------- */
+
+static bool may_store_on(const struct cluster_map *map, const struct policy *policy, uint32_t position)
+{
+	return map_node_may_store(map, policy, &map->nodes[position]);
+}
+
+/* The keys of `part` go to today's policy `now`. */
+static int check_destination(const struct restore_plan *plan, struct restore_part *part, const struct policy *now)
+{
+	const struct cluster_map *map = plan->session.map;
+	const struct policy *then = map_policy_by_name(plan->rules, part->source.policy);
+	const struct map_node *node = restore_foreign_node(map, then, now);
+	char cure[160];
+
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		part->penalty[i] |= may_store_on(map, now, i) ? 0 : PENALTY_DESTINATION;
+	}
+	if (node == NULL || plan->request.relocate)
+		return EXIT_OK;
+	snprintf(cure, sizeof(cure), "correct the rules, or accept this with --relocate --confirm %s", map->name);
+	return fail(plan->session.invocation, "DOM-A001",
+		"today's rules would store backed-up keys in a place that their policy did not allow", cure,
+		"keys of policy %s would go to today's policy %s, which allows %s%s", part->source.policy, now->name,
+		node->place.text, then->encrypted && !node->encrypts ? ", a node that does not encrypt" : "");
+}
+
+/* Today's policy for keys that had the binding `then` and policy `name`, and now have the binding `now`. NULL if it is
+ * still to be created from the backup, or if there is none. */
+static const struct policy *destination(const struct restore_plan *plan, const struct map_binding *then,
+	const struct map_binding *now, const char *name)
+{
+	const struct cluster_map *map = plan->session.map;
+	const struct policy *namesake = map_policy_by_name(map, name);
+
+	if (now == NULL)
+		return namesake;
+	const struct binding_question question = question_of(plan);
+
+	if (now->prefix_size < then->prefix_size && binding_fate_of(&question, then) == BINDING_FOR_KEYS)
+		return namesake;
+	if (now->subject == SUBJECT_NONE)
+		return map_policy_find(map, now->policy);
+	return namesake != NULL && subject_may_live_in(now, namesake->id) ? namesake
+									  : map_policy_find(map, now->default_home);
+}
+
+/* Checks the keys that have this prefix and no longer one of either map. The jobs check each key again. */
+static int check_prefix(const struct restore_plan *plan, struct bytes prefix)
+{
+	const struct map_binding *then = binding_active_for(plan->rules, prefix),
+				 *now = binding_active_for(plan->session.map, prefix);
+	unsigned count = 0;
+	const uint64_t *homes = then != NULL ? binding_homes(then, &count) : NULL;
+	int code = EXIT_OK;
+
+	for (unsigned i = 0; code == EXIT_OK && i < count; i++) {
+		struct restore_part *part = part_of(plan, homes[i]);
+		const struct policy *policy = part != NULL ? destination(plan, then, now, part->source.policy) : NULL;
+
+		if (policy != NULL)
+			code = check_destination(plan, part, policy);
+	}
+	return code;
+}
+
+static int check_prefixes(const struct restore_plan *plan, const struct cluster_map *map)
+{
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; code == EXIT_OK && i < map->binding_count; i++) {
+		if (!map->bindings[i].exact && bytes_starts_with(prefix_of(&map->bindings[i]), owned(&plan->name)))
+			code = check_prefix(plan, prefix_of(&map->bindings[i]));
+	}
+	return code;
+}
+
+static int rank_nodes(const struct restore_plan *plan, struct restore_part *part)
+{
+	const struct cluster_map *map = plan->session.map;
+	const struct policy *then = map_policy_by_name(plan->rules, part->source.policy);
+	const struct policy *now = map_policy_by_name(map, part->source.policy);
+	const struct backup_target *target = backup_target_by_name(&map->backup, part->source.target);
+	bool found = false;
+
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const bool allowed = (now == NULL || may_store_on(map, now, i)) &&
+				     (may_store_on(map, then, i) || (now != NULL && plan->request.relocate));
+
+		part->penalty[i] |= plan->availability.nodes.faults[i] != NODE_FAULT_NONE ? PENALTY_SILENT : 0;
+		part->penalty[i] |= place_within(&map->nodes[i].place, target->place.text) ? 0 : PENALTY_OUTSIDE_TARGET;
+		part->penalty[i] |= allowed && map->nodes[i].state != NODE_GONE ? 0 : RESTORE_NODE_FORBIDDEN;
+		found = found || part->penalty[i] != RESTORE_NODE_FORBIDDEN;
+	}
+	if (found)
+		return EXIT_OK;
+	return fail(plan->session.invocation, "DOM-B022", "no node may restore this policy",
+		"add a node in a place that both allow, or pass --relocate",
+		"no node satisfies both the backup's and today's store_in%s of policy %s",
+		then->encrypted || (now != NULL && now->encrypted) ? " and encrypted" : "", part->source.policy);
+}
+
+static void warn_of_own_bindings(const struct restore_plan *plan)
+{
+	const struct binding_question question = question_of(plan);
+	char omitted[4 * BINDING_PREFIX_MAX + 1], wider[sizeof(omitted)];
+
+	for (uint32_t i = 0; i < plan->rules->binding_count; i++) {
+		const struct map_binding *binding = &plan->rules->bindings[i];
+
+		if (binding_fate_of(&question, binding) != BINDING_LEFT_TO_CLUSTER)
+			continue;
+		text_escape(omitted, sizeof(omitted), prefix_of(binding));
+		text_escape(wider, sizeof(wider), prefix_of(binding_active_for(plan->session.map, prefix_of(binding))));
+		fprintf(stderr,
+			"warning: the backup's binding \"%s\" is not restored, so new keys under it follow this "
+			"cluster's "
+			"binding \"%s\"\n",
+			omitted, wider);
+	}
+}
+
+int restore_check_rules(struct restore_plan *plan)
+{
+	int code = try_missing(plan);
+
+	if (code == EXIT_OK)
+		warn_of_own_bindings(plan);
+	if (code == EXIT_OK)
+		code = check_prefix(plan, owned(&plan->name));
+	if (code == EXIT_OK)
+		code = check_prefixes(plan, plan->rules);
+	if (code == EXIT_OK)
+		code = check_prefixes(plan, plan->session.map);
+	for (uint32_t i = 0; code == EXIT_OK && i < plan->part_count; i++) {
+		code = rank_nodes(plan, &plan->parts[i]);
+	}
+	return code;
+}
+
+/* --- creating ----------------------------------------------------------------------------------------------- */
+
+static int wait_active(struct restore_plan *plan, const struct change *change, uint64_t epoch)
+{
+	const uint64_t end_ns = clock_boot_ns() + UINT64_C(1000000000) * ACTIVE_WAIT_S;
+	struct session *session = &plan->session;
+	int code = session_refresh_upto(session, epoch);
+
+	for (uint32_t i = 0; code == EXIT_OK && i < change->binding_count;) {
+		const struct change_binding *wanted = &change->bindings[i];
+		const struct map_binding *binding =
+			wanted->exact
+				? map_binding_by_hash(session->map, wanted->hash)
+				: map_binding_by_prefix(session->map, bytes_of(wanted->prefix, wanted->prefix_size));
+
+		if (binding == NULL || clock_boot_ns() > end_ns)
+			return fail(session->invocation, "DOM-P004", "a binding of the backup did not become active",
+				"see `domctl operation list`, then run the restore again", "no key was restored");
+		if (binding->pending_operation == 0) {
+			i++;
+			continue;
+		}
+		usleep(POLL_US);
+		code = session_refresh_upto(session, session->map->epoch);
+	}
+	return code;
+}
+
+static void warn_of_hashes(const struct restore_plan *plan, const struct missing *missing)
+{
+	bool subjects = false;
+
+	for (uint32_t i = 0; !shares_secret(plan) && i < plan->part_count; i++) {
+		subjects = subjects || map_stores_subjects_in(plan->rules,
+					       map_policy_by_name(plan->rules, plan->parts[i].source.policy)->id);
+	}
+	if (subjects)
+		fputs("warning: subjects without keys are not restored, because this cluster had policies before its "
+		      "first restore\n",
+			stderr);
+	if (missing->lost_exact > 0)
+		fprintf(stderr,
+			"warning: %u exact bindings whose keys are not restored are left out, because this "
+			"cluster had policies before its first restore\n",
+			missing->lost_exact);
+}
+
+int restore_create_rules(struct restore_plan *plan, const struct restore_reports *checks)
+{
+	struct change_answer answer;
+	int code = session_refresh(&plan->session);
+
+	if (code == EXIT_OK)
+		code = adopt_secret(plan);
+	if (code != EXIT_OK)
+		return code;
+	struct missing *missing = find_missing(plan, checks);
+	struct change *change = &missing->change;
+	warn_of_hashes(plan, missing);
+	if (change->policy_count + change->binding_count > 0) {
+		code = session_change(&plan->session, change, "cannot create the backup's rules", &answer);
+		if (code == EXIT_OK)
+			code = wait_active(plan, change, answer.epoch);
+		if (code == EXIT_OK && !plan->session.invocation->quiet)
+			fprintf(stderr, "created %u policies and %u bindings\n", change->policy_count,
+				change->binding_count);
+	}
+	missing_free(missing);
+	return code;
+}
