@@ -17,8 +17,8 @@
 #include "base/status.h"
 #include "policy/autopilot/settings.h"
 #include "policy/map/map.h"
-#include "server/node/encryption/settings.h"
-#include "server/node/health/conditions.h"
+#include "storage/encryption/settings.h"
+#include "server/node/conditions.h"
 #include "server/replica/node_time.h"
 #include "wire/message.h"
 

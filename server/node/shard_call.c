@@ -6,7 +6,7 @@
 #include "base/time_units.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/residency.h"
-#include "server/node/control/map_gate.h"
+#include "server/node/map_gate.h"
 #include "server/node/core.h"
 #include "server/node/services.h"
 

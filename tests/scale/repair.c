@@ -9,7 +9,7 @@
 #include "base/prng.h"
 #include "client/routing/router.h"
 #include "policy/map/delta.h"
-#include "server/node/control/map_feed.h"
+#include "server/node/map_feed.h"
 
 enum { SHARD_MB = 256, COPY_MB_PER_SECOND = 50 }; /* A shard has half to one and a half times the mean size. */
 enum { META_MEMBERS = 5 + META_LEARNERS_MAX, POLL_MS = 250 };

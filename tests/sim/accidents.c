@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
 #include "storage/disk.h"

@@ -9,7 +9,7 @@
 #include "replication/group/group_internal.h" /* read on every event: group_status would cost more than the run */
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_check.h"
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/subject/job_check.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"

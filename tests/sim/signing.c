@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "replication/meta/meta_signed.h"
-#include "server/node/control/map_gate.h"
+#include "server/node/map_gate.h"
 #include "server/node/node_internal.h"
 #include "tests/lib/toy_signature.h"
 #include "tests/sim/found.h"

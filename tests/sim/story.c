@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "policy/map/change.h"
-#include "server/node/control/meta_change.h"
-#include "server/node/control/outside.h"
+#include "server/node/meta_change.h"
+#include "server/node/outside.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "policy/map/change.h"
-#include "server/node/control/meta_change.h"
+#include "server/node/meta_change.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/rebind.h"
 #include "server/replica/group_driver.h"

@@ -4,8 +4,8 @@
 
 #include "base/buffer.h"
 #include "server/node/ledger/node_ledger.h"
-#include "server/node/control/map_feed.h"
-#include "server/node/control/outside.h"
+#include "server/node/map_feed.h"
+#include "server/node/outside.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"

@@ -5,9 +5,9 @@
 
 #include "client/routing/router.h"
 #include "server/node/residency.h"
-#include "server/node/control/map_gate.h"
-#include "server/node/control/meta_change.h"
-#include "server/node/control/outside.h"
+#include "server/node/map_gate.h"
+#include "server/node/meta_change.h"
+#include "server/node/outside.h"
 #include "server/node/node_internal.h"
 #include "tests/lib/toy_approval.h"
 #include "tests/sim/faults.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/large_key.h"
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/node_internal.h"
 #include "server/replica/txn/intents.h"
 #include "tests/sim/subjects_internal.h"

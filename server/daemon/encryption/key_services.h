@@ -7,7 +7,7 @@
 #include <stdatomic.h>
 
 #include "config/server.h"
-#include "server/node/encryption/settings.h"
+#include "storage/encryption/settings.h"
 
 enum { KEY_CALL_TIMEOUT_MS = 10000 };
 

@@ -10,7 +10,7 @@
 #include "policy/access/evaluate.h"
 #include "policy/access/refusals.h"
 #include "policy/map/change.h"
-#include "server/node/control/map_feed.h"
+#include "server/node/map_feed.h"
 #include "server/node/node.h"
 
 struct metrics;

@@ -8,8 +8,8 @@
 #include "base/time_units.h"
 #include "policy/access_log/verify.h"
 #include "server/node/access_log/internal.h"
-#include "server/node/control/meta_change.h"
-#include "server/node/control/outside.h"
+#include "server/node/meta_change.h"
+#include "server/node/outside.h"
 #include "server/node/verbs.h"
 
 enum { CHECKPOINT_PERIOD_S = 5, CHECKPOINT_LOG_MIB = 4 };

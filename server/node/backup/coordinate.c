@@ -9,7 +9,7 @@
 #include "server/node/backup/log_archiver.h"
 #include "server/node/backup/retention.h"
 #include "server/node/control/admin.h"
-#include "server/node/control/meta_change.h"
+#include "server/node/meta_change.h"
 #include "server/node/core.h"
 #include "server/node/health/probes.h"
 #include "server/node/placement/rtt.h"

@@ -8,7 +8,7 @@
 #include "policy/backup/log_archive_rules.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/core.h"
 #include "server/node/health/probes.h"
 #include "server/node/verbs.h"

@@ -2,7 +2,7 @@
  * up to its end. See control.h. */
 #include "base/time_units.h"
 #include "server/node/backup/control.h"
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/core.h"
 
 enum {

@@ -14,7 +14,7 @@
 #include "server/node/backup/retention.h"
 #include "server/node/backup/targets.h"
 #include "server/node/backup/task_work.h"
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/core.h"
 #include "server/node/encryption/encryption.h"
 #include "server/node/reply.h"

@@ -12,10 +12,10 @@
 #include "server/node/access/gate.h"
 #include "server/node/control/admin.h"
 #include "server/node/control/attest.h"
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/encryption/encryption.h"
 #include "server/node/gateway/gateway.h"
-#include "server/node/placement/autopilot.h"
+#include "server/node/autopilot/autopilot.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 

@@ -11,7 +11,7 @@
 
 #include "base/buffer.h"
 #include "server/node/control/admin.h"
-#include "server/node/placement/autopilot.h"
+#include "server/node/autopilot/autopilot.h"
 
 /* The kinds that are judged by the map alone, and by who answers. */
 static bool plannable(uint8_t kind)

@@ -2,7 +2,7 @@
 #ifndef DOMICILE_SERVER_NODE_ENCRYPTION_KEY_CALL_H
 #define DOMICILE_SERVER_NODE_ENCRYPTION_KEY_CALL_H
 
-#include "server/node/encryption/settings.h"
+#include "storage/encryption/settings.h"
 #include "server/replica/pool_job.h"
 
 struct key_call {

@@ -2,7 +2,7 @@
  * nodes have the map, and no older shard is involved. So the node asks meta's leader up to which version no newer map
  * can have been used. The answer stays true, however late it comes. See feed.h. */
 #include "replication/group/hlc.h"
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/feed/internal.h"
 #include "server/node/verbs.h"
 #include "server/replica/backup/archive_log.h"

@@ -32,7 +32,7 @@
 #include "server/node/gateway/subject_gateway.h"
 #include "server/node/large/sharing.h"
 #include "server/node/node_job.h"
-#include "server/node/placement/autopilot.h"
+#include "server/node/autopilot/autopilot.h"
 #include "server/node/placement/leading.h"
 #include "server/node/placement/mover.h"
 #include "server/node/reply.h"

@@ -3,7 +3,7 @@
  * before any other check, and reveals only the shard's leader. Runs on the event loop. */
 #include "server/node/core.h"
 #include "server/node/gateway/gateway.h"
-#include "server/node/health/conditions.h"
+#include "server/node/conditions.h"
 #include "server/node/reply.h"
 
 static bool should_redirect(const struct node *node, const struct hosted *hosted, const struct message_request *ask)

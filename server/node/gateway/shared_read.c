@@ -11,7 +11,7 @@
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/read_at_once.h"
 #include "server/node/gateway/subject_gateway.h"
-#include "server/node/placement/autopilot.h"
+#include "server/node/autopilot/autopilot.h"
 
 static bool is_plain_get(const struct peer_identity *who, const struct message *request)
 {

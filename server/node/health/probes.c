@@ -5,7 +5,7 @@
 
 #include "base/log.h"
 #include "replication/cluster_clock.h"
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/health/fitness.h"

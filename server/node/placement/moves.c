@@ -1,7 +1,7 @@
 /* Schedules the tasks described in moves.h. */
 #include "server/node/placement/moves.h"
 
-#include "server/node/control/meta_change.h"
+#include "server/node/meta_change.h"
 #include "server/node/core.h"
 #include "server/node/placement/mover.h"
 

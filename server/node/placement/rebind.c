@@ -26,7 +26,7 @@
 #include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/node/residency.h"
-#include "server/node/control/meta_change.h"
+#include "server/node/meta_change.h"
 #include "server/node/core.h"
 #include "server/node/placement/copy_feeds.h"
 #include "server/node/placement/move_room.h"

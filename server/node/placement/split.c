@@ -7,8 +7,8 @@
 #include "server/node/erasure/erasure.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/residency.h"
-#include "server/node/control/meta_change.h"
-#include "server/node/control/outside.h"
+#include "server/node/meta_change.h"
+#include "server/node/outside.h"
 #include "server/node/core.h"
 #include "server/replica/placement/split_point.h"
 

@@ -6,8 +6,8 @@
 #include "server/node/backup/backup.h"
 #include "server/node/backup/tasks.h"
 #include "server/node/control/admin.h"
-#include "server/node/control/meta_change.h"
-#include "server/node/control/outside.h"
+#include "server/node/meta_change.h"
+#include "server/node/outside.h"
 #include "server/node/core.h"
 #include "server/node/verbs.h"
 

@@ -3,7 +3,7 @@
 
 #include "base/time_units.h"
 #include "policy/map/change.h"
-#include "server/node/control/meta_change.h"
+#include "server/node/meta_change.h"
 #include "server/node/core.h"
 #include "server/node/subject/subject_jobs.h"
 

@@ -14,7 +14,7 @@
 #include "server/node/access/gate.h"
 #include "server/node/backup/backup.h"
 #include "server/node/erasure/erasure.h"
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/encryption/encryption.h"
 #include "server/node/feed/feed.h"
 #include "server/node/placement/move_room.h"

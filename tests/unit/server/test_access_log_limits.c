@@ -14,8 +14,8 @@
 
 #include "base/time_units.h"
 #include "server/node/access_log/internal.h"
-#include "server/node/control/map_gate.h"
-#include "server/node/control/outside.h"
+#include "server/node/map_gate.h"
+#include "server/node/outside.h"
 #include "server/node/node_internal.h"
 #include "storage/disk.h"
 

@@ -11,7 +11,7 @@
 
 #include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
-#include "server/node/control/map_gate.h"
+#include "server/node/map_gate.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/store_memory.h"
 

@@ -12,7 +12,7 @@
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/backup/log_serve.c" // NOLINT(bugprone-suspicious-include)
-#include "server/node/control/map_gate.h"
+#include "server/node/map_gate.h"
 #include "server/node/health/probes.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"

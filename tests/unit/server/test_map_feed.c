@@ -8,7 +8,7 @@
 
 #include "base/prng.h"
 #include "policy/map/delta.h"
-#include "server/node/control/map_feed.h"
+#include "server/node/map_feed.h"
 #include "tests/unit/replication/meta_binding.h"
 
 static bool equals_full(struct bytes bytes, struct map_feed *feed, const struct cluster_map *map)

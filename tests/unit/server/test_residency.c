@@ -8,7 +8,7 @@
 
 #include "server/node/backup/access.h"
 #include "server/node/residency.h"
-#include "server/node/control/map_gate.h"
+#include "server/node/map_gate.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/policy/policies.h"
 

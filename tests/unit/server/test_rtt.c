@@ -13,7 +13,7 @@
 
 #include "base/hash.h"
 #include "base/prng.h"
-#include "server/node/control/map_gate.h"
+#include "server/node/map_gate.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/leading.h"
 #include "server/node/placement/rtt.h"

@@ -8,7 +8,7 @@
 
 #include "base/prng.h"
 #include "base/time_units.h"
-#include "server/node/control/map_gate.h"
+#include "server/node/map_gate.h"
 #include "server/node/node_internal.h"
 #include "server/node/shard_call.h"
 #include "tests/unit/policy/policies.h"

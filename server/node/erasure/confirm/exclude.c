@@ -8,7 +8,7 @@
 #include "policy/map/subject_binding.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/restore/fence.h"
-#include "server/node/erasure/poll.h"
+#include "server/node/erasure/confirm/poll.h"
 #include "server/node/core.h"
 
 static const char read_only[] = "it is read-only, so it cannot take the exclusion; remove it with `domctl backup "

@@ -1,10 +1,10 @@
-/* Says in a confirmation which feeds cover the erased name, and whether they still keep it. See erasure/poll.h. */
+/* Says in a confirmation which feeds cover the erased name, and whether they still keep it. See poll.h. */
 #include <assert.h>
 
 #include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/node/erasure/lookup.h"
-#include "server/node/erasure/poll.h"
+#include "server/node/erasure/confirm/poll.h"
 #include "server/node/core.h"
 #include "server/replica/feed/queue.h"
 

@@ -1,6 +1,6 @@
 /* The checks on messages between nodes that signed rules add: V10 and V11. A forger can show each node another map that
  * is valid by itself, so verifying maps is not enough. See map_gate.h. */
-#include "server/node/control/map_gate.h"
+#include "server/node/map_gate.h"
 
 #include "server/node/core.h"
 

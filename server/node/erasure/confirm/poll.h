@@ -1,7 +1,7 @@
-/* One poll of an erasure while a node answers it. erasure/confirm.c checks the client and the replicas, and
- * erasure/exclude.c does what concerns backups. */
-#ifndef DOMICILE_SERVER_NODE_COMPLIANCE_ERASE_POLL_H
-#define DOMICILE_SERVER_NODE_COMPLIANCE_ERASE_POLL_H
+/* One poll of an erasure while a node answers it. confirm.c checks the client and the replicas, and
+ * exclude.c does what concerns backups. */
+#ifndef DOMICILE_SERVER_NODE_ERASURE_CONFIRM_POLL_H
+#define DOMICILE_SERVER_NODE_ERASURE_CONFIRM_POLL_H
 
 #include "policy/erasure/backups.h"
 #include "policy/erasure/feeds.h"
@@ -32,12 +32,12 @@ struct erase_poll {
 		      128];
 };
 
-/* erasure/confirm.c */
+/* confirm.c */
 /* Keeps the first reason. `id` may be 0 to leave it out. */
 void erase_poll_wait(struct erase_poll *poll, const char *before, uint64_t id, const char *after);
 bool erase_poll_covers(const struct node *node, const struct erase_poll *poll, const struct hosted *hosted);
 
-/* erasure/exclude.c. Functions that return false have met a full queue. */
+/* exclude.c. Functions that return false have met a full queue. */
 /* Whether every target that the request concerns was there when the poll's exclusion was queued. */
 bool erase_exclude_is_queued(struct node *node, const struct erase_poll *poll, uint64_t queued_ns);
 /* Queues the erasure's own exclusion, and closes the restore fence to its name. */
@@ -48,7 +48,7 @@ bool erase_exclude_vouch(
 /* Waits for the targets, and says in the confirmation what they have. */
 void erase_exclude_report(struct node *node, struct erase_poll *poll);
 
-/* erase_feeds.c */
+/* feeds.c */
 void erase_feeds_note(const struct node *node, struct erase_poll *poll, const struct hosted *hosted,
 	const struct erase_finding *finding);
 /* Puts what the replicas have noted into the confirmation. */

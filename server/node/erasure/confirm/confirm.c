@@ -11,7 +11,7 @@
 #include "server/node/restore/fence.h"
 #include "server/node/closed.h"
 #include "server/node/erasure/demand.h"
-#include "server/node/erasure/poll.h"
+#include "server/node/erasure/confirm/poll.h"
 #include "server/node/erasure/erasure.h"
 #include "server/node/residency.h"
 #include "server/node/core.h"

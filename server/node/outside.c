@@ -1,4 +1,4 @@
-/* server/outside.c: the map at a node that is no member of meta. Meta's log brings each change to its voters and
+/* server/node/outside.c: the map at a node that is no member of meta. Meta's log brings each change to its voters and
  * META_LEARNERS_MAX others. The rest ask one of these each second, by turns, whether there is a newer map, sooner when
  * somebody says by PING or PONG that there is, and the next one at once when there is no answer. What they are given is
  * in force until meta's own replica here has caught up with it, as after JOIN, and lies on the disk before anything is
@@ -22,8 +22,8 @@
 #include "base/time_units.h"
 #include "policy/map/delta.h"
 #include "replication/meta/meta.h"
-#include "server/node/control/map_feed.h"
-#include "server/node/control/outside.h"
+#include "server/node/map_feed.h"
+#include "server/node/outside.h"
 #include "server/node/node_job.h"
 #include "storage/last_map.h"
 

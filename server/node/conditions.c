@@ -1,5 +1,5 @@
 /* Stores the node's conditions and reports them in the log, the node status and the metrics. */
-#include "server/node/health/conditions.h"
+#include "server/node/conditions.h"
 
 #include <assert.h>
 

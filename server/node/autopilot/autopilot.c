@@ -1,5 +1,5 @@
 /* See autopilot.h. The leader sends the ADMIN verb "load.poll" to every node, which answers with "load.report". */
-#include "server/node/placement/autopilot.h"
+#include "server/node/autopilot/autopilot.h"
 
 #include <stdlib.h>
 
@@ -11,7 +11,7 @@
 #include "policy/autopilot/room.h"
 #include "replication/meta/meta_room.h"
 #include "server/metrics/metrics.h"
-#include "server/node/control/meta_change.h"
+#include "server/node/meta_change.h"
 #include "server/node/core.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/placement/move_room.h"

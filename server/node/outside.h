@@ -1,6 +1,6 @@
 /* Polls other nodes for the map where meta's log does not arrive, and answers such polls. Runs on the event loop. */
-#ifndef DOMICILE_SERVER_NODE_CONTROL_OUTSIDE_H
-#define DOMICILE_SERVER_NODE_CONTROL_OUTSIDE_H
+#ifndef DOMICILE_SERVER_NODE_OUTSIDE_H
+#define DOMICILE_SERVER_NODE_OUTSIDE_H
 
 #include "wire/message.h"
 

@@ -1,7 +1,7 @@
 /* Node conditions: abnormal states that an operator should know about. The code that detects a state raises and clears
  * it here; the log, the node status and the metrics report it. Event loop only. */
-#ifndef DOMICILE_SERVER_NODE_HEALTH_CONDITIONS_H
-#define DOMICILE_SERVER_NODE_HEALTH_CONDITIONS_H
+#ifndef DOMICILE_SERVER_NODE_CONDITIONS_H
+#define DOMICILE_SERVER_NODE_CONDITIONS_H
 
 #include <stdbool.h>
 

@@ -1,6 +1,6 @@
 /* A node's settings for encryption at rest. The strings and arrays are borrowed, and outlive the node. */
-#ifndef DOMICILE_SERVER_NODE_ENCRYPTION_SETTINGS_H
-#define DOMICILE_SERVER_NODE_ENCRYPTION_SETTINGS_H
+#ifndef DOMICILE_STORAGE_ENCRYPTION_SETTINGS_H
+#define DOMICILE_STORAGE_ENCRYPTION_SETTINGS_H
 
 #include "storage/encryption/data_keys.h"
 

@@ -1,5 +1,5 @@
 /* Serves the cluster map and deltas of it; see map_feed.h. A new epoch and a delta each cost time linear in the map. */
-#include "server/node/control/map_feed.h"
+#include "server/node/map_feed.h"
 
 #include <assert.h>
 #include <stdlib.h>

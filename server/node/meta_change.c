@@ -1,7 +1,7 @@
 /* See meta_change.h. */
-#include "server/node/control/meta_change.h"
+#include "server/node/meta_change.h"
 
-#include "server/node/control/outside.h"
+#include "server/node/outside.h"
 #include "server/node/core.h"
 
 void meta_send_change(struct node *node, struct change *change)

@@ -1,5 +1,5 @@
 /* See map_gate.h. */
-#include "server/node/control/map_gate.h"
+#include "server/node/map_gate.h"
 
 #include <assert.h>
 #include <stdlib.h>

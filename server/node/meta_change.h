@@ -1,6 +1,6 @@
 /* Sends the node's own reports and requests to meta. Runs on the event loop. */
-#ifndef DOMICILE_SERVER_NODE_CONTROL_META_CHANGE_H
-#define DOMICILE_SERVER_NODE_CONTROL_META_CHANGE_H
+#ifndef DOMICILE_SERVER_NODE_META_CHANGE_H
+#define DOMICILE_SERVER_NODE_META_CHANGE_H
 
 #include "policy/map/change.h"
 
