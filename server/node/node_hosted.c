@@ -1,6 +1,6 @@
 /* server/node_hosted.c: the replicas of a node: a table by group, their options and callbacks, one made, one removed.
  */
-#include "server/node/gateway/export.h"
+#include "server/node/scan/export.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
 
@@ -19,7 +19,7 @@
 #include "server/node/subject/subject_jobs.h"
 #include "server/node/encryption/encryption.h"
 #include "server/node/encryption/locking.h"
-#include "server/node/gateway/fairness.h"
+#include "server/node/txn/fairness.h"
 #include "server/node/feed/feed.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/health/disk_loss.h"

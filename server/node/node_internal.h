@@ -1,5 +1,5 @@
 /* The node's core: its event loop (node.c), startup (node_open.c), replicas (node_hosted.c) and waiting requests
- * (node_pending.c). Features keep their state in services; see service.h. tests/checks/layers lists the few
+ * (node/pending.c). Features keep their state in services; see service.h. tests/checks/layers lists the few
  * that may also include this header. */
 #ifndef DOMICILE_SERVER_NODE_INTERNAL_H
 #define DOMICILE_SERVER_NODE_INTERNAL_H

@@ -16,7 +16,7 @@
 #include "server/node/outside.h"
 #include "server/node/encryption/encryption.h"
 #include "server/node/encryption/locking.h"
-#include "server/node/gateway/export.h"
+#include "server/node/scan/export.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/recovery/fence.h"

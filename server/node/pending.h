@@ -1,4 +1,4 @@
-/* The requests that wait for a Raft group. Implemented in node_pending.c; runs on the event loop. */
+/* The requests that wait for a Raft group. Implemented in node/pending.c; runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_PENDING_H
 #define DOMICILE_SERVER_NODE_PENDING_H
 

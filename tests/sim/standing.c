@@ -14,7 +14,7 @@
 
 #include "base/time_units.h"
 #include "policy/rules.h"
-#include "server/node/gateway/fairness.h"
+#include "server/node/txn/fairness.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/found.h"

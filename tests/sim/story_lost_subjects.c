@@ -4,7 +4,7 @@
 
 #include "base/time_units.h"
 #include "server/node/subject/subject_jobs.h"
-#include "server/node/gateway/subject_gateway.h"
+#include "server/node/subject/request.h"
 #include "tests/sim/found.h"
 #include "tests/sim/operator.h"
 #include "tests/sim/story.h"

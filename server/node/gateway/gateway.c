@@ -2,7 +2,7 @@
  * this order: its sizes, the feature level, the handler's own check, routing, residency and access control. Keys are
  * resolved again with this node's map, so nothing is stored under a rule that the client did not know. Any replica with
  * data takes a write: the leader proposes it, and another forwards it as its origin. Runs on the event loop. */
-#include "server/node/gateway/export.h"
+#include "server/node/scan/export.h"
 #include "server/node/node_internal.h"
 #include "server/node/recovery/check_verbs.h"
 
@@ -20,15 +20,15 @@
 #include "server/node/map_gate.h"
 #include "server/node/subject/subject_jobs.h"
 #include "server/node/encryption/locking.h"
-#include "server/node/gateway/alias_gateway.h"
-#include "server/node/gateway/alias_route.h"
-#include "server/node/gateway/fairness.h"
+#include "server/node/subject/alias_request.h"
+#include "server/node/subject/alias_route.h"
+#include "server/node/txn/fairness.h"
 #include "server/node/feed/feed.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/request.h"
-#include "server/node/gateway/restore_access.h"
-#include "server/node/gateway/subject_gateway.h"
-#include "server/node/gateway/subject_places.h"
+#include "server/node/restore/access.h"
+#include "server/node/subject/request.h"
+#include "server/node/subject/places.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/large/collector.h"
 #include "server/node/large/sharing.h"

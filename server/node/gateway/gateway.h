@@ -1,4 +1,4 @@
-/* Answers clients' requests for keys: writes in gateway.c, reads in gateway_read.c and watches in gateway_changes.c.
+/* Answers clients' requests for keys: writes in gateway.c, reads in gateway/read.c and watches in watch/watch.c.
  * Runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_GATEWAY_H
 #define DOMICILE_SERVER_NODE_GATEWAY_GATEWAY_H
@@ -34,7 +34,7 @@ void gateway_propose(struct node *node, struct hosted *hosted, uint64_t token, c
 /* True if the other replicas should serve the request, and the client has been told so. */
 bool gateway_redirect(struct node *node, uint64_t connection, const struct message *message);
 
-/* gateway_read.c */
+/* gateway/read.c */
 /* Checks the request against the current rules and map. True if it was refused, and has been answered. */
 bool gateway_refused(struct node *node, const struct hosted *hosted, struct pending *pending);
 /* Whether the replica has confirmed its age since keys last moved between shards. */
@@ -45,7 +45,7 @@ void gateway_reply_page(struct node *node, struct hosted *hosted, struct pending
 	struct scan_page *page, uint64_t index);
 void gateway_readable(struct node *node, struct hosted *hosted, uint64_t token, enum status status, uint64_t leader);
 
-/* gateway_changes.c */
+/* watch/watch.c */
 void gateway_changes(struct node *node, struct hosted *hosted, struct pending *pending); /* Takes over the slot. */
 void gateway_changes_look(struct node *node, struct hosted *hosted);	   /* Its log or the map has changed. */
 void gateway_changes_released(struct node *node, struct pending *pending); /* It waits no longer. */

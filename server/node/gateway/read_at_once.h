@@ -1,4 +1,4 @@
-/* The lease read that needs no waiting, implemented in gateway_read.c. */
+/* The lease read that needs no waiting, implemented in gateway/read.c. */
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_READ_AT_ONCE_H
 #define DOMICILE_SERVER_NODE_GATEWAY_READ_AT_ONCE_H
 

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_REQUEST_H
 #define DOMICILE_SERVER_NODE_GATEWAY_REQUEST_H
 
-#include "server/node/gateway/subject_route.h"
+#include "server/node/subject/route.h"
 #include "wire/message.h"
 
 struct hosted;

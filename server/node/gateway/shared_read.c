@@ -10,8 +10,8 @@
 #include "server/node/residency.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/read_at_once.h"
-#include "server/node/gateway/subject_gateway.h"
 #include "server/node/autopilot/autopilot.h"
+#include "server/node/subject/request.h"
 
 static bool is_plain_get(const struct peer_identity *who, const struct message *request)
 {

@@ -1,6 +1,6 @@
 /* Requests that wait for locks. A read waits before it looks at its rows. A write learns of the lock when its entry is
  * applied, which changes nothing; the replica that took it from the client keeps it and proposes it again. The
- * same list keeps the writes that wait for another client's turn on a hot key (server/node/gateway/fairness.h). */
+ * same list keeps the writes that wait for another client's turn on a hot key (server/node/txn/fairness.h). */
 #include <assert.h>
 #include <stdlib.h>
 

@@ -17,7 +17,7 @@
 #include "server/node/access/erase_rights.h"
 #include "server/node/access/gate.h"
 #include "server/node/access/request_rules.h"
-#include "server/node/gateway/fairness.h"
+#include "server/node/txn/fairness.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
 #include "tests/unit/server/direct_requests.h"

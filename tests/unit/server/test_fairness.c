@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "replication/group/hlc.h"
-#include "server/node/gateway/fairness.h"
+#include "server/node/txn/fairness.h"
 #include "tests/unit/server/txn_parts.h"
 
 enum { NEAR = 1, FAR, FARTHER, MS = 1000000, TIMEOUT_MS = 10000, LAG_MS = 70 };

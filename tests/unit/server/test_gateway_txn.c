@@ -11,7 +11,7 @@
 
 #include "replication/group/hlc.h"
 #include "server/daemon/own_client.h"
-#include "server/node/gateway/fairness.h"
+#include "server/node/txn/fairness.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/health/probes.h"
 #include "server/node/node_internal.h"

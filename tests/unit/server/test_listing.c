@@ -16,8 +16,8 @@
 #undef CONNECT_TIMEOUT_MS
 #undef EFFECT_NONE
 #include "server/daemon/own_client.h"
-#include "server/node/gateway/export.h"
-#include "server/node/gateway/export_page.h"
+#include "server/node/scan/export.h"
+#include "server/node/scan/export_page.h"
 #include "server/replica/txn/intents.h"
 #include "server/replica/group_driver_internal.h"
 #include "tests/unit/server/direct_requests.h"

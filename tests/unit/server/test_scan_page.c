@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "server/node/gateway/scan_page.h"
+#include "server/node/scan/page.h"
 
 enum { ROWS = 10, STORED_SIZE = 116, PAGE_ROW_SIZE = 101 }; /* One byte of key, and 16 of version and expiry time. */
 

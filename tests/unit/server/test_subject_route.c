@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "server/node/gateway/subject_route.h"
+#include "server/node/subject/route.h"
 #include "tests/unit/replication/meta_binding.h"
 #include "wire/subject.h"
 #include "wire/txn.h"

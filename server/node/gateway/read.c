@@ -1,6 +1,6 @@
-/* server/gateway_read.c: reads at this node, from the request to the value. A strong read is served by the replica's
- * own lease when it holds one (docs/leases.md), else after a round of ReadIndex; reads that may be old are served at
- * once while it is known how old the state is at most, and say so.
+/* server/node/gateway/read.c: reads at this node, from the request to the value. A strong read is served by the
+ * replica's own lease when it holds one (docs/leases.md), else after a round of ReadIndex; reads that may be old are
+ * served at once while it is known how old the state is at most, and say so.
  *
  *     strong: value in memory, lease there, no write under way --> answer at once; as a rule
  *             lease ---------------> serve --> lease still there? --> answer
@@ -22,14 +22,14 @@
 #include "server/node/access_log/access_log.h"
 #include "server/node/residency.h"
 #include "server/node/feed/feed.h"
-#include "server/node/gateway/alias_gateway.h"
-#include "server/node/gateway/export.h"
+#include "server/node/subject/alias_request.h"
+#include "server/node/scan/export.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/read_at_once.h"
 #include "server/node/gateway/request.h"
-#include "server/node/gateway/restore_access.h"
-#include "server/node/gateway/scan_page.h"
-#include "server/node/gateway/subject_gateway.h"
+#include "server/node/restore/access.h"
+#include "server/node/scan/page.h"
+#include "server/node/subject/request.h"
 #include "server/node/large/sharing.h"
 #include "server/node/node_job.h"
 #include "server/node/autopilot/autopilot.h"

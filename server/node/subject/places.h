@@ -1,7 +1,7 @@
 /* The residency checks that requests under a subject binding need besides read_from and write_from. See rules SO1 and
  * SO3 in docs/internals/subjects.md. Runs on the event loop. */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_PLACES_H
-#define DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_PLACES_H
+#ifndef DOMICILE_SERVER_NODE_SUBJECT_PLACES_H
+#define DOMICILE_SERVER_NODE_SUBJECT_PLACES_H
 
 #include "server/node/core.h"
 

@@ -1,10 +1,10 @@
 /* Copies one page of a scan out of an engine. Touches no node state, so it runs on the event loop or on a pool thread.
  */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_SCAN_PAGE_H
-#define DOMICILE_SERVER_NODE_GATEWAY_SCAN_PAGE_H
+#ifndef DOMICILE_SERVER_NODE_SCAN_PAGE_H
+#define DOMICILE_SERVER_NODE_SCAN_PAGE_H
 
 #include "policy/map/map.h"
-#include "server/node/gateway/subject_scan.h"
+#include "server/node/scan/subject_filter.h"
 #include "storage/engine/engine.h"
 #include "wire/message.h"
 

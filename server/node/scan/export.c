@@ -1,5 +1,5 @@
-/* See server/node/gateway/export.h. */
-#include "server/node/gateway/export.h"
+/* See server/node/scan/export.h. */
+#include "server/node/scan/export.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 
 #include "base/time_units.h"
 #include "server/node/access/gate.h"
-#include "server/node/gateway/export_page.h"
+#include "server/node/scan/export_page.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/node_job.h"
 #include "server/node/reply.h"

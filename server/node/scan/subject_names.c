@@ -1,8 +1,8 @@
-/* See server/node/gateway/subject_names.h.
+/* See server/node/scan/subject_names.h.
  *
  * Names are not in the order of their keys: "c/4-a/k" precedes "c/4/k", and a tag may stand anywhere in a key. So the
  * page keeps the least names seen so far, and the walk goes on while a later key could have a lesser one. */
-#include "server/node/gateway/subject_names.h"
+#include "server/node/scan/subject_names.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* Checks a request for keys under a subject binding against the map, and says what kind of row it addresses. Pure. */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_ROUTE_H
-#define DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_ROUTE_H
+#ifndef DOMICILE_SERVER_NODE_SUBJECT_ROUTE_H
+#define DOMICILE_SERVER_NODE_SUBJECT_ROUTE_H
 
 #include "policy/map/subject.h"
 #include "wire/message.h"

@@ -1,5 +1,5 @@
-/* See server/node/gateway/subject_scan.h. */
-#include "server/node/gateway/subject_scan.h"
+/* See server/node/scan/subject_filter.h. */
+#include "server/node/scan/subject_filter.h"
 
 #include "policy/map/subject.h"
 

@@ -1,7 +1,7 @@
 /* Serves subject exports. An export's snapshot is an engine iterator that the replica keeps between pages. Every page
  * passes the checks of a strong scan first. Runs on the event loop. See docs/internals/listing.md. */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_EXPORT_H
-#define DOMICILE_SERVER_NODE_GATEWAY_EXPORT_H
+#ifndef DOMICILE_SERVER_NODE_SCAN_EXPORT_H
+#define DOMICILE_SERVER_NODE_SCAN_EXPORT_H
 
 #include "policy/map/subject.h"
 #include "server/node/core.h"

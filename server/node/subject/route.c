@@ -1,7 +1,7 @@
-/* See server/node/gateway/subject_route.h. */
-#include "server/node/gateway/subject_route.h"
+/* See server/node/subject/route.h. */
+#include "server/node/subject/route.h"
 
-#include "server/node/gateway/alias_route.h"
+#include "server/node/subject/alias_route.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
 

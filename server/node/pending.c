@@ -1,4 +1,4 @@
-/* server/node_pending.c: the requests that wait for a group, in a slot table. A token names a slot and its generation,
+/* server/node/pending.c: the requests that wait for a group, in a slot table. A token names a slot and its generation,
  * so that an answer to a request that is gone finds nobody. */
 #include "server/node/node_internal.h"
 

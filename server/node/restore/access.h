@@ -1,7 +1,7 @@
 /* What a node may do for a restore, whatever read_from, write_from and transit say: rule W3 in
  * docs/internals/restore.md. Runs on the event loop. */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_RESTORE_ACCESS_H
-#define DOMICILE_SERVER_NODE_GATEWAY_RESTORE_ACCESS_H
+#ifndef DOMICILE_SERVER_NODE_RESTORE_ACCESS_H
+#define DOMICILE_SERVER_NODE_RESTORE_ACCESS_H
 
 #include "server/node/core.h"
 

@@ -1,16 +1,16 @@
 /* Requests for subjects at the gateway: each is checked against the subject's marker. Runs on the event loop; cold
  * markers are loaded by the block pool. See docs/internals/subjects.md. */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_GATEWAY_H
-#define DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_GATEWAY_H
+#ifndef DOMICILE_SERVER_NODE_SUBJECT_REQUEST_H
+#define DOMICILE_SERVER_NODE_SUBJECT_REQUEST_H
 
-#include "server/node/gateway/subject_route.h"
+#include "server/node/subject/route.h"
 #include "server/replica/subject/markers.h"
 
 struct node;
 struct hosted;
 struct pending;
 
-/* subject_marker.c */
+/* subject/request_marker.c */
 bool marker_is_open(const struct marker_row *row, const struct request_subject *expected);
 /* The marker can never again be what the request expects, so even a replica that lags may refuse. */
 bool marker_is_past(const struct marker_row *row, const struct request_subject *expected);
@@ -24,7 +24,7 @@ typedef void marker_loaded_fn(struct node *node, struct hosted *hosted, uint64_t
 /* Brings a marker or entry into memory, then calls `loaded`. False: it cannot be loaded now. */
 bool marker_load(struct node *node, struct hosted *hosted, struct bytes key, marker_loaded_fn *loaded, uint64_t token);
 
-/* subject_write.c */
+/* subject/request_write.c */
 /* Guards and proposes the command of a request that is not ROUTE_PLAIN. */
 void subject_write(struct node *node, struct hosted *hosted, uint64_t token, const struct message_request *ask,
 	const struct subject_route *route, const struct command *command);
@@ -49,7 +49,7 @@ bool subject_read_refused(struct node *node, const struct hosted *hosted, struct
 bool subject_rows_under(const struct node *node, struct hosted *hosted, struct bytes prefix);
 struct bytes subject_read_marker_key(const struct pending *pending, uint8_t out[SUBJECT_ROW_KEY_MAX]);
 
-/* subject_watch.c */
+/* watch/subjects.c */
 enum watch_verdict {
 	WATCH_REPORT,
 	WATCH_SKIP,

@@ -1,9 +1,9 @@
 /* Reads one page of a subject's export from an iterator that outlives the page. Each page seeks first, so a request may
  * be repeated. Touches no node state, and runs on a pool thread. */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_EXPORT_PAGE_H
-#define DOMICILE_SERVER_NODE_GATEWAY_EXPORT_PAGE_H
+#ifndef DOMICILE_SERVER_NODE_SCAN_EXPORT_PAGE_H
+#define DOMICILE_SERVER_NODE_SCAN_EXPORT_PAGE_H
 
-#include "server/node/gateway/scan_page.h"
+#include "server/node/scan/page.h"
 
 /* Recognizes a subject's keys without the map. */
 struct exported_subject {

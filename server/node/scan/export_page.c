@@ -1,5 +1,5 @@
-/* See server/node/gateway/export_page.h. */
-#include "server/node/gateway/export_page.h"
+/* See server/node/scan/export_page.h. */
+#include "server/node/scan/export_page.h"
 
 #include <assert.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Requests for aliases at the gateway. Runs on the event loop. See docs/internals/aliases.md. */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_ALIAS_GATEWAY_H
-#define DOMICILE_SERVER_NODE_GATEWAY_ALIAS_GATEWAY_H
+#ifndef DOMICILE_SERVER_NODE_SUBJECT_ALIAS_REQUEST_H
+#define DOMICILE_SERVER_NODE_SUBJECT_ALIAS_REQUEST_H
 
 #include "server/node/gateway/request.h"
 

@@ -4,7 +4,7 @@
 
 #include "replication/subject/progress.h"
 #include "server/node/core.h"
-#include "server/node/gateway/subject_gateway.h"
+#include "server/node/subject/request.h"
 #include "server/node/node_job.h"
 #include "server/node/reply.h"
 #include "server/replica/recovery/rebuild.h"

@@ -3,7 +3,7 @@
 #include "base/buffer.h"
 #include "server/node/core.h"
 #include "server/node/gateway/gateway.h"
-#include "server/node/gateway/subject_gateway.h"
+#include "server/node/subject/request.h"
 #include "server/node/reply.h"
 
 static void look_again(struct node *node, struct hosted *hosted, uint64_t token)

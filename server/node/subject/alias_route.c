@@ -1,5 +1,5 @@
 /* See alias_route.h. */
-#include "server/node/gateway/alias_route.h"
+#include "server/node/subject/alias_route.h"
 
 #include "wire/alias.h"
 #include "wire/command_txn.h"

@@ -1,9 +1,9 @@
-/* See restore_access.h. A node that may store the policy may do anything. Other nodes never get a value or a name. */
-#include "server/node/gateway/restore_access.h"
+/* See restore/access.h. A node that may store the policy may do anything. Other nodes never get a value or a name. */
+#include "server/node/restore/access.h"
 
 #include "server/node/restore/rosters.h"
 #include "server/node/residency.h"
-#include "server/node/gateway/subject_route.h"
+#include "server/node/subject/route.h"
 
 /* Whether the reply says no more than that to a conditional write: a version, or the rows that locate a subject. */
 static bool reveals_no_data(const struct message_request *ask, const struct subject_route *route)

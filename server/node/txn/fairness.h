@@ -5,8 +5,8 @@
  * docs/internals/turns.md.
  *
  * No clock or allocation. A zeroed struct is empty. */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_FAIRNESS_H
-#define DOMICILE_SERVER_NODE_GATEWAY_FAIRNESS_H
+#ifndef DOMICILE_SERVER_NODE_TXN_FAIRNESS_H
+#define DOMICILE_SERVER_NODE_TXN_FAIRNESS_H
 
 #include "wire/command.h"
 

@@ -1,6 +1,6 @@
 /* Decides which rows a scan across subjects returns. Touches no node state, so it may run on a pool thread. */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_SCAN_H
-#define DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_SCAN_H
+#ifndef DOMICILE_SERVER_NODE_SCAN_SUBJECT_FILTER_H
+#define DOMICILE_SERVER_NODE_SCAN_SUBJECT_FILTER_H
 
 #include "server/replica/subject/markers.h"
 

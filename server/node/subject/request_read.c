@@ -5,7 +5,7 @@
 #include "base/buffer.h"
 #include "server/node/core.h"
 #include "server/node/gateway/gateway.h"
-#include "server/node/gateway/subject_gateway.h"
+#include "server/node/subject/request.h"
 #include "server/node/reply.h"
 
 void subject_read_begin(struct pending *pending, const struct message_request *ask, const struct subject_route *route)

@@ -1,5 +1,5 @@
 /* A page ends at the query's limit or at SCAN_BYTES_MAX, but always has room for one row. */
-#include "server/node/gateway/scan_page.h"
+#include "server/node/scan/page.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 #include "base/large_key.h"
 #include "policy/access/key_filter.h"
 #include "policy/map/subject.h"
-#include "server/node/gateway/subject_names.h"
+#include "server/node/scan/subject_names.h"
 #include "server/replica/group_driver.h"
 #include "wire/alias.h"
 

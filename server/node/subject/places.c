@@ -1,8 +1,8 @@
-/* See subject_places.h. */
-#include "server/node/gateway/subject_places.h"
+/* See subject/places.h. */
+#include "server/node/subject/places.h"
 
 #include "server/node/residency.h"
-#include "server/node/gateway/subject_route.h"
+#include "server/node/subject/route.h"
 
 bool subject_job_is_allowed(struct node *node, const struct policy *home, const struct peer_identity *who,
 	const struct message_request *ask, char *why, size_t why_size)

@@ -1,5 +1,5 @@
-/* See server/node/gateway/fairness.h. */
-#include "server/node/gateway/fairness.h"
+/* See server/node/txn/fairness.h. */
+#include "server/node/txn/fairness.h"
 
 #include "base/hash.h"
 #include "base/time_units.h"

@@ -1,6 +1,6 @@
 /* Translates between the form of an index row that clients know and the stored one, so that no token and no unmasked
  * name reaches a log or disk (AL4). Everything else is an ordinary read, scan or transaction. */
-#include "server/node/gateway/alias_gateway.h"
+#include "server/node/subject/alias_request.h"
 
 #include "policy/subject/alias.h"
 #include "server/node/residency.h"

@@ -1,6 +1,6 @@
 /* Checks requests for the rows of aliases against the map. Pure. See docs/internals/aliases.md. */
-#ifndef DOMICILE_SERVER_NODE_GATEWAY_ALIAS_ROUTE_H
-#define DOMICILE_SERVER_NODE_GATEWAY_ALIAS_ROUTE_H
+#ifndef DOMICILE_SERVER_NODE_SUBJECT_ALIAS_ROUTE_H
+#define DOMICILE_SERVER_NODE_SUBJECT_ALIAS_ROUTE_H
 
 #include "policy/subject/alias.h"
 #include "wire/message.h"

@@ -1,4 +1,4 @@
-/* server/gateway_changes.c: who follows the keys of a shard. A client asks any replica for the changes behind an index
+/* server/node/watch/watch.c: who follows the keys of a shard. A client asks any replica for the changes behind an index
  * of the log. While there are none the question waits here, for CHANGES_WAIT_MS at most; so a client that is slow, or
  * gone, costs one slot and no memory for what it has not fetched.
  *
@@ -17,7 +17,7 @@
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/gateway/gateway.h"
-#include "server/node/gateway/subject_gateway.h"
+#include "server/node/subject/request.h"
 #include "server/node/placement/sweep_plan.h"
 #include "server/node/reply.h"
 

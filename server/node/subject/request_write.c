@@ -10,7 +10,7 @@
 #include "server/node/restore/fence.h"
 #include "server/node/core.h"
 #include "server/node/gateway/gateway.h"
-#include "server/node/gateway/subject_gateway.h"
+#include "server/node/subject/request.h"
 #include "server/node/reply.h"
 #include "server/replica/duplicates.h"
 #include "wire/txn.h"
