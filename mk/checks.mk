@@ -17,7 +17,7 @@ help:
 	  'make check           fast checks: format, layers, build, purity, asserts, unit' \
 	  'make unit            unit tests; FILTER=unit/base selects programs, UNIT_TEST=name selects tests' \
 	  'make sim             simulator; SEED=n replays one run, RUNS=n runs n seeds, JOBS=n in parallel; SCENARIO=name' \
-	  'make mutants         check that the tests detect reintroduced bugs; FILTER=name' \
+	  'make mutants         check that the tests detect violations of the safety rules; FILTER=name' \
 	  'make scale           simulate map size, traffic and recovery at NODES=200 SHARDS=50000' \
 	  'make soak            fail if memory, descriptors, disk, map or CPU grow with age; MINUTES=100' \
 	  'make idle            measure the cost of 10,000 idle Raft groups' \

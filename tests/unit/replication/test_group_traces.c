@@ -1,5 +1,5 @@
 /* The traces that broken variants of the protocol fall over, one each: what a published or a modelled bug needs to show
- * itself, played by hand. mutants/ brings the bugs back and names the test that must fail. */
+ * itself, played by hand. tests/mutants/ brings back those that break a safety rule. */
 #include "tests/unit/replication/cluster.h"
 
 enum { TEN = 10 };
