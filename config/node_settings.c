@@ -9,21 +9,17 @@
 
 enum { NAME_SIZE = 128 };
 
-static uint32_t key_names(const char *names[NODE_SETTINGS_MAX])
+static uint32_t key_names(const char *names[SETTINGS_MAX])
 {
-	uint32_t count;
-	const struct server_config_key *keys = server_config_keys(&count);
-
-	assert(count <= NODE_SETTINGS_MAX);
-	for (uint32_t i = 0; i < count; i++)
-		names[i] = keys[i].name;
-	return count;
+	for (size_t i = 0; i < setting_count; i++)
+		names[i] = setting_table[i].name;
+	return (uint32_t)setting_count;
 }
 
 /* Finds the first key that consists of `name` followed by `next`: '\0' for a key, '.' for a section. -1 if none. */
 static int find_key(const char *name, char next)
 {
-	const char *names[NODE_SETTINGS_MAX];
+	const char *names[SETTINGS_MAX];
 	const uint32_t count = key_names(names);
 	const size_t size = strlen(name);
 
@@ -57,7 +53,7 @@ static bool read_setting(
 	const int key = find_key(name, '\0');
 
 	if (key < 0) {
-		const char *names[NODE_SETTINGS_MAX];
+		const char *names[SETTINGS_MAX];
 		struct yaml_node dotted = *entry->key;
 
 		dotted.text = name;
@@ -105,7 +101,7 @@ bool node_settings_merge(struct schema_reader *reader, struct node_settings *set
 	/* An empty encryption.key is kept, for validation to refuse: dropping it would turn encryption off. */
 	const int encryption = find_key("encryption.key", '\0');
 
-	for (int i = 0; i < NODE_SETTINGS_MAX; i++) {
+	for (int i = 0; i < SETTINGS_MAX; i++) {
 		if (layer.values[i] != NULL && (i == encryption || !schema_is_null(layer.values[i])))
 			settings->values[i] = layer.values[i];
 	}
@@ -128,9 +124,9 @@ static void close_text(FILE *out)
 }
 
 /* Returns "--KEY=VALUE", which the caller frees, or NULL after an error. */
-static char *as_flag(struct schema_reader *reader, const struct server_config_key *key, const struct yaml_node *value)
+static char *as_flag(struct schema_reader *reader, const struct setting *key, const struct yaml_node *value)
 {
-	const bool structured = strcmp(key->type, "list") == 0 || strcmp(key->type, "map") == 0;
+	const bool structured = setting_is_structured(key);
 	char *flag = NULL;
 	size_t size;
 
@@ -149,15 +145,14 @@ static char *as_flag(struct schema_reader *reader, const struct server_config_ke
 bool node_settings_validate(struct schema_reader *reader, const struct node_settings *settings,
 	const struct yaml_node *node, struct server_config *config)
 {
-	uint32_t key_count, count = 0;
-	const struct server_config_key *keys = server_config_keys(&key_count);
-	char *flags[NODE_SETTINGS_MAX + 1] = { NULL };
+	uint32_t count = 0;
+	char *flags[SETTINGS_MAX + 1] = { NULL };
 	bool ok = true;
 
-	for (uint32_t i = 0; i < key_count && ok; i++) {
+	for (uint32_t i = 0; i < setting_count && ok; i++) {
 		if (settings->values[i] == NULL)
 			continue;
-		flags[count] = as_flag(reader, &keys[i], settings->values[i]);
+		flags[count] = as_flag(reader, &setting_table[i], settings->values[i]);
 		ok = flags[count++] != NULL;
 	}
 	const uint32_t first_error = reader->errors->count;
@@ -180,9 +175,9 @@ bool node_settings_validate(struct schema_reader *reader, const struct node_sett
 
 char *node_settings_render(const struct node_settings *settings)
 {
-	const char *names[NODE_SETTINGS_MAX];
+	const char *names[SETTINGS_MAX];
 	const uint32_t count = key_names(names);
-	bool written[NODE_SETTINGS_MAX] = { false };
+	bool written[SETTINGS_MAX] = { false };
 	char *text = NULL;
 	size_t size;
 	FILE *out = open_text(&text, &size);

@@ -2,14 +2,11 @@
 #ifndef DOMICILE_CONFIG_NODE_SETTINGS_H
 #define DOMICILE_CONFIG_NODE_SETTINGS_H
 
-#include "config/schema.h"
-#include "config/server.h"
-
-enum { NODE_SETTINGS_MAX = 80 };
+#include "config/setting.h"
 
 struct node_settings {
-	/* Borrowed values, indexed like server_config_keys(). NULL leaves the server's default. */
-	const struct yaml_node *values[NODE_SETTINGS_MAX];
+	/* Borrowed values, indexed like setting_table. NULL leaves the server's default. */
+	const struct yaml_node *values[SETTINGS_MAX];
 };
 
 /* `name` must be a key of domiciled.yaml, dotted if nested. */

@@ -2,7 +2,7 @@
  *
  * Every key has one name, dotted where it is nested (`log.level`); the flag is `--log.level`, the variable
  * DOMICILED_LOG_LEVEL. A flag wins over the environment, that over the file, that over the default. Lists and maps are
- * written in YAML there too: --join '[a:7470, b:7470]'. docs/configuration.md lists the keys. */
+ * written in YAML there too: --join '[a:7470, b:7470]'. config/setting.h has the table of keys. */
 #ifndef DOMICILE_CONFIG_SERVER_H
 #define DOMICILE_CONFIG_SERVER_H
 
@@ -12,6 +12,7 @@
 #include "policy/autopilot/settings.h"
 #include "policy/map/map.h"
 #include "policy/backup/s3_source.h"
+#include "policy/service_settings.h"
 
 enum { CONFIG_PATH_MAX = 1024, CONFIG_JOIN_MAX = 16, CONFIG_DATABASES_MAX = 64, CONFIG_PREFIX_MAX = 64 };
 enum { CONFIG_HOST_NODES_MAX = 64 };
@@ -75,27 +76,14 @@ struct server_config {
 	uint64_t cache_size, memory_size; /* bytes */
 	uint64_t journal_segment_size;
 	uint64_t lease_us, heartbeat_us;
-	uint64_t move_rate; /* Bytes per second. */
-	uint64_t min_rules_sequence;
+	struct service_settings services;
 	struct controller_settings autopilot;
 	struct s3_source s3;
 	struct encryption_config encryption;
-	uint64_t slow_us; /* 0: off */
-	uint32_t slow_factor;
 	char trace_collector[CONFIG_PATH_MAX]; /* "": off */
 	char trace_ca[CONFIG_PATH_MAX];	       /* A PEM file; "": the system's CAs. */
 	char trace_headers[CONFIG_PATH_MAX];   /* A file of HTTP headers; "": none. */
-	uint32_t trace_every;		       /* 0: none */
 };
-
-struct server_config_key {
-	const char *name;
-	const char *type;	   /* for people: "size", "host:port" */
-	const char *default_value; /* as it would be written; NULL: it must be given */
-	const char *what;	   /* one line */
-};
-/* Every key, in the order of the documentation: for --help. */
-const struct server_config_key *server_config_keys(uint32_t *count);
 
 /* A loopback address: nobody else reaches it. */
 bool config_listens_here_only(const char *listen);

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "config/setting.h"
 #include "config/users_file.h"
 #include "server/daemon/certificates.h"
 #include "server/daemon/encryption/key_services.h"
@@ -34,20 +35,11 @@ static bool reject(const char *key, const char *value, const char *reason, const
 /* A file that uses the packaged directories may be checked on a machine where the package is not installed. */
 static bool is_absent_default(const char *key, const char *path)
 {
-	uint32_t count;
-	const struct server_config_key *keys = server_config_keys(&count);
-
-	for (uint32_t i = 0; i < count; i++) {
-		if (strcmp(keys[i].name, key) != 0 || strcmp(keys[i].default_value, path) != 0)
-			continue;
-		if (access(path, F_OK) == 0 || errno != ENOENT)
-			return false;
-		fprintf(stderr,
-			"domiciled: warning: %s: the default directory %s does not exist here and was not checked\n",
-			key, path);
-		return true;
-	}
-	return false;
+	if (strcmp(setting_find(key)->default_value, path) != 0 || access(path, F_OK) == 0 || errno != ENOENT)
+		return false;
+	fprintf(stderr, "domiciled: warning: %s: the default directory %s does not exist here and was not checked\n",
+		key, path);
+	return true;
 }
 
 static bool check_port_certificate(const struct server *server, const char *key, const char *setting)

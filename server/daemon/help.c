@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/man.h"
-#include "config/server.h"
+#include "config/setting.h"
 
 enum { TERM_SIZE = 128 };
 
@@ -29,10 +29,10 @@ static const struct {
 };
 enum { OWN_FLAGS = sizeof(own_flags) / sizeof(own_flags[0]) };
 
-static void key_describe(const struct server_config_key *key, char *out, size_t size)
+static void key_describe(const struct setting *key, char *out, size_t size)
 {
 	const char *value = key->default_value;
-	snprintf(out, size, "%s%s%s", key->what,
+	snprintf(out, size, "%s%s%s", key->help,
 		!value	   ? "; required"
 		: value[0] ? "; default "
 			   : "",
@@ -42,15 +42,13 @@ static void key_describe(const struct server_config_key *key, char *out, size_t 
 void help_print(void)
 {
 	char text[TERM_SIZE * 2];
-	uint32_t count;
-	const struct server_config_key *keys = server_config_keys(&count);
 	printf("domiciled %s: %s\n\nusage: %s\n       %s\n\n", DOMICILE_VERSION, about, usage, usage_check);
 	for (uint32_t i = 0; i < OWN_FLAGS; i++)
 		printf("  %-22s %s\n", own_flags[i].flag, own_flags[i].what);
 	printf("\nkeys:\n");
-	for (uint32_t i = 0; i < count; i++) {
-		key_describe(&keys[i], text, sizeof(text));
-		printf("  --%-20s %-10s %s\n", keys[i].name, keys[i].type, text);
+	for (size_t i = 0; i < setting_count; i++) {
+		key_describe(&setting_table[i], text, sizeof(text));
+		printf("  --%-20s %-10s %s\n", setting_table[i].name, setting_table[i].type, text);
 	}
 	printf("\nexit codes: %s\n", exit_codes);
 }
@@ -59,11 +57,9 @@ void help_print(void)
 static void list_keys(const char *dashes)
 {
 	char term[TERM_SIZE], text[TERM_SIZE * 2];
-	uint32_t count;
-	const struct server_config_key *keys = server_config_keys(&count);
-	for (uint32_t i = 0; i < count; i++) {
-		snprintf(term, sizeof(term), "%s%s %s", dashes, keys[i].name, keys[i].type);
-		key_describe(&keys[i], text, sizeof(text));
+	for (size_t i = 0; i < setting_count; i++) {
+		snprintf(term, sizeof(term), "%s%s %s", dashes, setting_table[i].name, setting_table[i].type);
+		key_describe(&setting_table[i], text, sizeof(text));
 		man_item(stdout, term, text);
 	}
 }

@@ -68,7 +68,7 @@ static bool verify(struct node *node, const struct cluster_map *map)
 		.arg = node,
 		.trusts_ca = trusts_ca,
 		.refuses_signer = refuses_signer,
-		.sequence_min = node->options.min_rules_sequence };
+		.sequence_min = node->options.settings.min_rules_sequence };
 	struct rules_verdict verdict;
 	if (rules_verify(node->map_gate->verified, map, &verifier, &verdict))
 		return true;
@@ -142,7 +142,7 @@ static enum status map_gate_open(struct node *node, const char **why)
 	/* A join of another cluster that was cut short may have left it. */
 	if (memcmp(gate->verified->cluster, node->identity.cluster, sizeof(node->identity.cluster)) != 0)
 		forget(gate);
-	gate->active = gate->verified->epoch != 0 || node->options.min_rules_sequence != 0;
+	gate->active = gate->verified->epoch != 0 || node->options.settings.min_rules_sequence != 0;
 	if (status == STATUS_OK || status == STATUS_NOT_FOUND)
 		return STATUS_OK;
 	/* Starting without it would let a peer roll this node's rules back. */

@@ -17,8 +17,9 @@
 #include "base/status.h"
 #include "policy/autopilot/settings.h"
 #include "policy/map/map.h"
-#include "storage/encryption/settings.h"
+#include "policy/service_settings.h"
 #include "server/node/conditions.h"
+#include "storage/encryption/settings.h"
 #include "server/replica/node_time.h"
 #include "wire/message.h"
 
@@ -103,14 +104,10 @@ struct node_options {
 	uint64_t cache_size, journal_segment_size, memory_size; /* bytes */
 	uint64_t support_us, heartbeat_us;
 	uint32_t drift_ppm;
-	uint64_t move_rate;	     /* Bytes per second that this node may send to move keys; 0: the default. */
-	uint64_t min_rules_sequence; /* If not 0, only maps with signed rules of at least this sequence are used. */
+	struct service_settings settings;
 	struct controller_settings autopilot;
 	struct encryption_settings encryption;
-	uint64_t slow_us;     /* what takes longer may be slow; 0: nothing is (server/slow.h) */
-	uint32_t slow_factor; /* if it also takes so many times what was to be expected */
-	bool traces;	      /* spans are taken (server/trace.h) */
-	uint32_t trace_every; /* of requests without a trace one in so many gets one; 0: none */
+	bool traces; /* spans are taken (server/trace.h) */
 	uint64_t now_ns, wall_us;
 	bool join;	       /* configured with nodes to join: never waits for init */
 	bool meta_voters_only; /* meta has no other members, as if the cluster were large; the same at all nodes */

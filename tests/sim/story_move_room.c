@@ -98,7 +98,7 @@ static bool begin(struct world *world)
 	memset(&play, 0, sizeof(play));
 	play.subject = (struct rig_subject){ SUBJECT_BY_SEGMENT, 1, KEYS, .home = SOURCE, .id = 1 };
 	for (unsigned i = 0; i < world->node_count; i++)
-		world->nodes[i].node->options.move_rate = MOVE_RATE;
+		world->nodes[i].node->options.settings.move_rate = MOVE_RATE;
 	if (!map_feature(world_newest_map(world), FEATURE_MOVE_ROOM)) {
 		world->stats.faults++;
 		story_wait_ms(world, 30000);

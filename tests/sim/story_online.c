@@ -255,7 +255,7 @@ static void write_during_move(struct run *run, enum fault fault)
 		}
 		for (unsigned i = 0; i < world->node_count; i++)
 			if (world->nodes[i].node != NULL)
-				world->nodes[i].node->options.move_rate = MOVE_RATE;
+				world->nodes[i].node->options.settings.move_rate = MOVE_RATE;
 		if (ms % 20 == 0)
 			write_key(run, (unsigned)prng_below(&world->faults, KEYS), prng_below(&world->faults, 3) == 0);
 		if (handover)

@@ -265,7 +265,7 @@ void cluster_init_requested(struct node *node, const struct verb_call *call)
 	void *memory;
 	enum status status;
 
-	if (!member && node->options.min_rules_sequence != 0) {
+	if (!member && node->options.settings.min_rules_sequence != 0) {
 		verb_reply(node, call, STATUS_CONFLICT,
 			"a new cluster has no signed rules yet; remove min_rules_sequence from this node's "
 			"configuration");

@@ -696,7 +696,8 @@ bool read_at_once(
 	out->read_ns = node->io.now(node->io.arg);
 	if ((out->status == STATUS_OK || out->status == STATUS_NOT_FOUND) &&
 		driver_may_read(hosted->driver, out->read_ns) &&
-		(node->options.slow_us == 0 || out->read_ns <= asked_ns + node->options.slow_us * 1000))
+		(node->options.settings.slow_us == 0 ||
+			out->read_ns <= asked_ns + node->options.settings.slow_us * 1000))
 		return true;
 	if (out->row != NULL)
 		buffer_unref(out->row);

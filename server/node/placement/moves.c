@@ -133,7 +133,7 @@ bool moves_may_scan(struct node *node)
 
 uint64_t moves_rate(const struct node *node)
 {
-	return node_options(node)->move_rate != 0 ? node_options(node)->move_rate : MOVE_RATE_DEFAULT;
+	return node_options(node)->settings.move_rate != 0 ? node_options(node)->settings.move_rate : MOVE_RATE_DEFAULT;
 }
 
 void moves_charge(struct node *node, size_t bytes)

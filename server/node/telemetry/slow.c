@@ -124,7 +124,7 @@ void slow_judge(struct node *node, struct hosted *hosted, const struct pending *
 	const bool write = pending->kind == PENDING_WRITE;
 	const bool strong = write || pending->level == READ_STRONG || pending->by != READ_BY_AGE;
 	const bool traced = span_wanted(node, pending);
-	bool long_one = node_options(node)->slow_us != 0 && took_us > node_options(node)->slow_us;
+	bool long_one = node_options(node)->settings.slow_us != 0 && took_us > node_options(node)->settings.slow_us;
 	struct slow_operation slow = { .expected_us = LATENCY_UNKNOWN, .floor_us = LATENCY_UNKNOWN };
 	struct phases phases = pending->phases;
 
@@ -137,7 +137,7 @@ void slow_judge(struct node *node, struct hosted *hosted, const struct pending *
 		slow.expected_us = write ? estimate->write_us : strong ? estimate->read_us : estimate->read_floor_us;
 	}
 	if (slow.expected_us != LATENCY_UNKNOWN &&
-		took_us <= (uint64_t)node_options(node)->slow_factor * slow.expected_us)
+		took_us <= (uint64_t)node_options(node)->settings.slow_factor * slow.expected_us)
 		long_one = false; /* it was that far */
 	if (!long_one && !traced)
 		return;

@@ -18,7 +18,7 @@ static uint64_t random_id(const struct node *node)
 
 bool span_wanted(struct node *node, const struct pending *pending)
 {
-	const uint32_t every = node_options(node)->trace_every;
+	const uint32_t every = node_options(node)->settings.trace_every;
 
 	if (!node_options(node)->traces)
 		return false;

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "config/server.h"
+#include "config/setting.h"
 
 static struct server_config config;
 static struct config_errors errors;
@@ -76,7 +77,7 @@ static void test_defaults(void **state)
 	assert_int_equal(config.lease_us, 1000000);
 	assert_int_equal(config.heartbeat_us, 100000);
 	assert_string_equal(config.trace_collector, "");
-	assert_int_equal(config.trace_every, 0);
+	assert_int_equal(config.services.trace_every, 0);
 }
 
 static const char everything[] = "# all of it\n"
@@ -114,7 +115,7 @@ static void check_everything(void)
 	assert_string_equal(config.http_token, "t/http");
 	assert_string_equal(config.http_tls, "t/pem");
 	assert_string_equal(config.trace_collector, "http://localhost:4318");
-	assert_int_equal(config.trace_every, 1000);
+	assert_int_equal(config.services.trace_every, 1000);
 	assert_string_equal(config.redis_listen, "0.0.0.0:0");
 	assert_int_equal(config.redis_database_count, 2);
 	assert_int_equal(config.redis_databases[1].number, 7);
@@ -227,12 +228,12 @@ static void test_own_address_in_join(void **state)
 static void test_every_key_has_flag_and_variable(void **state)
 {
 	(void)state;
-	uint32_t count;
-	const struct server_config_key *keys = server_config_keys(&count);
+	const struct setting *keys = setting_table;
+	const size_t count = setting_count;
 	assert_int_equal(count, 62);
 	for (uint32_t i = 0; i < count; i++) {
 		char flag[128], variable[128] = "DOMICILED_";
-		assert_true(keys[i].what[0] != 0);
+		assert_true(keys[i].help[0] != 0);
 		snprintf(flag, sizeof(flag), "--%s=~", keys[i].name);
 		size_t size = strlen(variable);
 		for (const char *c = keys[i].name; *c; c++)

@@ -121,8 +121,8 @@ static void an_operation_is_divided_without_a_rest(void **state)
 	client = own_client_handle(server->own_client);
 	UNTIL(outcome(dom_put(client, text(CANARY), text(CANARY), NULL)) == DOM_OK);
 	assert_int_equal(log->count, 0); /* it is off */
-	server->node->options.slow_us = 1;
-	server->node->options.slow_factor = 1;
+	server->node->options.settings.slow_us = 1;
+	server->node->options.settings.slow_factor = 1;
 	assert_int_equal(outcome(dom_put(client, text(CANARY), text(CANARY), NULL)), DOM_OK);
 	assert_int_equal(log->count, 1);
 	slow = &log->at[0];
@@ -157,8 +157,8 @@ static void what_is_far_is_not_slow(void **state)
 	const uint64_t before = log->count;
 
 	(void)state;
-	server->node->options.slow_us = 100000;
-	server->node->options.slow_factor = 2;
+	server->node->options.settings.slow_us = 100000;
+	server->node->options.settings.slow_factor = 2;
 	judge(&hosted, 160000);
 	assert_int_equal(log->count, before);
 	judge(&hosted, 160001);
