@@ -99,8 +99,8 @@ objects = $(patsubst %,$(OUT)/obj/%.o,$(basename $(1)))
 archives = $(foreach f,$(1),$(OUT)/lib/lib$(f).a)
 libs = $(foreach f,$(1),$(LIBS_$(f))) -lpthread
 
-# server/daemon/main.c, client-free entry points and the like never enter an archive.
-MAINS := server/daemon/main.c
+# server/daemon/process/main.c, client-free entry points and the like never enter an archive.
+MAINS := server/daemon/process/main.c
 $(foreach f,$(FOLDERS),$(eval SRC_$(f) := $(filter-out $(MAINS),$(call sources,$(f)))))
 SRC_storage += $(wildcard storage/engine/*.cc)
 
@@ -140,7 +140,7 @@ $(OUT)/lib/libhttp.a: $(OUT)/obj/console_files.o
 link = $(Q)mkdir -p $(@D); $(if $(filter 1,$(V)),,echo "  LINK    $@";) $(CC) $(LDFLAGS_ALL) -o $@
 
 COMMIT_OBJECT := $(OUT)/obj/build_commit.o
-$(OUT)/bin/domiciled: $(COMMIT_OBJECT) $(call objects,server/daemon/main.c) $(call archives,$(USES_server))
+$(OUT)/bin/domiciled: $(COMMIT_OBJECT) $(call objects,server/daemon/process/main.c) $(call archives,$(USES_server))
 	$(link) $^ $(LIBS_domiciled) $(call libs,$(USES_server))
 $(OUT)/bin/domctl: $(COMMIT_OBJECT) $(call objects,$(call sources,tools)) $(call archives,$(USES_tools))
 	$(link) $^ $(LIBS_domctl) $(LIBS_tools) $(call libs,$(USES_tools))

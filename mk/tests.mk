@@ -190,7 +190,7 @@ $(OUT)/tests/cluster/subject_api: $(call objects,tests/cluster/subject_api.c) $(
 
 # The next version of the programs, as far as feature levels go: the same objects and another base/feature.o.
 NEXT_VERSION := $(call objects,tests/cluster/next_version.c)
-$(NEXT)/domiciled: $(NEXT_VERSION) $(call objects,server/daemon/main.c) $(call archives,$(USES_server))
+$(NEXT)/domiciled: $(NEXT_VERSION) $(call objects,server/daemon/process/main.c) $(call archives,$(USES_server))
 	$(link) $^ $(call libs,$(USES_server))
 $(NEXT)/domctl: $(NEXT_VERSION) $(call objects,$(call sources,tools)) $(call archives,$(USES_tools))
 	$(link) $^ $(LIBS_tools) $(LIBS_domctl) $(call libs,$(USES_tools))
@@ -209,7 +209,7 @@ upgrade-from:
 	$(Q)OLD=$(OLD_TREE)/build/$(VARIANT)/bin $(MAKE) --no-print-directory cluster FILTER=test_upgrade
 
 # A node whose journal does not sync: the same objects but one.
-$(OUT)/tests/nofsync/domiciled: $(call objects,server/daemon/main.c) $(call archives,$(USES_server))
+$(OUT)/tests/nofsync/domiciled: $(call objects,server/daemon/process/main.c) $(call archives,$(USES_server))
 	$(link) $(CFLAGS_ALL) -DDOMICILE_TEST_NO_FDATASYNC storage/journal/journal_flush.c $< $(filter %.a,$^) $(call libs,$(USES_server))
 
 # The Redis protocol beside redis-server.

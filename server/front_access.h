@@ -1,5 +1,5 @@
 /* What a node lends its Redis and HTTP front ends for access control: the access table, password checks, rate limits
- * and the access log. server/daemon/front_services.c implements it. Event loop only.
+ * and the access log. server/daemon/front/front_services.c implements it. Event loop only.
  *
  * A front end checks each request against the table before it starts any work. It also names the principal on every
  * call, so the node that serves the call checks again with its own table. */

@@ -14,7 +14,7 @@
 #include "client/restore/restore.h"
 #include "server/daemon/crl_exchange.h"
 #include "server/daemon/server_internal.h"
-#include "server/daemon/web.h"
+#include "server/daemon/front/web.h"
 #include "server/redis/redis.h"
 
 enum { ANSWERS_SIZE_MIN = 64 << 10, RESTORE_CALLS_MAX = 1 << 16 };

@@ -11,7 +11,7 @@
 
 #include "server/daemon/reactor_internal.h"
 #include "server/metrics/metrics.h"
-#include "server/redis/relay/host.h"
+#include "server/redis/relay_host.h"
 #include "wire/revocations.h"
 
 enum {

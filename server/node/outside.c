@@ -25,7 +25,7 @@
 #include "server/node/map_feed.h"
 #include "server/node/outside.h"
 #include "server/node/node_job.h"
-#include "storage/last_map.h"
+#include "storage/map/last_map.h"
 
 enum {
 	ASK_PERIOD_MS = 1000,

@@ -5,7 +5,7 @@
 
 #include "server/redis/answers.h"
 #include "server/redis/resp/number.h"
-#include "server/redis/script/scripts.h"
+#include "server/redis/scripts.h"
 
 #define W COMMAND_WRITES
 #define F COMMAND_FAST

@@ -15,7 +15,7 @@
 #include "base/random.h"
 #include "base/text.h"
 #include "server/redis/redis_internal.h"
-#include "server/redis/script/scripts.h"
+#include "server/redis/scripts.h"
 #include "wire/tls.h"
 
 enum {

@@ -13,7 +13,7 @@
 #include "client/domicile.h"
 #include "server/front_access.h"
 #include "server/redis/error_counts.h"
-#include "server/redis/relay/host.h"
+#include "server/redis/relay_host.h"
 #include "server/redis/script/stats.h"
 
 struct event_base;

@@ -26,7 +26,7 @@
 #include "server/redis/login.h"
 #include "server/redis/resp/reader.h"
 #include "server/redis/redis.h"
-#include "server/redis/relay/relay.h"
+#include "server/redis/relay.h"
 #include "server/redis/rights.h"
 #include "server/redis/socket.h"
 #include "server/redis/types/value.h"

@@ -8,7 +8,7 @@
 #include <sys/resource.h>
 
 #include "base/io_error.h"
-#include "server/daemon/resources.h"
+#include "server/daemon/front/resources.h"
 #include "storage/engine/engine_internal.h"
 #include "tests/unit/server/shell.h"
 

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "server/daemon/crash.h"
+#include "server/daemon/process/crash.h"
 #include "server/daemon/thread/log_queue.h"
 
 enum { LINES = 30000, CHILD_TIMEOUT_S = 60 };

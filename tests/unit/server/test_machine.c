@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "policy/map/host.h"
-#include "server/daemon/machine.h"
+#include "server/daemon/process/machine.h"
 
 enum { PATHS_MAX = 32, PATH_SIZE = 256, MIB = 1 << 20 };
 

@@ -10,7 +10,7 @@
 #include "server/node/node_internal.h"
 #include "tests/unit/server/birth.h"
 
-#include "server/daemon/shell_metrics.h"
+#include "server/daemon/telemetry/shell_metrics.h"
 #include "server/node/telemetry/node_counts.h"
 
 enum { SERIES_MAX = 3000, REGIONS = 10, POLICIES = 20 };

@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "base/prng.h"
-#include "server/daemon/otlp_settings.h"
-#include "server/daemon/trace_sender.h"
+#include "server/daemon/telemetry/otlp_settings.h"
+#include "server/daemon/telemetry/trace_sender.h"
 
 static struct server_config config;
 static struct server_failure failure;

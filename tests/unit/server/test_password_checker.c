@@ -7,7 +7,7 @@
 #include <cmocka.h>
 #include <event2/event.h>
 
-#include "server/daemon/password_checker.h"
+#include "server/daemon/front/password_checker.h"
 
 #define RIGHT bytes_text("correct horse battery staple")
 #define WRONG bytes_text("correct horse battery stable")

@@ -12,10 +12,10 @@
 
 #include "base/hash.h"
 #include "base/prng.h"
-#include "server/daemon/redis_door.h"
-#include "server/daemon/redis_reactors.h"
+#include "server/daemon/front/redis_door.h"
+#include "server/daemon/front/redis_reactors.h"
 #include "server/redis/redis_internal.h"
-#include "server/redis/relay/relay_internal.h"
+#include "server/redis/relay_internal.h"
 
 static int set_up_port(void **state)
 {

@@ -11,7 +11,7 @@
 
 #include "base/buffer.h"
 #include "storage/disk.h"
-#include "storage/last_map.h"
+#include "storage/map/last_map.h"
 
 static char dir[128], path[160];
 
