@@ -5,7 +5,7 @@
 #include "client/view/backup_findings.h"
 #include "client/view/json.h"
 #include "policy/backup/summary.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
 #include "wire/message.h"
 

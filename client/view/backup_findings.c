@@ -4,7 +4,7 @@
 #include "client/view/json.h"
 #include "policy/backup/need.h"
 #include "policy/backup/summary.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 
 /* The alert DomicileBackupTooOld has the same limits. */
 enum { OVERDUE_INTERVALS = 2, OVERDUE_GRACE_S = 3600, UNSCHEDULED_AGE_S = 26 * 3600 };

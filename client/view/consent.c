@@ -3,7 +3,7 @@
 
 #include "client/view/json.h"
 #include "policy/consent/approval.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "wire/signature.h"
 
 struct collector {

@@ -11,7 +11,7 @@
 #include "client/view/names.h"
 #include "policy/backup/need.h"
 #include "policy/backup/summary.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
 
 enum { DAY_S = 24 * 3600 };

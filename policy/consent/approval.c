@@ -6,7 +6,7 @@
 
 #include "base/operator_name.h"
 #include "policy/consent/holdings.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 
 static uint64_t sequence_of(const struct cluster_map *map)
 {

@@ -4,7 +4,7 @@
 #define DOMICILE_POLICY_CONSENT_APPROVAL_H
 
 #include "policy/consent/widening.h"
-#include "policy/signed/verify.h"
+#include "policy/map/verdict.h"
 
 struct approval_text {
 	uint8_t data[PLACE_TEXT_MAX + 160];

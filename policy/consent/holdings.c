@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "policy/consent/binding_options.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/map/statement.h"
 
 enum tag {

@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/map/resolve.h"
 
 static bool is_within(region_set inner, region_set outer)

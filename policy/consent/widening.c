@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "policy/consent/binding_options.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
 
 static_assert(MAP_REGIONS_MAX <= 64, "a region_set has a bit per region");

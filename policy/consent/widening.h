@@ -3,7 +3,7 @@
 #ifndef DOMICILE_POLICY_CONSENT_WIDENING_H
 #define DOMICILE_POLICY_CONSENT_WIDENING_H
 
-#include "policy/map/map.h"
+#include "policy/map/reach.h"
 
 /* Each comment says what widening.where is. */
 enum widening_kind {
@@ -28,9 +28,6 @@ struct widening {
 };
 
 typedef void widening_visitor(void *arg, const struct widening *widening);
-
-/* Bit N stands for regions[N] of the old map. */
-typedef uint64_t region_set;
 
 /* Returns the regions that must approve the step from `old` to `new`. `visit` may be NULL, and may see a widening more
  * than once. */

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/map/map.h"
 
 const struct backup_target *backup_target_find(const struct backup_state *state, uint64_t id)

@@ -110,15 +110,4 @@ uint64_t restore_choose_node(
  * domctl of level 2 keeps asking the node where it started the job. */
 uint64_t restore_task_speaker(const struct cluster_map *map, const struct restore_task *task);
 
-/* What an administrator signs: the cluster, the request with its stage, and every source. Borrows from `text`. */
-struct restore_text {
-	uint8_t data[80];
-};
-struct bytes restore_signed_text(const struct cluster_map *map, const struct restore_request *request,
-	const struct restore_task *tasks, uint32_t count, struct restore_text *text);
-/* RP8: why a node must not start the record's parts on the word of this verified map; NULL if it may. */
-struct rules_verifier;
-const char *restore_record_refusal(const struct cluster_map *map, const struct restore_record *record,
-	const struct rules_verifier *verifier, uint64_t wall_us);
-
 #endif

@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/map/outage.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_internal.h"

@@ -3,7 +3,7 @@
 
 #include "policy/backup/need.h"
 #include "policy/clock_doubt.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_internal.h"

@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_restore.h"

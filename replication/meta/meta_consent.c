@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "policy/consent/approval.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/meta_proposal.h"
 

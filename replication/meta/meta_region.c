@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 
 /* A rule that names it speaks of this region, or of a place in it, where tags count too. */
 static bool speaks_of(const struct selector *selector, const struct site *site)

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_batch.h"

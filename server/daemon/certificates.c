@@ -24,7 +24,6 @@
 #include "server/daemon/peers.h"
 #include "server/daemon/self_test.h"
 #include "server/daemon/server_internal.h"
-#include "server/daemon/front/web.h"
 #include "server/redis/redis.h"
 #include "wire/revocations.h"
 #include "wire/trust.h"
@@ -248,7 +247,7 @@ enum status certificates_enforce(struct server *server, struct revocations *file
 void certificates_close_revoked(struct server *server)
 {
 	listener_judge_anew(server->listener);
-	web_judge_anew(server->web);
+	server->hooks->http_check_revoked(server->web);
 	peers_judge_anew(server->peers);
 	own_client_judge_anew(server->own_client);
 }
@@ -468,7 +467,7 @@ static void apply_certificates(struct server *server, struct reload *reload)
 	if (server->redis && (tls = take_port_certificate(&reload->redis)))
 		redis_set_tls(server->redis, tls);
 	if (server->web && (tls = take_port_certificate(&reload->http)))
-		web_set_tls(server->web, tls);
+		server->hooks->http_set_tls(server->web, tls);
 	log_info("certificates reloaded", LOG_I("days_left", days_left(server)));
 	remind(server);
 }

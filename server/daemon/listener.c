@@ -21,7 +21,6 @@
 #include "server/daemon/long_polls.h"
 #include "server/daemon/old_client.h"
 #include "server/daemon/peers.h"
-#include "server/daemon/restore/jobs.h"
 #include "server/daemon/server_internal.h"
 #include "server/node/verbs.h"
 #include "wire/compact.h"
@@ -528,7 +527,7 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	message = old_client_request(node_map(server->node), incoming->old_level, message, &translated, &translation);
 	const bool denied =
 		message->kind == MESSAGE_ADMIN && !node_allows_verb(server->node, &incoming->who, message->admin.verb);
-	if (denied || !(restore_jobs_requested(server->restores, incoming->number, &incoming->who, message) ||
+	if (denied || !(server->hooks->serve_verb(server, incoming->number, &incoming->who, message) ||
 			      crl_exchange_requested(server->own.crls, incoming->number, &incoming->who, message)))
 		node_requested(server_node(server), incoming->number, &incoming->who, message, server_time());
 	free(translation);

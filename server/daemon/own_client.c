@@ -14,7 +14,6 @@
 #include "client/restore/restore.h"
 #include "server/daemon/crl_exchange.h"
 #include "server/daemon/server_internal.h"
-#include "server/daemon/front/web.h"
 #include "server/redis/redis.h"
 
 enum { ANSWERS_SIZE_MIN = 64 << 10, RESTORE_CALLS_MAX = 1 << 16 };
@@ -77,7 +76,7 @@ static void count_refusal(void *arg, enum client_refusal refusal)
 static bool ports_are_crowded(void *arg)
 {
 	const struct server *server = ((struct own_client *)arg)->server;
-	return web_is_crowded(server->web) || redis_is_crowded(server->redis);
+	return server->hooks->http_is_crowded(server->web) || redis_is_crowded(server->redis);
 }
 
 /* --- answers ---------------------------------------------------------------------------------------------- */

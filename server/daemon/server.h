@@ -15,10 +15,4 @@ struct server_failure {
 	char text[2048];  /* what, why, what to do */
 };
 
-/* listening_file: NULL, or where the bound port is written once the node listens. */
-bool server_start(const struct server_config *config, const char *listening_file, struct server **server,
-	struct server_failure *failure) MUST;
-int server_run(struct server *server); /* until a signal or a fatal error; the process's exit code */
-void server_free(struct server *server);
-
 #endif

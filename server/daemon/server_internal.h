@@ -1,4 +1,4 @@
-/* server/server_internal.h: what the shell's files share: server.c (life, the node's callbacks, time), listener.c (who
+/* server/server_internal.h: what the shell's files share: server.c (time, identities), listener.c (who
  * dials us), peers.c (whom we dial), own_client.c (what our own doors for other protocols ask), join.c (asking for
  * admission), certificates.c (our own), notify.c (what the service manager is told). One thread: the loop's.
  */
@@ -58,7 +58,19 @@ struct own_certificate { /* what server->tls shows; certificates.c */
 #define SERVER_NODE_CONST const
 #endif
 
+/* How the core reaches the folders above it. process/startup.c fills this in. */
+struct web;
+struct server_hooks {
+	/* Answers an admin verb that the daemon serves. False if the message is for the node. */
+	bool (*serve_verb)(struct server *server, uint64_t connection, const struct peer_identity *who,
+		const struct message *message);
+	void (*http_check_revoked)(struct web *web); /* Closes connections that may no longer stay. Accepts NULL. */
+	void (*http_set_tls)(struct web *web, struct tls_context *tls); /* Takes ownership. */
+	bool (*http_is_crowded)(const struct web *web);			/* Accepts NULL. */
+};
+
 struct server {
+	const struct server_hooks *hooks;
 	struct server_config config;
 	struct server_limits limits;
 	struct event_base *base;

@@ -11,7 +11,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"

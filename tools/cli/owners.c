@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "policy/consent/approval.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "replication/meta/meta.h"
 
 static region_set owners_of(const struct cluster_map *map, const struct change *change)

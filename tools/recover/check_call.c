@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "tools/recover/check_pass.h"
 
 enum {

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "policy/restore/change.h"
+#include "policy/restore/signature.h"
 #include "replication/meta/meta_restore.h"
 #include "tools/restore/plan.h"
 #include "tools/cli/errors.h"

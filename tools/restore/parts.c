@@ -7,7 +7,7 @@
 #include "base/units.h"
 #include "client/view/json.h"
 #include "policy/backup/need.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
 #include "tools/restore/choice.h"
 #include "tools/restore/omissions.h"

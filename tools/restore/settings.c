@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "tools/access/edit.h"
 #include "tools/admin/crls.h"
 #include "tools/admin/signatures.h"

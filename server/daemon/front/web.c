@@ -22,7 +22,6 @@
 #include "server/daemon/front/observer.h"
 #include "server/daemon/own_client.h"
 #include "server/daemon/server_internal.h"
-#include "server/daemon/telemetry/shell_metrics.h"
 #include "client/view/json.h"
 #include "wire/listening.h"
 #include "wire/signature.h"
@@ -31,6 +30,7 @@ enum { EXIT_OTHER = 1, DISK_STUCK_MS = 30000, RATES_MS_MAX = 5000 };
 
 struct web {
 	struct server *server;
+	metrics_page_fn *metrics;
 	struct http *http;
 	struct observer *observer;
 	struct block_pool *pool; /* For large JSON documents. NULL until the first. */
@@ -58,7 +58,7 @@ static const struct statuses *show_statuses(void *arg, bool *fresh)
 static struct buffer *show_metrics(void *arg, bool open)
 {
 	struct web *web = arg;
-	return shell_metrics(web->server, open);
+	return web->metrics(web->server, open);
 }
 
 static void check(struct http_check *check, const char *name, bool good, const char *why)
@@ -316,7 +316,7 @@ static void host_of(const char *address, char *out, size_t capacity)
 	snprintf(out, capacity, "%.*s", (int)(strrchr(address, ':') - address), address);
 }
 
-bool web_open(struct server *server, struct server_failure *failure)
+bool web_open(struct server *server, metrics_page_fn *metrics, struct server_failure *failure)
 {
 	const struct server_config *config = &server->config;
 	char token[HTTP_TOKEN_MAX + 2] = "", host[ADDRESS_TEXT_MAX];
@@ -329,6 +329,7 @@ bool web_open(struct server *server, struct server_failure *failure)
 	if (!web)
 		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 	server->web = web;
+	web->metrics = metrics;
 	if (!certificates_for_door(server, "http.tls", config->http_tls, &web->tls, failure))
 		return false;
 	int fd = listening_open(config->http_listen, &why);

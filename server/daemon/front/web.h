@@ -11,10 +11,12 @@ struct server;
 struct tls_context;
 struct web;
 
+typedef struct buffer *metrics_page_fn(struct server *server, bool open_metrics); /* NULL: out of memory. */
+
 /* Validates the http.token file without opening the port. */
 bool web_check_token(const char *path, struct server_failure *failure) MUST;
 /* With the node open. True: http.listen is off, or it listens. */
-bool web_open(struct server *server, struct server_failure *failure) MUST;
+bool web_open(struct server *server, metrics_page_fn *metrics, struct server_failure *failure) MUST;
 struct port_usage web_limit_connections(struct web *web, uint32_t limit);
 void web_set_tls(struct web *web, struct tls_context *tls); /* For new connections. Takes ownership. */
 void web_free(struct web *web);				    /* NULL is fine, for these all */

@@ -21,7 +21,7 @@
 #include "server/metrics/metrics.h"
 #include "server/redis/compat.h"
 #include "server/redis/script/worker/worker.h"
-#include "server/daemon/server.h"
+#include "server/daemon/process/startup.h"
 #include "storage/engine/engine_threads.h"
 
 extern char **environ;

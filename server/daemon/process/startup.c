@@ -1,10 +1,10 @@
-/* server/daemon/process/startup.c: see server/server.h.
+/* Starts, runs and stops the daemon, and connects the node to its parts.
  *
  * Time: every event that enters the node reads both clocks anew (never libevent's cached time: a lease judged by an old
  * clock is not a lease). The node's deadline is on CLOCK_BOOTTIME, so its timer is a timerfd of that clock.
  * What the node asks for while it runs (flush, new map) is only noted and carried out at the end of the turn of the
  * loop: the node is never called from within its own callbacks, and one flush takes all that came in that turn. */
-#include "server/daemon/server.h"
+#include "server/daemon/process/startup.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -49,7 +49,6 @@
 #include "wire/signature.h"
 #include "wire/frame.h"
 #include "wire/revocations.h"
-#include "wire/trust.h"
 
 enum {
 	BLOCK_THREADS = 6, /* Long jobs may occupy four: two compactions, a search and a certificate reload. */
@@ -57,31 +56,11 @@ enum {
 	RESIGN_GRACE_MS = 5000,
 	NO_SPACE_RETRY_MS = 500,
 	DRIFT_PPM = 10000,
-	WALL_NS = 1000 * 1000,
 	PROGRAM_SIZE = 64 << 20, /* code, libraries, threads, certificates, what the allocator keeps */
 };
 enum { EXIT_OTHER = 1, EXIT_CONFLICT = 16 };
 
-/* Hundreds of thousands of events a second ask: the wall clock goes along with the other for a millisecond. */
-struct node_time server_time(void)
-{
-	static _Thread_local struct node_time last;
-	uint64_t now_ns = clock_boot_ns(), since_ns = now_ns - last.now_ns;
-	if (since_ns < WALL_NS)
-		return (struct node_time){ now_ns, last.wall_us + since_ns / 1000 };
-	last = (struct node_time){ now_ns, clock_wall_us() };
-	return last;
-}
-
 /* --- the end of a turn --------------------------------------------------------------------------- */
-
-void server_after(struct server *server)
-{
-	if (server->after_wanted || !server->after)
-		return;
-	server->after_wanted = true;
-	event_active(server->after, EV_TIMEOUT, 0);
-}
 
 /* Disarmed only by running out: a deadline that moved back makes one early, empty wake-up instead of a system call. */
 static void arm(struct server *server)
@@ -94,19 +73,6 @@ static void arm(struct server *server)
 	int set = timerfd_settime(server->timer_fd, TFD_TIMER_ABSTIME, &at, NULL);
 	assert(set == 0);
 	server->timer_ns = deadline_ns;
-}
-
-/* Ready is who listens and, once it belongs to a cluster, knows its map. */
-void server_notify_state(struct server *server)
-{
-	if (node_map(server->node)->epoch > 0)
-		notify_say(server->notify, NOTIFY_READY, "serving");
-	else if (node_id(server->node) != 0)
-		notify_say(server->notify, NOTIFY_STARTING, "fetching the cluster map");
-	else if (server->config.join_count > 0)
-		notify_say(server->notify, NOTIFY_READY, "joining the cluster");
-	else
-		notify_say(server->notify, NOTIFY_READY, "waiting for `domctl cluster init`");
 }
 
 static void apply_map(struct server *server)
@@ -330,67 +296,6 @@ static uint64_t io_random(void *arg)
 	return number;
 }
 
-/* --- who may --------------------------------------------------------------------------------------- */
-
-bool server_identity(
-	const struct certificate_name *who, const uint8_t issuer_spki_sha256[32], struct peer_identity *identity)
-{
-	const char *why;
-	memset(identity, 0, sizeof(*identity));
-	identity->role = who->role == CERTIFICATE_NODE	   ? PEER_NODE
-			 : who->role == CERTIFICATE_CLIENT ? PEER_CLIENT
-							   : PEER_ADMIN;
-	memcpy(identity->name, who->name, sizeof(identity->name));
-	memcpy(identity->issuer_spki_sha256, issuer_spki_sha256, 32);
-	return who->role == CERTIFICATE_ADMIN || place_parse(who->place, &identity->place, &why);
-}
-
-enum status server_admits(struct server *server, const struct certificate_name *who,
-	const struct peer_identity *identity, enum tls_alpn alpn, const char **why)
-{
-	if (strcmp(who->cluster, server->config.cluster) != 0) {
-		*why = "the certificate belongs to another cluster";
-		return STATUS_DENIED;
-	}
-	if (alpn == TLS_ALPN_PEER && identity->role != PEER_NODE) {
-		*why = "the peer protocol requires a node certificate";
-		return STATUS_DENIED;
-	}
-	if (who->role == CERTIFICATE_ADMIN && node_directory(server->node)->epoch == 0 &&
-		!trust_admin_issuer(tls_context_store(server->tls), identity->issuer_spki_sha256, who, why))
-		return STATUS_DENIED;
-	return node_admits_counted(server_node(server), identity, why);
-}
-
-enum status server_check_hello(struct server *server, const struct message_hello *hello, const char **why)
-{
-	static const uint8_t unknown[16];
-	struct message own;
-	node_hello(server->node, &own);
-	/* Who was away while the level rose hears of it here. */
-	const uint8_t level =
-		hello->feature_level > own.hello.feature_level ? hello->feature_level : own.hello.feature_level;
-	if (level != 0 && !feature_range_has(hello->features, level)) {
-		*why = feature_refusal(hello->features, level);
-		return STATUS_UNSUPPORTED;
-	}
-	if (level != 0 && !feature_range_has(feature_range_own, level)) {
-		*why = "this node is too old for the cluster's feature level: upgrade it to the version that the other "
-		       "nodes run";
-		return STATUS_UNSUPPORTED;
-	}
-	if (memcmp(hello->cluster, unknown, 16) == 0 || memcmp(own.hello.cluster, unknown, 16) == 0)
-		return STATUS_OK;
-	*why = "cluster ID mismatch: the other side belongs to a different cluster with the same name";
-	return memcmp(hello->cluster, own.hello.cluster, 16) == 0 ? STATUS_OK : STATUS_CONFLICT;
-}
-
-bool server_same_region(const struct server *server, const char *place)
-{
-	size_t size = strlen(server->region.text);
-	return strncmp(place, server->region.text, size) == 0 && (place[size] == '\0' || place[size] == '/');
-}
-
 /* --- stopping ---------------------------------------------------------------------------------------- */
 
 static void on_resign(evutil_socket_t fd, short what, void *arg)
@@ -438,19 +343,6 @@ static void on_signal(evutil_socket_t number, short what, void *arg)
 }
 
 /* --- starting ---------------------------------------------------------------------------------------- */
-
-bool server_fail(
-	struct server_failure *failure, int exit_code, const char *code, const char *a, const char *b, const char *c)
-{
-	failure->exit_code = exit_code;
-	failure->code = code;
-	struct text text;
-	text_init(&text, failure->text, sizeof(failure->text));
-	text_add(&text, a);
-	text_add(&text, b);
-	text_add(&text, c);
-	return false;
-}
 
 static uint64_t clamp(uint64_t value, uint64_t low, uint64_t high)
 {
@@ -697,7 +589,7 @@ static bool start(struct server *server, const char *listening_file, struct serv
 	if ((server->config.http_listen[0] || server->config.redis_listen[0]) &&
 		own_client_new(server, &server->own_client) != STATUS_OK)
 		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
-	if (!web_open(server, failure) || !redis_door_open(server, failure))
+	if (!web_open(server, shell_metrics, failure) || !redis_door_open(server, failure))
 		return false;
 	server->resources = resources_new(server);
 	server->loop_probe = loop_probe_new(server->base);
@@ -716,6 +608,19 @@ static bool start(struct server *server, const char *listening_file, struct serv
 	return true;
 }
 
+static bool serve_verb(
+	struct server *server, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	return restore_jobs_requested(server->restores, connection, who, message);
+}
+
+static const struct server_hooks hooks = {
+	.serve_verb = serve_verb,
+	.http_check_revoked = web_judge_anew,
+	.http_set_tls = web_set_tls,
+	.http_is_crowded = web_is_crowded,
+};
+
 static void on_libevent_log(int severity, const char *text)
 {
 	if (severity >= EVENT_LOG_ERR)
@@ -733,6 +638,7 @@ bool server_start(const struct server_config *config, const char *listening_file
 		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 	event_set_log_callback(on_libevent_log);
 	server->config = *config;
+	server->hooks = &hooks;
 	server->timer_fd = -1;
 	server->started_ns = clock_boot_ns();
 	prng_seed(&server->prng, io_random(server));

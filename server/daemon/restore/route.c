@@ -6,7 +6,7 @@
 #include "base/large_key.h"
 #include "base/time_units.h"
 #include "client/routing/router.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "server/daemon/restore/writer_internal.h"
 #include "storage/backup/rules.h"
 #include "wire/alias.h"

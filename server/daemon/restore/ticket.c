@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/time_units.h"
 #include "client/admin.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "policy/erasure/request.h"
 #include "policy/placement/placement.h"
 #include "policy/quorum.h"

@@ -1,6 +1,7 @@
 /* The node's part of a restore: the verbs with which domctl chooses what to restore (policy/map/restore.h), and the
  * start of a job. */
 #include "policy/signed/verify.h"
+#include "policy/restore/signature.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/ledger.h"
 #include "server/node/restore/restore.h"

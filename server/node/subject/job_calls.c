@@ -1,7 +1,7 @@
 /* Delivers the calls of a job's phase. A step is sent until it is acknowledged, and a command in the job's own shard is
  * proposed until it enters the log. Either fails if the job makes no progress for too long. */
 #include "base/time_units.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "server/node/subject/runner.h"
 #include "server/node/subject/subject_jobs.h"
 #include "server/replica/feed/queue.h"

@@ -1,6 +1,6 @@
 /* Takes one step of a subject's job at the directory or a destination: checks the request against this node's map,
  * reads the entry or marker, and proposes what replication/subject/step.h decides. */
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "replication/subject/step.h"
 
 #include "base/time_units.h"

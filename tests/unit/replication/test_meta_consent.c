@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "policy/consent/operator.h"
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 #include "replication/meta/meta_consent.h"
 #include "tests/lib/toy_approval.h"
 #include "tests/unit/replication/meta_binding.h"

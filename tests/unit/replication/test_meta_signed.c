@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "policy/signed/report.h"
+#include "policy/restore/signature.h"
 #include "replication/meta/meta_signed.h"
 #include "tests/lib/toy_signature.h"
 #include "tests/unit/replication/meta_apply.h"

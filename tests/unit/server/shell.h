@@ -8,7 +8,7 @@
 #define SERVER_NODE_CONST /* Tests change the node directly. */
 
 #include "server/daemon/listener.h"
-#include "server/daemon/server.h"
+#include "server/daemon/process/startup.h"
 #include "server/daemon/server_internal.h"
 #include "tests/unit/wire/authority.h"
 #include "wire/frame.h"

@@ -1,5 +1,5 @@
 /* See reach.h. */
-#include "policy/consent/reach.h"
+#include "policy/map/reach.h"
 
 #include <string.h>
 

@@ -1,8 +1,11 @@
 /* Where a policy lets its data go, and who owns it. Pure. */
-#ifndef DOMICILE_POLICY_CONSENT_REACH_H
-#define DOMICILE_POLICY_CONSENT_REACH_H
+#ifndef DOMICILE_POLICY_MAP_REACH_H
+#define DOMICILE_POLICY_MAP_REACH_H
 
-#include "policy/consent/widening.h"
+#include "policy/map/map.h"
+
+/* Bit N stands for regions[N] of a map. Where two maps are compared, it is the old one. */
+typedef uint64_t region_set;
 
 enum reach {
 	REACH_STORE = 1 << 0,
