@@ -384,10 +384,11 @@ static void node_conditions(struct diagnosis *diagnosis, const struct node_statu
 		const char *detail = field_text(json_array_get(conditions, i), "detail");
 		const struct condition_info *info = condition_lookup(name);
 		const enum verdict usual = info->degrades ? VERDICT_DEGRADED : VERDICT_WELL;
+		const bool delays_elections = strcmp(name, "disk_full") == 0 || strcmp(name, "disk_slow") == 0;
 
 		if (strcmp(name, "key_locked") == 0)
 			continue;
-		advise(diagnosis, strcmp(name, "disk_full") == 0 ? urgency_of(blame) : usual,
+		advise(diagnosis, delays_elections ? urgency_of(blame) : usual,
 			json_sprintf("node %s %s", label, info->phrase),
 			json_sprintf("%s (%s: %s)", info->effect, name, detail), info->fix);
 	}

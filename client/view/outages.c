@@ -19,6 +19,8 @@ bool outage_blame_shard(const struct cluster_map *map, const struct statuses *st
 	const struct map_node *faulty[REPLICAS_MAX];
 	unsigned voters = 0, count = 0;
 
+	if (statuses_leader(statuses, shard->id) != 0)
+		return false;
 	for (unsigned i = 0; i < shard->replica_count; i++) {
 		const struct map_node *node = map_node_find(map, shard->replicas[i].node);
 
@@ -27,8 +29,10 @@ bool outage_blame_shard(const struct cluster_map *map, const struct statuses *st
 		voters++;
 		if (is_faulty(statuses, node->id, shard->id))
 			faulty[count++] = node;
+		else if (condition_find(statuses_node(statuses, node->id)->json, "disk_slow") != NULL)
+			blame[node - map->nodes].election = true; /* It votes, but late. */
 	}
-	if (count == 0 || statuses_leader(statuses, shard->id) != 0)
+	if (count == 0)
 		return false;
 	const bool lacks_majority = 2 * count >= voters;
 

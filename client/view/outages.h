@@ -9,7 +9,7 @@
 struct node_blame {
 	bool meta;     /* Meta has lost its majority, and this node is a faulty voter. */
 	bool shards;   /* The same for at least one shard. */
-	bool election; /* This node is a faulty voter of a shard that has no leader, with or without a majority. */
+	bool election; /* This node is a faulty or slow voter of a shard that has no leader, majority or not. */
 };
 
 /* Whether the shard has no leader because half of its voters or more are not alive, locked or on a full disk. If so,

@@ -199,6 +199,18 @@ static void full_disks_come_before_their_symptoms(void **state)
 	assert_no_recovery_is_advised(items);
 }
 
+static void a_slow_disk_comes_before_the_election_that_it_delays(void **state)
+{
+	json_t *items = diagnose((const char *const[NODES]){ "{\"replicas\":[" META "," FOLLOW "]," WELL "}",
+		"{\"replicas\":[" FOLLOW "],\"conditions\":[{\"name\":\"disk_slow\",\"detail\":\"\"}]," WELL "}",
+		"{\"replicas\":[" FOLLOW "]," WELL "}", "{" WELL "}" });
+
+	(void)state;
+	assert_says(items, 0, "what", "node near/a/n2 has a slow disk");
+	assert_says(items, 1, "what", "1 of 1 shards have no leader");
+	assert_no_recovery_is_advised(items);
+}
+
 static void a_region_whose_loss_costs_no_quorum_can_be_fenced(void **state)
 {
 	json_t *items = diagnose((const char *const[NODES]){
@@ -451,6 +463,7 @@ int main(void)
 		cmocka_unit_test_setup(a_node_that_is_down_comes_before_the_election_that_it_causes, set_up),
 		cmocka_unit_test_setup(a_decommissioned_node_is_no_fault, set_up),
 		cmocka_unit_test_setup(full_disks_come_before_their_symptoms, set_up),
+		cmocka_unit_test_setup(a_slow_disk_comes_before_the_election_that_it_delays, set_up),
 		cmocka_unit_test_setup(a_region_whose_loss_costs_no_quorum_can_be_fenced, set_up),
 		cmocka_unit_test_setup(a_node_is_missed_only_on_the_word_of_its_peers, set_up),
 		cmocka_unit_test_setup(clocks_and_versions_are_held_against_each_other, set_up),
