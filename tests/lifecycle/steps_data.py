@@ -100,6 +100,9 @@ def transaction(world: World, first: str, second: str) -> None:
     writers = set(PLACES).intersection(*(model.rules.write_from[model.policy_of(value.key) or ""] for value in values))
     if not values or not writers:
         return
+    if world.outage:
+        # From outside a subject's home, a request also needs the other owned homes.
+        writers = writers.intersection(*(model.regions_of(value.key) for value in values)) or writers
     with requires(world, to_write(world, *(value.key for value in values)), {value.key: value for value in values}):
         if application.next_write_is_native():
             application.native.put_together(frozenset(writers), {value.key: value.data for value in values})
