@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <event2/event.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -34,8 +35,10 @@ enum {
 	MEMORY_KEPT = 128 << 10, /* bytes of a connection that is not closed for others' sake */
 	RELIEF_MAX = 64,	 /* connections closed at once for it */
 	REQUEST_OVERHEAD = 256,	 /* bytes that a request costs besides its own */
-	ACCEPT_BUDGET = 16,	 /* Connections per batch. A handshake waits behind those of two or three batches. */
-	ACCEPT_BACKOFF_MS = 100, /* without descriptors */
+	BATCH_MIN = 16,		 /* Connections accepted at once. A handshake waits behind two or three batches. */
+	DISCARD_MAX = 1024,	 /* Connections in a batch that their clients have already closed. */
+	HANDSHAKE_NS = 4 * 1000 * 1000, /* Roughly what one costs the pool. */
+	ACCEPT_BACKOFF_MS = 100,	/* without descriptors */
 	HANDSHAKE_THREADS_MAX = 4,
 	SWEEP_MS = 1000,
 	REFUSALS_LOGGED_MAX = 10, /* lines per sweep */
@@ -71,6 +74,8 @@ struct listener {
 	int fd, reserve_fd;
 	struct event *accept_event, *resume_event, *sweep_event;
 	struct block_pool *handshake_pool;
+	uint64_t pool_idle_ns; /* When the pool finished the last batch. It writes this while nothing is accepted. */
+	uint32_t batch_extra;  /* Connections that the next batch may have beyond BATCH_MIN. */
 	bool accepting;
 	struct slot *slots;
 	uint32_t slot_count, first_free; /* first_free: slot + 1 */
@@ -720,9 +725,21 @@ static void resume_accepting(void *arg)
 	event_active(listener->accept_event, EV_READ, 0); /* Saves an iteration, which is long on a busy node. */
 }
 
-static void do_nothing(void *arg)
+static void note_pool_idle(void *arg)
 {
-	(void)arg;
+	struct listener *listener = arg;
+	listener->pool_idle_ns = clock_boot_ns();
+}
+
+/* Under load one iteration of the loop is long, and the pool idles while connections time out in the backlog. The next
+ * batch grows by what the pool could have done in that time. */
+static void on_batch_done(void *arg)
+{
+	struct listener *listener = arg;
+	const uint64_t missed = (clock_boot_ns() - listener->pool_idle_ns) / HANDSHAKE_NS;
+	const uint32_t max = listener->limits.handshakes / 4;
+	listener->batch_extra = missed < max ? (uint32_t)missed : max;
+	resume_accepting(listener);
 }
 
 /* Accepts no more until the handshake steps that are queued now have run. A burst thus waits in the kernel's backlog,
@@ -730,21 +747,32 @@ static void do_nothing(void *arg)
 static void wait_for_handshake_pool(struct listener *listener)
 {
 	event_del(listener->accept_event);
-	block_pool_run(listener->handshake_pool, do_nothing, resume_accepting, listener);
+	block_pool_run(listener->handshake_pool, note_pool_idle, on_batch_done, listener);
+}
+
+/* A client that gave up in the backlog has left its first message behind, which would cost a whole handshake. */
+static bool has_hung_up(int fd)
+{
+	struct pollfd request = { .fd = fd, .events = POLLRDHUP };
+	return poll(&request, 1, 0) == 1;
 }
 
 static void on_acceptable(evutil_socket_t listen_fd, short what, void *arg)
 {
 	struct listener *listener = arg;
-	bool accepted = false;
+	const uint32_t size = BATCH_MIN + listener->batch_extra;
+	uint32_t accepted = 0;
 	(void)what;
-	for (unsigned i = 0; i < ACCEPT_BUDGET; i++) {
+	listener->batch_extra = 0;
+	for (uint32_t i = 0; accepted < size && i < accepted + DISCARD_MAX; i++) {
 		int fd = accept4(listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
-		if (fd >= 0) {
+		if (fd >= 0 && has_hung_up(fd)) {
+			close(fd);
+		} else if (fd >= 0) {
 			listener->exhaustion_logged = false;
 			trim_handshakes(listener, 1);
 			accept_one(listener, fd);
-			accepted = true;
+			accepted++;
 		} else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
 			on_exhausted(listener);
 			return;
@@ -752,7 +780,7 @@ static void on_acceptable(evutil_socket_t listen_fd, short what, void *arg)
 			break;
 		} /* else: that one is gone already; the next */
 	}
-	if (accepted)
+	if (accepted > 0)
 		wait_for_handshake_pool(listener);
 }
 
