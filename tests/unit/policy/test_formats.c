@@ -1,17 +1,23 @@
 /* The recorded bytes of the map, its changes and the other records of policy/; see tests/lib/golden.h. */
 #include "tests/lib/golden.h"
 
+#include "policy/access/credential.h"
+#include "policy/access/refusals.h"
 #include "policy/access_log/archive.h"
+#include "policy/access_log/find.h"
+#include "policy/autopilot/load_report.h"
 #include "policy/backup/change.h"
 #include "policy/backup/report.h"
 #include "policy/backup/secrets.h"
 #include "policy/backup/task.h"
 #include "policy/erasure/backups.h"
 #include "policy/erasure/request.h"
+#include "policy/ledger/segment.h"
 #include "policy/map/delta.h"
 #include "policy/restore/change.h"
 #include "policy/restore/roster.h"
 #include "policy/restore/timeline.h"
+#include "policy/signed/report.h"
 #include "policy/backup/settings_record.h"
 #include "policy/map/statement.h"
 
@@ -614,6 +620,114 @@ static void test_log_records(void **state)
 	GOLDEN("log-archive-request", log_archive_request, 11, "cluster", 12, 13, "p", 14, 15);
 }
 
+/* --- ledger files ------------------------------------------------------------------------------------------- */
+
+/* The sample is the start of the header block. Damaged copies get a valid checksum, so that their fields are read. */
+enum { SEGMENT_SAMPLE_SIZE = 72, SEGMENT_CHECK_AT = LEDGER_BLOCK - 8 };
+
+static void pack_segment_start(const struct ledger_segment *segment, struct packer *out)
+{
+	uint8_t block[LEDGER_BLOCK];
+
+	ledger_segment_encode(segment, block);
+	pack_raw(out, block, SEGMENT_SAMPLE_SIZE);
+}
+
+static enum status decode_segment_start(struct bytes start, struct ledger_segment *segment)
+{
+	uint8_t block[LEDGER_BLOCK] = { 0 };
+	struct packer check;
+
+	memcpy(block, start.data, start.size);
+	pack_init(&check, block + SEGMENT_CHECK_AT, 8);
+	pack_u64(&check, hash64(bytes_of(block, SEGMENT_CHECK_AT)));
+	return ledger_segment_decode(bytes_of(block, sizeof(block)), segment);
+}
+GOLDEN_FORMAT(ledger_segment, ledger_segment, pack_segment_start(value, out), decode_segment_start(bytes, value));
+
+static void test_ledger_files(void **state)
+{
+	const struct ledger_position before = { 11, "before" }, behind = { 13, "behind" };
+	uint8_t batch[LEDGER_BLOCK];
+
+	(void)state;
+	GOLDEN("ledger-segment", ledger_segment, 11, { "eu/n" }, { 12, "hash" });
+	ledger_batch_encode(&before, &behind, 2, bytes_text("records"), batch, sizeof(batch));
+	assert_int_equal(hash64(bytes_of(batch, sizeof(batch))), 0xf2dd7dcd0f26b4e8);
+}
+
+/* --- access, and the answers of nodes ----------------------------------------------------------------------- */
+
+static void pack_refusal(const struct access_refusal *refusal, struct packer *out)
+{
+	access_refusals_encode(&(struct access_refusals){ 1, { *refusal } }, out);
+}
+
+static void pack_log_find(const struct log_find *find, struct packer *out)
+{
+	uint8_t encoded[LOG_FIND_SIZE];
+	const struct bytes bytes = log_find_encode(find, encoded);
+
+	pack_raw(out, bytes.data, bytes.size);
+}
+GOLDEN_FORMAT(credential, credential, credential_encode(value, out), !credential_decode(bytes, value));
+GOLDEN_FORMAT(access_refusal, access_refusal, pack_refusal(value, out), !access_refusal_next(in, value));
+GOLDEN_FORMAT(log_find, log_find, pack_log_find(value, out), !log_find_decode(bytes, value));
+GOLDEN_FORMAT(rules_report, rules_report, rules_report_encode(value, out), !rules_report_decode(bytes, value));
+
+static void test_access_records(void **state)
+{
+	(void)state;
+	GOLDEN("credential", credential, { PASSWORD_ITERATIONS_MAX, "salt", "digest" }, "prefix", "eu");
+	GOLDEN("credential-random", credential, { PASSWORD_ITERATIONS_RANDOM, "salt", "digest" }, "", "");
+	GOLDEN("access-refusal", access_refusal, "who", 3, 11, 12);
+	GOLDEN("log-find", log_find, 11, 12, 13, 1);
+	GOLDEN("rules-report", rules_report, 11, "digest", true, { RULES_CONSENT, "a ~" }, SLICE("\1\2"));
+}
+
+enum { LOADS_MAX = 8 };
+struct loads {
+	struct disk_report disk;
+	uint16_t heard_count, shard_count;
+	uint64_t heard[LOADS_MAX];
+	struct shard_load shards[LOADS_MAX];
+};
+
+static void pack_loads(const struct loads *loads, struct packer *out)
+{
+	load_report_begin(out, &loads->disk, loads->heard, loads->heard_count);
+	for (unsigned i = 0; i < loads->shard_count; i++)
+		load_report_add(out, &loads->shards[i]);
+	assert_int_equal(out->size, load_report_size(loads->disk.measured, loads->heard_count, loads->shard_count));
+}
+
+static bool decode_loads(struct bytes bytes, struct loads *loads)
+{
+	struct load_report report;
+
+	memset(loads, 0, sizeof(*loads));
+	if (!load_report_open(bytes, &report))
+		return false;
+	loads->disk = report.disk;
+	while (load_report_next_heard(&report, &loads->heard[loads->heard_count]))
+		loads->heard_count++;
+	while (load_report_next_shard(&report, &loads->shards[loads->shard_count]))
+		loads->shard_count++;
+	return true;
+}
+GOLDEN_FORMAT(loads, loads, pack_loads(value, out), !decode_loads(bytes, value));
+
+static void test_load_reports(void **state)
+{
+	const struct loads plain = { { .full = true }, 1, 1, { 11 }, { { 12, false, true, false, 13, 14 } } };
+	const struct loads measured = { { false, true, 11, 12, 13 }, 2, 1, { 14, 15 },
+		{ { 16, true, false, false, 17, 18 } } };
+
+	(void)state;
+	golden_check("load-report-plain", &loads_format, &plain, false);
+	golden_check("load-report", &loads_format, &measured, false);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -624,6 +738,9 @@ int main(void)
 		cmocka_unit_test(test_restore_records),
 		cmocka_unit_test(test_erasure_records),
 		cmocka_unit_test(test_log_records),
+		cmocka_unit_test(test_ledger_files),
+		cmocka_unit_test(test_access_records),
+		cmocka_unit_test(test_load_reports),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL) != 0 || golden_unrecorded > 0;
 }

@@ -1,10 +1,15 @@
-/* The recorded bytes of backup manifests and exclusions; see tests/lib/golden.h. */
+/* The recorded bytes of backup records and of a node's small files; see tests/lib/golden.h. */
 #include "tests/lib/golden.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "storage/backup/exclusion.h"
 #include "storage/backup/manifest.h"
+#include "storage/backup/segment.h"
+#include "storage/erasure/erasures.h"
+#include "storage/identity.h"
+#include "storage/progress.h"
 
 const struct golden_recording golden_recordings[] = {
 #include "tests/unit/storage/formats.golden"
@@ -74,11 +79,146 @@ static void test_exclusions(void **state)
 	golden_check("exclusions-level-2", &batch_format, &sample, false);
 }
 
+GOLDEN_FORMAT(backup_segment, backup_segment, backup_segment_encode(value, out),
+	(*value = backup_segment_decode(in), in->bad));
+
+static void test_segments(void **state)
+{
+	const struct backup_segment changes = { { 11, 12, 13, 14 }, 15, 16, 17, .has_changes = true };
+	const struct backup_segment idle = { { 11, 12, 13, 14 }, .idle = true };
+	const struct backup_segment joined = { { 11, 12, 13, 14 }, .joined = true };
+
+	(void)state;
+	golden_check("segment", &backup_segment_format, &changes, false);
+	golden_check("segment-idle", &backup_segment_format, &idle, false);
+	golden_check("segment-joined", &backup_segment_format, &joined, false);
+}
+
+/* --- the node's files --------------------------------------------------------------------------------------- */
+
+static void pack_progress(const struct progress *progress, struct packer *out)
+{
+	struct buffer *encoded = progress_encode(progress);
+
+	assert_non_null(encoded);
+	pack_raw(out, encoded->data, encoded->size);
+	buffer_unref(encoded);
+}
+GOLDEN_FORMAT(progress, progress, pack_progress(value, out), progress_decode(bytes, value));
+
+static void test_progress(void **state)
+{
+	(void)state;
+	GOLDEN("progress", progress, 11, 12, 2, { { 13, 14 }, { 15, 16 } }, 1, { { 17, { 18, 19, 20 } } },
+		{ true, 2, { 21, 22 } });
+}
+
+/* The next two samples omit the file's checksum. Damaged copies get a valid one, so that their fields are read. */
+enum { CHECK_SIZE = 8, FILE_SIZE_MAX = 512, BINDING_AT = 68, BINDING_SIZE = 16, IDENTITY_SAMPLE_SIZE = 104 };
+static char dir[] = "/tmp/domicile-formats-XXXXXX";
+
+static const char *path_of(const char *name)
+{
+	static char path[sizeof(dir) + 32];
+
+	(void)snprintf(path, sizeof(path), "%s/%s", dir, name);
+	return path;
+}
+
+static size_t read_content(const char *name, uint8_t content[FILE_SIZE_MAX])
+{
+	FILE *file = fopen(path_of(name), "rb");
+
+	assert_non_null(file);
+	const size_t size = fread(content, 1, FILE_SIZE_MAX, file);
+
+	assert_int_equal(fclose(file), 0);
+	return size - CHECK_SIZE;
+}
+
+/* The file keeps its inode. */
+static void write_content(const char *name, struct bytes content)
+{
+	const uint64_t check = htole64(hash64(content));
+	FILE *file = fopen(path_of(name), "wb");
+
+	assert_non_null(file);
+	assert_int_equal(fwrite(content.data, 1, content.size, file), content.size);
+	assert_int_equal(fwrite(&check, 1, CHECK_SIZE, file), CHECK_SIZE);
+	assert_int_equal(fclose(file), 0);
+}
+
+/* The inode and birth time, to which the file is bound, are zeros in the sample. */
+static void pack_identity(const struct identity *identity, struct packer *out)
+{
+	uint8_t content[FILE_SIZE_MAX];
+
+	assert_int_equal(identity_store(dir, identity), STATUS_OK);
+	assert_int_equal(read_content("IDENTITY", content), FILE_SIZE_MAX - CHECK_SIZE);
+	memset(content + BINDING_AT, 0, BINDING_SIZE);
+	pack_raw(out, content, IDENTITY_SAMPLE_SIZE);
+}
+
+static enum status load_identity(struct bytes sample, struct identity *identity)
+{
+	uint8_t stored[FILE_SIZE_MAX], content[FILE_SIZE_MAX] = { 0 };
+	const size_t size = read_content("IDENTITY", stored);
+
+	memcpy(content, sample.data, sample.size);
+	for (size_t at = BINDING_AT; at < BINDING_AT + BINDING_SIZE; at++)
+		content[at] ^= stored[at];
+	write_content("IDENTITY", bytes_of(content, size));
+	const enum status status = identity_load(dir, identity);
+
+	write_content("IDENTITY", bytes_of(stored, size));
+	return status;
+}
+
+static struct erasures erasures;
+
+static void pack_erasures(const struct erasures *value, struct packer *out)
+{
+	uint8_t content[FILE_SIZE_MAX];
+
+	assert_int_equal(erasures_store(dir, value), STATUS_OK);
+	pack_raw(out, content, read_content("ERASURES", content));
+}
+
+static enum status load_erasures(struct bytes sample, struct erasures *value)
+{
+	write_content("ERASURES", sample);
+	erasures_deinit(&erasures);
+	const enum status status = erasures_load(dir, &erasures);
+
+	*value = erasures;
+	return status;
+}
+GOLDEN_FORMAT(identity, identity, pack_identity(value, out), load_identity(bytes, value));
+GOLDEN_FORMAT(erasures, erasures, pack_erasures(value, out), load_erasures(bytes, value));
+
+static void test_node_files(void **state)
+{
+	struct erasure items[] = { { 1, 11, 12, 13, 14, .left = true }, { 2, 15, 16, 17, 18, .owes_nothing = true } };
+
+	(void)state;
+	assert_non_null(mkdtemp(dir));
+	GOLDEN("identity", identity, "cluster", "name", "eu/n", 11, 12, 13, 14, 15, 3);
+	golden_check("erasures", &erasures_format, &(struct erasures){ items, 2, 2 }, false);
+	erasures_deinit(&erasures);
+	assert_int_equal(unlink(path_of("IDENTITY")), 0);
+	assert_int_equal(unlink(path_of("IDENTITY.new")), 0);
+	assert_int_equal(unlink(path_of("ERASURES")), 0);
+	assert_int_equal(rmdir(dir), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_manifest),
 		cmocka_unit_test(test_exclusions),
+		cmocka_unit_test(test_segments),
+		cmocka_unit_test(test_progress),
+		cmocka_unit_test(test_node_files),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL) != 0 || golden_unrecorded > 0;
 }

@@ -1,13 +1,18 @@
-/* The recorded bytes of messages, recovery records and subject rows; see tests/lib/golden.h. */
+/* The recorded bytes of messages, command payloads and the other records of wire/; see tests/lib/golden.h. */
 #include "tests/lib/golden.h"
 
 #include "wire/alias.h"
 #include "wire/check.h"
 #include "wire/codec.h"
+#include "wire/command_archive.h"
+#include "wire/command_copy.h"
 #include "wire/command_feed.h"
 #include "wire/command_guard.h"
+#include "wire/command_sweep.h"
 #include "wire/command_txn.h"
+#include "wire/crl.h"
 #include "wire/feed_page.h"
+#include "wire/large.h"
 #include "wire/rebuild.h"
 #include "wire/subject.h"
 
@@ -272,6 +277,62 @@ static void test_alias_rows(void **state)
 	}
 }
 
+GOLDEN_FORMAT(import_batch, import_batch, import_batch_encode(value, out), !import_batch_decode(bytes, value));
+GOLDEN_FORMAT(
+	copy_checkpoint, copy_checkpoint, copy_checkpoint_encode(value, out), !copy_checkpoint_decode(bytes, value));
+GOLDEN_FORMAT(sweep_step, sweep_step, sweep_step_encode(value, out), !sweep_step_decode(bytes, value));
+GOLDEN_FORMAT(archive_step, archive_step, archive_step_encode(value, out), !archive_step_decode(bytes, value));
+
+static void test_command_payloads(void **state)
+{
+	(void)state;
+	GOLDEN("import-level-2", import_batch, 1, 12, 1, true, SLICE("version!\1\0\0\0k\0\0\0\0\0\0\0\0\1\0\0\0v"),
+		.records = SLICE("client!!sequenceversion!\0\0\0\0part"));
+	GOLDEN("import", import_batch, 11, 12, 13, .floor_us = 1, .newest_us = 1);
+	GOLDEN("import-floor", import_batch, 11, 12, 13, .newest_us = 1);
+	GOLDEN("copy-checkpoint", copy_checkpoint, 11, 12, 13, 14, COPY_SCANNED, true, false, { 15, 16 });
+	GOLDEN("sweep-step", sweep_step, 1, SWEEP_BUDGET_MAX, 11, 12, SLICE("p"), 3, 1, 2,
+		{ SLICE("a"), SLICE("b"), SLICE("c") }, { { 13, 14 } },
+		{ { SLICE("d"), 1 }, { SLICE("e"), SWEEP_SUBJECT_KIND_MAX } });
+	GOLDEN("archive-step", archive_step, ARCHIVE_SEAL, true, 11, 12, 13, 14, { 15, 16 }, 17, 18, 19);
+}
+
+GOLDEN_FORMAT(txn_step, txn_step, txn_step_encode(value, out), !txn_step_decode(bytes, value));
+GOLDEN_FORMAT(txn_participant, txn_participant, txn_participant_pack(value, out), !txn_participant_next(in, value));
+GOLDEN_FORMAT(txn_item, txn_item, txn_item_pack(value, out), !txn_item_next(in, value));
+
+static void test_txn_steps(void **state)
+{
+	(void)state;
+	GOLDEN("txn-prepare", txn_step, TXN_STEP_PREPARE, { 11, 12 }, 2, 13, 14,
+		.list = SLICE("\5\0\0\0\0\0\0\0\1\0\6\0\0\0\0\0\0\0\2\0"));
+	GOLDEN("txn-lock", txn_step, TXN_STEP_LOCK, { 11, 12 }, TXN_PIECES_MAX - 1, .start_us = 13);
+	GOLDEN("txn-commit", txn_step, TXN_STEP_COMMIT, { 11, 12 }, 2, .version = 15);
+	GOLDEN("txn-abort", txn_step, TXN_STEP_ABORT, { 11, 12 }, .piece = 2);
+	GOLDEN("txn-forget", txn_step, TXN_STEP_FORGET, .list = SLICE("high!!!!low!!!!!value!!!\0"));
+	GOLDEN("txn-participant", txn_participant, 11, 12);
+	GOLDEN("txn-item", txn_item, { 11, 12 }, 13, TXN_RESOLVED);
+}
+
+GOLDEN_FORMAT(large_manifest, large_manifest,
+	pack_slice(out, large_manifest_encode(value, (uint8_t[LARGE_MANIFEST_SIZE]){ 0 })),
+	!large_manifest_decode(bytes, value));
+
+static void test_large_manifests(void **state)
+{
+	(void)state;
+	GOLDEN("large-manifest-least", large_manifest, 1, 1, 4 << 10, 11);
+	GOLDEN("large-manifest-most", large_manifest, 11, LARGE_SIZE_MAX, 512 << 10, 12);
+}
+
+GOLDEN_PAIR(crl_summary);
+
+static void test_crl_summary(void **state)
+{
+	(void)state;
+	GOLDEN("crl-summary", crl_summary, "digest", "42", 11, 12, 13);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -283,6 +344,10 @@ int main(void)
 		cmocka_unit_test(test_feed_queues),
 		cmocka_unit_test(test_subject_rows),
 		cmocka_unit_test(test_alias_rows),
+		cmocka_unit_test(test_command_payloads),
+		cmocka_unit_test(test_txn_steps),
+		cmocka_unit_test(test_large_manifests),
+		cmocka_unit_test(test_crl_summary),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL) != 0 || golden_unrecorded > 0;
 }
