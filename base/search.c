@@ -1,8 +1,9 @@
 /* base/search.c: see base/search.h. */
 #include "base/search.h"
 
-#include <assert.h>
 #include <string.h>
+
+#include "base/codec.h"
 
 static const char *const layer_names[SEARCH_LAYERS] = { "journal", "tables", "table-list", "engine", "engine-log",
 	"label", "erasures", "ledger", "identity", "other", "file-name", "log", "status" };
@@ -55,37 +56,34 @@ int search_path_compare(const char *a, const char *b)
 	return left < right ? -1 : left > right;
 }
 
-static void place_pack(const struct search_place *place, struct packer *packer)
+static void search_place_codec(struct codec codec, struct search_place *place)
 {
-	pack_u8(packer, place->stage);
-	pack_text(packer, place->path);
-	pack_u64(packer, place->offset);
+	codec_enum(codec, &place->stage, SEARCH_FILES, SEARCH_ENDED);
+	CODEC_TEXT(codec, place->path);
+	codec_u64(codec, &place->offset);
 }
 
-static void place_unpack(struct unpacker *unpacker, struct search_place *place)
+static void request_codec(struct codec codec, struct search_place *from, struct needles *needles)
 {
-	place->stage = unpack_u8(unpacker);
-	unpack_text(unpacker, place->path, sizeof(place->path));
-	place->offset = unpack_u64(unpacker);
-	if (place->stage > SEARCH_ENDED)
-		unpacker->bad = true;
+	search_place_codec(codec, from);
+	CODEC_RAW(codec, needles->salt);
+	codec_u64(codec, &needles->multiplier);
+	CODEC_COUNT(codec, uint32_t, needles->mark_count, NEEDLES_MAX);
+	for (uint32_t i = 0; i < needles->mark_count; i++)
+		codec_u32(codec, &needles->marks[i]);
+	CODEC_COUNT(codec, uint32_t, needles->count, NEEDLES_MAX);
+	for (uint32_t i = 0; i < needles->count; i++) {
+		CODEC_RAW(codec, needles->at[i].digest);
+		codec_u16(codec, &needles->at[i].of);
+		codec_u8(codec, &needles->at[i].form);
+	}
+	CODEC_CHECK(codec, needles_valid(needles));
 }
 
 void search_request_encode(const struct search_place *from, const struct needles *needles, struct packer *packer)
 {
 	pack_u32(packer, SEARCH_VERSION);
-	place_pack(from, packer);
-	pack_raw(packer, needles->salt, sizeof(needles->salt));
-	pack_u64(packer, needles->multiplier);
-	pack_u32(packer, needles->mark_count);
-	for (uint32_t i = 0; i < needles->mark_count; i++)
-		pack_u32(packer, needles->marks[i]);
-	pack_u32(packer, needles->count);
-	for (uint32_t i = 0; i < needles->count; i++) {
-		pack_raw(packer, needles->at[i].digest, SHA256_SIZE);
-		pack_u16(packer, needles->at[i].of);
-		pack_u8(packer, needles->at[i].form);
-	}
+	request_codec(codec_writer(packer), (struct search_place *)from, (struct needles *)needles);
 }
 
 enum status search_request_decode(struct bytes bytes, struct search_place *from, struct needles *needles)
@@ -94,52 +92,38 @@ enum status search_request_decode(struct bytes bytes, struct search_place *from,
 	unpack_init(&unpacker, bytes);
 	if (unpack_u32(&unpacker) != SEARCH_VERSION)
 		return unpacker.bad ? STATUS_INVALID : STATUS_UNSUPPORTED;
-	place_unpack(&unpacker, from);
-	struct bytes salt = unpack_raw(&unpacker, NEEDLE_SALT_SIZE);
-	needles->multiplier = unpack_u64(&unpacker);
-	needles->mark_count = unpack_u32(&unpacker);
-	if (unpacker.bad || needles->mark_count > NEEDLES_MAX)
-		return STATUS_INVALID;
-	memcpy(needles->salt, salt.data, NEEDLE_SALT_SIZE);
-	for (uint32_t i = 0; i < needles->mark_count; i++)
-		needles->marks[i] = unpack_u32(&unpacker);
-	needles->count = unpack_u32(&unpacker);
-	if (unpacker.bad || needles->count > NEEDLES_MAX)
-		return STATUS_INVALID;
-	for (uint32_t i = 0; i < needles->count && !unpacker.bad; i++) {
-		struct bytes digest = unpack_raw(&unpacker, SHA256_SIZE);
-		if (digest.size == SHA256_SIZE)
-			memcpy(needles->at[i].digest, digest.data, SHA256_SIZE);
-		needles->at[i].of = unpack_u16(&unpacker);
-		needles->at[i].form = unpack_u8(&unpacker);
-	}
-	if (!unpack_end(&unpacker) || !needles_valid(needles))
+	request_codec(codec_reader(&unpacker), from, needles);
+	if (!unpack_end(&unpacker))
 		return STATUS_INVALID;
 	needles_seal(needles);
 	return STATUS_OK;
 }
 
+static void slice_codec(struct codec codec, struct search_slice *slice)
+{
+	search_place_codec(codec, &slice->next);
+	codec_u64(codec, &slice->size);
+	codec_u32(codec, &slice->files);
+	codec_u32(codec, &slice->unread);
+	CODEC_TEXT(codec, slice->unread_path);
+	codec_bool(codec, &slice->own_log);
+	codec_u32(codec, &slice->pause_ms);
+	CODEC_COUNT(codec, uint32_t, slice->count, SEARCH_HITS_MAX);
+	for (struct search_hit *hit = slice->at; hit < slice->at + slice->count; hit++) {
+		codec_u16(codec, &hit->of);
+		CODEC_CHECK(codec, hit->of < NEEDLE_SECRETS_MAX);
+		codec_enum(codec, &hit->form, NEEDLE_RAW, NEEDLE_BASE64);
+		codec_enum(codec, &hit->layer, SEARCH_JOURNAL, SEARCH_LAYERS - 1);
+		codec_u32(codec, &hit->times);
+		codec_u64(codec, &hit->offset);
+		CODEC_TEXT(codec, hit->path);
+	}
+}
+
 void search_slice_encode(const struct search_slice *slice, struct packer *packer)
 {
-	assert(slice->count <= SEARCH_HITS_MAX);
 	pack_u32(packer, SEARCH_VERSION);
-	place_pack(&slice->next, packer);
-	pack_u64(packer, slice->size);
-	pack_u32(packer, slice->files);
-	pack_u32(packer, slice->unread);
-	pack_text(packer, slice->unread_path);
-	pack_u8(packer, slice->own_log);
-	pack_u32(packer, slice->pause_ms);
-	pack_u32(packer, slice->count);
-	for (uint32_t i = 0; i < slice->count; i++) {
-		const struct search_hit *hit = &slice->at[i];
-		pack_u16(packer, hit->of);
-		pack_u8(packer, hit->form);
-		pack_u8(packer, hit->layer);
-		pack_u32(packer, hit->times);
-		pack_u64(packer, hit->offset);
-		pack_text(packer, hit->path);
-	}
+	slice_codec(codec_writer(packer), (struct search_slice *)slice);
 }
 
 enum status search_slice_decode(struct bytes bytes, struct search_slice *slice)
@@ -148,28 +132,6 @@ enum status search_slice_decode(struct bytes bytes, struct search_slice *slice)
 	unpack_init(&unpacker, bytes);
 	if (unpack_u32(&unpacker) != SEARCH_VERSION)
 		return unpacker.bad ? STATUS_INVALID : STATUS_UNSUPPORTED;
-	place_unpack(&unpacker, &slice->next);
-	slice->size = unpack_u64(&unpacker);
-	slice->files = unpack_u32(&unpacker);
-	slice->unread = unpack_u32(&unpacker);
-	unpack_text(&unpacker, slice->unread_path, sizeof(slice->unread_path));
-	uint8_t own_log = unpack_u8(&unpacker);
-	slice->own_log = own_log != 0;
-	slice->pause_ms = unpack_u32(&unpacker);
-	slice->count = unpack_u32(&unpacker);
-	if (unpacker.bad || own_log > 1 || slice->count > SEARCH_HITS_MAX)
-		return STATUS_INVALID;
-	for (uint32_t i = 0; i < slice->count && !unpacker.bad; i++) {
-		struct search_hit *hit = &slice->at[i];
-		hit->of = unpack_u16(&unpacker);
-		hit->form = unpack_u8(&unpacker);
-		hit->layer = unpack_u8(&unpacker);
-		hit->times = unpack_u32(&unpacker);
-		hit->offset = unpack_u64(&unpacker);
-		unpack_text(&unpacker, hit->path, sizeof(hit->path));
-		if (hit->of >= NEEDLE_SECRETS_MAX || hit->layer >= SEARCH_LAYERS || hit->form < NEEDLE_RAW ||
-			hit->form > NEEDLE_BASE64)
-			return STATUS_INVALID;
-	}
+	slice_codec(codec_reader(&unpacker), slice);
 	return unpack_end(&unpacker) ? STATUS_OK : STATUS_INVALID;
 }

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/codec.h"
 #include "base/hash.h"
-#include "base/pack.h"
 #include "storage/disk.h"
 #include "storage/small_file.h"
 
@@ -45,6 +45,23 @@ void identity_unlock(struct identity_lock *lock)
 	free(lock);
 }
 
+/* Follows the magic and the version. */
+static void identity_codec(struct codec codec, struct identity *identity, uint64_t *inode, uint64_t *birth_ns)
+{
+	CODEC_CLEAR(codec, identity);
+	CODEC_RAW(codec, identity->cluster);
+	codec_u64(codec, &identity->node);
+	codec_u64(codec, &identity->incarnation);
+	codec_u64(codec, &identity->support_max_us);
+	codec_u64(codec, &identity->boot);
+	codec_u64(codec, &identity->map_epoch);
+	codec_u64(codec, inode);
+	codec_u64(codec, birth_ns);
+	CODEC_TEXT(codec, identity->name);
+	CODEC_TEXT(codec, identity->place);
+	codec_u8(codec, &identity->feature_level);
+}
+
 static enum status encode(const struct identity *identity, uint64_t inode, uint64_t birth_ns, uint8_t *block)
 {
 	struct packer packer;
@@ -52,17 +69,7 @@ static enum status encode(const struct identity *identity, uint64_t inode, uint6
 	pack_init(&packer, block, IDENTITY_CHECK_AT);
 	pack_raw(&packer, magic, sizeof(magic));
 	pack_u32(&packer, IDENTITY_VERSION);
-	pack_raw(&packer, identity->cluster, sizeof(identity->cluster));
-	pack_u64(&packer, identity->node);
-	pack_u64(&packer, identity->incarnation);
-	pack_u64(&packer, identity->support_max_us);
-	pack_u64(&packer, identity->boot);
-	pack_u64(&packer, identity->map_epoch);
-	pack_u64(&packer, inode);
-	pack_u64(&packer, birth_ns);
-	pack_text(&packer, identity->name);
-	pack_text(&packer, identity->place);
-	pack_u8(&packer, identity->feature_level);
+	identity_codec(codec_writer(&packer), (struct identity *)identity, &inode, &birth_ns);
 	if (packer.overflow)
 		return STATUS_TOO_LARGE;
 	uint64_t check = hash64(bytes_of(block, IDENTITY_CHECK_AT));
@@ -89,20 +96,7 @@ static enum status decode(
 		return version > IDENTITY_VERSION ? STATUS_UNSUPPORTED : STATUS_CORRUPT;
 	if (!whole)
 		return STATUS_CORRUPT;
-	struct bytes cluster = unpack_raw(&unpacker, IDENTITY_CLUSTER_SIZE);
-	memset(identity, 0, sizeof(*identity));
-	if (cluster.size == IDENTITY_CLUSTER_SIZE)
-		memcpy(identity->cluster, cluster.data, IDENTITY_CLUSTER_SIZE);
-	identity->node = unpack_u64(&unpacker);
-	identity->incarnation = unpack_u64(&unpacker);
-	identity->support_max_us = unpack_u64(&unpacker);
-	identity->boot = unpack_u64(&unpacker);
-	identity->map_epoch = unpack_u64(&unpacker);
-	*inode = unpack_u64(&unpacker);
-	*birth_ns = unpack_u64(&unpacker);
-	unpack_text(&unpacker, identity->name, sizeof(identity->name));
-	unpack_text(&unpacker, identity->place, sizeof(identity->place));
-	identity->feature_level = unpack_u8(&unpacker);
+	identity_codec(codec_reader(&unpacker), identity, inode, birth_ns);
 	return unpacker.bad ? STATUS_CORRUPT : STATUS_OK;
 }
 

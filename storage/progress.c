@@ -6,67 +6,43 @@
 
 const struct small_file progress_file = { "PROGRESS", "PROGRESS.new", "DOMPROG\n", 1 };
 
-static void pack_progress(struct packer *packer, const struct progress *progress)
+static void progress_codec(struct codec codec, struct progress *progress)
 {
-	pack_u64(packer, progress->generation);
-	pack_u64(packer, progress->flushes);
-	pack_u32(packer, progress->start_count);
+	codec_u64(codec, &progress->generation);
+	codec_u64(codec, &progress->flushes);
+	CODEC_COUNT(codec, uint32_t, progress->start_count, PROGRESS_STARTS_MAX);
 	for (uint32_t i = 0; i < progress->start_count; i++) {
-		pack_u64(packer, progress->starts[i].boot);
-		pack_u64(packer, progress->starts[i].flushes);
+		codec_u64(codec, &progress->starts[i].boot);
+		codec_u64(codec, &progress->starts[i].flushes);
 	}
-	pack_u32(packer, progress->peer_count);
+	CODEC_COUNT(codec, uint32_t, progress->peer_count, MAP_NODES_MAX);
 	for (uint32_t i = 0; i < progress->peer_count; i++) {
-		pack_u64(packer, progress->peers[i].node);
-		disk_mark_codec(codec_writer(packer), (struct disk_mark *)&progress->peers[i].mark);
+		codec_u64(codec, &progress->peers[i].node);
+		disk_mark_codec(codec, &progress->peers[i].mark);
 	}
-	pack_u32(packer, progress->suspects.all);
-	pack_u32(packer, progress->suspects.count);
-	for (uint32_t i = 0; i < progress->suspects.count; i++)
-		pack_u64(packer, progress->suspects.groups[i]);
+	CODEC_COUNT(codec, uint32_t, progress->suspects.all, 1); /* A bool in four bytes. */
+	CODEC_COUNT(codec, uint32_t, progress->suspects.count, PROGRESS_SUSPECTS_MAX);
+	codec_u64s(codec, progress->suspects.groups, progress->suspects.count);
 }
 
 struct buffer *progress_encode(const struct progress *progress)
 {
 	struct packer packer = { 0 };
-	pack_progress(&packer, progress); /* Without a buffer, this only measures. */
+	progress_codec(codec_writer(&packer), (struct progress *)progress); /* Without a buffer, this only measures. */
 	struct buffer *bytes = buffer_new(packer.size);
 	if (!bytes)
 		return NULL;
 	pack_init(&packer, bytes->data, bytes->size);
-	pack_progress(&packer, progress);
+	progress_codec(codec_writer(&packer), (struct progress *)progress);
 	assert(!packer.overflow);
 	return bytes;
-}
-
-static uint32_t unpack_at_most(struct unpacker *unpacker, uint32_t limit)
-{
-	uint32_t value = unpack_u32(unpacker);
-	if (value > limit)
-		unpacker->bad = true;
-	return unpacker->bad ? 0 : value;
 }
 
 enum status progress_decode(struct bytes bytes, struct progress *progress)
 {
 	struct unpacker unpacker;
 	unpack_init(&unpacker, bytes);
-	progress->generation = unpack_u64(&unpacker);
-	progress->flushes = unpack_u64(&unpacker);
-	progress->start_count = unpack_at_most(&unpacker, PROGRESS_STARTS_MAX);
-	for (uint32_t i = 0; i < progress->start_count; i++) {
-		progress->starts[i].boot = unpack_u64(&unpacker);
-		progress->starts[i].flushes = unpack_u64(&unpacker);
-	}
-	progress->peer_count = unpack_at_most(&unpacker, MAP_NODES_MAX);
-	for (uint32_t i = 0; i < progress->peer_count; i++) {
-		progress->peers[i].node = unpack_u64(&unpacker);
-		disk_mark_codec(codec_reader(&unpacker), &progress->peers[i].mark);
-	}
-	progress->suspects.all = unpack_at_most(&unpacker, 1);
-	progress->suspects.count = unpack_at_most(&unpacker, PROGRESS_SUSPECTS_MAX);
-	for (uint32_t i = 0; i < progress->suspects.count; i++)
-		progress->suspects.groups[i] = unpack_u64(&unpacker);
+	progress_codec(codec_reader(&unpacker), progress);
 	if (unpack_end(&unpacker))
 		return STATUS_OK;
 	memset(progress, 0, sizeof(*progress));

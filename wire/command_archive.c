@@ -1,38 +1,22 @@
 /* See wire/command_archive.h. */
 #include "wire/command_archive.h"
 
-void archive_step_encode(const struct archive_step *step, struct packer *packer)
-{
-	pack_u8(packer, step->kind);
-	pack_u8(packer, step->gap);
-	pack_u64(packer, step->stream);
-	pack_u64(packer, step->started);
-	pack_u64(packer, step->index);
-	pack_u64(packer, step->version);
-	pack_u64(packer, step->range.first);
-	pack_u64(packer, step->range.last);
-	pack_u64(packer, step->base);
-	pack_u64(packer, step->cursor);
-	pack_u64(packer, step->bytes);
-}
+#include "base/codec.h"
 
-bool archive_step_decode(struct bytes bytes, struct archive_step *step)
+static void step_codec(struct codec codec, struct archive_step *step)
 {
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	step->kind = unpack_u8(&unpacker);
-	const uint8_t gap = unpack_u8(&unpacker);
-	step->gap = gap != 0;
-	step->stream = unpack_u64(&unpacker);
-	step->started = unpack_u64(&unpacker);
-	step->index = unpack_u64(&unpacker);
-	step->version = unpack_u64(&unpacker);
-	step->range.first = unpack_u64(&unpacker);
-	step->range.last = unpack_u64(&unpacker);
-	step->base = unpack_u64(&unpacker);
-	step->cursor = unpack_u64(&unpacker);
-	step->bytes = unpack_u64(&unpacker);
-	return unpack_end(&unpacker) && gap <= 1 && step->kind >= ARCHIVE_START && step->kind <= ARCHIVE_SEAL &&
-	       step->range.first <= step->range.last;
+	codec_enum(codec, &step->kind, ARCHIVE_START, ARCHIVE_SEAL);
+	codec_bool(codec, &step->gap);
+	codec_u64(codec, &step->stream);
+	codec_u64(codec, &step->started);
+	codec_u64(codec, &step->index);
+	codec_u64(codec, &step->version);
+	codec_u64(codec, &step->range.first);
+	codec_u64(codec, &step->range.last);
+	CODEC_CHECK(codec, step->range.first <= step->range.last);
+	codec_u64(codec, &step->base);
+	codec_u64(codec, &step->cursor);
+	codec_u64(codec, &step->bytes);
 }
+CODEC_ENCODER(archive_step_encode, step_codec, struct archive_step)
+CODEC_PARSER(archive_step_decode, step_codec, struct archive_step)

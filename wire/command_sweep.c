@@ -1,66 +1,33 @@
 /* See command_sweep.h. Steps are stored in shard logs, and every replica must select the same rows by them. */
 #include "wire/command_sweep.h"
 
-#include <assert.h>
+#include "base/codec.h"
 
-void sweep_step_encode(const struct sweep_step *step, struct packer *packer)
+static void step_codec(struct codec codec, struct sweep_step *step)
 {
-	assert(step->kept_prefix_count <= SWEEP_KEPT_MAX);
-	assert(step->kept_key_count <= SWEEP_KEPT_MAX);
-	assert(step->subject_binding_count <= SWEEP_SUBJECT_BINDINGS_MAX);
-	pack_u64(packer, step->phase_epoch);
-	pack_u32(packer, step->budget);
-	pack_u64(packer, step->hash_first);
-	pack_u64(packer, step->hash_last);
-	pack_bytes(packer, step->prefix);
-	pack_u8(packer, step->kept_prefix_count);
-	pack_u8(packer, step->kept_key_count);
-	pack_u8(packer, step->subject_binding_count);
+	codec_u64(codec, &step->phase_epoch);
+	codec_u32(codec, &step->budget);
+	CODEC_CHECK(codec, step->phase_epoch != 0 && step->budget != 0 && step->budget <= SWEEP_BUDGET_MAX);
+	codec_u64(codec, &step->hash_first);
+	codec_u64(codec, &step->hash_last);
+	CODEC_CHECK(codec, step->hash_first <= step->hash_last);
+	codec_bytes(codec, &step->prefix, SWEEP_PREFIX_MAX);
+	CODEC_COUNT(codec, uint8_t, step->kept_prefix_count, SWEEP_KEPT_MAX);
+	CODEC_COUNT(codec, uint8_t, step->kept_key_count, SWEEP_KEPT_MAX);
+	CODEC_COUNT(codec, uint8_t, step->subject_binding_count, SWEEP_SUBJECT_BINDINGS_MAX);
 	for (unsigned i = 0; i < step->kept_prefix_count; i++)
-		pack_bytes(packer, step->kept_prefixes[i]);
+		codec_bytes(codec, &step->kept_prefixes[i], SWEEP_PREFIX_MAX);
 	for (unsigned i = 0; i < step->kept_key_count; i++) {
-		pack_u64(packer, step->kept_keys[i].high);
-		pack_u64(packer, step->kept_keys[i].low);
+		codec_u64(codec, &step->kept_keys[i].high);
+		codec_u64(codec, &step->kept_keys[i].low);
 	}
 	for (unsigned i = 0; i < step->subject_binding_count; i++) {
-		pack_u8(packer, step->subject_bindings[i].kind);
-		pack_bytes(packer, step->subject_bindings[i].prefix);
+		codec_enum(codec, &step->subject_bindings[i].kind, 1, SWEEP_SUBJECT_KIND_MAX);
+		codec_bytes(codec, &step->subject_bindings[i].prefix, SWEEP_PREFIX_MAX);
 	}
 }
-
-bool sweep_step_decode(struct bytes bytes, struct sweep_step *step)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	step->phase_epoch = unpack_u64(&unpacker);
-	step->budget = unpack_u32(&unpacker);
-	step->hash_first = unpack_u64(&unpacker);
-	step->hash_last = unpack_u64(&unpacker);
-	step->prefix = unpack_bytes(&unpacker, SWEEP_PREFIX_MAX);
-	step->kept_prefix_count = unpack_u8(&unpacker);
-	step->kept_key_count = unpack_u8(&unpacker);
-	step->subject_binding_count = unpack_u8(&unpacker);
-	if (step->subject_binding_count > SWEEP_SUBJECT_BINDINGS_MAX || step->kept_prefix_count > SWEEP_KEPT_MAX ||
-		step->kept_key_count > SWEEP_KEPT_MAX)
-		return false;
-	for (unsigned i = 0; i < step->kept_prefix_count; i++)
-		step->kept_prefixes[i] = unpack_bytes(&unpacker, SWEEP_PREFIX_MAX);
-	for (unsigned i = 0; i < step->kept_key_count; i++) {
-		step->kept_keys[i].high = unpack_u64(&unpacker);
-		step->kept_keys[i].low = unpack_u64(&unpacker);
-	}
-	for (unsigned i = 0; i < step->subject_binding_count; i++) {
-		struct sweep_subject_binding *binding = &step->subject_bindings[i];
-
-		binding->kind = unpack_u8(&unpacker);
-		binding->prefix = unpack_bytes(&unpacker, SWEEP_PREFIX_MAX);
-		if (binding->kind == 0 || binding->kind > SWEEP_SUBJECT_KIND_MAX)
-			return false;
-	}
-	return unpack_end(&unpacker) && step->phase_epoch != 0 && step->budget != 0 &&
-	       step->budget <= SWEEP_BUDGET_MAX && step->hash_first <= step->hash_last;
-}
+CODEC_ENCODER(sweep_step_encode, step_codec, struct sweep_step)
+CODEC_PARSER(sweep_step_decode, step_codec, struct sweep_step)
 
 static bool keeps_prefix(const struct sweep_step *step, struct bytes prefix)
 {

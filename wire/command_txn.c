@@ -1,24 +1,16 @@
 /* See wire/command_txn.h. A step is its kind, followed by the fields of that kind. */
 #include "wire/command_txn.h"
 
-#include <assert.h>
-
+#include "base/codec.h"
 #include "wire/message.h"
 
-void txn_participant_pack(const struct txn_participant *participant, struct packer *packer)
+static void participant_codec(struct codec codec, struct txn_participant *participant)
 {
-	pack_u64(packer, participant->shard);
-	pack_u16(packer, participant->pieces);
+	codec_u64(codec, &participant->shard);
+	codec_u16(codec, &participant->pieces);
 }
-
-bool txn_participant_next(struct unpacker *list, struct txn_participant *participant)
-{
-	if (list->bad || list->at == list->size)
-		return false;
-	participant->shard = unpack_u64(list);
-	participant->pieces = unpack_u16(list);
-	return !list->bad;
-}
+CODEC_ENCODER(txn_participant_pack, participant_codec, struct txn_participant)
+CODEC_ITERATOR(txn_participant_next, participant_codec, struct txn_participant)
 
 uint64_t txn_shard_of_piece(struct bytes list, uint32_t piece)
 {
@@ -63,25 +55,15 @@ static bool participants_valid(struct bytes list, uint32_t piece)
 	return !unpacker.bad && piece < pieces && pieces <= TXN_PIECES_MAX;
 }
 
-void txn_item_pack(const struct txn_item *item, struct packer *packer)
+static void item_codec(struct codec codec, struct txn_item *item)
 {
-	pack_u64(packer, item->id.high);
-	pack_u64(packer, item->id.low);
-	pack_u64(packer, item->value);
-	pack_u8(packer, item->state);
+	codec_u64(codec, &item->id.high);
+	codec_u64(codec, &item->id.low);
+	codec_u64(codec, &item->value);
+	codec_enum(codec, &item->state, 0, TXN_RESOLVED);
 }
-
-bool txn_item_next(struct unpacker *items, struct txn_item *item)
-{
-	if (items->bad || items->at == items->size)
-		return false;
-	item->id.high = unpack_u64(items);
-	item->id.low = unpack_u64(items);
-	item->value = unpack_u64(items);
-	item->state = unpack_u8(items);
-	items->bad |= item->state > TXN_RESOLVED;
-	return !items->bad;
-}
+CODEC_ENCODER(txn_item_pack, item_codec, struct txn_item)
+CODEC_ITERATOR(txn_item_next, item_codec, struct txn_item)
 
 bool txn_items_valid(struct bytes items)
 {
@@ -95,56 +77,30 @@ bool txn_items_valid(struct bytes items)
 	return !unpacker.bad && count >= 1 && count <= TXN_ITEMS_MAX;
 }
 
-static bool has_list(uint8_t kind)
+static void step_codec(struct codec codec, struct txn_step *step)
 {
-	return kind == TXN_STEP_PREPARE || kind >= TXN_STEP_PREVENT;
-}
-
-void txn_step_encode(const struct txn_step *step, struct packer *packer)
-{
-	assert(step->kind >= TXN_STEP_PREPARE);
-	assert(step->kind <= TXN_STEP_FORGET);
-	pack_u8(packer, step->kind);
-	if (step->kind <= TXN_STEP_ABORT) {
-		pack_u64(packer, step->id.high);
-		pack_u64(packer, step->id.low);
-		pack_u16(packer, step->piece);
+	CODEC_CLEAR(codec, step);
+	codec_u8(codec, &step->kind);
+	CODEC_REQUIRE(codec, step->kind >= TXN_STEP_PREPARE && step->kind <= TXN_STEP_FORGET);
+	if (step->kind >= TXN_STEP_PREVENT) {
+		codec_bytes(codec, &step->list, TXN_STEP_SIZE_MAX);
+		CODEC_CHECK(codec, txn_items_valid(step->list));
+		return;
 	}
-	if (step->kind <= TXN_STEP_LOCK)
-		pack_u64(packer, step->start_us);
-	if (step->kind == TXN_STEP_PREPARE)
-		pack_u64(packer, step->first_us);
-	if (step->kind == TXN_STEP_COMMIT)
-		pack_u64(packer, step->version);
-	if (has_list(step->kind))
-		pack_bytes(packer, step->list);
-}
-
-bool txn_step_decode(struct bytes bytes, struct txn_step *step)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	*step = (struct txn_step){ .kind = unpack_u8(&unpacker) };
-	if (step->kind < TXN_STEP_PREPARE || step->kind > TXN_STEP_FORGET)
-		return false;
-	if (step->kind <= TXN_STEP_ABORT) {
-		step->id.high = unpack_u64(&unpacker);
-		step->id.low = unpack_u64(&unpacker);
-		step->piece = unpack_u16(&unpacker);
+	codec_u64(codec, &step->id.high);
+	codec_u64(codec, &step->id.low);
+	codec_u16(codec, &step->piece);
+	CODEC_CHECK(codec, step->piece < TXN_PIECES_MAX);
+	if (step->kind == TXN_STEP_PREPARE) {
+		codec_u64(codec, &step->start_us);
+		codec_u64(codec, &step->first_us);
+		codec_bytes(codec, &step->list, (size_t)TXN_SHARDS_MAX * TXN_PARTICIPANT_SIZE);
+		CODEC_CHECK(codec, participants_valid(step->list, step->piece));
+	} else if (step->kind == TXN_STEP_LOCK) {
+		codec_u64(codec, &step->start_us);
+	} else if (step->kind == TXN_STEP_COMMIT) {
+		codec_u64(codec, &step->version);
 	}
-	if (step->kind <= TXN_STEP_LOCK)
-		step->start_us = unpack_u64(&unpacker);
-	if (step->kind == TXN_STEP_PREPARE)
-		step->first_us = unpack_u64(&unpacker);
-	if (step->kind == TXN_STEP_COMMIT)
-		step->version = unpack_u64(&unpacker);
-	if (has_list(step->kind))
-		step->list = unpack_bytes(&unpacker, TXN_STEP_SIZE_MAX);
-	if (!unpack_end(&unpacker) || step->piece >= TXN_PIECES_MAX)
-		return false;
-	if (step->kind == TXN_STEP_PREPARE)
-		return step->list.size <= (size_t)TXN_SHARDS_MAX * TXN_PARTICIPANT_SIZE &&
-		       participants_valid(step->list, step->piece);
-	return !has_list(step->kind) || txn_items_valid(step->list);
 }
+CODEC_ENCODER(txn_step_encode, step_codec, struct txn_step)
+CODEC_PARSER(txn_step_decode, step_codec, struct txn_step)

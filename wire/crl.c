@@ -6,28 +6,21 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "base/pack.h"
+#include "base/codec.h"
 #include "wire/certificate.h"
 #include "wire/revocations.h"
 
-void crl_summary_encode(const struct crl_summary *summary, struct packer *packer)
+static void summary_codec(struct codec codec, struct crl_summary *summary)
 {
-	pack_raw(packer, summary->digest, SHA256_SIZE);
-	pack_text(packer, summary->number);
-	pack_u64(packer, summary->issued_s);
-	pack_u64(packer, summary->expires_s);
-	pack_u32(packer, summary->revoked);
+	CODEC_CLEAR(codec, summary);
+	CODEC_RAW(codec, summary->digest);
+	CODEC_TEXT(codec, summary->number);
+	codec_u64(codec, &summary->issued_s);
+	codec_u64(codec, &summary->expires_s);
+	codec_u32(codec, &summary->revoked);
 }
-
-void crl_summary_decode(struct unpacker *unpacker, struct crl_summary *summary)
-{
-	*summary = (struct crl_summary){ 0 };
-	unpack_little(unpacker, summary->digest, SHA256_SIZE);
-	unpack_text(unpacker, summary->number, sizeof(summary->number));
-	summary->issued_s = unpack_u64(unpacker);
-	summary->expires_s = unpack_u64(unpacker);
-	summary->revoked = unpack_u32(unpacker);
-}
+CODEC_ENCODER(crl_summary_encode, summary_codec, struct crl_summary)
+CODEC_DECODER(crl_summary_decode, summary_codec, struct crl_summary)
 
 static uint64_t seconds_of(const ASN1_TIME *time)
 {

@@ -3,38 +3,33 @@
 
 #include <assert.h>
 
+#include "base/codec.h"
 #include "base/hash.h"
 
 enum { MANIFEST_FORMAT = 1, CHUNK_SIZE_MIN = 4 << 10, CHUNK_SIZE_MAX = 512 << 10 };
 
 static const struct bytes none;
 
+static void manifest_codec(struct codec codec, struct large_manifest *manifest)
+{
+	codec_constant(codec, MANIFEST_FORMAT);
+	codec_u64(codec, &manifest->upload);
+	codec_u64(codec, &manifest->size);
+	codec_u32(codec, &manifest->chunk_size);
+	codec_u64(codec, &manifest->digest);
+	CODEC_CHECK(
+		codec, manifest->upload != LARGE_ERASURE && manifest->size >= 1 && manifest->size <= LARGE_SIZE_MAX);
+	CODEC_CHECK(codec, manifest->chunk_size >= CHUNK_SIZE_MIN && manifest->chunk_size <= CHUNK_SIZE_MAX);
+}
+CODEC_PARSER(large_manifest_decode, manifest_codec, struct large_manifest)
+
 struct bytes large_manifest_encode(const struct large_manifest *manifest, uint8_t out[LARGE_MANIFEST_SIZE])
 {
 	struct packer packer;
 
 	pack_init(&packer, out, LARGE_MANIFEST_SIZE);
-	pack_u8(&packer, MANIFEST_FORMAT);
-	pack_u64(&packer, manifest->upload);
-	pack_u64(&packer, manifest->size);
-	pack_u32(&packer, manifest->chunk_size);
-	pack_u64(&packer, manifest->digest);
+	manifest_codec(codec_writer(&packer), (struct large_manifest *)manifest);
 	return pack_result(&packer);
-}
-
-bool large_manifest_decode(struct bytes value, struct large_manifest *manifest)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, value);
-	const uint8_t format = unpack_u8(&unpacker);
-	manifest->upload = unpack_u64(&unpacker);
-	manifest->size = unpack_u64(&unpacker);
-	manifest->chunk_size = unpack_u32(&unpacker);
-	manifest->digest = unpack_u64(&unpacker);
-	return unpack_end(&unpacker) && format == MANIFEST_FORMAT && manifest->upload != LARGE_ERASURE &&
-	       manifest->size >= 1 && manifest->size <= LARGE_SIZE_MAX && manifest->chunk_size >= CHUNK_SIZE_MIN &&
-	       manifest->chunk_size <= CHUNK_SIZE_MAX;
 }
 
 static uint64_t checksum_of(uint64_t upload, uint32_t index, struct bytes data)

@@ -25,15 +25,18 @@ struct bytes receipt_statement(struct bytes signed_part, uint8_t out[ERASE_STATE
 	return pack_result(&packer);
 }
 
-static void encode_signed_part(const struct receipt *receipt, struct bytes certificate, struct packer *packer)
+/* The certificate is apart, because a writer's receipt does not have it yet. */
+static void signed_part_codec(struct codec codec, struct receipt *receipt, struct bytes *certificate)
 {
-	pack_u8(packer, RECEIPT_VERSION);
-	pack_bytes(packer, receipt->encoded_request);
-	pack_raw(packer, receipt->salt, sizeof(receipt->salt));
-	pack_u64(packer, receipt->deleted);
-	for (uint32_t i = 0; i < receipt->request.node_count; i++)
-		erase_outcome_encode(&receipt->outcomes[i], packer);
-	pack_bytes(packer, certificate);
+	codec_constant(codec, RECEIPT_VERSION);
+	codec_bytes(codec, &receipt->encoded_request, UINT32_MAX);
+	CODEC_CHECK(codec, erase_request_decode(receipt->encoded_request, &receipt->request) == STATUS_OK);
+	CODEC_RAW(codec, receipt->salt);
+	codec_u64(codec, &receipt->deleted);
+	CODEC_CHECK(codec, receipt->deleted <= INT64_MAX || receipt->deleted == RECEIPT_UNCOUNTED);
+	for (uint32_t i = 0; !codec_failed(codec) && i < receipt->request.node_count; i++)
+		erase_outcome_codec(codec, &receipt->outcomes[i]);
+	codec_bytes(codec, certificate, ERASE_CERTIFICATE_MAX);
 }
 
 static enum status seal_with(
@@ -44,13 +47,13 @@ static enum status seal_with(
 	struct packer packer;
 
 	pack_init(&packer, NULL, 0);
-	encode_signed_part(receipt, certificate, &packer);
+	signed_part_codec(codec_writer(&packer), (struct receipt *)receipt, &certificate);
 	const size_t capacity = packer.size + sizeof(uint32_t) + sizeof(signature);
 	uint8_t *data = malloc(capacity);
 	if (data == NULL)
 		return STATUS_NO_MEMORY;
 	pack_init(&packer, data, capacity);
-	encode_signed_part(receipt, certificate, &packer);
+	signed_part_codec(codec_writer(&packer), (struct receipt *)receipt, &certificate);
 	const enum status status = certificate_sign(
 		key, receipt_statement(pack_result(&packer), statement), signature, sizeof(signature), &signature_size);
 	if (status != STATUS_OK) {
@@ -81,19 +84,9 @@ enum status receipt_decode(struct bytes evidence, struct receipt *receipt)
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, evidence);
-	if (unpack_u8(&unpacker) != RECEIPT_VERSION)
-		return STATUS_INVALID;
-	receipt->encoded_request = unpack_bytes(&unpacker, evidence.size);
-	const struct bytes salt = unpack_raw(&unpacker, ERASE_SALT_SIZE);
-	if (unpacker.bad || erase_request_decode(receipt->encoded_request, &receipt->request) != STATUS_OK)
-		return STATUS_INVALID;
-	memcpy(receipt->salt, salt.data, ERASE_SALT_SIZE);
-	receipt->deleted = unpack_u64(&unpacker);
-	for (uint32_t i = 0; i < receipt->request.node_count; i++)
-		erase_outcome_decode(&unpacker, &receipt->outcomes[i]);
-	receipt->certificate = unpack_bytes(&unpacker, ERASE_CERTIFICATE_MAX);
+	signed_part_codec(codec_reader(&unpacker), receipt, &receipt->certificate);
 	receipt->signature = unpack_bytes(&unpacker, ERASE_SIGNATURE_MAX);
-	if (!unpack_end(&unpacker) || (receipt->deleted > INT64_MAX && receipt->deleted != RECEIPT_UNCOUNTED))
+	if (!unpack_end(&unpacker))
 		return STATUS_INVALID;
 	receipt->signed_part = bytes_of(evidence.data, evidence.size - sizeof(uint32_t) - receipt->signature.size);
 	return STATUS_OK;

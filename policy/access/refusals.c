@@ -43,23 +43,17 @@ void access_refusals_forget(struct access_refusals *refusals, const struct acces
 	refusals->count = kept;
 }
 
+static void refusal_codec(struct codec codec, struct access_refusal *refusal)
+{
+	CODEC_TEXT(codec, refusal->principal);
+	codec_u8(codec, &refusal->missing);
+	codec_u64(codec, &refusal->count);
+	codec_u64(codec, &refusal->last_us);
+}
+CODEC_ITERATOR(access_refusal_next, refusal_codec, struct access_refusal)
+
 void access_refusals_encode(const struct access_refusals *refusals, struct packer *packer)
 {
-	for (const struct access_refusal *at = refusals->at; at < refusals->at + refusals->count; at++) {
-		pack_text(packer, at->principal);
-		pack_u8(packer, at->missing);
-		pack_u64(packer, at->count);
-		pack_u64(packer, at->last_us);
-	}
-}
-
-bool access_refusal_next(struct unpacker *unpacker, struct access_refusal *refusal)
-{
-	if (unpacker->at == unpacker->size)
-		return false;
-	unpack_text(unpacker, refusal->principal, sizeof(refusal->principal));
-	refusal->missing = unpack_u8(unpacker);
-	refusal->count = unpack_u64(unpacker);
-	refusal->last_us = unpack_u64(unpacker);
-	return !unpacker->bad;
+	for (uint32_t i = 0; i < refusals->count; i++)
+		refusal_codec(codec_writer(packer), (struct access_refusal *)&refusals->at[i]);
 }

@@ -1,30 +1,26 @@
 /* See policy/access_log/find.h. */
 #include "policy/access_log/find.h"
 
+#include "base/codec.h"
 #include "policy/access_log/block.h"
+
+static void find_codec(struct codec codec, struct log_find *find)
+{
+	codec_u64(codec, &find->policy);
+	codec_u64(codec, &find->sequence);
+	codec_u64(codec, &find->since_us);
+	codec_u64(codec, &find->subject);
+	CODEC_CHECK(codec, find->subject != 0);
+}
+CODEC_PARSER(log_find_decode, find_codec, struct log_find)
 
 struct bytes log_find_encode(const struct log_find *find, uint8_t out[LOG_FIND_SIZE])
 {
 	struct packer packer;
 
 	pack_init(&packer, out, LOG_FIND_SIZE);
-	pack_u64(&packer, find->policy);
-	pack_u64(&packer, find->sequence);
-	pack_u64(&packer, find->since_us);
-	pack_u64(&packer, find->subject);
+	find_codec(codec_writer(&packer), (struct log_find *)find);
 	return pack_result(&packer);
-}
-
-bool log_find_decode(struct bytes bytes, struct log_find *find)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	find->policy = unpack_u64(&unpacker);
-	find->sequence = unpack_u64(&unpacker);
-	find->since_us = unpack_u64(&unpacker);
-	find->subject = unpack_u64(&unpacker);
-	return unpack_end(&unpacker) && find->subject != 0;
 }
 
 bool log_find_in_segment(const struct log_find *find, struct bytes segment, struct log_encoder *found)

@@ -140,7 +140,7 @@ struct bytes erase_statement(struct bytes request, uint64_t node, const struct e
 	return pack_result(&packer);
 }
 
-static void outcome_codec(struct codec codec, struct erase_outcome *outcome)
+void erase_outcome_codec(struct codec codec, struct erase_outcome *outcome)
 {
 	struct erase_confirmation *confirmation = &outcome->confirmation;
 
@@ -164,8 +164,6 @@ static void outcome_codec(struct codec codec, struct erase_outcome *outcome)
 		CODEC_CHECK(codec, erase_feeds_valid(confirmation->feeds));
 	}
 }
-CODEC_ENCODER(erase_outcome_encode, outcome_codec, struct erase_outcome)
-CODEC_DECODER(erase_outcome_decode, outcome_codec, struct erase_outcome)
 
 static void answer_codec(struct codec codec, struct erase_answer *answer)
 {
@@ -174,7 +172,7 @@ static void answer_codec(struct codec codec, struct erase_answer *answer)
 	codec_u64(codec, &answer->start.boot);
 	codec_u64(codec, &answer->start.ns);
 	codec_bool(codec, &answer->awaits_targets);
-	outcome_codec(codec, &answer->outcome);
+	erase_outcome_codec(codec, &answer->outcome);
 	if (CODEC_TAIL(codec, answer->evidence)) {
 		CODEC_SET(codec, answer->evidence, true);
 		codec_u64(codec, &answer->found_in);

@@ -103,8 +103,7 @@ struct erase_outcome {
 	struct erase_confirmation confirmation;
 	struct bytes reason;
 };
-void erase_outcome_encode(const struct erase_outcome *outcome, struct packer *packer);
-void erase_outcome_decode(struct unpacker *unpacker, struct erase_outcome *outcome);
+void erase_outcome_codec(struct codec codec, struct erase_outcome *outcome);
 
 struct erase_answer {
 	uint64_t map_epoch; /* The node's. */

@@ -23,18 +23,10 @@ static bool check_holds(const uint8_t *block, size_t size)
 	return unpack_u64(&unpacker) == hash64(bytes_of(block, size - CHECK_SIZE));
 }
 
-static void pack_position(struct packer *packer, const struct ledger_position *position)
+static void position_codec(struct codec codec, struct ledger_position *position)
 {
-	pack_u64(packer, position->sequence);
-	pack_raw(packer, position->hash, SHA256_SIZE);
-}
-
-static void unpack_position(struct unpacker *unpacker, struct ledger_position *position)
-{
-	position->sequence = unpack_u64(unpacker);
-	struct bytes hash = unpack_raw(unpacker, SHA256_SIZE);
-	if (hash.size == SHA256_SIZE)
-		memcpy(position->hash, hash.data, SHA256_SIZE);
+	codec_u64(codec, &position->sequence);
+	CODEC_RAW(codec, position->hash);
 }
 
 static bool positions_equal(const struct ledger_position *a, const struct ledger_position *b)
@@ -44,6 +36,14 @@ static bool positions_equal(const struct ledger_position *a, const struct ledger
 
 /* --- header ------------------------------------------------------------------------------------------ */
 
+/* Follows the magic and the version. */
+static void segment_codec(struct codec codec, struct ledger_segment *segment)
+{
+	codec_u64(codec, &segment->incarnation);
+	place_codec(codec, &segment->place);
+	position_codec(codec, &segment->before);
+}
+
 void ledger_segment_encode(const struct ledger_segment *segment, uint8_t block[LEDGER_BLOCK])
 {
 	struct packer packer;
@@ -51,9 +51,7 @@ void ledger_segment_encode(const struct ledger_segment *segment, uint8_t block[L
 	pack_init(&packer, block, LEDGER_BLOCK - CHECK_SIZE);
 	pack_raw(&packer, segment_magic, sizeof(segment_magic));
 	pack_u32(&packer, SEGMENT_VERSION);
-	pack_u64(&packer, segment->incarnation);
-	pack_text(&packer, segment->place.text);
-	pack_position(&packer, &segment->before);
+	segment_codec(codec_writer(&packer), (struct ledger_segment *)segment);
 	assert(!packer.overflow);
 	check_seal(block, LEDGER_BLOCK);
 }
@@ -71,11 +69,8 @@ enum status ledger_segment_decode(struct bytes file, struct ledger_segment *segm
 		return STATUS_UNSUPPORTED;
 	if (version == 0 || file.size < LEDGER_BLOCK || !check_holds(file.data, LEDGER_BLOCK))
 		return STATUS_INVALID;
-	char place[PLACE_TEXT_MAX];
-	segment->incarnation = unpack_u64(&unpacker);
-	unpack_text(&unpacker, place, sizeof(place));
-	unpack_position(&unpacker, &segment->before);
-	return !unpacker.bad && place_parse(place, &segment->place, NULL) ? STATUS_OK : STATUS_INVALID;
+	segment_codec(codec_reader(&unpacker), segment);
+	return unpacker.bad ? STATUS_INVALID : STATUS_OK;
 }
 
 /* --- batches ----------------------------------------------------------------------------------------- */
@@ -84,6 +79,17 @@ struct head {
 	uint32_t count, size;
 	struct ledger_position before, behind;
 };
+
+/* Follows the magic. */
+static void head_codec(struct codec codec, struct head *head)
+{
+	codec_u32(codec, &head->count);
+	codec_u32(codec, &head->size);
+	position_codec(codec, &head->before);
+	position_codec(codec, &head->behind);
+	CODEC_REQUIRE(codec, head->size <= LEDGER_BATCH_MAX);
+	CODEC_REQUIRE(codec, head->behind.sequence == head->before.sequence + head->count);
+}
 
 size_t ledger_batch_size(size_t records_size)
 {
@@ -94,16 +100,12 @@ void ledger_batch_encode(const struct ledger_position *before, const struct ledg
 	struct bytes records, uint8_t *out, size_t size)
 {
 	assert(size == ledger_batch_size(records.size));
-	assert(records.size <= LEDGER_BATCH_MAX);
-	assert(behind->sequence == before->sequence + count);
+	struct head head = { count, (uint32_t)records.size, *before, *behind };
 	struct packer packer;
 	memset(out, 0, size);
 	pack_init(&packer, out, size);
 	pack_raw(&packer, batch_magic, sizeof(batch_magic));
-	pack_u32(&packer, count);
-	pack_u32(&packer, (uint32_t)records.size);
-	pack_position(&packer, before);
-	pack_position(&packer, behind);
+	head_codec(codec_writer(&packer), &head);
 	check_seal(out, HEAD_SIZE);
 	if (records.size > 0)
 		memcpy(out + HEAD_SIZE, records.data, records.size);
@@ -118,11 +120,8 @@ static bool head_decode(struct bytes file, size_t at, struct head *head)
 	if (memcmp(from, batch_magic, sizeof(batch_magic)) != 0 || !check_holds(from, HEAD_SIZE))
 		return false;
 	unpack_init(&unpacker, bytes_of(from + sizeof(batch_magic), HEAD_SIZE - sizeof(batch_magic)));
-	head->count = unpack_u32(&unpacker);
-	head->size = unpack_u32(&unpacker);
-	unpack_position(&unpacker, &head->before);
-	unpack_position(&unpacker, &head->behind);
-	return head->size <= LEDGER_BATCH_MAX && head->behind.sequence == head->before.sequence + head->count;
+	head_codec(codec_reader(&unpacker), head);
+	return !unpacker.bad;
 }
 
 static bool zeroes(struct bytes file, size_t from, size_t to)

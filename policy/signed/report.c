@@ -3,36 +3,23 @@
 
 #include <string.h>
 
-void rules_report_encode(const struct rules_report *report, struct packer *packer)
+static void report_codec(struct codec codec, struct rules_report *report)
 {
-	pack_u64(packer, report->sequence);
-	pack_raw(packer, report->digest, sizeof(report->digest));
-	pack_u8(packer, report->trusts_asker);
-	pack_u8(packer, (uint8_t)report->rejection.fault);
-	pack_text(packer, report->rejection.reason);
-	pack_bytes(packer, report->moves);
-}
+	CODEC_CLEAR(codec, report);
+	uint8_t fault = (uint8_t)report->rejection.fault;
 
-bool rules_report_decode(struct bytes bytes, struct rules_report *report)
-{
-	struct unpacker unpacker;
-	memset(report, 0, sizeof(*report));
-	unpack_init(&unpacker, bytes);
-	report->sequence = unpack_u64(&unpacker);
-	const struct bytes digest = unpack_raw(&unpacker, sizeof(report->digest));
-	const uint8_t trusts = unpack_u8(&unpacker), fault = unpack_u8(&unpacker);
-	unpack_text(&unpacker, report->rejection.reason, sizeof(report->rejection.reason));
-	report->moves = unpack_bytes(&unpacker, MAP_BINDINGS_MAX);
-	if (digest.data == NULL || !unpack_end(&unpacker) || trusts > 1 || fault >= RULES_FAULTS)
-		return false;
+	codec_u64(codec, &report->sequence);
+	CODEC_RAW(codec, report->digest);
+	codec_bool(codec, &report->trusts_asker);
+	codec_enum(codec, &fault, RULES_OK, RULES_FAULTS - 1);
+	CODEC_SET(codec, report->rejection.fault, (enum rules_fault)fault);
+	CODEC_TEXT(codec, report->rejection.reason);
 	for (const char *at = report->rejection.reason; *at != '\0'; at++) /* It is printed on terminals. */
-		if (*at < ' ' || *at > '~')
-			return false;
-	memcpy(report->digest, digest.data, digest.size);
-	report->trusts_asker = trusts == 1;
-	report->rejection.fault = (enum rules_fault)fault;
-	return true;
+		CODEC_CHECK(codec, *at >= ' ' && *at <= '~');
+	codec_bytes(codec, &report->moves, MAP_BINDINGS_MAX);
 }
+CODEC_ENCODER(rules_report_encode, report_codec, struct rules_report)
+CODEC_PARSER(rules_report_decode, report_codec, struct rules_report)
 
 enum rules_agreement rules_report_compare(const struct rules_report *report, const struct cluster_map *map)
 {

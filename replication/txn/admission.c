@@ -1,6 +1,8 @@
 /* See replication/txn/admission.h. */
 #include "replication/txn/admission.h"
 
+#include "base/codec.h"
+
 bool txn_is_too_old(const struct txn_admission *admission, uint64_t start_us)
 {
 	return start_us <= admission->floor_us;
@@ -81,34 +83,17 @@ bool txn_may_wait_for(const struct txn_step *waiter, const struct txn_step *hold
 	return waiter->id.high != holder->id.high ? waiter->id.high < holder->id.high : waiter->id.low < holder->id.low;
 }
 
-void txn_admission_encode(const struct txn_admission *admission, struct packer *packer)
+static void admission_codec(struct codec codec, struct txn_admission *admission)
 {
-	pack_u64(packer, admission->floor_us);
-	pack_u64(packer, admission->drain_until_us);
-	pack_u8(packer, (uint8_t)admission->reservation_count);
+	CODEC_CLEAR(codec, admission);
+	codec_u64(codec, &admission->floor_us);
+	codec_u64(codec, &admission->drain_until_us);
+	CODEC_COUNT(codec, uint8_t, admission->reservation_count, TXN_RESERVATIONS_MAX);
 	for (uint32_t i = 0; i < admission->reservation_count; i++) {
-		pack_u64(packer, admission->reservations[i].key);
-		pack_u64(packer, admission->reservations[i].until_us);
-		pack_u64(packer, admission->reservations[i].first_us);
+		codec_u64(codec, &admission->reservations[i].key);
+		codec_u64(codec, &admission->reservations[i].until_us);
+		codec_u64(codec, &admission->reservations[i].first_us);
 	}
 }
-
-bool txn_admission_decode(struct bytes bytes, struct txn_admission *admission)
-{
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, bytes);
-	*admission = (struct txn_admission){ .floor_us = unpack_u64(&unpacker) };
-	admission->drain_until_us = unpack_u64(&unpacker);
-	const uint8_t count = unpack_u8(&unpacker);
-	if (count > TXN_RESERVATIONS_MAX)
-		return false;
-	for (; admission->reservation_count < count; admission->reservation_count++) {
-		struct txn_reservation *reservation = &admission->reservations[admission->reservation_count];
-
-		reservation->key = unpack_u64(&unpacker);
-		reservation->until_us = unpack_u64(&unpacker);
-		reservation->first_us = unpack_u64(&unpacker);
-	}
-	return unpack_end(&unpacker);
-}
+CODEC_ENCODER(txn_admission_encode, admission_codec, struct txn_admission)
+CODEC_PARSER(txn_admission_decode, admission_codec, struct txn_admission)

@@ -35,12 +35,9 @@ enum status backup_table_decode(const struct backup_record *record, struct backu
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, record->value);
-	while (!unpacker.bad && !unpack_end(&unpacker)) {
-		const struct backup_segment segment = backup_segment_decode(&unpacker);
-
-		if (!unpacker.bad && !ARRAY_APPEND(segments->at, segments->count, segment))
+	for (struct backup_segment segment; backup_segment_next(&unpacker, &segment);)
+		if (!ARRAY_APPEND(segments->at, segments->count, segment))
 			return STATUS_NO_MEMORY;
-	}
 	return unpacker.bad || record->kind != BACKUP_RECORD_PUT ? STATUS_CORRUPT : STATUS_OK;
 }
 

@@ -4,35 +4,19 @@
 #include "base/array.h"
 #include "policy/clock_doubt.h"
 
-enum { HAS_CHANGES = 1, IS_IDLE = 2, IS_JOINED = 4 };
-
-void backup_segment_encode(const struct backup_segment *segment, struct packer *packer)
+static void segment_codec(struct codec codec, struct backup_segment *segment)
 {
-	assert(backup_rect_valid(&segment->rect) && !(segment->idle && (segment->has_changes || segment->joined)));
-	backup_rect_encode(&segment->rect, packer);
-	pack_u64(packer, segment->size);
-	pack_u64(packer, segment->epoch);
-	pack_u64(packer, segment->stored_us);
-	pack_u8(packer, (uint8_t)((segment->has_changes ? HAS_CHANGES : 0) | (segment->idle ? IS_IDLE : 0) |
-				  (segment->joined ? IS_JOINED : 0)));
+	CODEC_CLEAR(codec, segment);
+	backup_rect_codec(codec, &segment->rect);
+	codec_u64(codec, &segment->size);
+	codec_u64(codec, &segment->epoch);
+	codec_u64(codec, &segment->stored_us);
+	CODEC_FLAGS(codec, &segment->has_changes, &segment->idle, &segment->joined);
+	CODEC_REQUIRE(codec, backup_rect_valid(&segment->rect));
+	CODEC_REQUIRE(codec, !(segment->idle && (segment->has_changes || segment->joined)));
 }
-
-struct backup_segment backup_segment_decode(struct unpacker *unpacker)
-{
-	struct backup_segment segment = { .rect = backup_rect_decode(unpacker) };
-
-	segment.size = unpack_u64(unpacker);
-	segment.epoch = unpack_u64(unpacker);
-	segment.stored_us = unpack_u64(unpacker);
-	const uint8_t flags = unpack_u8(unpacker);
-
-	segment.has_changes = flags & HAS_CHANGES;
-	segment.idle = flags & IS_IDLE;
-	segment.joined = flags & IS_JOINED;
-	if (flags != IS_IDLE && (flags & ~(HAS_CHANGES | IS_JOINED)) != 0)
-		unpacker->bad = true;
-	return segment;
-}
+CODEC_ENCODER(backup_segment_encode, segment_codec, struct backup_segment)
+CODEC_ITERATOR(backup_segment_next, segment_codec, struct backup_segment)
 
 /* Of those with one start, an idle claim comes after whatever covers it. */
 static int compare(const void *a, const void *b)

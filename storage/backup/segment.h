@@ -23,7 +23,7 @@ struct backup_segments {
 
 enum { BACKUP_SEGMENT_SIZE = BACKUP_RECT_SIZE + 3 * 8 + 1 }; /* Encoded bytes. */
 void backup_segment_encode(const struct backup_segment *segment, struct packer *packer);
-struct backup_segment backup_segment_decode(struct unpacker *unpacker); /* An invalid one makes the unpacker bad. */
+bool backup_segment_next(struct unpacker *unpacker, struct backup_segment *segment); /* False at the end, or if bad. */
 
 /* Replaces consecutive segments of a hash range with one, and drops idle claims that others cover. It keeps what
  * readers derive from them: coverage, sizes, epochs, each range's last changes, and where versions left the store's

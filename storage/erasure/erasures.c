@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/codec.h"
 #include "base/hash.h"
-#include "base/pack.h"
 #include "storage/disk.h"
 #include "storage/small_file.h"
 
@@ -68,6 +68,21 @@ void erasures_deinit(struct erasures *erasures)
 
 /* --- bytes --------------------------------------------------------------------------------------- */
 
+static void erasure_codec(struct codec codec, struct erasure *erasure)
+{
+	CODEC_CLEAR(codec, erasure);
+	uint8_t state = erasure->left ? STATE_LEFT : erasure->owes_nothing ? STATE_OWES_NOTHING : STATE_STAYS;
+
+	codec_u64(codec, &erasure->replica);
+	codec_u64(codec, &erasure->group);
+	codec_u64(codec, &erasure->policy);
+	codec_u64(codec, &erasure->since_us);
+	codec_u32(codec, &erasure->within_s);
+	codec_u8(codec, &state);
+	CODEC_SET(codec, erasure->left, state == STATE_LEFT);
+	CODEC_SET(codec, erasure->owes_nothing, state == STATE_OWES_NOTHING);
+}
+
 static void encode(const struct erasures *erasures, uint8_t *data, size_t size)
 {
 	struct packer packer;
@@ -75,15 +90,8 @@ static void encode(const struct erasures *erasures, uint8_t *data, size_t size)
 	pack_raw(&packer, magic, sizeof(magic));
 	pack_u32(&packer, VERSION);
 	pack_u32(&packer, erasures->count);
-	for (uint32_t i = 0; i < erasures->count; i++) {
-		const struct erasure *erasure = &erasures->at[i];
-		pack_u64(&packer, erasure->replica);
-		pack_u64(&packer, erasure->group);
-		pack_u64(&packer, erasure->policy);
-		pack_u64(&packer, erasure->since_us);
-		pack_u32(&packer, erasure->within_s);
-		pack_u8(&packer, erasure->left ? STATE_LEFT : erasure->owes_nothing ? STATE_OWES_NOTHING : STATE_STAYS);
-	}
+	for (uint32_t i = 0; i < erasures->count; i++)
+		erasure_codec(codec_writer(&packer), &erasures->at[i]);
 	pack_u64(&packer, hash64(bytes_of(data, packer.size)));
 	assert(packer.size == size);
 	assert(!packer.overflow);
@@ -91,21 +99,14 @@ static void encode(const struct erasures *erasures, uint8_t *data, size_t size)
 
 static enum status decode_item(struct unpacker *unpacker, struct erasures *erasures)
 {
-	uint64_t replica = unpack_u64(unpacker), before = erasures->count;
-	struct erasure *erasure;
-	enum status status = erasures_get(erasures, replica, &erasure);
-	if (status != STATUS_OK)
-		return status;
-	if (erasures->count == before || replica == 0)
+	struct erasure item, *added;
+	erasure_codec(codec_reader(unpacker), &item);
+	if (item.replica == 0 || erasures_find(erasures, item.replica))
 		return STATUS_CORRUPT;
-	erasure->group = unpack_u64(unpacker);
-	erasure->policy = unpack_u64(unpacker);
-	erasure->since_us = unpack_u64(unpacker);
-	erasure->within_s = unpack_u32(unpacker);
-	const uint8_t state = unpack_u8(unpacker);
-	erasure->left = state == STATE_LEFT;
-	erasure->owes_nothing = state == STATE_OWES_NOTHING;
-	return STATUS_OK;
+	enum status status = erasures_get(erasures, item.replica, &added);
+	if (status == STATUS_OK)
+		*added = item;
+	return status;
 }
 
 static enum status decode(const uint8_t *data, size_t size, struct erasures *erasures)

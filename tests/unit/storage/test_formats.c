@@ -79,8 +79,7 @@ static void test_exclusions(void **state)
 	golden_check("exclusions-level-2", &batch_format, &sample, false);
 }
 
-GOLDEN_FORMAT(backup_segment, backup_segment, backup_segment_encode(value, out),
-	(*value = backup_segment_decode(in), in->bad));
+GOLDEN_FORMAT(backup_segment, backup_segment, backup_segment_encode(value, out), !backup_segment_next(in, value));
 
 static void test_segments(void **state)
 {
