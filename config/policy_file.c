@@ -1,9 +1,10 @@
-/* config/policy_file.c: see config/policy_file.h. One table of fields drives reading, unknown keys and suggestions.
- * What a later version will bring has its key already and is refused unless it says what holds today. */
+/* Reads policy files. The table in policy/field.h gives the keys of a policy, and the type and range of each. Only the
+ * fields with a syntax of their own have a reader here. */
 #include "config/policy_file.h"
 
 #include <assert.h>
 #include <ctype.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,7 @@
 #include "config/schema.h"
 #include "config/sections.h"
 #include "config/subject_binding.h"
+#include "policy/field.h"
 #include "policy/prefix_lint.h"
 #include "policy/map/resolve.h"
 #include "policy/map/subject_binding.h"
@@ -68,31 +70,6 @@ static bool read_selectors(struct schema_reader *reader, const struct yaml_node 
 	return ok;
 }
 
-static bool read_store_in(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	return read_selectors(reader, node, &policy->store_in);
-}
-
-static bool read_never_in(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	return read_selectors(reader, node, &policy->never_in);
-}
-
-static bool read_lead_in(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	return read_selectors(reader, node, &policy->lead_in);
-}
-
-static bool read_read_from(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	return read_selectors(reader, node, &policy->read_from);
-}
-
-static bool read_write_from(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	return read_selectors(reader, node, &policy->write_from);
-}
-
 static bool read_copy_count(struct schema_reader *reader, const struct yaml_node *node, uint8_t *copies)
 {
 	uint64_t number;
@@ -101,11 +78,6 @@ static bool read_copy_count(struct schema_reader *reader, const struct yaml_node
 		return false;
 	*copies = (uint8_t)number;
 	return true;
-}
-
-static bool read_copies(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	return read_copy_count(reader, node, &policy->copies);
 }
 
 static bool read_copy_in(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
@@ -121,28 +93,6 @@ static bool read_copy_in(struct schema_reader *reader, const struct yaml_node *n
 		ok = read_copy_count(reader, entry, &rule->copies) && ok;
 	}
 	return ok;
-}
-
-static bool read_spread(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	static const char *const words[] = { "node", "zone", "region" };
-	static const uint8_t values[] = { SPREAD_NODE, SPREAD_ZONE, SPREAD_REGION };
-	size_t at;
-	if (!schema_word(reader, node, words, COUNT(words), &at))
-		return false;
-	policy->spread = values[at];
-	return true;
-}
-
-static bool read_survive(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	static const char *const words[] = { "node", "zone", "region" };
-	static const uint8_t values[] = { SURVIVE_NODE, SURVIVE_ZONE, SURVIVE_REGION };
-	size_t at;
-	if (!schema_word(reader, node, words, COUNT(words), &at))
-		return false;
-	policy->survive = values[at];
-	return true;
 }
 
 static bool read_ack(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
@@ -206,21 +156,6 @@ static bool read_reads(struct schema_reader *reader, const struct yaml_node *nod
 	return true;
 }
 
-static bool read_transit(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	static const char *const words[] = { "stay", "any" };
-	size_t at;
-	if (!schema_word(reader, node, words, COUNT(words), &at))
-		return false;
-	policy->transit = at == 0 ? TRANSIT_STAY : TRANSIT_ANY;
-	return true;
-}
-
-static bool read_witness_in(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	return read_selectors(reader, node, &policy->witness_in);
-}
-
 static bool read_owners(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
 {
 	if (!read_selectors(reader, node, &policy->owners))
@@ -256,41 +191,6 @@ static bool read_isolated(struct schema_reader *reader, const struct yaml_node *
 		return schema_mistake(
 			reader, stale, "a duration from 1ms to 24h", "to disable stale reads, write isolated: refuse");
 	policy->isolated_stale_ms = (uint32_t)(us / 1000);
-	return true;
-}
-
-static bool read_erase_within(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	uint64_t us;
-	if (node->kind != YAML_SCALAR || !parse_duration_us(node->text, &us))
-		return schema_mistake(reader, node, "a duration", "write a number with a unit, such as 24h or 30d");
-	if (us % 1000000 != 0 || us / 1000000 < ERASE_WITHIN_S_MIN || us / 1000000 > ERASE_WITHIN_S_MAX)
-		return schema_mistake(reader, node, "a whole number of seconds from 10s to 366d",
-			"set the deadline for erasing deleted data from disk, such as 24h");
-	policy->erase_within_s = (uint32_t)(us / 1000000);
-	return true;
-}
-
-static bool read_ttl(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	uint64_t us;
-	if (node->kind != YAML_SCALAR || !parse_duration_us(node->text, &us))
-		return schema_mistake(
-			reader, node, "a duration", "write a number with a unit, such as 1h30m, or 0 for no expiry");
-	if (us % 1000 != 0 || us / 1000 > TTL_MS_MAX)
-		return schema_mistake(reader, node, "a whole number of milliseconds from 1ms to 36500d",
-			"set the default TTL, such as 30d, or 0 for no expiry");
-	policy->ttl_ms = us / 1000;
-	return true;
-}
-
-static bool read_shards(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
-{
-	uint64_t number;
-	static_assert(SHARDS_PER_POLICY_MAX == 4096, "the message below names the limit");
-	if (!schema_number(reader, node, "a number from 1 to 4096", 1, SHARDS_PER_POLICY_MAX, &number))
-		return false;
-	policy->shards = (uint16_t)number;
 	return true;
 }
 
@@ -340,56 +240,115 @@ static bool read_follow(struct schema_reader *reader, const struct yaml_node *no
 	       schema_mistake(reader, node, "auto, true or false", NULL);
 }
 
-static bool read_encrypted(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
+static const struct {
+	const char *name;
+	bool (*read)(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy);
+} own_readers[] = {
+	{ "copy_in", read_copy_in },
+	{ "ack", read_ack },
+	{ "reads", read_reads },
+	{ "follow", read_follow },
+	{ "isolated", read_isolated },
+	{ "access_log", read_access_log },
+	{ "owners", read_owners },
+};
+
+static bool read_number(
+	struct schema_reader *reader, const struct yaml_node *node, const struct field_spec *field, uint64_t *value)
 {
-	policy->encrypted = schema_is_true(node);
-	return policy->encrypted || schema_is_false(node) || schema_mistake(reader, node, "true or false", NULL);
+	char range[64];
+
+	snprintf(range, sizeof(range), "a number from %" PRIu64 " to %" PRIu64, field->min, field->max);
+	return schema_number(reader, node, range, field->min, field->max, value);
 }
 
-struct field {
-	const char *name;
-	uint32_t given; /* enum policy_field; 0: nothing in the struct stands for it */
-	bool (*read)(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy);
-};
-static const struct field fields[] = {
-	{ "store_in", FIELD_STORE_IN, read_store_in },
-	{ "never_in", FIELD_NEVER_IN, read_never_in },
-	{ "copies", FIELD_COPIES, read_copies },
-	{ "spread", FIELD_SPREAD, read_spread },
-	{ "copy_in", FIELD_COPY_IN, read_copy_in },
-	{ "survive", FIELD_SURVIVE, read_survive },
-	{ "witness_in", FIELD_WITNESS_IN, read_witness_in },
-	{ "ack", FIELD_ACK, read_ack },
-	{ "reads", FIELD_READS, read_reads },
-	{ "lead_in", FIELD_LEAD_IN, read_lead_in },
-	{ "follow", FIELD_FOLLOW, read_follow },
-	{ "encrypted", 0, read_encrypted },
-	{ "read_from", FIELD_READ_FROM, read_read_from },
-	{ "write_from", FIELD_WRITE_FROM, read_write_from },
-	{ "transit", FIELD_TRANSIT, read_transit },
-	{ "isolated", 0, read_isolated },
-	{ "erase_within", FIELD_ERASE_WITHIN, read_erase_within },
-	{ "ttl", 0, read_ttl },
-	{ "shards", 0, read_shards },
-	{ "access_log", 0, read_access_log },
-	{ "owners", 0, read_owners },
-};
+static bool read_duration(
+	struct schema_reader *reader, const struct yaml_node *node, const struct field_spec *field, uint64_t *value)
+{
+	uint64_t us;
+
+	if (node->kind != YAML_SCALAR || !parse_duration_us(node->text, &us))
+		return schema_mistake(reader, node, "a duration", field->errors.syntax_cure);
+	*value = us / field->unit_us;
+	return (us % field->unit_us == 0 && *value >= field->min && *value <= field->max) ||
+	       schema_mistake(reader, node, field->errors.range, field->errors.range_cure);
+}
+
+static bool read_word(
+	struct schema_reader *reader, const struct yaml_node *node, const struct field_spec *field, uint64_t *value)
+{
+	const char *words[8];
+	const size_t count = field->max - field->min + 1;
+	size_t position;
+
+	assert(count <= COUNT(words));
+	for (size_t i = 0; i < count; i++)
+		words[i] = field->word((unsigned)(field->min + i));
+	if (!schema_word(reader, node, words, count, &position))
+		return false;
+	*value = field->min + position;
+	return true;
+}
+
+static bool read_value(struct schema_reader *reader, const struct yaml_node *node, const struct field_spec *field,
+	struct policy *policy)
+{
+	uint64_t value = 0;
+	bool ok = false;
+
+	for (size_t i = 0; i < COUNT(own_readers); i++) {
+		if (strcmp(own_readers[i].name, field->name) == 0)
+			return own_readers[i].read(reader, node, policy);
+	}
+	switch (field->type) {
+	case FIELD_TYPE_PLACES:
+		return read_selectors(reader, node, struct_member_address(field->member, policy));
+	case FIELD_TYPE_BOOLEAN:
+		value = schema_is_true(node);
+		ok = value || schema_is_false(node) || schema_mistake(reader, node, "true or false", NULL);
+		break;
+	case FIELD_TYPE_NUMBER:
+		ok = read_number(reader, node, field, &value);
+		break;
+	case FIELD_TYPE_DURATION:
+		ok = read_duration(reader, node, field, &value);
+		break;
+	case FIELD_TYPE_WORD:
+		ok = read_word(reader, node, field, &value);
+		break;
+	}
+	if (ok)
+		struct_member_store(field->member, policy, value);
+	return ok;
+}
+
+static bool refuse_unknown_field(struct schema_reader *reader, const struct yaml_node *key)
+{
+	const char *known[POLICY_FIELDS_MAX];
+	size_t count = 0;
+
+	if (schema_is(key, "local_in"))
+		return schema_fault(reader, key, "write reads: { local_in: [us, eu] }", "local_in belongs under reads");
+	/* The message lists `encrypted` after `follow`, unlike the table. */
+	for (const struct field_spec *field = policy_fields; field < policy_fields + policy_field_count; field++) {
+		if (field->part_of == NULL && strcmp(field->name, "encrypted") != 0)
+			known[count++] = field->name;
+		if (field->given == FIELD_FOLLOW)
+			known[count++] = "encrypted";
+	}
+	return schema_unknown(reader, key, "in a policy", known, count);
+}
 
 static bool read_field(
 	struct schema_reader *reader, const struct yaml_node *entry, struct policy *policy, uint32_t *given)
 {
-	const char *known[COUNT(fields)];
-	for (size_t i = 0; i < COUNT(fields); i++) {
-		known[i] = fields[i].name;
-		if (!schema_is(entry->key, fields[i].name))
-			continue;
-		*given |= fields[i].given;
-		return fields[i].read(reader, entry, policy);
+	for (const struct field_spec *field = policy_fields; field < policy_fields + policy_field_count; field++) {
+		if (field->part_of == NULL && schema_is(entry->key, field->name)) {
+			*given |= field->given;
+			return read_value(reader, entry, field, policy);
+		}
 	}
-	if (schema_is(entry->key, "local_in"))
-		return schema_fault(
-			reader, entry->key, "write reads: { local_in: [us, eu] }", "local_in belongs under reads");
-	return schema_unknown(reader, entry->key, "in a policy", known, COUNT(known));
+	return refuse_unknown_field(reader, entry->key);
 }
 
 bool policy_file_read_name(struct schema_reader *reader, const struct yaml_node *node, const char *what, char *name)

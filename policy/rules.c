@@ -1,5 +1,5 @@
-/* policy/rules.c: see policy/rules.h: defaults, contradictions, and what a policy says of one site. Its bytes and
- * words are in rules_codec.c, the order of policies in tighten.c. */
+/* policy/rules.c: see policy/rules.h: defaults, contradictions, and what a policy says of one site. The range of
+ * each field is in field_table.c, its bytes in rules_codec.c, the order of policies in tighten.c. */
 #include "policy/rules.h"
 #include "policy/rules_internal.h"
 
@@ -245,92 +245,6 @@ static bool selectors_touch(const struct selector *a, const struct selector *b)
 	if (a->kind != SELECTOR_PLACE || b->kind != SELECTOR_PLACE)
 		return true;
 	return selector_covers(a, b) || selector_covers(b, a);
-}
-
-static bool selector_valid(const struct selector *selector)
-{
-	struct selector parsed;
-	if (!memchr(selector->text, 0, sizeof(selector->text)))
-		return false;
-	return selector_parse(selector->text, &parsed, NULL) && parsed.kind == selector->kind;
-}
-
-static bool selectors_valid(const struct selectors *selectors)
-{
-	if (selectors->count > SELECTORS_MAX)
-		return false;
-	for (unsigned i = 0; i < selectors->count; i++)
-		if (!selector_valid(&selectors->at[i]))
-			return false;
-	return true;
-}
-
-static bool name_valid(const char *name)
-{
-	const char *end = memchr(name, 0, POLICY_NAME_MAX);
-	if (!end || end == name || name[0] == '-')
-		return false;
-	for (const char *c = name; c < end; c++)
-		if (!((*c >= 'a' && *c <= 'z') || (*c >= '0' && *c <= '9') || *c == '-'))
-			return false;
-	return true;
-}
-
-/* Every number within its range and every text of its form: what the rest of policy/ asserts, and what a decoder must
- * ask. NULL, or the field that is not. */
-const char *policy_malformed(const struct policy *policy)
-{
-	if (!name_valid(policy->name))
-		return "name";
-	if (!selectors_valid(&policy->store_in) || policy->store_in.count == 0)
-		return "store_in";
-	if (!selectors_valid(&policy->never_in))
-		return "never_in";
-	if (!selectors_valid(&policy->witness_in))
-		return "witness_in";
-	if (!selectors_valid(&policy->owners))
-		return "owners";
-	if (!selectors_valid(&policy->lead_in))
-		return "lead_in";
-	if (!selectors_valid(&policy->read_from))
-		return "read_from";
-	if (!selectors_valid(&policy->write_from))
-		return "write_from";
-	if (policy->copies < 1 || policy->copies > COPIES_MAX)
-		return "copies";
-	if (policy->spread < SPREAD_NODE || policy->spread > SPREAD_REGION)
-		return "spread";
-	if (policy->copy_in_count > COPY_RULES_MAX)
-		return "copy_in";
-	for (unsigned i = 0; i < policy->copy_in_count; i++)
-		if (!selector_valid(&policy->copy_in[i].in) || policy->copy_in[i].copies == 0)
-			return "copy_in";
-	if (policy->survive > SURVIVE_REGION)
-		return "survive";
-	if (policy->ack > ACK_ALL_OF || policy->ack_areas.count > AREAS_MAX || !selectors_valid(&policy->ack_areas))
-		return "ack";
-	bool counted = policy->ack == ACK_COPIES || policy->ack == ACK_REGIONS;
-	if ((counted && policy->ack_count == 0) || (policy->ack == ACK_ALL_OF && policy->ack_areas.count == 0))
-		return "ack";
-	if (policy->reads > READS_LOCAL)
-		return "reads";
-	if (!selectors_valid(&policy->local_in) || (policy->local_in.count > 0 && policy->reads != READS_LOCAL))
-		return "reads";
-	if (policy->follow && policy->follow_auto)
-		return "follow";
-	if (policy->isolated_stale_ms > ISOLATED_STALE_MS_MAX)
-		return "isolated";
-	if (policy->erase_within_s < ERASE_WITHIN_S_MIN || policy->erase_within_s > ERASE_WITHIN_S_MAX)
-		return "erase_within";
-	if (policy->ttl_ms > TTL_MS_MAX)
-		return "ttl";
-	if (policy->shards > SHARDS_PER_POLICY_MAX)
-		return "shards";
-	if (policy->access_log_keep_s > ACCESS_LOG_KEEP_S_MAX || policy->access_log_mib > ACCESS_LOG_MIB_MAX ||
-		(policy->access_log_mib > 0 ? policy->access_log_keep_s < ACCESS_LOG_KEEP_S_MIN
-					    : policy->access_log_keep_s > 0))
-		return "access_log";
-	return policy->transit > TRANSIT_ANY ? "transit" : NULL;
 }
 
 static bool check_form(const struct policy *policy, struct flaw *flaw)

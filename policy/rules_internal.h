@@ -21,4 +21,13 @@ const char *policy_malformed(const struct policy *policy);
 bool selector_covers(const struct selector *outer, const struct selector *inner);
 bool selectors_cover(const struct selectors *outer, const struct selector *inner);
 
+bool selector_valid(const struct selector *selector);
+bool selectors_valid(const struct selectors *selectors);
+bool selectors_equal(const struct selectors *a, const struct selectors *b); /* Their order matters. */
+void selector_codec(struct codec codec, struct selector *selector);
+void selectors_codec(struct codec codec, struct selectors *selectors);
+void selectors_write(const struct selectors *selectors, struct text *text); /* As a YAML list. */
+/* Adds `before` and the selectors, or nothing for an empty list. */
+void selectors_describe(const char *before, const struct selectors *selectors, struct text *text);
+
 #endif

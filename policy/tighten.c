@@ -9,7 +9,7 @@
 
 #include <assert.h>
 
-#include "base/units.h"
+#include "policy/field.h"
 
 struct comparison {
 	const struct policy *inner, *outer;
@@ -124,6 +124,34 @@ static bool witnesses_within(const struct comparison *comparison)
 	return true;
 }
 
+static bool refuse_loosened(const struct comparison *comparison, const struct field_spec *field)
+{
+	const struct policy *inner = comparison->inner, *outer = comparison->outer;
+	char value[sizeof(comparison->flaw->reason)];
+	struct text text;
+
+	if (field->type == FIELD_TYPE_BOOLEAN && field_is_set(field, outer))
+		return flaw_set(comparison->flaw, inner,
+			REASON(inner->name, " loosens ", outer->name, ", the enclosing policy: ", field->loosened),
+			CURE("set ", field->name, ": true in ", inner->name, ", or remove it from ", outer->name,
+				" first"));
+	text_init(&text, value, sizeof(value));
+	field_write(field, inner, &text);
+	return refuse(comparison, field->name, value, field->loosened);
+}
+
+/* Checks the fields whose rows forbid loosening, the newest first. */
+static bool fields_as_strict(const struct comparison *comparison)
+{
+	for (size_t i = policy_field_count; i-- > 0;) {
+		const struct field_spec *field = &policy_fields[i];
+
+		if (field->loosened != NULL && !field->as_strict(field, comparison->inner, comparison->outer))
+			return refuse_loosened(comparison, field);
+	}
+	return true;
+}
+
 bool policy_tightens(const struct policy *inner, const struct policy *outer, const struct site *sites,
 	unsigned site_count, struct flaw *flaw)
 {
@@ -146,15 +174,5 @@ bool policy_tightens(const struct policy *inner, const struct policy *outer, con
 		return false;
 	if (inner->transit == TRANSIT_ANY && outer->transit != TRANSIT_ANY)
 		return refuse(&comparison, "transit", "any", " gateway may relay the inner policy's values");
-	if (outer->encrypted && !inner->encrypted)
-		return flaw_set(flaw, inner,
-			REASON(inner->name, " loosens ", outer->name,
-				", the enclosing policy: it does not require encryption"),
-			CURE("set encrypted: true in ", inner->name, ", or remove it from ", outer->name, " first"));
-	if (inner->erase_within_s > outer->erase_within_s) {
-		char within[UNITS_TEXT_MAX];
-		format_duration(within, sizeof(within), (uint64_t)inner->erase_within_s * 1000000);
-		return refuse(&comparison, "erase_within", within, " is longer than the enclosing policy allows");
-	}
-	return true;
+	return fields_as_strict(&comparison);
 }

@@ -61,7 +61,7 @@ static void collect(void *arg, const struct widening *widening)
 
 	set(collector->seen, line, json_true());
 	set(item, "policy", json_string(widening->policy->name));
-	set(item, "kind", json_string(widening_kind_name(widening->kind)));
+	set(item, "kind", json_string(widening_kind_name(widening)));
 	set(item, "where", json_string(widening->where));
 	set(item, "text", json_string(line));
 	json_array_append_new(collector->list, item);

@@ -7,6 +7,7 @@
 #include "client/view/json.h"
 #include "client/view/names.h"
 #include "client/view/subjects.h"
+#include "policy/field.h"
 #include "policy/map/subject_binding.h"
 
 static json_t *selectors_json(const struct selectors *selectors)
@@ -18,6 +19,18 @@ static json_t *selectors_json(const struct selectors *selectors)
 	return list;
 }
 
+static json_t *value_json(const struct field_spec *field, const struct policy *policy)
+{
+	if (field->type == FIELD_TYPE_PLACES)
+		return selectors_json(field_places(field, policy));
+	if (field->type == FIELD_TYPE_BOOLEAN)
+		return json_boolean(field_is_set(field, policy));
+	if (field->type == FIELD_TYPE_WORD)
+		return json_string(field->word((unsigned)field_number(field, policy)));
+	return json_integer((json_int_t)field_number(field, policy));
+}
+
+/* The older members have released names and positions. Later ones come from their rows. */
 json_t *policy_item(const struct cluster_map *map, const struct policy *policy)
 {
 	static const char *const acks[] = { "majority", "copies", "regions", "all_of" };
@@ -64,7 +77,10 @@ json_t *policy_item(const struct cluster_map *map, const struct policy *policy)
 	set(item, "ttl_ms", json_integer((json_int_t)policy->ttl_ms));
 	set(item, "access_log_keep_s", json_integer(policy->access_log_keep_s));
 	set(item, "access_log_size", json_integer((json_int_t)policy->access_log_mib << 20));
-	set(item, "encrypted", json_boolean(policy->encrypted));
+	for (size_t i = 0; i < policy_field_count; i++) {
+		if (policy_fields[i].json != NULL)
+			set(item, policy_fields[i].json, value_json(&policy_fields[i], policy));
+	}
 	set(item, "bindings", json_integer(bindings));
 	set(item, "shards", json_integer(shards));
 	set(item, "shards_initial", json_integer(policy_shards(policy)));

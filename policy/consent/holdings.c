@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/consent/binding_options.h"
+#include "policy/field.h"
 #include "policy/map/reach.h"
 #include "policy/map/statement.h"
 
@@ -19,7 +20,7 @@ enum tag {
 	TAG_ABSENT,
 	TAG_FOREIGN,
 	TAG_HOMES,
-	TAG_ENCRYPTED
+	TAG_FIELD /* And up: one for each flag from FIELD_FLAG_LATER. */
 };
 
 struct hasher {
@@ -83,6 +84,23 @@ static void add_target(struct hasher *hasher, const struct backup_target *target
 	add_bytes(hasher, bytes_of(target->fingerprint, sizeof(target->fingerprint)));
 }
 
+/* Adds the fields after level 2 that can be loosened. */
+static void add_later_fields(struct hasher *hasher, const struct policy *policy)
+{
+	const struct field_spec *field;
+	struct field_bytes buffer;
+
+	for (unsigned flag = FIELD_FLAG_LATER; (field = field_with_flag(flag)) != NULL; flag++) {
+		if (field->as_strict == NULL || !field_is_set(field, policy))
+			continue;
+		const struct bytes value = field_encode(field, policy, &buffer);
+
+		add_number(hasher, TAG_FIELD + flag - FIELD_FLAG_LATER);
+		if (value.size > 0)
+			add_bytes(hasher, value);
+	}
+}
+
 static void add_policy(struct hasher *hasher, const struct policy *policy)
 {
 	const struct cluster_map *map = hasher->map;
@@ -98,8 +116,7 @@ static void add_policy(struct hasher *hasher, const struct policy *policy)
 		add_selectors(hasher, &policy->write_from);
 	add_number(hasher, policy->access_log_keep_s);
 	add_number(hasher, policy->access_log_mib);
-	if (policy->encrypted)
-		add_number(hasher, TAG_ENCRYPTED);
+	add_later_fields(hasher, policy);
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		const struct map_region *region = &map->regions[i];
 

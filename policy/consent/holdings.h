@@ -2,8 +2,8 @@
  * the whole rules, so a node that missed the approved change can still verify it after unrelated ones. Pure.
  *
  * Invariant: if two maps have the same digest for an owner, that owner's keys have the same policies, by name, and
- * those reach the same places, CAs and backup targets, and have the same access logs and `encrypted`. IDs are left
- * out, because meta assigns them later. */
+ * those reach the same places, CAs and backup targets, and have the same access logs and protected fields. IDs are
+ * left out, because meta assigns them later. */
 #ifndef DOMICILE_POLICY_CONSENT_HOLDINGS_H
 #define DOMICILE_POLICY_CONSENT_HOLDINGS_H
 

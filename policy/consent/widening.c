@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "policy/consent/binding_options.h"
+#include "policy/field.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
 
@@ -35,7 +36,7 @@ struct flow {
 	struct policy_list allowed, holders;
 };
 
-static void report(const struct flow *flow, enum widening_kind kind, const struct policy *via, const char *where)
+static void report_widening(const struct flow *flow, struct widening widening)
 {
 	struct search *search = flow->search;
 	region_set owners = 0;
@@ -49,8 +50,15 @@ static void report(const struct flow *flow, enum widening_kind kind, const struc
 			owners |= ((region_set)1 << (owner - search->old->regions)) & search->concerned;
 	}
 	search->owners |= owners;
+	widening.policy = flow->owned;
+	widening.binding = search->binding;
 	if (owners != 0 && search->visit != NULL)
-		search->visit(search->arg, &(struct widening){ kind, flow->owned, via, search->binding, where });
+		search->visit(search->arg, &widening);
+}
+
+static void report(const struct flow *flow, enum widening_kind kind, const struct policy *via, const char *where)
+{
+	report_widening(flow, (struct widening){ .kind = kind, .via = via, .where = where });
 }
 
 /* --- one flow --- */
@@ -184,15 +192,18 @@ static void check_owner(const struct flow *flow, const char *owner)
 		report(flow, WIDENS_AUTHORITY, NULL, owner);
 }
 
-/* Each holder must log at least as much as the least that the data could have so far. */
-static void check_access_log(const struct flow *flow, const struct policy *holder)
+/* In each protected field, a holder must be at least as strict as one of the policies that the data had so far. */
+static void check_fields(const struct flow *flow, const struct policy *holder)
 {
-	for (unsigned i = 0; i < flow->allowed.count; i++) {
-		if (holder->access_log_keep_s >= flow->allowed.at[i]->access_log_keep_s &&
-			holder->access_log_mib >= flow->allowed.at[i]->access_log_mib)
-			return;
+	for (const struct field_spec *field = policy_fields; field < policy_fields + policy_field_count; field++) {
+		bool accepted = field->widening.kind == NULL;
+
+		for (unsigned i = 0; !accepted && i < flow->allowed.count; i++)
+			accepted = field->as_strict(field, holder, flow->allowed.at[i]);
+		if (!accepted)
+			report_widening(flow,
+				(struct widening){ .kind = WIDENS_FIELD, .via = holder, .where = "", .field = field });
 	}
-	report(flow, WIDENS_ACCESS_LOG, holder, "");
 }
 
 static void check_flow(const struct flow *flow)
@@ -210,7 +221,7 @@ static void check_flow(const struct flow *flow)
 	for (unsigned i = 0; i < flow->owned->owners.count; i++)
 		check_owner(flow, flow->owned->owners.at[i].text);
 	for (unsigned i = 0; i < flow->holders.count; i++)
-		check_access_log(flow, flow->holders.at[i]);
+		check_fields(flow, flow->holders.at[i]);
 }
 
 /* --- keys that change policy --- */

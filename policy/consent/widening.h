@@ -5,6 +5,8 @@
 
 #include "policy/map/reach.h"
 
+struct field_spec;
+
 /* Each comment says what widening.where is. */
 enum widening_kind {
 	WIDENS_STORE,	   /* A place. */
@@ -14,7 +16,7 @@ enum widening_kind {
 	WIDENS_BACKUP,	   /* The name of a backup target. */
 	WIDENS_OWNER,	   /* A region that no longer owns the data. */
 	WIDENS_UNBOUND,	   /* Empty. The keys lose their binding, so any policy could take them next. */
-	WIDENS_ACCESS_LOG, /* Empty. The access log is turned off, or gets a lower `keep` or `size`. */
+	WIDENS_FIELD,	   /* Empty. A field whose row has `widening` is loosened, such as the access log. */
 	WIDENS_ENCRYPTION, /* A place whose nodes may store the data without encrypting it. */
 };
 
@@ -25,6 +27,7 @@ struct widening {
 	const struct policy *via;	   /* The policy of the new rules that allows it; NULL if no single one does. */
 	const struct map_binding *binding; /* Names the keys concerned; NULL for all keys of `policy`. */
 	const char *where;
+	const struct field_spec *field; /* With WIDENS_FIELD; otherwise NULL. */
 };
 
 typedef void widening_visitor(void *arg, const struct widening *widening);
@@ -38,7 +41,7 @@ region_set widenings_find(
 bool widenings_lack_owner(
 	const struct cluster_map *old, const struct cluster_map *new, widening_visitor *visit, void *arg);
 
-const char *widening_kind_name(enum widening_kind kind);
+const char *widening_kind_name(const struct widening *widening);
 /* For example: "patients: may be stored in us/va/us-east-1". */
 void widening_describe(const struct widening *widening, struct text *text);
 

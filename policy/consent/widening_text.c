@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "policy/consent/widening.h"
+#include "policy/field.h"
 
 static const struct {
 	const char *name, *before, *after;
@@ -13,13 +14,13 @@ static const struct {
 	[WIDENS_BACKUP] = { "backup", "may be backed up to target ", "" },
 	[WIDENS_OWNER] = { "owner", "is no longer owned by ", "" },
 	[WIDENS_UNBOUND] = { "unbound", "is left without a binding", ", which any policy could then take" },
-	[WIDENS_ACCESS_LOG] = { "access-log", "has its access log turned off or shortened", "" },
+	[WIDENS_FIELD] = { NULL, NULL, "" }, /* The field's row has its words. */
 	[WIDENS_ENCRYPTION] = { "encryption", "may be stored unencrypted in ", "" },
 };
 
-const char *widening_kind_name(enum widening_kind kind)
+const char *widening_kind_name(const struct widening *widening)
 {
-	return kinds[kind].name;
+	return widening->kind == WIDENS_FIELD ? widening->field->widening.kind : kinds[widening->kind].name;
 }
 
 /* The proposer chooses the prefix, so it must not be able to put control characters on an approver's terminal. */
@@ -49,7 +50,7 @@ void widening_describe(const struct widening *widening, struct text *text)
 		describe_prefix(widening->binding, text);
 	}
 	text_add(text, ": ");
-	text_add(text, kinds[widening->kind].before);
+	text_add(text, widening->kind == WIDENS_FIELD ? widening->field->widening.text : kinds[widening->kind].before);
 	text_add(text, widening->where);
 	text_add(text, kinds[widening->kind].after);
 	if (widening->via != NULL && strcmp(widening->via->name, widening->policy->name) != 0) {

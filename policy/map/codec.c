@@ -145,7 +145,6 @@ static void rules_codec(struct codec codec, struct pass *pass, struct policy *po
 {
 	if (policy_codec(codec, policy, pass->map->feature_level) == STATUS_UNSUPPORTED)
 		pass->refusal = STATUS_UNSUPPORTED;
-	CODEC_CHECK(codec, !policy->encrypted || map_feature(pass->map, FEATURE_ENCRYPTION));
 }
 
 static void active_policy_codec(struct codec codec, struct pass *pass, struct policy *policy)

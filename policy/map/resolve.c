@@ -3,24 +3,21 @@
 
 #include <string.h>
 
+#include "policy/field.h"
 #include "policy/rules_internal.h"
 #include "policy/map/suggest.h"
 
 const struct selector *policy_selector_at(const struct policy *policy, unsigned index, const char **field)
 {
-	const struct {
-		const char *name;
-		const struct selectors *list;
-	} fields[] = { { "store_in", &policy->store_in }, { "never_in", &policy->never_in },
-		{ "witness_in", &policy->witness_in }, { "ack", &policy->ack_areas }, { "lead_in", &policy->lead_in },
-		{ "read_from", &policy->read_from }, { "write_from", &policy->write_from },
-		{ "owners", &policy->owners }, { "local_in", &policy->local_in } };
+	for (size_t i = 0; i < policy_field_count; i++) {
+		if (policy_fields[i].type != FIELD_TYPE_PLACES)
+			continue;
+		const struct selectors *list = field_places(&policy_fields[i], policy);
 
-	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
-		*field = fields[i].name;
-		if (index < fields[i].list->count)
-			return &fields[i].list->at[index];
-		index -= fields[i].list->count;
+		*field = policy_fields[i].name;
+		if (index < list->count)
+			return &list->at[index];
+		index -= list->count;
 	}
 	*field = "copy_in";
 	return index < policy->copy_in_count ? &policy->copy_in[index].in : NULL;

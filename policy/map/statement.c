@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/field.h"
+
 /* Enough for the encoding of any one item. A policy is the largest. */
 enum { ITEM_MAX = 2 * POLICY_TEXT_MAX };
 /* policy_encode() starts with a format byte, the ID and the epoch. */
@@ -82,25 +84,30 @@ static void hash_policies(struct hasher *hasher)
 	}
 }
 
-static void add_encrypted(struct hasher *hasher, const struct policy *policy, uint32_t position)
+static void add_later_fields(struct hasher *hasher, const struct policy *policy, uint32_t position)
 {
-	if (!policy->encrypted)
-		return;
-	pack_text(&hasher->item, "encrypted");
-	pack_u32(&hasher->item, position);
-	end_item(hasher);
+	const struct field_spec *field;
+
+	for (unsigned flag = FIELD_FLAG_LATER; (field = field_with_flag(flag)) != NULL; flag++) {
+		if (field->extension.not_signed || !field_is_set(field, policy))
+			continue;
+		pack_text(&hasher->item, field->name);
+		pack_u32(&hasher->item, position);
+		field_codec(codec_writer(&hasher->item), field, (struct policy *)policy);
+		end_item(hasher);
+	}
 }
 
-/* Also says which policies set `encrypted`. Level 2 clients cannot see that field, and do not check this section. */
+/* Also covers the policy fields after level 2. Clients may be unable to see those, and do not check this section. */
 static void hash_versions(struct hasher *hasher)
 {
 	for (uint32_t i = 0; i < hasher->map->version_count; i++) {
 		add_rules(hasher, &hasher->map->versions[i].rules);
 		end_item(hasher);
-		add_encrypted(hasher, &hasher->map->versions[i].rules, MAP_POLICIES_MAX + i);
+		add_later_fields(hasher, &hasher->map->versions[i].rules, MAP_POLICIES_MAX + i);
 	}
 	for (uint32_t i = 0; i < hasher->map->policy_count; i++)
-		add_encrypted(hasher, &hasher->map->policies[i], i);
+		add_later_fields(hasher, &hasher->map->policies[i], i);
 }
 
 static void hash_targets(struct hasher *hasher)

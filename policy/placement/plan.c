@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <string.h>
 
+#include "policy/field.h"
 #include "policy/placement/central.h"
 #include "policy/placement/placement.h"
 #include "policy/map/subject_binding.h"
@@ -38,6 +39,32 @@ static uint64_t mix_policy(uint64_t digest, const struct policy *policy)
 	return mix(digest, bytes, packer.size);
 }
 
+/* Mixes in the fields that mix_policy() leaves out, if they are set. Those of level 2 each have their own form. */
+static uint64_t mix_extensions(uint64_t digest, const struct policy *policy)
+{
+	const struct field_spec *field;
+	struct field_bytes buffer;
+
+	if (policy_shards(policy) != SHARDS_PER_POLICY)
+		digest = mix_u64(digest, policy->shards);
+	if (policy->access_log_keep_s > 0)
+		digest = mix_u64(mix_u64(digest, policy->access_log_keep_s), policy->access_log_mib);
+	for (unsigned flag = FIELD_FLAG_LATER; (field = field_with_flag(flag)) != NULL; flag++) {
+		if (!field_is_set(field, policy))
+			continue;
+		const struct bytes value = field_encode(field, policy, &buffer);
+
+		digest = mix_text(digest, field->name);
+		if (value.size > 0)
+			digest = mix(digest, value.data, value.size);
+	}
+	for (unsigned i = 0; i < policy->owners.count; i++)
+		digest = mix_text(digest, policy->owners.at[i].text);
+	for (unsigned i = 0; i < policy->local_in.count; i++)
+		digest = mix_text(mix_text(digest, "local_in"), policy->local_in.at[i].text);
+	return digest;
+}
+
 static uint64_t mix_replicas(uint64_t digest, const struct map_replica replicas[], unsigned count)
 {
 	digest = mix_u64(digest, count);
@@ -52,22 +79,8 @@ static uint64_t mix_change(uint64_t digest, const struct change *change)
 {
 	digest = mix_u64(digest, change->kind);
 	digest = mix_u64(digest, change->policy_count);
-	for (uint32_t i = 0; i < change->policy_count; i++) {
-		digest = mix_policy(digest, &change->policies[i]);
-		if (policy_shards(&change->policies[i]) != SHARDS_PER_POLICY)
-			digest = mix_u64(digest, change->policies[i].shards);
-		if (change->policies[i].access_log_keep_s > 0)
-			digest = mix_u64(mix_u64(digest, change->policies[i].access_log_keep_s),
-				change->policies[i].access_log_mib);
-		if (change->policies[i].encrypted)
-			digest = mix_text(digest, "encrypted");
-		if (change->policies[i].follow_auto)
-			digest = mix_text(digest, "follow_auto");
-		for (unsigned j = 0; j < change->policies[i].owners.count; j++)
-			digest = mix_text(digest, change->policies[i].owners.at[j].text);
-		for (unsigned j = 0; j < change->policies[i].local_in.count; j++)
-			digest = mix_text(mix_text(digest, "local_in"), change->policies[i].local_in.at[j].text);
-	}
+	for (uint32_t i = 0; i < change->policy_count; i++)
+		digest = mix_extensions(mix_policy(digest, &change->policies[i]), &change->policies[i]);
 	digest = mix_u64(digest, change->binding_count);
 	for (uint32_t i = 0; i < change->binding_count; i++) {
 		const struct change_binding *binding = &change->bindings[i];

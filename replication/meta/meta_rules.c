@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "policy/field.h"
 #include "policy/map/reach.h"
 #include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_autopilot.h"
@@ -200,33 +201,8 @@ bool meta_policies_supported(const struct cluster_map *map, const struct change 
 {
 	for (uint32_t i = 0; i < change->policy_count; i++) {
 		const struct policy *policy = &change->policies[i];
-		if (policy->follow_auto && !map_feature(map, FEATURE_FOLLOW_READS))
-			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
-				TEXTS("policy ", policy->name, " sets follow: auto, which needs feature level 4"),
-				TEXTS("remove the key, or upgrade all nodes and run `domctl cluster upgrade "
-				      "finalize`"));
-		if (policy->encrypted && !map_feature(map, FEATURE_ENCRYPTION))
-			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
-				TEXTS("policy ", policy->name, " sets encrypted, which needs feature level 3"),
-				TEXTS("remove the key, or upgrade all nodes and run `domctl cluster upgrade "
-				      "finalize`"));
-		if (policy->local_in.count > 0 && !map_feature(map, FEATURE_LOCAL_IN))
-			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
-				TEXTS("policy ", policy->name, " sets local_in, which needs feature level 2"),
-				TEXTS("write reads: local, or upgrade all nodes and run `domctl cluster upgrade "
-				      "finalize`"));
-		if (policy->access_log_keep_s > 0 && !map_feature(map, FEATURE_ACCESS_LOG))
-			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
-				TEXTS("policy ", policy->name, " sets access_log, which needs feature level 2"),
-				TEXTS("remove the key, or upgrade all nodes and run `domctl cluster upgrade "
-				      "finalize`"));
-		if (policy_shards(policy) != SHARDS_PER_POLICY && !map_feature(map, FEATURE_SCALE))
-			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
-				TEXTS("policy ", policy->name, " sets shards: ", meta_number(policy->shards).text,
-					", which needs feature level 2; the cluster is at level ",
-					meta_number(map->feature_level).text),
-				TEXTS("remove the key, or upgrade all nodes and run `domctl cluster upgrade "
-				      "finalize`"));
+		if (!policy_fits_level(policy, map->feature_level, &result->flaw))
+			return meta_refuse_flaw(result, STATUS_UNSUPPORTED, policy->line);
 	}
 	return true;
 }

@@ -498,7 +498,9 @@ static enum status request(struct incoming *incoming, const struct message *mess
 				"a node certificate cannot run admin commands; use an administrator certificate");
 			return STATUS_OK;
 		}
-		const char *refusal = old_client_change_refusal(node_map(server->node), incoming->old_level, message);
+		char reason[OLD_CLIENT_REASON_MAX];
+		const char *refusal =
+			old_client_change_refusal(node_map(server->node), incoming->old_level, message, reason);
 		if (refusal) {
 			send_status(incoming, message->request, STATUS_UNSUPPORTED, refusal);
 			return STATUS_OK;

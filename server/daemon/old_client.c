@@ -2,10 +2,12 @@
 #include "server/daemon/old_client.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/pack.h"
+#include "policy/field.h"
 #include "policy/map/change.h"
 #include "policy/placement/plan.h"
 #include "policy/map/subject_binding.h"
@@ -29,7 +31,7 @@ const char *old_client_refusal(const struct cluster_map *map, uint8_t level)
 	       "libdomicile";
 }
 
-static bool touches_encrypted(const struct change *change, const struct policy *policy)
+static bool touches_policy(const struct change *change, const struct policy *policy)
 {
 	if (change->kind == CHANGE_CONSENT)
 		return change->state == CONSENT_APPROVE && policy->owners.count > 0;
@@ -40,24 +42,41 @@ static bool touches_encrypted(const struct change *change, const struct policy *
 	return false;
 }
 
-const char *old_client_change_refusal(const struct cluster_map *map, uint8_t level, const struct message *message)
+/* Refuses a change that could remove the field from a policy that sets it. */
+static const char *protect_field(const struct cluster_map *map, const struct field_spec *field, struct bytes body,
+	char reason[OLD_CLIENT_REASON_MAX])
 {
 	struct change change;
 	bool touches = false;
 	void *memory;
-
-	if (level == 0 || level >= FEATURE_ENCRYPTION || !bytes_equal(message->admin.verb, bytes_text("change")))
-		return NULL;
-	const enum status status = admin_change_decode(message->admin.body, &change, &memory);
+	const enum status status = admin_change_decode(body, &change, &memory);
 
 	if (status != STATUS_OK)
 		return status == STATUS_NO_MEMORY ? "this node is out of memory" : NULL;
 	for (uint32_t i = 0; i < map->policy_count && !touches; i++)
-		touches = map->policies[i].encrypted && touches_encrypted(&change, &map->policies[i]);
+		touches = field_is_set(field, &map->policies[i]) && touches_policy(&change, &map->policies[i]);
 	free(memory);
-	return touches ? "a policy sets `encrypted`, which this version of domctl cannot see and could remove; upgrade "
-			 "domctl"
-		       : NULL;
+	if (!touches)
+		return NULL;
+	snprintf(reason, OLD_CLIENT_REASON_MAX,
+		"a policy sets `%s`, which this version of domctl cannot see and could remove; upgrade domctl",
+		field->name);
+	return reason;
+}
+
+const char *old_client_change_refusal(
+	const struct cluster_map *map, uint8_t level, const struct message *message, char reason[OLD_CLIENT_REASON_MAX])
+{
+	const struct field_spec *field;
+	const char *refusal = NULL;
+
+	if (level == 0 || !bytes_equal(message->admin.verb, bytes_text("change")))
+		return NULL;
+	for (unsigned flag = FIELD_FLAG_LATER; refusal == NULL && (field = field_with_flag(flag)) != NULL; flag++) {
+		if (field->as_strict != NULL && level < field->extension.level)
+			refusal = protect_field(map, field, message->admin.body, reason);
+	}
+	return refusal;
 }
 
 /* Returns whether any policy of the change was altered. A current plan ID stays current. */

@@ -14,9 +14,11 @@ uint8_t old_client_level(const struct message_hello *hello);
 /* Why a client of `level` cannot use this map, or NULL if it can. Level 0 means a current client. */
 const char *old_client_refusal(const struct cluster_map *map, uint8_t level);
 
-/* Why a client of `level` may not send this admin request, or NULL if it may. A client that cannot see `encrypted`
- * must not remove it, or approve its removal, unawares. */
-const char *old_client_change_refusal(const struct cluster_map *map, uint8_t level, const struct message *message);
+enum { OLD_CLIENT_REASON_MAX = 160 };
+/* Why a client of `level` may not send this admin request, or NULL if it may. A client that cannot see a protected
+ * field, such as `encrypted`, must not remove it, or approve its removal, unawares. The text may be in `reason`. */
+const char *old_client_change_refusal(const struct cluster_map *map, uint8_t level, const struct message *message,
+	char reason[OLD_CLIENT_REASON_MAX]);
 
 /* Returns the request to serve: `message`, or a copy in `copy`. A delta cannot be re-encoded, so a client that is older
  * than the map gets all of it. A client that cannot see `follow: auto` leaves it as it is. The caller sets *memory to

@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "base/units.h"
+#include "policy/field.h"
 #include "tools/cli/errors.h"
 #include "tools/admin/fields.h"
 #include "tools/cli/output.h"
@@ -14,25 +15,27 @@
 
 /* --- explain ---------------------------------------------------------------------------------------- */
 
-static json_t *field_item(const struct policy_field_entry *field)
+static json_t *field_item(const struct field_spec *field)
 {
 	json_t *item = json_object();
 
 	set(item, "field", json_string(field->name));
-	set(item, "values", json_string(field->values));
-	set(item, "default", json_string(field->standard));
-	set(item, "meaning", json_string(field->meaning));
-	set(item, "example", json_string(field->example));
+	set(item, "values", json_string(field->help.values));
+	set(item, "default", json_string(field->help.standard));
+	set(item, "meaning", json_string(field->help.meaning));
+	set(item, "example", json_string(field->help.example));
 	return item;
 }
 
 int run_policy_explain(const struct invocation *invocation)
 {
 	const char *wanted = invocation->argument_count == 0 ? NULL : invocation->arguments[0];
-	const char *names[32], *nearest = NULL;
+	const char *names[POLICY_FIELDS_MAX] = { NULL }, *nearest = NULL;
 	json_t *items = json_array();
 
 	for (size_t i = 0; i < policy_field_count; i++) {
+		if (policy_fields[i].part_of != NULL)
+			continue;
 		names[i] = policy_fields[i].name;
 		if (wanted == NULL || strcmp(wanted, names[i]) == 0)
 			json_array_append_new(items, field_item(&policy_fields[i]));

@@ -18,6 +18,7 @@
 #include "tools/cli/session.h"
 #include "client/view/items.h"
 #include "client/view/judge.h"
+#include "policy/field.h"
 #include "policy/map/subject_binding.h"
 #include "tools/admin/subject_rules.h"
 #include "tools/admin/widenings.h"
@@ -229,9 +230,12 @@ int run_policy_test(const struct invocation *invocation)
 
 /* --- in force --------------------------------------------------------------------------------------- */
 
-int run_policy_list(const struct invocation *invocation)
+enum { LIST_COLUMNS_MAX = 20 + POLICY_FIELDS_MAX };
+
+/* The columns that the table of fields names go between the older fields and the counts. */
+static void list_columns(struct column columns[LIST_COLUMNS_MAX])
 {
-	static const struct column columns[] = { { .title = "POLICY", .field = "name" },
+	static const struct column first[] = { { .title = "POLICY", .field = "name" },
 		{ .title = "STORE_IN", .field = "store_in" }, { .title = "COPIES", .field = "copies", .right = true },
 		{ .title = "SPREAD", .field = "spread" }, { .title = "SURVIVE", .field = "survive" },
 		{ .title = "ACK", .field = "ack" }, { .title = "READ_FROM", .field = "read_from" },
@@ -241,11 +245,26 @@ int run_policy_list(const struct invocation *invocation)
 		{ .title = "LEAD_IN", .field = "lead_in", .wide = true },
 		{ .title = "FOLLOW", .field = "follow_mode", .wide = true },
 		{ .title = "READS", .field = "reads", .wide = true },
-		{ .title = "LOCAL_IN", .field = "local_in", .wide = true },
-		{ .title = "ENCRYPTED", .field = "encrypted", .wide = true },
-		{ .title = "EPOCH", .field = "epoch", .right = true, .wide = true },
+		{ .title = "LOCAL_IN", .field = "local_in", .wide = true } };
+	static const struct column last[] = { { .title = "EPOCH", .field = "epoch", .right = true, .wide = true },
 		{ .title = "BINDINGS", .field = "bindings", .right = true, .wide = true },
 		{ .title = "SHARDS", .field = "shards", .right = true, .wide = true }, { 0 } };
+	size_t count = sizeof(first) / sizeof(first[0]);
+
+	static_assert(
+		sizeof(first) + sizeof(last) <= (LIST_COLUMNS_MAX - POLICY_FIELDS_MAX) * sizeof(first[0]), "they fit");
+	memcpy(columns, first, sizeof(first));
+	for (const struct field_spec *field = policy_fields; field < policy_fields + policy_field_count; field++) {
+		if (field->column != NULL)
+			columns[count++] =
+				(struct column){ .title = field->column, .field = field->json, .wide = true };
+	}
+	memcpy(columns + count, last, sizeof(last));
+}
+
+int run_policy_list(const struct invocation *invocation)
+{
+	struct column columns[LIST_COLUMNS_MAX];
 	struct session session;
 	json_t *items;
 	int code = session_open_with_map(&session, invocation, AS_READER);
@@ -254,6 +273,7 @@ int run_policy_list(const struct invocation *invocation)
 		items = json_array();
 		for (uint32_t i = 0; i < session.map->policy_count; i++)
 			json_array_append_new(items, policy_item(session.map, &session.map->policies[i]));
+		list_columns(columns);
 		code = output_items(invocation, "PolicyList", session_cluster(&session), items, columns, "name");
 	}
 	session_close(&session);

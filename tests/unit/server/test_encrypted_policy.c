@@ -33,6 +33,7 @@ static bool may_apply(uint8_t level, const char *name)
 	static struct change change;
 	static uint8_t body[16384];
 	struct policy policy = *map_policy_by_name(node_map(node), name);
+	char reason[OLD_CLIENT_REASON_MAX];
 	struct packer packer;
 
 	policy.encrypted = false;
@@ -43,7 +44,7 @@ static bool may_apply(uint8_t level, const char *name)
 	const struct message message = { .kind = MESSAGE_ADMIN,
 		.admin = { bytes_text("change"), pack_result(&packer) } };
 
-	return old_client_change_refusal(node_map(node), level, &message) == NULL;
+	return old_client_change_refusal(node_map(node), level, &message, reason) == NULL;
 }
 
 static void test_old_clients_cannot_remove_encrypted(void **state)
