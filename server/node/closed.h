@@ -24,6 +24,18 @@ struct closed_replica *node_closed_at(const struct node *node, size_t at);
 /* The ID of this node's replica of the group, open or closed; 0 if it has none. */
 uint64_t node_replica_of(const struct node *node, uint64_t group);
 
+/* Visits the stopped and closed replicas that may have data, which leaves out witnesses. `policy` is 0 if it is
+ * unknown. Whatever reports on all of the node's data must count these. */
+typedef void closed_replica_fn(void *arg, uint64_t group, uint64_t replica, uint64_t policy);
+void node_each_closed_copy(const struct node *node, closed_replica_fn *fn, void *arg);
+
+/* The policies whose replicas are to be closed. Locking and unlocking may be repeated, and may precede the opening of
+ * the replicas. They ignore NODE_POLICY. */
+void node_lock_policy(struct node *node, uint64_t policy);
+void node_unlock_policy(struct node *node, uint64_t policy);
+bool node_policy_locked(const struct node *node, uint64_t policy);
+size_t node_locked_policies(const struct node *node, const uint64_t **policies); /* Returns their number. */
+
 /* The first step of closing: the replica leaves its group and starts no more work. */
 void hosted_stop(struct node *node, struct hosted *hosted);
 /* The second step, which frees `hosted`. Returns false, and must be called again, while pool jobs pin it. */

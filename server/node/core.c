@@ -73,6 +73,36 @@ void node_fail(struct node *node, enum status status, const char *what)
 	node->io.fatal(node->io.arg, status, what);
 }
 
+bool node_encrypts(const struct node *node)
+{
+	return data_keys_for_writing(node->data_keys, NODE_POLICY) != DATA_KEY_NONE;
+}
+
+bool node_recovery_enabled(const struct node *node)
+{
+	return node->recovery_enabled;
+}
+
+void node_enable_recovery(struct node *node)
+{
+	node->recovery_enabled = true;
+}
+
+/* One run for each election of a thousand shards would take longer than a lease, and cause the next thousand. */
+void node_reconcile_soon(struct node *node)
+{
+	enum { REST_US_PER_SHARD = 20 };
+	const uint64_t rest_ns = (uint64_t)node_map_in_force(node)->shard_count * REST_US_PER_SHARD * 1000;
+
+	if (node->reconcile_ns > node->reconciled_ns + rest_ns)
+		node->reconcile_ns = node->reconciled_ns + rest_ns;
+}
+
+void node_reconcile_now(struct node *node)
+{
+	node->reconcile_wanted = true;
+}
+
 struct node_time node_time(const struct node *node)
 {
 	return node->time;

@@ -33,6 +33,15 @@ bool node_running(const struct node *node);   /* It is admitted, and its journal
 bool node_resigning(const struct node *node); /* It is transferring its leaderships in order to stop. */
 bool node_failed(const struct node *node);
 void node_fail(struct node *node, enum status status, const char *what); /* Stops the node for good. */
+/* For a start that has met a key that DATA_KEYS lacks. Returns CONFLICT, since waiting does not help. */
+enum status node_refuse_unknown_key(const char **why) MUST;
+bool node_recovery_enabled(const struct node *node); /* It knows that the cluster has FEATURE_RECOVERY. */
+void node_enable_recovery(struct node *node);
+
+/* These ask for NODE_RECONCILE (events.h), which looks at every shard. */
+enum { RECONCILE_PERIOD_MS = 250 };	     /* Between runs, while something is unsettled. */
+void node_reconcile_soon(struct node *node); /* After a pause, so that one run serves many shards. */
+void node_reconcile_now(struct node *node);  /* At the end of this event. */
 
 /* Time. The first two give the time of the current event, and the third reads the monotonic clock anew. */
 struct node_time node_time(const struct node *node);

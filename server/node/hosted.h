@@ -25,6 +25,7 @@ struct hosted {
 	uint64_t promise_end_ns;      /* While `closing`: see driver_stop(). */
 	bool gone;		      /* Its shard has left the map. */
 	uint64_t leader_seen;	      /* The last node that was known to lead; 0 before the first. */
+	uint64_t reconcile_index;     /* node_reconcile_soon() follows once this index is applied; 0 for none. */
 	REPLICA_STATES(HOSTED_MEMBER) /* Each belongs to its service. */
 };
 

@@ -7,28 +7,25 @@
 
 #include "base/log.h"
 #include "base/text.h"
-#include "policy/consent/approval.h"
-#include "policy/signed/report.h"
-#include "server/metrics/metrics.h"
-#include "server/node/ledger/node_ledger.h"
 #include "server/node/node_internal.h"
-#include "server/node/reply.h"
-#include "server/node/verbs.h"
 #include "storage/encryption/private_file.h"
 
 /* A node that was down for longer may need a fresh signature. */
 enum { EXPIRY_GRACE_S = 7 * 86400 };
-static const uint64_t RECORD_PERIOD_NS = 600 * (uint64_t)1000000000;
 
 /* The content is an encoded map, or empty once signatures are off. */
 static const struct small_file rules_file = { "RULES", "RULES.new", "DOMIRULE", 1 };
 
 /* --- verification ------------------------------------------------------------------------------------------- */
 
-static bool trusts_ca(void *arg, const uint8_t key[SIGNER_KEY_SIZE])
+bool map_gate_trusts_ca(const struct node *node, const uint8_t key[SIGNER_KEY_SIZE])
 {
-	const struct node *node = arg;
 	return node->io.trusts_admin_ca != NULL && node->io.trusts_admin_ca(node->io.arg, key);
+}
+
+static bool trusts_ca(void *node, const uint8_t key[SIGNER_KEY_SIZE])
+{
+	return map_gate_trusts_ca(node, key);
 }
 
 /* The first statement may be of any age: a node can join long after the last change of the rules. */
@@ -49,6 +46,7 @@ static void report_rejection(struct node *node, const struct cluster_map *map, c
 	char detail[CONDITION_DETAIL_MAX];
 	struct text text;
 	gate->rejection = *verdict;
+	gate->rejection_epoch = map->epoch;
 	gate->rejections[verdict->fault]++;
 	text_init(&text, detail, sizeof(detail));
 	text_add(&text, "map of epoch ");
@@ -56,10 +54,7 @@ static void report_rejection(struct node *node, const struct cluster_map *map, c
 	text_add(&text, ": ");
 	text_add(&text, verdict->reason);
 	node_condition_set(node, CONDITION_MAP_REJECTED, detail);
-	/* An attacker must not be able to fill the disk. */
-	if (node->running && (gate->recorded_ns == 0 || node->time.now_ns - gate->recorded_ns >= RECORD_PERIOD_NS) &&
-		node_ledger_rejected(node, map->epoch, rules_fault_name(verdict->fault)))
-		gate->recorded_ns = node->time.now_ns;
+	services_notify(node, NODE_MAP_REJECTED);
 }
 
 static bool verify(struct node *node, const struct cluster_map *map)
@@ -225,54 +220,6 @@ static void map_gate_tick(struct node *node)
 	node->map_gate->rejected_epoch = 0; /* cas.pem or the map may have changed. */
 	if (node->map_gate->unsaved)
 		save(node);
-}
-
-/* --- reports ------------------------------------------------------------------------------------------------ */
-
-void map_gate_status_requested(struct node *node, const struct verb_call *call)
-{
-	const struct cluster_map *map = node->map_gate->verified;
-	const struct signed_rules *rules = &map->signed_rules;
-	uint8_t states[MAP_BINDINGS_MAX], bytes[MAP_BINDINGS_MAX + sizeof(struct rules_report)];
-	struct message reply;
-	struct packer packer;
-	struct rules_report report = { .sequence = rules->seal->statement.sequence,
-		.trusts_asker = trusts_ca(node, call->who->issuer_spki_sha256),
-		.rejection = node->map_gate->rejection,
-		.moves = bytes_of(states, rules->move_count) };
-	rules_statement_digest(&rules->seal->statement, report.digest);
-	for (uint32_t i = 0; i < rules->move_count; i++)
-		states[i] = (uint8_t)rules_move_state(map, &rules->moves[i]);
-	pack_init(&packer, bytes, sizeof(bytes));
-	rules_report_encode(&report, &packer);
-	assert(!packer.overflow);
-	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
-	reply.reply.detail = pack_result(&packer);
-	node->io.reply(node->io.arg, call->connection, &reply);
-}
-
-static void proposal_metrics(const struct node *node, struct metrics *metrics)
-{
-	const struct waiting_proposals waiting = proposals_waiting(node_map_in_force(node));
-	const uint64_t now_us = node->time.wall_us;
-	const uint64_t age_us = waiting.count > 0 && now_us > waiting.oldest_us ? now_us - waiting.oldest_us : 0;
-
-	metrics_family(metrics, METRIC_PROPOSALS);
-	metrics_add(metrics, waiting.count, NULL);
-	metrics_family(metrics, METRIC_PROPOSAL_AGE);
-	metrics_add(metrics, (double)age_us / 1e6, NULL);
-}
-
-void map_gate_metrics(const struct node *node, struct metrics *metrics)
-{
-	const struct map_gate *gate = node->map_gate;
-	metrics_family(metrics, METRIC_RULES_SEQUENCE);
-	metrics_add(metrics, gate->active ? (double)gate->verified->signed_rules.seal->statement.sequence : 0, NULL);
-	metrics_family(metrics, METRIC_MAPS_REJECTED);
-	for (unsigned i = RULES_OK + 1; i < RULES_FAULTS; i++)
-		metrics_add(
-			metrics, (double)gate->rejections[i], "reason", rules_fault_name((enum rules_fault)i), NULL);
-	proposal_metrics(node, metrics);
 }
 
 const struct service map_gate_service = {

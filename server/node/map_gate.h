@@ -10,7 +10,6 @@
 #include "wire/message.h"
 
 struct hosted;
-struct metrics;
 struct node;
 struct peer_identity;
 
@@ -21,7 +20,7 @@ struct map_gate {
 	uint64_t heads_index;		/* Index in meta's log up to which ledger heads were copied. */
 	uint64_t rejected_epoch;	/* This map is not verified again before the next tick; 0: none. */
 	struct rules_verdict rejection; /* RULES_OK once a later map has passed. */
-	uint64_t recorded_ns;		/* When the ledger last got a rejection; 0: never. */
+	uint64_t rejection_epoch;	/* Of the map that `rejection` is about. */
 	uint64_t rejections[RULES_FAULTS];
 };
 
@@ -29,6 +28,7 @@ struct map_gate {
 bool map_gate_update(struct node *node);
 /* For a map that only tells which peers to talk to. */
 bool map_gate_accepts_directory(struct node *node, const struct cluster_map *map) MUST;
+bool map_gate_trusts_ca(const struct node *node, const uint8_t key[SIGNER_KEY_SIZE]); /* It is in cas.pem. */
 
 /* V10. Sends the message, with a stamp if it carries data of a shard. */
 void map_gate_send(struct node *node, uint64_t to, const struct message *message);
@@ -36,7 +36,5 @@ void map_gate_send(struct node *node, uint64_t to, const struct message *message
 bool map_gate_accepts_stamp(const struct node *node, const struct message *message) MUST;
 /* V11. Whether the log of a shard that is leaving forbidden places may still go to this peer. */
 bool map_gate_may_evacuate(const struct node *node, const struct hosted *hosted, uint64_t peer) MUST;
-
-void map_gate_metrics(const struct node *node, struct metrics *metrics);
 
 #endif

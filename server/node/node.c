@@ -1,6 +1,6 @@
-/* server/node.c: a node's life and its dispatch. Entry points end with node_turn: drivers that gathered something
- * propose it, replicas that are to go are destroyed, the mover runs when something it looks at has changed. Clients'
- * requests wait for the next one, so that many of one shard are one step of its group. */
+/* The node's entry points (node.h) and their dispatch. Most end with node_turn(), in which the drivers propose what
+ * they have gathered, the replicas are reconciled with the map if that is due, and the services run. Clients' requests
+ * wait for the next turn, so that many for one shard are one step of its group. Runs on the event loop. */
 #include "server/node/node_internal.h"
 
 #include <assert.h>
@@ -8,22 +8,10 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
-#include "server/node/access/gate.h"
-#include "server/node/access_log/access_log.h"
-#include "server/node/erasure/erasure.h"
-#include "server/node/ledger/node_ledger.h"
+#include "server/node/map_feed.h"
 #include "server/node/residency.h"
-#include "server/node/control/admin.h"
 #include "server/node/map_gate.h"
 #include "server/node/outside.h"
-#include "server/node/gateway/gateway.h"
-#include "server/node/health/disk_loss.h"
-#include "server/node/health/disk_space.h"
-#include "server/node/health/fitness.h"
-#include "server/node/health/probes.h"
-#include "server/node/placement/mover.h"
-#include "server/node/placement/split.h"
-#include "server/node/recovery/fence.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 
@@ -72,7 +60,7 @@ void node_map_noticed(struct node *node)
 		return;
 	node->map_epoch_seen = map->epoch;
 	node->stranger_ns = 0; /* who is still none knocks again */
-	node->mover_wanted = true;
+	node->reconcile_wanted = true;
 	/* Who was away for long may have missed a switch that the map does not tell any more. */
 	if (map_switches(map) != node->switches || !map_operations_since(map, node->operation_seen)) {
 		node->switches = map_switches(map);
@@ -149,7 +137,7 @@ static uint64_t turn_take(struct node *node, struct list *turns)
 	services_replica_turned(node, hosted);
 	node_touch(node, hosted);
 	if (driver_applied(hosted->driver) != applied)
-		gateway_changes_look(node, hosted);
+		services_notify_replica(node, hosted, REPLICA_APPLIED);
 	if (hosted->queued) {
 		list_remove(&hosted->turns);
 		list_push_back(&node->later, &hosted->turns);
@@ -203,26 +191,27 @@ void node_turn(struct node *node)
 					list_push_back(&node->later, list_pop_front(&node->turns));
 		}
 		node_map_noticed(node);
-		if (!node->mover_wanted && node->mover_ns > node->time.now_ns)
+		if (!node->reconcile_wanted && node->reconcile_ns > node->time.now_ns)
 			break;
-		mover_run(node);
+		services_notify(node, NODE_RECONCILE);
 		sweep_doomed(node);
-		node->mover_wanted = false;
-		if (node->mover_ns <= node->time.now_ns)
-			node->mover_ns = node->time.now_ns + (uint64_t)MOVER_PERIOD_MS * 1000000;
-		if (!node_may_block(node) && node->rested_ns < node->mover_ns)
-			node->mover_ns = node->rested_ns; /* More replicas may be waiting to be created or removed. */
+		node->reconcile_wanted = false;
+		if (node->reconcile_ns <= node->time.now_ns)
+			node->reconcile_ns = node->time.now_ns + (uint64_t)RECONCILE_PERIOD_MS * 1000000;
+		if (!node_may_block(node) && node->rested_ns < node->reconcile_ns)
+			node->reconcile_ns =
+				node->rested_ns; /* More replicas may be waiting to be created or removed. */
 		if (list_empty(&node->turns))
 			break;
 	}
 	services_run(node);
 	/* What the mover's own effects changed is looked at in its next period. */
-	if (node->mover_wanted) {
-		uint64_t soon = node->time.now_ns + (uint64_t)MOVER_PERIOD_MS * 1000000;
+	if (node->reconcile_wanted) {
+		uint64_t soon = node->time.now_ns + (uint64_t)RECONCILE_PERIOD_MS * 1000000;
 
-		node->mover_wanted = false;
-		if (node->mover_ns > soon)
-			node->mover_ns = soon;
+		node->reconcile_wanted = false;
+		if (node->reconcile_ns > soon)
+			node->reconcile_ns = soon;
 	}
 }
 
@@ -235,7 +224,7 @@ static void peer_changed(struct node *node, uint64_t peer, enum liveness_change 
 		[LIVENESS_LENDING] = "lending" };
 
 	log_info("peer", LOG_U("node", peer), LOG_S("change", words[change]));
-	node->counts->lease_expired += change == LIVENESS_DOWN;
+	node->lease_expired += change == LIVENESS_DOWN;
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
 		const struct membership *membership;
@@ -251,7 +240,7 @@ static void peer_changed(struct node *node, uint64_t peer, enum liveness_change 
 			}
 		}
 	}
-	mover_soon(node);
+	node_reconcile_soon(node);
 }
 
 void node_peer_changed(struct node *node, uint64_t peer)
@@ -271,7 +260,7 @@ static void liveness_carry_out(struct node *node)
 		}
 		node->io.send(node->io.arg, effect->node, &effect->message);
 		if (effect->message.kind == MESSAGE_PING)
-			probes_pinged(node, effect->node);
+			services_notify_peer(node, effect->node, PEER_PINGED);
 	}
 	node->liveness_out->count = 0;
 }
@@ -351,8 +340,7 @@ static void group_received(struct node *node, uint64_t from, const struct messag
 		node->dropped++;
 		return;
 	}
-	if (!residency_receive(node, hosted, from, message) || split_defers(node, hosted, from, message) ||
-		!node_ledger_snapshot(node, hosted, from, message, false))
+	if (!residency_receive(node, hosted, from, message) || services_drop(node, INBOUND, hosted, from, message))
 		return;
 	if (message->kind == MESSAGE_FORWARD)
 		driver_received_forward(hosted->driver, from, message, residency_evacuates(node, hosted), node->time);
@@ -381,7 +369,7 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 	struct node_time time)
 {
 	node_enter(node, time);
-	if (!node->running || node->failed || who->role != PEER_NODE || fence_intercepts(node, from, message))
+	if (!node->running || node->failed || who->role != PEER_NODE || services_intercept(node, from, message))
 		return;
 	if (map_node_fenced(node_directory(node), from)) { /* declared lost: nothing it says counts */
 		if (outside_meta_leader(node) == 0)
@@ -413,7 +401,7 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 	case MESSAGE_FORWARD_REPLY:
 	case MESSAGE_RECOVER:
 	case MESSAGE_RECOVER_REPLY:
-		if (probes_admit(node, from))
+		if (node->owner.disk_checked(node, from))
 			group_received(node, from, message);
 		break;
 	case MESSAGE_PING:
@@ -443,34 +431,14 @@ void node_requested(struct node *node, uint64_t connection, const struct peer_id
 	node_enter(node, time);
 	if (node->failed)
 		return;
-	switch (message->kind) {
-	case MESSAGE_REQUEST:
-		if (!gateway_redirect(node, connection, message) && access_log_begin(node, connection, who, message))
-			gateway_request(node, connection, who, message);
-		access_log_end(node);
+	if (message->kind == MESSAGE_ADMIN)
+		verb_requested(node, connection, who, message);
+	else if (!services_requested(node, connection, who, message))
+		gateway_reply(node, connection, message->request, STATUS_INVALID, "the message is not a request");
+	if (message->kind == MESSAGE_REQUEST) {
 		node->gathered += message->ask.key.size + message->ask.value.size;
 		if (node->gathered < GATHERED_MAX)
 			return;
-		break;
-	case MESSAGE_MAP_REQUEST: {
-		struct message reply = { .kind = MESSAGE_MAP_REPLY, .request = message->request };
-
-		reply.map_reply.epoch = node_map_in_force(node)->epoch;
-		if (reply.map_reply.epoch != message->map_request.epoch)
-			reply.map_reply.map = map_feed_reply(node_access_feed(node, who), node_map_in_force(node),
-				message->map_request.delta ? message->map_request.epoch : 0);
-		node->io.reply(node->io.arg, connection, &reply);
-		break;
-	}
-	case MESSAGE_ADMIN:
-		verb_requested(node, connection, who, message);
-		break;
-	case MESSAGE_JOIN:
-		admin_join(node, connection, who, message);
-		break;
-	default:
-		gateway_reply(node, connection, message->request, STATUS_INVALID, "the message is not a request");
-		break;
 	}
 	node_turn(node);
 }
@@ -511,7 +479,7 @@ void node_peer_connected(struct node *node, uint64_t peer, struct node_time time
 	node_enter(node, time);
 	if (!node->running || node->failed)
 		return;
-	probes_connected(node, peer);
+	services_notify_peer(node, peer, PEER_CONNECTED);
 	peer_changed(node, peer, LIVENESS_UP); /* leaders probe: what was on the old connection may be lost */
 	node_turn(node);
 }
@@ -550,7 +518,7 @@ void node_expired(struct node *node, struct node_time time)
 		driver_expired(hosted->driver, node->time);
 		node_touch(node, hosted);
 	}
-	disk_space_probe(node);
+	services_notify(node, NODE_TIMERS_RAN);
 	later_turns(node);
 	node_turn(node);
 }
@@ -574,14 +542,14 @@ uint64_t node_deadline(const struct node *node)
 
 	if (services_ns < deadline)
 		deadline = services_ns;
-	return node->mover_ns < deadline ? node->mover_ns : deadline;
+	return node->reconcile_ns < deadline ? node->reconcile_ns : deadline;
 }
 
 bool node_flush_begin(struct node *node, struct journal_flush **flush)
 {
 	if (!node->running || node->failed || !journal_flush_begin(node->journal, flush))
 		return false;
-	fitness_flush_began(node);
+	services_notify(node, NODE_FLUSH_BEGAN);
 	return true;
 }
 
@@ -603,16 +571,16 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 
 	node_enter(node, time);
 	node_journal_judged(node);
-	fitness_flush_ended(node);
+	services_notify(node, NODE_FLUSH_ENDED);
 	if (ended == STATUS_NO_SPACE) {
-		disk_space_flushed(node);
+		services_notify(node, NODE_FLUSH_HANDLED);
 		return;
 	}
 	if (ended != STATUS_OK) {
 		node_fail(node, ended, "the journal could not be synced");
 		return;
 	}
-	erasure_journal_flushed(node);
+	services_notify(node, NODE_FLUSH_DURABLE);
 	LIST_EACH_SAFE(link, &node->writing)
 	{
 		struct hosted *hosted = LIST_ENTRY(link, struct hosted, writing);
@@ -622,7 +590,7 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 			list_remove(link);
 		node_touch(node, hosted);
 	}
-	disk_space_flushed(node);
+	services_notify(node, NODE_FLUSH_HANDLED);
 	node_turn(node);
 }
 
@@ -680,10 +648,16 @@ enum status node_admits_counted(struct node *node, const struct peer_identity *w
 void node_set_certificate(
 	struct node *node, const uint8_t issuer_spki_sha256[32], int64_t ends_s, struct bytes certificate)
 {
+	struct buffer *copy = certificate.size == 0 ? NULL : buffer_copy(certificate);
+
+	if (copy != NULL) {
+		buffer_unref(node->certificate);
+		node->certificate = copy;
+	}
 	memcpy(node->options.issuer_spki_sha256, issuer_spki_sha256, 32);
 	node->options.certificate_ends_s = ends_s;
-	node->mover_wanted = true; /* meta may have to hear of it */
-	node_ledger_certificate(node, certificate);
+	node->reconcile_wanted = true; /* meta may have to hear of it */
+	services_notify(node, NODE_CERTIFICATE_RENEWED);
 }
 
 bool node_resign(struct node *node, struct node_time time)
@@ -693,12 +667,9 @@ bool node_resign(struct node *node, struct node_time time)
 	node_enter(node, time);
 	if (!node->running || node->failed)
 		return true;
-	if (!node->resigning) {
-		node->resigning = true;
-		probes_announce(node);
-	}
-	erasure_cancel(node);
-	node->mover_wanted = true;
+	node->resigning = true;
+	services_notify(node, NODE_RESIGNING);
+	node->reconcile_wanted = true;
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
 		const struct membership *membership;
@@ -711,12 +682,11 @@ bool node_resign(struct node *node, struct node_time time)
 				liveness_alive(node->liveness, membership->at[m].node, time.now_ns))
 				leads = true; /* somebody could take it */
 		}
-		if (hosted == node->meta)
-			mover_hand_over(node, hosted);
+		services_notify_replica(node, hosted, REPLICA_RESIGNING);
 	}
 	node_turn(node);
 	if (!leads)
-		disk_loss_stopping(node);
+		services_notify(node, NODE_RESIGNED);
 	return !leads;
 }
 

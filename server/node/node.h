@@ -156,6 +156,7 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 const struct cluster_map *node_map(const struct node *node); /* epoch 0: no cluster yet */
 uint64_t node_id(const struct node *node);		     /* 0: not admitted */
 struct data_keys *node_data_keys(const struct node *node);   /* Has no keys if the node does not encrypt. */
+bool node_encrypts(const struct node *node);		     /* New bytes are encrypted. */
 /* The wall time to use instead of time.wall_us, which differs from it while the system clock is wrong. */
 uint64_t node_cluster_time_us(struct node *node, struct node_time time);
 void node_hello(const struct node *node, struct message *message);

@@ -6,10 +6,6 @@
 
 #include "base/array.h"
 #include "base/log.h"
-#include "server/node/erasure/erasure.h"
-#include "server/node/ledger/node_ledger.h"
-#include "server/node/health/disk_loss.h"
-#include "server/node/placement/mover.h"
 #include "storage/engine/engine_encryption.h"
 
 /* --- the table ---------------------------------------------------------------------------------------------- */
@@ -80,7 +76,73 @@ static void forget(struct node *node, const struct closed_replica *closed)
 
 	node->closed_count--;
 	memmove(&node->closed[at], &node->closed[at + 1], (node->closed_count - at) * sizeof(*closed));
-	mover_soon(node);
+	node_reconcile_soon(node);
+}
+
+static bool is_witness(const struct node *node, const struct closed_replica *closed)
+{
+	const struct map_shard *shard = map_shard_find(node_map_in_force(node), closed->group);
+	const struct map_replica *own =
+		shard != NULL ? map_replica_on(shard->replicas, shard->replica_count, node_self(node)) : NULL;
+
+	return own != NULL && own->replica == closed->replica && own->role == ROLE_WITNESS;
+}
+
+void node_each_closed_copy(const struct node *node, closed_replica_fn *fn, void *arg)
+{
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+
+		if (hosted != NULL && hosted->closing && !driver_is_witness(hosted->driver))
+			fn(arg, hosted->group, driver_replica_id(hosted->driver), hosted->key_policy);
+	}
+	for (size_t i = 0; i < node_closed_count(node); i++) {
+		const struct closed_replica *closed = node_closed_at(node, i);
+
+		if (!is_witness(node, closed))
+			fn(arg, closed->group, closed->replica, closed->policy);
+	}
+}
+
+/* --- locked policies ---------------------------------------------------------------------------------------- */
+
+static size_t lock_position(const struct node *node, uint64_t policy)
+{
+	size_t at = 0;
+
+	while (at < node->locked_count && node->locked[at] != policy)
+		at++;
+	return at;
+}
+
+bool node_policy_locked(const struct node *node, uint64_t policy)
+{
+	return lock_position(node, policy) < node->locked_count;
+}
+
+size_t node_locked_policies(const struct node *node, const uint64_t **policies)
+{
+	*policies = node->locked;
+	return node->locked_count;
+}
+
+void node_lock_policy(struct node *node, uint64_t policy)
+{
+	if (policy == NODE_POLICY || node_policy_locked(node, policy))
+		return;
+	if (!ARRAY_APPEND(node->locked, node->locked_count, policy))
+		node_fail(node, STATUS_NO_MEMORY, "out of memory while locking a policy");
+	services_notify(node, NODE_LOCKS_CHANGED);
+}
+
+void node_unlock_policy(struct node *node, uint64_t policy)
+{
+	const size_t at = lock_position(node, policy);
+
+	if (at == node->locked_count)
+		return;
+	node->locked[at] = node->locked[--node->locked_count];
+	services_notify(node, NODE_LOCKS_CHANGED);
 }
 
 /* --- closing ------------------------------------------------------------------------------------------------ */
@@ -108,7 +170,7 @@ void hosted_stop(struct node *node, struct hosted *hosted)
 {
 	assert(hosted != node->meta);
 	assert(!hosted->closing);
-	erasure_closing(node, hosted);
+	services_notify_replica(node, hosted, REPLICA_STOPPING);
 	hosted->closing = hosted->doomed = true;
 	hosted->promise_end_ns = driver_stop(hosted->driver, node->time);
 	node_touch(node, hosted);
@@ -125,15 +187,13 @@ bool hosted_close(struct node *node, struct hosted *hosted)
 	closed.size = engine_size(driver_engine(hosted->driver));
 	closed.ticket = journal_ticket(node->journal);
 	closed.diverged = driver_diverged(hosted->driver);
-	closed.late = hosted->clean->late;
 	if (closed_add(node, closed) != STATUS_OK)
 		return false;
 	hosted_release(node, hosted);
 	driver_close(hosted->driver);
 	hosted_forget(node, hosted);
 	node_blocked_since(node, began_ns);
-	erasure_wake(node);
-	mover_soon(node); /* The map may no longer name it. */
+	node_reconcile_soon(node); /* The map may no longer name it. */
 	return true;
 }
 
@@ -180,7 +240,6 @@ static enum status open_driver(struct node *node, const struct closed_replica *c
 	struct driver_options options;
 
 	hosted_options(node, closed->group, closed->replica, &options);
-	options.state_lost = disk_loss_suspects(node, closed->group);
 	options.reopened_ns = node->time.now_ns;
 	engine_protect(node->engines, closed->replica, closed->policy);
 	enum status status = driver_open(&options, driver);
@@ -251,15 +310,17 @@ enum status closed_reopen(struct node *node, struct closed_replica *closed)
 
 bool closed_remove(struct node *node, const struct closed_replica *closed)
 {
-	const struct closed_replica was = *closed;
+	const struct stored_replica was = {
+		.group = closed->group, .replica = closed->replica, .policy = closed->policy, .size = closed->size
+	};
 	const uint64_t began_ns = node_clock_ns(node);
 
 	/* A diverged replica may hold the only copy of acknowledged writes. */
-	if ((was.diverged || driver_log_diverged(node->journal, was.group)) && !node->options.accept_data_loss)
+	if ((closed->diverged || driver_log_diverged(node->journal, was.group)) && !node->options.accept_data_loss)
 		return false;
 	if (!node_may_block(node))
 		return false;
-	erasure_leaving(node, was.group, was.replica, was.policy, was.size);
+	services_replica_removing(node, &was);
 	enum status status = engine_remove(node->engines, was.replica);
 	if (status == STATUS_OK && has_log(node, was.group))
 		status = journal_append_remove(node->journal, was.group);
@@ -271,7 +332,6 @@ bool closed_remove(struct node *node, const struct closed_replica *closed)
 		node_fail(node, status, "a removed replica's files could not be deleted");
 		return false;
 	}
-	node_ledger_removed(node, was.group, was.replica);
-	erasure_left(node, was.replica);
+	services_replica_removed(node, &was);
 	return true;
 }

@@ -1,7 +1,5 @@
-/* server/node_hosted.c: the replicas of a node: a table by group, their options and callbacks, one made, one removed.
- */
-#include "server/node/scan/export.h"
-#include "server/node/health/disk_space.h"
+/* The node's replicas: their table by group, their drivers' options and callbacks, their creation and removal. Runs on
+ * the event loop. */
 #include "server/node/node_internal.h"
 
 #include <assert.h>
@@ -9,28 +7,10 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "server/node/backup/capture.h"
-#include "server/node/restore/fence.h"
-#include "server/node/erasure/erasure.h"
-#include "server/node/ledger/node_ledger.h"
+#include "server/node/outside.h"
 #include "server/node/residency.h"
 #include "server/node/map_gate.h"
-#include "server/node/outside.h"
-#include "server/node/subject/subject_jobs.h"
-#include "server/node/encryption/encryption.h"
-#include "server/node/encryption/locking.h"
-#include "server/node/txn/fairness.h"
-#include "server/node/feed/feed.h"
-#include "server/node/gateway/gateway.h"
-#include "server/node/health/disk_loss.h"
-#include "server/node/health/probes.h"
 #include "server/node/node_job.h"
-#include "server/node/placement/move_room.h"
-#include "server/node/placement/leading.h"
-#include "server/node/placement/mover.h"
-#include "server/node/placement/rebind.h"
-#include "server/node/placement/split.h"
-#include "server/node/txn/txn.h"
 #include "server/replica/placement/split_point.h"
 #include "storage/engine/engine_encryption.h"
 
@@ -141,31 +121,9 @@ static void on_send(void *arg, struct driver *driver, uint64_t to, const struct 
 	struct hosted *hosted = hosted_of(node, driver);
 
 	if (hosted == NULL || to == node->identity.node || map_node_fenced(node_directory(node), to) ||
-		!residency_send(node, hosted, to, message) || !node_ledger_snapshot(node, hosted, to, message, true))
-		return;
-	if (message->kind == MESSAGE_APPEND && message->append.last >= message->append.first &&
-		move_room_holds_entries(node, hosted, to))
+		!residency_send(node, hosted, to, message) || services_drop(node, OUTBOUND, hosted, to, message))
 		return;
 	map_gate_send(node, to, message);
-}
-
-static void on_proposed(void *arg, struct driver *driver, uint64_t token, const struct driver_outcome *outcome)
-{
-	struct node *node = arg;
-	struct hosted *hosted = hosted_of(node, driver);
-
-	restore_fence_decided(node, token, outcome->status);
-	if (hosted != NULL)
-		gateway_proposed(node, hosted, token, outcome);
-}
-
-static void on_readable(void *arg, struct driver *driver, uint64_t token, enum status status, uint64_t leader)
-{
-	struct node *node = arg;
-	struct hosted *hosted = hosted_of(node, driver);
-
-	if (hosted != NULL)
-		gateway_readable(node, hosted, token, status, leader);
 }
 
 /* NULL: it is being made. */
@@ -176,19 +134,7 @@ static void leader_noticed(struct node *node, struct hosted *hosted)
 	if (leader == 0 || leader == hosted->leader_seen)
 		return;
 	hosted->leader_seen = leader;
-	node->counts->leader_changes++;
-}
-
-static uint64_t on_read_key_hash(void *arg, struct driver *driver, uint64_t token)
-{
-	const struct pending *pending = pending_find(arg, token);
-
-	/* A subject's key also depends on its marker, a session read on an index, and GET_MANY on more keys. */
-	if (pending == NULL || pending->operation != OPERATION_GET || pending->kind != PENDING_READ ||
-		pending->txn.keys != NULL || pending->subject.expected.id != 0 ||
-		pending->session_index > driver_applied(driver))
-		return 0;
-	return hash64(buffer_bytes(pending->key));
+	node->leader_changes++;
 }
 
 static void on_role_changed(void *arg, struct driver *driver)
@@ -198,7 +144,7 @@ static void on_role_changed(void *arg, struct driver *driver)
 	log_debug("role", LOG_H("group", driver_group_id(driver)), LOG_B("leads", driver_leads(driver)),
 		LOG_U("leader_node", driver_leader_node(driver)),
 		LOG_U("term", group_status(driver_group(driver), node->time.now_ns).term));
-	mover_soon(node);
+	node_reconcile_soon(node);
 	leader_noticed(node, hosted_of(node, driver));
 }
 
@@ -208,7 +154,7 @@ static void on_membership_changed(void *arg, struct driver *driver, bool committ
 
 	(void)driver;
 	(void)committed;
-	mover_soon(node);
+	node_reconcile_soon(node);
 }
 
 static bool has_feature(void *arg, enum feature feature)
@@ -216,21 +162,12 @@ static bool has_feature(void *arg, enum feature feature)
 	return map_feature(node_map_in_force(arg), feature);
 }
 
-static void on_forwarded(void *arg, struct driver *driver, uint16_t origin, struct bytes body)
-{
-	struct node *node = arg;
-	struct hosted *hosted = hosted_of(node, driver);
-
-	if (hosted != NULL)
-		leading_forwarded(node, hosted, origin, body);
-}
-
 static void on_map_changed(void *arg, struct driver *driver)
 {
 	struct node *node = arg;
 
 	(void)driver;
-	node->mover_wanted = true;
+	node->reconcile_wanted = true;
 }
 
 static void on_fenced(void *arg, struct driver *driver, const struct command *fence)
@@ -238,40 +175,16 @@ static void on_fenced(void *arg, struct driver *driver, const struct command *fe
 	struct node *node = arg;
 	struct hosted *hosted = hosted_of(node, driver);
 
-	if (hosted != NULL && hosted->capture != NULL)
-		capture_wake(node);
 	/* The others come at a high rate, and their proposer learns the outcome by its token. */
-	if (!command_has_trait(fence->kind, COMMAND_WAKES_MOVER))
-		return;
-	node->mover_wanted = true;
+	if (command_has_trait(fence->kind, COMMAND_WAKES_MOVER))
+		node->reconcile_wanted = true;
 	if (hosted != NULL)
-		rebind_applied(hosted, fence);
-}
-
-static void on_applied(void *arg, struct driver *driver, const struct command *command)
-{
-	struct hosted *hosted = hosted_of(arg, driver);
-
-	if (hosted != NULL)
-		subject_jobs_applied(hosted, command);
+		services_fenced(node, hosted, fence);
 }
 
 static void on_decided(void *arg, const struct command *command, const struct driver_outcome *outcome)
 {
-	struct node *node = arg;
-
-	if (outcome->status == STATUS_OK)
-		restore_fence_applied(node, command);
-	node->fairness->all_clients = map_feature(node_map_in_force(node), FEATURE_WATCH_TURNS);
-	fairness_note(node->fairness, command,
-		(struct fairness_result){ outcome->status, outcome->part, outcome->version }, node->time.now_ns);
-}
-
-static bool on_holds_write(void *arg, const struct command *command, uint64_t since_ns)
-{
-	const struct node *node = arg;
-
-	return fairness_holds(node->fairness, command, since_ns, node->time.now_ns);
+	services_decided(arg, command, outcome);
 }
 
 /* Behind a fence, the key's absence could reach the destination without the feed row that reports it. */
@@ -305,13 +218,6 @@ static bool on_has_copied(void *arg, uint64_t id)
 	       operation->phase == PHASE_ABORT;
 }
 
-static bool on_proposing(void *arg, struct driver *driver)
-{
-	struct hosted *hosted = hosted_of(arg, driver);
-
-	return hosted == NULL || feeds_sync_first(arg, hosted);
-}
-
 static void on_flush_wanted(void *arg)
 {
 	struct node *node = arg;
@@ -330,11 +236,6 @@ static void on_fatal(void *arg, struct driver *driver, enum status status, const
 static void on_watch(void *arg, uint64_t peer, bool watch)
 {
 	host_members_watch(arg, peer, watch);
-}
-
-static bool on_disk_checked(void *arg, uint64_t peer)
-{
-	return probes_admit(arg, peer);
 }
 
 /* Wraps a driver's job in one of the node's, which pins the replica. */
@@ -358,7 +259,7 @@ static void driver_job_done(void *arg)
 
 	job->done(job->arg);
 	if (driver_split_stage(job->pool.hosted->driver, 0) != SPLIT_NONE)
-		mover_soon(job->pool.node);
+		node_reconcile_soon(job->pool.node);
 	free(job);
 }
 
@@ -391,45 +292,19 @@ static void host_members_watch(struct node *node, uint64_t peer, bool watch)
 	}
 }
 
-static uint8_t on_disk_level(void *arg, uint64_t member)
-{
-	const struct node *node = arg;
-
-	if (member == node->identity.node)
-		return (uint8_t)disk_space_level(node);
-	return probes_disk_full(node, member) ? DISK_FULL : DISK_HAS_SPACE;
-}
-
-static bool on_takes_snapshot(void *arg, struct driver *driver, uint64_t received, uint64_t *kept)
-{
-	const struct hosted *hosted = hosted_of(arg, driver);
-
-	return hosted == NULL || move_room_takes_snapshot(arg, hosted, received, kept);
-}
-
 const struct driver_owner hosted_callbacks = {
 	.send = on_send,
-	.proposed = on_proposed,
-	.readable = on_readable,
-	.read_key_hash = on_read_key_hash,
 	.role_changed = on_role_changed,
 	.membership_changed = on_membership_changed,
 	.map_changed = on_map_changed,
 	.fenced = on_fenced,
-	.applied = on_applied,
 	.decided = on_decided,
 	.is_incoming = on_is_incoming,
 	.has_copied = on_has_copied,
-	.holds_write = on_holds_write,
-	.proposing = on_proposing,
-	.forwarded = on_forwarded,
 	.has_feature = has_feature,
 	.flush_wanted = on_flush_wanted,
 	.fatal = on_fatal,
 	.watch = on_watch,
-	.disk_checked = on_disk_checked,
-	.disk_level = on_disk_level,
-	.takes_snapshot = on_takes_snapshot,
 	.block = on_block,
 };
 
@@ -453,13 +328,13 @@ void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct 
 	options->drift_ppm = node->options.drift_ppm;
 	options->inflight_max = 16384;
 	options->tail_size_max = node->options.memory_size / 16;
-	options->txn_memory = &node->txns->memory.held;
 	options->snapshots = snapshot_options_default(&node->snapshots, node->options.memory_size);
 	options->effects = node->effects;
 	options->scratch = node->scratch;
-	options->recovery_enabled = disk_loss_enabled(node);
+	options->recovery_enabled = node->recovery_enabled;
 	options->accept_data_loss = node->options.accept_data_loss;
 	memcpy(options->hash_secret, node_map_in_force(node)->hash_secret, sizeof(options->hash_secret));
+	services_configure(node, options);
 }
 
 /* --- hosting --------------------------------------------------------------------------------------------------------
@@ -494,8 +369,8 @@ void hosted_protect(struct node *node, struct hosted *hosted, uint64_t policy)
 	engine_protect(node->engines, driver_replica_id(hosted->driver), policy);
 	if (journal_protect(node->journal, hosted->group, policy) != STATUS_OK)
 		node_fail(node, STATUS_NO_MEMORY, "out of memory while opening a replica");
-	if (locking_holds(node, policy))
-		node_wake(node, SERVICE_ID(locking), 0);
+	if (node_policy_locked(node, policy))
+		services_notify_replica(node, hosted, REPLICA_LOCKED);
 }
 
 void hosted_free(struct hosted *hosted)
@@ -525,12 +400,11 @@ void node_touch(struct node *node, struct hosted *hosted)
 	}
 	if (driver_awaits_durable(hosted->driver) && !list_linked(&hosted->writing))
 		list_push_back(&node->writing, &hosted->writing);
-	if (hosted->split->wake_index != 0 && driver_applied(hosted->driver) >= hosted->split->wake_index) {
-		hosted->split->wake_index = 0;
-		mover_soon(node);
+	if (hosted->reconcile_index != 0 && driver_applied(hosted->driver) >= hosted->reconcile_index) {
+		hosted->reconcile_index = 0;
+		node_reconcile_soon(node);
 	}
-	if (erasure_goes_on(hosted))
-		erasure_wake(node);
+	services_notify_replica(node, hosted, REPLICA_TOUCHED);
 	if (driver_needs_turn(hosted->driver) && !hosted->queued) {
 		hosted->queued = true;
 		list_push_back(&node->turns, &hosted->turns);
@@ -574,6 +448,9 @@ void node_blocked_since(struct node *node, uint64_t began_ns)
 enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,
 	const struct membership *birth)
 {
+	const struct stored_replica stored = {
+		.group = group, .replica = replica, .policy = policy, .witness = witness
+	};
 	struct driver_options options;
 	struct driver *driver;
 	struct hosted *hosted;
@@ -581,19 +458,15 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 	uint64_t began_ns;
 
 	assert(node_closed(node, group) == NULL);
-	if (group != META_GROUP && (locking_holds(node, policy) || !encryption_ready(node, policy)))
+	if (group != META_GROUP && node_policy_locked(node, policy))
 		return STATUS_BUSY;
-	status = node_ledger_host(node, group, replica, witness, policy);
+	status = services_replica_creating(node, &stored);
 	if (status != STATUS_OK)
 		return status;
 	if (group != META_GROUP && !node_may_block(node))
 		return STATUS_BUSY;
-	if (split_is_child(node, group))
-		birth = NULL; /* S2: without a membership it can vote but not campaign, until it has the parent's state.
-			       */
 	hosted_options(node, group, replica, &options);
 	options.witness = witness;
-	options.state_lost = disk_loss_suspects(node, group);
 	engine_protect(node->engines, replica, policy);
 	began_ns = node->io.now(node->io.arg);
 	status = driver_create(&options, birth, node->time, &driver);
@@ -607,7 +480,8 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 	}
 	if (group != META_GROUP)
 		hosted_protect(node, hosted, policy);
-	hosted->clean->newcomer = birth == NULL;
+	if (birth == NULL)
+		services_notify_replica(node, hosted, REPLICA_JOINING);
 	log_info("replica created", LOG_H("group", group), LOG_U("replica", replica), LOG_B("learns", birth == NULL),
 		LOG_B("witness", witness));
 	node_touch(node, hosted);
@@ -618,8 +492,8 @@ void hosted_release(struct node *node, struct hosted *hosted)
 {
 	assert(hosted != node->meta);
 	assert(hosted->reading == 0);
-	gateway_changes_end(node, hosted);
-	exports_end(hosted);
+	services_notify_replica(node, hosted, REPLICA_LEAVING);
+	services_notify_replica(node, hosted, REPLICA_ENGINE_CLOSING);
 }
 
 void hosted_forget(struct node *node, struct hosted *hosted)
@@ -635,11 +509,15 @@ void hosted_forget(struct node *node, struct hosted *hosted)
 
 void node_unhost(struct node *node, struct hosted *hosted)
 {
-	uint64_t group = hosted->group, replica = driver_replica_id(hosted->driver);
+	const uint64_t group = hosted->group, replica = driver_replica_id(hosted->driver);
 	const uint64_t began_ns = node->io.now(node->io.arg);
+	const struct stored_replica stored = { .group = group,
+		.replica = replica,
+		.policy = hosted->policy,
+		.size = engine_size(driver_engine(hosted->driver)) };
 	enum status status;
 
-	erasure_leaving(node, group, replica, hosted->policy, engine_size(driver_engine(hosted->driver)));
+	services_replica_removing(node, &stored);
 	hosted_release(node, hosted);
 	status = driver_destroy(hosted->driver);
 	node_blocked_since(node, began_ns);
@@ -650,8 +528,7 @@ void node_unhost(struct node *node, struct hosted *hosted)
 		node_fail(node, status, "a removed replica's files could not be deleted");
 		return;
 	}
-	node_ledger_removed(node, group, replica);
-	erasure_left(node, replica);
+	services_replica_removed(node, &stored);
 }
 
 bool node_leader_heard(const struct node *node, const struct hosted *hosted)

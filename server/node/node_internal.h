@@ -53,16 +53,20 @@ struct node {
 	struct hosted *meta;
 	struct closed_replica *closed; /* Sorted by group. No group is both here and in `table`. */
 	size_t closed_count;
+	uint64_t *locked; /* Policies; see closed.h. */
+	size_t locked_count;
 
 	struct pending *pending;
 	uint32_t pending_free, pending_used, pending_count; /* used: slots that were ever taken */
 
 	struct node_time time; /* of the event being handled */
 	int64_t wall_ahead_us; /* of its two clocks the one before the other, when timers were last set by both */
-	bool mover_wanted, resigning, failed;
-	uint64_t mover_ns;   /* next run; UINT64_MAX: nothing unsettled */
-	uint64_t blocked_ns; /* for so long making and removing replicas has held the loop since its last rest */
-	uint64_t rested_ns;  /* when it will have had its rest */
+	bool reconcile_wanted, resigning, failed;
+	bool recovery_enabled;
+	uint64_t reconcile_ns;	/* When NODE_RECONCILE is due; UINT64_MAX while nothing is unsettled. */
+	uint64_t reconciled_ns; /* When the last one began. */
+	uint64_t blocked_ns;	/* for so long making and removing replicas has held the loop since its last rest */
+	uint64_t rested_ns;	/* when it will have had its rest */
 	uint64_t tick_ns;
 	uint64_t map_epoch_seen;
 	uint64_t switches, switched_ns; /* when the map last said that keys live elsewhere; map_switches */
@@ -70,7 +74,7 @@ struct node {
 	uint64_t operation_seen;	/* the newest of the map; 0: none yet */
 	bool disk_full;			/* said in the log */
 	struct residency_counters residency;
-	uint64_t requests, dropped;
+	uint64_t requests, dropped, leader_changes, lease_expired;
 	struct snapshot_totals snapshots;
 	struct cluster_clock clock; /* Turns the system clock into time.wall_us. */
 
@@ -99,7 +103,7 @@ enum status closed_add(struct node *node, struct closed_replica closed) MUST;
 enum status closed_add_unstarted(struct node *node, struct hosted *hosted) MUST;
 
 /* node_hosted.c */
-extern const struct driver_owner hosted_callbacks; /* their arg is the node */
+extern const struct driver_owner hosted_callbacks; /* The core's; the services attach theirs. */
 bool hosted_grow(struct node *node) MUST;	   /* room for more replicas; false: no memory */
 struct hosted *hosted_add(
 	struct node *node, uint64_t group, uint64_t policy, struct driver *driver); /* NULL: no memory */

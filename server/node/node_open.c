@@ -11,15 +11,8 @@
 #include "base/text.h"
 #include "policy/map/host.h"
 #include "replication/group/hlc.h"
-#include "server/node/ledger/node_ledger.h"
 #include "server/node/map_gate.h"
 #include "server/node/outside.h"
-#include "server/node/encryption/encryption.h"
-#include "server/node/encryption/locking.h"
-#include "server/node/scan/export.h"
-#include "server/node/health/disk_loss.h"
-#include "server/node/health/disk_space.h"
-#include "server/node/recovery/fence.h"
 #include "storage/engine/engine_checkpoint.h"
 #include "storage/engine/engine_encryption.h"
 #include "storage/engine/engine_writer.h"
@@ -117,7 +110,7 @@ static void recover_locked(void *arg, uint64_t group)
 		return;
 	struct hosted *hosted = node_hosted(node, group);
 
-	locking_close(node, hosted->key_policy);
+	node_lock_policy(node, hosted->key_policy);
 	recovery->refusal = group == META_GROUP ? NODE_KEY_MISSING : "out of memory";
 	recovery->status = group == META_GROUP ? STATUS_KEY_UNAVAILABLE : closed_add_unstarted(node, hosted);
 }
@@ -128,24 +121,27 @@ static enum status recover_finished(void *arg, uint64_t flushes)
 
 	if (recovery->status != STATUS_OK)
 		return recovery->status;
-	recovery->status =
-		disk_loss_check(recovery->node, flushes, recovery->orphan, recovery->orphans, &recovery->refusal);
-	disk_space_opened(recovery->node);
+	struct start start = { .why = &recovery->refusal,
+		.flushes = flushes,
+		.orphans = recovery->orphan,
+		.orphan_count = recovery->orphans };
+
+	recovery->status = services_start(recovery->node, START_JOURNAL_READ, &start);
+	services_notify(recovery->node, NODE_JOURNAL_READ);
 	return recovery->status;
 }
 
 /* Which group and policy an engine belongs to, without the policy's key. Either is 0 if nothing tells. */
 static struct closed_replica identify(struct node *node, uint64_t replica)
 {
-	struct closed_replica found = { .replica = replica };
+	struct stored_replica found = { .replica = replica };
 
-	if (!node_ledger_replica(node, replica, &found.group, &found.policy) &&
-		driver_label_group(node->engines, replica, &found.group) != STATUS_OK)
+	if (!services_identify(node, &found) && driver_label_group(node->engines, replica, &found.group) != STATUS_OK)
 		found.group = 0;
 	if (found.policy == 0 && found.group != META_GROUP &&
 		engine_stored_policy(node->engines, replica, &found.policy) != STATUS_OK)
 		found.policy = 0;
-	return found;
+	return (struct closed_replica){ .group = found.group, .replica = replica, .policy = found.policy };
 }
 
 static enum status add_locked(struct node *node, struct closed_replica found)
@@ -154,14 +150,14 @@ static enum status add_locked(struct node *node, struct closed_replica found)
 		return STATUS_KEY_UNAVAILABLE;
 	const enum status status = closed_add(node, found);
 
-	locking_close(node, found.policy);
+	node_lock_policy(node, found.policy);
 	return status;
 }
 
 static bool is_locked(const struct node *node, uint64_t policy)
 {
 	return policy != NODE_POLICY &&
-	       (locking_holds(node, policy) || data_keys_policy_locked(node->data_keys, policy));
+	       (node_policy_locked(node, policy) || data_keys_policy_locked(node->data_keys, policy));
 }
 
 static bool found_engine(void *arg, uint64_t replica)
@@ -206,7 +202,7 @@ static enum status attach_journal(struct node *node)
 	for (size_t i = 0; i < node->table_size;) {
 		struct hosted *hosted = node->table[i];
 
-		if (hosted != NULL && locking_holds(node, hosted->key_policy)) {
+		if (hosted != NULL && node_policy_locked(node, hosted->key_policy)) {
 			if (closed_add_unstarted(node, hosted) != STATUS_OK)
 				return STATUS_NO_MEMORY;
 			continue; /* Another may have moved into slot i. */
@@ -279,6 +275,7 @@ enum status node_begin(struct node *node, const char **why)
 	struct journal_options journal = { .incarnation = node->identity.incarnation,
 		.segment_size = node->options.journal_segment_size,
 		.keys = node->data_keys };
+	struct start start = { .why = why };
 	char engines_path[600], journal_path[600];
 	struct text path;
 	enum status status;
@@ -288,7 +285,7 @@ enum status node_begin(struct node *node, const char **why)
 	liveness.fresh = node->identity.boot == 0; /* nothing was begun with this identity, so nothing was promised */
 	if (liveness.support_max_us < node->identity.support_max_us)
 		liveness.support_max_us = node->identity.support_max_us;
-	status = fence_load(node, why);
+	status = services_start(node, START_IDENTIFIED, &start);
 	if (status == STATUS_OK)
 		status = services_open(node, SERVICE_ADMITTED, why);
 	if (status != STATUS_OK)
@@ -319,7 +316,7 @@ enum status node_begin(struct node *node, const char **why)
 		*why = "the shard engines' directory could not be opened";
 		return status;
 	}
-	status = encryption_test_engines(node, why);
+	status = services_start(node, START_ENGINES, &start);
 	if (status != STATUS_OK)
 		return status;
 	status = engine_writer_start(node->engines);
@@ -335,9 +332,11 @@ enum status node_begin(struct node *node, const char **why)
 		return status;
 	}
 	status = services_open(node, SERVICE_ENGINES_OPEN, why);
+	if (status == STATUS_OK)
+		status = services_start(node, START_JOURNAL_OPENING, &start);
 	if (status != STATUS_OK)
 		return status;
-	journal.first_flush = disk_loss_first_flush(node);
+	journal.first_flush = start.first_flush;
 	status = journal_open(&journal, &callbacks, &node->journal);
 	if (recovery.status != STATUS_OK) {
 		*why = recovery.refusal;
@@ -374,7 +373,7 @@ enum status node_begin(struct node *node, const char **why)
 	node_journal_judged(node);
 	status = start_replicas(node, why);
 	if (status == STATUS_OK)
-		disk_space_check(node);
+		services_notify(node, NODE_STARTED);
 	return status;
 }
 
@@ -479,7 +478,14 @@ static void unbegin(struct node *node)
 	node->engines = NULL;
 	node->interrupted_id = node->identity.node;
 	node->identity.node = 0;
-	node->running = false;
+	node->running = node->recovery_enabled = false;
+}
+
+enum status node_refuse_unknown_key(const char **why)
+{
+	*why = "files here are encrypted with a key that is not in DATA_KEYS; restore this node's own DATA_KEYS, or "
+	       "replace the node";
+	return STATUS_CONFLICT;
 }
 
 /* The node's keys are unlocked by now, so a key that is unavailable is one that DATA_KEYS lacks. */
@@ -489,7 +495,7 @@ static enum status open_stored(struct node *node, const char **why)
 
 	if (status == STATUS_OK && node->identity.node != 0)
 		status = node_begin(node, why);
-	return status == STATUS_KEY_UNAVAILABLE ? encryption_refuse_unknown_key(why) : status;
+	return status == STATUS_KEY_UNAVAILABLE ? node_refuse_unknown_key(why) : status;
 }
 
 static void encode_addresses(struct node *node)
@@ -513,12 +519,13 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	node->options = *options;
 	node->region = place_prefix(&options->place, place_depth(&options->place) - 2);
 	node->io = *io;
-	node->mover_ns = UINT64_MAX;
+	node->reconcile_ns = UINT64_MAX;
 	node->time = (struct node_time){ options->now_ns, options->wall_us };
 	cluster_clock_init(&node->clock, options->now_ns, options->wall_us);
 	node->boot = io->random(io->arg) | 1;
 	node->owner = hosted_callbacks;
 	node->owner.arg = node;
+	services_attach(&node->owner);
 	list_init(&node->turns);
 	list_init(&node->later);
 	list_init(&node->writing);
@@ -545,7 +552,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	if (status == STATUS_OK)
 		status = open_data_keys(node, why);
 	if (status == STATUS_OK)
-		status = service_open(node, SERVICE_ID(encryption), why); /* Others read encrypted files. */
+		status = services_open(node, SERVICE_KEYS, why);
 	if (status == STATUS_OK)
 		status = open_stored(node, why);
 	if (status == STATUS_OK && node->running && node->hosted_count + node->closed_count == 0)
@@ -555,7 +562,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 		return status;
 	}
 	node_map_noticed(node);
-	node->mover_wanted = true;
+	node->reconcile_wanted = true;
 	node_turn(node);
 	*out = node;
 	return STATUS_OK;
@@ -567,7 +574,7 @@ void node_close(struct node *node)
 	for (size_t i = 0; i < node->table_size; i++) {
 		if (node->table[i] == NULL)
 			continue;
-		exports_end(node->table[i]);
+		services_notify_replica(node, node->table[i], REPLICA_ENGINE_CLOSING);
 		driver_close(node->table[i]->driver);
 	}
 	for (uint32_t i = 0; i < node->pending_used; i++) {
@@ -578,7 +585,7 @@ void node_close(struct node *node)
 		if (node->table[i] != NULL)
 			hosted_free(node->table[i]);
 	}
-	services_close(node, SERVICE_LOCKED);
+	services_close(node, SERVICE_KEYS);
 	if (node->journal != NULL)
 		journal_close(node->journal);
 	if (node->engines != NULL)
@@ -588,6 +595,7 @@ void node_close(struct node *node)
 		identity_unlock(node->lock);
 	free(node->table);
 	free(node->closed);
+	free(node->locked);
 	free(node->timer_nodes);
 	free(node->map);
 	free(node->bootstrap_map);
@@ -634,7 +642,9 @@ static enum status bootstrap_take(struct node *node, struct bytes map, uint64_t 
 		*why = "the received cluster map does not list this node";
 		return STATUS_NOT_FOUND;
 	}
-	status = node->running ? STATUS_OK : encryption_admitted(node, node->bootstrap_map->feature_level, why);
+	struct start start = { .why = why, .feature_level = node->bootstrap_map->feature_level };
+
+	status = node->running ? STATUS_OK : services_start(node, START_ADMITTED, &start);
 	if (status != STATUS_OK)
 		return status;
 	node->bootstrap = true;

@@ -8,7 +8,6 @@
 #include "base/text.h"
 #include "server/node/map_gate.h"
 #include "server/node/core.h"
-#include "server/node/encryption/encryption.h"
 
 /* Whom residency_reader said yes to: what the same asks again by the same map needs no second judgement. */
 struct let_in {
@@ -258,7 +257,7 @@ bool residency_hold(struct node *node, uint64_t policy_id, bool witness)
 	if (witness)
 		return policy != NULL && residency_allows_site(policy, node_site(node), RESIDENCY_WITNESS);
 	/* The node knows whether it encrypts; the map may be wrong about that. */
-	return residency_allows_disk(policy, node_site(node), encryption_active(node));
+	return residency_allows_disk(policy, node_site(node), node_encrypts(node));
 }
 
 /* --- clients ------------------------------------------------------------------------------------------------ */

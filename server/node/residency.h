@@ -30,7 +30,7 @@ enum residency_use {
 
 bool residency_allows_site(const struct policy *policy, const struct site *site, unsigned uses);
 /* Whether the policy's data may rest on the disk of a node at `site`: RESIDENCY_STORE, and `encrypted`. For this node,
- * `encrypts` comes from encryption_active(), never from the map. False if `policy` is NULL. */
+ * `encrypts` comes from node_encrypts(), never from the map. False if `policy` is NULL. */
 bool residency_allows_disk(const struct policy *policy, const struct site *site, bool encrypts);
 /* False if `policy` is NULL, or the place is in no region of the map. */
 bool residency_allows(

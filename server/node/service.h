@@ -15,19 +15,35 @@
 #ifndef DOMICILE_SERVER_NODE_SERVICE_H
 #define DOMICILE_SERVER_NODE_SERVICE_H
 
+#include "server/node/events.h"
 #include "server/node/node.h"
 #include "server/node/service_table.h"
 
+struct command;
+struct driver_options;
+struct driver_outcome;
+struct driver_owner;
 struct hosted;
+struct verb_call;
 
 enum { TICK_MS = 5000 }; /* The period of the `tick` hook. */
 
-/* When a service opens. Until then its state is NULL, and only replica_open and replica_close are called. A node whose
- * admission was cut short closes the services of the later stages, and opens them again when it is admitted. */
+/* When a service opens. Until then its state is NULL, and only attach, replica_open and replica_close are called. A
+ * node whose admission was cut short closes the services of the later stages, and opens them again when it is admitted.
+ */
 enum service_stage {
+	SERVICE_KEYS = -1,    /* Before the others, which read encrypted files. */
 	SERVICE_LOCKED,	      /* The data directory is locked. The node may belong to no cluster yet. */
 	SERVICE_ADMITTED,     /* The node has an ID. Engines and journal are still closed. */
 	SERVICE_ENGINES_OPEN, /* The replicas are known. The journal is still closed. */
+};
+
+/* A replica on this node's disk, which need not be open. */
+struct stored_replica {
+	uint64_t group, replica;
+	uint64_t policy; /* 0 for meta, and if it is unknown. */
+	uint64_t size;	 /* Bytes of its engine. Only set for a removal. */
+	bool witness;	 /* Only set for a creation. */
 };
 
 struct service {
@@ -39,6 +55,7 @@ struct service {
 	enum status (*open)(struct node *node, const char **why);
 	enum status (*recovered)(struct node *node, const char **why); /* The journal has been replayed. */
 	void (*close)(struct node *node); /* After all replicas have closed. Also follows an `open` that failed. */
+	enum status (*start[START_STEPS])(struct node *node, struct start *start); /* See events.h. */
 
 	/* At the end of an event: `woken` once the time given to node_wake() has come, unless the event has
 	 * made the node fail, and `run` always. */
@@ -58,6 +75,40 @@ struct service {
 	void (*replica_open)(struct node *node, struct hosted *hosted);
 	void (*replica_turned)(struct node *node, struct hosted *hosted); /* After each driver_turn(). */
 	void (*replica_close)(struct hosted *hosted);			  /* Its driver is already closed. */
+	/* BUSY delays the creation, and any other failure refuses it. */
+	enum status (*replica_creating)(struct node *node, const struct stored_replica *stored);
+	void (*replica_removing)(struct node *node, const struct stored_replica *stored); /* Before its files go. */
+	void (*replica_removed)(struct node *node, const struct stored_replica *stored);
+	/* At startup, before the engine opens: sets the group and policy of `replica`, or returns false. */
+	bool (*identifies)(const struct node *node, struct stored_replica *stored);
+
+	/* Events; see events.h. */
+	void (*on[NODE_EVENTS])(struct node *node);
+	void (*on_replica[REPLICA_EVENTS])(struct node *node, struct hosted *hosted);
+	void (*on_peer[PEER_EVENTS])(struct node *node, uint64_t peer);
+
+	/* Questions. The first service that returns true settles one, and the later services are not asked. */
+	/* It has taken a message on the client port that is not a verb. */
+	bool (*requested)(
+		struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
+	/* It has refused a verb that is meant for `callers` (policy/access/admin_rules.h), and has replied. */
+	bool (*refuses_verb)(struct node *node, const struct verb_call *call, uint8_t callers);
+	/* It has taken a peer's message of any kind, before the node looks at it. */
+	bool (*intercepts)(struct node *node, uint64_t from, const struct message *message);
+	/* A group's message from or to the peer is to be dropped, although it has passed the residency check. */
+	bool (*drops[DIRECTIONS])(
+		struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message);
+	bool (*needs_log)(const struct node *node, const struct hosted *hosted); /* The shard may not be merged yet. */
+
+	/* The replicas' drivers (server/replica/group_driver.h). A callback that concerns one service is set by its
+	 * `attach`, with the node as `arg`. The core passes on the two that concern several. */
+	void (*attach)(struct driver_owner *owner); /* Once, before any service opens. */
+	void (*fenced)(struct node *node, struct hosted *hosted, const struct command *fence);
+	void (*decided)(struct node *node, const struct command *command, const struct driver_outcome *outcome);
+
+	/* These fill in the service's own fields. */
+	void (*configure)(const struct node *node, struct driver_options *options);
+	void (*health)(struct node *node, struct message_health_reply *reply); /* The answer to a peer's probe. */
 };
 
 #define SERVICE_ID(name)	      SERVICE_ID_##name

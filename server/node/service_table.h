@@ -19,6 +19,7 @@
 	SERVICE(spans, struct spans)                                                                                   \
 	SERVICE(residency_cache, struct residency_cache)                                                               \
 	SERVICE(outside, struct outside)                                                                               \
+	SERVICE(split, void)                                                                                           \
 	SERVICE(ledger, struct node_ledger)                                                                            \
 	SERVICE(fence, struct node_fence)                                                                              \
 	SERVICE(gateway, void)                                                                                         \
@@ -27,7 +28,6 @@
 	SERVICE(sharing, struct sharing)                                                                               \
 	SERVICE(mover, struct mover)                                                                                   \
 	SERVICE(leading, void)                                                                                         \
-	SERVICE(split, void)                                                                                           \
 	SERVICE(rebind, struct rebinds)                                                                                \
 	SERVICE(disk_loss, struct disk_loss)                                                                           \
 	SERVICE(fitness, struct fitness)                                                                               \

@@ -12,11 +12,6 @@
 #define SERVICE_ADDRESS(name, type) &name##_service,
 static const struct service *const services[SERVICE_COUNT] = { NODE_SERVICES(SERVICE_ADDRESS) };
 
-static bool is_open(const struct node *node, enum service_id id)
-{
-	return node->services.is_open[id];
-}
-
 static service_set set_of(enum service_id id)
 {
 	return (service_set)1 << id;
@@ -33,14 +28,34 @@ static service_set members_after(service_set set, enum service_id id)
 	return set & (~(service_set)1 << id);
 }
 
-static void register_hooks(struct services *all, enum service_id id)
+static bool is_open(const struct node *node, enum service_id id)
 {
-	if (services[id]->run != NULL)
-		all->with_run |= set_of(id);
-	if (services[id]->deadline != NULL)
-		all->with_deadline |= set_of(id);
-	if (services[id]->replica_turned != NULL)
-		all->with_replica_turned |= set_of(id);
+	return (node->services.open & set_of(id)) != 0;
+}
+
+static void set_member(service_set *set, enum service_id id, bool member)
+{
+	*set = member ? *set | set_of(id) : *set & ~set_of(id);
+}
+
+/* Enters the service in the sets for the hooks of `service`, and removes it from the others. */
+static void register_hooks(struct services *all, enum service_id id, const struct service *service)
+{
+	set_member(&all->with_run, id, service->run != NULL);
+	set_member(&all->with_deadline, id, service->deadline != NULL);
+	set_member(&all->with_replica_turned, id, service->replica_turned != NULL);
+	set_member(&all->with_requested, id, service->requested != NULL);
+	set_member(&all->with_intercepts, id, service->intercepts != NULL);
+	set_member(&all->with_fenced, id, service->fenced != NULL);
+	set_member(&all->with_decided, id, service->decided != NULL);
+	for (unsigned i = 0; i < DIRECTIONS; i++)
+		set_member(&all->with_drops[i], id, service->drops[i] != NULL);
+	for (unsigned i = 0; i < NODE_EVENTS; i++)
+		set_member(&all->on[i], id, service->on[i] != NULL);
+	for (unsigned i = 0; i < REPLICA_EVENTS; i++)
+		set_member(&all->on_replica[i], id, service->on_replica[i] != NULL);
+	for (unsigned i = 0; i < PEER_EVENTS; i++)
+		set_member(&all->on_peer[i], id, service->on_peer[i] != NULL);
 }
 
 /* Sets the service's member of struct node, and frees the state that it had. */
@@ -59,7 +74,14 @@ static void replace_state(struct node *node, enum service_id id, void *state)
 	}
 }
 
-enum status service_open(struct node *node, enum service_id id, const char **why)
+void services_attach(struct driver_owner *owner)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->attach != NULL)
+			services[id]->attach(owner);
+}
+
+static enum status service_open(struct node *node, enum service_id id, const char **why)
 {
 	const struct service *service = services[id];
 
@@ -73,9 +95,9 @@ enum status service_open(struct node *node, enum service_id id, const char **why
 		}
 		replace_state(node, id, state);
 	}
-	node->services.is_open[id] = true;
+	node->services.open |= set_of(id);
 	node->services.wake_ns[id] = UINT64_MAX;
-	register_hooks(&node->services, id);
+	register_hooks(&node->services, id, service);
 	return service->open != NULL ? service->open(node, why) : STATUS_OK;
 }
 
@@ -88,6 +110,16 @@ enum status services_open(struct node *node, enum service_stage stage, const cha
 		if (services[id]->stage == stage && !is_open(node, id))
 			status = service_open(node, id, why);
 	}
+	return status;
+}
+
+enum status services_start(struct node *node, enum start_step step, struct start *start)
+{
+	enum status status = STATUS_OK;
+
+	for (unsigned id = 0; id < SERVICE_COUNT && status == STATUS_OK; id++)
+		if (services[id]->start[step] != NULL && is_open(node, id))
+			status = services[id]->start[step](node, start);
 	return status;
 }
 
@@ -110,7 +142,8 @@ void services_close(struct node *node, enum service_stage stage)
 			continue;
 		if (services[id]->close != NULL)
 			services[id]->close(node);
-		node->services.is_open[id] = false;
+		node->services.open &= ~set_of(id);
+		register_hooks(&node->services, id, &(struct service){ 0 });
 		replace_state(node, id, NULL);
 	}
 }
@@ -253,4 +286,124 @@ void services_replica_close(struct hosted *hosted)
 	for (unsigned id = 0; id < SERVICE_COUNT; id++)
 		if (services[id]->replica_close != NULL)
 			services[id]->replica_close(hosted);
+}
+
+enum status services_replica_creating(struct node *node, const struct stored_replica *stored)
+{
+	enum status status = STATUS_OK;
+
+	assert(node->running);
+	for (unsigned id = 0; id < SERVICE_COUNT && status == STATUS_OK; id++)
+		if (services[id]->replica_creating != NULL)
+			status = services[id]->replica_creating(node, stored);
+	return status;
+}
+
+void services_replica_removing(struct node *node, const struct stored_replica *stored)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->replica_removing != NULL && is_open(node, id))
+			services[id]->replica_removing(node, stored);
+}
+
+void services_replica_removed(struct node *node, const struct stored_replica *stored)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->replica_removed != NULL && is_open(node, id))
+			services[id]->replica_removed(node, stored);
+}
+
+bool services_identify(const struct node *node, struct stored_replica *stored)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->identifies != NULL && is_open(node, id) && services[id]->identifies(node, stored))
+			return true;
+	return false;
+}
+
+void services_notify(struct node *node, enum node_event event)
+{
+	for (service_set left = node->services.on[event]; left != 0; left &= left - 1)
+		services[first_of(left)]->on[event](node);
+}
+
+void services_notify_replica(struct node *node, struct hosted *hosted, enum replica_event event)
+{
+	for (service_set left = node->services.on_replica[event]; left != 0; left &= left - 1)
+		services[first_of(left)]->on_replica[event](node, hosted);
+}
+
+void services_notify_peer(struct node *node, uint64_t peer, enum peer_event event)
+{
+	for (service_set left = node->services.on_peer[event]; left != 0; left &= left - 1)
+		services[first_of(left)]->on_peer[event](node, peer);
+}
+
+bool services_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	for (service_set left = node->services.with_requested; left != 0; left &= left - 1)
+		if (services[first_of(left)]->requested(node, connection, who, message))
+			return true;
+	return false;
+}
+
+bool services_refuse_verb(struct node *node, const struct verb_call *call, uint8_t callers)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->refuses_verb != NULL && is_open(node, id) &&
+			services[id]->refuses_verb(node, call, callers))
+			return true;
+	return false;
+}
+
+bool services_intercept(struct node *node, uint64_t from, const struct message *message)
+{
+	for (service_set left = node->services.with_intercepts; left != 0; left &= left - 1)
+		if (services[first_of(left)]->intercepts(node, from, message))
+			return true;
+	return false;
+}
+
+bool services_drop(struct node *node, enum direction direction, struct hosted *hosted, uint64_t peer,
+	const struct message *message)
+{
+	for (service_set left = node->services.with_drops[direction]; left != 0; left &= left - 1)
+		if (services[first_of(left)]->drops[direction](node, hosted, peer, message))
+			return true;
+	return false;
+}
+
+bool services_need_log(const struct node *node, const struct hosted *hosted)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->needs_log != NULL && is_open(node, id) && services[id]->needs_log(node, hosted))
+			return true;
+	return false;
+}
+
+void services_fenced(struct node *node, struct hosted *hosted, const struct command *fence)
+{
+	for (service_set left = node->services.with_fenced; left != 0; left &= left - 1)
+		services[first_of(left)]->fenced(node, hosted, fence);
+}
+
+void services_decided(struct node *node, const struct command *command, const struct driver_outcome *outcome)
+{
+	for (service_set left = node->services.with_decided; left != 0; left &= left - 1)
+		services[first_of(left)]->decided(node, command, outcome);
+}
+
+void services_configure(const struct node *node, struct driver_options *options)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->configure != NULL && is_open(node, id))
+			services[id]->configure(node, options);
+}
+
+void services_health(struct node *node, struct message_health_reply *reply)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->health != NULL && is_open(node, id))
+			services[id]->health(node, reply);
 }

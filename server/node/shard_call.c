@@ -4,7 +4,6 @@
 #include <assert.h>
 
 #include "base/time_units.h"
-#include "server/node/ledger/node_ledger.h"
 #include "server/node/residency.h"
 #include "server/node/map_gate.h"
 #include "server/node/core.h"
@@ -80,35 +79,6 @@ uint64_t shard_query_route(
 
 	++*turn;
 	return shard->replica_count > 0 ? shard->replicas[pick % shard->replica_count].node : 0;
-}
-
-/* --- the ledger --------------------------------------------------------------------------------------------- */
-
-static bool record(struct node *node, struct hosted *hosted, uint64_t operation, const struct map_shard *other,
-	uint64_t peer, bool sent)
-{
-	const struct keys_moved moved = {
-		.operation = operation, .shard = other->id, .policy = other->policy, .peer = peer, .sent = sent
-	};
-
-	return node_ledger_keys(node, hosted, &moved) == STATUS_OK;
-}
-
-bool shard_call_record_rows(struct node *node, const struct shard_call *call, struct leader_hint *hint,
-	const struct map_shard *shard, uint64_t to, struct hosted *source, uint64_t operation)
-{
-	assert(to != 0 && hint->shard == shard->id);
-	if (record(node, source, operation, shard, to, true))
-		return true;
-	if (!call->rules->hint_from_refusals)
-		hint->node = to;
-	return false;
-}
-
-bool shard_call_record_arrival(
-	struct node *node, struct hosted *hosted, uint64_t operation, const struct map_shard *source, uint64_t from)
-{
-	return record(node, hosted, operation, source, from, false);
 }
 
 /* --- delivery ----------------------------------------------------------------------------------------------- */

@@ -6,7 +6,8 @@
  *		shard_call_send(node, &call, to, &message);   and wait for shard_call_timeout_ns()
  *
  * Then report the outcome with shard_call_succeeded(), shard_call_refused() or shard_call_timed_out(). Rows go only to
- * an unfenced node that passes the residency check for the destination's policy, and never to a witness. */
+ * an unfenced node that passes the residency check for the destination's policy, and never to a witness.
+ * shard_call_record_rows() is in ledger/moved_rows.h. */
 #ifndef DOMICILE_SERVER_NODE_SHARD_CALL_H
 #define DOMICILE_SERVER_NODE_SHARD_CALL_H
 
@@ -46,10 +47,6 @@ bool shard_has_copy_on(const struct map_shard *shard, uint64_t node);
 /* The node to ask: the hinted one, this one if it leads the shard, or else a voter. 0 if none may hold the rows. */
 uint64_t shard_call_route(struct node *node, const struct shard_call *call, const struct leader_hint *hint,
 	const struct map_shard *shard);
-/* True once the ledger of `source` durably records that rows go to `shard` through `to`. Until then the hint keeps the
- * call on that node, since another one would need another record. `operation` is 0 for a subject's move. */
-bool shard_call_record_rows(struct node *node, const struct shard_call *call, struct leader_hint *hint,
-	const struct map_shard *shard, uint64_t to, struct hosted *source, uint64_t operation) MUST;
 /* Sends an ADOPT or a SUBJECT_STEP. If `to` is this node, the reply may be handled before this returns. */
 void shard_call_send(struct node *node, struct shard_call *call, uint64_t to, const struct message *message);
 uint64_t shard_call_timeout_ns(const struct shard_call *call);
@@ -68,9 +65,5 @@ uint64_t shard_query_route(
 	struct node *node, struct leader_hint *hints, size_t count, const struct map_shard *shard, uint32_t *turn);
 /* Sends a query or any reply, which have no rows, to a node that may be this one. */
 void shard_message_send(struct node *node, uint64_t to, const struct message *message);
-
-/* For the called side. True once the ledger of `hosted` durably records that rows come from `source` through `from`. */
-bool shard_call_record_arrival(struct node *node, struct hosted *hosted, uint64_t operation,
-	const struct map_shard *source, uint64_t from) MUST;
 
 #endif

@@ -4,10 +4,10 @@
 #include <assert.h>
 
 #include "policy/access/admin_rules.h"
-#include "policy/backup/task.h"
-#include "server/node/access/gate.h"
+#include "server/node/caller.h"
 #include "server/node/core.h"
 #include "server/node/reply.h"
+#include "server/node/services.h"
 
 /* Which certificates may use a verb, also while access control is off. */
 enum certificates {
@@ -64,12 +64,13 @@ struct verb {
 	const struct guard *guard; /* NULL: the handler decides. */
 	verb_request_fn *requested;
 	verb_peer_fn *received;
+	verb_callers_fn *callers_for; /* If not NULL, it replaces `callers` for a request. */
 };
 
 /* clang-format off */
-#define REQUEST(name, callers, guard, handler) { name, callers, guard, handler, NULL }
-#define PEER(name, handler)                    { name, ACCESS_BY_CLUSTER, NULL, NULL, handler }
-#define DAEMON(name, callers)                  { name, callers, NULL, NULL, NULL } /* Served before it gets here. */
+#define REQUEST(name, callers, guard, handler) { name, callers, guard, handler, NULL, NULL }
+#define PEER(name, handler)                    { name, ACCESS_BY_CLUSTER, NULL, NULL, handler, NULL }
+#define DAEMON(name, callers)                  { name, callers, NULL, NULL, NULL, NULL } /* Served before it gets here. */
 
 static const struct verb verbs[] = {
 	REQUEST("access.read",             READERS,            RIGHTS,     access_table_requested),
@@ -92,7 +93,7 @@ static const struct verb verbs[] = {
 	REQUEST("recover.rebuild",         ADMIN,              RECOVERY,   recover_rebuild_requested),
 	REQUEST("recover.replay",          ADMIN,              RECOVERY,   recover_replay_requested),
 	REQUEST("recover.survey",          READERS,            RECOVERY,   recover_survey_requested),
-	REQUEST("rules.status",  READERS | OPERATOR | GATEWAY, RULES,      map_gate_status_requested),
+	REQUEST("rules.status",  READERS | OPERATOR | GATEWAY, RULES,      rules_status_requested),
 	REQUEST("slow.read",               READERS | OPERATOR, SLOW_LOG,   slow_requested),
 	/* Not for auditors: it reveals whether given bytes are stored. */
 	REQUEST("residency.search",        ADMIN,              SEARCH,     search_requested),
@@ -116,15 +117,15 @@ static const struct verb verbs[] = {
 	REQUEST("backup.restore.space",    ADMIN | GATEWAY,    BACKUPS(ADMINS_AND_NODES), disk_space_requested),
 	REQUEST("backup.restore.ticket",   ADMIN | GATEWAY,    BACKUPS(ADMINS_AND_NODES), restore_ticket_requested),
 	REQUEST("backup.switched",         ADMIN,              BACKUPS(ADMINS), backup_switched_requested),
-	REQUEST("backup.task",             ADMIN,              BACKUPS(ADMINS), backup_task_requested),
 	/* Not for auditors: the answer has the credentials of that time. */
 	REQUEST("backup.restore.rules",    ADMIN,              BACKUPS(ADMINS), restore_rules_requested),
 	/* An operator asks this after publishing a CRL. */
 	REQUEST("backup.settings",         READERS | OPERATOR, BACKUPS(ADMINS_AND_OPERATORS), backup_settings_requested),
 
-	{ "backup.keys", ADMIN,             BACKUPS(ADMINS), backup_keys_requested,  key_exchange_received },
-	{ "change",      ADMIN | OPERATOR,  CHANGE,          admin_change_requested, admin_change_reported },
-	{ "node.status", ACCESS_BY_ANYBODY, STATUS,          node_status_requested,  node_status_asked },
+	{ "backup.keys", ADMIN,             BACKUPS(ADMINS), backup_keys_requested,  key_exchange_received, NULL },
+	{ "backup.task", ADMIN,             BACKUPS(ADMINS), backup_task_requested,  NULL, backup_task_callers },
+	{ "change",      ADMIN | OPERATOR,  CHANGE,          admin_change_requested, admin_change_reported, NULL },
+	{ "node.status", ACCESS_BY_ANYBODY, STATUS,          node_status_requested,  node_status_asked, NULL },
 
 	PEER("accesslog.ask",        anchor_asked),
 	PEER("accesslog.forward",    forward_received),
@@ -188,7 +189,8 @@ bool node_allows_verb(const struct node *node, const struct peer_identity *who, 
 {
 	const uint8_t callers = verb_callers(verb);
 
-	return callers != 0 && node_access_admits(node, who, callers);
+	return callers != 0 &&
+	       (!node_map_in_force(node)->access.settings.enabled || caller_is_among(node, who, callers));
 }
 
 void verb_reply(struct node *node, const struct verb_call *call, enum status status, const char *detail)
@@ -220,17 +222,6 @@ static bool guard_admits(const struct guard *guard, const struct node *node, con
 	return false;
 }
 
-/* One verb carries every kind of backup task. Auditors may use the kind that only lists a target. */
-static uint8_t callers_of(const struct verb *verb, struct bytes body)
-{
-	struct backup_task task;
-
-	if (verb->requested == backup_task_requested && backup_task_decode(body, &task) &&
-		task.kind == BACKUP_TASK_LIST)
-		return READERS;
-	return verb->callers;
-}
-
 void verb_requested(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
@@ -238,8 +229,9 @@ void verb_requested(
 	const struct verb *verb = find(message->admin.verb);
 	const struct guard *guard = verb->guard;
 	const bool needs_backups = guard != NULL && guard->needs_backups;
+	const uint8_t callers = verb->callers_for != NULL ? verb->callers_for(call.body) : verb->callers;
 
-	if (node_access_refuses_verb(node, &call, callers_of(verb, call.body)))
+	if (services_refuse_verb(node, &call, callers))
 		return;
 	if (verb->requested == NULL || (needs_backups && !node_running(node)))
 		verb_reply_unknown(node, &call);

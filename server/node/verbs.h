@@ -19,6 +19,8 @@ struct verb_call {
 typedef void verb_request_fn(struct node *node, const struct verb_call *call);
 /* A message of another node, at a node that is running. It has no reply, and may be lost or repeated. */
 typedef void verb_peer_fn(struct node *node, uint64_t from, struct bytes body);
+/* For a verb whose callers depend on what the request asks for. */
+typedef uint8_t verb_callers_fn(struct bytes body);
 
 void verb_reply(struct node *node, const struct verb_call *call, enum status status, const char *detail);
 void verb_reply_unknown(struct node *node, const struct verb_call *call);
@@ -39,34 +41,41 @@ verb_request_fn access_table_requested, access_refusals_requested;
 verb_request_fn access_log_find_requested, access_log_heads_requested, access_log_list_requested,
 	access_log_read_requested;
 verb_peer_fn anchor_asked, anchor_told, forward_received, forward_acknowledged;
-/* backup/ */
+/* autopilot/ */
+verb_peer_fn autopilot_load_polled, autopilot_load_reported;
+/* backup/ and restore/ */
 verb_request_fn backup_keys_requested, backup_switched_requested, backup_task_requested, backup_progress_requested,
 	backup_settings_requested, capture_flush_requested, exclusions_flush_requested, log_archive_catalog_requested,
 	log_archive_ledger_requested, log_archive_access_requested, restore_points_requested, restore_rules_requested,
 	restore_clusters_requested, restore_settings_requested, restore_crl_requested, restore_roster_requested,
 	restore_ticket_requested, backup_list_requested;
+verb_callers_fn backup_task_callers;
 verb_peer_fn backup_reports_received, backup_commit_received, backup_committed_received, backup_retention_delegated,
 	key_exchange_wanted, key_exchange_received, capture_activity_heard, log_archiver_reported, restore_alive_heard;
-/* compliance/ */
-verb_request_fn erase_confirm_requested, ledger_heads_requested, ledger_read_requested, search_requested;
 /* control/ */
-verb_request_fn admin_change_requested, cluster_init_requested, map_gate_status_requested, metrics_requested,
-	plan_requested;
+verb_request_fn admin_change_requested, cluster_init_requested, metrics_requested, plan_requested;
 verb_peer_fn admin_change_reported;
 /* encryption/ */
 verb_request_fn encryption_rotate_requested, encryption_status_requested;
 verb_peer_fn locking_peer_told;
+/* erasure/ */
+verb_request_fn erase_confirm_requested, search_requested;
 /* feed/ */
 verb_request_fn feed_create_requested, feed_delete_requested;
 verb_peer_fn feed_limit_asked, feed_limit_told;
+/* health/ */
+verb_request_fn disk_space_requested;
+/* ledger/ */
+verb_request_fn ledger_heads_requested, ledger_read_requested;
 /* placement/ */
-verb_peer_fn autopilot_load_polled, autopilot_load_reported, leading_chosen_received, leading_reads_received,
-	rtt_received, rtt_lost_links_received;
+verb_peer_fn leading_chosen_received, leading_reads_received, rtt_received, rtt_lost_links_received;
 /* recovery/ */
 verb_request_fn check_read_requested, check_repair_requested, recover_survey_requested, recover_fence_requested,
 	recover_replay_requested, recover_rebuild_requested;
+/* signed/ */
+verb_request_fn rules_status_requested;
 /* telemetry/ */
-verb_request_fn disk_space_requested, node_status_requested, slow_requested;
+verb_request_fn node_status_requested, slow_requested;
 verb_peer_fn node_status_asked, node_status_told;
 
 #endif

@@ -113,7 +113,7 @@ void keys_enable(struct world *world)
 		story_kill(world, i, false);
 		story_start(world, i);
 		story_wait_ms(world, 3000);
-		if (!world_node_up(world, i) || !encryption_active(world->nodes[i].node))
+		if (!world_node_up(world, i) || !node_encrypts(world->nodes[i].node))
 			world_fail(world, "node %u does not start to encrypt", i);
 	}
 }
@@ -326,7 +326,7 @@ bool keys_always_encrypted(const struct world_node *node)
 const char *keys_unsettled(const struct world *world)
 {
 	for (const struct world_node *node = world->nodes; node < world->nodes + world->node_count; node++) {
-		if (node->node == NULL || !encryption_active(node->node))
+		if (node->node == NULL || !node_encrypts(node->node))
 			continue;
 		const struct encryption *state = encryption_state(node->node);
 
@@ -344,7 +344,7 @@ const char *keys_unsettled(const struct world *world)
 void keys_describe(struct world *world)
 {
 	for (const struct world_node *node = world->nodes; node < world->nodes + world->node_count; node++) {
-		if (node->node == NULL || !encryption_active(node->node))
+		if (node->node == NULL || !node_encrypts(node->node))
 			continue;
 		const struct usage *usage = &encryption_state(node->node)->usage;
 

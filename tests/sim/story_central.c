@@ -268,10 +268,10 @@ static void play_burst(struct world *world)
 
 static void expect_idle_movers(struct world *world)
 {
-	const uint64_t since_ns = world->nodes[EU].node->mover->ran_ns;
+	const uint64_t since_ns = world->nodes[EU].node->reconciled_ns;
 
 	story_wait_ms(world, 40000);
-	if (world->failure[0] == '\0' && world->nodes[EU].node->mover->ran_ns != since_ns)
+	if (world->failure[0] == '\0' && world->nodes[EU].node->reconciled_ns != since_ns)
 		world_fail(world, "a node looks at its shards although nothing has changed");
 }
 

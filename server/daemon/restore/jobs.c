@@ -13,7 +13,6 @@
 #include "server/daemon/server_internal.h"
 #include "server/daemon/thread/worker_thread.h"
 #include "server/node/restore/restore.h"
-#include "server/node/encryption/encryption.h"
 #include "storage/backup/scratch.h"
 
 enum {
@@ -142,7 +141,7 @@ static void launch(struct restore_jobs *jobs, struct job_entry *entry, int slot)
 	const enum status status = node_restore_begin(
 		server_node(server), &job->request, time, &entry->ledger_sequence, &job->access, &error);
 
-	job->encrypts = encryption_active(server->node);
+	job->encrypts = node_encrypts(server->node);
 	server_after(server);
 	if (status == STATUS_BUSY || (status != STATUS_OK && time.now_ns < entry->patient_until_ns))
 		return;

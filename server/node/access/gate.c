@@ -11,30 +11,6 @@
 
 #define PRINCIPAL_RESTORE "system:restore" /* Not a valid name, so it never has a record. */
 
-static char *append(char *to, const char *text)
-{
-	const size_t size = strlen(text);
-
-	memcpy(to, text, size + 1);
-	return to + size;
-}
-
-void node_access_principal(const struct node *node, const struct peer_identity *who, char name[PRINCIPAL_TEXT_MAX])
-{
-	static_assert(
-		sizeof("client:@") + sizeof(who->name) - 1 + REGION_NAME_MAX - 1 <= PRINCIPAL_TEXT_MAX, "it fits");
-	if (who->role == PEER_NODE) {
-		append(name, PRINCIPAL_NODE_NAME);
-	} else if (who->role == PEER_ADMIN) {
-		append(append(name, "admin:"), who->name);
-	} else {
-		const struct map_region *region = map_region_of(node_map_in_force(node), &who->place);
-
-		/* Without a region the name ends with @ and matches no record. */
-		append(append(append(append(name, "client:"), who->name), "@"), region != NULL ? region->name : "");
-	}
-}
-
 static void copy_text(char *to, size_t capacity, struct bytes text)
 {
 	assert(text.size < capacity);
@@ -49,7 +25,7 @@ void node_access_identify(struct node *node, const struct peer_identity *who, co
 
 	actor_clear(actor);
 	if (ask->restore_version != 0) {
-		append(actor->principal, PRINCIPAL_RESTORE);
+		memcpy(actor->principal, PRINCIPAL_RESTORE, sizeof(PRINCIPAL_RESTORE));
 	} else if (who->role == PEER_NODE && ask->principal.size > 0) {
 		copy_text(actor->principal, sizeof(actor->principal), ask->principal);
 		copy_text(actor->origin, sizeof(actor->origin), ask->origin);
@@ -237,4 +213,6 @@ const struct service access_service = {
 	.close = access_close,
 	.map_changed = node_access_map_changed,
 	.metrics = node_access_metrics,
+	.requested = node_access_map_requested,
+	.refuses_verb = node_access_refuses_verb,
 };

@@ -10,6 +10,7 @@
 #include "policy/access/evaluate.h"
 #include "policy/access/refusals.h"
 #include "policy/map/change.h"
+#include "server/node/caller.h"
 #include "server/node/map_feed.h"
 #include "server/node/node.h"
 
@@ -28,8 +29,6 @@ struct node_access {
 };
 
 /* gate.c */
-/* The principal of a certificate. */
-void node_access_principal(const struct node *node, const struct peer_identity *who, char name[PRINCIPAL_TEXT_MAX]);
 /* Sets node->access.actor. */
 void node_access_identify(struct node *node, const struct peer_identity *who, const struct message_request *ask);
 /* Sets node->access.actor and checks a REQUEST that has passed the residency checks. True: it has been answered. */
@@ -50,15 +49,14 @@ bool node_access_reads_at_once(const struct node *node, const struct dom_actor *
 void node_access_record(struct node *node, const char *principal, uint8_t missing);
 
 /* roles.c */
-/* Whether the caller may see this node's ledger, metrics and slow log. */
-bool node_access_may_inspect(const struct node *node, const struct peer_identity *who);
-/* `callers` is a verb's rule (policy/access/admin_rules.h), or 0 for an unknown verb. */
-bool node_access_admits(const struct node *node, const struct peer_identity *who, uint8_t callers);
 /* Counts a refusal, also while access control only observes. Returns true if it has answered the call. */
 struct verb_call;
 bool node_access_refuses_verb(struct node *node, const struct verb_call *call, uint8_t callers);
 bool node_access_may_change(const struct node *node, const struct peer_identity *who, const struct change *change);
 struct map_feed *node_access_feed(struct node *node, const struct peer_identity *who);
+/* Answers a MAP_REQUEST with as much of the map as the caller may see. Returns false for any other message. */
+bool node_access_map_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 
 /* report.c */
 void node_access_metrics(const struct node *node, struct metrics *metrics);

@@ -5,46 +5,6 @@
 #include "server/node/core.h"
 #include "server/node/verbs.h"
 
-/* The roles that the caller has once access control is enabled. */
-static uint8_t assigned_roles(const struct node *node, const struct peer_identity *who)
-{
-	const struct cluster_map *map = node_map_in_force(node);
-	char principal[PRINCIPAL_TEXT_MAX];
-
-	if (who->role == PEER_CLIENT && operator_name_is(who->name) && operator_region(map, &who->place) != NULL)
-		return ACCESS_ROLE_OPERATOR;
-	if (who->role != PEER_ADMIN)
-		return 0;
-	node_access_principal(node, who, principal);
-	const struct access_caller caller = access_caller_of(&map->access, bytes_text(principal));
-	return access_roles(&caller);
-}
-
-uint8_t node_access_roles(const struct node *node, const struct peer_identity *who)
-{
-	if (who->role == PEER_ADMIN && !node_map_in_force(node)->access.settings.enabled)
-		return ACCESS_ROLE_ADMIN;
-	return assigned_roles(node, who);
-}
-
-bool node_access_may_inspect(const struct node *node, const struct peer_identity *who)
-{
-	const uint8_t roles = node_access_roles(node, who);
-
-	return roles == ACCESS_ROLE_OPERATOR ? place_within(&node_options(node)->place, who->place.text) : roles != 0;
-}
-
-static bool rule_admits(const struct node *node, const struct peer_identity *who, uint8_t callers)
-{
-	return (callers & (who->role == PEER_NODE ? ACCESS_BY_GATEWAY
-						  : ACCESS_BY_ANYBODY | assigned_roles(node, who))) != 0;
-}
-
-bool node_access_admits(const struct node *node, const struct peer_identity *who, uint8_t callers)
-{
-	return !node_map_in_force(node)->access.settings.enabled || rule_admits(node, who, callers);
-}
-
 static void explain(const char *principal, uint8_t callers, char *why, size_t size)
 {
 	struct text text;
@@ -61,7 +21,7 @@ bool node_access_refuses_verb(struct node *node, const struct verb_call *call, u
 	const struct access_table *table = &node_map_in_force(node)->access;
 	char principal[PRINCIPAL_TEXT_MAX], why[320];
 
-	if (table->changed_epoch == 0 || rule_admits(node, call->who, callers))
+	if (table->changed_epoch == 0 || caller_is_among(node, call->who, callers))
 		return false;
 	node_access_principal(node, call->who, principal);
 	if ((callers & ACCESS_ROLES_ALL) != 0 && (table->settings.enabled || call->who->role == PEER_ADMIN))
@@ -97,4 +57,20 @@ struct map_feed *node_access_feed(struct node *node, const struct peer_identity 
 	feed->withholds_access = !sees_access;
 	feed->withholds_secret = true;
 	return feed;
+}
+
+bool node_access_map_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	if (message->kind != MESSAGE_MAP_REQUEST)
+		return false;
+	const struct cluster_map *map = node_map_in_force(node);
+	struct message reply = { .kind = MESSAGE_MAP_REPLY, .request = message->request };
+
+	reply.map_reply.epoch = map->epoch;
+	if (map->epoch != message->map_request.epoch)
+		reply.map_reply.map = map_feed_reply(
+			node_access_feed(node, who), map, message->map_request.delta ? message->map_request.epoch : 0);
+	node_reply(node, connection, &reply);
+	return true;
 }

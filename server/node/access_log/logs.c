@@ -7,7 +7,6 @@
 #include "server/metrics/metrics.h"
 #include "server/node/access_log/internal.h"
 #include "server/node/residency.h"
-#include "server/node/encryption/encryption.h"
 
 static uint32_t position_of(const struct access_logs *logs, uint64_t policy)
 {
@@ -88,7 +87,7 @@ static void follow_policy(
 		return;
 	}
 	log->state = log->enabled ? LOG_OPEN : LOG_OFF;
-	if (policy != NULL && !residency_allows_disk(policy, site, encryption_active(node)))
+	if (policy != NULL && !residency_allows_disk(policy, site, node_encrypts(node)))
 		log->state = LOG_AWAY;
 	if (log->state != before) {
 		log->forwarding = (struct log_forwarding){ .evict_at_us = UINT64_MAX };

@@ -7,7 +7,6 @@
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture.h"
 #include "server/node/backup/capture_internal.h"
-#include "server/node/placement/mover.h"
 #include "server/node/placement/moves.h"
 #include "server/node/verbs.h"
 
@@ -269,13 +268,14 @@ void capture_drop(struct hosted *hosted)
 	hosted->capture = NULL;
 }
 
-void capture_plan(struct node *node, struct hosted *hosted)
+/* Starts capturing a shard that is led here, if it has streams. That ends by itself with the term or the streams. */
+static void capture_plan(struct node *node, struct hosted *hosted)
 {
-	if (hosted->capture != NULL || backup_capture_state(node) == NULL || !has_work(node, hosted))
+	if (hosted->capture != NULL || !has_work(node, hosted))
 		return;
 	hosted->capture = calloc(1, sizeof(*hosted->capture));
 	if (hosted->capture == NULL) {
-		mover_soon(node);
+		node_reconcile_soon(node);
 		return;
 	}
 	hosted->capture->hosted = hosted;
@@ -337,26 +337,6 @@ static void run(struct node *node)
 	capture_clock_run(node);
 	capture_announce_activity(node);
 	node_wake(node, SERVICE_ID(backup_capture), node_now_ns(node) + PERIOD_MS * MS_NS);
-}
-
-bool capture_allows_merge(const struct node *node, const struct hosted *source)
-{
-	const struct archive_marks *marks = driver_archive(source->driver);
-
-	for (uint32_t i = 0; marks != NULL && i < marks->stream_count; i++) {
-		const struct archive_stream *applied = &marks->streams[i];
-		const struct backup_stream *wanted =
-			wanted_stream(node_map_in_force(node), source->policy, applied->id);
-		const struct stream_capture *own =
-			source->capture != NULL ? find_stream(source->capture, applied->id) : NULL;
-
-		if (own == NULL || wanted == NULL)
-			return false;
-		const bool stuck = own->changes.fault.text[0] != '\0' || has_tried_for(node, &own->changes, STUCK_MS);
-		if (stuck ? wanted->base != 0 && !wanted->gap : applied->position.index < marks->open.index)
-			return false;
-	}
-	return true;
 }
 
 bool backup_capture_report(
@@ -458,6 +438,35 @@ void capture_flush_requested(struct node *node, const struct verb_call *call)
 	verb_reply(node, call, STATUS_OK, flush_is_pending(all, restart) ? "pending" : "");
 }
 
+/* A merge removes its source's log. It may fence the source only while archiving works, and switch only once the log
+ * is archived up to the fence. A target that keeps failing gets a gap instead, and then holds up nothing. */
+static bool capture_needs_log(const struct node *node, const struct hosted *source)
+{
+	const struct archive_marks *marks = driver_archive(source->driver);
+
+	for (uint32_t i = 0; marks != NULL && i < marks->stream_count; i++) {
+		const struct archive_stream *applied = &marks->streams[i];
+		const struct backup_stream *wanted =
+			wanted_stream(node_map_in_force(node), source->policy, applied->id);
+		const struct stream_capture *own =
+			source->capture != NULL ? find_stream(source->capture, applied->id) : NULL;
+
+		if (own == NULL || wanted == NULL)
+			return true;
+		const bool stuck = own->changes.fault.text[0] != '\0' || has_tried_for(node, &own->changes, STUCK_MS);
+		if (stuck ? wanted->base != 0 && !wanted->gap : applied->position.index < marks->open.index)
+			return true;
+	}
+	return false;
+}
+
+static void capture_fenced(struct node *node, struct hosted *hosted, const struct command *fence)
+{
+	(void)fence;
+	if (hosted->capture != NULL)
+		capture_wake(node);
+}
+
 const struct service backup_capture_service = {
 	.stage = SERVICE_ENGINES_OPEN,
 	.state_size = sizeof(struct backup_capture),
@@ -466,4 +475,7 @@ const struct service backup_capture_service = {
 	.woken = run,
 	.map_changed = map_changed,
 	.replica_close = capture_drop,
+	.on_replica[REPLICA_LED] = capture_plan,
+	.needs_log = capture_needs_log,
+	.fenced = capture_fenced,
 };

@@ -8,12 +8,7 @@
 struct node;
 struct hosted;
 
-/* Starts capturing a shard that is led here, if it has streams. That ends by itself with the term or the streams. */
-void capture_plan(struct node *node, struct hosted *hosted);
 void capture_wake(struct node *node);
 void capture_drop(struct hosted *hosted);
-/* A merge removes its source's log. It may fence the source only while archiving works, and switch only once the log
- * is archived up to the fence. A target that keeps failing gets a gap instead, and then holds up nothing. */
-bool capture_allows_merge(const struct node *node, const struct hosted *source);
 
 #endif

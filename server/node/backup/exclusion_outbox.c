@@ -97,7 +97,7 @@ static bool is_home(struct node *node, const struct hosted *hosted)
 	return false;
 }
 
-void exclusion_outbox_notice(struct node *node, const struct hosted *hosted)
+void exclusion_outbox_notice(struct node *node, struct hosted *hosted)
 {
 	if (node_map_in_force(node)->backup.target_count == 0)
 		return;

@@ -404,4 +404,5 @@ const struct service backup_exclusions_service = {
 	.close = close_part,
 	.woken = run,
 	.map_changed = map_changed,
+	.on_replica[REPLICA_OUTBOX] = exclusion_outbox_notice,
 };

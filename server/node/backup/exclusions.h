@@ -70,7 +70,7 @@ void exclusion_file_save(struct node *node);  /* Saves such a change now. */
 void exclusion_file_run(struct node *node);
 
 /* exclusion_outbox.c */
-void exclusion_outbox_notice(struct node *node, const struct hosted *hosted); /* A leader's shard may have rows. */
+void exclusion_outbox_notice(struct node *node, struct hosted *hosted); /* A leader's shard may have rows. */
 /* Whether the target has all rows that the replica had applied at `since_ns`. */
 enum exclusion_outcome exclusion_outbox_flush(
 	struct node *node, const struct hosted *hosted, const struct exclusion_target *target, uint64_t since_ns);

@@ -8,7 +8,6 @@
 #include "server/node/backup/backup.h"
 #include "server/node/backup/targets.h"
 #include "server/node/core.h"
-#include "server/node/encryption/encryption.h"
 #include "server/node/verbs.h"
 
 #define ASK_PAUSE_MIN_NS ((uint64_t)200 * 1000000)
@@ -51,7 +50,7 @@ static void draft_end(struct draft *draft)
 static bool may_keep_key(const struct node *node, const struct policy *policy)
 {
 	return backup_may_hold_key(node_map_in_force(node), &node_options(node)->place, policy) &&
-	       (!policy->encrypted || encryption_active(node));
+	       (!policy->encrypted || node_encrypts(node));
 }
 
 /* Adds the keys that the draft lacks and this node may hold. The key of a deleted policy stays, for restores. */

@@ -9,14 +9,14 @@
 
 #include "base/log.h"
 #include "base/time_units.h"
+#include "policy/access/admin_rules.h"
 #include "server/node/backup/backup.h"
-#include "server/node/restore/watch.h"
+#include "server/node/backup/restore_step.h"
 #include "server/node/backup/retention.h"
 #include "server/node/backup/targets.h"
 #include "server/node/backup/task_work.h"
 #include "server/node/outside.h"
 #include "server/node/core.h"
-#include "server/node/encryption/encryption.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 
@@ -216,7 +216,7 @@ static enum status prepare_verify(struct task *task)
 	struct node *node = task->node;
 	struct task_work *work = &task->work;
 
-	work->encrypts = encryption_active(node);
+	work->encrypts = node_encrypts(node);
 	(void)map_site(
 		node_map_in_force(node), &node_options(node)->place, &work->site); /* Without a site, this fails: */
 	return backup_access_open_download(
@@ -323,6 +323,16 @@ static struct task *find_task(const struct node *node, const struct backup_task 
 			return task;
 	}
 	return NULL;
+}
+
+/* One verb carries every kind of task. Auditors may use the kind that only lists a target. */
+uint8_t backup_task_callers(struct bytes body)
+{
+	struct backup_task task;
+
+	if (backup_task_decode(body, &task) && task.kind == BACKUP_TASK_LIST)
+		return ACCESS_ROLE_ADMIN | ACCESS_ROLE_AUDITOR;
+	return ACCESS_ROLE_ADMIN;
 }
 
 void backup_task_requested(struct node *node, const struct verb_call *call)

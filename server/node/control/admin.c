@@ -13,7 +13,6 @@
 #include "server/node/control/admin.h"
 #include "server/node/control/attest.h"
 #include "server/node/outside.h"
-#include "server/node/encryption/encryption.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/autopilot/autopilot.h"
 #include "server/node/reply.h"
@@ -247,7 +246,8 @@ static enum status begin_as_first_node(struct node *node, const struct change *c
 
 	memcpy(node->identity.cluster, change->cluster, sizeof(change->cluster));
 	node->identity.node = META_FIRST_NODE;
-	enum status status = encryption_admitted(node, change->node.features.newest, why);
+	struct start start = { .why = why, .feature_level = change->node.features.newest };
+	enum status status = services_start(node, START_ADMITTED, &start);
 	if (status == STATUS_OK)
 		status = node_begin(node, why);
 	if (status != STATUS_OK)
@@ -358,7 +358,8 @@ static bool admitted_already(const struct cluster_map *map, const struct map_nod
 	return false;
 }
 
-void admin_join(struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+static void admin_join(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
 	struct unpacker unpacker;
 	struct change change;
@@ -487,7 +488,17 @@ void metrics_requested(struct node *node, const struct verb_call *call)
 	buffer_unref(page);
 }
 
+static bool join_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	if (message->kind != MESSAGE_JOIN)
+		return false;
+	admin_join(node, connection, who, message);
+	return true;
+}
+
 const struct service cluster_init_service = {
 	.state_size = sizeof(struct cluster_init),
 	.run = admin_init_continue,
+	.requested = join_requested,
 };

@@ -8,7 +8,6 @@
 struct change;
 struct meta_result;
 
-void admin_join(struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 /* Answers NOT_LEADER, naming meta's leader. */
 void admin_not_leader(struct node *node, uint64_t connection, uint64_t request);
 /* On success the caller frees *memory; otherwise that is NULL. */

@@ -47,7 +47,7 @@ bool encryption_ready(struct node *node, uint64_t policy)
 {
 	if (encryption_settings(node)->key == NULL || policy == NODE_POLICY)
 		return true;
-	if (!encryption_active(node))
+	if (!node_encrypts(node))
 		return !map_feature(node_map_in_force(node), FEATURE_ENCRYPTION);
 	const struct data_key *key = active_data_key(node, policy);
 	const struct outer_key *outer = assign_outer_key(node, policy);
@@ -77,8 +77,7 @@ static uint64_t *list_policies(struct node *node, size_t *count)
 	for (const struct policy *policy = map->policies; policy < map->policies + map->policy_count; policy++) {
 		/* Replicas from before encryption started may be waiting to leave. */
 		if (active_data_key(node, policy->id) != NULL || residency_hold(node, policy->id, false) ||
-			residency_hold(node, policy->id, true) ||
-			(!encryption_active(node) && is_hosted(node, policy->id)))
+			residency_hold(node, policy->id, true) || (!node_encrypts(node) && is_hosted(node, policy->id)))
 			policies[(*count)++] = policy->id;
 	}
 	return policies;
@@ -191,7 +190,7 @@ void assign_take_calls(struct node *node)
  * have its own in the same write. */
 static bool holds_up_start(const struct node *node, uint64_t policy)
 {
-	return !encryption_active(node) && (policy == NODE_POLICY || is_hosted(node, policy));
+	return !node_encrypts(node) && (policy == NODE_POLICY || is_hosted(node, policy));
 }
 
 /* False if out of memory. */

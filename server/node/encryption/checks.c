@@ -105,7 +105,7 @@ static bool replicas_closed(const struct node *node, const struct root *root)
 
 	for (const struct data_key *key = state->keys; key < state->keys + state->key_count; key++) {
 		if (key->root == root->key.id && key->policy != NODE_POLICY &&
-			!(locking_holds(node, key->policy) && locking_closed(node, key->policy)))
+			!(node_policy_locked(node, key->policy) && locking_closed(node, key->policy)))
 			return false;
 	}
 	return true;
@@ -158,10 +158,10 @@ void locks_apply(struct node *node)
 		if (!key->active || key->policy == NODE_POLICY)
 			continue;
 		const bool locked = policy_locked(node, key->policy);
-		if (locked && !locking_holds(node, key->policy)) {
-			locking_close(node, key->policy);
-		} else if (!locked && locking_holds(node, key->policy)) {
-			locking_reopen(node, key->policy);
+		if (locked && !node_policy_locked(node, key->policy)) {
+			node_lock_policy(node, key->policy);
+		} else if (!locked && node_policy_locked(node, key->policy)) {
+			node_unlock_policy(node, key->policy);
 			rewrite_unlocked(node);
 		}
 	}

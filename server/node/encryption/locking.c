@@ -2,57 +2,19 @@
  * runs in slices. */
 #include "server/node/encryption/locking_internal.h"
 
-#include "base/array.h"
+#include <stdlib.h>
+
 #include "base/time_units.h"
-#include "server/node/closed.h"
 #include "server/node/erasure/erasure.h"
 
 enum { RETRY_MS = 20 };
 
-static size_t position_of(const struct locking *locking, uint64_t policy)
-{
-	size_t at = 0;
-
-	while (at < locking->held_count && locking->held[at] != policy)
-		at++;
-	return at;
-}
-
-bool locking_holds(const struct node *node, uint64_t policy)
-{
-	const struct locking *locking = locking_state(node);
-
-	return locking != NULL && position_of(locking, policy) < locking->held_count;
-}
-
-static void changed(struct node *node)
+static void locks_changed(struct node *node)
 {
 	locking_peers_changed(node);
 	node_wake(node, SERVICE_ID(locking), 0);
 	if (node_running(node))
 		node_flush_wanted(node);
-}
-
-void locking_close(struct node *node, uint64_t policy)
-{
-	struct locking *locking = locking_state(node);
-
-	if (policy == NODE_POLICY || locking_holds(node, policy))
-		return;
-	if (!ARRAY_APPEND(locking->held, locking->held_count, policy))
-		node_fail(node, STATUS_NO_MEMORY, "out of memory while locking a policy");
-	changed(node);
-}
-
-void locking_reopen(struct node *node, uint64_t policy)
-{
-	struct locking *locking = locking_state(node);
-	const size_t at = position_of(locking, policy);
-
-	if (at == locking->held_count)
-		return;
-	locking->held[at] = locking->held[--locking->held_count];
-	changed(node);
 }
 
 bool locking_closed(const struct node *node, uint64_t policy)
@@ -69,40 +31,15 @@ bool locking_closed(const struct node *node, uint64_t policy)
 		if (closed->policy == policy && closed->ticket > journal_durable(node_journal(node)))
 			return false;
 	}
-	return locking_holds(node, policy);
+	return node_policy_locked(node, policy);
 }
 
-void locking_each(const struct node *node, locking_replica_fn *fn, void *arg)
+void locking_each(const struct node *node, closed_replica_fn *fn, void *arg)
 {
 	for (size_t i = 0; i < node_closed_count(node); i++) {
 		const struct closed_replica *closed = node_closed_at(node, i);
 
 		fn(arg, closed->group, closed->replica, closed->policy);
-	}
-}
-
-static bool is_witness(const struct node *node, const struct closed_replica *closed)
-{
-	const struct map_shard *shard = map_shard_find(node_map_in_force(node), closed->group);
-	const struct map_replica *own =
-		shard != NULL ? map_replica_on(shard->replicas, shard->replica_count, node_self(node)) : NULL;
-
-	return own != NULL && own->replica == closed->replica && own->role == ROLE_WITNESS;
-}
-
-void locking_each_copy(const struct node *node, locking_replica_fn *fn, void *arg)
-{
-	for (size_t i = 0; i < node_hosted_slots(node); i++) {
-		const struct hosted *hosted = node_hosted_at(node, i);
-
-		if (hosted != NULL && hosted->closing && !driver_is_witness(hosted->driver))
-			fn(arg, hosted->group, driver_replica_id(hosted->driver), hosted->key_policy);
-	}
-	for (size_t i = 0; i < node_closed_count(node); i++) {
-		const struct closed_replica *closed = node_closed_at(node, i);
-
-		if (!is_witness(node, closed))
-			fn(arg, closed->group, closed->replica, closed->policy);
 	}
 }
 
@@ -114,7 +51,7 @@ static bool close_replicas(struct node *node)
 	for (size_t i = 0; i < node_hosted_slots(node) && !node_failed(node); i++) {
 		struct hosted *hosted = node_hosted_at(node, i);
 
-		if (hosted != NULL && !hosted->closing && locking_holds(node, hosted->key_policy)) {
+		if (hosted != NULL && !hosted->closing && node_policy_locked(node, hosted->key_policy)) {
 			hosted_stop(node, hosted);
 			stopped = true;
 		}
@@ -142,14 +79,14 @@ static bool reopen_replicas(struct node *node, bool unreadable)
 	for (size_t i = node_closed_count(node); i-- > 0 && !node_failed(node);) {
 		struct closed_replica *closed = node_closed_at(node, i);
 
-		if (closed->unreadable != unreadable || closed->policy == 0 || locking_holds(node, closed->policy))
+		if (closed->unreadable != unreadable || closed->policy == 0 || node_policy_locked(node, closed->policy))
 			continue;
 		const enum status status = node_may_block(node) ? closed_reopen(node, closed) : STATUS_BUSY;
 
 		done = done && status != STATUS_BUSY;
 		if (status == STATUS_KEY_UNAVAILABLE) {
 			closed->unreadable = true;
-			locking_close(node, closed->policy);
+			node_lock_policy(node, closed->policy);
 		}
 	}
 	return done;
@@ -177,14 +114,19 @@ static void locking_map_changed(struct node *node)
 		if (shard == NULL)
 			continue;
 		closed->policy = shard->policy;
-		locking_close(node, shard->policy);
+		node_lock_policy(node, shard->policy);
 	}
 }
 
 static void locking_end(struct node *node)
 {
-	free(locking_state(node)->held);
 	free(locking_state(node)->peer_holds);
+}
+
+static void close_soon(struct node *node, struct hosted *hosted)
+{
+	(void)hosted;
+	node_wake(node, SERVICE_ID(locking), 0);
 }
 
 const struct service locking_service = {
@@ -192,4 +134,6 @@ const struct service locking_service = {
 	.close = locking_end,
 	.woken = locking_woken,
 	.map_changed = locking_map_changed,
+	.on[NODE_LOCKS_CHANGED] = locks_changed,
+	.on_replica[REPLICA_LOCKED] = close_soon,
 };

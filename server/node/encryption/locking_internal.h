@@ -11,8 +11,6 @@ struct peer_hold {
 };
 
 struct locking {
-	uint64_t *held; /* Policies. */
-	size_t held_count;
 	struct peer_hold *peer_holds;
 	size_t peer_hold_count;
 	uint64_t tell_ns;	/* When the peers are told next. */

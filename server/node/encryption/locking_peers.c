@@ -35,17 +35,18 @@ static void mark_nodes(const struct cluster_map *map, const struct map_replica *
 /* Sends the notice to the nodes that share a shard with this one. */
 static void tell(struct node *node)
 {
-	const struct locking *locking = locking_state(node);
+	const uint64_t *locked;
+	const size_t count = node_locked_policies(node, &locked);
 	const struct cluster_map *map = node_map_in_force(node);
-	struct buffer *notice = buffer_new(locking->held_count * sizeof(uint64_t));
+	struct buffer *notice = buffer_new(count * sizeof(uint64_t));
 	bool shares[MAP_NODES_MAX] = { false };
 	struct packer packer;
 
 	if (notice == NULL)
 		return;
 	pack_init(&packer, notice->data, notice->size);
-	for (size_t i = 0; i < locking->held_count; i++)
-		pack_u64(&packer, locking->held[i]);
+	for (size_t i = 0; i < count; i++)
+		pack_u64(&packer, locked[i]);
 	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
 		if (map_replica_on(shard->replicas, shard->replica_count, node_self(node)) == NULL &&
 			map_replica_on(shard->wanted, shard->wanted_count, node_self(node)) == NULL)
@@ -134,6 +135,7 @@ void locking_peer_told(struct node *node, uint64_t from, struct bytes body)
 void locking_peers_run(struct node *node)
 {
 	struct locking *locking = locking_state(node);
+	const uint64_t *locked;
 
 	for (size_t i = 0; i < locking->peer_hold_count;) {
 		const struct peer_hold *hold = &locking->peer_holds[i];
@@ -146,7 +148,7 @@ void locking_peers_run(struct node *node)
 			i = 0;
 		}
 	}
-	if (locking->held_count == 0 && node_now_ns(node) >= locking->tell_until_ns)
+	if (node_locked_policies(node, &locked) == 0 && node_now_ns(node) >= locking->tell_until_ns)
 		return;
 	if (locking->tell_ns <= node_now_ns(node)) {
 		locking->tell_ns = node_now_ns(node) + lease_ns(node) / 2;

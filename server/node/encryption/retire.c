@@ -193,8 +193,8 @@ static void destroy_keys(struct node *node)
 	for (size_t i = 0; i < retiring->count; i++) {
 		const struct data_key *key = known_key(node, retiring->ids[i]);
 
-		if (key->active && locking_holds(node, key->policy))
-			locking_reopen(node, key->policy); /* It has no replica, and is not looked at again. */
+		if (key->active && node_policy_locked(node, key->policy))
+			node_unlock_policy(node, key->policy); /* It has no replica, and is not looked at again. */
 	}
 	retiring->ids = NULL;
 	start_again(node, 0);

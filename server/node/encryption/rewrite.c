@@ -82,7 +82,7 @@ void rewrite_unlocked(struct node *node)
 
 void rewrite_run(struct node *node)
 {
-	if (!encryption_active(node) || node_resigning(node))
+	if (!node_encrypts(node) || node_resigning(node))
 		return;
 	rewrite_engines(node);
 	rewrite_journal(node);

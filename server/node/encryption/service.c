@@ -5,11 +5,6 @@
 
 static const uint64_t RETRY_NS = SECOND_NS / 4;
 
-bool encryption_active(const struct node *node)
-{
-	return data_keys_for_writing(node_data_keys(node), NODE_POLICY) != DATA_KEY_NONE;
-}
-
 static bool list_outer_keys(struct node *node)
 {
 	const struct encryption_settings *settings = encryption_settings(node);
@@ -70,7 +65,7 @@ static bool reload_keys(struct node *node)
 
 	if (known_keys_load(node) != STATUS_OK)
 		return false;
-	const enum status status = starts ? encryption_test_engines(node, &why) : STATUS_OK;
+	const enum status status = starts ? encryption_test_engines(node, &(struct start){ .why = &why }) : STATUS_OK;
 	if (status != STATUS_OK)
 		node_fail(node, status, why);
 	usage_count(node);
@@ -135,6 +130,7 @@ static void service_closed(struct node *node)
 }
 
 const struct service encryption_service = {
+	.stage = SERVICE_KEYS,
 	.state_size = sizeof(struct encryption),
 	.open = service_opened,
 	.recovered = service_recovered,
@@ -143,4 +139,6 @@ const struct service encryption_service = {
 	.map_changed = service_unsettle,
 	.metrics = alarms_metrics,
 	.replica_open = service_replica_opened,
+	.start[START_ADMITTED] = encryption_admitted,
+	.start[START_ENGINES] = encryption_test_engines,
 };

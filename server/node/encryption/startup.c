@@ -28,13 +28,6 @@ static enum status refuse_unavailable(const char *outer_key, const struct key_er
 	return STATUS_KEY_UNAVAILABLE;
 }
 
-enum status encryption_refuse_unknown_key(const char **why)
-{
-	*why = "files here are encrypted with a key that is not in DATA_KEYS; restore this node's own DATA_KEYS, or "
-	       "replace the node";
-	return STATUS_CONFLICT;
-}
-
 static enum status ask(struct node *node, struct root *root)
 {
 	root->call = key_call_unwrap(node, &root->key, NULL);
@@ -108,13 +101,13 @@ enum status startup_unlock(struct node *node, const char **why)
 	return status == STATUS_OK ? unlock_policy_roots(node) : status;
 }
 
-enum status encryption_admitted(struct node *node, uint8_t feature_level, const char **why)
+enum status encryption_admitted(struct node *node, struct start *start)
 {
 	struct encryption *state = encryption_state(node);
 	struct key_call *first = state->first_root;
 
 	assert(!node_running(node));
-	if (encryption_settings(node)->key == NULL || feature_level < FEATURE_ENCRYPTION || encryption_active(node))
+	if (encryption_settings(node)->key == NULL || start->feature_level < FEATURE_ENCRYPTION || node_encrypts(node))
 		return STATUS_OK;
 	assert(first != NULL);
 	enum status status = data_keys_add_root(node_data_keys(node), &first->root, &first->secret, 0);
@@ -126,17 +119,17 @@ enum status encryption_admitted(struct node *node, uint8_t feature_level, const 
 	if (status == STATUS_OK)
 		status = known_keys_load(node);
 	if (status != STATUS_OK)
-		*why = "cannot write DATA_KEYS in the data directory";
+		*start->why = "cannot write DATA_KEYS in the data directory";
 	return status;
 }
 
-enum status encryption_test_engines(struct node *node, const char **why)
+enum status encryption_test_engines(struct node *node, struct start *start)
 {
-	if (!encryption_active(node))
+	if (!node_encrypts(node))
 		return STATUS_OK;
 	const enum status status = engine_encryption_self_test(node_engines(node));
 	if (status != STATUS_OK)
-		*why = "the self-test of RocksDB's encryption failed, so the node could write plain text";
+		*start->why = "the self-test of RocksDB's encryption failed, so the node could write plain text";
 	return status;
 }
 
@@ -174,5 +167,5 @@ enum status startup_check_keys(struct node *node, const char **why)
 
 	journal_key_usage(node_journal(node), check_key, &check);
 	locking_each(node, check_replica, &check);
-	return check.unknown ? encryption_refuse_unknown_key(why) : STATUS_OK;
+	return check.unknown ? node_refuse_unknown_key(why) : STATUS_OK;
 }

@@ -12,7 +12,7 @@ enum { WAITERS_MAX = 64, STATUS_REPLICAS_MAX = 128 };
 
 const char *status_state_name(const struct node *node)
 {
-	if (encryption_active(node))
+	if (node_encrypts(node))
 		return "on";
 	return encryption_settings(node)->key != NULL ? "waiting" : "off";
 }

@@ -1,10 +1,10 @@
 #include "server/node/erasure/demand.h"
 
 #include "base/time_units.h"
+#include "server/node/closed.h"
 #include "server/node/erasure/erase_search.h"
 #include "server/node/erasure/erasure.h"
 #include "server/node/core.h"
-#include "server/node/encryption/locking.h"
 
 enum {
 	POLL_MS = 20,
@@ -161,7 +161,7 @@ struct erase_backlog erase_backlog(const struct node *node)
 		backlog.deletions += deleted != 0 && !cleaned_through(hosted, deleted);
 		backlog.demands += is_pending(hosted) || erase_search_is_pending(hosted);
 	}
-	locking_each_copy(node, count_locked, &backlog);
+	node_each_closed_copy(node, count_locked, &backlog);
 	return backlog;
 }
 

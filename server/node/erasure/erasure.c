@@ -66,22 +66,24 @@ static void store(struct node *node)
 /* --- replicas that left ---------------------------------------------------------------------------------------------
  */
 
-void erasure_leaving(struct node *node, uint64_t group, uint64_t replica, uint64_t policy, uint64_t size)
+/* Notes the removal before it begins, so that it is never forgotten. */
+static void erasure_leaving(struct node *node, const struct stored_replica *stored)
 {
 	struct erasure *erasure;
 
-	if (erasures_get(&erasure_state(node)->owed, replica, &erasure) != STATUS_OK) {
-		log_warn("cannot record a replica's removal: too many erasures are pending", LOG_U("replica", replica));
+	if (erasures_get(&erasure_state(node)->owed, stored->replica, &erasure) != STATUS_OK) {
+		log_warn("cannot record a replica's removal: too many erasures are pending",
+			LOG_U("replica", stored->replica));
 		return;
 	}
 	if (erasure->left)
 		return; /* its removal was cut short by the end of a process: it counts from then */
-	*erasure = (struct erasure){ .replica = replica,
-		.group = group,
-		.policy = policy,
+	*erasure = (struct erasure){ .replica = stored->replica,
+		.group = stored->group,
+		.policy = stored->policy,
 		.since_us = node_time(node).wall_us,
-		.within_s = within_s(node, policy),
-		.size = size,
+		.within_s = within_s(node, stored->policy),
+		.size = stored->size,
 		.left = true };
 	store(node);
 }
@@ -122,7 +124,7 @@ bool erasure_owed(const struct node *node)
 	return false;
 }
 
-void erasure_left(struct node *node, uint64_t replica)
+static void erasure_left(struct node *node, uint64_t replica)
 {
 	struct erasure *erasure = erasures_find(&erasure_state(node)->owed, replica);
 
@@ -372,7 +374,8 @@ static void clean_record(struct node *node, const struct hosted *hosted)
 	erasure->since_us = node_time(node).wall_us > (uint64_t)ago_us ? node_time(node).wall_us - (uint64_t)ago_us : 0;
 }
 
-void erasure_closing(struct node *node, struct hosted *hosted)
+/* Before a replica is closed: notes what it owes, which it takes up again when it is reopened. */
+static void erasure_closing(struct node *node, struct hosted *hosted)
 {
 	if (driver_is_witness(hosted->driver) || hosted->policy == 0)
 		return;
@@ -560,7 +563,8 @@ static bool engine_clean(const struct hosted *hosted)
 	return driver_erased(hosted->driver) && driver_split_stage(hosted->driver, 0) == SPLIT_NONE;
 }
 
-bool erasure_goes_on(const struct hosted *hosted)
+/* Whether something that the replica waited for has happened. */
+static bool erasure_goes_on(const struct hosted *hosted)
 {
 	const struct cleanliness *clean = hosted->clean;
 
@@ -813,7 +817,7 @@ static enum status erasure_begin(struct node *node, const char **why)
 	return status;
 }
 
-void erasure_cancel(struct node *node)
+static void erasure_cancel(struct node *node)
 {
 	reclaim_cancel(node);
 	records_store(node); /* Closing flushes the engines, after which a replay would not find a new debt. */
@@ -889,7 +893,7 @@ void erasure_wake(struct node *node)
 	erasure_state(node)->next_ns = node_now_ns(node);
 }
 
-void erasure_journal_flushed(struct node *node)
+static void erasure_journal_flushed(struct node *node)
 {
 	if (erasure_state(node)->awaits_journal)
 		erasure_wake(node);
@@ -913,6 +917,31 @@ static void erasure_replica_open(struct node *node, struct hosted *hosted)
 	erasure_wake(node);
 }
 
+static void erasure_joining(struct node *node, struct hosted *hosted)
+{
+	(void)node;
+	hosted->clean->newcomer = true;
+}
+
+static void erasure_touched(struct node *node, struct hosted *hosted)
+{
+	if (erasure_goes_on(hosted))
+		erasure_wake(node);
+}
+
+static void erasure_released(struct node *node, struct hosted *hosted)
+{
+	if (!hosted->closing)
+		return;
+	node_closed(node, hosted->group)->late = hosted->clean->late;
+	erasure_wake(node);
+}
+
+static void erasure_removed(struct node *node, const struct stored_replica *stored)
+{
+	erasure_left(node, stored->replica);
+}
+
 const struct service erasure_service = {
 	.state_size = sizeof(struct node_erasure),
 	.replica_size = sizeof(struct cleanliness),
@@ -923,4 +952,13 @@ const struct service erasure_service = {
 	.deadline = erasure_deadline,
 	.map_changed = erasure_wake, /* A policy may now promise an earlier erasure. */
 	.replica_open = erasure_replica_open,
+	.replica_removing = erasure_leaving,
+	.replica_removed = erasure_removed,
+	.on[NODE_FLUSH_DURABLE] = erasure_journal_flushed,
+	.on[NODE_RECLAIM_WANTED] = erasure_wake,
+	.on[NODE_RESIGNING] = erasure_cancel,
+	.on_replica[REPLICA_JOINING] = erasure_joining,
+	.on_replica[REPLICA_TOUCHED] = erasure_touched,
+	.on_replica[REPLICA_STOPPING] = erasure_closing,
+	.on_replica[REPLICA_LEAVING] = erasure_released,
 };

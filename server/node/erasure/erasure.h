@@ -67,25 +67,17 @@ struct node_erasure {
 	uint64_t last_us, last_ms;  /* the last purge that finished: when, and what it took */
 };
 
-/* Around a replica's removal: before, so that it is never forgotten; and when engine and log are told. */
-void erasure_leaving(struct node *node, uint64_t group, uint64_t replica, uint64_t policy, uint64_t size);
-void erasure_left(struct node *node, uint64_t replica);
-/* Before a replica is closed: notes what it owes, which it takes up again when it is reopened. */
-void erasure_closing(struct node *node, struct hosted *hosted);
 /* Stores what was noted without the usual delay. If the disk is full, that is tried again later. */
 void erasure_store(struct node *node);
 /* Before `child` gets hard links to the files of `parent`: it takes over the deadline for what was deleted in them.
  * Returns false, and must be called again, if that could not be stored. */
 bool erasure_inherit(struct node *node, struct hosted *child, struct hosted *parent) MUST;
-void erasure_take_gone(struct node *node);	   /* the ledger has removals that did not come by node_unhost */
-bool erasure_owed(const struct node *node);	   /* replicas left, and are not known to be gone */
-bool erasure_goes_on(const struct hosted *hosted); /* what it waited for has come: a look is due */
+void erasure_take_gone(struct node *node);  /* the ledger has removals that did not come by node_unhost */
+bool erasure_owed(const struct node *node); /* replicas left, and are not known to be gone */
 /* Cleans the replica up to the applied `index` now, which covers everything deleted before `before_ns`. Has no effect
  * while a pass is running; call it again until deleted_index has reached `index`. */
 void erasure_hurry(struct node *node, struct hosted *hosted, uint64_t index, uint64_t before_ns);
 void erasure_wake(struct node *node); /* Checks all erasures at the end of this event. */
-void erasure_journal_flushed(struct node *node);
-void erasure_cancel(struct node *node);
 struct erasure_numbers {
 	uint64_t pending, late;	    /* replicas that left; promises that are not kept, of those that stay too */
 	uint64_t oldest_s;	    /* since the first of them left */

@@ -443,7 +443,7 @@ static void serve_ping(struct node *node, const struct client_request *request)
 	const uint64_t id = request->message->ask.policy;
 	const struct policy *policy = id != 0 ? map_policy_find(node_map_in_force(node), id) : NULL;
 
-	if (policy != NULL && locking_holds(node, id))
+	if (policy != NULL && node_policy_locked(node, id))
 		reply_locked(node, request->connection, request->message->request, policy);
 	else
 		gateway_reply(node, request->connection, request->message->request, STATUS_OK, NULL);
@@ -535,7 +535,7 @@ void gateway_request(
 	request.policy = judge_keys(node, connection, who, message, as_reader, &request.route);
 	if (request.policy == NULL || node_access_refuses(node, connection, who, message))
 		return;
-	if (locking_holds(node, ask->policy)) {
+	if (node_policy_locked(node, ask->policy)) {
 		reply_locked(node, connection, message->request, request.policy);
 		return;
 	}
@@ -673,7 +673,65 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 	pending_release(node, pending);
 }
 
+static bool gateway_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	if (message->kind != MESSAGE_REQUEST)
+		return false;
+	if (!gateway_redirect(node, connection, message) && access_log_begin(node, connection, who, message))
+		gateway_request(node, connection, who, message);
+	access_log_end(node);
+	return true;
+}
+
+static void end_exports(struct node *node, struct hosted *hosted)
+{
+	(void)node;
+	exports_end(hosted);
+}
+
+static void on_proposed(void *arg, struct driver *driver, uint64_t token, const struct driver_outcome *outcome)
+{
+	struct node *node = arg;
+	struct hosted *hosted = node_hosted(node, driver_group_id(driver));
+
+	restore_fence_decided(node, token, outcome->status);
+	if (hosted != NULL)
+		gateway_proposed(node, hosted, token, outcome);
+}
+
+static void on_readable(void *arg, struct driver *driver, uint64_t token, enum status status, uint64_t leader)
+{
+	struct node *node = arg;
+	struct hosted *hosted = node_hosted(node, driver_group_id(driver));
+
+	if (hosted != NULL)
+		gateway_readable(node, hosted, token, status, leader);
+}
+
+static uint64_t on_read_key_hash(void *arg, struct driver *driver, uint64_t token)
+{
+	const struct pending *pending = pending_find(arg, token);
+
+	/* A subject's key also depends on its marker, a session read on an index, and GET_MANY on more keys. */
+	if (pending == NULL || pending->operation != OPERATION_GET || pending->kind != PENDING_READ ||
+		pending->txn.keys != NULL || pending->subject.expected.id != 0 ||
+		pending->session_index > driver_applied(driver))
+		return 0;
+	return hash64(buffer_bytes(pending->key));
+}
+
+static void gateway_attach(struct driver_owner *owner)
+{
+	owner->proposed = on_proposed;
+	owner->readable = on_readable;
+	owner->read_key_hash = on_read_key_hash;
+}
+
 const struct service gateway_service = {
 	.replica_size = sizeof(struct gateway_replica),
 	.woken = exports_expire,
+	.requested = gateway_requested,
+	.attach = gateway_attach,
+	.on_replica[REPLICA_ENGINE_CLOSING] = end_exports,
 };

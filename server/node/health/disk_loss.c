@@ -20,7 +20,6 @@ enum { FLUSHES_PER_GENERATION_BITS = 40 };
 struct disk_loss {
 	struct progress progress;
 	uint64_t first_flush;	    /* The number for an empty journal's first flush. */
-	bool enabled;		    /* The cluster has FEATURE_RECOVERY. */
 	bool on_disk;		    /* PROGRESS exists and is readable. */
 	bool detected;		    /* This process has found a loss. */
 	uint64_t stored_generation; /* The generation in the file. */
@@ -108,7 +107,7 @@ static void note_flushes(struct node *node)
 
 static void enable_replicas(struct node *node)
 {
-	disk_loss_state(node)->enabled = true;
+	node_enable_recovery(node);
 	for (size_t i = 0; i < node_hosted_slots(node); i++)
 		if (node_hosted_at(node, i) != NULL)
 			driver_enable_recovery(node_hosted_at(node, i)->driver);
@@ -167,56 +166,46 @@ static const char *local_evidence(const struct node *node, uint64_t flushes)
 		return "there are replicas but no journal";
 	if (flushes < loss->progress.flushes)
 		return "the journal ends before the point recorded in PROGRESS";
-	return loss->enabled && !loss->on_disk ? "PROGRESS is missing or damaged" : NULL;
+	return node_recovery_enabled(node) && !loss->on_disk ? "PROGRESS is missing or damaged" : NULL;
 }
 
-enum status disk_loss_check(
-	struct node *node, uint64_t flushes, const uint64_t orphans[], uint32_t count, const char **why)
+static enum status disk_loss_check(struct node *node, struct start *start)
 {
 	struct disk_loss *loss = disk_loss_state(node);
-	const char *evidence = local_evidence(node, flushes);
-	progress_add_start(&loss->progress, node_boot(node), flushes);
-	if (!loss->enabled) {
-		*why = "the journal is missing, and recovery from peers needs feature level 2; mount or restore "
-		       "journal/, or replace this node";
+	const char *evidence = local_evidence(node, start->flushes);
+	progress_add_start(&loss->progress, node_boot(node), start->flushes);
+	if (!node_recovery_enabled(node)) {
+		*start->why = "the journal is missing, and recovery from peers needs feature level 2; mount or restore "
+			      "journal/, or replace this node";
 		return evidence == NULL ? STATUS_OK : STATUS_CORRUPT;
 	}
 	if (evidence != NULL)
 		record_loss(loss, 0, evidence);
 	/* Either a removal was interrupted or the engine's files are lost. The current map will tell which. */
-	for (uint32_t i = 0; i < count; i++)
-		suspects_add(&loss->progress.suspects, orphans[i]);
-	if (count >= PROGRESS_SUSPECTS_MAX)
+	for (uint32_t i = 0; i < start->orphan_count; i++)
+		suspects_add(&loss->progress.suspects, start->orphans[i]);
+	if (start->orphan_count >= PROGRESS_SUSPECTS_MAX)
 		loss->progress.suspects.all = true;
 	recover_suspects(node);
-	*why = "cannot write PROGRESS in the data directory";
+	*start->why = "cannot write PROGRESS in the data directory";
 	enum status status = store_now(node);
 	loss->store_ns = 0; /* The journal is about to begin a segment, which should be on record soon. */
 	return status;
 }
 
-void disk_loss_stopping(struct node *node)
+/* Stores the latest marks before an orderly stop. */
+static void disk_loss_stopping(struct node *node)
 {
 	note_flushes(node);
-	if (disk_loss_state(node)->enabled && disk_loss_state(node)->dirty)
+	if (node_recovery_enabled(node) && disk_loss_state(node)->dirty)
 		(void)store_now(node);
-}
-
-uint64_t disk_loss_first_flush(const struct node *node)
-{
-	return disk_loss_state(node)->first_flush;
 }
 
 bool disk_loss_enable(struct node *node)
 {
-	if (!disk_loss_state(node)->enabled)
+	if (!node_recovery_enabled(node))
 		enable_replicas(node);
 	return disk_loss_state(node)->on_disk || store_now(node) == STATUS_OK;
-}
-
-bool disk_loss_enabled(const struct node *node)
-{
-	return disk_loss_state(node) != NULL && disk_loss_state(node)->enabled;
 }
 
 bool disk_loss_suspects(const struct node *node, uint64_t group)
@@ -338,7 +327,7 @@ static void narrow_suspects(struct node *node)
 void disk_loss_tick(struct node *node)
 {
 	struct disk_loss *loss = disk_loss_state(node);
-	if (!loss->enabled)
+	if (!node_recovery_enabled(node))
 		return;
 	note_flushes(node);
 	if (node_ledger_behind_head(node)) {
@@ -355,8 +344,23 @@ void disk_loss_tick(struct node *node)
 	store_when_due(node);
 }
 
+static enum status disk_loss_first_flush(struct node *node, struct start *start)
+{
+	start->first_flush = disk_loss_state(node)->first_flush;
+	return STATUS_OK;
+}
+
+static void disk_loss_configure(const struct node *node, struct driver_options *options)
+{
+	options->state_lost = disk_loss_suspects(node, options->group);
+}
+
 const struct service disk_loss_service = {
 	.stage = SERVICE_ENGINES_OPEN,
 	.state_size = sizeof(struct disk_loss),
 	.open = disk_loss_open,
+	.start[START_JOURNAL_OPENING] = disk_loss_first_flush,
+	.start[START_JOURNAL_READ] = disk_loss_check,
+	.on[NODE_RESIGNED] = disk_loss_stopping,
+	.configure = disk_loss_configure,
 };

@@ -8,16 +8,9 @@
 struct node;
 struct disk_loss;
 
-uint64_t disk_loss_first_flush(const struct node *node); /* The number for an empty journal's first flush. */
-/* At start, before anything is written to the journal. `orphans` are the groups that have a log but no engine. */
-enum status disk_loss_check(
-	struct node *node, uint64_t flushes, const uint64_t orphans[], uint32_t count, const char **why) MUST;
-void disk_loss_stopping(struct node *node); /* Stores the latest marks before an orderly stop. */
-
 /* The cluster has FEATURE_RECOVERY. Returns whether PROGRESS exists, which IDENTITY's feature level then vouches for.
  */
 bool disk_loss_enable(struct node *node);
-bool disk_loss_enabled(const struct node *node);
 bool disk_loss_suspects(const struct node *node, uint64_t group); /* A new replica of it must start out recovering. */
 bool disk_loss_unbounded(const struct node *node);		  /* It is not known yet which replicas are affected. */
 

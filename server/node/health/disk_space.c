@@ -6,9 +6,8 @@
 
 #include "base/log.h"
 #include "server/node/closed.h"
-#include "server/node/erasure/erasure.h"
 #include "server/node/core.h"
-#include "server/node/placement/move_room.h"
+#include "server/node/services.h"
 #include "server/node/verbs.h"
 #include "server/replica/disk_pressure.h"
 #include "storage/disk.h"
@@ -121,7 +120,8 @@ static enum status disk_space_open(struct node *node, const char **why)
 	return STATUS_OK;
 }
 
-void disk_space_opened(struct node *node)
+/* Takes back the space that was freed for this start, before the journal can use it up. */
+static void disk_space_opened(struct node *node)
 {
 	const struct disk_usage usage = measure_disk(node);
 
@@ -183,7 +183,8 @@ static void set_level(struct node *node, enum disk_level level, uint64_t free_by
 	space->level = level;
 }
 
-void disk_space_check(struct node *node)
+/* Measures the disk and acts on it. */
+static void disk_space_check(struct node *node)
 {
 	struct disk_space *space = disk_space_state(node);
 	struct disk_usage usage = measure(node);
@@ -199,7 +200,7 @@ void disk_space_check(struct node *node)
 	set_level(node, budget.level, usage.free);
 	space->journal_full = usage.journal_full;
 	space->checked_ns = node_now_ns(node);
-	move_room_check(node);
+	services_notify(node, NODE_DISK_MEASURED);
 
 	const bool over_limit = journal_set_limit(node_journal(node), budget.journal_limit);
 	disk_space_state(node)->probe_ns =
@@ -210,10 +211,11 @@ void disk_space_check(struct node *node)
 		node_flush_wanted(node);
 	}
 	if (budget.level != DISK_HAS_SPACE && usage.has_deletions)
-		erasure_wake(node); /* See reclaim_run(). */
+		services_notify(node, NODE_RECLAIM_WANTED);
 }
 
-void disk_space_flushed(struct node *node)
+/* Checks the disk after a journal flush, unless the last check is recent and still holds. */
+static void disk_space_flushed(struct node *node)
 {
 	const struct disk_space *space = disk_space_state(node);
 
@@ -241,7 +243,8 @@ uint64_t disk_space_usable(const struct node *node, uint64_t free_bytes)
 	return free_bytes > overhead ? free_bytes - overhead : 0;
 }
 
-void disk_space_probe(struct node *node)
+/* Checks the disk between ticks, if the disk is short of space and a check is due. Also retries the journal. */
+static void disk_space_probe(struct node *node)
 {
 	if (disk_space_state(node)->probe_ns > node_now_ns(node))
 		return;
@@ -260,4 +263,8 @@ const struct service disk_space_service = {
 	.open = disk_space_open,
 	.deadline = disk_space_deadline,
 	.tick = disk_space_check,
+	.on[NODE_JOURNAL_READ] = disk_space_opened,
+	.on[NODE_STARTED] = disk_space_check,
+	.on[NODE_TIMERS_RAN] = disk_space_probe,
+	.on[NODE_FLUSH_HANDLED] = disk_space_flushed,
 };

@@ -8,15 +8,6 @@
 
 struct node;
 
-/* Takes back the space that was freed for this start, before the journal can use it up. */
-void disk_space_opened(struct node *node);
-
-/* Measures the disk and acts on it. */
-void disk_space_check(struct node *node);
-/* The same between ticks, if the disk is short of space and a check is due. Also retries the journal. */
-void disk_space_probe(struct node *node);
-/* The same after a journal flush, unless the last check is recent and still holds. */
-void disk_space_flushed(struct node *node);
 enum disk_level disk_space_level(const struct node *node);
 /* The part of `free_bytes` that replicas and their compactions can use before the disk counts as full. */
 uint64_t disk_space_usable(const struct node *node, uint64_t free_bytes);

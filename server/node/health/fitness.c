@@ -8,7 +8,6 @@
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
-#include "server/node/placement/mover.h"
 
 struct fitness {
 	uint64_t flush_began_ns; /* Of the journal flush under way. */
@@ -29,14 +28,14 @@ enum {
 	SKEW_GRACE_MS = 1200,	/* If all clocks step together, the next two rounds of probes show it. */
 };
 
-void fitness_flush_began(struct node *node)
+static void fitness_flush_began(struct node *node)
 {
 	node->fitness->flush_began_ns = node->io.now(node->io.arg);
 	node->fitness->flushing = true;
 	node->fitness->flush_checks = 0;
 }
 
-void fitness_flush_ended(struct node *node)
+static void fitness_flush_ended(struct node *node)
 {
 	struct fitness *fitness = node->fitness;
 	const uint64_t now_ns = node->time.now_ns;
@@ -139,9 +138,9 @@ void fitness_update(struct node *node, bool rate_differs)
 	impaired |= check_disk(node, counts);
 	impaired |= check_clock(node, rate_differs);
 	/* Below level 2 peers cannot be told, and would transfer leadership straight back. */
-	impaired &= disk_loss_enabled(node);
+	impaired &= node_recovery_enabled(node);
 	if (liveness_set_health(node->liveness, node->identity.node, impaired, false) || impaired)
-		mover_soon(node);
+		node_reconcile_soon(node);
 }
 
 bool fitness_impaired(const struct node *node)
@@ -151,4 +150,6 @@ bool fitness_impaired(const struct node *node)
 
 const struct service fitness_service = {
 	.state_size = sizeof(struct fitness),
+	.on[NODE_FLUSH_BEGAN] = fitness_flush_began,
+	.on[NODE_FLUSH_ENDED] = fitness_flush_ended,
 };

@@ -8,8 +8,6 @@
 
 struct node;
 
-void fitness_flush_began(struct node *node);
-void fitness_flush_ended(struct node *node);
 /* Raises and clears the node's conditions. `rate_differs`: the clock's rate disagrees with the majority. */
 void fitness_update(struct node *node, bool rate_differs);
 bool fitness_impaired(const struct node *node);

@@ -10,8 +10,6 @@
 #include "server/node/health/disk_space.h"
 #include "server/node/health/fitness.h"
 #include "server/node/node_internal.h"
-#include "server/node/placement/move_room.h"
-#include "server/node/txn/txn.h"
 
 enum { PERIOD_MAX_US = 500000 };
 
@@ -29,7 +27,8 @@ struct probed_peer {
 };
 
 struct probes {
-	bool restarted;		     /* Peers may hold marks of an earlier process. */
+	bool restarted; /* Peers may hold marks of an earlier process. */
+	bool told_resigning;
 	uint64_t next_ns;	     /* When the next round is due. */
 	uint64_t disk_full_until_ns; /* No peer's disk counts as full after this. */
 	uint64_t low_space_until_ns; /* No peer counts as having no room after this. */
@@ -65,9 +64,9 @@ static void send_probe(struct node *node, struct probed_peer *peer)
 	node->io.send(node->io.arg, peer->node, &message);
 }
 
-void probes_connected(struct node *node, uint64_t peer)
+static void probes_connected(struct node *node, uint64_t peer)
 {
-	if (disk_loss_enabled(node))
+	if (node_recovery_enabled(node))
 		send_probe(node, peer_entry(node->probes, peer));
 }
 
@@ -77,7 +76,9 @@ static void probe_again(struct node *node, struct probed_peer *peer)
 		send_probe(node, peer);
 }
 
-bool probes_admit(struct node *node, uint64_t peer)
+/* Whether Raft messages from the peer may be handled. After a restart they are dropped until the peer has answered a
+ * probe, since it may know that this node's disk or clock is wrong. */
+static bool probes_admit(struct node *node, uint64_t peer)
 {
 	if (!node->probes->restarted)
 		return true;
@@ -88,7 +89,7 @@ bool probes_admit(struct node *node, uint64_t peer)
 
 static bool is_probed(const struct node *node, const struct map_node *other)
 {
-	return disk_loss_enabled(node) && other->id != node->identity.node &&
+	return node_recovery_enabled(node) && other->id != node->identity.node &&
 	       (other->meta_voting || other->id == outside_meta_leader(node) ||
 		       liveness_watches(node->liveness, other->id));
 }
@@ -105,7 +106,8 @@ static uint64_t period_ns(const struct node *node)
 	return (period_us < PERIOD_MAX_US ? period_us : PERIOD_MAX_US) * 1000;
 }
 
-void probes_pinged(struct node *node, uint64_t peer)
+/* A ping has just been sent to the peer. Its probes share packets with pings while it answers those. */
+static void probes_pinged(struct node *node, uint64_t peer)
 {
 	for (uint32_t i = 0; i < node->probes->count; i++) {
 		struct probed_peer *entry = &node->probes->peers[i];
@@ -209,9 +211,8 @@ static void send_reply(struct node *node, uint64_t peer, const struct message_he
 		.confirmed_us = node->clock.confirmed ? node->time.wall_us : 0,
 		.current_epoch = disk_loss_current_epoch(node),
 		.impaired = fitness_impaired(node) || node->resigning,
-		.txn_room = (uint8_t)txn_memory_room(node->txns->memory.held, node->options.memory_size),
-		.low_space = move_room_is_low(node),
 	};
+	services_health(node, &message.health_reply);
 	message.health_reply.disk_full = message.health_reply.impaired && disk_space_level(node) != DISK_HAS_SPACE &&
 					 map_feature(node_map_in_force(node), FEATURE_CAPACITY);
 	node->io.send(node->io.arg, peer, &message);
@@ -220,7 +221,7 @@ static void send_reply(struct node *node, uint64_t peer, const struct message_he
 static void answer(struct node *node, uint64_t peer, const struct message_health *probe)
 {
 	/* A probe proves that the cluster is at level 2, even if this disk was rolled back to before the upgrade. */
-	if (!disk_loss_enabled(node))
+	if (!node_recovery_enabled(node))
 		(void)disk_loss_enable(node);
 	disk_loss_compare(node, probe->held);
 	peer_entry(node->probes, peer)->heard_until_ns = node->time.now_ns + (uint64_t)node->options.support_us * 1000;
@@ -314,7 +315,7 @@ static uint64_t probes_deadline(const struct node *node)
 static enum status probes_open(struct node *node, const char **why)
 {
 	(void)why;
-	node->probes->restarted = disk_loss_enabled(node);
+	node->probes->restarted = node_recovery_enabled(node);
 	return STATUS_OK;
 }
 
@@ -326,6 +327,33 @@ static bool take_message(struct node *node, uint64_t from, const struct message 
 	return true;
 }
 
+static void probes_resigning(struct node *node)
+{
+	if (!node->probes->told_resigning)
+		probes_announce(node);
+	node->probes->told_resigning = true;
+}
+
+static bool on_disk_checked(void *arg, uint64_t peer)
+{
+	return probes_admit(arg, peer);
+}
+
+static uint8_t on_disk_level(void *arg, uint64_t member)
+{
+	const struct node *node = arg;
+
+	if (member == node->identity.node)
+		return (uint8_t)disk_space_level(node);
+	return probes_disk_full(node, member) ? DISK_FULL : DISK_HAS_SPACE;
+}
+
+static void probes_attach(struct driver_owner *owner)
+{
+	owner->disk_checked = on_disk_checked;
+	owner->disk_level = on_disk_level;
+}
+
 const struct service probes_service = {
 	.stage = SERVICE_ENGINES_OPEN,
 	.state_size = sizeof(struct probes),
@@ -333,4 +361,8 @@ const struct service probes_service = {
 	.deadline = probes_deadline,
 	.expired = probes_expired,
 	.received = take_message,
+	.on[NODE_RESIGNING] = probes_resigning,
+	.on_peer[PEER_CONNECTED] = probes_connected,
+	.on_peer[PEER_PINGED] = probes_pinged,
+	.attach = probes_attach,
 };

@@ -10,13 +10,7 @@
 struct node;
 struct probes;
 
-void probes_connected(struct node *node, uint64_t peer);
-/* A ping has just been sent to the peer. Its probes share packets with pings while it answers those. */
-void probes_pinged(struct node *node, uint64_t peer);
 void probes_received(struct node *node, uint64_t peer, const struct message *message);
-/* Whether Raft messages from the peer may be handled. After a restart they are dropped until the peer has answered a
- * probe, since it may know that this node's disk or clock is wrong. */
-bool probes_admit(struct node *node, uint64_t peer);
 bool probes_sent_to(const struct node *node, uint64_t peer);
 bool probes_heard_from(const struct node *node, uint64_t peer); /* Within the support time. */
 /* What the peer last reported; TXN_ROOM_ALL if it has stopped answering. */

@@ -14,14 +14,15 @@
 #include "base/array.h"
 #include "base/buffer.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "policy/access/ledger_access.h"
 #include "policy/ledger/encryption.h"
 #include "policy/signed/ledger_rejection.h"
 #include "server/node/ledger/head.h"
+#include "server/node/map_gate.h"
 #include "server/node/residency.h"
 #include "server/node/meta_change.h"
 #include "server/node/outside.h"
-#include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
 #include "server/node/node_job.h"
 #include "server/node/reply.h"
@@ -78,6 +79,8 @@ struct recorded_region {
 	uint8_t pinned[2][SHA256_SIZE]; /* keys of its authority and of that one's successor; all 0: none */
 };
 
+static const uint64_t REJECTION_PERIOD_NS = 600 * SECOND_NS;
+
 struct node_ledger {
 	struct ledger *ledger;
 	struct recorded_replica *replicas;
@@ -93,6 +96,7 @@ struct node_ledger {
 	uint64_t head_ns;		  /* when a head was last told */
 	uint64_t head_max;		  /* No head of this chain with a higher sequence was ever reported to meta. */
 	uint8_t body[LEDGER_BODY_MAX];
+	uint64_t rejection_ns; /* When a rejected map was last recorded; 0 if never. */
 };
 
 static void node_ledger_map(struct node *node);
@@ -315,8 +319,8 @@ static void job_done(void *arg)
 		node_ledger_map(node);
 	head_tell(node);
 	write_begin(node);
-	node->mover_ns = node->time.now_ns;  /* replicas wait for what is durable now */
-	node->io.flush_wanted(node->io.arg); /* whoever owns the loop looks at the deadline anew */
+	node->reconcile_ns = node->time.now_ns; /* replicas wait for what is durable now */
+	node->io.flush_wanted(node->io.arg);	/* whoever owns the loop looks at the deadline anew */
 }
 
 static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
@@ -386,15 +390,9 @@ static bool certificate_record(struct node *node)
 	return true;
 }
 
-void node_ledger_certificate(struct node *node, struct bytes certificate)
+static void node_ledger_certificate(struct node *node)
 {
-	struct buffer *copy = certificate.size == 0 ? NULL : buffer_copy(certificate);
-
-	if (copy != NULL) {
-		buffer_unref(node->certificate);
-		node->certificate = copy;
-	}
-	if (node->ledger == NULL || !certificate_record(node))
+	if (!certificate_record(node))
 		return;
 	if (node->running)
 		write_begin(node);
@@ -431,7 +429,7 @@ static enum status node_ledger_begin(struct node *node, const char **why)
 	if (status == STATUS_OK && append(node, &record) != STATUS_OK)
 		status = STATUS_IO;
 	if (status == STATUS_OK) {
-		node_ledger_certificate(node, bytes_of(NULL, 0));
+		node_ledger_certificate(node);
 		status = write_all(node);
 		*why = "the ledger could not be written";
 	}
@@ -562,9 +560,9 @@ static void record_of(struct node *node, uint8_t kind, uint64_t group, uint64_t 
 	write_begin(node);
 }
 
-void node_ledger_removed(struct node *node, uint64_t group, uint64_t replica)
+static void node_ledger_removed(struct node *node, const struct stored_replica *stored)
 {
-	record_of(node, LEDGER_REMOVED, group, replica);
+	record_of(node, LEDGER_REMOVED, stored->group, stored->replica);
 }
 
 bool node_ledger_unborn(struct node *node, uint64_t group, uint64_t wanted)
@@ -575,20 +573,21 @@ bool node_ledger_unborn(struct node *node, uint64_t group, uint64_t wanted)
 		const struct recorded_replica *recorded = &node->ledger->replicas[i];
 
 		if (recorded->group == group && recorded->replica != wanted && !recorded->gone) {
-			node_ledger_removed(node, group, recorded->replica);
+			record_of(node, LEDGER_REMOVED, group, recorded->replica);
 			any = true;
 		}
 	}
 	return any;
 }
 
-bool node_ledger_replica(const struct node *node, uint64_t replica, uint64_t *group, uint64_t *policy)
+/* The group and policy that a replica was created with; the policy may be 0. False if it has no record. */
+static bool node_ledger_replica(const struct node *node, struct stored_replica *stored)
 {
 	for (uint32_t i = 0; i < node->ledger->replica_count; i++) {
-		if (node->ledger->replicas[i].replica != replica)
+		if (node->ledger->replicas[i].replica != stored->replica)
 			continue;
-		*group = node->ledger->replicas[i].group;
-		*policy = node->ledger->replicas[i].policy;
+		stored->group = node->ledger->replicas[i].group;
+		stored->policy = node->ledger->replicas[i].policy;
 		return true;
 	}
 	return false;
@@ -888,7 +887,7 @@ static void node_ledger_map(struct node *node)
 	(void)certificate_record(node); /* it may have waited for its region's */
 	node->ledger->map_due = !whole;
 	node->ledger->map_epoch = map->epoch;
-	if (!disk_loss_enabled(node) && !map_feature(map, FEATURE_RECOVERY))
+	if (!node_recovery_enabled(node) && !map_feature(map, FEATURE_RECOVERY))
 		kept_head_look(node);
 	write_begin(node);
 }
@@ -917,16 +916,23 @@ bool node_ledger_behind_head(const struct node *node)
 	       memcmp(own->ledger.at.hash, end.hash, SHA256_SIZE) != 0;
 }
 
-bool node_ledger_rejected(struct node *node, uint64_t map_epoch, const char *reason)
+/* Records that a map failed verification, but rarely: an attacker must not be able to fill the disk. */
+static void record_rejection(struct node *node)
 {
+	const struct map_gate *gate = node->map_gate;
+	struct node_ledger *ledger = node->ledger;
 	struct packer packer;
 
-	pack_init(&packer, node->ledger->body, sizeof(node->ledger->body));
-	struct ledger_record record = ledger_rejection_record(reason, map_epoch, &packer);
+	if (!node->running || !period_elapsed(node->time.now_ns, ledger->rejection_ns, REJECTION_PERIOD_NS))
+		return;
+	pack_init(&packer, ledger->body, sizeof(ledger->body));
+	struct ledger_record record =
+		ledger_rejection_record(rules_fault_name(gate->rejection.fault), gate->rejection_epoch, &packer);
 	const enum status status = append(node, &record);
 
 	write_begin(node);
-	return status == STATUS_OK;
+	if (status == STATUS_OK)
+		ledger->rejection_ns = node->time.now_ns;
 }
 
 /* Meta accepts only heads that go beyond the one it has, so gap records fill the chain up to there. */
@@ -988,7 +994,7 @@ static void head_tell(struct node *node)
 	if (node_ledger_kept(node, &kept_us) == ledger_durable(node->ledger->ledger).sequence ||
 		(node->ledger->head_ns != 0 && node->time.now_ns - node->ledger->head_ns < period_ns))
 		return;
-	if (node_ledger_behind_head(node) && disk_loss_enabled(node))
+	if (node_ledger_behind_head(node) && node_recovery_enabled(node))
 		return; /* The old head is the evidence of a gap that is not recorded yet. */
 	node->ledger->head_ns = node->time.now_ns;
 	memset(&change, 0, sizeof(change));
@@ -1117,6 +1123,21 @@ static void ledger_replica_close(struct hosted *hosted)
 	free(hosted->ledger->keys.at);
 }
 
+static enum status record_creation(struct node *node, const struct stored_replica *stored)
+{
+	return node_ledger_host(node, stored->group, stored->replica, stored->witness, stored->policy);
+}
+
+static bool drops_received(struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message)
+{
+	return message->kind == MESSAGE_SNAPSHOT_CHUNK && !node_ledger_snapshot(node, hosted, peer, message, false);
+}
+
+static bool drops_sent(struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message)
+{
+	return message->kind == MESSAGE_SNAPSHOT_CHUNK && !node_ledger_snapshot(node, hosted, peer, message, true);
+}
+
 const struct service ledger_service = {
 	.stage = SERVICE_ADMITTED,
 	.state_size = sizeof(struct node_ledger),
@@ -1127,4 +1148,11 @@ const struct service ledger_service = {
 	.tick = node_ledger_tick,
 	.map_changed = node_ledger_map,
 	.replica_close = ledger_replica_close,
+	.replica_creating = record_creation,
+	.replica_removed = node_ledger_removed,
+	.identifies = node_ledger_replica,
+	.on[NODE_CERTIFICATE_RENEWED] = node_ledger_certificate,
+	.on[NODE_MAP_REJECTED] = record_rejection,
+	.drops[INBOUND] = drops_received,
+	.drops[OUTBOUND] = drops_sent,
 };

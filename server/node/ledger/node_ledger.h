@@ -25,14 +25,10 @@ uint64_t node_ledger_durable(const struct node *node); /* sequence of the last r
 /* Of the head that meta keeps, as far as it is known here; 0: it keeps none. *time_us: when that was signed. */
 uint64_t node_ledger_kept(const struct node *node, uint64_t *time_us);
 bool node_ledger_behind_head(const struct node *node); /* That head covers records that are not in this ledger. */
-void node_ledger_rolled_back(struct node *node);
-/* Records that a map failed verification. False if the ledger has no room now. */
-bool node_ledger_rejected(struct node *node, uint64_t map_epoch,
-	const char *reason); /* Records that the ledger may have a gap; feature level 2. */
+void node_ledger_rolled_back(struct node *node);       /* Records that the ledger may have a gap; feature level 2. */
 
 /* BUSY: its record is on its way to the disk, ask again. Meta's is waited for: that is once, when the node begins. */
 enum status node_ledger_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy) MUST;
-void node_ledger_removed(struct node *node, uint64_t group, uint64_t replica);
 /* Its bytes were searched for and not found. Nothing is recorded of what the ledger does not know as removed. */
 void node_ledger_purged(struct node *node, uint64_t group, uint64_t replica);
 /* What was deleted in a replica that stays is here for longer than was promised; it is gone. Each is recorded once. */
@@ -51,8 +47,6 @@ uint32_t node_ledger_erase_within_s(const struct node *node, uint64_t policy, ui
 bool node_ledger_unborn(struct node *node, uint64_t group, uint64_t wanted);
 /* The groups of replicas that are recorded as here, *at being the next to look at: from 0 until false. */
 bool node_ledger_here(const struct node *node, uint32_t *at, uint64_t *group);
-/* The group and policy that a replica was created with; the policy may be 0. False if it has no record. */
-bool node_ledger_replica(const struct node *node, uint64_t replica, uint64_t *group, uint64_t *policy);
 /* Takes each group message that passed the residency check, and records the first chunk of a snapshot with rows.
  * Returns false if the chunk must be dropped, because the ledger has a later version of its policy than the map. */
 bool node_ledger_snapshot(
@@ -66,6 +60,5 @@ enum status node_ledger_keys(struct node *node, struct hosted *hosted, const str
 /* Appends a record that refers to these rules, which may be NULL, and sets its sequence. BUSY: they are not in the
  * ledger yet. */
 enum status node_ledger_append(struct node *node, const struct policy *rules, struct ledger_record *record) MUST;
-void node_ledger_certificate(struct node *node, struct bytes certificate);
 
 #endif

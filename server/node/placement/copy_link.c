@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "server/node/core.h"
+#include "server/node/ledger/moved_rows.h"
 #include "server/node/placement/rebind.h"
 #include "server/replica/backup/archive_marks.h"
 #include "wire/command_copy.h"

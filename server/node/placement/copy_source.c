@@ -7,9 +7,9 @@
 #include "base/feed_key.h"
 #include "base/log.h"
 #include "base/time_units.h"
-#include "server/node/backup/capture.h"
 #include "server/node/core.h"
 #include "server/node/placement/copy_stream.h"
+#include "server/node/services.h"
 #include "server/replica/duplicates.h"
 #include "server/replica/placement/move_marks.h"
 
@@ -283,7 +283,7 @@ static void report_step(struct node *node, struct copy_source *source, const str
 	const struct copy_checkpoint *queued = &source->stream.queued.at;
 
 	if (map_operation_awaits(operation, source->task.hosted->group) &&
-		(operation->kind != OPERATION_MERGE || capture_allows_merge(node, source->task.hosted)))
+		(operation->kind != OPERATION_MERGE || !services_need_log(node, source->task.hosted)))
 		moves_report(node, &source->task, operation, COPY_STEP_DONE,
 			queued->keys > 0 ? queued->keys : queued->sent_rows);
 }

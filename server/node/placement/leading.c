@@ -35,7 +35,7 @@ void leading_wrote_at(
 			operation_has_parts(ask->operation) ? txn_write_count(ask->value) : 1);
 }
 
-void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin, struct bytes body)
+static void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin, struct bytes body)
 {
 	const struct membership *membership = group_membership(driver_group(hosted->driver));
 
@@ -391,18 +391,33 @@ static bool traffic_is_remote(struct node *node, struct hosted *hosted)
 static void leading_tick(struct node *node)
 {
 	if (rtt_steady_update(node))
-		mover_now(node);
+		node_reconcile_now(node);
 	for (size_t slot = 0; slot < node_hosted_slots(node); slot++) {
 		struct hosted *hosted = node_hosted_at(node, slot);
 
 		if (hosted != NULL && hosted->leading->reads > 0)
 			report_reads(node, hosted);
 		if (hosted != NULL && hosted->leading->follows && traffic_is_remote(node, hosted))
-			mover_now(node);
+			node_reconcile_now(node);
 	}
+}
+
+static void on_forwarded(void *arg, struct driver *driver, uint16_t origin, struct bytes body)
+{
+	struct node *node = arg;
+	struct hosted *hosted = node_hosted(node, driver_group_id(driver));
+
+	if (hosted != NULL)
+		leading_forwarded(node, hosted, origin, body);
+}
+
+static void leading_attach(struct driver_owner *owner)
+{
+	owner->forwarded = on_forwarded;
 }
 
 const struct service leading_service = {
 	.replica_size = sizeof(struct leading_replica),
 	.tick = leading_tick,
+	.attach = leading_attach,
 };

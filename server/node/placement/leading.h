@@ -19,7 +19,6 @@ struct leading_replica {
 /* These count a write for its client's place, or for its origin (low bits of a replica's ID), by its keys. */
 void leading_wrote_at(
 	struct node *node, struct hosted *hosted, const struct place *place, const struct message_request *ask);
-void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin, struct bytes body);
 bool leading_noticed(struct node *node, struct hosted *hosted, const struct map_shard *shard);
 struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, const struct map_shard *shard);
 void leading_offer(

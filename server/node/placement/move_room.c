@@ -62,7 +62,8 @@ static bool has_room(const struct move_room *room, uint64_t staged_bytes)
 	return room->free_bytes >= room_kept_bytes(room->data_bytes + room->free_bytes, largest);
 }
 
-bool move_room_is_low(struct node *node)
+/* Whether this node still takes writes, but has no room for moves. */
+static bool move_room_is_low(struct node *node)
 {
 	const bool low = is_enabled(node) && disk_space_level(node) == DISK_HAS_SPACE && !has_room(measure(node), 0);
 
@@ -76,7 +77,8 @@ uint64_t move_room_last_low_ns(const struct node *node)
 	return move_room_state(node) != NULL ? move_room_state(node)->last_low_ns : 0;
 }
 
-void move_room_check(struct node *node)
+/* Measures the disk, and tells the peers at once if the room has just run out. */
+static void move_room_check(struct node *node)
 {
 	const bool low = move_room_is_low(node), was_announced = move_room_state(node)->announced;
 
@@ -112,7 +114,10 @@ static bool is_joining(const struct node *node, const struct hosted *hosted)
 	return shard != NULL && !shard_has_member(shard, node_self(node)) && !driver_is_witness(hosted->driver);
 }
 
-bool move_room_takes_snapshot(struct node *node, const struct hosted *hosted, uint64_t received, uint64_t *free_before)
+/* Whether a replica may go on receiving a snapshot, of which `received` bytes have arrived. Only one that is joining
+ * its shard is refused. `*free_before` belongs to the transfer, and is set while `received` is 0. */
+static bool move_room_takes_snapshot(
+	struct node *node, const struct hosted *hosted, uint64_t received, uint64_t *free_before)
 {
 	if (!is_enabled(node) || !is_joining(node, hosted))
 		return true;
@@ -133,8 +138,13 @@ bool move_room_takes_snapshot(struct node *node, const struct hosted *hosted, ui
 	return false;
 }
 
-bool move_room_holds_entries(const struct node *node, const struct hosted *hosted, uint64_t peer)
+/* At a leader: whether to send no entries to `peer`, whose replica is joining from the log and has run out of room. The
+ * peer cannot drop them itself, since it may not know yet that it has become a voter. */
+static bool move_room_holds_entries(
+	struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message)
 {
+	if (message->kind != MESSAGE_APPEND || message->append.last < message->append.first)
+		return false;
 	if (!probes_low_space(node, peer) || hosted->group == META_GROUP)
 		return false;
 	const struct membership *membership = group_membership(driver_group(hosted->driver));
@@ -160,4 +170,27 @@ bool move_room_reports_refusal(struct node *node)
 	return true;
 }
 
-const struct service move_room_service = { .state_size = sizeof(struct move_room) };
+static bool on_takes_snapshot(void *arg, struct driver *driver, uint64_t received, uint64_t *kept)
+{
+	const struct hosted *hosted = node_hosted(arg, driver_group_id(driver));
+
+	return hosted == NULL || move_room_takes_snapshot(arg, hosted, received, kept);
+}
+
+static void move_room_attach(struct driver_owner *owner)
+{
+	owner->takes_snapshot = on_takes_snapshot;
+}
+
+static void move_room_health(struct node *node, struct message_health_reply *reply)
+{
+	reply->low_space = move_room_is_low(node);
+}
+
+const struct service move_room_service = {
+	.state_size = sizeof(struct move_room),
+	.on[NODE_DISK_MEASURED] = move_room_check,
+	.drops[OUTBOUND] = move_room_holds_entries,
+	.attach = move_room_attach,
+	.health = move_room_health,
+};

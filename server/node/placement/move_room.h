@@ -10,24 +10,14 @@
 struct node;
 struct hosted;
 
-/* Whether this node still takes writes, but has no room for moves. */
-bool move_room_is_low(struct node *node);
 /* When that was last found to be so; 0 if never. The room returns once the move has been abandoned. */
 uint64_t move_room_last_low_ns(const struct node *node);
-/* Measures the disk, and tells the peers at once if the room has just run out. */
-void move_room_check(struct node *node);
 
 /* At a shard's leader: the ID of a node that keeps the shard from taking moved keys, or 0. Full disks count only if the
  * quorum needs them: they are sent no data, and one sick node must not stop a move. A step without keys needs only that
  * quorum. */
 uint64_t move_room_lacking_node(struct node *node, const struct hosted *hosted, bool has_keys);
 
-/* Whether a replica may go on receiving a snapshot, of which `received` bytes have arrived. Only one that is joining
- * its shard is refused. `*free_before` belongs to the transfer, and is set while `received` is 0. */
-bool move_room_takes_snapshot(struct node *node, const struct hosted *hosted, uint64_t received, uint64_t *free_before);
-/* At a leader: whether to send no entries to `peer`, whose replica is joining from the log and has run out of room. The
- * peer cannot drop them itself, since it may not know yet that it has become a voter. */
-bool move_room_holds_entries(const struct node *node, const struct hosted *hosted, uint64_t peer);
 /* Call once per load report. True if it must show a full disk, so that the controller abandons a refused copy. */
 bool move_room_reports_refusal(struct node *node);
 

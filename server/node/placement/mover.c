@@ -6,7 +6,7 @@
  *
  * Every step is judged from the group's own committed membership and the newest map, never from memory of an earlier
  * step: a new leader, or a restarted one, goes on where the last one stopped. Nothing here is urgent; it runs after a
- * change of map, role or membership, and every MOVER_PERIOD_MS while something is unsettled.
+ * change of map, role or membership, and every RECONCILE_PERIOD_MS while something is unsettled.
  *
  * A replica of a shard that the map does not name any more is removed: it was merged, or never came to be.
  *
@@ -27,13 +27,11 @@
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "policy/placement/placement.h"
-#include "server/node/backup/capture.h"
 #include "server/node/erasure/erasure.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/residency.h"
 #include "server/node/meta_change.h"
 #include "server/node/outside.h"
-#include "server/node/subject/subject_jobs.h"
 #include "server/node/encryption/encryption.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/fitness.h"
@@ -53,7 +51,7 @@ struct mover_replica {
 enum {
 	REPORT_PERIOD_MS = 1000, /* an unanswered report is sent again */
 	TRANSFER_PERIOD_MS = 3000,
-	CENTRAL_TRANSFERS_MAX = 64, /* Per MOVER_PERIOD_MS. */
+	CENTRAL_TRANSFERS_MAX = 64, /* Per RECONCILE_PERIOD_MS. */
 	GONE_TOLD_MS = 6000,	    /* who is outside of meta has asked for the map a few times */
 };
 
@@ -380,7 +378,7 @@ static bool take_transfer_slot(struct node *node, enum leading_reason reason)
 
 	if (reason == LEADING_BY_RANK)
 		return true;
-	if (period_elapsed(node->time.now_ns, mover->central_ns, MOVER_PERIOD_MS * MS_NS)) {
+	if (period_elapsed(node->time.now_ns, mover->central_ns, RECONCILE_PERIOD_MS * MS_NS)) {
 		mover->central_ns = node->time.now_ns;
 		mover->central_count = 0;
 	}
@@ -412,8 +410,7 @@ static bool move_shard(struct node *node, struct hosted *hosted, const struct ma
 		settled = false;
 	if (!moves_plan(node, hosted, shard))
 		settled = false;
-	subject_jobs_plan(node, hosted, shard);
-	capture_plan(node, hosted);
+	services_notify_replica(node, hosted, REPLICA_LED);
 	lead = leading_wanted(node, hosted, shard);
 	if (lead.waits)
 		node->mover->leads_move = true;
@@ -655,7 +652,6 @@ static bool host_shard(struct node *node, const struct map_shard *shard)
 	bool in_force = false, witness;
 	const struct map_replica *own = own_replica(node, shard, &in_force);
 	struct membership birth;
-	enum status status;
 
 	if (node_closed(node, shard->id) != NULL)
 		return true;
@@ -682,16 +678,16 @@ static bool host_shard(struct node *node, const struct map_shard *shard)
 			node->residency.violation[RESIDENCY_PLACEMENT]++;
 		return true;
 	}
-	if (in_force && first_member(shard, own->replica)) {
-		if (!placement_birth(map, shard, &birth))
-			return false;
-		status = node_host(node, shard->id, own->replica, witness, shard->policy, &birth);
-	} else {
-		/* Wanted, or in force since a change that this node slept through: it may only learn, never remember.
-		 */
-		status = node_host(node, shard->id, own->replica, witness, shard->policy, NULL);
-	}
-	return status == STATUS_OK;
+	/* A replica that is wanted, or was added while this node was down, learns its membership from the leader. */
+	bool founds = in_force && first_member(shard, own->replica);
+
+	if (founds && !placement_birth(map, shard, &birth))
+		return false;
+	/* S2: without a membership a child can vote but not campaign, until it has the parent's state. */
+	if (split_is_child(node, shard->id))
+		founds = false;
+	return encryption_ready(node, shard->policy) &&
+	       node_host(node, shard->id, own->replica, witness, shard->policy, founds ? &birth : NULL) == STATUS_OK;
 }
 
 /* Shards that left the map, which is at least as new as any that this directory acted on. Nobody misses a leader. */
@@ -773,7 +769,7 @@ static bool issuer_settled(struct node *node)
 static bool features_settled(struct node *node)
 {
 	const struct map_node *own = map_node_find(node_map_in_force(node), node->identity.node);
-	const bool encrypts = encryption_active(node) && map_feature(node_map_in_force(node), FEATURE_ENCRYPTION);
+	const bool encrypts = node_encrypts(node) && map_feature(node_map_in_force(node), FEATURE_ENCRYPTION);
 	const char *host = map_feature(node_map_in_force(node), FEATURE_HOSTS) ? node->options.host : "";
 	struct change change;
 
@@ -833,32 +829,17 @@ static void withdraw(struct node *node)
 		"this node was decommissioned; to add it again, start it with an empty data directory");
 }
 
-/* A run looks at every shard. One for each election of a thousand shards takes longer than a lease, and so brings about
- * the next thousand elections, without end. */
-void mover_now(struct node *node)
-{
-	node->mover_wanted = true;
-}
-
-void mover_soon(struct node *node)
-{
-	const uint64_t rest_ns = (uint64_t)node_map_in_force(node)->shard_count * MOVER_REST_US * 1000;
-
-	if (node->mover_ns > node->mover->ran_ns + rest_ns)
-		node->mover_ns = node->mover->ran_ns + rest_ns;
-}
-
-void mover_run(struct node *node)
+static void mover_run(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	bool settled = true, gone;
 
-	node->mover_wanted = false;
+	node->reconcile_wanted = false;
 	node->mover->leads_move = false;
 	if (!node->running || node->failed)
 		return;
-	node->mover_ns = UINT64_MAX;
-	node->mover->ran_ns = node->time.now_ns;
+	node->reconcile_ns = UINT64_MAX;
+	node->reconciled_ns = node->time.now_ns;
 	if (map->epoch < node->identity.map_epoch)
 		return; /* meta's log is still coming back */
 	if (!take_feature_level(node))
@@ -894,7 +875,7 @@ void mover_run(struct node *node)
 	}
 	if (gone || !addresses_settled(node) || !issuer_settled(node) || !features_settled(node))
 		settled = false;
-	node->mover_ns = settled ? UINT64_MAX : node->time.now_ns + (uint64_t)MOVER_PERIOD_MS * 1000000;
+	node->reconcile_ns = settled ? UINT64_MAX : node->time.now_ns + (uint64_t)RECONCILE_PERIOD_MS * 1000000;
 }
 
 /* The first that could take over at once; `willing`: of those whose nodes take leads. 0: none. */
@@ -931,11 +912,20 @@ void mover_hand_over(struct node *node, struct hosted *hosted)
 static void mover_tick(struct node *node)
 {
 	if (node->mover->leads_move)
-		node->mover_wanted = true;
+		node->reconcile_wanted = true;
+}
+
+/* The next run transfers the shards. */
+static void hand_over_meta(struct node *node, struct hosted *hosted)
+{
+	if (hosted == node->meta)
+		mover_hand_over(node, hosted);
 }
 
 const struct service mover_service = {
 	.state_size = sizeof(struct mover),
 	.replica_size = sizeof(struct mover_replica),
 	.tick = mover_tick,
+	.on[NODE_RECONCILE] = mover_run,
+	.on_replica[REPLICA_RESIGNING] = hand_over_meta,
 };

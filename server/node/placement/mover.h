@@ -10,14 +10,11 @@ struct hosted;
 struct node;
 
 enum {
-	MOVER_PERIOD_MS = 250,	 /* Between runs, while something is unsettled. */
-	MOVER_REST_US = 20,	 /* The shortest pause between runs, for each shard of the map. */
 	LEADER_LAG_ENTRIES = 64, /* A replica that lacks this many log entries may not vote or lead yet. */
 	FENCE_SCAN_ROWS = 4096,	 /* A fence report counts at most this many keys. */
 };
 
 struct mover {
-	uint64_t ran_ns; /* When the last run began. */
 	bool leads_move; /* A leader here may have to move although nothing else changes, so each tick starts a run. */
 	uint64_t addresses_ns, issuer_ns, features_ns; /* When meta was last sent each of these. */
 	bool addresses_agreed;			       /* Since this start, the map has had the configured addresses. */
@@ -27,9 +24,6 @@ struct mover {
 	unsigned central_count; /* Transfers in that period. */
 };
 
-void mover_soon(struct node *node); /* Runs it after a pause, so that one run serves many shards. */
-void mover_now(struct node *node);  /* Runs it at the end of this event. */
-void mover_run(struct node *node);
 /* Whether the map has moved all keys behind this fence. The fence stays for nodes with an older map. */
 bool mover_fence_moved(const struct node *node, const struct hosted *hosted, const struct command *fence);
 void mover_hand_over(struct node *node, struct hosted *hosted); /* Transfers leadership to a live, current voter. */

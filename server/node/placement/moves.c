@@ -95,7 +95,7 @@ static bool run_task(struct node *node, struct move_task *task)
 	/* After a full disk or damage, the engine lacks rows that the applied index implies. */
 	if (!driver_rows_whole(hosted->driver))
 		return false;
-	moves_wake(node, node_now_ns(node) + (uint64_t)MOVER_PERIOD_MS * 1000000);
+	moves_wake(node, node_now_ns(node) + (uint64_t)RECONCILE_PERIOD_MS * 1000000);
 	return task->type->run(node, task, operation);
 }
 

@@ -25,6 +25,7 @@
 #include "base/buffer.h"
 #include "base/time_units.h"
 #include "replication/group/hlc.h"
+#include "server/node/ledger/moved_rows.h"
 #include "server/node/residency.h"
 #include "server/node/meta_change.h"
 #include "server/node/core.h"
@@ -257,9 +258,11 @@ static void propose(
 	node_touch(node, hosted);
 }
 
-void rebind_applied(struct hosted *hosted, const struct command *command)
+static void rebind_applied(struct node *node, struct hosted *hosted, const struct command *command)
 {
-	if (command->operation == hosted->rebind->operation && command->kind != COMMAND_ADOPT)
+	(void)node;
+	if (command_has_trait(command->kind, COMMAND_WAKES_MOVER) && command->operation == hosted->rebind->operation &&
+		command->kind != COMMAND_ADOPT)
 		hosted->rebind->sent_ns = 0;
 }
 
@@ -397,13 +400,13 @@ static void rebind_adopted(struct node *node, uint64_t from, const struct messag
 			rebind->after = NULL;
 		}
 		shard_call_succeeded(&rebind->call, &rebind->hint, from);
-		mover_now(node);
+		node_reconcile_now(node);
 		return;
 	}
 	rebind->refused = reply->status == STATUS_INVALID;
 	shard_call_refused(&rebind->call, &rebind->hint, from, reply->status, reply->leader_node);
 	if (reply->status == STATUS_NOT_LEADER && rebind->call.refusals + rebind->call.timeouts < TRIES_AT_ONCE)
-		mover_now(node);
+		node_reconcile_now(node);
 }
 
 /* --- COPY: who takes ----------------------------------------------------------------------------------- */
@@ -693,4 +696,5 @@ const struct service rebind_service = {
 	.open = rebind_open,
 	.received = rebind_received,
 	.replica_close = rebind_forget,
+	.fenced = rebind_applied,
 };

@@ -38,7 +38,6 @@ struct rebind {
 };
 
 bool rebind_run(struct node *node, struct hosted *hosted, const struct map_shard *shard); /* True if it is idle. */
-void rebind_applied(struct hosted *hosted, const struct command *command);
 void rebind_proposed(struct node *node, const struct hosted *hosted, const struct pending *pending,
 	const struct driver_outcome *outcome);
 

@@ -43,7 +43,8 @@ static struct hosted *local_copy(const struct node *node, uint64_t shard)
 
 /* --- seeding the child ---------------------------------------------------------------------------- */
 
-bool split_defers(struct node *node, struct hosted *child, uint64_t from, const struct message *message)
+/* True if the message must be dropped because this empty child replica is about to get its state locally. */
+static bool split_defers(struct node *node, struct hosted *child, uint64_t from, const struct message *message)
 {
 	if ((message->kind != MESSAGE_APPEND && message->kind != MESSAGE_SNAPSHOT_CHUNK) ||
 		!driver_is_empty(child->driver))
@@ -227,7 +228,7 @@ static void step_child(struct node *node, const struct map_operation *operation,
 	if (group_term_of(group, status.applied) == status.term)
 		report(node, child, operation, false);
 	else
-		child->split->wake_index = status.applied + 1;
+		child->reconcile_index = status.applied + 1;
 }
 
 bool split_run(struct node *node)
@@ -259,4 +260,5 @@ bool split_run(struct node *node)
 
 const struct service split_service = {
 	.replica_size = sizeof(struct split_progress),
+	.drops[INBOUND] = split_defers,
 };

@@ -8,8 +8,6 @@
 #include <stdint.h>
 
 struct node;
-struct hosted;
-struct message;
 
 struct split_progress {
 	/* As a parent: */
@@ -18,7 +16,6 @@ struct split_progress {
 	bool fenced;
 	uint64_t sent_ns; /* When the last proposal or report was sent, also as a child; 0 if none was. */
 	/* As a child: */
-	uint64_t wake_index;  /* The mover runs as soon as this index is applied; 0 if it waits for none. */
 	uint64_t deferred_ns; /* When the first message was deferred; 0 if none was. */
 	struct {
 		uint64_t node, from, term, prev_index, prev_term, probe;
@@ -28,7 +25,5 @@ struct split_progress {
 bool split_run(struct node *node); /* Part of the mover's run. Returns true if nothing is left to do. */
 /* The shard is the child of an in-place split. Its replicas must be created without a membership. */
 bool split_is_child(const struct node *node, uint64_t shard);
-/* True if the message must be dropped because this empty child replica is about to get its state locally. */
-bool split_defers(struct node *node, struct hosted *child, uint64_t from, const struct message *message);
 
 #endif

@@ -6,7 +6,6 @@
 #include "base/log.h"
 #include "replication/cluster_clock.h"
 #include "server/node/core.h"
-#include "server/node/health/disk_loss.h"
 #include "server/node/health/probes.h"
 #include "storage/small_file.h"
 
@@ -18,7 +17,8 @@ static const char FENCED_TEXT[] =
 
 static_assert((int)NODE_SET_MAX > (int)MAP_NODES_MAX, "a full set has a node that has left the map");
 
-enum status fence_load(struct node *node, const char **why)
+/* Fails with CONFLICT if this node is fenced. */
+static enum status fence_load(struct node *node, struct start *start)
 {
 	struct node_fence *fence = fence_state(node);
 	struct buffer *content = NULL;
@@ -34,12 +34,12 @@ enum status fence_load(struct node *node, const char **why)
 	}
 	buffer_unref(content);
 	if (status != STATUS_OK) {
-		*why = "cannot read FENCES in the data directory; copy that file from another running node";
+		*start->why = "cannot read FENCES in the data directory; copy that file from another running node";
 		return status;
 	}
 	if (!node_set_has(&fence->nodes, node_self(node)))
 		return STATUS_OK;
-	*why = FENCED_TEXT;
+	*start->why = FENCED_TEXT;
 	return STATUS_CONFLICT;
 }
 
@@ -121,7 +121,8 @@ static void fence_map_noticed(struct node *node)
 /* Only a peer that could already disrupt one of this node's groups, or its map, is believed. */
 static void notice_received(struct node *node, uint64_t from)
 {
-	if (!disk_loss_enabled(node) || !(liveness_watches(node_liveness(node), from) || probes_sent_to(node, from)) ||
+	if (!node_recovery_enabled(node) ||
+		!(liveness_watches(node_liveness(node), from) || probes_sent_to(node, from)) ||
 		map_node_fenced(node_directory(node), from)) {
 		node_count_dropped(node);
 		return;
@@ -143,7 +144,8 @@ bool node_is_fence_notice(const struct message *message)
 	return message->kind == MESSAGE_ADMIN && bytes_equal(message->admin.verb, bytes_text(NOTICE_VERB));
 }
 
-bool fence_intercepts(struct node *node, uint64_t from, const struct message *message)
+/* Returns true if the message needs no further handling: it comes from a fenced node, or says that this one is. */
+static bool fence_intercepts(struct node *node, uint64_t from, const struct message *message)
 {
 	struct message notice;
 	if (node_fence_notice(node, from, &notice)) { /* Q2 */
@@ -161,4 +163,6 @@ bool fence_intercepts(struct node *node, uint64_t from, const struct message *me
 const struct service fence_service = {
 	.state_size = sizeof(struct node_fence),
 	.map_changed = fence_map_noticed,
+	.start[START_IDENTIFIED] = fence_load,
+	.intercepts = fence_intercepts,
 };

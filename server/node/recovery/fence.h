@@ -15,13 +15,9 @@ struct node_fence {
 	uint64_t since_ns; /* When the set last grew or was loaded. */
 };
 
-/* Fails with CONFLICT if this node is fenced. */
-enum status fence_load(struct node *node, const char **why) MUST;
 /* Takes effect at once, and is durable if the result is OK. */
 enum status fence_add(struct node *node, const struct node_set *lost) MUST;
 /* True if all of `lost` are durably fenced, and every lease that this node supported for them has expired. */
 bool fence_has_settled(const struct node *node, const struct node_set *lost);
-/* Returns true if the message needs no further handling: it comes from a fenced node, or says that this one is. */
-bool fence_intercepts(struct node *node, uint64_t from, const struct message *message);
 
 #endif

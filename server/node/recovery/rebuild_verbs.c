@@ -8,7 +8,6 @@
 #include "server/node/residency.h"
 #include "server/node/core.h"
 #include "server/node/feed/feed.h"
-#include "server/node/health/disk_loss.h"
 #include "server/node/recovery/fence.h"
 #include "server/node/recovery/survey.h"
 #include "server/node/reply.h"
@@ -193,7 +192,7 @@ static bool can_recover(struct node *node, const struct verb_call *call)
 {
 	if (!node_running(node))
 		verb_reply(node, call, STATUS_NOT_FOUND, "this node belongs to no cluster");
-	else if (!disk_loss_enabled(node))
+	else if (!node_recovery_enabled(node))
 		verb_reply(node, call, STATUS_UNSUPPORTED, "recovery from a lost quorum needs feature level 2");
 	else
 		return true;

@@ -266,14 +266,16 @@ static bool ends_subject(const struct txn_part *part)
 		       marker.state == SUBJECT_TOMBSTONE);
 }
 
-void restore_fence_applied(struct node *node, const struct command *command)
+/* Called for every write that a replica applies. Notes the subjects that it erases or moves. */
+static void restore_fence_applied(
+	struct node *node, const struct command *command, const struct driver_outcome *outcome)
 {
 	const struct restore_fence *fence = restore_fence_state(node);
 	struct unpacker parts;
 	struct txn_part part;
 	struct subject subject;
 
-	if (fence == NULL || fence->ticket_count == 0 || command->kind != COMMAND_TXN)
+	if (fence->ticket_count == 0 || command->kind != COMMAND_TXN || outcome->status != STATUS_OK)
 		return;
 	for (unpack_init(&parts, command->value); txn_part_next(&parts, &part);)
 		if (ends_subject(&part) &&
@@ -477,4 +479,5 @@ const struct service restore_fence_service = {
 	.state_size = sizeof(struct restore_fence),
 	.close = close_part,
 	.woken = run,
+	.decided = restore_fence_applied,
 };

@@ -25,7 +25,5 @@ void restore_fence_propose(
 	struct node *node, struct hosted *hosted, const struct command *command, uint64_t key_hash, uint64_t token);
 /* Called with the outcome of every proposal, even if its client has gone. */
 void restore_fence_decided(struct node *node, uint64_t token, enum status status);
-/* Called for every write that a replica applies. Notes the subjects that it erases or moves. */
-void restore_fence_applied(struct node *node, const struct command *command);
 
 #endif

@@ -13,20 +13,6 @@
 
 enum { REPEAT_S = 5 }; /* Of a proposal about a silent node. */
 
-void restore_send_step(struct node *node, const struct restore_change *step)
-{
-	uint8_t bytes[RESTORE_CHANGE_SIZE];
-	struct packer packer;
-	struct change change;
-
-	assert(map_feature(node_map_in_force(node), FEATURE_RESTORE_PLAN));
-	pack_init(&packer, bytes, sizeof(bytes));
-	restore_change_wrap(step, &packer, &change);
-	if (step->node == 0)
-		admin_name_away(node, &change);
-	meta_send_change(node, &change);
-}
-
 static struct watched_node *find_watched(struct restore_watch *watch, uint64_t id)
 {
 	for (uint32_t i = 0; i < watch->count; i++)

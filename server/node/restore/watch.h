@@ -5,14 +5,13 @@
 #ifndef DOMICILE_SERVER_NODE_BACKUP_RESTORE_WATCH_H
 #define DOMICILE_SERVER_NODE_BACKUP_RESTORE_WATCH_H
 
-#include "policy/restore/change.h"
+#include "server/node/backup/restore_step.h"
 
 #define RESTORE_VERB_ALIVE "backup.restore.alive" /* From a node to meta's leader; no body and no answer. */
 
 enum {
-	RESTORE_SILENT_S = 20, /* Then a node loses its claims, and its parts if another node can take them. */
-	RESTORE_DEAD_S = 600,  /* Then its other parts fail. */
-	RESTORE_IDLE_S = 900,  /* How long a verified restore waits for domctl, which may be creating rules. */
+	RESTORE_DEAD_S = 600, /* After this much silence, a node's remaining parts fail. */
+	RESTORE_IDLE_S = 900, /* How long a verified restore waits for domctl, which may be creating rules. */
 };
 
 struct node;
@@ -30,7 +29,5 @@ struct restore_watch {
 
 void restore_watch_run(struct node *node, struct restore_watch *watch);
 void restore_watch_heard(const struct node *node, struct restore_watch *watch, uint64_t from);
-/* Sends a step to meta's leader. It may be lost, so the sender repeats it until the map shows its effect. */
-void restore_send_step(struct node *node, const struct restore_change *step);
 
 #endif

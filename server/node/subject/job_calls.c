@@ -2,6 +2,7 @@
  * proposed until it enters the log. Either fails if the job makes no progress for too long. */
 #include "base/time_units.h"
 #include "policy/map/reach.h"
+#include "server/node/ledger/moved_rows.h"
 #include "server/node/subject/runner.h"
 #include "server/node/subject/subject_jobs.h"
 #include "server/replica/feed/queue.h"

@@ -5,9 +5,8 @@
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "server/metrics/metrics.h"
-#include "server/node/backup/exclusions.h"
+#include "server/node/services.h"
 #include "server/node/subject/subject_jobs.h"
-#include "server/node/placement/mover.h"
 #include "wire/command_keys.h"
 #include "wire/txn.h"
 
@@ -149,15 +148,18 @@ static struct subject_runner *runner_of(struct node *node, struct hosted *hosted
 	return runner;
 }
 
-void subject_jobs_plan(struct node *node, struct hosted *hosted, const struct map_shard *shard)
+/* For a shard that is led here. Looks for job rows if the term or the hash range is new. */
+static void subject_jobs_plan(struct node *node, struct hosted *hosted)
 {
+	const struct map_shard *shard = map_shard_find(node_map_in_force(node), hosted->group);
+
 	if (!is_a_home(node, shard->policy) || !driver_leads(hosted->driver))
 		return;
 	struct subject_runner *runner = runner_of(node, hosted);
 	const struct group_status status = status_of(node, hosted);
 
 	if (runner == NULL) {
-		mover_soon(node);
+		node_reconcile_soon(node);
 		return;
 	}
 	const uint64_t bindings = digest_bindings(node, shard->policy);
@@ -189,7 +191,7 @@ static void note_write(
 	struct subject subject;
 
 	if ((row == SUBJECT_ROW_ERASED || row == SUBJECT_ROW_ARRIVED) && guard_is_job_step(&command->guard))
-		exclusion_outbox_notice(runner->node, runner->hosted);
+		services_notify_replica(runner->node, runner->hosted, REPLICA_OUTBOX);
 	if (may_be_job && subject_job_decode(value, &job) == STATUS_OK &&
 		subject_of_key(node_map_in_force(runner->node), key, &subject) == SUBJECT_KEY_RESERVED) {
 		subject_jobs_state(runner->node)->queued++;
@@ -200,11 +202,12 @@ static void note_write(
 }
 
 /* Without a runner there is nothing to do: the one that subject_jobs_plan() creates starts with a sweep. */
-void subject_jobs_applied(struct hosted *hosted, const struct command *command)
+static void subject_jobs_applied(void *node, struct driver *driver, const struct command *command)
 {
+	const struct hosted *hosted = node_hosted(node, driver_group_id(driver));
 	struct txn_part part;
 
-	if (hosted->subject_runner == NULL)
+	if (hosted == NULL || hosted->subject_runner == NULL)
 		return;
 	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);)
 		if (part.kind != TXN_EXPECT)
@@ -249,7 +252,7 @@ static void run_jobs(struct subject_runner *runner)
 		runner_sweep_again(runner, runner->urgent.running); /* The bindings may have new positions. */
 	runner->map_epoch = map_epoch;
 	if (runner->inherits_outbox)
-		exclusion_outbox_notice(runner->node, runner->hosted);
+		services_notify_replica(runner->node, runner->hosted, REPLICA_OUTBOX);
 	runner->inherits_outbox = false;
 	job_sweep_run(runner, &runner->urgent);
 	job_sweep_run(runner, &runner->sweep);
@@ -309,6 +312,11 @@ static bool subject_jobs_received(struct node *node, uint64_t from, const struct
 	return true;
 }
 
+static void subject_jobs_attach(struct driver_owner *owner)
+{
+	owner->applied = subject_jobs_applied;
+}
+
 const struct service subject_jobs_service = {
 	.state_size = sizeof(struct subject_jobs),
 	.open = subject_jobs_open,
@@ -316,4 +324,6 @@ const struct service subject_jobs_service = {
 	.woken = subject_jobs_run,
 	.received = subject_jobs_received,
 	.replica_close = subject_jobs_drop,
+	.on_replica[REPLICA_LED] = subject_jobs_plan,
+	.attach = subject_jobs_attach,
 };

@@ -5,6 +5,7 @@
 
 #include "base/time_units.h"
 #include "replication/group/hlc.h"
+#include "server/node/ledger/moved_rows.h"
 #include "server/node/residency.h"
 #include "server/node/subject/runner.h"
 #include "server/node/subject/subject_jobs.h"

@@ -37,10 +37,6 @@ struct subject_jobs {
 	uint8_t taken_parts[TXN_SIZE_MAX + SUBJECT_ROW_KEY_MAX + TXN_PART_HEAD_MAX + SUBJECT_MARKER_SIZE];
 };
 
-/* For a shard that is led here. Looks for job rows if the term or the hash range is new. */
-void subject_jobs_plan(struct node *node, struct hosted *hosted, const struct map_shard *shard);
-/* The leader has applied a guarded command or an EXPIRE. Does not call the driver. */
-void subject_jobs_applied(struct hosted *hosted, const struct command *command);
 void subject_jobs_metrics(const struct node *node, struct metrics *metrics);
 
 void subject_step_received(struct node *node, uint64_t from, const struct message_subject_step *step);

@@ -48,7 +48,6 @@ struct node_counts {
 	struct latency_history history[COUNTS_OPS];
 	uint64_t failed; /* answers that were neither OK nor a rule's refusal */
 	uint64_t busy[COUNTS_BUSY];
-	uint64_t leader_changes, lease_expired;
 };
 
 /* For each replica: the last result of counts_estimate(). */

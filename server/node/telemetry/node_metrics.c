@@ -1,7 +1,9 @@
 /* server/node_metrics.c: a node's own families of metrics: of its replicas, its clients, its peers, its disk. Whole
  * families: server/shell_metrics.c adds others. */
+#include "server/node/consent/metrics.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
+#include "server/node/signed/report.h"
 #include "storage/journal/journal_limit.h"
 
 #include <string.h>
@@ -12,10 +14,8 @@
 #include "server/node/erasure/demand.h"
 #include "server/node/erasure/erasure.h"
 #include "server/node/ledger/node_ledger.h"
-#include "server/node/map_gate.h"
 #include "server/node/outside.h"
 #include "server/node/subject/subject_jobs.h"
-#include "server/node/encryption/locking.h"
 #include "server/node/large/collector.h"
 #include "server/node/placement/rtt.h"
 #include "server/node/telemetry/lag.h"
@@ -150,7 +150,7 @@ static void replicas(const struct node *node, struct metrics *metrics)
 	metrics_family(metrics, METRIC_LEADERLESS);
 	metrics_add(metrics, leaderless, NULL);
 	metrics_family(metrics, METRIC_LEADER_CHANGES);
-	metrics_add(metrics, (double)node->counts->leader_changes, NULL);
+	metrics_add(metrics, (double)node->leader_changes, NULL);
 	metrics_family(metrics, METRIC_BEHIND);
 	metrics_add(metrics, behind, NULL);
 	by_policy(node, metrics, METRIC_UNDER_COPIED, under);
@@ -159,7 +159,7 @@ static void replicas(const struct node *node, struct metrics *metrics)
 	metrics_add(metrics, leads, "kind", "lead", NULL);
 	metrics_add(metrics, reads, "kind", "read", NULL);
 	metrics_family(metrics, METRIC_LEASE_EXPIRED);
-	metrics_add(metrics, (double)node->counts->lease_expired, NULL);
+	metrics_add(metrics, (double)node->lease_expired, NULL);
 }
 
 /* --- the rest -------------------------------------------------------------------------------------------- */
@@ -332,7 +332,8 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	node_enter(node, time);
 	metrics_family(metrics, METRIC_MAP_EPOCH);
 	metrics_add(metrics, (double)node_map_in_force(node)->epoch, NULL);
-	map_gate_metrics(node, metrics);
+	signed_rules_metrics(node, metrics);
+	consent_metrics(node, metrics);
 	metrics_family(metrics, METRIC_MAP_SENT);
 	metrics_add(metrics,
 		(double)(node->map_feed->sent_bytes[MAP_FORM_FULL] +
@@ -417,7 +418,7 @@ struct node_service node_service(struct node *node, struct node_time time, const
 	struct locked_count locked = { .only = policy };
 
 	if (policy_name == NULL || policy != NULL)
-		locking_each_copy(node, count_locked, &locked);
+		node_each_closed_copy(node, count_locked, &locked);
 	service.replicas += locked.replicas;
 	return service;
 }

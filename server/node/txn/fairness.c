@@ -4,7 +4,7 @@
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "replication/group/hlc.h"
-#include "server/node/service.h"
+#include "server/node/core.h"
 #include "wire/command_keys.h"
 #include "wire/command_txn.h"
 #include "wire/txn.h"
@@ -526,6 +526,27 @@ bool fairness_refuses_prepare(const struct fairness *fairness, const struct comm
 	       writes_taken_key(fairness, command, now_ns, now_ns);
 }
 
+static void fairness_decided(struct node *node, const struct command *command, const struct driver_outcome *outcome)
+{
+	struct fairness *fairness = fairness_state(node);
+
+	fairness->all_clients = map_feature(node_map_in_force(node), FEATURE_WATCH_TURNS);
+	fairness_note(fairness, command, (struct fairness_result){ outcome->status, outcome->part, outcome->version },
+		node_now_ns(node));
+}
+
+static bool on_holds_write(void *node, const struct command *command, uint64_t since_ns)
+{
+	return fairness_holds(fairness_state(node), command, since_ns, node_now_ns(node));
+}
+
+static void fairness_attach(struct driver_owner *owner)
+{
+	owner->holds_write = on_holds_write;
+}
+
 const struct service fairness_service = {
 	.state_size = sizeof(struct fairness),
+	.attach = fairness_attach,
+	.decided = fairness_decided,
 };

@@ -170,10 +170,22 @@ static bool take_message(struct node *node, uint64_t from, const struct message 
 	return true;
 }
 
+static void txns_configure(const struct node *node, struct driver_options *options)
+{
+	options->txn_memory = &txns_state(node)->memory.held;
+}
+
+static void txns_health(struct node *node, struct message_health_reply *reply)
+{
+	reply->txn_room = (uint8_t)txn_memory_room(txns_state(node)->memory.held, node_options(node)->memory_size);
+}
+
 const struct service txns_service = {
 	.state_size = sizeof(struct node_txns),
 	.run = txn_run,
 	.deadline = txn_deadline,
 	.received = take_message,
 	.replica_turned = txn_notice,
+	.configure = txns_configure,
+	.health = txns_health,
 };

@@ -275,4 +275,6 @@ const struct service watches_service = {
 	.tick = gateway_changes_tick,
 	.map_changed = watches_map_changed,
 	.replica_open = watches_replica_open,
+	.on_replica[REPLICA_APPLIED] = gateway_changes_look,
+	.on_replica[REPLICA_LEAVING] = gateway_changes_end,
 };

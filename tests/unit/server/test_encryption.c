@@ -278,10 +278,10 @@ static void test_plain_data_is_rewritten_once_every_policy_has_its_key(void **st
 	OWN_KEY->mode = KEY_DOWN;
 	start();
 	pass(CHECK_S);
-	assert_false(encryption_active(node));
+	assert_false(node_encrypts(node));
 	assert_string_equal(string(status(), "state"), "waiting");
 	OWN_KEY->mode = KEY_WORKS;
-	WITHIN(CHECK_S + 3, encryption_active(node));
+	WITHIN(CHECK_S + 3, node_encrypts(node));
 	assert_true(number(status(), "plain_bytes") > 0);
 	WITHIN(30, bytes_due() == 0);
 	assert_true(json_is_null(json_object_get(last_status, "rewrite_deadline")));
@@ -302,7 +302,7 @@ static void test_a_policy_that_starts_locked_is_not_rewritten_under_the_node_key
 	stop();
 	settings = wanted;
 	assert_int_equal(try_start(), STATUS_OK);
-	WITHIN(CHECK_S, encryption_active(node));
+	WITHIN(CHECK_S, node_encrypts(node));
 	stop();
 	assert_true(shell("grep -rq " CANARY " journal"));
 	OWN_KEY->mode = KEY_REVOKED;

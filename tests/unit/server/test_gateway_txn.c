@@ -183,7 +183,7 @@ static void test_a_read_of_several_keys_skips_no_entries(void **state)
 	assert_true(slot < node->pending_used);
 	const uint64_t token = (uint64_t)node->pending[slot].generation << 32 | (slot + 1);
 	assert_ptr_equal(pending_find(node, token), &node->pending[slot]);
-	assert_int_equal(hosted_callbacks.read_key_hash(node, node_hosted(node, shard_of("rw")->id)->driver, token), 0);
+	assert_int_equal(node->owner.read_key_hash(node, node_hosted(node, shard_of("rw")->id)->driver, token), 0);
 	assert_int_equal(reply_to(send_commit(step, version)).status, STATUS_OK);
 	(void)reply_to(read);
 }
