@@ -169,6 +169,7 @@ bool meta_apply_node_features(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 bool meta_apply_alias_secret(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
+bool meta_hash_secret_supported(const struct cluster_map *map, struct meta_result *result);
 bool meta_apply_hash_secret(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 bool meta_apply_feature_level(

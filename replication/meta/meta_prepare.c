@@ -72,6 +72,8 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 		return meta_access_supported(map, result);
 	case CHANGE_BACKUP:
 		return meta_backup_supported(map, result);
+	case CHANGE_HASH_SECRET:
+		return meta_hash_secret_supported(map, result);
 	case CHANGE_RESTORE:
 		return meta_restore_supported(map, result);
 	case CHANGE_SHARD_RECOVER:

@@ -2,12 +2,18 @@
  * hashes. Replicas keep the secret that they were created with, so this is possible only before the first policy. */
 #include "replication/meta/meta_internal.h"
 
+bool meta_hash_secret_supported(const struct cluster_map *map, struct meta_result *result)
+{
+	return map_feature(map, FEATURE_BACKUP) ||
+	       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("a restore needs feature level 2"),
+		       TEXTS("run `domctl cluster upgrade finalize`"));
+}
+
 bool meta_apply_hash_secret(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	if (!map_feature(map, FEATURE_BACKUP))
-		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("a restore needs feature level 2"),
-			TEXTS("run `domctl cluster upgrade finalize`"));
+	if (!meta_hash_secret_supported(map, result))
+		return false;
 	*changed = memcmp(map->hash_secret, change->hash_secret, sizeof(map->hash_secret)) != 0;
 	if (*changed && (map->policy_count > 0 || map->shard_count > 0))
 		return meta_refuse(result, STATUS_CONFLICT, 0,

@@ -38,6 +38,22 @@ static void test_only_before_the_first_policy(void **state)
 	free(map);
 }
 
+/* A level 1 replica could not decode the entry, and would stop. */
+static void test_the_hash_secret_stays_out_of_a_level_1_log(void **state)
+{
+	struct cluster_map *map = cluster();
+	struct change change = { .kind = CHANGE_HASH_SECRET };
+	struct meta_result result;
+
+	(void)state;
+	map->feature_level = 1;
+	assert_false(meta_prepare(map, &change, &result));
+	assert_refused(result, STATUS_CONFLICT, "feature level 2");
+	map->feature_level = FEATURE_BACKUP;
+	assert_true(meta_prepare(map, &change, &result));
+	free(map);
+}
+
 static void test_the_first_alias_secret_stays(void **state)
 {
 	struct cluster_map *map = cluster();
@@ -58,6 +74,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_only_before_the_first_policy),
+		cmocka_unit_test(test_the_hash_secret_stays_out_of_a_level_1_log),
 		cmocka_unit_test(test_the_first_alias_secret_stays),
 	};
 
