@@ -16,7 +16,7 @@ enum {
 	ACCESS_BY_CLUSTER = 32, /* Only between nodes, or made by meta's leader. No caller has this bit. */
 };
 
-/* Returns 0 if there is no rule. */
+/* The rule that follows from the kind's row in policy/map/change_kind.h, or 0 for an unknown kind. */
 uint8_t access_change_callers(uint8_t kind);
 
 #endif

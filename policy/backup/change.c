@@ -47,6 +47,8 @@ bool backup_change_unwrap(const struct change *change, struct backup_change *bac
 {
 	struct unpacker unpacker;
 
+	if (change->kind != CHANGE_BACKUP && change->kind != CHANGE_BACKUP_STEP)
+		return false;
 	unpack_init(&unpacker, change->backup);
 	body_codec(codec_reader(&unpacker), backup);
 	return unpack_end(&unpacker) && kind_of(backup->action) == change->kind;

@@ -15,24 +15,25 @@ static bool has_node(const struct cluster_map *map, const struct map_region *reg
 	return node != NULL && &map->regions[node->region] == region;
 }
 
+static bool has_name(const struct cluster_map *map, const struct map_region *region, const char *name)
+{
+	return name[0] != '\0' && map_region_find(map, name) == region;
+}
+
 bool operator_may_change(const struct cluster_map *map, const struct place *place, const struct change *change)
 {
 	const struct map_region *region = operator_region(map, place);
 
-	if (region == NULL)
+	if (region == NULL || !change_may_come_from(change->kind, CHANGE_BY_OPERATOR))
 		return false;
 	switch (change->kind) {
-	case CHANGE_NODE_STATE:
-	case CHANGE_NODE_REMOVE:
-		return has_node(map, region, change->target_node);
-	case CHANGE_NODE_ADDRESSES:
-		return has_node(map, region, change->node.id);
 	case CHANGE_REGION_STATE:
+		return has_name(map, region, change->drain.region);
 	case CHANGE_AUTHORITY: /* Without a name, it is the administrators' CA. */
-		return change->name[0] != '\0' && map_region_find(map, change->name) == region;
+		return has_name(map, region, change->rotation.region);
 	case CHANGE_CONSENT:
-		return change->state == CONSENT_APPROVE && place_equal(&change->consent.region, place);
+		return change->consent.action == CONSENT_APPROVE && place_equal(&change->consent.record.region, place);
 	default:
-		return false;
+		return has_node(map, region, change_node_id(change));
 	}
 }

@@ -1,5 +1,6 @@
-/* The encoding of a change. Each kind carries only its own fields. The rest decode as zero, so two replicas that decode
- * the same bytes hold the same struct. Decoding checks only the form; meta decides whether a change makes sense. Pure.
+/* The table of change kinds, and their encoding. What a kind does not carry decodes as zero, so two replicas that
+ * decode the same bytes hold the same struct. Decoding checks only the form; meta decides whether a change makes sense.
+ * Pure.
  */
 #include "policy/map/change.h"
 
@@ -7,6 +8,42 @@
 #include "policy/map/codec.h"
 
 enum { CHANGE_FORMAT = 8 };
+
+/* Compiles only for a uint64_t. */
+#define ID_AT(member)			  _Generic(((struct change *)NULL)->member, uint64_t : offsetof(struct change, member))
+#define INFO_ROW(name, number, body, ...) [name] = { __VA_ARGS__ },
+
+const struct change_info change_kinds[CHANGE_KIND_LAST + 1] = { CHANGE_KIND_LIST(INFO_ROW) };
+
+static uint64_t id_at(const struct change *change, uint32_t offset)
+{
+	uint64_t id = 0;
+
+	if (offset != 0)
+		memcpy(&id, (const uint8_t *)change + offset, sizeof(id));
+	return id;
+}
+
+uint64_t change_node_id(const struct change *change)
+{
+	return id_at(change, change_info(change->kind)->node_at);
+}
+
+uint64_t change_shard_id(const struct change *change)
+{
+	return id_at(change, change_info(change->kind)->shard_at);
+}
+
+struct change change_report_step(struct change_move step)
+{
+	if (step.phase != PHASE_FENCE)
+		return (struct change){ .kind = CHANGE_MOVE_REPORT, .move = step };
+	return (struct change){ .kind = CHANGE_FENCE_REPORT,
+		.shard.id = step.shard,
+		.shard.operation = step.operation,
+		.shard.keys_found = step.keys_found,
+		.shard.version = step.version };
+}
 
 void change_binding_set_key(struct change_binding *binding, const struct cluster_map *map, struct bytes key)
 {
@@ -90,177 +127,123 @@ static enum status rules_codec(struct codec codec, const struct change_scratch *
 	return STATUS_OK;
 }
 
-static void init_codec(struct codec codec, struct change *change)
+static void init_codec(struct codec codec, struct change_init *init)
 {
-	CODEC_TEXT(codec, change->name);
-	CODEC_RAW(codec, change->cluster);
-	CODEC_RAW(codec, change->hash_secret);
-	CODEC_RAW(codec, change->admin_spki_sha256);
-	map_region_codec(codec, &change->region);
-	node_codec(codec, &change->node);
+	CODEC_TEXT(codec, init->name);
+	CODEC_RAW(codec, init->cluster);
+	CODEC_RAW(codec, init->hash_secret);
+	CODEC_RAW(codec, init->admin_spki_sha256);
+	map_region_codec(codec, &init->region);
+	node_codec(codec, &init->node);
 }
 
-static void head_codec(struct codec codec, struct change *change)
+static void shard_codec(struct codec codec, struct change_shard *shard)
 {
-	bool of_access_log = change->state == HEAD_OF_ACCESS_LOG;
-
-	codec_u64(codec, &change->node.id);
-	ledger_head_codec(codec, &change->node.ledger);
-	codec_tail_flag(codec, &of_access_log);
-	CODEC_SET(codec, change->state, of_access_log ? HEAD_OF_ACCESS_LOG : 0);
+	codec_u64(codec, &shard->id);
+	codec_u64(codec, &shard->operation);
+	codec_u64(codec, &shard->generation);
+	codec_u64(codec, &shard->membership_index);
+	codec_u64(codec, &shard->leader);
+	codec_u64(codec, &shard->keys_found);
+	codec_u64(codec, &shard->version);
+	CODEC_COUNT(codec, uint8_t, shard->replica_count, REPLICAS_MAX);
+	map_replicas_codec(codec, false, shard->replicas, shard->replica_count);
 }
 
-static void report_codec(struct codec codec, struct change *change)
+static void ledger_codec(struct codec codec, struct change_ledger *ledger)
 {
-	codec_u64(codec, &change->shard);
-	codec_u64(codec, &change->operation);
-	codec_u64(codec, &change->generation);
-	codec_u64(codec, &change->membership_index);
-	codec_u64(codec, &change->target_node);
-	codec_u64(codec, &change->keys_found);
-	codec_u64(codec, &change->version);
-	CODEC_COUNT(codec, uint8_t, change->replica_count, REPLICAS_MAX);
-	map_replicas_codec(codec, false, change->replicas, change->replica_count);
+	codec_u64(codec, &ledger->node);
+	ledger_head_codec(codec, &ledger->head);
+	codec_tail_flag(codec, &ledger->of_access_log);
 }
 
-static void move_report_codec(struct codec codec, struct change *change)
+static void drain_codec(struct codec codec, struct change_drain *drain)
 {
-	codec_u64(codec, &change->shard);
-	codec_u64(codec, &change->operation);
-	codec_u64(codec, &change->keys_found);
-	codec_enum(codec, &change->phase, PHASE_NONE, PHASE_ABORT);
-	if (CODEC_TAIL(codec, change->generation != 0)) {
-		codec_u64(codec, &change->generation);
-		codec_u64(codec, &change->version);
-		codec_enum(codec, &change->state, COPY_STEP_DONE, COPY_NO_ROOM);
-		if (change->state == COPY_NO_ROOM)
-			codec_u64(codec, &change->target_node);
-		CODEC_CHECK(codec, change->generation != 0);
+	codec_u64(codec, &drain->node);
+	CODEC_TEXT(codec, drain->region);
+	codec_u8(codec, &drain->state);
+}
+
+static void move_codec(struct codec codec, struct change_move *move)
+{
+	codec_u64(codec, &move->shard);
+	codec_u64(codec, &move->operation);
+	codec_u64(codec, &move->keys_found);
+	codec_enum(codec, &move->phase, PHASE_NONE, PHASE_ABORT);
+	if (CODEC_TAIL(codec, move->phase_epoch != 0)) {
+		codec_u64(codec, &move->phase_epoch);
+		codec_u64(codec, &move->version);
+		codec_enum(codec, &move->outcome, COPY_STEP_DONE, COPY_NO_ROOM);
+		if (move->outcome == COPY_NO_ROOM)
+			codec_u64(codec, &move->full_node);
+		CODEC_CHECK(codec, move->phase_epoch != 0);
 	}
 }
 
-static void authority_codec(struct codec codec, struct change *change)
+static void range_codec(struct codec codec, struct change_range *range)
 {
-	CODEC_TEXT(codec, change->name);
-	codec_enum(codec, &change->state, AUTHORITY_START, AUTHORITY_CANCEL);
-	codec_bool(codec, &change->forced);
-	CODEC_RAW(codec, change->asker_spki_sha256);
-	map_authority_codec(codec, &change->authority);
+	codec_u64(codec, &range->shard);
+	codec_u64(codec, &range->merged);
 }
 
-static void away_codec(struct codec codec, struct change *change)
+static void rotation_codec(struct codec codec, struct change_rotation *rotation)
 {
-	CODEC_COUNT(codec, uint16_t, change->away_count, MAP_NODES_MAX);
-	codec_u64s(codec, change->away, change->away_count);
+	CODEC_TEXT(codec, rotation->region);
+	codec_enum(codec, &rotation->step, AUTHORITY_START, AUTHORITY_CANCEL);
+	codec_bool(codec, &rotation->forced);
+	CODEC_RAW(codec, rotation->asker_spki_sha256);
+	map_authority_codec(codec, &rotation->authority);
 }
+
+static void issuer_codec(struct codec codec, struct map_node *node)
+{
+	codec_u64(codec, &node->id);
+	CODEC_RAW(codec, node->issuer_spki_sha256);
+}
+
+static void encoded_codec(struct codec codec, struct bytes *encoded)
+{
+	codec_bytes(codec, encoded, UINT32_MAX);
+}
+
+static void signing_codec(struct codec codec, struct change_signing *signing)
+{
+	codec_bool(codec, &signing->required);
+	codec_u64(codec, &signing->sequence);
+}
+
+static void consent_codec(struct codec codec, struct change_consent *consent)
+{
+	consent_action_codec(codec, &consent->action, &consent->record);
+}
+
+static void restore_codec(struct codec codec, struct change_restore *restore)
+{
+	codec_u64(codec, &restore->node);
+	encoded_codec(codec, &restore->encoded);
+}
+
+#define BODY(member, description) description(codec, &change->member)
+#define RAW_BODY(member)	  CODEC_RAW(codec, change->member)
+#define TEXT_BODY(member)	  CODEC_TEXT(codec, change->member)
+#define NO_BODY			  (void)0
+#define BODY_CASE(name, number, body, ...)                                                                             \
+	case name:                                                                                                     \
+		body;                                                                                                  \
+		break;
 
 static enum status body_codec(struct codec codec, const struct change_scratch *scratch, struct change *change)
 {
-	switch ((enum change_kind)change->kind) {
-	case CHANGE_INIT:
-		init_codec(codec, change);
-		return STATUS_OK;
-	case CHANGE_REGION_ADD:
-		map_region_codec(codec, &change->region);
-		return STATUS_OK;
-	case CHANGE_NODE_ADMIT:
-	case CHANGE_NODE_ADDRESSES:
-		node_codec(codec, &change->node);
-		return STATUS_OK;
-	case CHANGE_APPLY:
-	case CHANGE_BINDING_SET:
-	case CHANGE_BINDING_UNSET:
-		return rules_codec(codec, scratch, change);
-	case CHANGE_SHARD_PLACE:
-	case CHANGE_SHARD_LEAD:
-	case CHANGE_SHARD_REPORT:
-	case CHANGE_FENCE_REPORT:
-	case CHANGE_META_REPORT:
-		report_codec(codec, change);
-		return STATUS_OK;
-	case CHANGE_LEDGER_HEAD:
-		head_codec(codec, change);
-		return STATUS_OK;
-	case CHANGE_NODE_STATE:
-	case CHANGE_REGION_STATE:
-	case CHANGE_NODE_REMOVE:
-	case CHANGE_REGION_REMOVE:
-		codec_u64(codec, &change->target_node);
-		CODEC_TEXT(codec, change->name);
-		codec_u8(codec, &change->state);
-		away_codec(codec, change);
-		return STATUS_OK;
-	case CHANGE_MOVE_REPORT:
-		move_report_codec(codec, change);
-		return STATUS_OK;
-	case CHANGE_CANCEL:
-		codec_u64(codec, &change->operation);
-		return STATUS_OK;
-	case CHANGE_SHARD_SPLIT:
-	case CHANGE_SHARD_MERGE:
-		codec_u64(codec, &change->shard);
-		codec_u64(codec, &change->merged);
-		return STATUS_OK;
-	case CHANGE_REBALANCE:
-		away_codec(codec, change);
-		return STATUS_OK;
-	case CHANGE_AUTHORITY:
-		authority_codec(codec, change);
-		return STATUS_OK;
-	case CHANGE_NODE_ISSUER:
-		codec_u64(codec, &change->node.id);
-		CODEC_RAW(codec, change->node.issuer_spki_sha256);
-		return STATUS_OK;
-	case CHANGE_NODE_FEATURES:
-		features_codec(codec, &change->node);
-		return STATUS_OK;
-	case CHANGE_FEATURE_LEVEL:
-		codec_u8(codec, &change->feature_level);
-		away_codec(codec, change);
-		return STATUS_OK;
-	case CHANGE_POLICY_DELETE:
-		CODEC_TEXT(codec, change->name);
-		return STATUS_OK;
-	case CHANGE_AUTOPILOT_PAUSE:
-		codec_u8(codec, &change->state);
-		return STATUS_OK;
-	case CHANGE_AUTOPILOT_DECISION:
-		decision_codec(codec, &change->decision);
-		return STATUS_OK;
-	case CHANGE_BACKUP:
-	case CHANGE_BACKUP_STEP:
-		codec_bytes(codec, &change->backup, UINT32_MAX);
-		return STATUS_OK;
-	case CHANGE_SHARD_RECOVER:
-		codec_u64(codec, &change->shard);
-		away_codec(codec, change);
-		return STATUS_OK;
-	case CHANGE_HASH_SECRET:
-	case CHANGE_ALIAS_SECRET:
-		CODEC_RAW(codec, change->hash_secret);
-		return STATUS_OK;
-	case CHANGE_ACCESS:
-		access_change_codec(codec, &change->access);
-		return STATUS_OK;
-	case CHANGE_SIGNING:
-		codec_enum(codec, &change->state, 0, 1);
-		codec_u64(codec, &change->generation);
-		return STATUS_OK;
-	case CHANGE_CONSENT:
-		consent_action_codec(codec, &change->state, &change->consent);
-		return STATUS_OK;
-	case CHANGE_RESTORE:
-	case CHANGE_RESTORE_STEP:
-		codec_u64(codec, &change->target_node);
-		codec_bytes(codec, &change->backup, UINT32_MAX);
-		away_codec(codec, change);
-		return STATUS_OK;
-	case CHANGE_FEED_CREATE:
-	case CHANGE_FEED_DELETE:
-		feed_definition_codec(codec, &change->feed);
-		return STATUS_OK;
+	switch (change->kind) {
+		CHANGE_KIND_LIST(BODY_CASE) /* NOLINT(bugprone-branch-clone): kinds share bodies */
+	default:
+		return STATUS_UNSUPPORTED;
 	}
-	return STATUS_UNSUPPORTED;
+	if (change_has_trait(change->kind, CHANGE_HAS_AWAY)) {
+		CODEC_COUNT(codec, uint16_t, change->away_count, MAP_NODES_MAX);
+		codec_u64s(codec, change->away, change->away_count);
+	}
+	return change_has_trait(change->kind, CHANGE_HAS_RULES) ? rules_codec(codec, scratch, change) : STATUS_OK;
 }
 
 /* `scratch` is NULL when writing. Malformed input is reported in the unpacker, and takes precedence over the status. */

@@ -1,77 +1,12 @@
-/* policy/map/change.h: one change of the cluster map, as meta's log carries it (the body of meta's ENTRY_COMMAND) and
- * as an administrator or a node submits it. Plain structs and their codec; what a change does is replication/meta.h. A
- * decoded change borrows from the bytes and from the scratch given. Pure. */
+/* One change of the cluster map, as an administrator or a node submits it and as meta's log carries it. The kinds are
+ * listed in policy/map/change_kind.h, and replication/meta/ applies them. A decoded change borrows from its bytes and
+ * from the caller's scratch. Pure. */
 #ifndef DOMICILE_POLICY_CHANGE_H
 #define DOMICILE_POLICY_CHANGE_H
 
+#include "policy/map/change_kind.h"
 #include "policy/map/feed.h"
 #include "policy/map/map.h"
-
-enum change_kind {
-	CHANGE_INIT = 1,	   /* names the cluster; its first region and node; the admin CA */
-	CHANGE_REGION_ADD = 2,	   /* admin */
-	CHANGE_NODE_ADMIT = 3,	   /* made by meta's leader for a node that asked; gives the node its id */
-	CHANGE_NODE_ADDRESSES = 4, /* node: its addresses changed */
-	CHANGE_APPLY = 5,	   /* admin: policies and bindings of a file, all or nothing */
-	CHANGE_BINDING_SET = 6,	   /* admin */
-	CHANGE_BINDING_UNSET = 7,  /* admin */
-	CHANGE_SHARD_PLACE = 8,	   /* admin: the wanted replicas of one shard, by node */
-	CHANGE_SHARD_LEAD = 9,	   /* admin: the node that should lead it; 0: by policy again */
-	CHANGE_SHARD_REPORT = 10,  /* the shard's leader: a membership has been committed */
-	CHANGE_FENCE_REPORT = 11,  /* the shard's leader: the fence of an operation is applied; keys found behind it */
-	CHANGE_META_REPORT = 12,   /* meta's leader: meta's own membership, as committed */
-	CHANGE_LEDGER_HEAD = 13,   /* node: how far its ledger goes, signed */
-	CHANGE_NODE_STATE = 14,	   /* admin: drains a node, of leads only or of replicas too, or has it back */
-	CHANGE_REGION_STATE = 15,  /* admin: the same for all nodes of a region */
-	CHANGE_NODE_REMOVE = 16,   /* admin: a drained node, for ever */
-	CHANGE_MOVE_REPORT = 17,   /* the shard's leader: its step of an operation's phase is done */
-	CHANGE_CANCEL = 18,	   /* admin: an operation is to go back where it can */
-	CHANGE_REGION_REMOVE = 19, /* admin: a region without nodes, of which no policy speaks */
-	CHANGE_SHARD_SPLIT = 20,   /* admin */
-	CHANGE_SHARD_MERGE = 21,   /* admin: `merged` goes into `shard` */
-	CHANGE_REBALANCE = 22,	   /* admin: replicas move so that nodes carry alike */
-	CHANGE_AUTHORITY = 23,	   /* admin: a step on the way to another key of an authority */
-	CHANGE_NODE_ISSUER = 24,   /* node: another authority has signed its certificate */
-	CHANGE_NODE_FEATURES = 25, /* node: its version or its host has changed, or it has begun to encrypt */
-	CHANGE_FEATURE_LEVEL = 26, /* admin: all nodes speak the next level, and may use it from here on */
-	CHANGE_POLICY_DELETE = 27, /* admin: deletes the unused policy `name`; needs FEATURE_POLICY_DELETE */
-	/* These two need FEATURE_AUTOPILOT. */
-	CHANGE_AUTOPILOT_PAUSE = 28,	/* admin: `state` 1 pauses the placement controller, 0 resumes it */
-	CHANGE_AUTOPILOT_DECISION = 29, /* meta's leader: a `decision` of the placement controller */
-	/* These two need FEATURE_BACKUP. */
-	CHANGE_BACKUP = 30,	   /* admin: changes a target, or starts or cancels a backup */
-	CHANGE_BACKUP_STEP = 31,   /* meta's leader: a decision of the backup coordinator */
-	CHANGE_SHARD_RECOVER = 32, /* admin: `shard` has lost the nodes in `away`; needs FEATURE_REBUILD */
-	CHANGE_HASH_SECRET = 33,   /* admin: a cluster without policies adopts a backup's `hash_secret`; level 2 */
-	CHANGE_ACCESS = 34,	   /* admin: edits the access table; needs FEATURE_ACCESS */
-	/* admin: signs the rules as they are. `state` 1 requires signatures from then on, and 0 ends that. A
-	 * `generation` above the next sequence starts a new history there. Needs FEATURE_SIGNED_RULES. */
-	CHANGE_SIGNING = 35,
-	CHANGE_CONSENT = 36, /* operator or admin: `state` is an enum consent_action; needs FEATURE_CONSENT */
-	/* These two need FEATURE_RESTORE_PLAN. `backup` is an encoded struct restore_change. */
-	CHANGE_RESTORE = 37,	  /* admin: records a restore, starts its writes or cancels it */
-	CHANGE_RESTORE_STEP = 38, /* the node `target_node`, or meta's leader if that is 0; with `away` */
-	/* These two need FEATURE_FEEDS. Meta's leader makes them for the verbs of policy/map/feed.h. */
-	CHANGE_FEED_CREATE = 39,
-	CHANGE_FEED_DELETE = 40,
-	CHANGE_ALIAS_SECRET = 41, /* node: `hash_secret` becomes the alias secret if there is none; FEATURE_ALIASES */
-};
-enum { CHANGE_KIND_LAST = CHANGE_ALIAS_SECRET };
-enum { HEAD_OF_ACCESS_LOG = 1 }; /* In `state` of a LEDGER_HEAD; needs FEATURE_ACCESS_LOG. */
-enum authority_step {
-	AUTHORITY_START = 1,  /* the successor is pinned beside the one in force */
-	AUTHORITY_FINISH = 2, /* the successor is in force, alone */
-	AUTHORITY_CANCEL = 3, /* the successor goes */
-};
-
-/* A MOVE_REPORT of an online move has one of these in `state`, and the operation's phase_epoch in `generation`. */
-enum copy_outcome {
-	COPY_STEP_DONE = 1,
-	COPY_STALLED = 2,   /* The handover takes too long: lift the fences and try again later. */
-	COPY_LOG_LOST = 3,  /* The log entries after the checkpoint are gone. */
-	COPY_KEY_STUCK = 4, /* A key has no valid destination. */
-	COPY_NO_ROOM = 5,   /* From a destination shard: `target_node` has no room for the keys. FEATURE_MOVE_ROOM. */
-};
 
 struct change_binding {
 	bool exact;
@@ -89,60 +24,153 @@ struct change_binding {
 /* Makes it the exact binding of `key`, in the form that the map's feature level allows. */
 void change_binding_set_key(struct change_binding *binding, const struct cluster_map *map, struct bytes key);
 
+/* --- bodies ------------------------------------------------------------------------------------------------- */
+
+struct change_init {
+	char name[CLUSTER_NAME_MAX];
+	uint8_t cluster[16];
+	uint8_t hash_secret[16];
+	uint8_t admin_spki_sha256[32];
+	struct map_region region; /* The first region, */
+	struct map_node node;	  /* and its first node. */
+};
+
+/* Five kinds of the first release share this encoding. Each reads only the fields that name it. */
+struct change_shard {
+	uint64_t id;		   /* 0 in a META_REPORT. */
+	uint64_t operation;	   /* FENCE_REPORT */
+	uint64_t generation;	   /* SHARD_REPORT: one above the map's. */
+	uint64_t membership_index; /* SHARD_REPORT */
+	uint64_t leader;	   /* SHARD_LEAD: the node that should lead; 0 leaves that to the policy. */
+	uint64_t keys_found;	   /* FENCE_REPORT */
+	uint64_t version;	   /* FENCE_REPORT: no row of the shard has, or had, a higher one. */
+	uint8_t replica_count;	   /* SHARD_PLACE, SHARD_REPORT, META_REPORT */
+	struct map_replica replicas[REPLICAS_MAX];
+};
+
+struct change_ledger {
+	uint64_t node;
+	struct ledger_head head;
+	bool of_access_log; /* The head is that of the node's access log. Needs FEATURE_ACCESS_LOG. */
+};
+
+/* About either a node or a region. A removal has no state. */
+struct change_drain {
+	uint64_t node;
+	char region[CLUSTER_NAME_MAX];
+	uint8_t state; /* enum node_state or enum region_state */
+};
+
+enum copy_outcome {
+	COPY_STEP_DONE = 1,
+	COPY_STALLED = 2,   /* The handover takes too long: lift the fences and try again later. */
+	COPY_LOG_LOST = 3,  /* The log entries after the checkpoint are gone. */
+	COPY_KEY_STUCK = 4, /* A key has no valid destination. */
+	COPY_NO_ROOM = 5,   /* From a destination shard: `full_node` has no room for the keys. FEATURE_MOVE_ROOM. */
+};
+
+struct change_move {
+	uint64_t shard, operation;
+	uint8_t phase;	     /* enum operation_phase */
+	uint64_t keys_found; /* The keys that an online move has copied; otherwise not 0 if the step has failed. */
+	/* Only an online move has the rest. */
+	uint64_t phase_epoch; /* The operation's; 0 if the move is not online. */
+	uint64_t version;     /* No row of the shard has, or had, a higher one. */
+	uint8_t outcome;      /* enum copy_outcome */
+	uint64_t full_node;   /* With COPY_NO_ROOM. */
+};
+
+struct change_range {
+	uint64_t shard;	 /* The shard that splits, or that stays in a merge. */
+	uint64_t merged; /* The shard that a merge removes. */
+};
+
+enum authority_step {
+	AUTHORITY_START = 1,  /* Pins the successor beside the active CA. */
+	AUTHORITY_FINISH = 2, /* Makes the successor the only CA. */
+	AUTHORITY_CANCEL = 3, /* Drops the successor. */
+};
+
+struct change_rotation {
+	char region[CLUSTER_NAME_MAX]; /* Empty for the administrators' CA. */
+	uint8_t step;		       /* enum authority_step */
+	/* For START, the successor. Otherwise only the key of the CA that stays, so that the step can be repeated. */
+	struct map_authority authority;
+	bool forced;		       /* Drop a CA although nodes still show its certificates. */
+	uint8_t asker_spki_sha256[32]; /* The issuer of the administrator's certificate. Meta's leader sets it. */
+};
+
+struct change_signing {
+	bool required;	   /* Whether later changes need signatures. */
+	uint64_t sequence; /* If above the next sequence, a new history starts there. */
+};
+
+struct change_consent {
+	uint8_t action;		      /* enum consent_action */
+	struct consent_record record; /* An approval, or only the `proposal` to withdraw. */
+};
+
+struct change_restore {
+	uint64_t node;	      /* The sender of a RESTORE_STEP; 0 for meta's leader. */
+	struct bytes encoded; /* A struct restore_change (policy/restore/change.h). Borrowed. */
+};
+
+/* --- the change --------------------------------------------------------------------------------------------- */
+
 struct change {
 	uint8_t kind;	 /* enum change_kind */
-	bool dry_run;	 /* check and answer, change nothing */
-	uint64_t epoch;	 /* apply only if the map is at this epoch; 0: at any */
-	uint64_t plan;	 /* apply only if that is the plan's id (policy/placement/plan.h), so its outcome; 0: whatever
-			    comes of it */
-	uint64_t now_us; /* proposer's wall clock: for operations' times only */
-	/* INIT: of the cluster; REGION_STATE, REGION_REMOVE: of the region; AUTHORITY: likewise, "": of administrators
-	 */
-	char name[CLUSTER_NAME_MAX];
-	uint8_t cluster[16], hash_secret[16], admin_spki_sha256[32];
-	/* INIT, REGION_ADD */
-	struct map_region region;
-	/* INIT, NODE_ADMIT, NODE_ADDRESSES (id), LEDGER_HEAD (id, ledger), NODE_ISSUER (id, issuer), NODE_FEATURES (id,
-	 * features, encrypts, host) */
-	struct map_node node;
-	/* AUTHORITY. That comes, with START; else the key of the one that is to stay, so that it may be asked twice;
-	 * FINISH and CANCEL: also while nodes still show certificates of the one
-	 * that goes; who signed the certificate of the administrator that asks, says meta's leader. */
-	struct map_authority authority;
-	bool forced;
-	uint8_t asker_spki_sha256[32];
-	/* APPLY, BINDING_SET (one), BINDING_UNSET (one) */
+	bool dry_run;	 /* Check and answer, but change nothing. */
+	uint64_t epoch;	 /* Unless 0, apply only if the map is at this epoch. */
+	uint64_t plan;	 /* Unless 0, apply only if this is still the plan's ID (policy/placement/plan.h). */
+	uint64_t now_us; /* The proposer's wall clock. */
+	/* With FEATURE_SIGNED_RULES: the digest of the statement that results, and its signature (borrowed). */
+	uint8_t signed_digest[SHA256_SIZE];
+	struct signature signature;
+
+	/* The body. Only the member that the kind's row names is valid. */
+	union {
+		struct change_init init;
+		struct map_region region;
+		struct map_node node;
+		struct change_shard shard;
+		struct change_ledger ledger;
+		struct change_drain drain;
+		struct change_move move;
+		uint64_t cancelled_operation;
+		struct change_range range;
+		struct change_rotation rotation;
+		uint8_t feature_level;
+		char deleted_policy[CLUSTER_NAME_MAX];
+		uint8_t paused; /* 0 resumes the autopilot. */
+		struct decision decision;
+		struct bytes backup; /* An encoded struct backup_change (policy/backup/change.h). Borrowed. */
+		uint64_t recovered_shard;
+		uint8_t hash_secret[16];
+		struct access_change access;
+		struct change_signing signing;
+		struct change_consent consent;
+		struct change_restore restore;
+		struct feed_definition feed;
+		uint8_t alias_secret[16];
+	};
+
+	/* Empty without CHANGE_HAS_RULES, so that plan IDs, signatures and proposals can treat all kinds alike. */
 	uint32_t policy_count, binding_count;
 	struct policy *policies;
 	struct change_binding *bindings;
-	uint8_t phase; /* MOVE_REPORT; enum operation_phase */
-	/* SHARD_*, FENCE_REPORT, META_REPORT, MOVE_REPORT (shard, operation; keys_found: that cannot go), CANCEL
-	 * (operation) */
-	uint64_t shard, operation, generation, membership_index, target_node, keys_found;
-	uint64_t version; /* FENCE_REPORT: no row of the shard has, or had, a higher one */
-	uint64_t merged;  /* SHARD_MERGE: the shard that goes */
-	uint8_t replica_count;
-	struct map_replica replicas[REPLICAS_MAX];
-	/* NODE_STATE, NODE_REMOVE (target_node), REGION_STATE, REGION_REMOVE (name): enum node_state, enum
-	 * region_state; AUTHORITY: enum authority_step */
-	uint8_t state;
-	uint8_t feature_level; /* FEATURE_LEVEL */
-	/* NODE_STATE, REGION_STATE, REBALANCE, FEATURE_LEVEL: nodes that do not answer the proposer, meta's leader.
-	 * Nothing comes to them that has another place, and no level rises past them. */
+	/* Empty without CHANGE_HAS_AWAY. While the change is applied, these nodes count as unreachable: they get no
+	 * replica that has another place, and the feature level does not rise past them. */
 	uint16_t away_count;
 	uint64_t away[MAP_NODES_MAX];
-	struct decision decision;      /* AUTOPILOT_DECISION */
-	struct bytes backup;	       /* BACKUP, BACKUP_STEP: an encoded struct backup_change. Borrowed. */
-	struct access_change access;   /* ACCESS */
-	struct consent_record consent; /* CONSENT: an approval, or only the `proposal` to withdraw. */
-	struct feed_definition feed;   /* FEED_CREATE, FEED_DELETE */
-	/* Any kind, with FEATURE_SIGNED_RULES: the digest of the statement that results, and its signature (borrowed).
-	 */
-	uint8_t signed_digest[SHA256_SIZE];
-	struct signature signature;
 };
 
-struct change_scratch { /* for decoding; sized by the caller */
+/* A shard's report of its step in a move: a FENCE_REPORT in PHASE_FENCE, and otherwise a MOVE_REPORT. */
+struct change change_report_step(struct change_move step);
+/* The node or the shard that the change is about, or 0 if its kind has none. */
+uint64_t change_node_id(const struct change *change);
+uint64_t change_shard_id(const struct change *change);
+
+struct change_scratch { /* For decoding. The caller chooses the sizes. */
 	struct policy *policies;
 	uint32_t policy_max;
 	struct change_binding *bindings;

@@ -48,16 +48,18 @@ void restore_change_wrap(const struct restore_change *restore, struct packer *pa
 	assert(!packer->overflow);
 	memset(change, 0, sizeof(*change));
 	change->kind = kind_of(restore->action);
-	change->target_node = restore->node;
-	change->backup = pack_result(packer);
+	change->restore.node = restore->node;
+	change->restore.encoded = pack_result(packer);
 }
 
 bool restore_change_unwrap(const struct change *change, struct restore_change *restore)
 {
 	struct unpacker unpacker;
 
-	unpack_init(&unpacker, change->backup);
-	*restore = (struct restore_change){ .node = change->target_node };
+	if (change->kind != CHANGE_RESTORE && change->kind != CHANGE_RESTORE_STEP)
+		return false;
+	unpack_init(&unpacker, change->restore.encoded);
+	*restore = (struct restore_change){ .node = change->restore.node };
 	body_codec(codec_reader(&unpacker), restore);
 	return unpack_end(&unpacker) && kind_of(restore->action) == change->kind;
 }

@@ -10,13 +10,9 @@
 
 #include "base/text.h"
 #include "policy/placement/plan.h"
-#include "replication/meta/meta_access.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"
-#include "replication/meta/meta_consent.h"
-#include "replication/meta/meta_lost.h"
 #include "replication/meta/meta_restore.h"
-#include "replication/meta/meta_signed.h"
 #include "policy/map/subject_binding.h"
 
 enum { META_GROUP_ID = 1, NODE_DEPTH = 2 };
@@ -244,34 +240,35 @@ static struct map_node *node_add(struct cluster_map *map, const struct map_node 
 	return node;
 }
 
-static bool apply_init(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_init(struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
+	const struct change_init *init = &change->init;
+	(void)changed;
 	if (map->epoch != 0)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the cluster is already initialized: ", map->name),
 			TEXTS("add nodes by starting them with `join`"));
-	if (!ended(change->name, sizeof(change->name)) || change->name[0] == 0)
+	if (!ended(init->name, sizeof(init->name)) || init->name[0] == 0)
 		return meta_refuse(
 			result, STATUS_INVALID, 0, TEXTS("a cluster needs a name"), TEXTS("pass --name NAME"));
-	if (!judge_region(map, &change->region, result) ||
-		!judge_node_place(&change->region, &change->node.place, result) ||
-		!judge_addresses(&change->node.addresses, result))
+	if (!judge_region(map, &init->region, result) || !judge_node_place(&init->region, &init->node.place, result) ||
+		!judge_addresses(&init->node.addresses, result))
 		return false;
-	if (!feature_range_valid(change->node.features))
+	if (!feature_range_valid(init->node.features))
 		return meta_refuse(result, STATUS_INVALID, 0,
 			TEXTS("the first node did not report its supported feature levels"),
 			TEXTS("start it with a released version"));
 	result->id = META_FIRST_NODE;
 	if (change->dry_run)
 		return true;
-	memcpy(map->name, change->name, strlen(change->name) + 1);
-	memcpy(map->cluster, change->cluster, sizeof(map->cluster));
-	memcpy(map->hash_secret, change->hash_secret, sizeof(map->hash_secret));
-	memcpy(map->admin.spki_sha256, change->admin_spki_sha256, sizeof(map->admin.spki_sha256));
+	memcpy(map->name, init->name, strlen(init->name) + 1);
+	memcpy(map->cluster, init->cluster, sizeof(map->cluster));
+	memcpy(map->hash_secret, init->hash_secret, sizeof(map->hash_secret));
+	memcpy(map->admin.spki_sha256, init->admin_spki_sha256, sizeof(map->admin.spki_sha256));
 	static_assert(META_GROUP_ID + 1 == META_FIRST_NODE, "ids are given in order");
-	map->feature_level = change->node.features.newest;
+	map->feature_level = init->node.features.newest;
 	map->id_next = META_FIRST_NODE;
-	region_add(map, &change->region);
-	struct map_node *node = node_add(map, &change->node, 0);
+	region_add(map, &init->region);
+	struct map_node *node = node_add(map, &init->node, 0);
 	node->meta_voter = true;
 	node->meta_voting = true;
 	assert(node->id == META_FIRST_NODE);
@@ -279,8 +276,10 @@ static bool apply_init(struct cluster_map *map, const struct change *change, str
 	return true;
 }
 
-static bool apply_region_add(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_region_add(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
+	(void)changed;
 	if (!judge_region(map, &change->region, result) || !judge_region_against_bindings(map, &change->region, result))
 		return false;
 	if (!change->dry_run)
@@ -365,7 +364,7 @@ static bool apply_node_addresses(
 static bool apply_access_log_head(
 	const struct cluster_map *map, const struct change *change, struct map_node *node, struct meta_result *result)
 {
-	const struct ledger_head *head = &change->node.ledger;
+	const struct ledger_head *head = &change->ledger.head;
 	if (!map_feature(map, FEATURE_ACCESS_LOG))
 		return meta_refuse(result, STATUS_UNSUPPORTED, 0, TEXTS("access logs need feature level 2"),
 			TEXTS("run `domctl cluster upgrade finalize`"));
@@ -378,12 +377,12 @@ static bool apply_access_log_head(
 static bool apply_ledger_head(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	const struct ledger_head *head = &change->node.ledger;
-	struct map_node *node = meta_node(map, change->node.id);
+	const struct ledger_head *head = &change->ledger.head;
+	struct map_node *node = meta_node(map, change->ledger.node);
 	*changed = false;
 	if (!node)
-		return meta_refuse_node(result, change->node.id);
-	if (change->state == HEAD_OF_ACCESS_LOG)
+		return meta_refuse_node(result, change->ledger.node);
+	if (change->ledger.of_access_log)
 		return apply_access_log_head(map, change, node, result);
 	const struct ledger_position *kept = &node->ledger.at;
 	if (head->at.sequence < kept->sequence ||
@@ -403,11 +402,13 @@ static bool apply_ledger_head(
 static bool apply_meta_report(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	for (unsigned i = 0; i < change->replica_count; i++) {
-		const struct map_node *node = map_node_find(map, change->replicas[i].node);
-		if (!node || node->meta_replica != change->replicas[i].replica)
+	const struct change_shard *report = &change->shard;
+	assert(report->replica_count <= REPLICAS_MAX);
+	for (unsigned i = 0; i < report->replica_count; i++) {
+		const struct map_node *node = map_node_find(map, report->replicas[i].node);
+		if (!node || node->meta_replica != report->replicas[i].replica)
 			return meta_refuse(result, STATUS_INVALID, 0,
-				TEXTS("replica ", meta_number(change->replicas[i].replica).text,
+				TEXTS("replica ", meta_number(report->replicas[i].replica).text,
 					" is not a meta replica"),
 				TEXTS("report the membership as it was committed"));
 	}
@@ -415,9 +416,9 @@ static bool apply_meta_report(
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		struct map_node *node = &map->nodes[i];
 		bool voting = false;
-		for (unsigned j = 0; j < change->replica_count; j++)
-			voting |= change->replicas[j].replica == node->meta_replica &&
-				  change->replicas[j].role == ROLE_VOTER;
+		for (unsigned j = 0; j < report->replica_count; j++)
+			voting |= report->replicas[j].replica == node->meta_replica &&
+				  report->replicas[j].role == ROLE_VOTER;
 		*changed |= voting != node->meta_voting;
 		if (!change->dry_run)
 			node->meta_voting = voting;
@@ -452,93 +453,14 @@ void meta_membership_wanted(const struct cluster_map *map, unsigned learners_max
 	}
 }
 
-/* --- dispatch ---------------------------------------------------------------------------------------------------- */
+META_HANDLER(CHANGE_INIT, apply_init);
+META_HANDLER(CHANGE_REGION_ADD, apply_region_add, .prepare = meta_prepare_region);
+META_HANDLER(CHANGE_NODE_ADMIT, apply_node_admit);
+META_HANDLER(CHANGE_NODE_ADDRESSES, apply_node_addresses);
+META_HANDLER(CHANGE_LEDGER_HEAD, apply_ledger_head);
+META_HANDLER(CHANGE_META_REPORT, apply_meta_report);
 
-static bool dispatch(struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
-{
-	switch ((enum change_kind)change->kind) {
-	case CHANGE_INIT:
-		return apply_init(map, change, result);
-	case CHANGE_REGION_ADD:
-		return apply_region_add(map, change, result);
-	case CHANGE_NODE_ADMIT:
-		return apply_node_admit(map, change, result, changed);
-	case CHANGE_NODE_ADDRESSES:
-		return apply_node_addresses(map, change, result, changed);
-	case CHANGE_APPLY:
-	case CHANGE_BINDING_SET:
-	case CHANGE_BINDING_UNSET:
-		return meta_feeds_check_unset(map, change, result) && meta_apply_rules(map, change, result);
-	case CHANGE_SHARD_PLACE:
-		return meta_apply_shard_place(map, change, result);
-	case CHANGE_SHARD_LEAD:
-		return meta_apply_shard_lead(map, change, result);
-	case CHANGE_SHARD_REPORT:
-		return meta_apply_shard_report(map, change, result, changed);
-	case CHANGE_FENCE_REPORT:
-		return meta_apply_fence_report(map, change, result, changed);
-	case CHANGE_META_REPORT:
-		return apply_meta_report(map, change, result, changed);
-	case CHANGE_LEDGER_HEAD:
-		return apply_ledger_head(map, change, result, changed);
-	case CHANGE_NODE_STATE:
-		return meta_apply_node_state(map, change, result, changed);
-	case CHANGE_REGION_STATE:
-		return meta_apply_region_state(map, change, result, changed);
-	case CHANGE_REGION_REMOVE:
-		return meta_apply_region_remove(map, change, result);
-	case CHANGE_NODE_REMOVE:
-		return meta_apply_node_remove(map, change, result, changed);
-	case CHANGE_MOVE_REPORT:
-		return meta_apply_move_report(map, change, result, changed);
-	case CHANGE_CANCEL:
-		return meta_apply_cancel(map, change, result, changed);
-	case CHANGE_SHARD_SPLIT:
-		return meta_apply_shard_split(map, change, result);
-	case CHANGE_SHARD_MERGE:
-		return meta_apply_shard_merge(map, change, result);
-	case CHANGE_SHARD_RECOVER:
-		return meta_apply_shard_recover(map, change, result, changed);
-	case CHANGE_REBALANCE:
-		return meta_apply_rebalance(map, change, result, changed);
-	case CHANGE_AUTHORITY:
-		return meta_apply_authority(map, change, result, changed);
-	case CHANGE_NODE_ISSUER:
-		return meta_apply_node_issuer(map, change, result, changed);
-	case CHANGE_NODE_FEATURES:
-		return meta_apply_node_features(map, change, result, changed);
-	case CHANGE_AUTOPILOT_PAUSE:
-	case CHANGE_AUTOPILOT_DECISION:
-		return meta_apply_autopilot(map, change, result, changed);
-	case CHANGE_ACCESS:
-		return meta_apply_access(map, change, result, changed);
-	case CHANGE_CONSENT:
-		*changed = false; /* meta_apply_consent() applies it. */
-		return meta_check_consent(map, change, result);
-	case CHANGE_SIGNING:
-		return meta_check_signing(map, change, result);
-	case CHANGE_ALIAS_SECRET:
-		return meta_apply_alias_secret(map, change, result, changed);
-	case CHANGE_HASH_SECRET:
-		return meta_apply_hash_secret(map, change, result, changed);
-	case CHANGE_POLICY_DELETE:
-		return meta_apply_policy_delete(map, change, result);
-	case CHANGE_FEATURE_LEVEL:
-		return meta_apply_feature_level(map, change, result, changed);
-	case CHANGE_BACKUP:
-	case CHANGE_BACKUP_STEP:
-		return meta_apply_backup(map, change, result);
-	case CHANGE_RESTORE:
-	case CHANGE_RESTORE_STEP:
-		return meta_apply_restore(map, change, result, changed);
-	case CHANGE_FEED_CREATE:
-		return meta_apply_feed_create(map, change, result, changed);
-	case CHANGE_FEED_DELETE:
-		return meta_apply_feed_delete(map, change, result);
-	}
-	return meta_refuse(result, STATUS_INVALID, 0, TEXTS("this version does not support the requested change"),
-		TEXTS("upgrade this node"));
-}
+/* --- dispatch ---------------------------------------------------------------------------------------------------- */
 
 static bool judge_epoch(const struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
@@ -586,7 +508,6 @@ static void mark_away(struct cluster_map *map, const struct change *change, bool
 void meta_apply(struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
 	assert(map);
-	assert(change->replica_count <= REPLICAS_MAX);
 	uint64_t id_next = map->id_next;
 	bool changed = true;
 	memset(result, 0, sizeof(*result));
@@ -594,7 +515,7 @@ void meta_apply(struct cluster_map *map, const struct change *change, struct met
 	meta_backup_history_before(map, change, &ownership);
 	mark_away(map, change, true);
 	bool taken = judge_epoch(map, change, result) && judge_plan(map, change, result) &&
-		     meta_check_dead_nodes(map, change, result) && dispatch(map, change, result, &changed);
+		     meta_dispatch(map, change, result, &changed);
 	if (taken && changed && !change->dry_run)
 		meta_restore_observe(map, change);
 	mark_away(map, change, false);
@@ -611,8 +532,7 @@ void meta_apply(struct cluster_map *map, const struct change *change, struct met
 		map->epoch++;
 	else
 		assert(map->id_next == id_next);
-	if (taken && changed && !change->dry_run &&
-		change->kind != CHANGE_SHARD_REPORT) /* That one reorders nothing. */
+	if (taken && changed && !change->dry_run && !change_has_trait(change->kind, CHANGE_KEEPS_SHARD_ORDER))
 		map_index_shards(map);
 	result->epoch = map->epoch;
 }

@@ -1,23 +1,12 @@
-/* See replication/meta/meta_access.h. */
-#include "replication/meta/meta_access.h"
-
+/* Applies edits of the access table (policy/map/access_table.h). Pure. */
 #include "replication/meta/meta_internal.h"
 
-bool meta_access_supported(const struct cluster_map *map, struct meta_result *result)
-{
-	if (map_feature(map, FEATURE_ACCESS))
-		return true;
-	return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("access control needs feature level 2"),
-		TEXTS("upgrade all nodes, then run `domctl cluster upgrade finalize`"));
-}
-
-bool meta_apply_access(struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+static bool apply_access(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	uint8_t digest[SHA256_SIZE];
 	const char *why;
 
-	if (!meta_access_supported(map, result))
-		return false;
 	const enum status status = access_change_check(&map->access, &change->access, &why);
 	if (status == STATUS_DENIED)
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS(why), TEXTS("assign it to another one first"));
@@ -30,3 +19,11 @@ bool meta_apply_access(struct cluster_map *map, const struct change *change, str
 		access_change_apply(&map->access, &change->access, map->epoch + 1);
 	return true;
 }
+
+static const struct level_refusal below_level = {
+	.status = STATUS_CONFLICT,
+	.reason = "access control needs feature level 2",
+	.fix = "upgrade all nodes, then run `domctl cluster upgrade finalize`",
+};
+
+META_HANDLER(CHANGE_ACCESS, apply_access, .below_level = &below_level);

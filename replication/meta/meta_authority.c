@@ -83,7 +83,7 @@ static bool start(struct cluster_map *map, struct map_region *region, const stru
 	struct meta_result *result, bool *changed)
 {
 	struct map_successor *successor = region ? &region->successor : &map->admin_successor;
-	const struct map_authority *wanted = &change->authority;
+	const struct map_authority *wanted = &change->rotation.authority;
 	const uint8_t *there = region ? region->spki_sha256 : map->admin.spki_sha256;
 	if (wanted->ca_size == 0 || wanted->ca_size > CERTIFICATE_SIZE_MAX)
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the new CA's certificate is missing"),
@@ -110,12 +110,12 @@ static bool start(struct cluster_map *map, struct map_region *region, const stru
 static bool judge_users(const struct cluster_map *map, const struct map_region *region, const struct change *change,
 	const struct map_authority *goes, struct meta_result *result)
 {
-	if (!region && same_key(change->asker_spki_sha256, goes->spki_sha256))
+	if (!region && same_key(change->rotation.asker_spki_sha256, goes->spki_sha256))
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("your certificate was issued by the CA being removed, so you would be locked out"),
 			TEXTS("create one from the other CA with `domctl cert create-admin` and pass it with --certs "
 			      "DIR"));
-	for (uint32_t i = 0; region && !change->forced && i < map->node_count; i++) {
+	for (uint32_t i = 0; region && !change->rotation.forced && i < map->node_count; i++) {
 		const struct map_node *node = &map->nodes[i];
 		if (&map->regions[node->region] != region || node->state == NODE_GONE ||
 			!same_key(node->issuer_spki_sha256, goes->spki_sha256))
@@ -129,20 +129,21 @@ static bool judge_users(const struct cluster_map *map, const struct map_region *
 	return true;
 }
 
-bool meta_apply_authority(
+static bool apply_authority(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	const struct map_region *found = change->name[0] ? map_region_find(map, change->name) : NULL;
+	const struct map_region *found =
+		change->rotation.region[0] ? map_region_find(map, change->rotation.region) : NULL;
 	struct map_region *region = found ? &map->regions[found - map->regions] : NULL;
-	if (change->name[0] && !region)
-		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no region ", change->name),
+	if (change->rotation.region[0] && !region)
+		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no region ", change->rotation.region),
 			TEXTS("see `domctl region list`"));
-	if (change->state == AUTHORITY_START)
+	if (change->rotation.step == AUTHORITY_START)
 		return start(map, region, change, result, changed);
-	assert(change->state == AUTHORITY_FINISH || change->state == AUTHORITY_CANCEL);
+	assert(change->rotation.step == AUTHORITY_FINISH || change->rotation.step == AUTHORITY_CANCEL);
 	struct map_successor *successor = region ? &region->successor : &map->admin_successor;
 	const uint8_t *there = region ? region->spki_sha256 : map->admin.spki_sha256;
-	if (successor->since_epoch == 0 && same_key(change->authority.spki_sha256, there)) {
+	if (successor->since_epoch == 0 && same_key(change->rotation.authority.spki_sha256, there)) {
 		*changed = false; /* asked again: the answer was lost */
 		return true;
 	}
@@ -150,9 +151,9 @@ bool meta_apply_authority(
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("no CA rotation is in progress"),
 			TEXTS("start one with `domctl cert rotate-ca start --ca FILE`"));
 	const struct map_authority next = successor->authority, before = in_force(map, region);
-	const struct map_authority *goes = change->state == AUTHORITY_FINISH ? &before : &next;
+	const struct map_authority *goes = change->rotation.step == AUTHORITY_FINISH ? &before : &next;
 	const struct map_authority *stays = goes == &before ? &next : &before;
-	if (!same_key(change->authority.spki_sha256, stays->spki_sha256))
+	if (!same_key(change->rotation.authority.spki_sha256, stays->spki_sha256))
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("the pinned CAs changed after this request was made"),
 			TEXTS("check `domctl cert rotate-ca status` and try again"));
@@ -160,14 +161,14 @@ bool meta_apply_authority(
 		return false;
 	if (change->dry_run)
 		return true;
-	if (change->state == AUTHORITY_FINISH)
+	if (change->rotation.step == AUTHORITY_FINISH)
 		set_in_force(map, region, &next);
 	*successor = (struct map_successor){ 0 };
 	retire(map, region, goes);
 	return true;
 }
 
-bool meta_apply_node_issuer(
+static bool apply_node_issuer(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct map_node *node = meta_node(map, change->node.id);
@@ -183,3 +184,6 @@ bool meta_apply_node_issuer(
 		memcpy(node->issuer_spki_sha256, change->node.issuer_spki_sha256, sizeof(node->issuer_spki_sha256));
 	return true;
 }
+
+META_HANDLER(CHANGE_AUTHORITY, apply_authority);
+META_HANDLER(CHANGE_NODE_ISSUER, apply_node_issuer);

@@ -8,15 +8,6 @@
 
 static_assert((int)DEAD_NODES_MAX >= (int)MAP_NODES_MAX, "every node can be marked dead");
 
-bool meta_autopilot_supported(const struct cluster_map *map, struct meta_result *result)
-{
-	return map_feature(map, FEATURE_AUTOPILOT) ||
-	       meta_refuse(result, STATUS_UNSUPPORTED, 0,
-		       TEXTS("the autopilot needs feature level ", meta_number(FEATURE_AUTOPILOT).text,
-			       ", and the cluster is at level ", meta_number(map->feature_level).text),
-		       TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
-}
-
 static bool refuse(struct meta_result *result, const char *why)
 {
 	return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the autopilot's decision does not apply: ", why),
@@ -156,11 +147,21 @@ static bool apply_colocate(struct cluster_map *map, const struct change *change,
 	return start_move(map, change, shard, &placement, result);
 }
 
+/* Applies the split or merge as if an administrator had asked for it. */
+static bool apply_range(struct cluster_map *map, const struct change *decision, enum change_kind kind,
+	struct change_range range, struct meta_result *result)
+{
+	const struct change change = {
+		.kind = kind, .dry_run = decision->dry_run, .now_us = decision->now_us, .range = range
+	};
+	bool changed = true;
+	return meta_dispatch(map, &change, result, &changed);
+}
+
 static bool apply_merge(
 	struct cluster_map *map, const struct change *change, struct map_shard *shard, struct meta_result *result)
 {
 	const struct map_shard *other = unchanged_shard(map, change->decision.other, change->decision.epoch);
-	struct change merge = *change;
 	uint32_t count;
 	if (!other || shard_on_dead_node(map, other))
 		return refuse(result, "the neighbouring shard has changed, or is on a dead node");
@@ -169,17 +170,13 @@ static bool apply_merge(
 	meta_shards_of(map, shard->policy, &count);
 	if (count <= policy_shards(map_policy_find(map, shard->policy)) || meta_range_under_way(map, shard->policy))
 		return refuse(result, "the policy could be left with fewer shards than it started with");
-	merge.kind = CHANGE_SHARD_MERGE;
-	merge.shard = other->id;
-	merge.merged = shard->id;
-	return meta_apply_shard_merge(map, &merge, result);
+	return apply_range(map, change, CHANGE_SHARD_MERGE, (struct change_range){ other->id, shard->id }, result);
 }
 
 static bool apply_to_shard(struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
 	const struct decision *decision = &change->decision;
 	struct map_shard *shard = unchanged_shard(map, decision->shard, decision->epoch);
-	struct change split = *change;
 	if (!shard)
 		return refuse(result, "the shard has changed");
 	switch (decision->kind) {
@@ -194,16 +191,15 @@ static bool apply_to_shard(struct cluster_map *map, const struct change *change,
 	case DECISION_MERGE:
 		return apply_merge(map, change, shard, result);
 	default:
-		split.kind = CHANGE_SHARD_SPLIT;
-		split.shard = shard->id;
-		return meta_check_dead_nodes(map, &split, result) && meta_apply_shard_split(map, &split, result);
+		return apply_range(
+			map, change, CHANGE_SHARD_SPLIT, (struct change_range){ .shard = shard->id }, result);
 	}
 }
 
 /* --- entry points --- */
 
 /* Liveness is tracked during a pause too, so that placement by operators avoids dead nodes. */
-static bool apply_decision(
+static bool carry_out(
 	struct cluster_map *map, const struct change *change, struct decision *record, struct meta_result *result)
 {
 	if (record->kind == DECISION_NODE_DEAD || record->kind == DECISION_NODE_BACK)
@@ -225,49 +221,35 @@ static bool apply_decision(
 	return apply_to_shard(map, change, result);
 }
 
-bool meta_apply_autopilot(
+static void record_decision(
+	struct cluster_map *map, const struct change *change, struct decision record, uint64_t operation)
+{
+	record.time_us = change->now_us;
+	record.operation = operation;
+	if (!change->dry_run)
+		controller_record(&map->controller, &record);
+}
+
+static bool apply_decision(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct decision record = change->decision;
-	if (!meta_autopilot_supported(map, result))
+	(void)changed;
+	if (!carry_out(map, change, &record, result))
 		return false;
-	if (change->kind == CHANGE_AUTOPILOT_PAUSE) {
-		const bool paused = change->state != 0;
-		record = (struct decision){ .kind = paused ? DECISION_PAUSE : DECISION_RESUME, .epoch = map->epoch };
-		*changed = paused != map->controller.paused;
-		if (!change->dry_run)
-			map->controller.paused = paused;
-	} else if (!apply_decision(map, change, &record, result)) {
-		return false;
-	}
-	record.time_us = change->now_us;
-	record.operation = result->id;
-	if (*changed && !change->dry_run)
-		controller_record(&map->controller, &record);
+	record_decision(map, change, record, result->id);
 	return true;
 }
 
-static bool refuse_dead(const struct cluster_map *map, uint64_t node, const char *fix, struct meta_result *result)
+static bool apply_pause(struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	return meta_refuse(result, STATUS_CONFLICT, 0,
-		TEXTS(map_node_find(map, node)->place.text, " is dead and accepts no new replicas"), TEXTS(fix));
-}
-
-bool meta_check_dead_nodes(const struct cluster_map *map, const struct change *change, struct meta_result *result)
-{
-	const bool split = change->kind == CHANGE_SHARD_SPLIT, place = change->kind == CHANGE_SHARD_PLACE;
-	const struct map_shard *shard = split || place ? map_shard_find(map, change->shard) : NULL;
-	for (unsigned i = 0; shard && split && i < shard->wanted_count; i++) {
-		if (controller_dead(&map->controller, shard->wanted[i].node))
-			return refuse_dead(map, shard->wanted[i].node,
-				"split the shard once that replica is replaced: domctl autopilot status", result);
-	}
-	for (unsigned i = 0; shard && place && i < change->replica_count; i++) {
-		const uint64_t node = change->replicas[i].node;
-		if (controller_dead(&map->controller, node) &&
-			!map_replica_on(shard->wanted, shard->wanted_count, node))
-			return refuse_dead(map, node, "choose another node, or restart that one", result);
-	}
+	const bool paused = change->paused != 0;
+	const struct decision record = { .kind = paused ? DECISION_PAUSE : DECISION_RESUME, .epoch = map->epoch };
+	*changed = paused != map->controller.paused;
+	if (!change->dry_run)
+		map->controller.paused = paused;
+	if (*changed)
+		record_decision(map, change, record, result->id);
 	return true;
 }
 
@@ -307,7 +289,7 @@ bool meta_policy_fits_beside_dead(const struct cluster_map *map, const struct po
 /* A cancelled move, split or merge must not start again after the next cooldown. */
 static void pin_cancelled(struct cluster_map *map, const struct change *change)
 {
-	const struct map_operation *operation = map_operation_find(map, change->operation);
+	const struct map_operation *operation = map_operation_find(map, change->cancelled_operation);
 	if (operation && operation_of_range(operation->kind))
 		controller_pin(&map->controller, operation->shard_from, change->now_us);
 	for (uint32_t i = 0; operation && operation->kind == OPERATION_PLACE && i < map->shard_count; i++) {
@@ -322,9 +304,9 @@ void meta_autopilot_observe(struct cluster_map *map, const struct change *change
 	if (!map_feature(map, FEATURE_AUTOPILOT))
 		return;
 	if (change->kind == CHANGE_SHARD_PLACE || change->kind == CHANGE_SHARD_MERGE)
-		controller_pin(state, change->shard, change->now_us);
+		controller_pin(state, change_shard_id(change), change->now_us);
 	if (change->kind == CHANGE_SHARD_SPLIT)
-		controller_pin(state, map_shard_find(map, change->shard)->policy, change->now_us);
+		controller_pin(state, map_shard_find(map, change->range.shard)->policy, change->now_us);
 	if (change->kind == CHANGE_CANCEL)
 		pin_cancelled(map, change);
 	for (unsigned i = state->dead_count; i-- > 0;) {
@@ -332,3 +314,13 @@ void meta_autopilot_observe(struct cluster_map *map, const struct change *change
 			controller_unmark_dead(state, state->dead[i].node);
 	}
 }
+
+static const struct level_refusal below_level = {
+	.status = STATUS_UNSUPPORTED,
+	.reason = "the autopilot needs feature level 2",
+	.fix = META_FINALIZE_UPGRADE,
+	.names_level = true,
+};
+
+META_HANDLER(CHANGE_AUTOPILOT_PAUSE, apply_pause, .below_level = &below_level);
+META_HANDLER(CHANGE_AUTOPILOT_DECISION, apply_decision, .below_level = &below_level);

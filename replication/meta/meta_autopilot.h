@@ -4,12 +4,6 @@
 
 #include "replication/meta/meta.h"
 
-bool meta_autopilot_supported(const struct cluster_map *map, struct meta_result *result);
-/* CHANGE_AUTOPILOT_PAUSE and CHANGE_AUTOPILOT_DECISION. */
-bool meta_apply_autopilot(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-/* Before any change: refuses an operator's placement or split that would put a new replica on a dead node. */
-bool meta_check_dead_nodes(const struct cluster_map *map, const struct change *change, struct meta_result *result);
 /* After any change that took effect: pins what an operator chose, and forgets dead nodes that left the map. */
 void meta_autopilot_observe(struct cluster_map *map, const struct change *change);
 /* A suffix for the fix of a change that `operation` blocks. Empty unless the autopilot may start more of its kind. */

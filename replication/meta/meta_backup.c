@@ -6,13 +6,6 @@
 #include "policy/backup/need.h"
 #include "replication/meta/meta_internal.h"
 
-bool meta_backup_supported(const struct cluster_map *map, struct meta_result *result)
-{
-	return map_feature(map, FEATURE_BACKUP) ||
-	       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("backups require feature level 2"),
-		       TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
-}
-
 static uint32_t target_bit(const struct backup_state *state, uint64_t target)
 {
 	const struct backup_target *found = backup_target_find(state, target);
@@ -302,12 +295,12 @@ static bool add_ancestors(struct cluster_map *map, const struct change *change, 
 	return true;
 }
 
-bool meta_apply_backup(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_backup(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct backup_change backup;
 
-	if (!meta_backup_supported(map, result))
-		return false;
+	(void)changed;
 	if (!backup_change_unwrap(change, &backup))
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the backup request is malformed"),
 			TEXTS("check that domctl and the nodes have the same version"));
@@ -408,7 +401,7 @@ void meta_backup_observe(struct cluster_map *map, const struct change *change)
 	struct meta_result planning = { 0 };
 	struct backup_plan plan;
 
-	if (state->target_count == 0 || change->kind == CHANGE_SHARD_REPORT || change->kind == CHANGE_BACKUP_STEP)
+	if (state->target_count == 0 || change_has_trait(change->kind, CHANGE_KEEPS_RULES))
 		return;
 	const uint64_t digest = rules_digest(map);
 
@@ -446,3 +439,12 @@ void meta_backup_check(const struct cluster_map *map)
 		assert(stream->role != BACKUP_ROLE_INCREMENTAL || !stream->gap);
 	}
 }
+
+static const struct level_refusal below_level = {
+	.status = STATUS_CONFLICT,
+	.reason = "backups require feature level 2",
+	.fix = META_FINALIZE_UPGRADE,
+};
+
+META_HANDLER(CHANGE_BACKUP, apply_backup, .below_level = &below_level);
+META_HANDLER(CHANGE_BACKUP_STEP, apply_backup, .below_level = &below_level);

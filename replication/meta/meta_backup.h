@@ -6,9 +6,6 @@
 #include "policy/backup/change.h"
 #include "replication/meta/meta.h"
 
-bool meta_backup_supported(const struct cluster_map *map, struct meta_result *result);
-/* CHANGE_BACKUP and CHANGE_BACKUP_STEP. */
-bool meta_apply_backup(struct cluster_map *map, const struct change *change, struct meta_result *result);
 /* After any change that took effect: brings the streams and the running backup in line with the rules. */
 void meta_backup_observe(struct cluster_map *map, const struct change *change);
 void meta_backup_check(const struct cluster_map *map); /* Asserts the invariants. */

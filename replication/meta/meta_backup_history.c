@@ -89,7 +89,7 @@ void meta_backup_history_before(
 	const struct cluster_map *map, const struct change *change, struct backup_ownership *before)
 {
 	before->taken = false;
-	if (map->backup.target_count > 0 && change->kind != CHANGE_SHARD_REPORT && change->kind != CHANGE_BACKUP_STEP)
+	if (map->backup.target_count > 0 && !change_has_trait(change->kind, CHANGE_KEEPS_RULES))
 		meta_backup_ownership(map, before);
 }
 

@@ -175,12 +175,13 @@ static bool cancel_keys(struct cluster_map *map, struct map_operation *operation
 	return true;
 }
 
-bool meta_apply_cancel(struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+static bool apply_cancel(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	struct map_operation *operation = meta_operation(map, change->operation);
+	struct map_operation *operation = meta_operation(map, change->cancelled_operation);
 	if (!operation)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0,
-			TEXTS("there is no operation ", meta_number(change->operation).text),
+			TEXTS("there is no operation ", meta_number(change->cancelled_operation).text),
 			TEXTS("see `domctl operation list`"));
 	result->id = operation->id;
 	*changed = !operation->cancelled;
@@ -210,3 +211,5 @@ bool meta_apply_cancel(struct cluster_map *map, const struct change *change, str
 	assert(false); /* the map has no other */
 	return false;
 }
+
+META_HANDLER(CHANGE_CANCEL, apply_cancel);

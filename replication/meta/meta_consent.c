@@ -159,22 +159,20 @@ bool meta_consent_defer(struct cluster_map *map, const struct cluster_map *draft
 
 static bool is_of_current_rules(const struct change *change)
 {
-	return change->state == CONSENT_APPROVE &&
-	       proposal_id_equal(&change->consent.proposal, &(struct proposal_id){ 0 });
+	return change->consent.action == CONSENT_APPROVE &&
+	       proposal_id_equal(&change->consent.record.proposal, &(struct proposal_id){ 0 });
 }
 
-bool meta_check_consent(const struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool check_proposal_exists(
+	const struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
 	struct consent_record proposal;
 	char id[PROPOSAL_ID_TEXT_SIZE];
 
-	if (!map_feature(map, FEATURE_CONSENT))
-		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("proposals need feature level 2"),
-			TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
 	return is_of_current_rules(change) ||
-	       consent_find_proposal(&map->consent, &change->consent.proposal, &proposal) ||
+	       consent_find_proposal(&map->consent, &change->consent.record.proposal, &proposal) ||
 	       meta_refuse(result, STATUS_NOT_FOUND, 0,
-		       TEXTS("there is no proposal ", proposal_id_text(&change->consent.proposal, id)),
+		       TEXTS("there is no proposal ", proposal_id_text(&change->consent.record.proposal, id)),
 		       TEXTS("it may have been applied or withdrawn; see `domctl policy proposals`"));
 }
 
@@ -227,7 +225,7 @@ static bool draft_proposal(const struct cluster_map *map, const struct change *c
 	struct consent_record proposal;
 	uint8_t statement[SHA256_SIZE];
 
-	if (!consent_find_proposal(&map->consent, &consent->consent.proposal, &proposal) ||
+	if (!consent_find_proposal(&map->consent, &consent->consent.record.proposal, &proposal) ||
 		!meta_proposal_decode(map, &proposal, &scratch->decoding, change) ||
 		!meta_may_need_signature(map, change))
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the proposal cannot be applied"),
@@ -261,7 +259,7 @@ static void keep_final_approvals(struct cluster_map *map, const struct proposal_
 static void approve_proposal(struct cluster_map *map, const struct change *consent, signature_check_fn *check,
 	const struct consent_scratch *scratch, struct meta_result *result)
 {
-	const struct consent_record *approval = &consent->consent;
+	const struct consent_record *approval = &consent->consent.record;
 	const struct map_region *region = map_region_at(map, approval->region.text);
 	const uint64_t epoch = map->epoch;
 	struct change change;
@@ -295,18 +293,37 @@ void meta_apply_consent(struct cluster_map *map, const struct change *change, si
 {
 	assert(change->kind == CHANGE_CONSENT);
 	*result = (struct meta_result){ .epoch = map->epoch };
-	if (!meta_check_consent(map, change, result) || change->dry_run)
+	if (!meta_check_change(map, change, result) || change->dry_run)
 		return;
-	if (change->state == CONSENT_WITHDRAW) {
-		remove_proposal(&map->consent, change->consent.proposal, true);
+	if (change->consent.action == CONSENT_WITHDRAW) {
+		remove_proposal(&map->consent, change->consent.record.proposal, true);
 		map->epoch++;
 	} else if (!is_of_current_rules(change)) {
 		approve_proposal(map, change, check, scratch, result);
-	} else if (store_approval(map, map, &change->consent, check, result)) {
-		remove_replaced(&map->consent, &change->consent, true);
+	} else if (store_approval(map, map, &change->consent.record, check, result)) {
+		remove_replaced(&map->consent, &change->consent.record, true);
 		map->epoch++;
 	}
 	if (result->status != STATUS_OK)
 		result->id = 0;
 	result->epoch = map->epoch;
 }
+
+/* meta_apply() lacks the means to verify a signature, so it only checks. See meta_apply_consent(). */
+static bool apply_nothing(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+{
+	(void)map;
+	(void)change;
+	(void)result;
+	*changed = false;
+	return true;
+}
+
+static const struct level_refusal below_level = {
+	.status = STATUS_CONFLICT,
+	.reason = "proposals need feature level 2",
+	.fix = META_FINALIZE_UPGRADE,
+};
+
+META_HANDLER(CHANGE_CONSENT, apply_nothing, .check = check_proposal_exists, .below_level = &below_level);

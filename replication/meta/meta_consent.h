@@ -16,9 +16,6 @@ bool meta_owners_supported(const struct cluster_map *map, const struct change *c
 bool meta_consent_defer(struct cluster_map *map, const struct cluster_map *draft, const struct change *change,
 	signature_check_fn *check, struct meta_result *result);
 
-/* The part of CHANGE_CONSENT that meta_apply() does: it checks the preconditions, and changes nothing. */
-bool meta_check_consent(const struct cluster_map *map, const struct change *change, struct meta_result *result);
-
 /* Memory for applying a proposal. */
 struct consent_scratch {
 	struct cluster_map *draft; /* With the limits of the map. */

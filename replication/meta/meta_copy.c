@@ -34,12 +34,12 @@ void meta_copy_begin(struct cluster_map *map, struct map_operation *operation)
 
 static void finish_step(struct cluster_map *map, struct map_operation *operation, const struct change *change)
 {
-	enum operation_step step = meta_operation_step(operation, change->shard, change->now_us);
+	enum operation_step step = meta_operation_step(operation, change->move.shard, change->now_us);
 	assert(step == STEP_TAKEN);
-	if (change->keys_found <= UINT64_MAX - operation->keys)
-		operation->keys += change->keys_found;
-	if (change->version > operation->version)
-		operation->version = change->version;
+	if (change->move.keys_found <= UINT64_MAX - operation->keys)
+		operation->keys += change->move.keys_found;
+	if (change->move.version > operation->version)
+		operation->version = change->move.version;
 	if (operation->state == OPERATION_RUNNING)
 		return;
 	if (operation->stage == STAGE_STREAM)
@@ -52,27 +52,27 @@ static void finish_step(struct cluster_map *map, struct map_operation *operation
 
 bool meta_copy_report_counts(const struct cluster_map *map, const struct change *change)
 {
-	const struct map_operation *operation = map_operation_find(map, change->operation);
-	const struct map_shard *shard = map_shard_find(map, change->shard);
+	const struct map_operation *operation = map_operation_find(map, change->move.operation);
+	const struct map_shard *shard = map_shard_find(map, change->move.shard);
 
 	if (operation == NULL || shard == NULL || !map_operation_copies_online(operation) ||
-		change->generation != operation->phase_epoch)
+		change->move.phase_epoch != operation->phase_epoch)
 		return false;
-	if (change->state == COPY_STEP_DONE)
+	if (change->move.outcome == COPY_STEP_DONE)
 		return map_operation_awaits(operation, shard->id);
-	if (change->state == COPY_NO_ROOM)
+	if (change->move.outcome == COPY_NO_ROOM)
 		return map_feature(map, FEATURE_MOVE_ROOM) && operation->stage == STAGE_STREAM &&
-		       map_operation_has_target(operation, shard) && map_node_find(map, change->target_node) != NULL;
-	if (change->state == COPY_STALLED && operation->stage != STAGE_HANDOVER)
+		       map_operation_has_target(operation, shard) && map_node_find(map, change->move.full_node) != NULL;
+	if (change->move.outcome == COPY_STALLED && operation->stage != STAGE_HANDOVER)
 		return false;
 	return operation->stage != STAGE_RESET && map_operation_has_source(operation, shard);
 }
 
 void meta_copy_report(struct cluster_map *map, const struct change *change)
 {
-	struct map_operation *operation = meta_operation(map, change->operation);
+	struct map_operation *operation = meta_operation(map, change->move.operation);
 
-	switch ((enum copy_outcome)change->state) {
+	switch ((enum copy_outcome)change->move.outcome) {
 	case COPY_STEP_DONE:
 		finish_step(map, operation, change);
 		return;
@@ -86,7 +86,7 @@ void meta_copy_report(struct cluster_map *map, const struct change *change)
 		meta_move_refuse_key(map, operation, change->now_us);
 		return;
 	case COPY_NO_ROOM:
-		meta_move_out_of_room(map, operation, change->target_node, change->now_us);
+		meta_move_out_of_room(map, operation, change->move.full_node, change->now_us);
 		return;
 	}
 }

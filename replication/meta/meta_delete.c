@@ -11,13 +11,6 @@
 #include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_restore.h"
 
-bool meta_policy_delete_supported(const struct cluster_map *map, struct meta_result *result)
-{
-	return map_feature(map, FEATURE_POLICY_DELETE) ||
-	       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("deleting a policy requires feature level 2"),
-		       TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
-}
-
 static bool check_unused(const struct cluster_map *map, const struct policy *policy, struct meta_result *result)
 {
 	uint32_t count;
@@ -58,14 +51,14 @@ void meta_remove_elements(void *array, uint32_t *count, size_t element_size, ptr
 	*count -= removed;
 }
 
-bool meta_apply_policy_delete(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_policy_delete(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	const struct policy *policy = map_policy_by_name(map, change->name);
+	const struct policy *policy = map_policy_by_name(map, change->deleted_policy);
 
-	if (!meta_policy_delete_supported(map, result))
-		return false;
+	(void)changed;
 	if (!policy)
-		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no policy ", change->name),
+		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no policy ", change->deleted_policy),
 			TEXTS("see `domctl policy list`"));
 	if (!check_unused(map, policy, result) || !meta_restore_check_unused(map, NULL, policy->name, result) ||
 		!meta_feeds_check_unused(map, policy, result))
@@ -83,3 +76,11 @@ bool meta_apply_policy_delete(struct cluster_map *map, const struct change *chan
 	meta_remove_elements(map->policies, &map->policy_count, sizeof(*policy), policy - map->policies, 1);
 	return true;
 }
+
+static const struct level_refusal below_level = {
+	.status = STATUS_CONFLICT,
+	.reason = "deleting a policy requires feature level 2",
+	.fix = META_FINALIZE_UPGRADE,
+};
+
+META_HANDLER(CHANGE_POLICY_DELETE, apply_policy_delete, .below_level = &below_level);

@@ -395,8 +395,8 @@ static bool judge_moves(const struct cluster_map *map, const char *what, struct 
 static void drain_of(const struct cluster_map *map, const struct change *change, struct map_operation *operation)
 {
 	const struct map_region *region =
-		change->kind == CHANGE_REGION_STATE ? map_region_find(map, change->name) : NULL;
-	operation->node = region ? 0 : change->target_node;
+		change->kind == CHANGE_REGION_STATE ? map_region_find(map, change->drain.region) : NULL;
+	operation->node = region ? 0 : change->drain.node;
 	operation->region = region ? (uint16_t)(region - map->regions) : 0;
 }
 
@@ -443,12 +443,12 @@ static uint64_t begin_moves(struct cluster_map *map, const char *what, const str
 static uint64_t still_moving(const struct cluster_map *map, const struct change *change)
 {
 	const struct map_region *region =
-		change->kind == CHANGE_REGION_STATE ? map_region_find(map, change->name) : NULL;
+		change->kind == CHANGE_REGION_STATE ? map_region_find(map, change->drain.region) : NULL;
 	for (uint32_t i = 0; i < map->shard_count; i++) {
 		const struct map_shard *shard = &map->shards[i];
 		for (unsigned j = 0; shard->operation != 0 && j < shard->replica_count; j++) {
 			const struct map_node *node = map_node_find(map, shard->replicas[j].node);
-			bool meant = region ? &map->regions[node->region] == region : node->id == change->target_node;
+			bool meant = region ? &map->regions[node->region] == region : node->id == change->drain.node;
 			if (meant && !map_node_takes_replicas(map, node))
 				return shard->operation;
 		}
@@ -462,9 +462,9 @@ static bool take_state(struct cluster_map *map, const struct change *change, uin
 	struct meta_result *result, bool *changed)
 {
 	uint8_t before = *state;
-	*changed = before != change->state;
-	*state = change->state;
-	bool fences = *changed && change->kind == CHANGE_REGION_STATE && change->state == REGION_FENCED;
+	*changed = before != change->drain.state;
+	*state = change->drain.state;
+	bool fences = *changed && change->kind == CHANGE_REGION_STATE && change->drain.state == REGION_FENCED;
 	bool good = judge_moves(map, what, result) && (!fences || judge_meta(map, what, result));
 	if (!good || change->dry_run) {
 		*state = before;
@@ -486,7 +486,7 @@ bool meta_may_fence(const struct cluster_map *map, struct meta_result *result)
 
 void meta_replace_lost(struct cluster_map *map, uint64_t first, uint64_t now_us)
 {
-	const struct change change = { .kind = CHANGE_NODE_STATE, .target_node = first, .now_us = now_us };
+	const struct change change = { .kind = CHANGE_NODE_STATE, .drain.node = first, .now_us = now_us };
 	bool turned = false;
 	if (first != 0)
 		(void)begin_moves(map, "the lost nodes", &change, &turned);
@@ -499,32 +499,32 @@ static bool refuse_state(struct meta_result *result)
 		TEXTS("upgrade this node"));
 }
 
-bool meta_apply_node_state(
+static bool apply_node_state(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	struct map_node *node = meta_node(map, change->target_node);
+	struct map_node *node = meta_node(map, change->drain.node);
 	if (!node)
-		return meta_refuse_node(result, change->target_node);
-	if (change->state > NODE_DRAINING)
+		return meta_refuse_node(result, change->drain.node);
+	if (change->drain.state > NODE_DRAINING)
 		return refuse_state(result);
 	if (node->state == NODE_GONE)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS(node->place.text, " was decommissioned"),
 			TEXTS("start a node with an empty data directory there"));
-	if (node->lost && change->state != NODE_DRAINING)
+	if (node->lost && change->drain.state != NODE_DRAINING)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS(node->place.text, " was fenced by a recovery and cannot return to service"),
 			TEXTS("drain and decommission it, then join a node with an empty data directory"));
 	return take_state(map, change, &node->state, node->place.text, result, changed);
 }
 
-bool meta_apply_region_state(
+static bool apply_region_state(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	const struct map_region *found = map_region_find(map, change->name);
+	const struct map_region *found = map_region_find(map, change->drain.region);
 	if (!found)
-		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no region ", change->name),
+		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no region ", change->drain.region),
 			TEXTS("see `domctl region list`"));
-	if (change->state > REGION_FENCED)
+	if (change->drain.state > REGION_FENCED)
 		return refuse_state(result);
 	struct map_region *region = &map->regions[found - map->regions];
 	return take_state(map, change, &region->state, region->site.place.text, result, changed);
@@ -532,12 +532,12 @@ bool meta_apply_region_state(
 
 /* Its id is never given again, so what it says later is said by nobody. It is in the map until meta's membership is
  * without it: else nobody could tell it. */
-bool meta_apply_node_remove(
+static bool apply_node_remove(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	struct map_node *node = meta_node(map, change->target_node);
+	struct map_node *node = meta_node(map, change->drain.node);
 	if (!node)
-		return meta_refuse_node(result, change->target_node);
+		return meta_refuse_node(result, change->drain.node);
 	const char *place = node->place.text;
 	if (map_node_takes_replicas(map, node))
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS(place, " is not drained"),
@@ -578,8 +578,8 @@ bool meta_forget_gone(struct cluster_map *map, const struct change *report)
 	for (uint32_t i = 0; i < count; i++) {
 		const struct map_node *node = &map->nodes[i];
 		bool member = false;
-		for (unsigned j = 0; j < report->replica_count; j++)
-			member |= report->replicas[j].node == node->id;
+		for (unsigned j = 0; j < report->shard.replica_count; j++)
+			member |= report->shard.replicas[j].node == node->id;
 		if (node->state == NODE_GONE && !member) {
 			if (!report->dry_run)
 				keep_former(map, node, report->now_us);
@@ -595,3 +595,7 @@ bool meta_forget_gone(struct cluster_map *map, const struct change *report)
 	}
 	return kept < count;
 }
+
+META_HANDLER(CHANGE_NODE_STATE, apply_node_state);
+META_HANDLER(CHANGE_REGION_STATE, apply_region_state);
+META_HANDLER(CHANGE_NODE_REMOVE, apply_node_remove);

@@ -19,7 +19,7 @@ bool meta_judge_features(const struct cluster_map *map, const struct map_node *n
 	return true;
 }
 
-bool meta_apply_node_features(
+static bool apply_node_features(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct map_node *node = meta_node(map, change->node.id);
@@ -60,7 +60,7 @@ static const struct map_operation *offline_range_move(const struct cluster_map *
 	return NULL;
 }
 
-bool meta_apply_feature_level(
+static bool apply_feature_level(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	const uint8_t level = change->feature_level;
@@ -101,3 +101,6 @@ bool meta_apply_feature_level(
 		meta_voters_choose(map);
 	return true;
 }
+
+META_HANDLER(CHANGE_NODE_FEATURES, apply_node_features);
+META_HANDLER(CHANGE_FEATURE_LEVEL, apply_feature_level);

@@ -5,13 +5,6 @@
 
 #include "policy/map/feed.h"
 
-static bool check_supported(const struct cluster_map *map, struct meta_result *result)
-{
-	return map_feature(map, FEATURE_FEEDS) ||
-	       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("feeds need feature level 3"),
-		       TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
-}
-
 static bool check_coverage(
 	const struct cluster_map *map, const struct feed_definition *feed, struct meta_result *result)
 {
@@ -76,15 +69,13 @@ static bool same_settings(const struct feed_definition *a, const struct feed_def
 	       strcmp(a->consumer, b->consumer) == 0;
 }
 
-bool meta_apply_feed_create(
+static bool apply_feed_create(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct feed_definition feed = change->feed;
 	const struct feed_definition *present = map_feed_by_name(map, feed.name);
 	const char *refusal = map_feed_refusal(map, &feed);
 
-	if (!check_supported(map, result))
-		return false;
 	if (refusal != NULL)
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS(refusal), TEXTS("see `domctl feed create --help`"));
 	if (feed.retain_bytes == 0)
@@ -112,12 +103,12 @@ bool meta_apply_feed_create(
 	return true;
 }
 
-bool meta_apply_feed_delete(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_feed_delete(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	const struct feed_definition *feed = map_feed_by_name(map, change->feed.name);
 
-	if (!check_supported(map, result))
-		return false;
+	(void)changed;
 	if (feed == NULL || (change->feed.id != 0 && change->feed.id != feed->id))
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no feed ", change->feed.name),
 			TEXTS("see `domctl feed list`"));
@@ -158,3 +149,12 @@ bool meta_feeds_check_unset(const struct cluster_map *map, const struct change *
 				TEXTS("read it to its end, then run `domctl feed delete`"));
 	return true;
 }
+
+static const struct level_refusal below_level = {
+	.status = STATUS_CONFLICT,
+	.reason = "feeds need feature level 3",
+	.fix = META_FINALIZE_UPGRADE,
+};
+
+META_HANDLER(CHANGE_FEED_CREATE, apply_feed_create, .below_level = &below_level);
+META_HANDLER(CHANGE_FEED_DELETE, apply_feed_delete, .below_level = &below_level);

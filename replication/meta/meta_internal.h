@@ -8,7 +8,7 @@
 
 #include "policy/map/loads.h"
 #include "policy/placement/placement.h"
-#include "replication/meta/meta.h"
+#include "replication/meta/meta_handler.h"
 
 struct number {
 	char text[24];
@@ -23,6 +23,7 @@ bool meta_refuse(struct meta_result *result, enum status status, uint32_t line, 
 	const char *const cure[]);
 bool meta_refuse_flaw(struct meta_result *result, enum status status, uint32_t line); /* result->flaw is set */
 bool meta_refuse_node(struct meta_result *result, uint64_t node);
+bool meta_refuse_dead(const struct cluster_map *map, uint64_t node, const char *fix, struct meta_result *result);
 /* A conflict with an operation that runs: to be waited for, or cancelled. */
 bool meta_refuse_running(struct meta_result *result, uint64_t operation, uint32_t line, const char *const reason[]);
 
@@ -71,17 +72,7 @@ void meta_copy_report(struct cluster_map *map, const struct change *change);
 /* For a new feed: a source that has already closed its destinations could not pass the feed's first rows on. */
 void meta_copy_repeat_handovers(struct cluster_map *map);
 
-/* meta_shards.c. *changed: false for what is known already. */
-bool meta_apply_shard_place(struct cluster_map *map, const struct change *change, struct meta_result *result);
-bool meta_apply_shard_lead(struct cluster_map *map, const struct change *change, struct meta_result *result);
-bool meta_apply_shard_report(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-
 /* meta_rebind.c */
-bool meta_apply_fence_report(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-bool meta_apply_move_report(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 /* An operation that has begun: it asks the shards of these policies for fences. */
 void meta_rebind_begin(struct cluster_map *map, struct map_operation *operation, const struct map_binding *binding,
 	const uint64_t sources[], unsigned count);
@@ -92,13 +83,10 @@ const struct map_operation *meta_rebind_under_way(const struct cluster_map *map,
 bool meta_rebind_cancel(struct cluster_map *map, struct map_operation *operation, uint64_t now_us);
 
 /* meta_cancel.c */
-bool meta_apply_cancel(struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 /* Cancels the operation that moves the shard, because `full_node` has no room. False: the shard cannot go back. */
 bool meta_abandon(struct cluster_map *map, const struct map_shard *shard, uint64_t full_node, bool dry_run);
 
 /* meta_split.c */
-bool meta_apply_shard_split(struct cluster_map *map, const struct change *change, struct meta_result *result);
-bool meta_apply_shard_merge(struct cluster_map *map, const struct change *change, struct meta_result *result);
 /* A shard of this policy (0: of any) is being split or merged; NULL. */
 const struct map_operation *meta_range_under_way(const struct cluster_map *map, uint64_t policy);
 void meta_range_say(struct map_operation *operation);			 /* what its phase is about, into its text */
@@ -111,17 +99,7 @@ bool meta_split_timed_out(
 /* Of a split that has ended in vain. */
 void meta_range_drop_child(struct cluster_map *map, const struct map_operation *operation);
 
-/* meta_rebalance.c */
-bool meta_apply_rebalance(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-
 /* meta_drain.c */
-bool meta_apply_node_state(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-bool meta_apply_region_state(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-bool meta_apply_node_remove(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 /* Takes decommissioned nodes that are no members of meta any more, as reported, out of the map. True: there were some.
  */
 bool meta_forget_gone(struct cluster_map *map, const struct change *report);
@@ -135,8 +113,6 @@ void meta_voters_spread(struct cluster_map *map); /* Moves votes that share a ho
 bool meta_needs_zone_voters(const struct cluster_map *map);
 
 /* meta_delete.c */
-bool meta_policy_delete_supported(const struct cluster_map *map, struct meta_result *result);
-bool meta_apply_policy_delete(struct cluster_map *map, const struct change *change, struct meta_result *result);
 /* Removes `removed` elements starting at `first`, keeps the order of the rest and zeroes the freed tail. */
 void meta_remove_elements(void *array, uint32_t *count, size_t element_size, ptrdiff_t first, uint32_t removed);
 
@@ -152,30 +128,17 @@ bool meta_size_check_split(const struct cluster_map *map, const struct policy *p
 
 /* meta_feed.c */
 bool meta_feeds_check_bindings(const struct cluster_map *map, const struct change *change, struct meta_result *result);
-bool meta_apply_feed_create(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-bool meta_apply_feed_delete(struct cluster_map *map, const struct change *change, struct meta_result *result);
 bool meta_feeds_check_unset(const struct cluster_map *map, const struct change *change, struct meta_result *result);
 bool meta_feeds_check_unused(const struct cluster_map *map, const struct policy *policy, struct meta_result *result);
 
-/* meta_region.c */
-bool meta_apply_region_remove(struct cluster_map *map, const struct change *change, struct meta_result *result);
+/* meta_prepare.c: the `prepare` of APPLY and of REGION_ADD. */
+bool meta_prepare_policies(const struct cluster_map *map, struct change *change, struct meta_result *result);
+bool meta_prepare_region(const struct cluster_map *map, struct change *change, struct meta_result *result);
+
+/* meta_feature.c */
+bool meta_judge_features(const struct cluster_map *map, const struct map_node *node, struct meta_result *result);
 
 /* meta_authority.c */
-bool meta_apply_authority(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-bool meta_judge_features(const struct cluster_map *map, const struct map_node *node, struct meta_result *result);
-bool meta_apply_node_features(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-bool meta_apply_alias_secret(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-bool meta_hash_secret_supported(const struct cluster_map *map, struct meta_result *result);
-bool meta_apply_hash_secret(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-bool meta_apply_feature_level(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-bool meta_apply_node_issuer(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 void meta_authority_forget(struct cluster_map *map, const struct place *region); /* the region has gone */
 
 /* meta_rules.c. Whether the nodes that take replicas can carry the policy; where they carry a shard of one that they
@@ -187,7 +150,6 @@ struct placement meta_shard_placement(
 void meta_shard_birth(const struct cluster_map *map, const struct policy *policy, struct map_shard *shard);
 uint64_t meta_policy_busy(const struct cluster_map *map, uint64_t policy); /* Blocking operation's id, or 0. */
 bool meta_policies_supported(const struct cluster_map *map, const struct change *change, struct meta_result *result);
-bool meta_apply_rules(struct cluster_map *map, const struct change *change, struct meta_result *result);
 /* The operation's binding is no longer pending: it is what was to come, or (failed) what it was. */
 void meta_binding_settle(struct cluster_map *map, const struct map_operation *operation, bool failed);
 

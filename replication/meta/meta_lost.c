@@ -7,15 +7,6 @@
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/meta_restore.h"
 
-bool meta_recover_supported(const struct cluster_map *map, struct meta_result *result)
-{
-	return map_feature(map, FEATURE_REBUILD) ||
-	       meta_refuse(result, STATUS_UNSUPPORTED, 0,
-		       TEXTS("recovery from a lost quorum needs feature level ", meta_number(FEATURE_REBUILD).text,
-			       ", and the cluster is at level ", meta_number(map->feature_level).text),
-		       TEXTS("start the nodes that are down"));
-}
-
 /* Collects the nodes that are in the map and not yet lost, and marks them. Returns their number. */
 static unsigned mark_lost(
 	struct cluster_map *map, const uint64_t nodes[], unsigned count, struct map_node *marked[MAP_NODES_MAX])
@@ -50,15 +41,15 @@ static bool abort_moves(struct cluster_map *map, uint64_t shard_id, uint64_t now
 	return aborted;
 }
 
-bool meta_apply_shard_recover(
+/* Marks the nodes in `away` as lost, and aborts the key moves that depend on the shard's log. */
+static bool apply_shard_recover(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct map_node *marked[MAP_NODES_MAX];
-	if (!meta_recover_supported(map, result))
-		return false;
-	if (map_shard_find(map, change->shard) == NULL)
+	if (map_shard_find(map, change->recovered_shard) == NULL)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0,
-			TEXTS("there is no shard ", meta_number(change->shard).text), TEXTS("see `domctl shard list`"));
+			TEXTS("there is no shard ", meta_number(change->recovered_shard).text),
+			TEXTS("see `domctl shard list`"));
 	const unsigned count = mark_lost(map, change->away, change->away_count, marked);
 	const bool allowed = count == 0 || meta_may_fence(map, result);
 	if (!allowed || change->dry_run) {
@@ -66,7 +57,7 @@ bool meta_apply_shard_recover(
 			marked[i]->lost = false;
 		return allowed;
 	}
-	*changed = abort_moves(map, change->shard, change->now_us) || count > 0;
+	*changed = abort_moves(map, change->recovered_shard, change->now_us) || count > 0;
 	if (count > 0)
 		meta_replace_lost(map, marked[0]->id, change->now_us);
 	return true;
@@ -106,3 +97,12 @@ void meta_rebuild(struct cluster_map *map, const struct meta_rebuild *rebuild)
 	map->epoch++;
 	map_index_shards(map);
 }
+
+static const struct level_refusal below_level = {
+	.status = STATUS_UNSUPPORTED,
+	.reason = "recovery from a lost quorum needs feature level 2",
+	.fix = "start the nodes that are down",
+	.names_level = true,
+};
+
+META_HANDLER(CHANGE_SHARD_RECOVER, apply_shard_recover, .below_level = &below_level);

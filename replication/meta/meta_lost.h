@@ -5,11 +5,6 @@
 
 #include "replication/meta/meta.h"
 
-bool meta_recover_supported(const struct cluster_map *map, struct meta_result *result);
-/* CHANGE_SHARD_RECOVER: marks the nodes in `away` as lost, and aborts the key moves that depend on the shard's log. */
-bool meta_apply_shard_recover(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-
 struct meta_rebuild {
 	uint64_t survivor; /* The node that becomes meta's only voter. It is in the map and not lost. */
 	const uint64_t *lost;

@@ -4,13 +4,7 @@
 
 #include "policy/placement/plan.h"
 #include "policy/map/resolve.h"
-#include "replication/meta/meta_access.h"
-#include "replication/meta/meta_autopilot.h"
-#include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_consent.h"
-#include "replication/meta/meta_lost.h"
-#include "replication/meta/meta_restore.h"
-#include "replication/meta/meta_signed.h"
 #include "replication/meta/meta_subjects.h"
 
 static void resolve_names(const struct cluster_map *map, struct change *change)
@@ -24,13 +18,20 @@ static void resolve_names(const struct cluster_map *map, struct change *change)
 		change->plan = plan_id(map, change);
 }
 
+bool meta_prepare_policies(const struct cluster_map *map, struct change *change, struct meta_result *result)
+{
+	resolve_names(map, change);
+	return meta_policies_supported(map, change, result) && meta_owners_supported(map, change, result);
+}
+
 /* A stored never_in rule that has only the new region's name would not keep data out of it. */
-static bool check_new_region(const struct cluster_map *map, const struct map_region *region, struct meta_result *result)
+bool meta_prepare_region(const struct cluster_map *map, struct change *change, struct meta_result *result)
 {
 	struct selector_finding finding;
 
 	for (uint32_t i = 0; i < map->policy_count; i++) {
-		for (unsigned cursor = 0; policy_next_finding(map, region, &map->policies[i], &cursor, &finding);) {
+		for (unsigned cursor = 0;
+			policy_next_finding(map, &change->region, &map->policies[i], &cursor, &finding);) {
 			if (finding.unsafe && finding.problem == SELECTOR_REGION_NAME)
 				return meta_refuse(result, STATUS_RESIDENCY_REFUSED, 0, TEXTS(finding.flaw.reason),
 					TEXTS(finding.flaw.cure, ", then add the region"));
@@ -54,31 +55,9 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 		return false;
 	if (!map_feature(map, FEATURE_SIGNED_RULES)) /* A level 1 replica could not decode it. */
 		change->signature = (struct signature){ 0 };
-	switch (change->kind) {
-	case CHANGE_CONSENT:
-		return meta_check_consent(map, change, result);
-	case CHANGE_SIGNING:
-		return meta_check_signing(map, change, result);
-	case CHANGE_APPLY:
-		resolve_names(map, change);
-		return meta_policies_supported(map, change, result) && meta_owners_supported(map, change, result);
-	case CHANGE_REGION_ADD:
-		return check_new_region(map, &change->region, result);
-	case CHANGE_POLICY_DELETE: /* An older replica stops at a log entry that it cannot decode. */
-		return meta_policy_delete_supported(map, result);
-	case CHANGE_AUTOPILOT_PAUSE:
-		return meta_autopilot_supported(map, result);
-	case CHANGE_ACCESS:
-		return meta_access_supported(map, result);
-	case CHANGE_BACKUP:
-		return meta_backup_supported(map, result);
-	case CHANGE_HASH_SECRET:
-		return meta_hash_secret_supported(map, result);
-	case CHANGE_RESTORE:
-		return meta_restore_supported(map, result);
-	case CHANGE_SHARD_RECOVER:
-		return meta_recover_supported(map, result);
-	default:
-		return true;
-	}
+	if (!meta_check_change(map, change, result))
+		return false;
+	const struct meta_handler *handler = meta_handler(change->kind);
+
+	return handler->prepare == NULL || handler->prepare(map, change, result);
 }

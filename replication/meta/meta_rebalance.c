@@ -79,7 +79,7 @@ static void say(struct map_operation *operation, uint32_t replicas, bool complet
 		text_add(&text, "; run rebalance again afterwards, as more moves may be needed");
 }
 
-bool meta_apply_rebalance(
+static bool apply_rebalance(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct level_plan plan;
@@ -115,3 +115,5 @@ bool meta_apply_rebalance(
 	result->id = operation->id;
 	return true;
 }
+
+META_HANDLER(CHANGE_REBALANCE, apply_rebalance);

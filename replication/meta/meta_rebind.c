@@ -486,34 +486,33 @@ static void phase_end(struct cluster_map *map, struct map_operation *operation, 
 /* --- reports ------------------------------------------------------------------------------------------- */
 
 /* The operation whose step is reported as done; NULL: known already, over, or (*good false) refused. */
-static struct map_operation *reported(struct cluster_map *map, const struct change *change, enum operation_phase phase,
+static struct map_operation *reported(struct cluster_map *map, uint64_t id, uint64_t shard, enum operation_phase phase,
 	struct meta_result *result, bool *good)
 {
 	struct map_operation *operation = NULL;
 	for (uint32_t i = 0; i < map->operation_count; i++)
-		if (map->operations[i].id == change->operation)
+		if (map->operations[i].id == id)
 			operation = &map->operations[i];
-	result->id = change->operation;
+	result->id = id;
 	*good = true;
-	if (!operation && (change->operation == 0 || change->operation >= map->id_next)) {
-		*good = meta_refuse(result, STATUS_NOT_FOUND, 0,
-			TEXTS("there is no operation ", meta_number(change->operation).text),
+	if (!operation && (id == 0 || id >= map->id_next)) {
+		*good = meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no operation ", meta_number(id).text),
 			TEXTS("fetch the current map"));
 		return NULL;
 	}
 	if (!operation || operation->state != OPERATION_RUNNING)
 		return NULL; /* over, and maybe forgotten */
-	bool asked = operation_moves_keys(operation->kind) && map_operation_includes(operation, change->shard);
+	bool asked = operation_moves_keys(operation->kind) && map_operation_includes(operation, shard);
 	if (operation_moves_keys(operation->kind) && operation->phase != phase)
 		return NULL; /* late */
 	if (!asked) {
 		*good = meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("operation ", meta_number(change->operation).text, " does not expect shard ",
-				meta_number(change->shard).text, " to report this step"),
+			TEXTS("operation ", meta_number(id).text, " does not expect shard ", meta_number(shard).text,
+				" to report this step"),
 			TEXTS("fetch the current map"));
 		return NULL;
 	}
-	return map_operation_awaits(operation, change->shard) ? operation : NULL;
+	return map_operation_awaits(operation, shard) ? operation : NULL;
 }
 
 static void release_waiting(struct cluster_map *map, const struct map_operation *operation, uint64_t now_us)
@@ -524,13 +523,13 @@ static void release_waiting(struct cluster_map *map, const struct map_operation 
 		wake(map, now_us);
 }
 
-static void step(struct cluster_map *map, struct map_operation *operation, const struct change *change)
+static void step(struct cluster_map *map, struct map_operation *operation, uint64_t shard, uint64_t now_us)
 {
-	enum operation_step taken = meta_operation_step(operation, change->shard, change->now_us);
+	enum operation_step taken = meta_operation_step(operation, shard, now_us);
 	assert(taken == STEP_TAKEN);
 	if (operation->state == OPERATION_DONE)
-		phase_end(map, operation, change->now_us);
-	release_waiting(map, operation, change->now_us);
+		phase_end(map, operation, now_us);
+	release_waiting(map, operation, now_us);
 }
 
 /* The closing batches have done the work of CLOSE, or of SEAL if there were no keys. */
@@ -568,45 +567,50 @@ void meta_move_out_of_room(struct cluster_map *map, struct map_operation *operat
 	give_up(map, operation, why, now_us);
 }
 
-bool meta_apply_fence_report(
+static bool apply_fence_report(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	bool good;
-	struct map_operation *operation = reported(map, change, PHASE_FENCE, result, &good);
+	struct map_operation *operation =
+		reported(map, change->shard.operation, change->shard.id, PHASE_FENCE, result, &good);
 	*changed = operation != NULL;
 	if (!operation || change->dry_run)
 		return good;
-	operation->keys = sum(operation->keys, change->keys_found);
-	if (change->version > operation->version)
-		operation->version = change->version;
-	step(map, operation, change);
+	operation->keys = sum(operation->keys, change->shard.keys_found);
+	if (change->shard.version > operation->version)
+		operation->version = change->shard.version;
+	step(map, operation, change->shard.id, change->now_us);
 	return true;
 }
 
-bool meta_apply_move_report(
+static bool apply_move_report(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
+	const struct change_move *move = &change->move;
 	bool good;
 	struct map_operation *operation = NULL;
-	if (change->phase < PHASE_COPY && change->phase != PHASE_BIRTH)
+	if (move->phase < PHASE_COPY && move->phase != PHASE_BIRTH)
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the move report has an invalid phase"),
 			TEXTS("report the operation's current phase"));
 	if (meta_split_timed_out(map, change, result, changed))
 		return true;
-	if (change->generation != 0) {
-		result->id = change->operation;
+	if (move->phase_epoch != 0) {
+		result->id = move->operation;
 		*changed = meta_copy_report_counts(map, change);
 		if (*changed && !change->dry_run)
 			meta_copy_report(map, change);
 		return true;
 	}
-	operation = reported(map, change, (enum operation_phase)change->phase, result, &good);
+	operation = reported(map, move->operation, move->shard, (enum operation_phase)move->phase, result, &good);
 	*changed = operation != NULL && !map_operation_copies_online(operation);
 	if (!*changed || change->dry_run)
 		return good;
-	if (change->phase < PHASE_PURGE && change->keys_found > 0)
+	if (move->phase < PHASE_PURGE && move->keys_found > 0)
 		meta_move_refuse_key(map, operation, change->now_us);
 	else
-		step(map, operation, change);
+		step(map, operation, move->shard, change->now_us);
 	return true;
 }
+
+META_HANDLER(CHANGE_FENCE_REPORT, apply_fence_report);
+META_HANDLER(CHANGE_MOVE_REPORT, apply_move_report);

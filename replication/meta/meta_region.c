@@ -108,11 +108,13 @@ static bool judge_operations(const struct cluster_map *map, const struct map_reg
 	return true;
 }
 
-bool meta_apply_region_remove(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_region_remove(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	const struct map_region *region = map_region_find(map, change->name);
+	(void)changed;
+	const struct map_region *region = map_region_find(map, change->drain.region);
 	if (!region)
-		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no region ", change->name),
+		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no region ", change->drain.region),
 			TEXTS("see `domctl region list`"));
 	if (!judge_nodes(map, region, result) || !judge_operations(map, region, result))
 		return false;
@@ -140,3 +142,5 @@ bool meta_apply_region_remove(struct cluster_map *map, const struct change *chan
 	}
 	return true;
 }
+
+META_HANDLER(CHANGE_REGION_REMOVE, apply_region_remove);

@@ -42,13 +42,6 @@ static bool refuse_unknown(struct meta_result *result, uint64_t id)
 		TEXTS("see `domctl restore status`"));
 }
 
-bool meta_restore_supported(const struct cluster_map *map, struct meta_result *result)
-{
-	return map_feature(map, FEATURE_RESTORE_PLAN) ||
-	       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("recording a restore requires feature level 3"),
-		       TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
-}
-
 /* --- parts -------------------------------------------------------------------------------------------------- */
 
 static void assign(const struct cluster_map *map, struct restore_task *task, uint64_t node)
@@ -554,12 +547,11 @@ static bool dispatch(struct step *step)
 	return refuse_malformed(step->result);
 }
 
-bool meta_apply_restore(struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+static bool apply_restore(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct step step = { .map = map, .table = map->restores, .change = change, .result = result };
 
-	if (!meta_restore_supported(map, result))
-		return false;
 	if (!restore_change_unwrap(change, &step.body))
 		return refuse_malformed(result);
 	const bool taken = dispatch(&step);
@@ -616,3 +608,12 @@ void meta_restore_check(const struct cluster_map *map)
 	for (uint32_t i = 0; i < table->claim_count; i++)
 		assert(map_node_find(map, table->claims[i].node) != NULL);
 }
+
+static const struct level_refusal below_level = {
+	.status = STATUS_CONFLICT,
+	.reason = "recording a restore requires feature level 3",
+	.fix = META_FINALIZE_UPGRADE,
+};
+
+META_HANDLER(CHANGE_RESTORE, apply_restore, .below_level = &below_level);
+META_HANDLER(CHANGE_RESTORE_STEP, apply_restore, .below_level = &below_level);

@@ -8,10 +8,6 @@
 /* A refusal of a restore starts with this text if it lasts only seconds. domctl answers it by trying again. */
 #define META_PRUNE_RUNS "a prune is deleting backups from target "
 
-bool meta_restore_supported(const struct cluster_map *map, struct meta_result *result);
-/* CHANGE_RESTORE and CHANGE_RESTORE_STEP. */
-bool meta_apply_restore(
-	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 /* RP3: moves or ends the parts whose nodes the change has made unfit. Call it after every change that is taken, before
  * the epoch rises. */
 void meta_restore_observe(struct cluster_map *map, const struct change *change);

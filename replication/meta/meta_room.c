@@ -67,26 +67,19 @@ static uint64_t room_for(const struct room_check *check, uint16_t node, uint64_t
 	return check->room[node] > growth ? check->room[node] - growth : 0;
 }
 
-/* Meta chooses the destinations, and reads change->away from its log. */
-static bool is_steerable(const struct change *change)
-{
-	return change->kind == CHANGE_NODE_STATE || change->kind == CHANGE_REGION_STATE ||
-	       change->kind == CHANGE_REBALANCE;
-}
-
 bool meta_room_in_doubt(const struct controller *controller, const struct cluster_map *map, const struct change *change)
 {
 	struct room_check check;
 	uint64_t bytes = 0;
-	if (change->kind == CHANGE_SHARD_PLACE || change->kind == CHANGE_SHARD_MERGE) {
-		bytes = controller_footprint(
-			controller, change->kind == CHANGE_SHARD_PLACE ? change->shard : change->merged);
-	} else if (is_steerable(change) || change->kind == CHANGE_APPLY || change->kind == CHANGE_BINDING_SET ||
-		   change->kind == CHANGE_BINDING_UNSET) {
+	if (!change_has_trait(change->kind, CHANGE_MOVES_DATA))
+		return false;
+	if (change->kind == CHANGE_SHARD_PLACE) {
+		bytes = controller_footprint(controller, change->shard.id);
+	} else if (change->kind == CHANGE_SHARD_MERGE) {
+		bytes = controller_footprint(controller, change->range.merged);
+	} else {
 		for (uint32_t i = 0; i < map->shard_count; i++)
 			bytes += controller_footprint(controller, map->shards[i].id);
-	} else {
-		return false;
 	}
 	begin(&check, controller, map);
 	for (uint16_t i = 0; i < map->node_count; i++) {
@@ -99,11 +92,11 @@ bool meta_room_in_doubt(const struct controller *controller, const struct cluste
 /* A merge copies the keys of one shard into the replicas of the other. */
 static void count_merge(struct room_check *check, const struct change *change)
 {
-	const struct map_shard *kept = map_shard_find(check->map, change->shard);
+	const struct map_shard *kept = map_shard_find(check->map, change->range.shard);
 	for (unsigned i = 0; i < kept->wanted_count; i++) {
 		const uint16_t node = node_position(check->map, kept->wanted[i].node);
 		check->added.copies[node] = kept->wanted[i].role != ROLE_WITNESS;
-		check->added.bytes[node] = controller_footprint(check->controller, change->merged);
+		check->added.bytes[node] = controller_footprint(check->controller, change->range.merged);
 		check->added.largest[node] =
 			check->added.bytes[node] + controller_footprint(check->controller, kept->id);
 	}
@@ -252,7 +245,7 @@ static bool steer(struct room_check *check, struct cluster_map *draft, struct ch
 		if (node->meta_voter != votes[i] || (check->added.copies[i] > 0 && is_away(change, node->id)))
 			return false;
 	}
-	if (is_steerable(change))
+	if (change_has_trait(change->kind, CHANGE_STEERABLE))
 		*change = steered;
 	return true;
 }
@@ -281,9 +274,10 @@ bool meta_check_room(const struct controller *controller, const struct cluster_m
 		return true;
 	/* A policy change cannot be steered. If another placement fits, the controller redirects the moves to it. */
 	struct room_check other = first;
-	if ((is_steerable(change) || change->kind == CHANGE_APPLY) && steer(&other, draft, change))
+	if ((change_has_trait(change->kind, CHANGE_STEERABLE) || change->kind == CHANGE_APPLY) &&
+		steer(&other, draft, change))
 		return true;
-	if (change->kind == CHANGE_REGION_STATE && change->state == REGION_FENCED)
+	if (change->kind == CHANGE_REGION_STATE && change->drain.state == REGION_FENCED)
 		return true; /* A lost region must be fenced whether or not its copies can be replaced. */
 	return refuse(&first, first_short(&first), result);
 }

@@ -1019,7 +1019,8 @@ static bool apply_rules(struct cluster_map *map, const struct change *change, st
 	struct batches batches = { 0 };
 	struct trial trial = { .map = map, .change = change, .result = result, .batches = &batches };
 	uint32_t moving = 0;
-	if (!judge_counts(change, result) || !judge_policies(&trial, &moving))
+	if (!meta_feeds_check_unset(map, change, result) || !judge_counts(change, result) ||
+		!judge_policies(&trial, &moving))
 		return false;
 	if (!meta_subjects_validate(map, change, result))
 		return false;
@@ -1044,8 +1045,10 @@ static bool apply_rules(struct cluster_map *map, const struct change *change, st
 	return true;
 }
 
-bool meta_apply_rules(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_rules_change(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
+	(void)changed;
 	struct map_loads loads;
 	if (change->policy_count > 0) {
 		map_loads_count(map, &loads);
@@ -1079,3 +1082,7 @@ void meta_binding_settle(struct cluster_map *map, const struct map_operation *op
 	map->binding_count = kept;
 	assert(settled > 0); /* a running operation has its binding */
 }
+
+META_HANDLER(CHANGE_APPLY, apply_rules_change, .prepare = meta_prepare_policies);
+META_HANDLER(CHANGE_BINDING_SET, apply_rules_change);
+META_HANDLER(CHANGE_BINDING_UNSET, apply_rules_change);

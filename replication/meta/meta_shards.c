@@ -242,8 +242,8 @@ static bool judge_witness(const struct cluster_map *map, const struct map_shard 
 	struct meta_result *result)
 {
 	const struct map_node *witness = map_node_find(map, witness_of(shard));
-	for (unsigned i = 0; witness && i < change->replica_count; i++) {
-		const struct map_node *node = map_node_find(map, change->replicas[i].node);
+	for (unsigned i = 0; witness && i < change->shard.replica_count; i++) {
+		const struct map_node *node = map_node_find(map, change->shard.replicas[i].node);
 		if (node->region == witness->region)
 			return meta_refuse(result, STATUS_INVALID, 0,
 				TEXTS("the shard's witness is on ", witness->place.text, ", in the region of ",
@@ -258,12 +258,12 @@ static bool judge_place(const struct cluster_map *map, const struct change *chan
 {
 	const struct map_node *nodes[REPLICAS_MAX];
 	struct site sites[REPLICAS_MAX];
-	for (unsigned i = 0; i < change->replica_count; i++) {
-		const struct map_replica *replica = &change->replicas[i];
+	for (unsigned i = 0; i < change->shard.replica_count; i++) {
+		const struct map_replica *replica = &change->shard.replicas[i];
 		nodes[i] = map_node_find(map, replica->node);
 		if (!nodes[i])
 			return meta_refuse_node(result, replica->node);
-		if (map_replica_on(change->replicas, i, replica->node) || replica->role == ROLE_LEARNER ||
+		if (map_replica_on(change->shard.replicas, i, replica->node) || replica->role == ROLE_LEARNER ||
 			replica->role == ROLE_WITNESS)
 			return meta_refuse(result, STATUS_INVALID, 0,
 				TEXTS("node ", nodes[i]->place.text, " is named twice, or not as a voter"),
@@ -284,10 +284,10 @@ static bool judge_place(const struct cluster_map *map, const struct change *chan
 					" does not encrypt its files"),
 				TEXTS("name nodes that encrypt; see `domctl encryption status`"));
 	}
-	if (!judge_place_counts(policy, nodes, sites, change->replica_count, result))
+	if (!judge_place_counts(policy, nodes, sites, change->shard.replica_count, result))
 		return false;
 	bool leads = policy->lead_in.count == 0;
-	for (unsigned i = 0; i < change->replica_count; i++)
+	for (unsigned i = 0; i < change->shard.replica_count; i++)
 		leads |= policy_lead_rank(policy, &sites[i]) != UINT_MAX;
 	if (!leads)
 		return meta_refuse(result, STATUS_INVALID, 0,
@@ -297,7 +297,8 @@ static bool judge_place(const struct cluster_map *map, const struct change *chan
 		return false;
 	struct membership membership;
 	struct quorum_flaw flaw;
-	bool formed = placement_membership(map, policy, change->replicas, change->replica_count, &membership);
+	bool formed =
+		placement_membership(map, policy, change->shard.replicas, change->shard.replica_count, &membership);
 	assert(formed);
 	for (unsigned i = 0; i < membership.count; i++)
 		membership.at[i].replica = i + 1u;
@@ -305,18 +306,41 @@ static bool judge_place(const struct cluster_map *map, const struct change *chan
 		membership_add_witness(&membership, membership.count + 1u, witness_of(shard));
 	if (!quorum_check(&membership, (enum survive)policy->survive, &flaw))
 		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("on these nodes shard ", meta_number(change->shard).text,
+			TEXTS("on these nodes shard ", meta_number(change->shard.id).text,
 				" would not tolerate the failures that policy ", policy->name,
 				" requires it to survive"),
 			TEXTS("spread the nodes over more zones or regions"));
 	return true;
 }
 
-bool meta_apply_shard_place(struct cluster_map *map, const struct change *change, struct meta_result *result)
+bool meta_refuse_dead(const struct cluster_map *map, uint64_t node, const char *fix, struct meta_result *result)
 {
-	struct map_shard *shard = find_shard(map, change->shard);
+	return meta_refuse(result, STATUS_CONFLICT, 0,
+		TEXTS(map_node_find(map, node)->place.text, " is dead and accepts no new replicas"), TEXTS(fix));
+}
+
+static bool check_new_nodes_alive(const struct cluster_map *map, const struct change_shard *place,
+	const struct map_shard *shard, struct meta_result *result)
+{
+	for (unsigned i = 0; i < place->replica_count; i++) {
+		const uint64_t node = place->replicas[i].node;
+		if (controller_dead(&map->controller, node) &&
+			!map_replica_on(shard->wanted, shard->wanted_count, node))
+			return meta_refuse_dead(map, node, "choose another node, or restart that one", result);
+	}
+	return true;
+}
+
+static bool apply_shard_place(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+{
+	(void)changed;
+	assert(change->shard.replica_count <= REPLICAS_MAX);
+	struct map_shard *shard = find_shard(map, change->shard.id);
 	if (!shard)
-		return refuse_shard(result, change->shard);
+		return refuse_shard(result, change->shard.id);
+	if (!check_new_nodes_alive(map, &change->shard, shard, result))
+		return false;
 	const struct policy *policy = map_policy_find(map, shard->policy);
 	assert(policy);
 	if (!judge_place(map, change, shard, policy, result))
@@ -329,9 +353,9 @@ bool meta_apply_shard_place(struct cluster_map *map, const struct change *change
 			TEXTS("wait for some to finish: domctl operation list"));
 	if (change->dry_run)
 		return true;
-	struct placement placement = { .count = change->replica_count, .witness = witness_of(shard) };
-	for (unsigned i = 0; i < change->replica_count; i++)
-		placement.nodes[i] = change->replicas[i].node;
+	struct placement placement = { .count = change->shard.replica_count, .witness = witness_of(shard) };
+	for (unsigned i = 0; i < change->shard.replica_count; i++)
+		placement.nodes[i] = change->shard.replicas[i].node;
 	if (!meta_shard_want(map, shard, &placement))
 		return true;
 	struct map_operation *operation = meta_operation_begin(map, OPERATION_PLACE, shard->policy, 0, change->now_us);
@@ -344,15 +368,17 @@ bool meta_apply_shard_place(struct cluster_map *map, const struct change *change
 	return true;
 }
 
-bool meta_apply_shard_lead(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_shard_lead(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	struct map_shard *shard = find_shard(map, change->shard);
+	(void)changed;
+	struct map_shard *shard = find_shard(map, change->shard.id);
 	if (!shard)
-		return refuse_shard(result, change->shard);
-	if (change->target_node != 0) {
-		const struct map_node *node = map_node_find(map, change->target_node);
+		return refuse_shard(result, change->shard.id);
+	if (change->shard.leader != 0) {
+		const struct map_node *node = map_node_find(map, change->shard.leader);
 		if (!node)
-			return meta_refuse_node(result, change->target_node);
+			return meta_refuse_node(result, change->shard.leader);
 		const struct map_replica *there = map_replica_on(shard->wanted, shard->wanted_count, node->id);
 		if (!there || there->role != ROLE_VOTER)
 			return meta_refuse(result, STATUS_INVALID, 0,
@@ -374,7 +400,7 @@ bool meta_apply_shard_lead(struct cluster_map *map, const struct change *change,
 				TEXTS("name a node inside lead_in, or change the policy"));
 	}
 	if (!change->dry_run)
-		shard->lead_wanted = change->target_node;
+		shard->lead_wanted = change->shard.leader;
 	return true;
 }
 
@@ -390,12 +416,12 @@ static bool same_replica(const struct map_replica *named, const struct map_repli
 static bool judge_reported(const struct map_shard *shard, const struct change *change)
 {
 	bool voter = false;
-	for (unsigned i = 0; i < change->replica_count; i++) {
-		const struct map_replica *replica = &change->replicas[i];
+	for (unsigned i = 0; i < change->shard.replica_count; i++) {
+		const struct map_replica *replica = &change->shard.replicas[i];
 		const struct map_replica *here = map_replica_on(shard->replicas, shard->replica_count, replica->node);
 		const struct map_replica *wanted = map_replica_on(shard->wanted, shard->wanted_count, replica->node);
 		bool named = same_replica(here, replica) || same_replica(wanted, replica);
-		if (!named || map_replica_on(change->replicas, i, replica->node))
+		if (!named || map_replica_on(change->shard.replicas, i, replica->node))
 			return false;
 		if (replica->role == ROLE_NONE || replica->role > ROLE_WITNESS)
 			return false;
@@ -404,19 +430,22 @@ static bool judge_reported(const struct map_shard *shard, const struct change *c
 	return voter;
 }
 
-bool meta_apply_shard_report(
+static bool apply_shard_report(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	struct map_shard *shard = find_shard(map, change->shard);
+	assert(change->shard.replica_count <= REPLICAS_MAX);
+	struct map_shard *shard = find_shard(map, change->shard.id);
 	if (!shard)
-		return refuse_shard(result, change->shard);
-	bool same = change->membership_index == shard->membership_index &&
-		    replicas_equal(change->replicas, change->replica_count, shard->replicas, shard->replica_count);
-	if (change->generation == shard->generation && same) {
+		return refuse_shard(result, change->shard.id);
+	bool same = change->shard.membership_index == shard->membership_index &&
+		    replicas_equal(
+			    change->shard.replicas, change->shard.replica_count, shard->replicas, shard->replica_count);
+	if (change->shard.generation == shard->generation && same) {
 		*changed = false;
 		return true;
 	}
-	if (change->generation != shard->generation + 1 || change->membership_index < shard->membership_index)
+	if (change->shard.generation != shard->generation + 1 ||
+		change->shard.membership_index < shard->membership_index)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the report is stale"),
 			TEXTS("report again using the current map"));
 	if (!judge_reported(shard, change))
@@ -425,11 +454,12 @@ bool meta_apply_shard_report(
 			TEXTS("report the membership as it was committed"));
 	if (change->dry_run)
 		return true;
-	shard->generation = change->generation;
-	shard->membership_index = change->membership_index;
-	shard->replica_count = shard->member_count = change->replica_count;
+	shard->generation = change->shard.generation;
+	shard->membership_index = change->shard.membership_index;
+	shard->replica_count = shard->member_count = change->shard.replica_count;
 	memset(shard->replicas, 0, sizeof(shard->replicas));
-	memcpy(shard->replicas, change->replicas, change->replica_count * sizeof(change->replicas[0]));
+	memcpy(shard->replicas, change->shard.replicas,
+		change->shard.replica_count * sizeof(change->shard.replicas[0]));
 	bool settled = replicas_equal(shard->replicas, shard->replica_count, shard->wanted, shard->wanted_count);
 	if (settled && shard->operation != 0) {
 		struct map_operation *operation = meta_operation(map, shard->operation);
@@ -439,3 +469,7 @@ bool meta_apply_shard_report(
 	}
 	return true;
 }
+
+META_HANDLER(CHANGE_SHARD_PLACE, apply_shard_place);
+META_HANDLER(CHANGE_SHARD_LEAD, apply_shard_lead);
+META_HANDLER(CHANGE_SHARD_REPORT, apply_shard_report);

@@ -7,60 +7,12 @@
 #include "replication/meta/meta_consent.h"
 #include "replication/meta/meta_internal.h"
 
-/* Kinds that never alter what is signed. Listing them only saves a copy of the map. */
-static bool leaves_rules_alone(uint8_t kind)
-{
-	switch (kind) {
-	case CHANGE_NODE_ADMIT:
-	case CHANGE_NODE_ADDRESSES:
-	case CHANGE_NODE_ISSUER:
-	case CHANGE_NODE_FEATURES:
-	case CHANGE_NODE_STATE:
-	case CHANGE_NODE_REMOVE:
-	case CHANGE_REGION_STATE:
-	case CHANGE_LEDGER_HEAD:
-	case CHANGE_META_REPORT:
-	case CHANGE_SHARD_REPORT:
-	case CHANGE_FENCE_REPORT:
-	case CHANGE_MOVE_REPORT:
-	case CHANGE_SHARD_PLACE:
-	case CHANGE_SHARD_LEAD:
-	case CHANGE_SHARD_SPLIT:
-	case CHANGE_SHARD_MERGE:
-	case CHANGE_SHARD_RECOVER:
-	case CHANGE_REBALANCE:
-	case CHANGE_AUTOPILOT_PAUSE:
-	case CHANGE_AUTOPILOT_DECISION:
-	case CHANGE_ALIAS_SECRET:
-	case CHANGE_FEED_CREATE: /* A feed keeps its rows in their shard, and gives nobody a right to them. */
-	case CHANGE_FEED_DELETE:
-	case CHANGE_BACKUP_STEP:
-	case CHANGE_RESTORE: /* A plan has its own signature. */
-	case CHANGE_RESTORE_STEP:
-	case CHANGE_CONSENT: /* A proposal has its own signature. */
-		return true;
-	default:
-		return false;
-	}
-}
-
 bool meta_may_need_signature(const struct cluster_map *map, const struct change *change)
 {
 	if (change->dry_run)
 		return false;
 	return change->kind == CHANGE_SIGNING ||
-	       (signed_rules_required(&map->signed_rules) && !leaves_rules_alone(change->kind));
-}
-
-bool meta_check_signing(const struct cluster_map *map, const struct change *change, struct meta_result *result)
-{
-	if (!map_feature(map, FEATURE_SIGNED_RULES))
-		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("signed rules require feature level 2"),
-			TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
-	if (change->state == 0 && !signed_rules_required(&map->signed_rules))
-		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("signatures are already off"),
-			TEXTS("see `domctl rules status`"));
-	return true;
+	       (signed_rules_required(&map->signed_rules) && !change_has_trait(change->kind, CHANGE_NEVER_SIGNED));
 }
 
 static bool restate(const struct cluster_map *map, struct cluster_map *draft, uint64_t sequence, bool required,
@@ -85,14 +37,14 @@ bool meta_draft_signed(const struct cluster_map *map, const struct change *chang
 	const bool copied = cluster_map_copy(map, draft);
 	assert(copied);
 	assert(meta_may_need_signature(map, change));
-	if (signing && change->generation > sequence)
-		sequence = change->generation;
+	if (signing && change->signing.sequence > sequence)
+		sequence = change->signing.sequence;
 	/* The current statement will not do for the comparison, since it lists moves that have ended. */
 	if (!signing && !restate(map, draft, sequence, true, result))
 		return false;
 	rules_statement_digest(statement, unchanged);
 	meta_apply(draft, change, result);
-	if (result->status != STATUS_OK || !restate(map, draft, sequence, !signing || change->state != 0, result))
+	if (result->status != STATUS_OK || !restate(map, draft, sequence, !signing || change->signing.required, result))
 		return false;
 	rules_statement_digest(statement, changed);
 	return signing || memcmp(unchanged, changed, sizeof(changed)) != 0;
@@ -139,3 +91,29 @@ void meta_apply_signed(struct cluster_map *map, const struct change *change, sig
 	const bool copied = cluster_map_copy(draft, map);
 	assert(copied);
 }
+
+static bool check_signing(const struct cluster_map *map, const struct change *change, struct meta_result *result)
+{
+	return change->signing.required || signed_rules_required(&map->signed_rules) ||
+	       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("signatures are already off"),
+		       TEXTS("see `domctl rules status`"));
+}
+
+/* Only the epoch rises. meta_draft_signed() then writes the statement. */
+static bool apply_signing(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+{
+	(void)map;
+	(void)change;
+	(void)result;
+	*changed = true;
+	return true;
+}
+
+static const struct level_refusal below_level = {
+	.status = STATUS_CONFLICT,
+	.reason = "signed rules require feature level 2",
+	.fix = META_FINALIZE_UPGRADE,
+};
+
+META_HANDLER(CHANGE_SIGNING, apply_signing, .check = check_signing, .below_level = &below_level);

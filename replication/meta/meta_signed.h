@@ -24,7 +24,4 @@ bool meta_draft_signed(const struct cluster_map *map, const struct change *chang
 void meta_apply_signed(struct cluster_map *map, const struct change *change, signature_check_fn *check,
 	struct cluster_map *draft, struct meta_result *result);
 
-/* The part of CHANGE_SIGNING that meta_apply() does: it checks the preconditions. */
-bool meta_check_signing(const struct cluster_map *map, const struct change *change, struct meta_result *result);
-
 #endif

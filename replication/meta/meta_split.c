@@ -252,10 +252,17 @@ static uint64_t make_child(struct cluster_map *map, const struct map_shard *pare
 	return child.id;
 }
 
-bool meta_apply_shard_split(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_shard_split(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	const struct map_shard *found = map_shard_find(map, change->shard);
-	if (!judge_shard(map, change->shard, found, result) || !judge_room(map, found, result))
+	(void)changed;
+	const struct map_shard *found = map_shard_find(map, change->range.shard);
+	for (unsigned i = 0; found && i < found->wanted_count; i++) {
+		if (controller_dead(&map->controller, found->wanted[i].node))
+			return meta_refuse_dead(map, found->wanted[i].node,
+				"split the shard once that replica is replaced: domctl autopilot status", result);
+	}
+	if (!judge_shard(map, change->range.shard, found, result) || !judge_room(map, found, result))
 		return false;
 	if (change->dry_run)
 		return true;
@@ -268,11 +275,14 @@ bool meta_apply_shard_split(struct cluster_map *map, const struct change *change
 	return true;
 }
 
-bool meta_apply_shard_merge(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_shard_merge(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	const struct map_shard *kept = map_shard_find(map, change->shard), *gone = map_shard_find(map, change->merged);
-	if (!judge_shard(map, change->shard, kept, result) || !judge_shard(map, change->merged, gone, result) ||
-		!judge_pair(kept, gone, result))
+	(void)changed;
+	const struct map_shard *kept = map_shard_find(map, change->range.shard),
+			       *gone = map_shard_find(map, change->range.merged);
+	if (!judge_shard(map, change->range.shard, kept, result) ||
+		!judge_shard(map, change->range.merged, gone, result) || !judge_pair(kept, gone, result))
 		return false;
 	if (change->dry_run)
 		return true;
@@ -338,9 +348,10 @@ void meta_range_drop_child(struct cluster_map *map, const struct map_operation *
 bool meta_split_timed_out(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
-	struct map_operation *operation = meta_operation(map, change->operation);
+	struct map_operation *operation = meta_operation(map, change->move.operation);
 	if (!operation || !map_splits_in_place(operation) || operation->phase != PHASE_SEAL ||
-		change->phase != PHASE_SEAL || change->shard != operation->shard_from || change->keys_found == 0)
+		change->move.phase != PHASE_SEAL || change->move.shard != operation->shard_from ||
+		change->move.keys_found == 0)
 		return false;
 	result->id = operation->id;
 	*changed = true;
@@ -352,3 +363,6 @@ bool meta_split_timed_out(
 		"the new shard did not reach a quorum in time; check its nodes with `domctl status`, then split again");
 	return true;
 }
+
+META_HANDLER(CHANGE_SHARD_SPLIT, apply_shard_split);
+META_HANDLER(CHANGE_SHARD_MERGE, apply_shard_merge);

@@ -34,7 +34,7 @@ const char *old_client_refusal(const struct cluster_map *map, uint8_t level)
 static bool touches_policy(const struct change *change, const struct policy *policy)
 {
 	if (change->kind == CHANGE_CONSENT)
-		return change->state == CONSENT_APPROVE && policy->owners.count > 0;
+		return change->consent.action == CONSENT_APPROVE && policy->owners.count > 0;
 	for (uint32_t i = 0; i < change->policy_count; i++) {
 		if (strcmp(change->policies[i].name, policy->name) == 0)
 			return true;

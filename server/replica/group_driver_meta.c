@@ -127,35 +127,6 @@ static enum status apply_decoded(struct driver *driver)
 	return STATUS_OK;
 }
 
-/* Frequent changes of placement and progress. A node may lag behind these after a crash, because the shards' own logs
- * and fences protect the data. Any other kind may decide whom the node trusts. A node that forgot a new CA would refuse
- * the very peers that it needs to commit the change again. */
-static bool may_wait_for_checkpoint(enum change_kind kind)
-{
-	switch (kind) {
-	case CHANGE_NODE_ADDRESSES:
-	case CHANGE_BINDING_SET:
-	case CHANGE_BINDING_UNSET:
-	case CHANGE_SHARD_PLACE:
-	case CHANGE_SHARD_LEAD:
-	case CHANGE_SHARD_SPLIT:
-	case CHANGE_SHARD_MERGE:
-	case CHANGE_REBALANCE:
-	case CHANGE_CANCEL:
-	case CHANGE_SHARD_REPORT:
-	case CHANGE_FENCE_REPORT:
-	case CHANGE_META_REPORT:
-	case CHANGE_MOVE_REPORT:
-	case CHANGE_LEDGER_HEAD:
-	case CHANGE_AUTOPILOT_DECISION:
-	case CHANGE_BACKUP_STEP:
-	case CHANGE_RESTORE_STEP:
-		return true;
-	default:
-		return false;
-	}
-}
-
 static enum status change_apply(struct driver *driver, const struct entry *entry, struct bytes body)
 {
 	struct meta_memory *meta = driver->meta;
@@ -176,7 +147,7 @@ static enum status change_apply(struct driver *driver, const struct entry *entry
 	driver->applied = entry->index; /* what the owner sees from within the callbacks */
 	/* A node that comes back must not act on rules that it has seen replaced: the log above the checkpoint is its
 	 * own again only when meta's quorum says so. Nor on a feature level that the next version does not read. */
-	if (map->epoch != epoch && !may_wait_for_checkpoint(meta->change.kind))
+	if (map->epoch != epoch && !change_has_trait(meta->change.kind, CHANGE_MAY_LAG))
 		driver->flush_due = true;
 	if (map->epoch != epoch)
 		driver->owner->map_changed(driver->owner->arg, driver);

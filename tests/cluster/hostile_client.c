@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "policy/map/change.h"
+#include "tests/lib/change_aim.h"
 #include "tests/cluster/hostile.h"
 #include "wire/certificate.h"
 #include "wire/txn.h"
@@ -359,6 +360,39 @@ static void attack_data(struct scene *scene)
 	}
 }
 
+static void fill_body(const struct scene *scene, const struct map_shard *shard, struct change *change)
+{
+	const struct map_node *node = &scene->map->nodes[0];
+	switch (change->kind) {
+	case CHANGE_INIT:
+		change->init.region = scene->map->regions[0];
+		change->init.node = *node;
+		break;
+	case CHANGE_REGION_ADD:
+		change->region = scene->map->regions[0];
+		break;
+	case CHANGE_NODE_ADMIT:
+	case CHANGE_NODE_ADDRESSES:
+	case CHANGE_NODE_ISSUER:
+	case CHANGE_NODE_FEATURES:
+		change->node = *node;
+		break;
+	case CHANGE_SHARD_PLACE:
+	case CHANGE_SHARD_LEAD:
+	case CHANGE_SHARD_REPORT:
+	case CHANGE_FENCE_REPORT:
+	case CHANGE_META_REPORT:
+		change->shard = (struct change_shard){ .id = shard->id,
+			.generation = shard->generation + 1,
+			.leader = node->id,
+			.replica_count = 1,
+			.replicas = { shard->replicas[0] } };
+		break;
+	default:
+		change_aim(change, node->id, shard->id);
+	}
+}
+
 /* A change of every kind, as well formed as one can make it. */
 static void attack_change(struct scene *scene, uint8_t kind, const char *verb)
 {
@@ -368,13 +402,7 @@ static void attack_change(struct scene *scene, uint8_t kind, const char *verb)
 	struct message ask = { .kind = MESSAGE_ADMIN }, reply;
 	struct packer packer;
 	char name[96];
-	change.shard = shard->id;
-	change.generation = shard->generation + 1;
-	change.target_node = scene->map->nodes[0].id;
-	change.replica_count = 1;
-	change.replicas[0] = shard->replicas[0];
-	change.node = scene->map->nodes[0];
-	change.region = scene->map->regions[0];
+	fill_body(scene, shard, &change);
 	if (kind == CHANGE_APPLY) {
 		change.policy_count = 1;
 		change.policies = (struct policy *)(uintptr_t)scene->other;

@@ -254,28 +254,28 @@ static struct cluster_map *fetch_map(const struct theft *theft)
 static void attack_reports(struct theft *theft)
 {
 	struct change change = { .kind = CHANGE_SHARD_REPORT };
-	change.shard = theft->shard->id;
-	change.operation = theft->shard->operation;
-	change.generation = theft->shard->generation + 1;
-	change.membership_index = UINT64_MAX / 2;
-	change.replica_count = 1;
-	change.replicas[0] = theft->shard->replicas[0]; /* the others are gone, it says */
+	change.shard.id = theft->shard->id;
+	change.shard.operation = theft->shard->operation;
+	change.shard.generation = theft->shard->generation + 1;
+	change.shard.membership_index = UINT64_MAX / 2;
+	change.shard.replica_count = 1;
+	change.shard.replicas[0] = theft->shard->replicas[0]; /* the others are gone, it says */
 	send_change(theft, &change);
-	change.replicas[1] = (struct map_replica){ 424242, theft->own->id, ROLE_VOTER };
-	change.replica_count = 2;
+	change.shard.replicas[1] = (struct map_replica){ 424242, theft->own->id, ROLE_VOTER };
+	change.shard.replica_count = 2;
 	send_change(theft, &change);
-	change = (struct change){ .kind = CHANGE_FENCE_REPORT, .shard = theft->shard->id, .operation = 1 };
+	change = (struct change){ .kind = CHANGE_FENCE_REPORT, .shard.id = theft->shard->id, .shard.operation = 1 };
 	send_change(theft, &change);
-	change = (struct change){ .kind = CHANGE_META_REPORT, .replica_count = 1 };
-	change.replicas[0] = (struct map_replica){ theft->own->meta_replica, theft->own->id, ROLE_VOTER };
+	change = (struct change){ .kind = CHANGE_META_REPORT, .shard.replica_count = 1 };
+	change.shard.replicas[0] = (struct map_replica){ theft->own->meta_replica, theft->own->id, ROLE_VOTER };
 	send_change(theft, &change);
 	change = (struct change){ .kind = CHANGE_NODE_ADDRESSES, .node = *theft->target };
 	snprintf(change.node.addresses.at[0].address, ADDRESS_TEXT_MAX, "127.0.0.1:1");
 	send_change(theft, &change);
 	change = (struct change){ .kind = CHANGE_NODE_ADMIT, .node = *theft->target };
 	send_change(theft, &change);
-	change = (struct change){ .kind = CHANGE_SHARD_PLACE, .shard = theft->shard->id, .replica_count = 1 };
-	change.replicas[0] = (struct map_replica){ 0, theft->own->id, ROLE_VOTER };
+	change = (struct change){ .kind = CHANGE_SHARD_PLACE, .shard.id = theft->shard->id, .shard.replica_count = 1 };
+	change.shard.replicas[0] = (struct map_replica){ 0, theft->own->id, ROLE_VOTER };
 	send_change(theft, &change);
 	change = (struct change){ .kind = CHANGE_BINDING_SET, .binding_count = 1 };
 	struct change_binding binding = { .prefix_size = 1, .prefix = "p" };

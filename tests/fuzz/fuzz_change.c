@@ -7,6 +7,7 @@
 #include "policy/backup/change.h"
 #include "policy/restore/change.h"
 #include "tests/fuzz/edits.h"
+#include "tests/lib/change_aim.h"
 #include "tests/unit/replication/meta_map.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -106,6 +107,7 @@ static void fill_backup(struct change *change, struct step step)
 static void fill_restore(struct change *change, struct step step)
 {
 	static uint8_t task_bytes[RESTORE_CHANGE_SIZE], storage[2 * RESTORE_CHANGE_SIZE];
+	const uint64_t node = map->shard_count > 0 ? map->nodes[step.b % map->node_count].id : 0;
 	const struct restore_source source = {
 		.target = "m", .policy = { names[step.b % 4][0] }, .backup = 5, .version = 9
 	};
@@ -115,7 +117,7 @@ static void fill_restore(struct change *change, struct step step)
 		.request = { .id = 1 + step.c % 2, .mode = RESTORE_CHECK, .source = source },
 		.task = { .source = source,
 			.candidate_count = 1,
-			.candidates = { change->target_node },
+			.candidates = { node },
 			.progress.state = RESTORE_QUEUED } };
 	struct packer packer;
 
@@ -126,7 +128,7 @@ static void fill_restore(struct change *change, struct step step)
 		restore.task.progress.state = 1 + step.c % RESTORE_CANCELLED;
 	}
 	if (restore.action >= RESTORE_ADOPT && restore.action <= RESTORE_RELEASE_PRUNE)
-		restore.node = change->target_node;
+		restore.node = node;
 	pack_init(&packer, task_bytes, sizeof(task_bytes));
 	restore_task_encode(&restore.task, &packer);
 	restore.tasks = pack_result(&packer);
@@ -134,39 +136,109 @@ static void fill_restore(struct change *change, struct step step)
 	restore_change_wrap(&restore, &packer, change);
 }
 
-/* Sets the fields of most kinds at once, since each encodes only its own. */
-static void fill_ids(struct change *change, struct step step)
+static void fill_shard_ids(struct change *change, struct step step)
 {
 	static const struct map_operation no_operation;
 	const struct map_shard *shard = &map->shards[step.a % map->shard_count];
 	const struct map_operation *operation =
 		map->operation_count > 0 ? &map->operations[step.b % map->operation_count] : &no_operation;
+	const uint64_t node = map->nodes[step.b % map->node_count].id,
+		       other = map->shards[step.b % map->shard_count].id;
 
-	change->node = map->nodes[step.b % map->node_count];
-	change->target_node = change->node.id;
-	change->shard = shard->id;
-	change->merged = map->shards[step.b % map->shard_count].id;
-	change->generation = shard->generation;
-	if (step.kind == CHANGE_MOVE_REPORT)
-		change->generation = map_operation_copies_online(operation) ? operation->phase_epoch : 0;
-	change->membership_index = shard->membership_index + 1;
-	change->replica_count = shard->wanted_count;
-	memcpy(change->replicas, shard->wanted, sizeof(change->replicas));
-	change->operation = operation->id;
-	change->phase = operation->phase;
-	change->state = change->feature_level = (step.c + 1) % 5;
-	change->keys_found = step.c >> 6 & 1;
-	change->away_count = step.c >> 7;
+	switch (step.kind) {
+	case CHANGE_SHARD_PLACE:
+	case CHANGE_SHARD_LEAD:
+	case CHANGE_SHARD_REPORT:
+	case CHANGE_FENCE_REPORT:
+	case CHANGE_META_REPORT:
+		change->shard = (struct change_shard){ .id = shard->id,
+			.operation = operation->id,
+			.generation = shard->generation,
+			.membership_index = shard->membership_index + 1,
+			.leader = node,
+			.keys_found = step.c >> 6 & 1,
+			.replica_count = shard->wanted_count };
+		memcpy(change->shard.replicas, shard->wanted, sizeof(change->shard.replicas));
+		break;
+	case CHANGE_MOVE_REPORT:
+		change->move = (struct change_move){ .shard = shard->id,
+			.operation = operation->id,
+			.phase = operation->phase,
+			.keys_found = step.c >> 6 & 1,
+			.phase_epoch = map_operation_copies_online(operation) ? operation->phase_epoch : 0,
+			.outcome = (uint8_t)((step.c + 1) % 5),
+			.full_node = node };
+		break;
+	case CHANGE_SHARD_SPLIT:
+	case CHANGE_SHARD_MERGE:
+		change->range = (struct change_range){ shard->id, other };
+		break;
+	case CHANGE_CANCEL:
+		change->cancelled_operation = operation->id;
+		break;
+	case CHANGE_AUTOPILOT_DECISION:
+		change->decision = (struct decision){ .kind = 1 + step.c % DECISION_KIND_LAST,
+			.epoch = map->epoch,
+			.shard = shard->id,
+			.other = other,
+			.from = node,
+			.to = change->away[0] };
+		break;
+	default:
+		change_aim(change, node, shard->id);
+	}
+}
+
+static void fill_ids(struct change *change, struct step step)
+{
+	const struct map_node *node = &map->nodes[step.b % map->node_count];
+	const uint8_t state = (uint8_t)((step.c + 1) % 5);
+
+	change->away_count = change_has_trait(step.kind, CHANGE_HAS_AWAY) ? step.c >> 7 : 0;
 	change->away[0] = map->nodes[step.c % map->node_count].id;
-	change->decision = (struct decision){ .kind = 1 + step.c % DECISION_KIND_LAST,
-		.epoch = map->epoch,
-		.shard = shard->id,
-		.other = change->merged,
-		.from = change->target_node,
-		.to = change->away[0] };
-	change->feed = (struct feed_definition){ .name = { (char)('f' + step.a % 2) }, .retain_bytes = 1 << 30 };
-	memcpy(change->access.base_digest, map->access.digest, sizeof(map->access.digest));
-	snprintf(change->name, sizeof(change->name), "%s", PICK(names, step.a));
+	switch (step.kind) {
+	case CHANGE_NODE_ADDRESSES:
+	case CHANGE_NODE_ISSUER:
+	case CHANGE_NODE_FEATURES:
+		change->node = *node;
+		break;
+	case CHANGE_LEDGER_HEAD:
+		change->ledger = (struct change_ledger){ node->id, node->ledger, state == 1 };
+		break;
+	case CHANGE_NODE_STATE:
+	case CHANGE_REGION_STATE:
+	case CHANGE_NODE_REMOVE:
+	case CHANGE_REGION_REMOVE:
+		change->drain = (struct change_drain){ .node = node->id, .state = state };
+		break;
+	case CHANGE_AUTHORITY:
+		change->rotation.step = state;
+		change->rotation.authority = (struct map_authority){ .ca_size = 1, .spki_sha256 = { step.b } };
+		break;
+	case CHANGE_FEATURE_LEVEL:
+		change->feature_level = state;
+		break;
+	case CHANGE_AUTOPILOT_PAUSE:
+		change->paused = state;
+		break;
+	case CHANGE_SIGNING:
+		change->signing.required = state % 2;
+		break;
+	case CHANGE_POLICY_DELETE:
+		strcpy(change->deleted_policy, PICK(names, step.a));
+		break;
+	case CHANGE_FEED_CREATE:
+	case CHANGE_FEED_DELETE:
+		change->feed =
+			(struct feed_definition){ .name = { (char)('f' + step.a % 2) }, .retain_bytes = 1 << 30 };
+		break;
+	case CHANGE_ACCESS:
+		memcpy(change->access.base_digest, map->access.digest, sizeof(map->access.digest));
+		break;
+	default:
+		fill_shard_ids(change, step);
+	}
+	change_aim_at_region(change, PICK(names, step.a));
 }
 
 static void fill(struct change *change, struct step step)
@@ -198,10 +270,7 @@ static void fill(struct change *change, struct step step)
 		fill_restore(change, step);
 		break;
 	case CHANGE_CONSENT:
-		change->state = CONSENT_WITHDRAW;
-		break;
-	case CHANGE_AUTHORITY:
-		change->authority = (struct map_authority){ .ca_size = 1, .spki_sha256 = { step.b } };
+		change->consent.action = CONSENT_WITHDRAW;
 		break;
 	default:
 		break;
@@ -270,7 +339,8 @@ static void advance(struct step step)
 	for (uint32_t shard = 0; shard < map->shard_count; shard++) {
 		for (size_t i = 0; i < sizeof(kinds); i++) {
 			fill(&change, (struct step){ kinds[i], (uint8_t)shard, step.b, 0 });
-			change.keys_found = kinds[i] == CHANGE_FENCE_REPORT && step.c % 2;
+			if (kinds[i] == CHANGE_FENCE_REPORT)
+				change.shard.keys_found = step.c % 2;
 			meta_apply(map, &change, &result);
 		}
 	}

@@ -89,13 +89,13 @@ static void fuzz_change(struct bytes input, uint8_t kind, uint64_t node)
 	struct packer packer;
 
 	change.kind = kind;
-	change.target_node = node;
-	change.backup = input;
+	change.restore.node = node;
+	change.restore.encoded = input;
 	if (input.size > sizeof(again) || !restore_change_unwrap(&change, &restore))
 		return;
 	pack_init(&packer, again, sizeof(again));
 	restore_change_wrap(&restore, &packer, &change);
-	assert(change.kind == kind && change.target_node == node && bytes_equal(change.backup, input));
+	assert(change.kind == kind && change.restore.node == node && bytes_equal(change.restore.encoded, input));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

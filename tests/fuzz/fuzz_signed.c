@@ -40,7 +40,7 @@ static void build_map(void)
 	apply(&change);
 	change_node(&change, "us/us-east-1/a/n2", 2);
 	apply(&change);
-	apply(&(struct change){ .kind = CHANGE_SIGNING, .state = 1 });
+	apply(&(struct change){ .kind = CHANGE_SIGNING, .signing.required = 1 });
 	policies[0].shards = policies[1].shards = 2;
 	apply(&(struct change){ .kind = CHANGE_APPLY,
 		.policies = policies,

@@ -35,7 +35,7 @@ static void add_nodes(struct cluster_map *map, uint32_t count)
 		else if (i < REGIONS)
 			change_region(&change, region, NULL);
 		if (i < REGIONS) {
-			change.region.ca_size = CA_SIZE;
+			(i == 0 ? &change.init.region : &change.region)->ca_size = CA_SIZE;
 			must_apply(map, &change);
 		}
 		if (i > 0) {

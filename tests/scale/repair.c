@@ -64,7 +64,7 @@ static void start_follower(struct follower *follower, struct cluster_map *map)
 	struct router *router = router_init(allocate(1, router_size(&map_limits_default)), &map_limits_default, "");
 	follower->router = router;
 	for (unsigned round = 0; round < 2; round++) {
-		must_apply(map, &(struct change){ .kind = CHANGE_SHARD_LEAD, .shard = map->shards[0].id });
+		must_apply(map, &(struct change){ .kind = CHANGE_SHARD_LEAD, .shard.id = map->shards[0].id });
 		for (unsigned i = 0; i < META_MEMBERS; i++)
 			map_feed_full(&follower->feeds[i], map);
 		poll_map(follower, map);
@@ -122,15 +122,15 @@ static void report(struct cluster_map *map, struct copy *copy)
 	const struct map_shard *shard = map_shard_find(map, copy->shard);
 	const bool done = ++copy->reports == 2;
 	struct change change = { .kind = CHANGE_SHARD_REPORT,
-		.shard = shard->id,
-		.generation = shard->generation + 1,
-		.membership_index = shard->membership_index + 1000,
-		.replica_count = done ? shard->wanted_count : shard->replica_count };
+		.shard.id = shard->id,
+		.shard.generation = shard->generation + 1,
+		.shard.membership_index = shard->membership_index + 1000,
+		.shard.replica_count = done ? shard->wanted_count : shard->replica_count };
 
-	memcpy(change.replicas, done ? shard->wanted : shard->replicas, sizeof(change.replicas));
+	memcpy(change.shard.replicas, done ? shard->wanted : shard->replicas, sizeof(change.shard.replicas));
 	if (!done) {
-		change.replicas[change.replica_count] = *newcomer_of(shard);
-		change.replicas[change.replica_count++].role = ROLE_LEARNER;
+		change.shard.replicas[change.shard.replica_count] = *newcomer_of(shard);
+		change.shard.replicas[change.shard.replica_count++].role = ROLE_LEARNER;
 	}
 	must_apply(map, &change);
 }
@@ -177,7 +177,8 @@ bool repair_run(struct cluster_map *map, uint32_t lost)
 	start_follower(&follower, map);
 	const uint64_t first_epoch = map->epoch;
 	const double before_ms = cpu_ms();
-	must_apply(map, &(struct change){ .kind = CHANGE_NODE_STATE, .target_node = node, .state = NODE_DRAINING });
+	must_apply(
+		map, &(struct change){ .kind = CHANGE_NODE_STATE, .drain.node = node, .drain.state = NODE_DRAINING });
 	const double drain_ms = cpu_ms() - before_ms;
 	const uint32_t count = schedule(map, copies, links);
 	for (uint32_t i = 0; i < map->node_count; i++) {

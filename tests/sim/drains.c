@@ -42,20 +42,20 @@ static void change_state(struct world *world)
 
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_NODE_STATE;
-	change.target_node = world->nodes[slot].id;
-	change.state = (uint8_t)(prng_below(&world->drains, 3) == 0 ? NODE_LEADLESS : NODE_DRAINING);
+	change.drain.node = world->nodes[slot].id;
+	change.drain.state = (uint8_t)(prng_below(&world->drains, 3) == 0 ? NODE_LEADLESS : NODE_DRAINING);
 	if (prng_below(&world->drains, 4) == 0) {
 		change.kind = CHANGE_REGION_STATE;
-		strcpy(change.name, world_region_names[world->nodes[slot].region]);
-		change.state = REGION_DRAINING;
+		strcpy(change.drain.region, world_region_names[world->nodes[slot].region]);
+		change.drain.state = REGION_DRAINING;
 		if (world->nodes[slot].region == may_be_lost(world) && prng_below(&world->drains, 2) == 0)
-			change.state = REGION_FENCED;
+			change.drain.state = REGION_FENCED;
 	}
 	if (prng_below(&world->drains, 3) == 0)
-		change.state = NODE_ACTIVE; /* which is a region's too */
+		change.drain.state = NODE_ACTIVE; /* which is a region's too */
 	found_change_async(world, &change);
 	world_log(world, "%s of node %u: state %u", change.kind == CHANGE_REGION_STATE ? "region" : "the state", slot,
-		change.state);
+		change.drain.state);
 	world->stats.drains++;
 }
 
@@ -69,13 +69,13 @@ void drains_all_back(struct world *world)
 	for (uint32_t i = 0; map != NULL && i < map->node_count; i++) {
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_NODE_STATE;
-		change.target_node = map->nodes[i].id;
+		change.drain.node = map->nodes[i].id;
 		found_change_async(world, &change);
 	}
 	for (unsigned i = 0; i < world->knobs.regions; i++) {
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_REGION_STATE;
-		strcpy(change.name, world_region_names[i]);
+		strcpy(change.drain.region, world_region_names[i]);
 		found_change_async(world, &change);
 	}
 }
@@ -90,7 +90,7 @@ static void decommission(struct world *world)
 			continue;
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_NODE_REMOVE;
-		change.target_node = map->nodes[i].id;
+		change.drain.node = map->nodes[i].id;
 		found_change_async(world, &change);
 	}
 }
@@ -104,12 +104,12 @@ void drains_cancel(struct world *world)
 	change.kind = CHANGE_CANCEL;
 	for (uint32_t i = 0, seen = 0; map != NULL && i < map->operation_count; i++) {
 		if (map->operations[i].state == OPERATION_RUNNING && prng_below(&world->drains, ++seen) == 0)
-			change.operation = map->operations[i].id;
+			change.cancelled_operation = map->operations[i].id;
 	}
-	if (change.operation == 0)
+	if (change.cancelled_operation == 0)
 		return;
 	found_change_async(world, &change);
-	world_log(world, "operation %llu is cancelled", (unsigned long long)change.operation);
+	world_log(world, "operation %llu is cancelled", (unsigned long long)change.cancelled_operation);
 	world->stats.cancels++;
 }
 
@@ -138,20 +138,20 @@ void drains_send_to(struct world *world, unsigned slot)
 		unsigned mate = (slot + world->knobs.regions) % world->node_count;
 
 		change.kind = CHANGE_NODE_STATE;
-		change.target_node = world->nodes[mate].id;
-		change.state = NODE_DRAINING;
+		change.drain.node = world->nodes[mate].id;
+		change.drain.state = NODE_DRAINING;
 		found_change_async(world, &change);
 		return;
 	}
 	shard = &map->shards[prng_below(&world->drains, map->shard_count)];
 	change.kind = CHANGE_SHARD_PLACE;
-	change.shard = shard->id;
+	change.shard.id = shard->id;
 	for (unsigned i = 0; i < shard->wanted_count; i++) {
 		const struct map_node *there = map_node_find(map, shard->wanted[i].node);
 		bool mate = there->region == map_node_find(map, node->id)->region;
 
 		if (shard->wanted[i].role == ROLE_VOTER)
-			change.replicas[change.replica_count++].node = mate ? node->id : there->id;
+			change.shard.replicas[change.shard.replica_count++].node = mate ? node->id : there->id;
 	}
 	found_change_async(world, &change);
 }
@@ -172,11 +172,13 @@ static void change_regions(struct world *world)
 			continue;
 		memset(&change, 0, sizeof(change));
 		change.kind = empty ? CHANGE_REGION_REMOVE : CHANGE_REGION_ADD;
-		snprintf(change.name, sizeof(change.name), "%s", world_region_names[i]);
-		found_region(&change.region, i);
+		if (empty)
+			snprintf(change.drain.region, sizeof(change.drain.region), "%s", world_region_names[i]);
+		else
+			found_region(&change.region, i);
 		world->removed |= 1U << i;
 		world->stats.removals += empty;
-		world_log(world, "region %s: %s", change.name, empty ? "removed" : "registered again");
+		world_log(world, "region %s: %s", world_region_names[i], empty ? "removed" : "registered again");
 		found_change_async(world, &change);
 	}
 }
@@ -277,11 +279,11 @@ void drains_readmit(struct world *world)
 		return;
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_REGION_STATE;
-	strcpy(change.name, world_region_names[region]);
+	strcpy(change.drain.region, world_region_names[region]);
 	status = found_change(world, &change, 20 * (uint64_t)WORLD_SECOND);
 	if (status != STATUS_OK) {
 		checkers_describe(world);
-		world_fail(world, "region %s is not readmitted: %s", change.name, status_name(status));
+		world_fail(world, "region %s is not readmitted: %s", change.drain.region, status_name(status));
 	}
 }
 

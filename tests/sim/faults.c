@@ -156,8 +156,8 @@ static void transfer(struct world *world)
 		return;
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_SHARD_LEAD;
-	change.shard = map->shards[prng_below(&world->faults, map->shard_count)].id;
-	change.target_node =
+	change.shard.id = map->shards[prng_below(&world->faults, map->shard_count)].id;
+	change.shard.leader =
 		prng_below(&world->faults, 4) == 0 ? 0 : world->nodes[prng_below(&world->faults, world->node_count)].id;
 	found_change_async(world, &change);
 	world->stats.transfers++;

@@ -366,8 +366,8 @@ bool found_nodes(struct world *world)
 		node_start(world, i);
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_INIT;
-	strcpy(change.name, "sim");
-	found_region(&change.region, 0);
+	strcpy(change.init.name, "sim");
+	found_region(&change.init.region, 0);
 	if (world->knobs.init_interrupted)
 		interrupt_init(world, &change);
 	if (!ask(world, 0, "cluster.init", encode(&change), 10 * (uint64_t)WORLD_SECOND) || admin.status != STATUS_OK)

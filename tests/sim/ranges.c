@@ -53,24 +53,24 @@ void ranges_change(struct world *world)
 		return;
 	for (uint32_t i = 0; i < map->shard_count; i++)
 		count += map->shards[i].policy == shard->policy;
-	change.shard = shard->id;
+	change.range.shard = shard->id;
 	if (prng_below(&world->ranges, 10) < (count > SHARDS_MANY ? 8 : count > SHARDS_PER_POLICY ? 5 : 2)) {
 		other = neighbour_of(map, shard, prng_below(&world->ranges, 2) == 0);
 		if (other == NULL)
 			return;
 		change.kind = CHANGE_SHARD_MERGE;
-		change.merged = other->id;
+		change.range.merged = other->id;
 		if (prng_below(&world->ranges, 2) == 0) {
-			change.shard = other->id;
-			change.merged = shard->id;
+			change.range.shard = other->id;
+			change.range.merged = shard->id;
 		}
 	}
 	found_change_async(world, &change);
 	if (change.kind == CHANGE_SHARD_SPLIT)
-		world_log(world, "shard %llx is to be split", (unsigned long long)change.shard);
+		world_log(world, "shard %llx is to be split", (unsigned long long)change.range.shard);
 	else
-		world_log(world, "shard %llx is to go into %llx", (unsigned long long)change.merged,
-			(unsigned long long)change.shard);
+		world_log(world, "shard %llx is to go into %llx", (unsigned long long)change.range.merged,
+			(unsigned long long)change.range.shard);
 	world->stats.ranges++;
 	world->stats.faults++;
 }
@@ -83,17 +83,17 @@ void ranges_change_any(struct world *world)
 		return;
 	const uint32_t at = (uint32_t)prng_below(&world->ranges, map->shard_count);
 	const struct map_shard *shard = &map->shards[at];
-	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = shard->id };
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .range.shard = shard->id };
 
 	if (at + 1 < map->shard_count && shard[1].policy == shard->policy && prng_below(&world->ranges, 4) != 0) {
 		const bool down = prng_below(&world->ranges, 2) == 0;
 
 		change.kind = CHANGE_SHARD_MERGE;
-		change.shard = shard[!down].id;
-		change.merged = shard[down].id;
+		change.range.shard = shard[!down].id;
+		change.range.merged = shard[down].id;
 	}
-	world_log(world, "shard %" PRIx64 " is to %s", change.shard,
-		change.merged != 0 ? "absorb its neighbour" : "split");
+	world_log(world, "shard %" PRIx64 " is to %s", change.range.shard,
+		change.range.merged != 0 ? "absorb its neighbour" : "split");
 	found_change_async(world, &change);
 	world->stats.ranges++;
 }

@@ -46,7 +46,7 @@ bool signing_was_stale(const char *detail)
 
 bool signing_begin(struct world *world)
 {
-	static struct change change = { .kind = CHANGE_SIGNING, .state = 1 };
+	static struct change change = { .kind = CHANGE_SIGNING, .signing.required = 1 };
 	if (!signing_everywhere && !world->knobs.signed_rules)
 		return true;
 	const enum status status = found_change(world, &change, 20 * (uint64_t)WORLD_SECOND);

@@ -73,8 +73,10 @@ bool story_insist(struct world *world, uint8_t kind, uint64_t node, uint8_t stat
 	for (unsigned i = 0; i < 60 && world->failure[0] == '\0'; i++) {
 		memset(&change, 0, sizeof(change));
 		change.kind = kind;
-		change.target_node = node;
-		change.state = state;
+		if (kind == CHANGE_AUTOPILOT_PAUSE)
+			change.paused = state;
+		else
+			change.drain = (struct change_drain){ .node = node, .state = state };
 		if (found_change(world, &change, 10 * (uint64_t)WORLD_SECOND) == STATUS_OK)
 			return true;
 		story_wait_ms(world, 1000);
@@ -165,8 +167,8 @@ void story_name_leader(struct world *world, uint64_t shard, uint64_t node)
 
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_SHARD_LEAD;
-	change.shard = shard;
-	change.target_node = node;
+	change.shard.id = shard;
+	change.shard.leader = node;
 	found_change_async(world, &change);
 	world->stats.transfers++;
 	world->stats.faults++;
@@ -217,18 +219,18 @@ void story_one_cannot_go(struct world *world)
 		for (uint32_t j = 0; map != NULL && j < map->operation_count; j++) {
 			const struct map_operation *operation = &map->operations[j];
 			struct change change = { .kind = CHANGE_MOVE_REPORT,
-				.operation = operation->id,
-				.phase = PHASE_COPY,
-				.keys_found = 1 };
+				.move.operation = operation->id,
+				.move.phase = PHASE_COPY,
+				.move.keys_found = 1 };
 
 			if (operation->state != OPERATION_RUNNING || operation->phase != PHASE_COPY)
 				continue;
-			change.shard = operation->shards_done[operation->steps_done];
+			change.move.shard = operation->shards_done[operation->steps_done];
 			if (operation->stage != STAGE_OFFLINE) {
-				change.generation = operation->phase_epoch;
-				change.state = COPY_KEY_STUCK;
+				change.move.phase_epoch = operation->phase_epoch;
+				change.move.outcome = COPY_KEY_STUCK;
 			}
-			if (node_hosted(node, change.shard) == NULL)
+			if (node_hosted(node, change.move.shard) == NULL)
 				continue;
 			meta_send_change(node, &change);
 			node_kick(&world->nodes[i]);

@@ -33,12 +33,12 @@ static bool step(struct world *world, unsigned region, uint8_t state, uint8_t ke
 	for (unsigned i = 0; i < 60 && world->failure[0] == '\0'; i++) {
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_AUTHORITY;
-		change.state = state;
-		change.forced = forced;
-		change.authority.ca_size = state == AUTHORITY_START ? 1 : 0;
-		change.authority.ca_der[0] = key;
-		memset(change.authority.spki_sha256, key, sizeof(change.authority.spki_sha256));
-		snprintf(change.name, sizeof(change.name), "%s", world_region_names[region]);
+		change.rotation.step = state;
+		change.rotation.forced = forced;
+		change.rotation.authority.ca_size = state == AUTHORITY_START ? 1 : 0;
+		change.rotation.authority.ca_der[0] = key;
+		memset(change.rotation.authority.spki_sha256, key, sizeof(change.rotation.authority.spki_sha256));
+		snprintf(change.rotation.region, sizeof(change.rotation.region), "%s", world_region_names[region]);
 		status = found_change(world, &change, 10 * (uint64_t)WORLD_SECOND);
 		if (status == wanted)
 			return true;

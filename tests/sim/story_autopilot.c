@@ -257,14 +257,15 @@ static unsigned plan_local_move(struct world *world, struct change *place)
 
 			if (to->meta_voter || map_replica_on(shard->wanted, shard->wanted_count, to->id) != NULL)
 				continue;
-			*place = (struct change){
-				.kind = CHANGE_SHARD_PLACE, .shard = shard->id, .replica_count = shard->wanted_count
-			};
-			memcpy(place->replicas, shard->wanted, sizeof(place->replicas));
+			*place = (struct change){ .kind = CHANGE_SHARD_PLACE,
+				.shard.id = shard->id,
+				.shard.replica_count = shard->wanted_count };
+			memcpy(place->shard.replicas, shard->wanted, sizeof(place->shard.replicas));
 			for (unsigned j = 0; j < shard->wanted_count; j++) {
 				if (map_node_find(map, shard->wanted[j].node)->region == to->region) {
-					place->replicas[j] = place->replicas[0];
-					place->replicas[0] = (struct map_replica){ .node = to->id, .role = ROLE_VOTER };
+					place->shard.replicas[j] = place->shard.replicas[0];
+					place->shard.replicas[0] =
+						(struct map_replica){ .node = to->id, .role = ROLE_VOTER };
 					return slot;
 				}
 			}
@@ -296,7 +297,8 @@ static void play_capacity(struct world *world)
 	static struct change place;
 
 	story_wait_ms(world, 5000);
-	const unsigned small = plan_local_move(world, &place), victim = story_slot_of(world, place.replicas[1].node);
+	const unsigned small = plan_local_move(world, &place),
+		       victim = story_slot_of(world, place.shard.replicas[1].node);
 	const char *dir = world->nodes[small].dir;
 
 	world->stats.faults++;
@@ -322,10 +324,10 @@ static void play_capacity(struct world *world)
 	}
 	story_whole_again(world);
 	await(world, only_quorumless_wait, small, "rid of a move that cannot finish, or it blocks a repair");
-	const struct map_shard *shard = map_shard_find(world_newest_map(world), place.shard);
+	const struct map_shard *shard = map_shard_find(world_newest_map(world), place.shard.id);
 
 	if (count_decisions(world, DECISION_ABANDON) == 0 ||
-		map_replica_on(shard->replicas, shard->replica_count, place.replicas[0].node) != NULL)
+		map_replica_on(shard->replicas, shard->replica_count, place.shard.replicas[0].node) != NULL)
 		world_fail(world, "the move to the full disk was not abandoned");
 	disk_model_quota(dir, UINT64_MAX);
 	if (world->seed % 2 == 1)

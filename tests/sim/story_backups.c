@@ -107,13 +107,15 @@ static void play_dead_target(struct world *world)
 {
 	const struct backup_result first = backups_complete(world, true);
 	const struct cluster_map *map = world_newest_map(world);
-	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = map->shards[0].id };
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .range.shard = map->shards[0].id };
 
 	set_target_down(world, 55000);
 	found_change_async(world, &change);
 	story_wait_ms(world, 5000);
 	map = world_newest_map(world);
-	change = (struct change){ .kind = CHANGE_SHARD_MERGE, .shard = map->shards[0].id, .merged = map->shards[1].id };
+	change = (struct change){
+		.kind = CHANGE_SHARD_MERGE, .range.shard = map->shards[0].id, .range.merged = map->shards[1].id
+	};
 	found_change_async(world, &change);
 	story_wait_ms(world, 45000);
 	if (ranges_done(world, OPERATION_MERGE) == 0)

@@ -307,7 +307,7 @@ static void report_as_witness(struct world *world)
 
 		for (uint32_t j = 0; map != NULL && j < map->operation_count; j++) {
 			const struct map_operation *operation = &map->operations[j];
-			struct change change = { .kind = CHANGE_MOVE_REPORT, .operation = operation->id };
+			struct change_move step = { .operation = operation->id, .phase = operation->phase };
 
 			for (uint32_t n = operation->steps_done;
 				operation->kind == OPERATION_BINDING && operation->state == OPERATION_RUNNING &&
@@ -317,14 +317,13 @@ static void report_as_witness(struct world *world)
 
 				if (hosted == NULL || !driver_is_witness(hosted->driver))
 					continue;
-				change.shard = hosted->group;
-				change.phase = operation->phase == PHASE_FENCE ? 0 : operation->phase;
+				step.shard = hosted->group;
 				if (map_operation_copies_online(operation)) {
-					change.generation = operation->phase_epoch;
-					change.state = COPY_STEP_DONE;
+					step.phase_epoch = operation->phase_epoch;
+					step.outcome = COPY_STEP_DONE;
 				}
-				if (operation->phase == PHASE_FENCE)
-					change.kind = CHANGE_FENCE_REPORT;
+				struct change change = change_report_step(step);
+
 				meta_send_change(node, &change);
 				node_kick(&world->nodes[i]);
 				world->stats.faults++;

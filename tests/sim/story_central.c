@@ -183,7 +183,7 @@ static void play_settles(struct world *world)
 	expect_floor(world, "creation");
 	if (world->failure[0] != '\0')
 		return;
-	split = (struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = first_shard(world, policy) };
+	split = (struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = first_shard(world, policy) };
 	if (found_change(world, &split, 10 * (uint64_t)WORLD_SECOND) != STATUS_OK)
 		world_fail(world, "the split is refused: %s", found_detail());
 	expect_settled(world, policy, 1 << EU, "a split");

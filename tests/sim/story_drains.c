@@ -41,12 +41,12 @@ static void play_fence(struct world *world)
 
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_REGION_STATE;
-	change.state = REGION_FENCED;
-	strcpy(change.name, world_region_names[region]);
+	change.drain.state = REGION_FENCED;
+	strcpy(change.drain.region, world_region_names[region]);
 	world->stats.faults++;
 	story_wait_ms(world, 3000);
 	if (found_change(world, &change, 20 * (uint64_t)WORLD_SECOND) != STATUS_OK) {
-		world_fail(world, "region %s is not fenced", change.name);
+		world_fail(world, "region %s is not fenced", change.drain.region);
 		return;
 	}
 	story_wait_ms(world, 15000);
@@ -81,8 +81,8 @@ static bool region_state(struct world *world, unsigned region, enum region_state
 
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_REGION_STATE;
-	change.state = (uint8_t)state;
-	strcpy(change.name, world_region_names[region]);
+	change.drain.state = (uint8_t)state;
+	strcpy(change.drain.region, world_region_names[region]);
 	if (found_change(world, &change, 20 * (uint64_t)WORLD_SECOND) != STATUS_OK)
 		return false;
 	story_wait_ms(world, 6000);
@@ -192,10 +192,12 @@ static bool region_change(struct world *world, uint8_t kind, unsigned region, ui
 	for (unsigned i = 0; i < 60 && world->failure[0] == '\0'; i++) {
 		memset(&change, 0, sizeof(change));
 		change.kind = kind;
-		change.state = state;
-		snprintf(change.name, sizeof(change.name), "%s", world_region_names[region]);
-		if (kind == CHANGE_REGION_ADD)
+		if (kind == CHANGE_REGION_ADD) {
 			found_region(&change.region, region);
+		} else {
+			change.drain.state = state;
+			snprintf(change.drain.region, sizeof(change.drain.region), "%s", world_region_names[region]);
+		}
 		status = found_change(world, &change, 10 * (uint64_t)WORLD_SECOND);
 		if (status == wanted)
 			return true;

@@ -430,7 +430,7 @@ static void play_meta(struct world *world)
 static void split_probe_shard(struct world *world)
 {
 	static struct change change;
-	change = (struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = probe_shard(world)->id };
+	change = (struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = probe_shard(world)->id };
 	if (found_change(world, &change, 10 * (uint64_t)WORLD_SECOND) != STATUS_OK)
 		world_fail(world, "the split is refused: %s", found_detail());
 	story_wait_ms(world, 10000);

@@ -252,7 +252,7 @@ static void play_split(struct world *world)
 		return;
 	operator_replace_fenced(world);
 	for (unsigned tries = 0; rig_shard(&play.rig, &play.subject, DESTINATION)->id == play.cast.group; tries++) {
-		change = (struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = play.cast.group };
+		change = (struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = play.cast.group };
 		(void)found_change(world, &change, 10 * (uint64_t)WORLD_SECOND);
 		story_wait_ms(world, 10000);
 		if (tries == 20 || world->failure[0] != '\0') {

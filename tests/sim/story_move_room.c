@@ -265,10 +265,11 @@ static struct change *placement_on(const struct world_node *node)
 	static struct change change;
 	const struct map_shard *shard = rig_shard(&play.rig, &play.subject, SOURCE);
 
-	change =
-		(struct change){ .kind = CHANGE_SHARD_PLACE, .shard = shard->id, .replica_count = shard->wanted_count };
+	change = (struct change){
+		.kind = CHANGE_SHARD_PLACE, .shard.id = shard->id, .shard.replica_count = shard->wanted_count
+	};
 	for (unsigned i = 0; i < shard->wanted_count; i++)
-		change.replicas[i] =
+		change.shard.replicas[i] =
 			(struct map_replica){ .node = i == 0 ? node->id : shard->wanted[i].node, .role = ROLE_VOTER };
 	return &change;
 }

@@ -189,8 +189,8 @@ static bool bury(struct world *world, unsigned slot)
 		for (unsigned removes = 0; removes < 2 && status == STATUS_OK; removes++) {
 			memset(&change, 0, sizeof(change));
 			change.kind = removes ? CHANGE_NODE_REMOVE : CHANGE_NODE_STATE;
-			change.target_node = id;
-			change.state = removes ? 0 : NODE_DRAINING;
+			change.drain.node = id;
+			change.drain.state = removes ? 0 : NODE_DRAINING;
 			status = found_change(world, &change, 10 * (uint64_t)WORLD_SECOND);
 		}
 		if ((status == STATUS_OK || status == STATUS_NOT_FOUND) && gone(world, id))
@@ -273,11 +273,11 @@ static void place_on(struct world *world, uint64_t shard, unsigned a, unsigned b
 
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_SHARD_PLACE;
-	change.shard = shard;
-	change.replica_count = 3;
-	change.replicas[0].node = world->nodes[a].id;
-	change.replicas[1].node = world->nodes[b].id;
-	change.replicas[2].node = world->nodes[c].id;
+	change.shard.id = shard;
+	change.shard.replica_count = 3;
+	change.shard.replicas[0].node = world->nodes[a].id;
+	change.shard.replicas[1].node = world->nodes[b].id;
+	change.shard.replicas[2].node = world->nodes[c].id;
 	if (found_change(world, &change, 20 * (uint64_t)WORLD_SECOND) != STATUS_OK)
 		world_fail(world, "shard %llx is not placed: %s", (unsigned long long)shard, found_detail());
 }
@@ -353,7 +353,7 @@ static void play_overtaken(struct world *world)
 	cut_pair(world, at.meta, d);
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_CANCEL;
-	change.operation = map_shard_find(node_map(world->nodes[at.meta].node), at.shard)->operation;
+	change.cancelled_operation = map_shard_find(node_map(world->nodes[at.meta].node), at.shard)->operation;
 	if (found_change(world, &change, 20 * (uint64_t)WORLD_SECOND) != STATUS_OK)
 		world_fail(world, "the move is not cancelled: %s", found_detail());
 	join_pair(world, at.meta, b);

@@ -29,8 +29,8 @@ static void state(struct world *world, unsigned slot, uint8_t wanted)
 
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_NODE_STATE;
-	change.target_node = world->nodes[slot].id;
-	change.state = wanted;
+	change.drain.node = world->nodes[slot].id;
+	change.drain.state = wanted;
 	status = found_change(world, &change, 20 * (uint64_t)WORLD_SECOND);
 	if (status != STATUS_OK)
 		world_fail(world, "node %u does not get state %u: %s", slot, wanted, status_name(status));

@@ -146,7 +146,7 @@ static void play_unborn(struct world *world)
 			const struct map_shard *shard = &map->shards[i];
 
 			if (map_replica_on(shard->wanted, shard->wanted_count, world->nodes[slot].id) != NULL)
-				change.shard = shard->id;
+				change.range.shard = shard->id;
 		}
 		found_change_async(world, &change);
 		for (unsigned ms = 0; ms < 2000 && !unborn(world->nodes[slot].node); ms++)

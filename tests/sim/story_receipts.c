@@ -438,7 +438,7 @@ static void disturb_before_deletion(struct world *world, enum disturbance distur
 	else if (disturbance == REPLICAS_MOVING)
 		story_apply_world(world, false, 3);
 	else if (disturbance == SHARD_SPLIT)
-		found_change_async(world, &(struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = shard });
+		found_change_async(world, &(struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = shard });
 	if (disturbance == REPLICAS_MOVING || disturbance == SHARD_SPLIT)
 		story_wait_ms(world, prng_below(&world->faults, 1500));
 	slow_disks(world, disturbance == SLOW_DISKS || disturbance == FORMER_HOLDER);

@@ -523,7 +523,7 @@ static void play_busy(struct world *world)
 		expect(check.line_count == 0, "a healthy cluster has a finding");
 		check_free(&check);
 		change = (struct change){ .kind = CHANGE_SHARD_SPLIT,
-			.shard = rig_shard(&play.rig, play.busy, i % 2)->id };
+			.range.shard = rig_shard(&play.rig, play.busy, i % 2)->id };
 		if (i < 3)
 			found_change_async(world, &change);
 		expect(i < TRIES_MAX, "the jobs have stopped");

@@ -127,8 +127,10 @@ static struct change range_change(const struct world *world, unsigned policy, bo
 	const struct map_shard *shard = victims_shard(world, policy), *neighbour = neighbour_of(world, shard);
 
 	if (merge && neighbour != NULL)
-		return (struct change){ .kind = CHANGE_SHARD_MERGE, .shard = neighbour->id, .merged = shard->id };
-	return (struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = shard->id };
+		return (struct change){
+			.kind = CHANGE_SHARD_MERGE, .range.shard = neighbour->id, .range.merged = shard->id
+		};
+	return (struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = shard->id };
 }
 
 static void change_range(struct world *world, unsigned policy, bool merge)

@@ -177,7 +177,7 @@ static void restart_victims(struct world *world, const struct world_node *attack
 /* Afterwards the rules can still be changed, and no node complains any more. */
 static void check_recovery(struct world *world)
 {
-	static struct change change = { .kind = CHANGE_SIGNING, .state = 1 };
+	static struct change change = { .kind = CHANGE_SIGNING, .signing.required = 1 };
 	if (going(world) && found_change(world, &change, 30 * (uint64_t)WORLD_SECOND) != STATUS_OK)
 		world_fail(world, "the rules cannot be signed after the attack: %s", found_detail());
 	story_wait_ms(world, 6000);
@@ -228,7 +228,7 @@ static void loosening(const struct world *world, struct policy *policy, struct c
 
 static void sign_again(struct world *world)
 {
-	static struct change change = { .kind = CHANGE_SIGNING, .state = 1 };
+	static struct change change = { .kind = CHANGE_SIGNING, .signing.required = 1 };
 	if (going(world) && found_change(world, &change, 30 * (uint64_t)WORLD_SECOND) != STATUS_OK)
 		world_fail(world, "rules sign: %s", found_detail());
 	story_wait_ms(world, 3000);
@@ -335,7 +335,7 @@ static enum status set_owners(struct world *world, unsigned count, struct cluste
 /* Two owners really approve one change. Then an administrator signs whatever the attacker wants. */
 static void play_collusion(struct world *world)
 {
-	static struct change approval = { .kind = CHANGE_CONSENT, .state = CONSENT_APPROVE };
+	static struct change approval = { .kind = CHANGE_CONSENT, .consent.action = CONSENT_APPROVE };
 	struct toy_signer admin = { .ca = SIGNING_ADMIN_CA, .certificate = "ops.admin.sim" };
 	struct toy_signer operators[] = { { .ca = 1, .certificate = "a.operator@eu/ie/eu-west-1.sim" },
 		{ .ca = 2, .certificate = "b.operator@eu/de/eu-central-1.sim" } };
@@ -344,8 +344,8 @@ static void play_collusion(struct world *world)
 	if (set_owners(world, 2, map) != STATUS_OK || set_owners(world, 1, map) != STATUS_CONFLICT)
 		world_fail(world, "dropping an owner did not become a proposal: %s", found_detail());
 	for (unsigned i = 0; i < 2 && going(world); i++) {
-		approval.consent = toy_approve(&operators[i], world_newest_map(world), map, world_places[i]);
-		approval.consent.proposal = newest_proposal(world_newest_map(world));
+		approval.consent.record = toy_approve(&operators[i], world_newest_map(world), map, world_places[i]);
+		approval.consent.record.proposal = newest_proposal(world_newest_map(world));
 		if (found_change(world, &approval, 30 * (uint64_t)WORLD_SECOND) != STATUS_OK ||
 			map_policy_by_name(world_newest_map(world), "eu-only")->owners.count != 2 - i)
 			world_fail(world, "approval %u of 2 had the wrong effect: %s", i + 1, found_detail());

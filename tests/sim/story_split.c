@@ -48,7 +48,7 @@ static bool begin_split(struct world *world, struct split *split)
 {
 	const struct cluster_map *map = world_newest_map(world);
 	const struct map_shard *shard = &map->shards[prng_below(&world->ranges, map->shard_count)];
-	const struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = shard->id };
+	const struct change change = { .kind = CHANGE_SHARD_SPLIT, .range.shard = shard->id };
 	const uint64_t first_id = map->id_next;
 
 	found_change_async(world, &change);

@@ -193,14 +193,15 @@ static void write_any_key(const struct rig_subject *subject)
 static void change_range(const struct rig_subject *subject, unsigned policy)
 {
 	const struct map_shard *split = map_shard_find(world_newest_map(play.rig.world), play.split_off[policy]);
-	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = rig_shard(&play.rig, subject, policy)->id };
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .range.shard = rig_shard(&play.rig, subject, policy)->id };
 
-	play.split_off[policy] = change.shard;
+	play.split_off[policy] = change.range.shard;
 	if (split != NULL && split->hash_last != UINT64_MAX) {
-		const bool upper = change.shard == split[1].id; /* The subject's half is the one that is copied. */
+		const bool upper =
+			change.range.shard == split[1].id; /* The subject's half is the one that is copied. */
 
 		change = (struct change){
-			.kind = CHANGE_SHARD_MERGE, .shard = split[!upper].id, .merged = split[upper].id
+			.kind = CHANGE_SHARD_MERGE, .range.shard = split[!upper].id, .range.merged = split[upper].id
 		};
 		play.split_off[policy] = 0;
 	}

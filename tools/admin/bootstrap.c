@@ -56,9 +56,10 @@ static int register_region(
 
 	memset(&change, 0, sizeof(change));
 	change.kind = initialize ? CHANGE_INIT : CHANGE_REGION_ADD;
-	snprintf(change.name, sizeof(change.name), "%s", ca->cluster);
+	if (initialize)
+		snprintf(change.init.name, sizeof(change.init.name), "%s", ca->cluster);
 	int code = change_region_make(session->invocation, &region->site, provision_ca_path(ca, "crt", path),
-		region->latitude, region->longitude, &change.region);
+		region->latitude, region->longitude, initialize ? &change.init.region : &change.region);
 	if (code != EXIT_OK)
 		return code;
 	if (initialize)

@@ -74,7 +74,7 @@ int run_autopilot_status(const struct invocation *invocation)
 static int set_paused(const struct invocation *invocation, bool paused)
 {
 	const char *failure = paused ? "the autopilot was not paused" : "the autopilot was not resumed";
-	struct change change = { .kind = CHANGE_AUTOPILOT_PAUSE, .state = paused };
+	struct change change = { .kind = CHANGE_AUTOPILOT_PAUSE, .paused = paused };
 	struct change_answer answer;
 	struct session session;
 	int code = session_open_with_map(&session, invocation, AS_ADMIN);

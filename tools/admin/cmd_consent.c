@@ -157,12 +157,12 @@ static int sign(const struct session *session, struct consent_record *approval, 
 static int send_approval(struct session *session, const struct cluster_map *approved, const struct proposal_id *id,
 	struct change_answer *answer)
 {
-	static struct change change = { .kind = CHANGE_CONSENT, .state = CONSENT_APPROVE };
+	static struct change change = { .kind = CHANGE_CONSENT, .consent.action = CONSENT_APPROVE };
 	static struct signature_storage storage;
 
-	change.consent = approval_of(session->map, approved, session->place.text);
-	change.consent.proposal = *id;
-	const int code = sign(session, &change.consent, &storage);
+	change.consent.record = approval_of(session->map, approved, session->place.text);
+	change.consent.record.proposal = *id;
+	const int code = sign(session, &change.consent.record, &storage);
 
 	return code == EXIT_OK ? session_change(session, &change, "nothing was approved", answer) : code;
 }
@@ -270,10 +270,10 @@ int run_policy_approve(const struct invocation *invocation)
 
 int run_policy_withdraw(const struct invocation *invocation)
 {
-	static struct change change = { .kind = CHANGE_CONSENT, .state = CONSENT_WITHDRAW };
+	static struct change change = { .kind = CHANGE_CONSENT, .consent.action = CONSENT_WITHDRAW };
 	struct change_answer answer;
 	struct session session;
-	int code = parse_id(invocation, &change.consent.proposal);
+	int code = parse_id(invocation, &change.consent.record.proposal);
 
 	if (code != EXIT_OK || (code = session_open_with_map(&session, invocation, AS_ADMIN)) != EXIT_OK)
 		return code;

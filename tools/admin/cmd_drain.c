@@ -48,19 +48,19 @@ static int change_state(const struct invocation *invocation, uint8_t kind, uint8
 
 	memset(&change, 0, sizeof(change));
 	change.kind = kind;
-	change.state = state;
+	change.drain.state = state;
 	if (code == EXIT_OK && kind == CHANGE_REGION_STATE) {
 		region = session_region(&session, invocation->arguments[0]);
 		if (region == NULL)
 			code = EXIT_NOT_FOUND;
 		else if ((code = check_region(invocation, region, state)) == EXIT_OK)
-			snprintf(change.name, sizeof(change.name), "%s", region->name);
+			snprintf(change.drain.region, sizeof(change.drain.region), "%s", region->name);
 	} else if (code == EXIT_OK) {
 		node = session_node(&session, invocation->arguments[0]);
 		if (node == NULL)
 			code = EXIT_NOT_FOUND;
 		else
-			change.target_node = node->id;
+			change.drain.node = node->id;
 	}
 	if (code == EXIT_OK) {
 		snprintf(refused, sizeof(refused), "%s is refused", what);
@@ -143,8 +143,8 @@ int run_region_remove(const struct invocation *invocation)
 	if (code == EXIT_OK)
 		code = confirm(invocation, region->site.place.text);
 	if (code == EXIT_OK) {
-		snprintf(change.name, sizeof(change.name), "%s", region->name);
-		code = await_leaving_nodes(&session, change.name);
+		snprintf(change.drain.region, sizeof(change.drain.region), "%s", region->name);
+		code = await_leaving_nodes(&session, change.drain.region);
 	}
 	if (code == EXIT_OK)
 		code = session_change(&session, &change, "region remove is refused", &answer);
@@ -182,7 +182,7 @@ int run_node_decommission(const struct invocation *invocation)
 		code = confirm(invocation, node->place.text);
 	}
 	if (code == EXIT_OK) {
-		change.target_node = node->id;
+		change.drain.node = node->id;
 		code = session_change(&session, &change, "node decommission is refused", &answer);
 	}
 	if (code == EXIT_OK)

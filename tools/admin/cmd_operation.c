@@ -219,7 +219,7 @@ int run_operation_cancel(const struct invocation *invocation)
 	if (code == EXIT_OK) {
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_CANCEL;
-		change.operation = ids[0];
+		change.cancelled_operation = ids[0];
 		session.expects_cancellation = true;
 		code = session_change(&session, &change, "operation cancel is refused", &answer);
 	}

@@ -631,7 +631,7 @@ int run_policy_delete(const struct invocation *invocation)
 			"upgrade every node, then run `domctl cluster upgrade finalize`",
 			"deleting a policy requires feature level 2");
 	if (code == EXIT_OK) {
-		snprintf(change.name, sizeof(change.name), "%s", policy->name);
+		snprintf(change.deleted_policy, sizeof(change.deleted_policy), "%s", policy->name);
 		code = session_change(&session, &change, failure, &answer);
 	}
 	if (code == EXIT_OK)

@@ -160,15 +160,15 @@ static int change_authority(struct session *session, const struct map_region *re
 
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_AUTHORITY;
-	change.state = step;
+	change.rotation.step = step;
 	if (region != NULL)
-		snprintf(change.name, sizeof(change.name), "%s", region->name);
+		snprintf(change.rotation.region, sizeof(change.rotation.region), "%s", region->name);
 	if (step == AUTHORITY_START) {
-		code = load_authority(invocation, &change.authority);
+		code = load_authority(invocation, &change.rotation.authority);
 	} else {
-		memcpy(change.authority.spki_sha256, stays(session->map, region, step),
-			sizeof(change.authority.spki_sha256));
-		code = confirmed(invocation, region, &change.forced);
+		memcpy(change.rotation.authority.spki_sha256, stays(session->map, region, step),
+			sizeof(change.rotation.authority.spki_sha256));
+		code = confirmed(invocation, region, &change.rotation.forced);
 	}
 	snprintf(refused, sizeof(refused), "%s is refused", what);
 	if (code == EXIT_OK)

@@ -135,7 +135,7 @@ static int sign(struct session *session, struct change *change, struct change_an
 	int code = session_change(session, change, "the rules were not signed", answer);
 	if (code == EXIT_OK)
 		code = session_refresh_upto(session, answer->epoch);
-	if (code == EXIT_OK && change->state != 0 && !session->invocation->dry_run)
+	if (code == EXIT_OK && change->signing.required && !session->invocation->dry_run)
 		code = await_nodes(session);
 	return code;
 }
@@ -167,7 +167,7 @@ int rules_check_can_sign(struct session *session)
 
 int rules_sign_from(struct session *session, uint64_t sequence)
 {
-	struct change change = { .kind = CHANGE_SIGNING, .state = 1, .generation = sequence };
+	struct change change = { .kind = CHANGE_SIGNING, .signing.required = true, .signing.sequence = sequence };
 	struct change_answer answer;
 	const int code = rules_check_can_sign(session);
 	return code == EXIT_OK ? sign(session, &change, &answer) : code;
@@ -175,7 +175,7 @@ int rules_sign_from(struct session *session, uint64_t sequence)
 
 int rules_require(struct session *session, bool required)
 {
-	struct change change = { .kind = CHANGE_SIGNING, .state = required };
+	struct change change = { .kind = CHANGE_SIGNING, .signing.required = required };
 	struct change_answer answer;
 	const int code =
 		required && map_feature(session->map, FEATURE_SIGNED_RULES) ? check_nodes_ready(session) : EXIT_OK;
@@ -185,7 +185,7 @@ int rules_require(struct session *session, bool required)
 
 int run_rules_enable(const struct invocation *invocation)
 {
-	struct change change = { .kind = CHANGE_SIGNING, .state = 1 };
+	struct change change = { .kind = CHANGE_SIGNING, .signing.required = true };
 	struct session session;
 	int code = session_open_with_map(&session, invocation, AS_ADMIN);
 	/* Below level 2, meta has the better error message. */
@@ -199,13 +199,13 @@ int run_rules_enable(const struct invocation *invocation)
 
 int run_rules_sign(const struct invocation *invocation)
 {
-	struct change change = { .kind = CHANGE_SIGNING, .state = 1 };
+	struct change change = { .kind = CHANGE_SIGNING, .signing.required = true };
 	struct session session;
 	int code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code == EXIT_OK && !statement_of(&session)->required && !flag_given(invocation, "force"))
 		code = fail(invocation, "DOM-P005", "signatures are off", "run `domctl rules enable`", NULL);
 	if (code == EXIT_OK && flag_given(invocation, "force"))
-		change.generation = forced_sequence(&session);
+		change.signing.sequence = forced_sequence(&session);
 	if (code == EXIT_OK)
 		code = submit(&session, &change, "rules sign");
 	session_close(&session);

@@ -158,8 +158,8 @@ int run_shard_lead(const struct invocation *invocation)
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code == EXIT_OK && (shard = session_shard(&session, invocation->arguments[0])) == NULL)
 		code = EXIT_NOT_FOUND;
-	if (code == EXIT_OK && (code = lead_target(&session, shard, in, &change.target_node)) == EXIT_OK) {
-		change.shard = shard->id;
+	if (code == EXIT_OK && (code = lead_target(&session, shard, in, &change.shard.leader)) == EXIT_OK) {
+		change.shard.id = shard->id;
 		code = session_change(&session, &change, "cannot change the shard's leader", &answer);
 		if (code == EXIT_OK)
 			code = session_report_change(&session, "shard lead", &answer);
@@ -178,10 +178,10 @@ static int wanted_nodes(const struct session *session, const char *list, struct 
 
 		if (node == NULL)
 			return EXIT_NOT_FOUND;
-		if (change->replica_count == REPLICAS_MAX)
+		if (change->shard.replica_count == REPLICAS_MAX)
 			return fail(session->invocation, "DOM-U003", "too many nodes",
 				"a shard has at most 16 replicas", NULL);
-		change->replicas[change->replica_count++] =
+		change->shard.replicas[change->shard.replica_count++] =
 			(struct map_replica){ .node = node->id, .role = ROLE_VOTER };
 	}
 	return EXIT_OK;
@@ -203,8 +203,8 @@ int run_shard_place(const struct invocation *invocation)
 	if (code == EXIT_OK && (shard = session_shard(&session, invocation->arguments[0])) == NULL)
 		code = EXIT_NOT_FOUND;
 	if (code == EXIT_OK && (code = wanted_nodes(&session, nodes, &change)) == EXIT_OK) {
-		change.shard = shard->id;
-		change.generation = shard->generation;
+		change.shard.id = shard->id;
+		change.shard.generation = shard->generation;
 		code = session_change(&session, &change, "cannot place the shard", &answer);
 		if (code == EXIT_OK)
 			code = session_report_change(&session, "shard place", &answer);
@@ -230,8 +230,8 @@ static int change_shards(const struct invocation *invocation, uint8_t kind, cons
 	if (code == EXIT_OK) {
 		memset(&change, 0, sizeof(change));
 		change.kind = kind;
-		change.shard = shards[0]->id;
-		change.merged = shards[1] == NULL ? 0 : shards[1]->id;
+		change.range.shard = shards[0]->id;
+		change.range.merged = shards[1] == NULL ? 0 : shards[1]->id;
 		code = session_change(&session, &change, what, &answer);
 		if (code == EXIT_OK && kind == CHANGE_SHARD_SPLIT)
 			rules_warn_growth(session.map, 1);

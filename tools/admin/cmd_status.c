@@ -340,17 +340,17 @@ int run_cluster_init(const struct invocation *invocation)
 	if (name == NULL || flag_text(invocation, "region") == NULL)
 		return fail(invocation, "DOM-U003", "--name and --region are required",
 			"pass --name NAME --region PLACE --ca FILE", NULL);
-	if (strlen(name) >= sizeof(change.name))
+	if (strlen(name) >= sizeof(change.init.name))
 		return fail(invocation, "DOM-U003", "the cluster name is too long", "choose a shorter --name",
-			"'%s' has more than %zu characters", name, sizeof(change.name) - 1);
+			"'%s' has more than %zu characters", name, sizeof(change.init.name) - 1);
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_INIT;
-	snprintf(change.name, sizeof(change.name), "%s", name);
-	code = change_region_fill(invocation, flag_text(invocation, "region"), &change.region);
+	snprintf(change.init.name, sizeof(change.init.name), "%s", name);
+	code = change_region_fill(invocation, flag_text(invocation, "region"), &change.init.region);
 	if (code != EXIT_OK)
 		return code;
 	if (invocation->dry_run) {
-		printf("would initialize cluster %s in region %s; nothing was sent\n", name, change.region.name);
+		printf("would initialize cluster %s in region %s; nothing was sent\n", name, change.init.region.name);
 		return EXIT_OK;
 	}
 	code = session_open(&session, invocation, AS_ADMIN);

@@ -16,8 +16,7 @@ static uint64_t blocking_operation(const struct change *change, dom_call *call)
 {
 	static const char marker[] = "operation ";
 
-	if (change->kind != CHANGE_APPLY && change->kind != CHANGE_BINDING_SET &&
-		change->kind != CHANGE_BINDING_UNSET && change->kind != CHANGE_POLICY_DELETE)
+	if (!change_has_trait(change->kind, CHANGE_AWAITS_AUTOPILOT))
 		return 0;
 	const char *at = dom_call_status(call) == DOM_CONFLICT ? strstr(dom_call_message(call), marker) : NULL;
 	return at == NULL ? 0 : strtoull(at + strlen(marker), NULL, 10);

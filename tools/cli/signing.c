@@ -246,8 +246,9 @@ static bool compute_digest(struct attempt *attempt, uint8_t digest[SHA256_SIZE],
 	local->epoch = local->plan = 0; /* Meta checks these against its own map. */
 	if (local->kind == CHANGE_REGION_ADD)
 		pin(local->region.ca_der, local->region.ca_size, local->region.spki_sha256);
-	if (local->kind == CHANGE_AUTHORITY && local->state == AUTHORITY_START)
-		pin(local->authority.ca_der, local->authority.ca_size, local->authority.spki_sha256);
+	if (local->kind == CHANGE_AUTHORITY && local->rotation.step == AUTHORITY_START)
+		pin(local->rotation.authority.ca_der, local->rotation.authority.ca_size,
+			local->rotation.authority.spki_sha256);
 	*needed = meta_prepare(map, local, &result) && meta_draft_signed(map, local, draft, &result);
 	rules_statement_digest(&draft->signed_rules.seal->statement, digest);
 	free(draft);
@@ -287,7 +288,7 @@ static bool sign(struct attempt *attempt, struct change *change, struct signatur
 static dom_call *send_signed(struct attempt *attempt)
 {
 	struct session *session = attempt->session;
-	const bool forced = attempt->change->kind == CHANGE_SIGNING && attempt->change->generation != 0;
+	const bool forced = attempt->change->kind == CHANGE_SIGNING && attempt->change->signing.sequence != 0;
 	struct signature_storage storage;
 	struct rules_verdict verdict;
 	bool needed = false;

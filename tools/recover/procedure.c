@@ -339,7 +339,7 @@ static bool record_in_meta(struct recovery *recovery)
 	for (unsigned i = 0; i < recovery->lost.count && i < MAP_NODES_MAX; i++)
 		change.away[change.away_count++] = recovery->lost.ids[i];
 	for (size_t i = 0; i < recovery->target_count; i++) {
-		change.shard = recovery->targets[i].group;
+		change.recovered_shard = recovery->targets[i].group;
 		const enum status status = recovery->io.change(recovery->io.arg, &change, why);
 		if (status != STATUS_OK)
 			return fail_with(recovery, status, RUN_AGAIN, "%s", why);

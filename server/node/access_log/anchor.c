@@ -64,12 +64,12 @@ void anchor_told(struct node *node, uint64_t from, struct bytes body)
 static void send_head(struct node *node)
 {
 	const struct log_anchor *wanted = &access_logs_state(node)->anchoring.wanted;
-	struct change change = { .kind = CHANGE_LEDGER_HEAD, .state = HEAD_OF_ACCESS_LOG };
-	struct ledger_head *head = &change.node.ledger;
+	struct change change = { .kind = CHANGE_LEDGER_HEAD, .ledger.of_access_log = true };
+	struct ledger_head *head = &change.ledger.head;
 	uint8_t digest[SHA256_SIZE];
 	size_t size = 0;
 
-	change.node.id = node_self(node);
+	change.ledger.node = node_self(node);
 	head->at = wanted->at;
 	head->time_us = wanted->time_us;
 	const struct bytes text = log_head_text(

@@ -99,14 +99,14 @@ static enum status attest(struct map_region *region, const char *cluster, const 
 }
 
 /* Likewise of an authority that is to come, and who asks. */
-static enum status attest_authority(
-	const struct cluster_map *map, const struct peer_identity *who, struct change *change, const char **why)
+static enum status attest_authority(const struct cluster_map *map, const struct peer_identity *who,
+	struct change_rotation *rotation, const char **why)
 {
-	const struct map_region *region = change->name[0] == '\0' ? NULL : map_region_find(map, change->name);
-	struct map_authority *authority = &change->authority;
+	const struct map_region *region = rotation->region[0] == '\0' ? NULL : map_region_find(map, rotation->region);
+	struct map_authority *authority = &rotation->authority;
 
-	memcpy(change->asker_spki_sha256, who->issuer_spki_sha256, sizeof(change->asker_spki_sha256));
-	if (change->state != AUTHORITY_START || (change->name[0] != '\0' && region == NULL))
+	memcpy(rotation->asker_spki_sha256, who->issuer_spki_sha256, sizeof(rotation->asker_spki_sha256));
+	if (rotation->step != AUTHORITY_START || (rotation->region[0] != '\0' && region == NULL))
 		return STATUS_OK; /* no certificate comes with it; meta names a region that is not there */
 	return attest_among_pinned(map, bytes_of(authority->ca_der, authority->ca_size),
 		region == NULL ? "" : region->site.place.text, authority->spki_sha256, why);
@@ -119,9 +119,7 @@ void admin_name_away(const struct node *node, struct change *change)
 	if (change->kind == CHANGE_SHARD_RECOVER)
 		return; /* The administrator has named them. */
 	change->away_count = 0;
-	if (change->kind != CHANGE_NODE_STATE && change->kind != CHANGE_REGION_STATE &&
-		change->kind != CHANGE_REBALANCE && change->kind != CHANGE_FEATURE_LEVEL &&
-		change->kind != CHANGE_RESTORE_STEP)
+	if (!change_has_trait(change->kind, CHANGE_NOTES_AWAY))
 		return;
 	for (uint32_t i = 0; i < node->map->node_count; i++) {
 		const uint64_t id = node->map->nodes[i].id;
@@ -200,7 +198,8 @@ void admin_change_requested(struct node *node, const struct verb_call *call)
 			"cannot decode the change; check that domctl and the node have the same version");
 		return;
 	}
-	node_access_principal(node, call->who, change.access.changed_by);
+	if (change.kind == CHANGE_ACCESS)
+		node_access_principal(node, call->who, change.access.changed_by);
 	if (!change.dry_run)
 		admin_name_away(node, &change);
 	if (!node_access_may_change(node, call->who, &change)) {
@@ -211,7 +210,7 @@ void admin_change_requested(struct node *node, const struct verb_call *call)
 			    change.region.site.place.text, change.region.spki_sha256, &why)) != STATUS_OK) {
 		verb_reply(node, call, status, why);
 	} else if (change.kind == CHANGE_AUTHORITY &&
-		   (status = attest_authority(node->map, call->who, &change, &why)) != STATUS_OK) {
+		   (status = attest_authority(node->map, call->who, &change.rotation, &why)) != STATUS_OK) {
 		verb_reply(node, call, status, why);
 	} else if (!meta_prepare(node->map, &change, &result) || !autopilot_check_room(node, &change, &result)) {
 		admin_answer_judged(node, call->connection, call->request, PENDING_CHANGE, &result);
@@ -239,14 +238,14 @@ static bool init_interrupted(const struct node *node)
 	       !node->cluster_init->pending;
 }
 
-static enum status begin_as_first_node(struct node *node, const struct change *change, const char **why)
+static enum status begin_as_first_node(struct node *node, const struct change_init *init, const char **why)
 {
 	const struct membership birth = { .count = 1,
 		.at = { { .replica = META_FIRST_REPLICA, .node = META_FIRST_NODE, .role_new = ROLE_VOTER } } };
 
-	memcpy(node->identity.cluster, change->cluster, sizeof(change->cluster));
+	memcpy(node->identity.cluster, init->cluster, sizeof(init->cluster));
 	node->identity.node = META_FIRST_NODE;
-	struct start start = { .why = why, .feature_level = change->node.features.newest };
+	struct start start = { .why = why, .feature_level = init->node.features.newest };
 	enum status status = services_start(node, START_ADMITTED, &start);
 	if (status == STATUS_OK)
 		status = node_begin(node, why);
@@ -261,6 +260,7 @@ void cluster_init_requested(struct node *node, const struct verb_call *call)
 	const bool repeated = init_interrupted(node);
 	const bool member = !repeated && (node->running || node->interrupted_id != 0);
 	struct change change;
+	struct change_init *init = &change.init;
 	const char *why = NULL;
 	void *memory;
 	enum status status;
@@ -285,17 +285,17 @@ void cluster_init_requested(struct node *node, const struct verb_call *call)
 		return;
 	}
 	free(memory);
-	if (strcmp(change.name, node->cluster_name) != 0) {
+	if (strcmp(init->name, node->cluster_name) != 0) {
 		verb_reply(node, call, STATUS_INVALID,
 			"--name does not match the cluster name in this node's certificate");
 		return;
 	}
-	status = attest(&change.region, change.name, &why);
-	if (status == STATUS_OK && !place_within(&node->options.place, change.region.site.place.text)) {
+	status = attest(&init->region, init->name, &why);
+	if (status == STATUS_OK && !place_within(&node->options.place, init->region.site.place.text)) {
 		status = STATUS_INVALID;
 		why = "the first region must contain this node; set --region to the node's region";
 	}
-	if (status == STATUS_OK && memcmp(change.region.spki_sha256, node->options.issuer_spki_sha256, 32) != 0) {
+	if (status == STATUS_OK && memcmp(init->region.spki_sha256, node->options.issuer_spki_sha256, 32) != 0) {
 		status = STATUS_INVALID;
 		why = "this node's certificate was not signed by the CA given for its region";
 	}
@@ -306,22 +306,22 @@ void cluster_init_requested(struct node *node, const struct verb_call *call)
 	for (unsigned i = 0; i < 2; i++) {
 		uint64_t bits = node->io.random(node->io.arg), secret = node->io.random(node->io.arg);
 
-		memcpy(change.cluster + 8 * i, &bits, 8);
-		memcpy(change.hash_secret + 8 * i, &secret, 8);
+		memcpy(init->cluster + 8 * i, &bits, 8);
+		memcpy(init->hash_secret + 8 * i, &secret, 8);
 	}
-	memcpy(change.admin_spki_sha256, call->who->issuer_spki_sha256, 32);
-	memset(&change.node, 0, sizeof(change.node));
-	change.node.place = node->options.place;
-	change.node.addresses = node->options.addresses;
-	change.node.incarnation = node->identity.incarnation;
-	memcpy(change.node.issuer_spki_sha256, node->options.issuer_spki_sha256, 32);
-	change.node.features = feature_range_own;
+	memcpy(init->admin_spki_sha256, call->who->issuer_spki_sha256, 32);
+	memset(&init->node, 0, sizeof(init->node));
+	init->node.place = node->options.place;
+	init->node.addresses = node->options.addresses;
+	init->node.incarnation = node->identity.incarnation;
+	memcpy(init->node.issuer_spki_sha256, node->options.issuer_spki_sha256, 32);
+	init->node.features = feature_range_own;
 	if (feature_range_own.newest >= FEATURE_HOSTS)
-		memcpy(change.node.host, node->options.host, sizeof(change.node.host));
+		memcpy(init->node.host, node->options.host, sizeof(init->node.host));
 
 	if (repeated) /* The journal and the ledger already carry this ID. */
-		memcpy(change.cluster, node->identity.cluster, sizeof(change.cluster));
-	status = node->running ? STATUS_OK : begin_as_first_node(node, &change, &why);
+		memcpy(init->cluster, node->identity.cluster, sizeof(init->cluster));
+	status = node->running ? STATUS_OK : begin_as_first_node(node, init, &why);
 	if (status != STATUS_OK) {
 		verb_reply(node, call, status, why);
 		node_fail(node, status, why);
@@ -430,19 +430,14 @@ static bool may_lead(const struct map_replica replicas[], unsigned count, uint64
  * reports, and to itself. */
 static bool may_report(const struct cluster_map *map, uint64_t from, const struct change *change)
 {
-	const struct map_shard *shard;
-
-	if (change->kind == CHANGE_NODE_ADDRESSES || change->kind == CHANGE_LEDGER_HEAD ||
-		change->kind == CHANGE_NODE_ISSUER || change->kind == CHANGE_NODE_FEATURES)
-		return change->node.id == from;
-	if (change->kind == CHANGE_ALIAS_SECRET)
-		return map_feature(map, FEATURE_ALIASES);
-	if (change->kind == CHANGE_RESTORE_STEP)
-		return map_feature(map, FEATURE_RESTORE_PLAN) && change->target_node == from;
-	if (change->kind != CHANGE_SHARD_REPORT && change->kind != CHANGE_FENCE_REPORT &&
-		change->kind != CHANGE_MOVE_REPORT)
+	if (!map_feature(map, change_info(change->kind)->feature))
 		return false;
-	shard = map_shard_find(map, change->shard);
+	if (change_may_come_from(change->kind, CHANGE_BY_ITS_NODE))
+		return change_node_id(change) == from;
+	if (!change_may_come_from(change->kind, CHANGE_BY_ITS_SHARD))
+		return change_may_come_from(change->kind, CHANGE_BY_ANY_NODE);
+	const struct map_shard *shard = map_shard_find(map, change_shard_id(change));
+
 	return shard != NULL && (may_lead(shard->replicas, shard->replica_count, from) ||
 					may_lead(shard->wanted, shard->wanted_count, from));
 }

@@ -13,21 +13,6 @@
 #include "server/node/control/admin.h"
 #include "server/node/autopilot/autopilot.h"
 
-/* The kinds that are judged by the map alone, and by who answers. */
-static bool plannable(uint8_t kind)
-{
-	switch (kind) {
-	case CHANGE_APPLY:
-	case CHANGE_BINDING_SET:
-	case CHANGE_BINDING_UNSET:
-	case CHANGE_SHARD_PLACE:
-	case CHANGE_REBALANCE:
-		return true;
-	default:
-		return false;
-	}
-}
-
 static bool answer_map(struct node *node, uint64_t connection, uint64_t request, const struct cluster_map *map)
 {
 	struct message reply = { .kind = MESSAGE_MAP_REPLY, .request = request };
@@ -79,7 +64,7 @@ void plan_requested(struct node *node, const struct verb_call *call)
 	if (status != STATUS_OK)
 		verb_reply(node, call, status,
 			"cannot decode the change; check that domctl and the node have the same version");
-	else if (!plannable(change.kind))
+	else if (!change_has_trait(change.kind, CHANGE_PLANNABLE))
 		verb_reply(node, call, STATUS_DENIED, "only policy and placement changes can be planned");
 	else if (!plan(node, call->connection, call->request, &change))
 		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");

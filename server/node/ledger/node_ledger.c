@@ -999,8 +999,8 @@ static void head_tell(struct node *node)
 	node->ledger->head_ns = node->time.now_ns;
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_LEDGER_HEAD;
-	change.node.id = node->identity.node;
-	head = &change.node.ledger;
+	change.ledger.node = node->identity.node;
+	head = &change.ledger.head;
 	head->at = ledger_durable(node->ledger->ledger);
 	if (head->at.sequence > node->ledger->head_max)
 		node->ledger->head_max = head->at.sequence;

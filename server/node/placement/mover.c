@@ -217,12 +217,13 @@ static bool move_members(struct node *node, struct hosted *hosted, const struct 
 
 static void fill_replicas(struct change *change, const struct membership *membership)
 {
-	change->membership_index = membership->index;
-	change->replica_count = 0;
+	change->shard.membership_index = membership->index;
+	change->shard.replica_count = 0;
 	for (unsigned i = 0; i < membership->count; i++)
-		change->replicas[change->replica_count++] = (struct map_replica){ .replica = membership->at[i].replica,
-			.node = membership->at[i].node,
-			.role = membership->at[i].role_new };
+		change->shard.replicas[change->shard.replica_count++] =
+			(struct map_replica){ .replica = membership->at[i].replica,
+				.node = membership->at[i].node,
+				.role = membership->at[i].role_new };
 }
 
 /* Nobody whom the map names beside the members can become one again: whoever leads from here on knows where the shard
@@ -248,9 +249,9 @@ static void report_shard(struct node *node, struct hosted *hosted, const struct 
 	hosted->mover->reported_index = membership->index;
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_SHARD_REPORT;
-	change.shard = shard->id;
-	change.operation = shard->operation;
-	change.generation = shard->generation + 1;
+	change.shard.id = shard->id;
+	change.shard.operation = shard->operation;
+	change.shard.generation = shard->generation + 1;
 	fill_replicas(&change, membership);
 	meta_send_change(node, &change);
 }

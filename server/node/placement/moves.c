@@ -199,18 +199,18 @@ void moves_report(struct node *node, struct move_task *task, const struct map_op
 	enum copy_outcome outcome, uint64_t keys)
 {
 	struct change change = { .kind = CHANGE_MOVE_REPORT,
-		.shard = task->hosted->group,
-		.operation = operation->id,
-		.phase = operation->phase,
-		.keys_found = keys };
+		.move.shard = task->hosted->group,
+		.move.operation = operation->id,
+		.move.phase = operation->phase,
+		.move.keys_found = keys };
 
 	if (task->reported_ns != 0 && node_now_ns(node) - task->reported_ns < (uint64_t)REPORT_PERIOD_MS * 1000000)
 		return;
 	task->reported_ns = node_now_ns(node);
 	if (map_operation_copies_online(operation)) {
-		change.generation = operation->phase_epoch;
-		change.state = (uint8_t)outcome;
-		change.version = driver_version_max(task->hosted->driver);
+		change.move.phase_epoch = operation->phase_epoch;
+		change.move.outcome = (uint8_t)outcome;
+		change.move.version = driver_version_max(task->hosted->driver);
 	}
 	meta_send_change(node, &change);
 }

@@ -226,16 +226,12 @@ static void go_on_behind(struct rebind *rebind, struct gathered *gathered)
 /* found: FENCE: keys behind it; else: those that are stuck. */
 static void report(struct node *node, struct hosted *hosted, const struct map_operation *operation, uint64_t found)
 {
-	struct change change = { .kind = CHANGE_MOVE_REPORT,
-		.shard = hosted->group,
+	struct change change = change_report_step((struct change_move){ .shard = hosted->group,
 		.operation = operation->id,
 		.phase = operation->phase,
-		.keys_found = found };
+		.keys_found = found,
+		.version = operation->phase == PHASE_FENCE ? driver_version_max(hosted->driver) : 0 });
 
-	if (operation->phase == PHASE_FENCE) {
-		change.kind = CHANGE_FENCE_REPORT;
-		change.version = driver_version_max(hosted->driver);
-	}
 	if (!period_elapsed(node_now_ns(node), hosted->rebind->reported_ns, REPORT_MS * MS_NS))
 		return;
 	hosted->rebind->reported_ns = node_now_ns(node);
@@ -499,14 +495,15 @@ static enum status judge(const struct node *node, uint64_t from, const struct me
 static bool check_room(struct node *node, struct hosted *hosted, const struct map_operation *operation, bool has_keys)
 {
 	struct change change = { .kind = CHANGE_MOVE_REPORT,
-		.shard = hosted->group,
-		.operation = operation->id,
-		.phase = operation->phase,
-		.generation = operation->phase_epoch,
-		.state = COPY_NO_ROOM,
-		.target_node = operation->stage == STAGE_STREAM ? move_room_lacking_node(node, hosted, has_keys) : 0 };
+		.move.shard = hosted->group,
+		.move.operation = operation->id,
+		.move.phase = operation->phase,
+		.move.phase_epoch = operation->phase_epoch,
+		.move.outcome = COPY_NO_ROOM,
+		.move.full_node =
+			operation->stage == STAGE_STREAM ? move_room_lacking_node(node, hosted, has_keys) : 0 };
 
-	if (change.target_node == 0)
+	if (change.move.full_node == 0)
 		return true;
 	if (period_elapsed(node_now_ns(node), hosted->rebind->reported_ns, REPORT_MS * MS_NS)) {
 		hosted->rebind->reported_ns = node_now_ns(node);

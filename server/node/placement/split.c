@@ -145,10 +145,10 @@ static bool seed_child(struct node *node, const struct map_operation *operation,
 static void report(struct node *node, struct hosted *hosted, const struct map_operation *operation, bool failed)
 {
 	struct change change = { .kind = CHANGE_MOVE_REPORT,
-		.shard = hosted->group,
-		.operation = operation->id,
-		.phase = operation->phase,
-		.keys_found = failed };
+		.move.shard = hosted->group,
+		.move.operation = operation->id,
+		.move.phase = operation->phase,
+		.move.keys_found = failed };
 
 	if (!period_elapsed(node_now_ns(node), hosted->split->sent_ns, RESEND_NS))
 		return;

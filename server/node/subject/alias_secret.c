@@ -14,7 +14,7 @@ static void propose_secret(struct node *node)
 	struct change change = { .kind = CHANGE_ALIAS_SECRET };
 	struct packer secret;
 
-	pack_init(&secret, change.hash_secret, sizeof(change.hash_secret));
+	pack_init(&secret, change.alias_secret, sizeof(change.alias_secret));
 	pack_u64(&secret, node_random(node));
 	pack_u64(&secret, node_random(node));
 	meta_send_change(node, &change);

@@ -686,7 +686,7 @@ static void test_what_tools_ask(void **state)
 	assert_int_equal(dom_call_wait(status), DOM_OK);
 	assert_memory_equal(dom_call_value(status, 0).data, "node.status", 11);
 	dom_call_free(status);
-	struct change change = { .kind = CHANGE_SHARD_LEAD, .shard = 1 };
+	struct change change = { .kind = CHANGE_SHARD_LEAD, .shard.id = 1 };
 	assert_int_equal(ended(client_change(client, &change, 500)), DOM_CANNOT_CONNECT); /* denied */
 	assert_int_equal(ended(dom_get(client, text("k/1"), NULL)), DOM_RESIDENCY_REFUSED);
 	dom_close(client);

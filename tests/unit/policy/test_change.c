@@ -108,20 +108,20 @@ static void random_rules(struct prng *prng, struct whole *out)
 		random_binding(prng, &change->bindings[i]);
 }
 
-static void random_report(struct prng *prng, struct change *change)
+static void random_report(struct prng *prng, struct change_shard *shard)
 {
-	change->shard = prng_next(prng);
-	change->operation = prng_next(prng);
-	change->generation = prng_next(prng);
-	change->membership_index = prng_next(prng);
-	change->target_node = prng_next(prng);
-	change->keys_found = prng_next(prng);
-	change->version = prng_next(prng);
-	change->replica_count = (uint8_t)prng_below(prng, REPLICAS_MAX + 1);
-	for (unsigned i = 0; i < change->replica_count; i++) {
-		change->replicas[i].replica = prng_next(prng);
-		change->replicas[i].node = prng_next(prng);
-		change->replicas[i].role = (uint8_t)prng_below(prng, ROLE_WITNESS + 1);
+	shard->id = prng_next(prng);
+	shard->operation = prng_next(prng);
+	shard->generation = prng_next(prng);
+	shard->membership_index = prng_next(prng);
+	shard->leader = prng_next(prng);
+	shard->keys_found = prng_next(prng);
+	shard->version = prng_next(prng);
+	shard->replica_count = (uint8_t)prng_below(prng, REPLICAS_MAX + 1);
+	for (unsigned i = 0; i < shard->replica_count; i++) {
+		shard->replicas[i].replica = prng_next(prng);
+		shard->replicas[i].node = prng_next(prng);
+		shard->replicas[i].role = (uint8_t)prng_below(prng, ROLE_WITNESS + 1);
 	}
 }
 
@@ -134,13 +134,13 @@ static void random_head(struct prng *prng, struct ledger_head *head)
 	random_bytes(prng, head->signature, head->signature_size);
 }
 
-static void random_authority(struct prng *prng, struct change *change)
+static void random_authority(struct prng *prng, struct change_rotation *rotation)
 {
-	struct map_authority *authority = &change->authority;
-	random_text(prng, change->name, sizeof(change->name));
-	change->state = (uint8_t)(AUTHORITY_START + prng_below(prng, AUTHORITY_CANCEL));
-	change->forced = prng_chance(prng, 500000);
-	random_bytes(prng, change->asker_spki_sha256, sizeof(change->asker_spki_sha256));
+	struct map_authority *authority = &rotation->authority;
+	random_text(prng, rotation->region, sizeof(rotation->region));
+	rotation->step = (uint8_t)(AUTHORITY_START + prng_below(prng, AUTHORITY_CANCEL));
+	rotation->forced = prng_chance(prng, 500000);
+	random_bytes(prng, rotation->asker_spki_sha256, sizeof(rotation->asker_spki_sha256));
 	random_bytes(prng, authority->spki_sha256, sizeof(authority->spki_sha256));
 	authority->ca_size = (uint32_t)prng_below(prng, CERTIFICATE_SIZE_MAX + 1);
 	random_bytes(prng, authority->ca_der, authority->ca_size);
@@ -156,30 +156,35 @@ static void random_change(struct prng *prng, uint8_t kind, struct whole *out)
 	change->plan = prng_next(prng);
 	change->now_us = prng_next(prng);
 	if (kind == CHANGE_INIT) {
-		random_text(prng, change->name, sizeof(change->name));
-		random_bytes(prng, change->cluster, sizeof(change->cluster));
-		random_bytes(prng, change->hash_secret, sizeof(change->hash_secret));
-		random_bytes(prng, change->admin_spki_sha256, sizeof(change->admin_spki_sha256));
+		struct change_init *init = &change->init;
+		random_text(prng, init->name, sizeof(init->name));
+		random_bytes(prng, init->cluster, sizeof(init->cluster));
+		random_bytes(prng, init->hash_secret, sizeof(init->hash_secret));
+		random_bytes(prng, init->admin_spki_sha256, sizeof(init->admin_spki_sha256));
+		random_region(prng, &init->region);
+		random_node(prng, &init->node);
 	}
-	if (kind == CHANGE_INIT || kind == CHANGE_REGION_ADD)
+	if (kind == CHANGE_REGION_ADD)
 		random_region(prng, &change->region);
-	if (kind == CHANGE_INIT || kind == CHANGE_NODE_ADMIT || kind == CHANGE_NODE_ADDRESSES)
+	if (kind == CHANGE_NODE_ADMIT || kind == CHANGE_NODE_ADDRESSES)
 		random_node(prng, &change->node);
 	if (kind == CHANGE_APPLY || kind == CHANGE_BINDING_SET || kind == CHANGE_BINDING_UNSET)
 		random_rules(prng, out);
 	if (kind >= CHANGE_SHARD_PLACE && kind <= CHANGE_META_REPORT)
-		random_report(prng, change);
+		random_report(prng, &change->shard);
 	if (kind == CHANGE_MOVE_REPORT) {
-		change->shard = prng_next(prng);
-		change->operation = prng_next(prng);
-		change->keys_found = prng_next(prng);
-		change->phase = (uint8_t)prng_below(prng, PHASE_ABORT + 1);
+		change->move.shard = prng_next(prng);
+		change->move.operation = prng_next(prng);
+		change->move.keys_found = prng_next(prng);
+		change->move.phase = (uint8_t)prng_below(prng, PHASE_ABORT + 1);
 	}
 	if ((kind >= CHANGE_NODE_STATE && kind <= CHANGE_NODE_REMOVE) || kind == CHANGE_REBALANCE ||
 		kind == CHANGE_FEATURE_LEVEL || kind == CHANGE_SHARD_RECOVER)
 		while (change->away_count < MAP_NODES_MAX && prng_below(prng, 4) != 0)
 			change->away[change->away_count++] = prng_next(prng);
-	if (kind == CHANGE_HASH_SECRET || kind == CHANGE_ALIAS_SECRET)
+	if (kind == CHANGE_ALIAS_SECRET)
+		random_bytes(prng, change->alias_secret, sizeof(change->alias_secret));
+	if (kind == CHANGE_HASH_SECRET)
 		random_bytes(prng, change->hash_secret, sizeof(change->hash_secret));
 	if (kind == CHANGE_ACCESS) {
 		random_bytes(prng, change->access.base_digest, sizeof(change->access.base_digest));
@@ -189,24 +194,24 @@ static void random_change(struct prng *prng, uint8_t kind, struct whole *out)
 		change->access.removed = (uint32_t)prng_next(prng);
 	}
 	if (kind == CHANGE_POLICY_DELETE)
-		strcpy(change->name, "eu-health");
+		strcpy(change->deleted_policy, "eu-health");
 	if (kind == CHANGE_AUTOPILOT_PAUSE)
-		change->state = (uint8_t)prng_below(prng, 2);
+		change->paused = (uint8_t)prng_below(prng, 2);
 	if (kind == CHANGE_AUTOPILOT_DECISION) {
 		change->decision.kind = (uint8_t)(1 + prng_below(prng, DECISION_KIND_LAST));
 		random_bytes(prng, (uint8_t *)&change->decision + offsetof(struct decision, epoch),
 			sizeof(struct decision) - offsetof(struct decision, epoch));
 	}
 	if (kind == CHANGE_SHARD_RECOVER)
-		change->shard = prng_next(prng);
+		change->recovered_shard = prng_next(prng);
 	if (kind == CHANGE_CANCEL)
-		change->operation = prng_next(prng);
+		change->cancelled_operation = prng_next(prng);
 	if (kind == CHANGE_SHARD_SPLIT || kind == CHANGE_SHARD_MERGE) {
-		change->shard = prng_next(prng);
-		change->merged = prng_next(prng);
+		change->range.shard = prng_next(prng);
+		change->range.merged = prng_next(prng);
 	}
 	if (kind == CHANGE_AUTHORITY)
-		random_authority(prng, change);
+		random_authority(prng, &change->rotation);
 	if (kind == CHANGE_NODE_ISSUER) {
 		change->node.id = prng_next(prng);
 		random_bytes(prng, change->node.issuer_spki_sha256, sizeof(change->node.issuer_spki_sha256));
@@ -218,13 +223,13 @@ static void random_change(struct prng *prng, uint8_t kind, struct whole *out)
 	if (kind == CHANGE_FEATURE_LEVEL)
 		change->feature_level = (uint8_t)prng_next(prng);
 	if (kind == CHANGE_LEDGER_HEAD) {
-		change->node.id = prng_next(prng);
-		random_head(prng, &change->node.ledger);
+		change->ledger.node = prng_next(prng);
+		random_head(prng, &change->ledger.head);
 	}
 	if ((kind >= CHANGE_NODE_STATE && kind <= CHANGE_NODE_REMOVE) || kind == CHANGE_REGION_REMOVE) {
-		change->target_node = prng_next(prng);
-		random_text(prng, change->name, sizeof(change->name));
-		change->state = (uint8_t)prng_next(prng);
+		change->drain.node = prng_next(prng);
+		random_text(prng, change->drain.region, sizeof(change->drain.region));
+		change->drain.state = (uint8_t)prng_next(prng);
 	}
 }
 
@@ -317,7 +322,8 @@ static void test_damage_is_contained(void **state)
 		decoded++;
 		assert_true(to.change.policy_count <= POLICIES_MAX);
 		assert_true(to.change.binding_count <= BINDINGS_MAX);
-		assert_true(to.change.replica_count <= REPLICAS_MAX);
+		if (to.change.kind >= CHANGE_SHARD_PLACE && to.change.kind <= CHANGE_META_REPORT)
+			assert_true(to.change.shard.replica_count <= REPLICAS_MAX);
 		for (uint32_t j = 0; j < to.change.binding_count; j++)
 			assert_true(to.bindings[j].prefix_size <= BINDING_PREFIX_MAX);
 		struct bytes again = encoded(&to.change, damaged);
@@ -355,6 +361,22 @@ static void test_versions_kinds_and_room(void **state)
 	assert_int_equal(decode(bytes, &to), STATUS_OK);
 }
 
+static void test_rows_are_consistent(void **state)
+{
+	(void)state;
+	for (uint8_t kind = CHANGE_INIT; kind <= CHANGE_KIND_LAST; kind++) {
+		const struct change_info *info = change_info(kind);
+		assert_true(info->node_at != 0 || !change_may_come_from(kind, CHANGE_BY_ITS_NODE));
+		assert_true(info->shard_at != 0 || !change_may_come_from(kind, CHANGE_BY_ITS_SHARD));
+		/* A replica must see the same unreachable nodes as the leader. */
+		if (change_has_trait(kind, CHANGE_NOTES_AWAY) || change_has_trait(kind, CHANGE_STEERABLE))
+			assert_true(change_has_trait(kind, CHANGE_HAS_AWAY));
+		if (change_has_trait(kind, CHANGE_HAS_RULES))
+			assert_false(change_has_trait(kind, CHANGE_NEVER_SIGNED) ||
+				     change_has_trait(kind, CHANGE_KEEPS_RULES));
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -362,6 +384,7 @@ int main(void)
 		cmocka_unit_test(test_every_cut_is_refused),
 		cmocka_unit_test(test_damage_is_contained),
 		cmocka_unit_test(test_versions_kinds_and_room),
+		cmocka_unit_test(test_rows_are_consistent),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -394,46 +394,49 @@ static void test_changes(void **state)
 
 	(void)state;
 	golden_check("apply", &decoded_format, &apply, true);
-	CHANGE("init", CHANGE_INIT, .name = "name", .cluster = "cluster", .hash_secret = "secret",
-		.admin_spki_sha256 = "admin", .region = { REGION }, .node = { NODE });
+	CHANGE("init", CHANGE_INIT, .init.name = "name", .init.cluster = "cluster", .init.hash_secret = "secret",
+		.init.admin_spki_sha256 = "admin", .init.region = { REGION }, .init.node = { NODE });
 	CHANGE("region-add", CHANGE_REGION_ADD, .region = { REGION }, .dry_run = true);
 	CHANGE("node-admit", CHANGE_NODE_ADMIT, .node = { NODE });
 	CHANGE("node-admit-with-host", CHANGE_NODE_ADMIT, .node = { NODE, .host = "m-1" });
-	CHANGE("shard-report", CHANGE_SHARD_REPORT, .shard = 11, .operation = 12, .generation = 13,
-		.membership_index = 14, .target_node = 15, .keys_found = 16, .version = 17, .replica_count = 1,
-		.replicas = { { 18, 19, ROLE_WITNESS } });
-	CHANGE("ledger-head", CHANGE_LEDGER_HEAD, .node = { .id = 2, .ledger = HEAD(1) });
-	CHANGE("access-log-head", CHANGE_LEDGER_HEAD, .node = { .id = 2, .ledger = HEAD(3) },
-		.state = HEAD_OF_ACCESS_LOG);
-	CHANGE("node-state", CHANGE_NODE_STATE, .target_node = 11, .name = "name", .state = 12, AWAY);
-	CHANGE("move-report", CHANGE_MOVE_REPORT, .shard = 11, .operation = 12, .keys_found = 13, .phase = PHASE_ABORT);
-	CHANGE("copy-report", CHANGE_MOVE_REPORT, .phase = PHASE_COPY, .generation = 1, .version = 14,
-		.state = COPY_KEY_STUCK);
-	CHANGE("copy-no-room", CHANGE_MOVE_REPORT, .phase = PHASE_COPY, .generation = 1, .state = COPY_NO_ROOM,
-		.target_node = 15);
-	CHANGE("cancel", CHANGE_CANCEL, .operation = 11);
-	CHANGE("shard-merge", CHANGE_SHARD_MERGE, .shard = 11, .merged = 12);
+	CHANGE("shard-report", CHANGE_SHARD_REPORT, .shard.id = 11, .shard.operation = 12, .shard.generation = 13,
+		.shard.membership_index = 14, .shard.leader = 15, .shard.keys_found = 16, .shard.version = 17,
+		.shard.replica_count = 1, .shard.replicas = { { 18, 19, ROLE_WITNESS } });
+	CHANGE("ledger-head", CHANGE_LEDGER_HEAD, .ledger.node = 2, .ledger.head = HEAD(1));
+	CHANGE("access-log-head", CHANGE_LEDGER_HEAD, .ledger.node = 2, .ledger.head = HEAD(3),
+		.ledger.of_access_log = true);
+	CHANGE("node-state", CHANGE_NODE_STATE, .drain.node = 11, .drain.region = "name", .drain.state = 12, AWAY);
+	CHANGE("move-report", CHANGE_MOVE_REPORT, .move.shard = 11, .move.operation = 12, .move.keys_found = 13,
+		.move.phase = PHASE_ABORT);
+	CHANGE("copy-report", CHANGE_MOVE_REPORT, .move.phase = PHASE_COPY, .move.phase_epoch = 1, .move.version = 14,
+		.move.outcome = COPY_KEY_STUCK);
+	CHANGE("copy-no-room", CHANGE_MOVE_REPORT, .move.phase = PHASE_COPY, .move.phase_epoch = 1,
+		.move.outcome = COPY_NO_ROOM, .move.full_node = 15);
+	CHANGE("cancel", CHANGE_CANCEL, .cancelled_operation = 11);
+	CHANGE("shard-merge", CHANGE_SHARD_MERGE, .range.shard = 11, .range.merged = 12);
 	CHANGE("rebalance", CHANGE_REBALANCE, AWAY);
-	CHANGE("authority", CHANGE_AUTHORITY, .name = "de", .state = AUTHORITY_CANCEL, .forced = true,
-		.asker_spki_sha256 = "asker", .authority = AUTHORITY("next"));
+	CHANGE("authority", CHANGE_AUTHORITY, .rotation.region = "de", .rotation.step = AUTHORITY_CANCEL,
+		.rotation.forced = true, .rotation.asker_spki_sha256 = "asker",
+		.rotation.authority = AUTHORITY("next"));
 	CHANGE("node-issuer", CHANGE_NODE_ISSUER, .node = { .id = 11, .issuer_spki_sha256 = "issuer" });
 	CHANGE("node-features", CHANGE_NODE_FEATURES, .node = { .id = 11, .features = { 1, 2 } });
 	CHANGE("node-encrypts", CHANGE_NODE_FEATURES, .node = { .id = 11, .features = { 1, 3 }, .encrypts = true });
 	CHANGE("node-host", CHANGE_NODE_FEATURES, .node = { .id = 11, .features = { 1, 4 }, .host = "m-1" });
 	CHANGE("feature-level", CHANGE_FEATURE_LEVEL, .feature_level = 3, AWAY);
-	CHANGE("policy-delete", CHANGE_POLICY_DELETE, .name = "p");
-	CHANGE("autopilot-pause", CHANGE_AUTOPILOT_PAUSE, .state = 1);
+	CHANGE("policy-delete", CHANGE_POLICY_DELETE, .deleted_policy = "p");
+	CHANGE("autopilot-pause", CHANGE_AUTOPILOT_PAUSE, .paused = 1);
 	CHANGE("autopilot-decision", CHANGE_AUTOPILOT_DECISION, .decision = DECISION);
 	CHANGE("backup", CHANGE_BACKUP, .backup = SLICE("body"));
-	CHANGE("shard-recover", CHANGE_SHARD_RECOVER, .shard = 11, AWAY);
-	CHANGE("alias-secret", CHANGE_ALIAS_SECRET, .hash_secret = "secret");
+	CHANGE("shard-recover", CHANGE_SHARD_RECOVER, .recovered_shard = 11, AWAY);
+	CHANGE("alias-secret", CHANGE_ALIAS_SECRET, .alias_secret = "secret");
 	CHANGE("hash-secret", CHANGE_HASH_SECRET, .hash_secret = "secret");
 	CHANGE("access", CHANGE_ACCESS, .access = { "digest", { true, 11, 12 }, 13, 14, SLICE("records"), "by" });
-	CHANGE("signing", CHANGE_SIGNING, .state = 1, .generation = 11, .signed_digest = "digest",
+	CHANGE("signing", CHANGE_SIGNING, .signing.required = 1, .signing.sequence = 11, .signed_digest = "digest",
 		.signature = SIGNATURE);
-	CHANGE("consent-approve", CHANGE_CONSENT, .state = CONSENT_APPROVE, .consent = APPROVAL);
-	CHANGE("consent-withdraw", CHANGE_CONSENT, .state = CONSENT_WITHDRAW, .consent.proposal = { "id" });
-	CHANGE("restore-step", CHANGE_RESTORE_STEP, .target_node = 11, .backup = SLICE("body"), AWAY);
+	CHANGE("consent-approve", CHANGE_CONSENT, .consent.action = CONSENT_APPROVE, .consent.record = APPROVAL);
+	CHANGE("consent-withdraw", CHANGE_CONSENT, .consent.action = CONSENT_WITHDRAW,
+		.consent.record.proposal = { "id" });
+	CHANGE("restore-step", CHANGE_RESTORE_STEP, .restore.node = 11, .restore.encoded = SLICE("body"), AWAY);
 	CHANGE("feed-delete", CHANGE_FEED_DELETE, .feed = { FEED });
 	GOLDEN("policy-version-5", policy, PLAIN_RULES, .transit = TRANSIT_ANY);
 	GOLDEN("policy-version-6", policy, PLAIN_RULES, .shards = 9);
@@ -443,12 +446,20 @@ static void test_changes(void **state)
 
 /* --- backups and restores ----------------------------------------------------------------------------------- */
 
+static bool is_restore(const struct change *change)
+{
+	return change->kind == CHANGE_RESTORE || change->kind == CHANGE_RESTORE_STEP;
+}
+
 /* Both kinds of wrapped change, as the kind, the sender and the body. */
 static void pack_wrapped(const struct change *change, struct packer *out)
 {
+	const struct change_restore body =
+		is_restore(change) ? change->restore : (struct change_restore){ 0, change->backup };
+
 	pack_u8(out, change->kind);
-	pack_u8(out, (uint8_t)change->target_node);
-	pack_raw(out, change->backup.data, change->backup.size);
+	pack_u8(out, (uint8_t)body.node);
+	pack_raw(out, body.encoded.data, body.encoded.size);
 }
 
 static const struct change *unpack_wrapped(struct unpacker *in)
@@ -456,8 +467,13 @@ static const struct change *unpack_wrapped(struct unpacker *in)
 	static struct change change;
 
 	change.kind = unpack_u8(in);
-	change.target_node = unpack_u8(in);
-	change.backup = unpack_raw(in, in->size - in->at);
+	const uint8_t node = unpack_u8(in);
+	const struct bytes body = unpack_raw(in, in->size - in->at);
+
+	if (is_restore(&change))
+		change.restore = (struct change_restore){ node, body };
+	else
+		change.backup = body;
 	return &change;
 }
 

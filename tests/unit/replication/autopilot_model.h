@@ -236,11 +236,11 @@ static inline void model_end_operations(struct model *model)
 /* By another route than the controller's: meta must accept the shard's placement from an operator too. */
 static inline void model_check_policy(struct model *model, const struct map_shard *shard)
 {
-	struct change place = { .kind = CHANGE_SHARD_PLACE, .dry_run = true, .shard = shard->id };
+	struct change place = { .kind = CHANGE_SHARD_PLACE, .dry_run = true, .shard.id = shard->id };
 	struct meta_result result;
 	for (unsigned i = 0; i < shard->wanted_count; i++) {
 		if (shard->wanted[i].role == ROLE_VOTER)
-			place.replicas[place.replica_count++] = shard->wanted[i];
+			place.shard.replicas[place.shard.replica_count++] = shard->wanted[i];
 	}
 	meta_apply(model->map, &place, &result);
 	if (!strstr(result.flaw.reason, "is already moving this shard"))

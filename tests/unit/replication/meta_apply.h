@@ -101,13 +101,13 @@ static inline const struct map_shard *shard_of(const struct cluster_map *map, co
 static inline struct change report_of(const struct map_shard *shard, uint64_t index)
 {
 	struct change change = { .kind = CHANGE_SHARD_REPORT,
-		.shard = shard->id,
-		.operation = shard->operation,
-		.generation = shard->generation + 1,
-		.membership_index = index,
-		.replica_count = shard->wanted_count,
+		.shard.id = shard->id,
+		.shard.operation = shard->operation,
+		.shard.generation = shard->generation + 1,
+		.shard.membership_index = index,
+		.shard.replica_count = shard->wanted_count,
 		.now_us = 8000 };
-	memcpy(change.replicas, shard->wanted, sizeof(change.replicas));
+	memcpy(change.shard.replicas, shard->wanted, sizeof(change.shard.replicas));
 	return change;
 }
 

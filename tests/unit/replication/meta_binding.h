@@ -21,9 +21,11 @@ static inline struct meta_result unset_binding(struct cluster_map *map, const ch
 static inline struct meta_result report_fence(
 	struct cluster_map *map, uint64_t operation, uint64_t shard, uint64_t keys)
 {
-	struct change change = {
-		.kind = CHANGE_FENCE_REPORT, .operation = operation, .shard = shard, .keys_found = keys, .now_us = 7000
-	};
+	struct change change = { .kind = CHANGE_FENCE_REPORT,
+		.shard.operation = operation,
+		.shard.id = shard,
+		.shard.keys_found = keys,
+		.now_us = 7000 };
 	return apply(map, &change);
 }
 
@@ -31,10 +33,10 @@ static inline struct meta_result report_move(
 	struct cluster_map *map, uint64_t operation, enum operation_phase phase, uint64_t shard, uint64_t stuck)
 {
 	struct change change = { .kind = CHANGE_MOVE_REPORT,
-		.shard = shard,
-		.operation = operation,
-		.phase = (uint8_t)phase,
-		.keys_found = stuck,
+		.move.shard = shard,
+		.move.operation = operation,
+		.move.phase = (uint8_t)phase,
+		.move.keys_found = stuck,
 		.now_us = 8000 };
 	return apply(map, &change);
 }
@@ -57,12 +59,12 @@ static inline struct change copy_report(
 	const struct map_operation *operation, uint64_t shard, enum copy_outcome outcome, uint64_t keys)
 {
 	return (struct change){ .kind = CHANGE_MOVE_REPORT,
-		.shard = shard,
-		.operation = operation->id,
-		.phase = PHASE_COPY,
-		.generation = operation->phase_epoch,
-		.state = (uint8_t)outcome,
-		.keys_found = keys,
+		.move.shard = shard,
+		.move.operation = operation->id,
+		.move.phase = PHASE_COPY,
+		.move.phase_epoch = operation->phase_epoch,
+		.move.outcome = (uint8_t)outcome,
+		.move.keys_found = keys,
 		.now_us = 8000 };
 }
 

@@ -53,14 +53,16 @@ static inline void change_node(struct change *change, const char *place, uint64_
 
 static inline void change_init(struct change *change, const char *region, const char *node)
 {
-	struct change admit;
+	struct change add, admit;
+	change_region(&add, region, NULL);
 	change_node(&admit, node, 1);
-	change_region(change, region, NULL);
+	memset(change, 0, sizeof(*change));
 	change->kind = CHANGE_INIT;
-	change->node = admit.node;
-	strcpy(change->name, "acme");
-	memset(change->cluster, 7, sizeof(change->cluster));
-	memset(change->hash_secret, 8, sizeof(change->hash_secret));
+	change->init.region = add.region;
+	change->init.node = admit.node;
+	strcpy(change->init.name, "acme");
+	memset(change->init.cluster, 7, sizeof(change->init.cluster));
+	memset(change->init.hash_secret, 8, sizeof(change->init.hash_secret));
 }
 
 static inline bool selectors_add(struct selectors *selectors, const char *text)

@@ -38,12 +38,10 @@ static void finish(struct cluster_map *map, uint64_t id, uint64_t keys_found)
 	assert_non_null(operation);
 	while (operation->state == OPERATION_RUNNING) {
 		uint64_t shard = operation->shards_done[operation->steps_done];
-		memset(&change, 0, sizeof(change));
-		change.kind = operation->phase == PHASE_FENCE ? CHANGE_FENCE_REPORT : CHANGE_MOVE_REPORT;
-		change.shard = shard;
-		change.operation = id;
-		change.phase = operation->phase;
-		change.keys_found = operation->phase <= PHASE_COPY ? keys_found : 0;
+		change = change_report_step((struct change_move){ .shard = shard,
+			.operation = id,
+			.phase = operation->phase,
+			.keys_found = operation->phase <= PHASE_COPY ? keys_found : 0 });
 		apply(map);
 	}
 }

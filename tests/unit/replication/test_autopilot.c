@@ -176,7 +176,7 @@ static void test_pause(void **state)
 	(void)state;
 	struct model *model = three_regions(1, 6, 8192 * MIB);
 	const struct decision split = { .kind = DECISION_SPLIT_SIZE, .shard = model->map->shards[0].id };
-	model_change(model, (struct change){ .kind = CHANGE_AUTOPILOT_PAUSE, .state = 1 });
+	model_change(model, (struct change){ .kind = CHANGE_AUTOPILOT_PAUSE, .paused = 1 });
 	assert_refused(model_change(model, decision_of(model, split)), STATUS_CONFLICT, "paused");
 	model->down[1] = true;
 	model_elect(model);
@@ -232,13 +232,14 @@ static void test_nothing_at_level_one(void **state)
 {
 	(void)state;
 	struct cluster_map *map = ruled();
-	struct change pause = { .kind = CHANGE_AUTOPILOT_PAUSE, .state = 1 };
+	struct change pause = { .kind = CHANGE_AUTOPILOT_PAUSE, .paused = 1 };
 	struct meta_result result;
 	map->feature_level = 1;
 	assert_false(meta_prepare(map, &pause, &result));
 	assert_non_null(strstr(apply(map, &pause).flaw.cure, "`domctl cluster upgrade finalize`"));
 	assert_refused(apply(map, &pause), STATUS_UNSUPPORTED, "feature level 2");
-	assert_int_equal(apply(map, &(struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = map->shards[0].id }).status,
+	assert_int_equal(
+		apply(map, &(struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = map->shards[0].id }).status,
 		STATUS_OK);
 	assert_int_equal(map->controller.pin_count, 0);
 	free(map);
@@ -250,8 +251,10 @@ static void test_no_command_picks_a_dead_node(void **state)
 	struct model *model = three_regions(1, 4, 0); /* Region 0 has nodes 0 and 3. */
 	struct cluster_map *map = model->map;
 	const unsigned dead = model_add_node(model, 0, 'c');
-	struct change place = { .kind = CHANGE_SHARD_PLACE, .shard = map->shards[0].id, .replica_count = 3 };
-	struct change drain = { .kind = CHANGE_NODE_STATE, .state = NODE_DRAINING, .target_node = map->nodes[0].id };
+	struct change place = { .kind = CHANGE_SHARD_PLACE, .shard.id = map->shards[0].id, .shard.replica_count = 3 };
+	struct change drain = {
+		.kind = CHANGE_NODE_STATE, .drain.state = NODE_DRAINING, .drain.node = map->nodes[0].id
+	};
 	mark_dead(model, dead);
 	model_policy(model, policy_of("new", "*", 3, SPREAD_REGION));
 	assert_int_equal(model_change(model, (struct change){ .kind = CHANGE_REBALANCE }).status, STATUS_OK);
@@ -259,14 +262,15 @@ static void test_no_command_picks_a_dead_node(void **state)
 	settle(map);
 	assert_true(is_empty(model, dead));
 	assert_false(map->nodes[dead].meta_voter);
-	drain.target_node = map->nodes[3].id;
+	drain.drain.node = map->nodes[3].id;
 	assert_refused(model_change(model, drain), STATUS_RESIDENCY_REFUSED, "not counting dead nodes");
-	place.replicas[0].node = map->nodes[dead].id;
-	place.replicas[1].node = map->nodes[1].id;
-	place.replicas[2].node = map->nodes[2].id;
+	place.shard.replicas[0].node = map->nodes[dead].id;
+	place.shard.replicas[1].node = map->nodes[1].id;
+	place.shard.replicas[2].node = map->nodes[2].id;
 	assert_refused(model_change(model, place), STATUS_CONFLICT, "is dead");
-	assert_int_equal(model_change(model,
-				 (struct change){ .kind = CHANGE_REGION_STATE, .name = "r1", .state = REGION_FENCED })
+	assert_int_equal(model_change(model, (struct change){ .kind = CHANGE_REGION_STATE,
+						     .drain.region = "r1",
+						     .drain.state = REGION_FENCED })
 				 .status,
 		STATUS_OK);
 	assert_true(is_empty(model, dead));
@@ -285,14 +289,15 @@ static void test_commands_beside_a_dead_replica(void **state)
 	changed.erase_within_s += 3600;
 	model_policy(model, changed);
 	assert_int_equal(model_change(model, (struct change){ .kind = CHANGE_NODE_STATE,
-						     .state = NODE_DRAINING,
-						     .target_node = map->nodes[0].id })
+						     .drain.state = NODE_DRAINING,
+						     .drain.node = map->nodes[0].id })
 				 .status,
 		STATUS_OK);
 	settle(map);
 	assert_true(is_empty(model, 0));
 	assert_refused(apply_rules(map, &fresh, 1, NULL, 0), STATUS_RESIDENCY_REFUSED, "not counting dead nodes");
-	assert_refused(model_change(model, (struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = map->shards[0].id }),
+	assert_refused(
+		model_change(model, (struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = map->shards[0].id }),
 		STATUS_CONFLICT, "is dead");
 	model_free(model);
 }
@@ -303,8 +308,8 @@ static void test_last_voter_is_not_the_dead_one(void **state)
 	struct model *model = model_new(1, 3, 3);
 	mark_dead(model, 0);
 	assert_int_equal(model_change(model, (struct change){ .kind = CHANGE_NODE_STATE,
-						     .state = NODE_DRAINING,
-						     .target_node = model->map->nodes[1].id })
+						     .drain.state = NODE_DRAINING,
+						     .drain.node = model->map->nodes[1].id })
 				 .status,
 		STATUS_OK);
 	assert_false(model->map->nodes[0].meta_voter);
@@ -318,7 +323,7 @@ static void test_a_recent_failure_is_not_evicted(void **state)
 	struct model *model = three_regions(1, 3, 8192 * MIB);
 	struct cluster_map *map = model->map;
 	const struct decision split = { .kind = DECISION_SPLIT_SIZE, .shard = map->shards[0].id };
-	model_change(model, (struct change){ .kind = CHANGE_AUTOPILOT_PAUSE, .state = 1 });
+	model_change(model, (struct change){ .kind = CHANGE_AUTOPILOT_PAUSE, .paused = 1 });
 	model_run(model, COOLDOWN);
 	while (map->operation_count < map->operation_max) {
 		struct map_operation *operation =
@@ -352,7 +357,7 @@ static void test_a_blocked_change_suggests_a_pause(void **state)
 	changed.erase_within_s += 3600;
 	assert_non_null(strstr(apply_rules(map, &changed, 1, NULL, 0).flaw.cure, "domctl autopilot pause"));
 	assert_non_null(strstr(apply_rules(map, NULL, 0, &some, 1).flaw.cure, "domctl autopilot pause"));
-	model_change(model, (struct change){ .kind = CHANGE_AUTOPILOT_PAUSE, .state = 1 });
+	model_change(model, (struct change){ .kind = CHANGE_AUTOPILOT_PAUSE, .paused = 1 });
 	const struct meta_result paused = apply_rules(map, &changed, 1, NULL, 0);
 	assert_refused(paused, STATUS_CONFLICT, "still running");
 	assert_null(strstr(paused.flaw.cure, "autopilot"));
@@ -441,7 +446,7 @@ static void test_operator_split_is_kept_for_an_hour(void **state)
 {
 	(void)state;
 	struct model *model = three_regions(1, 3, 0);
-	model_change(model, (struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = model->map->shards[0].id });
+	model_change(model, (struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = model->map->shards[0].id });
 	assert_int_equal(model_run(model, HOUR - 10), 0);
 	model_run(model, 100);
 	assert_int_equal(model->map->shard_count, 8);
@@ -454,10 +459,10 @@ static void test_operator_placement_is_kept_for_an_hour(void **state)
 	struct model *model = three_regions(1, 4, 1024 * MIB);
 	for (uint32_t i = 0; i < model->map->shard_count; i++) {
 		struct change place = {
-			.kind = CHANGE_SHARD_PLACE, .shard = model->map->shards[i].id, .replica_count = 3
+			.kind = CHANGE_SHARD_PLACE, .shard.id = model->map->shards[i].id, .shard.replica_count = 3
 		};
 		for (unsigned j = 0; j < 3; j++)
-			place.replicas[j].node = model->map->nodes[j].id;
+			place.shard.replicas[j].node = model->map->nodes[j].id;
 		assert_int_equal(model_change(model, place).status, STATUS_OK);
 	}
 	assert_int_equal(model_run(model, HOUR - 10), 0);

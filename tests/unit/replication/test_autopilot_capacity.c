@@ -56,18 +56,22 @@ static unsigned count_moving(const struct model *model)
 static struct change place_on(const struct model *model, unsigned shard, unsigned from, unsigned to)
 {
 	const struct map_shard *entry = &model->map->shards[shard];
-	struct change change = { .kind = CHANGE_SHARD_PLACE, .shard = entry->id, .replica_count = entry->wanted_count };
+	struct change change = {
+		.kind = CHANGE_SHARD_PLACE, .shard.id = entry->id, .shard.replica_count = entry->wanted_count
+	};
 	for (unsigned i = 0; i < entry->wanted_count; i++) {
 		const uint64_t node = entry->wanted[i].node;
-		change.replicas[i].node = node == id_of(model, from) ? id_of(model, to) : node;
-		change.replicas[i].role = ROLE_VOTER;
+		change.shard.replicas[i].node = node == id_of(model, from) ? id_of(model, to) : node;
+		change.shard.replicas[i].role = ROLE_VOTER;
 	}
 	return change;
 }
 
 static struct change drain_of(const struct model *model, unsigned node)
 {
-	return (struct change){ .kind = CHANGE_NODE_STATE, .target_node = id_of(model, node), .state = NODE_DRAINING };
+	return (struct change){
+		.kind = CHANGE_NODE_STATE, .drain.node = id_of(model, node), .drain.state = NODE_DRAINING
+	};
 }
 
 /* As meta's leader takes a change from an administrator. */
@@ -347,7 +351,7 @@ static void test_a_move_that_cannot_go_back_waits(void **state)
 	const unsigned node = add_disk(model, 3, 'a', 100 * GIB);
 	model_policy(model, policy_of("eu", "*", 3, SPREAD_REGION));
 	model_run(model, 60);
-	struct change fence = { .kind = CHANGE_REGION_STATE, .state = REGION_FENCED, .name = "r2" };
+	struct change fence = { .kind = CHANGE_REGION_STATE, .drain.state = REGION_FENCED, .drain.region = "r2" };
 	assert_int_equal(submit(model, fence).status, STATUS_OK);
 	model->full[node] = true;
 	model_run(model, 180);
@@ -366,7 +370,7 @@ static void test_a_stuck_region_drain_is_cancelled(void **state)
 	const unsigned node = add_disk(model, 3, 'a', 100 * GIB);
 	model_policy(model, policy_of("eu", "*", 3, SPREAD_REGION));
 	model_run(model, 60);
-	struct change drain = { .kind = CHANGE_REGION_STATE, .state = REGION_DRAINING, .name = "r2" };
+	struct change drain = { .kind = CHANGE_REGION_STATE, .drain.state = REGION_DRAINING, .drain.region = "r2" };
 	assert_int_equal(submit(model, drain).status, STATUS_OK);
 	model->full[node] = true;
 	model_run(model, 180);

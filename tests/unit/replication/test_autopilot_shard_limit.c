@@ -56,7 +56,7 @@ static void test_only_an_operator_passes_the_scan_limit(void **state)
 
 	model_run(model, 60);
 	assert_int_equal(map->shard_count, 2048);
-	const struct change split = { .kind = CHANGE_SHARD_SPLIT, .shard = map->shards[100].id };
+	const struct change split = { .kind = CHANGE_SHARD_SPLIT, .range.shard = map->shards[100].id };
 	assert_int_equal(model_change(model, split).status, STATUS_OK);
 	model_run(model, 20);
 	assert_true(map->shard_count > 2049);

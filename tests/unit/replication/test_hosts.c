@@ -155,7 +155,7 @@ static void drains_repairs_and_balancing_keep_hosts_apart(void **state)
 	report_hosts(model);
 	add_policy(model, 3);
 	const struct change drain = {
-		.kind = CHANGE_NODE_STATE, .target_node = model->map->nodes[8].id, .state = NODE_DRAINING
+		.kind = CHANGE_NODE_STATE, .drain.node = model->map->nodes[8].id, .drain.state = NODE_DRAINING
 	};
 
 	assert_int_equal(model_change(model, drain).status, STATUS_OK);

@@ -22,7 +22,7 @@ static void test_init(void **state)
 	change_init(&change, "eu/ie/eu-west-1", "eu/ie/eu-west-1/n1");
 	assert_refused(apply(map, &change), STATUS_INVALID, "a zone and a node");
 	change_init(&change, "eu/ie/eu-west-1", "eu/ie/eu-west-1/a/n1");
-	change.region.ca_size = 0;
+	change.init.region.ca_size = 0;
 	assert_refused(apply(map, &change), STATUS_INVALID, "CA");
 	change_init(&change, "eu/ie/eu-west-1", "eu/ie/eu-west-1/a/n1");
 	struct meta_result result = apply(map, &change);
@@ -109,9 +109,9 @@ static void test_ledger_heads_go_on(void **state)
 	(void)state;
 	struct cluster_map *map = cluster();
 	struct change change = { .kind = CHANGE_LEDGER_HEAD };
-	struct ledger_head *head = &change.node.ledger;
+	struct ledger_head *head = &change.ledger.head;
 	uint64_t epoch = map->epoch;
-	change.node.id = 2;
+	change.ledger.node = 2;
 	head->at.sequence = 10;
 	head->at.hash[0] = 1;
 	head->signature_size = 3;
@@ -136,7 +136,7 @@ static void test_ledger_heads_go_on(void **state)
 	assert_int_equal(map_node_find(map, 2)->ledger.at.sequence, 11);
 	map = reopened(map);
 	assert_memory_equal(&map_node_find(map, 2)->ledger, head, sizeof(*head));
-	change.node.id = 999;
+	change.ledger.node = 999;
 	assert_refused(apply(map, &change), STATUS_NOT_FOUND, "no node 999");
 	free(map);
 }
@@ -205,20 +205,20 @@ static void test_meta_report(void **state)
 {
 	(void)state;
 	struct cluster_map *map = cluster();
-	struct change change = { .kind = CHANGE_META_REPORT, .replica_count = 2 };
-	change.replicas[0] = (struct map_replica){ .node = 2, .replica = 3, .role = ROLE_VOTER };
+	struct change change = { .kind = CHANGE_META_REPORT, .shard.replica_count = 2 };
+	change.shard.replicas[0] = (struct map_replica){ .node = 2, .replica = 3, .role = ROLE_VOTER };
 	const struct map_node *other = &map->nodes[2];
-	change.replicas[1] =
+	change.shard.replicas[1] =
 		(struct map_replica){ .node = other->id, .replica = other->meta_replica, .role = ROLE_VOTER };
 	uint64_t epoch = map->epoch;
 	assert_false(other->meta_voting);
 	assert_int_equal(apply(map, &change).epoch, epoch + 1);
 	assert_true(other->meta_voting);
 	assert_int_equal(apply(map, &change).epoch, epoch + 1);
-	change.replicas[1].role = ROLE_LEARNER;
+	change.shard.replicas[1].role = ROLE_LEARNER;
 	assert_int_equal(apply(map, &change).epoch, epoch + 2);
 	assert_false(other->meta_voting);
-	change.replicas[1].replica++;
+	change.shard.replicas[1].replica++;
 	assert_refused(apply(map, &change), STATUS_INVALID, "not a meta replica");
 	free(map);
 }
@@ -349,20 +349,20 @@ static void test_changed_policy_moves(void **state)
 		assert_int_equal(shard->operation, operation->id);
 		struct change report = report_of(shard, 10);
 		/* First with a learner: not yet what is wanted. */
-		report.replicas[0].role = ROLE_LEARNER;
+		report.shard.replicas[0].role = ROLE_LEARNER;
 		assert_int_equal(apply(map, &report).status, STATUS_OK);
 		assert_int_equal(shard->generation, 1);
 		assert_int_not_equal(shard->operation, 0);
 		uint64_t epoch = map->epoch;
 		assert_int_equal(apply(map, &report).epoch, epoch); /* repeated */
-		report.replicas[0].role = ROLE_VOTER;
-		report.generation = 2;
-		report.membership_index = 12;
+		report.shard.replicas[0].role = ROLE_VOTER;
+		report.shard.generation = 2;
+		report.shard.membership_index = 12;
 		assert_int_equal(apply(map, &report).status, STATUS_OK);
 		assert_int_equal(shard->operation, 0);
 		reported++;
 		assert_int_equal(operation->steps_done, reported);
-		report.generation = 1;
+		report.shard.generation = 1;
 		assert_refused(apply(map, &report), STATUS_CONFLICT, "stale");
 	}
 	assert_int_equal(reported, steps);
@@ -379,18 +379,18 @@ static void test_shard_report_refuses_strangers(void **state)
 	struct cluster_map *map = ruled();
 	const struct map_shard *shard = shard_of(map, "eu", 0);
 	struct change report = report_of(shard, 9);
-	report.replicas[0].node = map_node_by_place(map, "n7")->id;
+	report.shard.replicas[0].node = map_node_by_place(map, "n7")->id;
 	assert_refused(apply(map, &report), STATUS_INVALID, "never had");
 	report = report_of(shard, 9);
-	report.replicas[0] = report.replicas[1];
+	report.shard.replicas[0] = report.shard.replicas[1];
 	assert_refused(apply(map, &report), STATUS_INVALID, "never had");
 	report = report_of(shard, 9);
-	report.replica_count = 0;
+	report.shard.replica_count = 0;
 	assert_refused(apply(map, &report), STATUS_INVALID, "never had");
 	report = report_of(shard, 9);
-	report.generation = 3;
+	report.shard.generation = 3;
 	assert_refused(apply(map, &report), STATUS_CONFLICT, "stale");
-	report.shard = 1;
+	report.shard.id = 1;
 	assert_refused(apply(map, &report), STATUS_NOT_FOUND, "no shard");
 	free(map);
 }
@@ -399,9 +399,10 @@ static void test_shard_report_refuses_strangers(void **state)
 
 static struct change place_of(const struct cluster_map *map, const struct map_shard *shard, const char *const nodes[])
 {
-	struct change change = { .kind = CHANGE_SHARD_PLACE, .shard = shard->id };
-	for (; nodes[change.replica_count]; change.replica_count++)
-		change.replicas[change.replica_count].node = map_node_by_place(map, nodes[change.replica_count])->id;
+	struct change change = { .kind = CHANGE_SHARD_PLACE, .shard.id = shard->id };
+	for (; nodes[change.shard.replica_count]; change.shard.replica_count++)
+		change.shard.replicas[change.shard.replica_count].node =
+			map_node_by_place(map, nodes[change.shard.replica_count])->id;
 	return change;
 }
 #define PLACE(map, shard, ...) place_of(map, shard, (const char *const[]){ __VA_ARGS__, NULL })
@@ -420,11 +421,12 @@ static void test_shard_place(void **state)
 	change = PLACE(map, shard, "n1", "n1", "n3");
 	assert_refused(apply(map, &change), STATUS_INVALID, "twice");
 	change = PLACE(map, shard, "n1", "n3", "n5");
-	change.replicas[1].node = 77777;
+	change.shard.replicas[1].node = 77777;
 	assert_refused(apply(map, &change), STATUS_NOT_FOUND, "77777");
 	change = PLACE(map, shard, "n2", "n4", "n6");
-	if (shard->wanted[0].node == change.replicas[0].node || shard->wanted[1].node == change.replicas[0].node ||
-		shard->wanted[2].node == change.replicas[0].node)
+	if (shard->wanted[0].node == change.shard.replicas[0].node ||
+		shard->wanted[1].node == change.shard.replicas[0].node ||
+		shard->wanted[2].node == change.shard.replicas[0].node)
 		change = PLACE(map, shard, "n1", "n3", "n5");
 	struct meta_result result = apply(map, &change);
 	assert_int_equal(result.status, STATUS_OK);
@@ -464,18 +466,18 @@ static void test_shard_lead(void **state)
 	selectors_add(&policy.lead_in, "eu/de");
 	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
 	const struct map_shard *shard = shard_of(map, "p", 0);
-	struct change change = { .kind = CHANGE_SHARD_LEAD, .shard = shard->id };
-	change.target_node = map_node_by_place(map, "n7")->id;
+	struct change change = { .kind = CHANGE_SHARD_LEAD, .shard.id = shard->id };
+	change.shard.leader = map_node_by_place(map, "n7")->id;
 	assert_refused(apply(map, &change), STATUS_INVALID, "no copy");
-	change.target_node = 4242;
+	change.shard.leader = 4242;
 	assert_refused(apply(map, &change), STATUS_NOT_FOUND, "4242");
 	assert_true(place_within(&map_node_find(map, shard->wanted[0].node)->place, "eu/de"));
-	change.target_node = shard->wanted[1].node;
+	change.shard.leader = shard->wanted[1].node;
 	assert_refused(apply(map, &change), STATUS_INVALID, "lead_in");
-	change.target_node = shard->wanted[0].node;
+	change.shard.leader = shard->wanted[0].node;
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
-	assert_int_equal(shard->lead_wanted, change.target_node);
-	change.target_node = 0;
+	assert_int_equal(shard->lead_wanted, change.shard.leader);
+	change.shard.leader = 0;
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 	assert_int_equal(shard->lead_wanted, 0);
 	free(map);

@@ -31,17 +31,17 @@ static void policy_field_needs_level_2(void **state)
 static void head_never_goes_back(void **state)
 {
 	struct cluster_map *map = cluster();
-	struct change change = { .kind = CHANGE_LEDGER_HEAD, .state = HEAD_OF_ACCESS_LOG };
+	struct change change = { .kind = CHANGE_LEDGER_HEAD, .ledger.of_access_log = true };
 	const uint64_t epoch = map->epoch;
 
 	(void)state;
-	change.node.id = 2;
-	change.node.ledger = (struct ledger_head){ .at.sequence = 7, .time_us = 100 };
+	change.ledger.node = 2;
+	change.ledger.head = (struct ledger_head){ .at.sequence = 7, .time_us = 100 };
 	map->feature_level = 1;
 	assert_refused(apply(map, &change), STATUS_UNSUPPORTED, "feature level 2");
 	map->feature_level = FEATURE_ACCESS_LOG;
 	assert_int_equal(apply(map, &change).epoch, epoch);
-	change.node.ledger = (struct ledger_head){ .at.sequence = 6, .time_us = 99 };
+	change.ledger.head = (struct ledger_head){ .at.sequence = 6, .time_us = 99 };
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 	map = reopened(map);
 	assert_int_equal(map_node_find(map, 2)->access_log.at.sequence, 7);

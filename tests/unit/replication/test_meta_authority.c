@@ -22,14 +22,14 @@ static const uint8_t *key_of(uint8_t byte)
 /* region "": the administrators'; key: of what comes, or who asks; one byte, repeated. */
 static struct change step_of(const char *region, uint8_t step, uint8_t key)
 {
-	struct change change = { .kind = CHANGE_AUTHORITY, .state = step };
-	snprintf(change.name, sizeof(change.name), "%s", region);
+	struct change change = { .kind = CHANGE_AUTHORITY, .rotation.step = step };
+	snprintf(change.rotation.region, sizeof(change.rotation.region), "%s", region);
 	if (step == AUTHORITY_START) {
-		memset(change.authority.spki_sha256, key, 32);
-		change.authority.ca_size = 3;
-		memset(change.authority.ca_der, key, 3);
+		memset(change.rotation.authority.spki_sha256, key, 32);
+		change.rotation.authority.ca_size = 3;
+		memset(change.rotation.authority.ca_der, key, 3);
 	} else {
-		memset(change.asker_spki_sha256, key, 32);
+		memset(change.rotation.asker_spki_sha256, key, 32);
 	}
 	return change;
 }
@@ -37,12 +37,13 @@ static struct change step_of(const char *region, uint8_t step, uint8_t key)
 /* As domctl does: by the map that it has seen. */
 static void name_who_stays(const struct cluster_map *map, struct change *change)
 {
-	const struct map_region *region = change->name[0] ? map_region_find(map, change->name) : NULL;
+	const struct map_region *region =
+		change->rotation.region[0] ? map_region_find(map, change->rotation.region) : NULL;
 	const struct map_successor *successor = region ? &region->successor : &map->admin_successor;
 	const uint8_t *there = region ? region->spki_sha256 : map->admin.spki_sha256;
-	if (change->state != AUTHORITY_START && successor->since_epoch != 0)
-		memcpy(change->authority.spki_sha256,
-			change->state == AUTHORITY_FINISH ? successor->authority.spki_sha256 : there, 32);
+	if (change->rotation.step != AUTHORITY_START && successor->since_epoch != 0)
+		memcpy(change->rotation.authority.spki_sha256,
+			change->rotation.step == AUTHORITY_FINISH ? successor->authority.spki_sha256 : there, 32);
 }
 
 static struct meta_result step(struct cluster_map *map, const char *region, uint8_t step, uint8_t key)
@@ -56,7 +57,7 @@ static struct meta_result forced(struct cluster_map *map, const char *region, ui
 {
 	struct change change = step_of(region, step, 0);
 	name_who_stays(map, &change);
-	change.forced = true;
+	change.rotation.forced = true;
 	return apply(map, &change);
 }
 
@@ -100,7 +101,7 @@ static void test_one_two_one(void **state)
 	assert_int_equal(region->ca_der[0], 'N');
 	assert_int_equal(region->successor.since_epoch, 0);
 	struct change again = step_of("eu-west-1", AUTHORITY_FINISH, 0);
-	memset(again.authority.spki_sha256, 'N', 32); /* whose answer was lost */
+	memset(again.rotation.authority.spki_sha256, 'N', 32); /* whose answer was lost */
 	assert_int_equal(apply(map, &again).status, STATUS_OK);
 	assert_int_equal(map->retired_count, 1);
 	/* What it signed is judged by it for as long as it counted. */
@@ -118,7 +119,7 @@ static void test_another_successor_stays_out(void **state)
 	assert_int_equal(step(map, "us-east-1", AUTHORITY_START, 'N').status, STATUS_OK);
 	struct change late = step_of("us-east-1", AUTHORITY_FINISH, 0);
 	name_who_stays(map, &late);
-	late.forced = true;
+	late.rotation.forced = true;
 	assert_int_equal(step(map, "us-east-1", AUTHORITY_CANCEL, 0).status, STATUS_OK);
 	assert_int_equal(step(map, "us-east-1", AUTHORITY_START, 'M').status, STATUS_OK);
 	assert_refused(apply(map, &late), STATUS_CONFLICT, "pinned CAs changed");
@@ -135,7 +136,7 @@ static void test_what_is_refused(void **state)
 	assert_refused(step(map, "eu-west-1", AUTHORITY_CANCEL, 0), STATUS_CONFLICT, "no CA rotation");
 	assert_refused(step(map, "eu-west-1", AUTHORITY_START, 'e'), STATUS_INVALID, "already pinned");
 	struct change bare = step_of("eu-west-1", AUTHORITY_START, 'N');
-	bare.authority.ca_size = 0;
+	bare.rotation.authority.ca_size = 0;
 	assert_refused(apply(map, &bare), STATUS_INVALID, "certificate is missing");
 	assert_int_equal(step(map, "eu-west-1", AUTHORITY_START, 'N').status, STATUS_OK);
 	uint64_t epoch = map->epoch;
@@ -197,7 +198,7 @@ static void test_administrators(void **state)
 	struct change own = step_of("", AUTHORITY_FINISH, 'A');
 	name_who_stays(map, &own);
 	assert_refused(apply(map, &own), STATUS_CONFLICT, "locked out");
-	own.forced = true;
+	own.rotation.forced = true;
 	assert_refused(apply(map, &own), STATUS_CONFLICT, "locked out");
 	assert_refused(step(map, "", AUTHORITY_CANCEL, 'B'), STATUS_CONFLICT, "locked out");
 	assert_int_equal(step(map, "", AUTHORITY_FINISH, 'B').status, STATUS_OK);
@@ -224,7 +225,7 @@ static void test_how_long_they_are_kept(void **state)
 	}
 	assert_int_equal(map->retired_count, MAP_RETIRED_MAX);
 	assert_memory_equal(map->retired[0].authority.spki_sha256, key_of(3), 32);
-	struct change gone = { .kind = CHANGE_REGION_REMOVE, .name = "ap-1" };
+	struct change gone = { .kind = CHANGE_REGION_REMOVE, .drain.region = "ap-1" };
 	assert_int_equal(apply(map, &gone).status, STATUS_OK);
 	assert_int_equal(map->retired_count, 0);
 	free(map);

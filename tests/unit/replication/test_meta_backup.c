@@ -262,7 +262,7 @@ static void test_new_rules_discard_the_cut(void **state)
 	struct cluster_map *map = targeted();
 	struct policy late = policy_of("late", "eu", 3, SPREAD_NODE),
 		      swedish = policy_of("se", "eu/se", 1, SPREAD_NODE);
-	const struct change delete = { .kind = CHANGE_POLICY_DELETE, .name = "late" };
+	const struct change delete = { .kind = CHANGE_POLICY_DELETE, .deleted_policy = "late" };
 
 	create(map, "");
 	reach_commit(map);
@@ -294,17 +294,14 @@ static void test_a_binding_switch_discards_the_cut(void **state)
 
 	for (unsigned round = 0; !map_binding_in_force(map, binding_at(map, "moved/")); round++) {
 		const struct map_operation *operation = map_operation_find(map, id);
-		struct change report = { .kind = CHANGE_MOVE_REPORT,
-			.operation = id,
+		struct change report = change_report_step((struct change_move){ .operation = id,
 			.shard = operation->shards_done[operation->steps_done],
 			.phase = operation->phase,
-			.generation = operation->phase_epoch,
-			.state = COPY_STEP_DONE };
+			.phase_epoch = operation->phase_epoch,
+			.outcome = COPY_STEP_DONE });
 
 		assert_true(round < 100);
 		assert_int_equal(map->backup.run.stage, BACKUP_COMMIT);
-		if (operation->phase == PHASE_FENCE)
-			report.kind = CHANGE_FENCE_REPORT;
 		assert_int_equal(apply(map, &report).status, STATUS_OK);
 	}
 	assert_int_equal(map->backup.run.stage, BACKUP_SCAN);
@@ -322,13 +319,11 @@ static void rebind(struct cluster_map *map, struct change_binding binding)
 
 	for (unsigned round = 0; map_operation_find(map, id)->state == OPERATION_RUNNING; round++) {
 		const struct map_operation *operation = map_operation_find(map, id);
-		const struct change report = { .kind = operation->phase == PHASE_FENCE ? CHANGE_FENCE_REPORT
-										       : CHANGE_MOVE_REPORT,
-			.operation = id,
+		const struct change report = change_report_step((struct change_move){ .operation = id,
 			.shard = operation->shards_done[operation->steps_done],
 			.phase = operation->phase,
-			.generation = operation->phase_epoch,
-			.state = COPY_STEP_DONE };
+			.phase_epoch = operation->phase_epoch,
+			.outcome = COPY_STEP_DONE });
 
 		assert_true(round < 200);
 		assert_int_equal(apply(map, &report).status, STATUS_OK);

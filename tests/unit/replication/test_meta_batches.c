@@ -114,7 +114,8 @@ static void test_a_cancelled_batch_leaves_no_binding(void **state)
 	struct cluster_map *map = ruled();
 
 	fill_file(MANY);
-	const struct change cancel = { .kind = CHANGE_CANCEL, .operation = apply_rules(map, NULL, 0, file, MANY).id };
+	const struct change cancel = { .kind = CHANGE_CANCEL,
+		.cancelled_operation = apply_rules(map, NULL, 0, file, MANY).id };
 	map = reopened(map);
 	assert_int_equal(apply(map, &cancel).status, STATUS_OK);
 	assert_int_equal(map->binding_count, 2);

@@ -201,8 +201,8 @@ static void test_what_may_change_while_keys_move(void **state)
 		      open = policy_of("default", "*", 3, SPREAD_ZONE), new = policy_of("new", "eu", 3, SPREAD_REGION);
 	uint64_t id = begin_copy(map, set_binding(map, binding_of("pat/", "eu")).id);
 	const struct map_operation *operation = map_operation_find(map, id);
-	struct change drain = { .kind = CHANGE_NODE_STATE, .state = NODE_DRAINING, .now_us = 9000 };
-	drain.target_node = shard_of(map, "eu", 0)->wanted[0].node;
+	struct change drain = { .kind = CHANGE_NODE_STATE, .drain.state = NODE_DRAINING, .now_us = 9000 };
+	drain.drain.node = shard_of(map, "eu", 0)->wanted[0].node;
 	uint64_t drained = apply(map, &drain).id;
 	assert_true(drained != 0);
 	assert_int_equal(map_operation_find(map, drained)->kind, OPERATION_DRAIN);
@@ -284,9 +284,10 @@ static void test_keys_that_came_after_the_count(void **state)
 	const struct map_operation *operation = map_operation_find(map, outer);
 	for (unsigned i = 0; i + 1 < SHARDS_PER_POLICY; i++)
 		report_fence(map, outer, shard_of(map, "default", i)->id, 0);
-	struct change highest = {
-		.kind = CHANGE_FENCE_REPORT, .operation = inner, .shard = shard_of(map, "eu", 0)->id, .version = 900
-	};
+	struct change highest = { .kind = CHANGE_FENCE_REPORT,
+		.shard.operation = inner,
+		.shard.id = shard_of(map, "eu", 0)->id,
+		.shard.version = 900 };
 	assert_int_equal(apply(map, &highest).status, STATUS_OK);
 	begin_copy(map, inner);
 	for (enum operation_phase phase = PHASE_COPY; phase <= PHASE_PURGE; phase++)
@@ -361,9 +362,9 @@ static void test_versions_go_along(void **state)
 	const struct map_operation *operation = map_operation_find(map, id);
 	for (uint64_t version = 100; operation->phase == PHASE_FENCE; version--) {
 		struct change change = { .kind = CHANGE_FENCE_REPORT,
-			.operation = id,
-			.shard = operation->shards_done[operation->steps_done],
-			.version = version };
+			.shard.operation = id,
+			.shard.id = operation->shards_done[operation->steps_done],
+			.shard.version = version };
 		assert_int_equal(apply(map, &change).status, STATUS_OK);
 	}
 	assert_int_equal(operation->phase, PHASE_SEAL);

@@ -18,31 +18,31 @@ static uint64_t id_of(const struct cluster_map *map, const char *node)
 static struct meta_result set_node(struct cluster_map *map, const char *node, uint8_t state)
 {
 	struct change change = {
-		.kind = CHANGE_NODE_STATE, .target_node = id_of(map, node), .state = state, .now_us = 9000
+		.kind = CHANGE_NODE_STATE, .drain.node = id_of(map, node), .drain.state = state, .now_us = 9000
 	};
 	return apply(map, &change);
 }
 
 static struct meta_result set_region(struct cluster_map *map, const char *region, uint8_t state)
 {
-	struct change change = { .kind = CHANGE_REGION_STATE, .state = state, .now_us = 9000 };
-	strcpy(change.name, region);
+	struct change change = { .kind = CHANGE_REGION_STATE, .drain.state = state, .now_us = 9000 };
+	strcpy(change.drain.region, region);
 	return apply(map, &change);
 }
 
 static struct meta_result cancel(struct cluster_map *map, uint64_t operation)
 {
-	struct change change = { .kind = CHANGE_CANCEL, .operation = operation, .now_us = 9500 };
+	struct change change = { .kind = CHANGE_CANCEL, .cancelled_operation = operation, .now_us = 9500 };
 	return apply(map, &change);
 }
 
 static struct meta_result place(
 	struct cluster_map *map, const struct map_shard *shard, const char *a, const char *b, const char *c)
 {
-	struct change change = { .kind = CHANGE_SHARD_PLACE, .shard = shard->id, .replica_count = 3 };
-	change.replicas[0].node = id_of(map, a);
-	change.replicas[1].node = id_of(map, b);
-	change.replicas[2].node = id_of(map, c);
+	struct change change = { .kind = CHANGE_SHARD_PLACE, .shard.id = shard->id, .shard.replica_count = 3 };
+	change.shard.replicas[0].node = id_of(map, a);
+	change.shard.replicas[1].node = id_of(map, b);
+	change.shard.replicas[2].node = id_of(map, c);
 	return apply(map, &change);
 }
 
@@ -105,11 +105,11 @@ static void test_a_move_turns_from_a_lost_node(void **state)
 	assert_int_equal(shard->replicas[3].replica, lost.replica);
 	assert_int_equal(shard->replicas[3].role, ROLE_LEARNER);
 	assert_non_null(map_shard_on(map, n7));
-	struct change remove = { .kind = CHANGE_NODE_REMOVE, .target_node = n7 };
+	struct change remove = { .kind = CHANGE_NODE_REMOVE, .drain.node = n7 };
 	assert_refused(apply(map, &remove), STATUS_CONFLICT, "still has a replica");
 
 	assert_refused(apply(map, &early), STATUS_CONFLICT, "stale");
-	early.generation = shard->generation + 1; /* made anew, it is what is */
+	early.shard.generation = shard->generation + 1; /* made anew, it is what is */
 	assert_int_equal(apply(map, &early).status, STATUS_OK);
 	assert_int_equal(shard->operation, id);
 	assert_int_equal(shard->member_count, 3);
@@ -183,10 +183,10 @@ static void test_a_move_turns_from_a_lost_region(void **state)
 	struct cluster_map *map = ruled();
 	const struct map_shard *shard = placed(map);
 	uint64_t n7 = id_of(map, "n7"), id = place(map, shard, "n1", "n3", "n7").id;
-	struct change voting = { .kind = CHANGE_META_REPORT, .replica_count = 3 };
+	struct change voting = { .kind = CHANGE_META_REPORT, .shard.replica_count = 3 };
 	const char *const voters[] = { "n1", "n3", "n5" };
 	for (unsigned i = 0; i < 3; i++)
-		voting.replicas[i] = (struct map_replica){ .node = id_of(map, voters[i]),
+		voting.shard.replicas[i] = (struct map_replica){ .node = id_of(map, voters[i]),
 			.replica = map_node_by_place(map, voters[i])->meta_replica,
 			.role = ROLE_VOTER };
 	assert_int_equal(apply(map, &voting).status, STATUS_OK);
@@ -210,7 +210,7 @@ static void test_a_drain_avoids_who_is_away(void **state)
 		const char *const away[] = { "n4", "n6", "n7", "n8", "n1", "n2", "n5" };
 		unsigned before[7] = { 0 }, after[7] = { 0 };
 		struct change drain = {
-			.kind = CHANGE_NODE_STATE, .target_node = id_of(map, "n3"), .state = NODE_DRAINING
+			.kind = CHANGE_NODE_STATE, .drain.node = id_of(map, "n3"), .drain.state = NODE_DRAINING
 		};
 		for (unsigned i = 0; i < (others ? 7 : 3); i++)
 			drain.away[drain.away_count++] = id_of(map, away[i]);
@@ -454,12 +454,11 @@ static void finish_phase(struct cluster_map *map, uint64_t id, uint64_t keys)
 	const struct map_operation *operation = operation_of(map, id);
 	uint8_t phase = operation->phase;
 	for (unsigned i = 0; operation->state == OPERATION_RUNNING && operation->phase == phase && i < 64; i++) {
-		struct change report = { .kind = phase == PHASE_FENCE ? CHANGE_FENCE_REPORT : CHANGE_MOVE_REPORT,
-			.operation = id,
+		struct change report = change_report_step((struct change_move){ .operation = id,
 			.shard = operation->shards_done[operation->steps_done],
-			.phase = phase == PHASE_FENCE ? PHASE_NONE : phase,
-			.keys_found = keys,
-			.now_us = 8000 };
+			.phase = phase,
+			.keys_found = keys });
+		report.now_us = 8000;
 		assert_int_equal(apply(map, &report).status, STATUS_OK);
 	}
 }

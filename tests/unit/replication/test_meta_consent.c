@@ -9,6 +9,7 @@
 #include "policy/consent/operator.h"
 #include "policy/map/reach.h"
 #include "replication/meta/meta_consent.h"
+#include "tests/lib/change_aim.h"
 #include "tests/lib/toy_approval.h"
 #include "tests/unit/replication/meta_binding.h"
 
@@ -87,7 +88,7 @@ static struct meta_result send_consent(enum consent_action action, struct consen
 	static struct change_binding bindings[4];
 	static uint8_t bytes[APPROVAL_SIZE_MAX];
 	const struct consent_scratch scratch = { draft, { policies, 4, bindings, 4 } };
-	struct change change = { .kind = CHANGE_CONSENT, .state = action, .consent = record };
+	struct change change = { .kind = CHANGE_CONSENT, .consent.action = action, .consent.record = record };
 	const uint64_t epoch = map->epoch;
 	struct meta_result result;
 	struct packer packer;
@@ -136,7 +137,7 @@ static int set_up(void **state)
 	draft = map_new();
 	seen = map_new();
 	assert_refused(submit_policy(health("eu/de", 1)), STATUS_CONFLICT, "needs signed rules");
-	assert_int_equal(submit((struct change){ .kind = CHANGE_SIGNING, .state = 1 }).status, STATUS_OK);
+	assert_int_equal(submit((struct change){ .kind = CHANGE_SIGNING, .signing.required = 1 }).status, STATUS_OK);
 	assert_int_equal(submit_policy(health("eu/de", 1)).status, STATUS_OK);
 	return 0;
 }
@@ -304,7 +305,8 @@ static void test_node_that_missed_the_start_of_moves(void **state)
 	assert_int_equal(fault_from(asleep, map), RULES_OK);
 
 	copy(seen, map); /* The same if it has failed and left no binding. */
-	assert_int_equal(apply(map, &(struct change){ .kind = CHANGE_CANCEL, .operation = first }).status, STATUS_OK);
+	assert_int_equal(
+		apply(map, &(struct change){ .kind = CHANGE_CANCEL, .cancelled_operation = first }).status, STATUS_OK);
 	assert_null(binding_at(map, "eu/h/"));
 	assert_int_equal(fault_from(asleep, map), RULES_OK);
 	free(asleep);
@@ -426,6 +428,17 @@ static bool ivan_may(struct change change)
 	return operator_may_change(map, &(struct place){ IE }, &change);
 }
 
+static struct change change_about(unsigned kind, uint64_t node, const char *name, struct place region)
+{
+	struct change change = { .kind = (uint8_t)kind };
+
+	change_aim(&change, node, 0);
+	change_aim_at_region(&change, name);
+	if (kind == CHANGE_CONSENT)
+		change.consent = (struct change_consent){ .action = CONSENT_APPROVE, .record.region = region };
+	return change;
+}
+
 static void test_operator_stays_in_its_region(void **state)
 {
 	const uint64_t own = map_node_by_place(map, IE "/a/n1")->id, foreign = map_node_by_place(map, DE "/a/n3")->id;
@@ -436,14 +449,12 @@ static void test_operator_stays_in_its_region(void **state)
 				      kind == CHANGE_NODE_ADDRESSES || kind == CHANGE_REGION_STATE ||
 				      kind == CHANGE_AUTHORITY || kind == CHANGE_CONSENT;
 
-		assert_int_equal(ivan_may((struct change){ (uint8_t)kind, .name = "eu-west-1", .node.id = own,
-					 .target_node = own, .state = CONSENT_APPROVE, .consent.region = { IE } }),
-			regional);
-		assert_false(ivan_may((struct change){ (uint8_t)kind, .name = "eu-central-1", .node.id = foreign,
-			.target_node = foreign, .state = CONSENT_APPROVE, .consent.region = { DE } }));
+		assert_int_equal(ivan_may(change_about(kind, own, "eu-west-1", (struct place){ IE })), regional);
+		assert_false(ivan_may(change_about(kind, foreign, "eu-central-1", (struct place){ DE })));
 	}
 	assert_false(ivan_may((struct change){ .kind = CHANGE_AUTHORITY })); /* The administrators' CA. */
-	assert_false(ivan_may((struct change){ CHANGE_CONSENT, .state = CONSENT_WITHDRAW, .consent.region = { IE } }));
+	assert_false(ivan_may((struct change){
+		CHANGE_CONSENT, .consent.action = CONSENT_WITHDRAW, .consent.record.region = { IE } }));
 	assert_null(operator_region(map, &(struct place){ IE "/a" }));
 	assert_null(operator_region(map, &(struct place){ "eu" }));
 }
@@ -472,7 +483,7 @@ static struct meta_result submit_binding(uint8_t kind, const char *prefix, const
 
 static struct meta_result decommission(const char *node)
 {
-	return submit((struct change){ .kind = CHANGE_NODE_REMOVE, .target_node = map_node_by_place(map, node)->id });
+	return submit((struct change){ .kind = CHANGE_NODE_REMOVE, .drain.node = map_node_by_place(map, node)->id });
 }
 
 static struct meta_result submit_region(const char *place)
@@ -489,7 +500,7 @@ static void report_meta_without_us(void)
 
 	for (const struct map_node *node = map->nodes; node < map->nodes + map->node_count; node++) {
 		if (!place_within(&node->place, US))
-			report.replicas[report.replica_count++] = (struct map_replica){ .node = node->id,
+			report.shard.replicas[report.shard.replica_count++] = (struct map_replica){ .node = node->id,
 				.replica = node->meta_replica,
 				.role = node->meta_voter ? ROLE_VOTER : ROLE_LEARNER };
 	}
@@ -501,7 +512,8 @@ static void lose_us(void)
 	assert_int_equal(submit_policy(lost_policy("us", "us")).status, STATUS_OK);
 	finish_move(submit_binding(CHANGE_BINDING_SET, "us/", "lost").id);
 	assert_int_equal(
-		submit((struct change){ .kind = CHANGE_REGION_STATE, .state = REGION_FENCED, .name = "us-east-1" })
+		submit((struct change){
+			       .kind = CHANGE_REGION_STATE, .drain.state = REGION_FENCED, .drain.region = "us-east-1" })
 			.status,
 		STATUS_OK);
 	settle(map);
@@ -515,7 +527,7 @@ static void remove_us(void)
 	assert_int_equal(decommission("n8").status, STATUS_OK);
 	report_meta_without_us();
 	assert_int_equal(
-		submit((struct change){ .kind = CHANGE_REGION_REMOVE, .name = "us-east-1" }).status, STATUS_OK);
+		submit((struct change){ .kind = CHANGE_REGION_REMOVE, .drain.region = "us-east-1" }).status, STATUS_OK);
 }
 
 static void test_a_closed_policy_outlives_its_region(void **state)
@@ -554,8 +566,8 @@ static void test_an_abandoned_policy_keeps_its_keys(void **state)
 	assert_refused(submit_binding(CHANGE_BINDING_UNSET, "us/", ""), STATUS_CONFLICT, "was abandoned");
 	assert_refused(submit_binding(CHANGE_BINDING_SET, "us/", "eu"), STATUS_CONFLICT, "was abandoned");
 	assert_refused(submit_binding(CHANGE_BINDING_SET, "new/", "lost"), STATUS_CONFLICT, "was abandoned");
-	assert_refused(submit((struct change){ .kind = CHANGE_POLICY_DELETE, .name = "lost" }), STATUS_CONFLICT,
-		"was abandoned");
+	assert_refused(submit((struct change){ .kind = CHANGE_POLICY_DELETE, .deleted_policy = "lost" }),
+		STATUS_CONFLICT, "was abandoned");
 	assert_int_equal(records(CONSENT_PROPOSAL), 0);
 }
 

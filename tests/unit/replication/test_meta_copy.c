@@ -87,9 +87,10 @@ static void test_a_report_of_an_earlier_handover_is_ignored(void **state)
 	assert_int_equal(operation->copy_epoch, copy_epoch);
 	finish_stage(map, operation->id, STAGE_STREAM, 1);
 	assert_ignored(map, late);
-	assert_ignored(map,
-		(struct change){
-			.kind = CHANGE_MOVE_REPORT, .operation = operation->id, .shard = source, .phase = PHASE_COPY });
+	assert_ignored(map, (struct change){ .kind = CHANGE_MOVE_REPORT,
+				    .move.operation = operation->id,
+				    .move.shard = source,
+				    .move.phase = PHASE_COPY });
 	assert_true(map_operation_awaits(operation, source));
 	free(map);
 }
@@ -103,10 +104,10 @@ static void test_a_destination_without_room_aborts_the_move(void **state)
 	struct change report = copy_report(operation, target->id, COPY_NO_ROOM, 0), from_source = report;
 
 	assert_ignored(map, report); /* It names no node. */
-	from_source.shard = shard_of(map, "default", 0)->id;
-	from_source.target_node = shard_of(map, "default", 0)->replicas[0].node;
+	from_source.move.shard = shard_of(map, "default", 0)->id;
+	from_source.move.full_node = shard_of(map, "default", 0)->replicas[0].node;
 	assert_ignored(map, from_source);
-	report.target_node = target->replicas[0].node;
+	report.move.full_node = target->replicas[0].node;
 	map->feature_level = FEATURE_CAPACITY;
 	assert_ignored(map, report);
 	map->feature_level = FEATURE_MOVE_ROOM;
@@ -115,7 +116,7 @@ static void test_a_destination_without_room_aborts_the_move(void **state)
 	assert_true(lives_in(map, "x/1", "default"));
 	finish_phase(map, operation->id, PHASE_ABORT);
 	assert_int_equal(operation->state, OPERATION_FAILED);
-	assert_non_null(strstr(operation->text, map_node_find(map, report.target_node)->place.text));
+	assert_non_null(strstr(operation->text, map_node_find(map, report.move.full_node)->place.text));
 	free(map);
 }
 
@@ -146,9 +147,9 @@ static void test_cancel_and_a_stuck_key_abort(void **state)
 
 		finish_stage(map, operation->id, STAGE_STREAM, 1);
 		if (cancel)
-			assert_int_equal(
-				apply(map, &(struct change){ .kind = CHANGE_CANCEL, .operation = operation->id })
-					.status,
+			assert_int_equal(apply(map, &(struct change){ .kind = CHANGE_CANCEL,
+							    .cancelled_operation = operation->id })
+						 .status,
 				STATUS_OK);
 		else
 			report_as(map, operation, shard_of(map, "default", 0)->id, COPY_KEY_STUCK);
@@ -186,7 +187,8 @@ static void test_a_merge_switches_after_the_handover(void **state)
 	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
 	const uint64_t gone = shard_of(map, "us", 1)->id;
 	struct meta_result result = apply(map,
-		&(struct change){ .kind = CHANGE_SHARD_MERGE, .shard = shard_of(map, "us", 0)->id, .merged = gone });
+		&(struct change){
+			.kind = CHANGE_SHARD_MERGE, .range.shard = shard_of(map, "us", 0)->id, .range.merged = gone });
 	assert_int_equal(result.status, STATUS_OK);
 	finish_stage(map, result.id, STAGE_STREAM, 0);
 	assert_non_null(map_shard_find(map, gone));

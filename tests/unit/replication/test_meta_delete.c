@@ -10,7 +10,7 @@
 
 #include "tests/unit/replication/meta_binding.h"
 
-static struct change delete_eu = { .kind = CHANGE_POLICY_DELETE, .name = "eu" };
+static struct change delete_eu = { .kind = CHANGE_POLICY_DELETE, .deleted_policy = "eu" };
 
 static struct cluster_map *cluster_at_level(uint8_t level)
 {

@@ -14,7 +14,9 @@ static struct change node_state(const struct cluster_map *map, const char *node,
 {
 	const struct map_node *there = map_node_by_place(map, node);
 	assert_non_null(there);
-	return (struct change){ .kind = CHANGE_NODE_STATE, .target_node = there->id, .state = state, .now_us = 9000 };
+	return (struct change){
+		.kind = CHANGE_NODE_STATE, .drain.node = there->id, .drain.state = state, .now_us = 9000
+	};
 }
 
 static struct meta_result set_node(struct cluster_map *map, const char *node, uint8_t state)
@@ -25,8 +27,8 @@ static struct meta_result set_node(struct cluster_map *map, const char *node, ui
 
 static struct meta_result set_region(struct cluster_map *map, const char *region, uint8_t state)
 {
-	struct change change = { .kind = CHANGE_REGION_STATE, .state = state, .now_us = 9000 };
-	strcpy(change.name, region);
+	struct change change = { .kind = CHANGE_REGION_STATE, .drain.state = state, .now_us = 9000 };
+	strcpy(change.drain.region, region);
 	return apply(map, &change);
 }
 
@@ -34,7 +36,7 @@ static struct meta_result remove_node(struct cluster_map *map, const char *node)
 {
 	const struct map_node *there = map_node_by_place(map, node);
 	assert_non_null(there);
-	struct change change = { .kind = CHANGE_NODE_REMOVE, .target_node = there->id };
+	struct change change = { .kind = CHANGE_NODE_REMOVE, .drain.node = there->id };
 	return apply(map, &change);
 }
 
@@ -116,17 +118,17 @@ static void test_what_is_drained_takes_nothing(void **state)
 	assert_int_equal(apply_rules(map, more, 1, NULL, 0).status, STATUS_OK);
 	assert_int_equal(wanted_on(map, id_of(map, "n1")), 0);
 	struct map_shard *shard = &map->shards[0];
-	struct change place = { .kind = CHANGE_SHARD_PLACE, .shard = shard->id, .replica_count = 3 };
-	place.replicas[0].node = id_of(map, "n1");
-	place.replicas[1].node = id_of(map, "n3");
-	place.replicas[2].node = id_of(map, "n5");
+	struct change place = { .kind = CHANGE_SHARD_PLACE, .shard.id = shard->id, .shard.replica_count = 3 };
+	place.shard.replicas[0].node = id_of(map, "n1");
+	place.shard.replicas[1].node = id_of(map, "n3");
+	place.shard.replicas[2].node = id_of(map, "n5");
 	assert_refused(apply(map, &place), STATUS_CONFLICT, "drained");
-	place.replicas[0].node = id_of(map, "n2");
+	place.shard.replicas[0].node = id_of(map, "n2");
 	assert_int_equal(apply(map, &place).status, STATUS_OK);
 	settle(map);
-	struct change lead = { .kind = CHANGE_SHARD_LEAD, .shard = shard->id, .target_node = id_of(map, "n3") };
+	struct change lead = { .kind = CHANGE_SHARD_LEAD, .shard.id = shard->id, .shard.leader = id_of(map, "n3") };
 	assert_refused(apply(map, &lead), STATUS_CONFLICT, "cannot be a leader");
-	lead.target_node = id_of(map, "n2");
+	lead.shard.leader = id_of(map, "n2");
 	assert_int_equal(apply(map, &lead).status, STATUS_OK);
 	free(map);
 }
@@ -257,19 +259,19 @@ static void test_a_node_goes_for_ever(void **state)
 	struct cluster_map *map = ruled();
 	uint64_t n3 = id_of(map, "n3");
 	assert_refused(remove_node(map, "n3"), STATUS_CONFLICT, "not drained");
-	struct change voting = { .kind = CHANGE_META_REPORT, .replica_count = 1 };
-	voting.replicas[0] =
+	struct change voting = { .kind = CHANGE_META_REPORT, .shard.replica_count = 1 };
+	voting.shard.replicas[0] =
 		(struct map_replica){ .node = n3, .replica = map_node_find(map, n3)->meta_replica, .role = ROLE_VOTER };
 	assert_int_equal(apply(map, &voting).status, STATUS_OK);
 	assert_int_equal(set_node(map, "n3", NODE_DRAINING).status, STATUS_OK);
 	assert_refused(remove_node(map, "n3"), STATUS_CONFLICT, "still has a replica");
 	settle(map);
 	assert_refused(remove_node(map, "n3"), STATUS_CONFLICT, "still votes in meta");
-	voting.replicas[0].role = ROLE_LEARNER;
+	voting.shard.replicas[0].role = ROLE_LEARNER;
 	assert_int_equal(apply(map, &voting).status, STATUS_OK);
 	struct change head = { .kind = CHANGE_LEDGER_HEAD };
-	head.node.id = n3;
-	head.node.ledger = (struct ledger_head){ .at = { .sequence = 40, .hash = { 7 } }, .signature_size = 1 };
+	head.ledger.node = n3;
+	head.ledger.head = (struct ledger_head){ .at = { .sequence = 40, .hash = { 7 } }, .signature_size = 1 };
 	assert_int_equal(apply(map, &head).status, STATUS_OK);
 	struct meta_result result = remove_node(map, "n3");
 	assert_int_equal(result.status, STATUS_OK);
@@ -280,7 +282,7 @@ static void test_a_node_goes_for_ever(void **state)
 	assert_int_equal(remove_node(map, "n3").epoch, epoch);
 	assert_refused(set_node(map, "n3", NODE_ACTIVE), STATUS_CONFLICT, "was decommissioned");
 	assert_int_equal(apply(map, &voting).epoch, epoch);
-	voting.replicas[0] = (struct map_replica){
+	voting.shard.replicas[0] = (struct map_replica){
 		.node = id_of(map, "n1"), .replica = map_node_by_place(map, "n1")->meta_replica, .role = ROLE_VOTER
 	};
 	assert_int_equal(map->former_count, 0);
@@ -295,7 +297,7 @@ static void test_a_node_goes_for_ever(void **state)
 	struct membership membership;
 	meta_membership_wanted(map, META_LEARNERS_MAX, &membership);
 	assert_int_equal(membership.count, 7);
-	struct change gone = { .kind = CHANGE_NODE_REMOVE, .target_node = n3 };
+	struct change gone = { .kind = CHANGE_NODE_REMOVE, .drain.node = n3 };
 	assert_refused(apply(map, &gone), STATUS_NOT_FOUND, "no node");
 	/* Its place is free for another incarnation, which is another node. */
 	struct change again;
@@ -309,10 +311,11 @@ static void test_a_node_goes_for_ever(void **state)
 static bool leaves_as_never_lost(uint8_t feature_level, bool lost)
 {
 	struct cluster_map *map = ruled();
-	struct change voting = { .kind = CHANGE_META_REPORT, .replica_count = 1 };
+	struct change voting = { .kind = CHANGE_META_REPORT, .shard.replica_count = 1 };
 	const struct map_node *n1 = map_node_by_place(map, "n1");
 
-	voting.replicas[0] = (struct map_replica){ .node = n1->id, .replica = n1->meta_replica, .role = ROLE_VOTER };
+	voting.shard.replicas[0] =
+		(struct map_replica){ .node = n1->id, .replica = n1->meta_replica, .role = ROLE_VOTER };
 	map->feature_level = feature_level;
 	assert_int_equal(set_node(map, "n3", NODE_DRAINING).status, STATUS_OK);
 	settle(map);
@@ -374,10 +377,10 @@ static void test_a_lost_region_is_left_where_it_can_be(void **state)
 /* Meta is where these nodes are, as its leader reports. */
 static void meta_is_on(struct cluster_map *map, const char *const nodes[], unsigned count)
 {
-	struct change report = { .kind = CHANGE_META_REPORT, .replica_count = (uint8_t)count };
+	struct change report = { .kind = CHANGE_META_REPORT, .shard.replica_count = (uint8_t)count };
 	for (unsigned i = 0; i < count; i++) {
 		const struct map_node *node = map_node_by_place(map, nodes[i]);
-		report.replicas[i] =
+		report.shard.replicas[i] =
 			(struct map_replica){ .node = node->id, .replica = node->meta_replica, .role = ROLE_VOTER };
 	}
 	assert_int_equal(apply(map, &report).status, STATUS_OK);

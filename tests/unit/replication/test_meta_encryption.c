@@ -132,12 +132,12 @@ static void test_no_command_puts_a_copy_on_another_node(void **state)
 	(void)state;
 	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
 	const struct change place = { .kind = CHANGE_SHARD_PLACE,
-		.shard = shard_of(map, "eu", 0)->id,
-		.replica_count = 3,
-		.replicas = { { .node = node_named(map, "n1")->id }, { .node = node_named(map, "n4")->id },
+		.shard.id = shard_of(map, "eu", 0)->id,
+		.shard.replica_count = 3,
+		.shard.replicas = { { .node = node_named(map, "n1")->id }, { .node = node_named(map, "n4")->id },
 			{ .node = node_named(map, "n6")->id } } };
 	const struct change drain = {
-		.kind = CHANGE_NODE_STATE, .target_node = node_named(map, "n2")->id, .state = NODE_DRAINING
+		.kind = CHANGE_NODE_STATE, .drain.node = node_named(map, "n2")->id, .drain.state = NODE_DRAINING
 	};
 
 	assert_refused(apply(map, &place), STATUS_RESIDENCY_REFUSED, "eu/ie/eu-west-1/a/n1 does not encrypt");

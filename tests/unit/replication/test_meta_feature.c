@@ -90,10 +90,37 @@ static void test_an_offline_split_ends_before_level_4(void **state)
 	settle(map);
 	for (uint32_t i = 0; i < map->node_count; i++)
 		assert_int_equal(says(map, map->nodes[i].id, 1, FEATURE_SESSION_FLOOR).status, STATUS_OK);
-	assert_int_equal(apply(map, &(struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = map->shards[0].id }).status,
+	assert_int_equal(
+		apply(map, &(struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = map->shards[0].id }).status,
 		STATUS_OK);
 	assert_refused(rise(map, FEATURE_SESSION_FLOOR, 0), STATUS_CONFLICT, "began at feature level 1");
 	assert_int_equal(rise(map, FEATURE_SESSION_FLOOR - 1, 0).status, STATUS_OK);
+	free(map);
+}
+
+/* An older replica would stop at the entry, so the leader must refuse it too. */
+static void test_every_kind_waits_for_its_level(void **state)
+{
+	struct cluster_map *map = cluster();
+	struct meta_result result;
+	char level[32];
+
+	(void)state;
+	for (uint8_t kind = 1; kind <= CHANGE_KIND_LAST; kind++) {
+		const uint8_t feature = change_info(kind)->feature;
+		struct change change = { .kind = kind };
+
+		assert_int_equal(feature == 0, kind <= CHANGE_FEATURE_LEVEL); /* The last kind of the first release. */
+		if (feature == 0)
+			continue;
+		(void)snprintf(level, sizeof(level), "feature level %u", feature);
+		map->feature_level = feature - 1;
+		assert_false(meta_prepare(map, &change, &result));
+		assert_non_null(strstr(result.flaw.reason, level));
+		meta_apply(map, &change, &result);
+		assert_int_not_equal(result.status, STATUS_OK);
+		assert_non_null(strstr(result.flaw.reason, level));
+	}
 	free(map);
 }
 
@@ -103,6 +130,7 @@ int main(void)
 		cmocka_unit_test(test_all_nodes_or_none),
 		cmocka_unit_test(test_who_does_not_fit_stays_out),
 		cmocka_unit_test(test_an_offline_split_ends_before_level_4),
+		cmocka_unit_test(test_every_kind_waits_for_its_level),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

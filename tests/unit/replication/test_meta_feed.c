@@ -99,8 +99,8 @@ static void test_both_ends_of_a_rebind_capture(void **state)
 	assert_true(map_feed_concerns(map, all, policy_id("eu")));
 	finish_phase(map, operation, PHASE_PURGE);
 	assert_false(map_feed_concerns(map, all, policy_id("eu")));
-	assert_refused(apply(map, &(struct change){ .kind = CHANGE_POLICY_DELETE, .name = "eu" }), STATUS_CONFLICT,
-		"home of feed one");
+	assert_refused(apply(map, &(struct change){ .kind = CHANGE_POLICY_DELETE, .deleted_policy = "eu" }),
+		STATUS_CONFLICT, "home of feed one");
 }
 
 int main(void)

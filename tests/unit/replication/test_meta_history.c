@@ -66,8 +66,8 @@ static void churn_other_policies(void)
 	edit("a", "*", 1 + POLICY_VERSIONS_MAX);
 	edit("b", "*", 1 + POLICY_VERSIONS_MAX);
 	assert_int_equal(map->version_count, map->version_max);
-	apply_ok((struct change){ .kind = CHANGE_POLICY_DELETE, .name = "a" });
-	apply_ok((struct change){ .kind = CHANGE_POLICY_DELETE, .name = "b" });
+	apply_ok((struct change){ .kind = CHANGE_POLICY_DELETE, .deleted_policy = "a" });
+	apply_ok((struct change){ .kind = CHANGE_POLICY_DELETE, .deleted_policy = "b" });
 	assert_int_equal(map->version_count, 0);
 }
 
@@ -130,7 +130,7 @@ static void test_removing_a_region_keeps_the_others(void **state)
 	edit("p", "us", 1);
 	edit("p", "eu/ie", 2 * POLICY_VERSIONS_MAX);
 	assert_int_equal(confirming_nodes("p"), 5);
-	apply_ok((struct change){ .kind = CHANGE_REGION_REMOVE, .name = "za-1" });
+	apply_ok((struct change){ .kind = CHANGE_REGION_REMOVE, .drain.region = "za-1" });
 	assert_int_equal(confirming_nodes("p"), 5);
 }
 

@@ -99,11 +99,12 @@ static void random_report(struct prng *prng, const struct cluster_map *map, stru
 		shard = &map->shards[prng_below(prng, map->shard_count)];
 	*change = report_of(shard, shard->membership_index + prng_below(prng, 3));
 	if (prng_chance(prng, 300000))
-		change->replicas[prng_below(prng, change->replica_count)].role = (uint8_t)prng_below(prng, 4);
+		change->shard.replicas[prng_below(prng, change->shard.replica_count)].role =
+			(uint8_t)prng_below(prng, 4);
 	if (prng_chance(prng, 100000))
-		change->generation += prng_below(prng, 3) - 1;
+		change->shard.generation += prng_below(prng, 3) - 1;
 	if (prng_chance(prng, 100000))
-		change->replicas[0].replica++;
+		change->shard.replicas[0].replica++;
 }
 
 /* What an honest shard does and finds, in its step of the operation. */
@@ -134,15 +135,15 @@ static uint64_t shard_works(const struct cluster_map *map, struct store *store, 
 
 /* The model copies everything in the handover, and reports keys so that the purge always runs. */
 static void random_copy_step(struct prng *prng, const struct cluster_map *map, struct store *store,
-	const struct map_operation *operation, struct change *change)
+	const struct map_operation *operation, struct change_move *step)
 {
-	change->generation = operation->phase_epoch;
-	change->state = prng_chance(prng, 30000) ? (uint8_t)(COPY_STALLED + prng_below(prng, 3)) : COPY_STEP_DONE;
-	change->keys_found = 1;
-	if (change->state == COPY_STEP_DONE && operation->stage == STAGE_HANDOVER &&
-		map_operation_awaits(operation, change->shard) &&
-		shard_works(map, store, operation, map_shard_find(map, change->shard)) > 0)
-		change->state = COPY_KEY_STUCK;
+	step->phase_epoch = operation->phase_epoch;
+	step->outcome = prng_chance(prng, 30000) ? (uint8_t)(COPY_STALLED + prng_below(prng, 3)) : COPY_STEP_DONE;
+	step->keys_found = 1;
+	if (step->outcome == COPY_STEP_DONE && operation->stage == STAGE_HANDOVER &&
+		map_operation_awaits(operation, step->shard) &&
+		shard_works(map, store, operation, map_shard_find(map, step->shard)) > 0)
+		step->outcome = COPY_KEY_STUCK;
 }
 
 static void random_step(
@@ -155,25 +156,24 @@ static void random_step(
 		random_report(prng, map, out);
 		return;
 	}
-	bool fence = operation->phase == PHASE_FENCE;
-	out->change = (struct change){ .kind = fence ? CHANGE_FENCE_REPORT : CHANGE_MOVE_REPORT,
-		.operation = operation->id,
-		.phase = fence ? PHASE_NONE : operation->phase,
+	struct change_move step = { .operation = operation->id,
+		.phase = operation->phase,
 		.shard = operation->shards_done[prng_below(prng, operation->steps)] };
 	if (prng_chance(prng, 20000))
-		out->change.operation = map->id_next;
-	const struct map_shard *shard = map_shard_find(map, out->change.shard);
+		step.operation = map->id_next;
+	const struct map_shard *shard = map_shard_find(map, step.shard);
 	if (!shard || prng_chance(prng, 20000)) /* gone, and the operation over */
 		shard = &map->shards[prng_below(prng, map->shard_count)];
-	out->change.shard = shard->id;
+	step.shard = shard->id;
 	if (map_operation_copies_online(operation)) {
-		random_copy_step(prng, map, store, operation, &out->change);
-		return;
+		random_copy_step(prng, map, store, operation, &step);
+	} else {
+		if (map_operation_awaits(operation, shard->id))
+			step.keys_found = shard_works(map, store, operation, shard);
+		if (operation->phase == PHASE_COPY && prng_chance(prng, 30000))
+			step.keys_found = 1; /* it was refused where it goes */
 	}
-	if (map_operation_awaits(operation, shard->id))
-		out->change.keys_found = shard_works(map, store, operation, shard);
-	if (operation->phase == PHASE_COPY && prng_chance(prng, 30000))
-		out->change.keys_found = 1; /* it was refused where it goes */
+	out->change = change_report_step(step);
 }
 
 /* Clients write where the key's binding is in force and nothing is pending. A shard that has answered for a fence
@@ -225,13 +225,13 @@ static void random_range(struct prng *prng, const struct cluster_map *map, struc
 	const struct map_shard *of_key = map_shard_of(map, shard->policy, bytes_text(keys[prng_below(prng, KEYS)]));
 	bool next = of_key + 1 < map->shards + map->shard_count;
 	change->kind = prng_chance(prng, 500000) ? CHANGE_SHARD_SPLIT : CHANGE_SHARD_MERGE;
-	change->shard = of_key->id;
+	change->range.shard = of_key->id;
 	if (change->kind == CHANGE_SHARD_SPLIT)
 		return;
-	change->merged = next ? of_key[1].id : map->id_next;
+	change->range.merged = next ? of_key[1].id : map->id_next;
 	if (prng_chance(prng, 500000)) {
-		change->shard = change->merged;
-		change->merged = of_key->id;
+		change->range.shard = change->range.merged;
+		change->range.merged = of_key->id;
 	}
 }
 
@@ -245,14 +245,14 @@ static void random_authority(struct prng *prng, const struct cluster_map *map, s
 		memset(change->node.issuer_spki_sha256, key, 32);
 		return;
 	}
-	change->state = (uint8_t)(AUTHORITY_START + prng_below(prng, AUTHORITY_CANCEL));
-	change->forced = prng_chance(prng, 300000);
+	change->rotation.step = (uint8_t)(AUTHORITY_START + prng_below(prng, AUTHORITY_CANCEL));
+	change->rotation.forced = prng_chance(prng, 300000);
 	if (prng_chance(prng, 700000))
-		strcpy(change->name, map->regions[prng_below(prng, map->region_count)].name);
-	memset(change->asker_spki_sha256, key, 32);
-	memset(change->authority.spki_sha256, key, 32);
-	change->authority.ca_size = 1;
-	change->authority.ca_der[0] = key;
+		strcpy(change->rotation.region, map->regions[prng_below(prng, map->region_count)].name);
+	memset(change->rotation.asker_spki_sha256, key, 32);
+	memset(change->rotation.authority.spki_sha256, key, 32);
+	change->rotation.authority.ca_size = 1;
+	change->rotation.authority.ca_der[0] = key;
 }
 
 /* Of a node now and then, so that the level rises once in a while. */
@@ -262,9 +262,9 @@ static void random_feature(struct prng *prng, const struct cluster_map *map, str
 	change->node.id = map->nodes[prng_below(prng, map->node_count)].id;
 	change->node.features.oldest = (uint8_t)(1 + prng_below(prng, 3));
 	change->node.features.newest = (uint8_t)(change->node.features.oldest + prng_below(prng, 200));
-	change->feature_level = (uint8_t)(map->feature_level - 1 + prng_below(prng, 3));
+	const uint8_t level = (uint8_t)(map->feature_level - 1 + prng_below(prng, 3));
 	if (change->kind == CHANGE_FEATURE_LEVEL)
-		memset(&change->node, 0, sizeof(change->node));
+		change->feature_level = level;
 }
 
 /* Any decision about any shard and nodes: meta must refuse those that would break its invariants. */
@@ -275,7 +275,7 @@ static void random_decision(struct prng *prng, const struct cluster_map *map, st
 	struct decision *decision = &change->decision;
 	if (prng_chance(prng, 100000)) {
 		change->kind = CHANGE_AUTOPILOT_PAUSE;
-		change->state = prng_chance(prng, 200000);
+		change->paused = prng_chance(prng, 200000);
 		return;
 	}
 	change->kind = CHANGE_AUTOPILOT_DECISION;
@@ -398,45 +398,45 @@ static void random_change(
 	} else if (dice < 27) {
 		const struct map_shard *shard = &map->shards[prng_below(prng, map->shard_count)];
 		change->kind = CHANGE_SHARD_PLACE;
-		change->shard = shard->id;
-		change->replica_count = shard->wanted_count;
-		for (unsigned i = 0; i < change->replica_count; i++)
-			change->replicas[i].node = map->nodes[prng_below(prng, map->node_count)].id;
+		change->shard.id = shard->id;
+		change->shard.replica_count = shard->wanted_count;
+		for (unsigned i = 0; i < change->shard.replica_count; i++)
+			change->shard.replicas[i].node = map->nodes[prng_below(prng, map->node_count)].id;
 	} else if (dice < 30) {
 		const struct map_shard *shard = &map->shards[prng_below(prng, map->shard_count)];
 		change->kind = CHANGE_SHARD_LEAD;
-		change->shard = shard->id;
-		change->target_node = prng_chance(prng, 300000) ? map->nodes[prng_below(prng, map->node_count)].id
-								: shard->wanted[0].node;
+		change->shard.id = shard->id;
+		change->shard.leader = prng_chance(prng, 300000) ? map->nodes[prng_below(prng, map->node_count)].id
+								 : shard->wanted[0].node;
 	} else if (dice < 32) {
 		char place[] = "eu/ie/eu-west-1/a/m0";
 		place[19] = (char)('0' + prng_below(prng, 10));
 		change_node(change, place, 1 + prng_below(prng, 2));
 	} else if (dice < 36) {
 		change->kind = dice < 34 ? CHANGE_NODE_STATE : dice < 35 ? CHANGE_REGION_STATE : CHANGE_NODE_REMOVE;
-		change->target_node = map->nodes[prng_below(prng, map->node_count)].id;
-		change->state = (uint8_t)prng_below(prng, 4);
-		strcpy(change->name, map->regions[prng_below(prng, map->region_count)].name);
+		change->drain.node = map->nodes[prng_below(prng, map->node_count)].id;
+		change->drain.state = (uint8_t)prng_below(prng, 4);
+		strcpy(change->drain.region, map->regions[prng_below(prng, map->region_count)].name);
 	} else if (dice < 37) {
 		change->kind = CHANGE_META_REPORT;
-		for (uint32_t i = 0; i < map->node_count && change->replica_count < REPLICAS_MAX; i++)
+		for (uint32_t i = 0; i < map->node_count && change->shard.replica_count < REPLICAS_MAX; i++)
 			if (prng_chance(prng, 700000))
-				change->replicas[change->replica_count++] =
+				change->shard.replicas[change->shard.replica_count++] =
 					(struct map_replica){ .replica = map->nodes[i].meta_replica,
 						.node = map->nodes[i].id,
 						.role = map->nodes[i].meta_voter ? ROLE_VOTER : ROLE_LEARNER };
 		if (prng_chance(prng, 100000))
-			change->replicas[0].replica++;
+			change->shard.replicas[0].replica++;
 	} else if (dice < 38) {
 		change->kind = CHANGE_LEDGER_HEAD;
-		change->node.id = map->nodes[prng_below(prng, map->node_count)].id;
-		change->node.ledger.at.sequence = 1 + prng_below(prng, 50);
-		change->node.ledger.signature_size = 1;
+		change->ledger.node = map->nodes[prng_below(prng, map->node_count)].id;
+		change->ledger.head.at.sequence = 1 + prng_below(prng, 50);
+		change->ledger.head.signature_size = 1;
 	} else if (dice < 39 && prng_chance(prng, 500000)) {
 		change->kind = CHANGE_CANCEL;
-		change->operation = map->operation_count == 0 || prng_chance(prng, 100000)
-					    ? map->id_next
-					    : map->operations[prng_below(prng, map->operation_count)].id;
+		change->cancelled_operation = map->operation_count == 0 || prng_chance(prng, 100000)
+						      ? map->id_next
+						      : map->operations[prng_below(prng, map->operation_count)].id;
 	} else if (dice < 39) {
 		const char *const places[] = { "eu/fr/eu-fr-1", "us/us-west-2", "ap/ap-1" };
 		change_region(change, places[prng_below(prng, 3)], prng_chance(prng, 500000) ? "cloud=aws" : NULL);
@@ -444,7 +444,7 @@ static void random_change(
 			memset(change, 0, sizeof(*change));
 			change->kind = CHANGE_REGION_REMOVE;
 			const uint32_t last = map->region_count - 1; /* has no nodes, if it came here */
-			snprintf(change->name, sizeof(change->name), "%s",
+			snprintf(change->drain.region, sizeof(change->drain.region), "%s",
 				map->regions[prng_chance(prng, 500000) ? last : prng_below(prng, last + 1)].name);
 		}
 	} else if (dice < 43) {
@@ -464,9 +464,13 @@ static void random_change(
 	} else if (dice < 46 && prng_chance(prng, 600000)) {
 		const uint64_t choice = prng_below(prng, 4);
 		change->kind = choice < 2 ? CHANGE_SIGNING : CHANGE_CONSENT;
-		change->state = choice % 2;
-		if (change->kind == CHANGE_CONSENT && change->state == CONSENT_APPROVE)
-			change->consent = (struct consent_record){ .kind = CONSENT_APPROVAL, .region = { "eu/ie" } };
+		if (change->kind == CHANGE_SIGNING)
+			change->signing.required = choice % 2;
+		else
+			change->consent.action = choice % 2;
+		if (change->kind == CHANGE_CONSENT && change->consent.action == CONSENT_APPROVE)
+			change->consent.record =
+				(struct consent_record){ .kind = CONSENT_APPROVAL, .region = { "eu/ie" } };
 	} else if (dice < 46) {
 		random_feature(prng, map, change);
 	} else if (dice < 47 && map_feature(map, FEATURE_FEEDS) && prng_chance(prng, 500000)) {
@@ -474,15 +478,15 @@ static void random_change(
 		change->feed = (struct feed_definition){ .name = "f", .existing = prng_chance(prng, 500000) };
 	} else if (dice < 47) {
 		change->kind = CHANGE_POLICY_DELETE;
-		strcpy(change->name, map->policies[prng_below(prng, map->policy_count)].name);
+		strcpy(change->deleted_policy, map->policies[prng_below(prng, map->policy_count)].name);
 	} else if (dice < 49) {
 		change->kind = CHANGE_SHARD_RECOVER;
-		change->shard = map->shards[prng_below(prng, map->shard_count)].id;
+		change->recovered_shard = map->shards[prng_below(prng, map->shard_count)].id;
 		while (change->away_count < 2)
 			change->away[change->away_count++] = map->nodes[prng_below(prng, map->node_count)].id;
 	} else if (dice < 50) {
 		change->kind = CHANGE_ALIAS_SECRET;
-		change->hash_secret[0] = (uint8_t)prng_next(prng);
+		change->alias_secret[0] = (uint8_t)prng_next(prng);
 	} else if (dice < 55) {
 		random_decision(prng, map, change);
 	} else if (dice < 59) {

@@ -18,7 +18,7 @@ static uint64_t id_of(const struct cluster_map *map, const char *node)
 static struct meta_result set_node(struct cluster_map *map, const char *node, uint8_t state)
 {
 	struct change change = {
-		.kind = CHANGE_NODE_STATE, .target_node = id_of(map, node), .state = state, .now_us = 9000
+		.kind = CHANGE_NODE_STATE, .drain.node = id_of(map, node), .drain.state = state, .now_us = 9000
 	};
 	return apply(map, &change);
 }
@@ -49,10 +49,11 @@ static unsigned copies_on(const struct cluster_map *map, const char *node)
 /* An administrator may place the shard there: the rules allow it, by a judge that is not the one that levels. */
 static bool placeable(struct cluster_map *map, const struct map_shard *shard, unsigned replica, uint64_t node)
 {
-	struct change change = { .kind = CHANGE_SHARD_PLACE, .dry_run = true, .shard = shard->id };
+	struct change change = { .kind = CHANGE_SHARD_PLACE, .dry_run = true, .shard.id = shard->id };
 	for (unsigned i = 0; i < shard->wanted_count; i++)
 		if (shard->wanted[i].role == ROLE_VOTER)
-			change.replicas[change.replica_count++].node = i == replica ? node : shard->wanted[i].node;
+			change.shard.replicas[change.shard.replica_count++].node =
+				i == replica ? node : shard->wanted[i].node;
 	struct meta_result result;
 	meta_apply(map, &change, &result);
 	return result.status == STATUS_OK;
@@ -210,7 +211,7 @@ static void test_who_leads_stays_where_it_should(void **state)
 	assert_int_equal(copies_on(map, "n1"), SHARDS_PER_POLICY);
 	for (unsigned i = 0; i < 5; i++) {
 		struct change lead = {
-			.kind = CHANGE_SHARD_LEAD, .shard = map->shards[i].id, .target_node = id_of(map, "n1")
+			.kind = CHANGE_SHARD_LEAD, .shard.id = map->shards[i].id, .shard.leader = id_of(map, "n1")
 		};
 		assert_int_equal(apply(map, &lead).status, STATUS_OK);
 	}
@@ -282,10 +283,10 @@ static void test_what_moves_is_left_alone(void **state)
 	struct policy policy = policy_of("one", "eu/de", 1, SPREAD_NODE);
 	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
 	empty(map, "n4");
-	struct change place = { .kind = CHANGE_SHARD_PLACE, .shard = map->shards[0].id, .replica_count = 1 };
-	place.replicas[0].node = id_of(map, "n4");
+	struct change place = { .kind = CHANGE_SHARD_PLACE, .shard.id = map->shards[0].id, .shard.replica_count = 1 };
+	place.shard.replicas[0].node = id_of(map, "n4");
 	uint64_t placed = apply(map, &place).id, shard = map->shards[0].id;
-	struct change split = { .kind = CHANGE_SHARD_SPLIT, .shard = map->shards[1].id };
+	struct change split = { .kind = CHANGE_SHARD_SPLIT, .range.shard = map->shards[1].id };
 	uint64_t halves = apply(map, &split).id;
 	assert_int_not_equal(halves, 0);
 	uint64_t from = map_operation_find(map, halves)->shard_from, to = map_operation_find(map, halves)->shard_to;
@@ -334,7 +335,7 @@ static void test_cancelled_it_goes_back(void **state)
 			settle_shard(map, &map->shards[i]); /* one has come */
 			break;
 		}
-	struct change cancel = { .kind = CHANGE_CANCEL, .operation = id, .now_us = 9500 };
+	struct change cancel = { .kind = CHANGE_CANCEL, .cancelled_operation = id, .now_us = 9500 };
 	assert_int_equal(apply(map, &cancel).status, STATUS_OK);
 	assert_int_equal(copies_on(map, "n4"), 1);
 	assert_int_equal(map_operation_find(map, id)->state, OPERATION_RUNNING);

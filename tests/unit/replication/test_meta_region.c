@@ -13,7 +13,7 @@
 static struct meta_result remove_region(struct cluster_map *map, const char *region)
 {
 	struct change change = { .kind = CHANGE_REGION_REMOVE, .now_us = 9000 };
-	snprintf(change.name, sizeof(change.name), "%s", region);
+	snprintf(change.drain.region, sizeof(change.drain.region), "%s", region);
 	return apply(map, &change);
 }
 
@@ -23,7 +23,7 @@ static void report_meta_without(struct cluster_map *map, const char *region)
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const struct map_node *node = &map->nodes[i];
 		if (strcmp(map->regions[node->region].name, region) != 0)
-			report.replicas[report.replica_count++] = (struct map_replica){ .node = node->id,
+			report.shard.replicas[report.shard.replica_count++] = (struct map_replica){ .node = node->id,
 				.replica = node->meta_replica,
 				.role = node->meta_voter ? ROLE_VOTER : ROLE_LEARNER };
 	}
@@ -33,8 +33,8 @@ static void report_meta_without(struct cluster_map *map, const char *region)
 /* Drained and decommissioned, all of its nodes; out of the map when meta is without them. */
 static void empty(struct cluster_map *map, const char *region)
 {
-	struct change change = { .kind = CHANGE_REGION_STATE, .state = REGION_DRAINING };
-	snprintf(change.name, sizeof(change.name), "%s", region);
+	struct change change = { .kind = CHANGE_REGION_STATE, .drain.state = REGION_DRAINING };
+	snprintf(change.drain.region, sizeof(change.drain.region), "%s", region);
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 	for (uint32_t i = 0; i < map->shard_count; i++) {
 		if (map->shards[i].operation == 0)
@@ -46,7 +46,7 @@ static void empty(struct cluster_map *map, const char *region)
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		if (strcmp(map->regions[map->nodes[i].region].name, region) != 0)
 			continue;
-		struct change gone = { .kind = CHANGE_NODE_REMOVE, .target_node = map->nodes[i].id };
+		struct change gone = { .kind = CHANGE_NODE_REMOVE, .drain.node = map->nodes[i].id };
 		assert_int_equal(apply(map, &gone).status, STATUS_OK);
 	}
 	assert_refused(remove_region(map, region), STATUS_CONFLICT, "still a member of meta");
@@ -176,14 +176,14 @@ static void test_drains_of_others_stay_theirs(void **state)
 	struct policy policy = policy_of("p", "*", 3, SPREAD_NODE);
 	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
 	empty(map, "eu-central-1");
-	struct change drain = { .kind = CHANGE_REGION_STATE, .state = REGION_DRAINING };
-	snprintf(drain.name, sizeof(drain.name), "eu-north-1");
+	struct change drain = { .kind = CHANGE_REGION_STATE, .drain.state = REGION_DRAINING };
+	snprintf(drain.drain.region, sizeof(drain.drain.region), "eu-north-1");
 	assert_int_equal(apply(map, &drain).status, STATUS_OK);
 	uint64_t id = running_drain(map);
 	assert_int_not_equal(id, 0);
 	assert_int_equal(remove_region(map, "eu-central-1").status, STATUS_OK);
 	assert_int_equal(map_region_find(map, "eu-north-1")->state, REGION_DRAINING);
-	struct change cancel = { .kind = CHANGE_CANCEL, .operation = id, .now_us = 9000 };
+	struct change cancel = { .kind = CHANGE_CANCEL, .cancelled_operation = id, .now_us = 9000 };
 	assert_int_equal(apply(map, &cancel).status, STATUS_OK);
 	assert_int_equal(map_region_find(map, "eu-north-1")->state, REGION_ACTIVE);
 	free(map);

@@ -81,7 +81,7 @@ static void write_plan(const uint64_t candidates[])
 
 static void change_node_state(enum change_kind kind, uint64_t node, enum node_state state)
 {
-	const struct change change = { .kind = (uint8_t)kind, .target_node = node, .state = (uint8_t)state };
+	const struct change change = { .kind = (uint8_t)kind, .drain.node = node, .drain.state = (uint8_t)state };
 
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 	settle(map);
@@ -205,7 +205,9 @@ static void test_a_part_leaves_a_forbidden_node(void **state)
 static void test_a_part_leaves_a_fenced_region(void **state)
 {
 	const struct restore_task task = task_of("default", "us", NODES(us, de));
-	const struct change fence = { .kind = CHANGE_REGION_STATE, .name = "us-east-1", .state = REGION_FENCED };
+	const struct change fence = {
+		.kind = CHANGE_REGION_STATE, .drain.region = "us-east-1", .drain.state = REGION_FENCED
+	};
 
 	(void)state;
 	accept(planning(ID, &task, 1));
@@ -290,7 +292,7 @@ static void test_a_running_restore_keeps_its_target_and_policy(void **state)
 {
 	struct policy spare = policy_of("spare", "eu", 3, SPREAD_REGION);
 	const struct restore_task task = task_of("spare", "eu", NODES(de));
-	const struct change deletion = { .kind = CHANGE_POLICY_DELETE, .name = "spare" };
+	const struct change deletion = { .kind = CHANGE_POLICY_DELETE, .deleted_policy = "spare" };
 
 	(void)state;
 	assert_int_equal(apply_rules(map, &spare, 1, NULL, 0).status, STATUS_OK);

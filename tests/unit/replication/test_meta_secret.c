@@ -57,14 +57,14 @@ static void test_the_hash_secret_stays_out_of_a_level_1_log(void **state)
 static void test_the_first_alias_secret_stays(void **state)
 {
 	struct cluster_map *map = cluster();
-	struct change change = { .kind = CHANGE_ALIAS_SECRET, .hash_secret = { 1 } };
+	struct change change = { .kind = CHANGE_ALIAS_SECRET, .alias_secret = { 1 } };
 
 	(void)state;
 	map->feature_level = FEATURE_ALIASES - 1;
 	assert_refused(apply(map, &change), STATUS_CONFLICT, "feature level 3");
 	map->feature_level = FEATURE_ALIASES;
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
-	change.hash_secret[0] = 2;
+	change.alias_secret[0] = 2;
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 	assert_true(map->has_alias_secret && map->alias_secret[0] == 1);
 	free(map);

@@ -123,7 +123,7 @@ static enum status apply_unchecked(struct cluster_map *map, const struct change 
 
 static struct meta_result split_first(struct cluster_map *map, const char *policy)
 {
-	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = shard_of(map, policy, 0)->id };
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .range.shard = shard_of(map, policy, 0)->id };
 	return apply(map, &change);
 }
 
@@ -134,7 +134,7 @@ static void test_limit_per_policy(void **state)
 	assert_refused(apply_sized(map, "p", SHARDS_PER_POLICY_MAX + 1), STATUS_INVALID, "shards");
 	assert_int_equal(apply_sized(map, "p", SHARDS_PER_POLICY_MAX - 1).status, STATUS_OK);
 	assert_int_equal(split_first(map, "p").status, STATUS_OK);
-	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = shard_of(map, "p", 1)->id };
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .range.shard = shard_of(map, "p", 1)->id };
 	assert_refused(apply(map, &change), STATUS_INVALID, "4096 shards");
 	free(map);
 }
@@ -196,16 +196,16 @@ static struct cluster_map *finish_wide_phase(struct cluster_map *map, uint64_t i
 	const struct map_operation start = *map_operation_find(map, id);
 	const bool copies = map_operation_copies_online(&start);
 	struct change report = { .kind = CHANGE_MOVE_REPORT,
-		.operation = id,
-		.phase = start.phase,
-		.generation = copies ? start.phase_epoch : 0,
-		.state = copies ? COPY_STEP_DONE : 0,
-		.keys_found = copies };
+		.move.operation = id,
+		.move.phase = start.phase,
+		.move.phase_epoch = copies ? start.phase_epoch : 0,
+		.move.outcome = copies ? COPY_STEP_DONE : 0,
+		.move.keys_found = copies };
 	for (uint32_t i = map->shard_count, done = 0; done < start.steps;) {
 		assert_true(i > 0);
-		report.shard = map->shards[--i].id;
-		if (!map_operation_awaits(map_operation_find(map, id), report.shard)) {
-			assert_false(map_operation_includes(map_operation_find(map, id), report.shard));
+		report.move.shard = map->shards[--i].id;
+		if (!map_operation_awaits(map_operation_find(map, id), report.move.shard)) {
+			assert_false(map_operation_includes(map_operation_find(map, id), report.move.shard));
 			continue;
 		}
 		assert_int_equal(map_operation_find(map, id)->phase_epoch, start.phase_epoch);
@@ -275,9 +275,9 @@ static void test_wide_policy_change_moves_every_shard(void **state)
 	const struct map_operation *operation = map_operation_find(map, id);
 	for (uint32_t i = 0; i < 600; i++) {
 		struct change report = report_of(&map->shards[i], 5);
-		assert_true(map_operation_awaits(operation, report.shard));
+		assert_true(map_operation_awaits(operation, report.shard.id));
 		assert_int_equal(apply_unchecked(map, &report), STATUS_OK);
-		assert_false(map_operation_awaits(operation, report.shard));
+		assert_false(map_operation_awaits(operation, report.shard.id));
 	}
 	assert_int_equal(operation->state, OPERATION_DONE);
 	meta_check(map);

@@ -70,7 +70,7 @@ static uint64_t make(struct cluster_map *map, struct toy_signer *signer, struct 
 	return result.id;
 }
 
-static const struct change sign_again = { .kind = CHANGE_SIGNING, .state = 1 };
+static const struct change sign_again = { .kind = CHANGE_SIGNING, .signing.required = 1 };
 
 static struct cluster_map *signed_map(void)
 {
@@ -226,7 +226,7 @@ static void test_two_administrators_at_once(void **state)
 	(void)state;
 	sign(map, &ops, &first);
 	sign(map, &eve, &second);
-	assert_int_equal(apply(map, &(struct change){ .kind = CHANGE_AUTOPILOT_PAUSE, .state = 1 }).status, STATUS_OK);
+	assert_int_equal(apply(map, &(struct change){ .kind = CHANGE_AUTOPILOT_PAUSE, .paused = 1 }).status, STATUS_OK);
 	assert_int_equal(submit(map, &first).status, STATUS_OK);
 	assert_int_equal(submit(map, &second).status, STATUS_CONFLICT);
 	make(map, &eve, second);
@@ -239,7 +239,8 @@ static void test_a_cancelled_move_cannot_be_replayed(void **state)
 	struct cluster_map *map = signed_map();
 	struct change_binding looser = binding_of("eu/", "default");
 	(void)state;
-	const struct change cancel = { .kind = CHANGE_CANCEL, .operation = make(map, &ops, binding(&looser)) };
+	const struct change cancel = { .kind = CHANGE_CANCEL,
+		.cancelled_operation = make(map, &ops, binding(&looser)) };
 	struct cluster_map *moving = copy_of(map);
 	assert_int_equal(submit(map, &cancel).status, STATUS_DENIED);
 	make(map, &ops, cancel);
@@ -286,7 +287,8 @@ static void test_only_the_destination_confirms_a_failed_move(void **state)
 	struct cluster_map *pending = copy_of(map), *failed = copy_of(map);
 	finish_fence(map, operation);
 	assert_int_equal(
-		apply(failed, &(struct change){ .kind = CHANGE_CANCEL, .operation = operation }).status, STATUS_OK);
+		apply(failed, &(struct change){ .kind = CHANGE_CANCEL, .cancelled_operation = operation }).status,
+		STATUS_OK);
 	assert_true(rules_move_failed(failed, 0));
 	assert_false(rules_move_failed(pending, 0));
 	assert_false(rules_move_failed(map, 0));
@@ -318,7 +320,8 @@ static void test_a_later_signature_does_not_reopen_a_move(void **state)
 	assert_int_equal(verify(map, pending), RULES_ROLLBACK);
 	assert_int_equal(compare(pending, map), RULES_NODE_AHEAD);
 	assert_int_equal(
-		apply(failed, &(struct change){ .kind = CHANGE_CANCEL, .operation = operation }).status, STATUS_OK);
+		apply(failed, &(struct change){ .kind = CHANGE_CANCEL, .cancelled_operation = operation }).status,
+		STATUS_OK);
 	assert_int_equal(verify(NULL, failed), RULES_OK);
 	assert_int_equal(compare(map, failed), RULES_NODE_DIFFERS);
 	make(failed, &ops, sign_again); /* The attacker hid the honest nodes from domctl. */
@@ -360,13 +363,15 @@ static void test_a_handover_by_an_expired_signer(void **state)
 	struct cluster_map *map = signed_map(), *before = copy_of(map);
 	struct toy_signer expired = { .ca = FIRST_CA, .certificate = "expired.admin.acme" };
 	struct toy_signer successor = { .ca = SECOND_CA, .certificate = "ops.admin.acme" };
-	struct change change = { .kind = CHANGE_AUTHORITY, .state = AUTHORITY_START, .authority.ca_size = 1 };
+	struct change change = {
+		.kind = CHANGE_AUTHORITY, .rotation.step = AUTHORITY_START, .rotation.authority.ca_size = 1
+	};
 	struct rules_verifier verifier = {
 		.check = toy_check, .trusts_ca = trusts_first_ca, .refuses_signer = refuses_expired
 	};
 	struct rules_verdict verdict;
 	(void)state;
-	memset(change.authority.spki_sha256, SECOND_CA, SIGNER_KEY_SIZE);
+	memset(change.rotation.authority.spki_sha256, SECOND_CA, SIGNER_KEY_SIZE);
 	make(map, &expired, change);
 	make(map, &successor, sign_again);
 	assert_false(rules_verify(before, map, &verifier, &verdict));
@@ -388,7 +393,7 @@ static void test_a_branch_is_noticed_unless_it_is_forced(void **state)
 		make(branch, &ops, sign_again);
 		assert_int_equal(verify(map, branch), RULES_ROLLBACK);
 	}
-	make(branch, &ops, (struct change){ .kind = CHANGE_SIGNING, .state = 1, .generation = 100 });
+	make(branch, &ops, (struct change){ .kind = CHANGE_SIGNING, .signing.required = 1, .signing.sequence = 100 });
 	assert_int_equal(branch->signed_rules.seal->statement.sequence, 100);
 	assert_int_equal(verify(map, branch), RULES_OK);
 	free(branch);
@@ -399,13 +404,15 @@ static void test_a_missed_rotation_of_the_admin_ca(void **state)
 {
 	struct cluster_map *map = signed_map(), *before = copy_of(map);
 	struct toy_signer successor = { .ca = SECOND_CA, .certificate = "ops.admin.acme" };
-	struct change change = { .kind = CHANGE_AUTHORITY, .state = AUTHORITY_START, .authority.ca_size = 1 };
+	struct change change = {
+		.kind = CHANGE_AUTHORITY, .rotation.step = AUTHORITY_START, .rotation.authority.ca_size = 1
+	};
 	(void)state;
-	memset(change.authority.spki_sha256, SECOND_CA, SIGNER_KEY_SIZE);
+	memset(change.rotation.authority.spki_sha256, SECOND_CA, SIGNER_KEY_SIZE);
 	make(map, &ops, change);
-	change.state = AUTHORITY_FINISH;
-	change.authority.ca_size = 0;
-	memset(change.asker_spki_sha256, SECOND_CA, SIGNER_KEY_SIZE);
+	change.rotation.step = AUTHORITY_FINISH;
+	change.rotation.authority.ca_size = 0;
+	memset(change.rotation.asker_spki_sha256, SECOND_CA, SIGNER_KEY_SIZE);
 	make(map, &successor, change);
 	make(map, &successor, sign_again);
 	assert_int_equal(verify(before, map), RULES_OK);

@@ -149,7 +149,7 @@ static void add_long_bindings(unsigned count)
 
 static void test_a_full_map_only_shrinks_or_is_repaired(void **state)
 {
-	const struct change split = { .kind = CHANGE_SHARD_SPLIT, .shard = map->shards[0].id };
+	const struct change split = { .kind = CHANGE_SHARD_SPLIT, .range.shard = map->shards[0].id };
 	struct change admit;
 
 	(void)state;
@@ -166,7 +166,7 @@ static void test_a_full_map_only_shrinks_or_is_repaired(void **state)
 	assert_int_equal(apply_binding(CHANGE_BINDING_UNSET, long_binding(0)), STATUS_OK);
 	change_node(&admit, "eu/ie/eu-west-1/b/n2", 1);
 	assert_int_equal(apply(admit), STATUS_OK);
-	assert_int_equal(apply((struct change){ .kind = CHANGE_POLICY_DELETE, .name = "p0" }), STATUS_OK);
+	assert_int_equal(apply((struct change){ .kind = CHANGE_POLICY_DELETE, .deleted_policy = "p0" }), STATUS_OK);
 
 	map->feature_level = FEATURE_MAP_SIZE - 1;
 	assert_int_equal(apply_policy(policy_of("new", "eu", 1, SPREAD_NODE)), STATUS_OK);

@@ -19,13 +19,15 @@ static struct cluster_map *copying(void)
 
 static struct meta_result split(struct cluster_map *map, uint64_t shard)
 {
-	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = shard, .now_us = 6000 };
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .range.shard = shard, .now_us = 6000 };
 	return apply(map, &change);
 }
 
 static struct meta_result merge(struct cluster_map *map, uint64_t kept, uint64_t gone)
 {
-	struct change change = { .kind = CHANGE_SHARD_MERGE, .shard = kept, .merged = gone, .now_us = 6000 };
+	struct change change = {
+		.kind = CHANGE_SHARD_MERGE, .range.shard = kept, .range.merged = gone, .now_us = 6000
+	};
 	return apply(map, &change);
 }
 
@@ -35,13 +37,12 @@ static void step(struct cluster_map *map, uint64_t id, enum operation_phase phas
 	const struct map_operation *operation = map_operation_find(map, id);
 	assert_int_equal(operation->phase, phase);
 	assert_int_equal(operation->steps, 1);
-	struct change change = { .kind = phase == PHASE_FENCE ? CHANGE_FENCE_REPORT : CHANGE_MOVE_REPORT,
-		.shard = operation->shards_done[0],
+	struct change change = change_report_step((struct change_move){ .shard = operation->shards_done[0],
 		.operation = id,
-		.phase = phase == PHASE_FENCE ? PHASE_NONE : (uint8_t)phase,
+		.phase = (uint8_t)phase,
 		.keys_found = keys,
-		.version = 77,
-		.now_us = 8000 };
+		.version = 77 });
+	change.now_us = 8000;
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 }
 
@@ -252,7 +253,7 @@ static void test_who_gives_up(void **state)
 
 static struct meta_result cancel(struct cluster_map *map, uint64_t operation)
 {
-	struct change change = { .kind = CHANGE_CANCEL, .operation = operation, .now_us = 9000 };
+	struct change change = { .kind = CHANGE_CANCEL, .cancelled_operation = operation, .now_us = 9000 };
 	return apply(map, &change);
 }
 
@@ -301,7 +302,7 @@ static void test_a_shard_goes_while_it_moves(void **state)
 	const struct map_shard parent = *shard_of(map, "eu", 1);
 	uint64_t id = split(map, parent.id).id;
 	struct change drain = {
-		.kind = CHANGE_NODE_STATE, .target_node = parent.wanted[0].node, .state = NODE_DRAINING
+		.kind = CHANGE_NODE_STATE, .drain.node = parent.wanted[0].node, .drain.state = NODE_DRAINING
 	};
 	uint64_t drains = apply(map, &drain).id;
 	const uint32_t moved = map_operation_find(map, drains)->steps;
@@ -323,7 +324,7 @@ static void test_a_shard_goes_while_it_is_to_come_back(void **state)
 	const struct map_shard parent = *shard_of(map, "eu", 1);
 	uint64_t id = split(map, parent.id).id;
 	struct change drain = {
-		.kind = CHANGE_NODE_STATE, .target_node = parent.wanted[0].node, .state = NODE_DRAINING
+		.kind = CHANGE_NODE_STATE, .drain.node = parent.wanted[0].node, .drain.state = NODE_DRAINING
 	};
 	uint64_t drains = apply(map, &drain).id, child = map_operation_find(map, id)->shard_to;
 	assert_int_equal(cancel(map, drains).status, STATUS_OK);
@@ -386,25 +387,25 @@ static void test_not_on_the_same_nodes(void **state)
 	struct cluster_map *map = copying();
 	steps(map, split(map, shard_of(map, "eu", 0)->id).id, 0);
 	const struct map_shard *a = shard_of(map, "eu", 0), *b = shard_of(map, "eu", 1);
-	struct change place = { .kind = CHANGE_SHARD_PLACE, .shard = b->id, .replica_count = a->wanted_count };
-	for (unsigned i = 0; i < place.replica_count; i++)
-		place.replicas[i].node = a->wanted[i].node;
+	struct change place = { .kind = CHANGE_SHARD_PLACE, .shard.id = b->id, .shard.replica_count = a->wanted_count };
+	for (unsigned i = 0; i < place.shard.replica_count; i++)
+		place.shard.replicas[i].node = a->wanted[i].node;
 	const char *away = map_node_find(map, a->wanted[0].node)->place.text;
-	place.replicas[0].node = 0;
+	place.shard.replicas[0].node = 0;
 	for (uint32_t i = 0; i < map->node_count; i++)
 		if (map->nodes[i].region == map_node_find(map, a->wanted[0].node)->region &&
 			map->nodes[i].id != a->wanted[0].node)
-			place.replicas[0].node = map->nodes[i].id;
-	assert_int_not_equal(place.replicas[0].node, 0);
+			place.shard.replicas[0].node = map->nodes[i].id;
+	assert_int_not_equal(place.shard.replicas[0].node, 0);
 	assert_non_null(away);
 	assert_int_equal(apply(map, &place).status, STATUS_OK);
-	struct change report = report_of(map_shard_find(map, place.shard), 5);
+	struct change report = report_of(map_shard_find(map, place.shard.id), 5);
 	assert_refused(merge(map, a->id, b->id), STATUS_CONFLICT, "moving shard");
 	assert_int_equal(apply(map, &report).status, STATUS_OK);
 	assert_refused(merge(map, a->id, b->id), STATUS_CONFLICT, "same nodes");
-	place.replicas[0].node = a->wanted[0].node;
+	place.shard.replicas[0].node = a->wanted[0].node;
 	assert_int_equal(apply(map, &place).status, STATUS_OK);
-	report = report_of(map_shard_find(map, place.shard), 6);
+	report = report_of(map_shard_find(map, place.shard.id), 6);
 	assert_int_equal(apply(map, &report).status, STATUS_OK);
 	assert_int_equal(merge(map, a->id, b->id).status, STATUS_OK);
 	free(map);
@@ -442,12 +443,12 @@ static void test_there_is_an_end_to_it(void **state)
 		result = merge(map, id, shard_of(map, "default", 1)->id);
 		if (result.status == STATUS_CONFLICT) { /* elsewhere: moved first */
 			const struct map_shard *first = shard_of(map, "default", 0), *next = first + 1;
-			struct change place = {
-				.kind = CHANGE_SHARD_PLACE, .shard = next->id, .replica_count = first->wanted_count
-			};
-			memcpy(place.replicas, first->wanted, sizeof(place.replicas));
+			struct change place = { .kind = CHANGE_SHARD_PLACE,
+				.shard.id = next->id,
+				.shard.replica_count = first->wanted_count };
+			memcpy(place.shard.replicas, first->wanted, sizeof(place.shard.replicas));
 			assert_int_equal(apply(map, &place).status, STATUS_OK);
-			struct change report = report_of(map_shard_find(map, place.shard), 5 + map->epoch);
+			struct change report = report_of(map_shard_find(map, place.shard.id), 5 + map->epoch);
 			assert_int_equal(apply(map, &report).status, STATUS_OK);
 			continue;
 		}
@@ -462,10 +463,10 @@ static struct meta_result report(
 	struct cluster_map *map, uint64_t id, uint64_t shard, enum operation_phase phase, bool failed)
 {
 	struct change change = { .kind = CHANGE_MOVE_REPORT,
-		.shard = shard,
-		.operation = id,
-		.phase = (uint8_t)phase,
-		.keys_found = failed };
+		.move.shard = shard,
+		.move.operation = id,
+		.move.phase = (uint8_t)phase,
+		.move.keys_found = failed };
 	return apply(map, &change);
 }
 

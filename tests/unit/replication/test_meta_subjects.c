@@ -195,7 +195,7 @@ static void test_only_the_default_and_additions_may_change(void **state)
 	(void)state;
 	struct cluster_map *map = with_subjects("cust/", "de,us");
 	struct change_binding wanted = subjects_of("cust/", "eu,us,de");
-	struct change deletion = { .kind = CHANGE_POLICY_DELETE, .name = "us" };
+	struct change deletion = { .kind = CHANGE_POLICY_DELETE, .deleted_policy = "us" };
 
 	assert_refused(set_binding(map, subjects_of("cust/", "de,eu")), STATUS_CONFLICT, "us cannot be removed");
 	wanted.default_home = 3;
@@ -210,7 +210,7 @@ static void test_only_the_default_and_additions_may_change(void **state)
 	wanted.subject = SUBJECT_BY_TAG;
 	assert_refused(set_binding(map, wanted), STATUS_CONFLICT, "subject: segment");
 	assert_refused(apply(map, &deletion), STATUS_CONFLICT, "is used by");
-	snprintf(deletion.name, sizeof(deletion.name), "dir");
+	snprintf(deletion.deleted_policy, sizeof(deletion.deleted_policy), "dir");
 	assert_refused(apply(map, &deletion), STATUS_CONFLICT, "is used by");
 	free(map);
 }
@@ -294,7 +294,7 @@ static void test_no_home_is_added_while_a_shard_splits(void **state)
 {
 	(void)state;
 	struct cluster_map *map = with_subjects("cust/", "de");
-	const struct change split = { .kind = CHANGE_SHARD_SPLIT, .shard = shard_of(map, "us", 0)->id };
+	const struct change split = { .kind = CHANGE_SHARD_SPLIT, .range.shard = shard_of(map, "us", 0)->id };
 
 	assert_int_equal(apply(map, &split).status, STATUS_OK);
 	assert_refused(set_binding(map, subjects_of("cust/", "de,us")), STATUS_CONFLICT, "splitting");

@@ -55,15 +55,15 @@ static inline dom_client *administrator(void)
 
 static inline void begin_cluster(dom_client *admin)
 {
-	static struct change change = { .kind = CHANGE_INIT, .name = "acme" };
+	static struct change change = { .kind = CHANGE_INIT, .init.name = "acme" };
 	static uint8_t body[16384];
 	struct packer packer;
 	const char *why;
-	unsigned char *der = change.region.ca_der;
-	assert_true(place_parse("eu/ie/eu-west-1", &change.region.site.place, &why));
-	strcpy(change.region.name, "eu-west-1");
-	change.region.ca_size = (uint32_t)i2d_X509(cast.eu.certificate, &der);
-	assert_int_equal(certificate_spki_sha256(cast.eu.certificate, change.region.spki_sha256), STATUS_OK);
+	unsigned char *der = change.init.region.ca_der;
+	assert_true(place_parse("eu/ie/eu-west-1", &change.init.region.site.place, &why));
+	strcpy(change.init.region.name, "eu-west-1");
+	change.init.region.ca_size = (uint32_t)i2d_X509(cast.eu.certificate, &der);
+	assert_int_equal(certificate_spki_sha256(cast.eu.certificate, change.init.region.spki_sha256), STATUS_OK);
 	pack_init(&packer, body, sizeof(body));
 	change_encode(&change, &packer);
 	assert_int_equal(

@@ -298,13 +298,13 @@ static inline void add_policy(const char *name, bool bound)
 /* With the policies "shared" and "owned". */
 static inline void create_cluster(void)
 {
-	static struct change change = { .kind = CHANGE_INIT, .name = "acme", .region.name = "eu-west-1" };
-	unsigned char *der = change.region.ca_der;
+	static struct change change = { .kind = CHANGE_INIT, .init.name = "acme", .init.region.name = "eu-west-1" };
+	unsigned char *der = change.init.region.ca_der;
 
 	start();
-	assert_true(place_parse("eu/ie/eu-west-1", &change.region.site.place, &why));
-	change.region.ca_size = (uint32_t)i2d_X509(cast.eu.certificate, &der);
-	assert_int_equal(certificate_spki_sha256(cast.eu.certificate, change.region.spki_sha256), STATUS_OK);
+	assert_true(place_parse("eu/ie/eu-west-1", &change.init.region.site.place, &why));
+	change.init.region.ca_size = (uint32_t)i2d_X509(cast.eu.certificate, &der);
+	assert_int_equal(certificate_spki_sha256(cast.eu.certificate, change.init.region.spki_sha256), STATUS_OK);
 	change_map("cluster.init", &change);
 	add_policy("shared", true);
 	add_policy("owned", true);

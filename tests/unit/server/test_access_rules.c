@@ -20,6 +20,7 @@
 #include "server/node/txn/fairness.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
+#include "tests/lib/change_aim.h"
 #include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"
 #include "wire/alias.h"
@@ -568,12 +569,11 @@ static void test_changes(void **state)
 
 	(void)state;
 	for (unsigned kind = 0; kind <= UINT8_MAX; kind++) {
-		change = (struct change){ .kind = (uint8_t)kind,
-			.name = "eu-west-1",
-			.target_node = node_id(server->node),
-			.node.id = node_id(server->node) };
+		change = (struct change){ .kind = (uint8_t)kind };
+		change_aim(&change, node_id(server->node), 0);
+		change_aim_at_region(&change, "eu-west-1");
 		if (change_exists(change.kind) != (access_change_callers(change.kind) != 0))
-			fail_msg("change kind %u needs a rule in policy/access/admin_rules.c", kind);
+			fail_msg("change kind %u has no rule", kind);
 		for (const struct caller *caller = callers; caller < callers + COUNT(callers); caller++)
 			check("change", kind, change_exists(change.kind) ? allowed_to_change(change.kind) : "", caller,
 				node_access_may_change(server->node, &caller->who, &change));

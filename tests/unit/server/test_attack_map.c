@@ -41,17 +41,17 @@ static void begin_cluster(void)
 {
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_INIT;
-	strcpy(change.name, "acme");
-	change.cluster[0] = 1;
-	strcpy(change.region.site.place.text, "eu/r0");
-	strcpy(change.region.name, "r0");
-	change.region.ca_size = 100;
-	memset(change.region.ca_der, 1, 100);
-	strcpy(change.node.place.text, "eu/r0/a/n1");
-	change.node.incarnation = 11;
-	change.node.features = feature_range_own;
-	change.node.addresses.count = 1;
-	strcpy(change.node.addresses.at[0].address, "127.0.0.1:1");
+	strcpy(change.init.name, "acme");
+	change.init.cluster[0] = 1;
+	strcpy(change.init.region.site.place.text, "eu/r0");
+	strcpy(change.init.region.name, "r0");
+	change.init.region.ca_size = 100;
+	memset(change.init.region.ca_der, 1, 100);
+	strcpy(change.init.node.place.text, "eu/r0/a/n1");
+	change.init.node.incarnation = 11;
+	change.init.node.features = feature_range_own;
+	change.init.node.addresses.count = 1;
+	strcpy(change.init.node.addresses.at[0].address, "127.0.0.1:1");
 	submit();
 }
 

@@ -116,7 +116,9 @@ static void partitions_from_peers_are_all_enforced(void **state)
 /* Starts a rotation of eu-west-1 to a CA with the name and key identifier of `model`, and perhaps its public key. */
 static enum dom_status rotate_to_twin(const struct authority *model, bool same_key, struct authority *twin)
 {
-	static struct change change = { .kind = CHANGE_AUTHORITY, .state = AUTHORITY_START, .name = "eu-west-1" };
+	static struct change change = {
+		.kind = CHANGE_AUTHORITY, .rotation.step = AUTHORITY_START, .rotation.region = "eu-west-1"
+	};
 
 	*twin = authority_new("twin", "critical,permitted;DNS:eu-west-1.ie.eu.place.acme");
 	X509_set_subject_name(twin->certificate, X509_get_subject_name(model->certificate));
@@ -126,7 +128,7 @@ static enum dom_status rotate_to_twin(const struct authority *model, bool same_k
 	if (same_key)
 		X509_set_pubkey(twin->certificate, model->key);
 	X509_sign(twin->certificate, twin->key, EVP_sha256());
-	pin(twin, change.authority.ca_der, &change.authority.ca_size);
+	pin(twin, change.rotation.authority.ca_der, &change.rotation.authority.ca_size);
 	return outcome(client_change(admin, &change, 5000));
 }
 

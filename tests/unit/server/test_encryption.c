@@ -505,7 +505,7 @@ static void test_a_new_replica_restarts_the_searches(void **state)
 
 static void test_only_a_deleted_policy_loses_its_active_key(void **state)
 {
-	static struct change change = { .kind = CHANGE_POLICY_DELETE, .name = "unbound" };
+	static struct change change = { .kind = CHANGE_POLICY_DELETE, .deleted_policy = "unbound" };
 
 	(void)state;
 	create_cluster();

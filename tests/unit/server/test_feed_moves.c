@@ -220,14 +220,15 @@ static bool is_streaming(const char *policy, uint64_t hash)
 
 static void split(void)
 {
-	change((struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = shard_at("a", 0)->id });
+	change((struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = shard_at("a", 0)->id });
 	finish_moves();
 }
 
 static void begin_merge(void)
 {
-	change((struct change){
-		.kind = CHANGE_SHARD_MERGE, .shard = shard_at("a", 0)->id, .merged = shard_at("a", UINT64_MAX)->id });
+	change((struct change){ .kind = CHANGE_SHARD_MERGE,
+		.range.shard = shard_at("a", 0)->id,
+		.range.merged = shard_at("a", UINT64_MAX)->id });
 }
 
 static void begin_rebind(const char *prefix, bool exact)

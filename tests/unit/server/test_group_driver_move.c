@@ -282,28 +282,28 @@ static struct answer *submit(void)
 	return NULL;
 }
 
-static void region_of(unsigned number)
+static void region_of(struct map_region *region, unsigned number)
 {
-	memset(&change.region, 0, sizeof(change.region));
-	snprintf(change.region.site.place.text, sizeof(change.region.site.place.text), "eu/r%u", number);
-	snprintf(change.region.name, sizeof(change.region.name), "r%u", number);
-	change.region.ca_size = 100;
-	memset(change.region.ca_der, (int)number, 100);
-	change.region.spki_sha256[0] = (uint8_t)number;
+	memset(region, 0, sizeof(*region));
+	snprintf(region->site.place.text, sizeof(region->site.place.text), "eu/r%u", number);
+	snprintf(region->name, sizeof(region->name), "r%u", number);
+	region->ca_size = 100;
+	memset(region->ca_der, (int)number, 100);
+	region->spki_sha256[0] = (uint8_t)number;
 }
 
 static void submit_init(void)
 {
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_INIT;
-	strcpy(change.name, "acme");
-	change.cluster[0] = 1;
-	region_of(0);
-	strcpy(change.node.place.text, "eu/r0/a/n1");
-	change.node.incarnation = 11;
-	change.node.features = feature_range_own;
-	change.node.addresses.count = 1;
-	strcpy(change.node.addresses.at[0].address, "127.0.0.1:1");
+	strcpy(change.init.name, "acme");
+	change.init.cluster[0] = 1;
+	region_of(&change.init.region, 0);
+	strcpy(change.init.node.place.text, "eu/r0/a/n1");
+	change.init.node.incarnation = 11;
+	change.init.node.features = feature_range_own;
+	change.init.node.addresses.count = 1;
+	strcpy(change.init.node.addresses.at[0].address, "127.0.0.1:1");
 	struct answer *answer = submit();
 	assert_int_equal(answer->outcome.status, STATUS_OK);
 	assert_int_equal(answer->meta.epoch, 1);
@@ -340,7 +340,7 @@ static void test_meta(void **state)
 	for (unsigned i = 1; i < 6; i++) {
 		memset(&change, 0, sizeof(change));
 		change.kind = CHANGE_REGION_ADD;
-		region_of(i);
+		region_of(&change.region, i);
 		assert_int_equal(submit()->outcome.status, STATUS_OK);
 	}
 	struct answer *answer = submit();
@@ -373,7 +373,7 @@ static void test_a_new_ca_survives_a_crash_without_a_quorum(void **state)
 	assert_maps_equal();
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_REGION_ADD;
-	region_of(1);
+	region_of(&change.region, 1);
 	assert_int_equal(submit()->outcome.status, STATUS_OK);
 	assert_maps_equal();
 	for (uint64_t id = 1; id <= 3; id++)

@@ -12,15 +12,17 @@
 
 static void replace_authority(dom_client *admin)
 {
-	static struct change change = { .kind = CHANGE_AUTHORITY, .name = "us-east-1", .state = AUTHORITY_START };
+	static struct change change = {
+		.kind = CHANGE_AUTHORITY, .rotation.region = "us-east-1", .rotation.step = AUTHORITY_START
+	};
 	struct authority next = authority_new("ca-us-next", "critical,permitted;DNS:us-east-1.us.place.acme");
-	pin(&next, change.authority.ca_der, &change.authority.ca_size);
+	pin(&next, change.rotation.authority.ca_der, &change.rotation.authority.ca_size);
 	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
-	change.authority = (struct map_authority){ 0 };
-	assert_int_equal(
-		certificate_spki_sha256(next.certificate, change.authority.spki_sha256), STATUS_OK); /* it stays */
-	change.state = AUTHORITY_FINISH;
-	change.forced = true; /* the old key is stolen */
+	change.rotation.authority = (struct map_authority){ 0 };
+	assert_int_equal(certificate_spki_sha256(next.certificate, change.rotation.authority.spki_sha256),
+		STATUS_OK); /* it stays */
+	change.rotation.step = AUTHORITY_FINISH;
+	change.rotation.forced = true; /* the old key is stolen */
 	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
 	authority_free(&next);
 }

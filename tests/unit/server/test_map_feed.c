@@ -42,15 +42,15 @@ static size_t catch_up(struct cluster_map *follower, struct map_feed *feed, cons
 static void set_leader(struct cluster_map *map, uint32_t shard, bool pinned)
 {
 	struct change change = { .kind = CHANGE_SHARD_LEAD,
-		.shard = map->shards[shard].id,
-		.target_node = pinned ? map->shards[shard].wanted[0].node : 0 };
+		.shard.id = map->shards[shard].id,
+		.shard.leader = pinned ? map->shards[shard].wanted[0].node : 0 };
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 }
 
 static void advance_ledger(struct cluster_map *map)
 {
-	struct change change = { .kind = CHANGE_LEDGER_HEAD, .node.id = map->nodes[0].id };
-	change.node.ledger.at.sequence = map->nodes[0].ledger.at.sequence + 1;
+	struct change change = { .kind = CHANGE_LEDGER_HEAD, .ledger.node = map->nodes[0].id };
+	change.ledger.head.at.sequence = map->nodes[0].ledger.at.sequence + 1;
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 }
 

@@ -102,12 +102,14 @@ static void test_a_merge_carries_the_floor_and_writes_go_on(void **state)
 {
 	(void)state;
 	const struct map_shard *shards = node_map(server->node)->shards;
-	const struct change merge = { .kind = CHANGE_SHARD_MERGE, .shard = shards[0].id, .merged = shards[1].id };
+	const struct change merge = {
+		.kind = CHANGE_SHARD_MERGE, .range.shard = shards[0].id, .range.merged = shards[1].id
+	};
 	const uint64_t floor_us = raise_floor(&shards[1], clock_wall_us() + 60 * (uint64_t)SESSION_AHEAD_MAX_US);
 
 	assert_int_equal(outcome(client_change(admin, &merge, 5000)), DOM_OK);
 	UNTIL(node_map(server->node)->shard_count == 1);
-	assert_int_equal(shard_of_key()->id, merge.shard);
+	assert_int_equal(shard_of_key()->id, merge.range.shard);
 	assert_int_equal(driver_session_bounds(replica(shard_of_key())).floor_us, floor_us);
 	assert_int_equal(put(), DOM_OK); /* The library's clock is now far below the floor. */
 }
