@@ -3,7 +3,7 @@
 
 #include "replication/group/hlc.h"
 #include "server/replica/group_driver_internal.h"
-#include "server/replica/session_rows.h"
+#include "server/replica/rows/session_rows.h"
 #include "wire/txn.h"
 
 static bool session_outcome(

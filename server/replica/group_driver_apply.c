@@ -14,10 +14,10 @@
 #include <stdlib.h>
 
 #include "replication/group/hlc.h"
-#include "server/replica/absent_run.h"
+#include "server/replica/rows/absent_run.h"
 #include "server/replica/feed/capture.h"
 #include "server/replica/feed/move.h"
-#include "server/replica/session_rows.h"
+#include "server/replica/rows/session_rows.h"
 #include "wire/command_keys.h"
 #include "wire/large.h"
 

@@ -31,7 +31,7 @@
 #include "base/hash.h"
 #include "server/replica/duplicates.h"
 #include "server/replica/row_reader.h"
-#include "server/replica/session_rows.h"
+#include "server/replica/rows/session_rows.h"
 
 enum { ROW_VERSION = 3, ROW_SIZE_MAX = 64, FENCE_KEY_SIZE = 6 + 8 };
 

@@ -1,5 +1,5 @@
 /* Writes rows of an import as transactions of one log entry each. Like a restore's, they have their keys in ascending
- * order, which lets a replica check that all are absent with one seek (server/replica/absent_run.h). */
+ * order, which lets a replica check that all are absent with one seek (server/replica/rows/absent_run.h). */
 #ifndef DOMICILE_TOOLS_TRANSFER_ROW_BATCH_H
 #define DOMICILE_TOOLS_TRANSFER_ROW_BATCH_H
 

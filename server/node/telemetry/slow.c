@@ -13,7 +13,7 @@
 #include "server/node/telemetry/node_counts.h"
 #include "server/node/telemetry/trace.h"
 #include "server/node/verbs.h"
-#include "server/replica/write_times.h"
+#include "server/replica/queues/write_times.h"
 
 enum {
 	SAY_MS = 1000,	      /* between two lines of the log */

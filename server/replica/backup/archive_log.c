@@ -3,7 +3,7 @@
 
 #include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
-#include "server/replica/entry_rows.h"
+#include "server/replica/rows/entry_rows.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/txn/intents.h"
 

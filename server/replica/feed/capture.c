@@ -2,7 +2,7 @@
 #include "server/replica/feed/capture.h"
 
 #include "base/array.h"
-#include "server/replica/entry_rows.h"
+#include "server/replica/rows/entry_rows.h"
 #include "server/replica/group_driver_internal.h"
 #include "wire/large.h"
 

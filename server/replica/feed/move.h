@@ -4,7 +4,7 @@
 #define DOMICILE_SERVER_REPLICA_FEED_MOVE_H
 
 #include "server/replica/feed/queue.h"
-#include "server/replica/group_driver_overlay.h"
+#include "server/replica/rows/overlay.h"
 
 /* An imported row whose key has this version is not stored. If the key's order is an enum feed_loss, the source has
  * lost the feed. If it is 0, the value is a FILL, to be queued at the destination's own version. */

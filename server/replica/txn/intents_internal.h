@@ -12,7 +12,7 @@
 #include "base/hash_table.h"
 #include "base/list.h"
 #include "replication/txn/outcome.h"
-#include "server/replica/group_driver_queue.h"
+#include "server/replica/queues/waiting.h"
 #include "server/replica/txn/intents.h"
 
 /* Of the driver's own proposals. */

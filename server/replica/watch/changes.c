@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "server/replica/entry_rows.h"
+#include "server/replica/rows/entry_rows.h"
 #include "server/replica/row_reader.h"
 
 #define EFFECTS_MARK "changes"

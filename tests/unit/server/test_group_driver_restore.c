@@ -1,7 +1,7 @@
-/* What a replica does for a restore: versions above a floor, and the shortcut of server/replica/absent_run.h. */
+/* What a replica does for a restore: versions above a floor, and the shortcut of server/replica/rows/absent_run.h. */
 #include "tests/unit/server/driver_cluster.h"
 
-#include "server/replica/absent_run.h"
+#include "server/replica/rows/absent_run.h"
 #include "wire/txn.h"
 
 static struct cluster cluster;

@@ -7,9 +7,9 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "server/replica/group_driver_overlay.h"
-#include "server/replica/group_driver_queue.h"
-#include "server/replica/group_driver_tail.h"
+#include "server/replica/rows/overlay.h"
+#include "server/replica/queues/waiting.h"
+#include "server/replica/queues/tail.h"
 
 static void append(struct tail *tail, uint64_t index, uint64_t term, size_t size)
 {

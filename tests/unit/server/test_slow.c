@@ -14,7 +14,7 @@
 #include "server/daemon/own_client.h"
 #include "server/node/node_internal.h"
 #include "server/node/telemetry/node_counts.h"
-#include "server/replica/group_driver_queue.h"
+#include "server/replica/queues/waiting.h"
 #include "tests/unit/server/birth.h"
 
 #define CANARY "canary-7c1e"

@@ -1,4 +1,4 @@
-/* server/group_driver_tail.h: the end of a replica's log in memory: entries with their bodies, in a ring by index.
+/* server/replica/queues/tail.h: the end of a replica's log in memory: entries with their bodies, in a ring by index.
  * What left it at the front is read back from the journal. A body is shared with whoever else holds it.
  *
  * Invariants: indexes are consecutive, first..last (last == first - 1: empty); size is the sum of the bodies held. An

@@ -1,5 +1,5 @@
 /* See absent_run.h. */
-#include "server/replica/absent_run.h"
+#include "server/replica/rows/absent_run.h"
 
 #include "wire/txn.h"
 

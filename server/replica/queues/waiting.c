@@ -1,5 +1,5 @@
-/* server/group_driver_queue.c: see server/group_driver_queue.h. */
-#include "server/replica/group_driver_queue.h"
+/* See server/replica/queues/waiting.h. */
+#include "server/replica/queues/waiting.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* server/replica/recovery/recover.c: the start of a replica. The journal's recovery feeds what it holds of this group,
- * in order; the engine says what index its state is; driver_started joins the two into GROUP_RESTORED.
+/* server/replica/group_driver_start.c: the start of a replica. The journal's recovery feeds what it holds of this
+ * group, in order; the engine says what index its state is; driver_started joins the two into GROUP_RESTORED.
  *
  * The log given to the group begins behind S, an index whose term is known, that the engine has applied, and at or
  * above the membership that the engine holds (so that this one is right for S). Entries up to the engine's applied

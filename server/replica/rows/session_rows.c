@@ -1,5 +1,5 @@
-/* See server/replica/session_rows.h. */
-#include "server/replica/session_rows.h"
+/* See server/replica/rows/session_rows.h. */
+#include "server/replica/rows/session_rows.h"
 
 #include <assert.h>
 #include <endian.h>

@@ -1,5 +1,5 @@
 /* See entry_rows.h. */
-#include "server/replica/entry_rows.h"
+#include "server/replica/rows/entry_rows.h"
 
 #include "server/replica/group_driver_internal.h"
 

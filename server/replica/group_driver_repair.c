@@ -1,9 +1,9 @@
-/* server/replica/recovery/repair.c: entries that the journal acknowledged and the disk lost. Their (index, term) are
- * known, so the log check still holds; their bodies are asked of the leader, or of the members in turn while none is
- * known. What comes back is believed only under the same index and term, by which it is the same entry. Until the last
- * of them is back, or cut off by a leader, the replica does not campaign (the group) and does not apply past the first
- * (the driver). A membership among them stops the node once it is on disk: the group learns of memberships in the log's
- * order only, and a start from a whole journal is that. */
+/* server/replica/group_driver_repair.c: entries that the journal acknowledged and the disk lost. Their (index, term)
+ * are known, so the log check still holds; their bodies are asked of the leader, or of the members in turn while none
+ * is known. What comes back is believed only under the same index and term, by which it is the same entry. Until the
+ * last of them is back, or cut off by a leader, the replica does not campaign (the group) and does not apply past the
+ * first (the driver). A membership among them stops the node once it is on disk: the group learns of memberships in the
+ * log's order only, and a start from a whole journal is that. */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>

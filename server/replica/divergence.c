@@ -1,5 +1,5 @@
 /* See divergence.h. */
-#include "server/replica/recovery/divergence.h"
+#include "server/replica/divergence.h"
 
 #include "base/log.h"
 #include "policy/quorum.h"

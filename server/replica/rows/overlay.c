@@ -1,5 +1,5 @@
-/* server/group_driver_overlay.c: see server/group_driver_overlay.h. */
-#include "server/replica/group_driver_overlay.h"
+/* See server/replica/rows/overlay.h. */
+#include "server/replica/rows/overlay.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* server/replica/recovery/reseed.c: an engine that gives back something else than was written, found by a read, a
+/* server/replica/group_driver_reseed.c: an engine that gives back something else than was written, found by a read, a
  * flush, a compaction or at the start. Nothing of it is believed any more; another state comes from the shard's leader,
  * as a snapshot, and takes its place (snapshot/install.c). Meanwhile
  *

@@ -1,8 +1,8 @@
-#include "server/replica/prefetch.h"
+#include "server/replica/prefetch/prefetch.h"
 
 #include <stdlib.h>
 
-#include "server/replica/absent_run.h"
+#include "server/replica/rows/absent_run.h"
 #include "server/replica/group_driver_internal.h"
 #include "wire/command_keys.h"
 

@@ -1,5 +1,5 @@
-/* server/group_driver_tail.c: see server/group_driver_tail.h. */
-#include "server/replica/group_driver_tail.h"
+/* See server/replica/queues/tail.h. */
+#include "server/replica/queues/tail.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,11 +1,11 @@
-/* server/group_driver_queue.h: who waits for what in a replica: proposals gathered in this turn, proposals that have an
- * index and wait to be applied, reads that wait for an index. Plain growing queues; they hold no memory when empty.
- * Their owners bound them. One thread. */
+/* server/replica/queues/waiting.h: who waits for what in a replica: proposals gathered in this turn, proposals that
+ * have an index and wait to be applied, reads that wait for an index. Plain growing queues; they hold no memory when
+ * empty. Their owners bound them. One thread. */
 #ifndef DOMICILE_SERVER_GROUP_DRIVER_QUEUE_H
 #define DOMICILE_SERVER_GROUP_DRIVER_QUEUE_H
 
 #include "base/buffer.h"
-#include "server/replica/write_times.h"
+#include "server/replica/queues/write_times.h"
 #include "wire/message.h"
 
 struct proposal {
