@@ -4,7 +4,7 @@ SIM_SOURCES := $(call sources,tests/sim) $(TXN_WORKLOAD) $(addprefix tools/recov
 	storage/disk_budget.c storage/identity.c storage/map/last_map.c storage/small_file.c storage/progress.c storage/ledger/ledger.c storage/access_log/store.c storage/access_log/segment.c storage/erasure/erasures.c storage/erasure/search.c storage/erasure/search_decrypt.c $(wildcard storage/journal/journal*.c storage/encryption/*.c) $(wildcard client/routing/*.c) \
 	$(filter-out storage/backup/store_file.c storage/backup/store_open.c storage/backup/s3%,$(wildcard storage/backup/*.c))
 $(OUT)/tests/sim/sim: $(call objects,$(filter-out tests/sim/idle.c,$(SIM_SOURCES))) $(call archives,replication wire policy base)
-	$(link) $(FAST_LINK) -Wl,--wrap=archive_note,--wrap=session_table_init,--wrap=session_record $^ $(LIBS_wire) $(call libs,policy base) -lm
+	$(link) $(FAST_LINK) -Wl,--wrap=archive_consume,--wrap=session_table_init,--wrap=session_record $^ $(LIBS_wire) $(call libs,policy base) -lm
 
 # --- known bugs brought back, each killed by the test that it names: FILTER=part-of-a-name, JOBS=n, SHARE=n: one in n ------------------------
 .PHONY: mutants

@@ -61,8 +61,10 @@ uint64_t commit_stall_deadline(const struct driver *driver)
 	return driver->held.count > 0 || last_uncommitted_write(driver) ? due_ns(driver) : UINT64_MAX;
 }
 
-void commit_stall_expired(struct driver *driver)
+/* If overdue, answers clients' uncommitted writes with UNKNOWN_OUTCOME, and refuses held reads. */
+void commit_stall_expired(struct driver *driver, struct node_time time)
 {
+	(void)time;
 	if (driver->failed || !commit_stall_is_overdue(driver))
 		return;
 	for (struct waiter *waiter; (waiter = last_uncommitted_write(driver));) {

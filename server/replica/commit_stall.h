@@ -17,7 +17,5 @@ struct commit_stall {
 void commit_stall_update(struct driver *driver);	   /* At the end of each driver_turn(). */
 bool commit_stall_is_overdue(const struct driver *driver); /* New writes of clients are then refused. */
 uint64_t commit_stall_deadline(const struct driver *driver);
-/* If overdue, answers clients' uncommitted writes with UNKNOWN_OUTCOME, and refuses held reads. */
-void commit_stall_expired(struct driver *driver);
 
 #endif

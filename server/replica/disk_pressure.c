@@ -5,7 +5,8 @@
 
 #include "base/log.h"
 #include "policy/quorum.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/feature.h"
+#include "server/replica/replace.h"
 #include "storage/journal/journal_limit.h"
 #include "wire/large.h"
 #include "wire/txn.h"
@@ -15,25 +16,24 @@
 /* A follower then needs a snapshot, a move copies its keys again, and a backup's archive reports a gap. */
 static void release_retention(struct driver *driver, uint64_t index)
 {
-	if (log_retention_limit(driver, index) < index)
+	if (driver_log_limit(driver, index) < index)
 		log_warn("no longer keeping the log for a replica or backup target",
-			LOG_H("group", driver->options.group),
+			LOG_H("group", driver_group_id(driver)),
 			LOG_S("why", "the journal has used its share of the disk"));
-	log_retention_release_below(driver, index);
-	if (driver->archive.released < index)
-		driver->archive.released = index;
+	HOOKS_RUN(on_log_released, driver, index, true);
 }
 
 bool driver_shed_log(struct driver *driver, const struct disk_budget *budget, bool may_flush, struct node_time time)
 {
-	const struct journal *journal = driver->options.journal;
-	const uint64_t old = journal_last_beyond(journal, driver->options.group, budget->journal_limit);
+	const struct journal *journal = driver_options(driver)->journal;
+	const uint64_t old = journal_last_beyond(journal, driver_group_id(driver), budget->journal_limit);
 
-	if (old == 0 || driver->failed || !driver->started || driver->reseed.running || driver_replacing_engine(driver))
+	if (old == 0 || driver_failed(driver) || !driver_has_started(driver) || driver_engine_damaged(driver) ||
+		driver_replacing_engine(driver))
 		return false;
-	driver->now_ns = time.now_ns;
-	const uint64_t flushed = engine_flushed(driver->engine);
-	const uint64_t oldest = journal_last_beyond(journal, driver->options.group, budget->retention_limit);
+	driver_set_time(driver, time);
+	const uint64_t flushed = engine_flushed(driver_engine(driver));
+	const uint64_t oldest = journal_last_beyond(journal, driver_group_id(driver), budget->retention_limit);
 	const uint64_t forced = oldest < flushed ? oldest : flushed, unwanted = driver_log_unwanted(driver, 0);
 	uint64_t index = old < unwanted ? old : unwanted;
 
@@ -43,13 +43,13 @@ bool driver_shed_log(struct driver *driver, const struct disk_budget *budget, bo
 		index = forced;
 	}
 	driver_log_drop(driver, index, time);
-	if (driver->failed || flushed >= old || flushed == driver->applied)
+	if (driver_failed(driver) || flushed >= old || flushed == driver_applied(driver))
 		return false;
-	if (may_flush && !pool_job_started(&driver->flush.job)) {
-		driver->flush_due = true;
+	if (may_flush && !driver_flushing(driver)) {
+		driver_flush_soon(driver);
 		driver_flush_when_due(driver, time);
 	}
-	return pool_job_started(&driver->flush.job);
+	return driver_flushing(driver);
 }
 
 /* --- refusing data ------------------------------------------------------------------------------------------ */
@@ -75,20 +75,21 @@ static bool adds_data(const struct command *command)
 
 static enum disk_level level_of(const struct driver *driver, uint64_t node)
 {
-	const struct driver_owner *owner = driver->owner;
+	const struct driver_owner *owner = driver_owner(driver);
 
 	return owner->disk_level ? owner->disk_level(owner->arg, node) : DISK_HAS_SPACE;
 }
 
 static bool is_alive(const struct driver *driver, uint64_t node)
 {
-	return node == driver->options.node || liveness_alive(driver->options.liveness, node, driver->now_ns);
+	return node == driver_options(driver)->node ||
+	       liveness_alive(driver_options(driver)->liveness, node, driver_now_ns(driver));
 }
 
 /* An entry that no quorum can store would block the deletes behind it. Only the leader knows whom it reaches. */
 static bool group_is_full(const struct driver *driver)
 {
-	const struct membership *membership = group_membership(driver->group);
+	const struct membership *membership = group_membership(driver_group(driver));
 	member_set full = 0, usable = 0;
 
 	for (unsigned i = 0; i < membership->count; i++) {
@@ -96,14 +97,14 @@ static bool group_is_full(const struct driver *driver)
 
 		if (level_of(driver, member->node) == DISK_HAS_SPACE || member_is_witness(member))
 			continue;
-		if (member->replica == driver->leader)
+		if (member->replica == group_status(driver_group(driver), driver_now_ns(driver)).leader)
 			return true;
 		full |= 1u << i;
 	}
 	if (full == 0)
 		return false;
 	for (unsigned i = 0; i < membership->count; i++)
-		usable |= (member_set)(!driver->leads || is_alive(driver, membership->at[i].node)) << i;
+		usable |= (member_set)(!driver_is_raft_leader(driver) || is_alive(driver, membership->at[i].node)) << i;
 	return !quorum_commits(membership, usable & ~full);
 }
 
@@ -114,24 +115,24 @@ bool driver_lacks_space_for(const struct driver *driver, const struct command *c
 
 bool driver_refuses_data(struct driver *driver, const struct command *command, struct node_time time)
 {
-	driver->now_ns = time.now_ns; /* An idle replica's time is that of its last event. */
+	driver_set_time(driver, time); /* An idle replica's time is that of its last event. */
 	return driver_lacks_space_for(driver, command);
 }
 
 /* Below level 2, nodes do not tell each other that they are impaired. */
 static bool others_can_commit(const struct driver *driver)
 {
-	const struct membership *membership = group_membership(driver->group);
+	const struct membership *membership = group_membership(driver_group(driver));
 	member_set healthy = 0;
 
 	for (unsigned i = 0; i < membership->count; i++) {
 		const uint64_t node = membership->at[i].node;
 
-		if (node != driver->options.node && is_alive(driver, node) &&
-			!liveness_impaired(driver->options.liveness, node))
+		if (node != driver_options(driver)->node && is_alive(driver, node) &&
+			!liveness_impaired(driver_options(driver)->liveness, node))
 			healthy |= 1u << i;
 	}
-	return driver->options.recovery_enabled && membership->count > 0 && quorum_commits(membership, healthy);
+	return driver_options(driver)->recovery_enabled && membership->count > 0 && quorum_commits(membership, healthy);
 }
 
 /* A follower that the quorum needs takes everything, because reads and deletes wait behind it. */
@@ -139,7 +140,7 @@ bool driver_lacks_space_for_append(const struct driver *driver, const struct mes
 {
 	struct command command;
 
-	if (driver_is_meta(driver) || level_of(driver, driver->options.node) == DISK_HAS_SPACE ||
+	if (driver_is_meta(driver) || level_of(driver, driver_options(driver)->node) == DISK_HAS_SPACE ||
 		!others_can_commit(driver))
 		return false;
 	for (uint64_t i = 0; append->first + i <= append->last; i++)

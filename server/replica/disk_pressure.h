@@ -18,9 +18,4 @@ bool driver_refuses_data(struct driver *driver, const struct command *command, s
 /* Whether a follower should drop this append to keep its last free space. */
 bool driver_lacks_space_for_append(const struct driver *driver, const struct message_append *append);
 
-/* In group_driver_log.c. */
-/* The last flushed entry that nobody waits for, and that is not among the last `kept` flushed ones. */
-uint64_t driver_log_unwanted(const struct driver *driver, uint64_t kept);
-void driver_log_drop(struct driver *driver, uint64_t index, struct node_time time); /* `index` is flushed. */
-
 #endif

@@ -189,7 +189,7 @@ void divergence_settle(struct driver *driver)
 	driver_rounds_refuse(driver);
 }
 
-void divergence_expired(struct driver *driver)
+static void write_due_hint(struct driver *driver)
 {
 	struct divergence *divergence = &driver->divergence;
 	if (driver->failed || divergence_deadline(driver) > driver->now_ns)
@@ -204,12 +204,18 @@ void divergence_expired(struct driver *driver)
 	divergence_settle(driver);
 }
 
+void divergence_expired(struct driver *driver, struct node_time time)
+{
+	(void)time;
+	write_due_hint(driver);
+}
+
 void divergence_store_hint(struct driver *driver)
 {
 	if (driver->divergence.hint_due_ns == 0)
 		return;
 	driver->divergence.hint_due_ns = driver->now_ns;
-	divergence_expired(driver);
+	write_due_hint(driver);
 }
 
 bool driver_log_diverged(const struct journal *journal, uint64_t group)

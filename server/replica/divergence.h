@@ -34,8 +34,7 @@ bool divergence_conflicts(const struct driver *driver, struct bytes terms);
 void divergence_send_vote(struct driver *driver, const struct message *request); /* Adds the term history. */
 /* False if the message must be dropped, because the replica has diverged or the message shows that it has. */
 bool divergence_admits(struct driver *driver, const struct message *message, struct node_time time);
-void divergence_settle(struct driver *driver); /* After each step of the group. */
-void divergence_expired(struct driver *driver);
+void divergence_settle(struct driver *driver);	   /* After each step of the group. */
 void divergence_store_hint(struct driver *driver); /* Now, if one is due later. */
 uint64_t divergence_deadline(const struct driver *driver);
 

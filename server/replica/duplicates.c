@@ -40,15 +40,10 @@ bool driver_recorded_outcome(const struct driver *driver, const struct command *
 	return session_outcome(driver, write, write->retry, outcome);
 }
 
-/* The steps after PREPARE have no session record. Only a COMMIT that repeats its piece's writes has keys. */
+/* The steps after PREPARE have no session record. */
 static bool piece_is_resolved(const struct driver *driver, const struct command *write, struct driver_outcome *outcome)
 {
-	struct txn_step step;
-
-	if (write->value.size == 0 || !txn_step_decode(write->txn_step, &step) || driver_holds_piece(driver, &step))
-		return false;
-	/* An origin can apply a PREPARE before the leader does. Its version is at most the commit version. */
-	if (driver->version_max < step.version)
+	if (!HOOKS_ANY(has_applied_step, driver, write))
 		return false;
 	*outcome = (struct driver_outcome){ .status = STATUS_OK,
 		.index = driver->applied,

@@ -10,7 +10,6 @@
 #include "base/log.h"
 #include "policy/quorum.h"
 #include "server/replica/entry_references.h"
-#include "server/replica/invariants.h"
 
 void driver_fail(struct driver *driver, enum status status, const char *what)
 {
@@ -162,7 +161,7 @@ static void carry_out(struct driver *driver, const struct group_effect *effect)
 		driver->leads = effect->role.role == GROUP_LEADER;
 		driver->leader = effect->role.leader;
 		if (!driver->leads)
-			driver_snapshots_drop(driver, false);
+			HOOKS_RUN(on_source_lost, driver, false);
 		driver->spurned = 0;
 		driver_forwards_again(driver);
 		driver_held_look_again(driver);
@@ -203,11 +202,11 @@ void driver_step(struct driver *driver, struct group_event *event, struct node_t
 	step_once(driver, event, time);
 	while (!driver->failed && driver->snapshot_wanted_count > 0) {
 		uint64_t to = driver->snapshot_wanted[--driver->snapshot_wanted_count];
-		driver_snapshot_start(driver, to, time);
+		HOOKS_RUN(on_snapshot_wanted, driver, to, true, time);
 	}
 	repair_settle(driver);
 	reseed_settle(driver);
-	polling_settle(driver);
+	HOOKS_RUN(on_stepped, driver);
 	divergence_settle(driver);
 }
 
@@ -270,22 +269,6 @@ static void group_received(struct driver *driver, const struct message *message,
 			driver); /* it may have been the last that somebody lacked; an idle replica has no turn */
 }
 
-/* Tells the sender of a snapshot that its term is over. A leader sends no appends to a follower that needs a snapshot,
- * and ignores its vote requests, so nothing else would. */
-static bool reject_stale_chunk(struct driver *driver, const struct message *chunk)
-{
-	const struct message reply = { .kind = MESSAGE_APPEND_REPLY,
-		.group = chunk->group,
-		.from = chunk->to,
-		.to = chunk->from,
-		.term = group_status(driver->group, driver->now_ns).term,
-		.append_reply = { .rejected = true } };
-	if (chunk->term >= reply.term)
-		return false;
-	driver_send(driver, reply.to, &reply);
-	return true;
-}
-
 void driver_received(struct driver *driver, uint64_t from_node, const struct message *message, struct node_time time)
 {
 	if (driver->failed || !driver->started)
@@ -298,12 +281,12 @@ void driver_received(struct driver *driver, uint64_t from_node, const struct mes
 		return;
 	driver->now_ns = time.now_ns;
 	if (message->kind != MESSAGE_RECOVER_REPLY)
-		polling_wake(driver, message->from);
+		HOOKS_RUN(on_peer_heard, driver, message->from);
 	if (!divergence_admits(driver, message, time))
 		return;
+	HOOKS_RUN(on_message, driver, message, time);
 	switch (message->kind) {
 	case MESSAGE_APPEND:
-		driver_install_note_append(driver, message);
 		entry_references_receive(driver, message, time, group_received);
 		break;
 	case MESSAGE_VOTE:
@@ -323,26 +306,13 @@ void driver_received(struct driver *driver, uint64_t from_node, const struct mes
 	case MESSAGE_FORWARD_REPLY:
 		driver_forward_refused(driver, message);
 		break;
-	case MESSAGE_SNAPSHOT_CHUNK:
-		if (!reject_stale_chunk(driver, message))
-			driver_install_received(driver, message, time);
-		break;
-	case MESSAGE_SNAPSHOT_ACK:
-		driver_snapshot_acked(driver, message, time);
-		break;
 	case MESSAGE_REPAIR:
 		driver_repair_asked(driver, message, time);
 		break;
 	case MESSAGE_REPAIR_REPLY:
 		driver_repair_received(driver, message, time);
 		break;
-	case MESSAGE_RECOVER:
-		polling_answer(driver, message);
-		break;
-	case MESSAGE_RECOVER_REPLY:
-		polling_answered(driver, message, time);
-		break;
-	default: /* MESSAGE_SNAPSHOT is made here, never received */
+	default: /* A feature's, or MESSAGE_SNAPSHOT, which is made here and never received. */
 		break;
 	}
 }
@@ -368,67 +338,28 @@ void driver_expired(struct driver *driver, struct node_time time)
 		struct group_event event = { .kind = GROUP_EXPIRED };
 		driver_step(driver, &event, time);
 	}
-	driver_snapshot_expired(driver, time);
-	driver_repair_expired(driver, time);
-	driver_forward_expired(driver, time);
-	commit_stall_expired(driver);
-	driver_reseed_expired(driver, time);
-	polling_expired(driver, time);
-	divergence_expired(driver);
-	driver_expire_look(driver, time);
-	if (!driver->failed &&
-		(driver_flush_deadline(driver) <= time.now_ns || driver_erase_deadline(driver) <= time.now_ns))
-		driver_log_trim(driver, time);
-	split_point_expired(driver);
-	intents_wake(driver);
-	driver_expire_arm(driver, time);
+	HOOKS_RUN(on_timer, driver, time);
+	HOOKS_RUN(on_rearm, driver, time);
 }
 
 void driver_wall_moved(struct driver *driver, struct node_time time)
 {
 	if (!driver->failed && driver->started)
-		driver_expire_arm(driver, time);
+		HOOKS_RUN(on_rearm, driver, time);
 }
 
 uint64_t driver_deadline(const struct driver *driver)
 {
 	if (driver->failed || !driver->started)
 		return UINT64_MAX;
-	uint64_t deadline = group_deadline(driver->group);
-	uint64_t snapshot = driver_snapshot_deadline(driver);
-	uint64_t flush = driver_flush_deadline(driver);
-	uint64_t erase = driver_erase_deadline(driver);
-	uint64_t forward = driver_forward_deadline(driver);
-	uint64_t reseed = driver_reseed_deadline(driver);
-	uint64_t expire = driver_expire_deadline(driver);
-	uint64_t round = driver_round_deadline(driver);
-	if (round < deadline)
-		deadline = round;
-	if (snapshot < deadline)
-		deadline = snapshot;
-	if (flush < deadline)
-		deadline = flush;
-	if (erase < deadline)
-		deadline = erase;
-	if (forward < deadline)
-		deadline = forward;
-	if (driver_patience_ns(driver) < deadline)
-		deadline = driver_patience_ns(driver);
-	if (commit_stall_deadline(driver) < deadline)
-		deadline = commit_stall_deadline(driver);
-	if (polling_deadline(driver) < deadline)
-		deadline = polling_deadline(driver);
-	if (divergence_deadline(driver) < deadline)
-		deadline = divergence_deadline(driver);
-	if (split_point_deadline(driver) < deadline)
-		deadline = split_point_deadline(driver);
-	if (intents_deadline(driver) < deadline)
-		deadline = intents_deadline(driver);
-	if (reseed < deadline)
-		deadline = reseed;
-	if (expire < deadline)
-		deadline = expire;
-	return driver->repair_deadline_ns < deadline ? driver->repair_deadline_ns : deadline;
+	const uint64_t deadlines[] = { group_deadline(driver->group), driver_round_deadline(driver),
+		driver_trim_deadline(driver), driver_forward_deadline(driver), driver_patience_ns(driver),
+		commit_stall_deadline(driver), divergence_deadline(driver), driver_reseed_deadline(driver),
+		driver->repair_deadline_ns };
+	uint64_t earliest = HOOKS_LOWEST(timer_deadlines, driver);
+	for (size_t i = 0; i < sizeof(deadlines) / sizeof(deadlines[0]); i++)
+		earliest = deadlines[i] < earliest ? deadlines[i] : earliest;
+	return earliest;
 }
 
 void driver_peer(struct driver *driver, uint64_t node, enum liveness_change change, struct node_time time)
@@ -436,8 +367,8 @@ void driver_peer(struct driver *driver, uint64_t node, enum liveness_change chan
 	if (driver->failed || !driver->started)
 		return;
 	if (change == LIVENESS_RESTARTED || change == LIVENESS_CLOSED)
-		driver_snapshot_peer_restarted(driver, node);
-	polling_wake(driver, 0);
+		HOOKS_RUN(on_peer_restarted, driver, node);
+	HOOKS_RUN(on_peer_heard, driver, 0);
 	struct group_event event = { .kind = GROUP_PEER };
 	event.peer.node = node;
 	event.peer.change = change;
@@ -480,6 +411,28 @@ void driver_transfer(struct driver *driver, uint64_t to_replica, struct node_tim
 	driver_step(driver, &event, time);
 }
 
+void driver_state_lost(struct driver *driver, struct node_time time)
+{
+	struct group_event event = { .kind = GROUP_STATE_LOST };
+	driver->options.state_lost = true;
+	HOOKS_RUN(on_state_lost, driver);
+	if (driver->started && !driver->failed)
+		driver_step(driver, &event, time);
+}
+
+void driver_snapshot_sent(struct driver *driver, uint64_t replica, uint64_t index, bool ok)
+{
+	group_snapshot_sent(driver->group, replica, index, ok);
+}
+
+bool driver_is_catching_up(const struct driver *driver)
+{
+	if (driver->leads || driver_is_meta(driver))
+		return false;
+	return HOOKS_ANY(lags_behind, driver) ||
+	       membership_find(group_membership(driver->group), driver->options.replica) < 0;
+}
+
 /* --- life ----------------------------------------------------------------------------------------- */
 
 static void driver_free(struct driver *driver)
@@ -496,11 +449,8 @@ static void driver_free(struct driver *driver)
 	state_forget(driver);
 	meta_forget(driver);
 	free(driver->hold_slots);
-	markers_clear(&driver->markers);
-	upload_tracker_reset(&driver->uploads, false);
-	free(driver->effects.codes);
+	FEATURES_RUN(free, driver);
 	free(driver->missing);
-	free(driver->polling);
 	if (driver->group)
 		group_end(driver->group);
 	free(driver->group);
@@ -511,7 +461,7 @@ static struct driver *driver_new(const struct driver_options *options)
 {
 	assert(options->replica != 0);
 	assert(options->node != 0);
-	struct driver *driver = calloc(1, sizeof(*driver));
+	struct driver *driver = driver_allocate();
 	if (!driver)
 		return NULL;
 	driver->options = *options;
@@ -519,7 +469,6 @@ static struct driver *driver_new(const struct driver_options *options)
 	driver->options.seed += options->reopened_ns;
 	driver->forward_number = options->reopened_ns;
 	driver->repair_deadline_ns = UINT64_MAX;
-	driver->expiring.next_us = driver->expiring.look_ns = UINT64_MAX;
 	tail_init(&driver->tail);
 	driver->recovered = calloc(1, sizeof(*driver->recovered));
 	if (!driver->recovered) {
@@ -527,6 +476,7 @@ static struct driver *driver_new(const struct driver_options *options)
 		return NULL;
 	}
 	driver->recovered->first = 1;
+	FEATURES_RUN(init, driver);
 	return driver;
 }
 
@@ -632,7 +582,7 @@ enum status driver_open(const struct driver_options *options, struct driver **ou
 	if (status == STATUS_OK)
 		status = state_load(driver);
 	if (status == STATUS_OK)
-		status = driver_effects_load(driver);
+		status = FEATURES_TRY(resume, driver);
 	if (status == STATUS_OK)
 		label_check(driver);
 	else if (status == STATUS_CORRUPT)
@@ -657,12 +607,9 @@ void driver_set_journal(struct driver *driver, struct journal *journal)
 
 static void driver_end(struct driver *driver)
 {
-	driver_split_discard(driver);
 	driver_flush_drop(driver);
-	driver_erase_drop(driver);
-	expiry_page_release(&driver->expiring.page);
 	driver_queues_end(driver);
-	driver_snapshots_free(driver);
+	FEATURES_RUN(end, driver);
 	unwatch_members(driver);
 }
 
@@ -688,7 +635,7 @@ void driver_close(struct driver *driver)
 		driver->failed = false;
 	enum status status = STATUS_OK;
 	if (!driver->failed && driver->started)
-		status = driver_is_meta(driver) ? meta_checkpoint(driver) : driver_effects_save(driver);
+		status = driver_is_meta(driver) ? meta_checkpoint(driver) : FEATURES_TRY(save, driver);
 	uint64_t flushed = 0;
 	if (!driver->failed && driver->started && status == STATUS_OK)
 		status = engine_flush(driver->engine, &flushed);
@@ -721,54 +668,7 @@ enum status driver_destroy(struct driver *driver)
 	return status;
 }
 
-/* --- what others ask ------------------------------------------------------------------------------ */
-
-const struct group *driver_group(const struct driver *driver)
-{
-	return driver->group;
-}
-
-struct engine *driver_engine(const struct driver *driver)
-{
-	return driver->engine;
-}
-
-uint64_t driver_group_id(const struct driver *driver)
-{
-	return driver->options.group;
-}
-
-uint64_t driver_replica_id(const struct driver *driver)
-{
-	return driver->options.replica;
-}
-
-uint64_t driver_applied(const struct driver *driver)
-{
-	return driver->applied;
-}
-
-bool driver_is_witness(const struct driver *driver)
-{
-	return driver->options.witness;
-}
-
-bool driver_leads(const struct driver *driver)
-{
-	return driver->leads && !driver->reseed.caretaker;
-}
-
-uint64_t driver_leader_node(const struct driver *driver)
-{
-	if (driver->leader == driver->options.replica)
-		return driver->reseed.caretaker ? 0 : driver->options.node;
-	return driver->leader ? driver_node_of(driver, driver->leader) : 0;
-}
-
-uint64_t driver_memory(const struct driver *driver)
-{
-	return driver->tail.size + driver->proposals.size + driver->forwards.size;
-}
+/* --- for tests ------------------------------------------------------------------------------------ */
 
 void driver_check(const struct driver *driver)
 {
@@ -789,31 +689,8 @@ void driver_check(const struct driver *driver)
 		assert(driver->missing[i].index < driver->missing[i + 1].index);
 	for (uint32_t i = 0; i + 1 < driver->fence_count; i++)
 		assert(driver->fences[i].operation < driver->fences[i + 1].operation);
-	if (driver_rows_whole(driver)) {
-		intents_check(driver);
-		archive_check(driver);
-	}
-}
-
-uint64_t driver_move_epoch(const struct driver *driver)
-{
-	return driver->move_epoch;
-}
-
-uint64_t driver_write_epoch(const struct driver *driver)
-{
-	return driver->write_epoch;
-}
-
-bool driver_closed_at(const struct driver *driver, uint64_t map_epoch, uint64_t version, bool retry)
-{
-	return driver->move_epoch >= map_epoch && driver->version_max >= version &&
-	       (!retry || session_evicted_ever(driver->sessions));
-}
-
-uint64_t driver_version_max(const struct driver *driver)
-{
-	return driver->version_max;
+	if (driver_rows_whole(driver))
+		FEATURES_RUN(check, driver);
 }
 
 /* Of what replicas at the same index must have alike: keys, fences, sessions; meta's is its map. */

@@ -14,7 +14,8 @@
 #include "replication/group/group.h"
 #include "replication/meta/meta.h"
 #include "replication/session.h"
-#include "server/replica/snapshot/snapshot.h"
+#include "server/replica/rows/session_rows.h"
+#include "server/replica/snapshot_options.h"
 #include "storage/engine/engine.h"
 #include "storage/journal/journal.h"
 #include "wire/command.h"
@@ -34,7 +35,7 @@ struct driver_outcome {
 	bool claimed;			 /* The entry wrote a subject's marker, whatever its status. */
 	bool degraded;			 /* perhaps on one copy and the witness only (docs/witness.md) */
 	uint64_t leader;		 /* replica id, with NOT_LEADER */
-	const struct write_times *times; /* server/group_driver_queue.h; borrowed for the call; NULL: not known */
+	const struct write_times *times; /* queues/write_times.h; borrowed for the call; NULL: not known */
 	struct buffer *body;		 /* NOT_HOME: the command whose guard failed; borrowed for the call. */
 	const struct meta_result *meta;	 /* of a change; borrowed for the call */
 };
@@ -149,16 +150,10 @@ bool driver_log_diverged(const struct journal *journal, uint64_t group);
  * NO_SPACE: later; nothing else has changed. */
 enum status driver_flush(struct driver *driver, uint64_t keep, struct node_time time) MUST;
 
-/* What was deleted or overwritten up to index, which is applied, is to leave the engine's files and the replica's log;
- * driver_erased says when it has. The journal's segments are the caller's. In the place of what was wanted before,
- * which must be done. */
-void driver_erase(struct driver *driver, uint64_t index);
-bool driver_erased(const struct driver *driver);
 /* No entry above this index has deleted a key. State from a restart or a snapshot counts as a deletion. */
 uint64_t driver_last_deletion(const struct driver *driver);
 /* What it holds came as a snapshot, not entry by entry: nothing that was deleted before was in it. */
 bool driver_installed(const struct driver *driver);
-void driver_erase_cancel(struct driver *driver); /* no more of it: the node stops */
 
 void driver_received(struct driver *driver, uint64_t from_node, const struct message *message, struct node_time time);
 /* A FORWARD of an origin; closed: this node takes no writes for the shard now. */
@@ -175,6 +170,10 @@ void driver_propose(
 /* At the leader: puts its own command ahead of all gathered proposals, however many they are. False: out of memory,
  * which is then also the token's outcome. */
 bool driver_propose_first(struct driver *driver, const struct command *command, uint64_t token) MUST;
+/* Entries that this leader proposes from now on get higher versions. */
+void driver_raise_versions(struct driver *driver, uint64_t floor);
+/* False while a slow flush would let further chunks of large values pile up in memory. */
+bool driver_takes_chunks(const struct driver *driver);
 void driver_propose_change(struct driver *driver, const struct change *change, uint64_t token, struct node_time time);
 /* Readable when all that was acknowledged before now is applied here. Reads of one turn share one round. */
 void driver_read(struct driver *driver, uint64_t token, struct node_time time);
@@ -215,7 +214,6 @@ void driver_enable_recovery(struct driver *driver);
 /* The disk lacks votes or entries that were durable. May be called before driver_started. */
 void driver_state_lost(struct driver *driver, struct node_time time);
 bool driver_recovering(const struct driver *driver);
-bool driver_quorum_lost(const struct driver *driver); /* Recovery waits for `accept_data_loss`. */
 bool driver_diverged(const struct driver *driver);
 /* After a restart, applies the log up to the journal's commit hint, for a replica that has no leader to say so. Must
  * not be called from one of the driver's callbacks. */
@@ -255,9 +253,9 @@ uint64_t driver_write_epoch(const struct driver *driver);
 bool driver_closed_at(const struct driver *driver, uint64_t map_epoch, uint64_t version, bool retry);
 uint64_t driver_version_max(const struct driver *driver); /* no row has a higher one */
 bool driver_evicted_ever(const struct driver *driver);	  /* a client's records are no longer here */
-/* A row of ENGINE_SPACE_SESSIONS. */
-enum status driver_session_decode(struct bytes row, struct session_result *result) MUST;
 bool driver_fenced(const struct driver *driver, struct bytes key, const uint64_t exact_hash[2]);
+/* Whether a fence keeps out a command that has a guard. */
+bool driver_guard_fenced(const struct driver *driver, const struct command *command);
 /* Values in the engine: version and end (u64 LE each) before the bytes. */
 struct stored_value {
 	uint64_t version;
@@ -266,26 +264,6 @@ struct stored_value {
 	bool large; /* `value` is a manifest (wire/large.h), and must not be returned as the key's value. */
 };
 enum status stored_value_decode(struct bytes row, struct stored_value *value) MUST;
-/* What an applied entry did to the shard's keys, as its log and its outcome say; equal on every replica. */
-enum { DRIVER_CHANGES_MAX = COMMAND_ROWS_MAX };
-struct driver_change {
-	struct bytes key, value;
-	uint64_t expires_us; /* 0: never */
-	bool gone;	     /* deleted, or its end had come; no value */
-	bool large;	     /* The value is a manifest. */
-};
-struct driver_changes {
-	struct buffer *body; /* what they borrow from; the caller's to drop */
-	uint32_t size;	     /* bytes of the entry */
-	uint64_t version;
-	bool moved; /* rows came from another shard or went to one, or it cannot be told: these keys may have changed */
-	struct command_guard guard; /* Of the command. A job's step lists no changes. */
-	struct bytes sweep; /* The encoded step of a SWEEP that deleted rows, which are not listed; otherwise empty. */
-	uint32_t count;
-	struct driver_change at[DRIVER_CHANGES_MAX];
-};
-/* NOT_FOUND: this replica does not know it, or not any more. */
-enum status driver_changes(struct driver *driver, uint64_t index, struct driver_changes *changes) MUST;
 uint64_t driver_memory(const struct driver *driver); /* bytes of bodies held */
 void driver_check(const struct driver *driver);
 uint64_t driver_digest(const struct driver *driver); /* of the applied state: equal on replicas at the same index */

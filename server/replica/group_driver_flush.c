@@ -64,14 +64,13 @@ static void restore(struct driver *driver, struct node_time time)
 {
 	assert(!pool_job_started(&driver->flush.job));
 	uint64_t applied = driver->applied, term;
-	driver_snapshots_drop(driver, true);
-	/* A sweep's read may have closed its iterator already, but the replay would still take its page. */
-	enum status status = sweeps_reading(&driver->sweeps) ? STATUS_BUSY : engine_reopen(driver->engine);
+	HOOKS_RUN(on_source_lost, driver, true);
+	enum status status = HOOKS_ANY(blocks_reopening, driver) ? STATUS_BUSY : engine_reopen(driver->engine);
 	if (status == STATUS_BUSY) {
 		no_space(driver, time);
 		return;
 	}
-	driver_erase_restored(driver);
+	HOOKS_RUN(on_engine_reopened, driver);
 	if (status == STATUS_OK && driver_is_meta(driver)) {
 		engine_applied(driver->engine, &driver->engine_applied, &term);
 		status = meta_checkpoint(driver);
@@ -119,6 +118,26 @@ void driver_engine_suspend(struct driver *driver, bool suspend)
 	driver->flush.retry_ns = suspend ? UINT64_MAX : 0;
 }
 
+void driver_reopen_engine(struct driver *driver)
+{
+	driver->flush.restore_due = true;
+}
+
+void driver_flush_soon(struct driver *driver)
+{
+	driver->flush_due = true;
+}
+
+bool driver_flushing(const struct driver *driver)
+{
+	return pool_job_started(&driver->flush.job);
+}
+
+bool driver_disk_full(const struct driver *driver)
+{
+	return driver->flush.no_space;
+}
+
 /* Too much of the journal, or of memory, hangs on it. */
 static bool due(struct driver *driver)
 {
@@ -161,6 +180,7 @@ static void begin(struct driver *driver, struct node_time time)
 	}
 	driver->flush_due = false;
 	*flush = (struct flushing){ .no_space = flush->no_space };
+	HOOKS_RUN(on_flush_begun, driver);
 	label_take(driver);
 	driver_job_start(&flush->job, driver, &flush_type, driver);
 }

@@ -373,7 +373,7 @@ static enum status forward_take(struct driver *driver, const struct forwarded *b
 		.size = (uint32_t)body->size,
 		.origin = (uint16_t)by->replica };
 	struct proposal proposal = { .body = body, .token = number, .origin = by->replica, .origin_boot = by->boot };
-	intents_raise_versions(driver, &command);
+	driver_raise_for_commit(driver, &command);
 	status = proposals_push(&driver->proposals, &entry, &proposal);
 	if (status != STATUS_OK)
 		buffer_unref(body);

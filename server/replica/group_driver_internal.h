@@ -1,55 +1,29 @@
-/* server/group_driver_internal.h: the driver's parts, by duty:
+/* struct driver, which only the replica's core may see. Features use core.h. The core's files, by duty:
  *
- *   group_driver.c           life; events in, effects out
- *   group_driver_propose.c   the turn: proposals and reads gathered, given to the group, answered
- *   group_driver_forward.c   writes handed to the leader by their origin
- *   group_driver_read.c      reads by lease, held on what is pending; how old the state is
- *   group_driver_log.c       the log's entries: journal writes, the tail's bodies, appends filled in, trimming
- *   erasure/erase.c     what was deleted leaves the disk
- *   group_driver_flush.c     what is applied goes to the disk, on another thread; what happens when the disk is full
- *   recovery/recover.c   what the journal and the engine held at start becomes GROUP_RESTORED
- *   group_driver_apply.c     a shard's committed commands become engine batches and outcomes
- *   expiry/expire.c    values that end
- *   group_driver_meta.c      meta's committed changes become the cluster map, and its checkpoints
- *   group_driver_state.c     the rows of the engine that are not keys: membership, fences, sessions, marks
- *   snapshot/internal.h      lists the files that send and receive snapshots
- *   recovery/repair.c    entries that the disk lost, fetched from peers
- *   recovery/reseed.c    an engine that the disk damaged, replaced by a peer's state
- *   group_driver_label.c     what a replica knows of itself outside of its engine, for that
- *   intents_internal.h       lists the files for transactions across shards
- *   polling.c                recovery after the disk lost votes or entries
- *   divergence.c             evidence of conflicts with committed entries
- *
- * A failure that this replica cannot live with (driver_fail) is told to the owner once; from then on every call does
- * nothing, so callers inside need not unwind: they check `failed` where it matters. */
+ *   group_driver.c           lifetime; events in, effects out
+ *   group_driver_start.c     joins the journal and the engine at startup
+ *   group_driver_propose.c   the turn: gathers proposals and reads, gives them to the group, answers them
+ *   group_driver_forward.c   writes that their origin hands to the leader
+ *   group_driver_read.c      lease reads, and the age of the state
+ *   group_driver_log.c       journal writes, the tail's bodies, outgoing appends, trimming
+ *   group_driver_apply.c     turns a shard's committed commands into engine batches and outcomes
+ *   group_driver_meta.c      turns meta's committed changes into the cluster map
+ *   group_driver_state.c     the engine's rows that are not keys: membership, fences, sessions, marks
+ *   group_driver_flush.c     flushes, and reopens the engine after a full disk
+ *   group_driver_repair.c    fetches entries that the disk lost
+ *   group_driver_reseed.c    asks for a snapshot in place of a damaged engine
+ *   group_driver_label.c     what a replica must know of itself without its engine
+ *   group_driver_replace.c   puts a new state in place
+ *   core.c                   what features and the node may read */
 #ifndef DOMICILE_SERVER_GROUP_DRIVER_INTERNAL_H
 #define DOMICILE_SERVER_GROUP_DRIVER_INTERNAL_H
 
-#include "server/replica/group_driver.h"
-
 #include "base/buffer.h"
-#include "server/replica/subject/alias_owners.h"
-#include "server/replica/backup/archive_log.h"
 #include "server/replica/commit_stall.h"
-#include "server/replica/txn/deletion_stamps.h"
 #include "server/replica/divergence.h"
-#include "server/replica/expiry/page.h"
-#include "server/replica/feed/queue.h"
-#include "server/replica/rows/overlay.h"
-#include "server/replica/queues/waiting.h"
+#include "server/replica/feature.h"
 #include "server/replica/queues/tail.h"
-#include "server/replica/txn/intents_internal.h"
-#include "server/replica/subject/markers.h"
-#include "server/replica/placement/move_marks.h"
-#include "server/replica/node_time.h"
-#include "server/replica/recovery/polling.h"
-#include "server/replica/erasure/obsolete.h"
-#include "server/replica/pool_job.h"
-#include "server/replica/prefetch/prefetch.h"
-#include "server/replica/snapshot/internal.h"
-#include "server/replica/placement/split_point.h"
-#include "server/replica/placement/sweep.h"
-#include "server/replica/large/upload_tracker.h"
+#include "server/replica/replace.h"
 #include "wire/codec.h"
 
 enum {
@@ -58,18 +32,15 @@ enum {
 	PROPOSE_ENTRIES_MAX = 1024,
 	APPLY_BYTES_MAX = 1 << 19, /* bodies in one engine batch, likewise */
 	APPLY_ENTRIES_MAX = 1024,
-	KEEP_ENTRIES = 10000, /* journal entries kept below the flushed index for slow followers */
 	KEEP_BYTES = 64 << 20,
-	KEEP_ENTRIES_ALWAYS = 1024, /* whoever has them */
-	TRIM_ENTRIES = 1024,	    /* the journal is told to forget in steps of at least so many */
-	TRIM_BYTES = 16 << 20,	    /* or of so many bytes */
-	FLUSH_BYTES = 64 << 20,	    /* applied and not flushed: asks the engine to flush */
-	FLUSH_ENTRIES = 20000,	    /* so many are applied again after a crash */
-	FLUSH_CHUNKS = 128,	    /* or so many chunks of large values, which gain nothing from waiting */
-	FLUSH_ROWS = 50000,	    /* or so many rows: one transaction may write hundreds */
+	TRIM_ENTRIES = 1024,	/* the journal is told to forget in steps of at least so many */
+	TRIM_BYTES = 16 << 20,	/* or of so many bytes */
+	FLUSH_BYTES = 64 << 20, /* applied and not flushed: asks the engine to flush */
+	FLUSH_ENTRIES = 20000,	/* so many are applied again after a crash */
+	FLUSH_CHUNKS = 128,	/* or so many chunks of large values, which gain nothing from waiting */
+	FLUSH_ROWS = 50000,	/* or so many rows: one transaction may write hundreds */
 	JOURNAL_PENDING_BYTES =
 		24 << 20, /* waiting for the disk: nothing more is taken (the journal refuses at 64 MiB) */
-	JOURNAL_INDEX_BYTES = 240 << 20,
 	FENCES_MAX =
 		16384, /* one for each prefix that was bound away, or range split off: above the bindings there are */
 	NODES_KNOWN_MAX = 2 * REPLICAS_MAX,
@@ -123,50 +94,10 @@ struct flushing {
 	uint64_t retry_ns; /* not before; 0: at any time */
 	uint64_t rows;	   /* applied since the last one that was due began */
 	uint32_t chunks;   /* Those of them that are chunks, in units of LARGE_CHUNK_SIZE. */
-	uint64_t copied;   /* Bytes of unflushed entries that erasures have copied in the journal since then. */
-};
-
-struct erasing {
-	uint64_t index;	      /* what was deleted up to it must leave the files; 0: nothing is wanted */
-	bool urgent;	      /* Snapshots may no longer delay it. */
-	bool only_deleted;    /* Overwritten values of keys that were not deleted may stay. */
-	bool flush_awaited;   /* a flush was asked for */
-	bool swept;	      /* the ENDS name nothing that is gone, */
-	struct buffer *after; /* or not up to this row; NULL: the first */
-	bool compacted;	      /* the engine has none of it any more */
-	struct pool_job job;  /* The compaction; started until its result is taken. */
-	uint64_t retry_ns;
-
-	struct expiry_page *page; /* The rows behind `after`; NULL unless they are being read or wait to be swept. */
 };
 
 struct damaged_peer {
 	uint64_t replica, at_ns; /* when it last said that its engine is damaged; 0: never */
-};
-struct expiring {
-	uint64_t next_us;  /* nothing ends before; UINT64_MAX: nothing does */
-	uint64_t look_ns;  /* when that is looked at; UINT64_MAX: never */
-	uint64_t retry_ns; /* not before */
-	uint32_t proposed; /* EXPIREs that are not decided */
-
-	struct expiry_page *page; /* The rows that are due; NULL unless they are being read or wait to be checked. */
-	uint64_t page_from_us;	  /* The value of `next_us` when the page was started. */
-
-	uint64_t deferred_us; /* The first row that was passed over because its key is incoming; 0: none. */
-	uint64_t deferred_ns; /* When to go back to it. */
-};
-#define TOKEN_EXPIRE UINT64_MAX /* of their proposals: no owner's */
-/* What an entry did to keys when it was applied. */
-enum effect {
-	EFFECT_NONE = 0,
-	EFFECT_WHOLE,  /* all that it says */
-	EFFECT_ENDED,  /* its key's value had reached its end, and went; nothing else */
-	EFFECT_UNTOLD, /* so had some of its keys' values, or its key's, which is on its way to another shard */
-};
-struct effects {
-	uint64_t first, last; /* of these entries it is known */
-	uint8_t *codes;	      /* NULL: none had any */
-	uint64_t read_ns;     /* When a watch last read a change; 0 if none has. */
 };
 struct reseeding {
 	bool running;	 /* the engine is damaged: nothing is applied, read or led */
@@ -194,6 +125,7 @@ struct recovered {
 struct meta_memory;
 
 struct driver {
+	void *features[REPLICA_FEATURE_COUNT]; /* Their states, which follow this struct in its allocation. */
 	struct driver_options options;
 	const struct driver_owner *owner;
 	struct group *group;
@@ -228,20 +160,13 @@ struct driver {
 	bool flush_due;			      /* a membership was applied */
 	bool label_due;			      /* the label is not what it should be: with the next flush */
 	struct flushing flush;
-	struct erasing erase;
-	struct obsolete obsolete;
 	uint64_t last_deletion; /* See driver_last_deletion(). */
-	struct expiring expiring;
-	struct prefetch prefetch;
-	struct sweeps sweeps;
-	uint32_t jobs_running; /* Jobs of driver_job_start() that have not ended. */
-	struct effects effects;
+	uint32_t jobs_running;	/* Jobs of driver_job_start() that have not ended. */
 	struct reseeding reseed;
 	struct damaged_peer damaged_peers[REPLICAS_MAX];
 	struct membership membership; /* as of applied */
 	struct fence *fences;	      /* sorted by operation */
 	uint32_t fence_count;
-	struct move_marks move_marks;
 	void *sessions_memory;
 	struct session_table *sessions; /* NULL: meta */
 	struct meta_memory *meta;
@@ -279,8 +204,8 @@ struct driver {
 	/* snapshots */
 	uint64_t snapshot_wanted[REPLICAS_MAX];
 	uint32_t snapshot_wanted_count;
-	struct snapshots snapshots;
-	uint64_t install_index; /* GROUP_INSTALL to carry out; index 0: none */
+	struct replacement *replacement; /* NULL unless the engine is being replaced. */
+	uint64_t install_index;		 /* GROUP_INSTALL to carry out; index 0: none */
 
 	/* repair */
 	struct missing *missing; /* sorted by index */
@@ -289,29 +214,33 @@ struct driver {
 	bool repaired_membership;
 	uint64_t repair_deadline_ns;
 
-	struct polling *polling; /* NULL unless the replica is recovering. */
 	struct divergence divergence;
-	struct split_point split;
-	struct markers markers;
-	struct archive archive;
-	struct feed_queues feeds;
-	struct intents intents;
-	struct deletion_stamps deletions;
-	struct alias_writes alias_writes;
-	struct upload_tracker uploads;
 };
 
-static inline bool driver_is_meta(const struct driver *driver)
-{
-	return driver->options.map != NULL;
-}
+_Static_assert(offsetof(struct driver, features) == 0, "feature.h finds the states there");
+
+/* core.c */
+extern const struct replica_feature *const replica_features[REPLICA_FEATURE_COUNT];
+struct driver *driver_allocate(void); /* Zeroed, with the features' states. NULL: out of memory. */
+
+/* Calls a hook of struct replica_feature for every feature that has it. The second stops at the first error. */
+#define FEATURES_RUN(hook, driver)                                                                                     \
+	do {                                                                                                           \
+		for (size_t id = 0; id < REPLICA_FEATURE_COUNT; id++)                                                  \
+			if (replica_features[id]->hook != NULL)                                                        \
+				replica_features[id]->hook(driver);                                                    \
+	} while (0)
+#define FEATURES_TRY(hook, driver)                                                                                     \
+	({                                                                                                             \
+		enum status tried = STATUS_OK;                                                                         \
+		for (size_t id = 0; id < REPLICA_FEATURE_COUNT && tried == STATUS_OK; id++)                            \
+			if (replica_features[id]->hook != NULL)                                                        \
+				tried = replica_features[id]->hook(driver);                                            \
+		tried;                                                                                                 \
+	})
 
 /* group_driver.c */
-void driver_fail(struct driver *driver, enum status status, const char *what);
-uint64_t driver_node_of(const struct driver *driver, uint64_t replica); /* 0: unknown */
 void driver_members_watch(struct driver *driver);
-void driver_send(struct driver *driver, uint64_t replica, const struct message *message);
-void driver_step(struct driver *driver, struct group_event *event, struct node_time time);
 
 /* group_driver_propose.c */
 void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index, bool matched);
@@ -319,14 +248,10 @@ uint64_t driver_round_deadline(const struct driver *driver);
 void driver_round_refused(struct driver *driver, uint64_t request, enum status status, uint64_t leader);
 void driver_rounds_applied(struct driver *driver);
 void driver_rounds_look_again(struct driver *driver);
-void driver_rounds_refuse(struct driver *driver); /* all reads, waiting and gathered: elsewhere */
 void driver_waiters_lost(struct driver *driver, uint64_t first);
 void driver_queues_end(struct driver *driver);
-
-void driver_proposal_refused(
-	struct driver *driver, const struct proposal *proposal, enum status status, uint64_t leader);
-enum status driver_room_for_proposal(const struct driver *driver) MUST;
-void driver_tell(struct driver *driver, uint64_t token, const struct driver_outcome *outcome);
+/* Before a COMMIT is proposed: its entry must get a version above the commit version. */
+void driver_raise_for_commit(struct driver *driver, const struct command *command);
 
 /* group_driver_forward.c */
 void driver_forward_some(struct driver *driver, uint32_t count); /* of the gathered proposals, to the leader */
@@ -339,7 +264,6 @@ void driver_forwards_lost(struct driver *driver);
 bool driver_awaits_leader(const struct driver *driver);	  /* proposals wait for one to be known */
 uint64_t driver_patience_ns(const struct driver *driver); /* when that ends; UINT64_MAX: nothing waits */
 uint64_t driver_forward_deadline(const struct driver *driver);
-void driver_forward_expired(struct driver *driver, struct node_time time);
 void driver_forward_refuse(
 	struct driver *driver, uint64_t to, uint64_t first, uint32_t count, enum status status, uint64_t leader);
 uint64_t driver_forward_origin(const struct driver *driver, const struct entry *entry);
@@ -359,6 +283,7 @@ void driver_fresh(struct driver *driver, uint64_t asked_ns);
 bool driver_journal_overloaded(const struct driver *driver);
 bool driver_journal_busy(const struct driver *driver);
 bool driver_append_busy(const struct driver *driver, const struct message_append *append);
+uint64_t driver_trim_deadline(const struct driver *driver); /* When driver_log_trim() is needed without a turn. */
 enum status driver_log_clear(struct driver *driver) MUST;
 enum status driver_log_born(struct driver *driver) MUST;
 void driver_log_own_entry(struct driver *driver, const struct entry *entry, const struct membership *membership);
@@ -366,21 +291,18 @@ void driver_log_write(struct driver *driver, const struct group_effect *effect);
 uint64_t driver_log_durable(struct driver *driver, uint64_t journal_ticket);
 void driver_log_tickets_free(struct driver *driver);
 void driver_log_reset(struct driver *driver, uint64_t index, uint64_t term);
-enum status driver_log_entry(struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body) MUST;
 enum status driver_log_repair(struct driver *driver, const struct entry *entry, struct bytes body) MUST;
 void driver_log_send_append(struct driver *driver, const struct message *message);
 void driver_log_send_entries(struct driver *driver, struct message *message, struct message_append *append);
 void driver_log_tail_trim(struct driver *driver);
-void driver_log_trim(struct driver *driver, struct node_time time);
-void driver_log_trim_to(struct driver *driver, uint64_t flushed, uint64_t keep, struct node_time time);
 
 /* group_driver_flush.c */
-void driver_flush_settle(struct driver *driver, struct node_time time); /* what has ended takes effect */
-void driver_flush_when_due(struct driver *driver, struct node_time time);
 uint64_t driver_flush_deadline(const struct driver *driver);
 void driver_flush_drop(struct driver *driver); /* the driver ends */
+/* Stops or resumes applying, flushing and erasing, as for an engine that awaits reopening. */
+void driver_engine_suspend(struct driver *driver, bool suspend);
 
-/* recovery/recover.c */
+/* group_driver_start.c */
 void driver_recovery_drop(struct driver *driver);
 
 /* group_driver_apply.c */
@@ -391,82 +313,39 @@ enum status driver_apply_again(struct driver *driver, uint64_t upto) MUST;
 enum status driver_apply_membership(struct driver *driver, const struct entry *entry, struct bytes body) MUST;
 void driver_answer(struct driver *driver, uint64_t index, uint64_t term, const struct driver_outcome *outcome);
 
-uint64_t driver_expires_us(const struct command *command, uint64_t version); /* a value's end; 0: none */
-
-/* watch/changes.c */
-void driver_effect_note(struct driver *driver, uint64_t index, enum effect effect); /* of an entry being applied */
-enum status driver_effects_save(struct driver *driver) MUST;			    /* Before the last flush. */
-enum status driver_effects_load(struct driver *driver) MUST;
-
-/* expiry/expire.c */
-void driver_expire_look(struct driver *driver, struct node_time time); /* when its time has come */
-void driver_expire_arm(struct driver *driver, struct node_time time);  /* after whatever may have changed that */
-void driver_expire_decided(struct driver *driver, enum status status); /* one that was proposed */
-uint64_t driver_expire_deadline(const struct driver *driver);
-enum status expire_load(struct driver *driver) MUST;
-/* A value is written, or goes: in the batch that does it. */
-void expire_note(struct driver *driver, struct engine_batch *batch, struct bytes key, struct key_state state);
-void expire_forget(struct engine_batch *batch, struct bytes key, struct key_state state);
-engine_derive_fn expire_derive;
-bool ends_key_read(struct bytes row, uint64_t *when_us, struct bytes *key);
-bool expire_reached(struct key_state state, uint64_t version); /* by the time of an entry with that version */
-bool expire_found(struct key_state state, uint64_t version);   /* the same, by a write that came before the EXPIRE */
-enum status expire_sweep(struct driver *driver, struct buffer **after, bool *ended) MUST;
-
 /* group_driver_meta.c */
 enum status meta_load(struct driver *driver) MUST;
-enum status meta_checkpoint(struct driver *driver) MUST;
 void meta_apply_batch(struct driver *driver);
 void meta_forget(struct driver *driver);
 
 /* group_driver_state.c */
-void state_put_birth(struct driver *driver, struct engine_batch *batch);
 void state_put_secret(struct driver *driver, struct engine_batch *batch);
 void state_put_mark(struct driver *driver, struct engine_batch *batch);
-void state_put_membership(struct engine_batch *batch, const struct membership *membership);
-enum status state_fence(
-	struct driver *driver, struct engine_batch *batch, const struct command *command, struct bytes body) MUST;
-void state_put_fence(struct engine_batch *batch, const struct command *range_fence);
-void state_put_move(struct driver *driver, struct engine_batch *batch);
-void state_unfence(struct driver *driver, struct engine_batch *batch, uint64_t operation);
-bool state_key_fenced(const struct driver *driver, struct bytes key);
 enum status state_load_birth(struct driver *driver) MUST;
-enum status state_load(struct driver *driver) MUST;
 void state_forget(struct driver *driver);
 
-/* erasure/erase.c */
-void driver_erase_settle(struct driver *driver, struct node_time time);
-uint64_t driver_erase_deadline(const struct driver *driver);
-void driver_erase_restored(struct driver *driver); /* the engine is as it was flushed last */
-void driver_erase_drop(struct driver *driver);	   /* the driver ends */
-
-/* recovery/repair.c */
+/* group_driver_repair.c */
 enum status repair_add(struct driver *driver, uint64_t index, uint64_t term) MUST;
 bool repair_awaits(const struct driver *driver, uint64_t index);
 bool repair_awaits_upto(const struct driver *driver, uint64_t index);
 void repair_cut(struct driver *driver, uint64_t from);
 void repair_release(struct driver *driver, uint64_t upto);
 void repair_settle(struct driver *driver);
-void driver_repair_expired(struct driver *driver, struct node_time time);
 void driver_repair_asked(struct driver *driver, const struct message *message, struct node_time time);
 void driver_repair_received(struct driver *driver, const struct message *message, struct node_time time);
 
-/* recovery/reseed.c */
-/* What the engine said: damaged, it is replaced; else the replica cannot go on. */
-void driver_engine_failed(struct driver *driver, enum status status, const char *what);
+/* group_driver_reseed.c */
 void reseed_notice(struct driver *driver);
 enum status reseed_open(struct driver *driver, bool behind) MUST;
 void reseed_ended(struct driver *driver);
 void reseed_settle(struct driver *driver);
-void driver_reseed_expired(struct driver *driver, struct node_time time);
 uint64_t driver_reseed_deadline(const struct driver *driver);
 void reseed_note_candidate(struct driver *driver, const struct message *vote);
-bool reseed_probes_instead(struct driver *driver, uint64_t replica);
-bool driver_may_reseed(const struct driver *driver, uint64_t replica);
 void driver_reseed_asked(struct driver *driver, uint64_t replica, struct node_time time);
 
 /* group_driver_label.c */
 struct buffer *label_of(const struct driver *driver) MUST;
+struct buffer *label_with_membership(const struct driver *driver, const struct membership *members) MUST;
 void label_write(struct driver *driver);
 void label_check(struct driver *driver);
 enum status label_load(struct driver *driver) MUST;

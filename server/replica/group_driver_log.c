@@ -4,7 +4,7 @@
  *
  * What may leave the tail: an entry that is applied here and that no follower still lacks; above tail_size_max also
  * any that is durable, for then the journal has it. What may leave the journal: what the engine has flushed, less what
- * slow followers may still ask for (KEEP_ENTRIES, KEEP_BYTES) and what a snapshot's receiver will (log_retention.c). */
+ * slow followers may still ask for (KEEP_ENTRIES, KEEP_BYTES) and what a snapshot's receiver will (log_limits). */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>
@@ -254,6 +254,22 @@ enum status driver_log_entry(struct driver *driver, uint64_t index, struct entry
 	return STATUS_OK;
 }
 
+enum status driver_read_applied(struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body)
+{
+	struct journal_entry read;
+
+	if (index > driver->trimmed) {
+		const enum status status = driver_log_entry(driver, index, entry, body);
+
+		return status == STATUS_NOT_FOUND ? STATUS_BUSY : status;
+	}
+	const enum status status =
+		journal_read_entry(driver->options.journal, driver->options.group, index, &read, body);
+	if (status == STATUS_OK)
+		*entry = (struct entry){ .index = index, .version = read.version, .size = read.size };
+	return status;
+}
+
 static bool is_witness(const struct driver *driver, uint64_t replica)
 {
 	const struct membership *membership = group_membership(driver->group);
@@ -315,7 +331,7 @@ void driver_log_send_entries(struct driver *driver, struct message *message, str
 void driver_log_send_append(struct driver *driver, const struct message *given)
 {
 	struct message message = *given;
-	message.bulk = log_retention_holds(driver, message.to); /* The backlog after a snapshot can be large. */
+	message.bulk = HOOKS_ANY(sends_backlog, driver, message.to);
 	if (!is_witness(driver, message.to))
 		message.append.prev_term_id = term_history_id(&driver->divergence.terms, message.append.prev_term);
 	driver_log_send_entries(driver, &message, &message.append);
@@ -358,6 +374,18 @@ void driver_log_tail_trim(struct driver *driver)
 		tail_release(tail, tail->first);
 }
 
+uint64_t driver_log_trimmed(const struct driver *driver)
+{
+	return driver->trimmed;
+}
+
+uint64_t driver_log_limit(const struct driver *driver, uint64_t index)
+{
+	for (size_t i = 0; i < HOOK_COUNT(log_limits); i++)
+		index = log_limits[i](driver, index);
+	return index;
+}
+
 /* Entries up to the engine's flushed index are kept from there on: for followers that lack them, and a few always. */
 static uint64_t keep_from(const struct driver *driver, uint64_t flushed, uint64_t always)
 {
@@ -372,13 +400,13 @@ static uint64_t keep_from(const struct driver *driver, uint64_t flushed, uint64_
 	uint64_t few = keep < always ? keep : always;
 	uint64_t most = flushed > few ? flushed - few : 0, least = flushed > keep ? flushed - keep : 0;
 	/* Any replica may have to resume a move from its checkpoint. */
-	uint64_t move = move_marks_log_needed(driver, flushed > 4 * keep ? flushed - 4 * keep : 0);
+	uint64_t move = HOOKS_LOWEST(log_preferences, driver, flushed > 4 * keep ? flushed - 4 * keep : 0);
 	most = move < most ? move : most;
 	least = move < least ? move : least;
 	if (!driver->leads)
-		return log_retention_limit(driver, most);
+		return driver_log_limit(driver, most);
 	uint64_t have = followers_have(driver, false);
-	return log_retention_limit(driver, have < least ? least : have < most ? have : most);
+	return driver_log_limit(driver, have < least ? least : have < most ? have : most);
 }
 
 /* Fewer entries if they are large, or a step alone could be a gigabyte of journal. */
@@ -410,7 +438,7 @@ void driver_log_trim(struct driver *driver, struct node_time time)
 {
 	driver_log_tail_trim(driver);
 	driver_flush_when_due(driver, time);
-	driver_erase_settle(driver, time);
+	HOOKS_RUN(on_trim, driver, time);
 	if (driver->failed || engine_flushed(driver->engine) < driver->trimmed + trim_step(driver))
 		return;
 	uint64_t upto = keep_from(driver, engine_flushed(driver->engine), KEEP_ENTRIES_ALWAYS);
@@ -418,12 +446,24 @@ void driver_log_trim(struct driver *driver, struct node_time time)
 		journal_cut_below(driver, upto, time);
 }
 
+uint64_t driver_trim_deadline(const struct driver *driver)
+{
+	const uint64_t flush = driver_flush_deadline(driver), features = HOOKS_LOWEST(trim_deadlines, driver);
+	return flush < features ? flush : features;
+}
+
+void driver_trim_expired(struct driver *driver, struct node_time time)
+{
+	if (!driver->failed && driver_trim_deadline(driver) <= time.now_ns)
+		driver_log_trim(driver, time);
+}
+
 void driver_log_trim_to(struct driver *driver, uint64_t flushed, uint64_t keep, struct node_time time)
 {
 	uint64_t have = followers_have(driver, false), upto = flushed > keep ? flushed - keep : 0;
 	if (have > upto)
 		upto = have < flushed ? have : flushed;
-	upto = log_retention_limit(driver, upto);
+	upto = driver_log_limit(driver, upto);
 	if (upto > driver->trimmed)
 		journal_cut_below(driver, upto, time);
 }

@@ -7,6 +7,7 @@
 #include <assert.h>
 
 #include "server/replica/disk_pressure.h"
+#include "wire/command_keys.h"
 
 enum {
 	ROUNDS_UNPACED = 8,	   /* ReadIndex rounds that may start back to back. */
@@ -15,15 +16,11 @@ enum {
 	UNAPPLIED_SCAN_MAX = 1024, /* Entries that are searched for a read's key; with more, it waits for them all. */
 };
 
-/* The owner; or this driver, if the proposal was its own. */
+/* Tells the owner, or the feature whose own proposal it was. */
 void driver_tell(struct driver *driver, uint64_t token, const struct driver_outcome *outcome)
 {
-	if (token == TOKEN_EXPIRE)
-		driver_expire_decided(driver, outcome->status);
-	else if (token == TOKEN_TXN_MAINTAIN)
-		driver->intents.maintaining--;
-	else if (token == TOKEN_TXN_PREVENT)
-		driver->intents.preventing--;
+	if (token >= TOKEN_FEATURES_MIN)
+		HOOKS_RUN(on_decided, driver, token, outcome->status);
 	else
 		driver->owner->proposed(driver->owner->arg, driver, token, outcome);
 }
@@ -80,6 +77,33 @@ static struct buffer *encode_command(const struct command *command)
 	return body;
 }
 
+void driver_raise_versions(struct driver *driver, uint64_t floor)
+{
+	if (floor > driver->version_floor)
+		driver->version_floor = floor;
+}
+
+void driver_raise_for_commit(struct driver *driver, const struct command *command)
+{
+	if (command->txn_step.size > 0)
+		driver_raise_versions(driver, command_row_version(command, 0));
+}
+
+uint64_t driver_version_floor(const struct driver *driver)
+{
+	return driver->version_floor > driver->version_max ? driver->version_floor : driver->version_max;
+}
+
+struct bytes driver_queued_body(const struct driver *driver, uint32_t position)
+{
+	return buffer_bytes(driver->proposals.about[driver->proposals.begin + position].body);
+}
+
+enum status driver_requeue(struct driver *driver, const struct entry *entry, const struct proposal *proposal)
+{
+	return proposals_push(&driver->proposals, entry, proposal);
+}
+
 bool driver_propose_first(struct driver *driver, const struct command *command, uint64_t token)
 {
 	const size_t before = proposals_count(&driver->proposals);
@@ -125,10 +149,10 @@ void driver_propose(
 		driver->version_floor = command->version;
 	if (command->guard.version_floor > driver->version_floor)
 		driver->version_floor = command->guard.version_floor;
-	intents_raise_versions(driver, command);
+	driver_raise_for_commit(driver, command);
 	if (command->guard.claim.size > 0) /* It writes two keys. */
 		key_hash = 0;
-	if (!forwardable || !intents_hold_write(driver, command, body, key_hash, token))
+	if (!forwardable || !HOOKS_ANY(holds_write, driver, command, body, key_hash, token))
 		gather(driver, body, key_hash, token, !forwardable);
 }
 
@@ -277,7 +301,7 @@ static bool propose_some(struct driver *driver, struct node_time time)
 		proposals_refused(driver, (uint32_t)proposals_count(&driver->proposals), STATUS_BUSY, 0);
 		return false;
 	}
-	if (archive_holds_proposals(driver, time))
+	if (HOOKS_ANY(holds_proposals, driver, time))
 		return false;
 	uint64_t room = proposals_room(driver);
 	uint32_t count = driver_awaits_leader(driver) ? 0 : proposals_fit(driver, room);
@@ -296,8 +320,9 @@ static bool propose_some(struct driver *driver, struct node_time time)
 	const uint32_t added = (uint32_t)(proposals_count(&driver->proposals) - gathered);
 	if (added > 0)
 		count = added;
-	enum status refusal;
-	count = markers_screen(driver, count, time, &refusal);
+	enum status refusal = STATUS_OK;
+	for (size_t i = 0; i < HOOK_COUNT(screens_proposals) && count > 0; i++)
+		count = screens_proposals[i](driver, count, time, &refusal);
 	if (refusal != STATUS_OK)
 		proposals_refused(driver, 1, refusal, 0);
 	if (count == 0)
@@ -305,8 +330,7 @@ static bool propose_some(struct driver *driver, struct node_time time)
 	struct group_event event = { .kind = GROUP_PROPOSED };
 	event.proposed.entries = driver->proposals.entries + driver->proposals.begin;
 	event.proposed.count = count;
-	event.proposed.version_floor =
-		driver->version_floor > driver->version_max ? driver->version_floor : driver->version_max;
+	event.proposed.version_floor = driver_version_floor(driver);
 	driver->proposing = count;
 	driver->proposed_taken = 0;
 	driver->refusal = (struct driver_refusal){ .status = STATUS_OK };
@@ -509,10 +533,9 @@ bool driver_needs_turn(const struct driver *driver)
 		return true;
 	if (round_due_ns(driver) <= driver->now_ns)
 		return true;
-	if (proposals_count(&driver->proposals) == 0 || (driver->leads && driver->archive.holding))
+	if (proposals_count(&driver->proposals) == 0 || driver_awaits_leader(driver))
 		return false;
-	return !driver_awaits_leader(driver) &&
-	       (!driver->leads || (proposals_room(driver) > 0 && !markers_screen_waits(driver)));
+	return !driver->leads || (proposals_room(driver) > 0 && !HOOKS_ANY(proposals_wait, driver));
 }
 
 void driver_turn(struct driver *driver, struct node_time time)
@@ -531,7 +554,7 @@ void driver_turn(struct driver *driver, struct node_time time)
 		driver_apply(driver, time);
 	if (!driver->failed)
 		driver_log_trim(driver, time);
-	driver_expire_arm(driver, time);
+	HOOKS_RUN(on_rearm, driver, time);
 	commit_stall_update(driver);
 }
 
@@ -539,7 +562,7 @@ void driver_turn(struct driver *driver, struct node_time time)
 void driver_queues_end(struct driver *driver)
 {
 	refusals_answer(driver, 0);
-	intents_end(driver);
+	HOOKS_RUN(on_waiters_end, driver);
 	proposals_refused(driver, (uint32_t)proposals_count(&driver->proposals), STATUS_NOT_LEADER, 0);
 	driver_forwards_lost(driver);
 	driver_waiters_lost(driver, 0);

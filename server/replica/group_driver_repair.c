@@ -49,6 +49,11 @@ bool repair_awaits_upto(const struct driver *driver, uint64_t index)
 	return driver->missing_count > 0 && driver->missing[0].index <= index;
 }
 
+bool driver_log_damaged(const struct driver *driver)
+{
+	return repair_awaits_upto(driver, group_last_position(driver->group).index);
+}
+
 static void missing_remove(struct driver *driver, uint32_t at)
 {
 	assert(at < driver->missing_count);
@@ -170,7 +175,7 @@ static void bypass_lost_entry(struct driver *driver, uint64_t peer, struct node_
 		if (driver->reseed.running || driver_replacing_engine(driver))
 			return;
 		if (index <= engine_flushed(driver->engine)) {
-			log_retention_release_below(driver, index);
+			HOOKS_RUN(on_log_released, driver, index, false);
 			driver_log_trim_to(driver, index, 0, time);
 			return;
 		}

@@ -1,4 +1,6 @@
-/* Offers a received snapshot to the group and, if it is needed, puts it in place of the engine. The files are swapped
+/* See replace.h.
+ *
+ * Offers a received snapshot to the group and, if it is needed, puts it in place of the engine. The files are swapped
  * on the block pool. Meanwhile the replica applies nothing and ignores its group's messages, so that its log stays as
  * the group judged it.
  *
@@ -7,11 +9,12 @@
  *   - new engine, old log: if the log ends below the engine's index or has another term there, driver_started writes
  *     the missing RESET; otherwise the log continues above that index, as after any flush;
  *   - new engine, RESET: the install is complete.
- * A RESET above the engine's index means that engine files were lost (recovery/reseed.c). */
+ * A RESET above the engine's index means that engine files were lost (group_driver_reseed.c). */
 #include <assert.h>
 #include <stdlib.h>
 
 #include "server/replica/group_driver_internal.h"
+#include "storage/engine/engine_checkpoint.h"
 #include "storage/engine/engine_snapshot.h"
 
 struct replacement {
@@ -52,7 +55,7 @@ static bool swap_start(struct driver *driver, const struct received_snapshot *sn
 		.replica = driver->options.replica };
 	if (!driver_is_meta(driver)) /* Meta's label holds the map, which is known only after loading. */
 		replacement->label = label_with_membership(driver, &snapshot->membership);
-	driver->snapshots.replacement = replacement;
+	driver->replacement = replacement;
 	driver_engine_suspend(driver, true);
 	driver_job_start(&replacement->job, driver, &swap_type, replacement);
 	return true;
@@ -60,9 +63,9 @@ static bool swap_start(struct driver *driver, const struct received_snapshot *sn
 
 static void replacement_free(struct driver *driver)
 {
-	buffer_unref(driver->snapshots.replacement->label);
-	free(driver->snapshots.replacement);
-	driver->snapshots.replacement = NULL;
+	buffer_unref(driver->replacement->label);
+	free(driver->replacement);
+	driver->replacement = NULL;
 }
 
 /* A witness has no rows. It writes the snapshot's position and membership as if it had applied them. Returns false
@@ -156,7 +159,7 @@ bool replace_blocked_by_full_disk(const struct driver *driver)
 
 bool replace_possible(const struct driver *driver, const struct received_snapshot *snapshot)
 {
-	if (pool_job_started(&driver->flush.job) || pool_job_started(&driver->erase.job) ||
+	if (pool_job_started(&driver->flush.job) || HOOKS_ANY(blocks_replacement, driver) ||
 		replace_blocked_by_full_disk(driver))
 		return false;
 	return !snapshot->install || engine_install_request(snapshot->install);
@@ -193,12 +196,12 @@ enum replace_outcome replace_continue(struct driver *driver, struct node_time ti
 {
 	if (replace_job_running(driver))
 		return REPLACE_PENDING;
-	const struct received_snapshot *snapshot = driver->snapshots.replacement->snapshot;
-	const bool keeps_log = driver->snapshots.replacement->keeps_log;
-	enum status status = driver->snapshots.replacement->job.status;
+	const struct received_snapshot *snapshot = driver->replacement->snapshot;
+	const bool keeps_log = driver->replacement->keeps_log;
+	enum status status = driver->replacement->job.status;
 	replacement_free(driver);
 	if (driver->applied > 0 || keeps_log) /* The old log may hold values that the snapshot no longer has. */
-		obsolete_note(driver, snapshot->index);
+		HOOKS_RUN(on_log_replaced, driver, snapshot->index);
 	if (status == STATUS_OK) {
 		engine_install_attach(snapshot->install);
 		driver_engine_suspend(driver, false);
@@ -219,7 +222,7 @@ enum replace_outcome replace_continue(struct driver *driver, struct node_time ti
 
 bool replace_job_running(const struct driver *driver)
 {
-	return driver->snapshots.replacement && pool_job_running(&driver->snapshots.replacement->job);
+	return driver->replacement && pool_job_running(&driver->replacement->job);
 }
 
 /* The driver is closing without an engine, so it must not write to one. A restart recovers as after a crash. */
@@ -234,5 +237,72 @@ void replace_abandon(struct driver *driver)
 
 bool driver_replacing_engine(const struct driver *driver)
 {
-	return driver->snapshots.replacement != NULL;
+	return driver->replacement != NULL;
+}
+
+/* --- splits and forced recoveries --------------------------------------------------------------------------- */
+
+/* The parent's files were damaged. The child stays without a log, and is repaired by a snapshot. */
+static void seed_damaged(struct driver *child)
+{
+	if (child->engine)
+		engine_close(child->engine);
+	child->applied = child->engine_applied = child->applied_term = 0;
+	child->membership = (struct membership){ 0 };
+	enum status status = engine_open_damaged(child->options.engines, child->options.replica, &child->engine);
+	if (status == STATUS_OK)
+		driver_engine_failed(child, STATUS_CORRUPT, "in the checkpoint of a shard split");
+	else
+		driver_fail(child, status, "cannot open the checkpoint of a shard split");
+}
+
+void driver_seed(struct driver *child, const struct driver *parent, struct log_position base, struct node_time time)
+{
+	struct engine_shared *engines = child->options.engines;
+	driver_flush_drop(child);
+	HOOKS_RUN(on_seeding, child);
+	engine_close(child->engine);
+	child->engine = NULL;
+	enum status status = engine_checkpoint_install(engines, parent->options.replica, child->options.replica);
+	if (status == STATUS_OK)
+		status = engine_open(engines, child->options.replica, false, &child->engine);
+	if (status == STATUS_OK)
+		status = state_load(child);
+	if (status != STATUS_OK) {
+		if (status != STATUS_CORRUPT)
+			driver_fail(child, status, "cannot open the checkpoint of a shard split");
+		seed_damaged(child);
+		return;
+	}
+	assert(child->applied == base.index);
+	label_write(child);
+	child->commit = base.index;
+	driver_log_reset(child, base.index, base.term);
+	struct group_event event = { .kind = GROUP_SEEDED,
+		.installed = { .index = base.index,
+			.term = base.term,
+			.version_max = child->version_max,
+			.membership = child->membership,
+			.campaign = parent->leads } };
+	if (!child->failed)
+		driver_step(child, &event, time);
+	HOOKS_RUN(on_rearm, child, time);
+}
+
+void driver_restart_log(struct driver *driver, struct log_position base, struct node_time time)
+{
+	struct group_event event = { .kind = GROUP_REBUILT,
+		.installed = { .index = base.index,
+			.term = base.term,
+			.version_max = driver->version_max,
+			.membership = driver->membership } };
+	HOOKS_RUN(on_log_replaced, driver, base.index);
+	label_write(driver);
+	driver->commit = base.index;
+	driver_waiters_lost(driver, 0);
+	driver_log_reset(driver, base.index, base.term);
+	driver_rounds_refuse(driver);
+	if (!driver->failed)
+		driver_step(driver, &event, time);
+	HOOKS_RUN(on_rearm, driver, time);
 }

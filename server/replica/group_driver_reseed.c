@@ -42,7 +42,7 @@ static void begin(struct driver *driver, const char *what)
 	driver->reseed = (struct reseeding){ .running = true, .ask_ns = driver->now_ns };
 	driver->flush.restore_due = driver->flush_due = false;
 	group_set_damaged(driver->group, true);
-	driver_snapshots_drop(driver, true);
+	HOOKS_RUN(on_source_lost, driver, true);
 	driver_waiters_lost(driver, 0);
 	driver_forwards_lost(driver);
 	driver_rounds_refuse(driver);
@@ -56,6 +56,11 @@ void driver_engine_failed(struct driver *driver, enum status status, const char 
 		driver_fail(driver, status, what);
 	else if (!driver->reseed.running && !driver->failed)
 		begin(driver, what);
+}
+
+bool driver_engine_damaged(const struct driver *driver)
+{
+	return driver->reseed.running;
 }
 
 /* Found by somebody who only read. Not from within a step. */
@@ -280,6 +285,6 @@ bool driver_may_reseed(const struct driver *driver, uint64_t replica)
 void driver_reseed_asked(struct driver *driver, uint64_t replica, struct node_time time)
 {
 	heard(driver, replica, time.now_ns);
-	if (!driver->reseed.running && driver->leads && !driver_snapshot_runs(driver, replica))
-		driver_snapshot_start(driver, replica, time);
+	if (!driver->reseed.running && driver->leads)
+		HOOKS_RUN(on_snapshot_wanted, driver, replica, false, time);
 }

@@ -8,7 +8,7 @@
  *   - the log ends below A, or has another term at A: a snapshot was put in place and the crash came before the
  * journal's reset: the reset is written now, and the log is empty behind A;
  *   - the log begins above A + 1, or was reset above A: engine files were lost: as with a damaged one, its state comes
- *     from a peer (recovery/reseed.c), and the log given to the group begins where the journal's does. */
+ *     from a peer (group_driver_reseed.c), and the log given to the group begins where the journal's does. */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>
@@ -305,7 +305,7 @@ static enum status restore(struct driver *driver, const struct log_start *start,
 	driver->trimmed = start->index;
 	driver->started = true;
 	driver_step(driver, &event, time);
-	driver_expire_arm(driver, time);
+	HOOKS_RUN(on_rearm, driver, time);
 	return driver->failed ? STATUS_CORRUPT : STATUS_OK;
 }
 

@@ -32,6 +32,7 @@
 #include "server/replica/duplicates.h"
 #include "server/replica/row_reader.h"
 #include "server/replica/rows/session_rows.h"
+#include "wire/command_keys.h"
 
 enum { ROW_VERSION = 3, ROW_SIZE_MAX = 64, FENCE_KEY_SIZE = 6 + 8 };
 
@@ -81,6 +82,13 @@ void state_put_mark(struct driver *driver, struct engine_batch *batch)
 	put_packed(batch, "mark", &packer);
 }
 
+void state_put_version(struct driver *driver, struct engine_batch *batch, uint64_t version)
+{
+	if (driver->version_max < version)
+		driver->version_max = version;
+	state_put_mark(driver, batch);
+}
+
 void state_put_membership(struct engine_batch *batch, const struct membership *membership)
 {
 	uint8_t row[MEMBERSHIP_ROW_MAX];
@@ -90,7 +98,7 @@ void state_put_membership(struct engine_batch *batch, const struct membership *m
 	put_packed(batch, "membership", &packer);
 }
 
-void state_put_move(struct driver *driver, struct engine_batch *batch)
+static void put_move(struct driver *driver, struct engine_batch *batch)
 {
 	uint8_t row[ROW_SIZE_MAX];
 	struct packer packer;
@@ -99,6 +107,20 @@ void state_put_move(struct driver *driver, struct engine_batch *batch)
 	pack_u64(&packer, driver->move_epoch);
 	pack_u64(&packer, driver->write_epoch);
 	put_packed(batch, "move", &packer);
+}
+
+/* A leader that has missed an operation's progress may propose a step that is out of date. So each step's map must be
+ * at least as new as that of all earlier ones. */
+bool state_admit_move(struct driver *driver, struct engine_batch *batch, const struct command *command)
+{
+	if (command->map_epoch < driver->move_epoch)
+		return false;
+	driver->move_epoch = command->map_epoch;
+	put_move(driver, batch);
+	/* The source shard has applied writes of these keys whose session records are not here. */
+	if (command->retry)
+		session_set_evicted_ever(driver->sessions);
+	return true;
 }
 
 /* --- fences --------------------------------------------------------------------------------------- */
@@ -184,8 +206,13 @@ void state_put_fence(struct engine_batch *batch, const struct command *range_fen
 	engine_batch_put(batch, ENGINE_SPACE_MARKS, bytes_of(key, sizeof(key)), pack_result(&packer));
 }
 
-void state_unfence(struct driver *driver, struct engine_batch *batch, uint64_t operation)
+void state_unfence(struct driver *driver, struct engine_batch *batch, const struct command *command)
 {
+	const uint64_t operation = command->operation;
+	/* A writer with an older map could believe that the keys which have left still live here. */
+	if (command->map_epoch > driver->write_epoch)
+		driver->write_epoch = command->map_epoch;
+	put_move(driver, batch);
 	uint32_t at = fence_find(driver, operation);
 	if (at == driver->fence_count)
 		return;
@@ -231,6 +258,35 @@ bool state_key_fenced(const struct driver *driver, struct bytes key)
 		return driver->fence_count > 0 && driver_fenced(driver, key, NULL);
 	struct hash128 hash = hash_keyed(key_owner(key), driver->options.hash_secret);
 	return driver_fenced(driver, key, (const uint64_t[2]){ hash.high, hash.low });
+}
+
+static bool reserved_key_fenced(const struct driver *driver, struct bytes key)
+{
+	struct hash128 subject;
+
+	(void)guard_parse_key(key, &subject);
+	for (uint32_t i = 0; i < driver->fence_count; i++) {
+		const struct fence *fence = &driver->fences[i];
+
+		if (fence->range ? hash_within(subject.low, fence->hash_first, fence->hash_last)
+				 : !fence->exact && bytes_starts_with(key, buffer_bytes(fence->prefix)))
+			return true;
+	}
+	return false;
+}
+
+bool driver_guard_fenced(const struct driver *driver, const struct command *command)
+{
+	struct txn_part part;
+
+	if (driver->fence_count == 0)
+		return false;
+	if (guard_has_marker(&command->guard))
+		return reserved_key_fenced(driver, command->guard.marker);
+	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);)
+		if (reserved_key_fenced(driver, part.key))
+			return true;
+	return false;
 }
 
 bool driver_fence_at(const struct driver *driver, uint32_t at, struct command *command)
@@ -393,13 +449,7 @@ void state_forget(struct driver *driver)
 		fence_forget(driver, driver->fence_count - 1);
 	free(driver->fences);
 	driver->fences = NULL;
-	move_marks_free(&driver->move_marks);
-	sweeps_free(&driver->sweeps);
-	archive_forget(driver);
-	feed_queues_free(&driver->feeds);
-	intents_forget(driver);
-	deletion_stamps_clear(&driver->deletions);
-	alias_writes_stop(&driver->alias_writes);
+	FEATURES_RUN(forget, driver);
 	free(driver->sessions_memory);
 	driver->sessions_memory = NULL;
 	driver->sessions = NULL;
@@ -431,17 +481,7 @@ enum status state_load(struct driver *driver)
 	if (status == STATUS_OK && driver->sessions)
 		status = session_rows_load(driver->sessions, driver->engine);
 	if (status == STATUS_OK && driver->sessions)
-		status = move_marks_load(&driver->move_marks, driver->engine);
-	if (status == STATUS_OK && driver->sessions)
-		status = sweeps_load(&driver->sweeps, driver->engine);
-	if (status == STATUS_OK && driver->sessions)
-		status = expire_load(driver);
-	if (status == STATUS_OK && driver->sessions)
-		status = archive_load(driver);
-	if (status == STATUS_OK && driver->sessions)
-		status = feed_queues_load(driver);
-	if (status == STATUS_OK && driver->sessions)
-		status = intents_load(driver);
+		status = FEATURES_TRY(load, driver);
 	if (status == STATUS_OK && driver_is_meta(driver))
 		status = meta_load(driver);
 	return status;

@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "server/replica/group_driver_internal.h"
+#include "storage/engine/engine.h"
 
 static void close_iterator(struct pool_job *job)
 {
@@ -78,25 +78,4 @@ void pool_job_release(struct pool_job *job, void (*destroy)(void *arg), void *ar
 	}
 	close_iterator(job);
 	destroy(arg);
-}
-
-void driver_job_start(struct pool_job *job, struct driver *driver, const struct pool_job_type *type, void *arg)
-{
-	const struct driver_owner *owner = driver->owner;
-
-	assert(type->lane == POOL_BLOCK);
-	pool_job_begin(job, type, arg, &driver->jobs_running);
-	job->driver = driver;
-	job->engine = driver->engine;
-	if (owner->block != NULL) {
-		owner->block(owner->arg, driver, pool_job_run, pool_job_finish, job);
-		return;
-	}
-	pool_job_run(job);
-	pool_job_finish(job);
-}
-
-bool driver_blocked(const struct driver *driver)
-{
-	return driver->jobs_running > 0;
 }

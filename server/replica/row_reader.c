@@ -106,21 +106,3 @@ enum status row_reader_turn_to_feeds(struct row_reader *reader)
 	reader->last = buffer_copy(bytes_text(FEED_KEY_MAGIC));
 	return reader->last != NULL ? STATUS_OK : STATUS_NO_MEMORY;
 }
-
-enum status rows_load(
-	struct engine *engine, enum engine_space space, struct bytes prefix, row_visit_fn *visit, void *arg)
-{
-	struct engine_iter *iter = NULL;
-	enum status status = engine_iter_open(engine, space, prefix, bytes_of(NULL, 0), &iter);
-
-	while (status == STATUS_OK) {
-		struct bytes key, value;
-
-		status = engine_iter_next(iter, &key, &value);
-		if (status == STATUS_OK)
-			status = visit(arg, key, value);
-	}
-	if (iter != NULL)
-		engine_iter_close(iter);
-	return status == STATUS_END ? STATUS_OK : status;
-}

@@ -10,7 +10,7 @@
 
 #include "base/buffer.h"
 #include "server/replica/pool_job.h"
-#include "storage/engine/engine.h"
+#include "server/replica/rows/load.h"
 
 /* The reader owns the buffers. */
 struct found_row {
@@ -44,13 +44,6 @@ struct row_limits {
 	size_t kept_bytes;     /* 0: no limit. */
 	bool skips_feeds;      /* Feed rows are neither visited nor counted. */
 };
-
-/* The key and value are borrowed for the call. OK: continue. END: stop at this row. Anything else fails the scan. */
-typedef enum status row_visit_fn(void *arg, struct bytes key, struct bytes value);
-
-/* Visits every row under the prefix on the caller's thread, without a bound. Only for a replica's own metadata. */
-enum status rows_load(
-	struct engine *engine, enum engine_space space, struct bytes prefix, row_visit_fn *visit, void *arg) MUST;
 
 /* Names a key before the start, or keeps one during a scan. The result lasts until the next call. NULL: no memory. */
 struct found_row *row_reader_add(struct row_reader *reader, struct bytes key) MUST;

@@ -14,7 +14,7 @@
 #include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver.h"
-#include "server/replica/invariants.h"
+#include "server/replica/subject/markers.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/keys.h"

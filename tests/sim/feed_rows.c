@@ -8,6 +8,7 @@
 #include "policy/map/feed.h"
 #include "replication/group/hlc.h"
 #include "server/node/node_internal.h"
+#include "server/replica/feed/queue.h"
 #include "server/replica/group_driver_internal.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/feed_truth.h"

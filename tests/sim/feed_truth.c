@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "base/array.h"
+#include "base/large_key.h"
 #include "replication/group/hlc.h"
 #include "server/replica/group_driver_internal.h"
 #include "tests/sim/engine_model.h"
@@ -314,14 +315,13 @@ static void command_applied(const struct driver *driver, struct engine_batch *ba
 		feed_rows_observe(truth->world, driver, batch, shard->policy);
 }
 
-/* A replica calls archive_note() after each command, and the linker sends those calls here (mk/sim.mk). */
-__typeof__(archive_note) real_archive_note __asm__("__real_archive_note");
-__typeof__(archive_note) observed_archive_note __asm__("__wrap_archive_note");
+/* This consumer gets each entry's record first, and the linker sends those calls here (mk/sim.mk). */
+__typeof__(archive_consume) real_archive_consume __asm__("__real_archive_consume");
+__typeof__(archive_consume) observed_archive_consume __asm__("__wrap_archive_consume");
 
-enum status observed_archive_note(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
-	const struct command *command, const struct driver_outcome *outcome, bool removed)
+enum status observed_archive_consume(struct driver *driver, const struct change_record *change)
 {
-	if (truth != NULL)
-		command_applied(driver, batch, entry, command);
-	return real_archive_note(driver, batch, entry, command, outcome, removed);
+	if (truth != NULL && change->entry.kind == ENTRY_COMMAND && change->entry.size > 0)
+		command_applied(driver, change->batch, &change->entry, &change->command);
+	return real_archive_consume(driver, change);
 }

@@ -2,6 +2,7 @@
 #include "tests/sim/story.h"
 
 #include "server/node/node_internal.h"
+#include "server/replica/recovery/polling.h"
 #include "tests/sim/accidents.h"
 #include "tests/sim/disk_model.h"
 

@@ -1,5 +1,6 @@
 /* Scenarios in which a node falls behind the start of its leaders' logs and catches up by snapshot. */
 #include "server/node/node_internal.h"
+#include "server/replica/snapshot/snapshot.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/story.h"
 

@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/subject/markers.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/subjects_internal.h"
 #include "wire/command_keys.h"

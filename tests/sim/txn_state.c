@@ -2,7 +2,7 @@
 #include "tests/sim/txn_state.h"
 
 #include "base/hash.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/txn/intents_internal.h"
 
 #define HASH_FIELDS(seed, ...)                                                                                         \
 	hash64_seeded(bytes_of((const uint64_t[]){ __VA_ARGS__ }, sizeof((const uint64_t[]){ __VA_ARGS__ })), seed)
@@ -66,5 +66,7 @@ uint64_t txn_state_digest(const struct driver *driver)
 {
 	static const struct intent_table empty;
 
-	return driver->intents.table != NULL ? digest_table(driver->intents.table) - digest_table(&empty) : 0;
+	return replica_intents(driver)->table != NULL
+		       ? digest_table(replica_intents(driver)->table) - digest_table(&empty)
+		       : 0;
 }

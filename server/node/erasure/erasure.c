@@ -17,6 +17,7 @@
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
+#include "server/replica/erasure/erase.h"
 #include "server/replica/feed/queue.h"
 #include "server/replica/erasure/obsolete.h"
 #include "server/replica/placement/split_point.h"

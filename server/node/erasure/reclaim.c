@@ -5,6 +5,7 @@
 #include "server/node/core.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/node_job.h"
+#include "server/replica/erasure/erase.h"
 #include "server/replica/placement/sweep.h"
 #include "storage/engine/engine_deletions.h"
 #include "storage/engine/engine_encryption.h"

@@ -10,6 +10,7 @@
 #include "server/node/services.h"
 #include "server/node/verbs.h"
 #include "server/replica/disk_pressure.h"
+#include "server/replica/erasure/erase.h"
 #include "storage/disk.h"
 #include "storage/engine/engine_deletions.h"
 #include "storage/journal/journal_limit.h"

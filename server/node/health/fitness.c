@@ -8,6 +8,7 @@
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
+#include "server/replica/recovery/polling.h"
 
 struct fitness {
 	uint64_t flush_began_ns; /* Of the journal flush under way. */

@@ -19,6 +19,7 @@
 #include "server/node/placement/mover.h"
 #include "server/node/placement/rtt.h"
 #include "server/node/verbs.h"
+#include "server/replica/snapshot/snapshot.h"
 #include "wire/txn.h"
 
 void leading_wrote_at(

@@ -12,6 +12,7 @@
 #include "server/node/node_job.h"
 #include "server/node/reply.h"
 #include "server/node/txn/txn.h"
+#include "server/replica/erasure/erase.h"
 
 enum {
 	SNAPSHOTS_MAX = 16, /* Per replica. Each pins files and memtables. */

@@ -5,6 +5,7 @@
 
 #include "server/node/subject/route.h"
 #include "server/replica/subject/markers.h"
+#include "server/replica/watch/changes.h"
 
 struct node;
 struct hosted;

@@ -22,6 +22,7 @@
 #include "server/node/telemetry/node_counts.h"
 #include "server/node/telemetry/trace.h"
 #include "server/node/txn/txn.h"
+#include "server/replica/snapshot/snapshot.h"
 
 enum { ELECTION_MS = 600 };
 

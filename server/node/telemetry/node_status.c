@@ -21,6 +21,7 @@
 #include "server/node/placement/moves.h"
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
+#include "server/replica/snapshot/snapshot.h"
 #include "server/replica/txn/intents.h"
 #include "storage/disk.h"
 

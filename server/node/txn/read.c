@@ -12,7 +12,7 @@
 #include "server/node/node_job.h"
 #include "server/node/reply.h"
 #include "server/node/txn/txn.h"
-#include "server/replica/prefetch/prefetch.h"
+#include "server/replica/rows/load.h"
 #include "wire/txn.h"
 
 bool txn_read_next_key(const struct pending *pending, size_t *at, struct bytes *key)

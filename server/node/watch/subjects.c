@@ -5,6 +5,7 @@
 #include "server/node/gateway/gateway.h"
 #include "server/node/subject/request.h"
 #include "server/node/reply.h"
+#include "server/replica/watch/changes.h"
 
 static void look_again(struct node *node, struct hosted *hosted, uint64_t token)
 {

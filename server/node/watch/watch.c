@@ -20,6 +20,7 @@
 #include "server/node/subject/request.h"
 #include "server/node/placement/sweep_plan.h"
 #include "server/node/reply.h"
+#include "server/replica/watch/changes.h"
 
 enum {
 	AWAITING_MAX = PENDING_MAX / 4, /* the other slots are for who waits less long */

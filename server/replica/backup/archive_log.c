@@ -3,9 +3,9 @@
 
 #include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
+#include "server/replica/feature.h"
 #include "server/replica/rows/entry_rows.h"
-#include "server/replica/group_driver_internal.h"
-#include "server/replica/txn/intents.h"
+#include "server/replica/snapshot/internal.h"
 
 enum {
 	RETAINED_BYTES_MAX = 1 << 30, /* Per replica. */
@@ -17,52 +17,52 @@ enum {
 
 uint64_t driver_next_change(const struct driver *driver, uint64_t index)
 {
-	return archive_effects_next(&driver->archive.effects, index);
+	return archive_effects_next(&replica_archive(driver)->effects, index);
 }
 
 uint64_t driver_next_commit(const struct driver *driver, uint64_t index, uint64_t version)
 {
-	return archive_effects_next_commit(&driver->archive.effects, index, version);
+	return archive_effects_next_commit(&replica_archive(driver)->effects, index, version);
 }
 
 static bool can_afford(const struct driver *driver, uint64_t first)
 {
-	const uint64_t mean = driver->applied_count > 0 ? driver->applied_size / driver->applied_count : 0;
+	const struct applied_totals totals = driver_applied_totals(driver);
+	const uint64_t mean = totals.count > 0 ? totals.size / totals.count : 0;
 	struct journal_stats stats;
 
-	journal_stats(driver->options.journal, &stats);
-	return (driver->applied - first) * (mean + ENTRY_OVERHEAD) <= RETAINED_BYTES_MAX &&
-	       stats.index_size <= JOURNAL_INDEX_BYTES / 2 && !journal_full(driver->options.journal) &&
-	       !driver->flush.no_space;
+	journal_stats(driver_options(driver)->journal, &stats);
+	return (driver_applied(driver) - first) * (mean + ENTRY_OVERHEAD) <= RETAINED_BYTES_MAX &&
+	       stats.index_size <= JOURNAL_INDEX_BYTES / 2 && !journal_full(driver_options(driver)->journal) &&
+	       !driver_disk_full(driver);
 }
 
 uint64_t archive_trim_limit(const struct driver *driver, uint64_t index)
 {
-	const struct archive_marks *marks = driver->archive.marks;
+	const struct archive_marks *marks = replica_archive(driver)->marks;
 
 	for (uint32_t i = 0; marks != NULL && i < marks->stream_count; i++) {
 		const uint64_t position = marks->streams[i].position.index;
 		const uint64_t first = driver_next_change(driver, position);
 
-		if (first <= index && position >= marks->forgotten && first > driver->archive.released &&
+		if (first <= index && position >= marks->forgotten && first > replica_archive(driver)->released &&
 			can_afford(driver, first))
 			index = first - 1;
 	}
 	return index;
 }
 
-bool archive_delays_erasure(struct driver *driver)
+bool archive_delays_erasure(struct driver *driver, uint64_t index, bool urgent)
 {
-	struct archive *archive = &driver->archive;
-	const uint64_t index = driver->erase.index;
+	struct archive *archive = replica_archive(driver);
 
 	if (archive_trim_limit(driver, index) == index)
 		return false;
 	if (archive->waiting_index != index) {
 		archive->waiting_index = index;
-		archive->waiting_ns = driver->now_ns;
+		archive->waiting_ns = driver_now_ns(driver);
 	}
-	if (!driver->erase.urgent && driver->now_ns - archive->waiting_ns < (uint64_t)ERASURE_WAIT_MS * 1000000)
+	if (!urgent && driver_now_ns(driver) - archive->waiting_ns < (uint64_t)ERASURE_WAIT_MS * 1000000)
 		return true;
 	archive->released = index;
 	return false;
@@ -70,26 +70,28 @@ bool archive_delays_erasure(struct driver *driver)
 
 bool driver_archive_is_urgent(const struct driver *driver)
 {
-	return driver->snapshots.holds != NULL || archive_trim_limit(driver, driver->erase.index) < driver->erase.index;
+	const uint64_t erasing = HOOKS_LOWEST(erasure_index, driver);
+
+	return log_retention_is_active(driver) || archive_trim_limit(driver, erasing) < erasing;
+}
+
+void archive_log_released(struct driver *driver, uint64_t index, bool for_space)
+{
+	if (for_space && replica_archive(driver)->released < index)
+		replica_archive(driver)->released = index;
 }
 
 /* --- reading ------------------------------------------------------------------------------------------------ */
 
 bool driver_archive_is_current(const struct driver *driver)
 {
-	return driver_rows_whole(driver) && driver->applied_term == group_status(driver->group, driver->now_ns).term;
+	return driver_rows_whole(driver) &&
+	       driver_applied_term(driver) == group_status(driver_group(driver), driver_now_ns(driver)).term;
 }
 
 uint64_t driver_archive_commands(const struct driver *driver)
 {
-	return driver->archive.commands;
-}
-
-uint64_t driver_settled_version(const struct driver *driver)
-{
-	const uint64_t below_intents = driver_oldest_intent(driver) - 1;
-
-	return below_intents < driver->version_max ? below_intents : driver->version_max;
+	return replica_archive(driver)->commands;
 }
 
 struct reading {
@@ -157,22 +159,6 @@ static void emit_command(const struct reading *reading, unsigned effect, struct 
 						     .value = command->value });
 }
 
-enum status driver_read_applied(struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body)
-{
-	struct journal_entry read;
-
-	if (index > driver->trimmed) {
-		const enum status status = driver_log_entry(driver, index, entry, body);
-
-		return status == STATUS_NOT_FOUND ? STATUS_BUSY : status;
-	}
-	const enum status status =
-		journal_read_entry(driver->options.journal, driver->options.group, index, &read, body);
-	if (status == STATUS_OK)
-		*entry = (struct entry){ .index = index, .version = read.version, .size = read.size };
-	return status;
-}
-
 enum status driver_read_changes(struct driver *driver, uint64_t index, struct hash_range range, archive_visit_fn *visit,
 	void *arg, struct entry *entry)
 {
@@ -184,18 +170,12 @@ enum status driver_read_changes(struct driver *driver, uint64_t index, struct ha
 		status = command_decode(buffer_bytes(body), &command);
 	if (status == STATUS_OK)
 		emit_command(&(struct reading){ visit, arg, &command, command_row_version(&command, entry->version) },
-			archive_effects_at(&driver->archive.effects, index), range);
+			archive_effects_at(&replica_archive(driver)->effects, index), range);
 	buffer_unref(body);
 	return status == STATUS_CORRUPT ? STATUS_NOT_FOUND : status;
 }
 
 /* --- the cut ------------------------------------------------------------------------------------------------ */
-
-void driver_raise_versions(struct driver *driver, uint64_t floor)
-{
-	if (floor > driver->version_floor)
-		driver->version_floor = floor;
-}
 
 uint64_t version_before_all_clocks(uint64_t wall_us)
 {
@@ -210,24 +190,30 @@ uint64_t driver_idle_version(const struct driver *driver, struct node_time time)
 	const uint64_t version = version_before_all_clocks(time.wall_us);
 
 	if (driver_oldest_intent(driver) <= version || !driver_rows_whole(driver) ||
-		group_last_position(driver->group).index != driver->applied || !driver_may_read(driver, time.now_ns))
+		group_last_position(driver_group(driver)).index != driver_applied(driver) ||
+		!driver_may_read(driver, time.now_ns))
 		return 0;
 	return version;
 }
 
 bool driver_hold_at_cut(struct driver *driver, uint64_t cut)
 {
-	const bool releases = driver->archive.holding && cut != driver->archive.cut;
+	const bool releases = replica_archive(driver)->holding && cut != replica_archive(driver)->cut;
 
-	driver->archive.holding = driver->archive.holding && !releases;
-	driver->archive.cut = cut;
+	replica_archive(driver)->holding = replica_archive(driver)->holding && !releases;
+	replica_archive(driver)->cut = cut;
 	return releases;
 }
 
 bool archive_holds_proposals(struct driver *driver, struct node_time time)
 {
-	const uint64_t last = driver->version_floor > driver->version_max ? driver->version_floor : driver->version_max;
+	struct archive *archive = replica_archive(driver);
 
-	driver->archive.holding = driver->archive.cut != 0 && hlc_next(last, time.wall_us) >= driver->archive.cut;
-	return driver->archive.holding;
+	archive->holding = archive->cut != 0 && hlc_next(driver_version_floor(driver), time.wall_us) >= archive->cut;
+	return archive->holding;
+}
+
+bool archive_is_holding(const struct driver *driver)
+{
+	return replica_archive(driver)->holding;
 }

@@ -6,14 +6,13 @@
 #include "server/replica/backup/archive_effects.h"
 #include "server/replica/backup/archive_marks.h"
 #include "server/replica/node_time.h"
+#include "server/replica/txn/intents.h"
 #include "storage/backup/record.h"
 
 /* The first applied entry above `index` with changes to archive, or UINT64_MAX. */
 uint64_t driver_next_change(const struct driver *driver, uint64_t index);
 /* The next such entry that may commit a transaction at or below `version`, although its own version is higher. */
 uint64_t driver_next_commit(const struct driver *driver, uint64_t index, uint64_t version);
-/* Every change with a stamp up to this version has been applied. It lags while transactions are prepared. */
-uint64_t driver_settled_version(const struct driver *driver);
 /* Calls `visit` with each change of that entry, and returns the entry's version and size. `range` is the shard's.
  * NOT_FOUND: this replica no longer has the entry. BUSY: a peer is repairing it. */
 typedef void archive_visit_fn(void *arg, const struct backup_record *record);
@@ -26,8 +25,6 @@ uint64_t driver_archive_commands(const struct driver *driver);
 /* An erasure, or a replica that started from a snapshot, should not have to wait for the next regular segment. */
 bool driver_archive_is_urgent(const struct driver *driver);
 
-/* Entries that this leader proposes from now on get higher versions. */
-void driver_raise_versions(struct driver *driver, uint64_t floor);
 /* A version that every node's clock has passed when one of them shows this time. */
 uint64_t version_before_all_clocks(uint64_t wall_us);
 /* For a leader with nothing in flight: a version up to which no more changes will come, once the caller has raised the
@@ -37,7 +34,7 @@ uint64_t driver_idle_version(const struct driver *driver, struct node_time time)
  * or 0. Returns true if that released proposals. */
 bool driver_hold_at_cut(struct driver *driver, uint64_t cut);
 
-/* For the driver's own files. */
+/* For the replica's own files. */
 struct archive {
 	struct archive_marks *marks; /* NULL without streams. */
 	struct archive_effects effects;
@@ -49,13 +46,8 @@ struct archive {
 	bool holding;		/* Proposals are waiting at the cut. */
 };
 
-/* Like driver_log_entry(), but after a restart it also finds the entries from before the start of the group's log that
- * the journal still holds. BUSY: a peer is repairing it. */
-enum status driver_read_applied(struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body) MUST;
-/* The highest index, at most `index`, up to which the log may be trimmed. */
-uint64_t archive_trim_limit(const struct driver *driver, uint64_t index);
-/* Whether the erasure has to wait before it cuts the log. It waits for some seconds, unless it is urgent. */
-bool archive_delays_erasure(struct driver *driver);
-bool archive_holds_proposals(struct driver *driver, struct node_time time);
+/* Whether an erasure has to wait before it cuts the log. It waits for some seconds, unless it is urgent. */
+bool archive_delays_erasure(struct driver *driver, uint64_t index, bool urgent);
+void archive_check(const struct driver *driver);
 
 #endif

@@ -5,7 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/backup/archive_log.h"
+#include "server/replica/feature.h"
+#include "wire/command_copy.h"
 
 #define MARK_KEY "archive"
 enum { ROW_VERSION = 1, ROW_SIZE_MAX = 2048 };
@@ -116,42 +118,43 @@ static enum status decode(struct driver *driver, struct bytes row)
 
 	if (marks == NULL)
 		return STATUS_NO_MEMORY;
-	driver->archive.marks = marks;
+	replica_archive(driver)->marks = marks;
 	unpack_init(&unpacker, row);
 	if (unpack_u8(&unpacker) != ROW_VERSION)
 		return STATUS_UNSUPPORTED;
 	code_marks(&(struct row_codec){ .in = &unpacker }, marks);
-	if (!unpack_end(&unpacker) || (marks->group != driver->options.group && marks->open.index == 0))
+	if (!unpack_end(&unpacker) || (marks->group != driver_group_id(driver) && marks->open.index == 0))
 		return STATUS_CORRUPT;
-	if (marks->group != driver->options.group)
-		inherit(marks, driver->options.group);
+	if (marks->group != driver_group_id(driver))
+		inherit(marks, driver_group_id(driver));
 	return STATUS_OK;
 }
 
-enum status archive_load(struct driver *driver)
+static enum status archive_load(struct driver *driver)
 {
 	struct buffer *row = NULL;
-	enum status status = engine_get(driver->engine, ENGINE_SPACE_MARKS, bytes_text(MARK_KEY), &row);
+	enum status status = engine_get(driver_engine(driver), ENGINE_SPACE_MARKS, bytes_text(MARK_KEY), &row);
 
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 	status = decode(driver, buffer_bytes(row));
 	buffer_unref(row);
-	return status == STATUS_OK ? archive_effects_load(&driver->archive.effects, driver->engine) : status;
+	return status == STATUS_OK ? archive_effects_load(&replica_archive(driver)->effects, driver_engine(driver))
+				   : status;
 }
 
-void archive_forget(struct driver *driver)
+static void archive_forget(struct driver *driver)
 {
-	free(driver->archive.marks);
-	driver->archive.marks = NULL;
-	archive_effects_free(&driver->archive.effects);
+	free(replica_archive(driver)->marks);
+	replica_archive(driver)->marks = NULL;
+	archive_effects_free(&replica_archive(driver)->effects);
 }
 
 /* --- ARCHIVE commands --------------------------------------------------------------------------------------- */
 
 const struct archive_marks *driver_archive(const struct driver *driver)
 {
-	return driver->archive.marks;
+	return replica_archive(driver)->marks;
 }
 
 const struct archive_stream *archive_stream_find(const struct archive_marks *marks, uint64_t id)
@@ -165,10 +168,12 @@ const struct archive_stream *archive_stream_find(const struct archive_marks *mar
 /* A handoff that the proposer's map does not show may have changed the range. */
 static bool misses_handoff(const struct driver *driver, uint64_t map_epoch)
 {
-	for (uint32_t i = 0; i < driver->fence_count; i++)
-		if (driver->fences[i].range && driver->fences[i].map_epoch > map_epoch)
+	struct command fence;
+
+	for (uint32_t i = 0; driver_fence_at(driver, i, &fence); i++)
+		if (fence.range && fence.map_epoch > map_epoch)
 			return true;
-	return map_epoch < driver->move_epoch;
+	return map_epoch < driver_move_epoch(driver);
 }
 
 static void start(struct archive_marks *marks, struct archive_stream *stream, const struct entry *entry,
@@ -232,39 +237,40 @@ static void apply_step(struct archive_marks *marks, const struct entry *entry, c
 /* Drops what every stream has passed. */
 static void release(struct driver *driver, struct engine_batch *batch)
 {
-	struct archive_marks *marks = driver->archive.marks;
+	struct archive_marks *marks = replica_archive(driver)->marks;
 	uint64_t lowest = UINT64_MAX;
 
 	for (uint32_t i = 0; i < marks->stream_count; i++)
 		if (marks->streams[i].position.index < lowest)
 			lowest = marks->streams[i].position.index;
-	archive_effects_drop(&driver->archive.effects, batch, lowest);
+	archive_effects_drop(&replica_archive(driver)->effects, batch, lowest);
 	while (marks->resize_count > 0 && marks->resizes[0].index < lowest)
 		memmove(marks->resizes, marks->resizes + 1, --marks->resize_count * sizeof(*marks->resizes));
 }
 
-enum status archive_apply(
-	struct driver *driver, struct engine_batch *batch, const struct entry *entry, const struct command *command)
+enum status archive_apply(struct driver *driver, struct change_record *change)
 {
+	const struct command *command = &change->command;
+	struct engine_batch *batch = change->batch;
 	struct archive_step step;
 	bool valid = archive_step_decode(command->value, &step);
 
 	assert(valid); /* command_decode has checked it. */
-	driver->archive.commands++;
-	if (driver->archive.marks == NULL) {
+	replica_archive(driver)->commands++;
+	if (replica_archive(driver)->marks == NULL) {
 		if (step.kind != ARCHIVE_START || misses_handoff(driver, command->map_epoch))
 			return STATUS_OK;
-		driver->archive.marks = malloc(sizeof(*driver->archive.marks));
-		if (driver->archive.marks == NULL)
+		replica_archive(driver)->marks = malloc(sizeof(*replica_archive(driver)->marks));
+		if (replica_archive(driver)->marks == NULL)
 			return STATUS_NO_MEMORY;
-		*driver->archive.marks = (struct archive_marks){
-			.group = driver->options.group, .range = step.range, .map_epoch = command->map_epoch
+		*replica_archive(driver)->marks = (struct archive_marks){
+			.group = driver_group_id(driver), .range = step.range, .map_epoch = command->map_epoch
 		};
 	}
-	apply_step(driver->archive.marks, entry, command, &step);
+	apply_step(replica_archive(driver)->marks, &change->entry, command, &step);
 	release(driver, batch);
-	if (driver->archive.marks->stream_count > 0) {
-		store(driver->archive.marks, batch);
+	if (replica_archive(driver)->marks->stream_count > 0) {
+		store(replica_archive(driver)->marks, batch);
 		return STATUS_OK;
 	}
 	engine_batch_delete(batch, ENGINE_SPACE_MARKS, bytes_text(MARK_KEY));
@@ -276,18 +282,18 @@ enum status archive_apply(
 
 uint64_t driver_handoff_version(const struct driver *driver)
 {
-	const struct archive_marks *marks = driver->archive.marks;
+	const struct archive_marks *marks = replica_archive(driver)->marks;
 
 	if (marks == NULL || marks->open.index == 0 || !hash_range_equal(marks->open.range, marks->range) ||
-		archive_effects_next(&driver->archive.effects, marks->open.index) != UINT64_MAX)
-		return driver->version_max;
+		archive_effects_next(&replica_archive(driver)->effects, marks->open.index) != UINT64_MAX)
+		return driver_version_max(driver);
 	return marks->open.version;
 }
 
 static void note_handoff(
 	struct driver *driver, struct engine_batch *batch, const struct entry *entry, const struct command *command)
 {
-	struct archive_marks *marks = driver->archive.marks;
+	struct archive_marks *marks = replica_archive(driver)->marks;
 	struct archive_handoff handoff = { entry->index, entry->version, entry->version, command->operation,
 		command->map_epoch, { command->hash_first, command->hash_last } };
 	struct import_batch import;
@@ -302,15 +308,17 @@ static void note_handoff(
 		marks->forgotten = entry->index; /* The outcome of the earlier one will never be logged. */
 	/* The destination may already have the version of a fence that is being repeated. */
 	if (command->kind == COMMAND_FENCE && marks->open.operation == command->operation &&
-		archive_effects_next(&driver->archive.effects, marks->open.index) == UINT64_MAX)
+		archive_effects_next(&replica_archive(driver)->effects, marks->open.index) == UINT64_MAX)
 		marks->open.map_epoch = handoff.map_epoch;
 	else
 		marks->open = handoff;
 	store(marks, batch);
 }
 
-static unsigned effect_of(const struct command *command, const struct driver_outcome *outcome, bool removed)
+static unsigned effect_of(const struct change_record *change)
 {
+	const struct command *command = &change->command;
+	const struct driver_outcome *outcome = &change->outcome;
 	const bool done = outcome->status == STATUS_OK;
 
 	if (outcome->duplicate)
@@ -321,39 +329,51 @@ static unsigned effect_of(const struct command *command, const struct driver_out
 	if (!done || command->kind == COMMAND_EXPIRE) /* The archived row has its expiry time. */
 		return 0;
 	if (command_has_trait(command->kind, COMMAND_REMOVES))
-		return removed ? ARCHIVE_ROWS : 0;
+		return change->obsoletes || change->ended ? ARCHIVE_ROWS : 0;
 	return command_has_trait(command->kind, COMMAND_STORES) ? ARCHIVE_ROWS : 0;
 }
 
 void archive_break(struct driver *driver, struct engine_batch *batch, uint64_t index)
 {
-	if (driver->archive.marks == NULL)
+	if (replica_archive(driver)->marks == NULL)
 		return;
-	driver->archive.marks->forgotten = index;
-	store(driver->archive.marks, batch);
+	replica_archive(driver)->marks->forgotten = index;
+	store(replica_archive(driver)->marks, batch);
 }
 
-enum status archive_note(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
-	const struct command *command, const struct driver_outcome *outcome, bool removed)
+enum status archive_consume(struct driver *driver, const struct change_record *change)
 {
-	struct archive_effects *effects = &driver->archive.effects;
-	struct archive_marks *marks = driver->archive.marks;
+	struct archive_effects *effects = &replica_archive(driver)->effects;
+	struct archive_marks *marks = replica_archive(driver)->marks;
 
 	if (marks == NULL)
 		return STATUS_OK;
-	if (command->range) { /* The rows of a split or merge stay in their policy. */
-		if (outcome->status == STATUS_OK)
-			note_handoff(driver, batch, entry, command);
+	if (change->command.range) { /* The rows of a split or merge stay in their policy. */
+		if (change->outcome.status == STATUS_OK)
+			note_handoff(driver, change->batch, &change->entry, &change->command);
 		return STATUS_OK;
 	}
-	const unsigned effect = effect_of(command, outcome, removed);
+	const unsigned effect = effect_of(change);
 	if (effect == 0)
 		return STATUS_OK;
 	if (archive_effects_full(effects)) {
-		const uint64_t dropped = archive_effects_drop_oldest(effects, batch);
+		const uint64_t dropped = archive_effects_drop_oldest(effects, change->batch);
 
 		marks->forgotten = dropped > marks->forgotten ? dropped : marks->forgotten;
-		store(marks, batch);
+		store(marks, change->batch);
 	}
-	return archive_effects_add(effects, batch, entry->index, effect, command_row_version(command, UINT64_MAX));
+	return archive_effects_add(
+		effects, change->batch, change->entry.index, effect, command_row_version(&change->command, UINT64_MAX));
 }
+
+void archive_store(struct driver *driver, struct engine_batch *batch)
+{
+	archive_effects_store(&replica_archive(driver)->effects, batch);
+}
+
+const struct replica_feature archive_feature = {
+	.state_size = sizeof(struct archive),
+	.load = archive_load,
+	.forget = archive_forget,
+	.check = archive_check,
+};

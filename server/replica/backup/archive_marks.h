@@ -57,16 +57,8 @@ const struct archive_stream *archive_stream_find(const struct archive_marks *mar
 /* The version that a merge's destination must stay above, if this shard is the fenced source. */
 uint64_t driver_handoff_version(const struct driver *driver);
 
-/* For the driver's own files. Errors are the engine's, or NO_MEMORY. */
-enum status archive_apply(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
-	const struct command *command) MUST;
-/* Called for every command that was applied with this outcome. `removed`: it deleted or replaced a row. */
-enum status archive_note(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
-	const struct command *command, const struct driver_outcome *outcome, bool removed) MUST;
 /* Gives every stream a gap, because the targets may hold changes that this replica never had. For a forced recovery,
  * after which the log continues from `index`. */
 void archive_break(struct driver *driver, struct engine_batch *batch, uint64_t index);
-enum status archive_load(struct driver *driver) MUST;
-void archive_forget(struct driver *driver);
 
 #endif

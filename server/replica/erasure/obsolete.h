@@ -19,9 +19,9 @@ struct obsolete {
 	uint32_t disk_reads;	/* Prefetch jobs and uncached lookups since watched_after was set. */
 };
 
-void obsolete_note(struct driver *driver, uint64_t index);
 /* True if the next put's lookup would go to the disk for a cold row, which is therefore worth a prefetch. */
 bool obsolete_reads_disk(const struct obsolete *obsolete);
+void obsolete_count_prefetch(struct driver *driver); /* A job is loading such rows. */
 /* Call before a put is applied. Returns true if it replaces a stored value, or if that is too costly to rule out.
  * Returns false without looking once the answer no longer matters. */
 bool obsolete_put_replaces(struct driver *driver, struct bytes key);
@@ -29,8 +29,6 @@ bool obsolete_put_replaces(struct driver *driver, struct bytes key);
 const struct obsolete *driver_obsolete(const struct driver *driver);
 /* An erasure pass will cover the entries up to `index`. */
 void driver_obsolete_watch(struct driver *driver, uint64_t index);
-/* Like driver_erase(), but the engine may keep overwritten values of keys that were not deleted. */
-void driver_erase_deleted(struct driver *driver, uint64_t index);
 /* Returns true if the unapplied entries up to `last` may delete or overwrite a value (obsolete_tail.c). */
 bool driver_tail_makes_obsolete(struct driver *driver, uint64_t last);
 

@@ -4,7 +4,8 @@
 
 #include "base/array.h"
 #include "base/hash.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/erasure/obsolete.h"
+#include "server/replica/feature.h"
 #include "wire/command_keys.h"
 
 struct written_keys {
@@ -54,7 +55,7 @@ bool driver_tail_makes_obsolete(struct driver *driver, uint64_t last)
 	struct written_keys keys = { 0 };
 	bool found = false;
 
-	for (uint64_t index = driver->applied + 1; !found && index <= last; index++)
+	for (uint64_t index = driver_applied(driver) + 1; !found && index <= last; index++)
 		found = add_entry(driver, &keys, index);
 	if (!found && keys.count > 1)
 		qsort(keys.hashes, keys.count, sizeof(*keys.hashes), compare_hashes);

@@ -17,14 +17,16 @@
  * What holds: a value that ends has a row at its slot or at its very end; any other row means nothing. No row is before
  * `next_us` (or `page_from_us`, while a page is read). At most EXPIRES_MAX entries are under way, and the next ones
  * follow when all of those are decided. */
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/expiry/expire.h"
 
 #include <assert.h>
 
 #include "base/hash.h"
 #include "replication/group/hlc.h"
+#include "server/replica/feature.h"
 #include "server/replica/feed/capture.h"
 #include "server/replica/large/upload_tracker.h"
+#include "server/replica/txn/intents_internal.h"
 #include "wire/row.h"
 
 enum {
@@ -37,6 +39,19 @@ enum {
 };
 #define SLOT_MIN_US ((uint64_t)1 << 20) /* below it the very end will do */
 #define WAIT_US_MAX ((uint64_t)366 * 86400 * 1000000)
+
+struct expiring {
+	uint64_t next_us;  /* No value expires before this time. UINT64_MAX: none expires. */
+	uint64_t look_ns;  /* When to read the index next. UINT64_MAX: never. */
+	uint64_t retry_ns; /* The index is not read before this time. */
+	uint32_t proposed; /* Undecided EXPIRE commands. */
+
+	struct expiry_page *page; /* The rows that are due; NULL unless they are being read or wait to be checked. */
+	uint64_t page_from_us;	  /* The value of `next_us` when the page was started. */
+
+	uint64_t deferred_us; /* The first row that was passed over because its key is incoming; 0: none. */
+	uint64_t deferred_ns; /* When to go back to it. */
+};
 
 /* --- rows of the ENDS --------------------------------------------------------------------------------- */
 
@@ -99,14 +114,19 @@ static void ends_delete(struct engine_batch *batch, uint64_t when_us, struct byt
 	engine_batch_delete(batch, ENGINE_SPACE_ENDS, bytes_of(row.data, row.size));
 }
 
-void expire_note(struct driver *driver, struct engine_batch *batch, struct bytes key, struct key_state state)
+void expire_revisit(struct driver *driver, uint64_t when_us)
 {
-	if (state.expires_us == 0 && !is_upload(key))
+	if (when_us < replica_expiry(driver)->next_us)
+		replica_expiry(driver)->next_us = when_us;
+}
+
+void expire_row_written(struct driver *driver, struct change_record *change, const struct row_change *row)
+{
+	if (row->state.expires_us == 0 && !is_upload(row->key))
 		return;
-	uint64_t when_us = slot_us(key, state);
-	ends_put(batch, when_us, key);
-	if (when_us < driver->expiring.next_us)
-		driver->expiring.next_us = when_us;
+	const uint64_t when_us = slot_us(row->key, row->state);
+	ends_put(change->batch, when_us, row->key);
+	expire_revisit(driver, when_us);
 }
 
 void expire_forget(struct engine_batch *batch, struct bytes key, struct key_state state)
@@ -121,6 +141,26 @@ void expire_forget(struct engine_batch *batch, struct bytes key, struct key_stat
 		ends_delete(batch, state.expires_us, key);
 }
 
+void expire_row_replaced(struct driver *driver, struct change_record *change, const struct row_change *row)
+{
+	(void)driver;
+	if (row->was != NULL)
+		expire_forget(change->batch, row->key, *row->was);
+}
+
+/* Also behind a fence: nobody reads there, and a copy expires on its own. */
+enum status expire_apply(struct driver *driver, struct change_record *change)
+{
+	const struct bytes key = change->command.key;
+	struct key_state state;
+	if (intents_block_write(driver, change) || feed_capture_holds_expiry(driver, key))
+		return STATUS_OK;
+	const enum status status = apply_find(driver, change, key, &state);
+	if (status == STATUS_OK && expire_reached(state, change->entry.version))
+		apply_expire(driver, change, key, state);
+	return status;
+}
+
 void expire_derive(struct engine_batch *batch, struct bytes key, struct bytes row)
 {
 	struct stored_value stored;
@@ -128,18 +168,6 @@ void expire_derive(struct engine_batch *batch, struct bytes key, struct bytes ro
 		key.size > ROW_KEY_MAX)
 		return;
 	ends_put(batch, slot_us(key, (struct key_state){ stored.version, stored.expires_us }), key);
-}
-
-bool expire_reached(struct key_state state, uint64_t version)
-{
-	return state.expires_us != 0 && state.expires_us <= hlc_wall_us(version);
-}
-
-/* The log's time stands still ahead of all clocks where a leader's once was ahead: of an end that lay behind it when
- * the value was written it says nothing. That is left to the EXPIRE, which comes when the leader's clock says so. */
-bool expire_found(struct key_state state, uint64_t version)
-{
-	return expire_reached(state, version) && !expire_reached(state, state.version);
 }
 
 /* --- the look ------------------------------------------------------------------------------------------ */
@@ -163,7 +191,7 @@ static enum status value_state(struct driver *driver, struct bytes key, struct k
 {
 	struct buffer *row = NULL;
 	struct stored_value stored = { 0 };
-	enum status status = engine_get(driver->engine, ENGINE_SPACE_KEYS, key, &row);
+	enum status status = engine_get(driver_engine(driver), ENGINE_SPACE_KEYS, key, &row);
 	if (status == STATUS_OK)
 		status = stored_value_decode(buffer_bytes(row), &stored);
 	buffer_unref(row);
@@ -182,14 +210,14 @@ static bool is_own(struct bytes key, struct key_state state, uint64_t when_us)
 static void propose(struct driver *driver, struct look *look, struct bytes key, struct node_time time)
 {
 	const struct command command = { .kind = COMMAND_EXPIRE, .key = key };
-	if (!driver->leads || look->proposed == EXPIRES_MAX || look->proposed_bytes >= EXPIRES_BYTES ||
+	if (!driver_is_raft_leader(driver) || look->proposed == EXPIRES_MAX || look->proposed_bytes >= EXPIRES_BYTES ||
 		driver_room_for_proposal(driver) != STATUS_OK) {
 		look->waits = true;
 		return;
 	}
 	look->proposed++;
 	look->proposed_bytes += key.size;
-	driver->expiring.proposed++;
+	replica_expiry(driver)->proposed++;
 	driver_propose(driver, &command, hash64(key), TOKEN_EXPIRE, time);
 }
 
@@ -197,13 +225,13 @@ static void propose(struct driver *driver, struct look *look, struct bytes key, 
  * that of an original whose copy lives on. */
 static bool defer_copy(struct driver *driver, uint64_t when_us, struct bytes key, struct node_time time)
 {
-	const struct driver_owner *owner = driver->owner;
-	struct expiring *expiring = &driver->expiring;
+	const struct driver_owner *owner = driver_owner(driver);
+	struct expiring *expiring = replica_expiry(driver);
 
-	if (!driver->leads || driver->feeds.count == 0)
+	if (!driver_is_raft_leader(driver) || driver_feeds(driver)->count == 0)
 		return false;
 	const bool incoming = owner->is_incoming && owner->is_incoming(owner->arg, driver, key);
-	if (!incoming && !feed_capture_holds_expiry(&(struct feed_batch){ .driver = driver }, key))
+	if (!incoming && !feed_capture_holds_expiry(driver, key))
 		return false;
 	if (expiring->deferred_us == 0)
 		expiring->deferred_ns = time.now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000;
@@ -226,7 +254,7 @@ static enum status row_look(
 			return STATUS_OK;
 		}
 		/* One EXPIRE reserves the key, so that overlapping locks cannot keep it alive. */
-		if (driver->leads && intents_defer_expiry(driver, key, when_us, &first)) {
+		if (driver_is_raft_leader(driver) && intents_defer_expiry(driver, key, when_us, &first)) {
 			look->locked++;
 			if (first)
 				propose(driver, look, key, time);
@@ -246,7 +274,7 @@ static enum status row_look(
 
 static enum status rows_look(struct driver *driver, struct look *look, struct node_time time)
 {
-	const struct expiry_page *page = driver->expiring.page;
+	const struct expiry_page *page = replica_expiry(driver)->page;
 	enum status status = page->reader.job.status;
 	for (uint32_t i = 0; status == STATUS_OK && i < page->reader.count; i++) {
 		const struct expiry_row row = expiry_page_row(page, i);
@@ -262,7 +290,7 @@ static enum status rows_look(struct driver *driver, struct look *look, struct no
 /* From here on `next_us` collects the rows that are written meanwhile, which the page does not have. */
 static enum status page_start(struct driver *driver, struct node_time time)
 {
-	struct expiring *expiring = &driver->expiring;
+	struct expiring *expiring = replica_expiry(driver);
 	struct ends_key from;
 	if (expiring->deferred_us != 0 && expiring->deferred_ns <= time.now_ns) {
 		if (expiring->deferred_us < expiring->next_us)
@@ -270,7 +298,8 @@ static enum status page_start(struct driver *driver, struct node_time time)
 		expiring->deferred_us = 0;
 	}
 	ends_key(&from, expiring->next_us, bytes_of(NULL, 0)); /* what was deleted before costs nothing */
-	enum status status = expiry_page_start(driver, bytes_of(from.data, from.size), time.wall_us, &expiring->page);
+	enum status status =
+		expiry_page_start(driver, bytes_of(from.data, from.size), time.wall_us, NULL, &expiring->page);
 	if (status == STATUS_OK) {
 		expiring->page_from_us = expiring->next_us;
 		expiring->next_us = UINT64_MAX;
@@ -291,14 +320,14 @@ static enum status clean(struct driver *driver, struct engine_batch *batch)
 {
 	if (engine_batch_size(batch) == 0)
 		return STATUS_OK;
-	return engine_apply(driver->engine, batch, driver->applied, driver->applied_term);
+	return engine_apply(driver_engine(driver), batch, driver_applied(driver), driver_applied_term(driver));
 }
 
 /* False: the engine is not to be written now, or not any more. */
 static bool cleaned(struct driver *driver, enum status status)
 {
 	if (status == STATUS_NO_SPACE) /* of a flush: the engine is brought back first */
-		driver->flush.restore_due = true;
+		driver_reopen_engine(driver);
 	else if (status != STATUS_OK)
 		driver_engine_failed(driver, status, "cannot read the expiry index");
 	return status == STATUS_OK;
@@ -306,16 +335,16 @@ static bool cleaned(struct driver *driver, enum status status)
 
 static void retry_in(struct driver *driver, uint64_t ms, struct node_time time)
 {
-	driver->expiring.retry_ns = time.now_ns + ms * 1000000;
+	replica_expiry(driver)->retry_ns = time.now_ns + ms * 1000000;
 }
 
-void driver_expire_look(struct driver *driver, struct node_time time)
+void expire_look(struct driver *driver, struct node_time time)
 {
-	struct expiring *expiring = &driver->expiring;
+	struct expiring *expiring = replica_expiry(driver);
 	struct look look = { .wall_us = time.wall_us, .next_us = UINT64_MAX };
-	if (driver->failed || driver_expire_deadline(driver) > time.now_ns)
+	if (driver_failed(driver) || expire_deadline(driver) > time.now_ns)
 		return;
-	if (!driver_rows_whole(driver) || engine_full(driver->engine)) {
+	if (!driver_rows_whole(driver) || engine_full(driver_engine(driver))) {
 		page_end(expiring, expiring->page_from_us);
 		retry_in(driver, EXPIRE_RETRY_MS, time);
 		return;
@@ -333,27 +362,29 @@ void driver_expire_look(struct driver *driver, struct node_time time)
 	if (!cleaned(driver, status))
 		return;
 	if (look.waits && look.proposed == 0)
-		retry_in(driver, driver->leads ? EXPIRE_RETRY_MS : TIDY_MS, time);
+		retry_in(driver, driver_is_raft_leader(driver) ? EXPIRE_RETRY_MS : TIDY_MS, time);
 }
 
-void driver_expire_decided(struct driver *driver, enum status status)
+void expire_decided(struct driver *driver, uint64_t token, enum status status)
 {
-	assert(driver->expiring.proposed > 0);
-	driver->expiring.proposed--;
+	if (token != TOKEN_EXPIRE)
+		return;
+	assert(replica_expiry(driver)->proposed > 0);
+	replica_expiry(driver)->proposed--;
 	if (status != STATUS_OK)
-		driver->expiring.retry_ns = driver->now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000;
+		replica_expiry(driver)->retry_ns = driver_now_ns(driver) + (uint64_t)EXPIRE_RETRY_MS * 1000000;
 }
 
 /* --- when ---------------------------------------------------------------------------------------------- */
 
-void driver_expire_arm(struct driver *driver, struct node_time time)
+void expire_arm(struct driver *driver, struct node_time time)
 {
-	struct expiring *expiring = &driver->expiring;
+	struct expiring *expiring = replica_expiry(driver);
 	expiring->look_ns = UINT64_MAX;
 	if ((expiring->next_us == UINT64_MAX && expiring->deferred_us == 0) || expiring->proposed > 0)
 		return;
 	uint64_t wait_us = expiring->next_us > time.wall_us ? expiring->next_us - time.wall_us : 0;
-	if (!driver->leads)
+	if (!driver_is_raft_leader(driver))
 		wait_us += (uint64_t)TIDY_MS * 1000;
 	if (wait_us > WAIT_US_MAX)
 		wait_us = WAIT_US_MAX;
@@ -361,38 +392,38 @@ void driver_expire_arm(struct driver *driver, struct node_time time)
 	if (expiring->deferred_us != 0 && expiring->deferred_ns < expiring->look_ns)
 		expiring->look_ns = expiring->deferred_ns;
 	/* A new leader does not sit out the longer pause that it took as a follower. */
-	if (driver->leads && expiring->retry_ns > time.now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000)
+	if (driver_is_raft_leader(driver) && expiring->retry_ns > time.now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000)
 		expiring->retry_ns = time.now_ns;
 	if (expiring->look_ns < expiring->retry_ns)
 		expiring->look_ns = expiring->retry_ns;
 }
 
-uint64_t driver_expire_deadline(const struct driver *driver)
+uint64_t expire_deadline(const struct driver *driver)
 {
-	if (driver->expiring.page)
-		return pool_job_ended(&driver->expiring.page->reader.job) ? driver->now_ns : UINT64_MAX;
-	return driver->expiring.look_ns;
+	if (replica_expiry(driver)->page)
+		return pool_job_ended(&replica_expiry(driver)->page->reader.job) ? driver_now_ns(driver) : UINT64_MAX;
+	return replica_expiry(driver)->look_ns;
 }
 
-enum status expire_load(struct driver *driver)
+static enum status expire_load(struct driver *driver)
 {
 	struct engine_iter *iter = NULL;
 	struct bytes row, value, key;
 	uint64_t when_us;
-	expiry_page_release(&driver->expiring.page);
+	expiry_page_release(&replica_expiry(driver)->page);
 	enum status status =
-		engine_iter_open(driver->engine, ENGINE_SPACE_ENDS, bytes_of(NULL, 0), bytes_of(NULL, 0), &iter);
+		engine_iter_open(driver_engine(driver), ENGINE_SPACE_ENDS, bytes_of(NULL, 0), bytes_of(NULL, 0), &iter);
 	if (status == STATUS_OK)
 		status = engine_iter_next(iter, &row, &value);
 	if (status == STATUS_OK && !ends_key_read(row, &when_us, &key))
 		status = STATUS_CORRUPT;
-	driver->expiring.next_us = status == STATUS_OK ? when_us : UINT64_MAX;
+	replica_expiry(driver)->next_us = status == STATUS_OK ? when_us : UINT64_MAX;
 	if (status == STATUS_OK) {
 		engine_iter_skip_to(iter, upload_index_prefix());
 		status = engine_iter_next(iter, &row, &value);
 	}
-	driver->uploads.needed = status == STATUS_OK;
-	upload_tracker_reset(&driver->uploads, false);
+	driver_upload_tracker(driver)->needed = status == STATUS_OK;
+	upload_tracker_reset(driver_upload_tracker(driver), false);
 	if (iter)
 		engine_iter_close(iter);
 	return status == STATUS_END ? STATUS_OK : status;
@@ -417,26 +448,42 @@ static enum status sweep_page(struct driver *driver, const struct expiry_page *p
 	return status;
 }
 
-/* A part of the ENDS behind *after. Rows that are of no value name keys that may have been deleted. BUSY: the part is
- * being read into erase.page. */
-enum status expire_sweep(struct driver *driver, struct buffer **after, bool *ended)
+enum status expire_sweep(
+	struct driver *driver, struct expiry_page **page, expiry_page_fn *read, struct buffer **after, bool *ended)
 {
-	struct expiry_page **at = &driver->erase.page;
-	enum status status = *at ? STATUS_OK : expiry_page_start(driver, buffer_bytes(*after), UINT64_MAX, at);
+	enum status status =
+		*page ? STATUS_OK : expiry_page_start(driver, buffer_bytes(*after), UINT64_MAX, read, page);
 	if (status != STATUS_OK)
 		return status;
-	const struct expiry_page *page = *at;
-	if (!pool_job_ended(&page->reader.job))
+	const struct row_reader *reader = &(*page)->reader;
+	if (!pool_job_ended(&reader->job))
 		return STATUS_BUSY;
-	status = sweep_page(driver, page);
-	*ended = status == STATUS_OK && page->next_us == UINT64_MAX;
-	if (status == STATUS_OK && page->reader.count > 0) {
+	status = sweep_page(driver, *page);
+	*ended = status == STATUS_OK && (*page)->next_us == UINT64_MAX;
+	if (status == STATUS_OK && reader->count > 0) {
 		buffer_unref(*after);
-		*after = buffer_ref(page->reader.rows[page->reader.count - 1].key);
+		*after = buffer_ref(reader->rows[reader->count - 1].key);
 	}
-	expiry_page_release(at);
+	expiry_page_release(page);
 	/* An older page may name erased keys, and cleaning its rows would write them to disk again as tombstones. */
 	if (*ended)
-		page_end(&driver->expiring, driver->expiring.page_from_us);
+		page_end(replica_expiry(driver), replica_expiry(driver)->page_from_us);
 	return status;
 }
+
+static void expire_init(struct driver *driver)
+{
+	replica_expiry(driver)->next_us = replica_expiry(driver)->look_ns = UINT64_MAX;
+}
+
+static void expire_end(struct driver *driver)
+{
+	expiry_page_release(&replica_expiry(driver)->page);
+}
+
+const struct replica_feature expiry_feature = {
+	.state_size = sizeof(struct expiring),
+	.init = expire_init,
+	.load = expire_load,
+	.end = expire_end,
+};

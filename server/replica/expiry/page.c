@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/feature.h"
 
 struct expiry_row expiry_page_row(const struct expiry_page *page, uint32_t at)
 {
@@ -47,24 +47,24 @@ static enum status read_page(void *arg)
 static void page_done(void *arg)
 {
 	const struct expiry_page *page = arg;
-	struct driver *driver = page->reader.job.driver;
 
-	if (driver->erase.page == page)
-		driver->erase.retry_ns = driver->now_ns;
+	if (page->read != NULL && !pool_job_released(&page->reader.job))
+		page->read(page->reader.job.driver);
 }
 
 static const struct pool_job_type page_type = { .run = read_page, .done = page_done };
 
-enum status expiry_page_start(struct driver *driver, struct bytes after, uint64_t until_us, struct expiry_page **out)
+enum status expiry_page_start(
+	struct driver *driver, struct bytes after, uint64_t until_us, expiry_page_fn *read, struct expiry_page **out)
 {
 	struct expiry_page *page = malloc(sizeof(*page));
 
 	*out = NULL;
 	if (page == NULL)
 		return STATUS_NO_MEMORY;
-	*page = (struct expiry_page){ .until_us = until_us, .next_us = UINT64_MAX };
-	const enum status status =
-		engine_iter_open(driver->engine, ENGINE_SPACE_ENDS, bytes_of(NULL, 0), after, &page->reader.job.iter);
+	*page = (struct expiry_page){ .until_us = until_us, .next_us = UINT64_MAX, .read = read };
+	const enum status status = engine_iter_open(
+		driver_engine(driver), ENGINE_SPACE_ENDS, bytes_of(NULL, 0), after, &page->reader.job.iter);
 	if (status != STATUS_OK) {
 		free(page);
 		return status;

@@ -8,11 +8,14 @@
 
 enum { EXPIRY_PAGE_ROWS = 256 };
 
+typedef void expiry_page_fn(struct driver *driver);
+
 /* It may be used once the reader's job has ended. */
 struct expiry_page {
 	struct row_reader reader; /* Keeps the keys of the index's rows. */
 	uint64_t until_us;	  /* No row of the page is later. */
 	uint64_t next_us;	  /* Time of the first row after the page; UINT64_MAX if there is none. */
+	expiry_page_fn *read;	  /* Called when the job ends, unless the page has been released. May be NULL. */
 };
 
 struct expiry_row {
@@ -21,10 +24,11 @@ struct expiry_row {
 	uint64_t when_us;
 };
 
+bool ends_key_read(struct bytes row, uint64_t *when_us, struct bytes *key); /* Splits the key of a row of the index. */
 struct expiry_row expiry_page_row(const struct expiry_page *page, uint32_t at);
 /* Starts to read the rows after `after` whose time is at most `until_us`. The job may end at once. */
-enum status expiry_page_start(
-	struct driver *driver, struct bytes after, uint64_t until_us, struct expiry_page **page) MUST;
+enum status expiry_page_start(struct driver *driver, struct bytes after, uint64_t until_us, expiry_page_fn *read,
+	struct expiry_page **page) MUST;
 /* Allowed at any time, and for NULL. Sets *page to NULL. */
 void expiry_page_release(struct expiry_page **page);
 

@@ -2,14 +2,26 @@
 #include "server/replica/feed/capture.h"
 
 #include "base/array.h"
+#include "server/replica/feature.h"
 #include "server/replica/rows/entry_rows.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/subject/markers.h"
 #include "wire/large.h"
 
 static_assert((int)FEED_ROW_PREFIX_MAX == (int)BINDING_PREFIX_MAX, "a SYNC can name every binding");
 
 struct marker_write {
 	struct bytes key, value;
+};
+
+/* Zero between batches. */
+struct feed_batch {
+	struct driver *driver;
+	struct engine_batch *batch;
+	uint64_t version;	      /* Of the entry being applied. */
+	uint32_t order;		      /* Of its next row. */
+	enum status status;	      /* The first failure. */
+	struct marker_write *markers; /* Those that the batch has written, which the engine does not have yet. */
+	uint32_t marker_count;
 };
 
 bool feed_binding_of(struct bytes bindings, struct bytes key, struct map_binding *binding)
@@ -41,20 +53,30 @@ struct feed_row feed_row_of_value(const struct stored_value *value)
 	return row;
 }
 
-void feed_capture_begin_entry(struct feed_batch *capture, const struct entry *entry)
+static struct feed_batch *capture_for(struct driver *driver, const struct change_record *change)
 {
-	capture->version = entry->version;
-	capture->order = 0;
+	struct feed_batch *capture = replica_feed_capture(driver);
+
+	capture->batch = change->batch;
+	capture->version = change->entry.version;
+	return capture;
 }
 
-void feed_capture_end(struct feed_batch *capture)
+void feed_capture_begin(struct driver *driver, const struct apply *apply)
 {
-	free(capture->markers);
+	(void)apply;
+	replica_feed_capture(driver)->driver = driver;
+}
+
+void feed_capture_end(struct driver *driver)
+{
+	free(replica_feed_capture(driver)->markers);
+	*replica_feed_capture(driver) = (struct feed_batch){ 0 };
 }
 
 static bool binding_of(const struct feed_batch *capture, struct bytes key, struct map_binding *binding)
 {
-	return feed_binding_of(capture->driver->feeds.sync.bindings, key, binding);
+	return feed_binding_of(replica_feeds(capture->driver)->sync.bindings, key, binding);
 }
 
 static void queue_row(struct feed_batch *capture, uint64_t feed, struct bytes owner, const struct feed_row *row)
@@ -64,14 +86,6 @@ static void queue_row(struct feed_batch *capture, uint64_t feed, struct bytes ow
 }
 
 /* --- markers ------------------------------------------------------------------------------------------------ */
-
-/* Also without feeds, since a later entry of the batch may start one. */
-void feed_capture_row_written(struct feed_batch *capture, struct bytes key, struct bytes value)
-{
-	if (guard_is_marker_key(key) &&
-		!ARRAY_APPEND(capture->markers, capture->marker_count, (struct marker_write){ key, value }))
-		capture->status = STATUS_NO_MEMORY;
-}
 
 /* As of this point of the batch. Its state is 0 if there is none. */
 static struct subject_marker marker_of(struct feed_batch *capture, struct bytes key)
@@ -102,7 +116,7 @@ static bool is_reserved(const struct feed_batch *capture, struct bytes key)
 
 static void queue_change(struct feed_batch *capture, struct bytes key, const struct feed_row *row)
 {
-	const struct feed_queues *queues = &capture->driver->feeds;
+	const struct feed_queues *queues = replica_feeds(capture->driver);
 
 	if (key.size == 0 || key_is_internal(key) || is_reserved(capture, key))
 		return;
@@ -120,14 +134,18 @@ static uint8_t home_state(struct feed_batch *capture, struct bytes key)
 
 	if (!binding_of(capture, key, &binding))
 		return SUBJECT_OPEN;
-	if (subject_with_secret(capture->driver->options.hash_secret, &binding, key, &subject) != SUBJECT_KEY_USER)
+	if (subject_with_secret(driver_options(capture->driver)->hash_secret, &binding, key, &subject) !=
+		SUBJECT_KEY_USER)
 		return 0;
 	return marker_of(capture, subject_row_key(&subject, SUBJECT_ROW_MARKER, marker)).state;
 }
 
-bool feed_capture_holds_expiry(struct feed_batch *capture, struct bytes key)
+bool feed_capture_holds_expiry(struct driver *driver, struct bytes key)
 {
-	return capture->driver->feeds.count > 0 && !key_is_internal(key) && home_state(capture, key) == SUBJECT_FROZEN;
+	struct feed_batch *capture = replica_feed_capture(driver), outside = { .driver = driver };
+
+	return replica_feeds(driver)->count > 0 && !key_is_internal(key) &&
+	       home_state(capture->driver != NULL ? capture : &outside, key) == SUBJECT_FROZEN;
 }
 
 /* FQ3: a copy or a leftover of a subject's key expires too, while the key lives on in another home. */
@@ -138,8 +156,10 @@ static bool is_at_home(struct feed_batch *capture, struct bytes key)
 	return state == SUBJECT_OPEN || state == SUBJECT_FROZEN;
 }
 
-void feed_capture_expiry(struct feed_batch *capture, struct bytes key)
+void feed_capture_expiry(struct driver *driver, struct change_record *change, struct bytes key)
 {
+	struct feed_batch *capture = capture_for(driver, change);
+
 	if (!key_is_internal(key) && is_at_home(capture, key))
 		queue_change(capture, key, &(struct feed_row){ .kind = FEED_ROW_EXPIRE, .version = capture->version });
 }
@@ -175,9 +195,9 @@ static bool covers_subject(const struct feed_queue *queue, const struct map_bind
 }
 
 /* A subject's ID is above the version of any earlier erasure, whatever this home's clock says. */
-void feed_capture_claim(struct feed_batch *capture, const struct command_guard *guard)
+static void capture_claim(struct feed_batch *capture, const struct command_guard *guard)
 {
-	const struct feed_queues *queues = &capture->driver->feeds;
+	const struct feed_queues *queues = replica_feeds(capture->driver);
 	struct feed_row row = { .kind = FEED_ROW_CREATED, .version = capture->version };
 	struct subject_marker marker;
 	struct map_binding binding;
@@ -191,23 +211,39 @@ void feed_capture_claim(struct feed_batch *capture, const struct command_guard *
 			queue_row(capture, queues->at[i].id, guard->marker, &row);
 }
 
+/* Notes markers also without feeds, since a later entry of the batch may start one. */
+void feed_capture_row(struct driver *driver, struct change_record *change, const struct row_change *row)
+{
+	struct feed_batch *capture = replica_feed_capture(driver);
+
+	if (guard_is_marker_key(row->key) &&
+		!ARRAY_APPEND(capture->markers, capture->marker_count, (struct marker_write){ row->key, row->value }))
+		capture->status = STATUS_NO_MEMORY;
+	if (row->claims)
+		capture_claim(capture_for(driver, change), &change->command.guard);
+}
+
 static bool guard_is_event(const struct command_guard *guard)
 {
 	return guard->kind == GUARD_LEAVES || guard->kind == GUARD_ARRIVES;
 }
 
-bool feed_capture_admits(const struct feed_batch *capture, const struct command *command)
+/* Refuses a subject's step that lacks the name because its proposer's map may not have had the feeds. */
+enum status feed_check_command(struct driver *driver, struct change_record *change)
 {
+	const struct command *command = &change->command;
 	struct map_binding binding;
 
-	return !guard_is_event(&command->guard) || command->guard.name.size > 0 ||
-	       command->map_epoch >= capture->driver->feeds.map_epoch ||
-	       !binding_of(capture, command->guard.marker, &binding);
+	if (guard_is_event(&command->guard) && command->guard.name.size == 0 &&
+		command->map_epoch < replica_feeds(driver)->map_epoch &&
+		feed_binding_of(replica_feeds(driver)->sync.bindings, command->guard.marker, &binding))
+		change->outcome.status = STATUS_STALE_MAP;
+	return STATUS_OK;
 }
 
 static void capture_event(struct feed_batch *capture, const struct command_guard *guard)
 {
-	const struct feed_queues *queues = &capture->driver->feeds;
+	const struct feed_queues *queues = replica_feeds(capture->driver);
 	struct feed_row row = { .kind = FEED_ROW_ARRIVED, .version = capture->version };
 	struct map_binding binding;
 
@@ -228,12 +264,21 @@ static void capture_event(struct feed_batch *capture, const struct command_guard
 	}
 }
 
-void feed_capture_command(struct feed_batch *capture, const struct command *command)
+enum status feed_capture_consume(struct driver *driver, const struct change_record *change)
 {
-	if (capture->driver->feeds.count == 0 || !command_is_write(command->kind))
-		return;
-	if (guard_is_event(&command->guard))
-		capture_event(capture, &command->guard);
-	else if (!guard_is_job_step(&command->guard))
-		capture_write(capture, command);
+	struct feed_batch *capture = capture_for(driver, change);
+	const struct command *command = &change->command;
+
+	if (replica_feeds(driver)->count > 0 && change->effect == EFFECT_WHOLE && command_is_write(command->kind)) {
+		if (guard_is_event(&command->guard))
+			capture_event(capture, &command->guard);
+		else if (!guard_is_job_step(&command->guard))
+			capture_write(capture, command);
+	}
+	capture->order = 0;
+	return capture->status;
 }
+
+const struct replica_feature feed_capture_feature = {
+	.state_size = sizeof(struct feed_batch),
+};

@@ -2,6 +2,7 @@
  * the scan of the queue: whatever changed in between has rows of its own. See docs/internals/feeds.md. */
 #include "server/replica/feed/capture.h"
 #include "server/replica/feed/reader_internal.h"
+#include "server/replica/subject/markers.h"
 
 struct fill {
 	struct feed_reader *reader;

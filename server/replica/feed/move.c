@@ -1,7 +1,7 @@
-/* See feed/move.h. While an entry is applied, driver->version_max is its version. */
+/* See feed/move.h. While an entry is applied, driver_version_max() is its version. */
 #include "server/replica/feed/move.h"
 
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/feature.h"
 
 enum { STORED_HEAD_SIZE = 8 + 8 };
 
@@ -12,7 +12,7 @@ static void take_notice(struct driver *driver, struct engine_batch *batch, struc
 	if (name.order != FEED_LOSS_NONE && name.order <= FEED_LOSS_MOVE) {
 		feed_mark_lost(driver, batch, name.feed, (enum feed_loss)name.order);
 	} else if (feed_row_decode(value, &fill) && fill.kind == FEED_ROW_FILL) {
-		name.version = fill.version = driver->version_max;
+		name.version = fill.version = driver_version_max(driver);
 		feed_row_add(driver, batch, &name, &fill);
 	}
 }
@@ -28,7 +28,7 @@ static enum status stored_size(
 		*size = written.version;
 		return STATUS_OK;
 	}
-	const enum status status = engine_get(driver->engine, ENGINE_SPACE_KEYS, key, &row);
+	const enum status status = engine_get(driver_engine(driver), ENGINE_SPACE_KEYS, key, &row);
 
 	*size = buffer_bytes(row).size;
 	*owes_pass = row != NULL && feed_row_owes_pass(buffer_bytes(row));
@@ -51,7 +51,7 @@ enum status feed_move_import(
 
 	if (status != STATUS_OK)
 		return status;
-	driver->feeds.pass_due |= owes_pass && row->version == 0;
+	replica_feeds(driver)->pass_due |= owes_pass && row->version == 0;
 	if (row->version == 0)
 		feed_row_delete(driver, batch, row->key, old_size);
 	else
@@ -72,28 +72,27 @@ bool feed_move_keeps(const struct driver *driver, const struct command *purge, s
 	return name.owner.size == 0 || (!purge->range && queue != NULL && !queue->deleted && queue->one_home);
 }
 
-/* To a feed of one home, a key that is rebound elsewhere is deleted. Only a source has a checkpoint: a destination
- * purges keys that it has never served. */
+/* To a feed of one home, a key that is rebound elsewhere is deleted. */
 void feed_move_purged(struct driver *driver, struct engine_batch *batch, const struct command *purge, struct bytes key)
 {
-	if (driver->feeds.count == 0 || purge->range || key_is_internal(key) ||
-		driver_copy_checkpoint(driver, purge->operation) == NULL)
+	if (replica_feeds(driver)->count == 0 || purge->range || key_is_internal(key))
 		return;
-	for (uint32_t i = 0; i < driver->feeds.count; i++) {
-		const struct feed_queue *queue = &driver->feeds.at[i];
+	for (uint32_t i = 0; i < replica_feeds(driver)->count; i++) {
+		const struct feed_queue *queue = &replica_feeds(driver)->at[i];
 
 		if (queue->one_home && bytes_starts_with(key, queue->prefix))
 			feed_row_add(driver, batch,
-				&(struct feed_key){ .feed = queue->id, .version = driver->version_max, .owner = key },
-				&(struct feed_row){ .kind = FEED_ROW_DELETE, .version = driver->version_max });
+				&(struct feed_key){
+					.feed = queue->id, .version = driver_version_max(driver), .owner = key },
+				&(struct feed_row){ .kind = FEED_ROW_DELETE, .version = driver_version_max(driver) });
 	}
 }
 
 void feed_move_fenced(struct driver *driver)
 {
-	for (uint32_t i = 0; i < driver->feeds.count; i++) {
-		driver->feeds.at[i].revision++;
-		driver->feeds.at[i].dirty = true;
+	for (uint32_t i = 0; i < replica_feeds(driver)->count; i++) {
+		replica_feeds(driver)->at[i].revision++;
+		replica_feeds(driver)->at[i].dirty = true;
 	}
 }
 
@@ -104,6 +103,6 @@ struct bytes feed_scan_prefix(struct bytes prefix, struct bytes after)
 
 bool feed_scan_follows(const struct driver *driver, struct bytes prefix, struct bytes after)
 {
-	return driver->feeds.count > 0 && !key_is_feed_row(after) &&
+	return replica_feeds(driver)->count > 0 && !key_is_feed_row(after) &&
 	       !bytes_starts_with(bytes_text(FEED_KEY_MAGIC), prefix);
 }

@@ -15,7 +15,7 @@ enum status feed_move_import(
 	struct driver *driver, struct engine_batch *batch, struct overlay *overlay, const struct command_row *row) MUST;
 /* Whether a SWEEP leaves this feed row, although its owner does not live here. */
 bool feed_move_keeps(const struct driver *driver, const struct command *purge, struct bytes key);
-/* A SWEEP or PURGE has deleted the key. */
+/* A SWEEP or PURGE has deleted the key from the move's source. */
 void feed_move_purged(struct driver *driver, struct engine_batch *batch, const struct command *purge, struct bytes key);
 /* Fails the acknowledgements that were read before a fence, since the destination would not learn of them. */
 void feed_move_fenced(struct driver *driver);

@@ -8,8 +8,8 @@
 #include "base/array.h"
 #include "base/codec.h"
 #include "policy/map/subject.h"
+#include "server/replica/feature.h"
 #include "server/replica/feed/reader_internal.h"
-#include "server/replica/group_driver_internal.h"
 #include "server/replica/row_reader.h"
 #include "storage/engine/engine_feed.h"
 
@@ -33,19 +33,24 @@ static struct feed_queue *find_queue(const struct feed_queues *queues, uint64_t 
 
 const struct feed_queues *driver_feeds(const struct driver *driver)
 {
-	return &driver->feeds;
+	return replica_feeds(driver);
 }
 
 const struct feed_queue *driver_feed(const struct driver *driver, uint64_t id)
 {
-	return find_queue(&driver->feeds, id);
+	return find_queue(replica_feeds(driver), id);
+}
+
+void feed_start_pass(struct driver *driver)
+{
+	replica_feeds(driver)->pass_due = true;
 }
 
 bool driver_feeds_take_pass(struct driver *driver)
 {
-	const bool due = driver->feeds.pass_due;
+	const bool due = replica_feeds(driver)->pass_due;
 
-	driver->feeds.pass_due = false;
+	replica_feeds(driver)->pass_due = false;
 	return due;
 }
 
@@ -76,8 +81,10 @@ static void queue_codec(struct codec codec, struct feed_queue *queue)
 	codec_u64(codec, &queue->newest_version);
 }
 
-void feed_queues_store(struct feed_queues *queues, struct engine_batch *batch)
+void feed_queues_store(struct driver *driver, struct engine_batch *batch)
 {
+	const struct feed_queues *queues = replica_feeds(driver);
+
 	for (uint32_t i = 0; i < queues->count; i++) {
 		struct feed_queue *queue = &queues->at[i];
 		uint8_t key[QUEUE_KEY_SIZE], value[QUEUE_SIZE];
@@ -125,7 +132,7 @@ static enum status load_queue(void *arg, struct bytes key, struct bytes value)
 {
 	(void)key;
 	struct driver *driver = arg;
-	struct feed_queues *queues = &driver->feeds;
+	struct feed_queues *queues = replica_feeds(driver);
 	struct feed_queue queue = { 0 };
 	struct unpacker unpacker;
 
@@ -136,20 +143,22 @@ static enum status load_queue(void *arg, struct bytes key, struct bytes value)
 	return ARRAY_APPEND(queues->at, queues->count, queue) ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
-enum status feed_queues_load(struct driver *driver)
+static enum status feed_queues_load(struct driver *driver)
 {
 	struct buffer *mark = NULL;
-	enum status status = engine_get(driver->engine, ENGINE_SPACE_MARKS, bytes_text(SYNC_MARK), &mark);
+	enum status status = engine_get(driver_engine(driver), ENGINE_SPACE_MARKS, bytes_text(SYNC_MARK), &mark);
 
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
-	status = rows_load(driver->engine, ENGINE_SPACE_MARKS, bytes_text(QUEUE_PREFIX), load_queue, driver);
-	const bool valid = adopt_sync(&driver->feeds, mark);
+	status = rows_load(driver_engine(driver), ENGINE_SPACE_MARKS, bytes_text(QUEUE_PREFIX), load_queue, driver);
+	const bool valid = adopt_sync(replica_feeds(driver), mark);
 	return status == STATUS_OK && !valid ? STATUS_CORRUPT : status;
 }
 
-void feed_queues_free(struct feed_queues *queues)
+static void feed_queues_forget(struct driver *driver)
 {
+	struct feed_queues *queues = replica_feeds(driver);
+
 	free(queues->at);
 	buffer_unref(queues->mark);
 	*queues = (struct feed_queues){ 0 };
@@ -182,7 +191,7 @@ void feed_row_put(struct driver *driver, struct engine_batch *batch, struct byte
 	uint8_t head[STORED_HEAD_SIZE + FEED_ROW_HEAD_MAX];
 	struct packer packer;
 	struct feed_key name;
-	struct feed_queue *queue = feed_key_decode(key, &name) ? find_queue(&driver->feeds, name.feed) : NULL;
+	struct feed_queue *queue = feed_key_decode(key, &name) ? find_queue(replica_feeds(driver), name.feed) : NULL;
 
 	if (queue == NULL || !feed_queue_captures(queue))
 		return;
@@ -203,10 +212,10 @@ void feed_row_put(struct driver *driver, struct engine_batch *batch, struct byte
 void feed_row_delete(struct driver *driver, struct engine_batch *batch, struct bytes key, size_t old_size)
 {
 	struct feed_key name;
-	struct feed_queue *queue = feed_key_decode(key, &name) ? find_queue(&driver->feeds, name.feed) : NULL;
+	struct feed_queue *queue = feed_key_decode(key, &name) ? find_queue(replica_feeds(driver), name.feed) : NULL;
 
 	engine_batch_delete(batch, ENGINE_SPACE_KEYS, key);
-	sweeps_note_deletion(&driver->sweeps, batch, key);
+	HOOKS_RUN(on_feed_row_deleted, driver, batch, key);
 	if (queue != NULL && old_size > 0)
 		uncount_row(queue, key.size + old_size);
 }
@@ -237,8 +246,8 @@ void feed_row_add(
 
 void feed_mark_lost(struct driver *driver, struct engine_batch *batch, uint64_t feed, enum feed_loss loss)
 {
-	for (uint32_t i = 0; i < driver->feeds.count; i++) {
-		struct feed_queue *queue = &driver->feeds.at[i];
+	for (uint32_t i = 0; i < replica_feeds(driver)->count; i++) {
+		struct feed_queue *queue = &replica_feeds(driver)->at[i];
 
 		if ((feed != 0 && queue->id != feed) || queue->loss != FEED_LOSS_NONE)
 			continue;
@@ -246,7 +255,7 @@ void feed_mark_lost(struct driver *driver, struct engine_batch *batch, uint64_t 
 		queue->revision++;
 		queue->dirty = true;
 	}
-	feed_queues_store(&driver->feeds, batch);
+	feed_queues_store(driver, batch);
 }
 
 static int compare_queues(const void *left, const void *right)
@@ -260,7 +269,7 @@ static void queue_subjects(struct driver *driver, struct engine_batch *batch, co
 	struct bytes bindings, uint64_t version)
 {
 	struct feed_key name = {
-		.feed = capture->id, .version = version - 1, .order = (uint32_t)driver->options.group
+		.feed = capture->id, .version = version - 1, .order = (uint32_t)driver_group_id(driver)
 	};
 	struct feed_row fill = { .kind = FEED_ROW_FILL, .version = version, .hash_last = UINT64_MAX };
 	uint8_t markers[FEED_FILL_PREFIX_MAX];
@@ -283,7 +292,7 @@ static void queue_subjects(struct driver *driver, struct engine_batch *batch, co
 static bool start_queue(struct driver *driver, struct engine_batch *batch, const struct feed_capture *capture,
 	struct bytes bindings, uint64_t version)
 {
-	struct feed_queues *queues = &driver->feeds;
+	struct feed_queues *queues = replica_feeds(driver);
 	struct feed_queue *known = find_queue(queues, capture->id);
 
 	if (known != NULL) {
@@ -301,7 +310,7 @@ static bool start_queue(struct driver *driver, struct engine_batch *batch, const
 	if (capture->fills)
 		feed_row_add(driver, batch,
 			&(struct feed_key){
-				.feed = capture->id, .version = version, .order = (uint32_t)driver->options.group },
+				.feed = capture->id, .version = version, .order = (uint32_t)driver_group_id(driver) },
 			&(struct feed_row){ .kind = FEED_ROW_FILL, .version = version, .hash_last = UINT64_MAX });
 	return true;
 }
@@ -309,7 +318,7 @@ static bool start_queue(struct driver *driver, struct engine_batch *batch, const
 static enum status apply_sync(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
 	const struct command *command, const struct feed_step *step)
 {
-	struct feed_queues *queues = &driver->feeds;
+	struct feed_queues *queues = replica_feeds(driver);
 	struct feed_capture capture;
 	struct unpacker feeds;
 	struct packer packer;
@@ -359,7 +368,7 @@ static void apply_removal(
 		if (!feed_queue_captures(queue))
 			engine_batch_frees(batch, removal.key.size + removal.size);
 	}
-	driver->feeds.pass_due |= step->starts_pass;
+	replica_feeds(driver)->pass_due |= step->starts_pass;
 	if (step->stamp != 0) {
 		queue->head_stamp = step->stamp;
 		queue->head_version = step->head_version;
@@ -368,7 +377,7 @@ static void apply_removal(
 	queue->revision++;
 	queue->dirty = true;
 	if (step->empties && !feed_queue_captures(queue))
-		end_queue(&driver->feeds, batch, queue);
+		end_queue(replica_feeds(driver), batch, queue);
 }
 
 static void owe_pass(
@@ -390,7 +399,7 @@ static enum status scrub_row(struct driver *driver, struct engine_batch *batch, 
 	struct stored_value stored;
 	struct feed_key name;
 	struct feed_row row;
-	const enum status status = engine_get(driver->engine, ENGINE_SPACE_KEYS, removal->key, &found);
+	const enum status status = engine_get(driver_engine(driver), ENGINE_SPACE_KEYS, removal->key, &found);
 
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
@@ -424,31 +433,33 @@ static enum status apply_scrub(
 	return status;
 }
 
-bool feed_begins_batch(const struct entry *entry, struct bytes body)
+/* A SCRUB reads the engine, so it must be the first entry of its batch. */
+unsigned feed_batch_bounds(struct bytes body)
 {
 	struct command command;
 	struct feed_step step;
+	const bool scrubs = command_peek_kind(body) == COMMAND_FEED && command_decode(body, &command) == STATUS_OK &&
+			    feed_step_decode(command.value, &step) && step.kind == FEED_STEP_SCRUB;
 
-	return entry->kind == ENTRY_COMMAND && command_peek_kind(body) == COMMAND_FEED &&
-	       command_decode(body, &command) == STATUS_OK && feed_step_decode(command.value, &step) &&
-	       step.kind == FEED_STEP_SCRUB;
+	return scrubs ? BATCH_FIRST : 0;
 }
 
-enum status feed_apply(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
-	const struct command *command, enum status *verdict)
+enum status feed_apply(struct driver *driver, struct change_record *change)
 {
+	const struct command *command = &change->command;
+	struct engine_batch *batch = change->batch;
+	enum status *verdict = &change->outcome.status;
 	struct feed_step step;
 	const bool valid = feed_step_decode(command->value, &step);
 
 	assert(valid); /* command_decode has checked it. */
 	if (step.kind == FEED_STEP_SYNC) {
-		*verdict = command->map_epoch < driver->feeds.map_epoch ? STATUS_STALE_MAP : STATUS_OK;
-		return *verdict == STATUS_OK ? apply_sync(driver, batch, entry, command, &step) : STATUS_OK;
+		*verdict = command->map_epoch < replica_feeds(driver)->map_epoch ? STATUS_STALE_MAP : STATUS_OK;
+		return *verdict == STATUS_OK ? apply_sync(driver, batch, &change->entry, command, &step) : STATUS_OK;
 	}
 	/* The rows may hold values that were deleted long ago, and even a step that fails has their keys. */
-	if (step.kind != FEED_STEP_LOSE)
-		obsolete_note(driver, entry->index);
-	struct feed_queue *queue = find_queue(&driver->feeds, step.feed);
+	change->obsoletes = step.kind != FEED_STEP_LOSE;
+	struct feed_queue *queue = find_queue(replica_feeds(driver), step.feed);
 	if (queue == NULL) {
 		*verdict = STATUS_NOT_FOUND;
 	} else if (step.kind == FEED_STEP_LOSE) {
@@ -462,3 +473,9 @@ enum status feed_apply(struct driver *driver, struct engine_batch *batch, const 
 	}
 	return STATUS_OK;
 }
+
+const struct replica_feature feeds_feature = {
+	.state_size = sizeof(struct feed_queues),
+	.load = feed_queues_load,
+	.forget = feed_queues_forget,
+};

@@ -45,30 +45,21 @@ const struct feed_queue *driver_feed(const struct driver *driver, uint64_t id);
 /* True once after a row that owed an erasure pass has been removed. */
 bool driver_feeds_take_pass(struct driver *driver);
 
-/* The rest is for the driver's own files. */
+/* The rest is for the replica's own files. */
 
 /* Every feed row is written and deleted by these two. A stored value is `record` followed by `tail`, behind the usual
  * head. `old_size` is that of the stored value that the key has, and 0 only if it has none. A put is ignored unless the
- * shard captures the feed. Whoever deletes also calls obsolete_note(). */
+ * shard captures the feed. Whoever deletes also marks its entry as obsoleting data. */
 void feed_row_put(struct driver *driver, struct engine_batch *batch, struct bytes key, struct bytes record,
 	struct bytes tail, size_t old_size);
 void feed_row_delete(struct driver *driver, struct engine_batch *batch, struct bytes key, size_t old_size);
-/* Whoever deletes a row with such a stored value also sets `pass_due`. Any thread. */
+/* Whoever deletes a row with such a stored value also calls feed_start_pass(). Any thread. */
 bool feed_row_owes_pass(struct bytes stored);
+void feed_start_pass(struct driver *driver);
 /* Queues a new row. */
 void feed_row_add(
 	struct driver *driver, struct engine_batch *batch, const struct feed_key *key, const struct feed_row *row);
 /* Like FEED_STEP_LOSE. Feed 0 means all of them. */
 void feed_mark_lost(struct driver *driver, struct engine_batch *batch, uint64_t feed, enum feed_loss loss);
-
-/* Applies a COMMAND_FEED, whose result goes to *verdict. An error means that this replica cannot go on. */
-enum status feed_apply(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
-	const struct command *command, enum status *verdict) MUST;
-/* A SCRUB reads the engine, so it must be the first entry of its batch. */
-bool feed_begins_batch(const struct entry *entry, struct bytes body);
-/* Must follow the functions above before their batch is applied. */
-void feed_queues_store(struct feed_queues *queues, struct engine_batch *batch);
-enum status feed_queues_load(struct driver *driver) MUST;
-void feed_queues_free(struct feed_queues *queues);
 
 #endif

@@ -1,7 +1,9 @@
 /* Opens a reader and scans the queue; see feed/reader.h. */
 #include "base/array.h"
+#include "server/replica/feature.h"
 #include "server/replica/feed/reader_internal.h"
 #include "server/replica/row_reader.h"
+#include "server/replica/txn/intents.h"
 #include "storage/engine/engine_feed.h"
 
 enum {
@@ -17,7 +19,7 @@ static bool is_for_consumer(const struct feed_query *query)
 
 static uint64_t stamp_of(const struct driver *driver, const struct feed_query *query)
 {
-	const uint64_t words[] = { htole64(driver->options.group), htole64(query->feed), htole64(query->ownership) };
+	const uint64_t words[] = { htole64(driver_group_id(driver)), htole64(query->feed), htole64(query->ownership) };
 
 	return is_for_consumer(query) ? hash64(bytes_of(words, sizeof(words))) | 1 : STAMP_OF_DROP;
 }
@@ -78,14 +80,14 @@ enum status feed_reader_open(struct driver *driver, const struct feed_query *que
 	struct feed_reader *reader = calloc(1, sizeof(*reader));
 	if (reader == NULL)
 		return STATUS_NO_MEMORY;
-	reader->job.engine = driver->engine;
+	reader->job.engine = driver_engine(driver);
 	reader->query = *query;
 	reader->stamp = stamp_of(driver, query);
 	reader->queue = *queue;
-	reader->bindings = driver->feeds.sync.bindings;
-	reader->sync = buffer_ref(driver->feeds.mark);
-	memcpy(reader->hash_secret, driver->options.hash_secret, sizeof(reader->hash_secret));
-	reader->version_max = driver->version_max;
+	reader->bindings = replica_feeds(driver)->sync.bindings;
+	reader->sync = buffer_ref(replica_feeds(driver)->mark);
+	memcpy(reader->hash_secret, driver_options(driver)->hash_secret, sizeof(reader->hash_secret));
+	reader->version_max = driver_version_max(driver);
 	reader->settled_version = driver_settled_version(driver);
 	status = take_cursor(reader, query->cursor);
 	if (status == STATUS_OK)

@@ -3,8 +3,9 @@
 #ifndef DOMICILE_SERVER_REPLICA_FEED_READER_INTERNAL_H
 #define DOMICILE_SERVER_REPLICA_FEED_READER_INTERNAL_H
 
+#include "policy/map/subject.h"
 #include "server/replica/feed/reader.h"
-#include "server/replica/group_driver_internal.h"
+#include "wire/row.h"
 
 /* As an expansion's progress: it has begun, but passed no key. No application's key equals it. */
 #define FEED_BEFORE_KEYS bytes_of(FEED_KEY_MAGIC, FEED_MAGIC_SIZE)

@@ -3,7 +3,7 @@
 
 #include "base/hash.h"
 #include "base/large_key.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/feature.h"
 #include "wire/large.h"
 
 enum { COPIES_ON_DISK = 3 };
@@ -16,7 +16,7 @@ struct tracked_key {
 
 struct upload_tracker *driver_upload_tracker(struct driver *driver)
 {
-	return &driver->uploads;
+	return replica_uploads(driver);
 }
 
 struct bytes upload_index_prefix(void)
@@ -85,7 +85,7 @@ bool upload_tracker_dominates(const struct upload_tracker *tracker, uint64_t sha
 	return shard_size < COPIES_ON_DISK * tracker->largest;
 }
 
-void upload_tracker_chunk_written(struct upload_tracker *tracker, struct bytes key, size_t size)
+static void chunk_written(struct upload_tracker *tracker, struct bytes key, size_t size)
 {
 	struct large_key chunk;
 
@@ -94,7 +94,7 @@ void upload_tracker_chunk_written(struct upload_tracker *tracker, struct bytes k
 			tracker, ((uint64_t)chunk.index + 1) * (size > LARGE_CHUNK_SIZE ? size : LARGE_CHUNK_SIZE));
 }
 
-void upload_tracker_written(struct upload_tracker *tracker, struct bytes key, bool deleted)
+static void row_changed(struct upload_tracker *tracker, struct bytes key, bool deleted)
 {
 	const enum large_row row = large_row_of(key);
 
@@ -108,6 +108,20 @@ void upload_tracker_written(struct upload_tracker *tracker, struct bytes key, bo
 	} else if (tracker->active && (row == LARGE_ROW_UPLOAD || (row == LARGE_ROW_LEASE && deleted))) {
 		upload_tracker_add(tracker, key_owner(key));
 	}
+}
+
+void uploads_row_written(struct driver *driver, struct change_record *change, const struct row_change *row)
+{
+	(void)change;
+	if (large_row_of(row->key) == LARGE_ROW_CHUNK)
+		chunk_written(replica_uploads(driver), row->key, row->value.size);
+	row_changed(replica_uploads(driver), row->key, false);
+}
+
+void uploads_row_deleted(struct driver *driver, struct change_record *change, const struct row_change *row)
+{
+	(void)change;
+	row_changed(replica_uploads(driver), row->key, true);
 }
 
 struct buffer *upload_tracker_take(struct upload_tracker *tracker)
@@ -132,3 +146,13 @@ void upload_tracker_forget(struct upload_tracker *tracker, struct bytes owner)
 	hash_table_remove(&tracker->keys, &tracked->by_hash);
 	free(tracked);
 }
+
+static void uploads_free(struct driver *driver)
+{
+	upload_tracker_reset(replica_uploads(driver), false);
+}
+
+const struct replica_feature uploads_feature = {
+	.state_size = sizeof(struct upload_tracker),
+	.free = uploads_free,
+};

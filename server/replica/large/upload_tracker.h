@@ -29,10 +29,6 @@ struct upload_tracker {
 void upload_tracker_reset(struct upload_tracker *tracker, bool active);
 /* Tracks an application's key and queues it. */
 void upload_tracker_add(struct upload_tracker *tracker, struct bytes owner);
-/* Called for every row that is written or deleted. */
-void upload_tracker_written(struct upload_tracker *tracker, struct bytes key, bool deleted);
-/* Also called for a chunk, with the bytes of its value. */
-void upload_tracker_chunk_written(struct upload_tracker *tracker, struct bytes key, size_t size);
 /* The caller's reference to the next queued key, or NULL. A later write queues the key again. */
 struct buffer *upload_tracker_take(struct upload_tracker *tracker);
 /* The key that was taken last has no upload row. It stays tracked if it has been queued again. */
@@ -47,7 +43,5 @@ struct bytes upload_index_prefix(void);
 
 struct driver;
 struct upload_tracker *driver_upload_tracker(struct driver *driver);
-/* False while a slow flush would let further chunks pile up in memory. */
-bool driver_takes_chunks(const struct driver *driver);
 
 #endif

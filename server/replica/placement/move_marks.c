@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/feature.h"
 #include "server/replica/row_reader.h"
 
 #define MARK_PREFIX "move/"
@@ -19,6 +19,11 @@ struct move_mark {
 	uint64_t closed_epoch; /* Batches with a stage epoch up to this one are refused. */
 	struct copy_checkpoint checkpoint;
 	uint64_t applied_ns; /* When this replica applied the checkpoint. Not stored. */
+};
+
+struct move_marks {
+	struct move_mark *at;
+	uint32_t count;
 };
 
 static struct bytes mark_key(const struct move_mark *mark, uint8_t key[MARK_KEY_SIZE])
@@ -82,9 +87,13 @@ static void drop_ended(struct move_marks *marks, struct engine_batch *batch, con
 	}
 }
 
-enum status move_marks_admit(struct move_marks *marks, struct engine_batch *batch, const struct command *command,
-	const struct import_batch *import, enum status *verdict)
+enum status move_marks_admit(struct driver *driver, struct change_record *change, const struct import_batch *import)
 {
+	struct move_marks *marks = replica_move_marks(driver);
+	const struct command *command = &change->command;
+	struct engine_batch *batch = change->batch;
+	enum status *verdict = &change->outcome.status;
+
 	drop_ended(marks, batch, command);
 	struct move_mark *mark = find_or_add_mark(marks, command->operation, import->source);
 	if (mark == NULL)
@@ -103,17 +112,18 @@ enum status move_marks_admit(struct move_marks *marks, struct engine_batch *batc
 	return STATUS_OK;
 }
 
-enum status move_marks_checkpoint(
-	struct move_marks *marks, struct engine_batch *batch, const struct command *command, uint64_t now_ns)
+enum status checkpoint_apply(struct driver *driver, struct change_record *change)
 {
-	drop_ended(marks, batch, command);
-	struct move_mark *mark = find_or_add_mark(marks, command->operation, 0);
+	const struct command *command = &change->command;
+
+	drop_ended(replica_move_marks(driver), change->batch, command);
+	struct move_mark *mark = find_or_add_mark(replica_move_marks(driver), command->operation, 0);
 	if (mark == NULL)
 		return STATUS_NO_MEMORY;
 	bool valid = copy_checkpoint_decode(command->value, &mark->checkpoint);
 	assert(valid); /* command_decode has checked it. */
-	mark->applied_ns = now_ns;
-	store_mark(mark, batch);
+	mark->applied_ns = driver_now_ns(driver);
+	store_mark(mark, change->batch);
 	return STATUS_OK;
 }
 
@@ -139,13 +149,16 @@ static enum status load_mark(void *arg, struct bytes key, struct bytes value)
 	return unpack_end(&unpacker) ? STATUS_OK : STATUS_CORRUPT;
 }
 
-enum status move_marks_load(struct move_marks *marks, struct engine *engine)
+static enum status move_marks_load(struct driver *driver)
 {
-	return rows_load(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), load_mark, marks);
+	return rows_load(driver_engine(driver), ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), load_mark,
+		replica_move_marks(driver));
 }
 
-void move_marks_free(struct move_marks *marks)
+static void move_marks_forget(struct driver *driver)
 {
+	struct move_marks *marks = replica_move_marks(driver);
+
 	free(marks->at);
 	*marks = (struct move_marks){ 0 };
 }
@@ -153,17 +166,18 @@ void move_marks_free(struct move_marks *marks)
 /* A checkpoint outlives its move, because only a later move's command deletes it. */
 static bool may_resume(const struct driver *driver, const struct move_mark *mark)
 {
-	const struct driver_owner *owner = driver->owner;
+	const struct driver_owner *owner = driver_owner(driver);
 
 	return mark->source == 0 && (owner->has_copied == NULL || !owner->has_copied(owner->arg, mark->operation));
 }
 
+/* The lowest checkpoint of a copying move, which needs the log after it. */
 uint64_t move_marks_log_needed(const struct driver *driver, uint64_t floor)
 {
 	uint64_t lowest = UINT64_MAX;
 
-	for (uint32_t i = 0; i < driver->move_marks.count; i++) {
-		const struct move_mark *mark = &driver->move_marks.at[i];
+	for (uint32_t i = 0; i < replica_move_marks(driver)->count; i++) {
+		const struct move_mark *mark = &replica_move_marks(driver)->at[i];
 		const uint64_t position = mark->checkpoint.position;
 
 		if (position >= floor && position < lowest && may_resume(driver, mark))
@@ -174,8 +188,8 @@ uint64_t move_marks_log_needed(const struct driver *driver, uint64_t floor)
 
 bool move_marks_hold_log(const struct driver *driver, uint64_t index, uint64_t now_ns)
 {
-	for (uint32_t i = 0; i < driver->move_marks.count; i++) {
-		const struct move_mark *mark = &driver->move_marks.at[i];
+	for (uint32_t i = 0; i < replica_move_marks(driver)->count; i++) {
+		const struct move_mark *mark = &replica_move_marks(driver)->at[i];
 
 		if (mark->applied_ns != 0 && now_ns < mark->applied_ns + (uint64_t)RECENT_MS * 1000000 &&
 			mark->checkpoint.position < index && may_resume(driver, mark))
@@ -186,7 +200,7 @@ bool move_marks_hold_log(const struct driver *driver, uint64_t index, uint64_t n
 
 const struct copy_checkpoint *driver_copy_checkpoint(const struct driver *driver, uint64_t operation)
 {
-	const struct move_mark *mark = find_mark(&driver->move_marks, operation, 0);
+	const struct move_mark *mark = find_mark(replica_move_marks(driver), operation, 0);
 
 	return mark == NULL ? NULL : &mark->checkpoint;
 }
@@ -194,9 +208,9 @@ const struct copy_checkpoint *driver_copy_checkpoint(const struct driver *driver
 enum status driver_applied_command(
 	struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body, struct command *command)
 {
-	assert(index <= driver->applied);
+	assert(index <= driver_applied(driver));
 	*body = NULL;
-	if (index <= driver->trimmed)
+	if (index <= driver_log_trimmed(driver))
 		return STATUS_NOT_FOUND;
 	enum status status = driver_log_entry(driver, index, entry, body);
 	if (status != STATUS_OK)
@@ -211,10 +225,16 @@ bool driver_session_record(const struct driver *driver, struct command_record *r
 	const struct session_write write = { .client = record->client, .sequence = record->sequence };
 	struct session_result result;
 
-	if (record->client == 0 || session_check(driver->sessions, &write, &result) != SESSION_REPEAT)
+	if (record->client == 0 || session_check(driver_sessions(driver), &write, &result) != SESSION_REPEAT)
 		return false;
 	record->version = result.version;
 	record->status = result.status;
 	record->part = result.part;
 	return true;
 }
+
+const struct replica_feature move_marks_feature = {
+	.state_size = sizeof(struct move_marks),
+	.load = move_marks_load,
+	.forget = move_marks_forget,
+};

@@ -7,27 +7,22 @@
 #include "server/replica/group_driver.h"
 #include "wire/command_copy.h"
 
-struct move_mark;
-struct move_marks {
-	struct move_mark *at;
-	uint32_t count;
-};
+struct change_record;
 
-/* Decides whether the rows of an IMPORT are applied, and records its position if so. *verdict is OK, CONFLICT (newer
+/* Decides whether the rows of an IMPORT are applied, and records its position if so. The outcome is OK, CONFLICT (newer
  * rows of this source were applied) or CLOSED (the source has sent its last batch). Returns OK or NO_MEMORY. */
-enum status move_marks_admit(struct move_marks *marks, struct engine_batch *batch, const struct command *command,
-	const struct import_batch *import, enum status *verdict) MUST;
-enum status move_marks_checkpoint(
-	struct move_marks *marks, struct engine_batch *batch, const struct command *command, uint64_t now_ns) MUST;
-enum status move_marks_load(struct move_marks *marks, struct engine *engine) MUST;
-void move_marks_free(struct move_marks *marks);
-/* The lowest checkpoint of a copying move that is at least `floor`, or UINT64_MAX. The move needs the log after it. */
-uint64_t move_marks_log_needed(const struct driver *driver, uint64_t floor);
+enum status move_marks_admit(
+	struct driver *driver, struct change_record *change, const struct import_batch *import) MUST;
 /* A move that is still copying, and made progress in the last 30 s, needs the log up to `index`. */
 bool move_marks_hold_log(const struct driver *driver, uint64_t index, uint64_t now_ns);
 
 /* The operation's last applied checkpoint, or NULL. Valid until the next entry is applied. */
 const struct copy_checkpoint *driver_copy_checkpoint(const struct driver *driver, uint64_t operation);
+/* Only a source has a checkpoint. A destination purges keys that it has never served. */
+static inline bool move_is_source(const struct driver *driver, const struct command *purge)
+{
+	return driver_copy_checkpoint(driver, purge->operation) != NULL;
+}
 /* Decodes an applied entry; command->kind is 0 if it is no command. The command borrows from *body, which the caller
  * releases. Returns NOT_FOUND if this replica no longer has the entry. */
 enum status driver_applied_command(

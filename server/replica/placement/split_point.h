@@ -9,21 +9,8 @@
 #define DOMICILE_SERVER_REPLICA_SPLIT_POINT_H
 
 #include "server/replica/group_driver.h"
-#include "server/replica/pool_job.h"
-
-struct entry;
 
 enum split_stage { SPLIT_NONE = 0, SPLIT_FLUSHING, SPLIT_LINKING, SPLIT_LINKED, SPLIT_EDITING, SPLIT_READY };
-
-struct split_point {
-	enum split_stage stage;
-	struct command fence;	    /* The fence that was applied. */
-	uint64_t index;		    /* Its log index, and the child's log base. */
-	uint64_t deadline_ns;	    /* End of the pause in applying, and after that of the checkpoint's lifetime. */
-	bool paused;		    /* The parent applies nothing. */
-	struct engine_batch *edits; /* The child's own rows, while EDITING. */
-	struct pool_job job;	    /* Runs while LINKING or EDITING. */
-};
 
 /* For the node, on the parent's driver. */
 enum split_stage driver_split_stage(const struct driver *parent, uint64_t operation); /* Operation 0 means any. */
@@ -37,11 +24,7 @@ void driver_split_discard(struct driver *parent); /* Does nothing while a job ru
 /* The replica has no state, no log and no incoming snapshot, and could hold data. */
 bool driver_is_empty(const struct driver *driver);
 
-/* For the rest of the driver. */
-bool split_point_ends_batch(const struct entry *entry, struct bytes body);
+/* For fence_apply(): OK, or the outcome of a split's fence that is refused. */
 enum status split_point_admit(const struct driver *driver, const struct command *fence);
-void split_point_reached(struct driver *driver, const struct command *fence);
-void split_point_expired(struct driver *driver);
-uint64_t split_point_deadline(const struct driver *driver);
 
 #endif

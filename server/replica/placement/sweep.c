@@ -8,9 +8,12 @@
 
 #include "base/array.h"
 #include "policy/map/subject.h"
+#include "server/replica/expiry/expire.h"
+#include "server/replica/feature.h"
 #include "server/replica/feed/move.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/placement/move_marks.h"
 #include "server/replica/row_reader.h"
+#include "server/replica/txn/deletion_stamps.h"
 #include "wire/row.h"
 #include "wire/command_sweep.h"
 
@@ -39,6 +42,13 @@ struct sweep_page {
 	size_t spent;	      /* Of the step's budget. */
 	struct packer rows;   /* For each selected row: key, version, expiry time and stored size. */
 	uint8_t storage[];
+};
+
+struct sweeps {
+	struct sweep *at; /* Replicated: one for each recent operation. */
+	uint32_t count;
+	struct sweep_page *page;  /* Read ahead for the next entry, or NULL. */
+	uint64_t active_until_ns; /* Another step is expected before this time; 0 after a last one. */
 };
 
 /* --- the replicated state ----------------------------------------------------------------------------------- */
@@ -105,14 +115,14 @@ static void drop_sweeps(struct sweeps *sweeps, struct engine_batch *batch, const
 
 bool driver_swept(const struct driver *driver, uint64_t operation, uint64_t phase_epoch)
 {
-	const struct sweep *sweep = find_sweep(&driver->sweeps, operation, phase_epoch);
+	const struct sweep *sweep = find_sweep(replica_sweeps(driver), operation, phase_epoch);
 
 	return sweep != NULL && sweep->done;
 }
 
 bool driver_is_sweeping(const struct driver *driver, uint64_t now_ns)
 {
-	return now_ns < driver->sweeps.active_until_ns;
+	return now_ns < replica_sweeps(driver)->active_until_ns;
 }
 
 /* A consumer deletes feed rows all the time, so the sweep goes back only to the first row of the same log entry. */
@@ -125,8 +135,10 @@ static void shorten_cursor(struct sweep *sweep, struct engine_batch *batch)
 }
 
 /* The cursor must not keep a deleted key on disk. Starting again only costs time. */
-void sweeps_note_deletion(struct sweeps *sweeps, struct engine_batch *batch, struct bytes key)
+void sweeps_note_deletion(struct driver *driver, struct engine_batch *batch, struct bytes key)
 {
+	const struct sweeps *sweeps = replica_sweeps(driver);
+
 	for (uint32_t i = 0; i < sweeps->count; i++) {
 		struct sweep *sweep = &sweeps->at[i];
 
@@ -138,6 +150,11 @@ void sweeps_note_deletion(struct sweeps *sweeps, struct engine_batch *batch, str
 			delete_mark(sweep, batch);
 		put_mark(sweep, batch);
 	}
+}
+
+void sweeps_row_deleted(struct driver *driver, struct change_record *change, const struct row_change *row)
+{
+	sweeps_note_deletion(driver, change->batch, row->key);
 }
 
 static enum status load_mark(void *arg, struct bytes key, struct bytes value)
@@ -165,9 +182,10 @@ static enum status load_mark(void *arg, struct bytes key, struct bytes value)
 	return STATUS_NO_MEMORY;
 }
 
-enum status sweeps_load(struct sweeps *sweeps, struct engine *engine)
+static enum status sweeps_load(struct driver *driver)
 {
-	return rows_load(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), load_mark, sweeps);
+	return rows_load(
+		driver_engine(driver), ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), load_mark, replica_sweeps(driver));
 }
 
 /* --- reading a step's rows ---------------------------------------------------------------------------------- */
@@ -182,26 +200,34 @@ static void free_page(void *arg)
 	free(page);
 }
 
-bool sweeps_reading(const struct sweeps *sweeps)
+static bool is_reading(const struct sweeps *sweeps)
 {
 	return sweeps->page != NULL && pool_job_running(&sweeps->page->reader.job);
 }
 
+/* A job owns the page. It may have closed its iterator already, but a replay of the log would still take the page. */
+bool sweeps_reading(const struct driver *driver)
+{
+	return is_reading(replica_sweeps(driver));
+}
+
 static void drop_page(struct sweeps *sweeps)
 {
-	assert(!sweeps_reading(sweeps));
+	assert(!is_reading(sweeps));
 	if (sweeps->page != NULL)
 		pool_job_release(&sweeps->page->reader.job, free_page, sweeps->page);
 	sweeps->page = NULL;
 }
 
-void sweeps_free(struct sweeps *sweeps)
+static void sweeps_forget(struct driver *driver)
 {
+	struct sweeps *sweeps = replica_sweeps(driver);
+
 	while (sweeps->count > 0)
 		buffer_unref(sweeps->at[--sweeps->count].cursor);
 	free(sweeps->at);
 	sweeps->at = NULL;
-	if (sweeps_reading(sweeps))
+	if (is_reading(sweeps))
 		sweeps->page->index = 0;
 	else
 		drop_page(sweeps);
@@ -209,22 +235,22 @@ void sweeps_free(struct sweeps *sweeps)
 
 static enum status open_page(struct driver *driver, uint64_t operation, const struct sweep_step *step)
 {
-	const struct sweep *sweep = find_sweep(&driver->sweeps, operation, step->phase_epoch);
+	const struct sweep *sweep = find_sweep(replica_sweeps(driver), operation, step->phase_epoch);
 	const size_t capacity = (size_t)step->budget + ROW_KEY_MAX + SWEEP_ROW_COST; /* The last row may exceed it. */
 
-	drop_page(&driver->sweeps);
+	drop_page(replica_sweeps(driver));
 	struct sweep_page *page = malloc(sizeof(*page) + capacity);
 	if (page == NULL)
 		return STATUS_NO_MEMORY;
-	*page = (struct sweep_page){ .reader.job = { .engine = driver->engine, .status = STATUS_CANCELLED },
-		.index = driver->applied + 1,
+	*page = (struct sweep_page){ .reader.job = { .engine = driver_engine(driver), .status = STATUS_CANCELLED },
+		.index = driver_applied(driver) + 1,
 		.step = *step,
 		.first = sweep != NULL && sweep->cursor != NULL ? buffer_ref(sweep->cursor) : NULL };
-	memcpy(page->secret, driver->options.hash_secret, sizeof(page->secret));
+	memcpy(page->secret, driver_options(driver)->hash_secret, sizeof(page->secret));
 	pack_init(&page->rows, page->storage, capacity);
-	driver->sweeps.page = page;
+	replica_sweeps(driver)->page = page;
 	page->feeds_follow = feed_scan_follows(driver, step->prefix, buffer_bytes(page->first));
-	return engine_iter_open(driver->engine, ENGINE_SPACE_KEYS,
+	return engine_iter_open(driver_engine(driver), ENGINE_SPACE_KEYS,
 		feed_scan_prefix(step->prefix, buffer_bytes(page->first)), buffer_bytes(page->first),
 		&page->reader.job.iter);
 }
@@ -300,39 +326,49 @@ static const struct pool_job_type page_type = { .run = read_page };
 
 static bool has_page(const struct driver *driver)
 {
-	return driver->sweeps.page != NULL && driver->sweeps.page->index == driver->applied + 1;
+	return replica_sweeps(driver)->page != NULL &&
+	       replica_sweeps(driver)->page->index == driver_applied(driver) + 1;
 }
 
-bool sweep_is_entry(const struct entry *entry, struct bytes body)
+/* A sweep reads the engine, which has nothing of its batch yet. */
+unsigned sweep_batch_bounds(struct bytes body)
 {
-	return entry->kind == ENTRY_COMMAND && command_peek_kind(body) == COMMAND_SWEEP;
+	return command_peek_kind(body) == COMMAND_SWEEP ? BATCH_FIRST | BATCH_LAST : 0;
 }
 
 /* This affects timing only. After a failure, sweep_apply reads the rows itself and reports the error. */
-bool sweep_read_ahead(struct driver *driver, struct buffer *body)
+bool sweep_read_ahead(struct driver *driver, const struct apply *apply)
 {
+	struct buffer *body = apply->changes[0].body;
 	struct command command;
 	struct sweep_step step;
 
-	if (driver->owner->block == NULL || has_page(driver) ||
+	if (apply->count != 1 || apply->changes[0].entry.kind != ENTRY_COMMAND ||
+		command_peek_kind(buffer_bytes(body)) != COMMAND_SWEEP)
+		return false;
+	if (driver_owner(driver)->block == NULL || has_page(driver) ||
 		command_decode(buffer_bytes(body), &command) != STATUS_OK || !sweep_step_decode(command.value, &step))
 		return false;
-	if (command.map_epoch < driver->move_epoch || driver_swept(driver, command.operation, step.phase_epoch) ||
+	if (command.map_epoch < driver_move_epoch(driver) ||
+		driver_swept(driver, command.operation, step.phase_epoch) ||
 		open_page(driver, command.operation, &step) != STATUS_OK)
 		return false;
-	driver->sweeps.page->body = buffer_ref(body);
-	driver_job_start(&driver->sweeps.page->reader.job, driver, &page_type, driver->sweeps.page);
-	return sweeps_reading(&driver->sweeps);
+	replica_sweeps(driver)->page->body = buffer_ref(body);
+	driver_job_start(&replica_sweeps(driver)->page->reader.job, driver, &page_type, replica_sweeps(driver)->page);
+	return sweeps_reading(driver);
 }
 
 /* --- applying a step ---------------------------------------------------------------------------------------- */
 
-static void delete_rows(
-	struct driver *driver, struct engine_batch *batch, const struct command *command, const struct sweep_page *page)
+static void delete_rows(struct driver *driver, struct change_record *change, const struct sweep_page *page)
 {
+	const struct command *command = &change->command;
+	const bool is_source = move_is_source(driver, command);
+	struct engine_batch *batch = change->batch;
 	struct unpacker rows;
 
-	driver->feeds.pass_due |= page->starts_pass;
+	if (page->starts_pass)
+		feed_start_pass(driver);
 	unpack_init(&rows, pack_result(&page->rows));
 	while (rows.at < rows.size) {
 		const struct bytes key = unpack_bytes(&rows, ROW_KEY_MAX);
@@ -344,25 +380,29 @@ static void delete_rows(
 		if (feed_move_keeps(driver, command, key))
 			continue;
 		engine_batch_frees(batch, size);
-		driver->flush.rows++;
+		change->apply->unlisted_rows++;
 		if (key_is_feed_row(key)) {
 			feed_row_delete(driver, batch, key, size);
 			continue;
 		}
 		engine_batch_delete(batch, ENGINE_SPACE_KEYS, key);
 		expire_forget(batch, key, state);
-		sweeps_note_deletion(&driver->sweeps, batch, key);
-		feed_move_purged(driver, batch, command, key);
+		sweeps_note_deletion(driver, batch, key);
+		if (is_source)
+			feed_move_purged(driver, batch, command, key);
 	}
 }
 
-enum status sweep_apply(struct driver *driver, struct engine_batch *batch, const struct command *command, bool *deleted)
+enum status sweep_apply(struct driver *driver, struct change_record *change)
 {
-	struct sweeps *sweeps = &driver->sweeps;
+	const struct command *command = &change->command;
+	struct engine_batch *batch = change->batch;
+	struct sweeps *sweeps = replica_sweeps(driver);
 	struct sweep_step step;
 	const bool valid = sweep_step_decode(command->value, &step);
 
 	assert(valid); /* command_decode has checked it. */
+	deletion_stamps_clear(driver);
 	if (driver_swept(driver, command->operation, step.phase_epoch))
 		return STATUS_OK; /* The keys may live here again by now. */
 	if (!has_page(driver) || sweeps->page->reader.job.status != STATUS_OK) {
@@ -380,9 +420,9 @@ enum status sweep_apply(struct driver *driver, struct engine_batch *batch, const
 	struct sweep_page *page = sweeps->page;
 	const struct sweep sweep = { command->operation, step.phase_epoch, page->reader.ended, page->reader.last };
 	drop_sweeps(sweeps, batch, command);
-	delete_rows(driver, batch, command, page);
-	sweeps->active_until_ns = sweep.done ? 0 : driver->now_ns + RECENT_NS;
-	*deleted = page->rows.size > 0;
+	delete_rows(driver, change, page);
+	sweeps->active_until_ns = sweep.done ? 0 : driver_now_ns(driver) + RECENT_NS;
+	change->apply->deletes = change->ended = page->rows.size > 0; /* It is alone in its batch. */
 	const bool added = add_sweep(sweeps, sweep);
 	if (added) {
 		put_mark(&sweep, batch);
@@ -391,3 +431,9 @@ enum status sweep_apply(struct driver *driver, struct engine_batch *batch, const
 	drop_page(sweeps);
 	return added ? STATUS_OK : STATUS_NO_MEMORY;
 }
+
+const struct replica_feature sweeps_feature = {
+	.state_size = sizeof(struct sweeps),
+	.load = sweeps_load,
+	.forget = sweeps_forget,
+};

@@ -1,9 +1,13 @@
-#include "server/replica/prefetch/prefetch.h"
-
+/* Loads the rows that committed entries will read into the cache on the block pool, so that applying them does not
+ * make the event loop wait for the disk. This affects timing only: apply reads every row itself, and blocks if one has
+ * been evicted again. */
 #include <stdlib.h>
 
+#include "server/replica/erasure/obsolete.h"
+#include "server/replica/feature.h"
 #include "server/replica/rows/absent_run.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/rows/load.h"
+#include "server/replica/subject/markers.h"
 #include "wire/command_keys.h"
 
 enum {
@@ -24,6 +28,11 @@ struct prefetch_job {
 	struct cold_key *keys;
 	uint32_t count;
 	bool has_puts; /* Some keys are loaded only to tell whether a put overwrites them (obsolete.h). */
+};
+
+struct prefetch {
+	struct prefetch_job *job; /* Collecting keys or running; nothing is applied while it exists. */
+	uint64_t index;		  /* Entries up to this index have had their prefetch, and get no second one. */
 };
 
 /* Without memory the key is left for apply to read. */
@@ -47,40 +56,43 @@ static void add_key(struct prefetch *prefetch, struct bytes key)
 static bool note_key(struct driver *driver, struct bytes key)
 {
 	struct buffer *row = NULL;
-	const bool cold = engine_get_cached(driver->engine, ENGINE_SPACE_KEYS, key, &row) == STATUS_BUSY;
+	const bool cold = engine_get_cached(driver_engine(driver), ENGINE_SPACE_KEYS, key, &row) == STATUS_BUSY;
 	if (cold)
-		add_key(&driver->prefetch, key);
+		add_key(replica_prefetch(driver), key);
 	buffer_unref(row);
 	return cold;
 }
 
 static void note_put(struct driver *driver, struct bytes key)
 {
-	if (obsolete_reads_disk(&driver->obsolete) && note_key(driver, key) && driver->prefetch.job != NULL)
-		driver->prefetch.job->has_puts = true;
+	if (obsolete_reads_disk(driver_obsolete(driver)) && note_key(driver, key) &&
+		replica_prefetch(driver)->job != NULL)
+		replica_prefetch(driver)->job->has_puts = true;
 }
 
 /* True if the transaction's keys need no lookups on the event loop. */
 static bool note_run(struct driver *driver, struct bytes parts)
 {
-	const enum status status = absent_run_check(driver->engine, parts, false);
-	const uint32_t count = driver->prefetch.job != NULL ? driver->prefetch.job->count : 0;
+	const enum status status = absent_run_check(driver_engine(driver), parts, false);
+	const uint32_t count = replica_prefetch(driver)->job != NULL ? replica_prefetch(driver)->job->count : 0;
 
 	if (status == STATUS_BUSY)
-		add_key(&driver->prefetch, parts);
-	if (driver->prefetch.job == NULL || driver->prefetch.job->count == count)
+		add_key(replica_prefetch(driver), parts);
+	if (replica_prefetch(driver)->job == NULL || replica_prefetch(driver)->job->count == count)
 		return status == STATUS_OK;
-	driver->prefetch.job->keys->is_run = true;
-	driver->prefetch.job->count = count + txn_write_count(parts);
+	replica_prefetch(driver)->job->keys->is_run = true;
+	replica_prefetch(driver)->job->count = count + txn_write_count(parts);
 	return true;
 }
 
-bool prefetch_is_full(const struct prefetch *prefetch)
+/* Later entries should wait for the next job. */
+static bool is_full(const struct prefetch *prefetch)
 {
 	return prefetch->job != NULL && prefetch->job->count >= KEYS_MAX;
 }
 
-void prefetch_note(struct driver *driver, struct bytes body)
+/* Notes the rows that the encoded command reads and that are not in memory. */
+static void note_command(struct driver *driver, struct bytes body)
 {
 	const uint8_t kind = command_peek_kind(body);
 	const bool overwrites = command_has_trait(kind, COMMAND_OVERWRITES);
@@ -90,10 +102,10 @@ void prefetch_note(struct driver *driver, struct bytes body)
 	struct marker_row marker;
 	if (command_peek_guard(body, &command.guard) && guard_has_marker(&command.guard) &&
 		driver_marker(driver, command.guard.marker, false, &marker) == STATUS_BUSY)
-		add_key(&driver->prefetch, command.guard.marker);
+		add_key(replica_prefetch(driver), command.guard.marker);
 	/* Puts are the common case and rarely read, so most are not decoded. */
-	if ((overwrites && !obsolete_reads_disk(&driver->obsolete)) || command_decode(body, &command) != STATUS_OK ||
-		(is_txn && note_run(driver, command.value)))
+	if ((overwrites && !obsolete_reads_disk(driver_obsolete(driver))) ||
+		command_decode(body, &command) != STATUS_OK || (is_txn && note_run(driver, command.value)))
 		return;
 	struct command_parts parts = command_parts_of(&command);
 	for (unsigned i = 0; command_parts_next(&parts, &part); i++) {
@@ -104,16 +116,8 @@ void prefetch_note(struct driver *driver, struct bytes body)
 		else if (is_txn || i < BULK_PROBES)
 			note_key(driver, part.key);
 		else
-			add_key(&driver->prefetch, part.key);
+			add_key(replica_prefetch(driver), part.key);
 	}
-}
-
-void prefetch_row(struct engine *engine, struct bytes key)
-{
-	struct buffer *row = NULL;
-	enum status status = engine_get(engine, ENGINE_SPACE_KEYS, key, &row);
-	(void)status; /* The engine remembers a failure, and reports it to the event loop's own read. */
-	buffer_unref(row);
 }
 
 static void prefetch_run(struct engine *engine, struct bytes packed)
@@ -140,7 +144,7 @@ static enum status job_run(void *arg)
 static void job_done(void *arg)
 {
 	struct prefetch_job *job = arg;
-	job->pool.driver->prefetch.job = NULL;
+	replica_prefetch(job->pool.driver)->job = NULL;
 	while (job->keys != NULL) {
 		struct cold_key *cold = job->keys;
 		job->keys = cold->next;
@@ -151,13 +155,38 @@ static void job_done(void *arg)
 
 static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
 
-bool prefetch_start(struct driver *driver, uint64_t index)
+bool prefetch_is_running(const struct driver *driver)
 {
-	struct prefetch_job *job = driver->prefetch.job;
-	if (job == NULL)
+	return replica_prefetch(driver)->job != NULL;
+}
+
+/* Entries that were committed later may need a prefetch of their own. */
+uint64_t prefetch_batch_limit(const struct driver *driver)
+{
+	const uint64_t index = replica_prefetch(driver)->index;
+
+	return index > driver_applied(driver) && index <= driver_committed(driver) ? index : UINT64_MAX;
+}
+
+bool prefetch_batch(struct driver *driver, const struct apply *apply)
+{
+	struct prefetch *prefetch = replica_prefetch(driver);
+	uint32_t count = 0;
+
+	if (driver_owner(driver)->block == NULL || prefetch_batch_limit(driver) != UINT64_MAX)
 		return false;
-	driver->prefetch.index = index;
-	driver->obsolete.disk_reads += job->has_puts;
-	driver_job_start(&job->pool, driver, &job_type, job);
+	for (; count < apply->count && !is_full(prefetch); count++)
+		if (apply->changes[count].entry.kind == ENTRY_COMMAND)
+			note_command(driver, buffer_bytes(apply->changes[count].body));
+	if (prefetch->job == NULL)
+		return false;
+	prefetch->index = driver_applied(driver) + count;
+	if (prefetch->job->has_puts)
+		obsolete_count_prefetch(driver);
+	driver_job_start(&prefetch->job->pool, driver, &job_type, prefetch->job);
 	return true;
 }
+
+const struct replica_feature prefetch_feature = {
+	.state_size = sizeof(struct prefetch),
+};

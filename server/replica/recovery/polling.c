@@ -8,7 +8,8 @@
 #include "base/time_units.h"
 #include "policy/quorum.h"
 #include "replication/recovery/poll.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/divergence.h"
+#include "server/replica/feature.h"
 
 enum { BACKOFF_MAX = 4 };
 /* With `accept_data_loss`, how long a round waits for the last voters. */
@@ -24,77 +25,71 @@ struct polling {
 	bool quorum_lost;  /* The last round could not rule out lost writes. */
 };
 
-bool driver_recovering(const struct driver *driver)
-{
-	enum group_integrity integrity = group_integrity(driver->group);
-	return integrity == GROUP_POLLING || integrity == GROUP_CATCHING_UP;
-}
+struct poller {
+	struct polling *polling; /* NULL unless the replica is recovering. */
+};
 
 bool driver_quorum_lost(const struct driver *driver)
 {
-	return driver->polling && driver->polling->quorum_lost && group_integrity(driver->group) == GROUP_POLLING;
+	return replica_poller(driver)->polling && replica_poller(driver)->polling->quorum_lost &&
+	       group_integrity(driver_group(driver)) == GROUP_POLLING;
 }
 
-static void stop_polling(struct driver *driver)
+/* Also when state is lost again, because the answers collected so far may predate that. */
+void polling_stop(struct driver *driver)
 {
-	free(driver->polling);
-	driver->polling = NULL;
+	free(replica_poller(driver)->polling);
+	replica_poller(driver)->polling = NULL;
 }
 
-void driver_state_lost(struct driver *driver, struct node_time time)
-{
-	struct group_event event = { .kind = GROUP_STATE_LOST };
-	driver->options.state_lost = true;
-	stop_polling(driver); /* Answers collected so far may predate the loss. */
-	if (driver->started && !driver->failed)
-		driver_step(driver, &event, time);
-}
-
+/* Starts polling if the replica is recovering, and stops when it no longer is. */
 void polling_settle(struct driver *driver)
 {
-	if (driver_recovering(driver) == (driver->polling != NULL))
+	if (driver_recovering(driver) == (replica_poller(driver)->polling != NULL))
 		return;
-	if (driver->polling) {
-		stop_polling(driver);
+	if (replica_poller(driver)->polling) {
+		polling_stop(driver);
 		return;
 	}
-	driver->polling = calloc(1, sizeof(*driver->polling));
-	if (!driver->polling) {
+	replica_poller(driver)->polling = calloc(1, sizeof(*replica_poller(driver)->polling));
+	if (!replica_poller(driver)->polling) {
 		driver_fail(driver, STATUS_NO_MEMORY, "out of memory while recovering a replica");
 		return;
 	}
-	driver->polling->began_ns = driver->now_ns;
-	poll_begin(&driver->polling->poll,
-		hash64_seeded(bytes_of(&driver->now_ns, sizeof(driver->now_ns)), driver->options.seed));
+	const uint64_t now_ns = driver_now_ns(driver);
+	replica_poller(driver)->polling->began_ns = now_ns;
+	poll_begin(&replica_poller(driver)->polling->poll,
+		hash64_seeded(bytes_of(&now_ns, sizeof(now_ns)), driver_options(driver)->seed));
 }
 
+/* Asking again soon is worthwhile. */
 void polling_wake(struct driver *driver, uint64_t replica)
 {
-	if (!driver->polling)
+	if (!replica_poller(driver)->polling)
 		return;
-	driver->polling->backoff = 0;
+	replica_poller(driver)->polling->backoff = 0;
 	if (replica != 0)
-		driver->polling->contact = replica;
+		replica_poller(driver)->polling->contact = replica;
 }
 
 static struct message message_to(const struct driver *driver, uint8_t kind, uint64_t replica)
 {
 	return (struct message){ .kind = kind,
-		.group = driver->options.group,
-		.from = driver->options.replica,
+		.group = driver_group_id(driver),
+		.from = driver_replica_id(driver),
 		.to = replica,
-		.term = group_status(driver->group, driver->now_ns).term };
+		.term = group_status(driver_group(driver), driver_now_ns(driver)).term };
 }
 
 /* R7: whether every other voter has had the chance to expose a rollback of this node's disk. */
 static bool checked_by_voters(const struct driver *driver)
 {
-	const struct driver_owner *owner = driver->owner;
-	const struct membership *membership = group_membership(driver->group);
+	const struct driver_owner *owner = driver_owner(driver);
+	const struct membership *membership = group_membership(driver_group(driver));
 	bool checked = membership->count > 0;
 	for (unsigned i = 0; i < membership->count && owner->disk_checked; i++) {
 		const struct member *member = &membership->at[i];
-		if (member->node != driver->options.node && membership_is_voter(membership, member->replica))
+		if (member->node != driver_options(driver)->node && membership_is_voter(membership, member->replica))
 			checked &= owner->disk_checked(owner->arg, member->node);
 	}
 	return checked;
@@ -108,14 +103,14 @@ static struct message own_answer(const struct driver *driver, uint64_t to, uint6
 	answer.recover_reply =
 		(struct message_recover_reply){ .nonce = nonce, .recovering = driver_recovering(driver) };
 	if (!driver_diverged(driver)) {
-		answer.recover_reply.last = group_last_position(driver->group);
-		answer.recover_reply.membership = *group_membership(driver->group);
+		answer.recover_reply.last = group_last_position(driver_group(driver));
+		answer.recover_reply.membership = *group_membership(driver_group(driver));
 		answer.recover_reply.unchecked = !driver_recovering(driver) && !checked_by_voters(driver);
 	}
 	return answer;
 }
 
-void polling_answer(struct driver *driver, const struct message *request)
+static void polling_answer(struct driver *driver, const struct message *request)
 {
 	struct message answer = own_answer(driver, request->from, request->recover.nonce);
 	uint8_t terms[TERM_HISTORY_SIZE_MAX];
@@ -123,14 +118,15 @@ void polling_answer(struct driver *driver, const struct message *request)
 	driver_send(driver, answer.to, &answer);
 }
 
-/* Returns false if the round still waits for answers. Otherwise driver->polling may be gone. */
+/* Returns false if the round still waits for answers. Otherwise polling may have stopped. */
 static bool finish_round(struct driver *driver, struct node_time time)
 {
-	struct polling *polling = driver->polling;
+	struct polling *polling = replica_poller(driver)->polling;
 	struct message own = own_answer(driver, 0, polling->poll.nonce);
 	poll_add(&polling->poll, own.from, own.term, &own.recover_reply);
 	enum poll_result result = poll_result(&polling->poll);
-	const bool gives_up = driver->options.accept_data_loss && time.now_ns - polling->began_ns >= STRAGGLER_WAIT_NS;
+	const bool gives_up =
+		driver_options(driver)->accept_data_loss && time.now_ns - polling->began_ns >= STRAGGLER_WAIT_NS;
 	if (result == POLL_WAITING || (result == POLL_PARTIAL && !gives_up))
 		return false;
 	struct group_event event = { .kind = GROUP_POLLED, .polled = { polling->poll.term, polling->poll.floor } };
@@ -144,40 +140,48 @@ static bool finish_round(struct driver *driver, struct node_time time)
 		return true;
 	}
 	polling->quorum_lost = result != POLL_COMPLETE;
-	if (polling->quorum_lost && !driver->options.accept_data_loss)
+	if (polling->quorum_lost && !driver_options(driver)->accept_data_loss)
 		return true;
 	if (driver_quorum_lost(driver))
 		log_warn("continuing from the best surviving log; later writes are lost",
-			LOG_H("group", driver->options.group), LOG_U("index", event.polled.floor.index));
+			LOG_H("group", driver_group_id(driver)), LOG_U("index", event.polled.floor.index));
 	driver_step(driver, &event, time);
 	return true;
 }
 
-void polling_answered(struct driver *driver, const struct message *reply, struct node_time time)
+static void polling_answered(struct driver *driver, const struct message *reply, struct node_time time)
 {
-	if (!driver->polling)
+	if (!replica_poller(driver)->polling)
 		return;
 	struct message_recover_reply answer = reply->recover_reply;
 	if (divergence_conflicts(driver, answer.terms)) { /* This log can never grow into that one. */
 		answer.last = (struct log_position){ 0 };
 		answer.membership.count = 0;
 	}
-	poll_add(&driver->polling->poll, reply->from, reply->term, &answer);
+	poll_add(&replica_poller(driver)->polling->poll, reply->from, reply->term, &answer);
 	(void)finish_round(driver, time);
+}
+
+void polling_received(struct driver *driver, const struct message *message, struct node_time time)
+{
+	if (message->kind == MESSAGE_RECOVER)
+		polling_answer(driver, message);
+	else if (message->kind == MESSAGE_RECOVER_REPLY)
+		polling_answered(driver, message, time);
 }
 
 static void ask(struct driver *driver, uint64_t replica, uint64_t node)
 {
 	struct message request = message_to(driver, MESSAGE_RECOVER, replica);
-	request.recover.nonce = driver->polling->poll.nonce;
-	if (node != 0 && !poll_has_answer(&driver->polling->poll, replica))
-		driver->owner->send(driver->owner->arg, driver, node, &request);
+	request.recover.nonce = replica_poller(driver)->polling->poll.nonce;
+	if (node != 0 && !poll_has_answer(&replica_poller(driver)->polling->poll, replica))
+		driver_owner(driver)->send(driver_owner(driver)->arg, driver, node, &request);
 }
 
 void polling_expired(struct driver *driver, struct node_time time)
 {
-	struct polling *polling = driver->polling;
-	if (driver->failed || !polling || polling_deadline(driver) > time.now_ns)
+	struct polling *polling = replica_poller(driver)->polling;
+	if (driver_failed(driver) || !polling || polling_deadline(driver) > time.now_ns)
 		return;
 	polling->asked_ns = time.now_ns;
 	if (polling->backoff < BACKOFF_MAX)
@@ -194,6 +198,12 @@ void polling_expired(struct driver *driver, struct node_time time)
 
 uint64_t polling_deadline(const struct driver *driver)
 {
-	const struct polling *polling = driver->polling;
-	return polling ? polling->asked_ns + (group_retransmit_ns(driver->group) << polling->backoff) : UINT64_MAX;
+	const struct polling *polling = replica_poller(driver)->polling;
+	return polling ? polling->asked_ns + (group_retransmit_ns(driver_group(driver)) << polling->backoff)
+		       : UINT64_MAX;
 }
+
+const struct replica_feature poller_feature = {
+	.state_size = sizeof(struct poller),
+	.free = polling_stop,
+};

@@ -1,20 +1,9 @@
-/* Sends and answers the recovery polls of a replica (replication/recovery/poll.h). Part of the driver; event loop. */
+/* Sends and answers the recovery polls of a replica (replication/recovery/poll.h). Runs on the event loop. */
 #ifndef DOMICILE_SERVER_REPLICA_POLLING_H
 #define DOMICILE_SERVER_REPLICA_POLLING_H
 
-#include "server/replica/node_time.h"
-#include "wire/message.h"
+#include "server/replica/group_driver.h"
 
-struct driver;
-struct polling;
-
-/* After each step of the group: starts polling if the replica is recovering, and stops when it no longer is. */
-void polling_settle(struct driver *driver);
-/* Another replica was heard from, or (0) a peer came back, so asking again soon is worthwhile. */
-void polling_wake(struct driver *driver, uint64_t replica);
-void polling_answer(struct driver *driver, const struct message *request);
-void polling_answered(struct driver *driver, const struct message *reply, struct node_time time);
-void polling_expired(struct driver *driver, struct node_time time);
-uint64_t polling_deadline(const struct driver *driver);
+bool driver_quorum_lost(const struct driver *driver); /* Recovery waits for `accept_data_loss`. */
 
 #endif

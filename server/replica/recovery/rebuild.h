@@ -4,6 +4,7 @@
 #define DOMICILE_SERVER_REPLICA_REBUILD_H
 
 #include "server/replica/group_driver.h"
+#include "server/replica/txn/intents.h"
 #include "wire/check.h"
 
 /* The engine is corrupt or the log lacks entry bodies, so the replica cannot reach the end of its log by itself. */
@@ -33,7 +34,5 @@ bool driver_may_have_lost(const struct driver *driver, uint64_t version);
 /* The versions between which that holds. False: there was no rebuild. */
 bool driver_lost_versions(const struct driver *driver, uint64_t *survived, uint64_t *resumed);
 struct shard_loss driver_loss(const struct driver *driver); /* The same, with what earlier rebuilds lost. */
-/* The transactions that wait here, and those that this process has found to be affected by the latest rebuild. */
-void driver_check_txns(const struct driver *driver, uint64_t now_ns, struct check_txns *txns);
 
 #endif

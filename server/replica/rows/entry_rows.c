@@ -1,13 +1,23 @@
 /* See entry_rows.h. */
 #include "server/replica/rows/entry_rows.h"
 
-#include "server/replica/group_driver_internal.h"
+#include "replication/group/hlc.h"
+
+/* Never above LIFE_US_MAX, the latest time that a move can carry to another shard. */
+uint64_t entry_expires_us(const struct command *command, uint64_t version)
+{
+	const uint64_t begin_us = hlc_wall_us(version);
+
+	if (command->life_us == 0)
+		return command->expires_us;
+	return command->life_us < LIFE_US_MAX - begin_us ? begin_us + command->life_us : LIFE_US_MAX;
+}
 
 struct entry_rows entry_rows_of(const struct command *command, uint64_t entry_version)
 {
 	const uint64_t stamp = command_row_version(command, entry_version);
 
-	return (struct entry_rows){ stamp, driver_expires_us(command, stamp), command_parts_of(command) };
+	return (struct entry_rows){ stamp, entry_expires_us(command, stamp), command_parts_of(command) };
 }
 
 bool entry_rows_next(struct entry_rows *rows, struct command_row *row)

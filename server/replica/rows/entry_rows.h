@@ -11,6 +11,8 @@ struct entry_rows {
 	struct command_parts parts;
 };
 
+/* When the command's values expire; 0: never. A TTL counts from the version, so all replicas agree. */
+uint64_t entry_expires_us(const struct command *command, uint64_t version);
 /* The command must outlive the iteration. */
 struct entry_rows entry_rows_of(const struct command *command, uint64_t entry_version);
 /* A row of version 0 was deleted. Feed rows that a move carries are left out: they are not changes. */

@@ -6,8 +6,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "server/replica/group_driver_internal.h"
-#include "server/replica/row_reader.h"
+#include "server/replica/rows/load.h"
 
 enum { ROW_VERSION = 3, ROW_SIZE_MAX = 1 + 5 * 8 + 2 * 4, KEY_SIZE = 8 + 4 };
 

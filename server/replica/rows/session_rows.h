@@ -6,10 +6,13 @@
 #ifndef DOMICILE_SERVER_REPLICA_SESSION_ROWS_H
 #define DOMICILE_SERVER_REPLICA_SESSION_ROWS_H
 
-#include "server/replica/group_driver.h"
+#include "replication/session.h"
+#include "storage/engine/engine.h"
+#include "wire/command.h"
 
 struct session_write session_write_of(const struct command *command);
 void session_rows_record(struct session_table *table, struct engine_batch *batch, struct session_result result);
 enum status session_rows_load(struct session_table *table, struct engine *engine) MUST;
+enum status driver_session_decode(struct bytes row, struct session_result *result) MUST;
 
 #endif

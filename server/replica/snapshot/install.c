@@ -1,13 +1,14 @@
 /* Receives snapshots. Chunks wait in a ring until the block pool has written them beside the engine, and are
- * acknowledged only then, so a slow disk slows the sender. The last chunk is acknowledged when snapshot/replace.c has
+ * acknowledged only then, so a slow disk slows the sender. The last chunk is acknowledged when the core has
  * decided. A replica has one directory for incoming data, so an abandoned transfer's files are deleted before the next
  * transfer writes any. */
-#include "server/replica/group_driver_internal.h"
-
 #include <assert.h>
 #include <stdlib.h>
 
 #include "policy/quorum.h"
+#include "server/replica/expiry/expire.h"
+#include "server/replica/feature.h"
+#include "server/replica/snapshot/internal.h"
 #include "storage/engine/engine_snapshot.h"
 
 enum {
@@ -75,10 +76,10 @@ static void send_ack(
 	struct driver *driver, uint64_t to, uint64_t transfer, uint64_t sequence, enum status status, bool installed)
 {
 	struct message message = { .kind = MESSAGE_SNAPSHOT_ACK,
-		.group = driver->options.group,
-		.from = driver->options.replica,
+		.group = driver_group_id(driver),
+		.from = driver_replica_id(driver),
 		.to = to,
-		.term = group_status(driver->group, driver->now_ns).term };
+		.term = group_status(driver_group(driver), driver_now_ns(driver)).term };
 	message.snapshot_ack.transfer = transfer;
 	message.snapshot_ack.sequence = sequence;
 	message.snapshot_ack.status = (uint32_t)status;
@@ -88,7 +89,7 @@ static void send_ack(
 
 static void send_result(struct driver *driver, uint64_t to)
 {
-	const struct snapshot_result *result = &driver->snapshots.result;
+	const struct snapshot_result *result = &replica_snapshots(driver)->result;
 	send_ack(driver, to, result->transfer, result->last_sequence, result->installed ? STATUS_OK : STATUS_CONFLICT,
 		result->installed);
 }
@@ -105,14 +106,14 @@ static void send_progress(struct driver *driver, const struct snapshot_in *in)
 
 static void chunk_release(struct driver *driver, struct chunk_in *chunk)
 {
-	driver->options.snapshots.totals->queued_bytes -= buffer_bytes(chunk->data).size;
+	driver_options(driver)->snapshots.totals->queued_bytes -= buffer_bytes(chunk->data).size;
 	buffer_unref(chunk->data);
 	*chunk = (struct chunk_in){ 0 };
 }
 
 static void transfer_end(struct driver *driver, struct snapshot_in *in, bool ok)
 {
-	struct snapshot_counts *counts = &driver->options.snapshots.totals->in;
+	struct snapshot_counts *counts = &driver_options(driver)->snapshots.totals->in;
 	assert(!driver_replacing_engine(driver));
 	if (in->transfer == 0)
 		return;
@@ -132,10 +133,10 @@ static void transfer_fail(struct driver *driver, struct snapshot_in *in, enum st
 
 static void transfer_decided(struct driver *driver, struct snapshot_in *in, enum replace_outcome outcome)
 {
-	if (outcome == REPLACE_PENDING || driver->failed)
+	if (outcome == REPLACE_PENDING || driver_failed(driver))
 		return;
-	driver->snapshots.result = (struct snapshot_result){ in->transfer, in->last, outcome == REPLACE_DONE };
-	driver->snapshots.awaits_append = outcome == REPLACE_DONE;
+	replica_snapshots(driver)->result = (struct snapshot_result){ in->transfer, in->last, outcome == REPLACE_DONE };
+	replica_snapshots(driver)->awaits_append = outcome == REPLACE_DONE;
 	send_result(driver, in->snapshot.from);
 	transfer_end(driver, in, outcome == REPLACE_DONE);
 }
@@ -144,7 +145,7 @@ static void write_next(struct driver *driver, struct snapshot_in *in)
 {
 	struct writer *writer = &in->writer;
 	if (!writer->install) {
-		enum status status = engine_install_begin(driver->options.engines, driver->options.replica,
+		enum status status = engine_install_begin(driver_options(driver)->engines, driver_replica_id(driver),
 			driver_is_meta(driver) ? NULL : expire_derive, &writer->install);
 		if (status != STATUS_OK) {
 			transfer_fail(driver, in, status);
@@ -194,19 +195,19 @@ static bool sealed(const struct snapshot_in *in)
 /* Takes the result of a job that has ended and starts the next step. May free the receiver. */
 static void advance(struct driver *driver, struct node_time time)
 {
-	struct snapshot_in *in = driver->snapshots.in;
+	struct snapshot_in *in = replica_snapshots(driver)->in;
 	if (driver_replacing_engine(driver))
 		transfer_decided(driver, in, replace_continue(driver, time));
-	if (driver->failed || driver_install_job_running(driver))
+	if (driver_failed(driver) || driver_install_job_running(driver))
 		return;
 	if (pool_job_ended(&in->writer.job))
 		take_written(driver, in);
 	if (sealed(in)) {
 		in->poll_ns = time.now_ns + (uint64_t)ENGINE_POLL_MS * 1000000;
 		driver_flush_settle(driver, time);
-		if (!driver->failed && replace_blocked_by_full_disk(driver))
+		if (!driver_failed(driver) && replace_blocked_by_full_disk(driver))
 			transfer_fail(driver, in, STATUS_NO_SPACE); /* Deleting its files frees space. */
-		else if (!driver->failed && replace_possible(driver, &in->snapshot))
+		else if (!driver_failed(driver) && replace_possible(driver, &in->snapshot))
 			transfer_decided(driver, in, replace_begin(driver, &in->snapshot, time));
 	} else if (in->transfer != 0 && !in->writer_stale && in->written < in->received) {
 		write_next(driver, in);
@@ -222,9 +223,9 @@ static void advance(struct driver *driver, struct node_time time)
 /* A new transfer replaces the current one, unless its sender has an older term. */
 static enum status transfer_begin(struct driver *driver, const struct message *message)
 {
-	if (!driver->snapshots.in)
-		driver->snapshots.in = calloc(1, sizeof(*driver->snapshots.in));
-	struct snapshot_in *in = driver->snapshots.in;
+	if (!replica_snapshots(driver)->in)
+		replica_snapshots(driver)->in = calloc(1, sizeof(*replica_snapshots(driver)->in));
+	struct snapshot_in *in = replica_snapshots(driver)->in;
 	if (!in)
 		return STATUS_NO_MEMORY;
 	if (in->transfer != 0 && message->term < in->snapshot.sender_term)
@@ -238,14 +239,14 @@ static enum status transfer_begin(struct driver *driver, const struct message *m
 		.membership = message->chunk.membership };
 	in->written = in->received = in->bytes = 0;
 	in->last = UINT64_MAX;
-	driver->options.snapshots.totals->in.started++;
+	driver_options(driver)->snapshots.totals->in.started++;
 	return STATUS_OK;
 }
 
 static bool has_room(
 	const struct driver *driver, const struct snapshot_in *in, const struct message_snapshot_chunk *chunk)
 {
-	const struct snapshot_options *options = &driver->options.snapshots;
+	const struct snapshot_options *options = &driver_options(driver)->snapshots;
 	const uint64_t ahead = chunk->sequence - in->written;
 	if (ahead < CHUNKS_ALWAYS_QUEUED)
 		return true;
@@ -258,7 +259,7 @@ static enum status chunk_queue(
 {
 	struct chunk_in *slot = &in->chunks[chunk->sequence % SNAPSHOT_WINDOW_CHUNKS];
 	const bool bare = chunk->last && chunk->count == 0; /* A witness gets this and nothing else. */
-	if (bare != driver->options.witness || (bare && (chunk->data.size > 0 || chunk->sequence > 0)))
+	if (bare != driver_is_witness(driver) || (bare && (chunk->data.size > 0 || chunk->sequence > 0)))
 		return STATUS_RESIDENCY_REFUSED;
 	if (chunk->sequence < in->received) {
 		send_progress(driver, in);
@@ -266,7 +267,7 @@ static enum status chunk_queue(
 	}
 	if (chunk->sequence > in->last || !has_room(driver, in, chunk) || slot->present)
 		return STATUS_OK;
-	const struct driver_owner *owner = driver->owner;
+	const struct driver_owner *owner = driver_owner(driver);
 	if (owner->takes_snapshot && !owner->takes_snapshot(owner->arg, driver, in->bytes, &in->owner_kept))
 		return STATUS_NO_SPACE;
 	in->bytes += chunk->data.size;
@@ -274,8 +275,8 @@ static enum status chunk_queue(
 	if (chunk->data.size > 0 && !slot->data)
 		return STATUS_NO_MEMORY;
 	slot->present = true;
-	driver->options.snapshots.totals->queued_bytes += chunk->data.size;
-	driver->options.snapshots.totals->in.bytes += chunk->data.size;
+	driver_options(driver)->snapshots.totals->queued_bytes += chunk->data.size;
+	driver_options(driver)->snapshots.totals->in.bytes += chunk->data.size;
 	if (chunk->last) {
 		in->last = chunk->sequence;
 		in->rows = chunk->count;
@@ -291,39 +292,56 @@ static enum status chunk_queue(
 	return STATUS_OK;
 }
 
-bool driver_is_catching_up(const struct driver *driver)
+bool driver_install_lags(const struct driver *driver)
 {
-	const struct snapshot_in *in = driver->snapshots.in;
-	if (driver->leads || driver_is_meta(driver))
-		return false;
-	if (driver->applied < driver->snapshots.backlog_end ||
-		(in && in->transfer != 0 && driver->applied < in->snapshot.index))
-		return true;
-	return membership_find(group_membership(driver->group), driver->options.replica) < 0;
+	const struct snapshot_in *in = replica_snapshots(driver)->in;
+	return driver_applied(driver) < replica_snapshots(driver)->backlog_end ||
+	       (in && in->transfer != 0 && driver_applied(driver) < in->snapshot.index);
+}
+
+bool driver_install_is_active(const struct driver *driver)
+{
+	return replica_snapshots(driver)->in != NULL;
 }
 
 void driver_install_note_append(struct driver *driver, const struct message *message)
 {
-	if (!driver->snapshots.awaits_append)
+	if (!replica_snapshots(driver)->awaits_append)
 		return;
-	driver->snapshots.awaits_append = false;
-	driver->snapshots.backlog_end = message->append.commit;
+	replica_snapshots(driver)->awaits_append = false;
+	replica_snapshots(driver)->backlog_end = message->append.commit;
 	if (driver_is_catching_up(driver))
 		driver_rounds_refuse(driver);
+}
+
+/* Tells the sender of a snapshot that its term is over. A leader sends no appends to a follower that needs a snapshot,
+ * and ignores its vote requests, so nothing else would. */
+static bool reject_stale_chunk(struct driver *driver, const struct message *chunk)
+{
+	const struct message reply = { .kind = MESSAGE_APPEND_REPLY,
+		.group = chunk->group,
+		.from = chunk->to,
+		.to = chunk->from,
+		.term = group_status(driver_group(driver), driver_now_ns(driver)).term,
+		.append_reply = { .rejected = true } };
+	if (chunk->term >= reply.term)
+		return false;
+	driver_send(driver, reply.to, &reply);
+	return true;
 }
 
 void driver_install_received(struct driver *driver, const struct message *message, struct node_time time)
 {
 	const struct message_snapshot_chunk *chunk = &message->chunk;
-	if (chunk->transfer == 0 || chunk->index == 0)
+	if (reject_stale_chunk(driver, message) || chunk->transfer == 0 || chunk->index == 0)
 		return;
-	if (chunk->transfer == driver->snapshots.result.transfer) {
+	if (chunk->transfer == replica_snapshots(driver)->result.transfer) {
 		send_result(driver, message->from);
 		return;
 	}
-	if (message->term < group_status(driver->group, time.now_ns).term)
+	if (message->term < group_status(driver_group(driver), time.now_ns).term)
 		return; /* The sender was deposed. The new leader sends its own snapshot. */
-	if (!driver->snapshots.in || driver->snapshots.in->transfer != chunk->transfer) {
+	if (!replica_snapshots(driver)->in || replica_snapshots(driver)->in->transfer != chunk->transfer) {
 		/* CANCELLED: the beginning was lost in a restart, or another transfer has replaced this one. */
 		enum status status = chunk->sequence == 0 ? transfer_begin(driver, message) : STATUS_CANCELLED;
 		if (status != STATUS_OK) {
@@ -333,7 +351,7 @@ void driver_install_received(struct driver *driver, const struct message *messag
 		if (driver_is_catching_up(driver)) /* Reads that already wait. */
 			driver_rounds_refuse(driver);
 	}
-	struct snapshot_in *in = driver->snapshots.in;
+	struct snapshot_in *in = replica_snapshots(driver)->in;
 	in->heard_ns = time.now_ns;
 	enum status status = chunk_queue(driver, in, chunk);
 	if (status != STATUS_OK)
@@ -344,15 +362,16 @@ void driver_install_received(struct driver *driver, const struct message *messag
 /* By then the sender has given up or lost leadership. */
 static uint64_t abandoned_ns(const struct driver *driver, const struct snapshot_in *in)
 {
-	if (in->snapshot.index < driver->erase.index) /* The log has overtaken it, and it holds up an erasure. */
+	if (in->snapshot.index <
+		HOOKS_LOWEST(erasure_index, driver)) /* The log has overtaken it, and it holds up an erasure. */
 		return in->heard_ns + (uint64_t)OBSOLETE_SILENCE_MS * 1000000;
 	return in->heard_ns + snapshot_timeout_ns(driver) * SNAPSHOT_RETRIES_MAX * 2;
 }
 
 void driver_install_expired(struct driver *driver, struct node_time time)
 {
-	struct snapshot_in *in = driver->snapshots.in;
-	if (!in || driver->failed)
+	struct snapshot_in *in = replica_snapshots(driver)->in;
+	if (!in || driver_failed(driver))
 		return;
 	if (abandoned_ns(driver, in) <= time.now_ns)
 		driver_install_drop(driver);
@@ -361,35 +380,35 @@ void driver_install_expired(struct driver *driver, struct node_time time)
 
 uint64_t driver_install_deadline(const struct driver *driver)
 {
-	const struct snapshot_in *in = driver->snapshots.in;
+	const struct snapshot_in *in = replica_snapshots(driver)->in;
 	if (!in || driver_install_job_running(driver))
 		return UINT64_MAX;
 	if (pool_job_ended(&in->writer.job) || in->transfer == 0 || driver_replacing_engine(driver))
-		return driver->now_ns;
+		return driver_now_ns(driver);
 	return sealed(in) ? in->poll_ns : abandoned_ns(driver, in);
 }
 
 bool driver_install_job_running(const struct driver *driver)
 {
-	const struct snapshot_in *in = driver->snapshots.in;
+	const struct snapshot_in *in = replica_snapshots(driver)->in;
 	return in && (pool_job_running(&in->writer.job) || replace_job_running(driver));
 }
 
 bool driver_install_below(const struct driver *driver, uint64_t index)
 {
-	const struct snapshot_in *in = driver->snapshots.in;
+	const struct snapshot_in *in = replica_snapshots(driver)->in;
 	return in && in->writer.install && in->writer.index < index;
 }
 
 void driver_install_drop(struct driver *driver)
 {
-	if (driver->snapshots.in && !driver_replacing_engine(driver))
-		transfer_end(driver, driver->snapshots.in, false);
+	if (replica_snapshots(driver)->in && !driver_replacing_engine(driver))
+		transfer_end(driver, replica_snapshots(driver)->in, false);
 }
 
 void driver_install_free(struct driver *driver)
 {
-	struct snapshot_in *in = driver->snapshots.in;
+	struct snapshot_in *in = replica_snapshots(driver)->in;
 	if (!in)
 		return;
 	replace_abandon(driver);
@@ -398,5 +417,5 @@ void driver_install_free(struct driver *driver)
 	if (in->writer.install)
 		engine_install_abort(in->writer.install);
 	free(in);
-	driver->snapshots.in = NULL;
+	replica_snapshots(driver)->in = NULL;
 }

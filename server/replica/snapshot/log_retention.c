@@ -3,7 +3,8 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/feature.h"
+#include "server/replica/snapshot/internal.h"
 
 enum {
 	CHECK_PERIOD_MS = 250,
@@ -19,12 +20,12 @@ struct log_hold {
 	uint64_t goal, goal_ns; /* A recent applied index, and when it was read. UINT64_MAX during the transfer. */
 	uint64_t bytes_max;	/* Of kept entries. */
 	uint64_t progress_ns;	/* When the transfer was last seen running, or `index` last rose. */
-	uint64_t applied_size, applied_count; /* The driver's counters when the hold began. */
+	struct applied_totals applied; /* The driver's counters when the hold began. */
 };
 
 static struct log_hold **hold_find(struct driver *driver, uint64_t replica)
 {
-	struct log_hold **at = &driver->snapshots.holds;
+	struct log_hold **at = &replica_snapshots(driver)->holds;
 	while (*at && (*at)->replica != replica)
 		at = &(*at)->next;
 	return at;
@@ -43,21 +44,20 @@ enum status log_retention_hold(struct driver *driver, uint64_t replica, uint64_t
 	struct log_hold *hold = malloc(sizeof(*hold));
 	if (!hold)
 		return STATUS_NO_MEMORY;
-	*hold = (struct log_hold){ .next = driver->snapshots.holds,
+	*hold = (struct log_hold){ .next = replica_snapshots(driver)->holds,
 		.replica = replica,
 		.index = index,
 		.goal = UINT64_MAX,
-		.bytes_max = driver->options.snapshots.retained_min,
-		.progress_ns = driver->now_ns,
-		.applied_size = driver->applied_size,
-		.applied_count = driver->applied_count };
-	driver->snapshots.holds = hold;
+		.bytes_max = driver_options(driver)->snapshots.retained_min,
+		.progress_ns = driver_now_ns(driver),
+		.applied = driver_applied_totals(driver) };
+	replica_snapshots(driver)->holds = hold;
 	return STATUS_OK;
 }
 
 bool log_retention_holds(const struct driver *driver, uint64_t replica)
 {
-	const struct log_hold *hold = driver->snapshots.holds;
+	const struct log_hold *hold = replica_snapshots(driver)->holds;
 	while (hold && hold->replica != replica)
 		hold = hold->next;
 	return hold != NULL;
@@ -69,7 +69,7 @@ void log_retention_size(struct driver *driver, uint64_t replica, uint64_t snapsh
 {
 	struct log_hold *hold = *hold_find(driver, replica);
 	if (hold)
-		hold->bytes_max = driver->options.snapshots.retained_min + 2 * snapshot_bytes;
+		hold->bytes_max = driver_options(driver)->snapshots.retained_min + 2 * snapshot_bytes;
 }
 
 void log_retention_release(struct driver *driver, uint64_t replica)
@@ -81,7 +81,7 @@ void log_retention_release(struct driver *driver, uint64_t replica)
 
 void log_retention_release_below(struct driver *driver, uint64_t index)
 {
-	for (struct log_hold **at = &driver->snapshots.holds; *at;) {
+	for (struct log_hold **at = &replica_snapshots(driver)->holds; *at;) {
 		if ((*at)->index < index)
 			hold_remove(at);
 		else
@@ -89,25 +89,38 @@ void log_retention_release_below(struct driver *driver, uint64_t index)
 	}
 }
 
+void log_retention_released(struct driver *driver, uint64_t index, bool for_space)
+{
+	(void)for_space;
+	log_retention_release_below(driver, index);
+}
+
+bool log_retention_is_active(const struct driver *driver)
+{
+	return replica_snapshots(driver)->holds != NULL;
+}
+
 uint64_t log_retention_limit(const struct driver *driver, uint64_t index)
 {
-	for (const struct log_hold *hold = driver->snapshots.holds; hold; hold = hold->next)
+	for (const struct log_hold *hold = replica_snapshots(driver)->holds; hold; hold = hold->next)
 		if (hold->index < index)
 			index = hold->index;
-	return archive_trim_limit(driver, index);
+	return index;
 }
 
 static uint64_t hold_bytes(const struct driver *driver, const struct log_hold *hold)
 {
-	uint64_t count = driver->applied_count - hold->applied_count;
-	uint64_t mean = count > 0 ? (driver->applied_size - hold->applied_size) / count : 0;
-	return driver->applied > hold->index ? (driver->applied - hold->index) * (mean + ENTRY_OVERHEAD) : 0;
+	const struct applied_totals applied = driver_applied_totals(driver);
+	uint64_t count = applied.count - hold->applied.count;
+	uint64_t mean = count > 0 ? (applied.size - hold->applied.size) / count : 0;
+	return driver_applied(driver) > hold->index ? (driver_applied(driver) - hold->index) * (mean + ENTRY_OVERHEAD)
+						    : 0;
 }
 
 uint64_t driver_log_retained(const struct driver *driver)
 {
 	uint64_t most = 0;
-	for (const struct log_hold *hold = driver->snapshots.holds; hold; hold = hold->next)
+	for (const struct log_hold *hold = replica_snapshots(driver)->holds; hold; hold = hold->next)
 		if (hold_bytes(driver, hold) > most)
 			most = hold_bytes(driver, hold);
 	return most;
@@ -119,12 +132,12 @@ static const char *hold_excess(const struct driver *driver, const struct log_hol
 	struct journal_stats stats;
 	if (hold_bytes(driver, hold) > hold->bytes_max)
 		return "the shard is written faster than the replica receives it";
-	if (journal_full(driver->options.journal) || driver->flush.no_space)
+	if (journal_full(driver_options(driver)->journal) || driver_disk_full(driver))
 		return "the disk is full";
-	journal_stats(driver->options.journal, &stats);
+	journal_stats(driver_options(driver)->journal, &stats);
 	if (stats.index_size > JOURNAL_INDEX_BYTES / 2)
 		return "the journal holds too many entries";
-	if (driver->now_ns - hold->progress_ns > (uint64_t)STALL_MS * 1000000)
+	if (driver_now_ns(driver) - hold->progress_ns > (uint64_t)STALL_MS * 1000000)
 		return "the replica is not catching up";
 	return NULL;
 }
@@ -133,34 +146,34 @@ static const char *hold_excess(const struct driver *driver, const struct log_hol
 static bool hold_update(struct driver *driver, struct log_hold *hold)
 {
 	struct group_progress progress;
-	if (!group_progress(driver->group, hold->replica, &progress))
+	if (!group_progress(driver_group(driver), hold->replica, &progress))
 		return false;
 	bool sending = driver_snapshot_runs(driver, hold->replica);
 	if (sending || progress.match > hold->index)
-		hold->progress_ns = driver->now_ns;
+		hold->progress_ns = driver_now_ns(driver);
 	if (progress.match > hold->index)
 		hold->index = progress.match;
 	if (progress.match >= hold->goal)
 		return false;
-	if (!sending &&
-		(hold->goal == UINT64_MAX || driver->now_ns - hold->goal_ns >= (uint64_t)CAUGHT_UP_MS * 1000000)) {
-		hold->goal = driver->applied;
-		hold->goal_ns = driver->now_ns;
+	if (!sending && (hold->goal == UINT64_MAX ||
+				driver_now_ns(driver) - hold->goal_ns >= (uint64_t)CAUGHT_UP_MS * 1000000)) {
+		hold->goal = driver_applied(driver);
+		hold->goal_ns = driver_now_ns(driver);
 	}
 	const char *excess = hold_excess(driver, hold);
 	if (excess)
 		log_warn("no longer keeping the log for a replica; it may need another snapshot",
-			LOG_H("group", driver->options.group), LOG_U("replica", hold->replica),
+			LOG_H("group", driver_group_id(driver)), LOG_U("replica", hold->replica),
 			LOG_U("retained_bytes", hold_bytes(driver, hold)), LOG_S("why", excess));
 	return !excess;
 }
 
 void log_retention_expired(struct driver *driver, struct node_time time)
 {
-	if (driver->failed || log_retention_deadline(driver) > time.now_ns)
+	if (driver_failed(driver) || log_retention_deadline(driver) > time.now_ns)
 		return;
-	driver->snapshots.holds_check_ns = time.now_ns + (uint64_t)CHECK_PERIOD_MS * 1000000;
-	for (struct log_hold **at = &driver->snapshots.holds; *at;) {
+	replica_snapshots(driver)->holds_check_ns = time.now_ns + (uint64_t)CHECK_PERIOD_MS * 1000000;
+	for (struct log_hold **at = &replica_snapshots(driver)->holds; *at;) {
 		if (hold_update(driver, *at))
 			at = &(*at)->next;
 		else
@@ -171,5 +184,5 @@ void log_retention_expired(struct driver *driver, struct node_time time)
 
 uint64_t log_retention_deadline(const struct driver *driver)
 {
-	return driver->snapshots.holds ? driver->snapshots.holds_check_ns : UINT64_MAX;
+	return replica_snapshots(driver)->holds ? replica_snapshots(driver)->holds_check_ns : UINT64_MAX;
 }

@@ -4,14 +4,15 @@
  *
  * A receiver takes the sender for the leader of the term in the chunk. That is the term in which the transfer began,
  * and transfers end with leadership. */
-#include "server/replica/group_driver_internal.h"
-
 #include <assert.h>
 #include <stdlib.h>
 
 #include "base/hash.h"
 #include "base/log.h"
 #include "policy/quorum.h"
+#include "server/replica/divergence.h"
+#include "server/replica/feature.h"
+#include "server/replica/snapshot/internal.h"
 #include "server/replica/snapshot/window.h"
 #include "storage/engine/engine_snapshot.h"
 
@@ -52,7 +53,7 @@ struct snapshot_out {
 
 uint64_t snapshot_timeout_ns(const struct driver *driver)
 {
-	return 4 * group_retransmit_ns(driver->group);
+	return 4 * group_retransmit_ns(driver_group(driver));
 }
 
 /* Closing runs on the pool too, since it may unlink the files that only this stream kept alive. */
@@ -94,7 +95,7 @@ static void reader_clear(struct reader *reader)
 
 static struct snapshot_out *out_find(const struct driver *driver, uint64_t to)
 {
-	struct snapshot_out *out = to != 0 ? driver->snapshots.out : NULL;
+	struct snapshot_out *out = to != 0 ? replica_snapshots(driver)->out : NULL;
 	while (out && out->to != to)
 		out = out->next;
 	return out;
@@ -121,7 +122,7 @@ static void release_chunks(struct snapshot_out *out, uint64_t end)
 /* driver_snapshot_expired closes its stream and frees it. */
 static void out_stop(struct driver *driver, struct snapshot_out *out, bool ok)
 {
-	struct snapshot_counts *counts = &driver->options.snapshots.totals->out;
+	struct snapshot_counts *counts = &driver_options(driver)->snapshots.totals->out;
 	counts->finished += ok;
 	counts->failed += !ok;
 	if (!ok)
@@ -134,13 +135,13 @@ static void out_end(struct driver *driver, struct snapshot_out *out, bool ok)
 {
 	uint64_t to = out->to;
 	out_stop(driver, out, ok);
-	group_snapshot_sent(driver->group, to, out->index, ok);
+	driver_snapshot_sent(driver, to, out->index, ok);
 }
 
 /* Frees the ended transfers whose stream is closed, and starts closing the others. */
 static void reap(struct driver *driver)
 {
-	for (struct snapshot_out **at = &driver->snapshots.out, *out; (out = *at);) {
+	for (struct snapshot_out **at = &replica_snapshots(driver)->out, *out; (out = *at);) {
 		if (out->to != 0 || pool_job_running(&out->reader.job)) {
 			at = &out->next;
 			continue;
@@ -159,13 +160,13 @@ static void reap(struct driver *driver)
 static void send_next(struct driver *driver, struct snapshot_out *out)
 {
 	assert(out->sent < out->read);
-	assert(driver->leads);
+	assert(driver_is_raft_leader(driver));
 	const uint64_t sequence = out->sent++;
 	struct chunk_out *chunk = chunk_at(out, sequence);
 	bool last = out->whole && sequence + 1 == out->read;
 	struct message message = { .kind = MESSAGE_SNAPSHOT_CHUNK,
-		.group = driver->options.group,
-		.from = driver->options.replica,
+		.group = driver_group_id(driver),
+		.from = driver_replica_id(driver),
 		.to = out->to,
 		.term = out->sender_term };
 	message.chunk.transfer = out->transfer;
@@ -182,16 +183,16 @@ static void send_next(struct driver *driver, struct snapshot_out *out)
 	}
 	message.chunk.data = buffer_bytes(chunk->data);
 	chunk->resent = chunk->sent_ns != 0;
-	chunk->sent_ns = driver->now_ns;
+	chunk->sent_ns = driver_now_ns(driver);
 	chunk->in_flight = bytes_before(out, out->sent) - bytes_before(out, out->acked);
-	driver->options.snapshots.totals->out.bytes += message.chunk.data.size;
+	driver_options(driver)->snapshots.totals->out.bytes += message.chunk.data.size;
 	driver_send(driver, out->to, &message);
 }
 
 /* The window, within this transfer's share of the node's memory. At least one chunk. */
 static uint64_t window_bytes(const struct driver *driver, const struct snapshot_out *out)
 {
-	const struct snapshot_options *options = &driver->options.snapshots;
+	const struct snapshot_options *options = &driver_options(driver)->snapshots;
 	uint64_t share = options->memory_max / snapshots_in_flight(&options->totals->out);
 	if (share < SNAPSHOT_CHUNK_BYTES)
 		return SNAPSHOT_CHUNK_BYTES;
@@ -200,7 +201,7 @@ static uint64_t window_bytes(const struct driver *driver, const struct snapshot_
 
 static void restart_timer(const struct driver *driver, struct snapshot_out *out)
 {
-	out->timeout_ns = driver->now_ns + snapshot_timeout_ns(driver) + out->window.rtt_ns;
+	out->timeout_ns = driver_now_ns(driver) + snapshot_timeout_ns(driver) + out->window.rtt_ns;
 }
 
 /* Sends and reads as far as the window allows. Chunk 0 goes alone: the receiver may not exist yet, and it refuses
@@ -247,10 +248,10 @@ static void out_take_read(struct driver *driver, struct snapshot_out *out)
 static bool may_start(const struct driver *driver, bool witness)
 {
 	unsigned count = 0;
-	for (const struct snapshot_out *out = driver->snapshots.out; out; out = out->next)
+	for (const struct snapshot_out *out = replica_snapshots(driver)->out; out; out = out->next)
 		count += out->to != 0;
 	return count < TRANSFERS_MAX && driver_rows_whole(driver) &&
-	       (witness || !driver_erase_excludes_snapshots(driver));
+	       (witness || !HOOKS_ANY(excludes_snapshots, driver));
 }
 
 /* A witness gets only the position and the membership, in one chunk without rows. */
@@ -258,47 +259,50 @@ static enum status out_open(struct driver *driver, uint64_t to, bool witness, st
 {
 	enum status status = driver_is_meta(driver) ? meta_checkpoint(driver) : STATUS_OK;
 	if (status == STATUS_OK)
-		status = log_retention_hold(driver, to, driver->applied);
+		status = log_retention_hold(driver, to, driver_applied(driver));
 	if (status == STATUS_OK && !witness)
-		status = engine_snapshot_open(driver->engine, &out->reader.stream);
+		status = engine_snapshot_open(driver_engine(driver), &out->reader.stream);
 	if (status != STATUS_OK)
 		return status;
-	assert(driver->engine_applied == driver->applied);
-	uint64_t number = ++driver->snapshots.transfers;
+	uint64_t engine_index, engine_term;
+	engine_applied(driver_engine(driver), &engine_index, &engine_term);
+	assert(engine_index == driver_applied(driver));
+	uint64_t number = ++replica_snapshots(driver)->transfers;
 	out->to = to;
-	out->sender_term = group_status(driver->group, driver->now_ns).term;
-	out->transfer = hash64_seeded(
-		bytes_of(&number, sizeof(number)), driver->options.seed ^ driver->options.replica ^ driver->now_ns);
-	out->membership = driver->membership;
-	out->index = driver->applied;
-	out->term = driver->applied_term;
+	out->sender_term = group_status(driver_group(driver), driver_now_ns(driver)).term;
+	out->transfer = hash64_seeded(bytes_of(&number, sizeof(number)),
+		driver_options(driver)->seed ^ driver_replica_id(driver) ^ driver_now_ns(driver));
+	out->membership = *driver_applied_membership(driver);
+	out->index = driver_applied(driver);
+	out->term = driver_applied_term(driver);
 	snapshot_window_init(&out->window);
 	out->whole = !out->reader.stream;
 	if (out->whole)
 		chunk_append(out, NULL);
 	else
 		engine_snapshot_position(out->reader.stream, &out->index, &out->term);
-	assert(out->index == driver->applied);
-	assert(out->term == driver->applied_term);
+	assert(out->index == driver_applied(driver));
+	assert(out->term == driver_applied_term(driver));
 	return STATUS_OK;
 }
 
 static bool may_receive(const struct driver *driver, uint64_t replica)
 {
-	return membership_find(group_membership(driver->group), replica) >= 0 ||
-	       (driver_peer_damaged(driver, replica, driver->now_ns) && driver_may_reseed(driver, replica));
+	return membership_find(group_membership(driver_group(driver)), replica) >= 0 ||
+	       (driver_peer_damaged(driver, replica, driver_now_ns(driver)) && driver_may_reseed(driver, replica));
 }
 
-void driver_snapshot_start(struct driver *driver, uint64_t to, struct node_time time)
+void driver_snapshot_start(struct driver *driver, uint64_t to, bool restarts, struct node_time time)
 {
 	assert(to != 0);
-	if (!driver->leads || reseed_probes_instead(driver, to))
+	if (!driver_is_raft_leader(driver) || (!restarts && driver_snapshot_runs(driver, to)) ||
+		reseed_probes_instead(driver, to))
 		return;
-	driver->now_ns = time.now_ns;
+	driver_set_time(driver, time);
 	struct snapshot_out *out = out_find(driver, to);
 	if (out)
 		out_stop(driver, out, false);
-	const struct membership *membership = group_membership(driver->group);
+	const struct membership *membership = group_membership(driver_group(driver));
 	const int member = membership_find(membership, to);
 	const bool witness = member >= 0 && member_is_witness(&membership->at[member]);
 	out = may_receive(driver, to) && may_start(driver, witness) ? calloc(1, sizeof(*out)) : NULL;
@@ -306,18 +310,18 @@ void driver_snapshot_start(struct driver *driver, uint64_t to, struct node_time 
 	if (status != STATUS_OK) {
 		free(out);
 		log_retention_release(driver, to);
-		group_snapshot_sent(driver->group, to, driver->applied, false);
+		driver_snapshot_sent(driver, to, driver_applied(driver), false);
 		if (status == STATUS_IO || status == STATUS_CORRUPT)
 			driver_engine_failed(driver, status, "a snapshot could not be taken");
 		return;
 	}
-	out->next = driver->snapshots.out;
-	driver->snapshots.out = out;
-	driver->options.snapshots.totals->out.started++;
+	out->next = replica_snapshots(driver)->out;
+	replica_snapshots(driver)->out = out;
+	driver_options(driver)->snapshots.totals->out.started++;
 	out_pump(driver, out);
 }
 
-void driver_snapshot_acked(struct driver *driver, const struct message *message, struct node_time time)
+static void driver_snapshot_acked(struct driver *driver, const struct message *message, struct node_time time)
 {
 	const struct message_snapshot_ack *ack = &message->snapshot_ack;
 	struct snapshot_out *out = out_find(driver, message->from);
@@ -338,6 +342,16 @@ void driver_snapshot_acked(struct driver *driver, const struct message *message,
 	out_pump(driver, out);
 }
 
+void snapshot_received(struct driver *driver, const struct message *message, struct node_time time)
+{
+	if (message->kind == MESSAGE_APPEND)
+		driver_install_note_append(driver, message);
+	else if (message->kind == MESSAGE_SNAPSHOT_CHUNK)
+		driver_install_received(driver, message, time);
+	else if (message->kind == MESSAGE_SNAPSHOT_ACK)
+		driver_snapshot_acked(driver, message, time);
+}
+
 static void out_timed_out(struct driver *driver, struct snapshot_out *out)
 {
 	if (++out->retries > SNAPSHOT_RETRIES_MAX || !may_receive(driver, out->to)) {
@@ -351,7 +365,8 @@ static void out_timed_out(struct driver *driver, struct snapshot_out *out)
 
 void driver_snapshot_expired(struct driver *driver, struct node_time time)
 {
-	for (struct snapshot_out *out = driver->snapshots.out; out && !driver->failed; out = out->next) {
+	for (struct snapshot_out *out = replica_snapshots(driver)->out; out && !driver_failed(driver);
+		out = out->next) {
 		if (out->to != 0 && pool_job_ended(&out->reader.job))
 			out_take_read(driver, out);
 		if (out->to != 0 && out->acked < out->sent && out->timeout_ns <= time.now_ns)
@@ -367,9 +382,9 @@ uint64_t driver_snapshot_deadline(const struct driver *driver)
 	uint64_t deadline = driver_install_deadline(driver);
 	if (log_retention_deadline(driver) < deadline)
 		deadline = log_retention_deadline(driver);
-	for (const struct snapshot_out *out = driver->snapshots.out; out; out = out->next) {
+	for (const struct snapshot_out *out = replica_snapshots(driver)->out; out; out = out->next) {
 		if (!pool_job_running(&out->reader.job) && (pool_job_started(&out->reader.job) || out->to == 0))
-			return driver->now_ns;
+			return driver_now_ns(driver);
 		if (out->acked < out->sent && out->timeout_ns < deadline)
 			deadline = out->timeout_ns;
 	}
@@ -378,7 +393,7 @@ uint64_t driver_snapshot_deadline(const struct driver *driver)
 
 void driver_snapshot_peer_restarted(struct driver *driver, uint64_t node)
 {
-	for (struct snapshot_out *out = driver->snapshots.out; out; out = out->next)
+	for (struct snapshot_out *out = replica_snapshots(driver)->out; out; out = out->next)
 		if (out->to != 0 && driver_node_of(driver, out->to) == node)
 			out_end(driver, out, false);
 }
@@ -403,7 +418,7 @@ static bool out_pins_engine(const struct snapshot_out *out)
 
 bool driver_snapshot_pins_engine(const struct driver *driver)
 {
-	for (const struct snapshot_out *out = driver->snapshots.out; out; out = out->next)
+	for (const struct snapshot_out *out = replica_snapshots(driver)->out; out; out = out->next)
 		if (out_pins_engine(out))
 			return true;
 	return false;
@@ -411,7 +426,7 @@ bool driver_snapshot_pins_engine(const struct driver *driver)
 
 void driver_snapshots_drop(struct driver *driver, bool tell)
 {
-	for (struct snapshot_out *out = driver->snapshots.out; out; out = out->next) {
+	for (struct snapshot_out *out = replica_snapshots(driver)->out; out; out = out->next) {
 		if (out->to != 0 && tell)
 			out_end(driver, out, false);
 		else if (out->to != 0)
@@ -422,10 +437,10 @@ void driver_snapshots_drop(struct driver *driver, bool tell)
 
 void driver_snapshots_yield(struct driver *driver, uint64_t index)
 {
-	for (struct snapshot_out *out = driver->snapshots.out; out; out = out->next) {
+	for (struct snapshot_out *out = replica_snapshots(driver)->out; out; out = out->next) {
 		if (out->to == 0 || !(index == 0 ? out_pins_engine(out) : out->index < index))
 			continue;
-		log_warn("aborting a snapshot to meet the erasure deadline", LOG_H("group", driver->options.group),
+		log_warn("aborting a snapshot to meet the erasure deadline", LOG_H("group", driver_group_id(driver)),
 			LOG_U("replica", out->to), LOG_S("fix", "if this repeats, raise the policy's erase_within"));
 		out_end(driver, out, false);
 	}
@@ -435,17 +450,22 @@ void driver_snapshots_yield(struct driver *driver, uint64_t index)
 		driver_install_drop(driver);
 }
 
-void driver_snapshots_free(struct driver *driver)
+static void snapshots_end(struct driver *driver)
 {
-	for (struct snapshot_out *out; (out = driver->snapshots.out);) {
+	for (struct snapshot_out *out; (out = replica_snapshots(driver)->out);) {
 		if (out->to != 0)
 			out_stop(driver, out, false);
 		reader_clear(&out->reader);
 		if (out->reader.stream)
 			engine_snapshot_close(out->reader.stream);
-		driver->snapshots.out = out->next;
+		replica_snapshots(driver)->out = out->next;
 		free(out);
 	}
 	log_retention_release_below(driver, UINT64_MAX);
 	driver_install_free(driver);
 }
+
+const struct replica_feature snapshots_feature = {
+	.state_size = sizeof(struct snapshots),
+	.end = snapshots_end,
+};

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/feature.h"
 #include "wire/alias.h"
 
 enum {
@@ -50,7 +50,13 @@ static bool decode_row(struct bytes row, struct alias_entry *entry)
 
 /* --- on the event loop --- */
 
-void alias_writes_note(struct alias_writes *writes, struct bytes key, struct bytes value)
+static void alias_writes_stop(struct alias_writes *writes)
+{
+	free(writes->items.at);
+	*writes = (struct alias_writes){ 0 };
+}
+
+static void alias_writes_note(struct alias_writes *writes, struct bytes key, struct bytes value)
 {
 	struct alias_entry entry;
 
@@ -63,14 +69,9 @@ void alias_writes_note(struct alias_writes *writes, struct bytes key, struct byt
 		alias_writes_stop(writes);
 }
 
-void alias_writes_stop(struct alias_writes *writes)
-{
-	free(writes->items.at);
-	*writes = (struct alias_writes){ 0 };
-}
-
-/* The transaction's condition has just read the row, so this rarely waits for the disk. */
-bool alias_row_changes_owner(struct engine *engine, struct bytes key, struct bytes value)
+/* Whether the engine may have a row under this key that belongs to another subject than `value` does. The transaction's
+ * condition has just read the row, so this rarely waits for the disk. */
+static bool alias_row_changes_owner(struct engine *engine, struct bytes key, struct bytes value)
 {
 	struct alias_entry old, new;
 	struct buffer *row = NULL;
@@ -82,9 +83,34 @@ bool alias_row_changes_owner(struct engine *engine, struct bytes key, struct byt
 	return status != STATUS_NOT_FOUND && !same;
 }
 
+/* An erasure on demand compacts only deleted keys, so another subject's row is deleted rather than overwritten. That
+ * changes no state. */
+void alias_row_writing(struct driver *driver, struct change_record *change, const struct row_change *row)
+{
+	struct key_state earlier;
+
+	if (!key_may_be_index_row(row->key))
+		return;
+	alias_writes_note(replica_aliases(driver), row->key, row->value);
+	if (overlay_find(&change->apply->overlay, row->key, &earlier) ||
+		(!change->apply->creates && alias_row_changes_owner(driver_engine(driver), row->key, row->value)))
+		engine_batch_delete(change->batch, ENGINE_SPACE_KEYS, row->key);
+}
+
+/* The engine gets rows in another way than by writes. */
+static void aliases_forget(struct driver *driver)
+{
+	alias_writes_stop(replica_aliases(driver));
+}
+
+const struct replica_feature aliases_feature = {
+	.state_size = sizeof(struct alias_writes),
+	.forget = aliases_forget,
+};
+
 void alias_owners_update(struct alias_owners *owners, struct driver *driver)
 {
-	struct alias_writes *writes = &driver->alias_writes;
+	struct alias_writes *writes = replica_aliases(driver);
 
 	owners->written += writes->items.count;
 	if (writes->items.count == writes->limit || !add_items(&owners->items, writes->items.at, writes->items.count))

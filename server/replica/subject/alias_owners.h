@@ -28,16 +28,11 @@ struct alias_items {
 	size_t count, capacity;
 };
 
-/* The rows that were written since the last alias_owners_update(). Part of the driver; used on the event loop. */
+/* The rows that were written since the last alias_owners_update(). Used on the event loop. */
 struct alias_writes {
 	struct alias_items items;
 	size_t limit; /* It stops rather than hold more items. 0: it has stopped, and so lacks rows. */
 };
-
-void alias_writes_note(struct alias_writes *writes, struct bytes key, struct bytes value);
-void alias_writes_stop(struct alias_writes *writes); /* Also whenever the engine gets rows in another way. */
-/* Whether the engine may have a row under this key that belongs to another subject than `value` does. */
-bool alias_row_changes_owner(struct engine *engine, struct bytes key, struct bytes value);
 
 /* Starts zeroed. One pool job at a time may use it. */
 struct alias_owners {

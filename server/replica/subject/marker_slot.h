@@ -1,4 +1,4 @@
-/* One entry of a replica's marker cache (markers.h). */
+/* The state of a replica's marker cache (markers.h). */
 #ifndef DOMICILE_SERVER_REPLICA_MARKER_SLOT_H
 #define DOMICILE_SERVER_REPLICA_MARKER_SLOT_H
 
@@ -12,6 +12,14 @@ struct marker_slot {
 	uint32_t generation;
 	uint8_t state;
 	bool used;
+};
+
+struct markers {
+	struct hash_slots cache; /* By the subject's hash. It has no memory until a marker is read. */
+	uint64_t applied;	 /* The slots and `arrival_index` describe the state at this log index. */
+	uint64_t arrival_index;
+	bool loading;	 /* A job is loading the markers of queued proposals. */
+	uint32_t loaded; /* So many of the next markers that are not in memory may be read with blocking. */
 };
 
 #endif

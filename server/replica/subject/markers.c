@@ -6,7 +6,8 @@
 
 #include "replication/group/hlc.h"
 #include "server/replica/duplicates.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/feature.h"
+#include "server/replica/rows/load.h"
 #include "server/replica/subject/marker_slot.h"
 #include "wire/command_keys.h"
 #include "wire/txn.h"
@@ -21,36 +22,47 @@ _Static_assert(sizeof(struct marker_slot) == CACHE_LINE, "a slot fills one cache
 
 /* --- the cache ---------------------------------------------------------------------------------------------- */
 
-void markers_clear(struct markers *markers)
+void markers_clear(struct driver *driver)
 {
+	struct markers *markers = replica_markers(driver);
+
 	free(markers->cache.slots);
 	markers->cache = (struct hash_slots){ 0 };
 }
 
-void markers_batch_begin(struct driver *driver)
+/* Any change of the applied index other than by a batch empties the cache. */
+static void follow_applied(struct driver *driver)
 {
-	if (driver->markers.applied == driver->applied)
+	if (replica_markers(driver)->applied == driver_applied(driver))
 		return;
-	markers_clear(&driver->markers);
-	driver->markers.applied = driver->markers.arrival_index = driver->applied;
+	markers_clear(driver);
+	replica_markers(driver)->applied = replica_markers(driver)->arrival_index = driver_applied(driver);
+}
+
+void markers_batch_begin(struct driver *driver, const struct apply *apply)
+{
+	(void)apply;
+	follow_applied(driver);
 }
 
 void markers_batch_end(struct driver *driver)
 {
-	driver->markers.applied = driver->applied;
+	replica_markers(driver)->applied = driver_applied(driver);
 }
 
 uint64_t driver_arrival_index(struct driver *driver)
 {
-	markers_batch_begin(driver);
-	return driver->markers.arrival_index;
+	follow_applied(driver);
+	return replica_markers(driver)->arrival_index;
 }
 
-void markers_key_written(struct markers *markers, struct bytes key)
+void markers_row_changed(struct driver *driver, struct change_record *change, const struct row_change *row)
 {
+	struct markers *markers = replica_markers(driver);
 	struct hash128 subject;
 
-	if (markers->cache.count == 0 || guard_parse_key(key, &subject) == 0)
+	(void)change;
+	if (markers->cache.count == 0 || guard_parse_key(row->key, &subject) == 0)
 		return;
 	struct marker_slot *slot = hash_slots_find(&markers->cache, subject);
 	if (slot != NULL)
@@ -103,9 +115,9 @@ static enum status lookup(struct driver *driver, struct bytes key, bool may_bloc
 {
 	struct hash128 subject;
 
-	markers_batch_begin(driver);
+	follow_applied(driver);
 	(void)guard_parse_key(key, &subject);
-	const struct marker_slot *slot = hash_slots_find(&driver->markers.cache, subject);
+	const struct marker_slot *slot = hash_slots_find(&replica_markers(driver)->cache, subject);
 	if (slot != NULL && slot->used) {
 		*row = (struct marker_row){ .version = slot->version,
 			.marker = { .state = slot->state,
@@ -115,9 +127,9 @@ static enum status lookup(struct driver *driver, struct bytes key, bool may_bloc
 				.keep_until_us = slot->keep_until_us } };
 		return STATUS_OK;
 	}
-	const enum status status = marker_read(driver->engine, key, may_block, row);
+	const enum status status = marker_read(driver_engine(driver), key, may_block, row);
 	if (status == STATUS_OK)
-		remember(&driver->markers, subject, row);
+		remember(replica_markers(driver), subject, row);
 	return status;
 }
 
@@ -132,57 +144,58 @@ enum status driver_marker(struct driver *driver, struct bytes key, bool may_bloc
 	return driver_rows_whole(driver) ? lookup(driver, key, may_block, row) : STATUS_BUSY;
 }
 
-/* --- fences ------------------------------------------------------------------------------------------------- */
+/* --- applying a guard --------------------------------------------------------------------------------------- */
 
-static bool reserved_key_fenced(const struct driver *driver, struct bytes key)
+/* Sets the outcome to NOT_HOME unless the guard holds. If it does, writes the claim. */
+enum status guard_apply(struct driver *driver, struct change_record *change)
 {
-	struct hash128 subject;
+	const struct command_guard *guard = &change->command.guard;
 
-	(void)guard_parse_key(key, &subject);
-	for (uint32_t i = 0; i < driver->fence_count; i++) {
-		const struct fence *fence = &driver->fences[i];
+	if (!guard_has_marker(guard))
+		return STATUS_OK;
+	const bool late = guard->deadline_us != 0 && hlc_wall_us(change->entry.version) >= guard->deadline_us;
+	struct key_state written;
+	struct marker_row row = { 0 };
+	enum status status = STATUS_OK;
 
-		if (fence->range ? hash_within(subject.low, fence->hash_first, fence->hash_last)
-				 : !fence->exact && bytes_starts_with(key, buffer_bytes(fence->prefix)))
-			return true;
+	if (overlay_find(&change->apply->overlay, guard->marker, &written))
+		row.version = written.version;
+	else
+		status = markers_lookup(driver, guard->marker, &row);
+	if (status != STATUS_OK || row.version != guard->version || late) {
+		change->outcome.status = STATUS_NOT_HOME;
+		change->outcome.body = change->body;
+		return status;
 	}
-	return false;
-}
-
-bool driver_guard_fenced(const struct driver *driver, const struct command *command)
-{
-	struct txn_part part;
-
-	if (driver->fence_count == 0)
-		return false;
-	if (guard_has_marker(&command->guard))
-		return reserved_key_fenced(driver, command->guard.marker);
-	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);)
-		if (reserved_key_fenced(driver, part.key))
-			return true;
-	return false;
+	change->outcome.claimed = guard->claim.size > 0;
+	if (change->outcome.claimed)
+		apply_put(driver, change,
+			&(struct row_change){
+				guard->marker, guard->claim, { change->entry.version, 0 }, .claims = true });
+	if (guard->kind == GUARD_ARRIVES)
+		replica_markers(driver)->arrival_index = change->entry.index;
+	return STATUS_OK;
 }
 
 /* --- the leader's check ------------------------------------------------------------------------------------- */
 
 static bool queued_guard(const struct driver *driver, uint32_t position, struct command_guard *guard)
 {
-	const struct bytes body = buffer_bytes(driver->proposals.about[driver->proposals.begin + position].body);
-
-	return !driver_is_meta(driver) && command_peek_guard(body, guard) && guard_has_marker(guard);
+	return !driver_is_meta(driver) && command_peek_guard(driver_queued_body(driver, position), guard) &&
+	       guard_has_marker(guard);
 }
 
 /* A new leader's log may hold a committed LEFT marker that it has not applied yet. */
 static bool is_behind(const struct driver *driver)
 {
-	return driver->applied_term != group_status(driver->group, driver->now_ns).term;
+	return driver_applied_term(driver) != group_status(driver_group(driver), driver_now_ns(driver)).term;
 }
 
 bool markers_screen_waits(const struct driver *driver)
 {
 	struct command_guard guard;
 
-	return queued_guard(driver, 0, &guard) && (driver->markers.loading || is_behind(driver));
+	return queued_guard(driver, 0, &guard) && (replica_markers(driver)->loading || is_behind(driver));
 }
 
 struct load_job {
@@ -204,8 +217,8 @@ static void load_done(void *arg)
 {
 	struct load_job *job = arg;
 
-	job->pool.driver->markers.loading = false;
-	job->pool.driver->markers.loaded = job->count;
+	replica_markers(job->pool.driver)->loading = false;
+	replica_markers(job->pool.driver)->loaded = job->count;
 	for (uint32_t i = 0; i < job->count; i++)
 		buffer_unref(job->keys[i]);
 	free(job);
@@ -229,7 +242,7 @@ static bool load_start(struct driver *driver, uint32_t count)
 		job->keys[job->count] = buffer_copy(guard.marker);
 		job->count += job->keys[job->count] != NULL;
 	}
-	driver->markers.loading = true;
+	replica_markers(driver)->loading = true;
 	driver_job_start(&job->pool, driver, &load_type, job);
 	return true;
 }
@@ -239,14 +252,15 @@ static enum status screen_guard(struct driver *driver, const struct command_guar
 {
 	struct marker_row row;
 
-	if (guard->deadline_us != 0 && hlc_wall_us(hlc_next(driver->version_max, time.wall_us)) >= guard->deadline_us)
+	if (guard->deadline_us != 0 &&
+		hlc_wall_us(hlc_next(driver_version_max(driver), time.wall_us)) >= guard->deadline_us)
 		return STATUS_NOT_HOME;
 	/* An origin can apply an entry before the leader does. The subject cannot have left since that entry. */
-	if (guard->version > driver->version_max)
+	if (guard->version > driver_version_max(driver))
 		return STATUS_OK;
-	enum status status = lookup(driver, guard->marker, driver->owner->block == NULL, &row);
-	if (status == STATUS_BUSY && driver->markers.loaded > 0) {
-		driver->markers.loaded--;
+	enum status status = lookup(driver, guard->marker, driver_owner(driver)->block == NULL, &row);
+	if (status == STATUS_BUSY && replica_markers(driver)->loaded > 0) {
+		replica_markers(driver)->loaded--;
 		status = lookup(driver, guard->marker, true, &row);
 	}
 	return status == STATUS_OK && row.version != guard->version ? STATUS_NOT_HOME : status;
@@ -254,7 +268,7 @@ static enum status screen_guard(struct driver *driver, const struct command_guar
 
 static bool queued_is_stale(const struct driver *driver, uint32_t position)
 {
-	const struct bytes body = buffer_bytes(driver->proposals.about[driver->proposals.begin + position].body);
+	const struct bytes body = driver_queued_body(driver, position);
 	struct command write;
 
 	return command_decode(body, &write) == STATUS_OK && driver_write_is_stale(driver, &write);
@@ -267,11 +281,10 @@ uint32_t markers_screen(struct driver *driver, uint32_t count, struct node_time 
 	uint32_t passed = 0;
 	bool ready = false;
 
-	*refusal = STATUS_OK;
 	for (; passed < count; passed++) {
 		if (!queued_guard(driver, passed, &guard))
 			continue;
-		if (!ready && (driver->markers.loading || is_behind(driver)))
+		if (!ready && (replica_markers(driver)->loading || is_behind(driver)))
 			return passed;
 		ready = true;
 		status = driver_rows_whole(driver) ? screen_guard(driver, &guard, time) : STATUS_CLOSED;
@@ -285,3 +298,8 @@ uint32_t markers_screen(struct driver *driver, uint32_t count, struct node_time 
 		*refusal = status == STATUS_NOT_HOME || status == STATUS_STALE_MAP ? status : STATUS_BUSY;
 	return passed;
 }
+
+const struct replica_feature markers_feature = {
+	.state_size = sizeof(struct markers),
+	.free = markers_clear,
+};

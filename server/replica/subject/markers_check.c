@@ -1,10 +1,11 @@
 /* The invariant of a replica's marker cache: each slot in use equals the engine's row, or stands for a row that is
- * absent. Guards are checked against the cache, so R1 of docs/internals/subjects.md depends on it. See invariants.h. */
+ * absent. Guards are checked against the cache, so R1 of docs/internals/subjects.md depends on it. */
 #include <assert.h>
 
-#include "server/replica/group_driver_internal.h"
-#include "server/replica/invariants.h"
+#include "base/feed_key.h"
+#include "server/replica/feature.h"
 #include "server/replica/subject/marker_slot.h"
+#include "server/replica/subject/markers.h"
 
 /* Slots in use whose row exists. */
 static uint32_t count_cached_rows(const struct hash_slots *cache)
@@ -26,10 +27,10 @@ static bool check_row(struct driver *driver, struct bytes key)
 	if (key_is_feed_row(key) || !guard_is_marker_key(key))
 		return false;
 	(void)guard_parse_key(key, &subject);
-	const struct marker_slot *slot = hash_slots_find(&driver->markers.cache, subject);
+	const struct marker_slot *slot = hash_slots_find(&replica_markers(driver)->cache, subject);
 	if (slot == NULL || !slot->used)
 		return false;
-	if (marker_read(driver->engine, key, true, &row) != STATUS_OK)
+	if (marker_read(driver_engine(driver), key, true, &row) != STATUS_OK)
 		return true;
 	assert(slot->version == row.version);
 	assert(slot->state == row.marker.state && slot->id == row.marker.id);
@@ -41,7 +42,7 @@ static bool check_row(struct driver *driver, struct bytes key)
 
 void markers_check(struct driver *driver)
 {
-	const struct markers *markers = &driver->markers;
+	const struct markers *markers = replica_markers(driver);
 	const struct bytes none = bytes_of(NULL, 0);
 	struct engine_iter *iter;
 	struct bytes key, value;
@@ -49,9 +50,9 @@ void markers_check(struct driver *driver)
 	enum status status;
 
 	/* A cache for another index is emptied before its next use. */
-	assert(markers->applied != driver->applied || markers->arrival_index <= markers->applied);
-	if (markers->cache.count == 0 || markers->applied != driver->applied ||
-		engine_iter_open(driver->engine, ENGINE_SPACE_KEYS, none, none, &iter) != STATUS_OK)
+	assert(markers->applied != driver_applied(driver) || markers->arrival_index <= markers->applied);
+	if (markers->cache.count == 0 || markers->applied != driver_applied(driver) ||
+		engine_iter_open(driver_engine(driver), ENGINE_SPACE_KEYS, none, none, &iter) != STATUS_OK)
 		return;
 	while ((status = engine_iter_next(iter, &key, &value)) == STATUS_OK)
 		found += check_row(driver, key);

@@ -4,11 +4,18 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/feature.h"
+#include "server/replica/txn/intents_internal.h"
 
 /* A slot tells its last deleted key from the others, so a key is blamed only after two others have been deleted. */
 enum { SLOTS = 2048 };
 enum { WORD_HASH, WORD_LAST, WORD_OTHERS, SLOT_WORDS };
+
+struct deletion_stamps {
+	uint64_t *slots;  /* Log indexes. NULL until a deletion; driver_last_deletion() then covers all keys. */
+	uint64_t index;	  /* The last one of the batch that is being applied. */
+	uint64_t unnoted; /* While that is applied without slots: no key was deleted after this index. */
+};
 
 static uint64_t *slot_of(const struct deletion_stamps *stamps, uint64_t hash)
 {
@@ -30,11 +37,20 @@ static bool have_slots(struct deletion_stamps *stamps)
 	return true;
 }
 
-void deletion_stamps_note(struct deletion_stamps *stamps, struct bytes key)
+void deletion_stamps_begin(struct driver *driver, const struct apply *apply)
 {
+	replica_deletions(driver)->index = driver_applied(driver) + apply->count;
+	replica_deletions(driver)->unnoted = driver_last_deletion(driver);
+}
+
+void deletion_stamps_note(struct driver *driver, struct change_record *change, const struct row_change *row)
+{
+	struct deletion_stamps *stamps = replica_deletions(driver);
+
+	(void)change;
 	if (!have_slots(stamps))
 		return;
-	const uint64_t hash = hash64(key);
+	const uint64_t hash = hash64(row->key);
 	uint64_t *slot = slot_of(stamps, hash);
 	if (slot[WORD_HASH] != hash)
 		slot[WORD_OTHERS] = slot[WORD_LAST];
@@ -42,17 +58,17 @@ void deletion_stamps_note(struct deletion_stamps *stamps, struct bytes key)
 	slot[WORD_LAST] = stamps->index;
 }
 
-void deletion_stamps_clear(struct deletion_stamps *stamps)
+void deletion_stamps_clear(struct driver *driver)
 {
-	free(stamps->slots);
-	stamps->slots = NULL;
+	free(replica_deletions(driver)->slots);
+	replica_deletions(driver)->slots = NULL;
 }
 
 /* While a lock is held, only an intent that was there before can write the key, and only once. */
 uint64_t driver_absent_since(struct driver *driver, struct bytes key)
 {
-	const struct deletion_stamps *stamps = &driver->deletions;
-	uint64_t index = driver->last_deletion;
+	const struct deletion_stamps *stamps = replica_deletions(driver);
+	uint64_t index = driver_last_deletion(driver);
 
 	if (stamps->slots != NULL) {
 		const uint64_t hash = hash64(key), *slot = slot_of(stamps, hash);
@@ -63,3 +79,8 @@ uint64_t driver_absent_since(struct driver *driver, struct bytes key)
 			index = lock->piece->index;
 	return index;
 }
+
+const struct replica_feature deletions_feature = {
+	.state_size = sizeof(struct deletion_stamps),
+	.forget = deletion_stamps_clear,
+};

@@ -5,6 +5,7 @@
 
 #include "server/replica/group_driver.h"
 #include "server/replica/node_time.h"
+#include "wire/check.h"
 
 enum {
 	LOCK_WAIT_MS = 1000
@@ -22,12 +23,16 @@ struct txn_locks {
 	uint64_t awaited; /* At the leader: a shard for which a stalled transaction waits; 0 if there is none. */
 };
 struct txn_locks driver_txn_locks(const struct driver *driver, uint64_t now_ns);
+/* The transactions that wait here, and those that this process has found to be affected by the latest rebuild. */
+void driver_check_txns(const struct driver *driver, uint64_t now_ns, struct check_txns *txns);
 struct txn_counts driver_txn_counts(const struct driver *driver);
 /* Pieces and records of commits. It returns to 0 soon after the last transaction. */
 size_t driver_txn_count(const struct driver *driver);
 bool driver_has_txn_records(const struct driver *driver);
 /* No transaction that is prepared in the applied state commits below this version. UINT64_MAX if none writes here. */
 uint64_t driver_oldest_intent(const struct driver *driver);
+/* Every change with a stamp up to this version has been applied. It lags while transactions are prepared. */
+uint64_t driver_settled_version(const struct driver *driver);
 
 /* Whether a piece that was prepared at or below `version` writes the key, or any key with the prefix. */
 bool driver_key_has_intent(const struct driver *driver, struct bytes key, uint64_t version);

@@ -4,7 +4,7 @@
 
 #include "base/hash.h"
 #include "replication/group/hlc.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/txn/intents_internal.h"
 #include "wire/command_keys.h"
 #include "wire/txn.h"
 
@@ -14,9 +14,9 @@ enum {
 	STUCK_US = 8 * 1000 * 1000, /* A transaction this old waits for another shard, so draining would not help. */
 };
 
-static uint64_t now_us(const struct txn_entry *at)
+static uint64_t now_us(const struct change_record *change)
 {
-	return hlc_wall_us(at->entry->version);
+	return hlc_wall_us(change->entry.version);
 }
 
 static struct txn_step step_of(const struct command *command)
@@ -71,152 +71,163 @@ static struct conflict find_conflict(
 /* Keyed, because the row may outlive the key's erasure. */
 static uint64_t reservation_key(const struct driver *driver, struct bytes key)
 {
-	return hash_keyed(key, driver->options.hash_secret).low;
+	return hash_keyed(key, driver_options(driver)->hash_secret).low;
 }
 
-static void reserve(struct driver *driver, const struct txn_entry *at, struct bytes key, uint64_t first_us)
+static void reserve(struct driver *driver, struct change_record *change, struct bytes key, uint64_t first_us)
 {
-	txn_reserve(&driver->intents.table->admission, reservation_key(driver, key), first_us, now_us(at));
-	intents_store_admission(driver, at->batch);
+	txn_reserve(&replica_intents(driver)->table->admission, reservation_key(driver, key), first_us, now_us(change));
+	intents_store_admission(driver, change->batch);
 }
 
 /* The command has had its turn. One that only shares a lock has not ended a writer's wait.
  *
  * A transaction may lock an absent key in one piece and write it in a later one. Its reservation lasts until the
  * second, which has met no lock but that of the first. */
-static void unreserve(struct driver *driver, const struct txn_entry *at)
+static void unreserve(struct driver *driver, struct change_record *change)
 {
-	struct txn_admission *admission = &driver->intents.table->admission;
-	struct command_parts parts = command_parts_of(at->command);
+	struct txn_admission *admission = &replica_intents(driver)->table->admission;
+	struct command_parts parts = command_parts_of(&change->command);
 	struct txn_part part;
 	bool changed = false;
 
 	while (admission->reservation_count > 0 && command_parts_next(&parts, &part))
-		if (at->command->knows_own_reservation ? part.kind != TXN_EXPECT
-						       : txn_lock_first(driver, part.key) == NULL)
-			changed = txn_unreserve(admission, reservation_key(driver, part.key), now_us(at)) || changed;
+		if (change->command.knows_own_reservation ? part.kind != TXN_EXPECT
+							  : txn_lock_first(driver, part.key) == NULL)
+			changed =
+				txn_unreserve(admission, reservation_key(driver, part.key), now_us(change)) || changed;
 	if (changed)
-		intents_store_admission(driver, at->batch);
+		intents_store_admission(driver, change->batch);
 }
 
 static bool key_is_reserved(
-	const struct driver *driver, const struct txn_entry *at, const struct txn_step *step, struct bytes key)
+	const struct driver *driver, const struct change_record *change, const struct txn_step *step, struct bytes key)
 {
-	const struct txn_admission *admission = &driver->intents.table->admission;
+	const struct txn_admission *admission = &replica_intents(driver)->table->admission;
 	const uint64_t hash = reservation_key(driver, key);
 
-	if (at->command->knows_own_reservation && txn_is_reserved_by(admission, hash, step->first_us))
+	if (change->command.knows_own_reservation && txn_is_reserved_by(admission, hash, step->first_us))
 		return false;
 	/* Age counts only among writers, or a reader could claim to be the oldest. */
-	return txn_is_reserved(admission, hash, UINT64_MAX, now_us(at)) &&
-	       (txn_is_reserved(admission, hash, step->first_us, now_us(at)) || !txn_writes(at->command->value, key));
+	return txn_is_reserved(admission, hash, UINT64_MAX, now_us(change)) &&
+	       (txn_is_reserved(admission, hash, step->first_us, now_us(change)) ||
+		       !txn_writes(change->command.value, key));
 }
 
-static bool meets_reservation(const struct driver *driver, const struct txn_entry *at, const struct txn_step *step)
+static bool meets_reservation(
+	const struct driver *driver, const struct change_record *change, const struct txn_step *step)
 {
-	const struct bytes marker = at->command->guard.marker;
+	const struct bytes marker = change->command.guard.marker;
 	struct txn_part part;
 
-	if (driver->intents.table->admission.reservation_count == 0)
+	if (replica_intents(driver)->table->admission.reservation_count == 0)
 		return false;
-	if (marker.size > 0 && key_is_reserved(driver, at, step, marker))
+	if (marker.size > 0 && key_is_reserved(driver, change, step, marker))
 		return true;
-	for (struct command_parts parts = command_parts_of(at->command); command_parts_next(&parts, &part);)
-		if (key_is_reserved(driver, at, step, part.key))
+	for (struct command_parts parts = command_parts_of(&change->command); command_parts_next(&parts, &part);)
+		if (key_is_reserved(driver, change, step, part.key))
 			return true;
 	return false;
 }
 
-bool intents_block_write(struct driver *driver, const struct txn_entry *at)
+bool intents_block_write(struct driver *driver, struct change_record *change)
 {
-	const struct intent_table *table = driver->intents.table;
+	const struct intent_table *table = replica_intents(driver)->table;
 
 	if (table == NULL || (table->locks.count == 0 && table->admission.reservation_count == 0))
 		return false;
-	const struct conflict conflict = find_conflict(driver, at->command, NULL);
+	const struct conflict conflict = find_conflict(driver, &change->command, NULL);
 	if (conflict.key.size > 0)
-		reserve(driver, at, conflict.key, 0);
+		reserve(driver, change, conflict.key, 0);
 	else
-		unreserve(driver, at);
+		unreserve(driver, change);
 	return conflict.key.size > 0;
+}
+
+enum status intents_check_write(struct driver *driver, struct change_record *change)
+{
+	if (change->command.txn_step.size == 0 && intents_block_write(driver, change))
+		change->outcome.status = STATUS_LOCKED;
+	return STATUS_OK;
 }
 
 /* --- aborts ------------------------------------------------------------------------------------------------- */
 
 /* The record is gone afterwards, unless it has an outcome. */
-static void drop_pieces(struct driver *driver, const struct txn_entry *at, struct txn_record *record)
+static void drop_pieces(struct driver *driver, struct change_record *change, struct txn_record *record)
 {
 	for (uint32_t left = record->standing.held; left > 0; left--) {
 		struct txn_piece *piece = LIST_ENTRY(list_first(&record->pieces), struct txn_piece, link);
 
-		*at->obsoletes = *at->obsoletes || piece->writes;
-		txn_piece_remove(driver, at->batch, piece);
+		change->obsoletes = change->obsoletes || piece->writes;
+		txn_piece_remove(driver, change->batch, piece);
 	}
 }
 
 /* T2: leaves a tombstone, unless the shard may already have reported the transaction as prepared. */
-static enum status prevent(struct driver *driver, const struct txn_entry *at, struct txn_id id, uint64_t start_us)
+static enum status prevent(struct driver *driver, struct change_record *change, struct txn_id id, uint64_t start_us)
 {
 	struct txn_record *record = txn_record_find(driver, id);
 
-	if (record == NULL && driver->intents.table != NULL &&
-		driver->intents.table->records.count >= 2 * (size_t)RECORDS_MAX)
+	if (record == NULL && replica_intents(driver)->table != NULL &&
+		replica_intents(driver)->table->records.count >= 2 * (size_t)RECORDS_MAX)
 		return STATUS_OK; /* The other shard asks again. */
 	if (record == NULL)
 		record = txn_record_add(driver, &(struct txn_step){ .id = id, .start_us = start_us });
 	if (record == NULL)
 		return STATUS_NO_MEMORY;
 	if (txn_is_preventable(&record->standing)) {
-		txn_record_set_outcome(driver, at->batch, record, TXN_ABORTED, 0);
-		drop_pieces(driver, at, record);
+		txn_record_set_outcome(driver, change->batch, record, TXN_ABORTED, 0);
+		drop_pieces(driver, change, record);
 	}
 	return STATUS_OK;
 }
 
 /* --- PREPARE and LOCK --------------------------------------------------------------------------------------- */
 
-static bool may_join(const struct driver *driver, const struct txn_entry *at, const struct txn_step *step,
+static bool may_join(const struct driver *driver, const struct change_record *change, const struct txn_step *step,
 	const struct txn_record *record)
 {
-	const struct intent_table *table = driver->intents.table;
+	const struct intent_table *table = replica_intents(driver)->table;
 
-	if (!txn_is_in_time(step->start_us, now_us(at)))
+	if (!txn_is_in_time(step->start_us, now_us(change)))
 		return false;
 	if (record != NULL)
 		return record->standing.outcome != TXN_ABORTED && record->standing.start_us == step->start_us &&
 		       bytes_equal(bytes_of(record->list, record->list_size), step->list) &&
 		       table->bytes < 2 * (uint64_t)HELD_BYTES_MAX;
-	return txn_may_begin(&table->admission, step->start_us, now_us(at)) && table->records.count < RECORDS_MAX &&
+	return txn_may_begin(&table->admission, step->start_us, now_us(change)) && table->records.count < RECORDS_MAX &&
 	       table->bytes < HELD_BYTES_MAX;
 }
 
-static enum status judge_locks(struct driver *driver, const struct txn_entry *at, const struct txn_step *step)
+static enum status judge_locks(struct driver *driver, struct change_record *change, const struct txn_step *step)
 {
-	if (meets_reservation(driver, at, step))
+	if (meets_reservation(driver, change, step))
 		return STATUS_TXN_ABORTED;
 	if (step->kind == TXN_STEP_LOCK)
 		return STATUS_OK;
-	const struct conflict conflict = find_conflict(driver, at->command, step);
+	const struct conflict conflict = find_conflict(driver, &change->command, step);
 	if (conflict.key.size == 0) {
-		unreserve(driver, at);
+		unreserve(driver, change);
 		return STATUS_OK;
 	}
 	/* One that is aborted for an intent may not come back, and need not reserve: the oldest always waits. */
-	if ((conflict.shared || !conflict.fatal) && step->first_us != 0 && step->first_us < now_us(at) &&
-		now_us(at) - step->first_us >= TXN_STARVED_US && txn_writes(at->command->value, conflict.key))
-		reserve(driver, at, conflict.key, step->first_us);
+	if ((conflict.shared || !conflict.fatal) && step->first_us != 0 && step->first_us < now_us(change) &&
+		now_us(change) - step->first_us >= TXN_STARVED_US && txn_writes(change->command.value, conflict.key))
+		reserve(driver, change, conflict.key, step->first_us);
 	return conflict.fatal ? STATUS_TXN_ABORTED : STATUS_LOCKED;
 }
 
-bool intents_admit(struct driver *driver, const struct txn_entry *at)
+/* True if the piece is new and admitted, so that its expectations decide. */
+static bool intents_admit(struct driver *driver, struct change_record *change)
 {
-	const struct txn_step step = step_of(at->command);
+	const struct txn_step step = step_of(&change->command);
 	const struct txn_record *record = txn_record_find(driver, step.id);
 	const struct txn_piece *piece = txn_piece_find(driver, &step);
-	struct driver_outcome *outcome = at->outcome;
+	struct driver_outcome *outcome = &change->outcome;
 
-	outcome->version = at->entry->version;
-	if (step.kind == TXN_STEP_PREPARE && txn_shard_of_piece(step.list, step.piece) != driver->options.group) {
+	outcome->version = change->entry.version;
+	if (step.kind == TXN_STEP_PREPARE && txn_shard_of_piece(step.list, step.piece) != driver_group_id(driver)) {
 		/* T3: recovery would not look here. The session record of an earlier copy would have come with the
 		 * keys. */
 		outcome->status = STATUS_TXN_ABORTED;
@@ -224,43 +235,48 @@ bool intents_admit(struct driver *driver, const struct txn_entry *at)
 		outcome->version = piece != NULL ? piece->version : record->standing.version;
 		outcome->duplicate = true;
 	} else {
-		outcome->status =
-			may_join(driver, at, &step, record) ? judge_locks(driver, at, &step) : STATUS_TXN_ABORTED;
+		outcome->status = may_join(driver, change, &step, record) ? judge_locks(driver, change, &step)
+									  : STATUS_TXN_ABORTED;
 	}
 	return outcome->status == STATUS_OK && !outcome->duplicate && step.kind == TXN_STEP_PREPARE;
 }
 
-enum status intents_end_prepare(struct driver *driver, const struct txn_entry *at)
+static enum status intents_end_prepare(struct driver *driver, struct change_record *change)
 {
-	const struct txn_step step = step_of(at->command);
-	const enum status status = at->outcome->status;
+	const struct txn_step step = step_of(&change->command);
+	const enum status status = change->outcome.status;
 
-	if (status == STATUS_OK && !at->outcome->duplicate) {
-		const enum status added = txn_piece_add(driver, at->batch, at->body, at->entry->version);
+	if (status == STATUS_OK && !change->outcome.duplicate) {
+		const enum status added = txn_piece_add(driver, change->batch, change->body, change->entry.version);
 		if (added == STATUS_OK)
-			txn_piece_find(driver, &step)->index = at->entry->index;
+			txn_piece_find(driver, &step)->index = change->entry.index;
 		return added;
 	}
-	if (!at->command->retry || step.kind != TXN_STEP_PREPARE ||
+	if (!change->command.retry || step.kind != TXN_STEP_PREPARE ||
 		(status != STATUS_CONFLICT && status != STATUS_TXN_ABORTED))
 		return STATUS_OK;
 	/* T4: the first copy may still arrive, and by then the session may have been evicted. Without room for a
 	 * tombstone, or with one from the future that could not be dropped, the refusal is not final. */
-	if (step.start_us <= now_us(at) + TXN_AHEAD_MAX_US && driver->intents.table->records.count < RECORDS_MAX)
-		return prevent(driver, at, step.id, step.start_us);
-	at->outcome->status = STATUS_UNKNOWN_OUTCOME;
+	if (step.start_us <= now_us(change) + TXN_AHEAD_MAX_US &&
+		replica_intents(driver)->table->records.count < RECORDS_MAX)
+		return prevent(driver, change, step.id, step.start_us);
+	change->outcome.status = STATUS_UNKNOWN_OUTCOME;
 	return STATUS_OK;
+}
+
+static enum status prepare_apply(struct driver *driver, struct change_record *change)
+{
+	enum status status = intents_make_table(driver);
+
+	if (status == STATUS_OK && intents_admit(driver, change))
+		status = apply_expectations(driver, change);
+	return status == STATUS_OK ? intents_end_prepare(driver, change) : status;
 }
 
 /* --- the other steps ---------------------------------------------------------------------------------------- */
 
-void intents_raise_versions(struct driver *driver, const struct command *command)
-{
-	if (command->txn_step.size > 0)
-		driver_raise_versions(driver, command_row_version(command, 0));
-}
-
-static enum status judge_commit(const struct txn_entry *at, const struct txn_step *step, const struct txn_piece *piece)
+static enum status judge_commit(
+	const struct change_record *change, const struct txn_step *step, const struct txn_piece *piece)
 {
 	const struct txn_standing *standing = &piece->record->standing;
 
@@ -269,31 +285,31 @@ static enum status judge_commit(const struct txn_entry *at, const struct txn_ste
 					: txn_is_preventable(standing) || step->version < standing->version))
 		return STATUS_INVALID;
 	/* T5: later writes must get higher versions. The parts are missing if the proposer lacked the piece. */
-	if (at->entry->version <= step->version ||
-		!bytes_equal(at->command->value, piece->writes ? piece->command.value : bytes_of(NULL, 0)))
+	if (change->entry.version <= step->version ||
+		!bytes_equal(change->command.value, piece->writes ? piece->command.value : bytes_of(NULL, 0)))
 		return STATUS_BUSY;
 	return STATUS_OK;
 }
 
-static void resolve_piece(struct driver *driver, const struct txn_entry *at, const struct txn_step *step)
+static void resolve_piece(struct driver *driver, struct change_record *change, const struct txn_step *step)
 {
 	struct txn_piece *piece = txn_piece_find(driver, step);
 
 	if (piece == NULL || (step->kind == TXN_STEP_ABORT && piece->record->standing.outcome == TXN_COMMITTED)) {
-		at->outcome->duplicate = true;
+		change->outcome.duplicate = true;
 		return;
 	}
 	if (step->kind == TXN_STEP_COMMIT) {
-		at->outcome->status = judge_commit(at, step, piece);
-		if (at->outcome->status != STATUS_OK)
+		change->outcome.status = judge_commit(change, step, piece);
+		if (change->outcome.status != STATUS_OK)
 			return;
 		if (piece->record->standing.outcome == 0) /* T1: other shards may still have to learn the outcome. */
-			txn_record_set_outcome(driver, at->batch, piece->record, TXN_COMMITTED, step->version);
-		piece->record->touched_ns = driver->now_ns;
+			txn_record_set_outcome(driver, change->batch, piece->record, TXN_COMMITTED, step->version);
+		piece->record->touched_ns = driver_now_ns(driver);
 	}
-	*at->obsoletes = step->kind == TXN_STEP_ABORT && piece->writes;
-	at->outcome->version = piece->version;
-	txn_piece_remove(driver, at->batch, piece);
+	change->obsoletes = step->kind == TXN_STEP_ABORT && piece->writes;
+	change->outcome.version = piece->version;
+	txn_piece_remove(driver, change->batch, piece);
 }
 
 static void forget(struct driver *driver, struct engine_batch *batch, struct txn_record *record, uint8_t outcome)
@@ -301,34 +317,46 @@ static void forget(struct driver *driver, struct engine_batch *batch, struct txn
 	if (record->standing.held > 0 || record->standing.outcome != outcome)
 		return;
 	if (outcome == TXN_ABORTED) { /* T6: the floor takes over from the tombstone. */
-		txn_raise_floor(&driver->intents.table->admission, record->standing.start_us);
+		txn_raise_floor(&replica_intents(driver)->table->admission, record->standing.start_us);
 		intents_store_admission(driver, batch);
 	}
 	txn_record_remove(driver, batch, record);
-	driver->intents.released = true;
+	replica_intents(driver)->released = true;
 }
 
-enum status intents_resolve(struct driver *driver, const struct txn_entry *at)
+static enum status intents_resolve(struct driver *driver, struct change_record *change)
 {
-	const struct txn_step step = step_of(at->command);
+	const struct txn_step step = step_of(&change->command);
 	enum status status = STATUS_OK;
 	struct unpacker items;
 	struct txn_item item;
 
 	if (txn_step_resolves(step.kind))
-		resolve_piece(driver, at, &step);
+		resolve_piece(driver, change, &step);
 	unpack_init(&items, step.list);
 	while (status == STATUS_OK && txn_item_next(&items, &item)) {
 		struct txn_record *record = txn_record_find(driver, item.id);
 
 		if (step.kind == TXN_STEP_PREVENT)
-			status = prevent(driver, at, item.id, item.value);
+			status = prevent(driver, change, item.id, item.value);
 		else if (record != NULL && step.kind == TXN_STEP_FORGET)
-			forget(driver, at->batch, record, item.state);
+			forget(driver, change->batch, record, item.state);
 		else if (record != NULL && record->standing.outcome == 0)
-			drop_pieces(driver, at, record);
+			drop_pieces(driver, change, record);
 	}
 	return status;
+}
+
+enum status intents_apply_step(struct driver *driver, struct change_record *change)
+{
+	if (txn_step_kind(change->command.txn_step) < TXN_STEP_COMMIT)
+		return prepare_apply(driver, change);
+	const enum status status = intents_resolve(driver, change);
+
+	if (status != STATUS_OK || change->outcome.status != STATUS_OK || change->outcome.duplicate ||
+		change->command.value.size == 0)
+		return status;
+	return apply_parts(driver, change);
 }
 
 /* --- fences and expiry -------------------------------------------------------------------------------------- */
@@ -342,7 +370,7 @@ static uint64_t oldest_obstacle(const struct driver *driver, const struct comman
 
 	if (fence->split)
 		return oldest;
-	LIST_EACH_SAFE(link, &driver->intents.table->closed)
+	LIST_EACH_SAFE(link, &replica_intents(driver)->table->closed)
 	{
 		const struct txn_standing *standing = &LIST_ENTRY(link, struct txn_record, link)->standing;
 
@@ -352,16 +380,16 @@ static uint64_t oldest_obstacle(const struct driver *driver, const struct comman
 	return oldest;
 }
 
-bool intents_block_fence(struct driver *driver, const struct txn_entry *at)
+bool intents_block_fence(struct driver *driver, struct change_record *change)
 {
-	if (driver->intents.table == NULL || driver_fence_of(driver, at->command->operation))
+	if (replica_intents(driver)->table == NULL || driver_fence_of(driver, change->command.operation))
 		return false;
-	struct txn_admission *admission = &driver->intents.table->admission;
-	const uint64_t oldest = oldest_obstacle(driver, at->command);
-	const bool drains = oldest != UINT64_MAX && hlc_wall_us(oldest) + STUCK_US > now_us(at);
+	struct txn_admission *admission = &replica_intents(driver)->table->admission;
+	const uint64_t oldest = oldest_obstacle(driver, &change->command);
+	const bool drains = oldest != UINT64_MAX && hlc_wall_us(oldest) + STUCK_US > now_us(change);
 	if (drains || admission->drain_until_us != 0) {
-		admission->drain_until_us = drains ? now_us(at) + TXN_DRAIN_US : 0;
-		intents_store_admission(driver, at->batch);
+		admission->drain_until_us = drains ? now_us(change) + TXN_DRAIN_US : 0;
+		intents_store_admission(driver, change->batch);
 	}
 	return oldest != UINT64_MAX;
 }
@@ -371,7 +399,7 @@ bool intents_still_block(const struct driver *driver, const struct command *comm
 	struct txn_step step;
 
 	if (command->kind == COMMAND_FENCE)
-		return driver->intents.table != NULL && oldest_obstacle(driver, command) != UINT64_MAX;
+		return replica_intents(driver)->table != NULL && oldest_obstacle(driver, command) != UINT64_MAX;
 	const bool prepares = txn_step_decode(command->txn_step, &step);
 	const struct conflict conflict = find_conflict(driver, command, prepares ? &step : NULL);
 	return conflict.key.size > 0 && !conflict.fatal;

@@ -1,9 +1,8 @@
-/* The invariants of a replica's transaction records, pieces, locks and waiters; see invariants.h. The T rules are those
+/* The invariants of a replica's transaction records, pieces, locks and waiters. The T rules are those
  * of docs/internals/transactions.md. */
 #include <assert.h>
 
-#include "server/replica/group_driver_internal.h"
-#include "server/replica/invariants.h"
+#include "server/replica/txn/intents_internal.h"
 
 /* What the table's counters must say. */
 struct totals {
@@ -56,10 +55,10 @@ static void check_piece(const struct driver *driver, const struct txn_record *re
 	assert(piece->record == record && txn_piece_find(driver, &piece->step) == piece);
 	assert(txn_id_equal(piece->step.id, record->id) && piece->step.start_us == record->standing.start_us);
 	assert(bytes_equal(piece->step.list, bytes_of(record->list, record->list_size)));
-	assert(piece->index <= driver->applied);
+	assert(piece->index <= driver_applied(driver));
 	assert(piece->version <= record->standing.version); /* T1: no piece commits below its PREPARE. */
 	if (!is_reader(piece))				    /* T3 */
-		assert(txn_shard_of_piece(piece->step.list, piece->step.piece) == driver->options.group);
+		assert(txn_shard_of_piece(piece->step.list, piece->step.piece) == driver_group_id(driver));
 	for (uint32_t i = 0; i < piece->lock_count; i++) {
 		assert(piece->locks[i].piece == piece);
 		check_lock(driver, &piece->locks[i]);
@@ -88,8 +87,8 @@ static void check_record(const struct driver *driver, const struct txn_record *r
 	assert(standing->held == held);
 	assert(record->list_size == 0 || held <= standing->expected);
 	assert(held > 0 || standing->outcome != 0);
-	assert(held == 0 || standing->outcome != TXN_ABORTED); /* T2: a tombstone holds no lock. */
-	assert(standing->version <= driver->version_max);      /* T5: later writes get higher versions. */
+	assert(held == 0 || standing->outcome != TXN_ABORTED);	 /* T2: a tombstone holds no lock. */
+	assert(standing->version <= driver_version_max(driver)); /* T5: later writes get higher versions. */
 	totals->records++;
 	totals->pieces += held;
 	totals->bytes += record->list_size;
@@ -136,7 +135,7 @@ static void check_waiters(const struct intents *intents)
 
 void intents_check(const struct driver *driver)
 {
-	if (driver->intents.table != NULL)
-		check_table(driver, driver->intents.table);
-	check_waiters(&driver->intents);
+	if (replica_intents(driver)->table != NULL)
+		check_table(driver, replica_intents(driver)->table);
+	check_waiters(replica_intents(driver));
 }

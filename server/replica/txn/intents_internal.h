@@ -1,4 +1,4 @@
-/* The transaction state of one replica, shared by the driver's own files:
+/* The transaction state of one replica, shared by the files of this folder and the features that meet locks:
  *
  *   intents_table.c    records, pieces and locks in memory, and their rows
  *   intents_apply.c    what log entries do to them
@@ -12,12 +12,8 @@
 #include "base/hash_table.h"
 #include "base/list.h"
 #include "replication/txn/outcome.h"
-#include "server/replica/queues/waiting.h"
+#include "server/replica/feature.h"
 #include "server/replica/txn/intents.h"
-
-/* Of the driver's own proposals. */
-#define TOKEN_TXN_MAINTAIN (UINT64_MAX - 1)
-#define TOKEN_TXN_PREVENT  (UINT64_MAX - 2)
 
 struct txn_record {
 	struct hash_link by_id;
@@ -90,8 +86,6 @@ struct intents {
 };
 
 /* intents_table.c. A function that takes a batch writes the matching rows; the batch is NULL while they are loaded. */
-enum status intents_load(struct driver *driver) MUST;
-void intents_forget(struct driver *driver);
 enum status intents_make_table(struct driver *driver) MUST;
 void intents_store_admission(const struct driver *driver, struct engine_batch *batch);
 struct txn_record *txn_record_find(const struct driver *driver, struct txn_id id);
@@ -109,42 +103,17 @@ struct txn_lock *txn_lock_first(const struct driver *driver, struct bytes key);
 struct txn_lock *txn_lock_next(const struct txn_lock *lock);
 
 /* intents_apply.c */
-struct txn_entry {
-	struct engine_batch *batch;
-	const struct entry *entry;
-	const struct command *command;
-	struct buffer *body;
-	struct driver_outcome *outcome;
-	bool *obsoletes; /* Set if values are discarded, which erasure must then remove from disk. */
-};
 /* For a write or EXPIRE without a step. True if it has to wait for a lock. */
-bool intents_block_write(struct driver *driver, const struct txn_entry *at);
+bool intents_block_write(struct driver *driver, struct change_record *change);
 /* Whether a parked write or fence would get STATUS_LOCKED again. */
 bool intents_still_block(const struct driver *driver, const struct command *command);
-/* For a PREPARE or LOCK; needs the table. If it returns true, the caller checks the expectations. Then comes
- * intents_end_prepare(). */
-bool intents_admit(struct driver *driver, const struct txn_entry *at);
-enum status intents_end_prepare(struct driver *driver, const struct txn_entry *at) MUST;
-/* For any other step. After a COMMIT whose outcome is OK and no duplicate, the caller writes the parts. */
-enum status intents_resolve(struct driver *driver, const struct txn_entry *at) MUST;
 /* True if a new fence has to wait for transactions, which are then drained. */
-bool intents_block_fence(struct driver *driver, const struct txn_entry *at);
+bool intents_block_fence(struct driver *driver, struct change_record *change);
 /* Called for a key that has expired. True if it is locked; the index is then read again when the lock is released.
  * *first says whether this is the first such key of that piece. */
 bool intents_defer_expiry(struct driver *driver, struct bytes key, uint64_t when_us, bool *first);
 
-/* Before a COMMIT is proposed: its entry must get a version above the commit version. */
-void intents_raise_versions(struct driver *driver, const struct command *command);
-
-/* intents_wait.c */
-/* Takes over the waiter of an entry that got STATUS_LOCKED. False: out of memory. */
-bool intents_park(struct driver *driver, const struct waiter *waiter, const struct entry *entry, struct buffer *body);
-/* True if the owner wants a new write to wait. It then takes over `body`, and proposes the write later. */
-bool intents_hold_write(
-	struct driver *driver, const struct command *command, struct buffer *body, uint64_t key_hash, uint64_t token);
-/* Resumes the waiters whose locks are gone, and refuses those that have waited too long. */
-void intents_wake(struct driver *driver);
-uint64_t intents_deadline(const struct driver *driver);
-void intents_end(struct driver *driver); /* The replica is closing. */
+/* intents_check.c */
+void intents_check(const struct driver *driver);
 
 #endif

@@ -7,8 +7,8 @@
 #include "base/log.h"
 #include "base/time_units.h"
 #include "replication/group/hlc.h"
-#include "server/replica/group_driver_internal.h"
-#include "server/replica/recovery/rebuild.h"
+#include "server/replica/rows/lost_versions.h"
+#include "server/replica/txn/intents_internal.h"
 
 enum {
 	ASK_MS = 100,	   /* Between queries about a stalled transaction, and about records while a fence waits. */
@@ -56,9 +56,9 @@ bool driver_txn_would_stall(const struct driver *driver, const struct txn_step *
 {
 	unsigned checked = 0;
 
-	if (driver->intents.table == NULL)
+	if (replica_intents(driver)->table == NULL)
 		return false;
-	LIST_EACH_SAFE(link, &driver->intents.table->open)
+	LIST_EACH_SAFE(link, &replica_intents(driver)->table->open)
 	{
 		const struct txn_record *record = LIST_ENTRY(link, struct txn_record, link);
 
@@ -73,6 +73,16 @@ bool driver_txn_would_stall(const struct driver *driver, const struct txn_step *
 bool driver_holds_piece(const struct driver *driver, const struct txn_step *step)
 {
 	return txn_piece_find(driver, step) != NULL;
+}
+
+/* Only a COMMIT that repeats its piece's writes has keys. An origin can apply a PREPARE before the leader does, and its
+ * version is at most the commit version. */
+bool intents_has_committed(const struct driver *driver, const struct command *write)
+{
+	struct txn_step step;
+
+	return write->value.size > 0 && txn_step_decode(write->txn_step, &step) && !driver_holds_piece(driver, &step) &&
+	       driver_version_max(driver) >= step.version;
 }
 
 /* The log entry repeats the writes, so that watches, backups and moves read it like any transaction. */
@@ -105,8 +115,17 @@ static void propose(struct driver *driver, const struct txn_step *step, struct n
 	txn_step_encode(step, &packer);
 	command.txn_step = pack_result(&packer);
 	driver_complete_resolve(driver, step, &command);
-	++*(prevents ? &driver->intents.preventing : &driver->intents.maintaining);
+	++*(prevents ? &replica_intents(driver)->preventing : &replica_intents(driver)->maintaining);
 	driver_propose(driver, &command, 0, prevents ? TOKEN_TXN_PREVENT : TOKEN_TXN_MAINTAIN, time);
+}
+
+void intents_decided(struct driver *driver, uint64_t token, enum status status)
+{
+	(void)status;
+	if (token == TOKEN_TXN_MAINTAIN)
+		replica_intents(driver)->maintaining--;
+	else if (token == TOKEN_TXN_PREVENT)
+		replica_intents(driver)->preventing--;
 }
 
 /* Collects the items of one kind of step. */
@@ -200,22 +219,23 @@ static bool note_partial(struct intents *intents, uint64_t version)
 
 static void count_decision(const struct round *round, struct txn_record *record, enum txn_decision decision)
 {
-	uint64_t survived, resumed;
-
 	if (record->decided || participant_count(record) == 0)
 		return;
 	record->decided = true;
 	++*(decision == TXN_DECIDE_COMMIT ? &round->recovered->committed : &round->recovered->aborted);
-	if (decision == TXN_DECIDE_ABORT && driver_lost_versions(round->driver, &survived, &resumed) &&
-		record->standing.version <= survived && note_partial(&round->driver->intents, record->standing.version))
+	if (decision != TXN_DECIDE_ABORT)
+		return;
+	const struct shard_loss loss = lost_versions_read(driver_engine(round->driver));
+	if (loss.resumed != 0 && record->standing.version <= loss.survived &&
+		note_partial(replica_intents(round->driver), record->standing.version))
 		log_warn("aborted a transaction that was prepared before this shard was recovered",
-			LOG_H("shard", round->driver->options.group), LOG_U("version", record->standing.version),
+			LOG_H("shard", driver_group_id(round->driver)), LOG_U("version", record->standing.version),
 			LOG_S("effect", "other shards may have committed their part of it"));
 }
 
 static void report_stuck(const struct round *round, const struct txn_record *record)
 {
-	struct intents *intents = &round->driver->intents;
+	struct intents *intents = replica_intents(round->driver);
 	struct txn_participant participant;
 	struct unpacker list;
 
@@ -225,7 +245,7 @@ static void report_stuck(const struct round *round, const struct txn_record *rec
 		if (record->votes[i].state > TXN_INCOMPLETE)
 			continue;
 		intents->report_ns = round->time.now_ns + (uint64_t)STUCK_MS * MS_NS;
-		log_warn("a transaction is waiting for another shard", LOG_H("shard", round->driver->options.group),
+		log_warn("a transaction is waiting for another shard", LOG_H("shard", driver_group_id(round->driver)),
 			LOG_H("other_shard", participant.shard),
 			LOG_S("effect", "its keys stay locked until that shard has a quorum and can be reached"));
 	}
@@ -262,7 +282,7 @@ static void recover(struct round *round, struct txn_record *record)
 	if (decision == TXN_DECIDE_COMMIT && record->standing.outcome == 0 && version < record->standing.version)
 		decision = TXN_DECIDE_ABORT;
 	if (decision == TXN_DECIDE_COMMIT && txn_is_preventable(&record->standing)) {
-		round->ask(round->arg, round->driver->options.group, TXN_QUERY_PREVENT,
+		round->ask(round->arg, driver_group_id(round->driver), TXN_QUERY_PREVENT,
 			&(struct txn_item){ .id = record->id, .value = record->standing.start_us });
 		return;
 	}
@@ -285,7 +305,7 @@ static uint64_t recovery_due_ns(const struct txn_record *record)
 /* Returns when the next transaction needs attention. */
 static uint64_t recover_stalled(struct round *round)
 {
-	struct intents *intents = &round->driver->intents;
+	struct intents *intents = replica_intents(round->driver);
 	uint64_t next_ns = UINT64_MAX;
 
 	round->may_ask = intents->ask_ns <= round->time.now_ns;
@@ -309,8 +329,8 @@ static uint64_t recover_stalled(struct round *round)
 
 static bool may_forget(const struct round *round, struct txn_record *record)
 {
-	const uint64_t age_us =
-		round->driver->intents.table->tombstones > TOMBSTONES_MANY ? TOMBSTONE_SHORT_US : TXN_AGE_MAX_US;
+	const uint64_t age_us = replica_intents(round->driver)->table->tombstones > TOMBSTONES_MANY ? TOMBSTONE_SHORT_US
+												    : TXN_AGE_MAX_US;
 
 	if (record->standing.outcome == TXN_ABORTED)
 		return record->standing.start_us < round->time.wall_us - age_us;
@@ -322,7 +342,7 @@ static bool may_forget(const struct round *round, struct txn_record *record)
 
 static void collect_records(struct round *round)
 {
-	struct intents *intents = &round->driver->intents;
+	struct intents *intents = replica_intents(round->driver);
 	const bool draining = round->time.wall_us < intents->table->admission.drain_until_us;
 	const uint64_t soon_ns = round->time.now_ns + (uint64_t)ASK_MS * MS_NS;
 
@@ -347,7 +367,7 @@ static void collect_records(struct round *round)
 uint64_t driver_txn_maintain(
 	struct driver *driver, struct node_time time, txn_ask_fn *ask, void *arg, struct txn_recovered *recovered)
 {
-	if (!driver->leads || !driver_has_txn_records(driver))
+	if (!driver_is_raft_leader(driver) || !driver_has_txn_records(driver))
 		return UINT64_MAX;
 	if (!driver_rows_whole(driver))
 		return time.now_ns + (uint64_t)COLLECT_MS * MS_NS;
@@ -356,10 +376,10 @@ uint64_t driver_txn_maintain(
 		.ask = ask,
 		.arg = arg,
 		.recovered = recovered,
-		.may_propose = driver->intents.maintaining == 0 };
+		.may_propose = replica_intents(driver)->maintaining == 0 };
 	const uint64_t next_ns = recover_stalled(&round);
 	collect_records(&round);
-	return next_ns < driver->intents.collect_ns ? next_ns : driver->intents.collect_ns;
+	return next_ns < replica_intents(driver)->collect_ns ? next_ns : replica_intents(driver)->collect_ns;
 }
 
 /* --- queries ------------------------------------------------------------------------------------------------ */
@@ -367,30 +387,32 @@ uint64_t driver_txn_maintain(
 /* The asker has committed these transactions. */
 static void report_lost_commits(struct driver *driver, struct bytes asked)
 {
-	uint64_t survived, resumed;
+	const struct shard_loss loss = lost_versions_read(driver_engine(driver));
 	struct unpacker items;
 	struct txn_item item;
 
-	if (!driver_lost_versions(driver, &survived, &resumed))
+	if (loss.resumed == 0)
 		return;
 	unpack_init(&items, asked);
 	while (txn_item_next(&items, &item))
-		if (item.value > survived && item.value < resumed && txn_record_find(driver, item.id) == NULL &&
-			note_partial(&driver->intents, item.value))
+		if (item.value > loss.survived && item.value < loss.resumed &&
+			txn_record_find(driver, item.id) == NULL && note_partial(replica_intents(driver), item.value))
 			log_warn("this shard's recovery may have lost its part of a committed transaction",
-				LOG_H("shard", driver->options.group), LOG_U("version", item.value));
+				LOG_H("shard", driver_group_id(driver)), LOG_U("version", item.value));
 }
 
 void driver_txn_asked(
 	struct driver *driver, const struct message_txn_query *query, struct node_time time, struct packer *answers)
 {
 	static const struct txn_admission untouched;
-	const bool prevents =
-		query->kind == TXN_QUERY_PREVENT && driver->leads && driver->intents.preventing < PREVENTS_MAX;
+	const bool prevents = query->kind == TXN_QUERY_PREVENT && driver_is_raft_leader(driver) &&
+			      replica_intents(driver)->preventing < PREVENTS_MAX;
 	struct txn_reporter reporter = {
-		.admission = driver->intents.table ? &driver->intents.table->admission : &untouched,
-		.version_max = driver->version_max,
-		.current = driver->leads && driver->applied == driver->tail.last && driver_may_read(driver, time.now_ns)
+		.admission = replica_intents(driver)->table ? &replica_intents(driver)->table->admission : &untouched,
+		.version_max = driver_version_max(driver),
+		.current = driver_is_raft_leader(driver) &&
+			   driver_applied(driver) == group_last_position(driver_group(driver)).index &&
+			   driver_may_read(driver, time.now_ns)
 	};
 	struct item_batch batch = { .kind = TXN_STEP_PREVENT };
 	struct unpacker items;
@@ -455,10 +477,10 @@ struct txn_locks driver_txn_locks(const struct driver *driver, uint64_t now_ns)
 {
 	struct txn_locks locks = { .oldest = driver_txn_counts(driver).oldest };
 
-	if (driver->intents.table == NULL)
+	if (replica_intents(driver)->table == NULL)
 		return locks;
-	locks.keys = driver->intents.table->locks.count;
-	LIST_EACH_SAFE(link, &driver->intents.table->open)
+	locks.keys = replica_intents(driver)->table->locks.count;
+	LIST_EACH_SAFE(link, &replica_intents(driver)->table->open)
 	{
 		const struct txn_record *record = LIST_ENTRY(link, struct txn_record, link);
 
@@ -490,7 +512,7 @@ static void check_records(struct list *records, uint64_t now_ns, struct check_tx
 
 void driver_check_txns(const struct driver *driver, uint64_t now_ns, struct check_txns *txns)
 {
-	const struct intents *intents = &driver->intents;
+	const struct intents *intents = replica_intents(driver);
 
 	*txns = (struct check_txns){ .partial_count = intents->partial_count };
 	for (uint32_t i = 0; i < intents->partial_count && i < CHECK_PARTIAL_MAX; i++)

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "server/replica/group_driver_internal.h"
 #include "server/replica/row_reader.h"
+#include "server/replica/txn/intents_internal.h"
 #include "wire/txn.h"
 
 enum { PREFIX_SIZE = 4, RECORD_KEY_SIZE = PREFIX_SIZE + 16, PIECE_KEY_SIZE = RECORD_KEY_SIZE + 2 };
@@ -20,7 +20,7 @@ static const char prefix[] = "txn/";
 /* Seeded, because clients choose both keys and IDs. */
 static uint64_t hash_of(const struct driver *driver, struct bytes bytes)
 {
-	return hash64_seeded(bytes, driver->options.seed);
+	return hash64_seeded(bytes, driver_options(driver)->seed);
 }
 
 /* --- memory ------------------------------------------------------------------------------------------------- */
@@ -37,8 +37,8 @@ static size_t piece_memory(const struct txn_piece *piece)
 
 static void count_memory(const struct driver *driver, size_t added, size_t removed)
 {
-	if (driver->options.txn_memory != NULL)
-		*driver->options.txn_memory = *driver->options.txn_memory + added - removed;
+	if (driver_options(driver)->txn_memory != NULL)
+		*driver_options(driver)->txn_memory = *driver_options(driver)->txn_memory + added - removed;
 }
 
 /* --- rows --------------------------------------------------------------------------------------------------- */
@@ -61,7 +61,7 @@ void intents_store_admission(const struct driver *driver, struct engine_batch *b
 	struct packer packer;
 
 	pack_init(&packer, row, sizeof(row));
-	txn_admission_encode(&driver->intents.table->admission, &packer);
+	txn_admission_encode(&replica_intents(driver)->table->admission, &packer);
 	engine_batch_put(batch, ENGINE_SPACE_MARKS, bytes_text(prefix), pack_result(&packer));
 }
 
@@ -69,10 +69,10 @@ void intents_store_admission(const struct driver *driver, struct engine_batch *b
 
 struct txn_record *txn_record_find(const struct driver *driver, struct txn_id id)
 {
-	if (driver->intents.table == NULL)
+	if (replica_intents(driver)->table == NULL)
 		return NULL;
 	const uint64_t hash = hash_of(driver, bytes_of(&id, sizeof(id)));
-	for (struct hash_link *link = hash_table_find(&driver->intents.table->records, hash); link;
+	for (struct hash_link *link = hash_table_find(&replica_intents(driver)->table->records, hash); link;
 		link = hash_table_find_next(link)) {
 		struct txn_record *record = LIST_ENTRY(link, struct txn_record, by_id);
 
@@ -84,24 +84,24 @@ struct txn_record *txn_record_find(const struct driver *driver, struct txn_id id
 
 struct txn_record *txn_record_add(struct driver *driver, const struct txn_step *step)
 {
-	if (intents_make_table(driver) != STATUS_OK || !hash_table_reserve(&driver->intents.table->records, 1))
+	if (intents_make_table(driver) != STATUS_OK || !hash_table_reserve(&replica_intents(driver)->table->records, 1))
 		return NULL;
 	struct txn_record *record = malloc(sizeof(*record) + step->list.size);
 	if (record == NULL)
 		return NULL;
 	*record = (struct txn_record){ .id = step->id,
-		.standing = { .expected = txn_pieces_in_shard(step->list, driver->options.group),
+		.standing = { .expected = txn_pieces_in_shard(step->list, driver_group_id(driver)),
 			.start_us = step->start_us },
-		.begun_ns = driver->now_ns,
-		.touched_ns = driver->now_ns,
+		.begun_ns = driver_now_ns(driver),
+		.touched_ns = driver_now_ns(driver),
 		.list_size = (uint32_t)step->list.size };
 	if (step->list.size > 0)
 		memcpy(record->list, step->list.data, step->list.size);
-	driver->intents.table->bytes += record->list_size;
+	replica_intents(driver)->table->bytes += record->list_size;
 	count_memory(driver, record_memory(record), 0);
 	list_init(&record->pieces);
-	list_push_back(&driver->intents.table->closed, &record->link);
-	hash_table_add(&driver->intents.table->records, &record->by_id,
+	list_push_back(&replica_intents(driver)->table->closed, &record->link);
+	hash_table_add(&replica_intents(driver)->table->records, &record->by_id,
 		hash_of(driver, bytes_of(&record->id, sizeof(record->id))));
 	return record;
 }
@@ -116,8 +116,8 @@ void txn_record_set_outcome(
 	assert(outcome == TXN_COMMITTED || outcome == TXN_ABORTED);
 	record->standing.outcome = outcome;
 	record->standing.version = version;
-	driver->intents.table->commits += outcome == TXN_COMMITTED;
-	driver->intents.table->tombstones += outcome == TXN_ABORTED;
+	replica_intents(driver)->table->commits += outcome == TXN_COMMITTED;
+	replica_intents(driver)->table->tombstones += outcome == TXN_ABORTED;
 	if (batch == NULL)
 		return;
 	row_key(key, record->id, 0);
@@ -131,7 +131,7 @@ void txn_record_set_outcome(
 
 void txn_record_remove(struct driver *driver, struct engine_batch *batch, struct txn_record *record)
 {
-	struct intent_table *table = driver->intents.table;
+	struct intent_table *table = replica_intents(driver)->table;
 	uint8_t key[PIECE_KEY_SIZE];
 
 	assert(record->standing.held == 0 && list_empty(&record->pieces));
@@ -160,10 +160,10 @@ static uint64_t piece_hash(const struct driver *driver, const struct txn_step *s
 
 struct txn_piece *txn_piece_find(const struct driver *driver, const struct txn_step *step)
 {
-	if (driver->intents.table == NULL)
+	if (replica_intents(driver)->table == NULL)
 		return NULL;
 	const uint64_t hash = piece_hash(driver, step);
-	for (struct hash_link *link = hash_table_find(&driver->intents.table->pieces, hash); link;
+	for (struct hash_link *link = hash_table_find(&replica_intents(driver)->table->pieces, hash); link;
 		link = hash_table_find_next(link)) {
 		struct txn_piece *piece = LIST_ENTRY(link, struct txn_piece, by_number);
 
@@ -179,7 +179,7 @@ static void lock_add(struct driver *driver, struct txn_piece *piece, struct byte
 
 	*lock = (struct txn_lock){ .key = key, .piece = piece, .exclusive = exclusive };
 	piece->writes = piece->writes || exclusive;
-	hash_table_add(&driver->intents.table->locks, &lock->by_key, hash_of(driver, key));
+	hash_table_add(&replica_intents(driver)->table->locks, &lock->by_key, hash_of(driver, key));
 }
 
 /* A subject's marker is locked too, so that the subject is neither moved nor erased before the piece is resolved. */
@@ -221,7 +221,7 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	struct txn_record *record = txn_record_find(driver, step.id);
 	if (record == NULL)
 		record = txn_record_add(driver, &step);
-	struct intent_table *table = driver->intents.table;
+	struct intent_table *table = replica_intents(driver)->table;
 	if (record == NULL || !hash_table_reserve(&table->pieces, 1) || !hash_table_reserve(&table->locks, lock_count))
 		return STATUS_NO_MEMORY;
 	struct txn_piece *piece = malloc(sizeof(*piece) + lock_count * sizeof(struct txn_lock));
@@ -230,7 +230,7 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	*piece = (struct txn_piece){
 		.record = record, .body = buffer_ref(body), .command = command, .step = step, .version = version
 	};
-	piece->index = driver->applied;
+	piece->index = driver_applied(driver);
 	lock_keys(driver, piece);
 	hash_table_add(&table->pieces, &piece->by_number, piece_hash(driver, &step));
 	list_push_back(&record->pieces, &piece->link);
@@ -239,7 +239,7 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	list_remove(&record->link);
 	list_push_back(&table->open, &record->link);
 	record->standing.held++;
-	record->touched_ns = driver->now_ns;
+	record->touched_ns = driver_now_ns(driver);
 	if (record->standing.outcome == 0 && version > record->standing.version)
 		record->standing.version = version;
 	if (batch != NULL)
@@ -249,7 +249,7 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 
 void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct txn_piece *piece)
 {
-	struct intent_table *table = driver->intents.table;
+	struct intent_table *table = replica_intents(driver)->table;
 	struct txn_record *record = piece->record;
 	uint8_t key[PIECE_KEY_SIZE];
 
@@ -258,8 +258,8 @@ void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct 
 		row_key(key, piece->step.id, piece->step.piece);
 		engine_batch_delete(batch, ENGINE_SPACE_MARKS, bytes_of(key, sizeof(key)));
 	}
-	if (piece->expiry_us != 0 && piece->expiry_us < driver->expiring.next_us)
-		driver->expiring.next_us = piece->expiry_us;
+	if (piece->expiry_us != 0)
+		HOOKS_RUN(on_expiry_unlocked, driver, piece->expiry_us);
 	for (uint32_t i = 0; i < piece->lock_count; i++)
 		hash_table_remove(&table->locks, &piece->locks[i].by_key);
 	hash_table_remove(&table->pieces, &piece->by_number);
@@ -268,7 +268,7 @@ void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct 
 	count_memory(driver, 0, piece_memory(piece));
 	buffer_unref(piece->body);
 	free(piece);
-	driver->intents.released = true;
+	replica_intents(driver)->released = true;
 	if (--record->standing.held > 0)
 		return;
 	list_remove(&record->link);
@@ -290,9 +290,9 @@ static struct txn_lock *lock_from(struct hash_link *link, struct bytes key)
 
 struct txn_lock *txn_lock_first(const struct driver *driver, struct bytes key)
 {
-	if (driver->intents.table == NULL || driver->intents.table->locks.count == 0)
+	if (replica_intents(driver)->table == NULL || replica_intents(driver)->table->locks.count == 0)
 		return NULL;
-	return lock_from(hash_table_find(&driver->intents.table->locks, hash_of(driver, key)), key);
+	return lock_from(hash_table_find(&replica_intents(driver)->table->locks, hash_of(driver, key)), key);
 }
 
 struct txn_lock *txn_lock_next(const struct txn_lock *lock)
@@ -304,19 +304,19 @@ struct txn_lock *txn_lock_next(const struct txn_lock *lock)
 
 enum status intents_make_table(struct driver *driver)
 {
-	if (driver->intents.table != NULL)
+	if (replica_intents(driver)->table != NULL)
 		return STATUS_OK;
-	driver->intents.table = calloc(1, sizeof(struct intent_table));
-	if (driver->intents.table == NULL)
+	replica_intents(driver)->table = calloc(1, sizeof(struct intent_table));
+	if (replica_intents(driver)->table == NULL)
 		return STATUS_NO_MEMORY;
-	list_init(&driver->intents.table->open);
-	list_init(&driver->intents.table->closed);
+	list_init(&replica_intents(driver)->table->open);
+	list_init(&replica_intents(driver)->table->closed);
 	return STATUS_OK;
 }
 
-void intents_forget(struct driver *driver)
+static void intents_forget(struct driver *driver)
 {
-	struct intent_table *table = driver->intents.table;
+	struct intent_table *table = replica_intents(driver)->table;
 
 	if (table == NULL)
 		return;
@@ -332,7 +332,7 @@ void intents_forget(struct driver *driver)
 	hash_table_deinit(&table->pieces);
 	hash_table_deinit(&table->locks);
 	free(table);
-	driver->intents.table = NULL;
+	replica_intents(driver)->table = NULL;
 }
 
 static enum status load_record(struct driver *driver, struct unpacker *key, struct unpacker *row)
@@ -377,7 +377,8 @@ static enum status load_row(void *arg, struct bytes key_bytes, struct bytes row_
 	(void)unpack_raw(&key, PREFIX_SIZE);
 	switch (key_bytes.size) {
 	case PREFIX_SIZE:
-		return txn_admission_decode(row_bytes, &driver->intents.table->admission) ? STATUS_OK : STATUS_CORRUPT;
+		return txn_admission_decode(row_bytes, &replica_intents(driver)->table->admission) ? STATUS_OK
+												   : STATUS_CORRUPT;
 	case RECORD_KEY_SIZE:
 		return load_record(driver, &key, &row);
 	case PIECE_KEY_SIZE:
@@ -387,9 +388,9 @@ static enum status load_row(void *arg, struct bytes key_bytes, struct bytes row_
 	}
 }
 
-enum status intents_load(struct driver *driver)
+static enum status intents_load(struct driver *driver)
 {
-	return rows_load(driver->engine, ENGINE_SPACE_MARKS, bytes_text(prefix), load_row, driver);
+	return rows_load(driver_engine(driver), ENGINE_SPACE_MARKS, bytes_text(prefix), load_row, driver);
 }
 
 /* --- counts ------------------------------------------------------------------------------------------------- */
@@ -413,7 +414,7 @@ static uint64_t oldest_piece(const struct intent_table *table, bool writing)
 
 struct txn_counts driver_txn_counts(const struct driver *driver)
 {
-	const struct intent_table *table = driver->intents.table;
+	const struct intent_table *table = replica_intents(driver)->table;
 
 	if (table == NULL)
 		return (struct txn_counts){ 0 };
@@ -425,17 +426,31 @@ struct txn_counts driver_txn_counts(const struct driver *driver)
 
 size_t driver_txn_count(const struct driver *driver)
 {
-	const struct intent_table *table = driver->intents.table;
+	const struct intent_table *table = replica_intents(driver)->table;
 
 	return table != NULL ? table->pieces.count + table->commits : 0;
 }
 
 bool driver_has_txn_records(const struct driver *driver)
 {
-	return driver->intents.table != NULL && driver->intents.table->records.count > 0;
+	return replica_intents(driver)->table != NULL && replica_intents(driver)->table->records.count > 0;
 }
 
 uint64_t driver_oldest_intent(const struct driver *driver)
 {
-	return driver->intents.table != NULL ? oldest_piece(driver->intents.table, true) : UINT64_MAX;
+	return replica_intents(driver)->table != NULL ? oldest_piece(replica_intents(driver)->table, true) : UINT64_MAX;
 }
+
+uint64_t driver_settled_version(const struct driver *driver)
+{
+	const uint64_t below_intents = driver_oldest_intent(driver) - 1;
+
+	return below_intents < driver_version_max(driver) ? below_intents : driver_version_max(driver);
+}
+
+const struct replica_feature intents_feature = {
+	.state_size = sizeof(struct intents),
+	.load = intents_load,
+	.forget = intents_forget,
+	.check = intents_check,
+};

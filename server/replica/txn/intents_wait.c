@@ -6,7 +6,7 @@
 
 #include "base/array.h"
 #include "server/replica/duplicates.h"
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/txn/intents_internal.h"
 
 enum { HOLD_CHECK_NS = 10 * 1000 * 1000 };
 
@@ -28,9 +28,9 @@ static bool writes_under(const struct txn_piece *piece, struct bytes prefix)
 
 bool driver_prefix_has_intent(const struct driver *driver, struct bytes prefix, uint64_t version)
 {
-	if (driver->intents.table == NULL)
+	if (replica_intents(driver)->table == NULL)
 		return false;
-	LIST_EACH_SAFE(link, &driver->intents.table->open)
+	LIST_EACH_SAFE(link, &replica_intents(driver)->table->open)
 	{
 		LIST_EACH_SAFE(inner, &LIST_ENTRY(link, struct txn_record, link)->pieces)
 		{
@@ -45,9 +45,9 @@ bool driver_prefix_has_intent(const struct driver *driver, struct bytes prefix, 
 
 bool driver_any_lock(const struct driver *driver, bool (*matches)(const void *arg, struct bytes key), const void *arg)
 {
-	if (driver->intents.table == NULL)
+	if (replica_intents(driver)->table == NULL)
 		return false;
-	HASH_TABLE_EACH_SAFE(link, &driver->intents.table->locks)
+	HASH_TABLE_EACH_SAFE(link, &replica_intents(driver)->table->locks)
 	{
 		if (matches(arg, LIST_ENTRY(link, struct txn_lock, by_key)->key))
 			return true;
@@ -58,10 +58,10 @@ bool driver_any_lock(const struct driver *driver, bool (*matches)(const void *ar
 /* Waiting writes have their own limit. Under the replica's, they could keep out the entry that releases them. */
 static bool add_waiter(struct driver *driver, const struct lock_waiter *waiter)
 {
-	struct intents *intents = &driver->intents;
+	struct intents *intents = replica_intents(driver);
 	const struct buffer *body = waiter->write.body;
 
-	if (body != NULL && intents->waiting_bytes >= driver->options.tail_size_max)
+	if (body != NULL && intents->waiting_bytes >= driver_options(driver)->tail_size_max)
 		return false;
 	if (!ARRAY_RESERVE(intents->waiters, intents->waiter_capacity, intents->waiter_count, 1))
 		return false;
@@ -78,44 +78,44 @@ bool driver_await_intents(struct driver *driver, uint64_t token, uint64_t until_
 }
 
 /* A write that the leader took itself may have a version floor, which only that leader knows. */
-bool intents_park(struct driver *driver, const struct waiter *waiter, const struct entry *entry, struct buffer *body)
+bool intents_park(struct driver *driver, const struct waiter *waiter, const struct change_record *change)
 {
-	const struct lock_waiter parked = { .write = { .body = body,
+	const struct lock_waiter parked = { .write = { .body = change->body,
 						    .token = waiter->token,
 						    .doubtful = waiter->doubtful,
-						    .leader_only = entry->origin == 0 },
-		.key_hash = entry->key_hash,
-		.until_ns = driver->now_ns + (uint64_t)LOCK_WAIT_MS * 1000000 };
+						    .leader_only = change->entry.origin == 0 },
+		.key_hash = change->entry.key_hash,
+		.until_ns = driver_now_ns(driver) + (uint64_t)LOCK_WAIT_MS * 1000000 };
 
 	if (!add_waiter(driver, &parked))
 		return false;
-	buffer_ref(body);
+	buffer_ref(change->body);
 	return true;
 }
 
 /* The same instant for all held writes, so that they cost one timer. */
 static uint64_t next_hold_check_ns(const struct driver *driver)
 {
-	return driver->now_ns - driver->now_ns % HOLD_CHECK_NS + HOLD_CHECK_NS;
+	return driver_now_ns(driver) - driver_now_ns(driver) % HOLD_CHECK_NS + HOLD_CHECK_NS;
 }
 
 bool intents_hold_write(
 	struct driver *driver, const struct command *command, struct buffer *body, uint64_t key_hash, uint64_t token)
 {
-	const struct driver_owner *owner = driver->owner;
+	const struct driver_owner *owner = driver_owner(driver);
 
-	return owner->holds_write != NULL && owner->holds_write(owner->arg, command, driver->now_ns) &&
+	return owner->holds_write != NULL && owner->holds_write(owner->arg, command, driver_now_ns(driver)) &&
 	       add_waiter(driver, &(struct lock_waiter){ .write = { .body = body, .token = token },
 					  .key_hash = key_hash,
 					  .until_ns = next_hold_check_ns(driver),
 					  .held = true,
-					  .held_since_ns = driver->now_ns });
+					  .held_since_ns = driver_now_ns(driver) });
 }
 
 static void refuse(struct driver *driver, const struct lock_waiter *waiter, enum status status)
 {
 	if (waiter->write.body == NULL) {
-		driver->owner->readable(driver->owner->arg, driver, waiter->write.token, status, 0);
+		driver_owner(driver)->readable(driver_owner(driver)->arg, driver, waiter->write.token, status, 0);
 		return;
 	}
 	driver_proposal_refused(driver, &waiter->write, status, 0);
@@ -128,7 +128,7 @@ static bool resume(struct driver *driver, const struct lock_waiter *waiter)
 	struct command command;
 
 	if (waiter->write.body == NULL) {
-		driver->owner->readable(driver->owner->arg, driver, waiter->write.token, STATUS_OK, 0);
+		driver_owner(driver)->readable(driver_owner(driver)->arg, driver, waiter->write.token, STATUS_OK, 0);
 		return true;
 	}
 	const enum status status = command_decode(buffer_bytes(waiter->write.body), &command);
@@ -142,10 +142,10 @@ static bool resume(struct driver *driver, const struct lock_waiter *waiter)
 	const struct entry entry = {
 		.kind = ENTRY_COMMAND, .key_hash = waiter->key_hash, .size = (uint32_t)waiter->write.body->size
 	};
-	const bool waits = waiter->held
-				   ? driver->owner->holds_write(driver->owner->arg, &command, waiter->held_since_ns)
-				   : intents_still_block(driver, &command);
-	return !waits && proposals_push(&driver->proposals, &entry, &waiter->write) == STATUS_OK;
+	const bool waits = waiter->held ? driver_owner(driver)->holds_write(
+						  driver_owner(driver)->arg, &command, waiter->held_since_ns)
+					: intents_still_block(driver, &command);
+	return !waits && driver_requeue(driver, &entry, &waiter->write) == STATUS_OK;
 }
 
 /* Callbacks may add waiters, so the list is detached first. */
@@ -160,46 +160,54 @@ static struct lock_waiter *take_waiters(struct intents *intents, size_t *count)
 	return waiters;
 }
 
+/* Resumes the waiters whose locks are gone, and refuses those that have waited too long. */
 void intents_wake(struct driver *driver)
 {
-	const bool due = intents_deadline(driver) <= driver->now_ns;
-	const bool released = driver->intents.released && driver_rows_whole(driver);
+	const bool due = intents_deadline(driver) <= driver_now_ns(driver);
+	const bool released = replica_intents(driver)->released && driver_rows_whole(driver);
 	size_t count;
 
 	if (released)
-		driver->intents.released = false;
+		replica_intents(driver)->released = false;
 	if (!due)
 		return;
-	struct lock_waiter *waiters = take_waiters(&driver->intents, &count);
+	struct lock_waiter *waiters = take_waiters(replica_intents(driver), &count);
 	for (size_t i = 0; i < count; i++) {
 		struct lock_waiter *waiter = &waiters[i];
 
-		if ((waiter->held ? waiter->until_ns <= driver->now_ns : released) && resume(driver, waiter))
+		if ((waiter->held ? waiter->until_ns <= driver_now_ns(driver) : released) && resume(driver, waiter))
 			continue;
 		if (waiter->held)
 			waiter->until_ns = next_hold_check_ns(driver);
-		if (waiter->until_ns <= driver->now_ns || !add_waiter(driver, waiter))
+		if (waiter->until_ns <= driver_now_ns(driver) || !add_waiter(driver, waiter))
 			refuse(driver, waiter, STATUS_LOCKED);
 	}
 	free(waiters);
 }
 
+void intents_expired(struct driver *driver, struct node_time time)
+{
+	(void)time;
+	intents_wake(driver);
+}
+
 uint64_t intents_deadline(const struct driver *driver)
 {
-	if (driver->intents.waiter_count == 0)
+	if (replica_intents(driver)->waiter_count == 0)
 		return UINT64_MAX;
-	return driver->intents.released && driver_rows_whole(driver) ? driver->now_ns : driver->intents.wait_until_ns;
+	return replica_intents(driver)->released && driver_rows_whole(driver) ? driver_now_ns(driver)
+									      : replica_intents(driver)->wait_until_ns;
 }
 
 void intents_end(struct driver *driver)
 {
 	size_t count;
-	struct lock_waiter *waiters = take_waiters(&driver->intents, &count);
+	struct lock_waiter *waiters = take_waiters(replica_intents(driver), &count);
 
 	for (size_t i = 0; i < count; i++)
 		refuse(driver, &waiters[i], STATUS_NOT_LEADER);
 	free(waiters);
-	free(driver->intents.partial);
-	driver->intents.partial = NULL;
-	driver->intents.partial_count = 0;
+	free(replica_intents(driver)->partial);
+	replica_intents(driver)->partial = NULL;
+	replica_intents(driver)->partial_count = 0;
 }

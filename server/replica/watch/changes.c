@@ -4,22 +4,28 @@
  *
  * Every replica applies the same log and so tells the same changes. One that began in the middle of it (a crash, a
  * snapshot) knows nothing of the entries before, and says so. A clean stop keeps the bits in a mark. */
-#include "server/replica/group_driver_internal.h"
+#include "server/replica/watch/changes.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
+#include "server/replica/feature.h"
 #include "server/replica/rows/entry_rows.h"
 #include "server/replica/row_reader.h"
 
 #define EFFECTS_MARK "changes"
 enum { EFFECTS_MAX = 16384, PER_BYTE = 4, CODES_SIZE = EFFECTS_MAX / PER_BYTE };
 
+struct effects {
+	uint64_t first, last; /* The entries whose effects are known. */
+	uint8_t *codes;	      /* A ring of enum effect. NULL until an entry has one. */
+	uint64_t read_ns;     /* When a watch last read a change; 0 if none has. */
+};
+
 /* --- what came of an entry -------------------------------------------------------------------------------- */
 
-void driver_effect_note(struct driver *driver, uint64_t index, enum effect effect)
+static void note_effect(struct effects *effects, uint64_t index, enum effect effect)
 {
-	struct effects *effects = &driver->effects;
 	if (effects->first == 0 || index != effects->last + 1)
 		effects->first = index;
 	effects->last = index;
@@ -40,6 +46,12 @@ void driver_effect_note(struct driver *driver, uint64_t index, enum effect effec
 	*code = (uint8_t)((*code & ~(3u << shift)) | (unsigned)effect << shift);
 }
 
+enum status effects_consume(struct driver *driver, const struct change_record *change)
+{
+	note_effect(replica_effects(driver), change->entry.index, change->effect);
+	return STATUS_OK;
+}
+
 /* False: it is not known any more, or never was. */
 static bool effect_of(const struct effects *effects, uint64_t index, enum effect *effect)
 {
@@ -54,24 +66,25 @@ static bool effect_of(const struct effects *effects, uint64_t index, enum effect
 
 /* --- across a clean restart --------------------------------------------------------------------------------- */
 
-enum status driver_effects_save(struct driver *driver)
+static enum status effects_save(struct driver *driver)
 {
-	const struct effects *effects = &driver->effects;
+	const struct effects *effects = replica_effects(driver);
 	uint8_t head[3 * sizeof(uint64_t)];
 	struct packer packer;
 
-	if (effects->first == 0 || driver->options.witness || !driver_rows_whole(driver))
+	if (effects->first == 0 || driver_is_witness(driver) || !driver_rows_whole(driver))
 		return STATUS_OK;
 	struct engine_batch *batch = engine_batch_new();
 	if (batch == NULL)
 		return STATUS_NO_MEMORY;
 	pack_init(&packer, head, sizeof(head));
-	pack_u64(&packer, driver->options.replica);
+	pack_u64(&packer, driver_replica_id(driver));
 	pack_u64(&packer, effects->first);
 	pack_u64(&packer, effects->last);
 	engine_batch_put_two(batch, ENGINE_SPACE_MARKS, bytes_text(EFFECTS_MARK), pack_result(&packer),
 		bytes_of(effects->codes, effects->codes != NULL ? CODES_SIZE : 0));
-	const enum status status = engine_apply(driver->engine, batch, driver->applied, driver->applied_term);
+	const enum status status =
+		engine_apply(driver_engine(driver), batch, driver_applied(driver), driver_applied_term(driver));
 	engine_batch_free(batch);
 	return status;
 }
@@ -88,7 +101,7 @@ static enum status restore_effects(void *arg, struct bytes key, struct bytes mar
 	struct effects effects = { .first = unpack_u64(&fields) };
 	effects.last = unpack_u64(&fields);
 	const struct bytes codes = unpack_raw(&fields, fields.at < fields.size ? CODES_SIZE : 0);
-	if (!unpack_end(&fields) || replica != driver->options.replica || effects.last != driver->applied)
+	if (!unpack_end(&fields) || replica != driver_replica_id(driver) || effects.last != driver_applied(driver))
 		return STATUS_OK;
 	if (codes.size > 0) {
 		effects.codes = malloc(codes.size);
@@ -96,14 +109,14 @@ static enum status restore_effects(void *arg, struct bytes key, struct bytes mar
 			return STATUS_NO_MEMORY;
 		memcpy(effects.codes, codes.data, codes.size);
 	}
-	driver->effects = effects;
+	*replica_effects(driver) = effects;
 	return STATUS_OK;
 }
 
-enum status driver_effects_load(struct driver *driver)
+static enum status effects_resume(struct driver *driver)
 {
-	assert(driver->effects.codes == NULL);
-	return rows_load(driver->engine, ENGINE_SPACE_MARKS, bytes_text(EFFECTS_MARK), restore_effects, driver);
+	assert(replica_effects(driver)->codes == NULL);
+	return rows_load(driver_engine(driver), ENGINE_SPACE_MARKS, bytes_text(EFFECTS_MARK), restore_effects, driver);
 }
 
 /* --- the changes of one ------------------------------------------------------------------------------------- */
@@ -139,9 +152,9 @@ enum status driver_changes(struct driver *driver, uint64_t index, struct driver_
 	changes->guard.kind = GUARD_NONE;
 	changes->sweep = bytes_of(NULL, 0);
 	changes->body = NULL;
-	assert(index <= driver->applied);
-	driver->effects.read_ns = driver->now_ns;
-	if (!effect_of(&driver->effects, index, &effect))
+	assert(index <= driver_applied(driver));
+	replica_effects(driver)->read_ns = driver_now_ns(driver);
+	if (!effect_of(replica_effects(driver), index, &effect))
 		return STATUS_NOT_FOUND;
 	if (effect == EFFECT_NONE)
 		return STATUS_OK;
@@ -155,3 +168,20 @@ enum status driver_changes(struct driver *driver, uint64_t index, struct driver_
 	of_command(changes, &command, effect);
 	return STATUS_OK;
 }
+
+uint64_t driver_changes_read_ns(const struct driver *driver)
+{
+	return replica_effects(driver)->read_ns;
+}
+
+static void effects_free(struct driver *driver)
+{
+	free(replica_effects(driver)->codes);
+}
+
+const struct replica_feature effects_feature = {
+	.state_size = sizeof(struct effects),
+	.resume = effects_resume,
+	.save = effects_save,
+	.free = effects_free,
+};

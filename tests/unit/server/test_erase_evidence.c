@@ -24,6 +24,7 @@
 #include "server/node/erasure/erasure.h"
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/subject/alias_owners.h"
 #include "server/replica/txn/intents.h"
 #include "storage/engine/engine_internal.h"
 #include "tests/unit/server/birth.h"
@@ -414,7 +415,7 @@ static void an_index_is_scanned_again_only_if_writes_were_missed(void **state)
 	assert_int_equal(owners->items.count, count + 200);
 	assert_int_equal(owners->written, written + 200);
 
-	hosted->driver->alias_writes.limit = 1;
+	replica_aliases(hosted->driver)->limit = 1;
 	put_index_rows("cust/many", (struct hash128){ UINT64_C(2) << 56, 1 }, 1);
 	put_index_rows("cust/missed", hash, 1);
 	expect_refusal(ERASE_SUBJECT, "cust/missed", "cust/", "still has an alias of the subject");

@@ -1,6 +1,7 @@
 /* tests/unit/server/test_group_driver_changes.c: what each entry did to the keys, for who follows them. */
 #include "tests/unit/server/driver_cluster.h"
 
+#include "server/replica/watch/changes.h"
 #include "wire/txn.h"
 
 static struct cluster cluster;

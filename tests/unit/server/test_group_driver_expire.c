@@ -2,6 +2,7 @@
 #include "tests/unit/server/driver_cluster.h"
 
 #include "replication/group/hlc.h"
+#include "server/replica/erasure/erase.h"
 #include "wire/txn.h"
 
 static struct cluster cluster;

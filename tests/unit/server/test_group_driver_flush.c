@@ -8,6 +8,7 @@
 #include "tests/unit/server/driver_cluster.h"
 
 #include "base/prng.h"
+#include "server/replica/erasure/erase.h"
 #include "storage/disk.h"
 
 enum { VALUE_SIZE = 64 << 10, DISK_MIB = 128 };

@@ -4,6 +4,7 @@
 #include "replication/group/hlc.h"
 #include "server/replica/subject/markers.h"
 #include "server/replica/placement/move_marks.h"
+#include "server/replica/watch/changes.h"
 #include "wire/txn.h"
 
 /* The subject's ring hash is 0x0101010101010101. */

@@ -1,6 +1,7 @@
 /* Apply, expiry and the erasure sweep read cold rows in jobs, and stay correct however long a job takes. */
 #include "tests/unit/server/driver_cluster.h"
 
+#include "server/replica/erasure/erase.h"
 #include "server/replica/erasure/obsolete.h"
 
 enum { JOBS_MAX = 16, COLD = 1 }; /* COLD: the node whose caches are emptied and whose jobs are held. */

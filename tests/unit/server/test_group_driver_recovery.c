@@ -1,4 +1,5 @@
 /* Replicas with real journals and engines whose directory is rolled back, with and without anyone noticing. */
+#include "server/replica/recovery/polling.h"
 #include "tests/unit/server/driver_cluster.h"
 
 static struct cluster cluster;

@@ -4,7 +4,10 @@
 
 #include "base/log.h"
 #include "base/prng.h"
+#include "server/replica/erasure/erase.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/snapshot/internal.h"
+#include "server/replica/snapshot/snapshot.h"
 
 enum { VALUE_SIZE = 100000, KEYS = 60 };
 
@@ -192,7 +195,7 @@ static void requests_wait_neither_for_a_snapshot_nor_for_its_backlog(void **stat
 	assert_redirects();
 	write_keys("new", 5);
 	resume_receiver();
-	for (unsigned i = 0; i < STEPS_MAX && driver_of(receiver)->snapshots.backlog_end == 0; i++)
+	for (unsigned i = 0; i < STEPS_MAX && replica_snapshots(driver_of(receiver))->backlog_end == 0; i++)
 		cluster_step(&cluster);
 	assert_int_equal(totals_of(receiver)->in.finished, 1);
 	assert_false(driver_takes_writes(driver_of(receiver)));
@@ -263,7 +266,7 @@ static void a_full_disk_fails_a_sealed_snapshot(void **state)
 		cluster_step(&cluster);
 	cluster.nodes[receiver].cut = true;
 	cluster_run(&cluster, 100);
-	const bool kept = driver_of(receiver)->snapshots.in != NULL;
+	const bool kept = replica_snapshots(driver_of(receiver))->in != NULL;
 	engine_iter_close(iter);
 	assert_int_equal(totals_of(leader)->out.failed, 1);
 	assert_false(kept);

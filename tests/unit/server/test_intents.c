@@ -4,6 +4,7 @@
 #include "replication/group/hlc.h"
 #include "replication/txn/outcome.h"
 #include "server/replica/txn/intents.h"
+#include "server/replica/watch/changes.h"
 #include "tests/unit/server/txn_parts.h"
 
 #define MARKER "s/\xffm\1\1\1\1\1\1\1\1\2\2\2\2\2\2\2\2"

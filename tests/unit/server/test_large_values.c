@@ -20,6 +20,7 @@
 #include "server/replica/large/upload_tracker.h"
 #include "tests/unit/server/birth.h"
 #include "wire/large.h"
+#include "wire/subject.h"
 
 enum { HOUR_MS = 3600000, CHUNK = 4096, CHUNKS = 2 };
 

@@ -18,6 +18,7 @@
 #include "server/daemon/own_client.h"
 #include "server/node/scan/export.h"
 #include "server/node/scan/export_page.h"
+#include "server/replica/erasure/internal.h"
 #include "server/replica/txn/intents.h"
 #include "server/replica/group_driver_internal.h"
 #include "tests/unit/server/direct_requests.h"
@@ -566,7 +567,7 @@ static void test_no_snapshot_is_kept_during_an_urgent_erasure(void **state)
 
 	driver_erase(driver, driver_applied(driver));
 	driver_erase_urgently(driver);
-	driver->erase.retry_ns = UINT64_MAX; /* It stays unfinished. */
+	replica_erasure(driver)->retry_ns = UINT64_MAX; /* It stays unfinished. */
 	last_scan.key = bytes_text("x/3");
 	assert_int_equal(direct_call(shard, last_scan)->status, STATUS_BUSY);
 	assert_int_equal(last_replica()->gateway->export_count, 0);

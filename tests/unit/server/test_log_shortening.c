@@ -1,7 +1,9 @@
 /* What a replica gives up of its log when an erasure rewrites the journal, and what it keeps for others. */
 #include "tests/unit/server/driver_cluster.h"
 
+#include "server/replica/erasure/erase.h"
 #include "server/replica/erasure/log_shortening.h"
+#include "server/replica/watch/changes.h"
 #include "wire/command_copy.h"
 
 enum { VALUE_SIZE = 16 << 10, PUTS = 40, KEPT_MAX = 4, OPERATION = 7 };
