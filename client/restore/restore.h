@@ -1,5 +1,5 @@
 /* The requests of a restore, for an embedded client with a `restore_version`. The nodes decide what it may read and
- * write (server/node/restore/access.h), and its writes get versions above that one. Not exported from the
+ * write (server/node/restore/access.c), and its writes get versions above that one. Not exported from the
  * shared library. */
 #ifndef DOMICILE_CLIENT_RESTORE_H
 #define DOMICILE_CLIENT_RESTORE_H

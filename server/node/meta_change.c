@@ -12,7 +12,7 @@ void meta_send_change(struct node *node, struct change *change)
 	change->now_us = node_time(node).wall_us;
 	if (meta != NULL && driver_leads(meta->driver)) {
 		uint64_t token;
-		struct pending *pending = pending_take(node, PENDING_INTERNAL, &token);
+		struct pending *pending = pending_take(node, &pending_unobserved, &token);
 
 		if (pending == NULL)
 			return;

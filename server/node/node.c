@@ -454,26 +454,6 @@ void node_gathered(struct node *node, struct node_time time)
 	node_turn(node);
 }
 
-void node_connection_closed(struct node *node, uint64_t connection)
-{
-	/* Closing is rare beside requests: a walk over the slots in use is cheaper than a list kept by every request.
-	 */
-	for (uint32_t i = 0, seen = 0; i < node->pending_used && seen < node->pending_count; i++) {
-		struct pending *pending = &node->pending[i];
-
-		if (pending->kind == PENDING_FREE)
-			continue;
-		if (pending->kind != PENDING_INTERNAL && pending->kind != PENDING_ADOPT &&
-			pending->kind != PENDING_SUBJECT_STEP && pending->kind != PENDING_COLLECTION &&
-			pending->kind != PENDING_REPAIR && pending->kind != PENDING_FEED &&
-			pending->connection == connection) {
-			pending_release(node, pending); /* what it proposed goes on; nobody waits for the answer */
-			continue;
-		}
-		seen++;
-	}
-}
-
 void node_peer_connected(struct node *node, uint64_t peer, struct node_time time)
 {
 	node_enter(node, time);

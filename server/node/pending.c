@@ -1,20 +1,18 @@
-/* server/node/pending.c: the requests that wait for a group, in a slot table. A token names a slot and its generation,
- * so that an answer to a request that is gone finds nobody. */
-#include "server/node/node_internal.h"
+/* See pending.h. */
+#include "server/node/pending.h"
 
 #include <assert.h>
 #include <string.h>
 
 #include "base/buffer.h"
-#include "server/node/access_log/access_log.h"
-#include "server/node/feed/feed.h"
-#include "server/node/gateway/gateway.h"
-#include "server/node/txn/txn.h"
+#include "server/node/counts.h"
+#include "server/node/node_internal.h"
 
-struct pending *pending_take(struct node *node, enum pending_kind kind, uint64_t *token)
+const struct pending_type pending_unobserved = { .kind = PENDING_INTERNAL };
+
+struct pending *pending_take(struct node *node, const struct pending_type *type, uint64_t *token)
 {
 	uint32_t at = node->pending_free;
-	struct pending *pending;
 
 	if (at == 0 && node->pending_used == PENDING_MAX)
 		return NULL;
@@ -22,47 +20,47 @@ struct pending *pending_take(struct node *node, enum pending_kind kind, uint64_t
 		at = ++node->pending_used;
 		node->pending[at - 1].generation = 1;
 	}
-	pending = &node->pending[at - 1];
+	struct pending *pending = &node->pending[at - 1];
+
 	assert(pending->kind == PENDING_FREE);
 	node->pending_free = pending->next_free;
-	pending->kind = kind;
-	list_init(&pending->awaiting);
+	pending->type = type;
+	pending->kind = (uint8_t)type->kind;
 	node->pending_count++;
-	access_log_deferred(node, pending);
-	*token = (uint64_t)pending->generation << 32 | at;
+	*token = pending_token(node, pending);
 	return pending;
+}
+
+uint64_t pending_token(const struct node *node, const struct pending *pending)
+{
+	return (uint64_t)pending->generation << 32 | ((uint32_t)(pending - node->pending) + 1);
 }
 
 struct pending *pending_find(struct node *node, uint64_t token)
 {
-	uint32_t at = (uint32_t)token;
-	struct pending *pending;
+	const uint32_t at = (uint32_t)token;
 
 	if (at == 0 || at > PENDING_MAX)
 		return NULL;
-	pending = &node->pending[at - 1];
+	struct pending *pending = &node->pending[at - 1];
+
 	return pending->kind != PENDING_FREE && pending->generation == token >> 32 ? pending : NULL;
 }
 
 void pending_release(struct node *node, struct pending *pending)
 {
-	uint32_t generation = pending->generation + 1;
+	const uint32_t generation = pending->generation + 1;
 
 	assert(pending->kind != PENDING_FREE);
-	access_log_released(node, pending);
-	if (pending->answered && pending->operation != 0)
-		counts_answered(node, pending);
-	if (pending->kind == PENDING_CHANGES)
-		gateway_changes_released(node, pending);
-	if (pending->feed != NULL)
-		feed_call_free(node, pending->feed);
+#define CALL_HOOK(name) name(node, pending);
+	RELEASE_HOOKS(CALL_HOOK)
+	if (pending->type->released != NULL)
+		pending->type->released(node, pending);
 	if (pending->key != NULL)
 		buffer_unref(pending->key);
 	if (pending->after != NULL)
 		buffer_unref(pending->after);
-	buffer_unref(pending->before);
-	buffer_unref(pending->txn.keys);
-	node->txns->memory.proposed -= pending->txn.size;
+	buffer_unref(pending->read.parts);
 	memset(pending, 0, offsetof(struct pending, place));
 	pending->place.text[0] = '\0';
 	actor_clear(&pending->actor);
@@ -70,4 +68,48 @@ void pending_release(struct node *node, struct pending *pending)
 	pending->next_free = node->pending_free;
 	node->pending_free = (uint32_t)(pending - node->pending) + 1;
 	node->pending_count--;
+}
+
+void pending_proposed(struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome)
+{
+	struct pending *pending = pending_find(node, token);
+	struct driver_outcome busy;
+
+	if (pending == NULL)
+		return;
+	if (outcome->status == STATUS_LOCKED) { /* This status never leaves the node. */
+		node->counts->lock_timeouts++;
+		pending->lock_timed_out = true;
+		busy = *outcome;
+		busy.status = STATUS_BUSY;
+		outcome = &busy;
+	}
+	if (pending->type->proposed != NULL)
+		pending->type->proposed(node, hosted, pending, outcome);
+	else
+		pending_release(node, pending);
+}
+
+void pending_readable(struct node *node, struct hosted *hosted, uint64_t token, enum status status, uint64_t leader)
+{
+	struct pending *pending = pending_find(node, token);
+
+	if (pending != NULL)
+		pending->type->readable(node, hosted, pending, status, leader);
+}
+
+/* Closing is rare, so a walk over the slots in use is cheaper than a list that every request has to maintain. What the
+ * requests have proposed goes on. */
+void node_connection_closed(struct node *node, uint64_t connection)
+{
+	for (uint32_t i = 0, kept = 0; i < node->pending_used && kept < node->pending_count; i++) {
+		struct pending *pending = &node->pending[i];
+
+		if (pending->kind == PENDING_FREE)
+			continue;
+		if (pending->kind != PENDING_INTERNAL && pending->connection == connection)
+			pending_release(node, pending);
+		else
+			kept++;
+	}
 }

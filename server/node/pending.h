@@ -1,107 +1,124 @@
-/* The requests that wait for a Raft group. Implemented in node/pending.c; runs on the event loop. */
+/* The requests that wait for a Raft group, in a table of slots. A token names a slot and its generation, so an outcome
+ * for a request that is gone finds nothing. The slot's type says what happens next. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_PENDING_H
 #define DOMICILE_SERVER_NODE_PENDING_H
 
 #include "base/actor.h"
-#include "base/list.h"
 #include "policy/place.h"
-#include "server/node/telemetry/slow.h"
+#include "server/node/pending_table.h"
+#include "server/node/phases.h"
 #include "wire/message.h"
 
-struct node;
+struct command;
+struct driver_outcome;
+struct hosted;
 struct request_handler;
 
 enum { PENDING_MAX = 65536 }; /* Slots, for all connections together. */
 
-/* The part of a pending request that concerns its subject. */
-struct pending_subject {
-	struct request_subject expected; /* Its id is 0 if no marker applies to the request. */
-	struct hash128 hash;		 /* Reads: with the first `prefix_size` bytes of the key, names the marker. */
-	uint16_t prefix_size;
-	uint8_t failures; /* Writes: how often the guard has failed. */
-	uint8_t cancels;  /* Jobs: how often it has tried to replace a move. */
-	bool confirmed;	  /* Writes: a ReadIndex round has ended since the request arrived or its guard last failed. */
-	bool admitted;	  /* Reads: the marker was as expected before the rows were read. */
-	bool loading;	  /* Watches: the marker is being loaded. */
-	bool hint;	  /* A NEAREST read of an entry, which any replica answers whatever its age. */
-};
-
-/* The part of a pending request that concerns transactions. */
-struct pending_txn {
-	struct buffer *keys; /* GET_MANY: its parts. NULL for any other request. */
-	uint64_t version; /* Reads: they wait for the intents up to this version. 0 until they could first be served. */
-	uint64_t until_ns; /* Reads: when that wait ends. */
-	uint32_t size;	   /* PREPARE, LOCK: its share of `memory.proposed`. */
-	uint8_t step;	   /* Writes: enum txn_step_kind, or 0. */
-	bool loaded;	   /* GET_MANY: a pool job has brought its rows into the cache. */
-};
-
 enum pending_kind {
 	PENDING_FREE = 0,
 	PENDING_WRITE,
-	PENDING_READ,
-	PENDING_SCAN,
-	PENDING_CHANGES,
-	PENDING_CHANGE,
-	PENDING_JOIN,
-	PENDING_ADOPT,	      /* `connection` is a node, `group` the shard that it leads, and `request` the batch. */
-	PENDING_SUBJECT_STEP, /* As PENDING_ADOPT. `status` is the answer if the command succeeds. */
-	PENDING_COLLECTION,   /* Deletes chunks of a large value. */
-	PENDING_REPAIR,	      /* `request` is a check's ticket, and `limit` the repair's position in its request. */
-	PENDING_FEED,	      /* A command of the feed service; `request` is its enum feed_step_kind. */
-	PENDING_INTERNAL
+	PENDING_READ,	  /* Of the keys that it names. */
+	PENDING_SCAN,	  /* Of the rows under a prefix. */
+	PENDING_CHANGES,  /* Of the changes under a prefix. */
+	PENDING_ADMIN,	  /* A change of the map. */
+	PENDING_INTERNAL, /* No connection waits for it. Its type decides what `connection` and `request` mean. */
 };
+
+/* `proposed` and `readable` take over the slot: they release it, or wait again. */
+struct pending_type {
+	enum pending_kind kind;
+	/* Its proposal has an outcome, which is never LOCKED. If this is NULL, the slot is just released. */
+	void (*proposed)(struct node *node, struct hosted *hosted, struct pending *pending,
+		const struct driver_outcome *outcome);
+	/* Its ReadIndex round, or its wait for a write or lock, has ended. `leader` is a replica's ID, or 0. */
+	void (*readable)(
+		struct node *node, struct hosted *hosted, struct pending *pending, enum status status, uint64_t leader);
+	/* Frees what `own` holds. Also called if the connection closes. May be NULL. */
+	void (*released)(struct node *node, struct pending *pending);
+};
+
+/* For a proposal whose sender looks at the replica's state later, and needs no outcome. */
+extern const struct pending_type pending_unobserved;
+
 /* What proves that a read is fresh enough. */
 enum read_by {
 	READ_BY_ROUND = 0, /* A ReadIndex round that began after it arrived. */
 	READ_BY_LEASE,	   /* This replica's lease, checked after the value was read. */
 	READ_BY_AGE,	   /* A bound on the state's age, which the reply carries. */
 };
-struct pending {
-	enum pending_kind kind;
-	uint32_t generation, next_free;
-	uint64_t connection, request, group;
-	uint64_t policy;
-	uint64_t paced_operation; /* ADOPT: see copy_acks_operation. */
-	bool gateway;		  /* The requester is a node. */
-	struct list awaiting;	  /* CHANGES: in the replica's `awaiting` list while it waits. */
-	struct buffer *key;	  /* GET: the key; SCAN, CHANGES: the prefix */
-	struct buffer *after;
-	uint32_t limit;
-	uint64_t session_index;
-	uint64_t map_epoch;	/* Of the requester's map. */
-	uint64_t judged_epoch;	/* Of the newest map that places the key in this shard. */
-	uint64_t allowed_epoch; /* Of the map under which the reader was admitted. */
-	uint64_t arrived_ns;	/* On the node's monotonic clock. */
-	struct trace_context trace;
-	uint64_t read_ns;  /* When the lease was checked after the read; 0 if none was used. */
-	uint64_t fresh_ns; /* READ_BY_AGE: the state was current as of this time. */
-	uint32_t staleness_max_ms;
+
+struct pending_read {
+	const struct request_handler *handler;
+	struct buffer *parts;	 /* The keys of a read of several; otherwise NULL. */
+	uint64_t guard_hash;	 /* Of the key of another row that the answer depends on; 0 if there is none. */
+	uint64_t session_index;	 /* The replica must have applied this. */
+	uint64_t map_epoch;	 /* Of the requester's map. */
+	uint64_t judged_epoch;	 /* Of the newest map that places the key in this shard. */
+	uint64_t allowed_epoch;	 /* Of the map under which the reader was admitted. */
+	uint64_t read_ns;	 /* When the lease was checked after the read; 0 if none was used. */
+	uint64_t fresh_ns;	 /* READ_BY_AGE: the state was current as of this time. */
 	uint64_t held_ns;	 /* Since when it has waited for a write to its key; 0 if it does not. */
-	uint8_t level;		 /* enum read_level */
-	uint8_t by;		 /* enum read_by */
-	uint8_t operation, path; /* Of a client's request: enum operation, enum count_path. */
-	uint8_t status;		 /* Valid once `answered` is set. */
-	struct phases phases;
-	const struct request_handler *handler; /* Set for reads and watches. */
-	struct pending_subject subject;
-	struct pending_txn txn;
-	struct request_listing listing;
-	struct buffer *before;	       /* Owns listing.before. */
-	struct feed_call *feed;	       /* SCAN: set if it reads or acknowledges a feed. */
-	struct logged_request *logged; /* NULL unless the policy has an access log. */
-	bool erases;		       /* A scan for an erasure. */
-	bool yields;		       /* A chunk, whose reply asks the transfer to yield to other traffic. */
-	uint64_t restore_version;      /* As in the request. */
-	uint64_t restore_ticket;       /* As in the request. */
-	bool answered;
-	struct place place;	/* The requester's, checked again for the reply. Release clears only its text. */
-	struct dom_actor actor; /* Of a client's request. Like `place`, it is not zeroed on release. */
+	uint64_t locks_until_ns; /* When its wait for locks ends; 0 until it could first be served. */
+	uint32_t staleness_max_ms;
+	uint8_t level;	   /* enum read_level */
+	uint8_t by;	   /* enum read_by */
+	bool from_node;	   /* The requester is a node's front end. */
+	bool hint;	   /* Any replica answers it, whatever the age of its state. */
+	bool version_only; /* The reply must not show the value. */
 };
 
-struct pending *pending_take(struct node *node, enum pending_kind kind, uint64_t *token); /* NULL if full. */
-struct pending *pending_find(struct node *node, uint64_t token);
+/* Room for a struct that only one feature knows. It starts zeroed. */
+#define PRIVATE_ROOM(member, size) _Alignas(8) unsigned char member[size];
+/* Defines `part *function(const holder *)`, which returns the contents of such a member. */
+#define PRIVATE_PART(function, part, holder, member)                                                                   \
+	static inline __typeof__(part) *function(const holder *of)                                                     \
+	{                                                                                                              \
+		_Static_assert(sizeof(part) <= sizeof(of->member), "the member needs more room");                      \
+		return (void *)of->member;                                                                             \
+	}
+
+struct pending {
+	const struct pending_type *type; /* It may be replaced by another of the same kind. */
+	uint32_t generation, next_free;
+	uint64_t connection, request, group, policy;
+	uint8_t kind;		 /* That of its type. */
+	uint8_t operation, path; /* Of a client's request: enum operation, enum count_path. */
+	uint8_t status;		 /* Valid once `answered` is set. */
+	bool answered;
+	bool lock_timed_out; /* Its outcome is BUSY because a lock was not released in time. */
+	bool yields;	     /* Its reply asks the client to yield to other traffic. */
+
+	/* Copies from a client's request. */
+	uint32_t limit;
+	struct buffer *key, *after; /* `key` is the prefix of a scan or watch. The release unreferences both. */
+	uint64_t restore_version;
+	struct trace_context trace;
+
+	uint64_t arrived_ns; /* On the node's monotonic clock. */
+	struct phases phases;
+	struct pending_read read;
+	/* For a client's write: hands its final command to the replica. */
+	void (*propose)(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command);
+	PRIVATE_ROOM(own, 24) /* Belongs to its type. */
+	PENDING_PARTS(PRIVATE_ROOM)
+
+	/* The release clears only the texts of these two. */
+	struct place place; /* The requester's, checked again for the reply. */
+	struct dom_actor actor;
+};
+
+/* Returns a zeroed slot, or NULL if all are in use. */
+struct pending *pending_take(struct node *node, const struct pending_type *type, uint64_t *token);
+struct pending *pending_find(struct node *node, uint64_t token); /* NULL if it has been released. */
+uint64_t pending_token(const struct node *node, const struct pending *pending);
 void pending_release(struct node *node, struct pending *pending);
+
+/* These call the function of the slot's type, unless the slot has been released. */
+void pending_proposed(struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome);
+void pending_readable(struct node *node, struct hosted *hosted, uint64_t token, enum status status, uint64_t leader);
+
 /* The answer is counted when the slot is released. */
 static inline void pending_answered(struct pending *pending, enum status status)
 {

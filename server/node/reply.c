@@ -3,12 +3,14 @@
 
 #include <string.h>
 
-#include "server/node/access_log/access_log.h"
 #include "server/node/node_internal.h"
+
+const char reply_lock_timed_out[] = "a transaction that has not finished holds a lock on the key; retry shortly";
 
 void gateway_reply_begin(const struct node *node, struct message *reply, uint64_t request, enum status status)
 {
-	access_log_replied(node, request, status);
+#define CALL_HOOK(name) name(node, request, status);
+	REPLY_HOOKS(CALL_HOOK)
 	memset(reply, 0, sizeof(*reply));
 	reply->kind = MESSAGE_REPLY;
 	reply->request = request;
@@ -30,6 +32,19 @@ void gateway_busy(struct node *node, uint64_t connection, uint64_t request, enum
 {
 	node->counts->busy[reason]++;
 	gateway_reply(node, connection, request, STATUS_BUSY, detail);
+}
+
+bool pending_refuse(struct node *node, struct pending *pending, enum status status, const char *detail)
+{
+	pending_answered(pending, status);
+	gateway_reply(node, pending->connection, pending->request, status, detail);
+	return false;
+}
+
+bool pending_busy(struct node *node, struct pending *pending, enum busy reason, const char *detail)
+{
+	node->counts->busy[reason]++;
+	return pending_refuse(node, pending, STATUS_BUSY, detail);
 }
 
 uint64_t gateway_leader_node(const struct node *node, const struct hosted *hosted, uint64_t leader_replica)

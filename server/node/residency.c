@@ -156,7 +156,7 @@ static bool is_witness(const struct membership *membership, uint64_t peer)
 }
 
 /* The policy was tightened so far that the voters in allowed places commit nothing by themselves: without those outside
- * the group could never be led out of there. Then the leader takes no more writes (gateway.c), and members outside get
+ * the group could never be led out of there. Then the leader takes no more writes (write.c), and members outside get
  * the log as it was accepted before, and the memberships that relieve them; never a snapshot. */
 bool residency_evacuates(const struct node *node, struct hosted *hosted)
 {

@@ -23,6 +23,7 @@
 	SERVICE(ledger, struct node_ledger)                                                                            \
 	SERVICE(fence, struct node_fence)                                                                              \
 	SERVICE(gateway, void)                                                                                         \
+	SERVICE(scans, void)                                                                                           \
 	SERVICE(watches, struct node_watches)                                                                          \
 	SERVICE(fairness, struct fairness)                                                                             \
 	SERVICE(sharing, struct sharing)                                                                               \
@@ -61,10 +62,11 @@
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \
 	STATE(lag, struct lag_samples, lag)                                                                            \
-	STATE(counts, struct cached_estimate, estimate)                                                                \
+	STATE(slow, struct cached_estimate, estimate)                                                                  \
 	STATE(residency_cache, struct evacuation, evacuation)                                                          \
 	STATE(ledger, struct ledger_replica, ledger)                                                                   \
 	STATE(gateway, struct gateway_replica, gateway)                                                                \
+	STATE(scans, struct scan_replica, scans)                                                                       \
 	STATE(watches, struct list, awaiting)                                                                          \
 	STATE(mover, struct mover_replica, mover)                                                                      \
 	STATE(leading, struct leading_replica, leading)                                                                \

@@ -395,7 +395,7 @@ static void await_under_writes(struct world *world, const struct overtaken *at, 
 		struct world_node *leader = slot < 0 ? NULL : &world->nodes[slot];
 		uint64_t token;
 
-		for (unsigned i = 0; leader && i < 16 && pending_take(leader->node, PENDING_INTERNAL, &token); i++) {
+		for (unsigned i = 0; leader && i < 16 && pending_take(leader->node, &pending_unobserved, &token); i++) {
 			struct hosted *hosted = node_hosted(leader->node, at->shard);
 
 			driver_propose(hosted->driver, &command, hash64(command.key), token, leader->node->time);

@@ -15,7 +15,7 @@
 #include "server/daemon/server_internal.h"
 #include "server/daemon/front/web.h"
 #include "server/metrics/metrics.h"
-#include "server/node/telemetry/node_counts.h"
+#include "server/node/counts.h"
 #include "server/redis/connection_limit.h"
 #include "storage/engine/table_files.h"
 #include "wire/congestion.h"

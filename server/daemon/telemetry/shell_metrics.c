@@ -9,7 +9,7 @@
 #include "server/http/http.h"
 #include "server/daemon/listener.h"
 #include "server/daemon/telemetry/loop_probe.h"
-#include "server/node/telemetry/node_counts.h"
+#include "server/node/counts.h"
 #include "server/daemon/peers.h"
 #include "server/daemon/front/resources.h"
 #include "server/redis/redis.h"

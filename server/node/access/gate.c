@@ -4,9 +4,7 @@
 #include "base/buffer.h"
 #include "server/node/access/rate.h"
 #include "server/node/access/request_rules.h"
-#include "server/node/core.h"
-#include "server/node/reply.h"
-#include "server/node/txn/txn.h"
+#include "server/node/gateway/at_once.h"
 #include "wire/txn.h"
 
 #define PRINCIPAL_RESTORE "system:restore" /* Not a valid name, so it never has a record. */
@@ -76,44 +74,60 @@ static void explain(const char *principal, struct request_verdict verdict, char 
 	text_add(&text, "; ask an administrator to run `domctl access grant`");
 }
 
-bool node_access_refuses(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+static bool within_rate(const struct node *node, const struct client_request *request, const char *principal)
 {
-	const struct message_request *ask = &message->ask;
-	const struct cluster_map *map = node_map_in_force(node);
-	const char *principal = access_state(node)->actor.principal;
+	if (request->who->role == PEER_NODE || request->rate_exempt)
+		return true;
+	if (request->loop == NULL)
+		return node_rate_is_unlimited(node, principal);
+	return !node_rate_refuses(request->loop, request->connection, principal, request->message);
+}
+
+static bool check_principal(const struct node *node, struct client_request *request, const char *principal)
+{
+	const struct message_request *ask = &request->message->ask;
 	char why[320];
 
-	assert(ask->restore_version == 0 || who->role == PEER_NODE);
-	node_access_identify(node, who, ask);
-	if (ask->principal.size > 0 && who->role != PEER_NODE) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID,
-			"only a node can act for another principal; leave options.actor NULL");
-		return true;
-	}
-	if (map->access.changed_epoch == 0 || ask->restore_version != 0)
+	if (!within_rate(node, request, principal))
 		return false;
-	if (who->role != PEER_NODE && !txn_releases_locks(node, ask) &&
-		node_rate_refuses(node, connection, principal, message))
+	if (ask->operation == OPERATION_FEED_STATUS && node_access_roles(node, request->who) != 0)
 		return true;
-	if (ask->operation == OPERATION_FEED_STATUS && node_access_roles(node, who) != 0)
-		return false;
 	const struct request_verdict verdict = judge(node, principal, ask);
 	if (verdict.missing == 0)
-		return false;
-	const bool behind = map->epoch < ask->map_epoch; /* The client's map may have the grant. */
-	if (!behind)
-		node_access_record(node, principal, verdict.missing);
-	if (!map->access.settings.enabled)
-		return false;
-	if (behind) {
-		gateway_busy(node, connection, message->request, BUSY_BEHIND,
-			"this node has not received the client's cluster map yet; retry shortly");
-	} else {
-		explain(principal, verdict, why, sizeof(why));
-		gateway_reply(node, connection, message->request, STATUS_ACCESS_DENIED, why);
+		return true;
+	const bool behind = request_is_ahead(node, request); /* The client's map may have the grant. */
+	if (!behind && request->loop != NULL)
+		node_access_record(request->loop, principal, verdict.missing);
+	else if (!behind)
+		request->missing_rights = verdict.missing;
+	if (!node_map_in_force(node)->access.settings.enabled)
+		return true;
+	if (behind)
+		return request_busy(
+			request, BUSY_BEHIND, "this node has not received the client's cluster map yet; retry shortly");
+	explain(principal, verdict, why, sizeof(why));
+	return request_refuse(request, STATUS_ACCESS_DENIED, why);
+}
+
+bool access_check_request(const struct node *node, struct client_request *request)
+{
+	const struct message_request *ask = &request->message->ask;
+	char principal[PRINCIPAL_TEXT_MAX];
+
+	assert(ask->restore_version == 0 || request->who->role == PEER_NODE);
+	if (request->loop != NULL) {
+		node_access_identify(request->loop, request->who, ask);
+		request->actor = &access_state(node)->actor;
 	}
-	return true;
+	if (ask->principal.size > 0 && request->who->role != PEER_NODE)
+		return request_refuse(
+			request, STATUS_INVALID, "only a node can act for another principal; leave options.actor NULL");
+	if (node_map_in_force(node)->access.changed_epoch == 0 || ask->restore_version != 0)
+		return true;
+	if (request->loop != NULL)
+		return check_principal(node, request, request->actor->principal);
+	node_access_principal(node, request->who, principal);
+	return check_principal(node, request, principal);
 }
 
 bool node_access_may_write_parts(const struct node *node, struct bytes parts)
@@ -131,22 +145,24 @@ bool node_access_may_write_parts(const struct node *node, struct bytes parts)
 	return true;
 }
 
-bool node_access_still_allows(struct node *node, const struct pending *pending, char *why, size_t size)
+bool access_recheck_read(struct node *node, const struct hosted *hosted, struct pending *pending)
 {
 	struct message_request ask = { .operation = pending->kind == PENDING_READ ? OPERATION_GET : OPERATION_SCAN,
 		.key = buffer_bytes(pending->key),
-		.value = buffer_bytes(pending->txn.keys) };
+		.value = buffer_bytes(pending->read.parts) };
+	char why[256];
 
+	(void)hosted;
 	if (!node_map_in_force(node)->access.settings.enabled || pending->restore_version != 0)
 		return true;
-	if (pending->txn.keys != NULL)
+	if (pending->read.parts != NULL)
 		ask.operation = OPERATION_GET_MANY;
 	const struct request_verdict verdict = judge(node, pending->actor.principal, &ask);
 	if (verdict.missing == 0)
 		return true;
 	node_access_record(node, pending->actor.principal, verdict.missing);
-	explain(pending->actor.principal, verdict, why, size);
-	return false;
+	explain(pending->actor.principal, verdict, why, sizeof(why));
+	return pending_refuse(node, pending, STATUS_ACCESS_DENIED, why);
 }
 
 bool node_access_shows(const struct node *node, const struct pending *pending, struct bytes key)
@@ -175,7 +191,7 @@ bool node_access_scan_filter(const struct node *node, const struct pending *pend
 	return true;
 }
 
-bool node_access_reads_at_once(const struct node *node, const struct dom_actor *actor, struct bytes key)
+static bool may_read_key(const struct node *node, const struct dom_actor *actor, struct bytes key)
 {
 	const struct access_table *table = &node_map_in_force(node)->access;
 
@@ -187,19 +203,27 @@ bool node_access_reads_at_once(const struct node *node, const struct dom_actor *
 	return (access_rights(&caller, key) & ACCESS_READ) != 0;
 }
 
-bool node_access_passes(
-	const struct node *node, const struct peer_identity *who, const struct message_request *ask, uint8_t *missing)
+/* On the loop, the front end has charged the rate limit, and a request records a missing right. */
+bool access_check_key_read(const struct node *node, struct key_read *read)
 {
-	const struct cluster_map *map = node_map_in_force(node);
+	if (read->loop == NULL && !node_rate_is_unlimited(node, read->actor->principal))
+		return false;
+	if (may_read_key(node, read->actor, read->key))
+		return true;
+	read->missing_rights = ACCESS_READ;
+	return read->loop == NULL && !node_map_in_force(node)->access.settings.enabled;
+}
+
+/* If access control has been enabled since the read, a record would count it as refused. */
+void access_count_read(struct node *node, const struct served_read *read)
+{
 	char principal[PRINCIPAL_TEXT_MAX];
 
-	*missing = 0;
-	if (map->access.changed_epoch == 0)
-		return true;
-	node_access_principal(node, who, principal);
-	*missing = judge(node, principal, ask).missing;
-	return node_rate_is_unlimited(node, principal) &&
-	       (*missing == 0 || (!map->access.settings.enabled && map->epoch >= ask->map_epoch));
+	if (read->missing_rights == 0 || node_map_in_force(node)->access.settings.enabled)
+		return;
+	if (read->who != NULL)
+		node_access_principal(node, read->who, principal);
+	node_access_record(node, read->who != NULL ? principal : read->principal, read->missing_rights);
 }
 
 static void access_close(struct node *node)

@@ -31,20 +31,13 @@ struct node_access {
 /* gate.c */
 /* Sets node->access.actor. */
 void node_access_identify(struct node *node, const struct peer_identity *who, const struct message_request *ask);
-/* Sets node->access.actor and checks a REQUEST that has passed the residency checks. True: it has been answered. */
-bool node_access_refuses(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
-/* Whether the caller that node_access_refuses() has just admitted may write every key of a transaction. */
+/* Whether the caller that access_check_request() has just admitted may write every key of a transaction. */
 bool node_access_may_write_parts(const struct node *node, struct bytes parts);
-/* Checks a waiting read, scan or watch against the current table. If it fails, `why` is set. */
-bool node_access_still_allows(struct node *node, const struct pending *pending, char *why, size_t size);
 /* *readable is a new buffer for policy/access/key_filter.h, or NULL if the scan sees every row. False: out of memory.
  */
 bool node_access_scan_filter(const struct node *node, const struct pending *pending, struct buffer **readable) MUST;
 /* Whether a watch may report this key. */
 bool node_access_shows(const struct node *node, const struct pending *pending, struct bytes key);
-/* For node_read(), which has no way to refuse: false unless the read would pass without being recorded. */
-bool node_access_reads_at_once(const struct node *node, const struct dom_actor *actor, struct bytes key);
 /* Counts a refusal. `missing` is as in struct access_refusal. */
 void node_access_record(struct node *node, const char *principal, uint8_t missing);
 
@@ -60,9 +53,5 @@ bool node_access_map_requested(
 
 /* report.c */
 void node_access_metrics(const struct node *node, struct metrics *metrics);
-/* Whether node_access_refuses() would let a client's own request through with nothing to charge. While access control
- * is off, the client may lack rights: the caller must then pass `*missing` to node_access_record(). */
-bool node_access_passes(
-	const struct node *node, const struct peer_identity *who, const struct message_request *ask, uint8_t *missing);
 
 #endif

@@ -7,7 +7,7 @@
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/access_log/internal.h"
-#include "server/node/reply.h"
+#include "server/node/gateway/at_once.h"
 #include "wire/alias.h"
 #include "wire/large.h"
 
@@ -20,6 +20,9 @@ struct request_scratch {
 	enum status status;
 	struct logged_key keys[REQUEST_KEYS_MAX];
 };
+
+/* NULL unless the policy has an access log. */
+PRIVATE_PART(logged_of, struct logged_request *, struct pending, access_log)
 
 const char access_log_busy[] = "the policy's access log cannot take records now; retry, and check the node's disk";
 
@@ -192,9 +195,10 @@ static void record_request(struct node *node, const struct logged_request *reque
 		record_key(node, request, request->keys[i], outcome, node_time(node).wall_us);
 }
 
-bool access_log_begin(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+static bool begin(struct node *node, const struct client_request *request)
 {
+	const struct peer_identity *who = request->who;
+	const struct message *message = request->message;
 	const struct message_request *ask = &message->ask;
 	struct policy_log *log;
 
@@ -204,8 +208,7 @@ bool access_log_begin(
 	if (!find_log(node, ask->policy, &log) ||
 		(log != NULL && !takes_records(log) && node_hosted(node, ask->shard) != NULL)) {
 		access_logs_state(node)->deferred++;
-		gateway_reply(node, connection, message->request, STATUS_BUSY, access_log_busy);
-		return false;
+		return request_refuse(request, STATUS_BUSY, access_log_busy);
 	}
 	if (log == NULL)
 		return true;
@@ -218,6 +221,12 @@ bool access_log_begin(
 	current->status = STATUS_BUSY;
 	describe_request(node_map_in_force(node), ask, &current->request);
 	return true;
+}
+
+bool access_log_begin(const struct node *node, struct client_request *request)
+{
+	return request->loop != NULL ? begin(request->loop, request)
+				     : access_log_is_off(node, request->message->ask.policy);
 }
 
 void access_log_replied(const struct node *node, uint64_t request, enum status status)
@@ -246,12 +255,14 @@ static struct bytes copy_text(uint8_t **to, struct bytes text)
 	return copy;
 }
 
-void access_log_deferred(struct node *node, struct pending *pending)
+/* The request is recorded when its slot is released. */
+void access_log_defer(struct node *node, const struct client_request *asked, struct pending *pending)
 {
 	struct logged_request *request =
 		access_logs_state(node) != NULL ? &access_logs_state(node)->current->request : NULL;
 
-	if (request == NULL || request->log == NULL || pending->kind > PENDING_CHANGES)
+	(void)asked;
+	if (request == NULL || request->log == NULL)
 		return;
 	const struct log_actor *actor = &request->actor;
 	const size_t keys_size = request->count * sizeof(*request->keys);
@@ -268,30 +279,30 @@ void access_log_deferred(struct node *node, struct pending *pending)
 	} else {
 		policy_log_drop(node, request->log, node_time(node).wall_us / 1000);
 	}
-	pending->logged = copy;
+	*logged_of(pending) = copy;
 	request->log = NULL;
 }
 
 void access_log_released(struct node *node, struct pending *pending)
 {
-	if (pending->logged == NULL)
+	if (*logged_of(pending) == NULL)
 		return;
 	record_request(
-		node, pending->logged, pending->answered ? (enum status)pending->status : STATUS_UNKNOWN_OUTCOME);
-	free(pending->logged);
+		node, *logged_of(pending), pending->answered ? (enum status)pending->status : STATUS_UNKNOWN_OUTCOME);
+	free(*logged_of(pending));
 }
 
 void access_log_alias_found(struct pending *pending, struct bytes value)
 {
 	struct alias_entry entry;
 
-	if (pending->logged != NULL && alias_entry_decode(value, 0, &entry))
-		pending->logged->keys[0].subject = entry.subject;
+	if (*logged_of(pending) != NULL && alias_entry_decode(value, 0, &entry))
+		(*logged_of(pending))->keys[0].subject = entry.subject;
 }
 
 bool access_log_rows(struct node *node, const struct pending *pending, const struct reply_row *rows, uint32_t count)
 {
-	const struct logged_request *request = pending->logged;
+	const struct logged_request *request = *logged_of(pending);
 	struct policy_log *log;
 
 	if (count == 0)
@@ -314,19 +325,27 @@ static uint64_t wall_us_at(const struct node *node, uint64_t now_ns)
 	return node_time(node).wall_us + (now_ns - node_now_ns(node)) / 1000;
 }
 
-bool access_log_direct(struct node *node, const struct direct_read *read)
+/* A reactor cannot record a read. */
+bool access_log_check_key_read(const struct node *node, struct key_read *read)
+{
+	return read->loop != NULL || access_log_is_off(node, read->hosted->policy);
+}
+
+bool access_log_record_key_read(const struct node *node, struct key_read *read)
 {
 	struct logged_request request = { 0 };
 
-	if (!find_log(node, read->policy, &request.log))
+	if (read->loop == NULL)
+		return true;
+	if (!find_log(read->loop, read->hosted->policy, &request.log))
 		return false;
 	if (request.log == NULL)
 		return true;
 	if (!takes_records(request.log) || read->actor == NULL || read->actor->principal[0] == '\0')
 		return false;
 	request.actor = describe_actor(read->who, read->actor);
-	record_key(node, &request, describe_key(node_map_in_force(node), request.log, read->key, ACTION_GET),
-		outcome_of(&request, read->status), wall_us_at(node, read->now_ns));
+	record_key(read->loop, &request, describe_key(node_map_in_force(node), request.log, read->key, ACTION_GET),
+		outcome_of(&request, read->found.status), wall_us_at(node, read->found.read_ns));
 	return true;
 }
 

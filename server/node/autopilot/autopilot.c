@@ -11,6 +11,7 @@
 #include "policy/autopilot/room.h"
 #include "replication/meta/meta_room.h"
 #include "server/metrics/metrics.h"
+#include "server/node/gateway/gateway.h"
 #include "server/node/meta_change.h"
 #include "server/node/core.h"
 #include "server/node/health/disk_space.h"
@@ -46,13 +47,14 @@ static struct shard_load take_load(struct hosted *hosted, uint64_t interval_ms)
 	const uint64_t applied = load.leader ? driver_applied(hosted->driver) : 0, before = hosted->load->applied;
 	const uint64_t writes = before != 0 && applied > before ? applied - before : 0;
 
-	load.rate = saturate((hosted->load->reads + writes) * 1000 / interval_ms);
+	load.rate = saturate((hosted->gateway->reads + writes) * 1000 / interval_ms);
 	if (load.leader)
 		load.size_kib = saturate((engine_size(driver_engine(hosted->driver)) + 512) >> 10);
 	load.bloated = engine_reclaim_due(driver_engine(hosted->driver));
 	load.indivisible =
 		upload_tracker_dominates(driver_upload_tracker(hosted->driver), (uint64_t)load.size_kib << 10);
-	*hosted->load = (struct load_counter){ .applied = applied };
+	hosted->load->applied = applied;
+	hosted->gateway->reads = 0;
 	return load;
 }
 

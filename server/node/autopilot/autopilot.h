@@ -14,7 +14,6 @@ struct node;
 
 /* Per replica. */
 struct load_counter {
-	uint64_t reads;	  /* Since the last report. */
 	uint64_t applied; /* The applied index at the last report if the replica led then; else 0. */
 };
 

@@ -69,10 +69,8 @@ void capture_propose(const struct capture_context *context, struct archive_step 
 	if (capture->proposed_ns != 0 && capture->proposed_count == driver_archive_commands(context->driver) &&
 		node_now_ns(node) - capture->proposed_ns < CAPTURE_RETRY_MS * MS_NS)
 		return;
-	struct pending *pending = pending_take(node, PENDING_INTERNAL, &token);
-	if (pending == NULL)
+	if (pending_take(node, &pending_unobserved, &token) == NULL)
 		return;
-	pending->request = 0;
 	if (context->applied != NULL) {
 		step.stream = context->applied->id;
 		step.started = context->applied->started;

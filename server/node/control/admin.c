@@ -12,8 +12,9 @@
 #include "server/node/access/gate.h"
 #include "server/node/control/admin.h"
 #include "server/node/control/attest.h"
+#include "server/node/map_gate.h"
 #include "server/node/outside.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/write.h"
 #include "server/node/autopilot/autopilot.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
@@ -130,11 +131,69 @@ void admin_name_away(const struct node *node, struct change *change)
 	}
 }
 
-static void propose(
-	struct node *node, uint64_t connection, uint64_t request, enum pending_kind kind, struct change *change)
+static void describe_refusal(const struct meta_result *result, char *out, size_t size)
+{
+	struct text text;
+
+	text_init(&text, out, size);
+	if (result->status == STATUS_OK)
+		return;
+	if (result->flaw.line != 0) {
+		text_add(&text, "line ");
+		text_add_u64(&text, result->flaw.line);
+		text_add(&text, ": ");
+	}
+	text_add(&text, result->flaw.reason);
+	text_add(&text, "; ");
+	text_add(&text, result->flaw.cure);
+}
+
+static void add_map(struct node *node, struct message_reply *reply)
+{
+	if (map_gate_update(node)) {
+		reply->detail = node_map_bytes(node);
+	} else {
+		reply->status = STATUS_DENIED;
+		reply->detail = bytes_text(map_gate_state(node)->rejection.reason);
+	}
+}
+
+static const struct pending_type join_type;
+
+/* The reply has the ID that the change made, or the reason for its refusal. A node that has joined gets the map. */
+static void change_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
+{
+	const struct meta_result *result = outcome->meta;
+	char detail[sizeof(result->flaw.reason) + sizeof(result->flaw.cure) + 64];
+	struct message reply;
+
+	if (result == NULL || outcome->status == STATUS_NOT_LEADER) {
+		gateway_answer_write(node, hosted, pending, outcome);
+		return;
+	}
+	if (result->status == STATUS_RESIDENCY_REFUSED)
+		node_count_refusal(node, RESIDENCY_POLICY);
+	describe_refusal(result, detail, sizeof(detail));
+	gateway_outcome_reply(node, hosted, pending, outcome, &reply);
+	reply.reply.status = (uint32_t)result->status;
+	reply.reply.version = result->id;
+	reply.reply.index = result->epoch;
+	reply.reply.detail = bytes_text(detail);
+	if (pending->type == &join_type && result->status == STATUS_OK)
+		add_map(node, &reply.reply);
+	node_reply(node, pending->connection, &reply);
+	pending_release(node, pending);
+}
+
+static const struct pending_type change_type = { .kind = PENDING_ADMIN, .proposed = change_proposed };
+static const struct pending_type join_type = { .kind = PENDING_ADMIN, .proposed = change_proposed };
+
+static void propose(struct node *node, uint64_t connection, uint64_t request, const struct pending_type *type,
+	struct change *change)
 {
 	uint64_t token;
-	struct pending *pending = pending_take(node, kind, &token);
+	struct pending *pending = pending_take(node, type, &token);
 
 	if (pending == NULL) {
 		refuse(node, connection, request, STATUS_BUSY,
@@ -149,13 +208,12 @@ static void propose(
 	node_touch(node, node->meta);
 }
 
-/* Answers as if the change had been applied. */
-void admin_answer_judged(struct node *node, uint64_t connection, uint64_t request, enum pending_kind kind,
+static void answer_judged(struct node *node, uint64_t connection, uint64_t request, const struct pending_type *type,
 	const struct meta_result *result)
 {
 	struct driver_outcome outcome = { .status = STATUS_OK, .meta = result };
 	uint64_t token;
-	struct pending *pending = pending_take(node, kind, &token);
+	struct pending *pending = pending_take(node, type, &token);
 
 	if (pending == NULL) {
 		refuse(node, connection, request, STATUS_BUSY,
@@ -164,7 +222,12 @@ void admin_answer_judged(struct node *node, uint64_t connection, uint64_t reques
 	}
 	pending->connection = connection;
 	pending->request = request;
-	gateway_proposed(node, node->meta, token, &outcome);
+	pending_proposed(node, node->meta, token, &outcome);
+}
+
+void admin_answer_judged(struct node *node, uint64_t connection, uint64_t request, const struct meta_result *result)
+{
+	answer_judged(node, connection, request, &change_type, result);
 }
 
 void admin_propose_checked(struct node *node, uint64_t connection, uint64_t request, struct change *change)
@@ -175,9 +238,9 @@ void admin_propose_checked(struct node *node, uint64_t connection, uint64_t requ
 	meta_apply(node->map, change, &result);
 	change->dry_run = false;
 	if (result.status == STATUS_OK)
-		propose(node, connection, request, PENDING_CHANGE, change);
+		propose(node, connection, request, &change_type, change);
 	else
-		admin_answer_judged(node, connection, request, PENDING_CHANGE, &result);
+		admin_answer_judged(node, connection, request, &result);
 }
 
 void admin_change_requested(struct node *node, const struct verb_call *call)
@@ -213,14 +276,14 @@ void admin_change_requested(struct node *node, const struct verb_call *call)
 		   (status = attest_authority(node->map, call->who, &change.rotation, &why)) != STATUS_OK) {
 		verb_reply(node, call, status, why);
 	} else if (!meta_prepare(node->map, &change, &result) || !autopilot_check_room(node, &change, &result)) {
-		admin_answer_judged(node, call->connection, call->request, PENDING_CHANGE, &result);
+		admin_answer_judged(node, call->connection, call->request, &result);
 	} else if (change.dry_run) {
 		/* Judged by the leader's own map; nothing enters the log. */
 		change.now_us = node->time.wall_us;
 		meta_apply(node->map, &change, &result);
-		admin_answer_judged(node, call->connection, call->request, PENDING_CHANGE, &result);
+		admin_answer_judged(node, call->connection, call->request, &result);
 	} else {
-		propose(node, call->connection, call->request, PENDING_CHANGE, &change);
+		propose(node, call->connection, call->request, &change_type, &change);
 	}
 	free(memory);
 }
@@ -342,7 +405,7 @@ static void admin_init_continue(struct node *node)
 	if (!node->cluster_init->pending || !driver_leads(node->meta->driver))
 		return;
 	node->cluster_init->pending = false;
-	propose(node, node->cluster_init->connection, node->cluster_init->request, PENDING_CHANGE,
+	propose(node, node->cluster_init->connection, node->cluster_init->request, &change_type,
 		&node->cluster_init->change);
 }
 
@@ -413,9 +476,9 @@ static void admin_join(
 	meta_apply(node->map, &change, &result);
 	change.dry_run = false;
 	if (known || result.status != STATUS_OK)
-		admin_answer_judged(node, connection, message->request, PENDING_JOIN, &result);
+		answer_judged(node, connection, message->request, &join_type, &result);
 	else
-		propose(node, connection, message->request, PENDING_JOIN, &change);
+		propose(node, connection, message->request, &join_type, &change);
 }
 
 static bool may_lead(const struct map_replica replicas[], unsigned count, uint64_t node)
@@ -457,7 +520,7 @@ void admin_change_reported(struct node *node, uint64_t from, struct bytes body)
 	if (!may_report(node->map, from, &change)) {
 		node->dropped++;
 	} else {
-		pending = pending_take(node, PENDING_INTERNAL, &token);
+		pending = pending_take(node, &pending_unobserved, &token);
 		if (pending != NULL) {
 			pending->group = META_GROUP;
 			change.now_us = node->time.wall_us;

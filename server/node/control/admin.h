@@ -3,7 +3,6 @@
 #define DOMICILE_SERVER_NODE_CONTROL_ADMIN_H
 
 #include "server/node/node.h"
-#include "server/node/pending.h"
 
 struct change;
 struct meta_result;
@@ -17,7 +16,6 @@ void admin_name_away(const struct node *node, struct change *change);
 /* At meta's leader: proposes the change and answers with its outcome. One that a dry run refuses is not logged. */
 void admin_propose_checked(struct node *node, uint64_t connection, uint64_t request, struct change *change);
 /* Answers as if the change had been applied. */
-void admin_answer_judged(struct node *node, uint64_t connection, uint64_t request, enum pending_kind kind,
-	const struct meta_result *result);
+void admin_answer_judged(struct node *node, uint64_t connection, uint64_t request, const struct meta_result *result);
 
 #endif

@@ -44,7 +44,7 @@ static bool plan(struct node *node, uint64_t connection, uint64_t request, struc
 		if (result.status == STATUS_OK)
 			done = answer_map(node, connection, request, map);
 		else
-			admin_answer_judged(node, connection, request, PENDING_CHANGE, &result);
+			admin_answer_judged(node, connection, request, &result);
 	}
 	free(memory);
 	return done;

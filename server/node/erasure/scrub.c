@@ -198,7 +198,7 @@ static void propose(const struct erase_scrub *scrub, const struct feed_step *ste
 	struct packer packer;
 	uint64_t token;
 
-	if (step->rows.size == 0 || pending_take(scrub->node, PENDING_INTERNAL, &token) == NULL)
+	if (step->rows.size == 0 || pending_take(scrub->node, &pending_unobserved, &token) == NULL)
 		return;
 	pack_init(&packer, memory, STEP_SIZE_MAX);
 	feed_step_encode(step, &packer);

@@ -1,6 +1,8 @@
 /* Deletes the rows that a consumer has acknowledged, one log entry for each request. See feed.h. */
 #include "server/node/feed/internal.h"
 
+PRIVATE_PART(acked_feed_of, uint64_t, struct pending, own) /* In the slot of the command. */
+
 static void propose(const struct feed_job *job, struct pending *pending, const struct command *command)
 {
 	struct node *node = job->node;
@@ -12,7 +14,7 @@ static void propose(const struct feed_job *job, struct pending *pending, const s
 		return;
 	}
 	slot->connection = job->token;
-	slot->session_index = job->query.feed;
+	*acked_feed_of(slot) = job->query.feed;
 	feed_holder_of(job->hosted, job->query.feed)->acks++;
 	driver_propose(job->hosted->driver, command, FEED_KEY_HASH, token, node_time(node));
 }
@@ -27,7 +29,7 @@ static void rows_found(const struct feed_job *job, enum status status)
 	if (pending == NULL)
 		return;
 	if (feed_reader_is_outdated(job->reader, job->hosted->driver)) {
-		pending->feed->more = true;
+		feed_call_of(pending)->more = true;
 		feed_call_answer(node, pending, bytes_of(NULL, 0));
 		return;
 	}
@@ -38,7 +40,7 @@ static void rows_found(const struct feed_job *job, enum status status)
 		feed_call_fail(node, pending, STATUS_BUSY, "this node is out of memory");
 		return;
 	}
-	pending->feed->more = result.more;
+	feed_call_of(pending)->more = result.more;
 	command.map_epoch = owner.map->epoch;
 	if (command.kind == 0)
 		feed_call_answer(node, pending, bytes_of(NULL, 0));
@@ -48,7 +50,7 @@ static void rows_found(const struct feed_job *job, enum status status)
 
 void feed_ack_start(struct node *node, struct hosted *hosted, struct pending *pending)
 {
-	struct feed_job job = feed_call_job(node, hosted, pending->feed);
+	struct feed_job job = feed_call_job(node, hosted, feed_call_of(pending));
 
 	job.query.use = FEED_QUERY_ACK;
 	job.done = rows_found;
@@ -57,7 +59,7 @@ void feed_ack_start(struct node *node, struct hosted *hosted, struct pending *pe
 
 void feed_ack_decided(struct node *node, struct hosted *hosted, const struct pending *command, enum status status)
 {
-	struct feed_holder *holder = feed_holder_of(hosted, command->session_index);
+	struct feed_holder *holder = feed_holder_of(hosted, *acked_feed_of(command));
 	struct pending *pending = pending_find(node, command->connection);
 
 	if (--holder->acks == 0)
@@ -72,6 +74,7 @@ void feed_ack_decided(struct node *node, struct hosted *hosted, const struct pen
 	/* If a fence came first in the log, the rows live on in another shard, which will deliver them again. */
 	if (feed_call_refused(node, hosted, pending))
 		return;
-	pending->feed->more |= status == STATUS_CONFLICT; /* Another removal came first, and this one had no effect. */
+	feed_call_of(pending)->more |=
+		status == STATUS_CONFLICT; /* Another removal came first, and this one had no effect. */
 	feed_call_answer(node, pending, bytes_of(NULL, 0));
 }

@@ -21,7 +21,6 @@
 #include "base/status.h"
 
 struct buffer;
-struct feed_call;
 struct hosted;
 struct json_writer;
 struct node;
@@ -33,11 +32,6 @@ bool feeds_in_sync(const struct node *node, struct hosted *hosted);
 bool feeds_sync_first(struct node *node, struct hosted *hosted) MUST;
 /* The encoded SYNC for this node's map. It is empty if no feed is involved, and NULL if out of memory. */
 struct buffer *feeds_sync_payload(const struct node *node, struct hosted *hosted) MUST;
-
-/* For a struct pending that has a feed_call, or is of kind PENDING_FEED. The first two release it in the end. */
-void feed_readable(struct node *node, struct hosted *hosted, uint64_t token);
-void feed_proposed(struct node *node, struct hosted *hosted, uint64_t token, enum status status);
-void feed_call_free(struct node *node, struct feed_call *call);
 
 /* For the node's status: each feed's backlog in the shards that this node leads. */
 void feeds_json(const struct node *node, struct json_writer *json);

@@ -65,6 +65,13 @@ struct feed_call {
 	struct list in_node, in_shard;
 };
 
+PRIVATE_PART(feed_call_slot, struct feed_call *, struct pending, own)
+
+static inline struct feed_call *feed_call_of(const struct pending *pending)
+{
+	return *feed_call_slot(pending);
+}
+
 /* query.c */
 struct feed_job {
 	struct node *node;

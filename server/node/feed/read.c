@@ -105,8 +105,8 @@ static void rows_read(const struct feed_job *job, enum status status)
 	struct page_builder builder = { .owner = feed_owner_of(job->node, job->hosted) };
 
 	feed_reader_deliver(job->reader, (struct feed_filter){ feed_row_is_owned, &builder }, add_event, &result);
-	if (builder.count == 0 && !result.more && node_now_ns(job->node) < pending->feed->until_ns)
-		feed_poll_wait(job->node, job->hosted, pending->feed, pending->feed->until_ns);
+	if (builder.count == 0 && !result.more && node_now_ns(job->node) < feed_call_of(pending)->until_ns)
+		feed_poll_wait(job->node, job->hosted, feed_call_of(pending), feed_call_of(pending)->until_ns);
 	else
 		send_page(job, pending, &builder, &result);
 	free(builder.events.data);
@@ -116,7 +116,8 @@ static void rows_read(const struct feed_job *job, enum status status)
  * not stop the feed: it only holds back the mark. */
 static bool awaits_transaction(const struct node *node, const struct hosted *hosted, const struct pending *pending)
 {
-	return driver_prefix_has_intent(hosted->driver, buffer_bytes(pending->key), pending->feed->asked_version) &&
+	return driver_prefix_has_intent(
+		       hosted->driver, buffer_bytes(pending->key), feed_call_of(pending)->asked_version) &&
 	       node_now_ns(node) < pending->arrived_ns + LOCK_WAIT_MS * MS_NS &&
 	       node_time(node).wall_us <
 		       hlc_wall_us(driver_oldest_intent(hosted->driver)) + (uint64_t)LOCK_WAIT_MS * 1000;
@@ -125,14 +126,14 @@ static bool awaits_transaction(const struct node *node, const struct hosted *hos
 /* When a read that has just arrived should begin. */
 static uint64_t start_ns(const struct node *node, const struct hosted *hosted, const struct pending *pending)
 {
-	const uint64_t batch_end_ns = hosted->feeds->batch_end_ns, until_ns = pending->feed->until_ns;
+	const uint64_t batch_end_ns = hosted->feeds->batch_end_ns, until_ns = feed_call_of(pending)->until_ns;
 
 	return batch_end_ns < until_ns && batch_end_ns > node_now_ns(node) ? batch_end_ns : 0;
 }
 
 void feed_read_start(struct node *node, struct hosted *hosted, struct pending *pending)
 {
-	struct feed_call *call = pending->feed;
+	struct feed_call *call = feed_call_of(pending);
 	uint64_t later_ns = 0;
 
 	call->newest_version = driver_feed(hosted->driver, call->feed)->newest_version;

@@ -1,13 +1,12 @@
 /* Admits consumers' requests (wire/feed_page.h). A read or an acknowledgement is checked like a strong scan of the
  * feed's prefix, and again after each wait. See feed.h. */
-#include "server/node/gateway/request.h"
-
 #include <stdlib.h>
 
 #include "base/buffer.h"
 #include "server/node/access/gate.h"
 #include "server/node/feed/internal.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/read.h"
+#include "server/node/gateway/write.h"
 #include "server/node/reply.h"
 #include "server/replica/backup/archive_log.h"
 
@@ -43,7 +42,7 @@ static enum status check_shard(
 static enum status check_consumer(const struct node *node, const struct pending *pending, const char **why)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct feed_definition *feed = map_feed_by_id(map, pending->feed->feed);
+	const struct feed_definition *feed = map_feed_by_id(map, feed_call_of(pending)->feed);
 
 	*why = "the read right on the feed's whole prefix has been revoked";
 	if (!node_access_shows(node, pending, map_feed_prefix(feed)))
@@ -85,13 +84,13 @@ static void answer(struct node *node, uint64_t connection, uint64_t request, str
 
 void feed_call_answer(struct node *node, struct pending *pending, struct bytes detail)
 {
-	answer(node, pending->connection, pending->request, detail, pending->feed->more);
+	answer(node, pending->connection, pending->request, detail, feed_call_of(pending)->more);
 	pending_release(node, pending);
 }
 
 bool feed_call_refused(struct node *node, struct hosted *hosted, struct pending *pending)
 {
-	const struct feed_call *call = pending->feed;
+	const struct feed_call *call = feed_call_of(pending);
 	const struct feed_queue *queue = driver_feed(hosted->driver, call->feed);
 	const char *why;
 
@@ -108,7 +107,7 @@ bool feed_call_refused(struct node *node, struct hosted *hosted, struct pending 
 		why = feed_loss_text((enum feed_loss)queue->loss);
 	}
 	if (status == STATUS_OK) {
-		status = feed_holder_admit(node, hosted, pending->feed);
+		status = feed_holder_admit(node, hosted, feed_call_of(pending));
 		why = "the shard has a new leader, or another consumer has read the feed; read it again";
 	}
 	if (status != STATUS_OK)
@@ -149,17 +148,20 @@ struct pending *feed_call_after(const struct feed_job *job, enum status status)
 /* The ReadIndex round shows that no other leader has queued or removed rows. */
 void feed_call_begin(struct node *node, struct hosted *hosted, struct pending *pending)
 {
-	driver_read(hosted->driver, pending->feed->token, node_time(node));
+	driver_read(hosted->driver, feed_call_of(pending)->token, node_time(node));
 	node_touch(node, hosted);
 }
 
-void feed_readable(struct node *node, struct hosted *hosted, uint64_t token)
+static void call_readable(
+	struct node *node, struct hosted *hosted, struct pending *pending, enum status status, uint64_t leader)
 {
-	struct pending *pending = pending_find(node, token);
-
+	if (status != STATUS_OK) {
+		gateway_resume_read(node, hosted, pending, status, leader);
+		return;
+	}
 	if (feed_call_refused(node, hosted, pending))
 		return;
-	if (pending->feed->acknowledges)
+	if (feed_call_of(pending)->acknowledges)
 		feed_ack_start(node, hosted, pending);
 	else
 		feed_read_start(node, hosted, pending);
@@ -186,23 +188,31 @@ static struct feed_call *call_new(struct node *node, const struct message_reques
 	return call;
 }
 
-void feed_call_free(struct node *node, struct feed_call *call)
+static void call_released(struct node *node, struct pending *pending)
 {
+	struct feed_call *call = feed_call_of(pending);
+
+	if (call == NULL)
+		return;
 	list_remove(&call->in_node);
 	list_remove(&call->in_shard);
 	feeds_state(node)->calls--;
 	free(call);
 }
 
+static const struct pending_type call_type = {
+	.kind = PENDING_SCAN, .readable = call_readable, .released = call_released
+};
+
 static void serve_call(struct node *node, const struct client_request *request)
 {
 	uint64_t token;
-	struct pending *pending = gateway_take_scan(node, request, &token);
+	struct pending *pending = gateway_take_read(node, request, &call_type, request->message->ask.key, &token);
 
 	if (pending == NULL)
 		return;
-	pending->feed = call_new(node, &request->message->ask, token);
-	if (pending->feed == NULL)
+	*feed_call_slot(pending) = call_new(node, &request->message->ask, token);
+	if (feed_call_of(pending) == NULL)
 		feed_call_fail(
 			node, pending, STATUS_BUSY, "too many feed requests are pending on this node; retry shortly");
 	else if (!feed_call_refused(node, request->hosted, pending))
@@ -227,6 +237,21 @@ static void serve_status(struct node *node, const struct client_request *request
 	pack_init(&packer, encoded, sizeof(encoded));
 	feed_backlog_encode(&backlog, &packer);
 	answer(node, request->connection, request->message->request, pack_result(&packer), false);
+}
+
+/* A status has no user data, so it may be sent to any place. */
+bool feed_exempt_status(const struct node *node, struct client_request *request)
+{
+	(void)node;
+	request->place_exempt |= request->message->ask.operation == OPERATION_FEED_STATUS;
+	return true;
+}
+
+/* The leader's map may be older than this node's, and lack a feed or binding that the write must be captured for. */
+bool feeds_check_write(struct node *node, struct client_write *write)
+{
+	return driver_leads(write->hosted->driver) || feeds_in_sync(node, write->hosted) ||
+	       request_not_leader(write->request, write->hosted);
 }
 
 static enum status check_request(const struct node *node, const struct message_request *ask, const char **why)

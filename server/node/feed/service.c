@@ -8,29 +8,31 @@
 
 enum { SWEEP_MS = 500 };
 
+/* The slot's `request` is its enum feed_step_kind. For an acknowledgement, `connection` is the token of its call. */
+static void command_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
+{
+	if (pending->connection != 0)
+		feed_ack_decided(node, hosted, pending, outcome->status);
+	else if (pending->request == FEED_STEP_SYNC)
+		feed_sync_decided(hosted, pending_token(node, pending), outcome->status);
+	else
+		feed_retention_decided(node, hosted, outcome->status);
+	pending_release(node, pending);
+}
+
+static const struct pending_type command_type = { .kind = PENDING_INTERNAL, .proposed = command_proposed };
+
 uint64_t feed_command_token(struct node *node, const struct hosted *hosted, enum feed_step_kind step)
 {
 	uint64_t token;
-	struct pending *pending = pending_take(node, PENDING_FEED, &token);
+	struct pending *pending = pending_take(node, &command_type, &token);
 
 	if (pending == NULL)
 		return 0;
 	pending->group = hosted->group;
 	pending->request = step;
 	return token;
-}
-
-void feed_proposed(struct node *node, struct hosted *hosted, uint64_t token, enum status status)
-{
-	struct pending *pending = pending_find(node, token);
-
-	if (pending->connection != 0)
-		feed_ack_decided(node, hosted, pending, status);
-	else if (pending->request == FEED_STEP_SYNC)
-		feed_sync_decided(hosted, token, status);
-	else
-		feed_retention_decided(node, hosted, status);
-	pending_release(node, pending);
 }
 
 static void replica_turned(struct node *node, struct hosted *hosted)

@@ -3,7 +3,7 @@
  * for such policies. Other policies cost it no timer. Runs on the event loop. */
 #include "base/time_units.h"
 #include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/read.h"
 
 enum { ROUNDS_PER_BOUND = 8, PERIOD_MIN_MS = 250, PERIOD_MAX_MS = 30000 };
 

@@ -1,10 +1,8 @@
 /* Sends clients away from a follower that is falling behind, since a request that waits for its log or its map may wait
  * for hours. Clients try another replica after NOT_LEADER, while they would repeat a write that got BUSY. This comes
  * before any other check, and reveals only the shard's leader. Runs on the event loop. */
-#include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/request.h"
 #include "server/node/conditions.h"
-#include "server/node/reply.h"
 
 static bool should_redirect(const struct node *node, const struct hosted *hosted, const struct message_request *ask)
 {
@@ -21,15 +19,15 @@ static bool should_redirect(const struct node *node, const struct hosted *hosted
 	return operation_is_write(ask->operation) || operation_has_trait(ask->operation, REQUEST_LONG_POLL);
 }
 
-bool gateway_redirect(struct node *node, uint64_t connection, const struct message *message)
+bool gateway_check_progress(const struct node *node, struct client_request *request)
 {
-	const struct message_request *ask = &message->ask;
+	const struct message_request *ask = &request->message->ask;
 
+	if (request->loop == NULL) /* A reactor answers only what needs no waiting. */
+		return true;
 	if (!operation_is_known(ask->operation) || operation_scope(ask->operation) == REQUEST_ON_NODE)
-		return false;
+		return true;
 	const struct hosted *hosted = node_hosted(node, ask->shard);
-	if (hosted == NULL || !should_redirect(node, hosted, ask))
-		return false;
-	gateway_not_leader(node, connection, message->request, driver_leader_node(hosted->driver));
-	return true;
+
+	return hosted == NULL || !should_redirect(node, hosted, ask) || request_not_leader(request, hosted);
 }

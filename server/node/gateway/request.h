@@ -1,28 +1,40 @@
-/* The handlers of clients' requests. Each row of wire/request_kind.h has one, defined in the file that implements the
- * operation; a row without one fails to link. They run on the event loop. */
+/* A client's request, as the checks of stages.h and the handlers see it. Each row of wire/request_kind.h has a handler,
+ * defined in the file that implements the operation; a row without one fails to link. Handlers run on the event loop.
+ */
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_REQUEST_H
 #define DOMICILE_SERVER_NODE_GATEWAY_REQUEST_H
 
-#include "server/node/subject/route.h"
-#include "wire/message.h"
+#include "server/node/core.h"
+#include "server/node/gateway/stages.h"
+#include "server/node/reply.h"
 
-struct hosted;
-struct node;
-struct peer_identity;
-struct pending;
-struct request_handler;
-struct stored_value;
-
-/* A valid request that residency and access control allow. Everything is borrowed for the handler's call. */
+/* Everything is borrowed until the handler returns. */
 struct client_request {
+	/* The node, if this is the event loop. NULL on a reactor, which sees only clients' strong GETs. There a check
+	 * must change nothing, not even a cache, and fails if it would have to refuse, record or charge the request. */
+	struct node *loop;
 	uint64_t connection;
 	const struct peer_identity *who;
 	const struct message *message;
+
+	/* The checks fill in the rest. With REQUEST_ON_NODE they set only `handler`. */
 	const struct request_handler *handler;
-	/* The rest is zero with REQUEST_ON_NODE. */
+	/* The handler's `serve`, or a check's function that prepares the call of it. */
+	void (*serve)(struct node *node, const struct client_request *request);
+	const struct map_shard *shard; /* NULL unless the map has it, under the request's policy. */
 	const struct policy *policy;
 	struct hosted *hosted; /* This node's replica of the shard. It holds data. */
-	struct subject_route route;
+	const struct dom_actor *actor;
+	const char *invalid;	/* Why this map refuses the request at every shard, or NULL. */
+	PRIVATE_ROOM(route, 40) /* For the feature that has routed it, unless `plain`. */
+	bool routed;		/* It belongs to `shard`. */
+	bool plain;		/* It does so by the bindings and hashes of its keys alone. */
+	bool as_reader;		/* Its sender needs a place in read_from rather than in write_from. */
+	bool place_exempt;	/* Its sender needs neither. */
+	bool rate_exempt;
+	bool at_once;		/* It is a GET that needs no slot if the lease holds and its row is cached. */
+	bool may_hint;		/* A replica that hears no leader may answer it with a hint. */
+	uint8_t missing_rights; /* On a reactor: rights that its sender will lack once access control is on. */
 };
 
 struct request_handler {
@@ -30,29 +42,35 @@ struct request_handler {
 	enum status (*check)(const struct node *node, const struct message_request *ask, const char **why);
 	/* Replies exactly once: now, or later through a struct pending. */
 	void (*serve)(struct node *node, const struct client_request *request);
-	/* With gateway_serve_read: reads the rows and replies. Returns false if it continues later, with `pending`. */
+	/* For reads: reads the rows and replies. Returns false if it continues later, with `pending`. */
 	bool (*read)(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
 	/* With gateway_read_key: completes the reply and sends it. `stored` is valid only if its status is OK. */
-	void (*reply)(struct node *node, uint64_t connection, struct message *reply, const struct stored_value *stored);
+	void (*reply)(
+		struct node *node, struct pending *pending, struct message *reply, const struct stored_value *stored);
+	/* For a read that has no lease. If true, it is served from the applied state without a round. May be NULL. */
+	bool (*takes_hint)(const struct node *node, const struct hosted *hosted, struct pending *pending);
 };
 
 #define HANDLER_OF(operation)		handler_of_##operation
 #define HANDLER_DECLARE(operation, ...) extern const struct request_handler HANDLER_OF(operation);
 OPERATION_LIST(HANDLER_DECLARE)
 
-/* Proposes the command that the operation's row names. */
-void gateway_serve_write(struct node *node, const struct client_request *request);
-/* Calls the handler's `read` once the read level, fences, subject markers and intents allow it. */
-void gateway_serve_read(struct node *node, const struct client_request *request);
-/* For a handler that does its own waiting: copies a request on a prefix into a slot. NULL: it has been refused. */
-struct pending *gateway_take_scan(struct node *node, const struct client_request *request, uint64_t *token);
-/* Reads the request's key, on the pool if it is not cached. Checks the lease and rights again, then calls `reply`. */
-bool gateway_read_key(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
+/* Runs REQUEST_CHECKS. This is the only way in, for the loop and for reactors. */
+bool request_admit(const struct node *node, struct client_request *request) MUST;
 
-/* For struct pending: the operation under which a request is counted, or 0. */
-static inline uint8_t request_counted_as(const struct message_request *ask)
+/* For checks: these answer the request, unless this is a reactor, and return false. */
+bool request_refuse(const struct client_request *request, enum status status, const char *why);
+bool request_busy(const struct client_request *request, enum busy reason, const char *why);
+bool request_not_leader(const struct client_request *request, const struct hosted *hosted);
+
+/* Copies what reads and writes have in common into a new slot, and runs SLOT_HOOKS. NULL: it has been refused. */
+struct pending *request_take_slot(
+	struct node *node, const struct client_request *request, const struct pending_type *type, uint64_t *token);
+
+/* Whether the client has a newer map than this node. */
+static inline bool request_is_ahead(const struct node *node, const struct client_request *request)
 {
-	return request_info(ask->operation)->metric != NULL ? ask->operation : 0;
+	return node_map_in_force(node)->epoch < request->message->ask.map_epoch;
 }
 
 #endif

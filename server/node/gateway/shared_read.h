@@ -1,4 +1,5 @@
-/* Strong GETs that threads other than the node's can answer, because answering them changes nothing in the node. */
+/* Strong GETs that threads other than the node's can answer, because answering them changes nothing in the node.
+ * Implemented in at_once.c. */
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_SHARED_READ_H
 #define DOMICILE_SERVER_NODE_GATEWAY_SHARED_READ_H
 
@@ -19,7 +20,7 @@ struct shared_read {
 
 /* Gives the reply that node_requested() would send at once. If it returns false, pass the request there. Any number of
  * threads may call this together, but not while a function that takes a mutable node or an io.block completion runs. */
-bool node_read_shared(const struct node *node, const struct peer_identity *who, const struct message *request,
+bool node_read_shared(const struct node *node, const struct peer_identity *who, const struct message *message,
 	uint64_t arrived_ns, struct shared_read *read) MUST;
 
 /* One thread's memory of the last policy that this node's front ends may read. Zero it before the first use. */
@@ -29,7 +30,7 @@ struct front_read_cache {
 /* Like node_read() for this node's own front ends, under the same rule on threads. It also fails if the read has to be
  * logged or charged to a rate limit. */
 bool node_read_key_shared(const struct node *node, struct front_read_cache *cache, const struct dom_actor *actor,
-	struct bytes key, uint64_t map_epoch, struct row_read *read, struct shared_read_cost *cost) MUST;
+	struct bytes key, uint64_t map_epoch, struct row_read *out, struct shared_read_cost *cost) MUST;
 uint64_t node_shared_time_us(const struct node *node, struct node_time time); /* Like node_cluster_time_us(). */
 
 /* These add such a read to the metrics and the shard's load. On the node's thread. */

@@ -166,6 +166,26 @@ static void page_read(const struct collector_job *job)
 			now_ns + (uint64_t)LISTING_GAP_MS * MS_NS + LISTING_RESTS * (now_ns - collector->listing_ns);
 }
 
+/* The slot's `request` is the reason for the collection. */
+static void step_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
+{
+	struct collector *collector = hosted->collector;
+	const enum status status = outcome->status;
+	const uint64_t reason = pending->request;
+
+	collector->steps--;
+	if (status == STATUS_OK && reason != COLLECT_NONE)
+		collectors_state(node)->collected[reason]++;
+	/* After a conflict, the write that caused it has queued the key, or the end of its lease will. */
+	if (status != STATUS_OK && status != STATUS_CONFLICT)
+		tracker_of(collector)->missed = true;
+	wake(node, collector, node_now_ns(node));
+	pending_release(node, pending);
+}
+
+static const struct pending_type step_type = { .kind = PENDING_INTERNAL, .proposed = step_proposed };
+
 /* LV5: the guard keeps it out of a subject that is not open, whose rows may be a partial copy. */
 static bool propose(const struct collector_job *job)
 {
@@ -182,7 +202,7 @@ static bool propose(const struct collector_job *job)
 		command.guard = (struct command_guard){
 			.kind = GUARD_CLIENT, .marker = job->marker_key, .version = job->marker.version
 		};
-	struct pending *pending = pending_take(node, PENDING_COLLECTION, &token);
+	struct pending *pending = pending_take(node, &step_type, &token);
 	if (pending == NULL)
 		return false;
 	pending->request = job->inspection.reason;
@@ -265,19 +285,6 @@ static void start_job(struct node *node, struct collector *collector, struct buf
 		node_job_start(pool, node, collector->hosted, &job_type, job);
 	else
 		node_job_fail(pool, node, collector->hosted, &job_type, job, status);
-}
-
-void collector_proposed(struct node *node, struct hosted *hosted, uint64_t reason, enum status status)
-{
-	struct collector *collector = hosted->collector;
-
-	collector->steps--;
-	if (status == STATUS_OK && reason != COLLECT_NONE)
-		collectors_state(node)->collected[reason]++;
-	/* After a conflict, the write that caused it has queued the key, or the end of its lease will. */
-	if (status != STATUS_OK && status != STATUS_CONFLICT)
-		tracker_of(collector)->missed = true;
-	wake(node, collector, node_now_ns(node));
 }
 
 /* --- scheduling --------------------------------------------------------------------------------------------- */

@@ -20,7 +20,5 @@ struct collectors {
 };
 
 void collectors_metrics(const struct collectors *collectors, struct metrics *metrics);
-/* The outcome of a PENDING_COLLECTION, whose `request` is the reason. */
-void collector_proposed(struct node *node, struct hosted *hosted, uint64_t reason, enum status status);
 
 #endif

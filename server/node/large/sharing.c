@@ -1,7 +1,6 @@
-/* See sharing.h. All the work is done for the requests of transfers. */
-#include "server/node/large/sharing.h"
-
-#include "server/node/core.h"
+/* Tells whether transfers of large values share this node with other traffic, to which they should yield. It counts the
+ * node's other requests, and the writes in a transfer's shard from any origin. Runs on the event loop. */
+#include "server/node/gateway/write.h"
 #include "server/replica/large/upload_tracker.h"
 #include "wire/large.h"
 
@@ -23,7 +22,8 @@ static bool is_of_transfer(const struct message_request *ask)
 					       : ask->operation == OPERATION_TXN && large_txn_has_chunk(ask->value);
 }
 
-bool sharing_note(struct node *node, struct hosted *hosted, const struct message_request *ask)
+/* For each request, after node_request_count() has counted it. True if it is part of a transfer that should yield. */
+static bool sharing_note(struct node *node, struct hosted *hosted, const struct message_request *ask)
 {
 	struct sharing *sharing = sharing_state(node);
 
@@ -43,6 +43,23 @@ bool sharing_note(struct node *node, struct hosted *hosted, const struct message
 			.shared = others > elapsed_ns / OTHER_GAP_NS };
 	}
 	return sharing->shared;
+}
+
+void sharing_track_read(struct node *node, const struct client_request *request, struct pending *pending)
+{
+	if (pending->kind != PENDING_WRITE)
+		pending->yields = sharing_note(node, request->hosted, &request->message->ask);
+}
+
+bool sharing_check_write(struct node *node, struct client_write *write)
+{
+	const struct message_request *ask = write->ask;
+
+	write->yields = sharing_note(node, write->hosted, ask); /* A refused chunk is not other traffic either. */
+	if (ask->operation != OPERATION_TXN || driver_takes_chunks(write->hosted->driver) ||
+		!large_txn_has_chunk(ask->value))
+		return true;
+	return request_busy(write->request, BUSY_MEMORY, "the disk cannot keep up with large values; retry shortly");
 }
 
 const struct service sharing_service = {

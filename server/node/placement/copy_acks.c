@@ -87,9 +87,9 @@ uint64_t copy_acks_operation(const struct node *node, uint64_t operation, const 
 	return streams && batch->rows.size > 0 ? operation : 0;
 }
 
-bool copy_acks_hold(struct node *node, const struct pending *pending, uint64_t shard, uint64_t index)
+bool copy_acks_hold(
+	struct node *node, const struct pending *pending, uint64_t operation, uint64_t shard, uint64_t index)
 {
-	const uint64_t operation = pending->paced_operation;
 	struct hosted *hosted = node_hosted(node, shard);
 
 	if (operation == 0 || hosted == NULL || !driver_leads(hosted->driver))

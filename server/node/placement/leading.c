@@ -14,6 +14,8 @@
 #include "base/log.h"
 #include "policy/placement/central.h"
 #include "server/node/encryption/locking.h"
+#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/write.h"
 #include "server/node/health/fitness.h"
 #include "server/node/placement/leading.h"
 #include "server/node/placement/mover.h"
@@ -34,6 +36,13 @@ void leading_wrote_at(
 	if (region != NULL)
 		leading_wrote(&hosted->leading->writers, (uint32_t)(region - map->regions),
 			operation_has_parts(ask->operation) ? txn_write_count(ask->value) : 1);
+}
+
+bool leading_count_write(struct node *node, struct client_write *write)
+{
+	if (write->ask->restore_version == 0) /* A restore must not draw leaders to its node. */
+		leading_wrote_at(node, write->hosted, &write->request->who->place, write->ask);
+	return true;
 }
 
 static void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin, struct bytes body)
@@ -108,11 +117,11 @@ static void report_reads(struct node *node, struct hosted *hosted)
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct policy *policy = map_policy_find(map, hosted->policy);
 	const uint64_t leader = driver_leader_node(hosted->driver);
-	const uint32_t reads = hosted->leading->reads;
+	const uint32_t reads = hosted->gateway->strong_reads;
 	uint8_t body[sizeof(uint64_t) + sizeof(uint32_t)];
 	struct packer packer;
 
-	hosted->leading->reads = 0;
+	hosted->gateway->strong_reads = 0;
 	if (policy == NULL || !(policy->follow || policy->follow_auto) || leader == 0 ||
 		!map_feature(map, FEATURE_FOLLOW_READS))
 		return;
@@ -396,7 +405,7 @@ static void leading_tick(struct node *node)
 	for (size_t slot = 0; slot < node_hosted_slots(node); slot++) {
 		struct hosted *hosted = node_hosted_at(node, slot);
 
-		if (hosted != NULL && hosted->leading->reads > 0)
+		if (hosted != NULL && hosted->gateway->strong_reads > 0)
 			report_reads(node, hosted);
 		if (hosted != NULL && hosted->leading->follows && traffic_is_remote(node, hosted))
 			node_reconcile_now(node);

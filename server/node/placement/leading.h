@@ -12,7 +12,6 @@ struct node;
 struct leading_replica {
 	struct leading writers;	 /* Recent writes by region. */
 	bool follows;		 /* The shard is led here, and its policy moves the leader to the writers. */
-	uint32_t reads;		 /* Strong reads that this replica has received since the last tick. */
 	uint64_t central_inputs; /* A hash of the inputs for which this replica was last found to be central, or 0. */
 };
 

@@ -28,6 +28,7 @@
 #include "base/time_units.h"
 #include "policy/placement/placement.h"
 #include "server/node/erasure/erasure.h"
+#include "server/node/gateway/read.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/residency.h"
 #include "server/node/meta_change.h"
@@ -292,7 +293,7 @@ static bool fence_shard(struct node *node, struct hosted *hosted, const struct m
 			continue;
 		settled = false;
 		if (driver_fence_of(hosted->driver, operation->id) || !due ||
-			pending_take(node, PENDING_INTERNAL, &token) == NULL)
+			pending_take(node, &pending_unobserved, &token) == NULL)
 			continue;
 		hosted->mover->fence_ns = node->time.now_ns;
 		fence.kind = COMMAND_FENCE;
@@ -302,15 +303,6 @@ static bool fence_shard(struct node *node, struct hosted *hosted, const struct m
 		node_touch(node, hosted);
 	}
 	return settled;
-}
-
-bool mover_fence_moved(const struct node *node, const struct hosted *hosted, const struct command *fence)
-{
-	const struct cluster_map *map = node_map_in_force(node);
-
-	if (fence->range)
-		return map_range_moved(map_shard_find(map, hosted->group), fence->hash_first, fence->hash_last);
-	return map_fence_moved(map, fence->operation, hosted->policy, fence->exact, fence->exact_hash, fence->key);
 }
 
 /* An online move is bringing back keys that left behind this fence. Lifting it now keeps that out of the pause. */
@@ -349,11 +341,11 @@ static bool unfence(struct node *node, struct hosted *hosted)
 			continue;
 		if (node_map_in_force(node)->epoch < fence.map_epoch)
 			continue;
-		if (mover_fence_moved(node, hosted, &fence) && !keys_return(node_map_in_force(node), hosted, &fence))
+		if (fence_has_moved(node, hosted, &fence) && !keys_return(node_map_in_force(node), hosted, &fence))
 			continue; /* its keys live elsewhere now: whoever still comes here has an old map */
 		settled = false;
 		if (!period_elapsed(node->time.now_ns, hosted->mover->fence_ns, REPORT_PERIOD_MS * MS_NS) ||
-			pending_take(node, PENDING_INTERNAL, &token) == NULL)
+			pending_take(node, &pending_unobserved, &token) == NULL)
 			continue;
 		hosted->mover->fence_ns = node->time.now_ns;
 		fence.kind = COMMAND_UNFENCE;

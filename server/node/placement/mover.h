@@ -24,8 +24,6 @@ struct mover {
 	unsigned central_count; /* Transfers in that period. */
 };
 
-/* Whether the map has moved all keys behind this fence. The fence stays for nodes with an older map. */
-bool mover_fence_moved(const struct node *node, const struct hosted *hosted, const struct command *fence);
 void mover_hand_over(struct node *node, struct hosted *hosted); /* Transfers leadership to a live, current voter. */
 
 #endif

@@ -160,11 +160,28 @@ void moves_propose_unread(struct node *node, struct hosted *hosted, const struct
 	driver_propose(hosted->driver, command, UNREAD_KEY_HASH, token, node_time(node));
 }
 
+/* The slot's `request` is the task's ID. */
+static void task_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
+{
+	for (struct move_task *task = hosted->move_tasks; task != NULL; task = task->next) {
+		if (task->id != pending->request)
+			continue;
+		task->proposals--;
+		task->failed = task->failed || outcome->status != STATUS_OK;
+		if (outcome->status == STATUS_OK) /* A refusal waits for the next period. */
+			moves_wake(node, 0);
+	}
+	pending_release(node, pending);
+}
+
+static const struct pending_type task_proposal_type = { .kind = PENDING_INTERNAL, .proposed = task_proposed };
+
 bool moves_propose(struct node *node, struct move_task *task, struct command *command)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	uint64_t token;
-	struct pending *pending = pending_take(node, PENDING_INTERNAL, &token);
+	struct pending *pending = pending_take(node, &task_proposal_type, &token);
 
 	if (pending == NULL)
 		return false;
@@ -181,18 +198,6 @@ bool moves_propose(struct node *node, struct move_task *task, struct command *co
 		moves_propose_unread(node, task->hosted, command, token);
 	node_touch(node, task->hosted);
 	return true;
-}
-
-void moves_proposed(struct node *node, struct hosted *hosted, uint64_t task_id, enum status status)
-{
-	for (struct move_task *task = hosted->move_tasks; task != NULL; task = task->next) {
-		if (task->id != task_id)
-			continue;
-		task->proposals--;
-		task->failed = task->failed || status != STATUS_OK;
-		if (status == STATUS_OK) /* A refusal waits for the next period. */
-			moves_wake(node, 0);
-	}
 }
 
 void moves_report(struct node *node, struct move_task *task, const struct map_operation *operation,

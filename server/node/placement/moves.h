@@ -48,7 +48,6 @@ struct moves {
 /* Starts the tasks that the map wants of a shard led here. Returns false while it has any. */
 bool moves_plan(struct node *node, struct hosted *hosted, const struct map_shard *shard);
 void moves_wake(struct node *node, uint64_t at_ns); /* Runs the tasks at that time or earlier. */
-void moves_proposed(struct node *node, struct hosted *hosted, uint64_t task_id, enum status status);
 
 struct move_task *moves_find_task(const struct hosted *hosted, uint64_t operation, const struct move_task_type *type);
 /* Takes ownership of the task, of which only the type must be set. Accepts NULL. */
@@ -81,6 +80,7 @@ struct move_task *purge_task_new(const struct map_operation *operation);
 /* copy_acks.c. Returns the operation's ID if the batch's acknowledgement should wait for the followers, otherwise 0. */
 uint64_t copy_acks_operation(const struct node *node, uint64_t operation, const struct import_batch *batch);
 /* The shard has applied the batch at this index. Returns false if the caller must acknowledge it itself. */
-bool copy_acks_hold(struct node *node, const struct pending *pending, uint64_t shard, uint64_t index);
+bool copy_acks_hold(
+	struct node *node, const struct pending *pending, uint64_t operation, uint64_t shard, uint64_t index);
 
 #endif

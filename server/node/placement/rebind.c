@@ -245,7 +245,7 @@ static void propose(
 {
 	uint64_t token;
 
-	if (pending_take(node, PENDING_INTERNAL, &token) == NULL)
+	if (pending_take(node, &pending_unobserved, &token) == NULL)
 		return;
 	command->operation = operation->id;
 	command->map_epoch = node_map_in_force(node)->epoch;
@@ -512,6 +512,21 @@ static bool check_room(struct node *node, struct hosted *hosted, const struct ma
 	return false;
 }
 
+PRIVATE_PART(paced_operation_of, uint64_t, struct pending, own) /* See copy_acks_operation(). */
+
+/* The slot's `connection` is a node, `group` the shard that it leads, and `request` the batch. */
+static void batch_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
+{
+	if (outcome->status != STATUS_OK ||
+		!copy_acks_hold(node, pending, *paced_operation_of(pending), hosted->group, outcome->index))
+		answer(node, pending->connection, pending->group, pending->request, outcome->status,
+			outcome->status == STATUS_NOT_LEADER ? gateway_leader_node(node, hosted, outcome->leader) : 0);
+	pending_release(node, pending);
+}
+
+static const struct pending_type batch_type = { .kind = PENDING_INTERNAL, .proposed = batch_proposed };
+
 static void rebind_adopt(struct node *node, uint64_t from, const struct message *message)
 {
 	const struct message_adopt *adopt = &message->adopt;
@@ -549,7 +564,7 @@ static void rebind_adopt(struct node *node, uint64_t from, const struct message 
 			node, hosted, adopt->operation, map_shard_find(node_map_in_force(node), adopt->source), from))
 		status = STATUS_BUSY;
 	if (status == STATUS_OK)
-		pending = pending_take(node, PENDING_ADOPT, &token);
+		pending = pending_take(node, &batch_type, &token);
 	if (pending == NULL) {
 		answer(node, from, adopt->source, adopt->number, status == STATUS_OK ? STATUS_BUSY : status, 0);
 		return;
@@ -557,7 +572,7 @@ static void rebind_adopt(struct node *node, uint64_t from, const struct message 
 	pending->connection = from;
 	pending->request = adopt->number;
 	pending->group = adopt->source;
-	pending->paced_operation = copy_acks_operation(node, adopt->operation, &import);
+	*paced_operation_of(pending) = copy_acks_operation(node, adopt->operation, &import);
 	if (adopt->online) {
 		command.kind = COMMAND_IMPORT;
 		command.range =
@@ -577,15 +592,6 @@ static void rebind_adopt(struct node *node, uint64_t from, const struct message 
 	else
 		driver_propose(hosted->driver, &command, 0, token, node_time(node));
 	node_touch(node, hosted);
-}
-
-void rebind_proposed(struct node *node, const struct hosted *hosted, const struct pending *pending,
-	const struct driver_outcome *outcome)
-{
-	if (outcome->status == STATUS_OK && copy_acks_hold(node, pending, hosted->group, outcome->index))
-		return;
-	answer(node, pending->connection, pending->group, pending->request, outcome->status,
-		outcome->status == STATUS_NOT_LEADER ? gateway_leader_node(node, hosted, outcome->leader) : 0);
 }
 
 /* --- CLOSE --------------------------------------------------------------------------------------------- */

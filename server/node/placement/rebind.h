@@ -38,8 +38,6 @@ struct rebind {
 };
 
 bool rebind_run(struct node *node, struct hosted *hosted, const struct map_shard *shard); /* True if it is idle. */
-void rebind_proposed(struct node *node, const struct hosted *hosted, const struct pending *pending,
-	const struct driver_outcome *outcome);
 
 /* Where the operation takes a key of `source`. MOVE_NOWHERE also if that would loosen the key's rules. */
 enum map_move rebind_route(const struct cluster_map *map, const struct map_operation *operation,

@@ -184,7 +184,7 @@ static void propose_fence(struct node *node, const struct map_operation *operati
 	uint64_t token;
 
 	if (!period_elapsed(node_now_ns(node), parent->split->sent_ns, RESEND_NS) ||
-		pending_take(node, PENDING_INTERNAL, &token) == NULL)
+		pending_take(node, &pending_unobserved, &token) == NULL)
 		return;
 	parent->split->sent_ns = node_now_ns(node);
 	driver_propose(parent->driver, &fence, 0, token, node_time(node));

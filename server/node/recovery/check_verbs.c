@@ -146,11 +146,29 @@ void check_read(struct check_session *session, struct bytes prefix, struct bytes
 	subject_read_start(session->rows, session->node, session->hosted, &prefix, after);
 }
 
+/* The slot's `request` is the check's ticket, and `limit` the repair's position in its request. */
+static void repair_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
+{
+	struct check_session *session = find_session(hosted, pending->request);
+
+	if (session != NULL) {
+		if (outcome->status == STATUS_OK && session->step == CHECK_WRITE)
+			session->versions[pending->limit] = outcome->version;
+		else if (outcome->status == STATUS_OK)
+			session->totals.deleted[pending->limit]++;
+		check_proposals_made(session);
+	}
+	pending_release(node, pending);
+}
+
+static const struct pending_type repair_type = { .kind = PENDING_INTERNAL, .proposed = repair_proposed };
+
 void check_propose(struct check_session *session, struct command *command, uint32_t slot)
 {
 	struct node *node = session->node;
 	uint64_t token;
-	struct pending *pending = pending_take(node, PENDING_REPAIR, &token);
+	struct pending *pending = pending_take(node, &repair_type, &token);
 
 	assert(session->proposals > 0);
 	if (pending == NULL) /* The next pass finds the fault again. */
@@ -177,19 +195,6 @@ void check_proposals_made(struct check_session *session)
 	for (uint32_t i = 0; i < session->write_count; i++)
 		pack_u64(&packer, session->versions[i]);
 	check_reply(session, CHECK_READY, session->totals.ended, pack_result(&packer));
-}
-
-void check_proposed(struct hosted *hosted, const struct pending *pending, const struct driver_outcome *outcome)
-{
-	struct check_session *session = find_session(hosted, pending->request);
-
-	if (session == NULL)
-		return;
-	if (outcome->status == STATUS_OK && session->step == CHECK_WRITE)
-		session->versions[pending->limit] = outcome->version;
-	else if (outcome->status == STATUS_OK)
-		session->totals.deleted[pending->limit]++;
-	check_proposals_made(session);
 }
 
 /* False if the request is invalid. */

@@ -8,7 +8,4 @@ struct hosted;
 struct pending;
 struct driver_outcome;
 
-/* The outcome of a PENDING_REPAIR. */
-void check_proposed(struct hosted *hosted, const struct pending *pending, const struct driver_outcome *outcome);
-
 #endif

@@ -26,6 +26,7 @@
 #include "server/node/backup/backup.h"
 #include "server/node/erasure/erase_search.h"
 #include "server/node/core.h"
+#include "server/node/gateway/stages.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 #include "wire/command_keys.h"
@@ -318,7 +319,7 @@ static const char *find_refusal(
 }
 
 void restore_fence_propose(
-	struct node *node, struct hosted *hosted, const struct command *command, uint64_t key_hash, uint64_t token)
+	struct node *node, struct hosted *hosted, const struct command *command, uint64_t ticket, uint64_t token)
 {
 	struct restore_fence *fence = restore_fence_state(node);
 	struct pending *pending = pending_find(node, token);
@@ -331,10 +332,10 @@ void restore_fence_propose(
 		pending_release(node, pending);
 		return;
 	}
-	const char *why = find_refusal(node, hosted, command, pending->restore_ticket);
+	const char *why = find_refusal(node, hosted, command, ticket);
 
 	if (why == NULL && ARRAY_APPEND(fence->writes, fence->write_count, write)) {
-		driver_propose(hosted->driver, command, key_hash, token, node_time(node));
+		driver_propose(hosted->driver, command, command_key_hash(command), token, node_time(node));
 		return;
 	}
 	const enum status status = why != NULL ? STATUS_ACCESS_DENIED : STATUS_BUSY;

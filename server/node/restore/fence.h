@@ -22,8 +22,6 @@ bool restore_fence_is_pending(struct node *node, uint64_t noted_ns);
 /* For the gateway. Proposes a restore's write like driver_propose(), or answers the pending request with ACCESS_DENIED
  * if its ticket does not admit it. */
 void restore_fence_propose(
-	struct node *node, struct hosted *hosted, const struct command *command, uint64_t key_hash, uint64_t token);
-/* Called with the outcome of every proposal, even if its client has gone. */
-void restore_fence_decided(struct node *node, uint64_t token, enum status status);
+	struct node *node, struct hosted *hosted, const struct command *command, uint64_t ticket, uint64_t token);
 
 #endif

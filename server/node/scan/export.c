@@ -8,9 +8,10 @@
 #include "base/time_units.h"
 #include "server/node/access/gate.h"
 #include "server/node/scan/export_page.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/read.h"
 #include "server/node/node_job.h"
-#include "server/node/reply.h"
+#include "server/node/scan/scan.h"
+#include "server/node/subject/request.h"
 #include "server/node/txn/txn.h"
 #include "server/replica/erasure/erase.h"
 
@@ -54,29 +55,30 @@ struct bytes export_prefix(const struct subject *subject, struct bytes key)
 
 static void snapshot_close(struct hosted *hosted, struct export_snapshot *snapshot)
 {
-	struct export_snapshot **link = &hosted->gateway->exports;
+	struct export_snapshot **link = &hosted->scans->exports;
 
 	assert(!snapshot->reading);
 	while (*link != snapshot)
 		link = &(*link)->next;
 	*link = snapshot->next;
-	hosted->gateway->export_count--;
+	hosted->scans->export_count--;
 	engine_iter_close(snapshot->iter);
 	buffer_unref(snapshot->prefix);
 	free(snapshot);
 }
 
-void exports_end(struct hosted *hosted)
+void exports_end(struct node *node, struct hosted *hosted)
 {
-	while (hosted->gateway->exports != NULL)
-		snapshot_close(hosted, hosted->gateway->exports);
+	(void)node;
+	while (hosted->scans->exports != NULL)
+		snapshot_close(hosted, hosted->scans->exports);
 }
 
 static void expire_snapshots(struct hosted *hosted, uint64_t now_ns)
 {
 	const bool yields = !driver_erased(hosted->driver) || engine_install_pending(driver_engine(hosted->driver));
 
-	for (struct export_snapshot *at = hosted->gateway->exports, *next; at != NULL; at = next) {
+	for (struct export_snapshot *at = hosted->scans->exports, *next; at != NULL; at = next) {
 		next = at->next;
 		if (yields && at->until_ns > now_ns + YIELD_MS * MS_NS)
 			at->until_ns = now_ns + YIELD_MS * MS_NS;
@@ -92,10 +94,10 @@ void exports_expire(struct node *node)
 	for (size_t slot = 0; slot < node_hosted_slots(node); slot++) {
 		struct hosted *hosted = node_hosted_at(node, slot);
 
-		if (hosted == NULL || hosted->gateway->exports == NULL)
+		if (hosted == NULL || hosted->scans->exports == NULL)
 			continue;
 		expire_snapshots(hosted, node_now_ns(node));
-		node_wake(node, SERVICE_ID(gateway), node_now_ns(node) + CHECK_MS * MS_NS);
+		node_wake(node, SERVICE_ID(scans), node_now_ns(node) + CHECK_MS * MS_NS);
 	}
 }
 
@@ -106,16 +108,16 @@ static struct export_snapshot *snapshot_open(
 	struct engine *engine = driver_engine(hosted->driver);
 	const uint64_t now_ns = node_now_ns(node);
 
-	if (hosted->gateway->export_count == SNAPSHOTS_MAX || !driver_rows_whole(hosted->driver) ||
+	if (hosted->scans->export_count == SNAPSHOTS_MAX || !driver_rows_whole(hosted->driver) ||
 		engine_install_pending(engine))
 		return NULL;
 	struct export_snapshot *snapshot = malloc(sizeof(*snapshot));
 	if (snapshot == NULL)
 		return NULL;
-	*snapshot = (struct export_snapshot){ .next = hosted->gateway->exports,
+	*snapshot = (struct export_snapshot){ .next = hosted->scans->exports,
 		.subject = *subject,
 		.id = node_random(node) | 1,
-		.subject_id = pending->subject.expected.id,
+		.subject_id = pending_subject(pending)->expected.id,
 		.used_ns = now_ns,
 		.until_ns = now_ns + LIFETIME_MS * MS_NS };
 	if (export_iter_open(engine, subject, &snapshot->iter) != STATUS_OK) {
@@ -123,26 +125,26 @@ static struct export_snapshot *snapshot_open(
 		return NULL;
 	}
 	snapshot->prefix = buffer_ref(pending->key);
-	hosted->gateway->exports = snapshot;
-	hosted->gateway->export_count++;
-	node_wake(node, SERVICE_ID(gateway), now_ns + CHECK_MS * MS_NS);
+	hosted->scans->exports = snapshot;
+	hosted->scans->export_count++;
+	node_wake(node, SERVICE_ID(scans), now_ns + CHECK_MS * MS_NS);
 	return snapshot;
 }
 
 /* The marker was checked for the request's subject, so that must be the snapshot's, and not a successor. */
 static struct export_snapshot *snapshot_find(const struct hosted *hosted, const struct pending *pending)
 {
-	for (struct export_snapshot *at = hosted->gateway->exports; at != NULL; at = at->next)
-		if (at->id == pending->listing.snapshot && hash128_equal(at->subject.hash, pending->subject.hash))
-			return at->subject_id == pending->subject.expected.id ? at : NULL;
+	for (struct export_snapshot *at = hosted->scans->exports; at != NULL; at = at->next)
+		if (at->id == pending_scan(pending)->snapshot &&
+			hash128_equal(at->subject.hash, pending_subject(pending)->hash))
+			return at->subject_id == pending_subject(pending)->expected.id ? at : NULL;
 	return NULL;
 }
 
 /* Returns true, for export_read(). */
 static bool refuse(struct node *node, struct pending *pending, enum status status, const char *why)
 {
-	pending_answered(pending, status);
-	gateway_reply(node, pending->connection, pending->request, status, why);
+	pending_refuse(node, pending, status, why);
 	return true;
 }
 
@@ -166,7 +168,7 @@ static void reply(struct export_job *job, struct pending *pending)
 		refuse(node, pending, STATUS_BUSY,
 			"an erasure is rewriting the shard's files; retry the export shortly");
 	else
-		gateway_reply_page(node, hosted, pending, status, &job->page, driver_applied(hosted->driver));
+		scan_reply_page(node, hosted, pending, status, &job->page, driver_applied(hosted->driver));
 }
 
 static enum status job_run(void *arg)
@@ -211,13 +213,13 @@ static bool read_page(struct node *node, struct hosted *hosted, struct pending *
 	}
 	job->query.iter = snapshot->iter;
 	job->query.limit = pending->limit;
-	job->query.flags = pending->listing.flags;
+	job->query.flags = pending_scan(pending)->flags;
 	job->query.after = pending->after != NULL ? buffer_ref(pending->after) : NULL;
 	job->snapshot = snapshot;
 	job->token = token;
 	job->access_epoch = node_map_in_force(node)->access.changed_epoch;
-	job->chunk = pending->listing.chunk;
-	job->first = pending->listing.snapshot == 0;
+	job->chunk = pending_scan(pending)->chunk;
+	job->first = pending_scan(pending)->snapshot == 0;
 	snapshot->reading = true;
 	node_job_start(&job->pool, node, hosted, &job_type, job);
 	return false;
@@ -232,12 +234,12 @@ static bool begin(struct node *node, struct hosted *hosted, struct pending *pend
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_binding *binding =
-		subject_binding_at(map, bytes_of(pending->key->data, pending->subject.prefix_size));
+		subject_binding_at(map, bytes_of(pending->key->data, pending_subject(pending)->prefix_size));
 
 	if (binding == NULL)
 		return refuse(node, pending, STATUS_STALE_MAP, "the cluster map is out of date");
 	struct exported_subject subject = {
-		.binding = *binding, .hash = pending->subject.hash, .prefix = buffer_bytes(pending->key)
+		.binding = *binding, .hash = pending_subject(pending)->hash, .prefix = buffer_bytes(pending->key)
 	};
 	memcpy(subject.hash_secret, map->hash_secret, sizeof(subject.hash_secret));
 	/* A scan ignores intents that are newer than itself, but their transaction may be partly resolved already. */
@@ -257,7 +259,7 @@ bool export_read(struct node *node, struct hosted *hosted, struct pending *pendi
 	/* Nothing is applied between here and the snapshot, so the lease need not outlast the page. */
 	if (!gateway_lease_stood(node, hosted, pending, token))
 		return false;
-	if (pending->listing.snapshot == 0)
+	if (pending_scan(pending)->snapshot == 0)
 		return begin(node, hosted, pending, token);
 	struct export_snapshot *snapshot = snapshot_find(hosted, pending);
 	if (snapshot == NULL)

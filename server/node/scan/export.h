@@ -11,6 +11,6 @@ struct bytes export_prefix(const struct subject *subject, struct bytes key);
 /* Like a request handler's `read`. */
 bool export_read(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
 void exports_expire(struct node *node);
-void exports_end(struct hosted *hosted); /* Before its engine closes. */
+void exports_end(struct node *node, struct hosted *hosted); /* Before its engine closes. */
 
 #endif

@@ -3,13 +3,24 @@
 #include "server/node/subject/alias_request.h"
 
 #include "policy/subject/alias.h"
+#include "server/node/access_log/access_log.h"
+#include "server/node/gateway/read.h"
 #include "server/node/residency.h"
-#include "server/node/core.h"
+#include "server/node/subject/alias_route.h"
 #include "server/node/subject/alias_secret.h"
-#include "server/node/reply.h"
+#include "server/node/subject/request.h"
 #include "wire/alias.h"
 
 enum { PIECE_SIZE_MAX = 2 * (TXN_PART_HEAD_MAX + SUBJECT_ROW_KEY_MAX) + ALIAS_ENTRY_SIZE_MAX };
+
+bool alias_check_rows(const struct node *node, struct client_request *request)
+{
+	const struct message_request *ask = &request->message->ask;
+	const char *why = ask->operation == OPERATION_TXN ? alias_rows_refusal(node_map_in_force(node), ask) : NULL;
+
+	return why == NULL ||
+	       request_refuse(request, request_is_ahead(node, request) ? STATUS_BUSY : STATUS_INVALID, why);
+}
 
 bool alias_checked_by_claimant(struct node *node, const struct peer_identity *who, const struct message_request *ask)
 {
@@ -56,9 +67,9 @@ static struct bytes stored_parts(const struct cluster_map *map, struct bytes ask
 static void serve_stored(struct node *node, const struct client_request *request)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct hash128 hash = alias_stored_hash(map, request->route.subject.hash);
+	const struct hash128 hash = alias_stored_hash(map, request_route(request)->subject.hash);
 	uint8_t key_bytes[SUBJECT_ROW_KEY_MAX], parts[PIECE_SIZE_MAX];
-	const struct bytes key = alias_index_key(request->route.subject.binding, hash, key_bytes);
+	const struct bytes key = alias_index_key(request_route(request)->subject.binding, hash, key_bytes);
 	struct client_request stored = *request;
 	struct message message = *request->message;
 
@@ -88,15 +99,17 @@ void alias_serve_index(struct node *node, const struct client_request *request)
 }
 
 static void reply_entry(
-	struct node *node, uint64_t connection, struct message *reply, const struct stored_value *stored)
+	struct node *node, struct pending *pending, struct message *reply, const struct stored_value *stored)
 {
 	uint8_t sealed[ALIAS_SEALED_MAX], value[ALIAS_ENTRY_SIZE_MAX];
 	struct alias_entry entry;
 	struct reply_row row;
 
-	if (reply->reply.status == STATUS_NOT_FOUND && reply->reply.more) { /* AL11 */
+	reply->reply.more = pending->read.hint && reply->reply.status == STATUS_OK;
+	if (reply->reply.status == STATUS_OK)
+		access_log_alias_found(pending, stored->value);
+	if (reply->reply.status == STATUS_NOT_FOUND && pending->read.hint) { /* AL11 */
 		reply->reply.status = STATUS_QUORUM_UNAVAILABLE;
-		reply->reply.more = false; /* With this status it would mean that the policy is locked. */
 		reply->reply.detail =
 			bytes_text("the directory has no quorum, and cannot tell whether the alias exists");
 	} else if (reply->reply.status == STATUS_OK && !alias_entry_decode(stored->value, stored->version, &entry)) {
@@ -110,17 +123,18 @@ static void reply_entry(
 		reply->reply.rows = &row;
 		reply->reply.row_count = 1;
 	}
-	node_reply(node, connection, reply);
+	node_reply(node, pending->connection, reply);
 }
 
-bool alias_lookup_takes_hint(const struct node *node, const struct hosted *hosted, struct pending *pending)
+/* True if the lookup accepts a hint, and the replica hears no leader. */
+static bool takes_hint(const struct node *node, const struct hosted *hosted, struct pending *pending)
 {
-	if (pending->handler != &HANDLER_OF(OPERATION_ALIAS_GET) || pending->limit != ALIAS_GET_ACCEPTS_HINT ||
-		pending->subject.hint || node_leader_heard(node, hosted) || !driver_rows_whole(hosted->driver))
+	if (pending->limit != ALIAS_GET_ACCEPTS_HINT || pending->read.hint || node_leader_heard(node, hosted) ||
+		!driver_rows_whole(hosted->driver))
 		return false;
-	pending->subject.hint = true;
-	pending->level = READ_NEAREST;
-	pending->session_index = 0;
+	pending->read.hint = true;
+	pending->read.level = READ_NEAREST;
+	pending->read.session_index = 0;
 	return true;
 }
 
@@ -131,7 +145,7 @@ static void serve_lookup(struct node *node, const struct client_request *request
 
 	message.ask.operation = OPERATION_GET; /* A label of its own would add hundreds of metric series. */
 	get.message = &message;
-	if (request->route.kind == ROUTE_ALIAS)
+	if (request_route(request)->kind == ROUTE_ALIAS)
 		gateway_serve_read(node, &get);
 	else
 		gateway_reply(node, request->connection, request->message->request, STATUS_INVALID,
@@ -145,7 +159,7 @@ static void serve_list(struct node *node, const struct client_request *request)
 	struct client_request scan = *request;
 	struct message message = *request->message;
 
-	if (request->route.kind != ROUTE_SUBJECT) {
+	if (request_route(request)->kind != ROUTE_SUBJECT) {
 		gateway_reply(node, request->connection, message.request, STATUS_INVALID,
 			"no subject binding covers the name; only subjects have aliases");
 		return;
@@ -153,15 +167,16 @@ static void serve_list(struct node *node, const struct client_request *request)
 	message.ask.operation = OPERATION_SCAN;
 	message.ask.limit = SCAN_ROWS_MAX;
 	message.ask.key =
-		alias_rows_prefix(subject_name(request->route.subject.binding, message.ask.key, name), prefix);
+		alias_rows_prefix(subject_name(request_route(request)->subject.binding, message.ask.key, name), prefix);
 	scan.message = &message;
 	scan.handler = &HANDLER_OF(OPERATION_SCAN);
-	gateway_serve_read(node, &scan);
+	scan.handler->serve(node, &scan);
 }
 
 const struct request_handler HANDLER_OF(OPERATION_ALIAS_GET) = {
 	.serve = serve_lookup,
 	.read = gateway_read_key,
 	.reply = reply_entry,
+	.takes_hint = takes_hint,
 };
 const struct request_handler HANDLER_OF(OPERATION_ALIAS_LIST) = { .serve = serve_list };

@@ -9,8 +9,5 @@
 bool alias_checked_by_claimant(struct node *node, const struct peer_identity *who, const struct message_request *ask);
 /* Hands a ROUTE_ALIAS request to its handler, with the row in its stored form. */
 void alias_serve_index(struct node *node, const struct client_request *request);
-/* For a read that has no lease. True if it is a lookup that accepts a hint, and the replica hears no leader. The read
- * is then marked as a hint, and must be served from the applied state. */
-bool alias_lookup_takes_hint(const struct node *node, const struct hosted *hosted, struct pending *pending) MUST;
 
 #endif

@@ -3,91 +3,94 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/at_once.h"
 #include "server/node/subject/request.h"
-#include "server/node/reply.h"
 
-void subject_read_begin(struct pending *pending, const struct message_request *ask, const struct subject_route *route)
+void subject_track_read(struct node *node, const struct client_request *request, struct pending *pending)
 {
-	pending->subject.hint = route->kind == ROUTE_ENTRIES && ask->level == READ_NEAREST;
+	const struct subject_route *route = request_route(request);
+	uint8_t marker[SUBJECT_ROW_KEY_MAX];
+
+	(void)node;
+	if (route->kind == ROUTE_PLAIN || pending->kind == PENDING_WRITE)
+		return;
+	pending->read.hint = route->kind == ROUTE_ENTRIES && request->message->ask.level == READ_NEAREST;
 	if (route->kind != ROUTE_SUBJECT)
 		return;
-	pending->subject.expected = ask->subject;
-	pending->subject.hash = route->subject.hash;
-	pending->subject.prefix_size = route->subject.binding->prefix_size;
+	pending->read.guard_hash = hash64(subject_row_key(&route->subject, SUBJECT_ROW_MARKER, marker));
+	*pending_subject(pending) = (struct pending_subject){ .expected = request->message->ask.subject,
+		.hash = route->subject.hash,
+		.prefix_size = route->subject.binding->prefix_size };
 }
 
 struct bytes subject_read_marker_key(const struct pending *pending, uint8_t out[SUBJECT_ROW_KEY_MAX])
 {
 	struct map_binding binding; /* Only its prefix is read. The map may have changed since the request arrived. */
 
-	binding.prefix_size = pending->subject.prefix_size;
+	binding.prefix_size = pending_subject(pending)->prefix_size;
 	memcpy(binding.prefix, pending->key->data, binding.prefix_size);
-	return subject_row_key(&(struct subject){ &binding, pending->subject.hash }, SUBJECT_ROW_MARKER, out);
+	return subject_row_key(&(struct subject){ &binding, pending_subject(pending)->hash }, SUBJECT_ROW_MARKER, out);
 }
 
-uint64_t subject_read_marker_hash(const struct pending *pending)
-{
-	uint8_t key[SUBJECT_ROW_KEY_MAX];
-
-	return pending->subject.expected.id == 0 ? 0 : hash64(subject_read_marker_key(pending, key));
-}
-
-static bool settled_marker(struct hosted *hosted, const struct subject *subject, struct marker_row *row)
+/* A lookup changes the replica's marker cache, so a reactor bypasses it. It leaves markers with a job to the loop. */
+static bool settled_marker(
+	const struct hosted *hosted, const struct subject *subject, bool on_loop, struct marker_row *row)
 {
 	uint8_t bytes[SUBJECT_ROW_KEY_MAX];
 	const struct bytes key = subject_row_key(subject, SUBJECT_ROW_MARKER, bytes);
 
-	return driver_key_settled(hosted->driver, hash64(key)) &&
-	       marker_in_effect(hosted, key, false, row) == STATUS_OK;
+	if (!driver_key_settled(hosted->driver, hash64(key)))
+		return false;
+	if (on_loop)
+		return marker_in_effect(hosted, key, false, row) == STATUS_OK;
+	return driver_rows_whole(hosted->driver) &&
+	       marker_read(driver_engine(hosted->driver), key, false, row) == STATUS_OK && row->marker.peer == 0;
 }
 
-bool subject_open_at_once(struct hosted *hosted, const struct subject *subject, const struct request_subject *expected)
+bool subject_open_at_once(const struct client_request *request)
 {
 	struct marker_row row;
 
-	return settled_marker(hosted, subject, &row) && marker_is_open(&row, expected);
+	return settled_marker(request->hosted, &request_route(request)->subject, request->loop != NULL, &row) &&
+	       marker_is_open(&row, &request->message->ask.subject);
 }
 
-static struct hosted *local_replica(const struct node *node, uint64_t policy, struct bytes key)
+/* Looks for the subject's home on this node. At most one of its markers is open at a time, so no expectation is needed.
+ */
+bool subject_route_key_read(const struct node *node, struct key_read *read)
 {
-	const struct map_shard *shard = map_shard_of(node_map_in_force(node), policy, key);
-	struct hosted *hosted = shard != NULL ? node_hosted(node, shard->id) : NULL;
-
-	return hosted != NULL && !hosted->doomed && !driver_is_witness(hosted->driver) ? hosted : NULL;
-}
-
-/* At most one marker of a subject is open at a time, so no expectation is needed. */
-struct hosted *subject_local_home(struct node *node, const struct map_binding *binding, struct bytes key)
-{
+	const struct map_binding *binding = read->binding;
+	const bool on_loop = read->loop != NULL;
 	struct subject subject;
 	struct marker_row row;
 
-	if (subject_in_binding(node_map_in_force(node), binding, key, &subject) != SUBJECT_KEY_USER)
-		return NULL;
-	for (unsigned i = 0; i < binding->among_count; i++) {
-		struct hosted *hosted = local_replica(node, binding->among[i], key);
+	if (binding->subject == SUBJECT_NONE)
+		return true;
+	const struct cluster_map *map = node_map_in_force(node);
 
-		if (hosted != NULL && settled_marker(hosted, &subject, &row) && row.marker.state == SUBJECT_OPEN)
-			return hosted;
+	if (subject_in_binding(map, binding, read->key, &subject) != SUBJECT_KEY_USER)
+		return false;
+	for (unsigned i = 0; i < binding->among_count; i++) {
+		read->hosted = readable_replica(node, map_shard_of(map, binding->among[i], read->key), on_loop);
+		if (read->hosted != NULL && settled_marker(read->hosted, &subject, on_loop, &row) &&
+			row.marker.state == SUBJECT_OPEN)
+			return true;
 	}
-	return NULL;
+	return false;
 }
 
-static void refuse_unreadable(struct node *node, struct pending *pending)
+static bool refuse_unreadable(struct node *node, struct pending *pending)
 {
-	pending_answered(pending, STATUS_BUSY);
-	gateway_busy(node, pending->connection, pending->request, BUSY_REQUESTS,
-		"this replica cannot read the subject's marker now; retry shortly");
+	return pending_busy(
+		node, pending, BUSY_REQUESTS, "this replica cannot read the subject's marker now; retry shortly");
 }
 
 static void resume(struct node *node, struct hosted *hosted, uint64_t token)
 {
-	gateway_readable(node, hosted, token, STATUS_OK, 0);
+	pending_readable(node, hosted, token, STATUS_OK, 0);
 }
 
-bool subject_read_admit(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
+static bool admit(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
 	uint8_t bytes[SUBJECT_ROW_KEY_MAX];
 	const struct bytes key = subject_read_marker_key(pending, bytes);
@@ -96,17 +99,19 @@ bool subject_read_admit(struct node *node, struct hosted *hosted, struct pending
 
 	if (status == STATUS_BUSY && marker_load(node, hosted, key, resume, token))
 		return false;
-	pending->subject.admitted = status == STATUS_OK && marker_is_open(&row, &pending->subject.expected);
-	if (pending->subject.admitted)
+	pending_subject(pending)->admitted =
+		status == STATUS_OK && marker_is_open(&row, &pending_subject(pending)->expected);
+	if (pending_subject(pending)->admitted)
 		return true;
-	const bool current = pending->by == READ_BY_ROUND ||
-			     (pending->by == READ_BY_LEASE && driver_may_read(hosted->driver, node_clock_ns(node)));
+	const bool current =
+		pending->read.by == READ_BY_ROUND ||
+		(pending->read.by == READ_BY_LEASE && driver_may_read(hosted->driver, node_clock_ns(node)));
 	if (status != STATUS_OK) {
 		refuse_unreadable(node, pending);
-	} else if (current || marker_is_past(&row, &pending->subject.expected)) {
+	} else if (current || marker_is_past(&row, &pending_subject(pending)->expected)) {
 		marker_refuse(node, hosted, pending, &row, driver_applied(hosted->driver));
 	} else {
-		pending->by = READ_BY_ROUND;
+		pending->read.by = READ_BY_ROUND;
 		pending->path = PATH_READINDEX;
 		driver_read(hosted->driver, token, node_time(node));
 		return false;
@@ -115,40 +120,23 @@ bool subject_read_admit(struct node *node, struct hosted *hosted, struct pending
 	return false;
 }
 
+bool subject_await_marker(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
+{
+	return pending_subject(pending)->expected.id == 0 || admit(node, hosted, pending, token);
+}
+
 /* The marker was read a moment ago, so it is almost always cached. */
-bool subject_read_refused(struct node *node, const struct hosted *hosted, struct pending *pending)
+bool subject_recheck_marker(struct node *node, const struct hosted *hosted, struct pending *pending)
 {
 	uint8_t key[SUBJECT_ROW_KEY_MAX];
 	struct marker_row row;
 
+	if (!pending_subject(pending)->admitted)
+		return true;
 	if (driver_marker(hosted->driver, subject_read_marker_key(pending, key), true, &row) != STATUS_OK)
-		refuse_unreadable(node, pending);
-	else if (!marker_is_open(&row, &pending->subject.expected))
-		marker_refuse(node, hosted, pending, &row, driver_applied(hosted->driver));
-	else
-		return false;
-	return true;
-}
-
-bool subject_rows_under(const struct node *node, struct hosted *hosted, struct bytes prefix)
-{
-	const struct cluster_map *map = node_map_in_force(node);
-	bool stores = false;
-
-	if (hosted->gateway->no_subjects_epoch == map->epoch)
-		return false;
-	for (uint32_t i = map->binding_count; i-- > 0 && !map->bindings[i].exact;) {
-		const struct map_binding *binding = &map->bindings[i];
-		const struct bytes own = bytes_of(binding->prefix, binding->prefix_size);
-
-		if (binding->subject == SUBJECT_NONE ||
-			(binding->directory != hosted->policy && !subject_may_live_in(binding, hosted->policy)))
-			continue;
-		if (bytes_starts_with(own, prefix) || bytes_starts_with(prefix, own))
-			return true;
-		stores = true;
-	}
-	if (!stores)
-		hosted->gateway->no_subjects_epoch = map->epoch;
+		return refuse_unreadable(node, pending);
+	if (marker_is_open(&row, &pending_subject(pending)->expected))
+		return true;
+	marker_refuse(node, hosted, pending, &row, driver_applied(hosted->driver));
 	return false;
 }

@@ -7,11 +7,9 @@
 
 #include "base/buffer.h"
 #include "replication/group/hlc.h"
-#include "server/node/restore/fence.h"
-#include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/read.h"
+#include "server/node/gateway/write.h"
 #include "server/node/subject/request.h"
-#include "server/node/reply.h"
 #include "server/replica/duplicates.h"
 #include "wire/txn.h"
 
@@ -23,7 +21,7 @@ enum {
 
 static void finish(struct node *node, struct hosted *hosted, uint64_t token, enum status status)
 {
-	gateway_proposed(node, hosted, token, &(struct driver_outcome){ .status = status });
+	pending_proposed(node, hosted, token, &(struct driver_outcome){ .status = status });
 }
 
 static bool may_claim(const struct node *node, const struct hosted *hosted, const struct marker_row *row,
@@ -38,16 +36,17 @@ static bool may_claim(const struct node *node, const struct hosted *hosted, cons
 
 static void propose(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command)
 {
+	const struct pending *pending = pending_find(node, token);
 	struct command floored = *command;
 
-	floored.guard.version_floor = pending_find(node, token)->restore_version;
-	gateway_propose(node, hosted, token, &floored);
+	floored.guard.version_floor = pending->restore_version;
+	pending->propose(node, hosted, token, &floored);
 }
 
 static void propose_guarded(
 	struct node *node, struct hosted *hosted, uint64_t token, struct command *command, const struct marker_row *row)
 {
-	const struct request_subject *expected = &pending_find(node, token)->subject.expected;
+	const struct request_subject *expected = &pending_subject(pending_find(node, token))->expected;
 	uint8_t claim[SUBJECT_MARKER_SIZE];
 	struct command_guard *guard = &command->guard;
 
@@ -100,7 +99,7 @@ static void refuse(struct node *node, struct hosted *hosted, uint64_t token, con
 	struct driver_outcome outcome;
 
 	if (driver_recorded_outcome(hosted->driver, command, &outcome)) {
-		gateway_proposed(node, hosted, token, &outcome);
+		pending_proposed(node, hosted, token, &outcome);
 	} else if (command->map_epoch < driver_write_epoch(hosted->driver) ||
 		   driver_guard_fenced(hosted->driver, command)) {
 		finish(node, hosted, token, STATUS_STALE_MAP);
@@ -115,7 +114,7 @@ static void resume(struct node *node, struct hosted *hosted, uint64_t token);
 static void decide(struct node *node, struct hosted *hosted, uint64_t token, struct command *command)
 {
 	struct pending *pending = pending_find(node, token);
-	const struct pending_subject *subject = &pending->subject;
+	const struct pending_subject *subject = pending_subject(pending);
 	struct marker_row row;
 	const enum status status = marker_in_effect(hosted, command->guard.marker, false, &row);
 
@@ -153,12 +152,6 @@ static void resume_later(struct node *node, struct hosted *hosted, uint64_t toke
 {
 	if (!marker_load(node, hosted, kept_command(pending_find(node, token)).guard.marker, resume, token))
 		finish(node, hosted, token, STATUS_BUSY);
-}
-
-void subject_write_confirmed(struct node *node, struct hosted *hosted, uint64_t token)
-{
-	pending_find(node, token)->subject.confirmed = true;
-	resume_later(node, hosted, token);
 }
 
 /* --- jobs --------------------------------------------------------------------------------------------------- */
@@ -220,10 +213,10 @@ static void cancel_move(
 		&(struct txn_part){ .kind = TXN_PUT, .key = job_key, .value = buffer_bytes(pending->after) }, &packer);
 	command.value = pack_result(&packer);
 	pending->key = NULL;
-	pending->subject.failures = 0; /* The guard has held. */
+	pending_subject(pending)->failures = 0; /* The guard has held. */
 	const bool kept = keep(pending, &command);
 	buffer_unref(previous);
-	if (kept && ++pending->subject.cancels <= FAILURES_MAX)
+	if (kept && ++pending_subject(pending)->cancels <= FAILURES_MAX)
 		resume_later(node, hosted, token);
 	else
 		finish(node, hosted, token, STATUS_BUSY);
@@ -312,46 +305,79 @@ static void resume_entries(struct node *node, struct hosted *hosted, uint64_t to
 
 /* --- requests and outcomes ---------------------------------------------------------------------------------- */
 
-void subject_write(struct node *node, struct hosted *hosted, uint64_t token, const struct message_request *ask,
-	const struct subject_route *route, const struct command *command)
+static void guarded_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
 {
-	uint8_t marker[SUBJECT_ROW_KEY_MAX];
-	struct command guarded = *command;
-
-	if (route->kind == ROUTE_ENTRIES || route->kind == ROUTE_ALIAS) {
-		guarded.guard.kind = GUARD_ENTRIES;
-		guarded.life_us = guarded.expires_us = 0; /* The directory policy's TTL does not apply to entries. */
-		write_entries(node, hosted, token, &guarded);
-		return;
-	}
-	pending_find(node, token)->subject.expected = ask->subject;
-	guarded.guard.kind = GUARD_CLIENT;
-	guarded.guard.marker = subject_row_key(&route->subject, SUBJECT_ROW_MARKER, marker);
-	if (!ask->retry && driver_guard_fenced(hosted->driver, &guarded))
-		finish(node, hosted, token, STATUS_STALE_MAP);
-	else if (ask->operation == OPERATION_SUBJECT_JOB)
-		queue_job(node, hosted, token, ask, &route->subject, &guarded);
-	else
-		decide(node, hosted, token, &guarded);
-}
-
-bool subject_write_decided(
-	struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome)
-{
-	struct pending *pending = pending_find(node, token);
+	const uint64_t token = pending_token(node, pending);
+	struct pending_subject *subject = pending_subject(pending);
 
 	if (outcome->status == STATUS_CONFLICT && pending->after != NULL) {
 		met_job(node, hosted, token, outcome);
-		return true;
+		return;
 	}
-	if (outcome->status != STATUS_NOT_HOME)
-		return false;
+	if (outcome->status != STATUS_NOT_HOME) {
+		gateway_answer_write(node, hosted, pending, outcome);
+		return;
+	}
 	buffer_unref(pending->key);
 	pending->key = buffer_ref(outcome->body);
-	pending->subject.confirmed = false;
-	if (++pending->subject.failures > FAILURES_MAX)
+	subject->confirmed = false;
+	if (++subject->failures > FAILURES_MAX)
 		finish(node, hosted, token, STATUS_BUSY);
 	else
 		resume_later(node, hosted, token);
-	return true;
 }
+
+static void guarded_readable(
+	struct node *node, struct hosted *hosted, struct pending *pending, enum status status, uint64_t leader)
+{
+	if (status != STATUS_OK) {
+		gateway_resume_read(node, hosted, pending, status, leader);
+		return;
+	}
+	pending_subject(pending)->confirmed = true;
+	resume_later(node, hosted, pending_token(node, pending));
+}
+
+static const struct pending_type guarded_type = {
+	.kind = PENDING_WRITE, .proposed = guarded_proposed, .readable = guarded_readable
+};
+
+static void write_subject(struct node *node, struct client_write *write, const struct subject *subject)
+{
+	uint8_t marker[SUBJECT_ROW_KEY_MAX];
+	struct request_subject *expected = &pending_subject(write->pending)->expected;
+	struct command guarded = write->command;
+
+	write->pending->type = &guarded_type;
+	*expected = write->ask->subject;
+	if (write->request->as_reader) /* A claim creates the marker, and a home trusts only its writers with that. */
+		expected->claim_until_us = 0;
+	guarded.guard.kind = GUARD_CLIENT;
+	guarded.guard.marker = subject_row_key(subject, SUBJECT_ROW_MARKER, marker);
+	if (!write->ask->retry && driver_guard_fenced(write->hosted->driver, &guarded))
+		finish(node, write->hosted, write->token, STATUS_STALE_MAP);
+	else if (write->ask->operation == OPERATION_SUBJECT_JOB)
+		queue_job(node, write->hosted, write->token, write->ask, subject, &guarded);
+	else
+		decide(node, write->hosted, write->token, &guarded);
+}
+
+bool subject_start_write(struct node *node, struct client_write *write)
+{
+	const struct subject_route *route = request_route(write->request);
+	struct command *command = &write->command;
+
+	if (route->kind == ROUTE_PLAIN)
+		return true;
+	if (route->kind == ROUTE_SUBJECT) {
+		write_subject(node, write, &route->subject);
+		return false;
+	}
+	command->guard.kind = GUARD_ENTRIES;
+	command->life_us = command->expires_us = 0; /* The directory policy's TTL does not apply to entries. */
+	write_entries(node, write->hosted, write->token, command);
+	return false;
+}
+
+const struct request_handler HANDLER_OF(OPERATION_SUBJECT_JOB) = { .serve = gateway_serve_write };

@@ -43,11 +43,28 @@ static void refuse(struct node *node, uint64_t to, const struct message_subject_
 	send_reply(node, to, &reply);
 }
 
+/* The slot holds a struct step_origin: the node as `connection`, and the answer to a success as `status`. */
+static void step_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
+{
+	struct message_subject_reply reply = { .source = pending->group,
+		.number = pending->request,
+		.version = outcome->version,
+		.status = outcome->status == STATUS_OK ? pending->status : outcome->status };
+
+	if (outcome->status == STATUS_NOT_LEADER)
+		reply.leader_node = gateway_leader_node(node, hosted, outcome->leader);
+	send_reply(node, pending->connection, &reply);
+	pending_release(node, pending);
+}
+
+static const struct pending_type step_type = { .kind = PENDING_INTERNAL, .proposed = step_proposed };
+
 void subject_propose(
 	struct node *node, struct hosted *hosted, const struct step_origin *origin, const struct command *command)
 {
 	uint64_t token;
-	struct pending *pending = pending_take(node, PENDING_SUBJECT_STEP, &token);
+	struct pending *pending = pending_take(node, &step_type, &token);
 
 	assert(txn_check_copy(command->value) == STATUS_OK);
 	if (pending == NULL) {
@@ -61,19 +78,6 @@ void subject_propose(
 	pending->status = (uint8_t)origin->answer;
 	driver_propose(hosted->driver, command, 0, token, node_time(node));
 	node_touch(node, hosted);
-}
-
-void subject_step_proposed(struct node *node, const struct hosted *hosted, const struct pending *pending,
-	const struct driver_outcome *outcome)
-{
-	struct message_subject_reply reply = { .source = pending->group,
-		.number = pending->request,
-		.version = outcome->version,
-		.status = outcome->status == STATUS_OK ? pending->status : outcome->status };
-
-	if (outcome->status == STATUS_NOT_LEADER)
-		reply.leader_node = gateway_leader_node(node, hosted, outcome->leader);
-	send_reply(node, pending->connection, &reply);
 }
 
 void subject_marker_pack(const struct node *node, const struct hosted *hosted, struct bytes key,

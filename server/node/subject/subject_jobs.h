@@ -41,8 +41,5 @@ void subject_jobs_metrics(const struct node *node, struct metrics *metrics);
 
 void subject_step_received(struct node *node, uint64_t from, const struct message_subject_step *step);
 void subject_reply_received(struct node *node, uint64_t from, const struct message_subject_reply *reply);
-/* The outcome of a PENDING_SUBJECT_STEP. */
-void subject_step_proposed(struct node *node, const struct hosted *hosted, const struct pending *pending,
-	const struct driver_outcome *outcome);
 
 #endif

@@ -19,7 +19,7 @@
 #include "server/node/large/collector.h"
 #include "server/node/placement/rtt.h"
 #include "server/node/telemetry/lag.h"
-#include "server/node/telemetry/node_counts.h"
+#include "server/node/counts.h"
 #include "server/node/telemetry/trace.h"
 #include "server/node/txn/txn.h"
 #include "server/replica/snapshot/snapshot.h"

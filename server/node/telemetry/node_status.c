@@ -1,6 +1,7 @@
 /* server/node_status.c: what a node says of itself: its replicas, how far the others are, its residency counters. JSON,
  * for administrators and clients (domctl), and for other nodes, whose API shows the whole cluster. Never a key. */
 #include "server/node/node_internal.h"
+#include "server/node/telemetry/slow.h"
 #include "server/node/verbs.h"
 
 #include <string.h>
@@ -20,7 +21,7 @@
 #include "server/node/placement/move_room.h"
 #include "server/node/placement/moves.h"
 #include "server/node/telemetry/lag.h"
-#include "server/node/telemetry/node_counts.h"
+#include "server/node/counts.h"
 #include "server/replica/snapshot/snapshot.h"
 #include "server/replica/txn/intents.h"
 #include "storage/disk.h"

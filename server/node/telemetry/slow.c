@@ -10,7 +10,8 @@
 #include "base/log.h"
 #include "server/node/core.h"
 #include "server/node/placement/rtt.h"
-#include "server/node/telemetry/node_counts.h"
+#include "server/node/counts.h"
+#include "server/node/telemetry/latency.h"
 #include "server/node/telemetry/trace.h"
 #include "server/node/verbs.h"
 #include "server/replica/queues/write_times.h"
@@ -20,55 +21,6 @@ enum {
 	ANSWER_MAX = 1 << 20, /* bytes */
 	SLOW_TEXT_MAX = 768   /* of one of them as JSON */
 };
-
-/* --- phases ---------------------------------------------------------------------------------------------- */
-
-const char *phase_name(enum phase phase)
-{
-	static const char *const names[PHASES] = { "queue", "forward", "journal", "replicate", "hold", "apply",
-		"read" };
-
-	return names[phase];
-}
-
-uint32_t phases_total(const uint32_t us[PHASES])
-{
-	uint64_t total = 0;
-
-	for (unsigned i = 0; i < PHASES; i++)
-		total += us[i];
-	return total < UINT32_MAX ? (uint32_t)total : UINT32_MAX;
-}
-
-void phases_upto(struct phases *phases, enum phase phase, uint64_t upto_us)
-{
-	const uint32_t told_us = phases_total(phases->us);
-
-	assert(phase < PHASES);
-	if (upto_us > UINT32_MAX)
-		upto_us = UINT32_MAX;
-	if (upto_us > told_us)
-		phases->us[phase] += (uint32_t)upto_us - told_us;
-}
-
-/* What commits before it is on this disk has not waited for the disk. */
-void phases_of_write(struct phases *phases, const struct write_times *times, uint64_t arrived_ns)
-{
-	static const enum phase until[WRITE_STAGES + 1] = { PHASE_QUEUE, PHASE_FORWARD, PHASE_JOURNAL, PHASE_REPLICATE,
-		PHASE_APPLY };
-
-	phases->last = (uint8_t)until[0];
-	for (unsigned stage = 0; stage < WRITE_STAGES; stage++) {
-		uint64_t ns = times->ns[stage];
-
-		if (ns == 0)
-			continue;
-		if (stage == WRITE_DURABLE && times->ns[WRITE_COMMITTED] != 0 && ns > times->ns[WRITE_COMMITTED])
-			ns = times->ns[WRITE_COMMITTED];
-		phases_upto(phases, until[stage], ns > arrived_ns ? (ns - arrived_ns) / 1000 : 0);
-		phases->last = (uint8_t)until[stage + 1];
-	}
-}
 
 /* --- what is slow ---------------------------------------------------------------------------------------- */
 
@@ -122,7 +74,7 @@ static void of_client(struct node *node, const struct pending *pending, struct s
 void slow_judge(struct node *node, struct hosted *hosted, const struct pending *pending, uint64_t took_us)
 {
 	const bool write = pending->kind == PENDING_WRITE;
-	const bool strong = write || pending->level == READ_STRONG || pending->by != READ_BY_AGE;
+	const bool strong = write || pending->read.level == READ_STRONG || pending->read.by != READ_BY_AGE;
 	const bool traced = span_wanted(node, pending);
 	bool long_one = node_options(node)->settings.slow_us != 0 && took_us > node_options(node)->settings.slow_us;
 	struct slow_operation slow = { .expected_us = LATENCY_UNKNOWN, .floor_us = LATENCY_UNKNOWN };
@@ -147,7 +99,7 @@ void slow_judge(struct node *node, struct hosted *hosted, const struct pending *
 	slow.shard = pending->group;
 	slow.policy = pending->policy;
 	slow.operation = pending->operation;
-	slow.level = write ? 0 : pending->level;
+	slow.level = write ? 0 : pending->read.level;
 	slow.path = pending->path;
 	slow.status = pending->status;
 	of_client(node, pending, &slow);
@@ -227,5 +179,6 @@ static void slow_close(struct node *node)
 
 const struct service slow_service = {
 	.state_size = sizeof(struct slow_log),
+	.replica_size = sizeof(struct cached_estimate),
 	.close = slow_close,
 };

@@ -2,8 +2,8 @@
  * for. Slow is what takes longer than a limit, and than a few times what the shard's copies, its leader and the round
  * trips let one expect (policy/placement/paths.h, as `key explain`): what is far away is not slow.
  *
- * Time counts from the request's arrival here to its answer. It is divided among the phases below without a rest; the
- * way to the client is not seen from here, and is told beside it as nodes measure it. Never a key.
+ * Time counts from the request's arrival here to its answer. It is divided among the phases (phases.h) without a rest;
+ * the way to the client is not seen from here, and is told beside it as nodes measure it. Never a key.
  *
  * The last SLOW_KEPT are kept, in memory. One that is not slow costs a comparison, and a
  * write a few stores. The node's thread. */
@@ -11,6 +11,7 @@
 #define DOMICILE_SERVER_SLOW_H
 
 #include "policy/map/map.h"
+#include "server/node/phases.h"
 
 enum { SLOW_KEPT = 2048, /* what one answer has room for */ SLOW_TOLD = 32 /* to who asks how the node is */ };
 
@@ -18,28 +19,6 @@ struct hosted;
 struct node;
 struct pending;
 struct json_writer;
-struct write_times;
-
-enum phase {
-	PHASE_QUEUE,	 /* a write: until it was given to the log, or to the leader */
-	PHASE_FORWARD,	 /* to the leader and back: a write into this replica's log, a read with how far it must wait */
-	PHASE_JOURNAL,	 /* this node's disk */
-	PHASE_REPLICATE, /* the other copies that the policy wants */
-	PHASE_HOLD,	 /* a read: a write of its key was under way */
-	PHASE_APPLY,	 /* a write: committed, and not yet in the engine */
-	PHASE_READ,	 /* the value */
-	PHASES
-};
-/* All times are microseconds since the request arrived. Zeroed memory is one that has not waited yet. */
-struct phases {
-	uint32_t us[PHASES];
-	uint8_t last; /* of a write: enum phase, of what is not told by `us` */
-};
-uint32_t phases_total(const uint32_t us[PHASES]);
-/* What has passed since the last call, until upto_us, was that. */
-void phases_upto(struct phases *phases, enum phase phase, uint64_t upto_us);
-void phases_of_write(struct phases *phases, const struct write_times *times, uint64_t arrived_ns);
-const char *phase_name(enum phase phase);
 
 struct slow_operation {
 	uint64_t wall_us; /* when it was answered */

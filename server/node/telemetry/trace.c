@@ -6,8 +6,9 @@
 #include <stdlib.h>
 
 #include "base/json_writer.h"
+#include "policy/placement/paths.h"
 #include "server/node/core.h"
-#include "server/node/telemetry/node_counts.h"
+#include "server/node/counts.h"
 
 enum { KIND_INTERNAL = 1, KIND_SERVER = 2, STATUS_CODE_ERROR = 2 };
 

@@ -7,86 +7,59 @@
 #include "policy/map/subject.h"
 #include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
-#include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/read.h"
 #include "server/node/node_job.h"
-#include "server/node/reply.h"
 #include "server/node/txn/txn.h"
 #include "server/replica/rows/load.h"
 #include "wire/txn.h"
-
-bool txn_read_next_key(const struct pending *pending, size_t *at, struct bytes *key)
-{
-	struct unpacker parts;
-	struct txn_part part;
-
-	if (pending->txn.keys == NULL) {
-		*key = buffer_bytes(pending->key);
-		return (*at)++ == 0;
-	}
-	unpack_init(&parts, buffer_bytes(pending->txn.keys));
-	parts.at = *at;
-	const bool found = txn_part_next(&parts, &part);
-	*at = parts.at;
-	*key = part.key;
-	return found;
-}
 
 static bool meets_intent(const struct hosted *hosted, const struct pending *pending, uint64_t version)
 {
 	struct bytes key;
 
-	for (size_t at = 0; txn_read_next_key(pending, &at, &key);)
+	for (size_t at = 0; read_next_key(pending, &at, &key);)
 		if ((pending->kind == PENDING_SCAN ? driver_prefix_has_intent : driver_key_has_intent)(
 			    hosted->driver, key, version))
 			return true;
 	return false;
 }
 
-void txn_read_timed_out(struct node *node, struct pending *pending)
-{
-	txns_state(node)->wait_timeouts++;
-	pending_answered(pending, STATUS_BUSY);
-	gateway_reply(node, pending->connection, pending->request, STATUS_BUSY, txn_locked_text);
-	pending_release(node, pending);
-}
-
 void txn_read_await_intents(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
-	if (pending->txn.until_ns <= node_now_ns(node) ||
-		!driver_await_intents(hosted->driver, token, pending->txn.until_ns))
-		txn_read_timed_out(node, pending);
+	if (pending->read.locks_until_ns <= node_now_ns(node) ||
+		!driver_await_intents(hosted->driver, token, pending->read.locks_until_ns))
+		gateway_read_timed_out(node, pending);
 }
 
 /* A read that may be stale can take the value from before an intent. The transaction was acknowledged after its PREPARE
  * got its version, by a clock that may differ from ours. */
 static bool accepts_staleness(const struct node *node, const struct hosted *hosted, struct pending *pending)
 {
-	if (pending->level != READ_NEAREST && pending->level != READ_BOUNDED)
+	if (pending->read.level != READ_NEAREST && pending->read.level != READ_BOUNDED)
 		return false;
 	const uint64_t prepared_us = hlc_wall_us(driver_oldest_intent(hosted->driver));
 	const uint64_t age_us = (node_time(node).wall_us > prepared_us ? node_time(node).wall_us - prepared_us : 0) +
 				CLOCK_TOLERANCE_US;
 	/* The reply adds 1% for drift, and rounds up. */
-	if (pending->level == READ_BOUNDED && (age_us + age_us / 100) / 1000 >= pending->staleness_max_ms)
+	if (pending->read.level == READ_BOUNDED && (age_us + age_us / 100) / 1000 >= pending->read.staleness_max_ms)
 		return false;
 	const uint64_t fresh_ns = pending->arrived_ns > age_us * 1000 ? pending->arrived_ns - age_us * 1000 : 0;
-	if (pending->by != READ_BY_AGE || fresh_ns < pending->fresh_ns)
-		pending->fresh_ns = fresh_ns;
-	pending->by = READ_BY_AGE;
+	if (pending->read.by != READ_BY_AGE || fresh_ns < pending->read.fresh_ns)
+		pending->read.fresh_ns = fresh_ns;
+	pending->read.by = READ_BY_AGE;
 	return true;
 }
 
-bool txn_read_waits(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
+bool txn_await_intents(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
-	if (pending->txn.until_ns == 0) {
-		pending->txn.version = driver_version_max(hosted->driver);
-		pending->txn.until_ns = node_now_ns(node) + (uint64_t)LOCK_WAIT_MS * 1000000;
+	if (pending->read.locks_until_ns == 0) {
+		pending_txn(pending)->version = driver_version_max(hosted->driver);
+		pending->read.locks_until_ns = node_now_ns(node) + (uint64_t)LOCK_WAIT_MS * 1000000;
 	}
-	if (!meets_intent(hosted, pending, pending->txn.version) || accepts_staleness(node, hosted, pending))
-		return false;
+	if (!meets_intent(hosted, pending, pending_txn(pending)->version) || accepts_staleness(node, hosted, pending))
+		return true;
 	txn_read_await_intents(node, hosted, pending, token);
-	return true;
+	return false;
 }
 
 /* --- several keys ------------------------------------------------------------------------------------------- */
@@ -113,7 +86,7 @@ static void load_done(void *arg)
 {
 	struct load_job *job = arg;
 
-	gateway_readable(job->pool.node, job->pool.hosted, job->token, STATUS_OK, 0);
+	pending_readable(job->pool.node, job->pool.hosted, job->token, STATUS_OK, 0);
 	buffer_unref(job->keys);
 	free(job);
 }
@@ -127,8 +100,8 @@ static bool load_start(struct node *node, struct hosted *hosted, struct pending 
 
 	if (job == NULL)
 		return false;
-	*job = (struct load_job){ .keys = buffer_ref(pending->txn.keys), .token = token };
-	pending->txn.loaded = true;
+	*job = (struct load_job){ .keys = buffer_ref(pending->read.parts), .token = token };
+	pending_txn(pending)->loaded = true;
 	node_job_start(&job->pool, node, hosted, &load_type, job);
 	return true;
 }
@@ -156,7 +129,7 @@ static enum status read_rows(
 	size_t size = 0;
 	struct bytes key;
 
-	for (size_t at = 0; txn_read_next_key(pending, &at, &key);) {
+	for (size_t at = 0; read_next_key(pending, &at, &key);) {
 		struct stored_value stored = { 0 };
 		struct buffer *row = NULL;
 		enum status status = (may_block ? engine_get : engine_get_cached)(
@@ -205,9 +178,9 @@ static void reply_rows(struct node *node, const struct hosted *hosted, struct pe
 	node_reply(node, pending->connection, &reply);
 }
 
-bool txn_answer_get_many(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
+static bool answer_get_many(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
-	const bool may_block = pending->txn.loaded || engine_install_pending(driver_engine(hosted->driver));
+	const bool may_block = pending_txn(pending)->loaded || engine_install_pending(driver_engine(hosted->driver));
 	struct many_rows rows;
 
 	rows.count = 0;
@@ -222,3 +195,18 @@ bool txn_answer_get_many(struct node *node, struct hosted *hosted, struct pendin
 		buffer_unref(rows.owners[--rows.count]);
 	return done;
 }
+
+static enum status check_get_many(const struct node *node, const struct message_request *ask, const char **why)
+{
+	(void)node;
+	*why = "a read of several keys must be strong and name only keys";
+	if (txn_write_count(ask->value) > 0 || ask->level != READ_STRONG || ask->restore_version != 0)
+		return STATUS_INVALID;
+	return STATUS_OK;
+}
+
+const struct request_handler HANDLER_OF(OPERATION_GET_MANY) = {
+	.check = check_get_many,
+	.serve = gateway_serve_read,
+	.read = answer_get_many,
+};

@@ -3,16 +3,14 @@
 #include "replication/group/hlc.h"
 #include "server/metrics/metrics.h"
 #include "server/node/residency.h"
-#include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
+#include "server/node/gateway/write.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/health/probes.h"
+#include "server/node/txn/turns.h"
 #include "server/node/txn/txn.h"
 #include "wire/txn.h"
 
 enum { COMMIT_AHEAD_MAX_US = 250 * 1000 };
-
-const char txn_locked_text[] = "a transaction that has not finished holds a lock on the key; retry shortly";
 
 static enum status refuse(const char **why, enum status status, const char *text)
 {
@@ -49,15 +47,8 @@ static enum status check_prepare(
 	return STATUS_OK;
 }
 
-enum status txn_check_get_many(const struct node *node, const struct message_request *ask, const char **why)
-{
-	(void)node;
-	if (txn_write_count(ask->value) > 0 || ask->level != READ_STRONG || ask->restore_version != 0)
-		return refuse(why, STATUS_INVALID, "a read of several keys must be strong and name only keys");
-	return STATUS_OK;
-}
-
-enum status txn_check_step(const struct node *node, const struct message_request *ask, const char **why)
+/* The parts are well-formed, and the cluster has FEATURE_TRANSACTIONS if there is a step. */
+static enum status check_step(const struct node *node, const struct message_request *ask, const char **why)
 {
 	if (ask->txn_step.size == 0)
 		return STATUS_OK;
@@ -77,25 +68,34 @@ enum status txn_check_step(const struct node *node, const struct message_request
 	return check_prepare(map, ask, &step, why);
 }
 
-/* A claim creates the subject's marker, and a home trusts only its writers with that. */
-bool txn_admit_as_reader(struct node *node, const struct peer_identity *who, struct message_request *ask)
-{
-	const struct policy *policy = map_policy_find(node_map_in_force(node), ask->policy);
+const struct request_handler HANDLER_OF(OPERATION_TXN) = { .check = check_step, .serve = gateway_serve_write };
 
-	if (policy == NULL || txn_write_count(ask->value) > 0 ||
-		residency_reader(node, policy, &who->place, who->role == PEER_NODE, true, NULL, 0))
-		return false;
-	ask->subject.claim_until_us = 0;
-	return true;
-}
-
-bool txn_releases_locks(const struct node *node, const struct message_request *ask)
+static bool releases_locks(const struct node *node, const struct message_request *ask)
 {
 	const struct hosted *hosted = node_hosted(node, ask->shard);
 	struct txn_step step;
 
 	return txn_step_resolves(txn_step_kind(ask->txn_step)) && hosted != NULL &&
 	       txn_step_decode(ask->txn_step, &step) && driver_holds_piece(hosted->driver, &step);
+}
+
+/* A step that writes nothing needs only a reader's place. One that resolves a piece held here has no rate limit. */
+bool txn_classify_step(const struct node *node, struct client_request *request)
+{
+	const struct message_request *ask = &request->message->ask;
+	const struct peer_identity *who = request->who;
+
+	if (ask->txn_step.size == 0)
+		return true;
+	if (request->loop == NULL)
+		return false;
+	const struct policy *policy = map_policy_find(node_map_in_force(node), ask->policy);
+
+	request->as_reader =
+		policy != NULL && txn_write_count(ask->value) == 0 &&
+		!residency_reader(request->loop, policy, &who->place, who->role == PEER_NODE, true, NULL, 0);
+	request->rate_exempt = releases_locks(node, ask);
+	return true;
 }
 
 /* Bytes that a PREPARE or LOCK will hold; 0 for any other write. */
@@ -108,7 +108,8 @@ static uint32_t piece_size(const struct command *command)
 		       : 0;
 }
 
-bool txn_has_room(struct node *node, const struct hosted *hosted, const struct command *command)
+/* False: this node or another replica has no memory for the piece now. */
+static bool has_room(struct node *node, const struct hosted *hosted, const struct command *command)
 {
 	struct txn_memory *memory = &txns_state(node)->memory;
 	const uint32_t size = piece_size(command);
@@ -130,30 +131,75 @@ bool txn_has_room(struct node *node, const struct hosted *hosted, const struct c
 	return txn_memory_admits(memory, &step, size, room, node_now_ns(node));
 }
 
-void txn_track_write(struct node *node, struct pending *pending, const struct command *command)
+bool txn_check_memory(struct node *node, struct client_write *write)
 {
-	pending->txn.step = txn_step_kind(command->txn_step);
-	pending->txn.size = piece_size(command);
-	txns_state(node)->memory.proposed += pending->txn.size;
+	if (write->command.txn_step.size == 0 || has_room(node, write->hosted, &write->command))
+		return true;
+	return turns_refuse(node, write->request, BUSY_MEMORY,
+		"other transactions are using a node's memory for intents; retry shortly, or raise `memory`");
 }
+
+static void resolve_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
+{
+	const struct driver_outcome repeated = { .status = STATUS_OK, .duplicate = true };
+
+	/* NOT_HOME: a repeated COMMIT, after the subject has left. */
+	gateway_answer_write(node, hosted, pending, outcome->status == STATUS_NOT_HOME ? &repeated : outcome);
+}
+
+static const struct pending_type resolve_type = { .kind = PENDING_WRITE, .proposed = resolve_proposed };
 
 /* A commit raises the shard's versions, and with them the time by which its keys expire. A client therefore has to wait
  * until this node's clock is near the version, or leave the piece to recovery, which learns it from nodes. */
-void txn_propose_resolve(struct node *node, struct hosted *hosted, uint64_t token, struct command *command)
+static void propose_resolve(struct node *node, struct hosted *hosted, uint64_t token, struct command *command)
 {
 	struct txn_step step;
 
-	pending_find(node, token)->operation = 0; /* No caller waits for it, so it is not counted. */
 	if (!txn_step_decode(command->txn_step, &step) ||
 		(step.version > driver_version_max(hosted->driver) &&
 			hlc_wall_us(step.version) > node_time(node).wall_us + COMMIT_AHEAD_MAX_US)) {
-		gateway_proposed(node, hosted, token, &(struct driver_outcome){ .status = STATUS_BUSY });
+		pending_proposed(node, hosted, token, &(struct driver_outcome){ .status = STATUS_BUSY });
 		return;
 	}
 	if (step.kind == TXN_STEP_COMMIT)
 		txn_memory_committed(&txns_state(node)->memory, step.id);
 	driver_complete_resolve(hosted->driver, &step, command);
 	driver_propose(hosted->driver, command, 0, token, node_time(node));
+}
+
+bool txn_start_write(struct node *node, struct client_write *write)
+{
+	struct pending_txn *txn = pending_txn(write->pending);
+
+	if (write->command.txn_step.size == 0)
+		return true;
+	txn->step = txn_step_kind(write->command.txn_step);
+	txn->size = piece_size(&write->command);
+	txns_state(node)->memory.proposed += txn->size;
+	if (!txn_step_resolves(txn->step))
+		return true;
+	write->pending->type = &resolve_type;
+	write->pending->operation = 0; /* No caller waits for it, so it is not counted. */
+	propose_resolve(node, write->hosted, write->token, &write->command);
+	return false;
+}
+
+void txn_released(struct node *node, struct pending *pending)
+{
+	const struct pending_txn *txn = pending_txn(pending);
+
+	if (txn->size == 0)
+		return;
+	struct node_txns *txns = txns_state(node);
+
+	txns->memory.proposed -= txn->size;
+	if (!pending->answered)
+		return;
+	if (pending->status == STATUS_OK)
+		txns->results[txn->step == TXN_STEP_LOCK ? TXN_RESULT_LOCKED : TXN_RESULT_PREPARED]++;
+	else if (pending->status == STATUS_CONFLICT || pending->status == STATUS_TXN_ABORTED)
+		txns->results[pending->status == STATUS_CONFLICT ? TXN_RESULT_CONFLICT : TXN_RESULT_ABORTED]++;
 }
 
 void txn_metrics(const struct node *node, struct metrics *metrics)
@@ -178,7 +224,7 @@ void txn_metrics(const struct node *node, struct metrics *metrics)
 	metrics_add(metrics, (double)txns_state(node)->recovered.committed, "outcome", "committed", NULL);
 	metrics_add(metrics, (double)txns_state(node)->recovered.aborted, "outcome", "aborted", NULL);
 	metrics_family(metrics, METRIC_TXN_LOCK_TIMEOUTS);
-	metrics_add(metrics, (double)txns_state(node)->wait_timeouts, NULL);
+	metrics_add(metrics, (double)counts_state(node)->lock_timeouts, NULL);
 	metrics_family(metrics, METRIC_TXN_HELD);
 	metrics_add(metrics, (double)sum.pieces, "kind", "piece", NULL);
 	metrics_add(metrics, (double)sum.commits, "kind", "commit", NULL);
@@ -191,25 +237,4 @@ void txn_metrics(const struct node *node, struct metrics *metrics)
 	const uint64_t since_us = hlc_wall_us(sum.oldest);
 	metrics_add(metrics,
 		since_us < node_time(node).wall_us ? (double)(node_time(node).wall_us - since_us) / 1e6 : 0, NULL);
-}
-
-struct driver_outcome txn_outcome_for_client(
-	struct node *node, const struct pending *pending, const struct driver_outcome *outcome)
-{
-	struct driver_outcome told = *outcome;
-	const uint8_t step = pending->txn.step;
-
-	if (outcome->status == STATUS_LOCKED) {
-		txns_state(node)->wait_timeouts++;
-		told.status = STATUS_BUSY;
-	} else if (txn_step_resolves(step)) {
-		if (outcome->status == STATUS_NOT_HOME) /* A repeated COMMIT, after the subject has left. */
-			told = (struct driver_outcome){ .status = STATUS_OK, .duplicate = true };
-	} else if (outcome->status == STATUS_OK) {
-		txns_state(node)->results[step == TXN_STEP_LOCK ? TXN_RESULT_LOCKED : TXN_RESULT_PREPARED]++;
-	} else if (outcome->status == STATUS_CONFLICT || outcome->status == STATUS_TXN_ABORTED) {
-		txns_state(node)
-			->results[outcome->status == STATUS_CONFLICT ? TXN_RESULT_CONFLICT : TXN_RESULT_ABORTED]++;
-	}
-	return told;
 }

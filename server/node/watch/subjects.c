@@ -1,10 +1,9 @@
 /* What watches see of subjects. Reserved rows and the rows that a job copies or deletes are not changes. Instead there
  * is a gap where a subject leaves or arrives, because changes from two shards have no common order. */
 #include "base/buffer.h"
-#include "server/node/core.h"
-#include "server/node/gateway/gateway.h"
 #include "server/node/subject/request.h"
-#include "server/node/reply.h"
+#include "server/node/watch/subjects.h"
+#include "server/node/watch/watch.h"
 #include "server/replica/watch/changes.h"
 
 static void look_again(struct node *node, struct hosted *hosted, uint64_t token)
@@ -12,9 +11,9 @@ static void look_again(struct node *node, struct hosted *hosted, uint64_t token)
 	(void)token;
 	LIST_EACH_SAFE(link, hosted->awaiting)
 	{
-		LIST_ENTRY(link, struct pending, awaiting)->subject.loading = false;
+		pending_subject(WATCH_OF(link))->loading = false;
 	}
-	gateway_changes_look(node, hosted);
+	watches_look(node, hosted);
 }
 
 enum watch_verdict subject_watch_admit(struct node *node, struct hosted *hosted, struct pending *pending, bool due)
@@ -22,13 +21,13 @@ enum watch_verdict subject_watch_admit(struct node *node, struct hosted *hosted,
 	uint8_t bytes[SUBJECT_ROW_KEY_MAX];
 	struct marker_row row;
 
-	if (pending->subject.expected.id == 0)
+	if (pending_subject(pending)->expected.id == 0)
 		return WATCH_REPORT;
 	const struct bytes key = subject_read_marker_key(pending, bytes);
 	const enum status status = marker_in_effect(hosted, key, false, &row);
 	if (status == STATUS_BUSY && !due &&
-		(pending->subject.loading || marker_load(node, hosted, key, look_again, 0))) {
-		pending->subject.loading = true;
+		(pending_subject(pending)->loading || marker_load(node, hosted, key, look_again, 0))) {
+		pending_subject(pending)->loading = true;
 		return WATCH_WAIT;
 	}
 	if (status != STATUS_OK) {
@@ -36,11 +35,11 @@ enum watch_verdict subject_watch_admit(struct node *node, struct hosted *hosted,
 			"this replica cannot read the subject's marker now; retry shortly");
 		return WATCH_REFUSED;
 	}
-	if (marker_is_past(&row, &pending->subject.expected)) {
-		marker_refuse(node, hosted, pending, &row, pending->session_index);
+	if (marker_is_past(&row, &pending_subject(pending)->expected)) {
+		marker_refuse(node, hosted, pending, &row, pending->read.session_index);
 		return WATCH_REFUSED;
 	}
-	return row.marker.id < pending->subject.expected.id ? WATCH_UNCLAIMED : WATCH_REPORT;
+	return row.marker.id < pending_subject(pending)->expected.id ? WATCH_UNCLAIMED : WATCH_REPORT;
 }
 
 bool subject_watch_interrupted(
@@ -52,8 +51,8 @@ bool subject_watch_interrupted(
 	if ((changes->guard.kind != GUARD_LEAVES && changes->guard.kind != GUARD_ARRIVES) ||
 		subject_of_key(node_map_in_force(node), changes->guard.marker, &subject) != SUBJECT_KEY_RESERVED)
 		return false;
-	if (pending->subject.expected.id != 0)
-		return hash128_equal(subject.hash, pending->subject.hash);
+	if (pending_subject(pending)->expected.id != 0)
+		return hash128_equal(subject.hash, pending_subject(pending)->hash);
 	const struct bytes own = bytes_of(subject.binding->prefix, subject.binding->prefix_size);
 	return bytes_starts_with(own, prefix) || bytes_starts_with(prefix, own);
 }

@@ -1,4 +1,4 @@
-/* server/node/watch/watch.c: who follows the keys of a shard. A client asks any replica for the changes behind an index
+/* Who follows the keys of a shard. A client asks any replica for the changes behind an index
  * of the log. While there are none the question waits here, for CHANGES_WAIT_MS at most; so a client that is slow, or
  * gone, costs one slot and no memory for what it has not fetched.
  *
@@ -16,10 +16,10 @@
 #include "base/buffer.h"
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
-#include "server/node/gateway/gateway.h"
-#include "server/node/subject/request.h"
+#include "server/node/gateway/read.h"
 #include "server/node/placement/sweep_plan.h"
-#include "server/node/reply.h"
+#include "server/node/watch/subjects.h"
+#include "server/node/watch/watch.h"
 #include "server/replica/watch/changes.h"
 
 enum {
@@ -126,7 +126,7 @@ static void gather(struct node *node, struct hosted *hosted, const struct pendin
 	told->count = told->body_count = 0;
 	told->size = 0;
 	told->gap = told->full = false;
-	told->index = pending->session_index;
+	told->index = pending->read.session_index;
 	for (uint32_t looked = 0; told->index < applied && looked < ENTRIES_MAX && read < ENTRIES_BYTES; looked++) {
 		if (driver_changes(hosted->driver, told->index + 1, changes) != STATUS_OK)
 			told->gap = true;
@@ -177,7 +177,7 @@ static bool look(struct node *node, struct hosted *hosted, struct pending *pendi
 	if (verdict == WATCH_REFUSED || verdict == WATCH_WAIT)
 		return verdict == WATCH_REFUSED;
 	told->unclaimed = verdict == WATCH_UNCLAIMED;
-	if (pending->session_index == 0 && applied > 0) { /* from now on */
+	if (pending->read.session_index == 0 && applied > 0) { /* from now on */
 		told->index = applied;
 		told->count = told->body_count = 0;
 		answer(node, hosted, pending, STATUS_OK, told);
@@ -195,29 +195,48 @@ static bool look(struct node *node, struct hosted *hosted, struct pending *pendi
 		pending_release(node, pending);
 		return true;
 	}
-	pending->session_index = told->index;
+	pending->read.session_index = told->index;
 	return false;
 }
 
-void gateway_changes(struct node *node, struct hosted *hosted, struct pending *pending)
+static void watch_released(struct node *node, struct pending *pending)
 {
+	struct list *link = watch_link(pending);
+
+	if (link->next == NULL) /* It has never waited. */
+		return;
+	list_remove(link);
+	watches_state(node)->waiting--;
+}
+
+static void serve_watch(struct node *node, const struct client_request *request)
+{
+	static const struct pending_type type = { .kind = PENDING_CHANGES, .released = watch_released };
+	struct hosted *hosted = request->hosted;
+	uint64_t token;
+	struct pending *pending = gateway_take_read(node, request, &type, request->message->ask.key, &token);
+
+	if (pending == NULL)
+		return;
 	if (watches_state(node)->waiting == AWAITING_MAX) {
-		gateway_busy(node, pending->connection, pending->request, BUSY_REQUESTS,
-			"too many watches are pending on this node; retry shortly");
+		request_busy(request, BUSY_REQUESTS, "too many watches are pending on this node; retry shortly");
 		pending_release(node, pending);
 	} else if (!look(node, hosted, pending, false)) {
-		list_push_back(hosted->awaiting, &pending->awaiting);
+		list_init(watch_link(pending));
+		list_push_back(hosted->awaiting, watch_link(pending));
 		watches_state(node)->waiting++;
 	}
 }
 
-void gateway_changes_look(struct node *node, struct hosted *hosted)
+const struct request_handler HANDLER_OF(OPERATION_CHANGES) = { .serve = serve_watch };
+
+void watches_look(struct node *node, struct hosted *hosted)
 {
 	LIST_EACH_SAFE(link, hosted->awaiting)
-	look(node, hosted, LIST_ENTRY(link, struct pending, awaiting), false);
+	look(node, hosted, WATCH_OF(link), false);
 }
 
-static void gateway_changes_tick(struct node *node)
+static void watches_tick(struct node *node)
 {
 	const uint64_t wait_ns = (uint64_t)(CHANGES_WAIT_MS - TICK_MS) * 1000000;
 
@@ -228,7 +247,7 @@ static void gateway_changes_tick(struct node *node)
 			continue;
 		LIST_EACH_SAFE(link, hosted->awaiting)
 		{
-			struct pending *pending = LIST_ENTRY(link, struct pending, awaiting);
+			struct pending *pending = WATCH_OF(link);
 
 			if (pending->arrived_ns + wait_ns <= node_now_ns(node))
 				look(node, hosted, pending, true);
@@ -236,19 +255,11 @@ static void gateway_changes_tick(struct node *node)
 	}
 }
 
-void gateway_changes_released(struct node *node, struct pending *pending)
-{
-	if (!list_linked(&pending->awaiting))
-		return;
-	list_remove(&pending->awaiting);
-	watches_state(node)->waiting--;
-}
-
-void gateway_changes_end(struct node *node, struct hosted *hosted)
+static void watches_end(struct node *node, struct hosted *hosted)
 {
 	LIST_EACH_SAFE(link, hosted->awaiting)
 	{
-		struct pending *pending = LIST_ENTRY(link, struct pending, awaiting);
+		struct pending *pending = WATCH_OF(link);
 
 		gateway_reply(node, pending->connection, pending->request, STATUS_QUORUM_UNAVAILABLE,
 			hosted->closing ? "the policy's encryption key is unavailable on this node"
@@ -261,7 +272,7 @@ static void watches_map_changed(struct node *node)
 {
 	for (size_t i = 0; i < node_hosted_slots(node); i++)
 		if (node_hosted_at(node, i) != NULL)
-			gateway_changes_look(node, node_hosted_at(node, i));
+			watches_look(node, node_hosted_at(node, i));
 }
 
 static void watches_replica_open(struct node *node, struct hosted *hosted)
@@ -273,9 +284,9 @@ static void watches_replica_open(struct node *node, struct hosted *hosted)
 const struct service watches_service = {
 	.state_size = sizeof(struct node_watches),
 	.replica_size = sizeof(struct list),
-	.tick = gateway_changes_tick,
+	.tick = watches_tick,
 	.map_changed = watches_map_changed,
 	.replica_open = watches_replica_open,
-	.on_replica[REPLICA_APPLIED] = gateway_changes_look,
-	.on_replica[REPLICA_LEAVING] = gateway_changes_end,
+	.on_replica[REPLICA_APPLIED] = watches_look,
+	.on_replica[REPLICA_LEAVING] = watches_end,
 };

@@ -17,6 +17,7 @@
 #include "server/node/access/erase_rights.h"
 #include "server/node/access/gate.h"
 #include "server/node/access/request_rules.h"
+#include "server/node/gateway/at_once.h"
 #include "server/node/txn/fairness.h"
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
@@ -426,14 +427,21 @@ static void test_aliases_need_rights_on_the_whole_binding(void **state)
 	}
 }
 
+static bool reads_at_once(const struct dom_actor *actor, const char *key)
+{
+	struct key_read read = { .loop = server->node, .actor = actor, .key = bytes_text(key) };
+
+	return access_check_key_read(server->node, &read);
+}
+
 static void test_the_fast_read_path_needs_the_right(void **state)
 {
 	const struct dom_actor shop = { .principal = "redis:shop" };
 
 	(void)state;
-	assert_true(node_access_reads_at_once(server->node, &shop, bytes_text("app/1")));
-	assert_false(node_access_reads_at_once(server->node, &shop, bytes_text("other")));
-	assert_false(node_access_reads_at_once(server->node, NULL, bytes_text("app/1")));
+	assert_true(reads_at_once(&shop, "app/1"));
+	assert_false(reads_at_once(&shop, "other"));
+	assert_false(reads_at_once(NULL, "app/1"));
 }
 
 static void test_only_a_writer_of_the_key_excludes_it_from_backups(void **state)

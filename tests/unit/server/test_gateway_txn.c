@@ -178,7 +178,7 @@ static void test_a_read_of_several_keys_skips_no_entries(void **state)
 	const struct heard *read = send_get_many("k", "second");
 	uint32_t slot = 0;
 
-	while (slot < node->pending_used && node->pending[slot].txn.keys == NULL)
+	while (slot < node->pending_used && node->pending[slot].read.parts == NULL)
 		slot++;
 	assert_true(slot < node->pending_used);
 	const uint64_t token = (uint64_t)node->pending[slot].generation << 32 | (slot + 1);

@@ -18,6 +18,7 @@
 #include "server/daemon/own_client.h"
 #include "server/node/scan/export.h"
 #include "server/node/scan/export_page.h"
+#include "server/node/scan/scan.h"
 #include "server/replica/erasure/internal.h"
 #include "server/replica/txn/intents.h"
 #include "server/replica/group_driver_internal.h"
@@ -438,7 +439,7 @@ static void test_exports_match_the_model(void **state)
 			if (subject_has_key(map(), &subject, bytes_text(keys.rows[i].key)))
 				assert_text(dom_call_value(page, row++), keys.rows[i].key);
 		assert_int_equal(dom_call_rows(page), row);
-		assert_int_equal(last_replica()->gateway->export_count, 0);
+		assert_int_equal(last_replica()->scans->export_count, 0);
 		dom_call_free(page);
 	}
 }
@@ -477,7 +478,7 @@ static void test_an_export_shows_one_instant(void **state)
 		page = next;
 	}
 	assert_int_equal(seen, 1200);
-	assert_int_equal(last_replica()->gateway->export_count, 0);
+	assert_int_equal(last_replica()->scans->export_count, 0);
 }
 
 static void test_the_node_refuses_bad_listings(void **state)
@@ -500,7 +501,7 @@ static void test_the_node_refuses_bad_listings(void **state)
 		assert_int_equal(
 			direct_call(map_shard_find(map(), last_scan.shard), last_scan)->status, STATUS_INVALID);
 	}
-	assert_int_equal(last_replica()->gateway->export_count, 0);
+	assert_int_equal(last_replica()->scans->export_count, 0);
 }
 
 /* LS7 */
@@ -543,7 +544,7 @@ static uint32_t snapshots_after(uint64_t ms)
 	server->node->time.now_ns += ms * MS_NS;
 	exports_expire(server->node);
 	server->node->time.now_ns -= ms * MS_NS;
-	return last_replica()->gateway->export_count;
+	return last_replica()->scans->export_count;
 }
 
 static void test_a_snapshot_lets_the_engine_reopen(void **state)
@@ -570,7 +571,7 @@ static void test_no_snapshot_is_kept_during_an_urgent_erasure(void **state)
 	replica_erasure(driver)->retry_ns = UINT64_MAX; /* It stays unfinished. */
 	last_scan.key = bytes_text("x/3");
 	assert_int_equal(direct_call(shard, last_scan)->status, STATUS_BUSY);
-	assert_int_equal(last_replica()->gateway->export_count, 0);
+	assert_int_equal(last_replica()->scans->export_count, 0);
 	dom_call_free(succeeded(dom_delete(client, text("x/3/k"), NULL)));
 	assert_int_equal(direct_call(shard, last_scan)->status, STATUS_OK); /* One page. */
 	driver_erase(driver, 0);

@@ -11,7 +11,7 @@
 #include "tests/unit/server/birth.h"
 
 #include "server/daemon/telemetry/shell_metrics.h"
-#include "server/node/telemetry/node_counts.h"
+#include "server/node/counts.h"
 
 enum { SERIES_MAX = 3000, REGIONS = 10, POLICIES = 20 };
 

@@ -13,7 +13,9 @@
 #include "base/text.h"
 #include "server/daemon/own_client.h"
 #include "server/node/node_internal.h"
-#include "server/node/telemetry/node_counts.h"
+#include "server/node/counts.h"
+#include "server/node/telemetry/latency.h"
+#include "server/node/telemetry/slow.h"
 #include "server/replica/queues/waiting.h"
 #include "tests/unit/server/birth.h"
 

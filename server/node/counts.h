@@ -1,16 +1,14 @@
-/* server/node_counts.h: what a node counts while it works, for its metrics. It has no clock: times come with the
+/* What a node counts while it works, for its metrics. It has no clock: times come with the
  * events, or from node_io.now. Fixed size, no allocation. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_COUNTS_H
 #define DOMICILE_SERVER_NODE_COUNTS_H
 
 #include "base/status.h"
-#include "policy/placement/paths.h"
 #include "server/metrics/latency_history.h"
 #include "server/metrics/metrics.h"
 #include "wire/message.h"
 
 struct node;
-struct hosted;
 struct pending;
 
 enum { COUNTS_OPS = OPERATION_LAST, COUNTS_LEVELS = READ_NEAREST + 1, SAMPLES_MAX = 512 };
@@ -48,26 +46,13 @@ struct node_counts {
 	struct latency_history history[COUNTS_OPS];
 	uint64_t failed; /* answers that were neither OK nor a rule's refusal */
 	uint64_t busy[COUNTS_BUSY];
-};
-
-/* For each replica: the last result of counts_estimate(). */
-struct cached_estimate {
-	uint64_t computed_ns; /* 0 if there is none. */
-	struct latency_estimate latency;
+	uint64_t lock_timeouts; /* Requests that gave up waiting for a lock. */
 };
 
 const char *counts_op_name(unsigned op);       /* "get"; NULL if it is not counted */
 const char *counts_level_name(unsigned level); /* "strong"; of a write "" */
 const char *counts_path_name(enum count_path path);
 const char *counts_busy_name(unsigned reason);
-/* What distances let one expect of operations from our own region, with the shard's copies and leader where they are.
- */
-const struct latency_estimate *counts_estimate(struct node *node, struct hosted *hosted);
-/* A client's request has its answer. */
-void counts_answered(struct node *node, const struct pending *pending);
-/* A strong GET from that place was answered in the turn in which it came. */
-struct place;
-void counts_read_at_once(struct node *node, struct hosted *hosted, const struct place *place, uint64_t us);
 void counts_stale(struct node *node, const struct pending *pending, uint32_t staleness_ms);
 void counts_held(struct node *node, struct pending *pending); /* a strong read that was held goes on */
 

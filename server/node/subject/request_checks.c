@@ -1,0 +1,92 @@
+/* The subjects' rows of REQUEST_CHECKS: routing, and the residency checks besides read_from and write_from. See rules
+ * SO1 and SO3 in docs/internals/subjects.md. Reactors get past the routing only with a GET of a subject's own key. */
+#include "server/node/residency.h"
+#include "server/node/subject/alias_request.h"
+#include "server/node/subject/request.h"
+
+bool subject_route_request(const struct node *node, struct client_request *request)
+{
+	struct subject_route *route = request_route(request);
+
+	if (request->routed || request->shard == NULL)
+		return true;
+	request->routed = subject_route_of(node_map_in_force(node), request->shard, &request->message->ask, route);
+	request->invalid = route->invalid;
+	request->may_hint = route->kind == ROUTE_ALIAS || route->kind == ROUTE_ENTRIES;
+	return request->loop != NULL || route->kind == ROUTE_SUBJECT;
+}
+
+/* Whether this reads the marker in an owned home from a place that may write there. A refused write would return the
+ * marker as well, so this needs no read access. */
+static bool marker_read_by_writer(struct node *node, const struct policy *home, const struct peer_identity *who,
+	const struct message_request *ask, const struct subject_route *route)
+{
+	return home->owners.count > 0 && ask->operation == OPERATION_GET && route->kind == ROUTE_PLAIN &&
+	       route->subject.binding != NULL &&
+	       subject_row_of(route->subject.binding, ask->key) == SUBJECT_ROW_MARKER &&
+	       residency_reader(node, home, &who->place, who->role == PEER_NODE, true, NULL, 0);
+}
+
+bool subject_exempt_probes(const struct node *node, struct client_request *request)
+{
+	const struct subject_route *route = request_route(request);
+	const struct message_request *ask = &request->message->ask;
+
+	(void)node;
+	if (request->plain || request->place_exempt || request->loop == NULL)
+		return true;
+	request->place_exempt =
+		(route->kind == ROUTE_ALIAS && alias_checked_by_claimant(request->loop, request->who, ask)) ||
+		marker_read_by_writer(request->loop, request->policy, request->who, ask, route);
+	return true;
+}
+
+/* For a move or an erasure whose sender may write to `home`. */
+static bool job_is_allowed(struct node *node, const struct policy *home, const struct peer_identity *who,
+	const struct message_request *ask, char *why, size_t why_size)
+{
+	const bool moves = ask->version != 0, gateway = who->role == PEER_NODE;
+	struct text text;
+
+	/* A move could take the keys to a home that lets this client read them. */
+	if (moves && !residency_reader(node, home, &who->place, gateway, false, why, why_size))
+		return false;
+	/* SO1. An erased subject can be created again in another home, so an owned home guards erasures too. */
+	const bool leaves = moves ? ask->version != home->id : home->owners.count > 0;
+
+	if (!gateway || !leaves || residency_allows(node_map_in_force(node), home, &who->place, RESIDENCY_STORE))
+		return true;
+	node_count_refusal(node, RESIDENCY_TRANSIT);
+	text_init(&text, why, why_size);
+	text_add(&text, "policy ");
+	text_add(&text, home->name);
+	text_add(&text, " does not allow a gateway at ");
+	text_add(&text, who->place.text);
+	text_add(&text, moves ? " to move" : " to erase");
+	text_add(&text, " its subjects; connect to a node in a place listed in store_in");
+	return false;
+}
+
+bool subject_check_job(const struct node *node, struct client_request *request)
+{
+	const struct message_request *ask = &request->message->ask;
+	char why[256];
+
+	(void)node;
+	if (ask->operation != OPERATION_SUBJECT_JOB || request->place_exempt)
+		return true;
+	return job_is_allowed(request->loop, request->policy, request->who, ask, why, sizeof(why)) ||
+	       request_refuse(request, STATUS_RESIDENCY_REFUSED, why);
+}
+
+bool subject_choose_path(const struct node *node, struct client_request *request)
+{
+	const enum route_kind kind = request_route(request)->kind;
+
+	(void)node;
+	if (kind == ROUTE_ALIAS)
+		request->serve = alias_serve_index;
+	else if (kind == ROUTE_SUBJECT && request->at_once)
+		request->at_once = subject_open_at_once(request);
+	return true;
+}
