@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "server/replica/write_times.h"
+#include "server/replica/queues/write_times.h"
 
 const char *phase_name(enum phase phase)
 {
