@@ -3,6 +3,7 @@
 #define DOMICILE_SERVER_NODE_WATCH_SUBJECTS_H
 
 #include "server/node/core.h"
+#include "server/replica/watch/changes.h"
 
 enum watch_verdict {
 	WATCH_REPORT,
