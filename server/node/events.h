@@ -23,6 +23,7 @@ enum node_event {
 	NODE_CERTIFICATE_RENEWED,
 	NODE_MAP_REJECTED,  /* map_gate_state() has the reason. */
 	NODE_LOCKS_CHANGED, /* A policy was locked or unlocked (closed.h). */
+	NODE_PRUNE_ENDED,   /* A prune of backups no longer needs its claim in meta. */
 	NODE_RESIGNING,	    /* It is about to stop. Repeated until NODE_RESIGNED. */
 	NODE_RESIGNED,	    /* It leads nothing that another node could take. May be repeated. */
 	NODE_EVENTS,

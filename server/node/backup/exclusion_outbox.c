@@ -87,6 +87,11 @@ static void schedule(struct node *node, struct outbox *outbox, uint64_t at_ns)
 	node_wake(node, SERVICE_ID(backup_exclusions), outbox->due_ns);
 }
 
+static void read_done(void *node)
+{
+	node_wake(node, SERVICE_ID(backup_exclusions), 0);
+}
+
 static bool is_home(struct node *node, const struct hosted *hosted)
 {
 	const struct map_binding *binding;
@@ -335,10 +340,12 @@ static bool start_read(struct node *node, struct outbox *outbox, struct hosted *
 
 	prefix.size -= sizeof(struct hash128);
 	outbox->scan.read = subject_read_new(READ_EXCLUSIONS);
-	if (outbox->scan.read == NULL)
+	if (outbox->scan.read == NULL) {
 		abandon_pass(node, outbox, RECHECK_MS);
-	else
-		subject_read_start(outbox->scan.read, node, hosted, &prefix, buffer_bytes(outbox->scan.after));
+		return true;
+	}
+	subject_read_notify(outbox->scan.read, read_done, node);
+	subject_read_start(outbox->scan.read, node, hosted, &prefix, buffer_bytes(outbox->scan.after));
 	return true;
 }
 

@@ -18,6 +18,7 @@
 #include "server/node/outside.h"
 #include "server/node/core.h"
 #include "server/node/reply.h"
+#include "server/node/services.h"
 #include "server/node/verbs.h"
 
 #define HOLD_NS	     SECOND_NS
@@ -120,7 +121,7 @@ static void await_claim(struct task *task)
 static void release_claim(struct task *task)
 {
 	if (task->claim != 0)
-		node_wake(task->node, SERVICE_ID(backup_restore), 0);
+		services_notify(task->node, NODE_PRUNE_ENDED);
 	task->claim = 0;
 }
 

@@ -178,12 +178,18 @@ void restore_alive_heard(struct node *node, uint64_t from, struct bytes body)
 	restore_watch_heard(node, &node->backup_restore->watch, from);
 }
 
+static void restore_prune_ended(struct node *node)
+{
+	node_wake(node, SERVICE_ID(backup_restore), 0);
+}
+
 const struct service backup_restore_service = {
 	.stage = SERVICE_ENGINES_OPEN,
 	.state_size = sizeof(struct backup_restore),
 	.close = restore_close,
 	.woken = restore_run,
 	.map_changed = restore_map_changed,
+	.on[NODE_PRUNE_ENDED] = restore_prune_ended,
 };
 
 struct restore_rosters *node_restore_rosters(const struct node *node)

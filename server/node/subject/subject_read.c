@@ -196,8 +196,6 @@ static void read_ended(void *arg)
 	subject_jobs_wake(node, 0);
 	if (pool_job_released(&reader->read.job))
 		return;
-	if (reader->kind == READ_EXCLUSIONS)
-		node_wake(node, SERVICE_ID(backup_exclusions), 0);
 	if (reader->notify != NULL)
 		reader->notify(reader->notify_arg);
 }

@@ -11,7 +11,7 @@ enum subject_read_kind {
 	READ_VALUES,	 /* The named rows, up to a bound in bytes. */
 	READ_KEYS,	 /* The named rows, then the keys under a prefix. */
 	READ_JOBS,	 /* The job rows under a prefix, with their markers. */
-	READ_EXCLUSIONS, /* At most EXCLUSION_ROWS_MAX outbox rows under a prefix. Wakes the exclusions too. */
+	READ_EXCLUSIONS, /* At most EXCLUSION_ROWS_MAX outbox rows under a prefix. */
 	READ_HEADS,	 /* At most HEAD_ROWS_MAX rows under a prefix, each cut to HEAD_SIZE bytes. */
 	READ_ALIASES,	 /* The same with at most ALIAS_ROWS_MAX. */
 };
