@@ -81,7 +81,7 @@ void services_attach(struct driver_owner *owner)
 			services[id]->attach(owner);
 }
 
-static enum status service_open(struct node *node, enum service_id id, const char **why)
+enum status service_open(struct node *node, enum service_id id, const char **why)
 {
 	const struct service *service = services[id];
 

@@ -20,7 +20,8 @@ struct services {
 };
 
 void services_attach(struct driver_owner *owner);
-/* Opens the services of one stage up to the first failure. services_close() must follow in either case. */
+/* Opens one service, or those of one stage up to the first failure. services_close() must follow in either case. */
+enum status service_open(struct node *node, enum service_id id, const char **why) MUST;
 enum status services_open(struct node *node, enum service_stage stage, const char **why) MUST;
 enum status services_start(struct node *node, enum start_step step, struct start *start) MUST;
 enum status services_recovered(struct node *node, const char **why) MUST;
