@@ -98,8 +98,8 @@ static void commit_decided(void *arg, const struct coordinator_outcome *outcome)
 	if (holder >= 0 && (outcome->status == STATUS_OK) != (holder == (int)client->subject))
 		world_fail(run->world, "subject %d has alias %u, but the claim of subject %u ended as %s", holder,
 			client->alias, client->subject, status_name(outcome->status));
-	run->world->stats.conflicts += outcome->status == STATUS_CONFLICT;
-	run->world->stats.txns += outcome->status == STATUS_OK;
+	run->world->stats.aliases_taken += outcome->status == STATUS_CONFLICT;
+	run->world->stats.aliases_claimed += outcome->status == STATUS_OK;
 	if (outcome->status != STATUS_OK || holder_by(run, client->alias, client->claim) < 0)
 		return;
 	const int rival = alias_load_holder(run, client->alias);
@@ -241,7 +241,7 @@ static void on_work(struct world *world, void *arg, uint64_t value, struct buffe
 
 /* --- the run ------------------------------------------------------------------------------------------------- */
 
-static void check_request(void *run, const struct message *message, struct bytes encoded)
+void alias_load_check_request(void *run, const struct message *message, struct bytes encoded)
 {
 	if (message->kind == MESSAGE_REQUEST && memmem(encoded.data, encoded.size, ALIAS_CANARY, strlen(ALIAS_CANARY)))
 		subject_check_bytes(run, message->ask.policy, encoded, "a request to a node");
@@ -278,7 +278,7 @@ void alias_load_new(struct subjects *run)
 		client_process_init(&run->aliases->clients[i].process, run->world, i);
 		run->aliases->clients[i].process.number = ALIAS_CLIENT + i;
 	}
-	run->world->tap = check_request;
+	run->world->tap = alias_load_check_request;
 	run->world->tap_arg = run;
 }
 

@@ -33,9 +33,6 @@ bool keys_everywhere;
 static struct node_keys nodes[WORLD_NODES_MAX];
 static struct prng faults;
 static uint64_t check_us;
-static struct {
-	uint64_t closed, reopened, retired;
-} totals;
 
 static const char *const names[KEY_KINDS] = { [KEY_OF_NODE] = "node", [KEY_OF_EU] = "eu" };
 
@@ -92,12 +89,12 @@ void keys_begin(const struct world *world)
 
 void keys_configure(const struct world_node *node, struct encryption_settings *settings)
 {
-	static const struct policy_key own = { "eu-only", "eu" };
+	static const struct policy_key own = { "eu-only", "eu" }, own_home = { "eu-home", "eu" };
 
 	if (!nodes[node->slot].configured)
 		return;
 	*settings = (struct encryption_settings){ .key = names[KEY_OF_NODE],
-		.policy_keys = &own,
+		.policy_keys = node->world->knobs.everything ? &own_home : &own,
 		.policy_key_count = 1,
 		.check_us = check_us,
 		.grace_us = 2000000,
@@ -235,7 +232,7 @@ static void check_reopened(struct world *world, const struct world_node *node, c
 			world_fail(world, "node %u has dropped a closed replica that the map names", node->slot);
 		return;
 	}
-	totals.reopened++;
+	world->stats.replicas_reopened++;
 	if (node_now_ns(node->node) < was->promise_end_ns)
 		world_fail(world, "node %u reopens group %" PRIx64 " before its promises end", node->slot, was->group);
 }
@@ -257,7 +254,7 @@ static void watch_closed(struct world *world, const struct world_node *node, str
 		keys->closed[keys->closed_count++] =
 			(struct seen_closed){ closed->group, closed->replica, closed->promise_end_ns };
 	}
-	totals.closed += keys->closed_count - kept;
+	world->stats.replicas_locked += keys->closed_count - kept;
 }
 
 struct use_check {
@@ -308,7 +305,7 @@ void keys_observe(struct world *world, const struct world_node *node)
 		keys->closed_count = keys->key_count = 0;
 	keys->incarnation = node->incarnation;
 	if (encryption_state(node->node)->key_count < keys->key_count)
-		totals.retired += keys->key_count - encryption_state(node->node)->key_count;
+		world->stats.keys_retired += keys->key_count - encryption_state(node->node)->key_count;
 	keys->key_count = encryption_state(node->node)->key_count;
 	watch_closed(world, node, keys);
 	check_retiring(world, node);
@@ -358,9 +355,9 @@ void keys_describe(struct world *world)
 	}
 }
 
-bool keys_report(uint64_t runs)
+bool keys_report(const struct world_stats *stats, uint64_t runs)
 {
-	printf("replicas locked %" PRIu64 ", reopened %" PRIu64 "; data keys retired %" PRIu64 "\n", totals.closed,
-		totals.reopened, totals.retired);
-	return runs < RUNS_JUDGED || (totals.reopened >= runs && totals.retired >= runs);
+	printf("replicas locked %" PRIu64 ", reopened %" PRIu64 "; data keys retired %" PRIu64 "\n",
+		stats->replicas_locked, stats->replicas_reopened, stats->keys_retired);
+	return runs < RUNS_JUDGED || (stats->replicas_reopened >= runs && stats->keys_retired >= runs);
 }

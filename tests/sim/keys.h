@@ -1,5 +1,6 @@
 /* Encryption at rest in the simulator: a model of each node's key service, its faults, and the checks of locking. The
- * policy `eu-only` has its own outer key, and all others use the node's. Without keys, nothing here changes a run. */
+ * policy `eu-only` (`eu-home` with knobs.everything) has its own outer key, and all others use the node's. Without
+ * keys, nothing here changes a run. */
 #ifndef DOMICILE_TESTS_SIM_KEYS_H
 #define DOMICILE_TESTS_SIM_KEYS_H
 
@@ -26,7 +27,7 @@ bool keys_always_encrypted(const struct world_node *node);	       /* It has had 
 const char *keys_unsettled(const struct world *world);
 /* Logs the bytes that are still to be rewritten. */
 void keys_describe(struct world *world);
-/* Prints the totals of all runs in this process. False if they are too few to count. */
-bool keys_report(uint64_t runs);
+/* Prints the totals of all runs. False if they are too few to count. */
+bool keys_report(const struct world_stats *stats, uint64_t runs);
 
 #endif

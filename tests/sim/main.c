@@ -17,6 +17,7 @@
 #include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/drains.h"
+#include "tests/sim/everything.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/feature_levels.h"
 #include "tests/sim/feeds.h"
@@ -118,7 +119,8 @@ static void heal_and_check(struct world *world)
 }
 
 static uint64_t trace_group, failures_max = 10;
-static bool subjects, aliases, txns, backups, level1, print_digests;
+static enum subjects_mix mix;
+static bool subjects, txns, backups, level1, print_digests;
 
 /* Adds the run to the totals and frees its world. Returns true if it passed. */
 static bool conclude(struct world *world, struct totals *totals, char *failure, size_t failure_size)
@@ -140,8 +142,7 @@ static bool run(uint64_t seed, const struct scenario *scenario, bool verbose, st
 	if (txns)
 		return conclude(txns_run(seed, backups, verbose, trace_group), totals, failure, failure_size);
 	if (subjects)
-		return conclude(
-			subjects_run(seed, backups, aliases, verbose, trace_group), totals, failure, failure_size);
+		return conclude(subjects_run(seed, mix, backups, verbose, trace_group), totals, failure, failure_size);
 	struct world *world = world_new(seed, scenario == NULL ? NULL : scenario->knobs, verbose);
 	struct load *load = load_new(world);
 	struct watchers *watchers = world->knobs.watched ? watchers_new(world) : NULL;
@@ -227,13 +228,14 @@ static void report(const struct totals *totals, double seconds)
 	if (stats->backups > 0)
 		printf("backups checked %" PRIu64 ", states of a policy restored %" PRIu64 "\n", stats->backups,
 			stats->restores);
-	if (txns)
+	if (txns || mix == SUBJECTS_AND_EVERYTHING)
 		printf("commits across shards %" PRIu64 ", consistent reads %" PRIu64 ", conflicts %" PRIu64
 		       ", dead clients %" PRIu64 ", subject moves %" PRIu64 "\n",
 			stats->cross_shard_commits, stats->consistent_reads, stats->conflicts, stats->client_deaths,
 			stats->subjects_moved);
-	if (aliases)
-		printf("aliases claimed %" PRIu64 ", refused as taken %" PRIu64 "\n", stats->txns, stats->conflicts);
+	if (mix >= SUBJECTS_AND_ALIASES)
+		printf("aliases claimed %" PRIu64 ", refused as taken %" PRIu64 "\n", stats->aliases_claimed,
+			stats->aliases_taken);
 	if (subjects)
 		printf("subjects moved %" PRIu64 ", erased %" PRIu64 "\n", stats->subjects_moved,
 			stats->subjects_erased);
@@ -244,8 +246,15 @@ static char repeat_line[192];
 
 static void set_repeat_line(uint64_t seed, const struct scenario *scenario)
 {
-	const char *workload = txns ? "TXNS=1 " : aliases ? "ALIASES=1 " : subjects ? "SUBJECTS=1 " : "";
+	const char *workload = txns			     ? "TXNS=1 "
+			       : mix == SUBJECTS_AND_ALIASES ? "ALIASES=1 "
+			       : subjects		     ? "SUBJECTS=1 "
+							     : "";
 
+	if (mix == SUBJECTS_AND_EVERYTHING) {
+		snprintf(repeat_line, sizeof(repeat_line), "    make sim EVERYTHING=1 SEED=%" PRIu64 "\n", seed);
+		return;
+	}
 	snprintf(repeat_line, sizeof(repeat_line), "    make sim %s%s%s%s%s%s%sSEED=%" PRIu64 "%s%s\n",
 		standing_everywhere ? "STANDING=1 " : "", level1 ? "LEVEL1=1 " : "",
 		keys_everywhere ? "ENCRYPTION=1 " : "", feeds_everywhere ? "FEEDS=1 " : "",
@@ -328,6 +337,7 @@ int main(int argc, char **argv)
 		{ "feeds", 0, NULL, 'e' },
 		{ "encryption", 0, NULL, 'k' },
 		{ "standing", 0, NULL, 'n' },
+		{ "everything", 0, NULL, 'E' },
 		{ "scenario", 1, NULL, 'c' },
 		{ 0 },
 	};
@@ -388,7 +398,12 @@ int main(int argc, char **argv)
 			backups = true;
 			break;
 		case 'a':
-			subjects = aliases = true;
+			subjects = true;
+			mix = mix == SUBJECTS_ALONE ? SUBJECTS_AND_ALIASES : mix;
+			break;
+		case 'E':
+			subjects = backups = feeds_everywhere = keys_everywhere = signing_everywhere = true;
+			mix = SUBJECTS_AND_EVERYTHING;
 			break;
 		case 'u':
 			subjects = true;
@@ -402,13 +417,18 @@ int main(int argc, char **argv)
 		default:
 			fputs("usage: sim [--seed N] [--runs N] [--jobs N] [--fail-fast] [--scenario NAME|all] "
 			      "[--subjects] [--aliases] [--txns] [--backups] [--signed] [--level1] [--verbose] "
-			      "[--feeds] [--encryption] [--standing] [--trace GROUP] [--digests]\n",
+			      "[--feeds] [--encryption] [--everything] [--standing] [--trace GROUP] [--digests]\n",
 				stderr);
 			return 2;
 		}
 	}
 	if (standing_everywhere && (subjects || backups || level1 || scenario != NULL || all)) {
-		fputs("--standing excludes --subjects, --aliases, --backups, --level1 and --scenario\n", stderr);
+		fputs("--standing excludes --subjects, --aliases, --everything, --backups, --level1 and --scenario\n",
+			stderr);
+		return 2;
+	}
+	if (mix == SUBJECTS_AND_EVERYTHING && (txns || level1 || scenario != NULL || all)) {
+		fputs("--everything excludes --txns, --level1 and --scenario\n", stderr);
 		return 2;
 	}
 	signal(SIGABRT, on_abort);
@@ -459,8 +479,13 @@ int main(int argc, char **argv)
 		printf("FAILED: the feeds had too few %s\n", rare);
 		totals.failed++;
 	}
-	if (keys_everywhere && !txns && !subjects && jobs == 1 && !keys_report(totals.runs)) {
+	if (keys_everywhere && !txns && !subjects && !keys_report(&totals.stats, totals.runs)) {
 		printf("FAILED: too few replicas were reopened, or too few keys retired\n");
+		totals.failed++;
+	}
+	rare = mix == SUBJECTS_AND_EVERYTHING ? everything_report(&totals.stats, totals.runs) : NULL;
+	if (rare != NULL) {
+		printf("FAILED: the runs had too few %s\n", rare);
 		totals.failed++;
 	}
 	if (txns && totals.runs >= TXN_RUNS_JUDGED &&

@@ -4,6 +4,7 @@
 
 #include "server/node/node_internal.h"
 #include "tests/sim/backup_read.h"
+#include "tests/sim/everything.h"
 #include "tests/sim/subjects_internal.h"
 
 struct tally {
@@ -38,7 +39,7 @@ static void count_shard(struct tally *tally, const struct cluster_map *map, cons
 	if (engine_iter_open_bulk(driver_engine(hosted->driver), bytes_of(NULL, 0), &iter) != STATUS_OK)
 		return;
 	while (engine_iter_next(iter, &key, &row) == STATUS_OK)
-		if (subject_of_key(map, key, &subject) == SUBJECT_KEY_USER &&
+		if ((subject_of_key(map, key, &subject) == SUBJECT_KEY_USER || everything_is_txn_key(key)) &&
 			stored_value_decode(row, &stored) == STATUS_OK)
 			count_row(tally, hosted->policy, key, stored.value, stored.version);
 	engine_iter_close(iter);

@@ -11,6 +11,7 @@
 #include "client/routing/operation.h"
 #include "tests/sim/found.h"
 #include "tests/sim/subjects_internal.h"
+#include "tests/sim/txns_internal.h"
 #include "tests/lib/toy_signature.h"
 #include "wire/txn.h"
 
@@ -332,6 +333,10 @@ static void on_reply(struct world *world, unsigned number, const struct message 
 		found_replied(world, number, message);
 		return;
 	}
+	if (number >= TXN_CLIENT) {
+		txn_clients_replied(world, number, message);
+		return;
+	}
 	if (number == OBSERVER_CLIENT) {
 		subject_probe_replied(run, message);
 		return;
@@ -358,6 +363,7 @@ static void on_lost(struct world *world, unsigned number, unsigned slot, uint64_
 {
 	if (run != NULL)
 		alias_load_lost(run, number, slot, undelivered);
+	txn_clients_lost(world, number, slot, undelivered);
 	for (unsigned at = 0; run != NULL && at < CLIENTS * CALLS; at++) {
 		struct call *call = &run->load->clients[at / CALLS].calls[at % CALLS];
 		const uint64_t newest = run->load->requests;
@@ -584,7 +590,7 @@ bool subject_load_idle(const struct subjects *subjects)
 void subject_load_new(struct subjects *subjects)
 {
 	static const struct map_limits limits = {
-		.regions = 8, .nodes = 64, .policies = 8, .bindings = 8, .shards = 256, .operations = 256
+		.regions = 8, .nodes = 64, .policies = 8, .bindings = 32, .shards = 256, .operations = 256
 	};
 
 	run = subjects;

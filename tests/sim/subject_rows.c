@@ -7,6 +7,7 @@
 #include "server/node/outside.h"
 #include "server/node/node_internal.h"
 #include "server/replica/txn/intents.h"
+#include "tests/sim/everything.h"
 #include "tests/sim/subjects_internal.h"
 
 struct stored_subject {
@@ -65,7 +66,7 @@ static void count_row(struct census *census, uint64_t policy, struct bytes key, 
 	char rest[SUBJECT_TEXT_MAX] = "";
 
 	subject_check_bytes(census->run, policy, key, "a key");
-	if (key_is_feed_row(key))
+	if (key_is_feed_row(key) || everything_is_txn_key(key))
 		return;
 	if (!key_is_internal(key)) /* The key of an alias's text row has named its subject. */
 		subject_check_bytes(census->run, policy, row->value, "a row");

@@ -11,11 +11,14 @@
 #include "tests/sim/accidents.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
+#include "tests/sim/everything.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/feeds.h"
 #include "tests/sim/found.h"
+#include "tests/sim/keys.h"
 #include "tests/sim/ranges.h"
 #include "tests/sim/subjects_internal.h"
+#include "tests/sim/txns_internal.h"
 
 enum {
 	FAULTY_MS = 15000,
@@ -80,6 +83,8 @@ struct history_operation *subject_history_add(struct subjects *run, unsigned sub
 /* Runs with feeds are shorter, because each of their seconds costs more. */
 static unsigned scaled(const struct world *world, unsigned amount)
 {
+	if (world->knobs.everything)
+		return amount / 2;
 	return world->knobs.feeds ? amount / 3 : amount;
 }
 
@@ -95,21 +100,29 @@ static void choose_knobs(struct world_knobs *knobs)
 	knobs->clock_jumps = false; /* A log that is an hour ahead refuses claims for that long. */
 }
 
+static void choose_knobs_of_everything(struct world_knobs *knobs)
+{
+	choose_knobs(knobs);
+	knobs->everything = true;
+}
+
 static bool found(struct subjects *run)
 {
 	struct world *world = run->world;
 	struct policy policies[HOMES + 1];
-	struct change_binding binding = { .prefix = SUBJECT_PREFIX,
+	const struct change_binding binding = { .prefix = SUBJECT_PREFIX,
 		.prefix_size = sizeof(SUBJECT_PREFIX) - 1,
 		.subject = SUBJECT_BY_SEGMENT,
 		.among = bytes_text("eu-home,other,world"),
 		.policy = "directory" };
+	struct change_binding bindings[1 + TXN_HOMES] = { binding };
 	struct change change = { .kind = CHANGE_APPLY,
 		.policies = policies,
 		.policy_count = HOMES + 1,
-		.bindings = &binding,
-		.binding_count = 1 };
+		.bindings = bindings,
+		.binding_count = run->txns != NULL ? 1 + TXN_HOMES : 1 };
 
+	txn_layout_bindings(&bindings[1]);
 	if (!found_nodes(world))
 		return false;
 	for (unsigned i = 0; i <= HOMES; i++) {
@@ -137,7 +150,7 @@ static bool found(struct subjects *run)
 			world_fail(world, "the subject binding is not active");
 		run->truth[i].hash = subject.hash;
 	}
-	return world->failure[0] == '\0';
+	return world->failure[0] == '\0' && (run->txns == NULL || everything_prepare(run));
 }
 
 static bool run_for(struct subjects *run, uint64_t ns)
@@ -165,11 +178,13 @@ static void skip_time(struct world *world)
 static bool run_faulty(struct subjects *run)
 {
 	struct world *world = run->world;
-	const bool ranges = world->seed % 2 == 0, skips = world->seed % 3 == 0;
+	const bool ranges = world->seed % 2 == 0, skips = world->seed % 3 == 0, rebinds = world->seed % 5 < 2;
 
 	if (world->knobs.backups && backups_begin(world))
 		backups_operate(world);
 	subject_load_start(run, MS(scaled(world, FAULTY_MS)), true);
+	if (run->txns != NULL)
+		txn_clients_work(run->txns, MS(scaled(world, FAULTY_MS)));
 	feeds_operate(world, SUBJECT_PREFIX);
 	faults_start(world);
 	for (unsigned tick = 0; tick < scaled(world, FAULTY_MS) / 50; tick++) {
@@ -180,6 +195,8 @@ static bool run_faulty(struct subjects *run)
 			ranges_change_any(world);
 		if (skips && prng_below(&world->ranges, 30) == 0)
 			skip_time(world);
+		if (run->txns != NULL && rebinds && prng_below(&world->ranges, 12) == 0)
+			txn_layout_rebind(run->txns);
 	}
 	faults_stop(world);
 	world_heal(world);
@@ -194,6 +211,8 @@ static const char *unsettled(struct subjects *run)
 		return "a split or merge never ends";
 	if (!accidents_recovered(run->world) || !checkers_converged(run->world))
 		return "replicas do not become equal";
+	if (run->txns != NULL && everything_unsettled(run) != NULL)
+		return everything_unsettled(run);
 	return subject_rows_settled(run) ? feeds_unsettled(run->world) : "a subject's job never ends";
 }
 
@@ -211,6 +230,7 @@ static bool settle(struct subjects *run)
 		found_maps(run->world);
 	}
 	checkers_describe(run->world);
+	keys_describe(run->world);
 	world_fail(run->world, "%s after healing", why);
 	return false;
 }
@@ -258,6 +278,8 @@ static void play(struct subjects *run)
 
 	if (!found(run) || !run_faulty(run) || !settle(run) || !run_healthy(run))
 		return;
+	if (run->txns != NULL && (!txns_finish(run->txns) || !settle(run)))
+		return;
 	subject_rows_check(run);
 	feeds_check(world);
 	checkers_describe(world);
@@ -266,14 +288,18 @@ static void play(struct subjects *run)
 		check_history(run);
 	if (world->failure[0] == '\0' && world->knobs.backups)
 		subject_backups_check(run);
+	if (world->failure[0] == '\0' && run->txns != NULL)
+		everything_check(run);
 	if (world->failure[0] == '\0' && world->stats.acknowledged < scaled(world, OPERATIONS_MIN))
 		world_fail(world, "only %" PRIu64 " operations succeeded: the run does not count",
 			world->stats.acknowledged);
 }
 
-struct world *subjects_run(uint64_t seed, bool backups, bool aliases, bool verbose, uint64_t trace_group)
+struct world *subjects_run(uint64_t seed, enum subjects_mix mix, bool backups, bool verbose, uint64_t trace_group)
 {
-	struct subjects run = { .world = world_new(seed, choose_knobs, verbose),
+	const bool everything = mix == SUBJECTS_AND_EVERYTHING;
+	struct subjects run = { .world = world_new(
+					seed, everything ? choose_knobs_of_everything : choose_knobs, verbose),
 		.history = malloc(HISTORY_MAX * sizeof(*run.history)) };
 
 	if (run.history == NULL)
@@ -282,9 +308,13 @@ struct world *subjects_run(uint64_t seed, bool backups, bool aliases, bool verbo
 	run.world->knobs.backups = backups;
 	subject_load_new(&run);
 	subject_logs_new(&run);
-	if (aliases)
+	if (mix >= SUBJECTS_AND_ALIASES)
 		alias_load_new(&run);
+	if (everything)
+		everything_new(&run);
 	play(&run);
+	if (everything)
+		everything_free(&run);
 	alias_load_free(&run);
 	subject_logs_free(&run);
 	subject_load_free(&run);

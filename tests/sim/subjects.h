@@ -5,7 +5,10 @@
 
 #include "tests/sim/world.h"
 
+/* Each has all that the one before has. */
+enum subjects_mix { SUBJECTS_ALONE, SUBJECTS_AND_ALIASES, SUBJECTS_AND_EVERYTHING };
+
 /* Returns the world after the run, with its failure if there was one. The caller frees it. */
-struct world *subjects_run(uint64_t seed, bool backups, bool aliases, bool verbose, uint64_t trace_group);
+struct world *subjects_run(uint64_t seed, enum subjects_mix mix, bool backups, bool verbose, uint64_t trace_group);
 
 #endif

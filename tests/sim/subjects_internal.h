@@ -22,6 +22,7 @@ enum {
 	SUBJECT_TEXT_MAX = 64,
 	OBSERVER_CLIENT = 100,
 	ALIAS_CLIENT = 110, /* And the next few numbers. */
+	TXN_CLIENT = 120,   /* And the next few numbers. */
 	ALIASES = 6,
 	RECENT = 64, /* Entries that are remembered of each log. */
 	PROBES = 64,
@@ -72,6 +73,7 @@ struct subjects {
 	struct subject_load *load;
 	struct subject_logs *logs;
 	struct alias_load *aliases; /* NULL in a run without aliases. */
+	struct txn_run *txns;	    /* NULL without knobs.everything. */
 	struct probe probes[PROBES];
 	uint64_t probe_count;
 };
@@ -107,6 +109,7 @@ bool alias_load_idle(const struct subjects *run);
 bool alias_load_replied(struct subjects *run, unsigned number, const struct message *message); /* False: not its. */
 void alias_load_lost(struct subjects *run, unsigned number, unsigned slot, uint64_t undelivered);
 int alias_load_holder(const struct subjects *run, unsigned alias); /* The subject that must have it now, or -1. */
+void alias_load_check_request(void *run, const struct message *message, struct bytes encoded); /* A tap. */
 struct bytes alias_text(unsigned alias, char text[SUBJECT_TEXT_MAX]);
 
 /* alias_rows.c */

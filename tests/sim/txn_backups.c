@@ -16,6 +16,8 @@ static void add_row(void *arg, const struct backup_row *row)
 {
 	struct snapshot *snapshot = arg;
 
+	if (snapshot->world->knobs.everything && row->subject.binding != NULL)
+		return; /* The subjects' workload wrote it. */
 	if (snapshot->count == ROWS_MAX) {
 		world_fail(snapshot->world, "a backup has too many keys");
 		return;

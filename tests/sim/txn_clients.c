@@ -466,19 +466,19 @@ bool txn_clients_idle(struct txn_run *owner)
 	return idle;
 }
 
-static void on_reply(struct world *world, unsigned number, const struct message *message)
+void txn_clients_replied(struct world *world, unsigned number, const struct message *message)
 {
 	if (run != NULL && number >= ADMIN_CLIENT)
 		found_replied(world, number, message);
 	else if (run != NULL)
-		client_process_replied(&run->clients->processes[number], message);
+		client_process_replied(&run->clients->processes[number - run->first_client], message);
 }
 
-static void on_lost(struct world *world, unsigned number, unsigned slot, uint64_t undelivered)
+void txn_clients_lost(struct world *world, unsigned number, unsigned slot, uint64_t undelivered)
 {
 	(void)world;
 	for (unsigned i = 0; run != NULL && i < TXN_CLIENTS; i++)
-		if (number == UINT32_MAX || number == i)
+		if (number == UINT32_MAX || number == run->first_client + i)
 			client_process_lost(&run->clients->processes[i], slot, undelivered);
 }
 
@@ -494,12 +494,12 @@ void txn_clients_new(struct txn_run *owner)
 	const bool stalls = draw(2) == 0;
 	for (unsigned i = 0; i < TXN_CLIENTS; i++) {
 		client_process_init(&run->clients->processes[i], run->world, i);
+		run->clients->processes[i].number = run->first_client + i;
 		run->clients->processes[i].stalls = stalls;
 		if (draw(8) == 0)
 			run->clients->processes[i].clock_error_us =
 				((int64_t)draw(2000) - 1000) * (INT64_C(1000) << draw(13));
 	}
-	world_on_reply(run->world, on_reply, on_lost);
 }
 
 void txn_clients_free(struct txn_run *owner)

@@ -45,7 +45,7 @@ static void choose_slot(struct txn_run *run, unsigned number)
 
 void txn_layout_choose(struct txn_run *run)
 {
-	run->has_subjects = draw(run, 3) == 0;
+	run->has_subjects = draw(run, 3) == 0 && !run->world->knobs.everything;
 	run->first_home = standing_loses_eu() ? HOME_OTHER : draw(run, TXN_HOMES);
 	for (unsigned i = 0; i < WORKLOAD_SLOTS; i++)
 		choose_slot(run, i);
@@ -60,19 +60,25 @@ static struct change_binding binding_of(const char *prefix, const char *policy)
 	return binding;
 }
 
+void txn_layout_bindings(struct change_binding bindings[TXN_HOMES])
+{
+	bindings[HOME_EU] = binding_of("eu/", txn_home_names[HOME_EU]);
+	bindings[HOME_OTHER] = binding_of("other/", txn_home_names[HOME_OTHER]);
+	bindings[HOME_WORLD] = binding_of("", txn_home_names[HOME_WORLD]);
+}
+
 bool txn_layout_apply(struct txn_run *run)
 {
 	struct world *world = run->world;
 	struct policy policies[TXN_HOMES + 1];
-	struct change_binding bindings[] = { binding_of("eu/", txn_home_names[HOME_EU]),
-		binding_of("other/", txn_home_names[HOME_OTHER]), binding_of("", txn_home_names[HOME_WORLD]),
-		binding_of("s/", "directory") };
+	struct change_binding bindings[] = { [TXN_HOMES] = binding_of("s/", "directory") };
 	struct change change = { .kind = CHANGE_APPLY,
 		.policies = policies,
 		.policy_count = TXN_HOMES + run->has_subjects,
 		.bindings = bindings,
 		.binding_count = TXN_HOMES + run->has_subjects };
 
+	txn_layout_bindings(bindings);
 	bindings[TXN_HOMES].subject = SUBJECT_BY_SEGMENT;
 	bindings[TXN_HOMES].among = bytes_text("eu-home,other,world");
 	for (unsigned i = 0; i <= TXN_HOMES; i++) {

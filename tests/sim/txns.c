@@ -114,12 +114,9 @@ static bool call_and_wait(struct txn_run *run, enum workload_action action)
 	return await(run, clients_busy, 10);
 }
 
-static bool start_cluster(struct txn_run *run)
+bool txns_deal(struct txn_run *run)
 {
-	struct world *world = run->world;
-
-	return found_nodes(world) && txn_layout_apply(run) && await(run, clients_busy, 20) &&
-	       call_and_wait(run, WORKLOAD_DEAL);
+	return await(run, clients_busy, 20) && call_and_wait(run, WORKLOAD_DEAL);
 }
 
 /* A client dies at a random step of a transaction. Others must be able to read and overwrite its keys in time. */
@@ -222,18 +219,27 @@ static bool use_healed_cluster(struct txn_run *run)
 	return await(run, clients_busy, 20);
 }
 
+bool txns_finish(struct txn_run *run)
+{
+	struct world *world = run->world;
+
+	if (!use_healed_cluster(run) || !await(run, unsettled, 200))
+		return false;
+	const char *failure = workload_check(run->workload, world->verbose ? stderr : NULL);
+	if (failure != NULL)
+		world_fail(world, "%s", failure);
+	if (world->stats.txns < COMMITS_MIN)
+		world_fail(world, "only %" PRIu64 " transactions committed: the run does not count", world->stats.txns);
+	return world->failure[0] == '\0';
+}
+
 static void check_run(struct txn_run *run)
 {
 	struct world *world = run->world;
-	const char *failure = workload_check(run->workload, world->verbose ? stderr : NULL);
 
-	if (failure != NULL)
-		world_fail(world, "%s", failure);
 	feeds_check(world);
 	checkers_search(world);
 	checkers_homes(world);
-	if (world->stats.txns < COMMITS_MIN)
-		world_fail(world, "only %" PRIu64 " transactions committed: the run does not count", world->stats.txns);
 	if (world->failure[0] != '\0' || !world->knobs.backups)
 		return;
 	(void)backups_complete(world, false);
@@ -267,9 +273,10 @@ struct world *txns_run(uint64_t seed, bool backups, bool verbose, uint64_t trace
 	world->tap_arg = &run;
 	run.workload = workload_new(seed, run.prefixes);
 	txn_clients_new(&run);
-	if (start_cluster(&run) && (draw(world, 4) != 0 || outlive_dead_client(&run)) &&
-		(standing_everywhere ? run_standing(&run) : run_faulty(&run)) && use_healed_cluster(&run) &&
-		await(&run, unsettled, 200))
+	world_on_reply(world, txn_clients_replied, txn_clients_lost);
+	if (found_nodes(world) && txn_layout_apply(&run) && txns_deal(&run) &&
+		(draw(world, 4) != 0 || outlive_dead_client(&run)) &&
+		(standing_everywhere ? run_standing(&run) : run_faulty(&run)) && txns_finish(&run))
 		check_run(&run);
 	txn_clients_free(&run);
 	workload_free(run.workload);

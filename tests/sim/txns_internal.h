@@ -2,6 +2,7 @@
 #ifndef DOMICILE_TESTS_SIM_TXNS_INTERNAL_H
 #define DOMICILE_TESTS_SIM_TXNS_INTERNAL_H
 
+#include "policy/map/change.h"
 #include "tests/lib/txn_workload.h"
 #include "tests/sim/world.h"
 
@@ -26,6 +27,7 @@ struct txn_run {
 	uint64_t homes[TXN_HOMES]; /* Policy IDs. */
 	unsigned first_home;	   /* Of every subject. */
 	bool has_subjects;
+	unsigned first_client; /* The first of its clients' numbers on the network. */
 	struct txn_slot slots[WORKLOAD_SLOTS];
 	const char *prefixes[WORKLOAD_SLOTS];
 	struct txn_clients *clients;
@@ -33,8 +35,15 @@ struct txn_run {
 
 extern const char *const txn_home_names[TXN_HOMES];
 
+/* txns.c. Both return false if the world has failed. */
+bool txns_deal(struct txn_run *run); /* Writes the first balances, once the bindings are active. */
+/* After healing: makes more calls, waits until no lock is left, and checks the history. */
+bool txns_finish(struct txn_run *run);
+
 /* txn_layout.c */
 void txn_layout_choose(struct txn_run *run);
+/* Fills in the prefix bindings of the keys that belong to no subject. */
+void txn_layout_bindings(struct change_binding bindings[TXN_HOMES]);
 bool txn_layout_apply(struct txn_run *run); /* False: the world has failed. */
 void txn_layout_rebind(struct txn_run *run);
 void txn_layout_move_replicas(struct txn_run *run);
@@ -45,6 +54,9 @@ void txn_layout_check_message(void *run, const struct message *message, struct b
 /* txn_clients.c */
 void txn_clients_new(struct txn_run *run);
 void txn_clients_free(struct txn_run *run);
+/* The world's callbacks (world_on_reply) for these clients and the administrator. */
+world_reply_fn txn_clients_replied;
+world_lost_fn txn_clients_lost;
 /* Clients make random calls for this long. Meanwhile requests may be late, replies lost, and clients die. */
 void txn_clients_work(struct txn_run *run, uint64_t for_ns);
 /* These start one call at an idle client. Unless it dies, the call must get an answer by the deadline. */

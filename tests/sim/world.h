@@ -81,6 +81,7 @@ struct world_knobs {
 	bool backups;	     /* It has backup targets (backups.h). */
 	bool feeds;	     /* Changes are recorded, so that feeds can be checked (feeds.h). */
 	bool signed_rules;   /* Signatures are required (signing.h). */
+	bool everything;     /* The subjects run has all other features too (everything.h). */
 	bool disk_accidents; /* Files are deleted and disks rolled back (accidents.h). */
 	bool clock_steps;    /* One node's wall clock is wrong; with clock_jumps, any number are. */
 };
@@ -124,7 +125,9 @@ struct world_stats {
 	uint64_t events, messages, dropped, faults, operations, acknowledged, refused, unknown, reads_checked;
 	uint64_t crashes, power_cuts, partitions, pauses, moves, transfers, stalls, compactions, rebinds, damages,
 		drains, decommissions, cancels, levellings, removals, ranges, txns, told, gaps;
-	uint64_t subjects_moved, subjects_erased;
+	uint64_t subjects_moved, subjects_erased, aliases_claimed, aliases_taken;
+	uint64_t replicas_locked, replicas_reopened, keys_retired;
+	uint64_t encrypted_files, signed_changes; /* Counted only with knobs.everything. */
 	uint64_t cross_shard_commits, consistent_reads, conflicts, client_deaths;
 	uint64_t backups, restores; /* Checked: manifests, and states of a policy. */
 	uint64_t feed_events[7];    /* By enum consumed_kind, from 1. */
