@@ -13,10 +13,13 @@ help:
 	  'make lint            clang-tidy, shellcheck, flake8, eslint, mypy, tsc; FILES="a.c b.py" picks files' \
 	  'make compat          data, nodes and clients of each release against this tree (needs git history)' \
 	  'make rocksdb-versions   storage tests against RocksDB 8, 9 and 10 from conda-forge (micromamba)' \
-	  'make nightly         10,000 seeds, every mutant, long fuzzing, cluster tests at their full counts; PART=name runs under an hour of it' \
+	  'make search          new seeds for the simulator, the lifecycle model and the fuzzers; MINUTES=10 ONLY=sim|lifecycle|fuzz|sim-txns' \
+	  'make regressions     the seeds in tests/regression-seeds; ONLY=sim|lifecycle' \
+	  'make nightly         hours of search, every mutant, cluster tests at their full counts; PART=name runs under an hour of it' \
 	  'make check           fast checks: format, layers, build, purity, asserts, unit' \
 	  'make unit            unit tests; FILTER=unit/base selects programs, UNIT_TEST=name selects tests' \
-	  'make sim             simulator; SEED=n replays one run, RUNS=n runs n seeds, JOBS=n in parallel; SCENARIO=name' \
+	  'make sim             simulator; SEED=n replays one run, RUNS=n runs n seeds, JOBS=n in parallel; SCENARIO=name; EVERYTHING=1' \
+	  'make lifecycle       a seeded operator and application against real nodes; SEED=n RUNS=n OUTAGE=yes' \
 	  'make mutants         check that the tests detect violations of the safety rules; FILTER=name' \
 	  'make scale           simulate map size, traffic and recovery at NODES=200 SHARDS=50000' \
 	  'make soak            fail if memory, descriptors, disk, map or CPU grow with age; MINUTES=100' \
@@ -32,7 +35,7 @@ help:
 	  'make console         the web console, which the next make builds into the node (Node.js and npm)' \
 	  'make cluster         tests with real processes and injected faults; FILTER=kill selects by name' \
 	  'make upgrade-from    test a rolling upgrade from an older commit; REVISION=HEAD~1' \
-	  'make fuzz            FUZZ_SECONDS=60 each: frames, maps, policy and topology files, journal segments, ledgers, HTTP, Redis' \
+	  'make fuzz            a short fixed run of each fuzzer; FUZZER=name selects one, and INPUT=file replays an input' \
 	  'make fresh           JOB=readme|tutorial|packages|arm64 in a new Debian root; DEBIAN=bookworm|trixie; root' \
 	  'make tsan-lan3       three nodes under ThreadSanitizer' \
 	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \
@@ -147,7 +150,9 @@ check-docs: all
 	$(Q)tests/checks/docs --bin $(OUT)/bin $(DOCS)
 
 # The checkers themselves, shown what they must refuse.
-.PHONY: check-checks check-runner
+.PHONY: check-checks check-runner check-search
+check-search:
+	$(Q)tests/checks/search-selftest
 check-runner:
 	$(Q)tests/checks/runner-selftest
 check-checks:
@@ -164,13 +169,14 @@ sim: $(OUT)/tests/sim/sim
 	$(Q)$< $(if $(SEED),--seed $(SEED)) $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(SCENARIO),--scenario $(SCENARIO)) \
 	  $(if $(LEVEL1),--level1) $(if $(SUBJECTS),--subjects) $(if $(TXNS),--txns) $(if $(BACKUPS),--backups) $(if $(SIGNED),--signed) \
 	  $(if $(ALIASES),--aliases) $(if $(FEEDS),--feeds) $(if $(ENCRYPTION),--encryption) $(if $(DIGESTS),--digests) \
-	  $(if $(STANDING),--standing)
+	  $(if $(STANDING),--standing) $(if $(EVERYTHING),--everything)
 
 # --- the lifecycle model: an operator and an application against real processes -----------------------
+LIFECYCLE_NEEDS = $(BUILD)/sick.so driver-python $(if $(BIN),,$(OUT)/bin/domiciled $(OUT)/bin/domctl)
+LIFECYCLE = PYTHONPATH=$(PYTHON_SITE) tests/lifecycle/run --bin $(or $(BIN),$(OUT)/bin) --clock-shim $(BUILD)/sick.so
 .PHONY: lifecycle
-lifecycle: $(BUILD)/sick.so driver-python $(if $(BIN),,$(OUT)/bin/domiciled $(OUT)/bin/domctl)
-	$(Q)PYTHONPATH=$(PYTHON_SITE) \
-	  tests/lifecycle/run --bin $(or $(BIN),$(OUT)/bin) --clock-shim $< --keep $(BUILD)/lifecycle $(if $(SEED),--seed $(SEED)) \
+lifecycle: $(LIFECYCLE_NEEDS)
+	$(Q)$(LIFECYCLE) --keep $(BUILD)/lifecycle $(if $(SEED),--seed $(SEED)) \
 	  $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(STEPS),--steps $(STEPS)) $(if $(SHRINK),--shrink $(SHRINK)) \
 	  $(if $(KEEP_GOING),--keep-going) $(if $(TARGETS),--targets $(TARGETS)) $(if $(ENCRYPTION),--encryption $(ENCRYPTION)) \
 	  $(if $(OUTAGE),--outage $(OUTAGE)) $(if $(REPLAY),--replay '$(REPLAY)')

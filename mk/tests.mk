@@ -9,8 +9,7 @@ demo:
 	$(Q)+$(MAKE) --no-print-directory -j2 all
 	$(Q)$(OUT)/bin/domctl demo wan3
 
-# --- fuzzers: clang, one binary each; FUZZ_SECONDS a fuzzer ------------------------------------------
-FUZZ_SECONDS ?= 60
+# --- fuzzers: clang, one binary each. FUZZER=name selects one, and INPUT=file replays an input ------
 FUZZ_OUT := $(BUILD)/fuzz
 FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
@@ -107,8 +106,22 @@ $(foreach f,$(FUZZERS),$(eval $(call FUZZ_RULE,$(f))))
 # SLICE=2/5 selects every fifth word of a list, starting with the second.
 slice = $(if $(SLICE),$(shell printf '%s\n' $(1) | sed -n '$(subst /,~,$(SLICE))p'),$(1))
 .PHONY: fuzz
-fuzz: $(foreach f,$(call slice,$(FUZZERS)),$(FUZZ_OUT)/fuzz_$(f))
-	$(Q)tests/run-fuzz $(FUZZ_SECONDS) $(FUZZ_OUT) $^
+fuzz: $(addprefix $(FUZZ_OUT)/fuzz_,$(or $(FUZZER),$(FUZZERS)))
+	$(Q)$(if $(INPUT),$(if $(FUZZER),,$(error INPUT needs FUZZER=name))$< -timeout=10 $(INPUT),tests/run-fuzz $(FUZZ_OUT) $^)
+
+# --- the search: new seeds for MINUTES. ONLY=sim,fuzz-frame selects searchers, and only their programs are built ------
+SEARCHERS := $(if $(ONLY),$(shell echo '$(ONLY)' | tr , ' '),sim lifecycle fuzz)
+SEARCH_SIM := $(if $(filter sim sim-%,$(SEARCHERS)),$(OUT)/tests/sim/sim)
+SEARCH_LIFECYCLE := $(filter lifecycle lifecycle-%,$(SEARCHERS))
+SEARCH_FUZZERS := $(addprefix $(FUZZ_OUT)/fuzz_,$(sort $(if $(filter fuzz,$(SEARCHERS)),$(call slice,$(FUZZERS))) \
+	$(patsubst fuzz-%,%,$(filter fuzz-%,$(SEARCHERS)))))
+.PHONY: search regressions
+search: $(SEARCH_SIM) $(if $(SEARCH_LIFECYCLE),$(LIFECYCLE_NEEDS)) $(SEARCH_FUZZERS)
+	$(Q)tests/run-search --minutes $(or $(MINUTES),10) --jobs $(or $(JOBS),$$(nproc)) --only '$(ONLY)' \
+	  --out $(BUILD)/search --variant $(VARIANT) $(addprefix --sim ,$(SEARCH_SIM)) \
+	  $(if $(SEARCH_LIFECYCLE),--lifecycle 'env $(LIFECYCLE)') --fuzzers $(SEARCH_FUZZERS)
+regressions:
+	$(Q)+MAKE='$(MAKE)' tests/run-regressions $(ONLY)
 
 $(OUT)/tests/unit/storage/test_engine_encryption: LDFLAGS_ALL += -Wl,--wrap=disk_free_bytes
 $(OUT)/tests/unit/storage/test_engine_gaps: LDFLAGS_ALL += -Wl,--wrap=rocksdb_perfcontext_metric
@@ -223,7 +236,7 @@ $(OUT)/tests/cluster/hostile: $(call objects,$(sort $(wildcard tests/cluster/hos
 NODES_BIN ?= $(BUILD)/release/bin
 .PHONY: client-stress
 client-stress: $(OUT)/tests/cluster/client_stress
-	$(Q)$(NODES_BIN)/domctl demo lan3 -- $< $$(tests/lib/run-seed) $(or $(ROUNDS),20)
+	$(Q)$(NODES_BIN)/domctl demo lan3 -- $< $(or $(RUN_SEED),1) $(or $(ROUNDS),20)
 $(OUT)/tests/cluster/client_stress: $(call objects,tests/cluster/client_stress.c) $(call archives,$(USES_client))
 	$(link) $^ $(call libs,$(USES_client))
 

@@ -50,6 +50,6 @@ jobs:
           path: |
             build/lifecycle
             build/soak
-            build/fuzz/fuzz_*-*
-            build/fuzz/*.log
+            build/search
+            !build/search/corpora
           if-no-files-found: ignore

@@ -6,7 +6,9 @@
 
 set -u
 : "${OUT:=$PWD/build/release}" "${BUILD:=$PWD/build}"
-export OUT BUILD PATH="$OUT/bin:$PATH"
+# Of the clients' choices and the faults. $RANDOM is only for names and addresses that must be unique.
+: "${SEED:=${RUN_SEED:-1}}"
+export SEED OUT BUILD PATH="$OUT/bin:$PATH"
 SELF=$(realpath "$0")
 HERE=$(dirname "$SELF")
 CHURN=$OUT/tests/cluster/churn
