@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/codec.h"
 #include "server/replica/backup/archive_log.h"
 #include "server/replica/feature.h"
 #include "wire/command_copy.h"
@@ -14,75 +15,50 @@ enum { ROW_VERSION = 1, ROW_SIZE_MAX = 2048 };
 
 /* --- the row ------------------------------------------------------------------------------------------------ */
 
-/* Encodes if `out` is set, and otherwise decodes. */
-struct row_codec {
-	struct packer *out;
-	struct unpacker *in;
-};
-
-static void code(const struct row_codec *codec, uint64_t *field)
+static void range_codec(struct codec codec, struct hash_range *range)
 {
-	if (codec->out != NULL)
-		pack_u64(codec->out, *field);
-	else
-		*field = unpack_u64(codec->in);
+	codec_u64(codec, &range->first);
+	codec_u64(codec, &range->last);
 }
 
-static uint32_t code_small(const struct row_codec *codec, uint32_t value, uint32_t most)
+static void handoff_codec(struct codec codec, struct archive_handoff *handoff)
 {
-	if (codec->out != NULL) {
-		pack_u8(codec->out, (uint8_t)value);
-		return value;
-	}
-	value = unpack_u8(codec->in);
-	codec->in->bad = codec->in->bad || value > most;
-	return value > most ? 0 : value;
+	codec_u64(codec, &handoff->index);
+	codec_u64(codec, &handoff->version);
+	codec_u64(codec, &handoff->since);
+	codec_u64(codec, &handoff->operation);
+	codec_u64(codec, &handoff->map_epoch);
+	range_codec(codec, &handoff->range);
 }
 
-static void code_range(const struct row_codec *codec, struct hash_range *range)
+static void stream_codec(struct codec codec, struct archive_stream *stream)
 {
-	code(codec, &range->first);
-	code(codec, &range->last);
+	codec_u64(codec, &stream->id);
+	codec_u64(codec, &stream->started);
+	codec_u64(codec, &stream->map_epoch);
+	codec_bool(codec, &stream->gap);
+	codec_u64(codec, &stream->position.index);
+	codec_u64(codec, &stream->position.version);
+	range_codec(codec, &stream->position.range);
+	codec_u64(codec, &stream->scan.base);
+	codec_u64(codec, &stream->scan.cursor);
+	codec_u64(codec, &stream->scan.bytes);
+	range_codec(codec, &stream->scan.range);
 }
 
-static void code_handoff(const struct row_codec *codec, struct archive_handoff *handoff)
+static void marks_codec(struct codec codec, struct archive_marks *marks)
 {
-	code(codec, &handoff->index);
-	code(codec, &handoff->version);
-	code(codec, &handoff->since);
-	code(codec, &handoff->operation);
-	code(codec, &handoff->map_epoch);
-	code_range(codec, &handoff->range);
-}
-
-static void code_stream(const struct row_codec *codec, struct archive_stream *stream)
-{
-	code(codec, &stream->id);
-	code(codec, &stream->started);
-	code(codec, &stream->map_epoch);
-	stream->gap = code_small(codec, stream->gap, 1) != 0;
-	code(codec, &stream->position.index);
-	code(codec, &stream->position.version);
-	code_range(codec, &stream->position.range);
-	code(codec, &stream->scan.base);
-	code(codec, &stream->scan.cursor);
-	code(codec, &stream->scan.bytes);
-	code_range(codec, &stream->scan.range);
-}
-
-static void code_marks(const struct row_codec *codec, struct archive_marks *marks)
-{
-	code(codec, &marks->group);
-	code_range(codec, &marks->range);
-	code(codec, &marks->map_epoch);
-	code(codec, &marks->forgotten);
-	code_handoff(codec, &marks->open);
-	marks->stream_count = code_small(codec, marks->stream_count, ARCHIVE_STREAMS_MAX);
+	codec_u64(codec, &marks->group);
+	range_codec(codec, &marks->range);
+	codec_u64(codec, &marks->map_epoch);
+	codec_u64(codec, &marks->forgotten);
+	handoff_codec(codec, &marks->open);
+	CODEC_COUNT(codec, uint8_t, marks->stream_count, ARCHIVE_STREAMS_MAX);
 	for (uint32_t i = 0; i < marks->stream_count; i++)
-		code_stream(codec, &marks->streams[i]);
-	marks->resize_count = code_small(codec, marks->resize_count, ARCHIVE_RESIZES_MAX);
+		stream_codec(codec, &marks->streams[i]);
+	CODEC_COUNT(codec, uint8_t, marks->resize_count, ARCHIVE_RESIZES_MAX);
 	for (uint32_t i = 0; i < marks->resize_count; i++)
-		code_handoff(codec, &marks->resizes[i]);
+		handoff_codec(codec, &marks->resizes[i]);
 }
 
 static void store(struct archive_marks *marks, struct engine_batch *batch)
@@ -92,7 +68,7 @@ static void store(struct archive_marks *marks, struct engine_batch *batch)
 
 	pack_init(&packer, row, sizeof(row));
 	pack_u8(&packer, ROW_VERSION);
-	code_marks(&(struct row_codec){ .out = &packer }, marks);
+	marks_codec(codec_writer(&packer), marks);
 	assert(!packer.overflow);
 	engine_batch_put(batch, ENGINE_SPACE_MARKS, bytes_text(MARK_KEY), pack_result(&packer));
 }
@@ -122,7 +98,7 @@ static enum status decode(struct driver *driver, struct bytes row)
 	unpack_init(&unpacker, row);
 	if (unpack_u8(&unpacker) != ROW_VERSION)
 		return STATUS_UNSUPPORTED;
-	code_marks(&(struct row_codec){ .in = &unpacker }, marks);
+	marks_codec(codec_reader(&unpacker), marks);
 	if (!unpack_end(&unpacker) || (marks->group != driver_group_id(driver) && marks->open.index == 0))
 		return STATUS_CORRUPT;
 	if (marks->group != driver_group_id(driver))
