@@ -16,10 +16,10 @@
 #include "wire/signature.h"
 #include "base/text.h"
 #include "client/client_internal.h"
-#include "client/subject/scan.h"
+#include "client/scan/subjects.h"
 #include "client/composite.h"
 #include "client/txn/coordination.h"
-#include "client/credentials.h"
+#include "client/credentials/credentials.h"
 #include "client/routing/stall.h"
 #include "client/unavailable.h"
 

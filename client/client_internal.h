@@ -22,10 +22,10 @@
 #include "client/domicile.h"
 #include "client/embed.h"
 #include "client/fork.h"
-#include "client/monitor.h"
+#include "base/monitor.h"
 #include "client/observe.h"
-#include "client/routing/coordinator.h"
-#include "client/timers.h"
+#include "client/routing/txn/coordinator.h"
+#include "base/timers.h"
 #include "wire/connection.h"
 
 struct event;
@@ -363,7 +363,7 @@ struct part { /* one shard */
 	bool at_size_limit;  /* Its last reply had fewer rows than `limit`, although more follow. */
 	uint32_t limit;	     /* Rows that it last asked for. */
 	struct bytes cursor; /* last key that came, kept or dropped; in a page */
-	/* Of a scan across subjects (client/subject/scan.h). */
+	/* Of a scan across subjects (client/scan/subjects.h). */
 	bool in_home;		     /* Its policy is a home of subjects under the prefix. */
 	bool arrived;		     /* A subject has arrived since its first page. */
 	uint64_t first_index;	     /* Log index of its first page; 0 before that. */

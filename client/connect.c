@@ -11,7 +11,7 @@
 
 #include "client/composite.h"
 #include "client/txn/coordination.h"
-#include "client/credentials.h"
+#include "client/credentials/credentials.h"
 
 enum { RETIRED_MAX = 1024 }; /* About 2 KiB each. */
 

@@ -15,7 +15,7 @@
 
 #include "base/text.h"
 #include "base/time_units.h"
-#include "client/credentials.h"
+#include "client/credentials/credentials.h"
 #include "client/endpoint_report.h"
 #include "client/handover.h"
 #include "client/seeds.h"

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "base/time_units.h"
-#include "client/credentials.h"
+#include "client/credentials/credentials.h"
 #include "client/seeds.h"
 #include "policy/map/delta.h"
 

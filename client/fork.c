@@ -2,7 +2,7 @@
 #include "client/fork.h"
 
 #include "client/client_internal.h"
-#include "client/monitor.h"
+#include "base/monitor.h"
 
 /* A loop that takes longer is blocked in a callback, perhaps on a lock of the forking thread, and so not in OpenSSL. */
 enum { FORK_WAIT_MS = 500 };

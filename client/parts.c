@@ -6,7 +6,7 @@
 #include "base/array.h"
 #include "base/text.h"
 #include "client/client_internal.h"
-#include "client/subject/scan.h"
+#include "client/scan/subjects.h"
 
 enum {
 	POLICIES_MAX = 32,

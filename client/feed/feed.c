@@ -1,4 +1,4 @@
-/* dom_feed: drives a consumer (client/routing/feed_consumer.h) for dom_feed_next and dom_feed_ack. Requests start only
+/* dom_feed: drives a consumer (client/routing/feed/consumer.h) for dom_feed_next and dom_feed_ack. Requests start only
  * while one of those calls is open, but may end later, so the next pages arrive while the application works. All but
  * the public functions run on the loop. */
 #include "client/feed/feed.h"
@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "client/routing/feed_consumer.h"
+#include "client/routing/feed/consumer.h"
 #include "client/shard_request.h"
 
 enum {

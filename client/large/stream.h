@@ -4,7 +4,7 @@
 #define DOMICILE_CLIENT_STREAM_H
 
 #include "client/composite.h"
-#include "client/routing/stream_pace.h"
+#include "client/routing/large/stream_pace.h"
 
 struct stream_request {
 	struct stream *stream;

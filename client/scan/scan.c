@@ -16,7 +16,7 @@
 #include "client/scan/export.h"
 #include "client/scan/listing.h"
 #include "client/scan/range.h"
-#include "client/subject/scan.h"
+#include "client/scan/subjects.h"
 
 enum {
 	PLANS_MAX = 8,

@@ -1,5 +1,5 @@
 /* The dom_alias_* calls. A lookup asks the directory of each subject binding at once, and a list reads the subject's
- * home. Writes are transactions, which client/routing/coordinator_alias.c completes. */
+ * home. Writes are transactions, which client/routing/txn/coordinator_alias.c completes. */
 #include "client/subject/alias.h"
 
 #include <stdlib.h>

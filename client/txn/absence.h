@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "client/domicile.h"
-#include "client/routing/absence.h"
+#include "client/routing/txn/absence.h"
 
 /* One strong read of each key, without values and not as of one instant. NULL: no memory. */
 DOM_MUST dom_call *client_read_absences(

@@ -1,4 +1,4 @@
-/* Runs a coordinator (client/routing/coordinator.h) for a transaction or a multi-key read.
+/* Runs a coordinator (client/routing/txn/coordinator.h) for a transaction or a multi-key read.
  *
  * The pieces are resolved after the caller's call has ended, so their operations belong to a second, internal call. It
  * does not count against in_flight_max. Everything here runs on the event loop. */

@@ -1,6 +1,6 @@
 /* The keys that a connection watches, and whether they have changed. A key that exists is unchanged while it has the
- * same version. An absent one needs the evidence of client/routing/absence.h, which costs a further read. Event loop
- * only. */
+ * same version. An absent one needs the evidence of client/routing/txn/absence.h, which costs a further read. Event
+ * loop only. */
 #ifndef DOMICILE_SERVER_REDIS_WATCH_H
 #define DOMICILE_SERVER_REDIS_WATCH_H
 

@@ -1,5 +1,5 @@
 /* An application that creates a feed, and builds an index from it with the product's consumer
- * (client/routing/feed_consumer.h). If the feed reports a loss, it starts again with a new feed and an empty index. */
+ * (client/routing/feed/consumer.h). If the feed reports a loss, it starts again with a new feed and an empty index. */
 #ifndef DOMICILE_TESTS_SIM_FEED_APP_H
 #define DOMICILE_TESTS_SIM_FEED_APP_H
 

@@ -4,7 +4,7 @@
 #ifndef DOMICILE_TESTS_SIM_FEED_TRUTH_H
 #define DOMICILE_TESTS_SIM_FEED_TRUTH_H
 
-#include "client/routing/feed_consumer.h"
+#include "client/routing/feed/consumer.h"
 #include "tests/sim/world.h"
 
 enum { TRUE_NAMES_MAX = 4096, TRUE_TEXT_MAX = 96 };

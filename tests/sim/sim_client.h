@@ -4,7 +4,7 @@
 #define DOMICILE_TESTS_SIM_SIM_CLIENT_H
 
 #include "client/routing/alias_lookup.h"
-#include "client/routing/coordinator.h"
+#include "client/routing/txn/coordinator.h"
 #include "tests/sim/world.h"
 
 enum { CLIENT_LANES = 4, CLIENT_OPERATIONS = 256, CLIENT_SENDS = 16, CLIENT_PAYLOAD_MAX = 4608 };

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "client/routing/absence.h"
+#include "client/routing/txn/absence.h"
 
 static const struct key_absence first = { .source = { .shard = 7, .map_epoch = 3 }, .index = 100, .deleted_index = 40 };
 

@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/time_units.h"
 #include "client/client_internal.h"
-#include "client/credentials.h"
+#include "client/credentials/credentials.h"
 #include "tests/unit/client/loopback_node.h"
 #include "wire/revocations.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "client/routing/coordinator_internal.h"
+#include "client/routing/txn/coordinator_internal.h"
 #include "tests/unit/client/subject_world.h"
 #include "wire/command_txn.h"
 #include "wire/txn.h"

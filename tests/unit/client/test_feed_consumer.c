@@ -8,7 +8,7 @@
 
 #include "base/text.h"
 #include "base/time_units.h"
-#include "client/routing/feed_consumer.h"
+#include "client/routing/feed/consumer.h"
 #include "policy/map/feed.h"
 #include "tests/unit/client/subject_world.h"
 #include "wire/feed_page.h"

@@ -9,7 +9,7 @@
 
 #include "base/prng.h"
 #include "client/routing/patience.h"
-#include "client/routing/stream_pace.h"
+#include "client/routing/large/stream_pace.h"
 #include "tests/unit/client/world.h"
 #include "wire/large.h"
 

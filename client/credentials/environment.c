@@ -1,6 +1,6 @@
 /* See environment.h. */
 #define _GNU_SOURCE
-#include "client/environment.h"
+#include "client/credentials/environment.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -3,7 +3,7 @@
  *   - success is reported, and COMMIT sent, only after every piece has answered OK;
  *   - failure is reported, ABORT sent or another attempt begun only after some piece is certain never to be prepared;
  *   - otherwise the outcome is unknown, and the shards decide it among themselves. */
-#include "client/routing/coordinator_internal.h"
+#include "client/routing/txn/coordinator_internal.h"
 #include "client/routing/subject_flow.h"
 
 static const char locked[] = "other transactions kept the keys locked until the timeout; nothing was changed";

@@ -15,7 +15,7 @@
 #ifndef DOMICILE_CLIENT_ROUTING_COORDINATOR_H
 #define DOMICILE_CLIENT_ROUTING_COORDINATOR_H
 
-#include "client/routing/absence.h"
+#include "client/routing/txn/absence.h"
 #include "client/routing/operation.h"
 
 enum {

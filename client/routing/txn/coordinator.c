@@ -1,10 +1,10 @@
 /* The coordinator's interface to its driver, and what commits and reads share: the queue of steps, attempts and
- * back-off. See client/routing/coordinator.h. */
+ * back-off. See client/routing/txn/coordinator.h. */
 #include "base/hash.h"
 #include "base/sha256.h"
 #include "base/text.h"
 #include "base/time_units.h"
-#include "client/routing/coordinator_internal.h"
+#include "client/routing/txn/coordinator_internal.h"
 
 enum {
 	RESOLVE_MS = 5000, /* By then the shards have resolved the piece themselves. */

@@ -1,5 +1,5 @@
-/* See client/subject/scan.h. */
-#include "client/subject/scan.h"
+/* See client/scan/subjects.h. */
+#include "client/scan/subjects.h"
 
 #include <stdlib.h>
 

@@ -1,9 +1,9 @@
 /* What a feed's consumer knows of one shard: the page that it is delivering, how far events are taken and acknowledged,
- * and which departures of subjects could still be delivered. Pure; only feed_consumer.c uses it. */
+ * and which departures of subjects could still be delivered. Pure; only feed/consumer.c uses it. */
 #ifndef DOMICILE_CLIENT_ROUTING_FEED_SOURCE_H
 #define DOMICILE_CLIENT_ROUTING_FEED_SOURCE_H
 
-#include "client/routing/feed_consumer.h"
+#include "client/routing/feed/consumer.h"
 #include "wire/feed_page.h"
 
 enum feed_request {

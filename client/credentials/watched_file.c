@@ -1,6 +1,6 @@
 /* See watched_file.h. */
 #define _GNU_SOURCE
-#include "client/watched_file.h"
+#include "client/credentials/watched_file.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* client/timers.c: see client/timers.h. */
-#include "client/timers.h"
+/* See base/timers.h. */
+#include "base/timers.h"
 
 #include <stdlib.h>
 

@@ -2,7 +2,7 @@
  * its own. The one in the subject's directory is looked up and then written, and a claim expects those of all other
  * subject bindings to be absent. The AL rules are those of docs/internals/aliases.md. */
 #include "client/routing/alias_lookup.h"
-#include "client/routing/coordinator_internal.h"
+#include "client/routing/txn/coordinator_internal.h"
 #include "policy/subject/alias.h"
 #include "wire/alias.h"
 

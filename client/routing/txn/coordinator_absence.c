@@ -1,6 +1,7 @@
-/* Reads evidence of absence (client/routing/absence.h). A read returns it. A commit compares it with the caller's, once
- * it has locked those keys and before it prepares any write, so nothing can change them between check and commit. */
-#include "client/routing/coordinator_internal.h"
+/* Reads evidence of absence (client/routing/txn/absence.h). A read returns it. A commit compares it with the caller's,
+ * once it has locked those keys and before it prepares any write, so nothing can change them between check and commit.
+ */
+#include "client/routing/txn/coordinator_internal.h"
 
 bool absence_continues(const struct key_absence *earlier, const struct key_absence *later)
 {

@@ -1,5 +1,5 @@
 /* See credentials.h. */
-#include "client/credentials.h"
+#include "client/credentials/credentials.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -9,10 +9,10 @@
 #include "base/clock.h"
 #include "base/pem_text.h"
 #include "client/composite.h"
-#include "client/environment.h"
+#include "client/credentials/environment.h"
 #include "client/handover.h"
 #include "client/seeds.h"
-#include "client/watched_file.h"
+#include "client/credentials/watched_file.h"
 
 enum pem_kind { PEM_CERTIFICATE, PEM_KEY, PEM_CAS, PEM_KINDS };
 enum expiry { EXPIRY_FAR, EXPIRY_NEAR, EXPIRY_PAST };

@@ -1,6 +1,6 @@
 /* Splits a transaction or read into pieces, and packs their requests. A piece fits one log entry, and holds plain keys
  * of one shard or the keys of one subject. Every plain key passes the residency rules before any request is built. */
-#include "client/routing/coordinator_internal.h"
+#include "client/routing/txn/coordinator_internal.h"
 
 static int compare_u64(uint64_t a, uint64_t b)
 {

@@ -1,5 +1,5 @@
 /* See monitor.h. */
-#include "client/monitor.h"
+#include "base/monitor.h"
 
 #include "base/time_units.h"
 

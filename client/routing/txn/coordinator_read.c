@@ -4,7 +4,7 @@
  *
  * After two failures the keys are also locked, so that writers cannot starve the read. The result never depends on
  * those locks: they may be refused, or expire. */
-#include "client/routing/coordinator_internal.h"
+#include "client/routing/txn/coordinator_internal.h"
 
 enum { ATTEMPTS_WITHOUT_LOCKS = 2 };
 

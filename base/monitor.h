@@ -1,6 +1,6 @@
 /* A mutex with a condition variable whose timeouts ignore changes of the wall clock. */
-#ifndef DOMICILE_CLIENT_MONITOR_H
-#define DOMICILE_CLIENT_MONITOR_H
+#ifndef DOMICILE_BASE_MONITOR_H
+#define DOMICILE_BASE_MONITOR_H
 
 #include <pthread.h>
 #include <stdbool.h>

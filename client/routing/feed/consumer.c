@@ -1,10 +1,10 @@
-/* See client/routing/feed_consumer.h. The FC rules are in docs/internals/feed-consumer.md. */
-#include "client/routing/feed_consumer.h"
+/* See client/routing/feed/consumer.h. The FC rules are in docs/internals/feed-consumer.md. */
+#include "client/routing/feed/consumer.h"
 
 #include "base/list.h"
 #include "base/text.h"
 #include "base/time_units.h"
-#include "client/routing/feed_source.h"
+#include "client/routing/feed/source.h"
 #include "policy/map/feed.h"
 
 enum {

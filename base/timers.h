@@ -1,10 +1,10 @@
-/* client/timers.h: the deadlines of a client's open calls. Nearly all are cancelled, by their answer, long before
+/* base/timers.h: the deadlines of a client's open calls. Nearly all are cancelled, by their answer, long before
  * anybody asks which is first. So they are sorted only then: setting and cancelling a timer is a list operation, where
  * a heap would visit a dozen other calls. Equal deadlines come in the order in which they were set. No clock; one
  * thread.
  */
-#ifndef DOMICILE_CLIENT_TIMERS_H
-#define DOMICILE_CLIENT_TIMERS_H
+#ifndef DOMICILE_BASE_TIMERS_H
+#define DOMICILE_BASE_TIMERS_H
 
 #include "base/heap.h"
 #include "base/list.h"

@@ -1,8 +1,8 @@
-/* The state that the coordinator's files share. See client/routing/coordinator.h. */
+/* The state that the coordinator's files share. See client/routing/txn/coordinator.h. */
 #ifndef DOMICILE_CLIENT_ROUTING_COORDINATOR_INTERNAL_H
 #define DOMICILE_CLIENT_ROUTING_COORDINATOR_INTERNAL_H
 
-#include "client/routing/coordinator.h"
+#include "client/routing/txn/coordinator.h"
 #include "wire/command_txn.h"
 #include "wire/txn.h"
 

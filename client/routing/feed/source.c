@@ -1,5 +1,5 @@
-/* See client/routing/feed_source.h. */
-#include "client/routing/feed_source.h"
+/* See client/routing/feed/source.h. */
+#include "client/routing/feed/source.h"
 
 #include <assert.h>
 

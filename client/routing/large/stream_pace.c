@@ -1,7 +1,7 @@
 /* See stream_pace.h. Chunks share event loops, links and the journal with small requests, so the window is only as
  * large as the network's delay requires. Near the nodes, a request's latency is mostly their work, so a transfer that
  * shares them has one chunk in flight. A small request then waits for one chunk at most. */
-#include "client/routing/stream_pace.h"
+#include "client/routing/large/stream_pace.h"
 
 #include "base/time_units.h"
 #include "wire/large.h"

@@ -1,4 +1,4 @@
-/* tests/unit/client/test_timers.c: timers beside a plain array of deadlines. */
+/* tests/unit/base/test_timers.c: timers beside a plain array of deadlines. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "client/timers.h"
+#include "base/timers.h"
 
 enum { COUNT = 1000, STEPS = 50000 }; /* more than there is room for at first */
 
