@@ -30,11 +30,6 @@ struct ask {
 
 static void ask_again(struct dom_call *call);
 
-void ask_free(struct ask *ask)
-{
-	free(ask);
-}
-
 static void note(struct ask *ask, enum status status, struct bytes text)
 {
 	struct text why;
@@ -46,7 +41,7 @@ static void note(struct ask *ask, enum status status, struct bytes text)
 /* If one node was asked and its certificate was refused, that says more than `general`. */
 static void note_unreachable(struct dom_call *call, const char *general)
 {
-	struct ask *ask = call->ask;
+	struct ask *ask = call->state;
 	const char *refusal = ask->kind != ASK_CHANGE ? endpoint_bad_certificate(call->client, ask->node) : NULL;
 	if (!refusal)
 		refusal = endpoint_rejection(call->client, ask->node);
@@ -55,7 +50,7 @@ static void note_unreachable(struct dom_call *call, const char *general)
 
 static void end_unanswered(struct dom_call *call, enum status status)
 {
-	struct ask *ask = call->ask;
+	struct ask *ask = call->state;
 	if (ask->maybe_proposed && !ask->repeatable) {
 		status = STATUS_UNKNOWN_OUTCOME;
 		note(ask, status,
@@ -77,8 +72,9 @@ static void end_unanswered(struct dom_call *call, enum status status)
 /* Later: the timer brings it back to ask_expired. */
 static void pause_ask(struct dom_call *call, uint64_t wait_ns)
 {
+	const struct ask *ask = call->state;
 	uint64_t at_ns = client_now() + wait_ns;
-	run_timer(&call->run, at_ns < call->ask->deadline_ns ? at_ns : call->ask->deadline_ns);
+	run_timer(&call->run, at_ns < ask->deadline_ns ? at_ns : ask->deadline_ns);
 }
 
 /* Who may be meta's leader: the hint, then meta's voters in turn, then whoever is connected. A voter is dialled when
@@ -87,7 +83,7 @@ static struct endpoint *meta_endpoint(struct dom_call *call)
 {
 	struct dom_client *client = call->client;
 	const struct cluster_map *map = router_map(client->router);
-	struct ask *ask = call->ask;
+	struct ask *ask = call->state;
 	struct endpoint *endpoint = ask->node != 0 ? endpoint_of_node(client, ask->node) : NULL;
 	ask->node = 0;
 	if (endpoint && endpoint_is_unreachable(endpoint))
@@ -105,7 +101,7 @@ static struct endpoint *meta_endpoint(struct dom_call *call)
 static struct endpoint *ask_endpoint(struct dom_call *call)
 {
 	struct dom_client *client = call->client;
-	struct ask *ask = call->ask;
+	struct ask *ask = call->state;
 	if (ask->kind == ASK_CHANGE)
 		return meta_endpoint(call);
 	if (ask->node != ADMIN_ANY_NODE)
@@ -118,7 +114,7 @@ static struct endpoint *ask_endpoint(struct dom_call *call)
 
 static void fill(const struct dom_call *call, struct message *message)
 {
-	const struct ask *ask = call->ask;
+	const struct ask *ask = call->state;
 	uint64_t now_ns = client_now();
 	memset(message, 0, sizeof(*message));
 	if (ask->kind == ASK_MAP) {
@@ -156,7 +152,7 @@ static uint64_t retry_ns(const struct ask *ask, uint64_t now_ns)
 
 static void ask_again(struct dom_call *call)
 {
-	struct ask *ask = call->ask;
+	struct ask *ask = call->state;
 	struct message message;
 	enum status status = STATUS_CANNOT_CONNECT;
 	uint64_t now_ns = client_now();
@@ -194,19 +190,19 @@ static void ask_again(struct dom_call *call)
 	run_timer(&call->run, retry_ns(ask, now_ns));
 }
 
-void ask_expired(struct run *run)
+static void ask_expired(struct dom_call *call)
 {
-	struct ask *ask = run->call->ask;
+	struct ask *ask = call->state;
 	if (ask->open_ns != 0)
 		ask->maybe_proposed = true;
 	ask->open_ns = 0;
-	ask_again(run->call);
+	ask_again(call);
 }
 
 void ask_lost(struct run *run, bool delivered)
 {
 	struct dom_call *call = run->call;
-	struct ask *ask = call->ask;
+	struct ask *ask = call->state;
 	ask->open_ns = 0;
 	if (delivered)
 		ask->maybe_proposed = true;
@@ -221,7 +217,7 @@ void ask_lost(struct run *run, bool delivered)
 
 static void answered_change(struct dom_call *call, const struct message_reply *reply, uint64_t node)
 {
-	struct ask *ask = call->ask;
+	struct ask *ask = call->state;
 	uint8_t epoch[8];
 	struct packer packer;
 	switch (reply->status) {
@@ -265,13 +261,14 @@ static void answered_change(struct dom_call *call, const struct message_reply *r
 static void answered_map(struct dom_call *call, const struct message_map_reply *reply)
 {
 	if (reply->map.size == 0) {
+		struct ask *ask = call->state;
 		char why[MESSAGE_SIZE];
 		bool uninitialised = fetch_explain_no_map(call->client, why);
-		note(call->ask, uninitialised ? STATUS_QUORUM_UNAVAILABLE : STATUS_CANNOT_CONNECT, bytes_text(why));
+		note(ask, uninitialised ? STATUS_QUORUM_UNAVAILABLE : STATUS_CANNOT_CONNECT, bytes_text(why));
 		if (router_epoch(call->client->router) != 0) /* The cluster exists: ask another node. */
 			pause_ask(call, ASK_PAUSE_MS * MS_NS);
 		else
-			call_end(call, call->ask->refused, why);
+			call_end(call, ask->refused, why);
 		return;
 	}
 	call->version = reply->epoch;
@@ -282,7 +279,7 @@ static void answered_map(struct dom_call *call, const struct message_map_reply *
 void ask_answered(struct run *run, struct slot *slot, const struct message *message, uint64_t now_ns)
 {
 	struct dom_call *call = run->call;
-	struct ask *ask = call->ask;
+	struct ask *ask = call->state;
 	struct endpoint *endpoint = slot->endpoint;
 	uint64_t sent_ns = slot->sent_ns;
 	ask->open_ns = 0;
@@ -329,12 +326,32 @@ void ask_answered(struct run *run, struct slot *slot, const struct message *mess
 	}
 }
 
-void ask_start(struct dom_call *call)
+static void ask_start(struct dom_call *call)
 {
-	call->ask->deadline_ns = client_now() + call->timeout_ns;
-	call->run.is_ask = true;
+	struct ask *ask = call->state;
+	ask->deadline_ns = client_now() + call->timeout_ns;
 	ask_again(call);
 }
+
+/* Any verb may change something. */
+static bool ask_in_doubt(const struct dom_call *call)
+{
+	(void)call;
+	return true;
+}
+
+static void ask_release(struct dom_call *call)
+{
+	free(call->state);
+}
+
+static const struct call_kind ask_kind = {
+	.start = ask_start,
+	.woken = ask_expired,
+	.in_doubt = ask_in_doubt,
+	.release = ask_release,
+	.not_classified = true,
+};
 
 /* --- the face ------------------------------------------------------------------------------------------------- */
 
@@ -344,12 +361,12 @@ static dom_call *ask_new(dom_client *client, unsigned kind, uint64_t node, const
 	static const struct bytes none;
 	struct ask *ask = calloc(1, sizeof(*ask));
 	bool fits = body.size <= ADMIN_SIZE_MAX && strlen(verb) < sizeof(ask->verb);
-	struct dom_call *call = ask ? call_new(client, CALL_ASK, none, fits ? body : none, none, timeout_ms) : NULL;
+	struct dom_call *call = ask ? call_new(client, &ask_kind, none, fits ? body : none, none, timeout_ms) : NULL;
 	if (!call) {
 		free(ask);
 		return NULL;
 	}
-	call->ask = ask;
+	call->state = ask;
 	ask->kind = (uint8_t)kind;
 	ask->node = node;
 	ask->repeatable = repeatable;

@@ -1,7 +1,6 @@
 /* Ends a call early, for dom_call_cancel() or a shutdown. A call is reported to have had no effect only if none of its
  * writes can still be applied. All but dom_call_cancel() runs on the loop. */
 #include "client/client_internal.h"
-#include "client/composite.h"
 
 void dom_call_cancel(dom_call *call)
 {
@@ -12,30 +11,17 @@ void dom_call_cancel(dom_call *call)
 		call_unref(call); /* The shutdown ends it. */
 }
 
-static bool may_have_set_home(const struct operation_machine *operation)
-{
-	return operation->step != 0 && operation->subject.entry_writes > 0;
-}
-
 static bool may_have_effect(const struct dom_call *call)
 {
 	if (call->stage != CALL_STARTED)
 		return false;
-	if (call->kind == CALL_OPERATION && may_have_set_home(&call->run.operation))
-		return true;
-	if (call->kind == CALL_OPERATION)
-		return operation_in_doubt(&call->run.operation);
-	if (call->composite && call->composite->in_doubt)
-		return call->composite->in_doubt(call->composite);
-	return call->kind == CALL_ASK || operation_is_write(call->operation);
+	return call->kind->in_doubt ? call->kind->in_doubt(call) : operation_is_write(call->operation);
 }
 
 void call_cancel(struct dom_call *call)
 {
-	if (call->coordinator) /* It goes on without the call, to release its locks. */
-		coordinator_cancel(call->coordinator);
-	if (call->composite)
-		composite_cancel(call);
+	if (call->kind->cancel)
+		call->kind->cancel(call);
 	call->version = 0; /* It was the expected version. */
 	if (may_have_effect(call))
 		call_end(call, STATUS_UNKNOWN_OUTCOME,

@@ -1,4 +1,4 @@
-/* client/client.c: the handle: the loop and its timers, one function per operation.
+/* client/client.c: the handle: its loop, its timers and its services, and the options of a call.
  *
  * A client lives on one libevent loop: the caller's, or one that it runs on a thread of its own. Calls come in from any
  * thread through the queue; on the loop's own thread they start at once. There is one libevent timer for all deadlines,
@@ -16,18 +16,60 @@
 #include "wire/signature.h"
 #include "base/text.h"
 #include "client/client_internal.h"
-#include "client/scan/subjects.h"
 #include "client/composite.h"
-#include "client/txn/coordination.h"
-#include "client/credentials/credentials.h"
 #include "client/routing/stall.h"
 #include "client/unavailable.h"
 
 enum { TICK_MS = 1000, TICK_MS_FIRST = 200, BOOTSTRAP_STAGGER_MS = 300 };
 
+#define CLIENT_SERVICE_ROW(name, type) &client_##name##_service,
+static const struct client_service *const services[] = { CLIENT_SERVICES(CLIENT_SERVICE_ROW) };
+enum { SERVICE_COUNT = sizeof(services) / sizeof(services[0]) };
+
 uint64_t client_now(void)
 {
 	return clock_boot_ns();
+}
+
+/* --- services --------------------------------------------------------------------------------------------- */
+
+enum status client_configure_services(struct dom_client *client, const dom_connect_options *options)
+{
+	enum status status = STATUS_OK;
+	for (unsigned i = 0; i < SERVICE_COUNT && status == STATUS_OK; i++)
+		if (services[i]->configure)
+			status = services[i]->configure(client, options);
+	return status;
+}
+
+static enum status open_services(struct dom_client *client)
+{
+	enum status status = STATUS_OK;
+	for (unsigned i = 0; i < SERVICE_COUNT && status == STATUS_OK; i++)
+		if (services[i]->open)
+			status = services[i]->open(client);
+	return status;
+}
+
+void client_tend_services(struct dom_client *client)
+{
+	for (unsigned i = 0; i < SERVICE_COUNT; i++)
+		if (services[i]->tend)
+			services[i]->tend(client);
+}
+
+void client_flush_services(struct dom_client *client)
+{
+	for (unsigned i = 0; i < SERVICE_COUNT; i++)
+		if (services[i]->flush)
+			services[i]->flush(client);
+}
+
+static void close_services(struct dom_client *client)
+{
+	for (unsigned i = 0; i < SERVICE_COUNT; i++)
+		if (services[i]->close)
+			services[i]->close(client);
 }
 
 /* --- life ------------------------------------------------------------------------------------------------- */
@@ -56,7 +98,7 @@ void client_release(struct dom_client *client, bool in_callback)
 	client->closing = true;
 	endpoints_free(client, in_callback);
 	slots_free(&client->slots);
-	credentials_close(client);
+	close_services(client);
 	if (client->tick)
 		event_free(client->tick);
 	if (client->timer)
@@ -75,7 +117,6 @@ void client_release(struct dom_client *client, bool in_callback)
 	free(client->slots.blocks);
 	free(client->lane_memory);
 	free(client->bootstraps);
-	scan_cursors_free(client->scan_cursors);
 	completion_queue_unref(client->log_queue);
 	pthread_mutex_lock(&client->release.lock);
 	client->released = true;
@@ -175,14 +216,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 		timers_cancel(&client->timers, first);
 		if (run->call->stage == CALL_WAITING)
 			backlog_timer_fired(run->call);
-		else if (run->is_ask)
-			ask_expired(run);
-		else if (run->call->coordination && run == &run->call->run)
-			coordination_step(run->call);
-		else if (run->call->composite)
-			composite_step(run->call);
-		else if (run->call->watch && !run->part)
-			watch_expired(run->call);
+		else if (run == &run->call->run && run->call->kind->woken)
+			run->call->kind->woken(run->call);
 		else
 			run_expired(run);
 	}
@@ -265,13 +300,11 @@ enum status client_open_router(struct dom_client *client)
 	if (client->embed.ask)
 		router_set_gateway(client->router);
 	router_set_restore(client->router, client->embed.restore_version);
-	client->coordinators = (struct coordinator_client){ .router = client->router, .lanes = &client->lanes };
-	if (random_bytes(seeds, sizeof(seeds)) != STATUS_OK ||
-		random_bytes(client->coordinators.secret, sizeof(client->coordinators.secret)) != STATUS_OK)
+	if (random_bytes(seeds, sizeof(seeds)) != STATUS_OK)
 		return STATUS_UNSUPPORTED;
 	lanes_init(&client->lanes, client->lane_memory, LANES_MAX, seeds[0]);
 	client->seed = seeds[1];
-	return STATUS_OK;
+	return open_services(client);
 }
 
 enum status client_open_loop(struct dom_client *client, struct event_base *base)
@@ -327,13 +360,7 @@ struct dom_client *client_new(const dom_connect_options *options)
 	return NULL;
 }
 
-/* --- operations ----------------------------------------------------------------------------------------------------
- */
-
-static struct bytes bytes_from(dom_bytes bytes)
-{
-	return bytes_of(bytes.data, bytes.size);
-}
+/* --- options ------------------------------------------------------------------------------------------------ */
 
 static const char *read_flaw(const dom_options *options)
 {
@@ -438,8 +465,7 @@ dom_call *client_call(dom_client *client, enum operation operation, struct bytes
 	struct bytes after, const dom_options *given)
 {
 	const dom_options options = client_options(given);
-	struct dom_call *call = call_new(client, operation == OPERATION_SCAN ? CALL_SCAN : CALL_OPERATION, key, value,
-		after, options.timeout_ms);
+	struct dom_call *call = call_new(client, &call_kind_single, key, value, after, options.timeout_ms);
 	if (!call)
 		return NULL;
 	call->operation = (uint8_t)operation;
@@ -454,8 +480,8 @@ static void refuse_size(struct dom_call *call, const char *subject, size_t size,
 	call_refuse(call, DOM_TOO_LARGE, message);
 }
 
-static dom_call *begin(dom_client *client, enum operation operation, struct bytes key, struct bytes value,
-	struct bytes after, uint64_t version, uint32_t limit, const dom_options *options)
+dom_call *client_call_checked(dom_client *client, enum operation operation, struct bytes key, struct bytes value,
+	struct bytes after, const dom_options *options)
 {
 	static const struct bytes none;
 	bool key_fits = key.size <= KEY_SIZE_MAX && after.size <= KEY_SIZE_MAX,
@@ -464,45 +490,13 @@ static dom_call *begin(dom_client *client, enum operation operation, struct byte
 		client, operation, key_fits ? key : none, value_fits ? value : none, key_fits ? after : none, options);
 	if (!call)
 		return NULL;
-	call->version = version;
-	call->limit = limit;
 	if (!key_fits)
 		refuse_size(call, "key", key.size > after.size ? key.size : after.size, "4 KiB");
 	else if (!value_fits)
 		refuse_size(call, "value", value.size, "1 MiB");
 	else if (key.size == 0 && !operation_has_prefix(operation))
 		call_refuse(call, DOM_INVALID, "the key is empty");
-	return call_submit(call);
-}
-
-dom_call *dom_get(dom_client *client, dom_bytes key, const dom_options *options)
-{
-	static const struct bytes none;
-	return begin(client, OPERATION_GET, bytes_from(key), none, none, 0, 0, options);
-}
-
-dom_call *dom_put(dom_client *client, dom_bytes key, dom_bytes value, const dom_options *options)
-{
-	static const struct bytes none;
-	return begin(client, OPERATION_PUT, bytes_from(key), bytes_from(value), none, 0, 0, options);
-}
-
-dom_call *dom_delete(dom_client *client, dom_bytes key, const dom_options *options)
-{
-	static const struct bytes none;
-	return begin(client, OPERATION_DELETE, bytes_from(key), none, none, 0, 0, options);
-}
-
-dom_call *dom_cas(dom_client *client, dom_bytes key, uint64_t version, dom_bytes value, const dom_options *options)
-{
-	static const struct bytes none;
-	return begin(client, OPERATION_CAS, bytes_from(key), bytes_from(value), none, version, 0, options);
-}
-
-dom_call *dom_scan(dom_client *client, dom_bytes prefix, dom_bytes after, uint32_t limit, const dom_options *options)
-{
-	static const struct bytes none;
-	return begin(client, OPERATION_SCAN, bytes_from(prefix), none, bytes_from(after), 0, limit, options);
+	return call;
 }
 
 /* --- statuses -------------------------------------------------------------------------------------------------------

@@ -1,15 +1,16 @@
-/* client/client_internal.h: what the files of the client library share. Everything here belongs to the loop's thread,
- * but for what says otherwise.
+/* The core of the client library, on which the features in its subfolders build. It reaches them only through hooks.h.
+ * Everything here belongs to the loop's thread, unless a comment says otherwise.
  *
- *   call.c      dom_call: made on any thread, ended on the loop's; results
+ *   call.c      dom_call: made on any thread, ended on the loop's
+ *   single.c    the call that is one operation, such as a get or a put
+ *   result.c    what a call hands out
  *   queue.c     from any thread to the loop: calls to start, callbacks to give
  *   client.c    the handle, its loop and its timers; connect.c opens and closes it
  *   endpoint.c  one connection per node: dialled on demand, checked, probed; requests and their answers
  *   embed.c     a client that lives in a node, which it reaches without a connection
  *   fetch.c     the cluster map: first contact, newer epochs
  *   run.c       drives one operation machine over endpoints
- *   txn.c       a transaction put together, until it is a call
- *   parts.c     one for each shard that may hold keys with a prefix: scan.c merges them, watch.c keeps them open
+ *   parts.c     one part for each shard that may hold keys with a prefix, for scans and watches
  *   admin.c     what tools ask */
 #ifndef DOMICILE_CLIENT_INTERNAL_H
 #define DOMICILE_CLIENT_INTERNAL_H
@@ -18,14 +19,14 @@
 #include <stdatomic.h>
 
 #include "base/list.h"
+#include "base/monitor.h"
+#include "base/timers.h"
 #include "client/admin.h"
 #include "client/domicile.h"
 #include "client/embed.h"
 #include "client/fork.h"
-#include "base/monitor.h"
+#include "client/hooks.h"
 #include "client/observe.h"
-#include "client/routing/txn/coordinator.h"
-#include "base/timers.h"
 #include "wire/connection.h"
 
 struct event;
@@ -113,7 +114,7 @@ struct endpoint {
 
 	enum endpoint_role role;
 	bool outdated;	     /* The credentials were renewed after it was dialled. */
-	int64_t cutoff_s;    /* credentials_cutoff_s() when it was dialled. */
+	int64_t cutoff_s;    /* The client's `cutoff_s` when it was dialled. */
 	char rejection[224]; /* Why the node refused this client's certificate at the last attempt; otherwise "". */
 	uint64_t rejected_ns;
 	uint64_t unanswered_ns; /* When the last dial ended, if it got no answer for seconds; otherwise 0. */
@@ -168,7 +169,6 @@ struct run { /* one operation machine, or one question of admin.c */
 	struct list awaiting_map; /* of the client */
 	struct dom_call *call;
 	struct part *part; /* NULL: the call's only one */
-	bool is_ask;
 	struct locked_nodes locked;
 };
 void run_init(struct run *run, struct dom_call *call);
@@ -182,16 +182,6 @@ void run_abandon(struct run *run); /* its answers no longer matter */
 
 /* --- call.c ------------------------------------------------------------------------------------------------ */
 
-enum call_kind {
-	CALL_OPERATION,
-	CALL_SCAN,
-	CALL_ASK,
-	CALL_COMPOSITE,
-	CALL_COORDINATED,
-	CALL_IMPORT,
-	CALL_NEXT,
-	CALL_FEED
-}; /* the last two: watch.c */
 struct call_row {
 	struct bytes key, value;
 	uint64_t version, expires_us;
@@ -203,8 +193,19 @@ struct row_event {
 	uint64_t size;	  /* Bytes of the whole value. */
 	const char *home; /* In the call's pages. */
 };
+struct subject_outcome {
+	enum dom_status status;
+	const char *message; /* Static, or owned by the call. NULL: the status says it all. */
+	char home[POLICY_NAME_MAX];
+};
+/* The result of a call on subjects or aliases. */
+struct subject_call {
+	enum dom_subject_state state;
+	char destination[POLICY_NAME_MAX];
+	size_t count;
+	struct subject_outcome rows[];
+};
 struct parts;
-struct ask;
 enum call_stage { CALL_NEW, CALL_WAITING /* In the backlog. */, CALL_STARTED };
 /* Whether a failed call may have changed data. */
 enum call_effect { EFFECT_BY_STATUS, EFFECT_NONE, EFFECT_POSSIBLE };
@@ -232,22 +233,19 @@ struct dom_call {
 	struct list cancel_link;   /* In the queue's `cancels`. */
 	dom_session *session;	   /* A reference, or NULL. */
 	struct run run;
-	struct parts *parts;	 /* SCAN, FEED */
-	struct dom_watch *watch; /* NEXT, FEED */
-	struct page *pages;	 /* NEXT: what its rows point into */
-	struct listing *listing; /* SCAN with a cursor (client/scan/listing.h); otherwise NULL. */
-	struct ask *ask;
-	struct row_event *events;	   /* Owned. Of dom_feed_next; otherwise NULL. */
-	struct shard_answer *answer;	   /* Owned. Of client/shard_request.h; otherwise NULL. */
-	struct composite *composite;	   /* COMPOSITE */
-	struct coordination *coordination; /* Only in the internal call of client/txn/coordination.h. */
-	struct coordinator *coordinator;   /* Runs this call, or NULL. Valid while the call is open. */
-	uint64_t refused_policy;	   /* COORDINATED: as in struct coordinator_outcome. */
-	uint32_t part_count;		   /* In `value`, if a coordinator may run the call; otherwise 0. */
-	struct key_absence *absences;	   /* Owned. As in struct coordinator_spec. */
+	const struct call_kind *kind;
+	void *state;		      /* Belongs to the kind, whose `release` frees it. */
+	struct parts *parts;	      /* Owned. Of a scan or a watch; otherwise NULL. */
+	struct page *pages;	      /* Owned. What its rows point into, or NULL. */
+	struct row_event *events;     /* Owned. Of dom_feed_next; otherwise NULL. */
+	struct shard_answer *answer;  /* Owned. Of client/shard_request.h; otherwise NULL. */
+	struct composite *composite;  /* Owned. Of client/composite.h; otherwise NULL. */
+	uint64_t refused_policy;      /* If its kind is `coordinated`: as in struct coordinator_outcome. */
+	uint32_t part_count;	      /* In `value`, if a coordinator may run the call; otherwise 0. */
+	struct key_absence *absences; /* Owned. As in struct coordinator_spec. */
 	uint32_t absence_count;
 	struct place *written_for;    /* its own; NULL: nobody else */
-	struct subject_call *subject; /* Results of a dom_subject_* call; otherwise NULL. */
+	struct subject_call *subject; /* Owned. Of a call on subjects or aliases; otherwise NULL. */
 	uint64_t directory;	      /* If not 0, the keys are directory entries in the policy with this ID. */
 	uint64_t restore_ticket;      /* As in a request. */
 	uint64_t timeout_ns;
@@ -257,7 +255,7 @@ struct dom_call {
 	uint8_t log_level;	   /* If not 0, this only carries a log line in `message`. */
 	bool has_permit;	   /* See backlog.c. */
 	bool connects;		   /* The call of dom_connect_start(). */
-	uint8_t kind, operation, level;
+	uint8_t operation, level;
 	uint8_t task; /* enum subject_task */
 	bool counted, has_ticket, more, degraded, gap, separable;
 	bool shares_admission; /* Another child of its parent counts against in_flight_max for it, except in a backlog.
@@ -287,7 +285,7 @@ struct dom_call {
 	uint8_t area[];
 };
 /* References: one for the caller, one until it is done. NULL: no memory. */
-struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct bytes key, struct bytes value,
+struct dom_call *call_new(struct dom_client *client, const struct call_kind *kind, struct bytes key, struct bytes value,
 	struct bytes after, uint32_t timeout_ms);
 /* Before it is submitted: it will end with that. Returns the call. */
 dom_call *call_refuse(struct dom_call *call, enum dom_status status, const char *message);
@@ -300,6 +298,24 @@ void call_start(struct dom_call *call); /* on the loop */
 void call_end(struct dom_call *call, enum status status, const char *message);
 uint64_t call_map_epoch_min(const struct dom_call *call);    /* a session read: of what its session has seen */
 uint64_t call_resend_margin_ns(const struct dom_call *call); /* See struct operation_spec. */
+void call_ref(struct dom_call *call);
+void call_unref(struct dom_call *call);
+
+/* single.c. The hooks of call_kind_single and their steps, for kinds that extend it. */
+void single_start(struct dom_call *call);
+/* Fills in the operation. False: the call has ended. */
+bool single_prepare(struct dom_call *call, uint64_t now_ns, struct operation_spec *spec) MUST;
+void single_finished(
+	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node);
+/* Copies all but the rows from the reply into the call. */
+void single_note_reply(
+	struct dom_call *call, const struct operation_action *action, const struct message_reply *reply, uint64_t node);
+/* Copies the value that was read, or the key that conflicts. False: the call has ended. */
+bool single_keep_row(
+	struct dom_call *call, const struct operation_action *action, const struct message_reply *reply) MUST;
+bool single_in_doubt(const struct dom_call *call);
+
+/* result.c */
 /* Puts a single row with this value into the result; false: no memory. */
 bool call_set_value(struct dom_call *call, struct bytes value, uint64_t version);
 /* Likewise a row that names a key and its version, and no value. */
@@ -307,8 +323,7 @@ bool call_set_key(struct dom_call *call, struct bytes key, uint64_t version);
 void call_set_served_by(struct dom_call *call, uint64_t node);
 /* That node's answer for the shard holds what its log has up to `index`, by the map of that epoch. */
 void call_saw(struct dom_call *call, uint64_t node, uint64_t shard, uint64_t index, uint64_t map_epoch);
-void call_ref(struct dom_call *call);
-void call_unref(struct dom_call *call);
+
 /* embed.c: our own node told the value there and then. True: the call is done. */
 bool embed_read(struct dom_call *call);
 void embed_classify_refusal(struct dom_call *call); /* For a call that ends with RESIDENCY_REFUSED. */
@@ -401,28 +416,17 @@ void part_ended(struct dom_call *call, struct part *part);
 bool part_keep(struct part *part, const struct reply_row *row); /* false: no memory */
 bool part_copy(struct part *part, struct bytes bytes, struct bytes *copy);
 void rows_free(struct page *pages);
+/* Whether the policy is a home of a subject binding that has keys with the prefix. */
+bool parts_is_home(const struct cluster_map *map, struct bytes prefix, uint64_t policy);
 
-void scan_start(struct dom_call *call);
-void scan_part_done(
-	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node);
-
-/* watch.c */
-void watch_next_start(struct dom_call *call);
-void watch_expired(struct dom_call *call); /* NEXT: its time is up; FEED: a gap is due */
-void watch_feed_start(struct dom_call *feed);
-void watch_part_done(struct run *run, const struct operation_action *action, const struct message_reply *reply);
-void watch_call_ended(struct dom_call *call, enum status status, const char *message); /* before its callback */
-void watch_unref(struct dom_watch *watch);
-
-void ask_start(struct dom_call *call);
+/* admin.c */
 void ask_answered(struct run *run, struct slot *slot, const struct message *message, uint64_t now_ns);
 void ask_lost(struct run *run, bool delivered);
-void ask_expired(struct run *run);
-void ask_free(struct ask *ask);
 
 /* --- client.c, fetch.c -------------------------------------------------------------------------------------- */
 
-#define CLIENT_FORKED "this client belongs to the parent process; connect again after a fork"
+#define CLIENT_FORKED	    "this client belongs to the parent process; connect again after a fork"
+#define CREDENTIALS_EXPIRED "this client's certificate has expired; renew it"
 
 struct dom_client {
 	_Atomic uint32_t refs; /* See connect.c. */
@@ -453,15 +457,15 @@ struct dom_client {
 	struct observer observer;
 	dom_queue *log_queue; /* A reference, if the log hook is dom_queue_log(). */
 
-	struct credentials *credentials;
+	struct client_service_states services;
 	struct tls_context *tls;
+	/* No request may be sent with the current certificate from then on, in seconds since 1970. 0: no limit. */
+	int64_t cutoff_s;
 	struct certificate_name who; /* ours */
 	struct router *router;
 	struct subject_slot *subject_slots; /* Of the router's cache. */
 	pthread_mutex_t map_lock; /* of its map, which only the loop's thread changes: held for that, and to read it
 				     elsewhere */
-	struct scan_cursors *scan_cursors; /* NULL until a scan across subjects has more rows. */
-	struct coordinator_client coordinators;
 	struct lanes lanes;
 	struct lane *lane_memory; /* Room for LANES_MAX. */
 	struct list endpoints;
@@ -490,6 +494,10 @@ struct dom_client {
 struct dom_client *client_new(const dom_connect_options *options); /* NULL: no memory */
 enum status client_open_router(struct dom_client *client) MUST;
 enum status client_open_loop(struct dom_client *client, struct event_base *base) MUST;
+/* These three call a hook of every service. */
+enum status client_configure_services(struct dom_client *client, const dom_connect_options *options) MUST;
+void client_tend_services(struct dom_client *client);
+void client_flush_services(struct dom_client *client);
 void client_end_calls(struct dom_client *client); /* No call can start afterwards. */
 /* Frees all but the handle itself, and drops the loop's reference to that. */
 void client_release(struct dom_client *client, bool in_callback);
@@ -498,6 +506,9 @@ void client_unref(struct dom_client *client);		  /* Any thread. Accepts NULL. */
 dom_options client_options(const dom_options *given);	  /* From NULL, or from the struct of any release. */
 /* A call with its options, not submitted yet. NULL: no memory. */
 dom_call *client_call(dom_client *client, enum operation operation, struct bytes key, struct bytes value,
+	struct bytes after, const dom_options *options);
+/* The same for arguments as the caller gave them. If their sizes are wrong, the call is refused. */
+dom_call *client_call_checked(dom_client *client, enum operation operation, struct bytes key, struct bytes value,
 	struct bytes after, const dom_options *options);
 void client_enter(struct dom_client *client);
 void client_leave(struct dom_client *client); /* may free the client */

@@ -102,11 +102,13 @@ void dom_queue_wake(dom_queue *queue)
 
 void dom_queue_log(void *arg, enum dom_log_level level, const char *message)
 {
+	static const struct call_kind log_line_kind; /* It has ended from the start, so it needs no hooks. */
 	dom_queue *queue = arg;
 	struct dom_call *line = queue->log_lines < LOG_LINES_MAX ? calloc(1, sizeof(*line)) : NULL;
 
 	if (!line)
 		return;
+	line->kind = &log_line_kind;
 	line->refs = 1;
 	line->done = true;
 	line->log_level = (uint8_t)level;

@@ -6,7 +6,7 @@
 
 dom_call *composite_submit(struct dom_call *call, struct composite *composite)
 {
-	call->kind = CALL_COMPOSITE;
+	call->kind = &call_kind_composite;
 	call->composite = composite;
 	composite->deadline_ns = client_now() + call->timeout_ns;
 	return call_submit(call);
@@ -109,7 +109,7 @@ bool composite_has_feature(struct dom_call *call, enum feature feature, const ch
 	return false;
 }
 
-void composite_step(struct dom_call *call)
+static void composite_step(struct dom_call *call)
 {
 	call_ref(call);
 	call->composite->wake_ns = UINT64_MAX;
@@ -117,7 +117,7 @@ void composite_step(struct dom_call *call)
 	call_unref(call);
 }
 
-void composite_cancel(struct dom_call *call)
+static void composite_cancel(struct dom_call *call)
 {
 	struct composite *composite = call->composite;
 
@@ -139,9 +139,28 @@ void composite_stop(struct dom_call *call)
 		call->composite->stop(call);
 }
 
-void composite_free(struct composite *composite)
+static bool composite_in_doubt(const struct dom_call *call)
 {
+	const struct composite *composite = call->composite;
+
+	return composite->in_doubt != NULL ? composite->in_doubt(composite) : operation_is_write(call->operation);
+}
+
+/* A call that was refused before composite_submit() has no state. */
+static void composite_release(struct dom_call *call)
+{
+	struct composite *composite = call->composite;
+
 	if (composite != NULL && composite->release != NULL)
 		composite->release(composite);
 	free(composite);
 }
+
+const struct call_kind call_kind_composite = {
+	.start = composite_step,
+	.woken = composite_step,
+	.cancel = composite_cancel,
+	.in_doubt = composite_in_doubt,
+	.stop = composite_stop,
+	.release = composite_release,
+};

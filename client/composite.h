@@ -33,15 +33,10 @@ void composite_drop(struct dom_call *call, uint32_t slot); /* Frees the slot's c
  * There must be no group yet. A NULL call ends the parent with NO_MEMORY. The step must return afterwards. */
 void composite_start_group(struct dom_call *call, dom_call **children, uint32_t count);
 void composite_drop_group(struct dom_call *call);
+void composite_stop(struct dom_call *call); /* Frees all children, and calls `stop`. */
 void composite_wake_at(struct dom_call *call, uint64_t at_ns);
 uint32_t composite_left_ms(const struct dom_call *call); /* Until the deadline; at least 1. */
 /* False: the step must return. Either the map is being refreshed in slot 0, or the call has ended with `refusal`. */
 bool composite_has_feature(struct dom_call *call, enum feature feature, const char *refusal) MUST;
-
-/* For call.c, cancel.c and client.c. */
-void composite_step(struct dom_call *call);
-void composite_cancel(struct dom_call *call);
-void composite_stop(struct dom_call *call);
-void composite_free(struct composite *composite);
 
 #endif

@@ -10,8 +10,6 @@
 #include <stdlib.h>
 
 #include "client/composite.h"
-#include "client/txn/coordination.h"
-#include "client/credentials/credentials.h"
 
 enum { RETIRED_MAX = 1024 }; /* About 2 KiB each. */
 
@@ -24,7 +22,7 @@ static void *loop_main(void *arg)
 	client->queue.loop_thread = pthread_self();
 	fork_guard_enter(&client->fork_guard, &client->queue);
 	event_base_loop(client->base, EVLOOP_NO_EXIT_ON_EMPTY);
-	coordination_flush(client);
+	client_flush_services(client);
 	client_end_calls(client);
 	client_ref(client);
 	client_release(client, false);
@@ -55,7 +53,7 @@ static enum status open_client(struct dom_client *client, const dom_connect_opti
 		snprintf(client->why, sizeof(client->why), "options.flags has a flag that this library does not know");
 		return STATUS_INVALID;
 	}
-	enum status status = credentials_open(client, options);
+	enum status status = client_configure_services(client, options);
 	if (status == STATUS_OK)
 		status = client_open_router(client);
 	if (status == STATUS_OK)
@@ -86,7 +84,7 @@ static dom_call *submit_connect(struct dom_client *client, const dom_connect_opt
 {
 	static const struct bytes none;
 	struct composite *composite = calloc(1, sizeof(*composite));
-	struct dom_call *call = composite ? call_new(client, CALL_COMPOSITE, none, none, none, 0) : NULL;
+	struct dom_call *call = composite ? call_new(client, &call_kind_composite, none, none, none, 0) : NULL;
 	struct fork_guard guard;
 
 	if (!call) {

@@ -121,8 +121,8 @@ void client_embed_session_advance(dom_session *session, uint64_t shard, uint64_t
 bool embed_read(struct dom_call *call)
 {
 	struct row_read read;
-	if (call->kind != CALL_OPERATION || call->operation != OPERATION_GET || call->level != READ_STRONG ||
-		call->subject || call->written_for || call->directory != 0 || call->policy[0] != '\0' ||
+	if (call->kind != &call_kind_single || call->operation != OPERATION_GET || call->level != READ_STRONG ||
+		call->written_for || call->directory != 0 || call->policy[0] != '\0' ||
 		trace_is_recorded(&call->trace) || !read_now(call->client, &call->actor, call->key, &read))
 		return false;
 	call_saw(call, call->client->own->node, read.shard, read.index, router_epoch(call->client->router));
@@ -165,29 +165,15 @@ enum client_refusal client_embed_check(const dom_client *client, struct bytes ke
 	return write ? CLIENT_REFUSAL_WRITE : CLIENT_REFUSAL_READ;
 }
 
-dom_call *client_embed_scan_readable(
-	dom_client *client, struct bytes prefix, struct bytes after, uint32_t limit, const dom_options *options)
-{
-	if (prefix.size > KEY_SIZE_MAX || after.size > KEY_SIZE_MAX) /* For its refusal. */
-		return dom_scan(client, (dom_bytes){ prefix.data, prefix.size }, (dom_bytes){ after.data, after.size },
-			limit, options);
-	struct dom_call *call = client_call(client, OPERATION_SCAN, prefix, bytes_of(NULL, 0), after, options);
-	if (!call)
-		return NULL;
-	call->limit = limit;
-	call->skips_unreadable = true;
-	return call_submit(call);
-}
-
 static bool may_relay_call(const struct dom_call *call)
 {
 	const struct router *router = call->client->router;
 	bool allowed = true;
-	if (call->kind == CALL_COORDINATED) {
+	if (call->kind->coordinated) {
 		allowed = router_may_relay(router, call->refused_policy);
-	} else if (call->kind == CALL_OPERATION && call->directory != 0) {
+	} else if (call->kind->single && call->directory != 0) {
 		allowed = router_may_relay(router, call->directory);
-	} else if (call->kind == CALL_OPERATION && call->run.operation.step != 0) {
+	} else if (call->kind->single && call->run.operation.step != 0) {
 		allowed = router_may_relay(router, call->run.operation.subject.checked_policy);
 	} else if (call->parts && call->parts->count == 1 && call->parts->at->run.operation.step != 0) {
 		allowed = router_may_relay(router, call->parts->at->run.operation.subject.checked_policy);
@@ -213,8 +199,7 @@ static bool may_relay_call(const struct dom_call *call)
 
 void embed_classify_refusal(struct dom_call *call)
 {
-	/* A watch's NEXT call inherits the result of its FEED call. */
-	if (call->refused_by_node || call->kind == CALL_ASK || call->kind == CALL_NEXT)
+	if (call->refused_by_node || call->kind->not_classified)
 		return;
 	if (!may_relay_call(call))
 		call->refusal = CLIENT_REFUSAL_TRANSIT;

@@ -8,6 +8,7 @@
  *
  * A request is a slot until it is answered or its connection ends. Its id is (generation, index), so that an answer
  *that comes twice, or was never asked for, meets no slot. */
+#include "base/clock.h"
 #include "client/client_internal.h"
 
 #include <stdio.h>
@@ -15,7 +16,6 @@
 
 #include "base/text.h"
 #include "base/time_units.h"
-#include "client/credentials/credentials.h"
 #include "client/endpoint_report.h"
 #include "client/handover.h"
 #include "client/seeds.h"
@@ -161,7 +161,7 @@ static bool dial(struct endpoint *endpoint)
 	if (now_ns < endpoint->redial_ns)
 		return false;
 	endpoint->outdated = false;
-	endpoint->cutoff_s = credentials_cutoff_s(client);
+	endpoint->cutoff_s = client->cutoff_s;
 	const enum status status = connection_dial(&options, endpoint->address, &endpoint->connection);
 	if (status != STATUS_OK) {
 		endpoint_report_down(
@@ -218,10 +218,15 @@ struct endpoint *endpoint_find(struct dom_client *client, uint64_t node, enum en
 	return NULL;
 }
 
+static bool is_past_cutoff(int64_t cutoff_s)
+{
+	return cutoff_s != 0 && (int64_t)(clock_wall_us() / 1000000) >= cutoff_s;
+}
+
 /* The certificate of its connection has expired, but there is a newer one to dial with. */
 static bool is_superseded(const struct endpoint *endpoint)
 {
-	return endpoint->outdated && credentials_past(endpoint->cutoff_s);
+	return endpoint->outdated && is_past_cutoff(endpoint->cutoff_s);
 }
 
 static bool takes_requests(const struct endpoint *endpoint)
@@ -359,7 +364,7 @@ struct slot *endpoint_send(
 	assert(endpoint->state != ENDPOINT_DOWN);
 	const bool of_call = kind == SLOT_RUN || kind == SLOT_ASK;
 	/* The node would close the connection without a reply, which leaves the outcome of a write unknown. */
-	if (of_call && credentials_past(endpoint->cutoff_s)) {
+	if (of_call && is_past_cutoff(endpoint->cutoff_s)) {
 		*status = STATUS_CLOSED;
 		return NULL;
 	}
@@ -661,7 +666,7 @@ const char *endpoint_rejection(struct dom_client *client, uint64_t node)
 	/* A node's own client keeps trying: nodes refuse each other for a moment while a new CA spreads. */
 	if (client->own)
 		return NULL;
-	if (credentials_past(credentials_cutoff_s(client)))
+	if (is_past_cutoff(client->cutoff_s))
 		return CREDENTIALS_EXPIRED;
 	const struct endpoint *endpoint = find_node(client, node);
 	if (!endpoint || endpoint->rejection[0] == '\0' || client_now() - endpoint->rejected_ns > REJECTION_MS * MS_NS)
@@ -870,7 +875,7 @@ static void dial_ahead(struct dom_client *client)
 
 void endpoints_tend(struct dom_client *client)
 {
-	credentials_tend(client);
+	client_tend_services(client);
 	handover_tend(client);
 	seeds_tend(client);
 	uint64_t now_ns = client_now(); /* After those, since sending sets heard_ns. */

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "base/time_units.h"
-#include "client/credentials/credentials.h"
 #include "client/seeds.h"
 #include "policy/map/delta.h"
 
@@ -229,7 +228,7 @@ void fetch_next_bootstrap(struct dom_client *client)
 		return;
 	const bool keeps_trying = client->connect_flags & DOM_CONNECT_WAIT;
 	if (keeps_trying) {
-		credentials_tend(client);
+		client_tend_services(client);
 		seeds_retry(client);
 	}
 	while (!waiting && client->bootstrap_next < client->bootstrap_count) {

@@ -6,7 +6,6 @@
 #include "base/array.h"
 #include "base/text.h"
 #include "client/client_internal.h"
-#include "client/scan/subjects.h"
 
 enum {
 	POLICIES_MAX = 32,
@@ -160,14 +159,26 @@ static void judge(struct dom_call *call, const uint64_t policies[], unsigned cou
 	}
 }
 
+bool parts_is_home(const struct cluster_map *map, struct bytes prefix, uint64_t policy)
+{
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		const struct map_binding *binding = &map->bindings[i];
+		const struct bytes own = bytes_of(binding->prefix, binding->prefix_size);
+		if (binding->subject != SUBJECT_NONE && subject_may_live_in(binding, policy) &&
+			(bytes_starts_with(own, prefix) || bytes_starts_with(prefix, own)))
+			return true;
+	}
+	return false;
+}
+
 /* All keys with a prefix that contains a whole {tag} are in one shard of a policy, unless they are placed by subject.
  * Watches keep a position in every shard, and erasures look everywhere. */
 static const struct map_shard *shards_to_ask(const struct dom_call *call, uint64_t policy, uint32_t *count)
 {
 	const struct cluster_map *map = router_map(call->client->router);
 	const struct bytes tag = hash_tag(call->key);
-	if (call->kind != CALL_SCAN || call->erases || tag.size == call->key.size ||
-		scan_subjects_is_home(map, call->key, policy))
+	if (call->operation != OPERATION_SCAN || call->erases || tag.size == call->key.size ||
+		parts_is_home(map, call->key, policy))
 		return map_shards_of(map, policy, count);
 	const struct map_shard *shard = router_shard_at(map, policy, hash64(tag));
 	*count = shard != NULL;

@@ -1,15 +1,11 @@
 /* client/run.c: carries out what an operation machine says: sends over endpoints, waits by the loop's timers, asks for
- * a newer map, ends its call. */
+ * a newer map, and gives the result to its call's kind. */
 #include "client/client_internal.h"
 
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "client/subject/alias.h"
-#include "client/txn/coordination.h"
-#include "client/routing/alias_lookup.h"
 #include "client/shard_request.h"
-#include "client/subject/subject.h"
 #include "client/unavailable.h"
 
 void run_init(struct run *run, struct dom_call *call)
@@ -19,7 +15,6 @@ void run_init(struct run *run, struct dom_call *call)
 	list_init(&run->awaiting_map);
 	run->call = call;
 	run->part = NULL;
-	run->is_ask = false;
 }
 
 void run_timer(struct run *run, uint64_t until_ns)
@@ -36,64 +31,6 @@ void run_abandon(struct run *run)
 	list_remove(&run->awaiting_map);
 	for (struct list *link; (link = list_pop_front(&run->slots));)
 		LIST_ENTRY(link, struct slot, of_owner)->run = NULL;
-}
-
-/* Writes and conflicts have a version, a read has its row. */
-static void end_call(
-	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
-{
-	struct dom_call *call = run->call;
-	enum status status = action->status;
-	if (status == STATUS_INVALID && coordination_take_over(call))
-		return;
-	call->version = 0;
-	call->degraded = false;
-	call->copies = 0;
-	if (action->answered) {
-		call->version = reply->version;
-		call->degraded = reply->degraded;
-		call->more = reply->more && status == STATUS_OK; /* Of a chunk: its transfer should yield. */
-		if (operation_is_write(call->operation))
-			call->copies = reply->copies;
-		else
-			call->staleness_ms = reply->staleness_ms;
-		if (status == STATUS_UNKNOWN_OUTCOME)
-			call_set_served_by(call, node);
-		else
-			call_saw(call, node, action->shard, reply->index, run->operation.target.map_epoch);
-		if (status == STATUS_OK && call->operation == OPERATION_ALIAS_LIST) {
-			status = alias_keep_page(call, reply);
-		} else if (status == STATUS_OK && operation_scope(call->operation) == REQUEST_ON_KEY &&
-			   !operation_is_write(call->operation)) {
-			if (reply->row_count != 1) {
-				call_end(call, STATUS_INVALID, "the node's reply has no value");
-				return;
-			}
-			if (!call_set_value(call, reply->rows[0].value, reply->rows[0].version)) {
-				call_end(call, STATUS_NO_MEMORY, NULL);
-				return;
-			}
-			call->row.expires_us = reply->rows[0].expires_us;
-			call->row.large = reply->rows[0].large;
-			if (call->row.large && router_restore_version(call->client->router) == 0) {
-				call_end(call, STATUS_TOO_LARGE,
-					"the value is larger than 1 MiB; stream it with dom_download_read, domctl or "
-					"HTTP");
-				return;
-			}
-		}
-		if (status == STATUS_CONFLICT && reply->row_count == 1 &&
-			!call_set_key(call, reply->rows[0].key, reply->rows[0].version)) {
-			call_end(call, STATUS_NO_MEMORY, NULL);
-			return;
-		}
-	}
-	if (call->subject)
-		subject_call_ended(call);
-	if (!action->answered && status == STATUS_CONFLICT && call->operation == OPERATION_TXN &&
-		!call_set_key(call, run->operation.subject.conflict_key, 0))
-		status = STATUS_NO_MEMORY;
-	call_end(call, status, run->operation.text);
 }
 
 /* A node of level 1 could not decode these fields. */
@@ -169,20 +106,6 @@ static void start_recheck(struct run *run, uint64_t now_ns)
 		dom_call_free(shard_request_start(run->call, &spec));
 }
 
-/* False: the call is no alias lookup, or has its result. */
-static bool continue_lookup(
-	struct run *run, const struct operation_action *finished, const struct message_reply **reply, uint64_t now_ns)
-{
-	struct alias_lookup *lookup = run->call->subject ? run->call->subject->lookup : NULL;
-	struct operation_spec next;
-
-	if (!lookup || !alias_lookup_continues(lookup, &run->operation, finished, reply, now_ns, &next))
-		return false;
-	run_abandon(run);
-	run_start(run, &next, now_ns);
-	return true;
-}
-
 static void act(struct run *run, struct operation_action action, const struct message_reply *reply, uint64_t node,
 	uint64_t now_ns)
 {
@@ -190,19 +113,11 @@ static void act(struct run *run, struct operation_action action, const struct me
 		;
 	start_recheck(run, now_ns);
 	if (action.kind == OPERATION_FINISHED) {
-		if (continue_lookup(run, &action, &reply, now_ns))
+		const struct call_kind *kind = run->call->kind;
+		if (kind->continues && kind->continues(run, &action, &reply, now_ns))
 			return;
 		unavailable_explain_run(run, action.status);
-		if (run->call->coordination)
-			coordination_piece_done(run, &action, reply, node);
-		else if (run->call->answer)
-			shard_request_finished(run->call, &action, reply);
-		else if (run->part && run->call->kind == CALL_FEED)
-			watch_part_done(run, &action, reply);
-		else if (run->part)
-			scan_part_done(run, &action, reply, node);
-		else
-			end_call(run, &action, reply, node);
+		kind->finished(run, &action, reply, node);
 		return;
 	}
 	run_timer(run, action.until_ns);

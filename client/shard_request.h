@@ -13,7 +13,5 @@ struct shard_answer {
 /* Starts it for the actor of `parent`, and copies the spec's bytes. When it has ended, see its `answer`. NULL: no
  * memory. */
 dom_call *shard_request_start(const struct dom_call *parent, const struct operation_spec *spec);
-void shard_request_finished(
-	struct dom_call *call, const struct operation_action *finished, const struct message_reply *reply);
 
 #endif

@@ -1,6 +1,6 @@
-/* See credentials.h. */
-#include "client/credentials/credentials.h"
-
+/* A client's TLS identity: loaded from files or text, and replaced when it is renewed. Its cluster and place never
+ * change, because routing and residency checks depend on them. A client embedded in a node uses the node's identity,
+ * and has no state here. Once the handle is configured, everything but dom_client_renew() runs on the loop. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,8 +33,8 @@ static const struct {
 struct credentials {
 	struct buffer *texts[PEM_KINDS]; /* In use. They are kept because a renewal may replace only some. */
 	struct watched_file files[PEM_KINDS];
-	uint64_t reload_failures;	     /* Since the files last changed. */
-	int64_t warn_s, cutoff_s, expires_s; /* Since 1970. */
+	uint64_t reload_failures;  /* Since the files last changed. */
+	int64_t warn_s, expires_s; /* Since 1970. */
 	enum expiry expiry_logged;
 };
 
@@ -91,31 +91,21 @@ static int64_t wall_s(void)
 
 static void note_lifetime(struct dom_client *client)
 {
-	struct credentials *credentials = client->credentials;
+	struct credentials *credentials = client->services.credentials;
 	struct x509_st *certificate = tls_context_certificate(client->tls);
 	const int64_t expires_s = certificate_ends_s(certificate);
 
 	credentials->expires_s = expires_s;
 	credentials->warn_s = expires_s - (expires_s - certificate_starts_s(certificate)) / EXPIRY_NEAR_DIVISOR;
 	/* If it seems expired already, the nodes decide: should they accept it, our clock is wrong. */
-	credentials->cutoff_s = wall_s() <= expires_s ? expires_s - CUTOFF_MARGIN_S : 0;
+	client->cutoff_s = wall_s() <= expires_s ? expires_s - CUTOFF_MARGIN_S : 0;
 	credentials->expiry_logged = EXPIRY_FAR;
 	observer_set(&client->observer, CLIENT_STAT_CERTIFICATE_EXPIRES_MS, (uint64_t)expires_s * 1000);
 }
 
-int64_t credentials_cutoff_s(const struct dom_client *client)
-{
-	return client->credentials ? client->credentials->cutoff_s : 0;
-}
-
-bool credentials_past(int64_t cutoff_s)
-{
-	return cutoff_s != 0 && wall_s() >= cutoff_s;
-}
-
 static void log_expiry(struct dom_client *client)
 {
-	struct credentials *credentials = client->credentials;
+	struct credentials *credentials = client->services.credentials;
 	const int64_t now_s = wall_s();
 
 	if (now_s >= credentials->expires_s && credentials->expiry_logged < EXPIRY_PAST) {
@@ -186,7 +176,7 @@ static enum status open_identity(struct dom_client *client, const dom_connect_op
 	const bool may_prompt = options->key_file && options->flags == 0;
 	struct identity identity = { 0 };
 	const char *why;
-	const enum status status = identity_load(&identity, client->credentials->texts, may_prompt, &why);
+	const enum status status = identity_load(&identity, client->services.credentials->texts, may_prompt, &why);
 
 	client->tls = identity.tls;
 	client->who = identity.who;
@@ -200,7 +190,8 @@ static enum status open_identity(struct dom_client *client, const dom_connect_op
 	return STATUS_OK;
 }
 
-enum status credentials_open(struct dom_client *client, const dom_connect_options *options)
+/* Sets the identity and the seeds. */
+static enum status credentials_configure(struct dom_client *client, const dom_connect_options *options)
 {
 	dom_connect_options complete = *options;
 	struct environment environment;
@@ -211,23 +202,24 @@ enum status credentials_open(struct dom_client *client, const dom_connect_option
 	if (!seeds_parse(client, complete.endpoints) ||
 		((options->flags & DOM_CONNECT_WAIT) && !seeds_well_formed(complete.endpoints)))
 		return explain(client->why, STATUS_INVALID, "endpoints must be " SEEDS_FORMAT);
-	client->credentials = calloc(1, sizeof(*client->credentials));
-	if (!client->credentials)
+	client->services.credentials = calloc(1, sizeof(*client->services.credentials));
+	if (!client->services.credentials)
 		return STATUS_NO_MEMORY;
-	const enum status status = open_texts(client->credentials, &complete, client->why);
+	const enum status status = open_texts(client->services.credentials, &complete, client->why);
 
 	return status == STATUS_OK ? open_identity(client, &complete) : status;
 }
 
-void credentials_close(struct dom_client *client)
+/* Wipes the text of the key. */
+static void credentials_close(struct dom_client *client)
 {
-	if (!client->credentials)
+	if (!client->services.credentials)
 		return;
-	free_texts(client->credentials->texts);
+	free_texts(client->services.credentials->texts);
 	for (unsigned kind = 0; kind < PEM_KINDS; kind++)
-		watched_file_stop(&client->credentials->files[kind]);
-	free(client->credentials);
-	client->credentials = NULL;
+		watched_file_stop(&client->services.credentials->files[kind]);
+	free(client->services.credentials);
+	client->services.credentials = NULL;
 }
 
 /* --- renewal --------------------------------------------------------------------------------------------------- */
@@ -274,14 +266,14 @@ static void adopt(struct dom_client *client, const struct identity *next)
 	observer_count(&client->observer, CLIENT_STAT_CERTIFICATE_RENEWALS);
 	observer_log(&client->observer, DOM_LOG_INFO,
 		"renewed the credentials; the certificate expires in %" PRId64 " s",
-		client->credentials->expires_s - wall_s());
+		client->services.credentials->expires_s - wall_s());
 	handover_start(client);
 }
 
 /* Replaces the texts for which `fresh` is not NULL, or none of them. The caller frees what is then in `fresh`. */
 static enum status renew(struct dom_client *client, struct buffer *fresh[PEM_KINDS], char why[MESSAGE_SIZE])
 {
-	struct buffer **current = client->credentials->texts, *texts[PEM_KINDS];
+	struct buffer **current = client->services.credentials->texts, *texts[PEM_KINDS];
 	struct identity next = { 0 };
 
 	for (unsigned kind = 0; kind < PEM_KINDS; kind++)
@@ -303,7 +295,7 @@ static enum status renew(struct dom_client *client, struct buffer *fresh[PEM_KIN
 
 static bool reload_files(struct dom_client *client, char why[MESSAGE_SIZE])
 {
-	const struct credentials *credentials = client->credentials;
+	const struct credentials *credentials = client->services.credentials;
 	struct buffer *fresh[PEM_KINDS] = { 0 };
 	bool good = true, differs = false;
 
@@ -323,7 +315,7 @@ static bool reload_files(struct dom_client *client, char why[MESSAGE_SIZE])
 /* A failed reload is repeated even if no file changes: the certificate may become valid, or the map may add its CA. */
 static void follow_files(struct dom_client *client)
 {
-	struct credentials *credentials = client->credentials;
+	struct credentials *credentials = client->services.credentials;
 	char why[MESSAGE_SIZE];
 	bool changed = false;
 
@@ -339,13 +331,20 @@ static void follow_files(struct dom_client *client)
 		observer_log(&client->observer, DOM_LOG_WARNING, "keeping the previous credentials: %s", why);
 }
 
-void credentials_tend(struct dom_client *client)
+/* Reloads files that have changed, and warns of expiry. */
+static void credentials_tend(struct dom_client *client)
 {
-	if (!client->credentials)
+	if (!client->services.credentials)
 		return;
 	follow_files(client);
 	log_expiry(client);
 }
+
+const struct client_service client_credentials_service = {
+	.configure = credentials_configure,
+	.tend = credentials_tend,
+	.close = credentials_close,
+};
 
 struct renewal {
 	struct composite composite;
@@ -365,7 +364,7 @@ static void renewal_step(struct dom_call *call)
 
 	for (unsigned kind = 0; status == STATUS_OK && kind < PEM_KINDS; kind++)
 		if (renewal->texts[kind])
-			watched_file_stop(&call->client->credentials->files[kind]);
+			watched_file_stop(&call->client->services.credentials->files[kind]);
 	free_texts(renewal->texts);
 	call_end(call, status, why);
 }
@@ -375,7 +374,7 @@ dom_call *dom_client_renew(dom_client *client, const char *ca_pem, const char *c
 	static const struct bytes none;
 	const char *const texts[PEM_KINDS] = { cert_pem, key_pem, ca_pem };
 	struct renewal *renewal = calloc(1, sizeof(*renewal));
-	struct dom_call *call = renewal ? call_new(client, CALL_COMPOSITE, none, none, none, 0) : NULL;
+	struct dom_call *call = renewal ? call_new(client, &call_kind_composite, none, none, none, 0) : NULL;
 
 	if (!call) {
 		free(renewal);

@@ -8,6 +8,8 @@
 #include "client/composite.h"
 #include "client/erasure/uploads.h"
 #include "client/erasure/purge.h"
+#include "client/scan/scan.h"
+#include "client/subject/subject.h"
 #include "client/unavailable.h"
 #include "policy/erasure/scope.h"
 #include "policy/map/subject.h"
@@ -218,8 +220,7 @@ static void start_scan(struct dom_call *call, struct erase *erase)
 	const dom_call *page = erase->composite.children[SLOT_MAIN];
 	const dom_options options = request_options(call, false);
 	const dom_bytes after = page == NULL ? (dom_bytes){ NULL, 0 } : dom_call_key(page, dom_call_rows(page) - 1);
-	dom_call *scan = client_call(
-		call->client, OPERATION_SCAN, call->key, bytes_of(NULL, 0), bytes_of(after.data, after.size), &options);
+	dom_call *scan = scan_call_new(call->client, call->key, bytes_of(after.data, after.size), &options);
 
 	if (scan != NULL) {
 		scan->limit = PAGE_KEYS;
@@ -413,9 +414,4 @@ dom_call *dom_erase(dom_client *client, dom_bytes key, unsigned flags, const dom
 			(flags & DOM_ERASE_PREFIX) != 0 ? "the prefix is empty, which would erase every key"
 							: "the key is empty");
 	return composite_submit(call, &erase->composite);
-}
-
-dom_bytes dom_call_receipt(const dom_call *call)
-{
-	return call->kind == CALL_COMPOSITE ? dom_call_value(call, 0) : (dom_bytes){ NULL, 0 };
 }

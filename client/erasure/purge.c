@@ -472,8 +472,8 @@ dom_call *client_purge(dom_client *client, const struct purge_options *options)
 {
 	struct purge *purge = calloc(1, sizeof(*purge));
 	struct dom_call *call = purge == NULL ? NULL
-					      : call_new(client, CALL_COMPOSITE, options->name, options->shard_key,
-							bytes_of(NULL, 0), options->timeout_ms);
+					      : call_new(client, &call_kind_composite, options->name,
+							options->shard_key, bytes_of(NULL, 0), options->timeout_ms);
 
 	if (call == NULL) {
 		free(purge);

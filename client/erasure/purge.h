@@ -30,12 +30,5 @@ DOM_MUST dom_call *client_purge(dom_client *client, const struct purge_options *
 /* For a purge that has ended: the policy in which a node found that the name exists, or NULL. The receipt is then
  * incomplete, and the caller should delete the name and purge again, up to ERASE_ROUNDS_MAX times in all. */
 const char *client_purge_found_in(const dom_call *purge);
-/* Like dom_subject_erase(), but begins with the subject's marker in that policy instead of the directory. */
-DOM_MUST dom_call *client_erase_subject_in(
-	dom_client *client, dom_bytes subject, const char *home, const dom_options *options);
-/* Like dom_subject_wait(), but until the job row with the subject's name is gone from every possible home, as a purge
- * requires. If `former` is not NULL, it waits only for the job in that policy. */
-DOM_MUST dom_call *client_wait_former_homes(
-	dom_client *client, dom_bytes subject, const char *former, const dom_options *options);
 
 #endif

@@ -7,6 +7,7 @@
 #include "client/composite.h"
 #include "client/erasure/purge.h"
 #include "client/erasure/receipt.h"
+#include "client/subject/subject.h"
 #include "policy/map/subject.h"
 
 enum { SLOT_WAIT, SLOT_PURGE, SLOT_ERASE };

@@ -308,7 +308,7 @@ dom_call *feed_call_new(dom_client *client, const dom_options *given)
 {
 	static const struct bytes none;
 	const dom_options options = client_options(given);
-	struct dom_call *call = call_new(client, CALL_COMPOSITE, none, none, none, options.timeout_ms);
+	struct dom_call *call = call_new(client, &call_kind_composite, none, none, none, options.timeout_ms);
 
 	if (call && options.actor)
 		actor_copy(&call->actor, options.actor);
@@ -359,11 +359,6 @@ dom_call *dom_feed_next(dom_feed *feed, const dom_options *options)
 dom_call *dom_feed_ack(dom_feed *feed, const dom_options *options)
 {
 	return submit(feed, ack_step, options);
-}
-
-enum dom_event dom_call_event(const dom_call *call, size_t row)
-{
-	return row < dom_call_rows(call) && call->events ? call->events[row].kind : DOM_EVENT_NONE;
 }
 
 const char *dom_event_name(enum dom_event event)

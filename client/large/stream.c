@@ -200,21 +200,3 @@ void stream_end_like(struct dom_call *call, const dom_call *request)
 	snprintf(call->served_by, sizeof(call->served_by), "%s", request->served_by);
 	call_end(call, (enum status)request->status, request->message);
 }
-
-uint64_t dom_call_size(const dom_call *call, size_t row)
-{
-	struct large_manifest manifest;
-
-	if (row >= dom_call_rows(call))
-		return 0;
-	if (call->events)
-		return call->events[row].size;
-	if (call->rows[row].large)
-		return large_manifest_decode(call->rows[row].value, &manifest) ? manifest.size : 0;
-	return call->download_size != 0 ? call->download_size : call->rows[row].value.size;
-}
-
-bool dom_call_is_large(const dom_call *call, size_t row)
-{
-	return row < dom_call_rows(call) && (call->rows[row].large || call->download_size > VALUE_SIZE_MAX);
-}

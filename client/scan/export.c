@@ -6,7 +6,7 @@
 
 void export_page_start(struct dom_call *call)
 {
-	const struct cursor *from = &call->listing->from;
+	const struct cursor *from = &listing_of(call)->from;
 	const struct operation_spec spec = {
 		.operation = OPERATION_SCAN,
 		.level = READ_STRONG,
@@ -69,7 +69,7 @@ static enum status take_chunks(struct part *part, const struct message_reply *re
 static enum status take_page(struct dom_call *call, const struct message_reply *reply, uint64_t node)
 {
 	struct part *part = call->parts->at;
-	struct cursor next = call->listing->from;
+	struct cursor next = listing_of(call)->from;
 	const enum status status = (next.manifest.size > 0 ? take_chunks : take_rows)(part, reply, &next);
 
 	if (status != STATUS_OK)
@@ -98,7 +98,7 @@ void export_page_done(
 	if (status == STATUS_OK) {
 		status = take_page(call, reply, node);
 		why = status == STATUS_INVALID ? "the node's reply is malformed, or a value failed its checksum" : NULL;
-	} else if (status == STATUS_CONFLICT || (status == STATUS_NOT_FOUND && call->listing->from.snapshot != 0)) {
+	} else if (status == STATUS_CONFLICT || (status == STATUS_NOT_FOUND && listing_of(call)->from.snapshot != 0)) {
 		status = STATUS_CONFLICT;
 		why = "the export's snapshot is gone, after a pause, a move, an erasure or a restart; start again";
 	} else if (status == STATUS_NOT_FOUND && operation->subject.unmarked && operation->subject.place.home != 0) {

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "client/client_internal.h"
+#include "client/scan/scan.h"
 
 static const struct bytes none;
 
@@ -40,11 +40,16 @@ void listing_free(struct listing *listing)
 	free(listing);
 }
 
+bool listing_has_cursor(const dom_call *call)
+{
+	return call->kind == &call_kind_scan && call->state != NULL;
+}
+
 const struct listing *listing_of(const dom_call *call)
 {
 	static const struct listing plain;
 
-	return call->listing != NULL ? call->listing : &plain;
+	return listing_has_cursor(call) ? call->state : &plain;
 }
 
 static enum dom_status check_range(const dom_range *range, struct bytes after, uint8_t kind, const char **why)
@@ -75,7 +80,7 @@ static dom_call *submit(
 	const char *why;
 	const enum dom_status status = check_range(range, after, kind, &why);
 	const struct bytes prefix = status == DOM_OK ? bytes_of(range->prefix.data, range->prefix.size) : none;
-	dom_call *call = client_call(client, OPERATION_SCAN, prefix, none, status == DOM_OK ? after : none, options);
+	dom_call *call = scan_call_new(client, prefix, status == DOM_OK ? after : none, options);
 
 	if (call == NULL)
 		return NULL;
@@ -83,8 +88,8 @@ static dom_call *submit(
 		return call_submit(call_refuse(call, status, why));
 	call->limit = range->limit;
 	call_only_home(call, range->home);
-	call->listing = listing_new(range, kind | (uint8_t)range->flags);
-	if (call->listing == NULL)
+	call->state = listing_new(range, kind | (uint8_t)range->flags);
+	if (call->state == NULL)
 		call_refuse(call, DOM_NO_MEMORY, NULL);
 	return call_submit(call);
 }
@@ -122,7 +127,7 @@ dom_bytes dom_call_cursor(const dom_call *call)
 static uint64_t query_hash(const dom_call *call)
 {
 	const struct cluster_map *map = router_map(call->client->router);
-	uint64_t hash = call->listing->flags & (LISTING_REVERSE | LISTING_SUBJECTS | LISTING_EXPORT);
+	uint64_t hash = listing_of(call)->flags & (LISTING_REVERSE | LISTING_SUBJECTS | LISTING_EXPORT);
 
 	hash = hash64_seeded(bytes_of(map->cluster, sizeof(map->cluster)), hash);
 	hash = hash64_seeded(bytes_text(call->only_home), hash);
@@ -132,7 +137,7 @@ static uint64_t query_hash(const dom_call *call)
 static const char *map_refusal(const dom_call *call)
 {
 	const struct cluster_map *map = router_map(call->client->router);
-	const uint8_t flags = call->listing->flags;
+	const uint8_t flags = listing_of(call)->flags;
 
 	if ((flags & ~LISTING_KEYS_ONLY) != 0 && !map_feature(map, FEATURE_LISTING))
 		return "reverse scans, subject lists and subject exports need feature level 3; run `domctl cluster "
@@ -144,7 +149,7 @@ static const char *map_refusal(const dom_call *call)
 
 bool listing_start(dom_call *call)
 {
-	struct listing *listing = call->listing;
+	struct listing *listing = call->state;
 	const char *refusal = map_refusal(call);
 
 	if (refusal != NULL) {
@@ -165,7 +170,9 @@ bool listing_start(dom_call *call)
 
 bool listing_set_next(dom_call *call, const struct cursor *next)
 {
-	assert(call->listing->next == NULL);
-	call->listing->next = cursor_to_text(next, query_hash(call));
-	return call->listing->next != NULL;
+	struct listing *listing = call->state;
+
+	assert(listing->next == NULL);
+	listing->next = cursor_to_text(next, query_hash(call));
+	return listing->next != NULL;
 }

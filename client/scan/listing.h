@@ -20,6 +20,7 @@ dom_call *listing_scan_after(
 
 /* The rest runs on the loop. */
 
+bool listing_has_cursor(const dom_call *call);		/* False for dom_scan(). */
 const struct listing *listing_of(const dom_call *call); /* All zero for dom_scan(). */
 /* Checks the call against the map, and reads its cursor. False: it has ended. */
 bool listing_start(dom_call *call) MUST;

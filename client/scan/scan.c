@@ -10,9 +10,10 @@
  * dropped here.
  *
  * All or nothing: a part that is refused refuses the scan, naming its policy. A newer map makes a new plan. */
+#include "client/scan/scan.h"
+
 #include <stdlib.h>
 
-#include "client/client_internal.h"
 #include "client/scan/export.h"
 #include "client/scan/listing.h"
 #include "client/scan/range.h"
@@ -108,7 +109,7 @@ static void next_page(struct dom_call *call, struct part *part)
 	part_start(call, part, &spec);
 }
 
-void scan_part_done(
+static void scan_part_done(
 	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
 {
 	struct dom_call *call = run->call;
@@ -291,7 +292,7 @@ static void give_up(struct dom_call *call)
 /* A node's front end encodes its page on the event loop, so that gets no more bytes than one reply has. */
 static size_t rows_in_page(const struct dom_call *call, size_t complete)
 {
-	const size_t size_max = call->listing && call->client->own ? SCAN_BYTES_MAX : SIZE_MAX;
+	const size_t size_max = listing_has_cursor(call) && call->client->own ? SCAN_BYTES_MAX : SIZE_MAX;
 	size_t count = 0;
 	for (size_t size = 0; count < complete && count < call->limit && size < size_max; count++)
 		size += call->rows[count].key.size + call->rows[count].value.size;
@@ -354,7 +355,7 @@ static void plan(struct dom_call *call)
 		conclude(call);
 }
 
-void scan_start(struct dom_call *call)
+static void scan_start(struct dom_call *call)
 {
 	struct dom_client *client = call->client;
 	if (call->limit == 0)
@@ -369,10 +370,46 @@ void scan_start(struct dom_call *call)
 		call_end(call, STATUS_QUORUM_UNAVAILABLE, "no cluster map is known yet");
 		return;
 	}
-	if (call->listing && !listing_start(call))
+	if (listing_has_cursor(call) && !listing_start(call))
 		return;
 	if ((listing_of(call)->flags & LISTING_EXPORT) != 0)
 		export_page_start(call);
 	else
 		plan(call);
+}
+
+static void scan_release(struct dom_call *call)
+{
+	listing_free(call->state);
+}
+
+const struct call_kind call_kind_scan = { .start = scan_start, .finished = scan_part_done, .release = scan_release };
+
+dom_call *scan_call_new(dom_client *client, struct bytes prefix, struct bytes after, const dom_options *options)
+{
+	dom_call *call = client_call_checked(client, OPERATION_SCAN, prefix, bytes_of(NULL, 0), after, options);
+	if (call)
+		call->kind = &call_kind_scan;
+	return call;
+}
+
+dom_call *dom_scan(dom_client *client, dom_bytes prefix, dom_bytes after, uint32_t limit, const dom_options *options)
+{
+	dom_call *call =
+		scan_call_new(client, bytes_of(prefix.data, prefix.size), bytes_of(after.data, after.size), options);
+	if (!call)
+		return NULL;
+	call->limit = limit;
+	return call_submit(call);
+}
+
+dom_call *client_embed_scan_readable(
+	dom_client *client, struct bytes prefix, struct bytes after, uint32_t limit, const dom_options *options)
+{
+	struct dom_call *call = scan_call_new(client, prefix, after, options);
+	if (!call)
+		return NULL;
+	call->limit = limit;
+	call->skips_unreadable = true;
+	return call_submit(call);
 }

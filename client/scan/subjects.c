@@ -21,12 +21,17 @@ struct scan_cursors {
 	struct scan_cursor at[CURSORS_MAX];
 };
 
-void scan_cursors_free(struct scan_cursors *cursors)
+static void free_cursors(struct dom_client *client)
 {
+	struct scan_cursors *cursors = client->services.scan;
+
 	for (unsigned i = 0; cursors && i < CURSORS_MAX; i++)
 		free(cursors->at[i].key);
 	free(cursors);
 }
+
+/* The state is NULL until a scan across subjects has more rows. */
+const struct client_service client_scan_service = { .close = free_cursors };
 
 static struct hash128 cursor_name(const struct dom_client *client, struct bytes after)
 {
@@ -35,7 +40,7 @@ static struct hash128 cursor_name(const struct dom_client *client, struct bytes 
 
 static struct bytes saved_cursor(const struct dom_call *call, uint64_t policy)
 {
-	const struct scan_cursors *cursors = call->client->scan_cursors;
+	const struct scan_cursors *cursors = call->client->services.scan;
 	const struct hash128 after = cursor_name(call->client, call->after);
 
 	for (unsigned i = 0; cursors && i < CURSORS_MAX; i++) {
@@ -44,18 +49,6 @@ static struct bytes saved_cursor(const struct dom_call *call, uint64_t policy)
 			return bytes_of(cursor->key, cursor->size);
 	}
 	return bytes_of(NULL, 0);
-}
-
-bool scan_subjects_is_home(const struct cluster_map *map, struct bytes prefix, uint64_t policy)
-{
-	for (uint32_t i = 0; i < map->binding_count; i++) {
-		const struct map_binding *binding = &map->bindings[i];
-		const struct bytes own = bytes_of(binding->prefix, binding->prefix_size);
-		if (binding->subject != SUBJECT_NONE && subject_may_live_in(binding, policy) &&
-			(bytes_starts_with(own, prefix) || bytes_starts_with(prefix, own)))
-			return true;
-	}
-	return false;
 }
 
 void scan_subjects_plan(struct dom_call *call)
@@ -69,9 +62,9 @@ void scan_subjects_plan(struct dom_call *call)
 	for (uint32_t i = 0; i < parts->count && !parts->at[i].of_subject; i++) {
 		struct part *part = &parts->at[i];
 		if (i == 0 || part->policy != part[-1].policy) {
-			home = scan_subjects_is_home(router_map(call->client->router), call->key, part->policy);
-			if (call->listing)
-				start = cursor_resume_key(&call->listing->from, part->policy);
+			home = parts_is_home(router_map(call->client->router), call->key, part->policy);
+			if (listing_has_cursor(call))
+				start = cursor_resume_key(&listing_of(call)->from, part->policy);
 			else
 				start = home ? saved_cursor(call, part->policy) : bytes_of(NULL, 0);
 		}
@@ -136,11 +129,11 @@ static struct bytes resume_key(const struct dom_call *call, const struct part *p
 /* Without memory, the next scan is slower and no less correct. */
 static void save_cursor(struct dom_client *client, struct bytes after, uint64_t policy, struct bytes key)
 {
-	if (!client->scan_cursors)
-		client->scan_cursors = calloc(1, sizeof(*client->scan_cursors));
-	if (!client->scan_cursors)
+	if (!client->services.scan)
+		client->services.scan = calloc(1, sizeof(*client->services.scan));
+	if (!client->services.scan)
 		return;
-	struct scan_cursor *cursor = &client->scan_cursors->at[client->scan_cursors->next++ % CURSORS_MAX];
+	struct scan_cursor *cursor = &client->services.scan->at[client->services.scan->next++ % CURSORS_MAX];
 	free(cursor->key);
 	*cursor = (struct scan_cursor){
 		.after = cursor_name(client, after), .policy = policy, .key = malloc(key.size), .size = key.size
@@ -162,11 +155,11 @@ bool scan_subjects_save_cursors(struct dom_call *call)
 			furthest = key;
 		if (furthest.size == 0 || (i + 1 < parts->count && part[1].policy == part->policy))
 			continue;
-		if (!call->listing && part->in_home)
+		if (!listing_has_cursor(call) && part->in_home)
 			save_cursor(call->client, next.last, part->policy, furthest);
-		else if (call->listing && (part->in_home || !bytes_equal(furthest, next.last)))
+		else if (listing_has_cursor(call) && (part->in_home || !bytes_equal(furthest, next.last)))
 			cursor_add_resume(&next, part->policy, furthest);
 		furthest = bytes_of(NULL, 0);
 	}
-	return !call->listing || listing_set_next(call, &next);
+	return !listing_has_cursor(call) || listing_set_next(call, &next);
 }

@@ -12,8 +12,6 @@
 
 #include "client/client_internal.h"
 
-/* Whether the policy is a home of a subject binding that has keys with the prefix. */
-bool scan_subjects_is_home(const struct cluster_map *map, struct bytes prefix, uint64_t policy);
 /* Marks the parts that are in a home of a subject binding under the call's prefix, and gives them their cursors. */
 void scan_subjects_plan(struct dom_call *call);
 /* A page of that part is about to be read. */
@@ -26,6 +24,5 @@ bool scan_subjects_rewind(struct part *part) MUST;
 size_t scan_subjects_deduplicate(struct call_row *rows, size_t count);
 /* Remembers where a scan that continues after the call's last row resumes. False: no memory. */
 bool scan_subjects_save_cursors(struct dom_call *call) MUST;
-void scan_cursors_free(struct scan_cursors *cursors);
 
 #endif

@@ -7,6 +7,8 @@
 #include "client/composite.h"
 #include "client/routing/alias_lookup.h"
 #include "client/subject/subject.h"
+#include "client/txn/builder.h"
+#include "client/txn/coordination.h"
 #include "policy/subject/alias.h"
 #include "wire/alias.h"
 
@@ -27,19 +29,21 @@ static struct alias_call *state_of(const struct dom_call *call)
 	return (struct alias_call *)call->composite;
 }
 
-enum dom_status alias_check_text(dom_bytes alias, const char **why)
+/* These two set *why, which matters only if the result is not DOM_OK. */
+static enum dom_status alias_check_text(dom_bytes alias, const char **why)
 {
 	*why = alias.size == 0 ? "the alias is empty" : "the alias exceeds 512 bytes";
 	return alias.size == 0 ? DOM_INVALID : alias.size > ALIAS_SIZE_MAX ? DOM_TOO_LARGE : DOM_OK;
 }
 
-enum dom_status alias_check_subject(dom_bytes subject, const char **why)
+static enum dom_status alias_check_subject(dom_bytes subject, const char **why)
 {
 	*why = subject.size == 0 ? "the subject's name is empty" : "the subject's name exceeds 4 KiB";
 	return subject.size == 0 ? DOM_INVALID : subject.size > KEY_SIZE_MAX ? DOM_TOO_LARGE : DOM_OK;
 }
 
-struct bytes alias_subject_name(dom_client *client, dom_bytes key, uint8_t out[KEY_SIZE_MAX])
+/* The name of the subject that has this key, by the newest map; the key itself if it has none. Any thread. */
+static struct bytes alias_subject_name(dom_client *client, dom_bytes key, uint8_t out[KEY_SIZE_MAX])
 {
 	struct bytes name = bytes_of(key.data, key.size);
 	struct subject subject;
@@ -101,13 +105,52 @@ static void end_like(struct dom_call *call, const struct dom_call *child, const 
 
 /* --- get and delete ------------------------------------------------------------------------------------------ */
 
+static void hinted_start(struct dom_call *call)
+{
+	const uint64_t now_ns = client_now();
+	struct operation_spec spec;
+
+	if (!single_prepare(call, now_ns, &spec))
+		return;
+	alias_lookup_begin(call->state, router_map(call->client->router), &spec);
+	run_start(&call->run, &spec, now_ns);
+}
+
+static bool hinted_continues(
+	struct run *run, const struct operation_action *finished, const struct message_reply **reply, uint64_t now_ns)
+{
+	struct operation_spec next;
+
+	if (!alias_lookup_continues(run->call->state, &run->operation, finished, reply, now_ns, &next))
+		return false;
+	run_abandon(run);
+	run_start(run, &next, now_ns);
+	return true;
+}
+
+static void hinted_release(struct dom_call *call)
+{
+	free(call->state);
+}
+
+/* A read of an index row that accepts a hint, and confirms it. Its `state` is a struct alias_lookup. */
+static const struct call_kind hinted_kind = {
+	.start = hinted_start,
+	.continues = hinted_continues,
+	.finished = single_finished,
+	.in_doubt = single_in_doubt,
+	.release = hinted_release,
+	.single = true,
+};
+
 static void accept_hint(struct dom_call *lookup, struct bytes alias)
 {
-	if (!subject_call_attach(lookup, 1))
+	if (!subject_call_attach(lookup, 1)) /* With that, ending as INVALID refreshes the map. */
 		return;
-	lookup->subject->lookup = malloc(sizeof(*lookup->subject->lookup));
-	if (lookup->subject->lookup != NULL)
-		alias_lookup_init(lookup->subject->lookup, alias);
+	lookup->kind = &hinted_kind;
+	lookup->state = malloc(sizeof(struct alias_lookup));
+	if (lookup->state != NULL)
+		alias_lookup_init(lookup->state, alias);
 	else
 		call_refuse(lookup, DOM_NO_MEMORY, NULL);
 }
@@ -153,7 +196,7 @@ static void start_release(struct dom_call *call, struct bytes subject)
 	txn_part_pack(&part, &parts);
 	struct dom_call *release = child_of(call, OPERATION_TXN, none, pack_result(&parts), none);
 	if (release != NULL) {
-		release->kind = CALL_COORDINATED;
+		release->kind = &call_kind_coordinated;
 		release->part_count = 1;
 	}
 	drop_children(call);
@@ -265,7 +308,8 @@ static void take_rows(struct dom_call *call, struct part *part)
 	part->pages = NULL;
 }
 
-enum status alias_keep_page(struct dom_call *call, const struct message_reply *reply)
+/* Makes the rows of a reply to OPERATION_ALIAS_LIST the call's, with the aliases as their keys. */
+static enum status keep_page(struct dom_call *call, const struct message_reply *reply)
 {
 	struct part page = { 0 };
 	bool kept = true;
@@ -276,6 +320,22 @@ enum status alias_keep_page(struct dom_call *call, const struct message_reply *r
 	take_rows(call, &page);
 	return kept ? STATUS_OK : STATUS_NO_MEMORY;
 }
+
+static void page_finished(
+	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
+{
+	const bool has_page = action->answered && action->status == STATUS_OK;
+
+	single_note_reply(run->call, action, reply, node);
+	call_end(run->call, has_page ? keep_page(run->call, reply) : action->status, run->operation.text);
+}
+
+static const struct call_kind page_kind = {
+	.start = single_start,
+	.finished = page_finished,
+	.in_doubt = single_in_doubt,
+	.single = true,
+};
 
 /* Continues after the last alias so far. The shard orders them by their digests. */
 static void start_page(struct dom_call *call)
@@ -290,7 +350,10 @@ static void start_page(struct dom_call *call)
 			: none;
 
 	drop_children(call);
-	(void)start_child(call, child_of(call, OPERATION_ALIAS_LIST, name, none, after));
+	struct dom_call *page = child_of(call, OPERATION_ALIAS_LIST, name, none, after);
+	if (page != NULL)
+		page->kind = &page_kind;
+	(void)start_child(call, page);
 }
 
 static int compare_rows(const void *a, const void *b)
@@ -384,6 +447,40 @@ dom_call *dom_alias_delete(dom_client *client, dom_bytes alias, const dom_option
 dom_call *dom_alias_list(dom_client *client, dom_bytes subject, const dom_options *options)
 {
 	return submit(client, OPERATION_ALIAS_LIST, subject, options);
+}
+
+/* Only the text row is added here. The coordinator derives the index rows from it. */
+static void add_alias(dom_txn *txn, uint8_t kind, dom_bytes alias, dom_bytes subject)
+{
+	uint8_t name[KEY_SIZE_MAX], key[LARGE_KEY_SIZE];
+
+	if (txn->status == DOM_OK)
+		txn->status = alias_check_text(alias, &txn->flaw);
+	if (txn->status == DOM_OK)
+		txn->status = alias_check_subject(subject, &txn->flaw);
+	if (txn->status == DOM_OK && ++txn->alias_count > DOM_TXN_ALIASES_MAX)
+		txn_builder_refuse(txn, DOM_TOO_LARGE, "the transaction sets or deletes more than 100 aliases");
+	if (txn->status != DOM_OK)
+		return;
+	const struct txn_part part = alias_row_part(
+		kind, bytes_of(alias.data, alias.size), alias_subject_name(txn->client, subject, name), key);
+	txn_builder_append(txn, &part);
+}
+
+void client_txn_add_alias(dom_txn *txn, const struct txn_part *part)
+{
+	add_alias(txn, part->kind, (dom_bytes){ part->value.data, part->value.size },
+		(dom_bytes){ part->key.data, part->key.size });
+}
+
+void dom_txn_alias_set(dom_txn *txn, dom_bytes alias, dom_bytes subject)
+{
+	add_alias(txn, TXN_PUT, alias, subject);
+}
+
+void dom_txn_alias_delete(dom_txn *txn, dom_bytes alias, dom_bytes subject)
+{
+	add_alias(txn, TXN_DELETE, alias, subject);
 }
 
 dom_call *dom_alias_set(dom_client *client, dom_bytes alias, dom_bytes subject, const dom_options *options)

@@ -6,6 +6,7 @@
  * Runs on the client's loop. */
 #include <stdlib.h>
 
+#include "client/client_internal.h"
 #include "client/subject/subject.h"
 #include "wire/txn.h"
 
@@ -51,8 +52,10 @@ struct subject_import {
 
 static void start_requests(struct dom_call *call);
 
-void subject_import_free(struct subject_import *import)
+static void import_release(struct dom_call *call)
 {
+	struct subject_import *import = call->state;
+
 	if (!import)
 		return;
 	for (uint32_t i = 0; i < import->batch_count; i++)
@@ -112,7 +115,7 @@ static uint32_t batch_size(const struct cluster_map *map, const struct import_ro
 /* Cuts the rows into batches, of which `first` is the first, or a new one if it is NULL. */
 static void cut(struct dom_call *call, struct import_batch *first, struct import_row *rows, uint32_t count)
 {
-	struct subject_import *import = call->subject->import;
+	struct subject_import *import = call->state;
 	const struct import_batch like = first ? *first : (struct import_batch){ 0 };
 
 	for (uint32_t size = 0; count > 0; rows += size, count -= size, first = NULL) {
@@ -136,8 +139,10 @@ static void cut(struct dom_call *call, struct import_batch *first, struct import
 /* Releases a request that has ended, and starts others. */
 static void request_ended(struct dom_call *call, struct dom_call *request)
 {
+	struct subject_import *import = call->state;
+
 	call_unref(request);
-	call->subject->import->open--;
+	import->open--;
 	if (!call->done)
 		start_requests(call);
 	call_unref(call);
@@ -183,6 +188,7 @@ static void on_read(dom_call *request, void *arg)
 	struct import_row *row = arg;
 	struct import_batch *batch = row->batch;
 	struct dom_call *call = batch->call;
+	struct subject_import *import = call->state;
 
 	batch->open--;
 	if (!call->done) {
@@ -192,7 +198,7 @@ static void on_read(dom_call *request, void *arg)
 		batch->sampling = false;
 		if (!batch->failed && batch->open == 0) {
 			list_remove(&batch->ready);
-			list_push_back(&call->subject->import->ready, &batch->ready);
+			list_push_back(&import->ready, &batch->ready);
 		}
 	}
 	request_ended(call, request);
@@ -203,7 +209,7 @@ static void start_request(struct import_batch *batch, struct import_row *row, st
 {
 	static const struct bytes none;
 	struct dom_call *call = batch->call;
-	struct subject_import *import = call->subject->import;
+	struct subject_import *import = call->state;
 	const uint64_t now_ns = client_now();
 
 	if (now_ns >= import->deadline_ns) {
@@ -261,7 +267,7 @@ static void write_batch(struct import_batch *batch)
 
 static void start_requests(struct dom_call *call)
 {
-	struct subject_import *import = call->subject->import;
+	struct subject_import *import = call->state;
 	struct list *link;
 
 	if (import->starting)
@@ -320,7 +326,7 @@ static int compare_rows(const void *left, const void *right)
 static void plan_rows(struct dom_call *call)
 {
 	const struct cluster_map *map = router_map(call->client->router);
-	struct subject_import *import = call->subject->import;
+	struct subject_import *import = call->state;
 	uint8_t *entry_key = import->entry_keys;
 
 	for (size_t i = 0; i < call->row_count; i++) {
@@ -343,9 +349,9 @@ static void plan_rows(struct dom_call *call)
 		import->rows[i].repeated = bytes_equal(import->rows[i].entry_key, import->rows[i - 1].entry_key);
 }
 
-void subject_import_start(struct dom_call *call)
+static void import_start(struct dom_call *call)
 {
-	struct subject_import *import = call->subject->import;
+	struct subject_import *import = call->state;
 
 	if (router_epoch(call->client->router) == 0) {
 		call_end(call, STATUS_QUORUM_UNAVAILABLE, "no cluster map is known yet");
@@ -360,6 +366,8 @@ void subject_import_start(struct dom_call *call)
 }
 
 /* --- the call ----------------------------------------------------------------------------------------------- */
+
+static const struct call_kind import_kind = { .start = import_start, .release = import_release };
 
 static struct bytes copy_to(uint8_t **at, const void *data, size_t size)
 {
@@ -389,7 +397,7 @@ static bool copy_rows(struct dom_call *call, const dom_subject_home *rows, size_
 	struct subject_import *import = calloc(1, sizeof(*import));
 	size_t size = 1;
 
-	call->subject->import = import;
+	call->state = import;
 	if (!import)
 		return false;
 	for (size_t i = 0; i < count; i++)
@@ -419,7 +427,7 @@ dom_call *dom_subject_set_many(
 
 	if (!call)
 		return NULL;
-	call->kind = CALL_IMPORT;
+	call->kind = &import_kind;
 	if (count > IMPORT_ROWS_MAX)
 		call_refuse(call, DOM_TOO_LARGE, "dom_subject_set_many takes at most 10,000 rows; use several calls");
 	else if (call->policy[0] != '\0' || call->written_for)
@@ -428,4 +436,28 @@ dom_call *dom_subject_set_many(
 	else if (subject_call_attach(call, count) && !copy_rows(call, rows, count))
 		call_refuse(call, DOM_NO_MEMORY, NULL);
 	return call_submit(call);
+}
+
+static bool has_row_results(const dom_call *call)
+{
+	return dom_call_status(call) == DOM_OK && call->kind == &import_kind;
+}
+
+enum dom_status dom_call_row_status(const dom_call *call, size_t row)
+{
+	if (!has_row_results(call))
+		return dom_call_status(call);
+	return row < call->subject->count ? call->subject->rows[row].status : DOM_INVALID;
+}
+
+const char *dom_call_row_message(const dom_call *call, size_t row)
+{
+	if (!has_row_results(call))
+		return dom_call_message(call);
+	if (row >= call->subject->count)
+		return "the call has no such row";
+	const struct subject_outcome *outcome = &call->subject->rows[row];
+	if (outcome->status == DOM_OK)
+		return "";
+	return outcome->message ? outcome->message : status_text((enum status)outcome->status);
 }

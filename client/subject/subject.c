@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "client/erasure/purge.h"
+#include "client/client_internal.h"
 
 bool subject_call_attach(struct dom_call *call, size_t count)
 {
@@ -16,15 +16,6 @@ bool subject_call_attach(struct dom_call *call, size_t count)
 	return true;
 }
 
-void subject_call_free(struct subject_call *subject)
-{
-	if (!subject)
-		return;
-	subject_import_free(subject->import);
-	free(subject->lookup);
-	free(subject);
-}
-
 void subject_name_policy(const struct dom_client *client, uint64_t policy_id, char name[POLICY_NAME_MAX])
 {
 	const struct policy *policy = map_policy_find(router_map(client->router), policy_id);
@@ -34,7 +25,7 @@ void subject_name_policy(const struct dom_client *client, uint64_t policy_id, ch
 		memcpy(name, policy->name, strlen(policy->name) + 1);
 }
 
-void subject_call_ended(struct dom_call *call)
+static void keep_subject_result(struct dom_call *call)
 {
 	static const enum dom_subject_state states[] = {
 		[SUBJECT_IS_ABSENT] = DOM_SUBJECT_NONE,
@@ -52,6 +43,25 @@ void subject_call_ended(struct dom_call *call)
 	subject_name_policy(call->client, result->home, call->subject->rows[0].home);
 	subject_name_policy(call->client, result->destination, call->subject->destination);
 }
+
+static void task_finished(
+	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
+{
+	struct dom_call *call = run->call;
+
+	single_note_reply(call, action, reply, node);
+	if (!single_keep_row(call, action, reply))
+		return;
+	keep_subject_result(call);
+	call_end(call, action->status, run->operation.text);
+}
+
+static const struct call_kind task_kind = {
+	.start = single_start,
+	.finished = task_finished,
+	.in_doubt = single_in_doubt,
+	.single = true,
+};
 
 static dom_call *task_call(
 	dom_client *client, enum subject_task task, dom_bytes subject, const char *policy, const dom_options *options)
@@ -71,6 +81,7 @@ static dom_call *task_call(
 
 	if (!call)
 		return NULL;
+	call->kind = &task_kind;
 	call->task = (uint8_t)task;
 	call->level = READ_STRONG;
 	call->staleness_max_ms = 0;
@@ -130,57 +141,4 @@ const char *dom_subject_state_name(enum dom_subject_state state)
 		[DOM_SUBJECT_UNKNOWN] = "unknown" };
 
 	return names[(unsigned)state <= DOM_SUBJECT_UNKNOWN ? state : DOM_SUBJECT_UNKNOWN];
-}
-
-/* NULL unless it is a subject call that has ended. */
-static const struct subject_call *result_of(const dom_call *call)
-{
-	return atomic_load_explicit(&call->done, memory_order_acquire) ? call->subject : NULL;
-}
-
-const char *dom_call_home(const dom_call *call, size_t row)
-{
-	const struct subject_call *subject = result_of(call);
-
-	if (dom_call_event(call, row) != DOM_EVENT_NONE)
-		return call->events[row].home;
-	return subject && row < subject->count ? subject->rows[row].home : "";
-}
-
-const char *dom_call_destination(const dom_call *call)
-{
-	const struct subject_call *subject = result_of(call);
-
-	return subject ? subject->destination : "";
-}
-
-enum dom_subject_state dom_call_subject_state(const dom_call *call)
-{
-	const struct subject_call *subject = result_of(call);
-
-	return subject ? subject->state : DOM_SUBJECT_NONE;
-}
-
-static bool has_row_results(const dom_call *call)
-{
-	return dom_call_status(call) == DOM_OK && call->subject && call->subject->import;
-}
-
-enum dom_status dom_call_row_status(const dom_call *call, size_t row)
-{
-	if (!has_row_results(call))
-		return dom_call_status(call);
-	return row < call->subject->count ? call->subject->rows[row].status : DOM_INVALID;
-}
-
-const char *dom_call_row_message(const dom_call *call, size_t row)
-{
-	if (!has_row_results(call))
-		return dom_call_message(call);
-	if (row >= call->subject->count)
-		return "the call has no such row";
-	const struct subject_outcome *outcome = &call->subject->rows[row];
-	if (outcome->status == DOM_OK)
-		return "";
-	return outcome->message ? outcome->message : status_text((enum status)outcome->status);
 }

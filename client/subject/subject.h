@@ -1,34 +1,26 @@
-/* The dom_subject_* calls. subject.c has the calls on one subject, which client/routing/ carries out, and the
- * accessors; subject/import.c has dom_subject_set_many. */
+/* The dom_subject_* calls. subject.c has the calls on one subject, which client/routing/ carries out, and import.c has
+ * dom_subject_set_many. Not exported from the shared library. */
 #ifndef DOMICILE_CLIENT_SUBJECT_H
 #define DOMICILE_CLIENT_SUBJECT_H
 
-#include "client/client_internal.h"
+#include "client/domicile.h"
+#include "policy/rules.h"
 
-struct subject_outcome {
-	enum dom_status status;
-	const char *message; /* Static, or owned by the call. NULL: the status says it all. */
-	char home[POLICY_NAME_MAX];
-};
+/* Any thread. */
 
-struct subject_call {
-	enum dom_subject_state state;
-	char destination[POLICY_NAME_MAX];
-	struct subject_import *import; /* NULL unless it is dom_subject_set_many. */
-	struct alias_lookup *lookup;   /* Owned. NULL unless it reads an alias's index row, and accepts a hint. */
-	size_t count;
-	struct subject_outcome rows[];
-};
+/* Like dom_subject_erase(), but begins with the subject's marker in that policy instead of the directory. */
+DOM_MUST dom_call *client_erase_subject_in(
+	dom_client *client, dom_bytes subject, const char *home, const dom_options *options);
+/* Like dom_subject_wait(), but until the job row with the subject's name is gone from every possible home, as a purge
+ * requires. If `former` is not NULL, it waits only for the job in that policy. */
+DOM_MUST dom_call *client_wait_former_homes(
+	dom_client *client, dom_bytes subject, const char *former, const dom_options *options);
+
+/* For the files of this folder. */
 
 /* Gives the call room for `count` results, or refuses it. */
 bool subject_call_attach(struct dom_call *call, size_t count);
-/* Copies the result of the call's finished operation. */
-void subject_call_ended(struct dom_call *call);
-void subject_call_free(struct subject_call *subject);
-/* Copies "" if the map has no such policy. */
+/* Copies "" if the map has no such policy. Runs on the loop. */
 void subject_name_policy(const struct dom_client *client, uint64_t policy, char name[POLICY_NAME_MAX]);
-
-void subject_import_start(struct dom_call *call);
-void subject_import_free(struct subject_import *import);
 
 #endif

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/random.h"
+#include "client/routing/txn/coordinator.h"
 
 enum { FLUSH_S = 2 }; /* After this time the shards resolve the pieces themselves. */
 
@@ -43,7 +45,7 @@ static bool keep_row(void *arg, uint32_t position, const struct reply_row *row)
 
 static void report(struct dom_call *call)
 {
-	struct coordination *coordination = call->coordination;
+	struct coordination *coordination = call->state;
 	const struct coordinator_outcome *outcome = coordinator_outcome(coordination->coordinator);
 	struct dom_call *caller = coordination->caller;
 
@@ -71,7 +73,7 @@ static void report(struct dom_call *call)
 
 static void start_piece(struct dom_call *call, const struct coordinator_action *action, uint64_t now_ns)
 {
-	struct coordination *coordination = call->coordination;
+	struct coordination *coordination = call->state;
 	struct piece_run *piece = malloc(sizeof(*piece) + action->size);
 	struct operation_spec spec;
 
@@ -87,9 +89,9 @@ static void start_piece(struct dom_call *call, const struct coordinator_action *
 	run_start(&piece->run, &spec, now_ns);
 }
 
-void coordination_step(struct dom_call *call)
+static void coordination_step(struct dom_call *call)
 {
-	struct coordination *coordination = call->coordination;
+	struct coordination *coordination = call->state;
 
 	/* An operation can finish as it starts. The loop below then goes on. */
 	if (coordination->stepping)
@@ -115,20 +117,55 @@ void coordination_step(struct dom_call *call)
 	call_unref(call);
 }
 
-void coordination_piece_done(
+static void coordination_piece_done(
 	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
 {
 	struct piece_run *piece = LIST_ENTRY(run, struct piece_run, run);
-	struct dom_call *call = run->call, *caller = call->coordination->caller;
+	struct dom_call *call = run->call;
+	struct coordination *coordination = call->state;
+	struct dom_call *caller = coordination->caller;
 
 	if (action->answered && action->status != STATUS_UNKNOWN_OUTCOME && !caller->done)
 		call_saw(caller, node, action->shard, reply->index, run->operation.target.map_epoch);
-	coordinator_ended(call->coordination->coordinator, piece->piece, &run->operation, action, reply, client_now());
+	coordinator_ended(coordination->coordinator, piece->piece, &run->operation, action, reply, client_now());
 	run_abandon(run);
 	list_remove(&piece->link);
 	free(piece);
 	coordination_step(call);
 }
+
+static void coordination_stop(struct dom_call *call)
+{
+	struct coordination *coordination = call->state;
+
+	LIST_EACH_SAFE(link, &coordination->runs)
+	{
+		run_abandon(&LIST_ENTRY(link, struct piece_run, link)->run);
+	}
+	coordinator_abandon(coordination->coordinator);
+}
+
+static void coordination_release(struct dom_call *call)
+{
+	struct coordination *coordination = call->state;
+
+	LIST_EACH_SAFE(link, &coordination->runs)
+	{
+		free(LIST_ENTRY(link, struct piece_run, link));
+	}
+	rows_free(coordination->values.pages);
+	call_unref(coordination->caller);
+	free(coordination);
+}
+
+/* The internal call. Its `state` is the coordination. */
+static const struct call_kind internal_kind = {
+	.woken = coordination_step,
+	.finished = coordination_piece_done,
+	.stop = coordination_stop,
+	.release = coordination_release,
+	.coordinated = true,
+};
 
 static bool lacks_feature(const struct dom_client *client)
 {
@@ -145,7 +182,7 @@ static void refuse_at_level_1(struct dom_call *call, enum status status, const c
 	call_end(call, status, message);
 }
 
-void coordination_start(struct dom_call *call, uint64_t deadline_ns)
+static void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 {
 	static const struct bytes none;
 	struct dom_client *client = call->client;
@@ -161,7 +198,7 @@ void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 	const size_t index_size = index_rows * sizeof(struct index_row);
 	struct coordination *coordination =
 		malloc(sizeof(*coordination) + index_size + coordinator_size(call->part_count + index_rows));
-	struct dom_call *internal = coordination ? call_new(client, CALL_COORDINATED, none, none, none, 0) : NULL;
+	struct dom_call *internal = coordination ? call_new(client, &internal_kind, none, none, none, 0) : NULL;
 	if (!internal) {
 		free(coordination);
 		call_end(call, STATUS_NO_MEMORY, NULL);
@@ -188,16 +225,33 @@ void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 	call_ref(call);
 	list_init(&coordination->runs);
 	coordination->coordinator = coordinator_init(
-		spec.index_rows + index_rows, &spec, &client->coordinators, client_now(), clock_wall_us());
-	call->coordinator = coordination->coordinator;
-	internal->coordination = coordination;
+		spec.index_rows + index_rows, &spec, client->services.txn, client_now(), clock_wall_us());
+	call->state = coordination->coordinator;
+	internal->state = coordination;
 	actor_copy(&internal->actor, &call->actor);
 	list_push_back(&client->calls, &internal->link);
 	coordination_step(internal);
 	call_unref(internal);
 }
 
-bool coordination_take_over(struct dom_call *call)
+static void caller_start(struct dom_call *call)
+{
+	coordination_start(call, client_now() + call->timeout_ns);
+}
+
+/* The coordinator goes on without the call, to release its locks. */
+static void caller_cancel(struct dom_call *call)
+{
+	if (call->state)
+		coordinator_cancel(call->state);
+}
+
+/* Once the call has started, its `state` is the coordinator, which the internal call owns. */
+const struct call_kind call_kind_coordinated = { .start = caller_start, .cancel = caller_cancel, .coordinated = true };
+
+/* For a single-shard transaction that is about to end as INVALID. True: its keys may only be apart, and the call has
+ * been taken over. */
+static bool take_over(struct dom_call *call)
 {
 	const struct operation_machine *operation = &call->run.operation;
 	/* Otherwise a node has refused it for another reason. */
@@ -213,31 +267,39 @@ bool coordination_take_over(struct dom_call *call)
 	run_abandon(&call->run);
 	lanes_return(&call->client->lanes, &call->ticket);
 	call->has_ticket = false;
-	call->kind = CALL_COORDINATED;
+	call->kind = &call_kind_coordinated;
 	coordination_start(call, operation->spec.deadline_ns);
 	return true;
 }
 
-void coordination_stop(struct dom_call *call)
+static void one_entry_finished(
+	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
 {
-	LIST_EACH_SAFE(link, &call->coordination->runs)
-	{
-		run_abandon(&LIST_ENTRY(link, struct piece_run, link)->run);
-	}
-	coordinator_abandon(call->coordination->coordinator);
+	if (action->status != STATUS_INVALID || !take_over(run->call))
+		single_finished(run, action, reply, node);
 }
 
-void coordination_free(struct coordination *coordination)
+const struct call_kind call_kind_one_entry = {
+	.start = single_start,
+	.finished = one_entry_finished,
+	.in_doubt = single_in_doubt,
+	.single = true,
+};
+
+static enum status coordinators_open(struct dom_client *client)
 {
-	if (!coordination)
-		return;
-	LIST_EACH_SAFE(link, &coordination->runs)
-	{
-		free(LIST_ENTRY(link, struct piece_run, link));
-	}
-	rows_free(coordination->values.pages);
-	call_unref(coordination->caller);
-	free(coordination);
+	struct coordinator_client *shared = malloc(sizeof(*shared));
+
+	if (!shared)
+		return STATUS_NO_MEMORY;
+	*shared = (struct coordinator_client){ .router = client->router, .lanes = &client->lanes };
+	client->services.txn = shared;
+	return random_bytes(shared->secret, sizeof(shared->secret)) == STATUS_OK ? STATUS_OK : STATUS_UNSUPPORTED;
+}
+
+static void coordinators_close(struct dom_client *client)
+{
+	free(client->services.txn);
 }
 
 /* Returns whether there is any. */
@@ -247,7 +309,8 @@ static bool cancel_all(struct dom_client *client)
 
 	LIST_EACH_SAFE(link, &client->calls)
 	{
-		const struct coordination *coordination = LIST_ENTRY(link, struct dom_call, link)->coordination;
+		const struct dom_call *call = LIST_ENTRY(link, struct dom_call, link);
+		const struct coordination *coordination = call->kind == &internal_kind ? call->state : NULL;
 		if (coordination)
 			coordinator_cancel(coordination->coordinator);
 		any |= coordination != NULL;
@@ -255,7 +318,8 @@ static bool cancel_all(struct dom_client *client)
 	return any;
 }
 
-void coordination_flush(struct dom_client *client)
+/* Runs the client's own loop until its transactions are resolved, so that closing leaves no locks behind. */
+static void coordinators_flush(struct dom_client *client)
 {
 	const uint64_t until_ns = client_now() + FLUSH_S * (uint64_t)1000000000;
 
@@ -271,3 +335,9 @@ void coordination_flush(struct dom_client *client)
 	while (cancel_all(client) && client_now() < until_ns && !event_base_got_exit(client->base))
 		event_base_loop(client->base, EVLOOP_ONCE);
 }
+
+const struct client_service client_txn_service = {
+	.open = coordinators_open,
+	.flush = coordinators_flush,
+	.close = coordinators_close,
+};

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "client/txn/absence.h"
-#include "client/client_internal.h"
+#include "client/txn/coordination.h"
 #include "wire/txn.h"
 
 static enum dom_status check_keys(const dom_bytes *keys, size_t count, const char **why)
@@ -66,7 +66,7 @@ static dom_call *read_keys(
 
 	if (!call)
 		return NULL;
-	call->kind = CALL_COORDINATED;
+	call->kind = &call_kind_coordinated;
 	call->operation = OPERATION_GET_MANY;
 	call->level = READ_STRONG;
 	const enum dom_status status = check_keys(keys, count, &why);

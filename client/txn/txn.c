@@ -4,26 +4,13 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "client/routing/txn/coordinator.h"
 #include "client/txn/absence.h"
-#include "client/subject/alias.h"
-#include "client/client_internal.h"
-#include "client/embed.h"
+#include "client/txn/builder.h"
+#include "client/txn/coordination.h"
 #include "client/txn/txn.h"
-#include "wire/alias.h"
 
 static_assert(DOM_TXN_KEYS_MAX == COORDINATOR_KEYS_MAX && DOM_TXN_BYTES_MAX == COORDINATOR_BYTES_MAX, "same limits");
-
-struct dom_txn {
-	struct dom_client *client;
-	struct packer parts; /* owns its data */
-	struct txn_sum sum;
-	struct txn_sum entry;	      /* The same as `sum` until that exceeds one log entry. */
-	struct key_absence *absences; /* For the first parts, which `sum` leaves out. */
-	uint32_t absence_count;
-	uint32_t alias_count;
-	enum dom_status status; /* not OK: why it cannot be committed, and */
-	const char *flaw;	/* the same for people */
-};
 
 dom_txn *dom_txn_new(dom_client *client)
 {
@@ -43,7 +30,7 @@ void dom_txn_free(dom_txn *txn)
 	free(txn);
 }
 
-static void refuse(struct dom_txn *txn, enum dom_status status, const char *flaw)
+void txn_builder_refuse(struct dom_txn *txn, enum dom_status status, const char *flaw)
 {
 	txn->status = status;
 	txn->flaw = flaw;
@@ -58,15 +45,15 @@ static bool count_part(struct dom_txn *txn, const struct txn_part *part)
 	return ++*keys <= DOM_TXN_KEYS_MAX && txn->sum.bytes <= DOM_TXN_BYTES_MAX;
 }
 
-static void append(struct dom_txn *txn, const struct txn_part *part)
+void txn_builder_append(struct dom_txn *txn, const struct txn_part *part)
 {
 	if (!count_part(txn, part))
-		refuse(txn, DOM_TOO_LARGE,
+		txn_builder_refuse(txn, DOM_TOO_LARGE,
 			"the transaction exceeds its limits: 10,000 expected keys, 10,000 written keys and 16 MiB in "
 			"total");
 	else if (!ARRAY_RESERVE(txn->parts.data, txn->parts.capacity, txn->parts.size,
 			 TXN_PART_HEAD_MAX + part->key.size + part->value.size))
-		refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
+		txn_builder_refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
 	else
 		txn_part_pack(part, &txn->parts);
 }
@@ -77,14 +64,14 @@ void client_txn_add(struct dom_txn *txn, const struct txn_part *part)
 	if (txn->status != DOM_OK)
 		return;
 	if (key.size == 0)
-		refuse(txn, DOM_INVALID, "the key is empty");
+		txn_builder_refuse(txn, DOM_INVALID, "the key is empty");
 	else if (key_is_feed_row(key))
-		refuse(txn, DOM_INVALID, "the key begins with ten bytes that are reserved for feeds");
+		txn_builder_refuse(txn, DOM_INVALID, "the key begins with ten bytes that are reserved for feeds");
 	else if (key.size > KEY_SIZE_MAX || value.size > VALUE_SIZE_MAX)
-		refuse(txn, DOM_TOO_LARGE,
+		txn_builder_refuse(txn, DOM_TOO_LARGE,
 			key.size > KEY_SIZE_MAX ? "the key exceeds 4 KiB" : "the value exceeds 1 MiB");
 	else
-		append(txn, part);
+		txn_builder_append(txn, part);
 }
 
 void dom_txn_expect(dom_txn *txn, dom_bytes key, uint64_t version)
@@ -98,7 +85,7 @@ void client_txn_expect_absence(dom_txn *txn, struct bytes key, const struct key_
 	assert(txn->sum.expected + txn->sum.written == 0 && txn->absence_count < DOM_TXN_KEYS_MAX);
 	assert(absence_is_known(since));
 	if (!ARRAY_APPEND(txn->absences, txn->absence_count, *since)) {
-		refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
+		txn_builder_refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
 		return;
 	}
 	client_txn_add(txn, &(struct txn_part){ .kind = TXN_EXPECT, .key = key });
@@ -122,7 +109,7 @@ void dom_txn_put_expiring(dom_txn *txn, dom_bytes key, dom_bytes value, int64_t 
 	if (expires_at_ms >= 0 && (uint64_t)expires_at_ms <= LIFE_US_MAX / 1000)
 		client_txn_add(txn, &part);
 	else if (txn->status == DOM_OK)
-		refuse(txn, DOM_INVALID, "expires_at_ms is out of range; give milliseconds since 1970");
+		txn_builder_refuse(txn, DOM_INVALID, "expires_at_ms is out of range; give milliseconds since 1970");
 }
 
 void dom_txn_delete(dom_txn *txn, dom_bytes key)
@@ -130,50 +117,16 @@ void dom_txn_delete(dom_txn *txn, dom_bytes key)
 	client_txn_add(txn, &(struct txn_part){ .kind = TXN_DELETE, .key = bytes_of(key.data, key.size) });
 }
 
-/* Only the text row is added here. The coordinator derives the index rows from it. */
-static void add_alias(dom_txn *txn, uint8_t kind, dom_bytes alias, dom_bytes subject)
-{
-	uint8_t name[KEY_SIZE_MAX], key[LARGE_KEY_SIZE];
-
-	if (txn->status == DOM_OK)
-		txn->status = alias_check_text(alias, &txn->flaw);
-	if (txn->status == DOM_OK)
-		txn->status = alias_check_subject(subject, &txn->flaw);
-	if (txn->status == DOM_OK && ++txn->alias_count > DOM_TXN_ALIASES_MAX)
-		refuse(txn, DOM_TOO_LARGE, "the transaction sets or deletes more than 100 aliases");
-	if (txn->status != DOM_OK)
-		return;
-	const struct txn_part part = alias_row_part(
-		kind, bytes_of(alias.data, alias.size), alias_subject_name(txn->client, subject, name), key);
-	append(txn, &part);
-}
-
-void client_txn_add_alias(dom_txn *txn, const struct txn_part *part)
-{
-	add_alias(txn, part->kind, (dom_bytes){ part->value.data, part->value.size },
-		(dom_bytes){ part->key.data, part->key.size });
-}
-
-void dom_txn_alias_set(dom_txn *txn, dom_bytes alias, dom_bytes subject)
-{
-	add_alias(txn, TXN_PUT, alias, subject);
-}
-
-void dom_txn_alias_delete(dom_txn *txn, dom_bytes alias, dom_bytes subject)
-{
-	add_alias(txn, TXN_DELETE, alias, subject);
-}
-
 static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable)
 {
 	static const struct bytes none;
 	if (txn->status == DOM_OK && txn->sum.expected + txn->sum.written == 0)
-		refuse(txn, DOM_INVALID, "the transaction is empty");
+		txn_builder_refuse(txn, DOM_INVALID, "the transaction is empty");
 	const uint32_t part_count = txn->absence_count + txn->sum.expected + txn->sum.written;
 	const bool fits_entry = txn->absence_count == 0 && txn->alias_count == 0 &&
 				txn->entry.expected + txn->entry.written == part_count;
 	if (txn->status == DOM_OK && separable && !fits_entry)
-		refuse(txn, DOM_TOO_LARGE, "the writes exceed one log entry: 256 keys and 1 MiB");
+		txn_builder_refuse(txn, DOM_TOO_LARGE, "the writes exceed one log entry: 256 keys and 1 MiB");
 	struct bytes parts = txn->status == DOM_OK ? pack_result(&txn->parts) : none;
 	struct dom_call *call = client_call(txn->client, OPERATION_TXN, none, parts, none, options);
 	if (call && txn->status != DOM_OK)
@@ -188,8 +141,7 @@ static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable
 		return NULL;
 	call->separable = separable;
 	call->part_count = separable ? 0 : part_count;
-	if (!fits_entry)
-		call->kind = CALL_COORDINATED;
+	call->kind = fits_entry ? &call_kind_one_entry : &call_kind_coordinated;
 	return call_submit(call);
 }
 

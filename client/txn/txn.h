@@ -6,7 +6,6 @@
 #include "wire/txn.h"
 
 void client_txn_add(dom_txn *txn, const struct txn_part *part);
-void client_txn_add_alias(dom_txn *txn, const struct txn_part *part); /* Its key is the subject, its value the alias. */
-uint64_t client_txn_shard(dom_client *client, struct bytes key);      /* client_embed_shard(), for any thread. */
+uint64_t client_txn_shard(dom_client *client, struct bytes key); /* client_embed_shard(), for any thread. */
 
 #endif

@@ -42,14 +42,19 @@ struct dom_watch {
 	uint8_t prefix[];
 };
 
+static struct dom_watch *watch_of(const struct dom_call *call)
+{
+	return call->state;
+}
+
 static void watch_ref(struct dom_watch *watch)
 {
 	atomic_fetch_add_explicit(&watch->refs, 1, memory_order_relaxed);
 }
 
-void watch_unref(struct dom_watch *watch)
+static void watch_unref(struct dom_watch *watch)
 {
-	if (!watch || atomic_fetch_sub_explicit(&watch->refs, 1, memory_order_acq_rel) != 1)
+	if (atomic_fetch_sub_explicit(&watch->refs, 1, memory_order_acq_rel) != 1)
 		return;
 	dom_session_free(watch->seen);
 	client_unref(watch->client);
@@ -69,7 +74,7 @@ static void ask(struct dom_call *feed, struct part *part)
 
 static void gap(struct dom_call *feed)
 {
-	struct dom_watch *watch = feed->watch;
+	struct dom_watch *watch = watch_of(feed);
 	if (watch->gap_ns == 0)
 		watch->gap_ns = client_now() + (uint64_t)GAP_MS * 1000000;
 }
@@ -157,7 +162,7 @@ static void hand_over(struct dom_call *feed, struct part *part, struct dom_call 
 /* The call that waits, with all there is. NULL: nobody waits, or there is nothing. */
 static struct dom_call *serve(struct dom_call *feed)
 {
-	struct dom_watch *watch = feed->watch;
+	struct dom_watch *watch = watch_of(feed);
 	struct parts *parts = feed->parts;
 	struct dom_call *next = watch->next;
 	size_t count = 0;
@@ -192,7 +197,7 @@ static struct dom_call *serve(struct dom_call *feed)
 /* While every part keeps something nothing happens by itself: the feed looks whether anybody still wants it. */
 static void arm(struct dom_call *feed)
 {
-	uint64_t now_ns = client_now(), gap_ns = feed->watch->gap_ns;
+	uint64_t now_ns = client_now(), gap_ns = watch_of(feed)->gap_ns;
 	if (gap_ns > now_ns)
 		run_timer(&feed->run, gap_ns);
 	else if (feed->parts->running == 0 && feed->parts->count == 1 && feed->parts->at->look_up_ns != 0)
@@ -206,7 +211,7 @@ static void go_on(struct dom_call *feed)
 {
 	struct parts *parts = feed->parts;
 	struct dom_call *served = NULL;
-	if (atomic_load_explicit(&feed->watch->abandoned, memory_order_relaxed)) {
+	if (atomic_load_explicit(&watch_of(feed)->abandoned, memory_order_relaxed)) {
 		call_end(feed, STATUS_CANCELLED, "");
 		return;
 	}
@@ -229,11 +234,13 @@ static void go_on(struct dom_call *feed)
 		call_end(served, STATUS_OK, "");
 }
 
-void watch_part_done(struct run *run, const struct operation_action *action, const struct message_reply *reply)
+static void feed_part_done(
+	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
 {
 	struct dom_call *feed = run->call;
 	struct part *part = run->part;
 	enum status status = action->status;
+	(void)node;
 	part_ended(feed, part);
 	if (part->of_subject)
 		status = keep_subject(feed, part, action, reply);
@@ -247,7 +254,7 @@ void watch_part_done(struct run *run, const struct operation_action *action, con
 
 /* --- calls ------------------------------------------------------------------------------------------------------- */
 
-void watch_feed_start(struct dom_call *feed)
+static void feed_start(struct dom_call *feed)
 {
 	feed->parts = calloc(1, sizeof(*feed->parts));
 	if (!feed->parts) {
@@ -262,7 +269,34 @@ void watch_feed_start(struct dom_call *feed)
 	go_on(feed);
 }
 
-static struct dom_call *call_of(struct dom_watch *watch, enum call_kind kind, uint32_t timeout_ms)
+static void feed_ended(struct dom_call *feed, enum status status)
+{
+	struct dom_watch *watch = watch_of(feed);
+	if (watch->feed != feed)
+		return;
+	watch->feed = NULL;
+	watch->gap_ns = 0; /* the next one finds it again */
+	if (watch->next) {
+		watch->next->refusal = feed->refusal;
+		call_end(watch->next, status, feed->message);
+	}
+}
+
+static void release_watch(struct dom_call *call)
+{
+	watch_unref(watch_of(call));
+}
+
+/* The watch's internal call. It is woken when a gap is due. */
+static const struct call_kind feed_kind = {
+	.start = feed_start,
+	.woken = go_on,
+	.finished = feed_part_done,
+	.ended = feed_ended,
+	.release = release_watch,
+};
+
+static struct dom_call *call_of(struct dom_watch *watch, const struct call_kind *kind, uint32_t timeout_ms)
 {
 	static const struct bytes none;
 	struct bytes prefix = bytes_of(watch->prefix, watch->prefix_size);
@@ -271,14 +305,14 @@ static struct dom_call *call_of(struct dom_watch *watch, enum call_kind kind, ui
 	if (!call)
 		return NULL;
 	watch_ref(watch);
-	call->watch = watch;
+	call->state = watch;
 	call_only_home(call, watch->home);
 	return call;
 }
 
-void watch_next_start(struct dom_call *call)
+static void next_start(struct dom_call *call)
 {
-	struct dom_watch *watch = call->watch;
+	struct dom_watch *watch = watch_of(call);
 	if (watch->next) {
 		call_end(call, STATUS_INVALID,
 			"this watch already has a pending call; use one dom_watch_next at a time");
@@ -293,7 +327,7 @@ void watch_next_start(struct dom_call *call)
 		go_on(watch->feed);
 		return;
 	}
-	struct dom_call *feed = call_of(watch, CALL_FEED, 0);
+	struct dom_call *feed = call_of(watch, &feed_kind, 0);
 	if (!feed) {
 		call_end(call, STATUS_NO_MEMORY, NULL);
 		return;
@@ -306,28 +340,27 @@ void watch_next_start(struct dom_call *call)
 	dom_call_free(feed); /* it lives until it has ended */
 }
 
-void watch_expired(struct dom_call *call)
+static void next_timed_out(struct dom_call *call)
 {
-	if (call->kind == CALL_FEED)
-		go_on(call);
-	else
-		call_end(call, STATUS_OK, "");
+	call_end(call, STATUS_OK, "");
 }
 
-void watch_call_ended(struct dom_call *call, enum status status, const char *message)
+static void next_ended(struct dom_call *call, enum status status)
 {
-	struct dom_watch *watch = call->watch;
-	if (watch->next == call) {
-		watch->next = NULL;
-	} else if (watch->feed == call) {
-		watch->feed = NULL;
-		watch->gap_ns = 0; /* the next one finds it again */
-		if (watch->next) {
-			watch->next->refusal = call->refusal;
-			call_end(watch->next, status, message);
-		}
-	}
+	(void)status;
+	if (watch_of(call)->next == call)
+		watch_of(call)->next = NULL;
 }
+
+/* The call of dom_watch_next(). It inherits the feed's refusal. */
+static const struct call_kind next_kind = {
+	.start = next_start,
+	.woken = next_timed_out,
+	.ended = next_ended,
+	.release = release_watch,
+	.uncounted = true,
+	.not_classified = true,
+};
 
 /* --- the face ------------------------------------------------------------------------------------------------------
  */
@@ -358,7 +391,7 @@ dom_watch *dom_watch_new_in(dom_client *client, dom_bytes prefix, const char *ho
 dom_call *dom_watch_next(dom_watch *watch, const dom_options *given)
 {
 	const dom_options options = client_options(given);
-	struct dom_call *call = call_of(watch, CALL_NEXT, options.timeout_ms);
+	struct dom_call *call = call_of(watch, &next_kind, options.timeout_ms);
 	if (!call)
 		return NULL;
 	call_guard(call, options.policy);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/embed.h"
+#include "client/subject/alias.h"
 #include "client/txn/txn.h"
 #include "client/view/json.h"
 #include "client/view/txn_document.h"

@@ -7,6 +7,7 @@
 #include "client/erasure/purge.h"
 #include "client/erasure/receipt.h"
 #include "client/routing/router.h"
+#include "client/subject/subject.h"
 #include "client/view/conditions.h"
 #include "client/view/judge.h"
 #include "client/view/subjects.h"

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "client/subject/alias.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/keys/freshness.h"

@@ -12,7 +12,6 @@
 #include "base/clock.h"
 #include "base/time_units.h"
 #include "client/client_internal.h"
-#include "client/credentials/credentials.h"
 #include "tests/unit/client/loopback_node.h"
 #include "wire/revocations.h"
 
@@ -504,7 +503,7 @@ static void test_renewal_during_a_dial(void **state)
 	const struct endpoint *dialling = endpoint_of_address(client, node.ports[1].address);
 	assert_null(connection_tls(dialling->connection));
 	assert_int_equal(rename("next.key", "app.key") | rename("next.crt", "app.crt"), 0);
-	credentials_tend(client);
+	client_tend_services(client);
 	assert_int_equal(statistic("certificate_renewals"), 1);
 	RUN_UNTIL(writes_as("next"));
 }

@@ -12,6 +12,7 @@
 #include "base/large_key.h"
 #include "client/embed.h"
 #include "client/erasure/purge.h"
+#include "client/subject/subject.h"
 #include "policy/subject/alias.h"
 #include "policy/backup/change.h"
 #include "policy/erasure/scope.h"
