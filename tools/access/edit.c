@@ -5,12 +5,12 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/time_units.h"
 #include "policy/access/admin_rules.h"
 #include "tools/cli/settings_wait.h"
 #include "tools/cli/autopilot_wait.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
+#include "tools/cli/wait.h"
 
 enum { RETRY_MS = 50, CONFIRM_MS = 2000 };
 
@@ -115,16 +115,14 @@ static bool has_change(dom_call *call, uint64_t epoch)
 static void await_nodes(const struct session *session, uint64_t epoch)
 {
 	const struct cluster_map *map = session->map;
-	const uint64_t end_ns = clock_boot_ns() + (uint64_t)CONFIRM_MS * MS_NS;
+	struct wait wait = wait_begin(session->invocation, CONFIRM_MS, RETRY_MS);
 	bool confirmed[MAP_NODES_MAX] = { false };
 	dom_call *calls[MAP_NODES_MAX];
 	uint32_t left = map->node_count;
 
-	for (uint64_t now_ns; left > 0 && (now_ns = clock_boot_ns()) + MS_NS < end_ns;) {
-		for (uint32_t i = 0; i < map->node_count; i++)
-			calls[i] = confirmed[i] ? NULL
-						: client_admin(session->client, map->nodes[i].id, ACCESS_VERB_REFUSALS,
-							  bytes_of(NULL, 0), (uint32_t)((end_ns - now_ns) / MS_NS));
+	for (uint64_t waited_ms; left > 0 && (waited_ms = wait_elapsed_ms(&wait)) < CONFIRM_MS;) {
+		session_send_each(session, ACCESS_VERB_REFUSALS, bytes_of(NULL, 0), (uint32_t)(CONFIRM_MS - waited_ms),
+			confirmed, calls);
 		for (uint32_t i = 0; i < map->node_count; i++) {
 			if (calls[i] != NULL && has_change(calls[i], epoch)) {
 				confirmed[i] = true;
@@ -133,8 +131,9 @@ static void await_nodes(const struct session *session, uint64_t epoch)
 			dom_call_free(calls[i]);
 		}
 		if (left > 0)
-			usleep(RETRY_MS * 1000);
+			wait_for(&wait, "%u node(s) to confirm the change", left);
 	}
+	wait_end(&wait);
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		if (!confirmed[i])
 			fprintf(stderr,
@@ -214,7 +213,7 @@ static int try_edit(struct session *session, access_edit_fn *edit, void *arg, st
 int access_edit(
 	struct session *session, const char *failure, access_edit_fn *edit, void *arg, struct access_outcome *outcome)
 {
-	const uint64_t end_ns = clock_boot_ns() + (uint64_t)session->invocation->timeout_ms * MS_NS;
+	struct wait wait = wait_begin(session->invocation, session->invocation->timeout_ms, 0);
 	int code = EXIT_OK;
 
 	*outcome = (struct access_outcome){ 0 };
@@ -223,13 +222,15 @@ int access_edit(
 			"upgrade all nodes, then run `domctl cluster upgrade finalize`",
 			"access control needs feature level 2");
 	while (code == EXIT_OK) {
-		struct attempt attempt = { .failure = failure, .may_retry = clock_boot_ns() < end_ns };
+		struct attempt attempt = { .failure = failure, .may_retry = !wait_expired(&wait) };
 
 		code = try_edit(session, edit, arg, &attempt, outcome);
 		if (!attempt.conflict)
 			break;
-		usleep((useconds_t)(clock_boot_ns() / 1000 % (RETRY_MS * 1000))); /* Separates competing commands. */
+		wait.period_ms = (uint32_t)(clock_boot_ns() / 1000 % RETRY_MS); /* Separates competing commands. */
+		wait_for(&wait, "other changes of access rights");
 		code = session_refresh(session);
+		wait_end(&wait);
 	}
 	if (code == EXIT_OK && outcome->changed && !session->invocation->dry_run) {
 		await_nodes(session, outcome->answer.epoch);

@@ -29,12 +29,8 @@ static void publish(struct publication *publication, const char *issuer, const s
 	const dom_call *refusal = NULL;
 	unsigned accepted = 0;
 
-	for (uint32_t i = 0; i < map->node_count; i++) {
-		calls[i] = client_admin(session->client, map->nodes[i].id, CRL_VERB_PUBLISH, buffer_bytes(crl->der),
-			session->invocation->timeout_ms);
-		if (calls[i] == NULL)
-			abort();
-	}
+	session_send_each(
+		session, CRL_VERB_PUBLISH, buffer_bytes(crl->der), session->invocation->timeout_ms, NULL, calls);
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const enum status status = (enum status)dom_call_wait(calls[i]);
 

@@ -1,13 +1,11 @@
 /* tools/cmd_drain.c: domctl node drain, undrain, decommission; domctl region drain, undrain, fence, readmit, remove. */
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
-#include "base/time_units.h"
 #include "replication/meta/meta_abandon.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/session.h"
+#include "tools/cli/wait.h"
 
 /* What is not to be done by mistake is confirmed by its name: as it was given, or its whole place. */
 static int confirm(const struct invocation *invocation, const char *place)
@@ -115,16 +113,15 @@ static bool has_leaving_node(const struct cluster_map *map, const char *region)
 /* Decommissioned nodes stay in the map until meta has changed its membership. If that takes longer, meta says so. */
 static int await_leaving_nodes(struct session *session, const char *region)
 {
-	enum { WAIT_MS = 20000, POLL_US = 100000 };
+	enum { WAIT_MS = 20000, POLL_MS = 100 };
 	const struct invocation *invocation = session->invocation;
-	const uint64_t end_ns =
-		clock_boot_ns() + (flag_given(invocation, "timeout") ? invocation->timeout_ms : WAIT_MS) * MS_NS;
+	struct wait wait = wait_begin(invocation, wait_timeout_ms(invocation, WAIT_MS), POLL_MS);
 	int code = EXIT_OK;
 
-	while (code == EXIT_OK && has_leaving_node(session->map, region) && clock_boot_ns() < end_ns) {
-		usleep(POLL_US);
+	while (code == EXIT_OK && has_leaving_node(session->map, region) &&
+		wait_for(&wait, "decommissioned nodes to leave"))
 		code = session_refresh(session);
-	}
+	wait_end(&wait);
 	return code;
 }
 

@@ -1,13 +1,12 @@
 /* `domctl rules enable`, `disable`, `sign` and `status`. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "tools/admin/signatures.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/signing.h"
+#include "tools/cli/wait.h"
 #include "wire/signature.h"
 
 enum { POLL_MS = 100 };
@@ -111,22 +110,24 @@ static uint64_t forced_sequence(struct session *session)
 static int await_nodes(struct session *session)
 {
 	const struct cluster_map *map = session->map;
-	const uint64_t end_ns = clock_boot_ns() + (uint64_t)session->invocation->timeout_ms * 1000000;
-	for (;; usleep(POLL_MS * 1000)) {
+	struct wait wait = wait_begin(session->invocation, session->invocation->timeout_ms, POLL_MS);
+	for (;;) {
 		struct node_rules *nodes = signing_ask_nodes(session);
 		uint32_t i = 0;
 		while (i < map->node_count &&
 			(!signing_node_counts(map, i) || nodes[i].sequence >= statement_of(session)->sequence))
 			i++;
 		int code = EXIT_OK;
-		if (i < map->node_count && clock_boot_ns() >= end_ns)
+		if (i < map->node_count && !wait_for(&wait, "node %s to verify the rules", map->nodes[i].place.text))
 			code = fail(session->invocation, "DOM-V005",
 				"the rules are signed, but a node has not verified them", "see `domctl rules status`",
 				"node %s is %s%s%s", map->nodes[i].place.text, node_rules_state(&nodes[i]),
 				nodes[i].detail[0] != '\0' ? ": " : "", nodes[i].detail);
 		free(nodes);
-		if (i == map->node_count || code != EXIT_OK)
+		if (i == map->node_count || code != EXIT_OK) {
+			wait_end(&wait);
 			return code;
+		}
 	}
 }
 

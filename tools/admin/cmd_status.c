@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "policy/map/restore_table.h"
@@ -13,6 +12,7 @@
 #include "tools/cli/session.h"
 #include "client/view/backup_findings.h"
 #include "client/view/health.h"
+#include "tools/cli/wait.h"
 
 enum { STATUS_TIMEOUT_MS = 3000, WAIT_STEP_MS = 200, WAIT_DEFAULT_MS = 60000, DAYS_SOON = 30 };
 
@@ -229,8 +229,7 @@ int run_cluster_wait(const struct invocation *invocation)
 	static struct health health;
 	const char *until = flag_text(invocation, "until");
 	bool settled = until != NULL && strcmp(until, "settled") == 0, reached = false;
-	uint32_t timeout_ms = flag_given(invocation, "timeout") ? invocation->timeout_ms : WAIT_DEFAULT_MS;
-	uint64_t end_ns = clock_boot_ns() + (uint64_t)timeout_ms * 1000000;
+	struct wait wait = wait_begin(invocation, wait_timeout_ms(invocation, WAIT_DEFAULT_MS), WAIT_STEP_MS);
 	struct session session;
 	int code = session_open_with_map(&session, invocation, AS_READER);
 
@@ -239,7 +238,7 @@ int run_cluster_wait(const struct invocation *invocation)
 		health_of(session.map, &statuses, &health);
 		reached = health.verdict == VERDICT_WELL && health.unreported == 0 &&
 			  (!settled || health.operations == 0);
-		if (!reached && clock_boot_ns() >= end_ns) {
+		if (!reached && !wait_for(&wait, "the cluster to be %s", settled ? "settled" : "healthy")) {
 			char outage[DOM_MESSAGE_SIZE];
 
 			code = fail(invocation, "DOM-Q003", "timed out waiting for the cluster",
@@ -250,10 +249,10 @@ int run_cluster_wait(const struct invocation *invocation)
 							: "operations are running");
 		} else if (!reached) {
 			statuses_free(&statuses);
-			usleep(WAIT_STEP_MS * 1000);
 			code = session_refresh(&session);
 		}
 	}
+	wait_end(&wait);
 	if (reached)
 		code = show_health(&session, &statuses, "minimal");
 	statuses_free(&statuses);

@@ -2,11 +2,10 @@
 #include "tools/admin/encryption_survey.h"
 
 #include <stdlib.h>
-#include <time.h>
 
-#include "base/clock.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
+#include "tools/cli/wait.h"
 
 enum { CALL_TIMEOUT_MAX_MS = 30000, POLL_MS = 500, PROGRESS_MS = 5000 };
 
@@ -196,22 +195,22 @@ int encryption_survey_wait(struct encryption_survey *survey, bool *late)
 {
 	const struct invocation *invocation = survey->session.invocation;
 	const bool reports = !invocation->quiet && invocation->output <= OUTPUT_WIDE;
-	const uint64_t began_ns = clock_boot_ns();
+	struct wait wait = wait_begin(invocation, wait_timeout_ms(invocation, WAIT_FOREVER), POLL_MS);
 	uint64_t report_ms = 0;
 	int code = EXIT_OK;
 
 	*late = false;
 	while (code == EXIT_OK && may_improve(survey)) {
-		const uint64_t waited_ms = (clock_boot_ns() - began_ns) / 1000000;
+		const uint64_t waited_ms = wait_elapsed_ms(&wait);
 
-		*late = flag_given(invocation, "timeout") && waited_ms >= invocation->timeout_ms;
+		*late = wait_expired(&wait);
 		if (*late)
 			break;
 		if (reports && waited_ms >= report_ms) {
 			print_progress(survey);
 			report_ms = waited_ms + PROGRESS_MS;
 		}
-		nanosleep(&(struct timespec){ .tv_nsec = POLL_MS * 1000000L }, NULL);
+		wait_pause(&wait);
 		code = encryption_survey_repeat(survey);
 	}
 	return code;

@@ -6,8 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
-#include <unistd.h>
 
 #include "client/view/encryption.h"
 #include "client/view/json.h"
@@ -16,6 +14,7 @@
 #include "tools/admin/crls.h"
 #include "tools/backup/inventory.h"
 #include "tools/cli/signing.h"
+#include "tools/cli/wait.h"
 #include "tools/pki/pki.h"
 #include "wire/pem.h"
 
@@ -23,7 +22,7 @@ enum { NAME_SIZE = PKI_PATH_MAX + 64 };
 
 /* --- encryption ----------------------------------------------------------------------------------------------- */
 
-enum { MEASURE_ROUNDS = 10, MEASURE_PAUSE_US = 300000 };
+enum { MEASURE_ROUNDS = 10, MEASURE_PAUSE_MS = 300 };
 
 struct measuring {
 	const struct cluster_map *map;
@@ -51,15 +50,15 @@ static void take_measurement(void *arg, uint32_t at, struct bytes answer, const 
 void production_measure(struct session *session, struct statuses *statuses)
 {
 	struct measuring measuring = { session->map, statuses, .outdated = true };
+	struct wait wait = wait_begin_counted(session->invocation, MEASURE_ROUNDS - 1, MEASURE_PAUSE_MS);
 
 	assert(statuses->count == session->map->node_count);
-	for (unsigned round = 0; round < MEASURE_ROUNDS && measuring.outdated; round++) {
-		if (round > 0)
-			usleep(MEASURE_PAUSE_US);
+	do {
 		measuring.outdated = false;
 		session_ask_each(
 			session, "encryption.status", session->invocation->timeout_ms, take_measurement, &measuring);
-	}
+	} while (measuring.outdated && wait_for(&wait, "the nodes to measure their encryption"));
+	wait_end(&wait);
 }
 
 /* --- signed rules --------------------------------------------------------------------------------------------- */

@@ -4,15 +4,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/array.h"
-#include "base/clock.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/backup/task_call.h"
+#include "tools/cli/wait.h"
 
 enum {
-	KEY_RETRY_US = 100 * 1000,
+	KEY_RETRY_MS = 100,
 	FAILURES_MAX = 3, /* Nodes that may fail to read the target before it counts as unreadable. */
 };
 
@@ -64,13 +63,15 @@ static struct answer ask(struct archive *archive, const struct backup_target *ta
 	log_archive_request_encode(&request, &packer);
 	nodes_by_nearness(map, &target->place, order);
 	for (uint32_t i = 0; i < map->node_count && failures < FAILURES_MAX; i++) {
-		const uint64_t end_ns = clock_boot_ns() + (uint64_t)archive->session->invocation->timeout_ms * 1000000;
+		const struct invocation *invocation = archive->session->invocation;
+		struct wait wait = wait_begin(invocation, invocation->timeout_ms, KEY_RETRY_MS);
 
 		if (archive->silent[order[i]])
 			continue;
 		do
 			ask_node(archive, order[i], verb, pack_result(&packer), &answer);
-		while (answer.status == STATUS_BUSY && clock_boot_ns() < end_ns && usleep(KEY_RETRY_US) == 0);
+		while (answer.status == STATUS_BUSY && wait_for(&wait, "the key of backup target %s", target->name));
+		wait_end(&wait);
 		if (answer.status == STATUS_OK || answer.status == STATUS_CORRUPT)
 			return answer;
 		if (failures == 0)

@@ -9,13 +9,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/random.h"
 #include "policy/map/reach.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
 #include "client/view/judge.h"
+#include "tools/cli/wait.h"
 
 enum { KEYS_DEFAULT = 8, KEYS_MAX = 64, TRIES_MAX = 4096, STATUS_TIMEOUT_MS = 3000, STEP_MS = 50, READS_MAX = 100 };
 
@@ -407,12 +407,13 @@ static void await_copies(struct canaries *canaries)
 	static struct statuses statuses;
 	static uint64_t upto[CANARIES_MAX];
 	const struct cluster_map *map = canaries->session->map;
-	uint64_t end_ns = clock_boot_ns() + (uint64_t)canaries->session->invocation->timeout_ms * 1000000;
+	const struct invocation *invocation = canaries->session->invocation;
+	struct wait wait = wait_begin(invocation, invocation->timeout_ms, STEP_MS);
 	bool all = false;
 
-	for (bool first = true; !all && !canaries_interrupted() && clock_boot_ns() < end_ns; first = false) {
+	for (bool first = true; !all && !canaries_interrupted() && !wait_expired(&wait); first = false) {
 		if (!first)
-			usleep(STEP_MS * 1000);
+			wait_for(&wait, "every replica to have the test keys");
 		session_statuses(canaries->session, STATUS_TIMEOUT_MS, &statuses);
 		all = true;
 		for (uint32_t i = 0; i < canaries->count; i++) {
@@ -427,6 +428,7 @@ static void await_copies(struct canaries *canaries)
 		}
 		statuses_free(&statuses);
 	}
+	wait_end(&wait);
 }
 
 int canaries_write(struct canaries *canaries)

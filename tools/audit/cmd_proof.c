@@ -18,6 +18,7 @@
 #include "tools/cli/output.h"
 #include "tools/audit/stays.h"
 #include "tools/cli/subject_home.h"
+#include "tools/cli/wait.h"
 
 /* --- proof ------------------------------------------------------------------------------------------- */
 
@@ -388,17 +389,17 @@ int run_audit_proof(const struct invocation *invocation)
 
 	if (code != EXIT_OK)
 		return code;
-	for (unsigned waited_s = 0;; waited_s++) {
-		bool wait = waited_s < SIGNING_WAIT_S;
+	struct wait wait = wait_begin_counted(invocation, SIGNING_WAIT_S, 1000);
+	bool may_wait;
 
+	do {
+		may_wait = !wait_expired(&wait);
+		wait_end(&wait);
 		code = auditing_begin(invocation, &auditing, AUDIT_CLUSTER_AND_FILES);
 		if (code == EXIT_OK)
-			code = prove(invocation, &auditing, owned(&key), &wait);
+			code = prove(invocation, &auditing, owned(&key), &may_wait);
 		auditing_end(&auditing);
-		if (code != EXIT_OK || !wait)
-			break;
-		sleep(1);
-	}
+	} while (code == EXIT_OK && may_wait && wait_for(&wait, "a node to sign a finding"));
 	free(key.data);
 	return code;
 }

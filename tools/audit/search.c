@@ -4,12 +4,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/array.h"
 #include "base/clock.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
+#include "tools/cli/wait.h"
 
 enum { TRIES_MAX = 3, BUSY_PAUSE_MS = 50, PAUSE_MAX_MS = 1000 };
 
@@ -155,28 +155,25 @@ static uint32_t answered(const struct session *session, struct searched *node, s
 	return BUSY_PAUSE_MS;
 }
 
-static void progress(const struct session *session, const struct searched nodes[], uint32_t count, bool last)
+static void show_progress(struct wait *wait, const struct searched nodes[], uint32_t count)
 {
 	uint64_t size = 0;
 	uint32_t left = 0;
 
-	if (session->invocation->quiet || !on_terminal(stderr))
+	if (!on_terminal(stderr) || !wait_progress_due(wait))
 		return;
 	for (uint32_t i = 0; i < count; i++) {
 		size += nodes[i].size;
 		left += nodes[i].wanted;
 	}
-	if (last)
-		fputs("\r\033[K", stderr);
-	else
-		fprintf(stderr, "\r\033[Ksearched %llu MiB, %u nodes left", (unsigned long long)(size >> 20), left);
-	fflush(stderr);
+	wait_progress(wait, "searched %llu MiB, %u nodes left", (unsigned long long)(size >> 20), left);
 }
 
 void search_nodes(struct session *session, const struct needles *needles, struct searched nodes[], uint32_t count,
 	bool (*stop)(void))
 {
 	static struct asking asking[MAP_NODES_MAX];
+	struct wait wait = wait_begin(session->invocation, WAIT_FOREVER, 0); /* Each node has its own limit. */
 	bool more = true;
 
 	if (stop())
@@ -205,8 +202,10 @@ void search_nodes(struct session *session, const struct needles *needles, struct
 			more = more || nodes[i].wanted;
 			pause_ms = nodes[i].wanted && wait_ms > pause_ms ? wait_ms : pause_ms;
 		}
-		progress(session, nodes, count, !more);
+		show_progress(&wait, nodes, count);
+		wait.period_ms = pause_ms;
 		if (more)
-			usleep(pause_ms * 1000);
+			wait_pause(&wait);
 	}
+	wait_end(&wait);
 }

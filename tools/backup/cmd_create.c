@@ -1,7 +1,6 @@
 /* domctl backup create, status and cancel. */
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/time_units.h"
@@ -10,14 +9,14 @@
 #include "tools/backup/control.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
+#include "tools/cli/wait.h"
 
 enum {
 	PROGRESS_TIMEOUT_MS = 1000,
 	POLL_MIN_MS = 10,
 	POLL_MAX_MS = 250,
 	POLLS_PER_WAIT = 20, /* A wait ends at most a twentieth of its length late. */
-	REDRAW_MS = 250,
-	PROGRESS_LINE_MS = 5000, /* Between lines when stderr is not a terminal. */
+	PROGRESS_TEXT_SIZE = 160,
 	BYTES_PER_MB = 1000000,
 };
 
@@ -65,39 +64,31 @@ static struct bytes answer_of(dom_call *call)
 	return bytes_of(value.data, value.size);
 }
 
-static void print_progress(FILE *out, const json_t *item)
+static const char *progress_text(const json_t *item, char text[PROGRESS_TEXT_SIZE])
 {
 	const json_t *progress = json_object_get(item, "progress");
 
-	fprintf(out, "backup %s: %s, %llu of %llu shards, %.1f MB scanned", field_text(item, "id"),
-		field_text(progress, "stage"), (unsigned long long)field_u64(progress, "shards_done"),
+	snprintf(text, PROGRESS_TEXT_SIZE, "backup %s: %s, %llu of %llu shards, %.1f MB scanned",
+		field_text(item, "id"), field_text(progress, "stage"),
+		(unsigned long long)field_u64(progress, "shards_done"),
 		(unsigned long long)field_u64(progress, "shards"),
 		(double)field_u64(progress, "scanned_bytes") / BYTES_PER_MB);
+	return text;
 }
 
 struct waiting {
-	uint64_t started_ns, shown_ns;
+	struct wait wait;    /* For all backups that the command waits for. */
 	uint64_t leader;     /* The node that last told the progress. */
 	uint64_t checked_ns; /* When meta's quorum was last checked. */
 	bool meta_was_down;  /* The result of that check. */
-	bool drawn;	     /* A progress line is on the terminal. */
 };
 
 static void show_progress(const struct session *session, struct waiting *waiting)
 {
-	const bool redraw = on_terminal(stderr);
-	const uint64_t period_ns = (uint64_t)(redraw ? REDRAW_MS : PROGRESS_LINE_MS) * MS_NS;
-
-	if (session->invocation->quiet || clock_boot_ns() - waiting->shown_ns < period_ns)
-		return;
 	dom_call *call = ask_progress(session, &waiting->leader);
 	json_t *item = backup_run_item(session->map, session->map->backup.run.id, answer_of(call));
 
-	fputs(redraw ? "\r\033[K" : "", stderr);
-	print_progress(stderr, item);
-	fputs(redraw ? "" : "\n", stderr);
-	waiting->drawn = redraw;
-	waiting->shown_ns = clock_boot_ns();
+	wait_progress(&waiting->wait, "%s", progress_text(item, (char[PROGRESS_TEXT_SIZE]){ "" }));
 	json_decref(item);
 	dom_call_free(call);
 }
@@ -124,22 +115,22 @@ static int check_meta(struct session *session, uint64_t id, struct waiting *wait
 static int wait_for_end(struct session *session, uint64_t id, struct waiting *waiting)
 {
 	const struct invocation *invocation = session->invocation;
+	struct wait *wait = &waiting->wait;
 	int code = EXIT_OK;
 	bool late = false;
 
 	while (code == EXIT_OK && !late && session->map->backup.run.id == id) {
-		const uint64_t waited_ms = (clock_boot_ns() - waiting->started_ns) / MS_NS;
-		const uint64_t pause_ms = POLL_MIN_MS + waited_ms / POLLS_PER_WAIT;
+		const uint64_t pause_ms = POLL_MIN_MS + wait_elapsed_ms(wait) / POLLS_PER_WAIT;
 
-		late = flag_given(invocation, "timeout") && waited_ms >= invocation->timeout_ms;
-		show_progress(session, waiting);
-		usleep((useconds_t)(pause_ms < POLL_MAX_MS ? pause_ms : POLL_MAX_MS) * 1000);
+		wait->period_ms = pause_ms < POLL_MAX_MS ? (uint32_t)pause_ms : POLL_MAX_MS;
+		if (wait_progress_due(wait))
+			show_progress(session, waiting);
+		late = !wait_pause(wait);
 		code = session_refresh_upto(session, session->map->epoch);
 		if (code == EXIT_OK && session->map->backup.run.id == id)
 			code = check_meta(session, id, waiting);
 	}
-	fputs(waiting->drawn ? "\r\033[K" : "", stderr);
-	waiting->drawn = false;
+	wait_end(wait);
 	if (code == EXIT_OK && session->map->backup.run.id == id)
 		return fail(invocation, "DOM-Q003", "a backup is still running",
 			"it continues in the background; see `domctl backup status`",
@@ -276,7 +267,8 @@ static int create(struct session *session, const struct backup_change *backup)
 	const struct invocation *invocation = session->invocation;
 	const bool wait = !flag_given(invocation, "detach") && (flag_given(invocation, "wait") || on_terminal(stdout));
 	struct waiting waiting = {
-		.started_ns = clock_boot_ns(), .shown_ns = clock_boot_ns(), .checked_ns = clock_boot_ns()
+		.wait = wait_begin(invocation, wait_timeout_ms(invocation, WAIT_FOREVER), POLL_MIN_MS),
+		.checked_ns = clock_boot_ns(),
 	};
 	struct change_answer answer;
 	int code = EXIT_OK;
@@ -357,7 +349,7 @@ static void print_status(const json_t *status, bool wide)
 		return;
 	}
 	if (strcmp(state, "running") == 0) {
-		print_progress(stdout, json_array_get(recent, 0));
+		fputs(progress_text(json_array_get(recent, 0), (char[PROGRESS_TEXT_SIZE]){ "" }), stdout);
 		printf("\n\n");
 	}
 	output_table(stdout, json_object_get(status, "policies"), policy_columns, wide);

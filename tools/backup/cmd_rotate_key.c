@@ -1,17 +1,16 @@
 /* domctl backup rotate-key. Every step can be repeated; the order and the rules are in docs/internals/backup-keys.md.
  */
 #include <stdio.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "policy/backup/users.h"
 #include "tools/backup/control.h"
 #include "tools/backup/distribution.h"
 #include "tools/backup/fence_wait.h"
 #include "tools/backup/trust_check.h"
 #include "tools/cli/errors.h"
+#include "tools/cli/wait.h"
 
-enum { ASK_TIMEOUT_MS = 3000, POLL_US = 100000, OBSTACLE_MAX = 256 };
+enum { ASK_TIMEOUT_MS = 3000, POLL_MS = 100, OBSTACLE_MAX = 256 };
 
 struct rotation {
 	struct distribution keys;
@@ -123,20 +122,16 @@ static void ask_nodes(const struct rotation *rotation, struct laggards *laggards
 	const struct session *session = rotation->keys.session;
 	const struct cluster_map *map = session->map;
 	uint8_t body[sizeof(uint64_t) + BACKUP_FINGERPRINT_SIZE];
-	dom_call *calls[MAP_NODES_MAX] = { 0 };
+	dom_call *calls[MAP_NODES_MAX];
+	bool skipped[MAP_NODES_MAX] = { false };
 	struct packer packer;
 
 	pack_init(&packer, body, sizeof(body));
 	pack_u64(&packer, rotation->after.id);
 	pack_raw(&packer, rotation->after.fingerprint, BACKUP_FINGERPRINT_SIZE);
-	for (uint32_t i = 0; i < map->node_count; i++) {
-		if (laggards->confirmed[i] || !backup_node_is_trusted(map, &map->nodes[i]))
-			continue;
-		calls[i] = client_admin(
-			session->client, map->nodes[i].id, BACKUP_VERB_SWITCHED, pack_result(&packer), ASK_TIMEOUT_MS);
-		if (calls[i] == NULL)
-			abort();
-	}
+	for (uint32_t i = 0; i < map->node_count; i++)
+		skipped[i] = laggards->confirmed[i] || !backup_node_is_trusted(map, &map->nodes[i]);
+	session_send_each(session, BACKUP_VERB_SWITCHED, pack_result(&packer), ASK_TIMEOUT_MS, skipped, calls);
 	laggards->count = 0;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		if (calls[i] == NULL)
@@ -154,12 +149,13 @@ static void ask_nodes(const struct rotation *rotation, struct laggards *laggards
 static int await_nodes(const struct rotation *rotation)
 {
 	const struct invocation *invocation = rotation->keys.session->invocation;
-	const uint64_t deadline_ns = clock_boot_ns() + (uint64_t)invocation->timeout_ms * 1000000;
+	struct wait wait = wait_begin(invocation, invocation->timeout_ms, POLL_MS);
 	struct laggards laggards = { 0 };
 
-	for (ask_nodes(rotation, &laggards); laggards.count > 0 && clock_boot_ns() < deadline_ns;
-		ask_nodes(rotation, &laggards))
-		usleep(POLL_US);
+	do
+		ask_nodes(rotation, &laggards);
+	while (laggards.count > 0 && wait_for(&wait, "%u node(s) to switch to the new key", laggards.count));
+	wait_end(&wait);
 	if (laggards.count == 0)
 		return EXIT_OK;
 	return fail(invocation, "DOM-B015", rotation->keys.failure,
@@ -184,7 +180,7 @@ static int await_unconfirmed(struct rotation *rotation)
 			rotation->after.name, who, FENCE_WAIT_S);
 	if (!invocation->quiet)
 		fprintf(stderr, "waiting %d s, until %s can no longer write with the old key\n", FENCE_WAIT_S, who);
-	fence_wait();
+	fence_wait(invocation);
 	return write_to_target(rotation, BACKUP_TASK_FENCE);
 }
 

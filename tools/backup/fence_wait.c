@@ -2,11 +2,10 @@
 #include "tools/backup/fence_wait.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
-#include "base/clock.h"
+#include "tools/cli/wait.h"
 
-enum { STEP_US = 500000 };
+enum { STEP_MS = 500 };
 
 bool fence_wait_is_needed(const struct cluster_map *map, bool is_shared, char *who, size_t size)
 {
@@ -20,10 +19,11 @@ bool fence_wait_is_needed(const struct cluster_map *map, bool is_shared, char *w
 	return is_shared;
 }
 
-void fence_wait(void)
+void fence_wait(const struct invocation *invocation)
 {
-	const uint64_t end_ns = clock_boot_ns() + (uint64_t)FENCE_WAIT_S * 1000000000;
+	struct wait wait = wait_begin(invocation, (uint64_t)FENCE_WAIT_S * 1000, STEP_MS);
 
-	while (clock_boot_ns() < end_ns)
-		usleep(STEP_US);
+	while (wait_for(&wait, "writes with the old key to end"))
+		;
+	wait_end(&wait);
 }

@@ -3,11 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/signing.h"
+#include "tools/cli/wait.h"
 
 enum { POLL_MS = 100, WAIT_DEFAULT_MS = 300000 };
 
@@ -31,12 +30,12 @@ bool started_by_autopilot(const struct cluster_map *map, uint64_t operation)
 }
 
 /* Returns true once the operation has ended, and false if it is an operator's or the time is up. */
-static bool await_operation(struct session *session, uint64_t id, uint64_t end_ns, int *code)
+static bool await_operation(struct session *session, uint64_t id, struct wait *wait, int *code)
 {
 	struct outage_watch watch = { 0 };
 	bool announced = false;
 
-	for (; clock_boot_ns() < end_ns; usleep(POLL_MS * 1000)) {
+	for (; !wait_expired(wait); wait_pause(wait)) {
 		*code = session_refresh(session);
 		if (*code != EXIT_OK)
 			return false;
@@ -61,8 +60,7 @@ static bool await_operation(struct session *session, uint64_t id, uint64_t end_n
 dom_call *autopilot_wait_and_change(struct session *session, const struct change *change, int *code)
 {
 	const struct invocation *invocation = session->invocation;
-	const uint64_t wait_ms = flag_given(invocation, "timeout") ? invocation->timeout_ms : WAIT_DEFAULT_MS;
-	const uint64_t end_ns = clock_boot_ns() + wait_ms * 1000000;
+	struct wait wait = wait_begin(invocation, wait_timeout_ms(invocation, WAIT_DEFAULT_MS), POLL_MS);
 
 	*code = EXIT_OK;
 	for (uint64_t awaited = 0;;) {
@@ -71,7 +69,7 @@ dom_call *autopilot_wait_and_change(struct session *session, const struct change
 		if (call == NULL)
 			return NULL;
 		const uint64_t id = dom_call_wait(call) == DOM_OK ? 0 : blocking_operation(change, call);
-		if ((id == 0 || id == awaited || !await_operation(session, id, end_ns, code)) && *code == EXIT_OK)
+		if ((id == 0 || id == awaited || !await_operation(session, id, &wait, code)) && *code == EXIT_OK)
 			return call;
 		dom_call_free(call);
 		if (*code != EXIT_OK)

@@ -435,6 +435,7 @@ int fail(
 		vsnprintf(reason, sizeof(reason), why, list);
 		va_end(list);
 	}
+	status_line_erase();
 	if (atomic_load(&silent))
 		return error->exit;
 	snprintf(fix, sizeof(fix), "%s", cure == NULL ? "" : cure);

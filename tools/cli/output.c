@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <float.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -25,6 +26,20 @@ void paint_init(enum color color)
 bool on_terminal(FILE *stream)
 {
 	return isatty(fileno(stream)) == 1;
+}
+
+static atomic_bool status_line_shown;
+
+void status_line_show(const char *text)
+{
+	fprintf(stderr, "\r\033[K%s", text);
+	status_line_shown = true;
+}
+
+void status_line_erase(void)
+{
+	if (atomic_exchange(&status_line_shown, false))
+		fputs("\r\033[K", stderr);
 }
 
 static bool colored(FILE *stream)

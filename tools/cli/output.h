@@ -40,4 +40,8 @@ void paint_init(enum color color);
 const char *paint(FILE *stream, enum paint paint);
 bool on_terminal(FILE *stream);
 
+/* The last line of stderr, which must be a terminal. Each text replaces the one before, and fail() erases it. */
+void status_line_show(const char *text);
+void status_line_erase(void); /* Does nothing if none is shown. Any thread. */
+
 #endif

@@ -18,6 +18,7 @@
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/owners.h"
+#include "tools/cli/wait.h"
 #include "tools/pki/pki.h"
 #include "wire/certificate_fault.h"
 
@@ -363,7 +364,7 @@ int session_refresh_upto(struct session *session, uint64_t epoch)
 		if (code != EXIT_OK)
 			return code;
 	}
-	const uint64_t end_ns = clock_boot_ns() + CATCH_UP_MS * MS_NS;
+	struct wait wait = wait_begin(session->invocation, CATCH_UP_MS, WAIT_STEP_MS);
 	dom_call *call = client_map(session->client, session->invocation->timeout_ms);
 	int code = check_map_call(session, call);
 
@@ -372,10 +373,10 @@ int session_refresh_upto(struct session *session, uint64_t epoch)
 
 		if (offered >= session->map->epoch)
 			code = take_map(session, call);
-		if (code != EXIT_OK || offered >= epoch || clock_boot_ns() >= end_ns)
+		if (code != EXIT_OK || offered >= epoch ||
+			!wait_for(&wait, "the cluster map of epoch %llu", (unsigned long long)epoch))
 			break;
 		dom_call_free(call);
-		usleep(WAIT_STEP_MS * 1000);
 		call = asked < CATCH_UP_REPEATS
 			       ? client_map(session->client, CATCH_UP_NODE_MS)
 			       : client_map_of(session->client,
@@ -383,6 +384,7 @@ int session_refresh_upto(struct session *session, uint64_t epoch)
 		if (call == NULL)
 			abort();
 	}
+	wait_end(&wait);
 	dom_call_free(call);
 	if (code != EXIT_OK || session->map->epoch >= epoch)
 		return code;
@@ -417,27 +419,20 @@ int session_report_change(struct session *session, const char *what, const struc
 	json_decref(items);
 	if (code != EXIT_OK || operation == NULL || !wants_wait(invocation))
 		return code;
-	return session_wait_operations(
-		session, &answer->id, 1, flag_given(invocation, "timeout") ? invocation->timeout_ms : 60000);
+	return session_wait_operations(session, &answer->id, 1, (uint32_t)wait_timeout_ms(invocation, 60000));
 }
 
-static void progress(const struct session *session, const struct map_operation *operation, uint64_t *said_ns)
+static void show_progress(struct wait *wait, const struct map_operation *operation)
 {
-	uint64_t now_ns = clock_boot_ns();
-	bool redraw = on_terminal(stderr);
+	const size_t done = operation->steps == 0 ? 0 : BAR_WIDTH * operation->steps_done / operation->steps;
+	char bar[BAR_WIDTH + sizeof("[] ")] = "";
 
-	if (session->invocation->quiet || (!redraw && now_ns - *said_ns < 5000000000u))
-		return;
-	*said_ns = now_ns;
-	if (redraw) {
-		uint32_t done = operation->steps == 0 ? 0 : BAR_WIDTH * operation->steps_done / operation->steps;
-
-		fprintf(stderr, "\r\033[K[%.*s%.*s] ", (int)done, "########################", (int)(BAR_WIDTH - done),
-			"........................");
+	if (on_terminal(stderr)) {
+		memcpy(bar, "[........................] ", sizeof(bar));
+		memset(bar + 1, '#', done < BAR_WIDTH ? done : BAR_WIDTH);
 	}
-	fprintf(stderr, "operation %llu: %u of %u shards done%s", (unsigned long long)operation->id,
-		operation->steps_done, operation->steps, redraw ? "" : "\n");
-	fflush(stderr);
+	wait_progress(wait, "%soperation %llu: %u of %u shards done", bar, (unsigned long long)operation->id,
+		operation->steps_done, operation->steps);
 }
 
 /* The first of the operations that is running and held up by unreachable or locked nodes, or NULL. */
@@ -505,9 +500,8 @@ static int fail_timed_out(struct session *session, const struct map_operation *o
 
 int session_wait_operations(struct session *session, const uint64_t ids[], size_t count, uint32_t timeout_ms)
 {
-	uint64_t end_ns = clock_boot_ns() + (uint64_t)timeout_ms * 1000000, said_ns = clock_boot_ns();
+	struct wait wait = wait_begin(session->invocation, timeout_ms, WAIT_STEP_MS);
 	struct outage_watch watch = { 0 };
-	bool drawn = false;
 
 	for (;;) {
 		const struct map_operation *running = NULL, *failed = NULL;
@@ -524,20 +518,19 @@ int session_wait_operations(struct session *session, const uint64_t ids[], size_
 				failed = operation;
 		}
 		if (running == NULL || failed != NULL) {
-			if (drawn && on_terminal(stderr))
-				fputs("\r\033[K", stderr);
+			wait_end(&wait);
 			if (failed != NULL)
 				return fail(session->invocation, "DOM-P004", "the operation failed", NULL, "%s",
 					failed->text);
 			return EXIT_OK;
 		}
-		code = clock_boot_ns() >= end_ns ? fail_timed_out(session, running)
-						 : session_watch_operations(session, &watch, ids, count, STILL_RUNNING);
+		code = wait_expired(&wait) ? fail_timed_out(session, running)
+					   : session_watch_operations(session, &watch, ids, count, STILL_RUNNING);
 		if (code != EXIT_OK)
 			return code;
-		progress(session, running, &said_ns);
-		drawn = true;
-		usleep(WAIT_STEP_MS * 1000);
+		if (wait_progress_due(&wait))
+			show_progress(&wait, running);
+		wait_pause(&wait);
 		code = session_refresh_upto(session, session->map->epoch);
 		if (code != EXIT_OK)
 			return code;
@@ -546,12 +539,16 @@ int session_wait_operations(struct session *session, const uint64_t ids[], size_
 
 /* --- what the nodes say ------------------------------------------------------------------------------ */
 
-static void ask_nodes(struct session *session, const char *verb, uint32_t timeout_ms, dom_call *calls[MAP_NODES_MAX])
+void session_send_each(const struct session *session, const char *verb, struct bytes body, uint32_t timeout_ms,
+	const bool *skipped, dom_call *calls[MAP_NODES_MAX])
 {
 	const struct cluster_map *map = session->map;
 
 	for (uint32_t i = 0; i < map->node_count; i++) {
-		calls[i] = client_admin(session->client, map->nodes[i].id, verb, bytes_of(NULL, 0), timeout_ms);
+		calls[i] = NULL;
+		if (skipped != NULL && skipped[i])
+			continue;
+		calls[i] = client_admin(session->client, map->nodes[i].id, verb, body, timeout_ms);
 		if (calls[i] == NULL)
 			abort();
 	}
@@ -571,7 +568,7 @@ void session_ask_each(struct session *session, const char *verb, uint32_t timeou
 {
 	dom_call *calls[MAP_NODES_MAX];
 
-	ask_nodes(session, verb, timeout_ms, calls);
+	session_send_each(session, verb, bytes_of(NULL, 0), timeout_ms, NULL, calls);
 	for (uint32_t i = 0; i < session->map->node_count; i++)
 		deliver(calls[i], i, told, arg);
 }
@@ -613,7 +610,7 @@ void session_statuses(struct session *session, uint32_t timeout_ms, struct statu
 	struct answers answers = { map, statuses };
 	dom_call *calls[MAP_NODES_MAX];
 
-	ask_nodes(session, "node.status", timeout_ms, calls);
+	session_send_each(session, "node.status", bytes_of(NULL, 0), timeout_ms, NULL, calls);
 	statuses->count = map->node_count;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const uint64_t now_ns = clock_boot_ns();

@@ -68,6 +68,10 @@ void session_statuses(struct session *session, uint32_t timeout_ms, struct statu
 bool session_find_outage(
 	struct session *session, const uint64_t policies[], size_t count, char phrase[DOM_MESSAGE_SIZE]);
 int verdict_exit(enum verdict verdict); /* 0, 14 or 5 */
+/* Sends a verb to the nodes of the map at once. calls[i] is NULL if skipped[i] is set; `skipped` may be NULL. The
+ * caller frees the calls. */
+void session_send_each(const struct session *session, const char *verb, struct bytes body, uint32_t timeout_ms,
+	const bool *skipped, dom_call *calls[MAP_NODES_MAX]);
 /* Every node's answer to a verb, in the map's order. `why`, if it gave none; else NULL. */
 typedef void session_told_fn(void *arg, uint32_t at, struct bytes answer, const char *why);
 void session_ask_each(struct session *session, const char *verb, uint32_t timeout_ms, session_told_fn *told, void *arg);

@@ -2,15 +2,13 @@
 #include "tools/cli/settings_wait.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
-#include "base/clock.h"
-#include "base/time_units.h"
 #include "policy/backup/settings_record.h"
+#include "tools/cli/wait.h"
 
-enum { WAIT_S = 5, STRANDED_WAIT_S = 1, ASK_TIMEOUT_MS = 1000, POLL_US = 20000 };
+enum { WAIT_MS = 5000, STRANDED_WAIT_MS = 1000, ASK_TIMEOUT_MS = 1000, POLL_MS = 20 };
 
-struct wait {
+struct archiving {
 	const struct cluster_map *map;
 	const struct backup_state *state;
 	uint64_t epoch;
@@ -21,49 +19,50 @@ struct wait {
 
 static void take_answer(void *arg, uint32_t at, struct bytes answer, const char *why)
 {
-	struct wait *wait = arg;
+	struct archiving *archiving = arg;
 	struct unpacker unpacker;
 
-	for (uint32_t i = 0; i < wait->state->target_count; i++)
-		if (place_within(&wait->map->nodes[at].place, wait->state->targets[i].place.text))
-			*(why == NULL ? &wait->near_answering : &wait->near_silent) |= 1U << i;
+	for (uint32_t i = 0; i < archiving->state->target_count; i++)
+		if (place_within(&archiving->map->nodes[at].place, archiving->state->targets[i].place.text))
+			*(why == NULL ? &archiving->near_answering : &archiving->near_silent) |= 1U << i;
 	unpack_init(&unpacker, answer);
-	if (why != NULL || unpack_u64(&unpacker) < wait->epoch)
+	if (why != NULL || unpack_u64(&unpacker) < archiving->epoch)
 		return;
 	while (!unpacker.bad && unpacker.at < unpacker.size) {
-		const struct backup_target *target = backup_target_find(wait->state, unpack_u64(&unpacker));
+		const struct backup_target *target = backup_target_find(archiving->state, unpack_u64(&unpacker));
 
 		if (target != NULL)
-			wait->pending &= ~(1U << (target - wait->state->targets));
+			archiving->pending &= ~(1U << (target - archiving->state->targets));
 	}
 }
 
 /* A target whose nearby nodes are all down is probably down with them. */
-static bool is_worth_waiting(const struct wait *wait, uint64_t waited_ns)
+static uint64_t timeout_ms(const struct archiving *archiving)
 {
-	const uint32_t stranded = wait->near_silent & ~wait->near_answering;
+	const uint32_t stranded = archiving->near_silent & ~archiving->near_answering;
 
-	return wait->pending != 0 &&
-	       waited_ns < ((wait->pending & ~stranded) != 0 ? WAIT_S : STRANDED_WAIT_S) * SECOND_NS;
+	return (archiving->pending & ~stranded) != 0 ? WAIT_MS : STRANDED_WAIT_MS;
 }
 
 void settings_await_archive(struct session *session, uint64_t epoch)
 {
-	const uint64_t began_ns = clock_boot_ns();
-	struct wait wait = { .map = session->map, .state = &session->map->backup, .epoch = epoch };
+	struct wait wait = wait_begin(session->invocation, WAIT_MS, POLL_MS);
+	struct archiving archiving = { .map = session->map, .state = &session->map->backup, .epoch = epoch };
 
-	for (uint32_t i = 0; i < wait.state->target_count; i++)
-		wait.pending |= (uint32_t)settings_belong_in(session->map, &wait.state->targets[i]) << i;
-	while (is_worth_waiting(&wait, clock_boot_ns() - began_ns)) {
-		session_ask_each(session, SETTINGS_VERB_STORED, ASK_TIMEOUT_MS, take_answer, &wait);
-		if (wait.pending != 0)
-			usleep(POLL_US);
+	for (uint32_t i = 0; i < archiving.state->target_count; i++)
+		archiving.pending |= (uint32_t)settings_belong_in(session->map, &archiving.state->targets[i]) << i;
+	while (archiving.pending != 0 && !wait_expired(&wait)) {
+		session_ask_each(session, SETTINGS_VERB_STORED, ASK_TIMEOUT_MS, take_answer, &archiving);
+		wait.timeout_ms = timeout_ms(&archiving);
+		if (archiving.pending != 0)
+			wait_for(&wait, "the backup targets to store the change");
 	}
-	for (uint32_t i = 0; i < wait.state->target_count; i++) {
-		if ((wait.pending >> i & 1) != 0)
+	wait_end(&wait);
+	for (uint32_t i = 0; i < archiving.state->target_count; i++) {
+		if ((archiving.pending >> i & 1) != 0)
 			fprintf(stderr,
 				"warning: backup target %s does not have the change yet; nodes keep trying, and until "
 				"then a restore from it into a new cluster would undo the change\n",
-				wait.state->targets[i].name);
+				archiving.state->targets[i].name);
 	}
 }

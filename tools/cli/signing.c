@@ -5,12 +5,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "base/text.h"
 #include "replication/meta/meta_signed.h"
 #include "tools/cli/errors.h"
+#include "tools/cli/wait.h"
 #include "tools/pki/pki.h"
 #include "wire/certificate.h"
 #include "wire/signature.h"
@@ -323,15 +322,13 @@ dom_call *signing_send_change(struct session *session, const struct change *chan
 	const struct invocation *invocation = session->invocation;
 	struct attempt attempt = { .session = session, .change = change };
 	dom_call *call = must(client_change(session->client, change, invocation->timeout_ms));
-	const uint64_t end_ns = clock_boot_ns() + (uint64_t)invocation->timeout_ms * 1000000;
+	struct wait wait = wait_begin(invocation, invocation->timeout_ms, RETRY_MS);
 	*code = EXIT_OK;
 	/* The map may lag behind meta's, and another administrator may get there first. */
 	for (bool first = true; call == NULL || has_text(call, META_UNSIGNED) || has_text(call, META_SIGNED_TOO_EARLY);
 		first = false) {
-		if (!first && clock_boot_ns() >= end_ns)
+		if (!first && !wait_for(&wait, "the current rules, to sign the change"))
 			break;
-		if (!first)
-			usleep(RETRY_MS * 1000);
 		*code = session_refresh(session);
 		if (*code == EXIT_OK && !first)
 			*code = refresh_from_newest(session);
@@ -341,10 +338,12 @@ dom_call *signing_send_change(struct session *session, const struct change *chan
 			dom_call_free(call);
 		if (*code != EXIT_OK)
 			return NULL;
+		wait_end(&wait); /* Signing may ask for a passphrase. */
 		call = send_signed(&attempt);
 		if (call == NULL && strcmp(attempt.code, "DOM-V003") == 0)
 			break;
 	}
+	wait_end(&wait);
 	if (call == NULL)
 		*code = fail(invocation, attempt.code, "the change was not signed", attempt.fix, "%s", attempt.reason);
 	else if (attempt.unconfirmed > 0 && !invocation->quiet)

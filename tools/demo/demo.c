@@ -15,6 +15,7 @@
 #include "tools/cli/output.h"
 #include "tools/admin/policies.h"
 #include "client/view/health.h"
+#include "tools/cli/wait.h"
 
 enum { SETTLE_TIMEOUT_MS = 60000, STEP_MS = 50, STATUS_TIMEOUT_MS = 3000 };
 
@@ -228,7 +229,7 @@ static int wait_until_well(struct session *session, uint32_t shards_min, bool st
 {
 	static struct statuses statuses;
 	static struct health health;
-	uint64_t end_ns = clock_boot_ns() + (uint64_t)SETTLE_TIMEOUT_MS * 1000000;
+	struct wait wait = wait_begin(demo.invocation, SETTLE_TIMEOUT_MS, STEP_MS);
 	int code;
 
 	for (;;) {
@@ -236,10 +237,9 @@ static int wait_until_well(struct session *session, uint32_t shards_min, bool st
 
 		if ((code = demo_check_nodes(&demo)) != EXIT_OK || (code = session_refresh(session)) != EXIT_OK)
 			return code;
-		if (starting && !addresses_published(session->map) && clock_boot_ns() < end_ns) {
-			usleep(STEP_MS * 1000);
+		if (starting && !addresses_published(session->map) &&
+			wait_for(&wait, "the nodes to publish their addresses"))
 			continue;
-		}
 		session_statuses(session, STATUS_TIMEOUT_MS, &statuses);
 		health_of(session->map, &statuses, &health);
 		well = health.verdict == VERDICT_WELL && health.nodes == demo.node_count &&
@@ -251,13 +251,14 @@ static int wait_until_well(struct session *session, uint32_t shards_min, bool st
 		for (uint32_t i = 0; i < statuses.count; i++)
 			well &= field_u64(statuses.at[i].json, "map_epoch") == session->map->epoch;
 		statuses_free(&statuses);
-		if (well)
+		if (well) {
+			wait_end(&wait);
 			return EXIT_OK;
-		if (clock_boot_ns() >= end_ns)
+		}
+		if (!wait_for(&wait, "the cluster to be healthy"))
 			return fail(demo.invocation, "DOM-D001", "the cluster did not become healthy in time",
 				demo.keep ? "see the log in each node's directory" : "--keep DIR keeps the logs", "%s",
 				health.problem[0] != '\0' ? health.problem : "nodes or voters are missing");
-		usleep(STEP_MS * 1000);
 	}
 }
 

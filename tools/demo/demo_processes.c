@@ -15,8 +15,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "tools/cli/output.h"
+#include "tools/cli/wait.h"
 #include "tools/demo/proxy.h"
 
 enum {
@@ -51,6 +51,7 @@ static void node_log_tail(const struct demo_node *node)
 	size_t capacity = 0, count = 0;
 	FILE *file;
 
+	status_line_erase();
 	snprintf(path, sizeof(path), "%s/log", node->dir);
 	file = fopen(path, "r");
 	while (file != NULL && getline(&line, &capacity, file) > 0) {
@@ -107,7 +108,7 @@ static void write_pid(const struct demo_node *node)
 int demo_start_node(struct demo *demo, struct demo_node *node)
 {
 	char config[sizeof(node->dir) + 32], log[sizeof(node->dir) + 8], listening[sizeof(node->dir) + 16];
-	uint64_t end_ns = clock_boot_ns() + (uint64_t)LISTEN_TIMEOUT_MS * 1000000;
+	struct wait wait = wait_begin(demo->invocation, LISTEN_TIMEOUT_MS, POLL_MS);
 	char *argv[] = { demo->domiciled, "--config", config, "--listening-file", listening, NULL };
 	pid_t parent = getpid(), pid;
 	int code;
@@ -143,13 +144,13 @@ int demo_start_node(struct demo *demo, struct demo_node *node)
 	while (access(listening, R_OK) != 0) {
 		if ((code = demo_check_nodes(demo)) != EXIT_OK)
 			return code;
-		if (clock_boot_ns() >= end_ns) {
+		if (!wait_for(&wait, "node %s to listen", node->name)) {
 			node_log_tail(node);
 			return fail(demo->invocation, "DOM-D001", "a node did not start listening in time", NULL, "%s",
 				node->name);
 		}
-		usleep(POLL_MS * 1000);
 	}
+	wait_end(&wait);
 	return EXIT_OK;
 }
 
@@ -422,7 +423,7 @@ static void signal_children(const struct demo *demo, int number, bool proxy_too)
 /* False: some are left when the time is over. */
 static bool wait_for_children(uint32_t timeout_ms)
 {
-	uint64_t end_ns = clock_boot_ns() + (uint64_t)timeout_ms * 1000000;
+	struct wait wait = wait_begin(NULL, timeout_ms, POLL_MS);
 
 	for (;;) {
 		int status;
@@ -430,29 +431,24 @@ static bool wait_for_children(uint32_t timeout_ms)
 
 		if (pid < 0 && errno == ECHILD)
 			return true;
-		if (pid != 0)
-			continue;
-		if (clock_boot_ns() >= end_ns)
+		if (pid == 0 && !wait_pause(&wait))
 			return false;
-		usleep(POLL_MS * 1000);
 	}
 }
 
 static bool wait_for_nodes(struct demo *demo, uint32_t timeout_ms)
 {
-	uint64_t end_ns = clock_boot_ns() + (uint64_t)timeout_ms * 1000000;
-	bool left = true;
+	struct wait wait = wait_begin(NULL, timeout_ms, POLL_MS);
+	bool left;
 
-	while (left && clock_boot_ns() < end_ns) {
+	do {
 		left = false;
 		for (uint32_t i = 0; i < demo->node_count; i++) {
 			if (demo->nodes[i].pid > 0 && waitpid(demo->nodes[i].pid, NULL, WNOHANG) != 0)
 				demo->nodes[i].pid = 0;
 			left |= demo->nodes[i].pid > 0;
 		}
-		if (left)
-			usleep(POLL_MS * 1000);
-	}
+	} while (left && wait_pause(&wait));
 	return !left;
 }
 

@@ -4,11 +4,10 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "base/random.h"
 #include "tools/cli/output.h"
+#include "tools/cli/wait.h"
 
 enum { CANARY_SIZE = 16, SEARCH_TIMEOUT_MS = 10000, WORDS_MAX = 16 };
 
@@ -121,7 +120,7 @@ static int show_explanation(struct demo *demo)
 /* Every file of every node, log included. A copy that did not count for the write may arrive a moment later. */
 static int show_bytes(struct demo *demo, const char *canary)
 {
-	uint64_t end_ns = clock_boot_ns() + (uint64_t)SEARCH_TIMEOUT_MS * 1000000;
+	struct wait wait = wait_begin(demo->invocation, SEARCH_TIMEOUT_MS, 100);
 	unsigned inside, outside, home_nodes, counts[DEMO_NODES_MAX];
 
 	demo_heading("Check the disks", "search every file on every node for the value");
@@ -135,9 +134,9 @@ static int show_bytes(struct demo *demo, const char *canary)
 			else
 				outside += counts[i] > 0;
 		}
-		if (inside < (home_nodes < 3 ? home_nodes : 3) && outside == 0)
-			usleep(100000);
-	} while (inside < (home_nodes < 3 ? home_nodes : 3) && outside == 0 && clock_boot_ns() < end_ns);
+	} while (inside < (home_nodes < 3 ? home_nodes : 3) && outside == 0 &&
+		 wait_for(&wait, "the value to reach every replica"));
+	wait_end(&wait);
 	for (uint32_t r = 0; r < demo->topology.region_count; r++) {
 		printf("  %-20s", demo->topology.regions[r].name);
 		for (uint32_t i = 0; i < demo->node_count; i++) {

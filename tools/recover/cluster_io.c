@@ -4,9 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "base/random.h"
 #include "tools/cli/errors.h"
 #include "tools/recover/call_status.h"
@@ -15,7 +13,7 @@ enum {
 	SURVEY_TIMEOUT_MS = 5000, /* A node that is silent for this long counts as lost, unless a peer hears it. */
 	STEP_TIMEOUT_MS = 60000,  /* A rebuild flushes the replica's engine. */
 	RUN_TIMEOUT_MS = 600000,  /* Without --timeout. */
-	PAUSE_US = 100000,
+	PAUSE_MS = 100,
 };
 
 static void ask_nodes(void *arg, const struct node_set *nodes, const char *verb, struct bytes body,
@@ -61,8 +59,10 @@ static enum status change_map(void *arg, struct change *change, char why[RECOVER
 
 static bool pause_briefly(void *arg)
 {
-	usleep(PAUSE_US);
-	return clock_boot_ns() < ((const struct cluster *)arg)->deadline_ns;
+	struct wait *wait = &((struct cluster *)arg)->wait;
+
+	wait_for(wait, "the nodes to finish a step");
+	return !wait_expired(wait);
 }
 
 struct recovery_io cluster_io(struct cluster *cluster)
@@ -72,9 +72,7 @@ struct recovery_io cluster_io(struct cluster *cluster)
 
 void cluster_start_clock(struct cluster *cluster, const struct invocation *invocation)
 {
-	const uint64_t timeout_ms = flag_given(invocation, "timeout") ? invocation->timeout_ms : RUN_TIMEOUT_MS;
-
-	cluster->deadline_ns = clock_boot_ns() + timeout_ms * 1000000;
+	cluster->wait = wait_begin(invocation, wait_timeout_ms(invocation, RUN_TIMEOUT_MS), PAUSE_MS);
 }
 
 struct check cluster_check_new(struct cluster *cluster)

@@ -3,11 +3,12 @@
 #define DOMICILE_TOOLS_RECOVER_CLUSTER_IO_H
 
 #include "tools/cli/session.h"
+#include "tools/cli/wait.h"
 #include "tools/recover/check.h"
 
 struct cluster {
 	struct session session;
-	uint64_t deadline_ns; /* Pauses end at this time. */
+	struct wait wait; /* Shared by all pauses of a run. */
 };
 
 struct recovery_io cluster_io(struct cluster *cluster);

@@ -66,7 +66,10 @@ static int run(const struct invocation *invocation, struct cluster *cluster, str
 		return fail(invocation, "DOM-A001", "--erase deletes data that may have no other copy", NULL,
 			"nothing was changed: pass --confirm %s", name);
 	cluster_start_clock(cluster, invocation);
-	if (check_run(check))
+	const bool checked = check_run(check);
+
+	wait_end(&cluster->wait);
+	if (checked)
 		return report(invocation, &cluster->session, check);
 	if (check->status == STATUS_UNSUPPORTED)
 		return fail(invocation, "DOM-P005", WHAT,

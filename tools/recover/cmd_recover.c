@@ -50,6 +50,7 @@ static struct check reconcile(struct cluster *cluster, const struct recovery *re
 	check.repairs = check.only_recovered = true;
 	check.epoch_seen = survey_map_epoch(&recovery->survey);
 	(void)check_run(&check);
+	wait_end(&cluster->wait);
 	return check;
 }
 
@@ -120,6 +121,7 @@ static int show_and_run(
 		invocation->command->run == run_cluster_recover && signed_rules_required(&recovery->map->signed_rules);
 	if (runs && !recovery_run(recovery))
 		code = report_failure(invocation, recovery, "the recovery did not finish");
+	wait_end(&cluster->wait);
 	if (runs && code == EXIT_OK) {
 		plan_view_finish(view, recovery);
 		if (text)

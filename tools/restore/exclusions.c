@@ -1,12 +1,11 @@
 /* Before a restore writes, the target must know of every erasure and move so far. See restore/plan.h. */
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "policy/erasure/request.h"
+#include "tools/cli/wait.h"
 #include "tools/restore/plan.h"
 #include "tools/cli/errors.h"
 
-enum { CALL_TIMEOUT_MS = 3000, POLL_US = 5000, WAIT_S = 120 };
+enum { CALL_TIMEOUT_MS = 3000, POLL_MS = 5, WAIT_MS = 120000 };
 
 static dom_call *ask(const struct session *session, uint64_t node, uint64_t target, struct erase_start start)
 {
@@ -33,7 +32,7 @@ static int refuse(
 static int await_node(
 	const struct session *session, const struct map_node *node, const struct backup_target *target, dom_call *call)
 {
-	const uint64_t end_ns = clock_boot_ns() + UINT64_C(1000000000) * WAIT_S;
+	struct wait wait = wait_begin(session->invocation, WAIT_MS, POLL_MS);
 
 	while (dom_call_wait(call) == DOM_OK && dom_call_value(call, 0).size > 0) {
 		const dom_bytes answer = dom_call_value(call, 0);
@@ -44,11 +43,11 @@ static int await_node(
 		start.boot = unpack_u64(&unpacker);
 		start.ns = unpack_u64(&unpacker);
 		dom_call_free(call);
-		if (clock_boot_ns() > end_ns)
+		if (!wait_for(&wait, "node %s to store its erasures", map_node_name(session->map, node->id)))
 			return refuse(session, node, target, "timed out");
-		usleep(POLL_US);
 		call = ask(session, node->id, target->id, start);
 	}
+	wait_end(&wait);
 	const int code =
 		dom_call_status(call) == DOM_INVALID ? refuse(session, node, target, dom_call_message(call)) : EXIT_OK;
 

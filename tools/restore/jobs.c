@@ -2,21 +2,19 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/array.h"
-#include "base/clock.h"
 #include "policy/map/restore_waiting.h"
+#include "tools/cli/wait.h"
 #include "tools/restore/plan.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 
 enum {
 	PROBE_TIMEOUT_MS = 2000,
-	POLL_MIN_US = 10000,
-	POLL_MAX_US = 250000,
+	POLL_MIN_MS = 10,
+	POLL_MAX_MS = 250,
 	SILENCE_S = 120, /* A node may restart meanwhile, and resume its jobs. */
-	PROGRESS_S = 5,
 };
 
 void *restore_must(void *memory)
@@ -298,30 +296,27 @@ static void show_waiting(const struct restore_reports *reports)
 }
 
 /* Explains each outage once. Returns whether there is one. */
-static bool show_new_outage(const struct session *session, const struct restore_reports *reports, bool shown)
+static bool show_new_outage(struct wait *wait, const struct restore_reports *reports, bool shown)
 {
 	bool waiting = false;
 
 	for (size_t i = 0; i < reports->count; i++)
 		waiting |= restore_is_waiting(&reports->at[i].progress);
-	if (waiting && !shown && !session->invocation->quiet) {
-		fputs(on_terminal(stderr) ? "\r\033[K" : "", stderr);
+	if (waiting && !shown && !wait->quiet) {
+		wait_end(wait);
 		show_waiting(reports);
 	}
 	return waiting;
 }
 
-static void show_progress(const struct session *session, const struct restore_reports *reports, uint64_t *shown_ns)
+static void show_progress(struct wait *wait, const struct restore_reports *reports)
 {
 	static const char *const doing[] = {
 		[RESTORE_CHECK] = "verifying", [RESTORE_COMPARE] = "comparing", [RESTORE_WRITE] = "restoring"
 	};
-	const bool redraw = on_terminal(stderr);
 	uint64_t done = 0, total = 0, keys = 0;
+	char written[48] = "";
 
-	if (session->invocation->quiet || (!redraw && clock_boot_ns() - *shown_ns < UINT64_C(1000000000) * PROGRESS_S))
-		return;
-	*shown_ns = clock_boot_ns();
 	for (size_t i = 0; i < reports->count; i++) {
 		const struct restore_progress *progress = &reports->at[i].progress;
 
@@ -329,11 +324,10 @@ static void show_progress(const struct session *session, const struct restore_re
 		total += progress->total;
 		keys += progress->counts[RESTORE_WRITTEN] + progress->counts[RESTORE_REPLACED];
 	}
-	fprintf(stderr, "%s%s: %" PRIu64 " of %" PRIu64 " MiB read", redraw ? "\r\033[K" : "",
-		doing[reports->at[0].request.mode], done >> 20, total >> 20);
 	if (reports->at[0].request.mode == RESTORE_WRITE)
-		fprintf(stderr, ", %" PRIu64 " keys written", keys);
-	fputs(redraw ? "" : "\n", stderr);
+		snprintf(written, sizeof(written), ", %" PRIu64 " keys written", keys);
+	wait_progress(wait, "%s: %" PRIu64 " of %" PRIu64 " MiB read%s", doing[reports->at[0].request.mode], done >> 20,
+		total >> 20, written);
 }
 
 static bool is_over(const struct restore_reports *reports)
@@ -352,21 +346,23 @@ static bool is_over(const struct restore_reports *reports)
 
 int restore_wait(struct session *session, struct restore_reports *reports)
 {
-	const uint64_t start_ns = clock_boot_ns();
-	uint64_t shown_ns = start_ns, heard_ns = start_ns, silent = 0;
+	const uint64_t silence_ms = (uint64_t)SILENCE_S * 1000;
+	struct wait wait = wait_begin(session->invocation, silence_ms, POLL_MIN_MS);
+	uint64_t silent = 0;
 	bool waiting = false;
 
-	while (!is_over(reports) && clock_boot_ns() - heard_ns < UINT64_C(1000000000) * SILENCE_S) {
-		const uint64_t pause_us = POLL_MIN_US + (clock_boot_ns() - start_ns) / 1000 / 100;
-
-		usleep(pause_us < POLL_MAX_US ? (useconds_t)pause_us : POLL_MAX_US);
+	while (!is_over(reports) && wait_pause(&wait)) {
 		silent = update_all(session, reports);
-		heard_ns = silent == 0 ? clock_boot_ns() : heard_ns;
-		waiting = show_new_outage(session, reports, waiting);
-		show_progress(session, reports, &shown_ns);
+		const uint64_t waited_ms = wait_elapsed_ms(&wait), pause_ms = POLL_MIN_MS + waited_ms / 100;
+
+		wait.period_ms = pause_ms < POLL_MAX_MS ? (uint32_t)pause_ms : POLL_MAX_MS;
+		if (silent == 0)
+			wait.timeout_ms = waited_ms + silence_ms;
+		waiting = show_new_outage(&wait, reports, waiting);
+		if (wait_progress_due(&wait))
+			show_progress(&wait, reports);
 	}
-	if (on_terminal(stderr) && !session->invocation->quiet)
-		fputs("\r\033[K", stderr);
+	wait_end(&wait);
 	if (is_over(reports))
 		return EXIT_OK;
 	return fail(session->invocation, "DOM-B024", "a node that runs the restore is unreachable",

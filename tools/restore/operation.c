@@ -3,17 +3,17 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "policy/restore/change.h"
 #include "policy/restore/signature.h"
 #include "replication/meta/meta_restore.h"
+#include "tools/cli/wait.h"
 #include "tools/restore/plan.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/signing.h"
 
-enum { PRUNE_WAIT_S = 120, RETRY_US = 100000 };
+enum { PRUNE_WAIT_MS = 120000, RETRY_MS = 100 };
 
 static dom_call *send_change(const struct session *session, const struct restore_change *restore, bool dry_run)
 {
@@ -44,15 +44,15 @@ static int catch_up(struct session *session, const dom_call *call)
 static int change_record(struct session *session, const struct restore_change *restore, const char *what)
 {
 	const struct invocation *invocation = session->invocation;
-	const uint64_t end_ns = clock_boot_ns() + UINT64_C(1000000000) * PRUNE_WAIT_S;
+	struct wait wait = wait_begin(invocation, PRUNE_WAIT_MS, RETRY_MS);
 	dom_call *call = send_change(session, restore, invocation->dry_run);
 
 	while (dom_call_wait(call) != DOM_OK && strstr(dom_call_message(call), META_PRUNE_RUNS) != NULL &&
-		clock_boot_ns() < end_ns) {
+		wait_for(&wait, "a prune to end")) {
 		dom_call_free(call);
-		usleep(RETRY_US);
 		call = send_change(session, restore, invocation->dry_run);
 	}
+	wait_end(&wait);
 	const int code = dom_call_status(call) == DOM_OK ? catch_up(session, call)
 							 : fail(invocation, error_code_of(dom_call_status(call), true),
 								   what, NULL, "%s", dom_call_message(call));

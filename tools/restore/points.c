@@ -2,20 +2,21 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/array.h"
 #include "base/clock.h"
 #include "policy/backup/need.h"
 #include "policy/backup/users.h"
 #include "tools/backup/inventory.h"
+#include "tools/cli/wait.h"
 #include "tools/restore/choice.h"
 #include "tools/cli/errors.h"
 
 enum {
-	RETRY_PAUSE_US = 100000,
+	RETRY_PAUSE_MS = 100,
+	BUSY_RETRIES = 100,
 	TARGET_TIMEOUT_MS = 120000, /* A node's own retries of an unreachable target end sooner. */
-	FLUSH_WAIT_S = 30,
+	FLUSH_WAIT_MS = 30000,
 	FLUSH_TIMEOUT_MS = 1000,
 };
 
@@ -60,11 +61,15 @@ bool restore_can_do_without(const struct restore_plan *plan, const struct backup
 static dom_call *ask_node(const struct restore_plan *plan, uint64_t node, const char *verb, struct bytes body,
 	uint32_t timeout_ms, char *why)
 {
-	for (unsigned tries = 0;; tries++) {
+	struct wait wait = wait_begin_counted(plan->session.invocation, BUSY_RETRIES, RETRY_PAUSE_MS);
+
+	for (;;) {
 		dom_call *call = restore_must(client_admin(plan->session.client, node, verb, body, timeout_ms));
 		const dom_bytes answer = dom_call_wait(call) == DOM_OK ? dom_call_value(call, 0) : (dom_bytes){ 0 };
 		const enum status status = answer.size > 0 ? *(const uint8_t *)answer.data : STATUS_CANNOT_CONNECT;
 
+		if (status != STATUS_BUSY || wait_expired(&wait))
+			wait_end(&wait);
 		if (status == STATUS_OK)
 			return call;
 		if (answer.size > 0)
@@ -72,9 +77,9 @@ static dom_call *ask_node(const struct restore_plan *plan, uint64_t node, const 
 		else
 			snprintf(why, RESTORE_CAUSE_MAX, "%s", dom_call_message(call));
 		dom_call_free(call);
-		if (status != STATUS_BUSY || tries == 100)
+		if (status != STATUS_BUSY || wait_expired(&wait))
 			return NULL;
-		usleep(RETRY_PAUSE_US);
+		wait_for(&wait, "node %s, which is busy", map_node_name(plan->session.map, node));
 	}
 }
 
@@ -402,14 +407,14 @@ static bool flush_nodes(const struct restore_plan *plan, bool only_ask)
 int choice_flush_archive(struct choice *choice)
 {
 	const uint64_t version = (choice->to_us != 0 ? choice->to_us : clock_wall_us()) << BACKUP_VERSION_SHIFT;
-	const uint64_t end_ns = clock_boot_ns() + UINT64_C(1000000000) * FLUSH_WAIT_S;
+	struct wait wait = wait_begin(choice->invocation, FLUSH_WAIT_MS, RETRY_PAUSE_MS);
 	bool ahead = false, pending = true;
 	int code = EXIT_OK;
 
 	if (!is_of(choice->points, choice->plan->session.map->cluster))
 		return EXIT_OK;
 	choice->flushed = version;
-	for (unsigned round = 0; code == EXIT_OK && clock_boot_ns() < end_ns; round++) {
+	for (unsigned round = 0; code == EXIT_OK && !wait_expired(&wait); round++) {
 		const bool lags = archive_lags(choice, version, &ahead);
 
 		if (!lags && !(ahead && pending))
@@ -418,7 +423,7 @@ int choice_flush_archive(struct choice *choice)
 			fputs("waiting for the latest changes to be archived\n", stderr);
 		if (round % 10 == 0 || ahead)
 			pending = flush_nodes(choice->plan, round > 0 && !(lags && round % 10 == 0));
-		usleep(RETRY_PAUSE_US);
+		wait_pause(&wait);
 		code = choice_list_points(choice);
 	}
 	return code;

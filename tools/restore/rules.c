@@ -3,16 +3,15 @@
  * partial restore also creates the bindings inside those, so that no omitted prefix falls to a wider policy. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "policy/map/subject_binding.h"
+#include "tools/cli/wait.h"
 #include "tools/restore/plan.h"
 #include "tools/restore/bindings.h"
 #include "tools/restore/settings.h"
 #include "tools/cli/errors.h"
 
-enum { AMONG_TEXT_MAX = SUBJECT_HOMES_MAX * POLICY_NAME_MAX, ACTIVE_WAIT_S = 600, POLL_US = 20000 };
+enum { AMONG_TEXT_MAX = SUBJECT_HOMES_MAX * POLICY_NAME_MAX, ACTIVE_WAIT_MS = 600000, POLL_MS = 20 };
 enum { PENALTY_OUTSIDE_TARGET = 1, PENALTY_DESTINATION = 2, PENALTY_SILENT = 4 };
 
 #define CURE_OF_RULES "add nodes, or apply your own policy of that name and run the restore again"
@@ -352,7 +351,7 @@ int restore_check_rules(struct restore_plan *plan)
 
 static int wait_active(struct restore_plan *plan, const struct change *change, uint64_t epoch)
 {
-	const uint64_t end_ns = clock_boot_ns() + UINT64_C(1000000000) * ACTIVE_WAIT_S;
+	struct wait wait = wait_begin(plan->session.invocation, ACTIVE_WAIT_MS, POLL_MS);
 	struct session *session = &plan->session;
 	int code = session_refresh_upto(session, epoch);
 
@@ -363,16 +362,17 @@ static int wait_active(struct restore_plan *plan, const struct change *change, u
 				? map_binding_by_hash(session->map, wanted->hash)
 				: map_binding_by_prefix(session->map, bytes_of(wanted->prefix, wanted->prefix_size));
 
-		if (binding == NULL || clock_boot_ns() > end_ns)
+		if (binding == NULL || wait_expired(&wait))
 			return fail(session->invocation, "DOM-P004", "a binding of the backup did not become active",
 				"see `domctl operation list`, then run the restore again", "no key was restored");
 		if (binding->pending_operation == 0) {
 			i++;
 			continue;
 		}
-		usleep(POLL_US);
+		wait_for(&wait, "%u binding(s) to become active", change->binding_count - i);
 		code = session_refresh_upto(session, session->map->epoch);
 	}
+	wait_end(&wait);
 	return code;
 }
 

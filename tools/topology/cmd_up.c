@@ -7,7 +7,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/secret.h"
 #include "tools/admin/bootstrap.h"
 #include "tools/admin/policies.h"
@@ -16,7 +15,7 @@
 #include "tools/cli/errors.h"
 #include "tools/topology/up.h"
 
-enum { DEFAULT_TIMEOUT_MS = 120000, REQUEST_TIMEOUT_MS = 10000 };
+enum { DEFAULT_TIMEOUT_MS = 120000, POLL_MS = 200, REQUEST_TIMEOUT_MS = 10000 };
 
 /* Opens the session to a member of the cluster, or to the first node if every node says that it has no cluster.
  * An unreachable node might be a member, and initializing without it could create a second cluster. */
@@ -33,7 +32,7 @@ static int find_cluster(struct up *up)
 			if (code == EXIT_OK && up->session.client == NULL) {
 				snprintf(unreachable, sizeof(unreachable), "cannot reach node %s: %s",
 					place_last(&node->place), dom_connect_message());
-				if (clock_boot_ns() >= up->deadline_ns)
+				if (wait_expired(&up->wait))
 					break;
 				continue;
 			}
@@ -344,11 +343,10 @@ static int bring_up(const struct deployment *deployment)
 	const struct cluster_file *file =
 		for_restore ? without_restored_parts(&deployment->file, flag_given(invocation, "read-only"))
 			    : &deployment->file;
-	const uint64_t timeout_ms = flag_given(invocation, "timeout") ? invocation->timeout_ms : DEFAULT_TIMEOUT_MS;
 	struct up up = { .deployment = deployment,
 		.file = file,
 		.admin = *invocation,
-		.deadline_ns = clock_boot_ns() + timeout_ms * 1000000 };
+		.wait = wait_begin(invocation, wait_timeout_ms(invocation, DEFAULT_TIMEOUT_MS), POLL_MS) };
 
 	up.admin.certs = deployment->certs_dir;
 	up.admin.timeout_ms = REQUEST_TIMEOUT_MS;

@@ -10,6 +10,7 @@
 #include "policy/map/outage.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/session.h"
+#include "tools/cli/wait.h"
 #include "tools/topology/deployment.h"
 
 enum { REASON_SIZE = 768, MESSAGE_SIZE = 4096 };
@@ -24,7 +25,7 @@ struct up {
 	const struct cluster_file *file;
 	struct invocation admin; /* The user's flags, with the endpoint and certificates of the deployment. */
 	struct session session;
-	uint64_t deadline_ns;
+	struct wait wait;	       /* One deadline for the whole run. */
 	char waiting_for[REASON_SIZE]; /* The last reason printed. */
 	bool changed;		       /* This run has changed the cluster. */
 	struct up_secret *secrets;     /* One for each of the file's credentials. */

@@ -1,7 +1,6 @@
 /* Decides what `cluster up` waits for, and for how long. See up.h. */
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/time_units.h"
@@ -12,7 +11,7 @@
 #include "tools/topology/up.h"
 #include "wire/message.h"
 
-enum { STATUS_TIMEOUT_MS = 3000, POLL_US = 200000 };
+enum { STATUS_TIMEOUT_MS = 3000 };
 enum { FAULT_GRACE_MS = 5000 }; /* A node that is still faulty after this long is not merely restarting. */
 
 static void pause_for(struct up *up, const char *reason)
@@ -20,12 +19,12 @@ static void pause_for(struct up *up, const char *reason)
 	if (strcmp(up->waiting_for, reason) != 0)
 		deployment_progress(up->deployment, "waiting: %s", reason);
 	snprintf(up->waiting_for, sizeof(up->waiting_for), "%s", reason);
-	usleep(POLL_US);
+	wait_pause(&up->wait);
 }
 
 int up_keep_waiting(struct up *up, const char *reason)
 {
-	if (clock_boot_ns() >= up->deadline_ns)
+	if (wait_expired(&up->wait))
 		return fail(&up->admin, "DOM-Q003", "the cluster is not up yet",
 			"check that the nodes are running and read their logs, then run this command again", "%s",
 			reason);
@@ -153,10 +152,8 @@ static void check_settled(struct up *up)
 
 static bool has_waited_enough(const struct up *up)
 {
-	const uint64_t now_ns = clock_boot_ns();
-
-	return now_ns >= up->deadline_ns ||
-	       (up->faulty_since_ns != 0 && now_ns - up->faulty_since_ns >= FAULT_GRACE_MS * MS_NS);
+	return wait_expired(&up->wait) ||
+	       (up->faulty_since_ns != 0 && clock_boot_ns() - up->faulty_since_ns >= FAULT_GRACE_MS * MS_NS);
 }
 
 int up_wait_until_settled(struct up *up)

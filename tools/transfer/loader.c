@@ -8,13 +8,11 @@
 #include "tools/transfer/loader.h"
 
 #include <stdlib.h>
-#include <unistd.h>
 
-#include "base/clock.h"
-#include "base/time_units.h"
 #include "client/view/judge.h"
 #include "client/view/subjects.h"
 #include "policy/map/subject.h"
+#include "tools/cli/wait.h"
 #include "tools/transfer/large_loader.h"
 #include "tools/transfer/row_batch.h"
 #include "wire/message.h"
@@ -25,7 +23,7 @@ enum {
 	GATHER_DIVISOR = 2, /* This part of the window is gathered into batches while the rest is in flight. */
 	SINGLE_ROWS = 256,  /* After a refusal, so many rows in a row must be written before batches resume. */
 	BUCKETS = 16384,
-	BUSY_PAUSE_US = 20000,
+	BUSY_PAUSE_MS = 20,
 };
 
 struct pending_row {
@@ -174,17 +172,18 @@ static void stop_at(struct load *load, const struct key_row *row, const dom_call
 static enum dom_status await_request(const struct loader *loader, struct pending_row *pending)
 {
 	struct load *load = loader->load;
-	const uint64_t end_ns = clock_boot_ns() + load->session->invocation->timeout_ms * MS_NS;
+	struct wait wait = wait_begin(load->session->invocation, load->session->invocation->timeout_ms, BUSY_PAUSE_MS);
 
 	for (bool first = true; dom_call_wait(pending->call) == DOM_BUSY && load->stopped == DOM_OK; first = false) {
-		if (clock_boot_ns() >= end_ns) {
+		if (wait_expired(&wait)) {
 			stop_at(load, &pending->row, pending->call);
 			break;
 		}
 		if (!first)
-			usleep(BUSY_PAUSE_US);
+			wait_for(&wait, "the cluster, which is busy");
 		send_request(loader, pending);
 	}
+	wait_end(&wait);
 	return dom_call_status(pending->call);
 }
 

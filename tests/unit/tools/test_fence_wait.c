@@ -11,6 +11,8 @@
 #include "base/clock.h"
 #include "policy/backup/users.h"
 #include "tools/backup/fence_wait.c" // NOLINT(bugprone-suspicious-include)
+#include "tools/cli/output.c"	     // NOLINT(bugprone-suspicious-include)
+#include "tools/cli/wait.c"	     // NOLINT(bugprone-suspicious-include)
 
 static struct cluster_map map;
 static struct map_node nodes[2];
@@ -34,6 +36,13 @@ int usleep(useconds_t us) /* NOLINT(readability-inconsistent-declaration-paramet
 {
 	now_us += us / 2;
 	return 0;
+}
+
+bool flag_given(const struct invocation *invocation, const char *name)
+{
+	(void)invocation;
+	(void)name;
+	return false;
 }
 
 static int set_up(void **state)
@@ -83,7 +92,7 @@ static void test_another_cluster_is_waited_for_beyond_its_retries(void **state)
 {
 	(void)state;
 	assert_true(fence_wait_is_needed(&map, true, who, sizeof(who)));
-	fence_wait();
+	fence_wait(NULL);
 	assert_in_range(now_us / 1000000, BACKUP_RECHECK_S + 60, BACKUP_RECHECK_S + 61);
 }
 
