@@ -10,9 +10,6 @@
 
 #include "base/text.h"
 #include "policy/placement/plan.h"
-#include "replication/meta/meta_autopilot.h"
-#include "replication/meta/meta_backup.h"
-#include "replication/meta/meta_restore.h"
 #include "policy/map/subject_binding.h"
 
 enum { META_GROUP_ID = 1, NODE_DEPTH = 2 };
@@ -508,31 +505,26 @@ static void mark_away(struct cluster_map *map, const struct change *change, bool
 void meta_apply(struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
 	assert(map);
-	uint64_t id_next = map->id_next;
+	const uint64_t id_next = map->id_next;
+	struct meta_memo memos[META_HOOKS_COUNT];
 	bool changed = true;
 	memset(result, 0, sizeof(*result));
-	struct backup_ownership ownership;
-	meta_backup_history_before(map, change, &ownership);
+	meta_hooks_before(map, change, memos);
 	mark_away(map, change, true);
-	bool taken = judge_epoch(map, change, result) && judge_plan(map, change, result) &&
-		     meta_dispatch(map, change, result, &changed);
-	if (taken && changed && !change->dry_run)
-		meta_restore_observe(map, change);
+	const bool taken = judge_epoch(map, change, result) && judge_plan(map, change, result) &&
+			   meta_dispatch(map, change, result, &changed);
+	const bool took_effect = taken && changed && !change->dry_run;
+	if (took_effect)
+		meta_hooks_after(map, change, memos);
 	mark_away(map, change, false);
-	if (taken && changed && !change->dry_run)
-		meta_autopilot_observe(map, change);
-	if (taken && changed && !change->dry_run) {
-		meta_backup_history_after(map, &ownership);
-		meta_backup_observe(map, change);
-	}
 	assert(taken == (result->status == STATUS_OK));
 	if (!taken)
 		result->id = 0;
-	if (taken && changed && !change->dry_run)
+	if (took_effect)
 		map->epoch++;
 	else
 		assert(map->id_next == id_next);
-	if (taken && changed && !change->dry_run && !change_has_trait(change->kind, CHANGE_KEEPS_SHARD_ORDER))
+	if (took_effect && !change_has_trait(change->kind, CHANGE_KEEPS_SHARD_ORDER))
 		map_index_shards(map);
 	result->epoch = map->epoch;
 }

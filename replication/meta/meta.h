@@ -85,7 +85,7 @@
  *    membership is reported without it. Its id is never given again; its place is free then.
  *
  * MEMORY: caller's. A change that is only judged marks the map and takes the marks out again, so nobody may look at the
- * map during the call; about 120 KiB of stack. */
+ * map during the call; about 130 KiB of stack. */
 #ifndef DOMICILE_REPLICATION_META_H
 #define DOMICILE_REPLICATION_META_H
 

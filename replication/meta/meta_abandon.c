@@ -5,9 +5,7 @@
 
 #include "policy/map/reach.h"
 #include "policy/map/outage.h"
-#include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_internal.h"
-#include "replication/meta/meta_restore.h"
 
 static bool has_lost_owner(const struct cluster_map *map, const struct policy *policy)
 {
@@ -112,7 +110,7 @@ static bool check_idle(const struct cluster_map *map, const struct policy *polic
 				TEXTS("a backup of policy ", policy->name, " is running"),
 				TEXTS("run `domctl backup cancel` first"));
 	}
-	return meta_restore_check_unused(map, NULL, policy->name, result);
+	return meta_hooks_check_policy_idle(map, policy, result);
 }
 
 bool meta_check_node_unused(const struct cluster_map *map, const struct map_node *node, struct meta_result *result)
@@ -141,10 +139,7 @@ static void abandon(struct cluster_map *map, const struct policy *policy, uint64
 			meta_operation_moved(meta_operation(map, shards[i].operation), shards[i].id, now_us);
 	}
 	meta_remove_elements(map->shards, &map->shard_count, sizeof(*shards), shards - map->shards, count);
-	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
-		if (map->backup.streams[i].policy == policy->id)
-			meta_backup_stop_stream(&map->backup.streams[i]);
-	}
+	meta_hooks_policy_abandoned(map, policy);
 	assert(policy_is_abandoned(map, policy));
 }
 

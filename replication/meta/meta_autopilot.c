@@ -1,8 +1,6 @@
 /* Applies the placement controller's decisions to the map. The controller decides on an older map than the one that a
  * decision reaches, so each is checked again here, in log order: against the pause flag, the policy, dead nodes and
  * what has happened to the shard since. A refused decision changes nothing, and the controller decides anew. */
-#include "replication/meta/meta_autopilot.h"
-
 #include "policy/autopilot/replace.h"
 #include "replication/meta/meta_internal.h"
 
@@ -253,39 +251,6 @@ static bool apply_pause(struct cluster_map *map, const struct change *change, st
 	return true;
 }
 
-const char *meta_autopilot_hint(const struct cluster_map *map, uint64_t operation)
-{
-	const struct map_operation *blocking = map_operation_find(map, operation);
-	if (!map_feature(map, FEATURE_AUTOPILOT) || map->controller.paused || !blocking ||
-		!operation_of_range(blocking->kind))
-		return "";
-	return "; to keep the autopilot from starting more splits or merges: domctl autopilot pause";
-}
-
-bool meta_shard_fits_beside_dead(const struct cluster_map *map, const struct policy *policy,
-	const struct map_shard *shard, struct placement *placement)
-{
-	struct flaw flaw;
-	if (!shard || map->controller.dead_count == 0)
-		return false;
-	struct cluster_map unloaded = *map; /* The answer must not depend on where other shards go. */
-	unloaded.shard_count = 0;
-	return placement_choose(&unloaded, policy, shard, placement, &flaw);
-}
-
-bool meta_policy_fits_beside_dead(const struct cluster_map *map, const struct policy *policy)
-{
-	const struct policy *now = map_policy_by_name(map, policy->name);
-	struct placement placement;
-	uint32_t count = 0;
-	const struct map_shard *shards = now ? meta_shards_of(map, now->id, &count) : NULL;
-	for (uint32_t i = 0; i < count; i++) {
-		if (!meta_shard_fits_beside_dead(map, policy, &shards[i], &placement))
-			return false;
-	}
-	return count > 0;
-}
-
 /* A cancelled move, split or merge must not start again after the next cooldown. */
 static void pin_cancelled(struct cluster_map *map, const struct change *change)
 {
@@ -298,9 +263,11 @@ static void pin_cancelled(struct cluster_map *map, const struct change *change)
 	}
 }
 
-void meta_autopilot_observe(struct cluster_map *map, const struct change *change)
+/* Pins what an operator chose, and forgets dead nodes that left the map. */
+static void after_change(struct cluster_map *map, const struct change *change, const struct meta_memo *memo)
 {
 	struct controller_state *state = &map->controller;
+	(void)memo;
 	if (!map_feature(map, FEATURE_AUTOPILOT))
 		return;
 	if (change->kind == CHANGE_SHARD_PLACE || change->kind == CHANGE_SHARD_MERGE)
@@ -324,3 +291,5 @@ static const struct level_refusal below_level = {
 
 META_HANDLER(CHANGE_AUTOPILOT_PAUSE, apply_pause, .below_level = &below_level);
 META_HANDLER(CHANGE_AUTOPILOT_DECISION, apply_decision, .below_level = &below_level);
+
+const struct meta_hooks meta_autopilot_hooks = { .after = after_change };

@@ -395,7 +395,8 @@ static void enforce_compliance(struct cluster_map *map, uint64_t now_us)
 	}
 }
 
-void meta_backup_observe(struct cluster_map *map, const struct change *change)
+/* Brings the streams and the running backup in line with the rules. */
+static void follow_rules(struct cluster_map *map, const struct change *change)
 {
 	struct backup_state *state = &map->backup;
 	struct meta_result planning = { 0 };
@@ -421,7 +422,33 @@ void meta_backup_observe(struct cluster_map *map, const struct change *change)
 	}
 }
 
-void meta_backup_check(const struct cluster_map *map)
+static void before_change(const struct cluster_map *map, const struct change *change, struct meta_memo *memo)
+{
+	struct backup_ownership ownership;
+
+	static_assert(sizeof(ownership) <= sizeof(*memo), "the memo holds the digests");
+	meta_backup_history_before(map, change, &ownership);
+	memcpy(memo, &ownership, sizeof(ownership));
+}
+
+static void after_change(struct cluster_map *map, const struct change *change, const struct meta_memo *memo)
+{
+	struct backup_ownership ownership;
+
+	memcpy(&ownership, memo, sizeof(ownership));
+	meta_backup_history_after(map, &ownership);
+	follow_rules(map, change);
+}
+
+static void stop_streams(struct cluster_map *map, const struct policy *policy)
+{
+	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
+		if (map->backup.streams[i].policy == policy->id)
+			meta_backup_stop_stream(&map->backup.streams[i]);
+	}
+}
+
+static void assert_invariants(const struct cluster_map *map)
 {
 	const struct backup_state *state = &map->backup;
 
@@ -448,3 +475,10 @@ static const struct level_refusal below_level = {
 
 META_HANDLER(CHANGE_BACKUP, apply_backup, .below_level = &below_level);
 META_HANDLER(CHANGE_BACKUP_STEP, apply_backup, .below_level = &below_level);
+
+const struct meta_hooks meta_backup_hooks = {
+	.before = before_change,
+	.after = after_change,
+	.policy_abandoned = stop_streams,
+	.assert_invariants = assert_invariants,
+};

@@ -1,14 +1,10 @@
-/* Meta's side of backups: meta_backup_target.c (targets), meta_backup_plan.c (which policy goes to which target) and
- * meta_backup.c (the running backup). Folder-internal. */
+/* Meta's side of backups: target.c (targets), plan.c and rest.c (which policy goes to which target), history.c (whose
+ * keys a target may hold) and backup.c (the running backup). Pure. */
 #ifndef DOMICILE_REPLICATION_META_BACKUP_H
 #define DOMICILE_REPLICATION_META_BACKUP_H
 
 #include "policy/backup/change.h"
 #include "replication/meta/meta.h"
-
-/* After any change that took effect: brings the streams and the running backup in line with the rules. */
-void meta_backup_observe(struct cluster_map *map, const struct change *change);
-void meta_backup_check(const struct cluster_map *map); /* Asserts the invariants. */
 
 /* meta_backup_target.c */
 bool meta_backup_check_writable(const struct backup_target *target, struct meta_result *result);

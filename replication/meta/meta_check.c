@@ -7,8 +7,6 @@
 
 #include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
-#include "replication/meta/meta_backup.h"
-#include "replication/meta/meta_restore.h"
 #include "replication/meta/meta_subjects.h"
 
 /* --- invariants -------------------------------------------------------------------------------------- */
@@ -402,8 +400,7 @@ void meta_check(const struct cluster_map *map)
 	check_bindings(map);
 	check_operations(map);
 	check_ids_once(map);
-	meta_backup_check(map);
-	meta_restore_check(map);
+	meta_hooks_assert_invariants(map);
 }
 
 /* --- digest -------------------------------------------------------------------------------------------- */

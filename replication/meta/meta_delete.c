@@ -9,7 +9,6 @@
 
 #include "policy/map/subject_binding.h"
 #include "replication/meta/meta_abandon.h"
-#include "replication/meta/meta_restore.h"
 
 static bool check_unused(const struct cluster_map *map, const struct policy *policy, struct meta_result *result)
 {
@@ -60,7 +59,7 @@ static bool apply_policy_delete(
 	if (!policy)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no policy ", change->deleted_policy),
 			TEXTS("see `domctl policy list`"));
-	if (!check_unused(map, policy, result) || !meta_restore_check_unused(map, NULL, policy->name, result) ||
+	if (!check_unused(map, policy, result) || !meta_hooks_check_policy_idle(map, policy, result) ||
 		!meta_feeds_check_unused(map, policy, result))
 		return false;
 	if (change->dry_run)

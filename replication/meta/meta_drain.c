@@ -14,7 +14,6 @@
 #include "base/text.h"
 #include "policy/map/host.h"
 #include "replication/meta/meta_abandon.h"
-#include "replication/meta/meta_autopilot.h"
 
 enum { META_VOTERS_MAX = 5 };
 static_assert(2 * META_VOTERS_MAX + (int)META_LEARNERS_MAX <= (int)REPLICAS_MAX, "all voters may be replaced at once");

@@ -1,14 +1,11 @@
-/* replication/meta_internal.h: what the files of meta share: meta.c (dispatch, regions, nodes), meta_shards.c
- * (operations, shards, reports), meta_drain.c (nodes and regions that are drained, meta's voters), meta_region.c
- * (regions that go), meta_rules.c (policies and bindings), meta_rebind.c (keys that move), meta_split.c (shards that
- * split and merge), meta_authority.c (whose signatures count), meta_feature.c (the feature level), meta_rebalance.c,
- * meta_cancel.c, meta_check.c (invariants and digest). Folder-internal. */
+/* What the files of meta's core offer to each other and to the features in its subfolders. Internal to meta. */
 #ifndef DOMICILE_REPLICATION_META_INTERNAL_H
 #define DOMICILE_REPLICATION_META_INTERNAL_H
 
 #include "policy/map/loads.h"
 #include "policy/placement/placement.h"
 #include "replication/meta/meta_handler.h"
+#include "replication/meta/meta_hooks.h"
 
 struct number {
 	char text[24];
@@ -23,7 +20,6 @@ bool meta_refuse(struct meta_result *result, enum status status, uint32_t line, 
 	const char *const cure[]);
 bool meta_refuse_flaw(struct meta_result *result, enum status status, uint32_t line); /* result->flaw is set */
 bool meta_refuse_node(struct meta_result *result, uint64_t node);
-bool meta_refuse_dead(const struct cluster_map *map, uint64_t node, const char *fix, struct meta_result *result);
 /* A conflict with an operation that runs: to be waited for, or cancelled. */
 bool meta_refuse_running(struct meta_result *result, uint64_t operation, uint32_t line, const char *const reason[]);
 
@@ -109,8 +105,18 @@ void meta_replace_lost(struct cluster_map *map, uint64_t first, uint64_t now_us)
 /* Meta's voters after nodes came, went, or changed their state. */
 void meta_voters_choose(struct cluster_map *map);
 void meta_voters_spread(struct cluster_map *map); /* Moves votes that share a host to hosts with fewer. */
+/* Gives a dead node's vote to a live node. Returns that node, or NULL if there is none. */
+const struct map_node *meta_voter_replace(struct cluster_map *map, struct map_node *dead, bool dry_run);
 /* Level 2: fewer than three regions have a node that can vote, so one voter per region is too few. */
 bool meta_needs_zone_voters(const struct cluster_map *map);
+
+/* meta_dead.c */
+bool meta_refuse_dead(const struct cluster_map *map, uint64_t node, const char *fix, struct meta_result *result);
+/* A policy that needs a dead node cannot get new shards, but its shards can keep the replicas that they have there.
+ * These say whether that is enough for one shard, or for all shards of an existing policy. False if no node is dead. */
+bool meta_shard_fits_beside_dead(const struct cluster_map *map, const struct policy *policy,
+	const struct map_shard *shard, struct placement *placement);
+bool meta_policy_fits_beside_dead(const struct cluster_map *map, const struct policy *policy);
 
 /* meta_delete.c */
 /* Removes `removed` elements starting at `first`, keeps the order of the rest and zeroes the freed tail. */

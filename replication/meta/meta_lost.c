@@ -3,7 +3,6 @@
 
 #include <assert.h>
 
-#include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/meta_restore.h"
 

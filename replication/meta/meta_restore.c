@@ -609,6 +609,17 @@ void meta_restore_check(const struct cluster_map *map)
 		assert(map_node_find(map, table->claims[i].node) != NULL);
 }
 
+static void after_change(struct cluster_map *map, const struct change *change, const struct meta_memo *memo)
+{
+	(void)memo;
+	meta_restore_observe(map, change);
+}
+
+static bool check_policy_idle(const struct cluster_map *map, const struct policy *policy, struct meta_result *result)
+{
+	return meta_restore_check_unused(map, NULL, policy->name, result);
+}
+
 static const struct level_refusal below_level = {
 	.status = STATUS_CONFLICT,
 	.reason = "recording a restore requires feature level 3",
@@ -617,3 +628,9 @@ static const struct level_refusal below_level = {
 
 META_HANDLER(CHANGE_RESTORE, apply_restore, .below_level = &below_level);
 META_HANDLER(CHANGE_RESTORE_STEP, apply_restore, .below_level = &below_level);
+
+const struct meta_hooks meta_restore_hooks = {
+	.after = after_change,
+	.check_policy_idle = check_policy_idle,
+	.assert_invariants = meta_restore_check,
+};

@@ -16,7 +16,6 @@
 #include "policy/field.h"
 #include "policy/map/reach.h"
 #include "replication/meta/meta_abandon.h"
-#include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_batch.h"
 #include "replication/meta/meta_subjects.h"
 
@@ -207,6 +206,16 @@ bool meta_policies_supported(const struct cluster_map *map, const struct change 
 	return true;
 }
 
+/* A suffix for the fix of a change that `operation` blocks. Empty unless the autopilot may start more of its kind. */
+static const char *autopilot_hint(const struct cluster_map *map, uint64_t operation)
+{
+	const struct map_operation *blocking = map_operation_find(map, operation);
+	if (!map_feature(map, FEATURE_AUTOPILOT) || map->controller.paused || !blocking ||
+		!operation_of_range(blocking->kind))
+		return "";
+	return "; to keep the autopilot from starting more splits or merges: domctl autopilot pause";
+}
+
 /* What a change adds to the map. */
 struct growth {
 	uint32_t policies;
@@ -240,7 +249,7 @@ static bool judge_policy(const struct trial *trial, uint32_t at, struct growth *
 			TEXTS("operation ", meta_number(busy).text, " on policy ", policy->name, " is still running"),
 			TEXTS("wait until it is done: domctl operation wait ", meta_number(busy).text,
 				"; or cancel it: domctl operation cancel ", meta_number(busy).text,
-				meta_autopilot_hint(trial->map, busy)));
+				autopilot_hint(trial->map, busy)));
 	fresh->policies += now == NULL;
 	fresh->shards += now == NULL ? policy_shards(policy) : 0;
 	*moving += now != NULL;
@@ -967,7 +976,7 @@ static bool judge_ranges(const struct trial *trial)
 					" is splitting or merging a shard that keys of ", name_of(binding).text,
 					" may be in"),
 				TEXTS("wait until it is done: domctl operation wait ", meta_number(operation->id).text,
-					meta_autopilot_hint(trial->map, operation->id)));
+					autopilot_hint(trial->map, operation->id)));
 	}
 	return true;
 }

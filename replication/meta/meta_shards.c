@@ -313,12 +313,6 @@ static bool judge_place(const struct cluster_map *map, const struct change *chan
 	return true;
 }
 
-bool meta_refuse_dead(const struct cluster_map *map, uint64_t node, const char *fix, struct meta_result *result)
-{
-	return meta_refuse(result, STATUS_CONFLICT, 0,
-		TEXTS(map_node_find(map, node)->place.text, " is dead and accepts no new replicas"), TEXTS(fix));
-}
-
 static bool check_new_nodes_alive(const struct cluster_map *map, const struct change_shard *place,
 	const struct map_shard *shard, struct meta_result *result)
 {

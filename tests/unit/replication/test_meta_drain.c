@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "replication/meta/meta_autopilot.h"
+#include "replication/meta/meta_internal.h"
 #include "tests/unit/replication/meta_apply.h"
 
 static struct change node_state(const struct cluster_map *map, const char *node, uint8_t state)
