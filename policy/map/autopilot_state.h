@@ -1,5 +1,6 @@
 /* The placement controller's part of the cluster map: the pause flag, dead nodes, what operators have pinned, and the
- * latest decisions. Only meta changes it (meta_autopilot.c). It is empty and not encoded below FEATURE_AUTOPILOT. */
+ * latest decisions. Only meta changes it (autopilot/decisions.c). It is empty and not encoded below FEATURE_AUTOPILOT.
+ */
 #ifndef DOMICILE_POLICY_CONTROLLER_STATE_H
 #define DOMICILE_POLICY_CONTROLLER_STATE_H
 

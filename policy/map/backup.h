@@ -1,5 +1,5 @@
 /* The backup part of the cluster map: targets, streams, the running backup and the latest results. Only meta changes it
- * (meta_backup.c). It holds no secret, does not grow with shards or backups, and is not encoded below FEATURE_BACKUP.
+ * (backup/backup.c). It holds no secret, does not grow with shards or backups, and is not encoded below FEATURE_BACKUP.
  */
 #ifndef DOMICILE_POLICY_BACKUP_H
 #define DOMICILE_POLICY_BACKUP_H

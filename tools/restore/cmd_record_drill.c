@@ -1,5 +1,5 @@
 /* domctl backup record-drill. It takes the report of another cluster's restore, so that a drill needs neither a
- * connection to this cluster nor the right to write to its targets. Meta checks the parts again (meta_drill.c). */
+ * connection to this cluster nor the right to write to its targets. Meta checks the parts again (restore/drill.c). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "policy/restore/change.h"
 #include "policy/restore/signature.h"
-#include "replication/meta/meta_restore.h"
+#include "replication/meta/restore/restore.h"
 #include "tools/cli/wait.h"
 #include "tools/restore/plan.h"
 #include "tools/cli/errors.h"

@@ -9,7 +9,7 @@
 #include "policy/autopilot/describe.h"
 #include "policy/autopilot/replace.h"
 #include "policy/autopilot/room.h"
-#include "replication/meta/meta_room.h"
+#include "replication/meta/autopilot/room.h"
 #include "server/metrics/metrics.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/meta_change.h"

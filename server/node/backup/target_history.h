@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_BACKUP_TARGET_HISTORY_H
 #define DOMICILE_SERVER_NODE_BACKUP_TARGET_HISTORY_H
 
-#include "replication/meta/meta_backup.h"
+#include "replication/meta/backup/backup.h"
 #include "server/node/backup/access.h"
 
 struct target_history {

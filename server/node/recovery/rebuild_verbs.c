@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "replication/meta/meta_lost.h"
+#include "replication/meta/recovery/lost.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/residency.h"
 #include "server/node/core.h"

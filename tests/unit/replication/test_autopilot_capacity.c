@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "replication/meta/meta_room.h"
+#include "replication/meta/autopilot/room.h"
 #include "tests/unit/replication/autopilot_model.h"
 
 #define GIB (1024 * MIB)

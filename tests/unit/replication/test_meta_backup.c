@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "policy/backup/summary.h"
-#include "replication/meta/meta_backup.h"
+#include "replication/meta/backup/backup.h"
 #include "policy/backup/need.h"
 #include "tests/unit/replication/backup_cluster.h"
 

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "replication/meta/meta_lost.h"
-#include "replication/meta/meta_restore.h"
+#include "replication/meta/recovery/lost.h"
+#include "replication/meta/restore/restore.h"
 #include "tests/unit/replication/backup_cluster.h"
 #include "tests/unit/replication/restore_changes.h"
 

@@ -1,8 +1,8 @@
 /* Follows keys from policy to policy, so that an erasure reaches a target that has them under an earlier one. The
  * policies whose keys a change alters are taken to have exchanged keys with each other, which errs towards more
- * exclusions. Keys without a binding count as those of policy 0. See meta_backup.h. */
+ * exclusions. Keys without a binding count as those of policy 0. See backup/backup.h. */
 #include "base/hash.h"
-#include "replication/meta/meta_backup.h"
+#include "replication/meta/backup/backup.h"
 
 enum { UNKNOWN_OWNER = BACKUP_POLICY_SLOTS };
 

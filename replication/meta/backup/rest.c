@@ -1,8 +1,8 @@
-/* Plans the backup that takes over from one in which only some policies have failed. See meta_backup.h. */
+/* Plans the backup that takes over from one in which only some policies have failed. See backup/backup.h. */
 #include <string.h>
 
 #include "policy/backup/need.h"
-#include "replication/meta/meta_backup.h"
+#include "replication/meta/backup/backup.h"
 
 bool meta_backup_lists(struct bytes policies, uint64_t policy)
 {

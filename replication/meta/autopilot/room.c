@@ -1,5 +1,5 @@
-/* See meta_room.h. Pure. */
-#include "replication/meta/meta_room.h"
+/* See autopilot/room.h. Pure. */
+#include "replication/meta/autopilot/room.h"
 
 #include "policy/autopilot/describe.h"
 #include "policy/autopilot/replace.h"

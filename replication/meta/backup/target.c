@@ -1,10 +1,10 @@
-/* Adds, schedules and removes backup targets. See meta_backup.h. */
+/* Adds, schedules and removes backup targets. See backup/backup.h. */
 #include <string.h>
 
 #include "policy/backup/url.h"
-#include "replication/meta/meta_backup.h"
+#include "replication/meta/backup/backup.h"
 #include "replication/meta/meta_internal.h"
-#include "replication/meta/meta_restore.h"
+#include "replication/meta/restore/restore.h"
 
 struct backup_target *meta_backup_target(struct cluster_map *map, const char *name, struct meta_result *result)
 {

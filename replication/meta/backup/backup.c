@@ -1,5 +1,5 @@
-/* The running backup: its start, its stages and its end. See meta_backup.h. */
-#include "replication/meta/meta_backup.h"
+/* The running backup: its start, its stages and its end. See backup/backup.h. */
+#include "replication/meta/backup/backup.h"
 
 #include <string.h>
 

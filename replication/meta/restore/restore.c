@@ -1,11 +1,12 @@
-/* See meta_restore.h. A part ends exactly once, and a record leaves the table only after all of its parts have ended.
+/* See restore/restore.h. A part ends exactly once, and a record leaves the table only after all of its parts have
+ * ended.
  */
-#include "replication/meta/meta_restore.h"
+#include "replication/meta/restore/restore.h"
 
 #include <string.h>
 
 #include "policy/restore/change.h"
-#include "replication/meta/meta_drill.h"
+#include "replication/meta/restore/drill.h"
 #include "replication/meta/meta_internal.h"
 
 /* One change that is being applied. */

@@ -1,5 +1,5 @@
-/* See meta_drill.h. */
-#include "replication/meta/meta_drill.h"
+/* See restore/drill.h. */
+#include "replication/meta/restore/drill.h"
 
 #include <string.h>
 

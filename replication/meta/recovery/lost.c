@@ -1,10 +1,10 @@
-/* See meta_lost.h. */
-#include "replication/meta/meta_lost.h"
+/* See recovery/lost.h. */
+#include "replication/meta/recovery/lost.h"
 
 #include <assert.h>
 
 #include "replication/meta/meta_internal.h"
-#include "replication/meta/meta_restore.h"
+#include "replication/meta/restore/restore.h"
 
 /* Collects the nodes that are in the map and not yet lost, and marks them. Returns their number. */
 static unsigned mark_lost(

@@ -6,7 +6,7 @@
 #include "policy/backup/change.h"
 #include "replication/meta/meta.h"
 
-/* meta_backup_target.c */
+/* backup/target.c */
 bool meta_backup_check_writable(const struct backup_target *target, struct meta_result *result);
 bool meta_backup_add_target(
 	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
@@ -21,7 +21,7 @@ struct backup_target *meta_backup_target(struct cluster_map *map, const char *na
 void meta_backup_stop_stream(struct backup_stream *stream);
 void meta_backup_remove_stream(struct backup_state *state, uint32_t position);
 
-/* meta_backup_history.c */
+/* backup/history.c */
 /* A digest, for each policy slot, of which keys its policies own. The last one is for keys with an unknown owner. */
 struct backup_ownership {
 	bool taken;
@@ -37,7 +37,7 @@ void meta_backup_history_before(
 /* After a change that took effect: adds the policies that gained keys to the targets that may hold those keys. */
 void meta_backup_history_after(struct cluster_map *map, const struct backup_ownership *before);
 
-/* meta_backup_plan.c */
+/* backup/plan.c */
 struct backup_plan {
 	uint64_t targets[MAP_POLICIES_MAX]; /* By position of the policy; 0: it joins no backup now. */
 };
@@ -47,7 +47,7 @@ bool meta_backup_plan(const struct cluster_map *map, const struct backup_run *ru
 /* Gives the planned streams their roles in the running backup, and starts those that are not archiving. */
 void meta_backup_enrol(struct cluster_map *map, const struct backup_plan *plan);
 
-/* meta_backup_rest.c. `failed` is backup_change.policies. */
+/* backup/rest.c. `failed` is backup_change.policies. */
 bool meta_backup_lists(struct bytes policies, uint64_t policy);
 /* Plans a backup of the running one's other policies. False if that would have no keys. */
 bool meta_backup_plan_rest(const struct cluster_map *map, struct bytes failed, struct backup_plan *plan);

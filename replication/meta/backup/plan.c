@@ -1,11 +1,11 @@
-/* Decides which policies a backup covers, in which targets, and which of them it scans. See meta_backup.h. */
+/* Decides which policies a backup covers, in which targets, and which of them it scans. See backup/backup.h. */
 #include <string.h>
 
 #include "policy/backup/need.h"
 #include "policy/clock_doubt.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
-#include "replication/meta/meta_backup.h"
+#include "replication/meta/backup/backup.h"
 #include "replication/meta/meta_internal.h"
 
 enum need { NOT_NEEDED, ENROLLED, REQUESTED, AS_DIRECTORY };
