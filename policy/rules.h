@@ -162,8 +162,8 @@ void policy_encode(const struct policy *policy, struct packer *packer);
 /* Omits the fields that feature level 1 cannot decode. For anything that released clients read or recompute. */
 void policy_encode_level1(const struct policy *policy, struct packer *packer);
 enum status policy_decode(struct unpacker *unpacker, struct policy *policy) MUST;
-/* A writer leaves out the fields that feature level `level` lacks; a reader ignores `level`. A status other than OK
- * also marks the input as bad. */
+/* A writer leaves out the fields that feature level `level` lacks; a reader refuses them, except for those of level 2.
+ * A status other than OK also marks the input as bad. */
 enum status policy_codec(struct codec codec, struct policy *policy, uint8_t level);
 /* One line for people: "store_in eu; 3 copies, no two in one zone; ack majority; ..." */
 void policy_describe(const struct policy *policy, struct text *text);
