@@ -14,7 +14,7 @@
 #ifndef DOMICILE_SERVER_REPLICA_FEATURE_H
 #define DOMICILE_SERVER_REPLICA_FEATURE_H
 
-#include "server/replica/apply.h"
+#include "server/replica/feature_table.h"
 
 /* The hooks of a feature's lifetime, in the order in which they occur. All are optional. */
 struct replica_feature {
@@ -31,35 +31,34 @@ struct replica_feature {
 	void (*free)(struct driver *driver);	      /* After the last `forget`. Also follows a failed start. */
 };
 
-/* Declares the functions of one event, and lists them in the order of their calls. */
-#define HOOKS(event, result, parameters, ...)                                                                          \
-	typedef result event##_fn parameters;                                                                          \
-	event##_fn __VA_ARGS__;                                                                                        \
-	static event##_fn *const event[] = { __VA_ARGS__ }
-
-#include "server/replica/feature_table.h"
-
-#define HOOK_COUNT(event) (sizeof(event) / sizeof((event)[0]))
+/* Loops over an event's list. Unrolling turns that into direct calls. */
+#define HOOKS_EACH(hook, event)                                                                                        \
+	_Pragma("GCC unroll 16") for (size_t hook = 0; (hook) < sizeof(event) / sizeof((event)[0]); (hook)++)
 
 #define HOOKS_RUN(event, ...)                                                                                          \
 	do {                                                                                                           \
-		for (size_t hook = 0; hook < HOOK_COUNT(event); hook++)                                                \
+		HOOKS_EACH(hook, event)                                                                                \
+		{                                                                                                      \
 			(event)[hook](__VA_ARGS__);                                                                    \
+		}                                                                                                      \
 	} while (0)
 
 /* Stops at the first hook that returns true. */
 #define HOOKS_ANY(event, ...)                                                                                          \
 	({                                                                                                             \
 		bool any_hook = false;                                                                                 \
-		for (size_t hook = 0; hook < HOOK_COUNT(event) && !any_hook; hook++)                                   \
-			any_hook = (event)[hook](__VA_ARGS__);                                                         \
+		HOOKS_EACH(hook, event)                                                                                \
+		{                                                                                                      \
+			any_hook = any_hook || (event)[hook](__VA_ARGS__);                                             \
+		}                                                                                                      \
 		any_hook;                                                                                              \
 	})
 
 #define HOOKS_LOWEST(event, ...)                                                                                       \
 	({                                                                                                             \
 		uint64_t hooks_lowest = UINT64_MAX;                                                                    \
-		for (size_t hook = 0; hook < HOOK_COUNT(event); hook++) {                                              \
+		HOOKS_EACH(hook, event)                                                                                \
+		{                                                                                                      \
 			const uint64_t hook_value = (event)[hook](__VA_ARGS__);                                        \
 			hooks_lowest = hook_value < hooks_lowest ? hook_value : hooks_lowest;                          \
 		}                                                                                                      \

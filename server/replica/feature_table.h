@@ -1,10 +1,12 @@
-/* The replica's features and their hooks; see feature.h, which includes this file. A name without a definition fails to
- * link. Stored bytes and the simulator's traces depend on the order within each list, so add names at the end.
+/* The replica's features and their hooks; see feature.h. A name without a definition fails to link. Stored bytes and
+ * the simulator's traces depend on the order within each list, so add names at the end.
  *
- * Each event has its own list because most of them are on the path of every write, which then calls only the features
- * that care. */
+ * Each event has its own list, so that a write calls only the features that care. Where a hook rarely acts on a put,
+ * that part is a `noinline` function, and the rest then needs no stack frame. */
 #ifndef DOMICILE_SERVER_REPLICA_FEATURE_TABLE_H
 #define DOMICILE_SERVER_REPLICA_FEATURE_TABLE_H
+
+#include "server/replica/apply.h"
 
 /* FEATURE(name, type of its state). The feature defines `const struct replica_feature NAME_feature`. */
 #define REPLICA_FEATURES(FEATURE)                                                                                      \
@@ -51,7 +53,13 @@ FEATURE_COMMANDS(FEATURE_COMMAND_DECLARE)
 #define TOKEN_TXN_PREVENT  (UINT64_MAX - 2)
 #define TOKEN_FEATURES_MIN TOKEN_TXN_PREVENT
 
-/* HOOKS(event, result, parameters, functions). The first line of each gives the type, and the rest the functions. */
+/* Declares the functions of one event, and lists them in the order of their calls. */
+#define HOOKS(event, result, parameters, ...)                                                                          \
+	typedef result event##_fn parameters;                                                                          \
+	event##_fn __VA_ARGS__;                                                                                        \
+	static event##_fn *const event[] = { __VA_ARGS__ }
+
+/* In each list, the first line gives the hooks' type and the rest their names. */
 /* clang-format off */
 
 /* --- Proposals, in the order in which one meets them --- */

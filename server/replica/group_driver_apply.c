@@ -239,18 +239,20 @@ static bool write_fenced(const struct driver *driver, const struct command *comm
 /* --- dispatch ----------------------------------------------------------------------------------------------- */
 
 /* Stops at the first hook that fails or sets the outcome. */
-static inline enum status run_until_refused(
-	change_fn *const hooks[], size_t count, struct driver *driver, struct change_record *change)
-{
-	enum status status = STATUS_OK;
-	for (size_t i = 0; i < count && status == STATUS_OK && change->outcome.status == STATUS_OK; i++)
-		status = hooks[i](driver, change);
-	return status;
-}
+#define RUN_UNTIL_REFUSED(event, driver, change)                                                                       \
+	({                                                                                                             \
+		enum status hook_status = STATUS_OK;                                                                   \
+		HOOKS_EACH(hook, event)                                                                                \
+		{                                                                                                      \
+			if (hook_status == STATUS_OK && (change)->outcome.status == STATUS_OK)                         \
+				hook_status = (event)[hook](driver, change);                                           \
+		}                                                                                                      \
+		hook_status;                                                                                           \
+	})
 
 static enum status txn_step_apply(struct driver *driver, struct change_record *change)
 {
-	return run_until_refused(txn_step_handlers, HOOK_COUNT(txn_step_handlers), driver, change);
+	return RUN_UNTIL_REFUSED(txn_step_handlers, driver, change);
 }
 
 #define HANDLER_CASE(kind, function)                                                                                   \
@@ -325,7 +327,7 @@ static enum status client_write_apply(struct driver *driver, struct change_recor
 		change->outcome.status = STATUS_STALE_MAP;
 		return STATUS_OK;
 	}
-	enum status status = run_until_refused(write_checks, HOOK_COUNT(write_checks), driver, change);
+	enum status status = RUN_UNTIL_REFUSED(write_checks, driver, change);
 	if (status != STATUS_OK || change->outcome.status != STATUS_OK) /* Like a fence, a check leaves no record. */
 		return status;
 	status = run_handler(driver, change);
@@ -349,7 +351,7 @@ static enum status command_apply(struct driver *driver, struct change_record *ch
 		change->outcome.status = STATUS_INVALID; /* on every replica alike: the body is under a checksum */
 		return status == STATUS_UNSUPPORTED ? status : STATUS_OK;
 	}
-	status = run_until_refused(command_checks, HOOK_COUNT(command_checks), driver, change);
+	status = RUN_UNTIL_REFUSED(command_checks, driver, change);
 	if (status != STATUS_OK || change->outcome.status != STATUS_OK)
 		return status;
 	return command_is_write(change->command.kind) ? client_write_apply(driver, change)
@@ -409,8 +411,11 @@ static enum status entry_apply(struct driver *driver, struct change_record *chan
 	if (status != STATUS_OK) /* Its effect is unknown, and a snapshot may replace it. */
 		return status;
 	change->effect = effect_of(driver, change);
-	for (size_t i = 0; i < HOOK_COUNT(change_consumers) && status == STATUS_OK; i++)
-		status = change_consumers[i](driver, change);
+	HOOKS_EACH(i, change_consumers)
+	{
+		if (status == STATUS_OK)
+			status = change_consumers[i](driver, change);
+	}
 	return status;
 }
 
@@ -419,8 +424,13 @@ static enum status entry_apply(struct driver *driver, struct change_record *chan
 static unsigned bounds_of(const struct change_record *change)
 {
 	unsigned bounds = 0;
-	for (size_t i = 0; i < HOOK_COUNT(batch_bounds) && change->entry.kind == ENTRY_COMMAND; i++)
-		bounds |= batch_bounds[i](buffer_bytes(change->body));
+	if (change->entry.kind != ENTRY_COMMAND)
+		return 0;
+	const struct bytes body = buffer_bytes(change->body);
+	HOOKS_EACH(i, batch_bounds)
+	{
+		bounds |= batch_bounds[i](body);
+	}
 	return bounds;
 }
 

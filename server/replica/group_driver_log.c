@@ -381,8 +381,10 @@ uint64_t driver_log_trimmed(const struct driver *driver)
 
 uint64_t driver_log_limit(const struct driver *driver, uint64_t index)
 {
-	for (size_t i = 0; i < HOOK_COUNT(log_limits); i++)
+	HOOKS_EACH(i, log_limits)
+	{
 		index = log_limits[i](driver, index);
+	}
 	return index;
 }
 

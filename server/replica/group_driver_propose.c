@@ -321,8 +321,11 @@ static bool propose_some(struct driver *driver, struct node_time time)
 	if (added > 0)
 		count = added;
 	enum status refusal = STATUS_OK;
-	for (size_t i = 0; i < HOOK_COUNT(screens_proposals) && count > 0; i++)
-		count = screens_proposals[i](driver, count, time, &refusal);
+	HOOKS_EACH(i, screens_proposals)
+	{
+		if (count > 0)
+			count = screens_proposals[i](driver, count, time, &refusal);
+	}
 	if (refusal != STATUS_OK)
 		proposals_refused(driver, 1, refusal, 0);
 	if (count == 0)

@@ -85,7 +85,7 @@ bool upload_tracker_dominates(const struct upload_tracker *tracker, uint64_t sha
 	return shard_size < COPIES_ON_DISK * tracker->largest;
 }
 
-static void chunk_written(struct upload_tracker *tracker, struct bytes key, size_t size)
+static __attribute__((noinline)) void chunk_written(struct upload_tracker *tracker, struct bytes key, size_t size)
 {
 	struct large_key chunk;
 
@@ -94,10 +94,8 @@ static void chunk_written(struct upload_tracker *tracker, struct bytes key, size
 			tracker, ((uint64_t)chunk.index + 1) * (size > LARGE_CHUNK_SIZE ? size : LARGE_CHUNK_SIZE));
 }
 
-static void row_changed(struct upload_tracker *tracker, struct bytes key, bool deleted)
+static void row_changed(struct upload_tracker *tracker, struct bytes key, enum large_row row, bool deleted)
 {
-	const enum large_row row = large_row_of(key);
-
 	tracker->key_writes += row == LARGE_ROW_NONE;
 	tracker->needed = tracker->needed || row == LARGE_ROW_UPLOAD;
 	if (row == LARGE_ROW_NONE && tracker->keys.count > 0) {
@@ -112,16 +110,18 @@ static void row_changed(struct upload_tracker *tracker, struct bytes key, bool d
 
 void uploads_row_written(struct driver *driver, struct change_record *change, const struct row_change *row)
 {
+	const enum large_row kind = large_row_of(row->key);
+
 	(void)change;
-	if (large_row_of(row->key) == LARGE_ROW_CHUNK)
+	if (kind == LARGE_ROW_CHUNK)
 		chunk_written(replica_uploads(driver), row->key, row->value.size);
-	row_changed(replica_uploads(driver), row->key, false);
+	row_changed(replica_uploads(driver), row->key, kind, false);
 }
 
 void uploads_row_deleted(struct driver *driver, struct change_record *change, const struct row_change *row)
 {
 	(void)change;
-	row_changed(replica_uploads(driver), row->key, true);
+	row_changed(replica_uploads(driver), row->key, large_row_of(row->key), true);
 }
 
 struct buffer *upload_tracker_take(struct upload_tracker *tracker)

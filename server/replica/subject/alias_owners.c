@@ -85,16 +85,21 @@ static bool alias_row_changes_owner(struct engine *engine, struct bytes key, str
 
 /* An erasure on demand compacts only deleted keys, so another subject's row is deleted rather than overwritten. That
  * changes no state. */
-void alias_row_writing(struct driver *driver, struct change_record *change, const struct row_change *row)
+static __attribute__((noinline)) void prepare_index_row(
+	struct driver *driver, struct change_record *change, const struct row_change *row)
 {
 	struct key_state earlier;
 
-	if (!key_may_be_index_row(row->key))
-		return;
 	alias_writes_note(replica_aliases(driver), row->key, row->value);
 	if (overlay_find(&change->apply->overlay, row->key, &earlier) ||
 		(!change->apply->creates && alias_row_changes_owner(driver_engine(driver), row->key, row->value)))
 		engine_batch_delete(change->batch, ENGINE_SPACE_KEYS, row->key);
+}
+
+void alias_row_writing(struct driver *driver, struct change_record *change, const struct row_change *row)
+{
+	if (key_may_be_index_row(row->key))
+		prepare_index_row(driver, change, row);
 }
 
 /* The engine gets rows in another way than by writes. */

@@ -147,12 +147,9 @@ enum status driver_marker(struct driver *driver, struct bytes key, bool may_bloc
 /* --- applying a guard --------------------------------------------------------------------------------------- */
 
 /* Sets the outcome to NOT_HOME unless the guard holds. If it does, writes the claim. */
-enum status guard_apply(struct driver *driver, struct change_record *change)
+static __attribute__((noinline)) enum status check_and_claim(struct driver *driver, struct change_record *change)
 {
 	const struct command_guard *guard = &change->command.guard;
-
-	if (!guard_has_marker(guard))
-		return STATUS_OK;
 	const bool late = guard->deadline_us != 0 && hlc_wall_us(change->entry.version) >= guard->deadline_us;
 	struct key_state written;
 	struct marker_row row = { 0 };
@@ -175,6 +172,11 @@ enum status guard_apply(struct driver *driver, struct change_record *change)
 	if (guard->kind == GUARD_ARRIVES)
 		replica_markers(driver)->arrival_index = change->entry.index;
 	return STATUS_OK;
+}
+
+enum status guard_apply(struct driver *driver, struct change_record *change)
+{
+	return guard_has_marker(&change->command.guard) ? check_and_claim(driver, change) : STATUS_OK;
 }
 
 /* --- the leader's check ------------------------------------------------------------------------------------- */

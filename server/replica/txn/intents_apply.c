@@ -146,7 +146,8 @@ bool intents_block_write(struct driver *driver, struct change_record *change)
 
 enum status intents_check_write(struct driver *driver, struct change_record *change)
 {
-	if (change->command.txn_step.size == 0 && intents_block_write(driver, change))
+	if (replica_intents(driver)->table != NULL && change->command.txn_step.size == 0 &&
+		intents_block_write(driver, change))
 		change->outcome.status = STATUS_LOCKED;
 	return STATUS_OK;
 }
