@@ -225,7 +225,7 @@ static void fill_ids(struct change *change, struct step step)
 		change->signing.required = state % 2;
 		break;
 	case CHANGE_POLICY_DELETE:
-		strcpy(change->deleted_policy, PICK(names, step.a));
+		(void)snprintf(change->deleted_policy, sizeof(change->deleted_policy), "%s", PICK(names, step.a));
 		break;
 	case CHANGE_FEED_CREATE:
 	case CHANGE_FEED_DELETE:

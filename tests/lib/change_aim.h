@@ -2,6 +2,7 @@
 #ifndef DOMICILE_TESTS_LIB_CHANGE_AIM_H
 #define DOMICILE_TESTS_LIB_CHANGE_AIM_H
 
+#include <stdio.h>
 #include <string.h>
 
 #include "policy/map/change.h"
@@ -21,9 +22,9 @@ static inline void change_aim(struct change *change, uint64_t node, uint64_t sha
 static inline void change_aim_at_region(struct change *change, const char *name)
 {
 	if (change->kind == CHANGE_REGION_STATE || change->kind == CHANGE_REGION_REMOVE)
-		strcpy(change->drain.region, name);
+		(void)snprintf(change->drain.region, sizeof(change->drain.region), "%s", name);
 	if (change->kind == CHANGE_AUTHORITY)
-		strcpy(change->rotation.region, name);
+		(void)snprintf(change->rotation.region, sizeof(change->rotation.region), "%s", name);
 }
 
 #endif
