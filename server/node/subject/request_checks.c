@@ -67,16 +67,19 @@ static bool job_is_allowed(struct node *node, const struct policy *home, const s
 	return false;
 }
 
-bool subject_check_job(const struct node *node, struct client_request *request)
+/* Not inlined, so that other requests do not pay for its stack frame. */
+static __attribute__((noinline)) bool check_job(const struct client_request *request)
 {
-	const struct message_request *ask = &request->message->ask;
 	char why[256];
 
-	(void)node;
-	if (ask->operation != OPERATION_SUBJECT_JOB || request->place_exempt)
-		return true;
-	return job_is_allowed(request->loop, request->policy, request->who, ask, why, sizeof(why)) ||
+	return job_is_allowed(request->loop, request->policy, request->who, &request->message->ask, why, sizeof(why)) ||
 	       request_refuse(request, STATUS_RESIDENCY_REFUSED, why);
+}
+
+bool subject_check_job(const struct node *node, struct client_request *request)
+{
+	(void)node;
+	return request->message->ask.operation != OPERATION_SUBJECT_JOB || request->place_exempt || check_job(request);
 }
 
 bool subject_choose_path(const struct node *node, struct client_request *request)

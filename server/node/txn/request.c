@@ -79,23 +79,27 @@ static bool releases_locks(const struct node *node, const struct message_request
 	       txn_step_decode(ask->txn_step, &step) && driver_holds_piece(hosted->driver, &step);
 }
 
-/* A step that writes nothing needs only a reader's place. One that resolves a piece held here has no rate limit. */
-bool txn_classify_step(const struct node *node, struct client_request *request)
+/* A step that writes nothing needs only a reader's place. One that resolves a piece held here has no rate limit. Not
+ * inlined, so that other requests do not pay for its stack frame. */
+static __attribute__((noinline)) void classify_step(struct node *node, struct client_request *request)
 {
 	const struct message_request *ask = &request->message->ask;
 	const struct peer_identity *who = request->who;
-
-	if (ask->txn_step.size == 0)
-		return true;
-	if (request->loop == NULL)
-		return false;
 	const struct policy *policy = map_policy_find(node_map_in_force(node), ask->policy);
 
-	request->as_reader =
-		policy != NULL && txn_write_count(ask->value) == 0 &&
-		!residency_reader(request->loop, policy, &who->place, who->role == PEER_NODE, true, NULL, 0);
+	request->as_reader = policy != NULL && txn_write_count(ask->value) == 0 &&
+			     !residency_reader(node, policy, &who->place, who->role == PEER_NODE, true, NULL, 0);
 	request->rate_exempt = releases_locks(node, ask);
-	return true;
+}
+
+bool txn_classify_step(const struct node *node, struct client_request *request)
+{
+	(void)node;
+	if (request->message->ask.txn_step.size == 0)
+		return true;
+	if (request->loop != NULL)
+		classify_step(request->loop, request);
+	return request->loop != NULL;
 }
 
 /* Bytes that a PREPARE or LOCK will hold; 0 for any other write. */
