@@ -70,7 +70,7 @@ struct pending_read {
 };
 
 /* Room for a struct that only one feature knows. It starts zeroed. */
-#define PRIVATE_ROOM(member, size) _Alignas(8) unsigned char member[size];
+#define PRIVATE_ROOM(member, size) _Alignas(8) unsigned char member[size]; /* NOLINT(bugprone-macro-parentheses) */
 /* Defines `part *function(const holder *)`, which returns the contents of such a member. */
 #define PRIVATE_PART(function, part, holder, member)                                                                   \
 	static inline __typeof__(part) *function(const holder *of)                                                     \
