@@ -1,6 +1,6 @@
 # mk/sim.mk: the simulator: the product's own objects, with models in place of disk, engine and certificates.
 SIM_SERVER := $(filter-out %/attest.c,$(foreach d,node replica metrics,$(call sources,server/$(d))))
-SIM_SOURCES := $(call sources,tests/sim) $(TXN_WORKLOAD) $(addprefix tools/recover/,plan.c procedure.c check.c check_call.c check_directory.c check_index.c check_pass.c check_repair.c) $(SIM_SERVER) \
+SIM_SOURCES := $(call sources,tests/sim) $(TXN_WORKLOAD) $(addprefix tools/recovery/,plan.c procedure.c check.c check_call.c check_directory.c check_index.c check_pass.c check_repair.c) $(SIM_SERVER) \
 	storage/disk_budget.c storage/identity.c storage/map/last_map.c storage/small_file.c storage/progress.c storage/ledger/ledger.c storage/access_log/store.c storage/access_log/segment.c storage/erasure/erasures.c storage/erasure/search.c storage/erasure/search_decrypt.c $(wildcard storage/journal/journal*.c storage/encryption/*.c) $(call sources,client/routing) \
 	$(filter-out storage/backup/store_file.c storage/backup/store_open.c storage/backup/s3%,$(wildcard storage/backup/*.c))
 $(OUT)/tests/sim/sim: $(call objects,$(filter-out tests/sim/idle.c,$(SIM_SOURCES))) $(call archives,replication wire policy base)

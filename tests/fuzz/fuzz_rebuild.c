@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "tools/recover/plan.h"
+#include "tools/recovery/plan.h"
 #include "wire/check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -11,7 +11,7 @@
 #include "tests/sim/drains.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
-#include "tools/recover/procedure.h"
+#include "tools/recovery/procedure.h"
 
 enum { ATTEMPTS_MAX = 30, PAUSE_MS = 100, PAUSES_MAX = 300 };
 

@@ -4,7 +4,7 @@
 #define DOMICILE_TESTS_SIM_OPERATOR_H
 
 #include "tests/sim/world.h"
-#include "tools/recover/check.h"
+#include "tools/recovery/check.h"
 
 struct operator_orders {
 	uint64_t scope;	  /* As for recovery_plan(). */

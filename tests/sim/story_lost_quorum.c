@@ -12,7 +12,7 @@
 #include "tests/sim/ledgers.h"
 #include "tests/sim/operator.h"
 #include "tests/sim/story.h"
-#include "tools/recover/procedure.h"
+#include "tools/recovery/procedure.h"
 
 static const char PROBE_KEY[] = "eu/probe";
 

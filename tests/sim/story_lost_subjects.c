@@ -9,7 +9,7 @@
 #include "tests/sim/operator.h"
 #include "tests/sim/story.h"
 #include "tests/sim/subject_rig.h"
-#include "tools/recover/procedure.h"
+#include "tools/recovery/procedure.h"
 
 enum { SOURCE, DESTINATION, KEYS = 600 /* Three batches. */, WAIT_MS_MAX = 90000 };
 

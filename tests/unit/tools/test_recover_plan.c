@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "tools/recover/plan.c" // NOLINT(bugprone-suspicious-include)
+#include "tools/recovery/plan.c" // NOLINT(bugprone-suspicious-include)
 
 enum { SHARD = 7 };
 

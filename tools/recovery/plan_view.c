@@ -1,5 +1,5 @@
 /* See plan_view.h. */
-#include "tools/recover/plan_view.h"
+#include "tools/recovery/plan_view.h"
 
 #include "client/view/names.h"
 #include "tools/cli/output.h"

@@ -1,6 +1,6 @@
 /* Carries out the repairs of confirmed findings, one shard at a time; see check_pass.h. Each write expects the versions
  * that the finding rests on in that shard. One that fails is left to the next pass. */
-#include "tools/recover/check_pass.h"
+#include "tools/recovery/check_pass.h"
 
 struct write_batch {
 	struct check *check;

@@ -1,5 +1,5 @@
 /* See procedure.h. */
-#include "tools/recover/procedure.h"
+#include "tools/recovery/procedure.h"
 
 #include <assert.h>
 #include <stdarg.h>

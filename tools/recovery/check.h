@@ -4,7 +4,7 @@
 #ifndef DOMICILE_TOOLS_RECOVER_CHECK_H
 #define DOMICILE_TOOLS_RECOVER_CHECK_H
 
-#include "tools/recover/procedure.h"
+#include "tools/recovery/procedure.h"
 #include "wire/check.h"
 
 enum finding_kind {

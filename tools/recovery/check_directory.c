@@ -5,7 +5,7 @@
 
 #include "base/array.h"
 #include "replication/group/hlc.h"
-#include "tools/recover/check_pass.h"
+#include "tools/recovery/check_pass.h"
 
 _Static_assert((int)SUBJECT_HOMES_MAX <= (int)RECONCILE_HOMES_MAX, "a verdict has room for every home");
 

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "tools/recover/procedure.h"
+#include "tools/recovery/procedure.h"
 
 json_t *plan_view_new(const struct recovery *recovery); /* The one item of a RecoveryPlan. */
 void plan_view_print(const json_t *view);

@@ -1,5 +1,5 @@
 /* See consent.h. */
-#include "tools/recover/consent.h"
+#include "tools/recovery/consent.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/session.h"
-#include "tools/keys/erase_report.h"
+#include "tools/erasure/report.h"
 
 static int count_keys(struct session *session, dom_bytes key, bool prefix, const dom_options *options)
 {

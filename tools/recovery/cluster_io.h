@@ -4,7 +4,7 @@
 
 #include "tools/cli/session.h"
 #include "tools/cli/wait.h"
-#include "tools/recover/check.h"
+#include "tools/recovery/check.h"
 
 struct cluster {
 	struct session session;

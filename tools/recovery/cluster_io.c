@@ -1,5 +1,5 @@
 /* See cluster_io.h. */
-#include "tools/recover/cluster_io.h"
+#include "tools/recovery/cluster_io.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 
 #include "base/random.h"
 #include "tools/cli/errors.h"
-#include "tools/recover/call_status.h"
+#include "tools/recovery/call_status.h"
 
 enum {
 	SURVEY_TIMEOUT_MS = 5000, /* A node that is silent for this long counts as lost, unless a peer hears it. */

@@ -11,7 +11,7 @@
 
 #include "policy/map/subject.h"
 #include "replication/subject/reconcile.h"
-#include "tools/recover/check.h"
+#include "tools/recovery/check.h"
 
 struct finding {
 	/* Two passes have found the same if these agree. */

@@ -3,8 +3,8 @@
 
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
-#include "tools/recover/check_view.h"
-#include "tools/recover/cluster_io.h"
+#include "tools/recovery/check_view.h"
+#include "tools/recovery/cluster_io.h"
 
 static const char WHAT[] = "cannot check the cluster";
 

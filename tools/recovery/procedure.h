@@ -5,7 +5,7 @@
 #define DOMICILE_TOOLS_RECOVER_PROCEDURE_H
 
 #include "policy/map/change.h"
-#include "tools/recover/plan.h"
+#include "tools/recovery/plan.h"
 
 enum { RECOVERY_TEXT_MAX = 1024 };
 #define RECOVER_ALL_SHARDS UINT64_MAX

@@ -1,4 +1,4 @@
-#include "tools/keys/erase_report.h"
+#include "tools/erasure/report.h"
 
 #include <errno.h>
 #include <libgen.h>

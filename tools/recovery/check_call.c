@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "policy/map/reach.h"
-#include "tools/recover/check_pass.h"
+#include "tools/recovery/check_pass.h"
 
 enum {
 	LEADERLESS_PAUSES = 30, /* Enough for an election. */

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TOOLS_RECOVER_CONSENT_H
 #define DOMICILE_TOOLS_RECOVER_CONSENT_H
 
-#include "tools/recover/procedure.h"
+#include "tools/recovery/procedure.h"
 
 struct consent {
 	const char *name;     /* --confirm, or NULL. */

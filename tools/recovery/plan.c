@@ -1,5 +1,5 @@
 /* See plan.h. */
-#include "tools/recover/plan.h"
+#include "tools/recovery/plan.h"
 
 #include <stdlib.h>
 

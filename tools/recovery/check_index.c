@@ -6,7 +6,7 @@
 #include "base/array.h"
 #include "policy/subject/alias.h"
 #include "policy/map/subject_binding.h"
-#include "tools/recover/check_pass.h"
+#include "tools/recovery/check_pass.h"
 
 struct listed_alias {
 	struct check_alias row; /* Owns its entry. */

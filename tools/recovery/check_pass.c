@@ -1,5 +1,5 @@
 /* Reads every shard once, and lists what seems wrong; see check_pass.h. */
-#include "tools/recover/check_pass.h"
+#include "tools/recovery/check_pass.h"
 
 #include "policy/recovery/strays.h"
 #include "policy/map/subject_binding.h"

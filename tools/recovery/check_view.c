@@ -1,5 +1,5 @@
 /* See check_view.h. */
-#include "tools/recover/check_view.h"
+#include "tools/recovery/check_view.h"
 
 #include <string.h>
 

@@ -5,10 +5,10 @@
 
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
-#include "tools/recover/check_view.h"
-#include "tools/recover/cluster_io.h"
-#include "tools/recover/consent.h"
-#include "tools/recover/plan_view.h"
+#include "tools/recovery/check_view.h"
+#include "tools/recovery/cluster_io.h"
+#include "tools/recovery/consent.h"
+#include "tools/recovery/plan_view.h"
 
 static int report_failure(const struct invocation *invocation, const struct recovery *recovery, const char *what)
 {

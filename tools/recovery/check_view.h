@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "tools/recover/check.h"
+#include "tools/recovery/check.h"
 
 enum finding_kind finding_kind_named(struct bytes name); /* FINDING_KINDS if there is none. */
 json_t *check_view_new(const struct check *check);

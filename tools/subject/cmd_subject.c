@@ -17,7 +17,7 @@
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
 #include "tools/cli/subject_home.h"
-#include "tools/keys/erase_report.h"
+#include "tools/erasure/report.h"
 
 enum { STATUS_TIMEOUT_MS = 2000 };
 

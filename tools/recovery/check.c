@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "tools/recover/check_pass.h"
+#include "tools/recovery/check_pass.h"
 
 enum {
 	PASSES_MAX = 5,	 /* For one look, while its findings or the map keep changing. */
