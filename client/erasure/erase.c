@@ -220,9 +220,12 @@ static void start_scan(struct dom_call *call, struct erase *erase)
 	const dom_call *page = erase->composite.children[SLOT_MAIN];
 	const dom_options options = request_options(call, false);
 	const dom_bytes after = page == NULL ? (dom_bytes){ NULL, 0 } : dom_call_key(page, dom_call_rows(page) - 1);
-	dom_call *scan = scan_call_new(call->client, call->key, bytes_of(after.data, after.size), &options);
+	/* Without the check of sizes: a page can end with an upload's row, which is longer than any key. */
+	dom_call *scan = client_call(
+		call->client, OPERATION_SCAN, call->key, bytes_of(NULL, 0), bytes_of(after.data, after.size), &options);
 
 	if (scan != NULL) {
+		scan->kind = &call_kind_scan;
 		scan->limit = PAGE_KEYS;
 		scan->erases = true;
 		call_submit(scan);

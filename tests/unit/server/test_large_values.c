@@ -487,6 +487,21 @@ static void test_an_erasure_waits_for_all_chunks(void **state)
 	}
 }
 
+static void test_an_erasure_continues_after_a_page_of_uploads(void **state)
+{
+	char key[16];
+
+	(void)state;
+	for (unsigned i = 0; i < 130; i++) { /* A page has 128 rows. */
+		snprintf(key, sizeof(key), "paged/%03u", i);
+		(void)begin(key, 0);
+	}
+	assert_int_not_equal(internal_rows(key), 0);
+	assert_int_not_equal(outcome(dom_erase(client(), text("paged/"), DOM_ERASE_PREFIX | DOM_ERASE_NO_WAIT, NULL)),
+		DOM_TOO_LARGE);
+	assert_int_equal(internal_rows(key), 0);
+}
+
 /* Inspections end only when the event loop runs. */
 static void start_inspection(struct bytes key)
 {
@@ -672,6 +687,7 @@ int main(void)
 		cmocka_unit_test(test_a_client_cannot_bypass_the_steps),
 		cmocka_unit_test(test_a_download_checks_chunks_and_their_sum),
 		cmocka_unit_test(test_a_transfer_is_asked_to_yield_only_to_other_traffic),
+		cmocka_unit_test(test_an_erasure_continues_after_a_page_of_uploads),
 		cmocka_unit_test(test_an_old_client_gets_an_error),
 		cmocka_unit_test(test_a_restarted_node_finds_the_uploads),
 	};
