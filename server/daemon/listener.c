@@ -739,7 +739,7 @@ static void on_batch_done(void *arg)
 {
 	struct listener *listener = arg;
 	const uint64_t missed = (clock_boot_ns() - listener->pool_idle_ns) / HANDSHAKE_NS;
-	const uint32_t max = listener->limits.handshakes / 4;
+	const uint32_t max = listener->limits.handshakes / 8; /* A handshake spans about five batches. */
 	listener->batch_extra = missed < max ? (uint32_t)missed : max;
 	resume_accepting(listener);
 }
