@@ -163,6 +163,8 @@ struct change {
 	uint16_t away_count;
 	uint64_t away[MAP_NODES_MAX];
 };
+_Static_assert(offsetof(struct change, policy_count) - offsetof(struct change, init) == sizeof(struct change_init),
+	"{ .kind = K } clears only the first body, so that must be the largest");
 
 /* A shard's report of its step in a move: a FENCE_REPORT in PHASE_FENCE, and otherwise a MOVE_REPORT. */
 struct change change_report_step(struct change_move step);
