@@ -40,6 +40,8 @@ class AuditRecords:
 LEDGER = AuditRecords("ledger", "record", 4200)
 # A target keeps these for a day longer than its oldest backup, so none is pruned during a soak.
 EXCLUSIONS = AuditRecords("exclusions", "erasure", 1024)
+# A node writes at most one every 5 s and keeps 4 MiB of them, which a soak does not reach. A new key starts a new file.
+CHECKPOINTS = AuditRecords("access log checkpoints", "round", 4096)
 
 
 def file_sizes(directory: Path) -> dict[str, int]:
@@ -104,6 +106,8 @@ class Measures:
             self.add(MAP, node.name, sizes["RULES"] / KIB)
             self.add(JOURNAL, node.name, take_out(sizes, "journal/") / MIB)
             self.audit[LEDGER, node.name].append((take_out(sizes, "ledger/"), records))
+            checkpoints = self.audit[CHECKPOINTS, node.name]
+            checkpoints.append((take_out(sizes, "access/0{16}/"), len(checkpoints)))
             self.sample_files(node.name, sizes, min(visits, DEDUPLICATION_RECORDS_MAX) * DEDUPLICATION_BYTES_PER_VISIT)
         for target in world.targets:
             owner, sizes = f"target {target}", file_sizes(world.home / f"target-{target}")
