@@ -7,12 +7,12 @@
 
 #include <cmocka.h>
 
-#include "tools/recovery/check.c"	   // NOLINT(bugprone-suspicious-include)
-#include "tools/recovery/check_call.c"	   // NOLINT(bugprone-suspicious-include)
+#include "tools/recovery/check.c"	    // NOLINT(bugprone-suspicious-include)
+#include "tools/recovery/check_call.c"	    // NOLINT(bugprone-suspicious-include)
 #include "tools/recovery/check_directory.c" // NOLINT(bugprone-suspicious-include)
-#include "tools/recovery/check_index.c"	   // NOLINT(bugprone-suspicious-include)
-#include "tools/recovery/check_pass.c"	   // NOLINT(bugprone-suspicious-include)
-#include "tools/recovery/check_repair.c"	   // NOLINT(bugprone-suspicious-include)
+#include "tools/recovery/check_index.c"	    // NOLINT(bugprone-suspicious-include)
+#include "tools/recovery/check_pass.c"	    // NOLINT(bugprone-suspicious-include)
+#include "tools/recovery/check_repair.c"    // NOLINT(bugprone-suspicious-include)
 
 enum { SOURCE, DESTINATION, BEGAN_US = 20000000, ENDED_US = 21000000 };
 static const struct lost_period AROUND = { 10000000, 30000000 }, LATER = { 25000000, 30000000 };

@@ -8,7 +8,7 @@
 
 #include "tools/recovery/call_status.h"
 #include "tools/recovery/consent.c"   // NOLINT(bugprone-suspicious-include)
-#include "tools/recovery/plan.c"	     // NOLINT(bugprone-suspicious-include)
+#include "tools/recovery/plan.c"      // NOLINT(bugprone-suspicious-include)
 #include "tools/recovery/procedure.c" // NOLINT(bugprone-suspicious-include)
 
 static struct map_node nodes[] = { { .id = 1, .place.text = "r/a/n1" }, { .id = 2, .place.text = "r/a/n2" },
