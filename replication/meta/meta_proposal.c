@@ -1,7 +1,10 @@
 /* See replication/meta/meta_proposal.h. */
 #include "replication/meta/meta_proposal.h"
 
+#include <string.h>
+
 #include "policy/consent/approval.h"
+#include "replication/meta/meta_signed.h"
 
 /* A proposal's ID is a hash of its bytes, so it cannot be re-encoded for an older client as the map is. `follow: auto`
  * is therefore stored in the top bit of the policy's line number, which such a client ignores. */
@@ -43,6 +46,20 @@ bool meta_proposal_decode(const struct cluster_map *map, const struct consent_re
 	return true;
 }
 
+/* The signature covers the moves of bindings that were running, so the end of one outdates it too. Only a map with its
+ * access table can show that. Overwrites `scratch`. */
+static bool signature_is_outdated(const struct cluster_map *map, const struct consent_record *proposal,
+	struct proposal_draft *draft, struct cluster_map *scratch)
+{
+	uint8_t statement[SHA256_SIZE];
+
+	if (map->access.withheld || !meta_may_need_signature(map, &draft->change) ||
+		!meta_draft_signed(map, &draft->change, scratch, &draft->result))
+		return false;
+	rules_statement_digest(&scratch->signed_rules.seal->statement, statement);
+	return memcmp(statement, proposal->statement, sizeof(statement)) != 0;
+}
+
 struct proposal_outcome meta_try_proposal(const struct cluster_map *map, const struct consent_record *proposal,
 	struct proposal_draft *draft, struct cluster_map *after)
 {
@@ -51,6 +68,8 @@ struct proposal_outcome meta_try_proposal(const struct cluster_map *map, const s
 
 	if (!meta_proposal_decode(map, proposal, &scratch, &draft->change) ||
 		proposal->sequence != map->signed_rules.seal->statement.sequence || !cluster_map_copy(map, after))
+		return outcome;
+	if (signature_is_outdated(map, proposal, draft, after) || !cluster_map_copy(map, after))
 		return outcome;
 	meta_apply(after, &draft->change, &draft->result);
 	if (draft->result.status == STATUS_OK)

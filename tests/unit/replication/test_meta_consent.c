@@ -9,6 +9,7 @@
 #include "policy/consent/operator.h"
 #include "policy/map/reach.h"
 #include "replication/meta/meta_consent.h"
+#include "replication/meta/meta_proposal.h"
 #include "tests/lib/change_aim.h"
 #include "tests/lib/toy_approval.h"
 #include "tests/unit/replication/meta_binding.h"
@@ -530,6 +531,37 @@ static void remove_us(void)
 		submit((struct change){ .kind = CHANGE_REGION_REMOVE, .drain.region = "us-east-1" }).status, STATUS_OK);
 }
 
+static bool newest_proposal_is_waiting(void)
+{
+	static struct proposal_draft work;
+	const struct proposal_id id = newest_proposal(map);
+	struct cluster_map *after = map_new();
+	struct consent_record proposal;
+
+	assert_true(consent_find_proposal(&map->consent, &id, &proposal));
+	const struct proposal_outcome outcome = meta_try_proposal(map, &proposal, &work, after);
+
+	assert_null(outcome.obstacle);
+	free(after);
+	return outcome.after != NULL;
+}
+
+static void test_the_end_of_a_move_outdates_a_proposal(void **state)
+{
+	(void)state;
+	assert_int_equal(submit_policy(policy_of("other", "eu/de", 2, SPREAD_NODE)).status, STATUS_OK);
+	assert_int_equal(submit_binding(CHANGE_APPLY, "eu/o/", "other").status, STATUS_OK);
+	const uint64_t move = binding_at(map, "eu/o/")->pending_operation;
+
+	assert_refused(submit_policy(health("eu", 1)), STATUS_CONFLICT, META_AWAITS_OWNERS);
+	assert_true(newest_proposal_is_waiting());
+	finish_move(move);
+	assert_false(newest_proposal_is_waiting());
+	assert_refused(send_consent(CONSENT_APPROVE, approval_by(&anna, DE)), STATUS_CONFLICT, "rules have changed");
+	assert_refused(submit_policy(health("eu", 1)), STATUS_CONFLICT, META_AWAITS_OWNERS);
+	assert_true(newest_proposal_is_waiting());
+}
+
 static void test_a_closed_policy_outlives_its_region(void **state)
 {
 	struct cluster_map *lagging = map_new();
@@ -605,6 +637,7 @@ int main(void)
 		TEST(test_proposals_keep_follow_auto_from_older_operators),
 		TEST(test_only_an_owners_operator_approves),
 		TEST(test_withdrawn_and_outdated_proposals),
+		TEST(test_the_end_of_a_move_outdates_a_proposal),
 		TEST(test_signatures_stay_on),
 		TEST(test_node_that_missed_changes),
 		TEST(test_forgery_needs_an_approval),
