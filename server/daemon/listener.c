@@ -35,7 +35,7 @@ enum {
 	MEMORY_KEPT = 128 << 10, /* bytes of a connection that is not closed for others' sake */
 	RELIEF_MAX = 64,	 /* connections closed at once for it */
 	REQUEST_OVERHEAD = 256,	 /* bytes that a request costs besides its own */
-	BATCH_MIN = 16,		 /* Connections accepted at once. A handshake waits behind two or three batches. */
+	BATCH_MIN = 16,		 /* Connections accepted at once. Small, because handshakes queue behind each other. */
 	DISCARD_MAX = 1024,	 /* Connections in a batch that their clients have already closed. */
 	HANDSHAKE_NS = 4 * 1000 * 1000, /* Roughly what one costs the pool. */
 	ACCEPT_BACKOFF_MS = 100,	/* without descriptors */
