@@ -1,4 +1,4 @@
-/* The payload of COMMAND_RECORDS, which changes a shard's erasure records (docs/internals/backup-erasure.md). It is one
+/* The payload of COMMAND_RECORDS, which changes a shard's erasure records (docs/internals/erasure.md). It is one
  * byte of enum records_step, followed by that step's items. Feature level 4. Pure. */
 #ifndef DOMICILE_WIRE_COMMAND_RECORDS_H
 #define DOMICILE_WIRE_COMMAND_RECORDS_H

@@ -1,6 +1,6 @@
 /* The index of what one node has archived in one backup target: the signed head of its ledger, and the end of each of
  * its access logs. The node signs the index, so it does for the archive what the head in meta does for live logs.
- * Pure. See docs/internals/log-archive.md. */
+ * Pure. See docs/internals/backup.md. */
 #ifndef DOMICILE_POLICY_ACCESS_LOG_ARCHIVE_H
 #define DOMICILE_POLICY_ACCESS_LOG_ARCHIVE_H
 

@@ -1,4 +1,4 @@
-/* The time limit on which nodes and domctl agree in a key rotation; see docs/internals/backup-keys.md. */
+/* The time limit on which nodes and domctl agree in a key rotation; see docs/internals/backup.md. */
 #ifndef DOMICILE_POLICY_BACKUP_FENCE_H
 #define DOMICILE_POLICY_BACKUP_FENCE_H
 

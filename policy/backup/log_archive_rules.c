@@ -15,6 +15,8 @@ bool log_archive_takes_ledgers(const struct cluster_map *map, const struct backu
 	return false;
 }
 
+/* LA1: key hashes and principals are the policy's data. Its access log therefore goes only to a writable target that
+ * complies with it and has a stream of it. */
 const struct backup_stream *log_archive_stream(
 	const struct cluster_map *map, const struct place *place, uint64_t policy, const struct backup_target *target)
 {

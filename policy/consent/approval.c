@@ -40,7 +40,8 @@ struct consent_record approval_of(
 	return approval;
 }
 
-/* A2: the CA is the one that the verifier already trusts, since `after` could pin any. */
+/* A2: the signer is an operator of the region. Its CA is the one that the verifier already trusts, since `after` could
+ * pin any. */
 static const char *signer_flaw(
 	const struct cluster_map *before, const struct consent_record *approval, const struct rules_verifier *verifier)
 {
@@ -76,6 +77,8 @@ static bool has_approved_holdings(const struct cluster_map *map, const struct co
 	return memcmp(holdings, approval->holdings[HOLDINGS_NOW], sizeof(holdings)) == 0;
 }
 
+/* A3: an approval is not older than the rules that were last verified, so it cannot be replayed. A4: the map has the
+ * holdings that were approved. Those leave out access rights and unrelated policies. */
 const char *approval_flaw(const struct cluster_map *before, const struct cluster_map *after,
 	const struct consent_record *approval, const struct rules_verifier *verifier)
 {
@@ -103,6 +106,7 @@ region_set approvals_missing(const struct cluster_map *before, const struct clus
 	return required;
 }
 
+/* A5: rules with owners stay signed. */
 static bool check_owners(const struct cluster_map *map, const struct policy *policy, struct rules_verdict *verdict)
 {
 	if (policy->owners.count > 0 && !signed_rules_required(&map->signed_rules)) /* A5 */
@@ -165,7 +169,8 @@ bool consent_check_removed_owners(
 		       RULES_REASON("an owner that was removed would have to approve this: ", widening));
 }
 
-/* A7: an administrator could sign a move that looks abandoned at first, and let meta's leader finish it later. */
+/* A7: the check also runs when a move changes state under one statement. Otherwise an administrator could sign a move
+ * that looks abandoned at first, and let meta's leader finish it later. */
 static bool has_same_rules(const struct cluster_map *before, const struct cluster_map *after)
 {
 	bool same = sequence_of(before) == sequence_of(after);
@@ -178,6 +183,7 @@ static bool has_same_rules(const struct cluster_map *before, const struct cluste
 	return same;
 }
 
+/* A1: a map that widens an owned policy needs an approval from every owner concerned. */
 bool consent_verify(const struct cluster_map *before, const struct cluster_map *after,
 	const struct rules_verifier *verifier, struct rules_verdict *verdict)
 {

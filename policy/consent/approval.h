@@ -1,5 +1,5 @@
 /* Checks that the owners have approved whatever a map widens. Meta runs this before it applies a change, and every node
- * again before it acts on a map. The rules are numbered as in docs/internals/consent.md. Pure. */
+ * again before it acts on a map. See docs/internals/security.md. Pure. */
 #ifndef DOMICILE_POLICY_CONSENT_APPROVAL_H
 #define DOMICILE_POLICY_CONSENT_APPROVAL_H
 

@@ -1,5 +1,5 @@
 /* Finds every way in which a change of the rules lets an owned policy's data be stored or read somewhere new. It reads
- * only regions, policies, bindings and backup targets. Pure. See docs/internals/consent.md. */
+ * only regions, policies, bindings and backup targets. Pure. See docs/internals/security.md. */
 #ifndef DOMICILE_POLICY_CONSENT_WIDENING_H
 #define DOMICILE_POLICY_CONSENT_WIDENING_H
 

@@ -1,5 +1,5 @@
 /* The part of the cluster map that holds pending proposals and owners' approvals. No administrator signs it: a proposal
- * contains its proposer's signature, and an approval its operator's. Pure. See docs/internals/consent.md. */
+ * contains its proposer's signature, and an approval its operator's. Pure. See docs/internals/security.md. */
 #ifndef DOMICILE_POLICY_CONSENT_RECORDS_H
 #define DOMICILE_POLICY_CONSENT_RECORDS_H
 

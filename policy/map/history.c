@@ -1,4 +1,5 @@
-/* See history.h. */
+/* See history.h. H1: an exclusion counts if it is from this cluster, the backup's cluster or an ancestor of either. A
+ * batch that names no cluster always counts. */
 #include "policy/map/history.h"
 
 #include <string.h>
@@ -69,7 +70,8 @@ static const struct history_cluster *last_with_backups(
 	return found;
 }
 
-/* H3. A target cannot show whether a descendant replaced its ancestor or was only a copy. */
+/* A cluster restores its own backups, or else its nearest ancestor's. Among several others the operator chooses, since
+ * a target cannot show whether a descendant replaced its ancestor or was only a copy. */
 static enum history_outcome find_source(const struct history_question *question, const struct history_cluster **source)
 {
 	const struct history_cluster *chosen = question->chosen;
@@ -94,8 +96,8 @@ static enum history_outcome find_source(const struct history_question *question,
 	return candidates == 0 ? HISTORY_NO_BACKUP : HISTORY_UNCLEAR_BACKUPS;
 }
 
-/* H4: a cluster outside both lines has erased or moved keys. Its clock cannot show that this was before the
- * source's backups. */
+/* The operator also chooses if a cluster outside both lines has erased or moved keys. Its clock cannot show that this
+ * was before the source's backups. */
 static bool has_rival(const struct history_question *question, const struct history_cluster *source)
 {
 	const struct cluster_map *map = question->map;
@@ -107,8 +109,9 @@ static bool has_rival(const struct history_question *question, const struct hist
 	return false;
 }
 
-/* H5: a cluster that was restored from one of this cluster's ancestors, and is not in its line. The targets that the
- * earlier stages of a restore could read may have had no trace of it. */
+/* H5: while a policy is unrestored, the operator must choose if a cluster was restored from one of this cluster's
+ * ancestors, and is not in its line. The targets that the earlier stages of a restore could read may have had no trace
+ * of it. */
 static const struct history_cluster *unknown_successor(const struct history_question *question)
 {
 	const struct cluster_map *map = question->map;

@@ -1,5 +1,5 @@
-/* Decides which cluster's history a restore continues, when several clusters have used its targets. The rules, H1 to
- * H5, are in docs/internals/backup-erasure.md. Pure. */
+/* Decides which cluster's history a restore continues, when several clusters have used its targets. See
+ * docs/internals/restore.md. Pure. */
 #ifndef DOMICILE_POLICY_HISTORY_H
 #define DOMICILE_POLICY_HISTORY_H
 

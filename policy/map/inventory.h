@@ -1,6 +1,6 @@
 /* The part of the cluster map that lists what a restored cluster still lacks: the targets, policies and feeds of its
  * predecessors. Only meta changes it (replication/meta/backup/inventory.c). It is empty below FEATURE_INVENTORY and in
- * a cluster without ancestors. See docs/internals/inventory.md. Pure. */
+ * a cluster without ancestors. See docs/internals/restore.md. Pure. */
 #ifndef DOMICILE_POLICY_MAP_INVENTORY_H
 #define DOMICILE_POLICY_MAP_INVENTORY_H
 

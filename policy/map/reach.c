@@ -108,6 +108,8 @@ bool policy_lacks_owner(const struct cluster_map *map, const struct policy *poli
 	return false;
 }
 
+/* A14: an owner may be unregistered without its approval if its policies are closed. Every step that would need its
+ * approval is then refused, so a false claim of its loss only makes the closing permanent. */
 bool policy_outlives_owners(const struct cluster_map *map, const struct policy *policy)
 {
 	return map_feature(map, FEATURE_LOST_REGION) && policy_is_closed(map, policy);

@@ -30,7 +30,7 @@ region_set reach_regions(const struct cluster_map *map, const struct policy *pol
 bool policy_serves_region(const struct policy *policy, const struct map_region *region);
 
 /* Whether the policy has owners and no place may read it. Its data then goes to no other policy by a move or a restore,
- * and letting any place read it again needs the owners' approval. Rules A9 to A13 in docs/internals/consent.md. */
+ * and letting any place read it again needs the owners' approval. See docs/internals/security.md. */
 bool policy_is_closed(const struct cluster_map *map, const struct policy *policy);
 /* Whether `next` closes the map's policy of its name, and changes only read_from, write_from and transit. That moves no
  * replica, so it is possible when the policy's nodes are lost. */

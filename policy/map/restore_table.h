@@ -1,6 +1,6 @@
 /* The part of the cluster map that records running and recent restores, drills, and the prunes that are deleting
- * backups. Only meta changes it (restore/restore.c), and it is not encoded below FEATURE_RESTORE_PLAN. The rules RP1 to
- * RP10 are in docs/internals/restore.md. Nothing here holds a user's key. Pure. */
+ * backups. Only meta changes it (restore/restore.c), and it is not encoded below FEATURE_RESTORE_PLAN. See
+ * docs/internals/restore.md. Nothing here holds a user's key. Pure. */
 #ifndef DOMICILE_POLICY_RESTORE_TABLE_H
 #define DOMICILE_POLICY_RESTORE_TABLE_H
 

@@ -1,5 +1,5 @@
 /* The part of the cluster map that holds an administrator's signature over its rules. See
- * docs/internals/signed-rules.md. Nothing here is encoded below FEATURE_SIGNED_RULES. Pure. */
+ * docs/internals/security.md. Nothing here is encoded below FEATURE_SIGNED_RULES. Pure. */
 #ifndef DOMICILE_POLICY_SIGNED_SEAL_H
 #define DOMICILE_POLICY_SIGNED_SEAL_H
 

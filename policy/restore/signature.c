@@ -30,6 +30,8 @@ struct bytes restore_signed_text(const struct cluster_map *map, const struct res
 	return pack_result(&packer);
 }
 
+/* RP8: with signed rules, a node creates a job from the map only if a cluster admin has signed its stage, options and
+ * sources in the last 7 days. The job still checks its node and each key's destination against the verified rules. */
 const char *restore_record_refusal(const struct cluster_map *map, const struct restore_record *record,
 	const struct rules_verifier *verifier, uint64_t wall_us)
 {

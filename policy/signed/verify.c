@@ -90,7 +90,7 @@ static const struct rules_authority *current_authority(const struct rules_statem
 	return authority;
 }
 
-/* V2, V3 */
+/* V2: the signature is valid. V3: the last verified statement allows its signer; without one, cas.pem does. */
 static bool verify_signature(const struct cluster_map *before, const struct cluster_map *after,
 	const struct rules_verifier *verifier, struct rules_verdict *verdict)
 {
@@ -120,7 +120,7 @@ static bool verify_signature(const struct cluster_map *before, const struct clus
 					  RULES_REASON("the rules were signed by '", signer.name, "', ", refusal));
 }
 
-/* V4 */
+/* V4: the sequence does not fall, and the history contains the last verified statement if it reaches that far. */
 static bool verify_order(const struct rules_statement *known, const struct rules_statement *statement,
 	const struct rules_verifier *verifier, struct rules_verdict *verdict)
 {
@@ -143,7 +143,7 @@ static bool verify_order(const struct rules_statement *known, const struct rules
 	       rules_reject(verdict, RULES_ROLLBACK, RULES_REASON("the rules do not descend from the verified ones"));
 }
 
-/* V5 */
+/* V5: each section's digest matches the map. Clients may not see all that the last two cover, and skip them. */
 static bool verify_content(const struct cluster_map *map, bool client, struct rules_verdict *verdict)
 {
 	for (unsigned i = 0; i < (client ? RULES_VERSIONS : RULES_SECTIONS); i++) {
@@ -213,6 +213,7 @@ static bool verify_outcomes(
 	return true;
 }
 
+/* V1: after a signed map, or with min_rules_sequence, every map has a statement, so nobody can strip the signature. */
 bool rules_verify(const struct cluster_map *before, const struct cluster_map *after,
 	const struct rules_verifier *verifier, struct rules_verdict *verdict)
 {

@@ -1,5 +1,5 @@
-/* Decides whether a node, a client or domctl may act on a map, without trusting whoever sent it. The checks are
- * numbered as in docs/internals/signed-rules.md. Pure. */
+/* Decides whether a node, a client or domctl may act on a map, without trusting whoever sent it. See
+ * docs/internals/security.md. Pure. */
 #ifndef DOMICILE_POLICY_SIGNED_VERIFY_H
 #define DOMICILE_POLICY_SIGNED_VERIFY_H
 

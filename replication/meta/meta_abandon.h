@@ -1,6 +1,6 @@
 /* Gives up the shards of a closed policy whose owner and nodes are lost, so that their region can be removed. The
  * policy and its bindings stay in the map, which keeps its keys from falling to another policy. See A14 in
- * docs/internals/consent.md. */
+ * policy/map/reach.c. */
 #ifndef DOMICILE_REPLICATION_META_ABANDON_H
 #define DOMICILE_REPLICATION_META_ABANDON_H
 

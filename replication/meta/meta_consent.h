@@ -1,5 +1,5 @@
 /* Keeps a signed change as a proposal until the owners that it concerns have approved, and then applies it. Pure.
- * See docs/internals/consent.md. */
+ * See docs/internals/security.md. */
 #ifndef DOMICILE_REPLICATION_META_CONSENT_H
 #define DOMICILE_REPLICATION_META_CONSENT_H
 

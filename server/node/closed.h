@@ -1,6 +1,6 @@
 /* The replicas that this node stores but has closed, because their policy's key is unavailable. A closed replica keeps
- * its engine, its journal records and its place in the map; see docs/internals/locking.md. encryption/locking.c decides
- * when to close and reopen. Implemented in node_closed.c; runs on the event loop. */
+ * its engine, its journal records and its place in the map; see docs/internals/encryption.md. encryption/locking.c
+ * decides when to close and reopen. Implemented in node_closed.c; runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_CLOSED_H
 #define DOMICILE_SERVER_NODE_CLOSED_H
 

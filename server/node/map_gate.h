@@ -2,7 +2,7 @@
  *
  * Maps arrive through meta's log, snapshots, polling and joins. While signatures are required, none of them is active
  * itself: the node acts on a copy that is made after rules_verify(), and keeps that copy when a later map fails. The
- * file RULES holds it across restarts. Event loop only. See docs/internals/signed-rules.md. */
+ * file RULES holds it across restarts. Event loop only. See docs/internals/security.md. */
 #ifndef DOMICILE_SERVER_NODE_MAP_GATE_H
 #define DOMICILE_SERVER_NODE_MAP_GATE_H
 

@@ -1,4 +1,14 @@
-/* See closed.h. */
+/* See closed.h. The rest of the node must treat a closed replica as follows:
+ *
+ * - LK1: it counts as present for the mover, journal recovery and the ledger. An empty replacement would vote without
+ *   its log.
+ * - LK6: if it is suspected of having lost state, it stays so, and must poll its peers before it votes.
+ * - LK9: its log cannot be trimmed, so it is copied forward when the journal is over its limit.
+ * - LK11: its erasure debt is stored before it closes, since a replay would not find that after the flush. A full disk
+ *   delays the store, and not the closing.
+ * - LK12: it vouches for no erasures in a restore's ticket, since it may have one that the target lacks.
+ * - LK13: it counts in `deletions_pending`, and for /readyz as a replica that does not serve.
+ * - Lost-quorum recovery refuses its shard, since it may be the best copy. */
 #include "server/node/node_internal.h"
 
 #include <assert.h>
@@ -166,6 +176,8 @@ enum status closed_add_unstarted(struct node *node, struct hosted *hosted)
 	return STATUS_OK;
 }
 
+/* LK2: a stopping follower ends the support epoch that it is bound under. Its node would keep renewing that support,
+ * and the reopened replica would not know that the leader counts on it. */
 void hosted_stop(struct node *node, struct hosted *hosted)
 {
 	assert(hosted != node->meta);
@@ -278,6 +290,8 @@ static enum status start(struct node *node, const struct closed_replica *closed,
 	return STATUS_OK;
 }
 
+/* LK3: a replica reopens only after its promises have ended and its log is durable. LK4: it gets a new incarnation, and
+ * new read nonces and forward numbers, so that a late grant or answer is not taken for a new one. */
 enum status closed_reopen(struct node *node, struct closed_replica *closed)
 {
 	const uint64_t began_ns = node_clock_ns(node);
@@ -308,6 +322,7 @@ enum status closed_reopen(struct node *node, struct closed_replica *closed)
 
 /* --- removing ----------------------------------------------------------------------------------------------- */
 
+/* LK8: this needs no key, so that drains and policy changes can finish. */
 bool closed_remove(struct node *node, const struct closed_replica *closed)
 {
 	const struct stored_replica was = {

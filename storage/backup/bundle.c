@@ -1,4 +1,6 @@
-/* See bundle.h. The head and the body are two objects (object.h) with the bundle's name, one after the other. */
+/* See bundle.h. The head and the body are two objects (object.h) with the bundle's name, one after the other. A head
+ * has put records with empty keys, whose values are encoded segments (segment.c). An index has the same records for
+ * several bundles, with the series and the first and last number as the key. */
 #include "storage/backup/bundle.h"
 
 #include "base/array.h"

@@ -1,6 +1,6 @@
 /* Exclusions: what was erased or moved after a backup, so that a restore does not undo it. They name keys and subjects
  * by keyed hashes, and policy/map/history.h says whose restores obey them. Each batch is stored twice, under two
- * prefixes, so a restore survives the loss of either copy. See docs/internals/backup-erasure.md. */
+ * prefixes, so a restore survives the loss of either copy. See docs/internals/erasure.md. */
 #ifndef DOMICILE_STORAGE_BACKUP_EXCLUSION_H
 #define DOMICILE_STORAGE_BACKUP_EXCLUSION_H
 

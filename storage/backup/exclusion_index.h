@@ -1,5 +1,5 @@
 /* The index of a target lists its batches of exclusions, so that a restore notices one that was deleted (E11). Every
- * target with a backup has one, in two copies. Any node may update it. See docs/internals/backup-erasure.md. */
+ * target with a backup has one, in two copies. Any node may update it. See docs/internals/erasure.md. */
 #ifndef DOMICILE_STORAGE_BACKUP_EXCLUSION_INDEX_H
 #define DOMICILE_STORAGE_BACKUP_EXCLUSION_INDEX_H
 

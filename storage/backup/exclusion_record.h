@@ -1,5 +1,5 @@
 /* An erasure record: an exclusion as a shard keeps it, with what a batch would say about its cluster and with the
- * policies whose targets need it. Pure. See docs/internals/backup-erasure.md. */
+ * policies whose targets need it. Pure. See docs/internals/erasure.md. */
 #ifndef DOMICILE_STORAGE_BACKUP_EXCLUSION_RECORD_H
 #define DOMICILE_STORAGE_BACKUP_EXCLUSION_RECORD_H
 

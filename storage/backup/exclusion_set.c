@@ -1,5 +1,5 @@
-/* See exclusion_set.h. The scratch store has the latest exclusion of each kind and hash. The rule numbers are those of
- * docs/internals/backup-erasure.md. */
+/* See exclusion_set.h. The scratch store has the latest exclusion of each kind and hash. E1: one above the restored
+ * version applies. E2: one at or below it spares the keys, which were written since. */
 #include "base/large_key.h"
 #include "storage/backup/exclusion_set.h"
 

@@ -1,4 +1,4 @@
-/* The objects of archived ledgers and access logs: their names, and reading them. See docs/internals/log-archive.md.
+/* The objects of archived ledgers and access logs: their names, and reading them. See docs/internals/backup.md.
  * Calls that take a store block. */
 #ifndef DOMICILE_STORAGE_BACKUP_LOG_OBJECTS_H
 #define DOMICILE_STORAGE_BACKUP_LOG_OBJECTS_H

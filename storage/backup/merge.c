@@ -1,5 +1,5 @@
-/* See merge.h. A merged bundle holds every record of a run of consecutive bundles of one series, so its name alone says
- * which ones it supersedes. Those are deleted one round later, when no listing in progress can have missed it. */
+/* See merge.h. BM1: a merged bundle holds every record of a run of consecutive bundles of one series, so its name alone
+ * says which ones it supersedes. Those are deleted one round later, when no listing in progress can have missed it. */
 #include "storage/backup/merge.h"
 
 #include "policy/map/backup.h"

@@ -120,7 +120,8 @@ static bool policy_needs(
 	return parsed->kind == BACKUP_OBJECT_SEGMENT && backup_segment_needed(&parsed->segment, policy, UINT64_MAX);
 }
 
-/* If somebody deletes or overwrites an object that a backup needs, its old version is the only way to repair that. */
+/* BV3: a version that a kept backup needs stays. If somebody deletes or overwrites such an object, its old version is
+ * the only way to repair that. */
 static bool could_repair(
 	const struct backup_listing *listing, const char *name, const struct backup_parsed_name *parsed)
 {

@@ -2,7 +2,10 @@
  * per deleted byte is constant. The count is in memory and belongs to the writer; erasure does not depend on it.
  *
  * It also notes the deleted keys as ranges. An erasure on demand does depend on those, so they count only if they have
- * been noted without a break since the files were last known to hold no deleted row. */
+ * been noted without a break since the files were last known to hold no deleted row.
+ *
+ * The ranges suffice because engines write no range tombstones, and index and filter blocks are made from their own
+ * table's entries. Chunks, aliases, job rows and directory entries are deleted like keys, and so are noted. */
 #include "storage/engine/engine_deletions.h"
 
 #include "base/feed_key.h"

@@ -1,4 +1,4 @@
-/* See story_locking.h. LK1 and so on are the rules in docs/internals/locking.md. */
+/* See story_locking.h. `git grep -w LK1 server` finds the rule with that label. */
 #include "tests/sim/story_locking.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Erasure records outlast their shards and their policy while the target is down, reach it once it is back, and go when
- * no backup needs them. See docs/internals/backup-erasure.md. */
+ * no backup needs them. See docs/internals/erasure.md. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

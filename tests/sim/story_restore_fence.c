@@ -508,8 +508,8 @@ static void set_key_access(struct world *world, enum key_access access)
 	story_wait_ms(world, 5000);
 }
 
-/* Rule LK12 of docs/internals/locking.md. The target is full during the erasure, so only the outbox has the exclusion.
- */
+/* Rule LK12 in server/node/node_closed.c. The target is full during the erasure, so only the outbox has the
+ * exclusion. */
 static void play_locked(struct world *world)
 {
 	memset(&run, 0, sizeof(run));

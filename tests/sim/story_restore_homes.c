@@ -1,6 +1,7 @@
-/* A restore of one home while another is unavailable: rules F7 and F8 of docs/internals/restore.md. After the backup,
- * subjects move to the second home, and one is erased there. The target takes no writes meanwhile, so only that home's
- * outbox knows. The erased subject must never return, and the others must be restored as soon as that is safe. */
+/* A restore of one home while another is unavailable: rules F7 and F8 in server/daemon/restore/probe.c. After the
+ * backup, subjects move to the second home, and one is erased there. The target takes no writes meanwhile, so only that
+ * home's outbox knows. The erased subject must never return, and the others must be restored as soon as that is
+ * safe. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

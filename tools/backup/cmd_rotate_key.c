@@ -1,5 +1,4 @@
-/* domctl backup rotate-key. Every step can be repeated; the order and the rules are in docs/internals/backup-keys.md.
- */
+/* domctl backup rotate-key. Every step can be repeated; see docs/internals/backup.md. */
 #include <stdio.h>
 
 #include "policy/backup/users.h"
@@ -27,7 +26,8 @@ static bool opens(const struct backup_key *master, const struct backup_target *t
 	return found;
 }
 
-/* BK1. Makes `old` and its generations the earlier ones of the new master key. */
+/* Makes `old` and its generations the earlier ones of the new master key. A key that the target has used is refused,
+ * and so is a history that lacks any of the stored keys. */
 static int join_keys(struct rotation *rotation, const struct backup_key *old)
 {
 	const struct invocation *invocation = rotation->keys.session->invocation;
@@ -145,7 +145,7 @@ static void ask_nodes(const struct rotation *rotation, struct laggards *laggards
 	}
 }
 
-/* BK5 */
+/* Only nodes that are decommissioned, lost or in a fenced region need not confirm. The fence stops those. */
 static int await_nodes(const struct rotation *rotation)
 {
 	const struct invocation *invocation = rotation->keys.session->invocation;
@@ -164,7 +164,8 @@ static int await_nodes(const struct rotation *rotation)
 		laggards.count, laggards.first->place.text, laggards.obstacle);
 }
 
-/* BK7 */
+/* Waits until the fence has stopped the writers that cannot confirm. An upload that is still making progress then holds
+ * only data from before. */
 static int await_unconfirmed(struct rotation *rotation)
 {
 	const struct distribution *keys = &rotation->keys;

@@ -1,4 +1,4 @@
-/* Waits out the writers that cannot confirm a key rotation: rule BK7 in docs/internals/backup-keys.md. */
+/* Waits out the writers that cannot confirm a key rotation; see docs/internals/backup.md. */
 #ifndef DOMICILE_TOOLS_BACKUP_FENCE_WAIT_H
 #define DOMICILE_TOOLS_BACKUP_FENCE_WAIT_H
 

@@ -231,8 +231,9 @@ bool meta_inventory_give_up_policy(struct cluster_map *map, const char *name, bo
 
 /* --- following other changes -------------------------------------------------------------------------------- */
 
-/* IV5. Slot 0 stands for the keys without a binding, which include those of every policy that is not restored. A policy
- * that gets its first keys is taken to get its own. */
+/* The absent targets that may have a policy's keys follow those keys when bindings change. Slot 0 stands for the keys
+ * without a binding, which include those of every policy that is not restored. A policy that gets its first keys is
+ * taken to get its own. */
 void meta_inventory_follow_keys(
 	struct cluster_map *map, const struct backup_ownership *before, const bool changed[BACKUP_POLICY_SLOTS])
 {

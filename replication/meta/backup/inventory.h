@@ -1,6 +1,5 @@
 /* Keeps the map's inventory (policy/map/inventory.h): fills it when the cluster adopts a predecessor, and takes out
- * what is attached or given up; restore/restore.c notes what is restored. The rules IV1 to IV7 are in
- * docs/internals/inventory.md. Pure. */
+ * what is attached or given up; restore/restore.c notes what is restored. See docs/internals/restore.md. Pure. */
 #ifndef DOMICILE_REPLICATION_META_BACKUP_INVENTORY_H
 #define DOMICILE_REPLICATION_META_BACKUP_INVENTORY_H
 

@@ -1,4 +1,5 @@
-/* Meta's record of restore drills: rule RP10 in docs/internals/restore.md. Folder-internal. Pure. */
+/* Meta's record of restore drills. One counts only for a policy that it restored completely, from a backup that this
+ * cluster made of it. Folder-internal. Pure. */
 #ifndef DOMICILE_REPLICATION_META_DRILL_H
 #define DOMICILE_REPLICATION_META_DRILL_H
 

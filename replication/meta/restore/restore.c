@@ -1,6 +1,5 @@
-/* See restore/restore.h. A part ends exactly once, and a record leaves the table only after all of its parts have
- * ended.
- */
+/* See restore/restore.h. RP1: a part ends exactly once, and a record leaves the table only after all of its parts have
+ * ended. */
 #include "replication/meta/restore/restore.h"
 
 #include <string.h>
@@ -232,7 +231,9 @@ static struct restore_record *extend(struct restore_table *table, const struct r
 
 /* --- an administrator's changes ----------------------------------------------------------------------------- */
 
-/* RP6 */
+/* RP6: a prune keeps the backups of parts that have not ended. It deletes manifests only under a claim in the map, and
+ * no restore from a claimed target is recorded. A node that has not heard from meta for 10 s stops deleting, before it
+ * can lose its claim. */
 static bool check_no_prune(const struct step *step, const struct backup_target *target)
 {
 	for (uint32_t i = 0; target != NULL && i < step->table->claim_count; i++)

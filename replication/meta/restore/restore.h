@@ -1,5 +1,5 @@
 /* Meta's part of a restore: it records the plan, assigns the parts to nodes, takes their reports, and keeps restores
- * and prunes apart. The rules RP1 to RP9 are in docs/internals/restore.md. Pure. */
+ * and prunes apart. See docs/internals/restore.md. Pure. */
 #ifndef DOMICILE_REPLICATION_META_RESTORE_H
 #define DOMICILE_REPLICATION_META_RESTORE_H
 

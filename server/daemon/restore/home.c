@@ -1,5 +1,8 @@
-/* Decides which policy gets a key of a restore, and refuses those that the plan does not approve: rules W1 and W2 in
- * docs/internals/restore.md. A dry run decides in the same way. */
+/* Decides which policy gets a key of a restore, and refuses those that the plan does not approve. A dry run decides in
+ * the same way.
+ *
+ * W1: a request for a subject names its home. If the directory or a marker points elsewhere, the job uses that other
+ * home only if it keeps the backed-up residency, if an exclusion records the move, or with --relocate. */
 #include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
 #include "server/daemon/restore/writer_internal.h"
@@ -18,6 +21,7 @@ const struct map_binding *restore_binding_of(const struct restore_writer *writer
 	return *planned ? then : now;
 }
 
+/* A11: a closed policy's keys go to no other policy, even with --relocate. */
 bool restore_approves(struct restore_writer *writer, const struct policy *policy)
 {
 	if (writer->closed != 0 && policy->id != writer->closed && policy != writer->origin) /* A11 */

@@ -1,6 +1,11 @@
-/* Decides which rows of a subject can be restored while another home or the directory is unavailable: rules F7 and F8
- * in docs/internals/restore.md. Such rows first go into a probe, a batch that only reads, and are routed again with its
- * result. */
+/* Decides which rows of a subject can be restored while another home or the directory is unavailable. Such rows first
+ * go into a probe, a batch that only reads, and are routed again with its result.
+ *
+ * F7: a subject is written only if the leader of its shard in every home of its binding has completed the ticket.
+ * Closed homes and read-only targets are exempt.
+ *
+ * F8: the exception is a subject whose marker is OPEN with the backup's id and generation, in a strong read after the
+ * ticket was taken. */
 #include "base/time_units.h"
 #include "policy/subject/alias.h"
 #include "policy/backup/need.h"

@@ -200,7 +200,8 @@ static bool is_source(const struct target_records *records, uint32_t target)
 	return strcmp(records->map->backup.targets[target].name, records->request->source.target) == 0;
 }
 
-/* E16: any node that uses a target can have written its exclusions. */
+/* E16: a job obeys only the nodes that use its target or may add records to its policy, and the targets that only such
+ * nodes use. Any node that uses a target can have written its exclusions. */
 static bool is_trusted(const struct target_records *records, uint32_t target)
 {
 	const struct cluster_map *map = records->map;

@@ -157,7 +157,8 @@ static enum status end_round(struct ticket_round *round, enum status status)
 	return status;
 }
 
-/* F4. A node that has restarted since it registered the ticket refuses. */
+/* F4: a ticket is opened only where the job has read the records and the exclusions were stored. A node that has
+ * restarted since it registered the ticket refuses. */
 static enum status open_ticket(struct ticket_round *round)
 {
 	const enum status status = round->port->moment.stop ? restore_cancelled(round->error) : round->flushed;

@@ -69,7 +69,8 @@ static enum status continue_refresh(struct restore_writer *writer)
 		const enum status status = restore_fetch_map(writer->port, &refresh->map_call, &map, writer->error);
 
 		refresh->map = map == NULL;
-		/* F6: the target may lack a record, and only a ticket reads those. */
+		/* F6: a rebind can lead to nodes that an erasure did not poll, so the job loads the exclusions after
+		 * each new map. The target may lack a record, and only a ticket reads those. */
 		if (map != NULL && writer->map != NULL && map_feature(map, FEATURE_ERASURE_RECORDS))
 			refresh->ticket |= map_switches(map) != map_switches(writer->map);
 		return map != NULL ? restore_adopt_map(writer, map) : status;

@@ -1,6 +1,6 @@
 /* Records who reads and writes the keys of policies that have `access_log`. The node that serves a request appends to
  * a buffer, which the block pool writes. While a log cannot take records, its policy's requests are answered BUSY.
- * Runs on the event loop. See docs/internals/access-log.md. */
+ * Runs on the event loop. See docs/internals/security.md. */
 #ifndef DOMICILE_SERVER_NODE_ACCESS_LOG_H
 #define DOMICILE_SERVER_NODE_ACCESS_LOG_H
 

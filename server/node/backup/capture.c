@@ -161,7 +161,8 @@ static const struct backup_stream *wanted_stream(const struct cluster_map *map, 
 	return NULL;
 }
 
-/* A shard that joins a stream in any other way than by scanning has missed changes. */
+/* A shard that joins a stream in any other way than by scanning has missed changes. BA3: it reports that gap, as it
+ * does a lost entry, so that the next backup is full. */
 static void start_stream(const struct capture_context *context)
 {
 	const struct backup_run *run = &context->map->backup.run;

@@ -1,5 +1,4 @@
-/* The invariants of what a leader has captured and is capturing; see capture_check.h. The A rules are those of
- * docs/internals/backup.md. */
+/* The invariants of what a leader has captured and is capturing; see capture_check.h. */
 #include "server/node/backup/capture_check.h"
 
 #include <assert.h>
@@ -14,9 +13,9 @@ static void check_claim(
 	const struct archive_handoff *open = &driver_archive(driver)->open;
 
 	assert(claim->index <= driver_applied(driver));
-	if (open->index != 0) /* A4 */
+	if (open->index != 0) /* BA4 */
 		assert(claim->index <= open->index && claim->version <= open->version);
-	/* A10: no intent can commit in what is claimed. A stream that starts above one has claimed nothing yet. */
+	/* BA10: no intent can commit in what is claimed. A stream that starts above one has claimed nothing yet. */
 	assert(claim->version <= driver_settled_version(driver) || claim->version == stream->started);
 }
 
@@ -25,10 +24,10 @@ static void check_changes(const struct driver *driver, const struct stream_captu
 	const struct archive_position *logged = &archive_stream_find(driver_archive(driver), stream->id)->position;
 	const struct capture_changes *changes = &stream->changes;
 
-	/* A2: replicas drop the log up to the logged position, so the target must have it. */
+	/* BA2: replicas drop the log up to the logged position, so the target must have it. */
 	assert(logged->index <= changes->stored.index && logged->version <= changes->stored.version);
 	check_claim(driver, stream, &changes->stored);
-	assert(changes->idle.through < driver_oldest_intent(driver)); /* A10 */
+	assert(changes->idle.through < driver_oldest_intent(driver)); /* BA10 */
 	if (changes->upload == NULL)
 		return;
 	assert(!changes->upload->abandoned && !(changes->upload->running && changes->upload->done));
@@ -43,7 +42,7 @@ static void check_scan(const struct driver *driver, const struct capture_scan *s
 	if (scan->chunk == NULL)
 		return;
 	assert(scan->stored.base != 0 && scan->stored.cursor != BACKUP_CURSOR_END);
-	assert(scan->settle_version <= driver_settled_version(driver)); /* A10 */
+	assert(scan->settle_version <= driver_settled_version(driver)); /* BA10 */
 }
 
 /* The state of a former term, or of a stream that has started again, is dropped at the next run. */

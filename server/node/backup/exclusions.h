@@ -1,4 +1,4 @@
-/* Brings erasures and moves to the backup targets (docs/internals/backup-erasure.md). Times are on the node's monotonic
+/* Brings erasures and moves to the backup targets (docs/internals/erasure.md). Times are on the node's monotonic
  * clock. Runs on the event loop.
  *
  *   exclusions.c          queues and uploads for each target, and the hooks

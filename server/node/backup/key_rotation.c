@@ -1,5 +1,5 @@
-/* A node's part in the rotation of a master key; see server/node/backup/targets.h. The rules are in
- * docs/internals/backup-keys.md. Runs on the event loop. */
+/* A node's part in the rotation of a master key; see server/node/backup/targets.h. The steps are in
+ * docs/internals/backup.md. Runs on the event loop. */
 #include "policy/ledger/key.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/link.h"
@@ -9,7 +9,7 @@
 
 #define LEDGER_POLL_NS ((uint64_t)100 * 1000000)
 
-/* BK2 */
+/* A node accepts a new key only if it has every generation of the node's present key. */
 static bool keeps_generations(const struct backup_key *fresh, const struct backup_key *held)
 {
 	return memcmp(fresh->bytes, held->bytes, sizeof(held->bytes)) == 0 ? backup_key_equal(fresh, held)
@@ -47,7 +47,8 @@ enum status key_rotation_accept(
 	return secrets->inherits ? inherit(node, whole, secrets, error) : STATUS_OK;
 }
 
-/* BK6. A key that was derived from the target's belongs to a rotation that never happened. */
+/* An old entry goes only once the ledger has durably recorded the switch. A key that was derived from the target's
+ * belongs to a rotation that never happened. */
 static void retire(struct node *node, struct keyring_entry *entry, const struct backup_target *target)
 {
 	if (target->revision == 1 || backup_key_find(&entry->secrets.catalog, target->fingerprint, NULL)) {
@@ -82,7 +83,8 @@ void key_rotation_run(struct node *node)
 	}
 }
 
-/* BK5. Every access and every job holds a reference to the link of the key that it writes with. */
+/* A node confirms once it has all of its new keys, and nothing with the old one is left. Every access and every job
+ * holds a reference to the link of the key that it writes with. */
 const char *key_rotation_obstacle(struct node *node, struct bytes body)
 {
 	const struct cluster_map *map = node_map_in_force(node);

@@ -1,5 +1,5 @@
 /* Archives the node's ledger and access logs, and serves archived ones to auditors. Part of control.h. Runs on the
- * event loop. See docs/internals/log-archive.md. */
+ * event loop. See docs/internals/backup.md. */
 #ifndef DOMICILE_SERVER_NODE_BACKUP_LOG_ARCHIVER_H
 #define DOMICILE_SERVER_NODE_BACKUP_LOG_ARCHIVER_H
 

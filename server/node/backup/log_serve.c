@@ -94,7 +94,7 @@ static enum status read_catalog(struct archive_read *read)
 	return status;
 }
 
-/* LA8 */
+/* A region's operator gets only the ledgers of its own nodes, as with live ledgers. */
 static enum status check_region(struct archive_read *read)
 {
 	if (read->region.text[0] == '\0')

@@ -1,4 +1,5 @@
-/* See records.h. A leader deletes its shard's oldest records, up to the first that must stay (E15). */
+/* See records.h. A leader deletes its shard's oldest records, up to the first that must stay. One stays while a target
+ * that may have its name has an older backup, another cluster's backup or a damaged manifest, or cannot be listed. */
 #include "base/time_units.h"
 #include "policy/map/inventory.h"
 #include "server/node/backup/access.h"

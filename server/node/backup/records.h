@@ -1,4 +1,4 @@
-/* What the node does with its shards' erasure records (docs/internals/backup-erasure.md). Part of the service in
+/* What the node does with its shards' erasure records (docs/internals/erasure.md). Part of the service in
  * exclusions.c. Runs on the event loop.
  *
  *   record_add.c        gets records into a shard's log

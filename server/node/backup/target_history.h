@@ -1,4 +1,4 @@
-/* Works out the history of a target that is added again (docs/internals/backup-erasure.md): which of today's policies
+/* Works out the history of a target that is added again (docs/internals/erasure.md): which of today's policies
  * own keys that its backups may hold. */
 #ifndef DOMICILE_SERVER_NODE_BACKUP_TARGET_HISTORY_H
 #define DOMICILE_SERVER_NODE_BACKUP_TARGET_HISTORY_H

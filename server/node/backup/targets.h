@@ -37,7 +37,7 @@ void key_exchange_run(struct node *node);
 bool key_exchange_is_complete(const struct node *node, const struct backup_target *target); /* It has them all. */
 void key_exchange_ask_soon(struct node *node);
 
-/* key_rotation.c. A node's part in the rotation of a master key (docs/internals/backup-keys.md). */
+/* key_rotation.c. A node's part in the rotation of a master key (docs/internals/backup.md). */
 void key_rotation_run(struct node *node);
 /* Decodes and completes secrets from an administrator. With `whole`, a new key must have every generation of the key
  * that this node has. The result may borrow from the keyring. */

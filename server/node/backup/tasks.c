@@ -1,6 +1,6 @@
 /* See server/node/backup/tasks.h. A request is held until its task ends or HOLD_NS passes.
  *
- * A prune that finds a backup to delete starts again under a claim in meta (RP6 in docs/internals/restore.md). The map
+ * A prune that finds a backup to delete starts again under a claim in meta (RP6 in meta's restore/restore.c). The map
  * that shows the claim has every restore that can be running until the claim is released. */
 #include "server/node/backup/tasks.h"
 

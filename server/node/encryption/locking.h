@@ -1,7 +1,7 @@
 /* Closes a policy's replicas on this node while its key is unavailable, and reopens them afterwards. A policy is *held*
  * from node_lock_policy() until node_unlock_policy(). The node also holds a policy by itself if one of its replicas
- * needs a key that is unavailable, at startup or when it is reopened. See docs/internals/locking.md. Runs on the event
- * loop. */
+ * needs a key that is unavailable, at startup or when it is reopened. See docs/internals/encryption.md. Runs on the
+ * event loop. */
 #ifndef DOMICILE_SERVER_NODE_ENCRYPTION_LOCKING_H
 #define DOMICILE_SERVER_NODE_ENCRYPTION_LOCKING_H
 

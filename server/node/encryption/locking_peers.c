@@ -1,6 +1,7 @@
 /* Tells the other nodes which policies this one holds, and passes their word to the groups. Heartbeats are per node, so
- * a group would otherwise take a closed replica for a live one. The notice is a list of u64 policies. It is repeated
- * twice per lease and expires, so a lost or late one does harm only for a moment. */
+ * a group would otherwise take a closed replica for a live one. LK5: peers replace a closed leader, offer it no
+ * leadership, and let a witness stand in for it. The notice is a list of u64 policies. It is repeated twice per lease
+ * and expires, so a lost or late one does harm only for a moment. */
 #include "server/node/encryption/locking_internal.h"
 
 #include "base/array.h"

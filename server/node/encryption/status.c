@@ -1,5 +1,11 @@
-/* The verb `encryption.status`, and the same object in the node's status. docs/internals/encryption.md has its fields.
- */
+/* The verb `encryption.status`, and the same object in the node's status, where clients get only `state`.
+ *
+ * - Times are Unix microseconds or null, and IDs are strings. `reported_at` is the node's clock.
+ * - `outer_keys` lists each root, and each outer key that has failed to make one.
+ * - `policies` lists the active data keys. The node's own has the policy ID 0 and no name.
+ * - `bytes` counts all that can be encrypted, the journal included. `older_bytes` and `plain_bytes` are the parts to be
+ *   rewritten by `rewrite_deadline`. They mean nothing while `measured_at` is null.
+ * - `purges_pending` counts the removed replicas whose records may still be in the journal. */
 #include "server/node/encryption/internal.h"
 
 #include "base/array.h"

@@ -1,6 +1,5 @@
-/* What a node may do for a restore, whatever read_from, write_from and transit say: rule W3 in
- * docs/internals/restore.md. A node that may store the policy may do anything. Other nodes never get a value or a name.
- * Runs on the event loop. */
+/* W3: what a node may do for a restore, whatever read_from, write_from and transit say. A node that may store the
+ * policy may do anything. Other nodes never get a value or a name. Runs on the event loop. */
 #include "server/node/residency.h"
 #include "server/node/restore/fence.h"
 #include "server/node/restore/rosters.h"

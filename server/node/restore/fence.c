@@ -312,7 +312,8 @@ static bool has_noted_name(const struct node *node, const struct ticket *ticket,
 	return false;
 }
 
-/* Why the leader refuses the write, or NULL. */
+/* Why the leader refuses the write, or NULL. F1: it has a name that was noted after the ticket was registered. F2: the
+ * ticket is not open. A ticket also ends with the leader's term or the shard's range. */
 static const char *find_refusal(
 	struct node *node, const struct hosted *hosted, const struct command *command, uint64_t id)
 {

@@ -201,7 +201,8 @@ static enum status check_route(
 	if (!subject_may_live_in(binding, source->policy) ||
 		!(for_directory ? shard->policy == binding->directory : subject_may_live_in(binding, shard->policy)))
 		return STATUS_RESIDENCY_REFUSED;
-	/* A10: the source may not have heard that it is closed. */
+	/* A10: a closed home sends no keys for a move, and no home takes them from it. Both ends check, since the
+	 * source may not have heard that it is closed. */
 	if (step->kind == SUBJECT_STEP_COPY && policy_is_closed(map, map_policy_find(map, source->policy)))
 		return STATUS_BUSY;
 	checked->sender = source->policy;

@@ -1,5 +1,4 @@
-/* The invariants of a shard's replicated state for backups. The A rules are those of
- * docs/internals/backup.md. */
+/* The invariants of a shard's replicated state for backups. */
 #include <assert.h>
 
 #include "server/replica/backup/archive_log.h"
@@ -12,7 +11,7 @@ static void check_stream(const struct driver *driver, const struct archive_strea
 	assert(archive_stream_find(marks, stream->id) == stream);
 	assert(stream->position.index <= driver_applied(driver));
 	assert(stream->started <= stream->position.version && stream->position.version <= driver_version_max(driver));
-	if (marks->open.index != 0) /* A4: no stream starts at or passes an undecided handoff. */
+	if (marks->open.index != 0) /* BA4: no stream starts at or passes an undecided handoff. */
 		assert(stream->position.index <= marks->open.index && stream->position.version <= marks->open.version);
 }
 
@@ -39,7 +38,7 @@ void archive_check(const struct driver *driver)
 	const struct archive_marks *marks = archive->marks;
 
 	assert(!archive->holding || archive->cut != 0);
-	assert(!archive->effects.dirty); /* A1: the effects were stored with their batch. */
+	assert(!archive->effects.dirty); /* BA1: the effects were stored with their batch. */
 	if (marks == NULL) {
 		assert(archive->effects.count == 0);
 		return;

@@ -38,6 +38,7 @@ static bool can_afford(const struct driver *driver, uint64_t first)
 	       !driver_disk_full(driver);
 }
 
+/* BA2: every replica keeps the entries that are not archived, as long as it can afford to. Otherwise there is a gap. */
 uint64_t archive_trim_limit(const struct driver *driver, uint64_t index)
 {
 	const struct archive_marks *marks = replica_archive(driver)->marks;
@@ -130,7 +131,9 @@ static void emit(const struct reading *reading, const struct command_row *row)
 	reading->visit(reading->arg, &record);
 }
 
-/* The range matters for a split or merge that began at level 1, whose commands do not say what they are for. */
+/* The rows that a split or merge moves are not archived: they stay in their policy, and their stamps are not ordered
+ * with the owner's. The range matters for a split or merge that began at level 1, whose commands do not say what they
+ * are for. */
 static void emit_parts(const struct reading *reading, struct hash_range range)
 {
 	const struct command *command = reading->command;

@@ -1,6 +1,6 @@
 /* A shard's erasure records. They are marks, so snapshots and splits copy them, and nothing that reads keys sees them.
  * Each has a position, which rises with the log and is at least the version of the entry that added it. The replica
- * does not look into their bodies. Runs on the event loop. See docs/internals/backup-erasure.md. */
+ * does not look into their bodies. Runs on the event loop. See docs/internals/erasure.md. */
 #ifndef DOMICILE_SERVER_REPLICA_ERASURE_RECORDS_H
 #define DOMICILE_SERVER_REPLICA_ERASURE_RECORDS_H
 

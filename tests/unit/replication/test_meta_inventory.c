@@ -1,4 +1,4 @@
-/* What a restored cluster still lacks: the rules of docs/internals/inventory.md. */
+/* What a restored cluster still lacks: replication/meta/backup/inventory.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* The record of a restore in meta: the rules of docs/internals/restore.md. */
+/* The record of a restore in meta: replication/meta/restore/restore.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -146,7 +146,7 @@ static void await_key(struct erase_poll *poll, uint64_t policy, uint64_t group)
 		erase_poll_wait(poll, "its replica of shard ", group, ERASE_REASON_LOCKED);
 }
 
-/* A closed replica can be neither searched nor cleaned. */
+/* LK7: a closed replica can be neither searched nor cleaned, so no erasure that covers it is confirmed. */
 static void await_keys(const struct node *node, struct erase_poll *poll)
 {
 	for (size_t i = 0; i < node_closed_count(node); i++)

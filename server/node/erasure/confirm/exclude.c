@@ -1,7 +1,7 @@
 /* Decides which exclusion an erasure gets from this node, and whether that is enough. A node cannot tell from a hash
- * whose data it excludes. So an exclusion counts for all policies only if the client is an administrator, the node has
- * checked the name, or the subject's home vouches for it. Any other counts for the policies that the client may write.
- * See docs/internals/backup-erasure.md. */
+ * whose data it excludes. E3: an exclusion therefore counts for all policies only if the client is an administrator,
+ * the node has checked the name, or the subject's home vouches for it. Any other counts for the policies that the
+ * client may write. See docs/internals/erasure.md. */
 #include <stdio.h>
 
 #include "policy/map/subject.h"
