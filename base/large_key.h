@@ -1,5 +1,5 @@
 /* Keys of the internal rows of large values. Each belongs to an application's key, its owner, and is longer than any
- * such key. Pure. See docs/internals/large-values.md. */
+ * such key. Pure. See docs/internals/requests.md. */
 #ifndef DOMICILE_BASE_LARGE_KEY_H
 #define DOMICILE_BASE_LARGE_KEY_H
 

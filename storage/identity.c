@@ -62,6 +62,8 @@ static void identity_codec(struct codec codec, struct identity *identity, uint64
 	codec_u8(codec, &identity->feature_level);
 }
 
+/* The file has 512 bytes: the magic, u32 version, the fields of identity_codec(), zero padding, and in the last 8 bytes
+ * the XXH3-64 of the rest. It has no device number, because that can change on reboot. */
 static enum status encode(const struct identity *identity, uint64_t inode, uint64_t birth_ns, uint8_t *block)
 {
 	struct packer packer;

@@ -1,7 +1,7 @@
 /* storage/identity.h: whose data directory this is: a small file, IDENTITY, that is made once and read before anything
  * else in the directory is touched. It is bound to its own inode and birth time, so that a copied directory is told
  * from one that was renamed: two nodes with one identity would vote twice. What that can not see is in
- * docs/storage.md. Through storage/disk.h; one thread. */
+ * docs/internals/storage.md. Through storage/disk.h; one thread. */
 #ifndef DOMICILE_STORAGE_IDENTITY_H
 #define DOMICILE_STORAGE_IDENTITY_H
 

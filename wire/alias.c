@@ -1,4 +1,8 @@
-/* See wire/alias.h. */
+/* See wire/alias.h.
+ *
+ * The digest is 96 bits of the text's SHA-256. The client pads the subject's name to a multiple of 32 bytes, and seals
+ * it with AES-256 key wrap (RFC 3394) under a key derived from the text. That would confirm a guess, so the gateway
+ * masks it with AES-256-OFB under a key derived from the alias secret. */
 #include "wire/alias.h"
 
 #include <assert.h>

@@ -1,5 +1,5 @@
 /* The two rows of an alias: the text row in its subject's home, and the value of the index row in the directory.
- * policy/subject/alias.h names index rows. Level 3. Pure. See docs/internals/aliases.md. */
+ * policy/subject/alias.h names index rows. Level 3. Pure. See docs/internals/subjects.md. */
 #ifndef DOMICILE_WIRE_ALIAS_H
 #define DOMICILE_WIRE_ALIAS_H
 

@@ -111,6 +111,9 @@ static void request_tail_codec(struct codec codec, struct message_request *ask)
 	CODEC_CHECK(codec, trace_is_recorded(&ask->trace) || (no_span == 0 && ask->subject.id != 0));
 }
 
+/* The reply to a write may be STALE_MAP with a `version`: that refuses the write's start time, and names one that the
+ * shard admits. A PING that names a policy is answered with QUORUM_UNAVAILABLE and `more` if that policy is locked on
+ * the node; nodes that predate level 4 ignore the policy. */
 static void request_codec(struct codec codec, struct message_request *ask)
 {
 	codec_u8(codec, &ask->operation);
@@ -150,6 +153,9 @@ static void row_codec(struct codec codec, struct reply_row *row)
 		pack_row_expiry(codec.out, row->expires_us, row->large);
 }
 
+/* Besides its meaning in a scan, `more` with BUSY says that the write waits for a turn on a hot key, and with OK for a
+ * chunk that its transfer should yield. In a scan across subjects, `version` is at least the log index of the shard's
+ * latest arrival. */
 static void reply_codec(struct codec codec, struct codec_scratch *scratch, struct message_reply *reply)
 {
 	status_codec(codec, &reply->status);

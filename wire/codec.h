@@ -1,5 +1,5 @@
 /* wire/codec.h: messages to bytes and back. Pure; limits are checked before anything is believed.
- * Layout to the byte: docs/protocol.md. */
+ * See docs/internals/protocol.md. */
 #ifndef DOMICILE_WIRE_CODEC_H
 #define DOMICILE_WIRE_CODEC_H
 

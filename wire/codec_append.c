@@ -2,7 +2,19 @@
  * out by hand. Pure.
  *
  * Indexes of entries are not sent: the n-th of first..last has index first + n. An entry's size is the length of its
- * body. Both are asserted when encoding and restored when decoding. */
+ * body. Both are asserted when encoding and restored when decoding.
+ *
+ * The bodies, after the head of a group's message (codec.c):
+ *
+ *   APPEND        u64 each of prev_index, prev_term, commit, probe, first and last; the entries; then, unless it is 0,
+ *                 u64 prev_term_id (level 2). There are no entries if last < first, and otherwise at most 1,024
+ *   an entry      u64 term, u64 version, u64 key_hash, u16 origin, u8 kind, bytes body. See also entry_reference.h
+ *   APPEND_REPLY  u64 each of match, commit, probe, support_epoch and incarnation; flag rejected; then, if it is set,
+ *                 flag polling (level 2)
+ *   REPAIR_REPLY  as APPEND, without references and prev_term_id
+ *   FORWARD       u64 boot, u64 first, u32 count, and for each command u64 key_hash and bytes body
+ *
+ * For a witness, version, key_hash and origin are 0, and only MEMBERSHIP entries have a body. */
 #include <assert.h>
 #include <string.h>
 

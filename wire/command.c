@@ -235,6 +235,8 @@ static void fence_encode(const struct command *command, struct packer *packer)
 	}
 }
 
+/* A body is u8 version, u8 kind, u8 flags (the low byte of enum command_body) and u64 map_epoch, followed by those of
+ * the fields below that are present. Version 4 has the start time in place of low_water. */
 void command_encode(const struct command *command, struct packer *packer)
 {
 	const struct command_info *info = command_info(command->kind);

@@ -1,5 +1,5 @@
 /* The operands of an addition to a counter: the value of an OPERATION_ADD and of its COMMAND_ADD. Pure.
- * See docs/internals/counters.md. */
+ * See docs/internals/requests.md. */
 #ifndef DOMICILE_WIRE_COMMAND_ADD_H
 #define DOMICILE_WIRE_COMMAND_ADD_H
 

@@ -29,6 +29,8 @@ bool guard_is_marker_key(struct bytes key)
 	return guard_parse_key(key, &hash) == MARKER_ROW;
 }
 
+/* The layout is u8 kind and, except for GUARD_ENTRIES, bytes marker key, u64 version, u64 deadline and bytes claim.
+ * With HAS_NAME (level 3), it ends with bytes name. */
 void guard_encode(const struct command_guard *guard, struct packer *packer)
 {
 	assert(guard->kind >= GUARD_ENTRIES);

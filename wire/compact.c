@@ -1,5 +1,22 @@
 /* See compact.h. The decoder knows nothing of messages. The encoder knows where their numbers are, but that affects
- * only the size of a frame: any way of cutting a payload decodes to the same bytes. */
+ * only the size of a frame: any way of cutting a payload decodes to the same bytes.
+ *
+ * A slot is 16 u64 words, of which it uses `size` bytes from offset `shift`. A frame starts with the length of its
+ * remainder: 0x80 plus a length below 64, or else 0xc000 plus the length as a big-endian u16. The low 16 bits of the
+ * payload's XXH3-64 follow. Then come operations, each of which appends at least one byte to the payload:
+ *
+ *   First byte    Followed by                           Appends
+ *   0x00 - 0x7f   changes                               that slot's bytes, after the changes
+ *   0x80 - 0xfc   (first byte - 0x7f) bytes             those bytes
+ *   0xfd          u16 count, and so many bytes          those bytes
+ *   0xfe          the rest of the frame                 those bytes
+ *   0xff          u8 size, u8 shift (below 8), u8 slot, as in the first row, after it zeroes the slot and sets its
+ *                 changes                               size and shift
+ *
+ * Changes are a bit mask of words (u8, or u16 if the slot uses more than eight), and a difference to add to each of
+ * those words. A difference is a zigzag varint: 7 bits to a byte, lowest first, with bit 7 set if more follow. A ninth
+ * byte has 8 bits. For example, the operations `ff 02 07 01 02 d8 01`, `81 68 69` and `fe 21` give the payload `00 6c
+ * 68 69 21`. */
 #include "wire/compact.h"
 
 #include "base/hash.h"

@@ -3,7 +3,7 @@
  * Consecutive messages repeat most of their numbers or nearly so. Each end of a connection's direction therefore keeps
  * a table of slots with the fields that it saw last, and a frame rebuilds the ordinary encoding of a message from
  * changes to slots and from literal bytes. Keys and values are always literal, so a frame's size reveals nothing about
- * other frames' data, and the tables hold none. docs/internals/protocol.md has the format.
+ * other frames' data, and the tables hold none. compact.c has the format.
  *
  * Both tables change with every frame. A frame that was encoded must be sent, and in that order. */
 #ifndef DOMICILE_WIRE_COMPACT_H

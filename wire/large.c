@@ -1,4 +1,18 @@
-/* See wire/large.h. */
+/* See wire/large.h.
+ *
+ * The transactions of an upload:
+ *
+ *   Step     Expects                                       Writes
+ *   begin    no upload row                                 the upload row and the lease
+ *   chunk    the upload row's version; no such chunk       the chunk; the lease, if it is due for renewal
+ *   renew    the upload row's version                      the lease
+ *   commit   the upload row's version; no erasure;         the upload row and the manifest; deletes the lease
+ *            optionally the key's version
+ *   abort                                                  deletes the lease
+ *
+ * A chunk's value is its data and an XXH3 checksum, seeded with the upload's ID and the chunk's index. A flag beside
+ * the expiry time marks a manifest (wire/row.h), so a value's bytes never decide what it is, and no manifest reaches an
+ * application as a value. */
 #include "wire/large.h"
 
 #include <assert.h>
@@ -213,6 +227,8 @@ static bool owner_part_allowed(const struct txn_part *part, const struct upload_
 		       large_manifest_decode(part->value, &manifest) && manifest.upload == seen->first.upload);
 }
 
+/* A client writes chunks and manifests only for an existing upload of the same key, and never changes or deletes a
+ * chunk. */
 const char *large_txn_refusal(struct bytes parts, uint64_t life_us)
 {
 	static const char refusal[] = "the transaction is not a step of an upload; use dom_upload_new for large values";

@@ -1,5 +1,5 @@
 /* The values of a large value's rows, and the transactions that write them. Feature level 2. Pure.
- * See docs/internals/large-values.md. */
+ * See docs/internals/requests.md. */
 #ifndef DOMICILE_WIRE_LARGE_H
 #define DOMICILE_WIRE_LARGE_H
 

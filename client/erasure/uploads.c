@@ -1,5 +1,8 @@
 /* See erasure/uploads.h. Writes the key's LARGE_ERASURE row, and polls until the collector has deleted it. The polls
- * are transactions, which need no read access. Runs on the loop. */
+ * are transactions, which need no read access. Runs on the loop.
+ *
+ * While that row exists, the collector ignores the leases of older uploads, and it deletes the row last. So every
+ * earlier upload of the key is gone before nodes are asked to purge their files. */
 #include "client/erasure/uploads.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* The step of an erasure that removes the chunks of a deleted key. See docs/internals/large-values.md. */
+/* The step of an erasure that removes the chunks of a deleted key. See docs/internals/requests.md. */
 #ifndef DOMICILE_CLIENT_ERASE_UPLOADS_H
 #define DOMICILE_CLIENT_ERASE_UPLOADS_H
 

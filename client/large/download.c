@@ -101,6 +101,7 @@ static bool read_ahead(struct dom_download *download, struct dom_call *call, uin
 	return true;
 }
 
+/* Each chunk has its own checksum. Their combination is checked too if the download reads them all. */
 static bool digest_matches(struct dom_download *download, uint64_t checksum)
 {
 	if (download->first == download->digested) {

@@ -4,7 +4,12 @@
  *            ^                                                                                      |
  *            +--------------------------- the home was silent, and time is left --------------------+
  *
- * Only a replica with a quorum can say that an alias is absent, so every lookup that fails ends with an index read. */
+ * Only a replica with a quorum can say that an alias is absent, so every lookup that fails ends with an index read.
+ *
+ * AL11: a hint counts only once a strong read of the subject's home shows the alias, with a version no later than the
+ * hinted claim. The answer is then linearizable: one transaction writes or deletes both rows, a strong read waits for
+ * its intents, and an erasure closes the marker before it touches the index. A home that was recovered from a lost
+ * quorum may have forgotten a release, until the cluster check has run. */
 #include "client/routing/alias_lookup.h"
 
 #include <assert.h>

@@ -1,6 +1,6 @@
 /* Looks an alias up in one directory, as a series of operations. Usually the first one answers. A replica without a
  * quorum gives only a hint, which counts once a strong read of the subject's home shows the alias (AL11 in
- * docs/internals/aliases.md). Pure: the client library and the simulator drive it. */
+ * alias_lookup.c). Pure: the client library and the simulator drive it. */
 #ifndef DOMICILE_CLIENT_ROUTING_ALIAS_LOOKUP_H
 #define DOMICILE_CLIENT_ROUTING_ALIAS_LOOKUP_H
 

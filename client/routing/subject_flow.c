@@ -44,6 +44,8 @@ static bool is_refusal(enum status status)
 
 /* --- places ------------------------------------------------------------------------------------------------- */
 
+/* SO6: what an operation caches after it has skipped an owned home only replaces the read of the directory. SO3 applies
+ * to it again. */
 static void remember(struct operation_machine *operation, const struct subject_place *place)
 {
 	struct subject_slot *slot = subject_cached(operation, true);
@@ -75,7 +77,9 @@ static struct subject_next request(struct operation_machine *operation, uint64_t
 	return subject_step(operation, STEP_REQUEST, 0, now_ns);
 }
 
-/* Sends the request to `place`, unless a copy of the write may still be applied at another home. */
+/* Sends the request to `place`, unless a copy of the write may still be applied at another home.
+ *
+ * C3: an erasure hits the subject that existed when it was requested, and no later one. */
 static struct subject_next adopt(
 	struct operation_machine *operation, struct subject_place place, bool confirmed, uint64_t now_ns)
 {
@@ -121,7 +125,8 @@ static struct subject_next owned_home_is_silent(struct operation_machine *operat
 	return ask_owned_homes(operation, now_ns);
 }
 
-/* SO3: a home is cached or sent a key only after the other owned homes have disclaimed the subject. */
+/* SO3: a home is cached or sent a key only after every other owned home has said, in a strong read, that the subject is
+ * not OPEN or FROZEN there. SO5 is the exception. */
 static struct subject_next go_to(
 	struct operation_machine *operation, struct subject_place place, bool confirmed, uint64_t now_ns)
 {
@@ -452,7 +457,8 @@ static bool is_past(const struct subject_marker *marker, const struct subject_pl
 					       marker->state == SUBJECT_TOMBSTONE));
 }
 
-/* Binds the write to this home while one of its copies may be applied here, and releases it on a final refusal. */
+/* C1: a write that may be applied goes to another home only after a final refusal of a retry. Binds the write to this
+ * home until then. */
 static void bind_or_release(struct operation_machine *operation, const struct subject_marker *marker, bool retry)
 {
 	struct subject_flow *flow = &operation->subject;

@@ -1,6 +1,6 @@
 /* What operation.c asks when its key lies under a subject binding. Such an operation is a series of steps, each one
  * request that operation.c routes, hedges and retries as usual: the flow puts the step into `spec` and decides what
- * its result means. See docs/internals/routing.md.
+ * its result means. See docs/internals/requests.md.
  *
  *   subject_step.c  builds and addresses each step
  *   subject_flow.c  finds the home, and sends the caller's request there

@@ -1,7 +1,7 @@
 /* Keeps a subject's requests in its home if that policy has owners. The directory and the other homes have nodes
  * outside that policy's places, so their word is not enough to send a key elsewhere: each owned home must first say
- * that it does not hold the subject. This is rule SO3 in docs/internals/subjects.md. SO5 is the exception for a home
- * that does not answer. */
+ * that it does not hold the subject. This is rule SO3 (subject_flow.c). SO5 (policy/consent/own_home.c) is the
+ * exception for a home that does not answer. */
 #include "base/time_units.h"
 #include "client/routing/router_internal.h"
 #include "client/routing/subject_flow.h"

@@ -315,7 +315,8 @@ enum status subject_resolve(struct operation_machine *operation, struct router_t
 	return router_locate(operation->router, policy, flow->subject.hash.low, target, operation->text);
 }
 
-/* C7. A wrong clock may have left the home's versions ahead of the directory's. */
+/* C7: a wrong clock may have left the home's versions ahead of the directory's. A claim counts from the home's version
+ * only if the client saw that before its own renewal of the entry. */
 static uint64_t claim_deadline_us(const struct subject_flow *flow)
 {
 	const uint64_t entry = flow->place.entry_version;

@@ -1,4 +1,4 @@
-/* The cursor of a scan, subject list or export, and its text form. Pure. See docs/internals/listing.md. */
+/* The cursor of a scan, subject list or export, and its text form. Pure. See docs/internals/requests.md. */
 #ifndef DOMICILE_CLIENT_CURSOR_H
 #define DOMICILE_CLIENT_CURSOR_H
 

@@ -1,4 +1,6 @@
-/* Makes and checks the calls that page with a cursor. scan.c and export.c run them. */
+/* Makes and checks the calls that page with a cursor. scan.c and export.c run them.
+ *
+ * LS8: a listing misses no key or subject in its range, and one of a single home shows none of another. */
 #include "client/scan/listing.h"
 
 #include <stdlib.h>
@@ -123,7 +125,8 @@ dom_bytes dom_call_cursor(const dom_call *call)
 	return (dom_bytes){ next, next != NULL ? strlen(next) : 0 };
 }
 
-/* The cluster counts because a cursor names policies by ID: elsewhere, its keys would go to the wrong homes. */
+/* LS2: a cursor is used only with its own cluster, prefix, home and direction. The cluster counts because a cursor
+ * names policies by ID: elsewhere, its keys would go to the wrong homes. */
 static uint64_t query_hash(const dom_call *call)
 {
 	const struct cluster_map *map = router_map(call->client->router);

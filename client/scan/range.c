@@ -1,4 +1,6 @@
-/* See client/scan/range.h. */
+/* See client/scan/range.h.
+ *
+ * LS1: a bound or cursor sends a subject's name only to its home. */
 #include "client/scan/range.h"
 
 #include "client/scan/listing.h"

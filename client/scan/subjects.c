@@ -1,4 +1,6 @@
-/* See client/scan/subjects.h. */
+/* See client/scan/subjects.h.
+ *
+ * C6: a scan misses no subject that moves, and sends a name only to its home. */
 #include "client/scan/subjects.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Aliases, for the tools and the front ends. Not exported from the shared library. See docs/internals/aliases.md. */
+/* Aliases, for the tools and the front ends. Not exported from the shared library. See docs/internals/subjects.md. */
 #ifndef DOMICILE_CLIENT_ALIAS_H
 #define DOMICILE_CLIENT_ALIAS_H
 

@@ -37,6 +37,13 @@ static region_set shared_by_homes_in(
 	return shared;
 }
 
+/* SO5: a client skips a silent owned home only to use a home inside that home's regions, or the caller's own home. A
+ * home is the caller's own if all of these hold:
+ *
+ * - It stores in the caller's region. For a front end, the caller is its user and not its node.
+ * - It shares no region with the silent home. A home that stores everywhere is nobody's own.
+ * - It lies inside every other home that stores in the caller's region, or inside the regions that may read the silent
+ *   home. */
 bool home_is_usable_without(const struct cluster_map *map, const struct map_binding *binding, const struct policy *home,
 	const struct policy *silent, const struct place *caller)
 {

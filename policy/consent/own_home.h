@@ -1,5 +1,5 @@
-/* Decides whether a client may use a subject's home although an owned home has not answered: rule SO5 in
- * docs/internals/subjects.md. It reads only signed parts of the map, and compares whole regions. Pure. */
+/* Decides whether a client may use a subject's home although an owned home has not answered: rule SO5 in own_home.c. It
+ * reads only signed parts of the map, and compares whole regions. Pure. */
 #ifndef DOMICILE_POLICY_CONSENT_OWN_HOME_H
 #define DOMICILE_POLICY_CONSENT_OWN_HOME_H
 

@@ -1,4 +1,7 @@
-/* See policy/subject/alias.h. */
+/* See policy/subject/alias.h.
+ *
+ * A token has 72 bits, derived from the digest and the map's hash secret. The stored hash has 72 bits too, derived from
+ * the token and the alias secret. It keeps the 8 bits by which clients choose the shard. */
 #include "policy/subject/alias.h"
 
 #include <assert.h>

@@ -1,5 +1,6 @@
 /* The keys of alias index rows, which are reserved keys of a subject binding (policy/map/subject.h). A client names a
- * row by a token. Nodes store it under another hash, whose secret clients lack. Pure. See docs/internals/aliases.md. */
+ * row by a token. Nodes store it under another hash, whose secret clients lack. Pure. See
+ * docs/internals/subjects.md. */
 #ifndef DOMICILE_POLICY_ALIAS_H
 #define DOMICILE_POLICY_ALIAS_H
 

@@ -201,6 +201,7 @@ static bool validate_creation(const struct cluster_map *map, const struct change
 	return true;
 }
 
+/* A home is never removed. meta_rules.c also refuses to add one while one of its shards splits. */
 static bool validate_update(const struct cluster_map *map, const struct change_binding *from,
 	const struct map_binding *binding, struct meta_result *result)
 {

@@ -1,4 +1,4 @@
-/* See progress.h. The rule numbers are those of docs/internals/subjects.md. */
+/* See progress.h. */
 #include "replication/subject/progress.h"
 
 #include <assert.h>
@@ -12,18 +12,22 @@ static bool attempt_is_running(const struct subject_marker *marker)
 	return marker->state == SUBJECT_FROZEN || (marker->peer != 0 && marker->generation % 2 == 0);
 }
 
+/* J13: a recovered source may have forgotten the commit point. It serves, reopens or erases only after it has revoked
+ * the copy, and the entry still names it. */
 bool job_is_in_doubt(const struct subject_marker *marker, uint32_t recoveries)
 {
 	return (marker->state == SUBJECT_OPEN || marker->state == SUBJECT_FROZEN) && attempt_is_running(marker) &&
 	       marker->recoveries != recoveries;
 }
 
-/* J2: odd, and above that of a running attempt's copy. */
+/* J2: a subject reopens with an odd generation above that of the abandoned copy, because refusals are final and that
+ * copy must never open. */
 static uint32_t reopened_generation(const struct subject_marker *marker)
 {
 	return (marker->generation | 1) + 2;
 }
 
+/* J5: a job finishes only after the keys and any abandoned copy are deleted. Waits and receipts rely on that. */
 static enum job_phase after_discard(const struct job_progress *progress)
 {
 	if (progress->erases)
@@ -60,6 +64,8 @@ struct job_progress job_resume(
 	return progress;
 }
 
+/* J8: a tombstone lasts ten minutes beyond a version at which the entry was pinned or gone, and beyond its own shard's
+ * version, so that no claim can outlive it. */
 static void keep_until(struct subject_marker *marker, uint64_t until_us)
 {
 	if (until_us > marker->keep_until_us)
@@ -176,7 +182,7 @@ void job_advance(struct job_progress *progress, const struct subject_marker *wri
 		progress->erases = false;
 	progress->phase = next_phase(progress);
 	progress->declined = false;
-	/* J16: the copy's deadline is compared with the destination's versions, which may be ahead. */
+	/* The copy's deadline is compared with the destination's versions, which may be ahead. */
 	if (phase == JOB_PROBE && progress->claims_until_us < hlc_wall_us(version) + SUBJECT_CLAIM_US)
 		progress->claims_until_us = hlc_wall_us(version) + SUBJECT_CLAIM_US;
 }

@@ -1,4 +1,4 @@
-/* See step.h. The rule numbers are those of docs/internals/subjects.md. */
+/* See step.h. */
 #include "replication/subject/step.h"
 
 #include <assert.h>
@@ -17,6 +17,8 @@ static struct step_verdict verdict_of(enum step_action action, enum status answe
 	return (struct step_verdict){ .action = action, .answer = answer };
 }
 
+/* J7: a move begins, and an erasure ends, only when the entry names the sender, because the previous home has then
+ * deleted its keys. The entry never goes back. */
 struct step_verdict step_at_directory(
 	const struct message_subject_step *step, uint64_t sender, const struct subject_entry *entry)
 {
@@ -72,7 +74,9 @@ bool step_misses_entry(const struct message_subject_step *step, const struct sub
 	return step->kind == SUBJECT_STEP_LOCATE && (entry == NULL || entry->id < step->id);
 }
 
-/* J15. It is not pinned, so if a delayed step writes it after an erasure, the name can still be used again. */
+/* A source gives up its keys for a missing entry only if the directory cannot have lost it, since the destination may
+ * never have opened. Otherwise the entry is written again. It is not pinned, so if a delayed step writes it after an
+ * erasure, the name can still be used again. */
 struct step_verdict step_recreate_entry(const struct message_subject_step *step, uint64_t sender)
 {
 	struct step_verdict verdict = verdict_of(STEP_WRITE, STATUS_OK);
@@ -110,6 +114,8 @@ static bool holds_no_keys(const struct subject_marker *marker)
 	return marker == NULL || marker->state == SUBJECT_TOMBSTONE;
 }
 
+/* J4: messages can be delayed without bound. A batch is therefore refused after a later round, after a discard, and
+ * after its deadline if it would create the marker. */
 static struct step_verdict decide_copy(
 	const struct message_subject_step *step, uint64_t sender, const struct subject_marker *marker)
 {
@@ -167,7 +173,8 @@ static struct step_verdict decide_revoke(const struct message_subject_step *step
 	return verdict_of(STEP_KEEP, STATUS_END);
 }
 
-/* J14: the source has acknowledgements for rows that this shard may have forgotten. */
+/* J14: a recovered destination may have forgotten rows for which the source has acknowledgements. It opens no earlier
+ * copy while the source is intact, and only an attempt's first batch creates the marker. */
 static bool copy_is_lost(
 	const struct message_subject_step *step, const struct subject_marker *marker, uint32_t recoveries)
 {

@@ -20,6 +20,7 @@ bool txn_is_in_time(uint64_t start_us, uint64_t version_us)
 	return version_us <= start_us || version_us - start_us <= TXN_AGE_MAX_US;
 }
 
+/* T6: the floor replaces a dropped tombstone, because a PREPARE can be delayed without bound. */
 void txn_raise_floor(struct txn_admission *admission, uint64_t start_us)
 {
 	if (start_us > admission->floor_us)
@@ -74,6 +75,8 @@ bool txn_unreserve(struct txn_admission *admission, uint64_t key, uint64_t now_u
 	return admission->reservation_count != before;
 }
 
+/* T10: no wait is circular or endless, even with a faulty client. A client can therefore break only the atomicity of
+ * its own transaction. */
 bool txn_may_wait_for(const struct txn_step *waiter, const struct txn_step *holder)
 {
 	if (holder->kind == TXN_STEP_LOCK)

@@ -47,6 +47,11 @@ void txn_vote_update(struct txn_vote *vote, const struct txn_item *answer)
 		*vote = (struct txn_vote){ answer->state, answer->value };
 }
 
+/* T1: recovery commits only if all pieces are prepared, and at their highest version, so that all shards and the client
+ * agree. The record of a commit stays until no shard holds a piece.
+ *
+ * T2: recovery aborts only after a PREVENT, which spares a shard that has all its pieces, because the client may
+ * already have reported success. */
 enum txn_decision txn_decide(
 	const struct txn_vote *votes, uint32_t count, struct txn_durations durations, uint64_t *version)
 {

@@ -72,6 +72,42 @@ struct verb {
 #define PEER(name, handler)                    { name, ACCESS_BY_CLUSTER, NULL, NULL, handler, NULL }
 #define DAEMON(name, callers)                  { name, callers, NULL, NULL, NULL, NULL } /* Served before it gets here. */
 
+/* The bodies of verbs that have no codec of their own. For the others, see the header that the handler decodes with. An
+ * arrow precedes the reply.
+ *
+ *   plan                   as `change` -> a MAP_REPLY with the map that would result, or the change's error
+ *   ledger.read            u64 sequence, u64 offset -> u64 first and u64 next sequence of the file, u64 size, bytes
+ *   ledger.heads           u8 2; if it is empty, heads with signatures over 128 bytes are left out -> u32 count, and
+ *                          for each u64 node, u64 incarnation, text place and u64 sequence. Unless that is 0, it is
+ *                          followed by 32 bytes hash, u64 time and bytes signature
+ *   crl.publish            a CRL in DER form -> empty, once it is enforced and durable
+ *   crl.list               -> for each CRL, its CA's key hash and a summary (wire/crl.h)
+ *   accesslog.heads        -> for each node and former node, u64 node and its head
+ *   accesslog.list         -> for each log, u64 policy and u8 1 if records wait to be written or forwarded
+ *   accesslog.read         u64 policy, u64 sequence, u64 earliest time in us -> u64 first sequence of the next
+ *                          segment or 0, then the segment
+ *   backup.progress        empty, or the u64 ID of a running backup to wait for -> policy/backup/report.h
+ *   backup.exclusions      u64 target, u64 boot ID, u64 start time (0 at first) -> the last two to repeat, or empty
+ *                          once the exclusions are stored
+ *   backup.settings        -> u64 map epoch, and u64 for each target that has the node's settings
+ *   backup.restore.space   -> "full" if the disk is full, otherwise empty
+ *   backup.restore.ticket  u64 ticket, u64 registration (0 at first) -> u64 registration; at first also u64 ID and u64
+ *                          range epoch of each shard that the node leads. Sending the registration opens the ticket
+ *
+ * Between nodes:
+ *
+ *   backup.identity        u64 target, u64 revision, and the 16 bytes of a verified identity that the map lacks
+ *   backup.keys-wanted     u64 target; answered by backup.keys
+ *   backup.logs.report     u64 epoch of the latest commit stage for which the sender has archived its logs, or 0
+ *   backup.records.offer   u64 shard, u64 token, a RECORDS step; answered by backup.records.held with a nonzero token
+ *   backup.retention       the ID of a target to prune
+ *   feed.lost              u64 shard that has lost a feed, and its LOSE step
+ *   leading.chosen         u64 shard; precedes a transfer of leadership that `follow: auto` makes
+ *   leading.reads          u64 shard, u32 strong reads that the replica received in the last 5 s
+ *   links.lost             u64 for each peer that shares a group and is not heard; nine stand for all
+ *   locking.closed         u64 for each policy that the sender has locked
+ *   node.status            empty; answered by node.told with the status as JSON
+ *   rtt                    see server/node/placement/rtt.h */
 static const struct verb verbs[] = {
 	REQUEST("access.read",             READERS,            RIGHTS,     access_table_requested),
 	REQUEST("access.refusals",         READERS | GATEWAY,  REFUSALS,   access_refusals_requested),

@@ -2,7 +2,7 @@
  * has one row for each, with who may use it and its handlers. A verb without a row can be neither sent nor received.
  * Runs on the event loop.
  *
- * To add a verb, write its handler, declare it below and add its row. docs/internals/protocol.md lists the bodies. */
+ * To add a verb, write its handler, declare it below and add its row. Describe its body above that table. */
 #ifndef DOMICILE_SERVER_NODE_VERBS_H
 #define DOMICILE_SERVER_NODE_VERBS_H
 

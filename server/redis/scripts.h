@@ -1,5 +1,5 @@
 /* EVAL, EVALSHA and SCRIPT. A script runs in a worker process, and its commands run here on the view of the
- * transaction that whole.c commits. See docs/internals/scripts.md. Event loop only. */
+ * transaction that whole.c commits. See docs/internals/requests.md. Event loop only. */
 #ifndef DOMICILE_SERVER_REDIS_SCRIPT_SCRIPTS_H
 #define DOMICILE_SERVER_REDIS_SCRIPT_SCRIPTS_H
 

@@ -11,7 +11,7 @@
  * Requests that are next in all these queues *ride* along: they run on the same view and share the commit.
  *
  * An EXEC that finds a watched key changed has nothing to commit, so the replicas would never see it lose. It sends its
- * expectations all the same, which puts this node in line for a turn (docs/internals/turns.md).
+ * expectations all the same, which puts this node in line for a turn (docs/internals/transactions.md).
  *
  * A run that changes nothing has no commit to validate it, so its reads must form a snapshot. They do if:
  *  - this node answered all of them from memory without returning to the event loop. It applied nothing and renewed no

@@ -1,5 +1,5 @@
 /* Keeps the chunks of large values in RocksDB's blob files, which compactions do not rewrite. Only a flush with many
- * chunks writes one, so an engine has none below feature level 2. See docs/internals/large-values.md. */
+ * chunks writes one, so an engine has none below feature level 2. See docs/internals/requests.md. */
 #include "storage/engine/engine_internal.h"
 
 #include <stdio.h>
@@ -148,7 +148,8 @@ static enum status take_census(const struct engine *engine, uint64_t below, stru
 	return status == STATUS_OK ? census->status : status;
 }
 
-/* A compaction may delete a file at any time, so the live size is read after the directory. */
+/* A compaction may delete a file at any time, so the live size is read after the directory. An engine that lacks a blob
+ * file is corrupt. */
 enum status engine_blobs_check_present(const struct engine *engine)
 {
 	struct census census;
@@ -223,8 +224,9 @@ static enum status relocate_up_to(struct engine *engine, uint64_t limit, bool on
 	return status;
 }
 
-/* RocksDB deletes a file once all its values are garbage. Any other garbage goes when its file has been replaced, and
- * files that are newer than this call cannot hold what was dropped before it. */
+/* LV13: after an erasure pass, no blob file holds a deleted value. RocksDB deletes a file once all its values are
+ * garbage. Any other garbage goes when its file has been replaced, and files that are newer than this call cannot hold
+ * what was dropped before it. */
 enum status engine_blobs_drop_garbage(struct engine *engine)
 {
 	return relocate_up_to(engine, UINT64_MAX, true);

@@ -2,7 +2,11 @@
  *
  * Tables and blobs are compacted, because RocksDB keeps them open and would not notice a copy. It closes the old ones
  * before it deletes them. Each round starts from the headers on disk, so a run can stop anywhere, and it succeeds only
- * when a last look finds no stale file. */
+ * when a last look finds no stale file.
+ *
+ * Tables, blob files, MANIFEST, CURRENT, OPTIONS and IDENTITY are under the policy's key, and so are incoming snapshots
+ * and checkpoints. A label is under the node's key, so that a locked replica's group can be read. So is a restore's
+ * scratch engine, which is deleted rather than re-encrypted. */
 #include "storage/engine/engine_internal.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* storage/erasure/erasures.c: see storage/erasure/erasures.h and docs/storage.md. */
+/* storage/erasure/erasures.c: see storage/erasure/erasures.h and docs/internals/storage.md. */
 #include "storage/erasure/erasures.h"
 
 #include <assert.h>
@@ -83,6 +83,8 @@ static void erasure_codec(struct codec codec, struct erasure *erasure)
 	CODEC_SET(codec, erasure->owes_nothing, state == STATE_OWES_NOTHING);
 }
 
+/* The file is the magic, u32 version, u32 count, the entries by rising replica, and the XXH3-64 of all that precedes
+ * it. */
 static void encode(const struct erasures *erasures, uint8_t *data, size_t size)
 {
 	struct packer packer;

@@ -1,4 +1,21 @@
-/* See journal_keys.h. */
+/* See journal_keys.h.
+ *
+ * An ENCRYPTED record's stored body is one envelope (storage/encryption/envelope.h) of the u64 key hash and the body,
+ * which is compressed first. These rules hold:
+ *
+ * - No header has the key hash.
+ * - Every attempt to write a batch draws a random nonce for each key, and counts up from it.
+ * - The first encrypted entry begins a segment of version 2. If the disk is too full for that, the entry waits.
+ * - A journal that has such a segment accepts no plain entry, even if DATA_KEYS is missing.
+ * - A locked key takes no new entry. A group with an entry whose key is unavailable is reported as locked, and never as
+ *   corrupt; journal_replay() hands it out later.
+ * - A record that is copied forward gets the active key and a new nonce. If it has that key already, or either key is
+ *   locked, its body is copied unchanged. journal_erase() therefore re-encrypts the whole journal.
+ * - A plain value that looks like an envelope cannot name an unknown key.
+ * - The largest plain entry still fits when it is encrypted, because its copy may use the block of the ACKED record.
+ * - A file counts for a key, or as plain text, until it is unlinked, because recycling leaves old bytes between
+ *   batches. To find the keys of torn batches and recycled files, an open reads every segment of version 2 once more.
+ *   Plain text cannot be recognized in that way, so a file without `no_plain_text` counts as plain in full. */
 #include "storage/journal/journal_keys.h"
 
 #include <string.h>

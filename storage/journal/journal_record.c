@@ -22,6 +22,19 @@ uint64_t record_seed(uint64_t incarnation, uint64_t sequence, uint64_t offset)
 	return (seed ^ (seed >> 29)) * 0xbf58476d1ce4e5b9u ^ offset;
 }
 
+/* A record's header, little-endian. Both checksums are XXH3-64 with record_seed().
+ *
+ *    0  u64  checksum of bytes 8 to 79          32  u64  group
+ *    8  u64  checksum of the padded body        40  u64  index
+ *   16  u32  size of the stored body            48  u64  term
+ *   20  u32  uncompressed size                  56  u64  version
+ *   24  u8   enum record_type                   64  u64  key hash, or the data key's ID
+ *   25  u8   entry kind                         72  u64  request
+ *   26  u16  origin
+ *   28  u32  number in the batch
+ *
+ * The stored body is LZ4 if it is smaller than the uncompressed size, apart from encryption's overhead. In a STATE
+ * record, `request` is the commit hint (level 2), or all ones if the replica has diverged. */
 void record_seal(uint8_t *at, struct record *record, uint64_t seed)
 {
 	const bool encrypted = record->key != DATA_KEY_NONE;
@@ -166,6 +179,8 @@ struct mark_item mark_item_of(const struct record *record)
 		.key_hash = entry ? 0 : record->key_hash };
 }
 
+/* A MARK's body lists the batch's records as items: u32 type, u32 count, and u64 each of group, index, term, version
+ * and key hash. Consecutive entries of one group and term share an item. */
 void mark_item_encode(uint8_t *at, const struct mark_item *item)
 {
 	struct packer packer;
@@ -200,6 +215,8 @@ static uint64_t block_check(const uint8_t *block, unsigned copy)
 	return hash64_seeded(bytes_of(block, JOURNAL_BLOCK - 8), copy);
 }
 
+/* Each of the two blocks has the magic, u32 version, u32 flags, 16 bytes cluster ID, the u64 fields below, zero
+ * padding, and a checksum in its last 8 bytes. */
 void segment_header_encode(uint8_t *blocks, const struct segment_header *header)
 {
 	struct packer packer;

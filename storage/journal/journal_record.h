@@ -1,4 +1,4 @@
-/* storage/journal_record.h: what is in a segment, to the byte (docs/storage.md has the tables). A segment is two copies
+/* storage/journal_record.h: what is in a segment, to the byte (journal_record.c has layouts). A segment is two copies
  * of a header block, then batches, one a flush, each at a multiple of a block so that durable bytes are never written
  * again. A batch is a MARK, which says how many records follow and names them all a second time, then the records. Each
  * record is a header of 80 bytes, then its body, padded with zeroes to a multiple of eight.

@@ -1,5 +1,5 @@
 /* tests/sim/erased.c: see tests/sim/erased.h. An entry of the journal is known by its header alone, at any multiple of
- * eight: sizes at byte 16 and 20, type at 24, group at 32, index at 40 (docs/storage.md). Checksums are not looked at:
+ * eight: sizes at byte 16 and 20, type at 24, group at 32, index at 40 (record_seal()). Checksums are not looked at:
  * a file's former life counts. Without a body it has no byte of a key. */
 #include "tests/sim/erased.h"
 

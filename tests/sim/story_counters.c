@@ -1,5 +1,5 @@
 /* Clients in every region add to the same counters, while replies are lost, nodes crash and shards split and merge.
- * Each counter's history must be linearizable, and backups must hold the sums. See docs/internals/counters.md. */
+ * Each counter's history must be linearizable, and backups must hold the sums. See docs/internals/requests.md. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* See client/routing/feed/consumer.h. The FC rules are in docs/internals/feed-consumer.md. */
+/* See client/routing/feed/consumer.h. */
 #include "client/routing/feed/consumer.h"
 
 #include "base/list.h"
@@ -114,7 +114,7 @@ static struct feed_source *source_for(struct feed_consumer *consumer, const stru
 
 	if (source != NULL && source->shard == shard->id && source->hash_last == shard->hash_last) {
 		(*used)++;
-		feed_source_drop_page(source); /* FC3: its keys may have newer events in another shard by now. */
+		feed_source_drop_page(source); /* Its keys may have newer events in another shard by now. */
 		return source;
 	}
 	source = consumer->spec.allocate(sizeof(*source));
@@ -175,7 +175,8 @@ static void plan(struct feed_consumer *consumer)
 		stop(consumer, STATUS_RESIDENCY_REFUSED, "no binding covers any key with the feed's prefix");
 }
 
-/* False: nothing can be read or delivered by the router's map. */
+/* False: nothing can be read or delivered by the router's map. A new map discards all held pages, and a reply counts
+ * only if nothing was received or discarded since its request. */
 static bool follow_map(struct feed_consumer *consumer)
 {
 	const enum status status = consumer->trouble.status;
@@ -189,7 +190,8 @@ static bool follow_map(struct feed_consumer *consumer)
 
 /* --- requests ---------------------------------------------------------------------------------------------------- */
 
-/* FC11: a shard that is unavailable must not hold up the others. */
+/* The generation is chosen once, when all shards have answered or 1 s after the first. A shard that is unavailable must
+ * not hold up the others. */
 static void choose_generation(struct feed_consumer *consumer)
 {
 	if (!consumer->opening || consumer->open_due_ns == 0)
@@ -215,7 +217,7 @@ static enum feed_request due_request(const struct feed_consumer *consumer, const
 		return FEED_ACK;
 	if (source->running[FEED_PROBE] || now_ns < source->read_trouble.retry_ns)
 		return FEED_REQUESTS;
-	if (source->has_page) /* FC9 */
+	if (source->has_page) /* To see departures beyond a page that is itself waiting. */
 		return source->blocked && source->awaited ? FEED_PROBE : FEED_REQUESTS;
 	if (source->drained_tick <= source->needed_tick || source->read_trouble.status != STATUS_OK)
 		return FEED_PROBE;
@@ -327,7 +329,8 @@ static void page_arrived(
 {
 	struct feed_source *source = exchange->source;
 
-	/* FC4: the newer map may have a home or a shard whose events come first. */
+	/* A page is used only with the map by which it was served, which may have a home or a shard whose events come
+	 * first. */
 	if (reply->map_epoch > consumer->epoch)
 		return;
 	if (!source->has_page)
@@ -349,6 +352,7 @@ static void floor_arrived(struct feed_consumer *consumer, struct feed_source *so
 		consumer->open_due_ns = consumer->now_ns + OPEN_WAIT_MS * MS_NS;
 }
 
+/* After a shard reports lost events, or a newer consumer, nothing more is delivered. */
 static void answered(
 	struct feed_consumer *consumer, const struct feed_exchange *exchange, const struct message_reply *reply)
 {
@@ -402,7 +406,8 @@ void feed_consumer_ended(struct feed_consumer *consumer, struct feed_exchange *e
 
 /* --- delivery ---------------------------------------------------------------------------------------------------- */
 
-/* FC2: a departure is committed before the arrival that follows it, and has a lower version. Either fact can show that
+/* An arrival waits until `other` is read up to its version, or to the end by a read that began after the arrival was
+ * received. A departure is committed before the arrival that follows it, and has a lower version, so either shows that
  * `other` has no unseen one. */
 static bool has_seen_departures(struct feed_source *other, const struct feed_source *source, uint64_t version)
 {
@@ -414,7 +419,8 @@ static bool has_seen_departures(struct feed_source *other, const struct feed_sou
 	return false;
 }
 
-/* FC1. It looks at every home, so that all which need a fresh read get it at once. */
+/* An arrival waits until the subject's earlier departures in other homes are acknowledged. This looks at every home, so
+ * that all which need a fresh read get it at once. */
 static bool must_wait(struct feed_consumer *consumer, const struct feed_source *source, const struct feed_event *event)
 {
 	struct subject subject;
@@ -461,7 +467,9 @@ static bool take_from(struct feed_consumer *consumer, struct feed_source *source
 	return true;
 }
 
-/* FC6, FC10. One shard's limit serves all, because the consumer's map is at least as new as that shard's. */
+/* A mark is the lowest of all shards' marks, each from a fully delivered page that reached the end of its queue. It
+ * never exceeds the highest limit in any page. One shard's limit serves all, because the consumer's map is at least as
+ * new as that shard's. */
 static bool take_mark(struct feed_consumer *consumer, struct consumed_event *event)
 {
 	uint64_t mark = UINT64_MAX, limit = 0;

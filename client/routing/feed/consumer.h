@@ -1,6 +1,6 @@
 /* Reads one feed from all of its shards, orders the events and acknowledges them. A state machine without sockets or
  * clock: it asks its driver to run operations (client/routing/operation.h), and is told how they ended. It keeps
- * nothing that has to survive a crash. See docs/internals/feed-consumer.md.
+ * nothing that has to survive a crash. See docs/internals/feeds.md.
  *
  * The driver calls feed_consumer_next() until it returns NULL: at the start, after any other call, and at
  * feed_consumer_wake_ns(). It then takes events whenever it wants them. One thread, the router's. */

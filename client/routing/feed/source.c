@@ -67,7 +67,7 @@ void feed_source_rewind(struct feed_source *source)
 	source->departure_capacity = source->departures_acked = source->departures_taken = 0;
 	source->unconfirmed = false;
 	source->ack_trouble.status = STATUS_OK;
-	source->reader = 0; /* FC8: a copy of an acknowledgement may still be on its way. */
+	source->reader = 0; /* A new ID makes the leader refuse acknowledgements that are still on their way. */
 	source->ack_round++;
 	feed_source_drop_page(source);
 }
@@ -226,6 +226,8 @@ bool feed_source_pass(struct feed_source *source, const struct feed_event *event
 	return rest.size > 0 || finish_page(source);
 }
 
+/* FC5: a shard is told to delete only events that the application has acknowledged, and is told so until it reports
+ * that none is left. */
 void feed_source_confirm(struct feed_source *source, uint64_t number)
 {
 	if (source->unconfirmed || source->to_ack != NULL)

@@ -1,5 +1,5 @@
 /* How many chunks a transfer of a large value keeps in flight, and when it pauses. Pure.
- * See docs/internals/large-values.md. */
+ * See docs/internals/requests.md. */
 #ifndef DOMICILE_CLIENT_ROUTING_STREAM_PACE_H
 #define DOMICILE_CLIENT_ROUTING_STREAM_PACE_H
 

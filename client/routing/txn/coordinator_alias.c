@@ -1,6 +1,6 @@
 /* Adds the index rows to a transaction that writes text rows of aliases (wire/alias.h). Each index row is a piece of
  * its own. The one in the subject's directory is looked up and then written, and a claim expects those of all other
- * subject bindings to be absent. The AL rules are those of docs/internals/aliases.md. */
+ * subject bindings to be absent. See docs/internals/subjects.md. */
 #include "client/routing/alias_lookup.h"
 #include "client/routing/txn/coordinator_internal.h"
 #include "policy/subject/alias.h"
@@ -121,7 +121,8 @@ static bool plan_aliases(struct coordinator *coordinator, uint32_t piece_count, 
 	return true;
 }
 
-/* Claims come first, so that the release in a handover finds the claim's row in its binding. */
+/* Claims come first, so that the release in a handover finds the claim's row in its binding. AL2: a claim locks the
+ * alias in every binding that its client or gateway knows. */
 bool index_plan(struct coordinator *coordinator)
 {
 	const uint32_t count = coordinator->piece_count;
@@ -140,6 +141,8 @@ void index_check_bindings(struct coordinator *coordinator)
 		coordinator_fail_attempt(coordinator, bindings_changed);
 }
 
+/* AL1: an index row is written only at the version that was looked up, and only if its subject is the claimant or
+ * releases it. */
 void index_pack(const struct coordinator *coordinator, const struct piece *piece, struct packer *packer)
 {
 	const struct index_row *row = piece->index;

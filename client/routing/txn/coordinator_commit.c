@@ -34,7 +34,7 @@ static void succeed(struct coordinator *coordinator)
 	coordinator_note_win(coordinator);
 }
 
-/* AL3: the other pieces may create a subject, which the loser of an alias must not leave behind. */
+/* AL3: no subject is created before its aliases are locked, because the loser of an alias must not leave one behind. */
 static bool is_prepared_first(const struct coordinator *coordinator, const struct piece *piece)
 {
 	return piece->index != NULL || coordinator->members[piece->first].of_absence;
@@ -91,6 +91,8 @@ static bool locate_keyless(struct coordinator *coordinator)
 	return !coordinator->failed;
 }
 
+/* T13: an absence is checked under a lock, before any write is prepared, and only by indexes of the same log. Otherwise
+ * the key could be created and deleted again before the commit. */
 void commit_advance(struct coordinator *coordinator)
 {
 	assert(!coordinator->failed);

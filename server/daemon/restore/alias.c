@@ -1,6 +1,8 @@
 /* Restores an alias from its text row, and rebuilds its index row. A restore has no transactions across shards, so it
  * writes the text row, then the index row, and then reads both again. It takes back what it wrote if the alias was
- * claimed, or the subject erased or moved, in between. See docs/internals/restore.md. */
+ * claimed, or the subject erased or moved, in between. See docs/internals/restore.md.
+ *
+ * AL9: a restore takes no alias from another subject, and leaves no index row of one that was erased meanwhile. */
 #include "policy/subject/alias.h"
 #include "server/daemon/restore/writer_internal.h"
 #include "wire/alias.h"

@@ -1,6 +1,6 @@
 /* The rows of large values in a restore. Chunks are written under a lease, and manifests only after all chunks, so that
  * a value becomes visible whole. A backup also has the chunks of unfinished uploads, which may still be running. So
- * only an upload whose manifest is restored is touched (LV15). See docs/internals/large-values.md. */
+ * only an upload whose manifest is restored is touched. See docs/internals/requests.md. */
 #include "server/daemon/restore/writer_internal.h"
 #include "wire/large.h"
 
@@ -143,7 +143,8 @@ struct buffer *restore_large_parts(const struct restore_row *chunk)
 	return buffer;
 }
 
-/* LV12: a collection begins with the first chunk. It can follow an erasure, or the end of the lease. */
+/* No manifest is written whose chunks have been collected. A collection begins with the first chunk, and can follow an
+ * erasure or the end of the lease. */
 static void read_first_chunk(struct restore_writer *writer, const struct upload *upload)
 {
 	uint8_t key[LARGE_KEY_SIZE];

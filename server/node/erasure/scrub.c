@@ -1,4 +1,11 @@
-/* See erasure/scrub.h. */
+/* See erasure/scrub.h.
+ *
+ * FE1: a node confirms an erasure only when no feed has a value of the name, or has the name as a FILL's progress. A
+ * FILL whose progress is an erased key starts again.
+ *
+ * The event that reports the erasure stays, because the consumer must learn of it, and the node signs that it does. A
+ * scrub removes only rows that precede the search, that the shard owns, and whose keys the search would have found. Any
+ * other put may be of a key that exists. */
 #include "server/node/erasure/scrub.h"
 
 #include <assert.h>
@@ -83,7 +90,9 @@ static enum status note_kept(struct erase_lookup *lookup, const struct feed_key 
 	return ARRAY_APPEND(lookup->kept, lookup->kept_count, kept) ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
-/* FE10. The scrub that follows an erasure's job makes no pass, and a level 2 client's has no particular name. */
+/* A node confirms only when the rows that stay are flagged to owe an erasure pass, which their removal starts. The flag
+ * is part of the row, so it survives restarts and moves. The scrub that follows an erasure's job makes no pass, and a
+ * level 2 client's has no particular name. */
 static void require_pass(struct queued_row *row, struct erase_lookup *lookup)
 {
 	if (row->record.owes_pass || !feed_row_is_removal(&row->record) || lookup->last_version != 0 ||
@@ -93,11 +102,14 @@ static void require_pass(struct queued_row *row, struct erase_lookup *lookup)
 	row->rewritten = row->rewritten || lookup->scrubs;
 }
 
+/* The scrub that follows an erasure's job removes no later row, because the subject may have been created again and
+ * moved away. */
 static enum status owner_matched(void *arg, struct erase_lookup *lookup)
 {
 	struct queued_row *row = arg;
 
-	/* FE6: it makes the consumer finish the subject's previous home first. A notice always follows it. */
+	/* An arrival stays, or `erased` could overtake the puts in the subject's previous home. A notice always follows
+	 * it. */
 	if (row->record.kind == FEED_ROW_ARRIVED && !erase_is_of_keys(lookup->kind))
 		return STATUS_OK;
 	if (lookup->last_version != 0 && row->name.version > lookup->last_version)
@@ -125,7 +137,8 @@ static enum status progress_matched(void *arg, struct erase_lookup *lookup)
 	return STATUS_OK;
 }
 
-/* FE8: a subject's departure is the only event that removes its keys downstream. */
+/* The receipt of a subject's key or prefix counts the subject's pending departure, which is the only event that removes
+ * those keys downstream. */
 static enum status departure_matched(void *arg, struct erase_lookup *lookup)
 {
 	const struct queued_row *row = arg;
@@ -182,7 +195,8 @@ static bool is_owned(const struct erase_scrub *scrub, const struct feed_key *nam
 	       map_keeps_feed_row(map, shard, queue->one_home, name->owner);
 }
 
-/* FE9: once a row is gone, a replica may finish its pass, and a later entry would bring the key back to its disk. */
+/* FE9: the leader proposes no scrub or acknowledgement of a row that has gone since it was read. A replica may have
+ * finished its pass, and the entry would bring the key back to its disk. */
 static bool is_stored(const struct erase_scrub *scrub, struct bytes key)
 {
 	struct buffer *row = NULL;

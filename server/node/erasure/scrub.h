@@ -1,6 +1,6 @@
 /* Looks through a replica's feed rows for names that its keys no longer have, and at the leader removes their pending
  * changes. One scan serves many names. Runs on the event loop; rows are read on the block pool. See
- * docs/internals/feed-moves.md. */
+ * docs/internals/feeds.md. */
 #ifndef DOMICILE_SERVER_NODE_COMPLIANCE_ERASE_SCRUB_H
 #define DOMICILE_SERVER_NODE_COMPLIANCE_ERASE_SCRUB_H
 

@@ -53,6 +53,8 @@ static bool is_replaced(struct feed_call *call, bool may_take)
 	return call->generation < call->held;
 }
 
+/* FN12: once a shard has served a generation, neither it nor its successors serve a lower one. A tenure begins only
+ * after its CLAIM, and a new holder waits for its predecessor's logged acknowledgements. */
 enum status feed_holder_admit(const struct node *node, struct hosted *hosted, struct feed_call *call)
 {
 	const uint64_t term = group_status(driver_group(hosted->driver), node_now_ns(node)).term;
@@ -108,7 +110,9 @@ void feed_claim_decided(struct hosted *hosted, const struct pending *command)
 		holder->claiming = false;
 }
 
-/* The time orders consumers that have no shard in common, as after an outage or when a feed is created again. */
+/* The time orders consumers that have no shard in common, as after an outage or when a feed is created again. The floor
+ * is the higher of the queue's generation and the shard's time. Clocks therefore matter only if no shard that answers
+ * has seen the previous consumer, and a new consumer that ends up lower is replaced itself. */
 uint64_t feed_generation_floor(const struct node *node, const struct feed_queue *queue)
 {
 	const uint64_t now = node_time(node).wall_us / 1000 << FEED_GENERATION_BITS;

@@ -62,6 +62,8 @@ static bool log_access(struct node *node, const struct pending *pending, const s
 	return logged;
 }
 
+/* A mark never passes a row that is still to come. That of an idle shard is the time 2 s ago, which assumes that clocks
+ * agree within 1 s. */
 static uint64_t mark_of(const struct feed_job *job, const struct feed_result *result)
 {
 	if (result->more)

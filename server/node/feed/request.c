@@ -39,6 +39,7 @@ static enum status check_shard(
 	return map_feed_concerns(map, feed, hosted->policy) ? STATUS_BUSY : STATUS_STALE_MAP;
 }
 
+/* FN9: rights must hold when the reply is sent. Each event is also in the access log, as a watch (read.c). */
 static enum status check_consumer(const struct node *node, const struct pending *pending, const char **why)
 {
 	const struct cluster_map *map = node_map_in_force(node);

@@ -57,6 +57,8 @@ struct feed_backlog feed_backlog_of(
 		.lost = queue->loss != FEED_LOSS_NONE };
 }
 
+/* A FILL that is older than an eighth of the age limit moves to the end of the queue with its next progress, so that
+ * the changes behind it are delivered before they grow old. */
 uint64_t feed_requeue_version(const struct node *node, const struct hosted *hosted)
 {
 	const uint64_t now_ms = node_time(node).wall_us / 1000, wait_ms = age_max_ms(node, hosted) / REQUEUES_PER_AGE;

@@ -1,5 +1,9 @@
 /* See collector.h. A transaction that is applied writes an upload row, which queues its key again. Whatever cannot be
- * done now is found by the next listing. */
+ * done now is found by the next listing.
+ *
+ * Puts do not read the old value, so they cannot free its chunks. Upload rows therefore have an entry in the expiry
+ * index that never comes due. A new leader lists them there, checks each key, and keeps its hash in memory. Any later
+ * write of such a key, by any path, queues it for another check. */
 #include "server/node/large/collector.h"
 
 #include "base/large_key.h"

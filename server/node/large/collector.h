@@ -1,6 +1,6 @@
 /* Deletes the chunks of abandoned uploads and of replaced values, at each shard's leader. Runs on the event loop; reads
  * go to the block pool. A shard that has never had an upload costs one comparison per iteration.
- * See docs/internals/large-values.md. */
+ * See docs/internals/requests.md. */
 #ifndef DOMICILE_SERVER_NODE_LARGE_COLLECTOR_H
 #define DOMICILE_SERVER_NODE_LARGE_COLLECTOR_H
 

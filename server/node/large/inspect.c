@@ -85,6 +85,7 @@ static bool is_erased(const struct inspector *inspector, const struct found_uplo
 	return upload->version < inspector->erasure;
 }
 
+/* LV1: a live upload is never collected. It is live while it has a lease, or the key's manifest names it. */
 static enum status is_live(const struct inspector *inspector, const struct found_upload *upload, bool *live)
 {
 	uint8_t lease[LARGE_KEY_SIZE];
@@ -122,6 +123,8 @@ static enum status delete_chunks(struct inspector *inspector, uint64_t upload, u
 	return STATUS_OK;
 }
 
+/* LV2: a collection expects the lease, the key and the upload row as it read them. It deletes up to 32 chunks, and at
+ * last the upload row. A commit also changes that row's version, so only one of the two succeeds. */
 static enum status pack_collection(struct inspector *inspector, const struct found_upload *upload, struct packer *parts)
 {
 	const struct large_key row = { inspector->key, LARGE_ROW_UPLOAD, upload->id, 0 };

@@ -1,5 +1,5 @@
 /* Decides what to collect next of one key's uploads. Reads only the engine, so it may run on a pool thread.
- * See docs/internals/large-values.md. */
+ * See docs/internals/requests.md. */
 #ifndef DOMICILE_SERVER_NODE_LARGE_INSPECT_H
 #define DOMICILE_SERVER_NODE_LARGE_INSPECT_H
 

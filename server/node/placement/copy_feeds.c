@@ -1,4 +1,12 @@
-/* See copy_feeds.h. A source goes by its replica's queues, because its map may be older than its log. */
+/* See copy_feeds.h. A source goes by its replica's queues, because its map may be older than its log.
+ *
+ * FM1: a destination gets every pending row of its new keys. Removals are sent too, and a fence fails those that were
+ * read before it, or an old put could come back without its successor. FILL rows have no owner, so they go to every
+ * destination, limited to the source's range and the moving prefix.
+ *
+ * A feed of one home does not follow a rebind. Its pending rows stay in the source until they are acknowledged, and the
+ * purge queues a deletion for each key that has left. Keys that enter the home get a FILL, which for an exact binding
+ * covers the source's whole hash range. */
 #include "server/node/placement/copy_feeds.h"
 
 #include <assert.h>
@@ -204,6 +212,8 @@ enum copy_result copy_feeds_queue(const struct queueing *queueing, const struct 
 
 /* --- the destination ---------------------------------------------------------------------------------------- */
 
+/* A destination accepts a row only for a key that moves to it, for residency. It must also capture the feed already, or
+ * it would drop the row. */
 enum status copy_feeds_check(const struct node *node, const struct map_operation *operation,
 	const struct map_shard *source, const struct map_shard *shard, const struct command_row *row)
 {

@@ -1,4 +1,4 @@
-/* The feed rows in an online move (docs/internals/feed-moves.md): which ones a source reads, where it sends them, and
+/* The feed rows in an online move (docs/internals/feeds.md): which ones a source reads, where it sends them, and
  * which ones a destination accepts. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_PLACEMENT_COPY_FEEDS_H
 #define DOMICILE_SERVER_NODE_PLACEMENT_COPY_FEEDS_H

@@ -74,6 +74,7 @@ void exports_end(struct node *node, struct hosted *hosted)
 		snapshot_close(hosted, hosted->scans->exports);
 }
 
+/* LS5: a snapshot delays an erasure by about 5 s at most, and no new one is kept while an urgent erasure compacts. */
 static void expire_snapshots(struct hosted *hosted, uint64_t now_ns)
 {
 	const bool yields = !driver_erased(hosted->driver) || engine_install_pending(driver_engine(hosted->driver));
@@ -131,7 +132,9 @@ static struct export_snapshot *snapshot_open(
 	return snapshot;
 }
 
-/* The marker was checked for the request's subject, so that must be the snapshot's, and not a successor. */
+/* LS3: all pages of an export come from one snapshot.
+ * LS4: a snapshot serves no page once its subject is erased, even if the name is used again. The marker was checked for
+ * the request's subject, so that must be the snapshot's, and not a successor. */
 static struct export_snapshot *snapshot_find(const struct hosted *hosted, const struct pending *pending)
 {
 	for (struct export_snapshot *at = hosted->scans->exports; at != NULL; at = at->next)
@@ -230,6 +233,7 @@ static bool is_subject_key(const void *subject, struct bytes key)
 	return exported_subject_has(subject, key);
 }
 
+/* LS6: a snapshot is taken only while no transaction has a lock in the subject. */
 static bool begin(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
 	const struct cluster_map *map = node_map_in_force(node);

@@ -1,5 +1,5 @@
 /* Serves subject exports. An export's snapshot is an engine iterator that the replica keeps between pages. Every page
- * passes the checks of a strong scan first. Runs on the event loop. See docs/internals/listing.md. */
+ * passes the checks of a strong scan first. Runs on the event loop. See docs/internals/requests.md. */
 #ifndef DOMICILE_SERVER_NODE_SCAN_EXPORT_H
 #define DOMICILE_SERVER_NODE_SCAN_EXPORT_H
 

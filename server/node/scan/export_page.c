@@ -124,6 +124,7 @@ static enum status fill_chunks(
 	return status;
 }
 
+/* LS7: an export is refused if the caller may not read one of its keys. */
 enum status export_page_fill(
 	struct scan_page *page, const struct scan_query *query, const struct exported_subject *subject, uint32_t chunk)
 {

@@ -1,4 +1,4 @@
-/* Serves scans: a page from the cache on the event loop, or else from a pool job. See docs/internals/listing.md. */
+/* Serves scans: a page from the cache on the event loop, or else from a pool job. See docs/internals/requests.md. */
 #ifndef DOMICILE_SERVER_NODE_SCAN_SCAN_H
 #define DOMICILE_SERVER_NODE_SCAN_SCAN_H
 

@@ -3,6 +3,8 @@
 
 #include "policy/map/subject.h"
 
+/* SR8: a scan across subjects returns only the rows of subjects that are at home here. Its page also reports the
+ * shard's latest arrival. */
 enum status subject_scan_judge(
 	struct subject_scan *scan, const struct cluster_map *map, size_t prefix_size, struct bytes key)
 {

@@ -1,5 +1,8 @@
 /* Translates between the form of an index row that clients know and the stored one, so that no token and no unmasked
- * name reaches a log or disk (AL4). Everything else is an ordinary read, scan or transaction. */
+ * name reaches a log or disk (AL4). Everything else is an ordinary read, scan or transaction.
+ *
+ * AL4: nothing that the directory stores confirms a guess without the alias secret, which only nodes get and which
+ * never changes. */
 #include "server/node/subject/alias_request.h"
 
 #include "policy/subject/alias.h"

@@ -1,4 +1,4 @@
-/* Requests for aliases at the gateway. Runs on the event loop. See docs/internals/aliases.md. */
+/* Requests for aliases at the gateway. Runs on the event loop. See docs/internals/subjects.md. */
 #ifndef DOMICILE_SERVER_NODE_SUBJECT_ALIAS_REQUEST_H
 #define DOMICILE_SERVER_NODE_SUBJECT_ALIAS_REQUEST_H
 

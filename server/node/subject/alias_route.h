@@ -1,4 +1,4 @@
-/* Checks requests for the rows of aliases against the map. Pure. See docs/internals/aliases.md. */
+/* Checks requests for the rows of aliases against the map. Pure. See docs/internals/subjects.md. */
 #ifndef DOMICILE_SERVER_NODE_SUBJECT_ALIAS_ROUTE_H
 #define DOMICILE_SERVER_NODE_SUBJECT_ALIAS_ROUTE_H
 

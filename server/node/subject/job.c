@@ -1,5 +1,5 @@
 /* Takes a job through the phases of replication/subject/progress.h. A phase makes calls and ends when all are
- * acknowledged. Copying and deleting do so once per round. The rule numbers are those of docs/internals/subjects.md. */
+ * acknowledged. Copying and deleting do so once per round. See docs/internals/subjects.md. */
 #include "base/log.h"
 #include "base/time_units.h"
 #include "server/node/erasure/erase_search.h"
@@ -268,7 +268,11 @@ static void start_reading_values(struct job *job)
 		subject_read_start(job->values, job->runner->node, job->runner->hosted, NULL, bytes_of(NULL, 0));
 }
 
-/* J1: an absent key is sent too, since an earlier round may have copied it. */
+/* J1: every key written since the scan began is sent again, with its version and expiry time, so that the destination
+ * equals the source at the commit point. An absent key is sent too, since an earlier round may have copied it.
+ *
+ * SR7: copied rows keep their versions. A copy raises the destination's versions above the source's, so later writes
+ * get higher ones. */
 static bool part_of_row(const struct found_row *found, struct txn_part *part)
 {
 	struct stored_value stored;
@@ -403,7 +407,7 @@ static void cancel_for_lack_of_room(struct job *job)
 	job->gave_up = false;
 }
 
-/* J6: an attempt that fails is abandoned at once, which reopens the subject. */
+/* J6: an attempt that fails or stalls is abandoned at once, because a frozen subject is not served. */
 static void handle_failure(struct job *job)
 {
 	if (job->progress.phase != JOB_COPY && job->progress.phase != JOB_COPY_FROZEN) {

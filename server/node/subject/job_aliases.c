@@ -1,6 +1,6 @@
 /* The last rounds of a job's deletion. Each reads some of the subject's aliases, has the directory update or delete
- * their index rows, and only then deletes their text rows (AL5). The subject's keys are gone by then, so a directory
- * that is down does not keep them. */
+ * their index rows, and only then deletes their text rows. The subject's keys are gone by then, so a directory that is
+ * down does not keep them. */
 #include "base/time_units.h"
 #include "policy/subject/alias.h"
 #include "server/node/subject/alias_secret.h"

@@ -56,6 +56,7 @@ static uint64_t new_number(const struct job *job)
 	return serial * RUNNER_BUCKETS + job->hash.low % RUNNER_BUCKETS;
 }
 
+/* SR9: a watch reports no copy or leftover, and has a gap where a subject leaves or arrives. It goes by this kind. */
 static uint8_t guard_kind(const struct job_progress *progress)
 {
 	if (progress->phase == JOB_LEAVE || progress->phase == JOB_CONCEDE || progress->phase == JOB_BEGIN_ERASE)
@@ -63,13 +64,18 @@ static uint8_t guard_kind(const struct job_progress *progress)
 	return progress->phase == JOB_ABANDON && progress->marker.state == SUBJECT_LEFT ? GUARD_ARRIVES : GUARD_SILENT;
 }
 
-/* FQ8: a feed's events need the subject's name, and versions that rise from home to home through the directory. */
+/* FQ8: a step with which a subject leaves or arrives carries its name, and the versions of its events rise from home to
+ * home through the directory. See feed_check_command() for a step without a name. */
 static bool serves_feeds(const struct job *job)
 {
 	return node_map_in_force(job->runner->node)->feed_count > 0;
 }
 
-/* J3: the command is applied only if neither the marker nor the job row has changed. */
+/* J3: the command is applied only if neither the marker nor the job row has changed. An erasure may have replaced the
+ * job.
+ *
+ * J9: the command carries the map epoch at which the job was loaded. If the shard's hash range has left and come back
+ * since, a scan may have missed rows. */
 static void propose(struct job *job, struct job_call *call, const struct subject *subject)
 {
 	struct node *node = job->runner->node;
@@ -117,7 +123,8 @@ static uint64_t newest_feed(const struct hosted *hosted)
 	return queues->count > 0 ? queues->at[queues->count - 1].id : 0;
 }
 
-/* Completes the step and returns the shard that takes it, or NULL if the map has none. */
+/* Completes the step and returns the shard that takes it, or NULL if the map has none. The probe with which a move
+ * begins has no name, because a closed home sends it too. */
 static const struct map_shard *address_step(const struct job *job, const struct subject *subject,
 	struct message_subject_step *step, uint8_t key[SUBJECT_ROW_KEY_MAX])
 {
@@ -260,7 +267,8 @@ static void answered(struct job *job, struct job_call *call, uint64_t from, cons
 	subject_jobs_wake(node, 0);
 }
 
-/* SO2: call numbers can be guessed. A late reply may come from another node than the one asked last. */
+/* SO2: only a node of the shard that a step went to can answer it, because call numbers can be guessed. A late reply
+ * may come from another node than the one asked last. */
 static bool may_answer(const struct job *job, const struct job_call *call, uint64_t from)
 {
 	const struct node *node = job->runner->node;

@@ -1,4 +1,5 @@
-/* The invariants of runners and their jobs; see job_check.h. The J rules are those of docs/internals/subjects.md. */
+/* The invariants of runners and their jobs; see job_check.h. The J rules are stated where they are enforced, in this
+ * folder and in replication/subject/. */
 #include "server/node/subject/job_check.h"
 
 #include <assert.h>

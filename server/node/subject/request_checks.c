@@ -1,5 +1,5 @@
-/* The subjects' rows of REQUEST_CHECKS: routing, and the residency checks besides read_from and write_from. See rules
- * SO1 and SO3 in docs/internals/subjects.md. Reactors get past the routing only with a GET of a subject's own key. */
+/* The subjects' rows of REQUEST_CHECKS: routing, and the residency checks besides read_from and write_from. See
+ * docs/internals/subjects.md. Reactors get past the routing only with a GET of a subject's own key. */
 #include "server/node/residency.h"
 #include "server/node/subject/alias_request.h"
 #include "server/node/subject/request.h"
@@ -41,7 +41,10 @@ bool subject_exempt_probes(const struct node *node, struct client_request *reque
 	return true;
 }
 
-/* For a move or an erasure whose sender may write to `home`. */
+/* For a move or an erasure whose sender may write to `home`.
+ *
+ * SO1: a gateway outside the home's `store_in` cannot ask for a move, even with `transit: any`. If the home has owners,
+ * it cannot ask for an erasure either. */
 static bool job_is_allowed(struct node *node, const struct policy *home, const struct peer_identity *who,
 	const struct message_request *ask, char *why, size_t why_size)
 {

@@ -125,7 +125,8 @@ bool subject_await_marker(struct node *node, struct hosted *hosted, struct pendi
 	return pending_subject(pending)->expected.id == 0 || admit(node, hosted, pending, token);
 }
 
-/* The marker was read a moment ago, so it is almost always cached. */
+/* SR5: a read checks the marker before and after it reads rows, and a read by lease waits for pending writes of the
+ * marker. The marker was read a moment ago, so it is almost always cached. */
 bool subject_recheck_marker(struct node *node, const struct hosted *hosted, struct pending *pending)
 {
 	uint8_t key[SUBJECT_ROW_KEY_MAX];

@@ -24,6 +24,8 @@ static void finish(struct node *node, struct hosted *hosted, uint64_t token, enu
 	pending_proposed(node, hosted, token, &(struct driver_outcome){ .status = status });
 }
 
+/* SR2: a claim is applied only before its deadline, and replaces only a tombstone with a lower id. The guard repeats
+ * both checks when the entry is applied. */
 static bool may_claim(const struct node *node, const struct hosted *hosted, const struct marker_row *row,
 	const struct request_subject *expected)
 {
@@ -111,6 +113,8 @@ static void refuse(struct node *node, struct hosted *hosted, uint64_t token, con
 
 static void resume(struct node *node, struct hosted *hosted, uint64_t token);
 
+/* A retry is refused only after its session record was looked for in current state, since the client takes the refusal
+ * as proof that no copy was applied. */
 static void decide(struct node *node, struct hosted *hosted, uint64_t token, struct command *command)
 {
 	struct pending *pending = pending_find(node, token);

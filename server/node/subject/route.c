@@ -30,7 +30,8 @@ static bool next_part(const struct message_request *ask, struct unpacker *parts,
 	return first;
 }
 
-/* A client may create an entry or renew its claim. `creates`: the request expects the entry to be absent. */
+/* A client may create an entry or renew its claim, but can change neither its id nor its home, nor a pinned entry.
+ * `creates`: the request expects the entry to be absent. */
 static bool check_entry(const struct map_shard *shard, const struct subject *subject, const struct txn_part *part,
 	bool creates, struct subject_route *route)
 {

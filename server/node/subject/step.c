@@ -150,7 +150,8 @@ static enum status check_data(
 	struct unpacker parts;
 	struct txn_part part;
 
-	/* FQ11: a feed that has the subject's departure must get its arrival. */
+	/* FQ11: a subject opens only once this shard knows the source's newest feed, so that a feed that has its
+	 * departure gets its arrival. */
 	if (step->kind == SUBJECT_STEP_OPEN && step->home >= map->id_next)
 		return STATUS_STALE_MAP;
 	if (step->kind == SUBJECT_STEP_OPEN && step->data.size == 0)
@@ -180,7 +181,10 @@ static bool names_home(const struct message_subject_step *step)
 	return step->kind == SUBJECT_STEP_SET_HOME || (step->kind != SUBJECT_STEP_OPEN && step->home != 0);
 }
 
-/* J10: by this node's map, the sender holds a home of the subject and this shard is where the row belongs. */
+/* Whether, by this node's map, the sender holds a home of the subject and this shard is where the row belongs.
+ *
+ * J10: both ends check a step against their own map, and record the transfer in their ledgers first. One record, with
+ * operation 0, covers a pair of shards and a peer for a minute. */
 static enum status check_route(
 	const struct node *node, uint64_t from, const struct message_subject_step *step, struct checked_step *checked)
 {

@@ -174,7 +174,8 @@ static void renew_turn(struct losing_streak *streak, uint64_t now_ns)
 		streak->blocks_until_ns = streak->turn_began_ns + turn_max_ns;
 }
 
-/* Starts the turn of the first in line. The others are silent because they wait, so their time does not run. */
+/* Starts the turn of the first in line. The others are silent because they wait, so their time does not run. A turn
+ * ends with a success, after 3 s, or after a silence of twice the client's longest attempt. */
 static void assign_turn(struct fairness *fairness, uint64_t key_hash, uint64_t now_ns)
 {
 	struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS];

@@ -2,7 +2,7 @@
  * as a nearer client keeps updating the key. Failed writes are in the log, so every replica can see who is starved and
  * make the others wait. At first only conditional writes wait. If the client loses to other writes, its turn becomes
  * exclusive, and every write waits. This only delays requests: safety does not depend on it. See
- * docs/internals/turns.md.
+ * docs/internals/transactions.md.
  *
  * No clock or allocation. A zeroed struct is empty. */
 #ifndef DOMICILE_SERVER_NODE_TXN_FAIRNESS_H

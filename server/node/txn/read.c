@@ -50,6 +50,8 @@ static bool accepts_staleness(const struct node *node, const struct hosted *host
 	return true;
 }
 
+/* T8: reads wait for intents, because an acknowledged transaction may not be resolved yet. Several rows are a snapshot
+ * only if none has an intent, and the row of an absent key shows when it may have been deleted. */
 bool txn_await_intents(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
 	if (pending->read.locks_until_ns == 0) {

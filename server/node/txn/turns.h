@@ -1,5 +1,5 @@
-/* Applies the turns on hot keys (fairness.h) to clients' writes. Runs on the event loop. See docs/internals/turns.md.
- */
+/* Applies the turns on hot keys (fairness.h) to clients' writes. Runs on the event loop. See
+ * docs/internals/transactions.md. */
 #ifndef DOMICILE_SERVER_NODE_TXN_TURNS_H
 #define DOMICILE_SERVER_NODE_TXN_TURNS_H
 

@@ -1,5 +1,5 @@
 /* Applies additions to counters, and keeps their results for the readers of the log. Runs on the event loop.
- * See docs/internals/counters.md. */
+ * See docs/internals/requests.md. */
 #ifndef DOMICILE_SERVER_REPLICA_COUNTER_SUMS_H
 #define DOMICILE_SERVER_REPLICA_COUNTER_SUMS_H
 

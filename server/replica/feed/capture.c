@@ -1,4 +1,7 @@
-/* See feed/capture.h. The FQ rules are those of docs/internals/feeds.md. */
+/* See feed/capture.h. A change is queued in its own batch, and only if it took effect.
+ *
+ * FQ3: copies and leftovers make no events. With feeds, an imported key does not expire until the switch, nor a frozen
+ * subject's key until it reopens. */
 #include "server/replica/feed/capture.h"
 
 #include "base/array.h"
@@ -247,7 +250,8 @@ static bool guard_is_event(const struct command_guard *guard)
 	return guard->kind == GUARD_LEAVES || guard->kind == GUARD_ARRIVES;
 }
 
-/* Refuses a subject's step that lacks the name because its proposer's map may not have had the feeds. */
+/* Refuses a subject's step that lacks the name because its proposer's map may not have had the feeds. If the map was
+ * new enough, the step loses the feed instead. */
 enum status feed_check_command(struct driver *driver, struct change_record *change)
 {
 	const struct command *command = &change->command;

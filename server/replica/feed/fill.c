@@ -148,7 +148,7 @@ static enum status visit_key(struct fill *fill, struct bytes key, struct bytes v
 	fill->paused = feed_reader_is_full(reader);
 	if (fill->of_markers && !fill->paused)
 		return visit_marker(fill, key, &stored);
-	/* FQ7: a newer value must not overtake the key's earlier changes, which follow in the queue. */
+	/* A newer value has its own row, and must not overtake the key's earlier changes in the queue. */
 	const enum status status =
 		fill->paused || stored.version > fill->row->version ? STATUS_NOT_FOUND : check_key(fill, key);
 	reader->visited_bytes += key.size + value.size + FEED_VISIT_COST;

@@ -1,4 +1,4 @@
-/* What a shard's feeds do when it applies the steps of a move (docs/internals/feed-moves.md). Runs on the event loop.
+/* What a shard's feeds do when it applies the steps of a move (docs/internals/feeds.md). Runs on the event loop.
  */
 #ifndef DOMICILE_SERVER_REPLICA_FEED_MOVE_H
 #define DOMICILE_SERVER_REPLICA_FEED_MOVE_H

@@ -1,6 +1,6 @@
 /* Each feed gets its own copy of a write, so an entry of 1 MiB can become 64 MiB of rows. The limits on memory count
- * only entries. A replica therefore applies such heavy ones only between its flushes (FQ14). The leader logs one at a
- * time, so that other writes do not queue behind them all. Runs on the event loop. */
+ * only entries. A replica therefore applies such heavy ones only between its flushes. The leader logs one at a time, so
+ * that other writes do not queue behind them all. Runs on the event loop. */
 #include "base/time_units.h"
 #include "server/replica/feature.h"
 #include "server/replica/feed/queue.h"

@@ -246,6 +246,8 @@ void feed_row_add(
 
 /* --- FEED commands ------------------------------------------------------------------------------------------ */
 
+/* FQ6: retention drops rows only after this has made reads fail, so a gap is never silent. A move passes a loss on. The
+ * recovery of a lost quorum loses all of the shard's feeds, also those whose start it has forgotten. */
 void feed_mark_lost(struct driver *driver, struct engine_batch *batch, uint64_t feed, enum feed_loss loss)
 {
 	for (uint32_t i = 0; i < replica_feeds(driver)->count; i++) {
@@ -333,6 +335,7 @@ static bool start_queue(struct driver *driver, struct engine_batch *batch, const
 	return true;
 }
 
+/* A SYNC lists the feeds and the subject bindings under them, so that apply needs no map. */
 static enum status apply_sync(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
 	const struct command *command, const struct feed_step *step)
 {
@@ -478,6 +481,9 @@ unsigned feed_batch_bounds(struct bytes body)
 	return scrubs ? BATCH_FIRST : 0;
 }
 
+/* SYNCs are applied in the order of their maps.
+ *
+ * FQ9: removed rows count as data to erase, and an acknowledgement stores no deleted key. */
 enum status feed_apply(struct driver *driver, struct change_record *change)
 {
 	const struct command *command = &change->command;

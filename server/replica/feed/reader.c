@@ -33,6 +33,8 @@ static enum status check_queue(const struct feed_queue *queue, const struct feed
 	return query->use == FEED_QUERY_DROP && feed_queue_captures(queue) ? STATUS_CONFLICT : STATUS_OK;
 }
 
+/* FQ5: a cursor with another stamp, or with a key outside the feed's prefix, is refused. The stamp stands for the keys
+ * that the shard owned and for the consumer's tenure. */
 static enum status take_cursor(struct feed_reader *reader, struct bytes cursor)
 {
 	struct feed_key key;

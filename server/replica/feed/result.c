@@ -159,7 +159,8 @@ static bool acknowledge(
 	return removals->requeues;
 }
 
-/* Returns the version of the first row that is not passed. */
+/* FQ4: an acknowledgement deletes only rows that the shard owns, up to its cursor. Returns the version of the first row
+ * that is not passed. */
 static uint64_t pack_removals(const struct feed_reader *reader, struct feed_filter filter, struct removals *removals,
 	struct feed_result *result)
 {

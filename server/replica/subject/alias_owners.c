@@ -1,5 +1,8 @@
 /* See alias_owners.h. Items are never removed one by one. Once as many rows were written as scanned, the list is
- * dropped and the next search scans again, which bounds its size at a constant cost per write. */
+ * dropped and the next search scans again, which bounds its size at a constant cost per write.
+ *
+ * AL10: a subject's receipt is complete only if no directory replica has an index row of it, live or in its files. The
+ * erasure pass that follows the search also removes the rows of aliases that the subject released earlier. */
 #include "server/replica/subject/alias_owners.h"
 
 #include <assert.h>

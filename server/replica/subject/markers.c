@@ -174,6 +174,7 @@ static __attribute__((noinline)) enum status check_and_claim(struct driver *driv
 	return STATUS_OK;
 }
 
+/* SR1: a command is applied only if its marker has the guard's version, and a claim only before its deadline. */
 enum status guard_apply(struct driver *driver, struct change_record *change)
 {
 	return guard_has_marker(&change->command.guard) ? check_and_claim(driver, change) : STATUS_OK;
@@ -276,6 +277,7 @@ static bool queued_is_stale(const struct driver *driver, uint32_t position)
 	return command_decode(body, &write) == STATUS_OK && driver_write_is_stale(driver, &write);
 }
 
+/* A write for a subject that has left must not enter the log, because its bytes would reach the former home's disks. */
 uint32_t markers_screen(struct driver *driver, uint32_t count, struct node_time time, enum status *refusal)
 {
 	struct command_guard guard;

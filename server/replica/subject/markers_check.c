@@ -1,5 +1,5 @@
 /* The invariant of a replica's marker cache: each slot in use equals the engine's row, or stands for a row that is
- * absent. Guards are checked against the cache, so R1 of docs/internals/subjects.md depends on it. */
+ * absent. Guards are checked against the cache, so SR1 (markers.c) depends on it. */
 #include <assert.h>
 
 #include "base/feed_key.h"

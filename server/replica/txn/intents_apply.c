@@ -1,5 +1,5 @@
 /* What log entries do to transaction records and locks. Everything here depends only on the log, so that all replicas
- * agree. The T rules are those of docs/internals/transactions.md. */
+ * agree. See docs/internals/transactions.md. */
 #include <assert.h>
 
 #include "base/hash.h"
@@ -36,7 +36,9 @@ struct conflict {
 	bool fatal;	  /* A PREPARE may not wait for it. */
 };
 
-/* `step` is NULL for a command without one, which holds no locks and may therefore always wait. */
+/* `step` is NULL for a command without one, which holds no locks and may therefore always wait.
+ *
+ * T12: the result must not depend on the order of locks in memory, or replicas would diverge after a restart. */
 static struct conflict find_conflict(
 	const struct driver *driver, const struct command *command, const struct txn_step *step)
 {
@@ -130,6 +132,7 @@ static bool meets_reservation(
 	return false;
 }
 
+/* T9: writes and expiry wait for both intents and shared locks, because expectations must hold at the commit point. */
 bool intents_block_write(struct driver *driver, struct change_record *change)
 {
 	const struct intent_table *table = replica_intents(driver)->table;
@@ -219,7 +222,10 @@ static enum status judge_locks(struct driver *driver, struct change_record *chan
 	return conflict.fatal ? STATUS_TXN_ABORTED : STATUS_LOCKED;
 }
 
-/* True if the piece is new and admitted, so that its expectations decide. */
+/* True if the piece is new and admitted, so that its expectations decide.
+ *
+ * T3: a piece is prepared only in its listed shard, and only a replica of that shard answers for it, since recovery
+ * asks there. Its session record moves with its keys, so that a retry does not find a committed transaction aborted. */
 static bool intents_admit(struct driver *driver, struct change_record *change)
 {
 	const struct txn_step step = step_of(&change->command);
@@ -256,8 +262,9 @@ static enum status intents_end_prepare(struct driver *driver, struct change_reco
 	if (!change->command.retry || step.kind != TXN_STEP_PREPARE ||
 		(status != STATUS_CONFLICT && status != STATUS_TXN_ABORTED))
 		return STATUS_OK;
-	/* T4: the first copy may still arrive, and by then the session may have been evicted. Without room for a
-	 * tombstone, or with one from the future that could not be dropped, the refusal is not final. */
+	/* T4: a refused retry leaves a tombstone. The first copy may still arrive, and by then the session may have
+	 * been evicted. Without room for a tombstone, or with one from the future that could not be dropped, the
+	 * refusal is not final. */
 	if (step.start_us <= now_us(change) + TXN_AHEAD_MAX_US &&
 		replica_intents(driver)->table->records.count < RECORDS_MAX)
 		return prevent(driver, change, step.id, step.start_us);
@@ -276,6 +283,7 @@ static enum status prepare_apply(struct driver *driver, struct change_record *ch
 
 /* --- the other steps ---------------------------------------------------------------------------------------- */
 
+/* T5: a COMMIT writes the prepared values once, in an entry above the commit version, so a key's versions only rise. */
 static enum status judge_commit(
 	const struct change_record *change, const struct txn_step *step, const struct txn_piece *piece)
 {
@@ -381,6 +389,8 @@ static uint64_t oldest_obstacle(const struct driver *driver, const struct comman
 	return oldest;
 }
 
+/* T7: no key or subject leaves a shard that holds its locks, and no shard is removed while it holds records. Recovery
+ * counts a shard that is gone as aborted. */
 bool intents_block_fence(struct driver *driver, struct change_record *change)
 {
 	if (replica_intents(driver)->table == NULL || driver_fence_of(driver, change->command.operation))

@@ -1,5 +1,5 @@
-/* The invariants of a replica's transaction records, pieces, locks and waiters. The T rules are those
- * of docs/internals/transactions.md. */
+/* The invariants of a replica's transaction records, pieces, locks and waiters. The T rules are stated in
+ * intents_apply.c and replication/txn/. */
 #include <assert.h>
 
 #include "server/replica/txn/intents_internal.h"

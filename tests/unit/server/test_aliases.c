@@ -1,5 +1,5 @@
-/* Aliases through the public API, on a running node with subject bindings of each kind. The AL rules are those of
- * docs/internals/aliases.md. */
+/* Aliases through the public API, on a running node with subject bindings of each kind. See
+ * docs/internals/subjects.md. */
 #define _GNU_SOURCE
 #include <setjmp.h>
 #include <stdarg.h>

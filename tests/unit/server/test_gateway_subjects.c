@@ -1,5 +1,5 @@
 /* What a home's gateway serves in each state of a subject's marker. The test writes the markers and copied rows itself,
- * as a job would. The R rules are those of docs/internals/subjects.md. */
+ * as a job would. The SR rules are stated beside the code that enforces them. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -158,7 +158,7 @@ static const struct direct_reply *watch_from(const char *prefix, uint64_t index)
 				.operation = OPERATION_CHANGES, .key = bytes_text(prefix), .session_index = index });
 }
 
-/* R2 */
+/* SR2 */
 static void test_a_claim_replaces_only_an_older_tombstone(void **state)
 {
 	(void)state;
@@ -167,7 +167,7 @@ static void test_a_claim_replaces_only_an_older_tombstone(void **state)
 	assert_int_equal(put("a/1/k", ID + 1), STATUS_OK);
 }
 
-/* R5. The row and the marker are in memory, so the read could be answered at once. */
+/* SR5. The row and the marker are in memory, so the read could be answered at once. */
 static void test_a_subject_that_has_left_is_not_read(void **state)
 {
 	(void)state;
@@ -177,7 +177,7 @@ static void test_a_subject_that_has_left_is_not_read(void **state)
 	assert_int_equal(get("b/1/k"), STATUS_NOT_HOME);
 }
 
-/* R8 */
+/* SR8 */
 static void test_a_scan_returns_no_copy_or_leftover(void **state)
 {
 	(void)state;
@@ -191,7 +191,7 @@ static void test_a_scan_returns_no_copy_or_leftover(void **state)
 	assert_int_equal(scan("c/")->status, STATUS_BUSY);
 }
 
-/* R8 */
+/* SR8 */
 static void test_a_scan_reports_the_latest_arrival(void **state)
 {
 	(void)state;
@@ -203,7 +203,7 @@ static void test_a_scan_reports_the_latest_arrival(void **state)
 	assert_true(scan("d/")->version > before);
 }
 
-/* R9 */
+/* SR9 */
 static void test_a_watch_has_a_gap_where_a_subject_leaves(void **state)
 {
 	(void)state;
@@ -225,7 +225,7 @@ static bool holds(const char *key)
 	return status == STATUS_OK;
 }
 
-/* R9 */
+/* SR9 */
 static void test_a_watch_ignores_the_expiry_of_a_copy(void **state)
 {
 	(void)state;

@@ -1,4 +1,4 @@
-/* The commit and collection rules of large values (docs/internals/large-values.md), on one node that runs on this
+/* The commit and collection rules of large values (docs/internals/requests.md), on one node that runs on this
  * thread. Most tests send an upload's transactions themselves, with chunks of a few bytes. */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Scans, subject lists and exports through the public API and a real node, against a sorted model. The LS rules are
- * those of docs/internals/listing.md. */
+ * stated in client/scan/ and server/node/scan/. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>

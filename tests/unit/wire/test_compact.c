@@ -213,7 +213,7 @@ static enum status decode_operations(struct link *link, struct bytes operations,
 }
 #define BYTES(text) bytes_of(text, sizeof(text) - 1)
 
-/* The example in docs/internals/protocol.md. */
+/* The example in wire/compact.c. */
 static void frames_written_by_hand_decode(void **state)
 {
 	struct link *link = link_new(2);

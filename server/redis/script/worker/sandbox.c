@@ -1,5 +1,11 @@
 /* Builds the Lua environment: the globals that Redis offers, with guards for the known memory errors of Lua 5.1.5 and
- * its libraries. See sandbox.h. */
+ * its libraries. See sandbox.h.
+ *
+ * The memory limit is below the sizes that overflow in cjson and the lexer (CVE-2022-24834, CVE-2025-46819).
+ *
+ * `cjson` and `bit` are Debian's. Debian 12 packages neither `cmsgpack` nor `struct`, and its alternatives do not fit:
+ * libmpack 1.0.5 encodes -129 as 127, msgpack-c allocates outside Lua's memory limit, lua-messagepack is Lua source
+ * that each run would have to compile, and the `string.pack` of lua-compat53 has other format letters. */
 #include "server/redis/script/worker/sandbox.h"
 
 #include <lua-bitop.h>
