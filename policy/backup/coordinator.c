@@ -348,11 +348,10 @@ static bool delays_target(const struct cluster_map *map, const struct survey *su
 	return false;
 }
 
-static bool has_stalled(struct backup_coordinator *coordinator, const struct cluster_map *map,
+static bool has_stalled(const struct backup_coordinator *coordinator, const struct cluster_map *map,
 	const struct survey *survey, struct backup_clock clock)
 {
 	const struct backup_state *state = &map->backup;
-	const uint64_t progress = survey->progress;
 	const struct backup_run *run = &state->run;
 	const uint64_t now_us = clock.now_us;
 	uint64_t limit_s = run->stage == BACKUP_COMMIT ? BACKUP_COMMIT_S : BACKUP_STALL_S;
@@ -363,10 +362,6 @@ static bool has_stalled(struct backup_coordinator *coordinator, const struct clu
 		limit_s = run->stage == BACKUP_COMMIT ? BACKUP_COMMIT_YIELD_S : BACKUP_YIELD_S;
 	if (run->stage == BACKUP_SCAN && run->rate != 0)
 		limit_s += STALL_BYTES / run->rate;
-	if (progress != coordinator->progress) {
-		coordinator->progress = progress;
-		coordinator->progress_us = now_us;
-	}
 	return now_us - coordinator->progress_us >= limit_s * SECOND_US;
 }
 
@@ -408,22 +403,54 @@ static bool lacks_leader(const struct backup_coordinator *coordinator, const str
 	return false;
 }
 
-/* Lists the running backup's policies in `target`, or else those with a shard that has no leader, and then also
- * describes them. A shard that returns as the stage begins has a second to report. */
+/* The nodes that a policy has excluded may be unable to use its target, so the backup would wait as long as the move.
+ */
+static bool waits_for_move(const struct backup_coordinator *coordinator, const struct cluster_map *map,
+	const struct backup_stream *stream, struct backup_clock clock)
+{
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, stream->policy, &count);
+
+	if (map->backup.run.rate != 0 || clock.now_us < coordinator->progress_us + BACKUP_EVACUATION_S * SECOND_US)
+		return false;
+	for (uint32_t i = 0; i < count; i++)
+		if (map_shard_is_evacuating(map, &shards[i]) && !map_shard_empty(&shards[i]) &&
+			!stage_done(&map->backup.run, stream, &shards[i], entry_of(coordinator, &shards[i], stream)))
+			return true;
+	return false;
+}
+
+/* Why the stream cannot finish this stage, or NULL. A shard that returns as the stage begins has a second to report. */
+static const char *obstacle_of(const struct backup_coordinator *coordinator, const struct cluster_map *map,
+	const struct backup_stream *stream, struct backup_clock clock)
+{
+	if (map->backup.run.stage == BACKUP_COMMIT || clock.now_us < coordinator->stage_us + SECOND_US)
+		return NULL;
+	if (lacks_leader(coordinator, map, stream, clock))
+		return "shards have no leader: ";
+	return waits_for_move(coordinator, map, stream, clock) ? "shards must first move: " : NULL;
+}
+
+/* Lists the running backup's policies in `target`, or else those with an obstacle, and then also describes them. */
 static struct bytes list_failed(struct backup_coordinator *coordinator, const struct cluster_map *map, uint64_t target,
 	struct backup_clock clock, struct text *cause)
 {
 	const struct backup_state *state = &map->backup;
-	const bool settled = state->run.stage != BACKUP_COMMIT && clock.now_us >= coordinator->stage_us + SECOND_US;
+	const char *described = NULL;
 	struct packer failed;
 
 	pack_init(&failed, coordinator->failed, sizeof(coordinator->failed));
 	for (const struct backup_stream *at = state->streams; at < state->streams + state->stream_count; at++) {
-		if (at->role == BACKUP_ROLE_NONE ||
-			(target != 0 ? at->target != target : !settled || !lacks_leader(coordinator, map, at, clock)))
+		if (at->role == BACKUP_ROLE_NONE || (target != 0 && at->target != target))
 			continue;
 		if (target == 0) {
-			text_add(cause, failed.size == 0 ? "shards have no leader: " : "; ");
+			const char *obstacle = obstacle_of(coordinator, map, at, clock);
+
+			if (obstacle == NULL)
+				continue;
+			text_add(cause, described == NULL ? "" : "; ");
+			text_add(cause, obstacle == described ? "" : obstacle);
+			described = obstacle;
 			outage_describe(&(struct outage){ 0 }, map, (struct outage_group){ at->policy, 0 }, cause);
 		}
 		pack_u64(&failed, at->policy);
@@ -451,6 +478,10 @@ static bool decide_run(struct backup_coordinator *coordinator, const struct clus
 	if (coordinator->unknown != survey.unknown) {
 		coordinator->unknown = survey.unknown;
 		coordinator->unknown_us = clock.now_us;
+	}
+	if (coordinator->progress != survey.progress) {
+		coordinator->progress = survey.progress;
+		coordinator->progress_us = clock.now_us;
 	}
 	const bool done = survey.waiting_stream == NULL;
 	struct bytes failed = list_failed(coordinator, map, survey.failed_target, clock, &cause);

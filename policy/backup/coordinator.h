@@ -10,6 +10,7 @@ enum {
 	BACKUP_PERMANENT_ERROR_S = 2, /* How long a shard may report a permanent error before the backup fails. */
 	BACKUP_ERROR_S = 20,	      /* The same for any other error. */
 	BACKUP_UNREPORTED_S = 8,      /* How long a shard may go without a report, which means without a leader. */
+	BACKUP_EVACUATION_S = 6,      /* How long a backup may make no progress while one of its shards evacuates. */
 	BACKUP_STALL_S = 120,	      /* How long a backup may make no progress. A rate limit adds to it. */
 	BACKUP_COMMIT_S = 600,	      /* How long one manifest may take. */
 	/* These replace the last two for a backup that makes another target miss a scheduled one, or that an operator's

@@ -247,8 +247,7 @@ bool outage_describe_move(
 	return true;
 }
 
-/* Such a shard takes no writes until it has moved. */
-static bool is_evacuating(const struct cluster_map *map, const struct map_shard *shard)
+bool map_shard_is_evacuating(const struct cluster_map *map, const struct map_shard *shard)
 {
 	const struct policy *policy = map_policy_find(map, shard->policy);
 	unsigned voters = 0, allowed = 0;
@@ -272,7 +271,7 @@ bool outage_describe_evacuation(
 	const struct map_shard *shards = map_shards_of(map, group.policy, &count);
 
 	for (uint32_t i = 0; i < count; i++)
-		if ((group.shard == 0 || group.shard == shards[i].id) && is_evacuating(map, &shards[i]) &&
+		if ((group.shard == 0 || group.shard == shards[i].id) && map_shard_is_evacuating(map, &shards[i]) &&
 			outage_describe_move(outage, map, &shards[i], text))
 			return true;
 	return false;
@@ -284,7 +283,7 @@ static void add_evacuation_destinations(struct voters *voters, const struct clus
 	const struct map_shard *shards = map_shards_of(map, group.policy, &count);
 
 	for (uint32_t i = 0; i < count; i++) {
-		if ((group.shard != 0 && group.shard != shards[i].id) || !is_evacuating(map, &shards[i]))
+		if ((group.shard != 0 && group.shard != shards[i].id) || !map_shard_is_evacuating(map, &shards[i]))
 			continue;
 		const struct voters joining = joining_voters(map, &shards[i]);
 

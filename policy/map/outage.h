@@ -22,6 +22,10 @@ struct outage_group {
 #define NODE_NAME_UNKNOWN "(unknown)"
 const char *map_node_name(const struct cluster_map *map, uint64_t node);
 
+/* Whether the shard takes no writes until it has moved, because its policy no longer allows the places of most of its
+ * voters. */
+bool map_shard_is_evacuating(const struct cluster_map *map, const struct map_shard *shard);
+
 void outage_mark(struct outage *outage, const struct cluster_map *map, uint64_t node, enum node_fault fault);
 /* Whether the nodes without a fault are too few for a majority of the group, or of any of the policy's shards. */
 bool outage_breaks_quorum(const struct outage *outage, const struct cluster_map *map, struct outage_group group);
@@ -36,8 +40,7 @@ void outage_describe(
  *   policy eu cannot move: region us-east-1 (us-east-1/a/n3, us-east-1/b/n5) is unreachable */
 bool outage_describe_move(
 	const struct outage *outage, const struct cluster_map *map, const struct map_shard *shard, struct text *text);
-/* The same for the first shard of the group that takes no writes until it has moved, because its policy no longer
- * allows the places of most of its voters. */
+/* The same for the first shard of the group that is evacuating. */
 bool outage_describe_evacuation(
 	const struct outage *outage, const struct cluster_map *map, struct outage_group group, struct text *text);
 /* Appends "waiting for policy eu in region eu-west-1", with the regions of the nodes that are to get a vote. */

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "policy/backup/coordinator.h"
+#include "policy/map/outage.h"
 #include "policy/map/restore_table.h"
 #include "tests/unit/replication/backup_cluster.h"
 
@@ -379,6 +380,29 @@ static void test_a_backup_goes_on_without_a_policy_that_is_down(void **state)
 	assert_int_equal(stream_of(map, "default", "us")->failures, 1);
 }
 
+static void test_a_backup_goes_on_without_a_policy_that_cannot_move(void **state)
+{
+	(void)state;
+	const uint64_t id = create(map, "");
+	const struct policy *eu = map_policy_by_name(map, "eu");
+	uint32_t count;
+	struct map_shard *stuck = (struct map_shard *)map_shards_of(map, eu->id, &count);
+
+	for (uint32_t i = 0, moved = 0; i < map->node_count && moved < stuck->member_count; i++)
+		if (!map_node_may_hold(map, eu, &map->nodes[i], false))
+			stuck->replicas[moved++].node = map->nodes[i].id;
+	assert_true(map_shard_is_evacuating(map, stuck));
+	for (unsigned waited_s = 0; waited_s <= BACKUP_EVACUATION_S; waited_s++, now_us += SECOND) {
+		tell_policy("default", "us", true);
+		tell_policy("eu", "eu", false);
+		assert_int_equal(step(), waited_s < BACKUP_EVACUATION_S ? 0 : BACKUP_FAIL);
+	}
+	assert_int_equal(last_result(map)->id, id);
+	assert_non_null(strstr(last_result(map)->cause, "shards must first move: waiting for policy eu in region"));
+	complete(map);
+	assert_int_equal(stream_of(map, "default", "us")->last, last_result(map)->id);
+}
+
 static void test_a_failover_with_a_long_lease_fails_no_backup(void **state)
 {
 	(void)state;
@@ -501,6 +525,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_gap_makes_an_incremental_backup_full, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_the_first_scheduled_backup_waits_for_a_restore, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_backup_goes_on_without_a_policy_that_is_down, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_backup_goes_on_without_a_policy_that_cannot_move, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_failover_with_a_long_lease_fails_no_backup, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_target_that_hangs_gives_way_to_the_other_targets_of_its_backup, set_up, tear_down),
