@@ -22,8 +22,8 @@ struct member {
 	bool no_lease;	  /* Not a responder, even with `local_reads`: it is outside the policy's local_in. Level 2. */
 };
 
-/* Where a witness stands in for a lost copy (docs/witness.md): whether the rule may fall back to a majority with one
- * copy, and whether it has. */
+/* Where a witness stands in for a lost copy (docs/internals/replication.md): whether the rule may fall back to a
+ * majority with one copy, and whether it has. */
 enum degrade { DEGRADE_NEVER = 0, DEGRADE_MAY = 1, DEGRADED = 2 };
 
 /* Who must hold an entry durably before it is committed. */
@@ -39,7 +39,7 @@ struct membership {
 	uint64_t index; /* of the entry that carries it; 0: given at the group's birth */
 	uint8_t count;
 	bool joint;	  /* both configurations are in force */
-	bool local_reads; /* its voters with data are responders: docs/leases.md */
+	bool local_reads; /* its voters with data are responders: docs/internals/replication.md */
 	/* Of the map by which it was made; 0: none. Whoever leads by an older one knows less, and leaves it alone. */
 	uint64_t map_epoch;
 	struct quorum_rule rule_old, rule_new;

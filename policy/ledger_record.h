@@ -44,7 +44,7 @@ enum ledger_kind {
 };
 enum ledger_flag {
 	LEDGER_RECONCILED = 1, /* found at a start, a crash had come between the event and its record */
-	LEDGER_WITNESS = 2,    /* of LEDGER_CREATED: a replica without data (docs/witness.md) */
+	LEDGER_WITNESS = 2,    /* of LEDGER_CREATED: a replica without data (docs/internals/replication.md) */
 };
 
 struct ledger_record {

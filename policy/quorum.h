@@ -3,7 +3,7 @@
  *
  * Commit rule of a configuration (struct quorum_rule): at least `voters` of its voters (0: a majority), in at least
  * `regions` regions, at least `copies` voters with data and never none, a voter with data in each area of `areas`.
- * A rule that may degrade (docs/witness.md) asks for a majority with one copy while it is degraded.
+ * A rule that may degrade (docs/internals/replication.md) asks for a majority with one copy while it is degraded.
  * Learners never count; a witness counts as a vote, never as a copy, a region's data or an area. Adding a member to a
  * commit set keeps it one.
  *

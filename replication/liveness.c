@@ -178,8 +178,9 @@ static uint32_t rtt_of(const struct peer *peer)
 	return least;
 }
 
-/* N5. A lease is one round trip old when it arrives, and must last until the next one does. Relayed support (N3) loses
- * both times twice. The third round trip is the margin. */
+/* N5: support and lent time last for the configured lease, or for three round trips and two heartbeats if that is
+ * longer, up to LIVENESS_EXTENDED_MAX_US. A lease is one round trip old when it arrives, and must last until the next
+ * one does. Relayed support (N3) loses both times twice. The third round trip is the margin. */
 static uint64_t needed_support_us(const struct liveness *liveness, const struct peer *peer)
 {
 	const uint64_t rtt_us = rtt_of(peer) / RTT_STEP_US * RTT_STEP_US;
@@ -351,7 +352,11 @@ static void relay_add(struct liveness *liveness, const struct peer *peer, uint64
 	};
 }
 
-/* How long who supports us still does: the asker's own word first, which is all that a group of three needs. */
+/* N3: a reply that lends time also lists the other nodes' remaining support and its epochs. The holder counts these
+ * from its own ping, so they expire earlier than here, and uses them only with the accompanying lent epoch. The list
+ * has at most RELAYS_MAX nodes. With more supporters, a responder in a group of five may go without a lease.
+ *
+ * How long who supports us still does: the asker's own word first, which is all that a group of three needs. */
 static uint32_t relays_make(struct liveness *liveness, const struct peer *asker, uint64_t now_ns)
 {
 	uint32_t count = 0;
@@ -362,7 +367,10 @@ static uint32_t relays_make(struct liveness *liveness, const struct peer *asker,
 	return count;
 }
 
-/* N2. True: a new epoch, which groups can grant under. */
+/* N2: the leader's node confirms its grants for a duration, under an epoch of its own. The epoch ends for good if it
+ * lapses, the holder restarts or a leader ends it (L8). Time that was already lent still runs its course.
+ *
+ * True: a new epoch, which groups can grant under. */
 static bool lend(struct liveness *liveness, struct peer *peer, uint64_t now_ns, struct message_pong *pong)
 {
 	if (peer->lends == 0 || now_ns < peer->withheld_until_ns)

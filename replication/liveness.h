@@ -16,7 +16,7 @@
  * A restarted node takes part in no election of any group until support_max(1+drift) after its start: what it promised
  * before is forgotten. Only a node whose data directory is brand new is free at once.
  *
- * Lent time, the other direction of the same answer (docs/leases.md, N2 and N3): a leader's node tells a responder's
+ * Lent time, the other direction of the same answer (rules N2 and N3): a leader's node tells a responder's
  * node for how long its grants stand, under epochs of their own, and how long each third node still supports it.
  * Whoever falls behind is lent no more time, though it is heard and supported.
  *

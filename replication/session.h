@@ -1,6 +1,6 @@
 /* Applies each write at most once. A shard keeps the results of recent writes, named by client and sequence, and
  * consults them when it applies an entry, since both copies of a resent write may be in the log. The rules and their
- * proof are in docs/internals/deduplication.md.
+ * proof are in docs/internals/replication.md.
  *
  * A client has SESSION_RESULTS slots, chosen by the sequence modulo that number, and reuses one only when it has
  * finished with the write that was in it. The driver stores each record in the same batch as the write's rows.

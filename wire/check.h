@@ -1,4 +1,4 @@
-/* Bodies of the admin verbs behind `domctl cluster check` (docs/internals/cluster-check.md). They need
+/* Bodies of the admin verbs behind `domctl cluster check` (docs/internals/recovery.md). They need
  * FEATURE_RECONCILE, and hold counts, versions and keyed hashes, but no key, value or name of an application. Pure;
  * decoded values borrow from the bytes, and decoders report malformed input in unpacker->bad. */
 #ifndef DOMICILE_WIRE_CHECK_H

@@ -29,7 +29,7 @@ struct command {
 			 * INHERIT:   from here on no record proves nothing */
 	bool exact;	/* FENCE: `exact_hash` says which key; else `key` is a prefix, unless */
 	bool range;	/* FENCE: it is the keys of hash_first..hash_last. IMPORT, PURGE, SWEEP: of a split or merge */
-	bool split;	/* FENCE of a range: replicas checkpoint their state at this entry (docs/internals/split.md). */
+	bool split;	/* FENCE of a range: replicas checkpoint their state at this entry, for a split in place. */
 	bool ordered;	/* FENCE, UNFENCE (level 2): subject to the same map epoch check as ADOPT. */
 	bool front_end; /* CAS, TXN (level 2): from a node's Redis or HTTP port. It has no effect on apply. */
 	/* TXN (level 3): its caller may write every key that it expects. `front_end` implies the same. */

@@ -1,4 +1,4 @@
-/* Payloads of the two shard commands of an online move (docs/internals/moves.md). Feature level 2. Pure; a decoded
+/* Payloads of the two shard commands of an online move (docs/internals/placement.md). Feature level 2. Pure; a decoded
  * batch borrows from its input. */
 #ifndef DOMICILE_WIRE_COMMAND_COPY_H
 #define DOMICILE_WIRE_COMMAND_COPY_H

@@ -1,5 +1,5 @@
-/* The payload of COMMAND_SWEEP: which rows a shard deletes after a move, without naming them (docs/internals/moves.md).
- * Feature level 2. Pure; a decoded step borrows from its input. */
+/* The payload of COMMAND_SWEEP: which rows a shard deletes after a move, without naming them
+ * (docs/internals/placement.md). Feature level 2. Pure; a decoded step borrows from its input. */
 #ifndef DOMICILE_WIRE_COMMAND_SWEEP_H
 #define DOMICILE_WIRE_COMMAND_SWEEP_H
 

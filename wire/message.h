@@ -149,7 +149,7 @@ struct message_read_index_reply {
 	uint64_t nonce, index;
 	bool refused; /* not leader, or not yet: ask again */
 };
-/* docs/leases.md, G1. */
+/* G1 in replication/group/group_grant.c. */
 struct message_grant {
 	uint64_t number;      /* rises with each grant and revocation of a term */
 	uint64_t roster;      /* index of the membership in force at the leader */
@@ -240,7 +240,7 @@ struct message_ping {
 	uint64_t map_epoch;  /* newest map the sender has applied */
 	uint32_t rtt_us;     /* sender's smoothed RTT to the receiver, 0: unknown */
 };
-/* How long a third node still supports the ponging one (docs/leases.md, N3). */
+/* How long a third node still supports the ponging one (rule N3). */
 struct relay {
 	uint64_t node, epoch;
 	uint64_t remaining_us; /* on the clock of the ponging node, from the pong on */
@@ -406,7 +406,7 @@ struct message_request {
 	struct bytes principal, origin;
 	bool erases;	       /* Level 2, SCAN: the keys are to be erased, so none may be hidden from the caller. */
 	struct bytes txn_step; /* Level 2, TXN: an encoded struct txn_step (wire/command_txn.h), or empty. */
-	uint64_t start_us;     /* Level 4, writes: see docs/internals/deduplication.md. 0: none. */
+	uint64_t start_us;     /* Level 4, writes: see docs/internals/replication.md. 0: none. */
 };
 #define ROW_GONE UINT64_MAX
 struct reply_row {
@@ -434,7 +434,7 @@ struct message_reply {
 	};
 	bool more;	/* SCAN: rows are left */
 	bool duplicate; /* the write had been applied before; this is the first answer */
-	bool degraded;	/* the write is perhaps on one copy and the witness only (docs/witness.md) */
+	bool degraded;	/* the write is perhaps on one copy and the witness only (docs/internals/replication.md) */
 	uint32_t row_count;
 	const struct reply_row *rows; /* GET: one row; SCAN, CHANGES: many; TXN: on CONFLICT the key that differs */
 	struct bytes detail;	      /* text for people; ADMIN: JSON */

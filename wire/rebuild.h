@@ -1,4 +1,4 @@
-/* Bodies of the admin verbs that rebuild a group after it has lost its quorum (docs/internals/lost-quorum.md). They
+/* Bodies of the admin verbs that rebuild a group after it has lost its quorum (docs/internals/recovery.md). They
  * need FEATURE_REBUILD. Decoders report malformed input in unpacker->bad. */
 #ifndef DOMICILE_WIRE_REBUILD_H
 #define DOMICILE_WIRE_REBUILD_H

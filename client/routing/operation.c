@@ -289,7 +289,7 @@ static struct operation_action await(struct operation_machine *operation, enum o
 	return until(operation, STATE_SENT, kind, until_ns);
 }
 
-/* All copies that can be applied must have the same start time (docs/internals/deduplication.md). */
+/* All copies that can be applied must have the same start time (docs/internals/replication.md). */
 static void renew_start(struct operation_machine *operation, uint64_t now_ns)
 {
 	if (!is_write(operation) || operation_may_have_been_proposed(operation))

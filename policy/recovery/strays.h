@@ -1,5 +1,5 @@
 /* Explains a row that lies in a shard where its key does not live, from the operations that the map remembers. Pure.
- * See docs/internals/cluster-check.md. */
+ * See docs/internals/recovery.md. */
 #ifndef DOMICILE_POLICY_STRAYS_H
 #define DOMICILE_POLICY_STRAYS_H
 

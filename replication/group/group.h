@@ -33,10 +33,10 @@
  * the last committed one up never campaigns. (One that only an uncommitted membership leaves out still may: it can be
  * the only one that those who must be asked would elect.)
  *
- * Local strong reads and origin acks (docs/leases.md; the names N, G, L, O are its rules): a commit index, here and at
- * every replica, covers only what every replica that may hold a read lease has. group_may_read says whether this
- * replica may answer a strong read now, from its own lease or as the leader; the driver holds the read on what is above
- * `applied`, and asks again after it has the value.
+ * Local strong reads and origin acks (docs/internals/replication.md; rules N, G, L, O are in the code): a commit
+ * index, here and at every replica, covers only what every replica that may hold a read lease has. group_may_read says
+ * whether this replica may answer a strong read now, from its own lease or as the leader; the driver holds the read on
+ * what is above `applied`, and asks again after it has the value.
  *
  * Order of effects in a step: OWN_ENTRY, the WRITE that holds it, then the SENDs that carry it. */
 #ifndef DOMICILE_REPLICATION_GROUP_H
@@ -239,7 +239,7 @@ struct group_status {
 	uint64_t term, first, last, durable, commit, applied, lead_until_ns, leader, snapshot_index;
 	enum group_role role;
 	bool transferring, changing, quiescent;
-	bool degraded; /* a witness stands in for a lost copy (docs/witness.md) */
+	bool degraded; /* a witness stands in for a lost copy (docs/internals/replication.md) */
 };
 struct group_progress { /* leader's view of one member */
 	uint64_t match, next, commit;

@@ -1,4 +1,4 @@
-/* replication/group_borrow.c: a responder's read lease (docs/leases.md, G2 and G3).
+/* replication/group_borrow.c: a responder's read lease (rules G2 and G3).
  *
  * The lease is not a time but a claim, looked at when somebody reads: what the leader's node lent ours still stands,
  * and the leader with those whose support it relayed meets every election set. Any other term, leader or incarnation of
@@ -29,6 +29,10 @@ static uint64_t excluded_until(const struct group *group, const struct membershi
 	return lease_blocked_until(roster, until);
 }
 
+/* G3: a responder may read while the grant's term, leader and incarnation are current, its log matches the leader's
+ * through the grant's floor, it knows the grant's membership, and the lent time has not expired. In addition, the
+ * leader and the members with unexpired relayed support under the grant's epochs must intersect every election quorum.
+ * In a joint membership, that must hold for each configuration. */
 uint64_t borrow_until(const struct group *group)
 {
 	const struct borrowed *borrowed = &group->borrowed;
@@ -56,6 +60,8 @@ bool group_may_read(const struct group *group, uint64_t now_ns)
 	return borrow_until(group) > now_ns;
 }
 
+/* G2: a responder accepts a grant only from its current leader, for its own incarnation, and with a higher number than
+ * any before in the term. It acknowledges with the number and the incarnation. */
 void borrow_granted(struct group *group, const struct message *message, struct group_effects *out)
 {
 	const struct message_grant *grant = &message->grant;

@@ -4,7 +4,7 @@
  * leader, whichever it then is, appends the final one when the joint one is committed. Learners come and go in one
  * step. One change at a time, and none before the no-op of the term is committed.
  *
- * No membership is appended while a read lease stands that it would leave behind (docs/leases.md, L4): the change waits
+ * No membership is appended while a read lease stands that it would leave behind (rule L4): the change waits
  * until all are of the roster in force.
  *
  * A change of members keeps what the rule in force is for who stays (group_rule.c).
@@ -32,7 +32,7 @@ static bool rule_same(const struct quorum_rule *a, const struct quorum_rule *b)
 	       (a->degrade == DEGRADE_NEVER) == (b->degrade == DEGRADE_NEVER);
 }
 
-/* Only learners come or go, or who answers reads alone (nobody, before the membership changes: docs/leases.md, L4). */
+/* Only learners come or go, or who answers reads alone (nobody, before the membership changes: rule L4). */
 static bool same_voters(const struct membership *a, const struct membership *b)
 {
 	if (!rule_same(&a->rule_new, &b->rule_new))
@@ -288,6 +288,7 @@ static bool has_left(const struct group *group)
 	return at < 0 || now->at[at].role_new != ROLE_VOTER;
 }
 
+/* L5: the leader sends TIMEOUT_NOW only when no grants remain, and serves no more reads in that term. */
 void transfer_settle(struct group *group, struct group_effects *out)
 {
 	assert(group->role == GROUP_LEADER);

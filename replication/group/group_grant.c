@@ -1,4 +1,4 @@
-/* replication/group_grant.c: the leader's read leases to responders (docs/leases.md, L1..L6; Bodega's roster leases in
+/* replication/group_grant.c: the leader's read leases to responders (rules L1..L6; Bodega's roster leases in
  * star form).
  *
  * A grant is said once and stands until something in it changes; how long it stands is a matter between nodes
@@ -20,7 +20,9 @@ bool is_responder(const struct membership *membership, uint64_t replica)
 	return at >= 0 && membership->at[at].role_new == ROLE_VOTER && !membership->at[at].no_lease;
 }
 
-/* L2: something was granted that its replica may still read by. */
+/* L2: a replica enters the cover, the set that every commit waits for, when its grant is sent. It leaves after it has
+ * confirmed a revocation or refusal by number, or when the lent epoch has ended and the lent time has also passed on
+ * the leader's clock. Returns whether the replica may still read by this grant. */
 static bool live(const struct group *group, const struct grant *grant)
 {
 	const struct liveness *liveness = group->config.liveness;
@@ -61,7 +63,9 @@ static bool fit_for_lease(const struct group *group, uint64_t node)
 	return !liveness_impaired(liveness, node) || liveness_impaired(liveness, group->config.node);
 }
 
-/* L1, L4, L5: who is to have a lease, whatever the state of its log. */
+/* L1: a leader grants only after its term's no-op has committed, while it is neither transferring leadership nor losing
+ * its vote, and to a responder that is keeping up (see ready()). Returns whether the replica is to have a lease under
+ * L1, L4 and L5, whatever the state of its log. */
 static bool wanted(const struct group *group, uint64_t replica)
 {
 	const struct membership *now = membership_in_force(group);
@@ -109,6 +113,9 @@ uint64_t grants_cover(const struct group *group)
 	return cover;
 }
 
+/* L4: before the leader appends a membership, all live grants must be acknowledged under the current one, and grants to
+ * departing responders must have ended. If the leader loses its vote, all must have ended. An origin can therefore tell
+ * from its own log which replicas to wait for. */
 bool grants_allow(const struct group *group, const struct membership *next)
 {
 	uint64_t roster = membership_in_force(group)->index;
@@ -126,7 +133,9 @@ bool grants_allow(const struct group *group, const struct membership *next)
 
 /* --- in time ---------------------------------------------------------------------------------------------- */
 
-/* L6: by when a healthy responder has answered what was said at `said_ns`. */
+/* L6: the leader stops lending time to a responder that stops acknowledging, and the cover shrinks when that time
+ * expires. Lending is per node, like the disk, so all groups of that pair of nodes lose their leases for a round trip.
+ * Returns by when a healthy responder has answered what was sent at `said_ns`. */
 static uint64_t late_at_ns(const struct group *group, const struct grant *grant, uint64_t said_ns)
 {
 	uint64_t rtt_ns = us_ns(liveness_rtt_us(group->config.liveness, grant->node));
@@ -178,8 +187,9 @@ void grants_settle(struct group *group)
 	}
 }
 
-/* L8. Before anybody hears that this replica leads no more: followers that then leave it remember what they promised
- * until now, not what their nodes go on promising ours. */
+/* L8: a leader that steps down ends its lent epochs before it tells anyone, and then announces the next term, which is
+ * durable. Its followers' nodes may keep supporting its node for other groups, and that later support must not extend
+ * this group's leases. */
 void grants_drop(struct group *group)
 {
 	for (unsigned i = 0; i < REPLICAS_MAX; i++) {
@@ -269,7 +279,10 @@ static void revoke(struct group *group, struct grant *grant, struct group_effect
 	grant->revoking = true;
 }
 
-/* G1. Whatever was granted before stands until this one is acknowledged: the cover does not change by it. */
+/* G1: a grant carries the term, a number that rises with each grant or revocation in the term, the lent epoch and each
+ * member's support epoch. Its `roster` is the index of the leader's active membership, and its `floor` is the leader's
+ * last index. Its `incarnation` identifies the responder's log in memory, and changes with a restart, a snapshot or a
+ * repair. An earlier grant stands until this one is acknowledged, so the cover does not change. */
 static void grant_again(
 	struct group *group, struct grant *grant, const struct follower *follower, struct group_effects *out)
 {
@@ -295,6 +308,8 @@ static void grant_again(
 		message->grant.support_epochs[i] = group->followers[i].epoch;
 }
 
+/* L3: a change of the lent epoch, the membership, a support binding or the incarnation needs a new grant, with a new
+ * number and floor. */
 static bool says_so_already(const struct group *group, const struct grant *grant, const struct follower *follower)
 {
 	return !grant->revoking && live(group, grant) &&

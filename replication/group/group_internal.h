@@ -80,7 +80,7 @@ struct follower {
 	bool prompt;  /* It finished the previous catch-up round in time. */
 };
 
-/* The leader's word to one responder (docs/leases.md, L1..L6). */
+/* The leader's word to one responder (rules L1..L6). */
 struct grant {
 	uint64_t replica, node;			/* 0: free */
 	uint64_t number;			/* of the last grant or revocation sent; 0: none yet */

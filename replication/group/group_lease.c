@@ -165,6 +165,9 @@ static bool supported_by_sound_clocks(const struct group *group, uint64_t now_ns
 	return true;
 }
 
+/* L7: a leader's own reads need its lease, its committed no-op and G4. It stays out of elections until its lease and
+ * all the time that it has lent have expired, because in a group of three a responder's lease needs no other promise
+ * than the leader's and its own. */
 bool lease_may_read(const struct group *group, uint64_t now_ns)
 {
 	if (group->role != GROUP_LEADER || group->transfer_sent || group->leaving)

@@ -1,4 +1,4 @@
-/* replication/group_note.c: origin acks (docs/leases.md, O2, O3): who has an entry durably tells its origin too, and
+/* replication/group_note.c: origin acks (rules O2, O3): who has an entry durably tells its origin too, and
  * the origin commits by the same rule as the leader, one message earlier.
  *
  * A note says what an append's answer says, so it leaves under the same conditions. Whoever learns of a commit set, and
@@ -40,7 +40,10 @@ static uint64_t replica_of(const struct group *group, uint16_t origin)
 	return 0;
 }
 
-/* What is durable here and the leader's up to `match`. The leader itself answers who hears it anyway. */
+/* O2: each replica, including the leader, sends the origin a note with its term and match index once the entry is
+ * durable.
+ *
+ * What is durable here and the leader's up to `match`. The leader itself answers who hears it anyway. */
 void notes_send(struct group *group, uint64_t match, struct group_effects *out)
 {
 	for (unsigned i = 0; i < REPLICAS_MAX; i++) {
@@ -112,7 +115,10 @@ static bool covered(const struct group *group, const struct membership *membersh
 	return quorum_commits(membership, durable);
 }
 
-/* O3. Not beyond the last entry of its own: the leader answers ReadIndex by where other origins' entries lie (O5). */
+/* O3: the origin commits an index when notes of the current term and its own durable log show it on a commit quorum and
+ * on all responders. The entry must be verified and of the current term, and the membership must not be joint. Some
+ * entry of the term must already be committed, which shows that earlier leases have ended. The origin commits nothing
+ * beyond the last entry of its own, because the leader's read index relies on that (O5). */
 void notes_advance(struct group *group)
 {
 	const struct membership *membership = membership_in_force(group);

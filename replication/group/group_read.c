@@ -33,6 +33,8 @@ static struct waiting_read *read_new(struct group *group, unsigned first)
 	return NULL;
 }
 
+/* O5: the leader's commit index can lag behind writes that their origins have acknowledged. A read index therefore also
+ * covers the last entry that another replica originated. */
 static uint64_t exposed(const struct group *group)
 {
 	return max_u64(group->commit, group->origin_last);

@@ -1,10 +1,11 @@
-/* Restarts a group from one replica after its quorum is lost for good (docs/internals/lost-quorum.md). Both steps break
+/* Restarts a group from one replica after its quorum is lost for good (docs/internals/recovery.md). Both steps break
  * Raft's rules on an operator's order. The caller must have fenced the lost members and waited for their leases. */
 #include "replication/group/group_internal.h"
 
 #include <assert.h>
 
-/* Q5: the lost members may have committed and acknowledged any entry of this log. */
+/* Q5: the best log of a copy within the policy is chosen, and committed whole. The lost members may have committed and
+ * acknowledged any entry of it. */
 void rebuild_commit_log(struct group *group, struct group_effects *out)
 {
 	if (group->role == GROUP_LEADER)

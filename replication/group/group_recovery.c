@@ -1,5 +1,5 @@
 /* What a replica may do after its disk lost state, and when its committed entries conflict with a leader's. Raft
- * assumes that neither happens. The rules and their reasons are in docs/internals/recovery.md.
+ * assumes that neither happens. The design is in docs/internals/recovery.md.
  *
  *     INTACT --state lost--> POLLING --all voters answered--> CATCHING_UP --log reaches the floor--> INTACT
  *
@@ -61,7 +61,7 @@ void recovery_polled(struct group *group, uint64_t term, struct log_position flo
 			return; /* The leader may count on this promise. A later poll succeeds once it has ended. */
 		become_follower(group, term, 0, out);
 	}
-	/* R2: a vote may have been cast in this term. Voting for itself uses it up. */
+	/* R2: the replica adopts the highest term, in which it may have voted. Voting for itself uses that vote up. */
 	if (group->term != 0 && group->vote == 0)
 		state_set(group, group->term, group->config.replica);
 	recovery->floor = floor;
@@ -84,7 +84,11 @@ void recovery_settle(struct group *group)
 		group->recovery.integrity = GROUP_INTACT;
 }
 
-/* R1, R3: the floor stands in for the log that this replica would have compared the candidate's with. */
+/* While it polls, a replica accepts entries but does not vote, and counts towards no commit, read or lease. It may have
+ * forgotten a newer term, and would give a deposed leader a quorum.
+ *
+ * Afterwards, until its log reaches the floor, it does not campaign and votes only for candidates at or above the
+ * floor. The floor stands in for the log that it would have compared the candidate's with. */
 bool recovery_allows_vote(const struct group *group, const struct message_vote *vote)
 {
 	struct log_position candidate = { vote->last_index, vote->last_term };

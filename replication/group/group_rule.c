@@ -1,4 +1,4 @@
-/* replication/group_rule.c: the rule in force where a witness stands in for a lost copy (docs/witness.md).
+/* replication/group_rule.c: the rule in force where a witness stands in for a lost copy.
  *
  *     DEGRADE_MAY ------- a copy's node is not heard any more -----> DEGRADED
  *       both copies   <--- every copy has caught up --------------   a majority, with the leader's copy

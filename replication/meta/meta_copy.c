@@ -1,4 +1,4 @@
-/* The stages of an online move, all within PHASE_COPY (docs/internals/moves.md):
+/* The stages of an online move, all within PHASE_COPY (docs/internals/placement.md):
  *
  *                 all sources caught up            all sources closed
  *   --> STREAM -------------------------> HANDOVER -------------------> the switch (meta_rebind.c)
@@ -68,6 +68,8 @@ bool meta_copy_report_counts(const struct cluster_map *map, const struct change 
 	return operation->stage != STAGE_RESET && map_operation_has_source(operation, shard);
 }
 
+/* A stalled handover is undone, because its fence blocks keys. A copy that has lost its log starts again from empty
+ * destinations, because the deletes in the missing entries cannot be found again. */
 void meta_copy_report(struct cluster_map *map, const struct change *change)
 {
 	struct map_operation *operation = meta_operation(map, change->move.operation);

@@ -100,6 +100,11 @@ static bool floor_has_no_copy(const struct recovery_poll *poll)
 	return log_position_before(best, poll->floor) && log_position_before(best, poll->previous_floor);
 }
 
+/* If the recovering replicas form a write quorum, or only a witness reaches the floor in two rounds in a row, they wait
+ * for the operator. They may have held the only copies of a write.
+ *
+ * R7: they also wait while they could form a write quorum with restarted replicas whose probes some voter has not
+ * answered. That voter may hold the mark that exposes a second loss. */
 enum poll_result poll_result(const struct recovery_poll *poll)
 {
 	const struct membership *roster = &poll->roster;

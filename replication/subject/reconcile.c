@@ -1,4 +1,4 @@
-/* See reconcile.h. The rule numbers are those of docs/internals/cluster-check.md. */
+/* See reconcile.h. The rule numbers are those of docs/internals/recovery.md. */
 #include "replication/subject/reconcile.h"
 
 #include <assert.h>
@@ -22,7 +22,8 @@ static bool predates_loss(const struct home_rows *home)
 	       (home->job_version != 0 && home->job_version <= home->loss.survived);
 }
 
-/* K5: an owned home takes no word of a policy that has nodes outside it. */
+/* K5: data of a policy with owners is deleted without --erase only on evidence from policies within its places. A
+ * policy that has nodes outside them could lie. */
 static bool believes(const struct subject_rows *rows, uint32_t home, uint32_t witness)
 {
 	return !rows->homes[home].owned || (rows->homes[home].outsiders >> witness & 1) == 0;
@@ -36,7 +37,8 @@ static uint32_t position_of(const struct subject_rows *rows, uint64_t policy)
 	return NO_HOME;
 }
 
-/* K6: whether the entry may be taken from the home that it names, on the word of `witness`. */
+/* K6: an entry that names an owned home is changed only on evidence that K5 admits, or if that home has a tombstone.
+ * Returns whether the entry may be taken from the home that it names, on the word of `witness`. */
 static bool entry_may_change(const struct subject_rows *rows, uint32_t witness)
 {
 	const uint32_t named = rows->entry_version != 0 ? position_of(rows, rows->entry.home) : NO_HOME;
@@ -160,7 +162,8 @@ static bool directory_lost(const struct subject_rows *rows, uint64_t id)
 	return id > rows->directory_loss.survived && id < rows->directory_loss.resumed;
 }
 
-/* K3: only an erasure removes an entry that the directory cannot have lost. */
+/* K3: a missing entry means an erasure only if no recovery or merge of the directory can have lost it, and the home has
+ * lost writes. */
 static bool entry_was_removed(const struct subject_rows *rows, uint64_t id)
 {
 	return (rows->entry_version == 0 || rows->entry.id > id) && !directory_lost(rows, id) &&
@@ -176,8 +179,8 @@ static struct subject_verdict judge_two_homes(const struct subject_rows *rows, u
 		return verdict_of(FAULT_TWO_HOMES, older, NO_REPAIR,
 			leave(rows, older, rows->homes[newer].policy, other->generation),
 			erase_if(forgot && old->generation < other->generation));
-	/* K13: an owned home that forgot nothing never gave the subject up. The other was created while it was silent.
-	 */
+	/* An owned home that forgot nothing never gave the subject up. The other was created while it was silent, and
+	 * is the one that --erase deletes. */
 	if (!believes(rows, older, newer) && !predates_loss(&rows->homes[older]))
 		return verdict_of(
 			FAULT_TWO_HOMES, newer, NO_REPAIR, leave(rows, newer, rows->homes[older].policy, 0), UNDECIDED);
@@ -326,7 +329,8 @@ struct subject_verdict subject_reconcile(const struct subject_rows *rows)
 		const struct home_rows *home = &rows->homes[i];
 		const struct subject_marker *marker = &home->marker;
 
-		if (marker->state == SUBJECT_LEFT && home->job_version != 0) /* K2 */
+		/* A subject is not checked while its job is between the commit point of a move and its end. */
+		if (marker->state == SUBJECT_LEFT && home->job_version != 0)
 			return IN_MOTION;
 		/* An interrupted repair. */
 		if (home->job_version == 0 && !marker->intact &&

@@ -1,5 +1,5 @@
 /* Whether a subject's entry and markers agree, and how to repair them if a recovery from a lost quorum has made a shard
- * forget steps. Pure. See docs/internals/cluster-check.md.
+ * forget steps. Pure. See docs/internals/recovery.md.
  *
  * The rows must have existed at one instant. A verdict has one repair, so the subject is judged again after it. */
 #ifndef DOMICILE_REPLICATION_DIRECTORY_RECONCILE_H

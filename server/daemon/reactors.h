@@ -1,7 +1,7 @@
 /* Threads that serve client connections when `reactors` is above 1. They encrypt, frame, decode and answer simple
  * reads, and pass all other requests to the main loop. One more thread carries the messages between nodes. This is the
  * main loop's side of them, and of the native port: every function and callback here runs on it. For the Redis port see
- * redis_reactors.h. See docs/internals/threads.md.
+ * redis_reactors.h. See docs/internals/architecture.md.
  */
 #ifndef DOMICILE_SERVER_DAEMON_REACTORS_H
 #define DOMICILE_SERVER_DAEMON_REACTORS_H

@@ -1,5 +1,5 @@
 /* What the node lends the Redis front end to serve connections on reactor threads. server/daemon/front/redis_reactors.c
- * implements it. See docs/internals/threads.md. */
+ * implements it. See docs/internals/architecture.md. */
 #ifndef DOMICILE_SERVER_REDIS_RELAY_HOST_H
 #define DOMICILE_SERVER_REDIS_RELAY_HOST_H
 

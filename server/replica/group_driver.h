@@ -34,7 +34,7 @@ struct driver_outcome {
 	uint64_t masked_sum;		 /* Of an ADD; see struct session_result. */
 	bool duplicate;			 /* a retry: this is the first one's answer */
 	bool claimed;			 /* The entry wrote a subject's marker, whatever its status. */
-	bool degraded;			 /* perhaps on one copy and the witness only (docs/witness.md) */
+	bool degraded;			 /* perhaps on one copy and the witness only (docs/internals/replication.md) */
 	uint64_t leader;		 /* replica id, with NOT_LEADER */
 	const struct write_times *times; /* queues/write_times.h; borrowed for the call; NULL: not known */
 	struct buffer *body;		 /* NOT_HOME: the command whose guard failed; borrowed for the call. */
@@ -105,7 +105,7 @@ struct driver_options {
 	struct group_effects *effects; /* scratch, shared by all drivers of the thread */
 	struct codec_scratch *scratch; /* for what is sent; a message being received may not lie in it when it is an
 					  append's answer */
-	bool witness; /* a replica that holds no data (docs/witness.md): told at its birth, from then on its own word */
+	bool witness;		       /* a replica that holds no data: told at its birth, from then on its own word */
 	uint8_t hash_secret[16]; /* the cluster's; kept with the replica at its birth, from then on its own counts */
 	bool recovery_enabled;	 /* The cluster has FEATURE_RECOVERY; see also driver_enable_recovery. */
 	bool state_lost;	 /* The replica starts out recovering; see also driver_state_lost. */
@@ -180,9 +180,9 @@ void driver_propose_change(struct driver *driver, const struct change *change, u
 void driver_read(struct driver *driver, uint64_t token, struct node_time time);
 /* Whether a write may be handed to this replica: it leads, or knows who does and is its clients' origin. */
 bool driver_takes_writes(const struct driver *driver);
-/* Strong reads by this replica's own lease (docs/leases.md). SERVE: read what is applied now, then ask driver_may_read
- * once more with a clock read after that; if it says no, the value is not to be shown. HELD: `readable` follows
- * (CANCELLED: what it was held on may be gone, ask again), and then the same. ASK: no lease, driver_read. */
+/* Strong reads by this replica's own lease (docs/internals/replication.md). SERVE: read what is applied now, then ask
+ * driver_may_read once more with a clock read after that; if it says no, the value is not to be shown. HELD: `readable`
+ * follows (CANCELLED: what it was held on may be gone, ask again), and then the same. ASK: no lease, driver_read. */
 enum driver_read_now { DRIVER_READ_SERVE = 1, DRIVER_READ_HELD, DRIVER_READ_ASK };
 struct driver_read_of {
 	bool scan;

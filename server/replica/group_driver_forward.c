@@ -1,4 +1,4 @@
-/* server/group_driver_forward.c: origin acks (docs/leases.md, O1, O4): a replica that does not lead takes its clients'
+/* server/group_driver_forward.c: origin acks (rules O1, O4): a replica that does not lead takes its clients'
  * writes all the same, hands them to the leader, and answers when it has applied them itself.
  *
  *     gathered --> forwarded --> seen in the own log --> applied: answered
@@ -136,7 +136,9 @@ static bool has_applied(const struct driver *driver, const struct proposal *prop
 	       driver_has_applied(driver, &command, outcome);
 }
 
-/* For the next leader, whoever that is: under the same client and sequence, so that it takes effect once. */
+/* O4: after a change of leader, the origin forwards the write again with the same client ID and sequence, so that it
+ * takes effect once. It is marked as a retry unless the old leader refused it. A write that a leader may have accepted
+ * never fails as NOT_LEADER or fenced, since both imply that nothing happened. */
 static void forward_again(struct driver *driver, struct forward *forward, bool doubtful)
 {
 	struct proposal *proposal = &forward->proposal;
@@ -396,6 +398,9 @@ static void forward_turn_away(struct driver *driver, struct forwarded *by, const
 	}
 }
 
+/* O1: the origin forwards a write to its leader, and the entry records the origin. A forward is accepted only in the
+ * term in which it was sent, and late duplicates are ignored. A replica in a place that the policy no longer allows
+ * cannot receive entries, so it redirects its clients to the leader instead. */
 void driver_forwarded(struct driver *driver, const struct message *message, bool closed)
 {
 	const struct message_forward *forward = &message->forward;

@@ -428,7 +428,10 @@ static bool may_write_key(const struct driver *driver, uint64_t key_hash, uint64
 	return false;
 }
 
-/* RI2 in docs/internals/leases.md: a key that no entry up to the round's index writes already has its value. */
+/* A read of one key does not wait for entries that write other keys. That needs the read index to be from the current
+ * term, and the log to match the leader's through it. A transaction counts for the keys that it writes, and any other
+ * entry without a single key counts for all. The exception is a batch of keys that are moving in: nobody may read those
+ * before the closing batch, which does count. */
 static void round_serve_unwritten(struct driver *driver, struct read_round *round)
 {
 	struct tokens ready = { 0 };

@@ -1,4 +1,4 @@
-/* server/group_driver_read.c: strong reads without asking anybody (docs/leases.md, G4, L7), and how old the state is.
+/* server/group_driver_read.c: strong reads without asking anybody (rules G4, L7), and how old the state is.
  *
  * Who may read by its own lease, as responder or as leader, serves what is applied, once nothing above it writes the
  * key. Which entries do is kept as a table of the last index for each of a few hundred hashes: two keys that share a
@@ -123,7 +123,11 @@ static uint64_t hold_for_keys(struct driver *driver, const struct driver_read_of
 	return index;
 }
 
-/* What the read must wait for; at most `applied`: nothing. An index that was cut off stands for the log's end. */
+/* G4: a lease holder reads only when no unapplied entry writes the key, or for a scan any key in the range. A
+ * transaction holds all keys that it writes, and an entry that fences or moves keys holds all reads. After reading the
+ * value, the holder checks its lease again with a fresh clock reading.
+ *
+ * What the read must wait for; at most `applied`: nothing. An index that was cut off stands for the log's end. */
 static uint64_t hold_index(struct driver *driver, const struct driver_read_of *of)
 {
 	uint64_t index = of->scan ? hold_for_prefix(driver, of->prefix) : hold_for_keys(driver, of);

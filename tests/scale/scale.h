@@ -1,5 +1,5 @@
 /* `make scale`: what a large cluster costs in map size, map traffic and recovery time. The method and the results are
- * in docs/internals/scale.md. */
+ * in README.md. */
 #ifndef DOMICILE_TESTS_SCALE_H
 #define DOMICILE_TESTS_SCALE_H
 

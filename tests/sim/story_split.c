@@ -1,4 +1,4 @@
-/* Scenarios for the in-place split (docs/internals/split.md). story_ranges.c mixes splits with other operations. */
+/* Scenarios for the in-place split (docs/internals/placement.md). story_ranges.c mixes splits with other operations. */
 #include "tests/sim/story.h"
 
 #include <string.h>

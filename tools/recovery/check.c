@@ -48,8 +48,9 @@ static int compare_findings(const void *a, const void *b)
 	return memcmp(a, b, offsetof(struct finding, fingerprint));
 }
 
-/* K1: keeps the findings whose rows were the same in the pass before, and so existed at one instant. Returns how many
- * were found in both passes with different rows. */
+/* K1: a pass sees every write that was acknowledged before it, and a finding counts only if two passes see the same row
+ * versions. Keeps those findings, whose rows existed at one instant. Returns how many were found in both passes with
+ * different rows. */
 static size_t confirm(const struct findings *before, const struct findings *now, struct findings *confirmed)
 {
 	size_t changed = 0;

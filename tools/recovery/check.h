@@ -1,4 +1,4 @@
-/* Finds inconsistencies between shards while they serve, and repairs them (docs/internals/cluster-check.md). The nodes
+/* Finds inconsistencies between shards while they serve, and repairs them (docs/internals/recovery.md). The nodes
  * read, and send counts and hashes. All I/O goes through the callbacks of procedure.h, so the simulator runs this too.
  * Every step may be interrupted, and the whole is then run again. */
 #ifndef DOMICILE_TOOLS_RECOVER_CHECK_H

@@ -97,7 +97,8 @@ static int compare_aliases(const void *a, const void *b)
 	return order != 0 ? order : compare_numbers(&right->version, &left->version);
 }
 
-/* K14: a subject that is back after its erasure must not get its aliases back. */
+/* An alias is not checked while its subject is not open or has a finding, or while an older transaction is unfinished.
+ * A subject that is back after its erasure must not get its aliases back. */
 static bool is_alias_settled(const struct index_check *index)
 {
 	for (const struct listed_alias *at = index->first; at < index->end; at++)

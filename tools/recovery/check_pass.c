@@ -13,7 +13,8 @@ bool check_arrivals_lost(const struct checked_shard *shard, const struct map_ope
 		operation, shard->shard, (struct lost_period){ hlc_wall_us(loss.survived), hlc_wall_us(loss.resumed) });
 }
 
-/* K8: rows that left the shard may be the only copy if their destination was recovered too, or has yet to be. */
+/* K8: a misplaced row is deleted without --erase only if an operation had purged it and its destinations lost nothing.
+ * It may be the only copy if its destination was recovered too, or has yet to be. */
 static bool destinations_are_whole(const struct check *check, const struct map_shard *source)
 {
 	const struct cluster_map *map = check->map;
@@ -62,7 +63,8 @@ static void check_rows(struct check *check, struct checked_shard *checked, struc
 						       .certain = is_safe_to_delete(check, shard, fault) });
 }
 
-/* A transaction from before a recovery may yet turn out to be partial. */
+/* A transaction that a recovery may have broken is reported. One from before a recovery may yet turn out to be
+ * partial. */
 static void check_transactions(struct check *check, struct findings *findings)
 {
 	const struct checked_shard *end = check->shards + check->map->shard_count;
@@ -117,6 +119,7 @@ static void complete_aliases(struct check *check, struct findings *findings)
 	check_aliases(check, findings);
 }
 
+/* K11: what could not be read yields no finding, and makes the check incomplete. */
 bool check_pass(struct check *check, struct findings *findings)
 {
 	check->subjects = check->unsettled = 0;

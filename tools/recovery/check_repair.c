@@ -101,7 +101,8 @@ static void repair_shard(struct check *check, struct checked_shard *shard, struc
 	for (const struct finding *finding = findings->at; finding < end; finding++)
 		if (finding->repair_shard == shard && finding->repaired)
 			check_count(check, finding, FINDING_REPAIRED, 1);
-	if (!delete_rows(check, shard, findings)) /* K10: a tombstone lets the name be used again. */
+	/* A retired marker becomes a tombstone only after its keys are deleted, since the name can then be reused. */
+	if (!delete_rows(check, shard, findings))
 		return;
 	for (struct finding *finding = findings->at; finding < end; finding++) {
 		if (!is_retired_in(finding, shard))

@@ -41,7 +41,8 @@ static bool list_has(const char *list, const char *item)
 	return false;
 }
 
-/* Q11 */
+/* Only nodes that the operator names are fenced, and a shard's last copy only with --abandon-shards. The confirming run
+ * surveys again, and a node may be restarting just then. */
 bool consent_covers(
 	const struct consent *given, const struct recovery *recovery, const char *name, char why[RECOVERY_TEXT_MAX])
 {

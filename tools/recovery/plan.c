@@ -6,8 +6,9 @@
 #include "base/array.h"
 #include "policy/quorum.h"
 
-/* Q6: how far a recovery skips ahead for each fenced node. The lost nodes are assumed to be less far ahead of the
- * survivors. Log entries name their origin by the low 16 bits of its ID, which these jumps leave in sequence. */
+/* Q6: how far a recovery skips ahead for each fenced node. No number is reused, so session tokens are satisfied,
+ * watches get a gap and the new map wins. The lost nodes are assumed to be less far ahead of the survivors. Log
+ * entries name their origin by the low 16 bits of its ID, which these jumps leave in sequence. */
 static const uint64_t INDEX_JUMP = UINT64_C(1) << 32;
 static const uint64_t COUNTER_JUMP = UINT64_C(1) << 24; /* Map epochs and IDs. */
 
@@ -157,7 +158,9 @@ static void find_meta_members(const struct survey *survey, struct group_plan *pl
 		add_member(survey, all.ids[i], 0, plan);
 }
 
-/* Q1: whether this survivor can win an election among the survivors, and then commit. */
+/* Q1: there is no recovery while a survivor holds a lease, the survivors can elect a leader and commit, or one hears a
+ * lost node. It would lose writes for nothing, or leave two leaders. Returns whether this survivor can win an election
+ * among the survivors, and then commit. */
 static bool can_lead(const struct group_plan *plan, const struct survey_replica *candidate)
 {
 	struct membership membership = candidate->membership;
@@ -234,8 +237,8 @@ void plan_group(const struct survey *survey, const struct cluster_map *map, uint
 	plan->verdict = verdict_of(plan);
 }
 
-/* Q10: a node outside meta may have a map that no surviving log has, and may already have created or deleted replicas
- * by it. */
+/* Q10: meta continues from the newest map of any survivor. A node outside meta may have a map that no surviving log
+ * has, and may already have created or deleted replicas by it. */
 const struct survivor *plan_newest_map(const struct group_plan *plan)
 {
 	const struct survivor *newest = plan->chosen;

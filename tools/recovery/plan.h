@@ -1,5 +1,5 @@
 /* Decides from the nodes' surveys which groups have lost their quorum, which replica each is rebuilt from, and which
- * nodes must be fenced (docs/internals/lost-quorum.md). No I/O: the simulator runs this code too. */
+ * nodes must be fenced (docs/internals/recovery.md). No I/O: the simulator runs this code too. */
 #ifndef DOMICILE_TOOLS_RECOVER_PLAN_H
 #define DOMICILE_TOOLS_RECOVER_PLAN_H
 

@@ -150,7 +150,7 @@ static bool needs_its_rows(const struct cluster_map *map, uint64_t group)
 	return false;
 }
 
-/* Q12 */
+/* Q12: a shard starts empty only on request, and only if it has no usable copy. A subject directory never does. */
 static bool may_start_empty(const struct recovery *recovery, const struct group_plan *plan)
 {
 	return recovery->starts_empty && plan->verdict == GROUP_HAS_NO_COPY && plan->group != META_GROUP &&

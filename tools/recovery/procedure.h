@@ -1,4 +1,4 @@
-/* Runs a recovery from a lost quorum: survey, plan, fence, survey again, rebuild (docs/internals/lost-quorum.md).
+/* Runs a recovery from a lost quorum: survey, plan, fence, survey again, rebuild (docs/internals/recovery.md).
  * Every step may be interrupted, and the whole is then run again. All I/O goes through blocking callbacks, which domctl
  * and the simulator provide. */
 #ifndef DOMICILE_TOOLS_RECOVER_PROCEDURE_H

@@ -21,8 +21,8 @@ static unsigned mark_lost(
 	return marked_count;
 }
 
-/* Q8: the shard may forget rows that it has acknowledged to a source, or a fence that it has reported. After the switch
- * an operation can only go forward. */
+/* Key moves that involve a recovered shard and have not switched are aborted. The shard may forget rows that it has
+ * acknowledged to a source, or a fence that it has reported. After the switch an operation can only go forward. */
 static bool abort_moves(struct cluster_map *map, uint64_t shard_id, uint64_t now_us)
 {
 	bool aborted = false;

@@ -1,4 +1,4 @@
-/* Map changes for recovery from a lost quorum (docs/internals/lost-quorum.md). A lost node stays fenced until it is
+/* Map changes for recovery from a lost quorum (docs/internals/recovery.md). A lost node stays fenced until it is
  * decommissioned, and its replicas are placed elsewhere where the policies allow. Pure. */
 #ifndef DOMICILE_REPLICATION_META_LOST_H
 #define DOMICILE_REPLICATION_META_LOST_H

@@ -733,7 +733,7 @@ static void look_at_hosted(struct node *node)
 		if (hosted == NULL || hosted == node_meta(node) || hosted->doomed || hosted->policy == 0)
 			continue;
 		if (driver_is_witness(hosted->driver))
-			continue; /* nothing was ever written that could be deleted (docs/witness.md) */
+			continue; /* nothing was ever written that could be deleted (docs/internals/replication.md) */
 		compacting += clean_step(node, hosted, compacting + reclaiming >= COMPACTING_MAX);
 	}
 	empty_journal(node, compacting);

@@ -1,10 +1,13 @@
-/* Takes a read from its slot to its reply. Runs on the event loop. See read.h and docs/internals/leases.md.
+/* Takes a read from its slot to its reply. Runs on the event loop. See read.h and docs/internals/replication.md.
  *
  *     strong: lease ---------------> serve --> lease still there? --> answer
  *               |  held on a write --^             | no
  *               +--> ReadIndex round ----> serve   +--> ReadIndex round
  *     session: what the client has seen is applied --> serve; else as strong
- *     bounded, nearest: the state is young enough --> serve; else as strong */
+ *     bounded, nearest: the state is young enough --> serve; else as strong
+ *
+ * Both checks of the lease need a fresh clock reading, and so does a round that replaces it. No test detects a stale
+ * reading in only one of the checks, because the other nearly always masks it. */
 #include "server/node/gateway/read.h"
 
 #include <assert.h>

@@ -242,6 +242,8 @@ static void acknowledged(struct node *node, struct copy_link *link, struct copy_
 	drop_batch(link, moves_state(node), batch);
 }
 
+/* M17: after a destination has rejected a batch under M1, one round of rows is delivered before a second is sent. A
+ * busy destination reorders batches, and the copy could otherwise start over forever. */
 enum copy_answer copy_link_answered(struct node *node, struct copy_link *link, uint64_t from,
 	const struct message_adopt_reply *reply, uint64_t handover_epoch)
 {

@@ -1,4 +1,4 @@
-/* The source's side of an online move, at the shard's leader (docs/internals/moves.md). It follows the operation's
+/* The source's side of an online move, at the shard's leader (docs/internals/placement.md). It follows the operation's
  * stage: it streams and checkpoints, fences for the handover, closes its destinations, and reports each step to meta.
  */
 #include <assert.h>
@@ -123,6 +123,8 @@ static bool await_fence(struct node *node, struct copy_source *source, const str
 
 /* --- checkpoints -------------------------------------------------------------------------------------------- */
 
+/* M3: a checkpoint covers only acknowledged rounds, and the first is applied before anything is sent. The next leader
+ * must see every later change. */
 static void propose_checkpoint(struct node *node, struct copy_source *source, const struct copy_checkpoint *checkpoint)
 {
 	uint8_t bytes[COPY_CHECKPOINT_SIZE];
@@ -248,7 +250,10 @@ static bool advance_stream(struct node *node, struct copy_source *source, const 
 	return false;
 }
 
-/* Returns true if every destination has answered or, in a handover, is closed. An empty batch finds a destination's
+/* M4: a batch closes its destination only after the fence is applied, the log is read up to it, and all earlier batches
+ * are acknowledged. Otherwise an acknowledged write could be missing after the switch.
+ *
+ * Returns true if every destination has answered or, in a handover, is closed. An empty batch finds a destination's
  * leader before the pause, and closes one that has nothing left to receive. */
 static bool send_batches(struct node *node, struct copy_source *source)
 {

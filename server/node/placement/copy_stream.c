@@ -168,7 +168,10 @@ static bool name_key(struct move_read *read, const struct cluster_map *map, cons
 	       move_read_add(read, key, index, command->client, command->sequence);
 }
 
-/* Names every key that the command may have changed. Whether it did is irrelevant, as the current state is sent. */
+/* M2: every moving key in the log is sent, even ahead of the scan, and absent keys too. An earlier leader may have sent
+ * it already.
+ *
+ * Names every key that the command may have changed. Whether it did is irrelevant, as the current state is sent. */
 static bool name_keys(struct move_read *read, const struct cluster_map *map, const struct map_operation *operation,
 	uint64_t index, const struct command *command)
 {

@@ -1,4 +1,4 @@
-/* Turns a source shard's rows and log into batches for its destinations (docs/internals/moves.md).
+/* Turns a source shard's rows and log into batches for its destinations (docs/internals/placement.md).
  *
  * The stream advances in rounds. A round reads the current state of the moving keys that the next log entries name,
  * and the next stretch of the scan. It is delivered once all its batches, and all earlier rounds, are acknowledged.

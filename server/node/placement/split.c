@@ -91,7 +91,8 @@ static void deliver_deferred(struct node *node, struct hosted *child)
 		driver_received(child->driver, progress->append.node, &message, node_time(node));
 }
 
-/* S8: a lagging replica can reach the split point after its policy has moved away from this node. */
+/* S8: a node that the policy no longer allows discards its checkpoint, which would become a new copy in a forbidden
+ * place. A lagging replica can reach the split point after its policy has moved away from this node. */
 static bool may_store(const struct node *node, const struct hosted *parent)
 {
 	return residency_allows_peer(node_map_in_force(node), parent->policy, node_self(node));
@@ -108,7 +109,10 @@ static bool record_transfer(struct node *node, uint64_t operation, struct hosted
 	return node_ledger_keys(node, child, &moved) == STATUS_OK && sent == STATUS_OK;
 }
 
-/* Advances the parent's checkpoint towards the child. Returns true if there is no checkpoint left. */
+/* S6: hard links keep deleted rows on disk. The child therefore takes over the parent's erasure deadline before it gets
+ * the files, and a parent with a checkpoint does not count as cleaned.
+ *
+ * Advances the parent's checkpoint towards the child. Returns true if there is no checkpoint left. */
 static bool seed_child(struct node *node, const struct map_operation *operation, struct hosted *parent)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -191,7 +195,9 @@ static void propose_fence(struct node *node, const struct map_operation *operati
 	node_touch(node, parent);
 }
 
-/* Followers keep the time too, so that a change of leader does not extend the fence. */
+/* S7: a split that cannot finish is aborted, because its fence blocks keys.
+ *
+ * Followers keep the time too, so that a change of leader does not extend the fence. */
 static void step_parent(struct node *node, const struct map_operation *operation, struct hosted *parent)
 {
 	struct split_progress *progress = parent->split;
@@ -217,7 +223,8 @@ static void step_parent(struct node *node, const struct map_operation *operation
 		propose_fence(node, operation, parent);
 }
 
-/* S3: an entry above the log base is committed only by replicas that durably hold the state at the base. */
+/* The ranges switch only after the child has committed an entry above the split point. Such an entry is committed only
+ * by replicas that durably hold the state at the log's base. */
 static void step_child(struct node *node, const struct map_operation *operation, struct hosted *child)
 {
 	const struct group *group = driver_group(child->driver);

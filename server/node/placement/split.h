@@ -1,4 +1,4 @@
-/* The node's part of an in-place split (docs/internals/split.md): it proposes the split point, hands each parent
+/* The node's part of an in-place split (docs/internals/placement.md): it proposes the split point, hands each parent
  * replica's checkpoint to the child replica on the same node, and reports to meta. Runs on the event loop. Every step
  * follows from the map and the replicas' state; the fields below only pace it. */
 #ifndef DOMICILE_SERVER_NODE_PLACEMENT_SPLIT_H

@@ -55,6 +55,7 @@ static bool prefix_belongs_to(const struct cluster_map *map, struct bytes prefix
 	return false;
 }
 
+/* M12: a sweep must select no key that lives in the shard, because it deletes without comparing versions. */
 bool sweep_spares_shard(const struct cluster_map *map, const struct map_shard *shard, const struct sweep_step *step)
 {
 	if (map_range_moved(shard, step->hash_first, step->hash_last) && hashes_like_map(map, shard->policy, step))
@@ -105,7 +106,8 @@ bool sweep_plan(const struct cluster_map *map, const struct map_operation *opera
 	} else if (operation->kind == OPERATION_BINDING && !operation->exact) {
 		step->prefix = bytes_of(operation->prefix, operation->prefix_size);
 		keep_nested_bindings(map, shard->policy, step);
-		/* M18: a member of a batch may lie inside a kept prefix. */
+		/* A sweep must select every row that its operation left, and a member of a batch may lie inside a
+		 * kept prefix. Its rows would stay in the wrong places. */
 		if (operation->batch_size > 1 && step->kept_prefix_count > 0)
 			return false;
 	} else {

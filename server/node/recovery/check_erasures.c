@@ -81,7 +81,8 @@ void lost_erasures_free(struct lost_erasures *erasures)
 
 /* --- on the target's thread --- */
 
-/* K9. A client's exclusion counts only for the policy that it names (E3). */
+/* K9: an exclusion applies only if no other cluster made it, its version was lost, it counts for the policy, and the
+ * row survived the recovery. A client's exclusion counts only for the policy that it names (E3). */
 static bool is_lost(const struct erasure_filter *filter, const struct exclusion *item)
 {
 	return item->kind != EXCLUSION_MOVE && item->version > filter->loss.survived &&

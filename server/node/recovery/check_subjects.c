@@ -13,7 +13,7 @@ enum {
 
 /* --- listing --- */
 
-/* K7: a job's value has the subject's name, and stays here. */
+/* K7: no key, value or name leaves a node during a check. A job's value has the subject's name, so it stays here. */
 static bool list_row(const struct check_session *session, const struct map_shard *shard, const struct found_row *found,
 	struct packer *items)
 {
@@ -77,7 +77,8 @@ struct checked_write {
 	struct subject_marker marker; /* Its state is 0 in the write of an entry or index row. */
 };
 
-/* K4: no write can start a job or a copy, so none makes keys leave the shard. */
+/* K4: only an administrator can check or repair. No repair can start a job or a copy, so none makes keys leave the
+ * shard. */
 static bool check_write(
 	const struct check_session *session, const struct check_write *write, struct checked_write *checked)
 {

@@ -9,6 +9,7 @@
 #include "server/node/health/probes.h"
 #include "storage/small_file.h"
 
+/* The file has this magic, a u32 version, a u16 count, a u64 ID for each node, and a u64 checksum. */
 static const struct small_file fence_file = { "FENCES", "FENCES.new", "DOMIFNC\n", 1 };
 static const char NOTICE_VERB[] = "fenced"; /* Sent to a fenced node over the peer protocol, without a body. */
 static const char FENCED_TEXT[] =
@@ -81,8 +82,9 @@ enum status fence_add(struct node *node, const struct node_set *lost)
 	return store(node);
 }
 
-/* Q3: a lease ends at most support_max_us after this node's last heartbeat reply. The clock tolerance is added so that
- * new versions are above those that a lost leader with a fast clock assigned. */
+/* Q3: a rebuild waits until every survivor's fence is a lease and two clock tolerances old. A lease ends at most
+ * support_max_us after this node's last heartbeat reply. The clock tolerance is added so that new versions are above
+ * those that a lost leader with a fast clock assigned. */
 bool fence_has_settled(const struct node *node, const struct node_set *lost)
 {
 	const uint64_t lease_us = node_identity(node)->support_max_us;
@@ -95,7 +97,9 @@ bool fence_has_settled(const struct node *node, const struct node_set *lost)
 	return !fence_state(node)->dirty && node_now_ns(node) - fence_state(node)->since_ns >= wait_us * 1000;
 }
 
-/* Q4. If the file cannot be written, the next start ends the same way. */
+/* Q4: survivors answer a fenced node's heartbeat or connection with a notice, even once it is decommissioned. It stores
+ * that and never runs again. A restarted node waits a lease before it votes, so returning members stop before they
+ * elect a leader. If the file cannot be written, the next start ends the same way. */
 static void stop_for_good(struct node *node)
 {
 	insert(node, node_self(node));
@@ -144,7 +148,10 @@ bool node_is_fence_notice(const struct message *message)
 	return message->kind == MESSAGE_ADMIN && bytes_equal(message->admin.verb, bytes_text(NOTICE_VERB));
 }
 
-/* Returns true if the message needs no further handling: it comes from a fenced node, or says that this one is. */
+/* Q2: survivors drop every message from a fenced node, also after a restart. It must get no vote, acknowledgement or
+ * lease, and overwrite nothing.
+ *
+ * Returns true if the message needs no further handling: it comes from a fenced node, or says that this one is. */
 static bool fence_intercepts(struct node *node, uint64_t from, const struct message *message)
 {
 	struct message notice;

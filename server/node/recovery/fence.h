@@ -1,4 +1,4 @@
-/* The nodes that an operator has declared lost, as this node knows them (docs/internals/lost-quorum.md). The set is in
+/* The nodes that an operator has declared lost, as this node knows them (docs/internals/recovery.md). The set is in
  * the file FENCES as well as in the map, because it must hold while meta has no quorum, and directly after a restart,
  * when the active map may be an old checkpoint. A node that finds itself in the set stops and never starts again.
  * Runs on the event loop; the rare writes block it. */

@@ -65,7 +65,9 @@ static struct buffer *rebuilt_map(struct node *node, const struct rebuild_order 
 	return encoded;
 }
 
-/* Q9: the ledger has the record before the group can serve. */
+/* The ledger record is durable before the rebuild, so no recovery goes unrecorded. One that is interrupted may be
+ * recorded twice. It is a `snapshot-taken` record from this node itself, with the skipped indexes in `first` and
+ * `last`. */
 static struct outcome record_and_rebuild(struct node *node, struct hosted *hosted, const struct rebuild_order *order)
 {
 	const uint64_t last = group_last_position(driver_group(hosted->driver)).index;

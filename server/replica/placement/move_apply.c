@@ -1,5 +1,5 @@
 /* Applies the commands that move keys between shards, except SWEEP (sweep.c) and CHECKPOINT (move_marks.c). Runs on the
- * event loop. See docs/internals/moves.md. */
+ * event loop. See docs/internals/placement.md. */
 #include <assert.h>
 
 #include "server/replica/feature.h"
@@ -50,6 +50,8 @@ enum status fence_apply(struct driver *driver, struct change_record *change)
 	return driver_failed(driver) ? *verdict : STATUS_OK;
 }
 
+/* M7: fences are set and lifted in the order of their map epochs, so that a stale leader cannot lift the fence of a
+ * later handover. */
 enum status unfence_apply(struct driver *driver, struct change_record *change)
 {
 	if (admit_move(driver, change))
@@ -137,7 +139,10 @@ static void put_row(struct driver *driver, struct change_record *change, const s
 		&(struct row_change){ row->key, row->value, { row->version, row->expires_us }, .large = row->large });
 }
 
-/* Batches are ordered by position, not by version, so rows are written without reading the old ones. */
+/* M6: the closing batch raises the destination's versions above the source's, and holds its local reads. Versions never
+ * go backwards, and a lagging replica must not answer.
+ *
+ * Batches are ordered by position, not by version, so rows are written without reading the old ones. */
 enum status import_apply(struct driver *driver, struct change_record *change)
 {
 	struct import_batch import;

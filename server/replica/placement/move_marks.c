@@ -87,6 +87,9 @@ static void drop_ended(struct move_marks *marks, struct engine_batch *batch, con
 	}
 }
 
+/* M1: a destination rejects a batch below the source's last position, because a late batch would restore an old value
+ * or a deleted key. Once it is closed, it also rejects all batches of that handover and of earlier stages, because
+ * clients may already be writing here. */
 enum status move_marks_admit(struct driver *driver, struct change_record *change, const struct import_batch *import)
 {
 	struct move_marks *marks = replica_move_marks(driver);

@@ -1,4 +1,4 @@
-/* A shard's replicated state for online moves (docs/internals/moves.md): as a source, its checkpoints; as a
+/* A shard's replicated state for online moves (docs/internals/placement.md): as a source, its checkpoints; as a
  * destination, how far each source has come. Kept in memory and in the engine's marks, in the batch of the entry that
  * changes it. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_REPLICA_MOVE_MARKS_H

@@ -65,7 +65,8 @@ bool split_point_pauses(const struct driver *driver)
 	return replica_split(driver)->paused;
 }
 
-/* S1: an operation has one split point. A repeated fence finds the first one, or comes after that was lifted, which
+/* S1: an operation has one split point, and a checkpoint is used only if it is at exactly that index, because all child
+ * replicas must start with the same state. A repeated fence finds the first one, or comes after that was lifted, which
  * raised write_epoch above every map in which the operation could still fence. */
 enum status split_point_admit(const struct driver *driver, const struct command *fence)
 {
@@ -176,6 +177,9 @@ static void edit_done(void *arg)
 
 static const struct pool_job_type edit_type = { .run = edit_run, .done = edit_done };
 
+/* Each shard keeps a fence over the other's half, and purges it. Stale requests are thus rejected, and watches see
+ * no expiry of a foreign row. The child also gets its own term history, since the parent's terms would look like a
+ * divergence. */
 void driver_split_prepare(struct driver *parent, struct driver *child, const struct membership *members)
 {
 	struct split_point *split = replica_split(parent);
@@ -186,8 +190,7 @@ void driver_split_prepare(struct driver *parent, struct driver *child, const str
 		abandon(parent, STATUS_NO_MEMORY);
 		return;
 	}
-	/* S4: this takes the place of the parent's fence. It covers the rows that the child holds only until its purge.
-	 */
+	/* This takes the place of the parent's fence. It covers the rows that the child holds only until its purge. */
 	struct command other_half = split->fence;
 	other_half.split = false;
 	other_half.hash_first = 0;

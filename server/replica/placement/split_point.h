@@ -1,4 +1,4 @@
-/* The replicas' part of an in-place split (docs/internals/split.md). A parent replica checkpoints its engine at the
+/* The replicas' part of an in-place split (docs/internals/placement.md). A parent replica checkpoints its engine at the
  * index of the split's fence; the node then turns that checkpoint into the first state of its child replica.
  *
  *   NONE --fence applied--> FLUSHING --> LINKING --> LINKED --prepare--> EDITING --> READY --seed--> NONE

@@ -393,6 +393,8 @@ static void delete_rows(struct driver *driver, struct change_record *change, con
 	}
 }
 
+/* M14: a step sees exactly the state before its entry, including the cursor, so that all replicas delete the same
+ * rows. */
 enum status sweep_apply(struct driver *driver, struct change_record *change)
 {
 	const struct command *command = &change->command;

@@ -118,7 +118,10 @@ static void polling_answer(struct driver *driver, const struct message *request)
 	driver_send(driver, answer.to, &answer);
 }
 
-/* Returns false if the round still waits for answers. Otherwise polling may have stopped. */
+/* R5: only the second complete round counts. During the first, a leader may commit an entry on the forgotten
+ * acknowledgement, and then crash before it has synced that entry.
+ *
+ * Returns false if the round still waits for answers. Otherwise polling may have stopped. */
 static bool finish_round(struct driver *driver, struct node_time time)
 {
 	struct polling *polling = replica_poller(driver)->polling;

@@ -54,7 +54,7 @@ static void put_state(struct driver *driver, const struct driver_rebuild *rebuil
 			.role_new = ROLE_VOTER } } };
 	state_put_membership(batch, &alone);
 	state_put_version(driver, batch, rebuild->version);
-	/* Q7: a survivor with a conflicting log would take the old terms for a divergence. */
+	/* The term history starts afresh, or a survivor with a conflicting log would report a divergence. */
 	divergence_delete_terms(batch);
 	archive_break(driver, batch, rebuild->base.index);
 	if (driver_is_meta(driver))

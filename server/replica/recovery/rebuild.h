@@ -1,4 +1,4 @@
-/* Turns one replica into the only member of its group (docs/internals/lost-quorum.md). The caller must have fenced the
+/* Turns one replica into the only member of its group (docs/internals/recovery.md). The caller must have fenced the
  * lost members and waited for their leases. Runs on the event loop and blocks it for two engine flushes. */
 #ifndef DOMICILE_SERVER_REPLICA_REBUILD_H
 #define DOMICILE_SERVER_REPLICA_REBUILD_H

@@ -1,4 +1,4 @@
-/* What a replica's owner can learn about its snapshots (docs/internals/snapshots.md). Event loop only. */
+/* What a replica's owner can learn about its snapshots (docs/internals/replication.md). Event loop only. */
 #ifndef DOMICILE_SERVER_REPLICA_SNAPSHOT_H
 #define DOMICILE_SERVER_REPLICA_SNAPSHOT_H
 

@@ -541,7 +541,7 @@ static inline void install(struct cluster *cluster, unsigned at)
 	step(cluster, at, &event);
 }
 
-/* The exposure rule, docs/leases.md. */
+/* The exposure rule, docs/internals/replication.md. */
 static inline void check_exposure(struct cluster *cluster)
 {
 	for (unsigned i = 0; i < cluster->count; i++) {

@@ -1,5 +1,5 @@
-/* Two copies, A and B, and a witness W that holds no data (docs/witness.md): what commits, who can be elected, how the
- * rule falls back and comes back. */
+/* Two copies, A and B, and a witness W that holds no data (docs/internals/replication.md): what commits, who can be
+ * elected, how the rule falls back and comes back. */
 #include "tests/unit/replication/cluster.h"
 
 enum { A, B, W };

@@ -1,4 +1,4 @@
-/* The traces over which broken variants of docs/leases.md fall, one each, by the names of its rules. That whoever may
+/* The traces over which broken variants of the lease rules fall, one each, by the rules' labels. That whoever may
  * read has all that was committed, and that a read's index covers it, cluster.h checks after every step. */
 #include "tests/unit/replication/cluster.h"
 

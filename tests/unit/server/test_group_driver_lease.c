@@ -1,5 +1,5 @@
 /* tests/unit/server/test_group_driver_lease.c: replicas that answer without asking: origins of writes, responders of
- * reads (docs/leases.md), and what is held meanwhile. */
+ * reads (docs/internals/replication.md), and what is held meanwhile. */
 #include "tests/unit/server/driver_cluster.h"
 #include "wire/txn.h"
 

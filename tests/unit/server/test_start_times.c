@@ -1,4 +1,4 @@
-/* Start times of writes (docs/internals/deduplication.md), between the library and a node that runs on this thread. */
+/* Start times of writes (docs/internals/replication.md), between the library and a node that runs on this thread. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
