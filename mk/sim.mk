@@ -24,7 +24,7 @@ $(OUT)/tests/sim/idle: $(call objects,tests/sim/idle.c) $(call archives,$(USES_r
 idle: $(OUT)/tests/sim/idle
 	$(Q)$< $(or $(GROUPS),10000) $(or $(SECONDS_EACH),10)
 
-# --- what a large cluster costs (docs/internals/scale.md): NODES=200 SHARDS=50000 -------------------------------------------
+# --- what a large cluster costs (tests/scale/README.md): NODES=200 SHARDS=50000 -------------------------------------------
 $(OUT)/tests/scale/scale: $(call objects,$(call sources,tests/scale) server/node/map_feed.c) $(call archives,client $(USES_replication))
 	$(link) $^ $(call libs,$(USES_replication)) -lm
 .PHONY: scale
