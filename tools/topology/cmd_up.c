@@ -369,7 +369,8 @@ static int bring_up(const struct deployment *deployment)
 		code = up_connect(&up);
 	if (code == EXIT_OK)
 		code = check ? up_check(&up) : up.installing ? install(&up) : update(&up);
-	if (!check && !for_restore && up.session.map != NULL && up.session.map->epoch > 0)
+	/* After a failure, the notes would push the error off the screen. */
+	if (code == EXIT_OK && !check && !for_restore && up.session.map->epoch > 0)
 		up_report_drift(&up);
 	if (code == EXIT_OK && !check && up.session.map->binding_count == 0)
 		deployment_progress(deployment, "note: no key can be written until you %s",
