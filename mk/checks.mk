@@ -5,10 +5,23 @@
 .PHONY: help
 help:
 	@printf '%s\n' \
+	  'Usual targets' \
 	  'make                 server, client library, tools            build/release/{bin,lib}' \
 	  'make deps            install the build dependencies (Debian packages; needs root or sudo)' \
-	  'make test-deps       install the dependencies of all tests and checks' \
+	  'make demo            nine nodes in three regions with WAN delays, and a guided tour' \
 	  'make test            build, unit tests, simulator and a few cluster tests; STAGES="unit purity" picks stages' \
+	  'make example-bank    a small application on its own cluster; also -customers, -patient, -factory, -retail' \
+	  'make drivers         packages for Python, Node.js, Go and Java in build/drivers; make driver-tests tests them' \
+	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, console, manual, alert rules, systemd unit' \
+	  'make deb             install the packaging tools, and build Debian packages in build/deb' \
+	  'make format          format the sources with clang-format' \
+	  'make clean           remove what was built' \
+	  '' \
+	  'The console' \
+	  'make console         the web console, which the next make builds into the node (Node.js and npm)' \
+	  '' \
+	  'Tests and checks' \
+	  'make test-deps       install the dependencies of all tests and checks' \
 	  'make test-extended   the rest of CI: lint, sanitizers, fuzzers, mutants, compat, cluster tests (.ci/run runs both)' \
 	  'make lint            clang-tidy, shellcheck, flake8, eslint, mypy, tsc; FILES="a.c b.py" picks files' \
 	  'make compat          data, nodes and clients of each release against this tree (needs git history)' \
@@ -26,19 +39,13 @@ help:
 	  'make idle            measure the cost of 10,000 idle Raft groups' \
 	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service check-header check-workflows' \
 	  'make check-kubernetes   the Helm chart against a real API server from conda-forge (micromamba)' \
-	  'make format          format the sources with clang-format' \
-	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, console, manual, alert rules, systemd unit' \
-	  'make drivers         packages for Python, Node.js, Go and Java in build/drivers; make driver-tests tests them' \
-	  'make deb             install the packaging tools, and build Debian packages in build/deb' \
-	  'make demo            nine nodes in three regions with WAN delays, and a guided tour' \
-	  'make example-bank    a small application on its own cluster; also -customers, -patient, -factory, -retail' \
-	  'make console         the web console, which the next make builds into the node (Node.js and npm)' \
 	  'make cluster         tests with real processes and injected faults; FILTER=kill selects by name' \
 	  'make upgrade-from    test a rolling upgrade from an older commit; REVISION=HEAD~1' \
 	  'make fuzz            a short fixed run of each fuzzer; FUZZER=name selects one, and INPUT=file replays an input' \
 	  'make fresh           JOB=readme|tutorial|packages|arm64 in a new Debian root; DEBIAN=bookworm|trixie; root' \
 	  'make tsan-lan3       three nodes under ThreadSanitizer' \
-	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \
+	  '' \
+	  'Benchmarks' \
 	  'make bench-throughput   writes per second, compared with etcd; PEERS="etcd mongodb valkey"' \
 	  'make bench-peak         writes per second at several loads and at the peak, compared with etcd 3.5; ROUNDS=' \
 	  'make bench-clients      CPU per put with 800 and 5,000 clients, and a failover among them' \
@@ -61,7 +68,7 @@ help:
 	  'make bench-scale        moves, repair and storage at real data sizes; PARTS=moves KEYS=200000' \
 	  'make bench-backup       backups, restores and requests on S3 with weeks of history; DAYS=30 RATE=40 SHARDS=64' \
 	  'make bench-deps         install the benchmark dependencies' \
-	  'make clean' \
+	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \
 	  '' \
 	  'Variables:           VARIANT=release|debug|asan|ubsan|tsan  CC=gcc|clang  BUILD=dir  V=1  BUILD_COMMIT=id (without git)'
 
@@ -145,7 +152,8 @@ $(OUT)/domiciled@.service: deploy/domiciled@.service.sed deploy/domiciled.servic
 check-workflows:
 	$(Q)tests/checks/workflows $(BUILD)/tools
 
-DOCS := README.md $(sort $(foreach d,$(TREE) deploy,$(call below,$(d),*.md)))
+ROOT_DOCS := README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md
+DOCS := $(ROOT_DOCS) $(sort $(foreach d,$(TREE) deploy,$(call below,$(d),*.md)))
 .PHONY: check-docs
 check-docs: all
 	$(Q)tests/checks/docs --bin $(OUT)/bin $(DOCS)
@@ -208,7 +216,7 @@ install: $(OUT)/domiciled@.service all
 	$(Q)$(INSTALL) -m 644 deploy/domicile.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/domicile.conf
 	$(Q)$(INSTALL) -m 644 deploy/domicile.tmpfiles $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/domicile.conf
 	$(Q)$(INSTALL) -d $(DESTDIR)$(PREFIX)/share/doc/domicile/deploy
-	$(Q)tar -cf $(OUT)/manual.tar --exclude=__pycache__ --mode=u=rwX,go=rX README.md docs \
+	$(Q)tar -cf $(OUT)/manual.tar --exclude=__pycache__ --mode=u=rwX,go=rX $(ROOT_DOCS) docs \
 	  deploy/README.md deploy/production.yaml deploy/kubernetes
 	$(Q)tar -xpf $(OUT)/manual.tar --no-same-owner -C $(DESTDIR)$(PREFIX)/share/doc/domicile && rm $(OUT)/manual.tar
 	$(Q)$(INSTALL) -D -m 644 -t $(DESTDIR)$(PREFIX)/share/domicile/prometheus deploy/prometheus/rules.yml
