@@ -5,6 +5,7 @@
  * done by it: who comes back must not act on rules that it has seen replaced.
  *
  * Members ask too, but rarely: the log does not tell a learner that it was left out of meta, nor a voter that was away.
+ * While meta has no leader, its log brings nothing, so a member that is behind takes the map of another member.
  *
  * Whoever is asked could answer with rules of its own: so only meta's members are, who can change the rules anyway.
  * Those that this node knows may all be gone when it comes back. Anybody in its map is asked then.
@@ -33,6 +34,7 @@ enum {
 	ASK_AGAIN_MS = 250,	/* not more often, however many are silent or say that they have a newer one */
 	LEADER_KNOWN_MS = 5000, /* so long an answer counts: some of those that are asked may be down */
 	SILENT_MS = 5000,	/* without any answer: more of them than can be down */
+	LEADERLESS_MS = 2000,	/* Longer than an election, after which meta's log would bring the map. */
 	LEFT_OUT_MS = 3000,	/* a leader tells its members that it leads several times in it */
 };
 
@@ -103,6 +105,26 @@ static uint64_t source(struct node *node)
 	return members.count == 0 ? 0 : members.at[(silent ? turn / 2 : turn) % members.count].node;
 }
 
+/* A restarted replica of meta has the map of its last checkpoint, which may be many changes old. Without a leader, only
+ * its own journal can tell it which later entries were committed. */
+static void check_meta_leader(struct node *node)
+{
+	if (node->meta == NULL || node_leader_heard(node, node->meta)) {
+		node->outside->leaderless_ns = 0;
+		return;
+	}
+	if (node->outside->leaderless_ns == 0)
+		node->outside->leaderless_ns = node->time.now_ns;
+	driver_apply_hinted(node->meta->driver, node->time);
+	node_touch(node, node->meta);
+}
+
+static bool has_long_lacked_leader(const struct node *node)
+{
+	return node->outside->leaderless_ns != 0 && node->meta != NULL && !node_leader_heard(node, node->meta) &&
+	       period_elapsed(node->time.now_ns, node->outside->leaderless_ns, LEADERLESS_MS * MS_NS);
+}
+
 static void outside_expired(struct node *node)
 {
 	uint64_t to;
@@ -110,6 +132,7 @@ static void outside_expired(struct node *node)
 	if (node->outside->next_ns > node->time.now_ns)
 		return;
 	node->outside->next_ns = node->time.now_ns + (uint64_t)ASK_PERIOD_MEMBER_MS * 1000000;
+	check_meta_leader(node);
 	if (node->meta == NULL || driver_leads(node->meta->driver))
 		return;
 	to = source(node);
@@ -165,7 +188,7 @@ static bool is_news(const struct node *node, const struct cluster_map *map)
 		own->incarnation != node->identity.incarnation)
 		return false;
 	members_of(node, map, &members);
-	return node->outside->is || membership_find(&members, own->meta_replica) < 0;
+	return node->outside->is || node->outside->replaces_log || membership_find(&members, own->meta_replica) < 0;
 }
 
 static enum status decoded(struct bytes bytes, struct cluster_map **map)
@@ -281,7 +304,7 @@ static void answered(struct node *node, uint64_t from, const struct message_map_
 {
 	struct outside *outside = node->outside;
 	const uint64_t leader = reply->leader_node;
-	uint64_t period_ms = outside->is ? ASK_PERIOD_MS : ASK_PERIOD_MEMBER_MS;
+	uint64_t period_ms = outside->is || outside->leaderless_ns != 0 ? ASK_PERIOD_MS : ASK_PERIOD_MEMBER_MS;
 
 	if (is_source(node, from))
 		outside->silent_ns = 0;
@@ -356,6 +379,7 @@ static void outside_told(struct node *node, uint64_t from, const struct message 
 	answered(node, from, reply);
 	if (reply->map.size == 0 || reply->epoch <= node_map_in_force(node)->epoch || node->outside->keeping)
 		return;
+	node->outside->replaces_log = has_long_lacked_leader(node) && is_source(node, from);
 	status = map_is_delta(reply->map) ? received_delta(node, reply->map) : received_map(node, reply->map);
 	if (status == STATUS_UNSUPPORTED) {
 		node_fail(node, status,

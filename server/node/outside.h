@@ -11,6 +11,7 @@ struct outside {
 	bool is;			  /* By the active map, this node is not a member of meta. */
 	bool keeping;			  /* A newer map is being written to disk. */
 	bool needs_full;		  /* A delta did not apply, so the next request is for the full map. */
+	bool replaces_log;		  /* The last map received came from a member, while meta had no leader. */
 	uint32_t turn;			  /* Selects the next node to ask. */
 	uint64_t next_ns;		  /* When to ask it. */
 	uint64_t asked_ns;		  /* When the last request was sent. */
@@ -21,6 +22,7 @@ struct outside {
 	uint64_t leader_ns;
 	uint64_t head_sequence, head_us; /* The head of this node's ledger that meta keeps, as a peer reported. */
 	uint64_t unheard_ns;		 /* Since when peers have heard a meta leader that this node has not; or 0. */
+	uint64_t leaderless_ns;		 /* Since when this node has not heard a meta leader; or 0. */
 	uint64_t kept_epoch;		 /* Of the map in the file MAP; 0 if there is none. */
 };
 

@@ -392,7 +392,48 @@ static void play_damaged_spares(struct world *world)
 	story_check_newest(world, "after the repairs");
 }
 
+static void expect_epoch(struct world *world, unsigned slot, uint64_t epoch, const char *when)
+{
+	if (story_epoch_at(world, slot) < epoch)
+		world_fail(world, "%s, node %u has map %llu instead of %llu", when, slot,
+			(unsigned long long)story_epoch_at(world, slot), (unsigned long long)epoch);
+}
+
+/* Two of meta's five voters start again, so neither finds a leader. One of them has missed the last change. */
+static void play_members_without_leader(struct world *world)
+{
+	story_wait_ms(world, 10000);
+	const unsigned behind = story_first(world, false, false), current = story_first(world, false, true);
+	const uint64_t before = story_epoch_at(world, behind);
+
+	story_kill(world, behind, true);
+	story_apply_world(world, true, 3);
+	story_wait_ms(world, 1500);
+	expect_epoch(world, current, before + 1, "after a change");
+	const uint64_t epoch = story_epoch_at(world, current);
+
+	story_wait_ms(world, 500);
+	for (unsigned slot = 0; slot < world->node_count; slot++)
+		if (slot != behind)
+			story_kill(world, slot, true);
+	story_start(world, current);
+	story_wait_ms(world, 500);
+	expect_epoch(world, current, epoch, "after a restart");
+	story_start(world, behind);
+	story_wait_ms(world, 5000);
+	expect_epoch(world, behind, epoch, "beside a member with a newer map");
+	for (unsigned slot = 0; slot < world->node_count; slot++)
+		if (slot != behind && slot != current)
+			story_start(world, slot);
+	story_apply_world(world, false, 3);
+	story_wait_ms(world, 20000);
+	story_check_newest(world, "in the end");
+}
+
 static const struct scenario scenarios[] = {
+	{ "members-without-leader",
+		"members of meta restart while it has no quorum, and do not go back to an older map", story_outside,
+		play_members_without_leader },
 	{ "followers", "most nodes are no members of meta: they follow the map, report, and come in when a voter goes",
 		story_outside, play_outside },
 	{ "map-deltas", "nodes outside meta follow the map by deltas, and fetch the full map when one does not apply",
