@@ -11,6 +11,7 @@ enum { SETS = 1024, WAYS = 8, SLOTS = SETS * WAYS, ENTRY_SHARE = 8 };
 struct cache_entry {
 	struct hash128 name;
 	uint64_t tag;
+	uint32_t idle;	      /* Calls of backup_cache_age() since the last use. */
 	struct buffer *start; /* NULL: the slot is free. */
 };
 
@@ -47,6 +48,17 @@ void backup_cache_clear(struct backup_cache *cache)
 	pthread_mutex_lock(&cache->mutex);
 	for (size_t i = 0; i < SLOTS; i++)
 		evict(cache, &cache->entries[i]);
+	pthread_mutex_unlock(&cache->mutex);
+}
+
+void backup_cache_age(struct backup_cache *cache, uint32_t idle_max)
+{
+	if (cache == NULL)
+		return;
+	pthread_mutex_lock(&cache->mutex);
+	for (size_t i = 0; cache->size > 0 && i < SLOTS; i++)
+		if (cache->entries[i].start != NULL && ++cache->entries[i].idle > idle_max)
+			evict(cache, &cache->entries[i]);
 	pthread_mutex_unlock(&cache->mutex);
 }
 
@@ -104,7 +116,7 @@ void backup_cache_add(struct backup_cache *cache, const char *name, uint64_t tag
 	while (cache->size + start->size > cache->capacity)
 		evict(cache, &cache->entries[cache->hand++ % SLOTS]);
 	assert(entry->start == NULL);
-	*entry = (struct cache_entry){ hash, tag, buffer_ref(start) };
+	*entry = (struct cache_entry){ .name = hash, .tag = tag, .start = buffer_ref(start) };
 	cache->size += start->size;
 	pthread_mutex_unlock(&cache->mutex);
 }
@@ -116,10 +128,12 @@ struct buffer *backup_cache_find(struct backup_cache *cache, const char *name, u
 	const struct hash128 hash = hash_of(name);
 
 	pthread_mutex_lock(&cache->mutex);
-	const struct cache_entry *entry = entry_of(cache, hash);
+	struct cache_entry *entry = entry_of(cache, hash);
 	struct buffer *found =
 		entry != NULL && entry->tag == tag && entry->start->size >= size ? buffer_ref(entry->start) : NULL;
 
+	if (found != NULL)
+		entry->idle = 0;
 	pthread_mutex_unlock(&cache->mutex);
 	return found;
 }

@@ -14,6 +14,8 @@ void backup_cache_add(struct backup_cache *cache, const char *name, uint64_t tag
 /* A new reference to at least the first `size` bytes, or NULL. */
 struct buffer *backup_cache_find(struct backup_cache *cache, const char *name, uint64_t tag, size_t size);
 void backup_cache_forget(struct backup_cache *cache, const char *name);
+/* Drops the entries that have not been used since `idle_max` earlier calls. */
+void backup_cache_age(struct backup_cache *cache, uint32_t idle_max);
 void backup_cache_clear(struct backup_cache *cache);
 
 #endif

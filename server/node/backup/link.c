@@ -16,7 +16,7 @@
 
 enum { RUNNING_MAX = 8 }; /* Threads that one hanging target can occupy. */
 
-enum { CACHE_BYTES = 64 << 20 };
+enum { CACHE_BYTES = 64 << 20, CACHE_IDLE_BACKUPS_PER_TARGET = 4 };
 
 struct link_job {
 	struct pool_job pool;
@@ -70,6 +70,19 @@ void backup_link_unref(struct backup_link *link)
 	list_remove(&link->link);
 	backup_store_close(link->store);
 	free(link);
+}
+
+void backup_links_age_caches(struct node *node)
+{
+	struct backup_targets *targets = backup_targets_state(node);
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+
+	if (state->result_count == 0 || state->results[state->result_count - 1].id == targets->aged_by)
+		return;
+	targets->aged_by = state->results[state->result_count - 1].id;
+	for (struct list *at = targets->links.next; at != &targets->links; at = at->next)
+		backup_cache_age(LIST_ENTRY(at, struct backup_link, link)->store->cache,
+			CACHE_IDLE_BACKUPS_PER_TARGET * state->target_count);
 }
 
 static enum status run_job(void *arg)

@@ -26,6 +26,9 @@ struct backup_link {
 struct backup_link *backup_link_open(
 	struct node *node, const struct backup_secrets *secrets, struct backup_error *error) MUST;
 void backup_link_unref(struct backup_link *link); /* Accepts NULL. */
+/* Drops cached objects that have gone unused for several backups. Other nodes prune a target too, so a cache would
+ * otherwise fill with deleted objects. */
+void backup_links_age_caches(struct node *node);
 /* See backup_access_run(). */
 void backup_link_run(struct backup_link *link, void (*job)(void *), void (*done)(void *), void *arg);
 

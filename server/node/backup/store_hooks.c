@@ -2,6 +2,7 @@
 #include "base/log.h"
 #include "policy/backup/task.h"
 #include "server/node/backup/backup.h"
+#include "server/node/backup/link.h"
 #include "server/node/backup/targets.h"
 #include "server/node/backup/tasks.h"
 #include "server/node/core.h"
@@ -36,6 +37,7 @@ static void store_run(struct node *node)
 	key_rotation_run(node);
 	key_exchange_run(node);
 	backup_tasks_run(node);
+	backup_links_age_caches(node);
 }
 
 static void store_map_changed(struct node *node)

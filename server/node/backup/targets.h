@@ -26,6 +26,7 @@ struct backup_targets {
 	uint64_t ask_pause_ns;	/* Until they are asked again; it doubles while keys are missing. */
 	uint32_t ask_round;	/* Selects the peers. */
 	uint64_t checked_rules; /* The digest of the rules for which the keys were last found complete. */
+	uint64_t aged_by;	/* The last backup whose end has aged the links' caches. */
 };
 
 /* An access with secrets that are not in the keyring, and no policy key. */

@@ -396,6 +396,25 @@ static void test_a_fetch_overlaps_requests_and_keeps_their_order(void **state)
 	backup_fetch_close(fetch);
 }
 
+static void test_the_cache_drops_what_is_no_longer_used(void **state)
+{
+	struct backup_cache *cache = backup_cache_new(1000);
+	struct buffer *used = buffer_new(100), *pruned = buffer_new(100);
+
+	(void)state;
+	backup_cache_add(cache, "used", 7, used);
+	backup_cache_add(cache, "pruned", 7, pruned);
+	for (int round = 0; round < 6; round++) {
+		assert_int_equal(pruned->refs, round <= 2 ? 2 : 1);
+		assert_ptr_equal(backup_cache_find(cache, "used", 7, 100), used);
+		buffer_unref(used);
+		backup_cache_age(cache, 2);
+	}
+	backup_cache_free(cache);
+	buffer_unref(used);
+	buffer_unref(pruned);
+}
+
 static void test_the_cache_is_bounded_and_checks_tags(void **state)
 {
 	struct backup_cache *cache = backup_cache_new(1000);
@@ -435,6 +454,7 @@ int main(void)
 		TEST(test_an_idle_claim_of_a_wrong_clock_covers_nothing),
 		TEST(test_a_fetch_overlaps_requests_and_keeps_their_order),
 		TEST(test_the_cache_is_bounded_and_checks_tags),
+		TEST(test_the_cache_drops_what_is_no_longer_used),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
