@@ -16,7 +16,7 @@ CODEC_ITERATOR(record_row_next, row_codec, struct record_row)
 static void cursor_codec(struct codec codec, struct record_cursor *cursor)
 {
 	codec_u64(codec, &cursor->target);
-	codec_u64(codec, &cursor->revision);
+	codec_u64(codec, &cursor->store);
 	codec_u64(codec, &cursor->position);
 }
 CODEC_ENCODER(record_cursor_encode, cursor_codec, struct record_cursor)

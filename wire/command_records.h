@@ -27,7 +27,9 @@ struct record_row {
 
 /* The target has the records that concern it, up to the position. */
 struct record_cursor {
-	uint64_t target, revision, position;
+	uint64_t target;
+	uint64_t store; /* Changes if the target's URL may lead to another store. */
+	uint64_t position;
 };
 
 void record_row_encode(const struct record_row *row, struct packer *packer);

@@ -25,7 +25,7 @@ CPU = Quantity("CPU per request", "ms", share=0.3, amount=0)
 # Each shard keeps a deduplication record for each of its last writers. Those tables have a fixed size, but a soak has
 # too few clients to fill them, so their share is subtracted from a node's files. A visit writes to four shards.
 DEDUPLICATION_RECORDS_MAX = 65536
-DEDUPLICATION_BYTES_PER_VISIT = 4 * 64
+DEDUPLICATION_BYTES_PER_VISIT = 4 * 24
 
 
 @dataclass(frozen=True)
@@ -41,7 +41,7 @@ LEDGER = AuditRecords("ledger", "record", 4200)
 # A target keeps these for a day longer than its oldest backup, so none is pruned during a soak.
 EXCLUSIONS = AuditRecords("exclusions", "erasure", 1024)
 # Shards keep erasure records for at least 30 days.
-RECORD_BYTES_PER_ERASURE = 512
+RECORD_BYTES_PER_ERASURE = 128
 # A node writes at most one every 5 s and keeps 4 MiB of them, which a soak does not reach. A new key starts a new file.
 CHECKPOINTS = AuditRecords("access log checkpoints", "round", 4096)
 

@@ -1,5 +1,6 @@
 /* See records.h. Each shard and target have their own walk, so a target that hangs delays no other. The leader logs how
  * far it has come, and any later walk starts there. A follower walks only for a receipt. */
+#include "base/hash.h"
 #include "base/time_units.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/records.h"
@@ -11,7 +12,7 @@ static_assert((int)RECORD_CURSORS_MAX >= (int)BACKUP_TARGETS_MAX, "a shard has a
 
 struct delivery {
 	struct record_walk walk; /* Its key is the target's ID. */
-	uint64_t revision;	 /* The target's. One that is added again may be another store, and gets everything. */
+	uint64_t store;		 /* See store_of(). */
 	struct exclusion_rounds rounds;
 	uint64_t began_ns,
 		goal;	    /* A round delivers up to the position that was the last when it began. 0: none runs. */
@@ -21,6 +22,15 @@ struct delivery {
 };
 
 static record_walk_fn deliver;
+
+/* Not 0. A target gets all records again when this changes, so it must not change with a new key or new credentials:
+ * each would store another copy of every record. A target without an identity may be another store at each revision. */
+static uint64_t store_of(const struct backup_target *target)
+{
+	if (!backup_identity_is_known(target->identity))
+		return target->revision;
+	return hash64(bytes_of(target->identity, sizeof(target->identity))) | UINT64_C(1) << 63;
+}
 
 bool erasure_record_concerns(
 	const struct cluster_map *map, const struct exclusion_record *record, uint64_t policy, uint64_t target)
@@ -36,7 +46,7 @@ static uint64_t logged_position(const struct hosted *hosted, const struct backup
 	const struct shard_records *records = driver_records(hosted->driver);
 
 	for (const struct record_cursor *at = records->cursors; at < records->cursors + records->cursor_count; at++)
-		if (at->target == target->id && at->revision == target->revision)
+		if (at->target == target->id && at->store == store_of(target))
 			return at->position;
 	return 0;
 }
@@ -51,8 +61,8 @@ static uint64_t known_position(const struct node *node, const struct hosted *hos
 	const struct delivery *own = (struct delivery *)record_walk_find(node, deliver, hosted->group, target->id);
 	const uint64_t logged = logged_position(hosted, target);
 
-	return own != NULL && own->revision == target->revision && own->walk.position > logged ? own->walk.position
-											       : logged;
+	return own != NULL && own->store == store_of(target) && own->walk.position > logged ? own->walk.position
+											    : logged;
 }
 
 static bool is_served(const struct node *node, const struct backup_target *target)
@@ -70,7 +80,7 @@ static void log_positions(struct node *node, struct hosted *hosted)
 	pack_u8(&packer, RECORDS_DELIVERED);
 	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
 		record_cursor_encode(
-			&(struct record_cursor){ at->id, at->revision, known_position(node, hosted, at) }, &packer);
+			&(struct record_cursor){ at->id, store_of(at), known_position(node, hosted, at) }, &packer);
 	erasure_records_submit(node, hosted, pack_result(&packer));
 }
 
@@ -151,7 +161,7 @@ static bool deliver(struct node *node, struct hosted *hosted, struct record_walk
 	struct delivery *delivery = (struct delivery *)walk;
 	const uint64_t now_ns = node_now_ns(node);
 
-	if (target == NULL || target->read_only || target->revision != delivery->revision)
+	if (target == NULL || target->read_only || store_of(target) != delivery->store)
 		return false;
 	const uint64_t logged = logged_position(hosted, target);
 
@@ -172,16 +182,16 @@ static bool deliver(struct node *node, struct hosted *hosted, struct record_walk
 	       exclusion_rounds_wanted(&delivery->rounds);
 }
 
-/* NULL without memory, and until the walk for an earlier revision has ended. */
+/* NULL without memory, and until the walk for an earlier store has ended. */
 static struct delivery *delivery_of(struct node *node, const struct hosted *hosted, const struct backup_target *target)
 {
 	struct delivery *delivery =
 		(struct delivery *)record_walk_of(node, deliver, hosted->group, target->id, sizeof(*delivery));
 
-	if (delivery != NULL && delivery->revision == 0)
-		delivery->revision = target->revision;
+	if (delivery != NULL && delivery->store == 0)
+		delivery->store = store_of(target);
 	node_wake(node, SERVICE_ID(backup_exclusions), 0);
-	return delivery != NULL && delivery->revision == target->revision ? delivery : NULL;
+	return delivery != NULL && delivery->store == store_of(target) ? delivery : NULL;
 }
 
 void erasure_records_notice(struct node *node, struct hosted *hosted)
