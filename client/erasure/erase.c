@@ -37,7 +37,7 @@ struct erase {
 	enum erase_phase phase;
 	uint64_t deleted;
 	uint64_t home;	 /* Of the keys' subject; 0 if there is none. */
-	unsigned purges; /* That have found a key. */
+	unsigned purges; /* That have been started. */
 };
 
 static dom_bytes public_key(const struct dom_call *call)
@@ -123,6 +123,7 @@ static void start_purge(struct dom_call *call, struct erase *erase)
 		.home = erase->home,
 		.written_for = call->written_for,
 		.deleted = erase->deleted,
+		.round = erase->purges++,
 		.no_wait = (erase->flags & DOM_ERASE_NO_WAIT) != 0,
 		.timeout_ms = composite_left_ms(call) };
 	composite_drop(call, SLOT_MAIN);
@@ -369,8 +370,7 @@ static void step(struct dom_call *call)
 
 	if (!composite_has_feature(call, FEATURE_ERASE_ON_DEMAND, ERASE_NEEDS_LEVEL) || !children_ended(erase))
 		return;
-	if (erase->phase == ERASE_PURGING && client_purge_found_in(erase->composite.children[SLOT_MAIN]) != NULL &&
-		++erase->purges < ERASE_ROUNDS_MAX) {
+	if (erase->phase == ERASE_PURGING && client_purge_found_in(erase->composite.children[SLOT_MAIN]) != NULL) {
 		composite_drop(call, SLOT_MAIN);
 		erase->phase = ERASE_STARTING;
 	}

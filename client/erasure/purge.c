@@ -144,5 +144,5 @@ const char *client_purge_found_in(const dom_call *call)
 {
 	const struct purge *purge = call->composite != NULL ? purge_of(call->composite) : NULL;
 
-	return purge != NULL && purge->found_in[0] != '\0' ? purge->found_in : NULL;
+	return purge != NULL && purge->deletes_again ? purge->found_in : NULL;
 }

@@ -20,6 +20,7 @@ struct purge_options {
 	uint64_t home;
 	const struct place *written_for; /* Whom a gateway acts for, or NULL. */
 	uint64_t deleted;		 /* How many keys the caller deleted, for the receipt. */
+	unsigned round;			 /* How many purges of this erasure came before. */
 	bool no_wait;			 /* End with DOM_OK once every node has started. */
 	uint32_t timeout_ms;		 /* 0: the client's default. */
 };
@@ -27,8 +28,8 @@ struct purge_options {
 /* Copies the options. Ends with DOM_OK if every node has confirmed, and with DOM_UNKNOWN_OUTCOME at the timeout if some
  * have not; dom_call_receipt() has the receipt in both cases. Below feature level 2 it ends with DOM_INVALID. */
 DOM_MUST dom_call *client_purge(dom_client *client, const struct purge_options *options);
-/* For a purge that has ended: the policy in which a node found that the name exists, or NULL. The receipt is then
- * incomplete, and the caller should delete the name and purge again, up to ERASE_ROUNDS_MAX times in all. */
+/* For a purge that has ended: the policy in which the caller must delete the name again, because a node found it there,
+ * before it purges with the next `round`. NULL if this purge has the erasure's result. */
 const char *client_purge_found_in(const dom_call *purge);
 
 #endif

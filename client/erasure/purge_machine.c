@@ -25,6 +25,7 @@ bool purge_init(struct purge *purge, const struct purge_options *options)
 	purge->target.name = options->name;
 	purge->target.shard_key = options->shard_key;
 	purge->receipt.deleted = options->deleted;
+	purge->round = options->round;
 	purge->no_wait = options->no_wait;
 	purge->subject_home = options->home;
 	if (options->written_for != NULL)
@@ -325,6 +326,8 @@ static void end_found(struct purge *purge)
 	snprintf(purge->message, sizeof(purge->message),
 		"%.*s still has the name in policy %s; stop whatever writes it, or run `domctl cluster check`",
 		(int)place.size, (const char *)place.data, purge->found_in);
+	/* A subject that has moved must stay. */
+	purge->deletes_again = purge->target.kind != ERASE_OLD_HOME && purge->round + 1 < ERASE_ROUNDS_MAX;
 	end_with_receipt(purge, STATUS_UNKNOWN_OUTCOME);
 }
 

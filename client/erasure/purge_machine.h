@@ -32,7 +32,8 @@ struct purge {
 	bool finished, has_receipt;
 	enum status status;
 	char message[DOM_MESSAGE_SIZE];
-	char found_in[POLICY_NAME_MAX]; /* See client_purge_found_in(). */
+	char found_in[POLICY_NAME_MAX]; /* Where a node found the name; empty if none did. */
+	bool deletes_again;		/* The driver must delete it there, and start the next round. */
 	struct receipt receipt;		/* Unsigned. Its request lists the nodes, which the polls name by position. */
 
 	struct erase_target target;
@@ -41,6 +42,7 @@ struct purge {
 	uint64_t subject_home;	  /* See purge_options.home. For a subject, where it was erased. */
 	uint64_t erased_in;	  /* As some node has answered. */
 	uint32_t finder;	  /* The position of a node that found the name, if `found_in` is not empty. */
+	unsigned round;
 	bool no_wait;
 	bool rechecking;	/* Every node has confirmed, and is being asked once more. */
 	uint64_t now_ns;	/* Of the current event. */

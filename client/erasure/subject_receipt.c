@@ -15,7 +15,7 @@ enum { SLOT_WAIT, SLOT_PURGE, SLOT_ERASE };
 struct subject_receipt {
 	struct composite composite;
 	bool waiting;
-	unsigned purges; /* That have found the subject. */
+	unsigned purges; /* That have been started. */
 	uint8_t name[KEY_SIZE_MAX];
 };
 
@@ -49,6 +49,7 @@ static void start_purge(struct dom_call *call, struct subject_receipt *receipt)
 		.home = home != NULL ? home->id : 0,
 		.written_for = call->written_for,
 		.deleted = RECEIPT_UNCOUNTED,
+		.round = receipt->purges++,
 		.timeout_ms = composite_left_ms(call) };
 	for (unsigned i = 0; i < subject.binding->among_count; i++) {
 		const uint64_t policy = subject.binding->among[i];
@@ -105,12 +106,12 @@ static void erased_again(struct dom_call *call, struct subject_receipt *receipt,
 	start_purge(call, receipt);
 }
 
-static void purged(struct dom_call *call, struct subject_receipt *state, const dom_call *purge)
+static void purged(struct dom_call *call, const dom_call *purge)
 {
 	const dom_bytes receipt = dom_call_receipt(purge);
 	const char *found_in = client_purge_found_in(purge);
 
-	if (found_in != NULL && call->home[0] == '\0' && ++state->purges < ERASE_ROUNDS_MAX)
+	if (found_in != NULL)
 		erase_again(call, found_in);
 	else if (receipt.size > 0 && !call_set_value(call, bytes_of(receipt.data, receipt.size), 0))
 		call_end(call, STATUS_NO_MEMORY, NULL);
@@ -138,7 +139,7 @@ static void step(struct dom_call *call)
 		if (erase->done)
 			erased_again(call, receipt, erase);
 	} else if (purge != NULL && purge->done) {
-		purged(call, receipt, purge);
+		purged(call, purge);
 	} else if (purge == NULL && wait->done) {
 		waited(call, receipt, wait);
 	}

@@ -8,7 +8,7 @@
 #include "policy/map/subject_binding.h"
 #include "tests/sim/story.h"
 
-enum { RETRY_MS = 20, PATIENCE_MS = 60000 };
+enum { RETRY_MS = 20, PATIENCE_MS = 60000, ERASURES_MAX = 3 };
 
 static struct eraser eraser;
 
@@ -70,7 +70,8 @@ static bool is_subject(struct bytes name)
 	return map_binding_of(world_newest_map(world_of_eraser()), name)->subject != SUBJECT_NONE;
 }
 
-void eraser_delete(struct bytes name, const char *found_in)
+/* `found_in` is NULL, or the policy in which a node has found the name. */
+static void delete_in(struct bytes name, const char *found_in)
 {
 	if (is_subject(name))
 		eraser_insist(&(struct operation_spec){ .operation = OPERATION_SUBJECT_JOB,
@@ -79,6 +80,11 @@ void eraser_delete(struct bytes name, const char *found_in)
 			.home = found_in });
 	else
 		eraser_insist(&(struct operation_spec){ .operation = OPERATION_DELETE, .key = name });
+}
+
+void eraser_delete(struct bytes name)
+{
+	delete_in(name, NULL);
 }
 
 /* --- polls --- */
@@ -158,7 +164,7 @@ static void learn_newest_map(struct world *world)
 	}
 }
 
-void eraser_begin_purge(const struct purge_options *options)
+static void begin_round(unsigned round)
 {
 	struct client_process *client = &eraser.caller->client;
 	struct purge *purge = &eraser.purge;
@@ -167,7 +173,8 @@ void eraser_begin_purge(const struct purge_options *options)
 	drop_polls();
 	purge_clear(purge);
 	memset(purge, 0, sizeof(*purge));
-	if (!purge_init(purge, options))
+	eraser.options.round = round;
+	if (!purge_init(purge, &eraser.options))
 		abort();
 	purge->router = client->shared.router;
 	purge->requester_place = bytes_text(client->who.place.text);
@@ -177,13 +184,20 @@ void eraser_begin_purge(const struct purge_options *options)
 	world_at(client->world, client->world->now_ns, on_wake, NULL, 0, NULL);
 }
 
+void eraser_begin_purge(const struct purge_options *options)
+{
+	assert(options->policy_count <= SUBJECT_HOMES_MAX);
+	eraser.options = *options;
+	eraser.options.policies = memcpy(eraser.policies, options->policies, options->policy_count * sizeof(uint64_t));
+	begin_round(options->round);
+}
+
 void eraser_begin_purge_of(struct bytes name)
 {
-	uint64_t policies[SUBJECT_HOMES_MAX];
 	unsigned count;
 	const uint64_t *homes = binding_homes(map_binding_of(world_newest_map(world_of_eraser()), name), &count);
 
-	eraser_begin_purge(&(struct purge_options){ .policies = memcpy(policies, homes, count * sizeof(*homes)),
+	eraser_begin_purge(&(struct purge_options){ .policies = homes,
 		.policy_count = count,
 		.kind = is_subject(name) ? ERASE_SUBJECT : ERASE_KEY,
 		.name = name,
@@ -196,18 +210,28 @@ bool eraser_await_purge(unsigned ms)
 	struct world *world = world_of_eraser();
 	const uint64_t end_ns = world->now_ns + ms * MS_NS;
 
-	while (!purge->finished && world->now_ns < end_ns && world_step(world))
-		;
+	while ((!purge->finished || purge->deletes_again) && world->now_ns < end_ns && world_step(world)) {
+		if (!purge->deletes_again)
+			continue;
+		delete_in(eraser.options.name, purge->found_in);
+		begin_round(purge->round + 1);
+	}
 	if (purge->finished && purge->status != STATUS_OK && purge->found_in[0] == '\0')
 		world_fail(world, "an erasure ends with %s: %s", status_name(purge->status), purge->message);
 	return purge->finished && purge->status == STATUS_OK && world->failure[0] == '\0';
 }
 
-bool eraser_confirm(void)
+void eraser_confirm(void)
 {
-	const bool confirmed = eraser_await_purge(PATIENCE_MS);
+	struct world *world = world_of_eraser();
 
-	if (!eraser.purge.finished)
-		world_fail(world_of_eraser(), "an erasure is still unconfirmed after %u ms", PATIENCE_MS);
-	return confirmed;
+	for (unsigned erasures = 1; !eraser_await_purge(PATIENCE_MS) && world->failure[0] == '\0'; erasures++) {
+		if (!eraser.purge.finished || erasures == ERASURES_MAX) {
+			world_fail(world, "an erasure gets no complete receipt: %s",
+				eraser.purge.finished ? eraser.purge.message : "the nodes do not confirm it");
+			return;
+		}
+		eraser_delete(eraser.options.name);
+		begin_round(0);
+	}
 }

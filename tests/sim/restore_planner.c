@@ -10,7 +10,6 @@
 #include "tests/sim/caller.h"
 #include "tools/cli/errors.h"
 #include "tools/restore/plan.h"
-#include "tools/restore/settings.h"
 
 enum { TIMEOUT_MS = 10000 };
 
@@ -173,7 +172,7 @@ static void take_plan(const struct restore_plan *plan, struct planned_restore *p
 		struct restore_roster_part *part = &planned->roster.parts[i];
 
 		planned->requests[i] = restore_request_of(plan, &plan->parts[i], RESTORE_WRITE);
-		part->node = restore_task_of(plan, i).candidates[0];
+		part->node = restore_node_of(plan, i);
 		part->version = plan->parts[i].source.version;
 		memcpy(part->policy, plan->parts[i].source.policy, sizeof(part->policy));
 	}
@@ -189,29 +188,16 @@ static int run_planner(struct restore_flags flags, struct planned_restore *plann
 	give_flag(&invocation, &prefix, flags.prefix);
 	give_flag(&invocation, &policy, flags.policy);
 	give_flag(&invocation, &to, flags.to);
-	plan = (struct restore_plan){ .session.invocation = &invocation, .request.id = clock_wall_us() };
-	if (flags.prefix != NULL) {
-		plan.request.selection.scope = RESTORE_PREFIX;
-		plan.name = (struct owned_bytes){ restore_must(strdup(flags.prefix)), strlen(flags.prefix) };
-	}
-	int code = session_refresh_upto(&plan.session, world_newest_map(world_of_domctl())->epoch);
+	plan = (struct restore_plan){ .session.invocation = &invocation };
+	int code = restore_parse_flags(&invocation, &plan);
 
-	if (code == EXIT_OK) {
-		availability_survey(&plan.session, &plan.availability);
-		code = restore_choose_points(&plan);
-	}
 	if (code == EXIT_OK)
-		code = restore_check_settings(&plan);
+		code = session_refresh_upto(&plan.session, world_newest_map(world_of_domctl())->epoch);
 	if (code == EXIT_OK)
-		code = restore_check_rules(&plan);
+		code = restore_make_plan(&plan);
 	if (code == EXIT_OK)
 		take_plan(&plan, planned);
-	json_decref(plan.omissions);
-	session_close(&plan.session);
-	restore_settings_free(plan.settings);
-	free(plan.parts);
-	free(plan.rules);
-	free(plan.name.data);
+	restore_plan_clear(&plan);
 	return code;
 }
 

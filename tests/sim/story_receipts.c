@@ -189,11 +189,12 @@ static void plant_canary(struct world *world)
 
 /* --- the client's side --- */
 
-static void begin_purge(const struct world *world)
+static void begin_purge(const struct world *world, unsigned round)
 {
 	run.eraser->sends_no_query = run.form != POLL_WITH_NAME;
 	eraser_begin_purge(&(struct purge_options){ .policies = &home_of(world_newest_map(world), canary_key())->policy,
 		.policy_count = 1,
+		.round = round,
 		.kind = run.form == POLL_WITHOUT_SEARCH ? ERASE_OLD_HOME : ERASE_KEY,
 		.name = canary_key(),
 		.shard_key = canary_key() });
@@ -202,28 +203,12 @@ static void begin_purge(const struct world *world)
 static void erase_canary(struct world *world)
 {
 	write_key(world, COMMAND_DELETE, canary_key());
-	begin_purge(world);
-}
-
-/* Whether every node has confirmed by the end of that time. A purge that finds the canary is repeated. */
-static bool poll_for(struct world *world, unsigned for_ms)
-{
-	const uint64_t end_ns = world->now_ns + for_ms * MS_NS;
-
-	while (world->failure[0] == '\0' && world->now_ns + MS_NS <= end_ns) {
-		if (eraser_await_purge((unsigned)((end_ns - world->now_ns) / MS_NS)))
-			return true;
-		if (run.eraser->purge.finished) {
-			story_wait_ms(world, REPEAT_MS);
-			begin_purge(world);
-		}
-	}
-	return false;
+	begin_purge(world, 0);
 }
 
 static void await_receipt(struct world *world)
 {
-	if (!poll_for(world, PATIENCE_MS))
+	if (!eraser_await_purge(PATIENCE_MS))
 		world_fail(world, "an erasure is still unconfirmed after %u ms", PATIENCE_MS);
 }
 
@@ -343,6 +328,19 @@ static void strand_replica(struct world *world)
 	settle(world);
 }
 
+/* Asks again and again, each time in an erasure's last round, after which nothing is deleted. */
+static void expect_no_receipt(struct world *world, unsigned for_ms)
+{
+	const uint64_t end_ns = world->now_ns + for_ms * MS_NS;
+
+	while (world->failure[0] == '\0' && world->now_ns < end_ns) {
+		begin_purge(world, ERASE_ROUNDS_MAX - 1);
+		if (eraser_await_purge((unsigned)((end_ns - world->now_ns) / MS_NS)))
+			world_fail(world, "every node confirmed the erasure of a key that exists");
+		story_wait_ms(world, REPEAT_MS);
+	}
+}
+
 /* The canary comes back before the first poll, as from a restore. A follower that is cut off has seen it deleted. */
 static void write_again(struct world *world)
 {
@@ -350,11 +348,9 @@ static void write_again(struct world *world)
 	story_wait_ms(world, 1000);
 	story_cut_regions(world, 1U << world->nodes[a_follower(world)].region);
 	write_key(world, COMMAND_PUT, canary_key());
-	begin_purge(world);
-	poll_for(world, HOLD_MS);
+	expect_no_receipt(world, HOLD_MS);
 	story_whole_again(world);
-	if (poll_for(world, 4 * HOLD_MS))
-		world_fail(world, "every node confirmed the erasure of a key that exists");
+	expect_no_receipt(world, 4 * HOLD_MS);
 }
 
 static void disturb_before_deletion(struct world *world, enum disturbance disturbance)
@@ -394,12 +390,12 @@ static void play_round(struct world *world, enum disturbance disturbance)
 		write_again(world);
 	erase_canary(world);
 	if (disturbance == FOLLOWER_CUT_OFF || disturbance == FORMER_HOLDER) {
-		poll_for(world, HOLD_MS);
+		eraser_await_purge(HOLD_MS);
 		story_whole_again(world);
 	} else if (disturbance == POWER_CUT) {
 		const unsigned follower = a_follower(world);
 
-		poll_for(world, (unsigned)prng_below(&world->faults, 200));
+		eraser_await_purge((unsigned)prng_below(&world->faults, 200));
 		story_kill(world, follower, true);
 		story_wait_ms(world, 300);
 		story_start(world, follower);
@@ -433,7 +429,7 @@ static void play_locked(struct world *world)
 	keys_set_access(world, follower, KEY_OF_NODE, KEY_REVOKED);
 	story_wait_ms(world, 5000);
 	erase_canary(world);
-	poll_for(world, 2 * HOLD_MS);
+	eraser_await_purge(2 * HOLD_MS);
 	keys_set_access(world, follower, KEY_OF_NODE, KEY_GRANTED);
 	await_receipt(world);
 	check_gone(world, "although every node has confirmed");
@@ -460,7 +456,7 @@ static struct feed_app *erase_under_feed(struct world *world)
 	plant_canary(world);
 	write_key(world, COMMAND_DELETE, canary_key());
 	truth_key_erased(canary_key());
-	begin_purge(world);
+	begin_purge(world, 0);
 	await_receipt(world);
 	if (run.kept_until_us == 0)
 		world_fail(world, "no node says that a feed keeps the key");

@@ -18,7 +18,7 @@
 #define KEYS	 "k/"
 #define SUBJECTS "s/"
 enum { HOME, DIRECTORY, POLICIES };
-enum { REPLICAS = 3, STEP_MS = 50, PATIENCE_MS = 60000, LATE_MS = 7000, SLOW_SYNC_US = 400000, DELETIONS_MAX = 20 };
+enum { REPLICAS = 3, STEP_MS = 50, PATIENCE_MS = 60000, LATE_MS = 7000, SLOW_SYNC_US = 400000 };
 enum disturbance { CALM, SLOW_WRITE, LEADER_CHANGE, CRASH, PARTITION, SPLIT, MERGE, DISTURBANCES };
 
 /* Each round has a name that is erased, one that is not, and jobs that restore the two. */
@@ -301,22 +301,17 @@ static void erase(struct world *world, struct restore_job *const *jobs, bool slo
 {
 	const struct bytes name = bytes_text(run.victim->text);
 
-	for (unsigned deletions = 0; world->failure[0] == '\0'; deletions++) {
-		if (deletions == DELETIONS_MAX)
-			world_fail(world, "the jobs keep writing %s back", run.victim->text);
-		eraser_delete(name, deletions > 0 ? policy_names[HOME] : NULL);
-		set_sync_delay(world, slow ? SLOW_SYNC_US : 0);
-		if (jobs != NULL)
-			restore_job_resume(jobs[AFTER_DELETION]);
-		story_wait_ms(world, slow ? STEP_MS : prng_below(&world->faults, STEP_MS));
-		set_sync_delay(world, 0);
-		eraser_begin_purge_of(name);
-		story_wait_ms(world, prng_below(&world->faults, 4 * STEP_MS));
-		if (jobs != NULL)
-			restore_job_resume(jobs[DURING_POLLS]);
-		if (eraser_confirm())
-			break;
-	}
+	eraser_delete(name);
+	set_sync_delay(world, slow ? SLOW_SYNC_US : 0);
+	if (jobs != NULL)
+		restore_job_resume(jobs[AFTER_DELETION]);
+	story_wait_ms(world, slow ? STEP_MS : prng_below(&world->faults, STEP_MS));
+	set_sync_delay(world, 0);
+	eraser_begin_purge_of(name);
+	story_wait_ms(world, prng_below(&world->faults, 4 * STEP_MS));
+	if (jobs != NULL)
+		restore_job_resume(jobs[DURING_POLLS]);
+	eraser_confirm();
 	run.victim->erased = true;
 	check_erased(world);
 }
@@ -370,7 +365,7 @@ static bool victim_is_gone(const struct world *world, unsigned policy)
 /* Node `blind` must be cut off from the leaders of the victim's shards. It gets snapshots of them afterwards. */
 static void erase_unseen(struct world *world, unsigned blind)
 {
-	eraser_delete(bytes_text(run.victim->text), NULL);
+	eraser_delete(bytes_text(run.victim->text));
 	AWAIT(world, victim_is_gone(world, HOME) && victim_is_gone(world, DIRECTORY), "the erasure of a subject");
 	story_wait_ms(world, 1000);
 	for (unsigned i = 0; i < POLICIES * REPLICAS; i++) {
@@ -522,7 +517,7 @@ static void play_locked(struct world *world)
 	if (!back_up_names(world, 1))
 		return;
 	target->refuses_puts = true;
-	eraser_delete(bytes_text(run.victim->text), NULL);
+	eraser_delete(bytes_text(run.victim->text));
 	AWAIT(world, victim_is_gone(world, HOME) && victim_is_gone(world, DIRECTORY), "the erasure of a subject");
 	set_key_access(world, KEY_REVOKED);
 	target->refuses_puts = false;

@@ -126,7 +126,7 @@ static void move_and_erase(struct world *world)
 	run.target->refuses_puts = true;
 	move_to(world, ERASED, "second");
 	move_to(world, MOVED, "second");
-	eraser_delete(key_of(ERASED, text), NULL);
+	eraser_delete(key_of(ERASED, text));
 	story_wait_ms(world, 500);
 	await_subject_job(world, ERASED);
 }

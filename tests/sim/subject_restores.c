@@ -12,7 +12,7 @@
 #include "tests/sim/subjects_internal.h"
 #include "wire/alias.h"
 
-enum { CHANGES = 3, ERASURE_ROUNDS = 10, RERUNS_MAX = 3, SETTLE_MS = 60000, STEP_MS = 100, INDEX_ROWS = 2 };
+enum { CHANGES = 3, RERUNS_MAX = 3, SETTLE_MS = 60000, STEP_MS = 100, INDEX_ROWS = 2 };
 
 /* The rows in the shards' leaders. */
 struct contents {
@@ -171,17 +171,16 @@ static void delete_some(struct world *world)
 			release_alias(world, i, (unsigned)__builtin_ctz(phase.backed_up.aliases[i].subjects));
 }
 
-static void erase(struct world *world, unsigned subject, struct eraser *eraser)
+static void erase(unsigned subject)
 {
+	if (phase.erased[subject])
+		return;
 	const struct bytes name = name_of(subject, phase.name);
 
-	for (unsigned round = 0; !phase.erased[subject] && world->failure[0] == '\0'; round++) {
-		if (round == ERASURE_ROUNDS)
-			world_fail(world, "a restore keeps writing subject %u back", subject);
-		eraser_delete(name, round > 0 ? eraser->purge.found_in : NULL);
-		eraser_begin_purge_of(name);
-		phase.erased[subject] = eraser_confirm();
-	}
+	eraser_delete(name);
+	eraser_begin_purge_of(name);
+	eraser_confirm();
+	phase.erased[subject] = true;
 }
 
 /* It may be refused, or have an unknown outcome. */
@@ -200,7 +199,7 @@ static void move(unsigned subject)
 	sim_call_free(call);
 }
 
-static void change_any(struct world *world, struct eraser *eraser)
+static void change_any(void)
 {
 	const unsigned subject = (unsigned)draw(SUBJECTS);
 
@@ -209,7 +208,7 @@ static void change_any(struct world *world, struct eraser *eraser)
 	if (draw(2) == 0)
 		move(subject);
 	else
-		erase(world, subject, eraser);
+		erase(subject);
 }
 
 static void on_heal(struct world *world, void *arg, uint64_t slot, struct buffer *bytes)
@@ -247,8 +246,7 @@ static const struct restore_job *await_jobs(struct restore_job *const *jobs, uin
 }
 
 /* Each job's writes are held back until one of the changes has begun, or all have ended. */
-static const struct restore_job *restore_amid_changes(
-	struct world *world, const struct planned_restore *plan, struct eraser *eraser)
+static const struct restore_job *restore_amid_changes(struct world *world, const struct planned_restore *plan)
 {
 	struct restore_job *jobs[PLANNED_PARTS_MAX];
 
@@ -265,7 +263,7 @@ static const struct restore_job *restore_amid_changes(
 			if (change == CHANGES || draw(CHANGES) == 0)
 				restore_job_resume(jobs[i]);
 		if (change < CHANGES)
-			change_any(world, eraser);
+			change_any();
 	}
 	const struct restore_job *incomplete = await_jobs(jobs, plan->roster.count);
 
@@ -289,7 +287,7 @@ void subject_restores_play(struct subjects *run)
 		    world, (struct restore_flags){ SUBJECT_PREFIX, .to = draw(2) == 0 ? "latest" : NULL }, &plan))
 		return;
 	delete_some(world);
-	const struct restore_job *incomplete = restore_amid_changes(world, &plan, eraser);
+	const struct restore_job *incomplete = restore_amid_changes(world, &plan);
 
 	/* As an operator would, after exit code 15. */
 	for (unsigned reruns = 0; incomplete != NULL && world->failure[0] == '\0'; reruns++) {

@@ -18,7 +18,7 @@
 
 enum { RATE_MIN = 1024 };
 
-static int parse_flags(const struct invocation *invocation, struct restore_plan *plan)
+int restore_parse_flags(const struct invocation *invocation, struct restore_plan *plan)
 {
 	const char *prefix = flag_text(invocation, "prefix"), *subject = flag_text(invocation, "subject");
 	const char *rate = flag_text(invocation, "rate"), *name = prefix != NULL ? prefix : subject;
@@ -144,42 +144,53 @@ static int restore(struct restore_plan *plan)
 	return code;
 }
 
+int restore_make_plan(struct restore_plan *plan)
+{
+	if (plan->session.map->access.withheld) /* Only administrators get the table. */
+		return fail(plan->session.invocation, "DOM-G001", "the backup was not restored",
+			"use an admin certificate that has the admin role", "this certificate lacks the admin role");
+	int code = confirm(plan);
+
+	if (code == EXIT_OK) {
+		availability_survey(&plan->session, &plan->availability);
+		code = check_meta(plan);
+	}
+	if (code == EXIT_OK)
+		code = restore_choose_points(plan);
+	if (code == EXIT_OK)
+		code = restore_check_settings(plan);
+	if (code != EXIT_OK)
+		return code;
+	restore_omit_predecessor(plan);
+	return restore_check_rules(plan);
+}
+
+void restore_plan_clear(struct restore_plan *plan)
+{
+	json_decref(plan->omissions);
+	session_close(&plan->session);
+	restore_settings_free(plan->settings);
+	free(plan->parts);
+	free(plan->rules);
+	free(plan->name.data);
+}
+
 static int plan_restore(const struct invocation *invocation, bool runs)
 {
 	struct restore_plan plan = { 0 };
-	int code = parse_flags(invocation, &plan);
+	int code = restore_parse_flags(invocation, &plan);
 
 	if (code == EXIT_OK)
 		code = session_open_with_map(&plan.session, invocation, AS_ADMIN);
-	if (code == EXIT_OK && plan.session.map->access.withheld) /* Only administrators get the table. */
-		code = fail(invocation, "DOM-G001", "the backup was not restored",
-			"use an admin certificate that has the admin role", "this certificate lacks the admin role");
 	if (code == EXIT_OK)
-		code = confirm(&plan);
-	if (code == EXIT_OK) {
-		availability_survey(&plan.session, &plan.availability);
-		code = check_meta(&plan);
-	}
-	if (code == EXIT_OK)
-		code = restore_choose_points(&plan);
-	if (code == EXIT_OK)
-		code = restore_check_settings(&plan);
-	if (code == EXIT_OK) {
-		restore_omit_predecessor(&plan);
-		code = restore_check_rules(&plan);
-	}
+		code = restore_make_plan(&plan);
 	if (code == EXIT_OK && runs)
 		code = restore(&plan);
 	if (code == EXIT_OK && runs)
 		code = restore_check_omissions(&plan);
-	json_decref(plan.omissions);
 	if (code != EXIT_OK)
 		restore_withdraw(&plan);
-	session_close(&plan.session);
-	restore_settings_free(plan.settings);
-	free(plan.parts);
-	free(plan.rules);
-	free(plan.name.data);
+	restore_plan_clear(&plan);
 	return code;
 }
 

@@ -139,8 +139,7 @@ struct restore_task restore_task_of(const struct restore_plan *plan, uint32_t po
 	return task;
 }
 
-/* The node that meta would choose. */
-static uint64_t choose_node(const struct restore_plan *plan, uint32_t position)
+uint64_t restore_node_of(const struct restore_plan *plan, uint32_t position)
 {
 	const struct restore_task task = restore_task_of(plan, position);
 	const uint64_t node = restore_choose_node(plan->session.map, &task, 0, true);
@@ -159,7 +158,7 @@ int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode)
 	if (plan->recorded && mode != RESTORE_COMPARE)
 		return code; /* The nodes find their jobs in the map. */
 	for (uint32_t i = 0; i < plan->part_count; i++)
-		plan->parts[i].node = plan->parts[i].node != 0 ? plan->parts[i].node : choose_node(plan, i);
+		plan->parts[i].node = plan->parts[i].node != 0 ? plan->parts[i].node : restore_node_of(plan, i);
 	if (code == EXIT_OK && plan->recorded)
 		code = restore_announce_dry_run(plan);
 	for (uint32_t i = 0; code == EXIT_OK && i < plan->part_count; i++) {

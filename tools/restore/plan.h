@@ -54,6 +54,12 @@ struct restore_reports {
 
 void *restore_must(void *memory); /* Aborts if it is NULL. */
 
+/* A zeroed plan takes the flags, then a session with a map, and is then made. That changes nothing in the cluster. */
+int restore_parse_flags(const struct invocation *invocation, struct restore_plan *plan);
+int restore_make_plan(struct restore_plan *plan);
+void restore_plan_clear(struct restore_plan *plan);
+uint64_t restore_node_of(const struct restore_plan *plan, uint32_t position); /* That meta would choose for the part. */
+
 /* Sends a verb that reads the source's target to a node that uses it. */
 int restore_ask_target(
 	struct restore_plan *plan, const char *verb, const struct restore_source *source, dom_call **call);

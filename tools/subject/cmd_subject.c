@@ -183,14 +183,11 @@ static int report_dry_run(const struct subject_command *command)
 }
 
 /* A home can have a subject that the directory does not know, as after a lost quorum. It is then erased there. */
-static int purge_until_gone(
-	const struct subject_command *command, dom_client *purger, const struct purge_options *options)
+static int purge_until_gone(const struct subject_command *command, dom_client *purger, struct purge_options *options)
 {
 	dom_call *call = client_purge(purger, options);
 
-	for (unsigned round = 1; round < ERASE_ROUNDS_MAX && options->kind == ERASE_SUBJECT && call != NULL; round++) {
-		if (dom_call_wait(call) == DOM_OK || client_purge_found_in(call) == NULL)
-			break;
+	while (call != NULL && dom_call_wait(call) != DOM_OK && client_purge_found_in(call) != NULL) {
 		dom_call *erase = client_erase_subject_in(
 			command->session.client, name_of(command), client_purge_found_in(call), NULL);
 		const enum dom_status status = erase != NULL ? dom_call_wait(erase) : DOM_NO_MEMORY;
@@ -203,6 +200,7 @@ static int purge_until_gone(
 		if (!queued)
 			break;
 		dom_call_free(call);
+		options->round++;
 		call = client_purge(purger, options);
 	}
 	const int code = erase_report(command->invocation, call);
