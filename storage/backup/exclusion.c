@@ -58,7 +58,7 @@ static enum status get_copy(struct backup_store *store, const struct backup_key 
 	struct exclusion_batch *batch, struct backup_error *error)
 {
 	struct buffer *content = NULL;
-	enum status status = backup_blob_get(store, name, catalog, &content, error);
+	enum status status = backup_blob_get_own(store, name, catalog, &content, error);
 
 	if (status != STATUS_OK)
 		return status;

@@ -37,7 +37,7 @@ static enum status load(struct backup_store *store, const struct backup_key *cat
 	for (unsigned copy = 0; copy < EXCLUSION_COPIES; copy++) {
 		struct exclusion_index part = { 0 };
 		struct buffer *content = NULL;
-		enum status status = backup_blob_get(store, exclusion_index_names[copy], catalog, &content, error);
+		enum status status = backup_blob_get_own(store, exclusion_index_names[copy], catalog, &content, error);
 
 		if (status == STATUS_OK)
 			status = exclusion_index_decode(buffer_bytes(content), &part);

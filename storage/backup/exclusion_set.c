@@ -142,7 +142,7 @@ static enum status load_object(
 	if (status == STATUS_NOT_FOUND && object.version <= replay->policy->base_cut) /* It has just been pruned. */
 		return STATUS_OK;
 	if (status != STATUS_OK)
-		return status;
+		return status == STATUS_CORRUPT && replay->skips_damaged_exclusions ? STATUS_OK : status;
 	for (uint32_t i = 0; i < batch.count; i++)
 		batch.items[i].origin = exclusion_batch_origin(&batch);
 	status = backup_exclusions_add(set, batch.items, batch.count, error);

@@ -50,7 +50,7 @@ static void describe(const void *arg, size_t position, struct backup_wanted *wan
 
 static enum status load_manifest(struct backup_store *store, struct backup_fetch *fetch,
 	const struct backup_key *catalog, const struct found_name *found, struct backup_listing *listing,
-	struct backup_error *error)
+	size_t *other_keys, struct backup_error *error)
 {
 	const struct backup_parsed_name *name = &found->name;
 	struct backup_manifest manifest;
@@ -58,10 +58,15 @@ static enum status load_manifest(struct backup_store *store, struct backup_fetch
 	struct bytes object;
 	enum status status = backup_fetch_next(fetch, &object, error);
 
-	if (status == STATUS_OK)
+	const bool fetched = status == STATUS_OK;
+
+	if (fetched)
 		status = backup_manifest_get(
 			backup_view_of(&view, object), catalog, name->stream.cluster, name->backup, &manifest, error);
-	if (status == STATUS_CORRUPT || status == STATUS_UNSUPPORTED) {
+	const bool has_other_key = fetched && status == STATUS_DENIED;
+
+	*other_keys += has_other_key;
+	if (status == STATUS_CORRUPT || status == STATUS_UNSUPPORTED || has_other_key) {
 		struct backup_damaged damaged = { .id = name->backup, .error = *error };
 
 		backup_cache_forget(store->cache, backup_name_manifest(name->stream.cluster, name->backup).text);
@@ -93,12 +98,16 @@ enum status backup_listing_load(struct backup_store *store, const struct backup_
 	struct found_names found = { 0 };
 	enum status status = backup_store_list(store, BACKUP_MANIFESTS_PREFIX, add_name, &found, error);
 	struct backup_fetch *fetch = NULL;
+	size_t other_keys = 0;
 
 	*listing = (struct backup_listing){ 0 };
 	if (status == STATUS_OK && (fetch = backup_fetch_start(store, found.count, describe, &found)) == NULL)
 		status = backup_no_memory(error);
 	for (size_t i = 0; i < found.count && status == STATUS_OK; i++)
-		status = load_manifest(store, fetch, catalog, &found.names[i], listing, error);
+		status = load_manifest(store, fetch, catalog, &found.names[i], listing, &other_keys, error);
+	/* A manifest with another key counts as damaged, unless ours opens none and so may be the wrong one. */
+	if (status == STATUS_OK && other_keys > 0 && listing->count == 0)
+		status = backup_fail(error, STATUS_DENIED, "%s", listing->damaged[0].error.text);
 	backup_fetch_close(fetch);
 	free(found.names);
 	if (status != STATUS_OK)

@@ -46,5 +46,8 @@ enum status backup_blob_put(struct backup_store *store, const char *name, const 
 	const struct backup_salt *salt, struct bytes content, struct backup_error *error) MUST;
 enum status backup_blob_get(struct backup_store *store, const char *name, const struct backup_key *key,
 	struct buffer **content, struct backup_error *error) MUST;
+/* The same for a key that the target's identity has confirmed. An object with another key is then CORRUPT. */
+enum status backup_blob_get_own(struct backup_store *store, const char *name, const struct backup_key *key,
+	struct buffer **content, struct backup_error *error) MUST;
 
 #endif

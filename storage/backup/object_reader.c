@@ -265,3 +265,16 @@ enum status backup_blob_get(struct backup_store *store, const char *name, const 
 	free(whole.data);
 	return status == STATUS_OK && !*content ? backup_no_memory(error) : status;
 }
+
+enum status backup_blob_get_own(struct backup_store *store, const char *name, const struct backup_key *key,
+	struct buffer **content, struct backup_error *error)
+{
+	const enum status status = backup_blob_get(store, name, key, content, error);
+	struct backup_error ignored;
+	struct backup_salt salt;
+
+	/* The store denies access with the same status. */
+	if (status != STATUS_DENIED || backup_object_salt(store, name, &salt, &ignored) != STATUS_OK)
+		return status;
+	return backup_fail(error, STATUS_CORRUPT, "%s", error->text);
+}

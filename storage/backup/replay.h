@@ -60,6 +60,7 @@ struct backup_replay_options { /* Everything is borrowed until the replay is clo
 	/* Optional. Whether the exclusions of this cluster count; by default all do. */
 	bool (*obeys)(void *arg, const uint8_t cluster[LINEAGE_ID_SIZE]);
 	void *arg;
+	bool skips_damaged_exclusions; /* The operator accepts that what they erased comes back. */
 	uint64_t uneven_end; /* Not 0: the changes up to it count too, as far as each shard has archived them. */
 	/* Unix time at which the restore began; 0: unknown. A version that is ahead of it expires no row. */
 	uint64_t started_us;

@@ -11,6 +11,7 @@
 #include "tools/transfer/timestamp.h"
 
 enum { LABEL_BYTES = 4, LABEL_SIZE = 2 * LABEL_BYTES + 1, CHOICES_TEXT_MAX = 4096 };
+enum { DAMAGED_CUT = 1 };
 
 struct clusters {
 	struct history_cluster *at;
@@ -47,7 +48,7 @@ static void add(struct clusters *clusters, const struct history_cluster *seen)
 static void add_points(struct clusters *clusters, const struct restore_point *points, size_t count)
 {
 	for (const struct restore_point *point = points; point < points + count; point++) {
-		const uint64_t cut = point->source.version > 0 ? point->source.version : 1;
+		const uint64_t cut = point->source.version > 0 ? point->source.version : DAMAGED_CUT;
 		struct history_cluster seen = { .last_cut = cut };
 
 		memcpy(seen.id, point->source.cluster, sizeof(seen.id));
@@ -117,7 +118,9 @@ static const char *describe(const struct clusters *clusters, char out[CHOICES_TE
 		text_add(&text, " (");
 		text_add(&text, name);
 		text_add(&text, name[0] != '\0' ? ", " : "");
-		if (at->last_cut != 0)
+		if (at->last_cut == DAMAGED_CUT)
+			text_add(&text, "only unreadable backups");
+		else if (at->last_cut != 0)
 			add_time(&text, "last backup ", at->last_cut);
 		else
 			text_add(&text, "no backup");

@@ -121,7 +121,7 @@ static int check_damage(const struct choice *choice, uint64_t backup)
 		if (point->kind == RESTORE_POINT_DAMAGED && point->source.backup >= backup)
 			return fail(choice->invocation, "DOM-B020", "the backup is damaged; nothing was restored",
 				"name an older backup from `domctl backup list`",
-				"the manifest of %s in target %s is truncated or altered",
+				"the manifest of %s in target %s is truncated or altered, or has another key",
 				restore_label(&point->source, label), point->source.target);
 	}
 	return EXIT_OK;

@@ -66,6 +66,7 @@ static enum status prepare(struct restore_machine *run)
 		.data_keys = run->data_keys,
 		.progress = on_progress,
 		.obeys = obeys,
+		.skips_damaged_exclusions = run->request->skips_lost_exclusions,
 		.arg = run };
 	const struct policy *then = map_policy_by_name(run->rules, source->policy);
 	const struct policy *now = map_policy_by_name(run->map, source->policy);
@@ -83,16 +84,15 @@ static enum status prepare(struct restore_machine *run)
 static enum status open_exclusions(struct restore_machine *run)
 {
 	const struct backup_replay_options *replay = &run->replay;
-	const enum status status =
-		run->request->skips_lost_exclusions
-			? STATUS_OK
-			: exclusion_index_check(replay->store, replay->catalog, replay->policy->base_cut, &run->error);
+	enum status status = run->request->skips_lost_exclusions ? STATUS_OK
+								 : exclusion_index_check(replay->store, replay->catalog,
+									   replay->policy->base_cut, &run->error);
 
-	if (status == STATUS_CORRUPT)
+	if (status == STATUS_OK)
+		status = backup_exclusions_open(&run->replay, run->exclusion_scratch, &run->exclusions, &run->error);
+	if (status == STATUS_CORRUPT && !run->request->skips_lost_exclusions)
 		return backup_fail(&run->error, status, "%s; --ignore-lost-erasures restores anyway", run->error.text);
-	if (status != STATUS_OK)
-		return status;
-	return backup_exclusions_open(&run->replay, run->exclusion_scratch, &run->exclusions, &run->error);
+	return status;
 }
 
 /* --- checking ----------------------------------------------------------------------------------------------- */
