@@ -39,7 +39,8 @@ bool record_row_next(struct unpacker *unpacker, struct record_row *row);
 bool record_cursor_next(struct unpacker *unpacker, struct record_cursor *cursor);
 uint8_t records_step_kind(struct bytes step); /* enum records_step, or 0 if the step is malformed. */
 
-/* The ID of the record that a subject's job leaves. `row` is the type of its outbox row. */
+/* The ID of the record that a subject's job leaves. `row` is the type of its outbox row, or 0 for the record of the
+ * subject's first erasure on demand. */
 static inline struct hash128 record_id_of_subject(struct hash128 subject, uint8_t row)
 {
 	return (struct hash128){ .high = subject.high ^ row, .low = subject.low };

@@ -134,9 +134,12 @@ static void finish(struct dom_call *call, const struct inquiry *inquiry)
 		}
 		state.has_gaps |= own->has_gaps;
 		state.erased_us = own->erased_us > state.erased_us ? own->erased_us : state.erased_us;
+		state.recorded_us = own->recorded_us > state.recorded_us ? own->recorded_us : state.recorded_us;
 		for (unsigned j = 0; j < own->wait_count; j++)
 			erase_state_add_wait(&state, &own->waits[j]);
 	}
+	if (state.erased_us == 0)
+		state.erased_us = state.recorded_us;
 	pack_init(&packer, encoded, sizeof(encoded));
 	erase_state_encode(&state, &packer);
 	assert(!packer.overflow);

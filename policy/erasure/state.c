@@ -35,6 +35,7 @@ static void state_codec(struct codec codec, struct erase_state *state)
 {
 	CODEC_FLAGS(codec, &state->is_final, &state->has_gaps);
 	codec_u64(codec, &state->erased_us);
+	codec_u64(codec, &state->recorded_us);
 	CODEC_COUNT(codec, uint8_t, state->wait_count, ERASE_WAITS_MAX);
 	for (struct erase_wait *at = state->waits; at < state->waits + state->wait_count; at++) {
 		codec_enum(codec, &at->stage, ERASE_STAGE_DISKS, ERASE_STAGES - 1);

@@ -25,6 +25,8 @@ struct erase_state {
 	bool is_final;	    /* False while a replica is still being checked, so asking again may tell more. */
 	bool has_gaps;	    /* A replica could not be checked, so it may know of an erasure. */
 	uint64_t erased_us; /* Unix time of the subject's latest erasure in the node's replicas; 0 if it knows none. */
+	/* Unix time of a record of its erasure, or 0. A subject that only backups had has no other trace. */
+	uint64_t recorded_us;
 	uint8_t wait_count;
 	struct erase_wait waits[ERASE_WAITS_MAX]; /* Distinct. */
 };

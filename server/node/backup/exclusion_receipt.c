@@ -117,6 +117,25 @@ static const char *describe_absent(
 	return any ? out : NULL;
 }
 
+const char *exclusion_unknown_predecessor(struct node *node, char out[ERASE_BACKUP_TEXT_MAX])
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	bool has_lists = false;
+
+	if (!exclusion_awaits_inventory(map))
+		return NULL;
+	for (uint32_t i = 0; i < map->backup.target_count; i++) {
+		const struct listed_targets *listed = &exclusion_target_of(node, map->backup.targets[i].id)->listed;
+
+		if (describe_absent(map, listed, out) != NULL)
+			return out;
+		has_lists |= listed->count > 0;
+	}
+	return has_lists ? NULL
+			 : "this cluster awaits a restore and has read none of its predecessor's targets; add them, or "
+			   "start afresh with `domctl cluster up --confirm`";
+}
+
 /* Without a listing, `holders` is NULL, and the target may have any backup. */
 static const char *problem_of(const struct exclusion_doubts *doubts, const struct backup_holders *holders)
 {
@@ -182,15 +201,21 @@ static uint64_t absent_holders_of(const struct cluster_map *map, uint64_t id)
 	return inventory_holders_of(map, policy != NULL ? policy->name : "");
 }
 
-void exclusion_request_report_absent(const struct node *node, const struct erase_request *request,
+void exclusion_request_report_absent(struct node *node, const struct erase_request *request,
 	const struct map_binding *binding, struct packer *packer)
 {
 	static const char problem[] =
 		"it belonged to this cluster's predecessor and is not attached; run `domctl backup "
 		"target add`, or `remove` if it is gone for good";
 	const struct cluster_map *map = node_map_in_force(node);
+	char text[ERASE_BACKUP_TEXT_MAX];
+	const char *unknown = exclusion_unknown_predecessor(node, text);
 	uint64_t holders = 0;
 
+	if (unknown != NULL && unknown != text) /* Otherwise the entry of the target that lists them says so. */
+		erase_backups_encode(
+			&(struct erase_backups){ .target = bytes_text("(unknown)"), .problem = shortened(unknown) },
+			packer);
 	for (uint32_t i = 0; i < request->policy_count; i++)
 		holders |= absent_holders_of(map, request->policies[i].id);
 	/* The request for a subject lists all of its homes, but the directory only if there are aliases. */

@@ -95,6 +95,9 @@ bool exclusion_request_concerns(const struct node *node, const struct erase_requ
 
 /* IV8: the cluster has a predecessor's backups, and has neither adopted their lists nor started afresh. */
 bool exclusion_awaits_inventory(const struct cluster_map *map);
+/* While that holds: why some target of the predecessor may lack an erasure, by this node's last listings, or NULL. The
+ * result is `out` if those name the targets. */
+const char *exclusion_unknown_predecessor(struct node *node, char out[ERASE_BACKUP_TEXT_MAX]);
 /* Blocks. The caller frees listed->at whatever the result. */
 enum status listed_targets_load(struct backup_store *store, const struct backup_key *catalog,
 	const struct backup_listing *listing, struct listed_targets *listed, struct backup_error *error) MUST;
@@ -109,7 +112,7 @@ struct exclusion_doubts {
 bool exclusion_request_report(struct node *node, const struct erase_request *request, uint64_t target,
 	uint64_t since_ns, const struct exclusion_doubts *doubts, struct packer *packer) MUST;
 /* Appends an entry for each target of a predecessor that is not attached, and may hold what the request erases. */
-void exclusion_request_report_absent(const struct node *node, const struct erase_request *request,
+void exclusion_request_report_absent(struct node *node, const struct erase_request *request,
 	const struct map_binding *binding, struct packer *packer);
 
 #endif

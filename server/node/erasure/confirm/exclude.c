@@ -124,13 +124,37 @@ static unsigned own_exclusions(const struct node *node, const struct erase_poll 
 	return count;
 }
 
+static bool may_write_all(const struct erase_poll *poll, const struct map_binding *binding)
+{
+	for (unsigned i = 0; i < binding->among_count; i++)
+		if (!may_write(poll, binding->among[i]))
+			return false;
+	return true;
+}
+
+/* A subject that only backups have leaves no record of a job. The state of its erasure rests on this copy of a record,
+ * whose ID can be looked up. */
+static void pack_subject_record(
+	const struct erase_poll *poll, const struct exclusion_record *record, struct packer *rows)
+{
+	uint8_t body[RECORD_BODY_MAX];
+	struct packer packer;
+
+	pack_init(&packer, body, sizeof(body));
+	exclusion_record_encode(record, &packer);
+	assert(!packer.overflow);
+	record_row_encode(&(struct record_row){ .id = record_id_of_subject(poll->query.subject, 0),
+				  .body = pack_result(&packer) },
+		rows);
+}
+
 /* A RECORDS_ADD step, or NULL without memory. The request is salted, so each erasure gets records of its own, and all
  * nodes give them the same IDs. */
 static struct buffer *records_of(
 	const struct node *node, const struct erase_poll *poll, const struct exclusion *items, unsigned count)
 {
 	const struct map_binding *binding = erase_query_binding(node_map_in_force(node), &poll->query);
-	struct buffer *step = buffer_new(1 + count * RECORD_ROW_SIZE_MAX);
+	struct buffer *step = buffer_new(1 + (count + 1) * RECORD_ROW_SIZE_MAX);
 	struct exclusion_record record = { 0 };
 	struct packer packer;
 
@@ -146,6 +170,9 @@ static struct buffer *records_of(
 		record.item = items[i];
 		erasure_record_pack(&record, poll->encoded, &packer);
 	}
+	if (poll->request.kind == ERASE_SUBJECT && count > 0 && record.item.version == 0 &&
+		(poll->admin || may_write_all(poll, binding)))
+		pack_subject_record(poll, &record, &packer);
 	step->size = packer.size;
 	return step;
 }

@@ -84,7 +84,11 @@ static void check_targets(
 	const struct inventory *lacking = inquiry->map->inventory;
 	const struct policy *home = map_policy_find(inquiry->map, hosted->policy);
 	const uint64_t absent = home != NULL ? inventory_holders_of(inquiry->map, home->name) : 0;
+	char text[ERASE_BACKUP_TEXT_MAX];
+	const char *unknown = exclusion_unknown_predecessor(inquiry->node, text);
 
+	if (unknown != NULL)
+		add_wait(inquiry, ERASE_STAGE_TARGETS, 0, "a backup target may lack the erasure: %s", unknown);
 	for (uint32_t i = 0; i < lacking->target_count; i++)
 		if (absent >> i & 1)
 			add_wait(inquiry, ERASE_STAGE_TARGETS, 0,
@@ -138,11 +142,15 @@ static void check_replica(struct inquiry *inquiry, struct hosted *hosted, const 
 		return;
 	}
 	struct record_found record = { 0 };
-	const enum status status = driver_record_find(
+	enum status status = driver_record_find(
 		hosted->driver, record_id_of_subject(poll->query.subject, SUBJECT_ROW_ERASED), &record);
 	const uint64_t erased_us =
 		backup_cut_us(finding->last_erased > record.version ? finding->last_erased : record.version);
 
+	if (status == STATUS_NOT_FOUND && erased_us == 0)
+		status = driver_record_find(hosted->driver, record_id_of_subject(poll->query.subject, 0), &record);
+	if (backup_cut_us(record.version) > inquiry->state.recorded_us)
+		inquiry->state.recorded_us = backup_cut_us(record.version);
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
 		add_obstacle(inquiry, hosted->group, "cannot be read");
 	if (erased_us > inquiry->state.erased_us)
