@@ -45,7 +45,7 @@ static json_t *cluster_id_json(const uint8_t cluster[LINEAGE_ID_SIZE])
 	return json_string(text);
 }
 
-static json_t *unread_targets_json(const struct restore_progress *progress)
+json_t *restore_unread_targets_json(const struct restore_progress *progress)
 {
 	json_t *targets = json_array();
 
@@ -92,7 +92,7 @@ json_t *restore_item(const struct cluster_map *map, uint64_t node_id, const stru
 	for (unsigned i = 0; i < RESTORE_COUNTS; i++) {
 		set(item, counts[i], json_integer((json_int_t)progress->counts[i]));
 	}
-	set(item, "unread_targets", unread_targets_json(progress));
+	set(item, "unread_targets", restore_unread_targets_json(progress));
 	set(item, "cause", progress->cause[0] != '\0' ? json_string(progress->cause) : json_null());
 	return item;
 }

@@ -78,7 +78,7 @@ int restore_survey(const struct invocation *invocation, struct restore_survey *s
 		availability_survey(&plan.session, &plan.availability);
 		code = choice_list_points(&choice);
 	}
-	for (uint32_t i = 0; code == EXIT_OK && i < plan.session.map->backup.target_count; i++)
+	for (uint32_t i = 0; plan.session.map != NULL && i < plan.session.map->backup.target_count; i++)
 		if (choice.unread[i][0] != '\0')
 			set(survey->unread, plan.session.map->backup.targets[i].name, json_string(choice.unread[i]));
 	if (code == EXIT_OK)

@@ -3,9 +3,11 @@
 #include <string.h>
 
 #include "client/view/names.h"
+#include "client/view/restore.h"
 #include "policy/map/inventory.h"
 #include "policy/map/restore_table.h"
 #include "policy/map/subject_binding.h"
+#include "policy/restore/unread.h"
 #include "tools/cli/output.h"
 #include "tools/topology/recovery.h"
 
@@ -29,8 +31,8 @@ static json_t *add(struct report *report, const char *kind, const char *name, co
 		if (strcmp(field_text(item, "name"), name) == 0 && strcmp(field_text(item, "kind"), kind) == 0)
 			return item;
 	}
-	json_t *item = json_pack("{ss ss ss sn ss?}", "kind", kind, "name", name, "state", state, "keys", "detail",
-		detail[0] != '\0' ? detail : NULL);
+	json_t *item = json_pack("{ss ss ss sn s[] ss?}", "kind", kind, "name", name, "state", state, "keys",
+		"unread_targets", "detail", detail[0] != '\0' ? detail : NULL);
 
 	json_array_append_new(report->items, item);
 	return item;
@@ -87,24 +89,35 @@ static bool lacks_policy(const struct report *report, const char *name)
 	return report->map->lineage.count == 0 || inventory_policy_is_unrestored(report->map, name);
 }
 
-/* The keys of the backup that the policy's latest restore wrote or found. Manifests do not count keys. */
-static json_t *restored_keys(const struct cluster_map *map, const char *policy)
+/* Of the latest restore of the whole policy from an ancestor. NULL if the map no longer has its record. */
+static const struct restore_progress *latest_restore(const struct cluster_map *map, const char *policy)
 {
 	for (uint32_t i = map->restores->count; i-- > 0;) {
 		const struct restore_record *record = &map->restores->records[i];
 		const struct restore_task *task = restore_task_find(map->restores, record, policy);
 
-		if (task == NULL || record->request.mode != RESTORE_WRITE ||
-			record->request.selection.scope != RESTORE_ALL ||
-			lineage_find(&map->lineage, task->source.cluster) == NULL)
-			continue;
-		const uint64_t *counts = task->progress.counts;
-		const uint64_t keys = counts[RESTORE_WRITTEN] + counts[RESTORE_REPLACED] + counts[RESTORE_UNCHANGED] +
-				      counts[RESTORE_DIFFERING];
-
-		return json_integer((json_int_t)keys);
+		if (task != NULL && record->request.mode == RESTORE_WRITE &&
+			record->request.selection.scope == RESTORE_ALL &&
+			lineage_find(&map->lineage, task->source.cluster) != NULL)
+			return &task->progress;
 	}
-	return json_null();
+	return NULL;
+}
+
+/* Manifests do not count keys, so `keys` has those that the restore wrote or found. */
+static void add_outcome(json_t *item, const struct restore_progress *progress)
+{
+	const uint64_t *counts = progress->counts;
+	const uint64_t keys = counts[RESTORE_WRITTEN] + counts[RESTORE_REPLACED] + counts[RESTORE_UNCHANGED] +
+			      counts[RESTORE_DIFFERING];
+	const char *unread = restore_unread_names(progress), *detail = field_text(item, "detail");
+
+	set(item, "keys", json_integer((json_int_t)keys));
+	set(item, "unread_targets", restore_unread_targets_json(progress));
+	if (unread != NULL)
+		set(item, "detail",
+			json_sprintf("%s%srepeat erasures that had no complete receipt; unread targets: %s", detail,
+				detail[0] != '\0' ? "; " : "", unread));
 }
 
 static void compare_policy(struct report *report, const char *name, const struct policy *then)
@@ -120,8 +133,10 @@ static void compare_policy(struct report *report, const char *name, const struct
 		: now == NULL ? "the cluster does not have it"
 		: same	      ? ""
 			      : "the cluster's policy differs from the backups'");
+	const struct restore_progress *progress = latest_restore(report->map, name);
 
-	set(item, "keys", restored_keys(report->map, name));
+	if (progress != NULL && json_is_null(json_object_get(item, "keys")))
+		add_outcome(item, progress);
 }
 
 static void compare_policies(struct report *report)

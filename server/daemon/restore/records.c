@@ -7,6 +7,8 @@
 #include "base/log.h"
 #include "base/time_units.h"
 #include "policy/backup/users.h"
+#include "policy/map/inventory.h"
+#include "policy/map/subject_binding.h"
 #include "policy/restore/unread.h"
 #include "server/node/restore/records.h"
 #include "storage/backup/exclusion_record.h"
@@ -330,6 +332,8 @@ static enum status take_reply(struct target_records *records, const struct resto
 		unpack_init(&records->objects, reply->value);
 	} else {
 		unpack_init(&records->rows, reply->value);
+		if (unpack_u8(&records->rows) != 0 && !of_source)
+			leave_out(records, records->target, "some of them are damaged");
 		records->stage = TARGETS_IMPORTING;
 		return of_source ? STATUS_OK : obey(records->rows, records->exclusions, records->error);
 	}
@@ -394,13 +398,30 @@ enum status target_records_continue(struct target_records *records)
 	return status;
 }
 
+/* The absent targets that may have erasures of the policy's names. Those of a subject are in every home's targets. */
+static uint64_t absent_holders(const struct target_records *records)
+{
+	const char *name = records->request->source.policy;
+	const struct policy *policy = map_policy_by_name(records->map, name);
+
+	return policy != NULL && map_stores_subjects_in(records->map, policy->id)
+		       ? UINT64_MAX
+		       : inventory_holders_of(records->map, name);
+}
+
 void target_records_report(const struct target_records *records, struct restore_progress *progress)
 {
-	const char *names[BACKUP_TARGETS_MAX];
+	const struct cluster_map *map = records->map;
+	const char *names[BACKUP_TARGETS_MAX + INVENTORY_TARGETS_MAX];
 	unsigned count = 0;
 
-	for (uint32_t i = 0; i < BACKUP_TARGETS_MAX; i++)
+	if (map == NULL) /* A CHECK reads no records. */
+		return;
+	for (uint32_t i = 0; i < map->backup.target_count; i++)
 		if (records->unread[i])
-			names[count++] = records->map->backup.targets[i].name;
+			names[count++] = map->backup.targets[i].name;
+	for (uint32_t i = 0; i < map->inventory->target_count; i++)
+		if ((absent_holders(records) >> i & 1) != 0)
+			names[count++] = map->inventory->targets[i].name;
 	restore_unread_add(progress, names, count);
 }

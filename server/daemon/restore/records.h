@@ -34,7 +34,7 @@ struct target_records {
 };
 /* One step. A failure ends the work too. */
 enum status target_records_continue(struct target_records *records) MUST;
-/* For a job that has completed: adds the targets that were left out to its cause. */
+/* For a job that has completed: adds the targets that were left out or are absent to its cause. */
 void target_records_report(const struct target_records *records, struct restore_progress *progress);
 
 /* With each ticket. It remembers how far each shard was read. Starts zeroed. */

@@ -196,7 +196,7 @@ static void list_objects(struct records_call *call)
 	free(objects);
 }
 
-/* A batch that is gone or damaged must not hide the others. A restore from its own target reports it. */
+/* A batch that is damaged must not hide the others. One that is gone has just been pruned. */
 static void read_object(struct records_call *call, struct exclusion_object object)
 {
 	struct exclusion_batch batch;
@@ -204,6 +204,7 @@ static void read_object(struct records_call *call, struct exclusion_object objec
 		exclusion_batch_get(call->access->store, &call->access->catalog, object, &batch, &call->error);
 
 	if (status != STATUS_OK) {
+		call->answer.data[0] |= status == STATUS_CORRUPT;
 		call->status = status == STATUS_NOT_FOUND || status == STATUS_CORRUPT ? STATUS_OK : status;
 		return;
 	}
@@ -219,7 +220,7 @@ static void read_object(struct records_call *call, struct exclusion_object objec
 static void probe(struct records_call *call)
 {
 	struct buffer *index = NULL;
-	const enum status status = backup_blob_get(
+	const enum status status = backup_blob_get_own(
 		call->access->store, exclusion_index_names[0], &call->access->catalog, &index, &call->error);
 
 	call->status = status == STATUS_NOT_FOUND || status == STATUS_CORRUPT ? STATUS_OK : status;
@@ -234,6 +235,8 @@ static void read_target(void *arg)
 		probe(call);
 	else if (call->kind == RECORDS_LIST_TARGET)
 		list_objects(call);
+	else if (make_room(call, 1))
+		pack_u8(&call->answer, 0);
 	for (unsigned i = 0; call->status == STATUS_OK && i < call->object_count; i++)
 		read_object(call, call->objects[i]);
 }

@@ -13,7 +13,9 @@ enum records_request {
 	RECORDS_OF_SHARDS = 1,
 	RECORDS_PROBE_TARGET, /* A target. The empty answer shows that the node reaches it. */
 	RECORDS_LIST_TARGET,  /* A target. The answer has each struct exclusion_object. */
-	RECORDS_OF_OBJECTS,   /* A target and up to RECORDS_OBJECTS_MAX objects. The answer has their rows. */
+	/* A target and up to RECORDS_OBJECTS_MAX objects. The answer has a byte that is 1 if any is damaged, and the
+	 * rows of the others. */
+	RECORDS_OF_OBJECTS,
 	RECORDS_IMPORT, /* A shard and a RECORDS_ADD step. The answer is one byte: 1 once the shard has the rows. */
 };
 enum { RECORDS_OBJECTS_MAX = 16 };

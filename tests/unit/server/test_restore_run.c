@@ -74,6 +74,7 @@ static struct fixture {
 	const char *recorded;	       /* The key that a shard has an erasure record of, or NULL. */
 	uint64_t recorder;	       /* The node that has it. */
 	const char *in_other_target;   /* The same for an ancestor's, in target 2. */
+	bool other_is_damaged;	       /* That target also has a damaged batch. */
 	enum dom_status target_status; /* Of the requests for that target. */
 	uint64_t unreadable_node;      /* It cannot read its shards' records. */
 	unsigned pages, imports;
@@ -255,6 +256,7 @@ static dom_call *serve_records(uint64_t node, struct bytes body)
 		return answer(DOM_OK, 0, bytes_text(""));
 	pack_init(&packer, f.records, sizeof(f.records));
 	if (of_other) {
+		pack_u8(&packer, f.other_is_damaged);
 		pack_record(f.in_other_target, ancestor, &packer);
 	} else {
 		pack_u64(&packer, 2);
@@ -607,6 +609,16 @@ static void test_a_job_names_the_target_that_it_left_out(void **state)
 	add_ancestors_target();
 	f.target_status = DOM_TIMED_OUT;
 	run_to(RESTORE_COMPLETE);
+	assert_string_equal(restore_unread_names(&f.job.progress), "other");
+}
+
+static void test_a_damaged_batch_in_another_target_is_named_and_hides_no_other(void **state)
+{
+	(void)state;
+	add_ancestors_target();
+	f.other_is_damaged = true;
+	run_to(RESTORE_COMPLETE);
+	assert_false(f.was_written[1]);
 	assert_string_equal(restore_unread_names(&f.job.progress), "other");
 }
 
@@ -1438,6 +1450,7 @@ int main(void)
 		TEST(test_a_dry_run_imports_no_record),
 		TEST(test_another_target_that_does_not_answer_is_left_out),
 		TEST(test_a_job_names_the_target_that_it_left_out),
+		TEST(test_a_damaged_batch_in_another_target_is_named_and_hides_no_other),
 		TEST(test_unread_targets_follow_a_long_cause),
 		TEST(test_records_from_outside_the_policy_and_its_target_do_not_count),
 		TEST(test_a_target_that_takes_no_exclusions_stops_the_job),
