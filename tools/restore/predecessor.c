@@ -19,7 +19,7 @@ static const struct cluster_map *predecessor_of(const struct restore_plan *plan)
 	return memcmp(newest->cluster, plan->session.map->cluster, sizeof(newest->cluster)) != 0 ? newest : NULL;
 }
 
-static struct owned_bytes encode(const struct cluster_map *predecessor)
+struct owned_bytes restore_encode_inheritance(const struct cluster_map *predecessor)
 {
 	struct packer packer;
 
@@ -36,8 +36,9 @@ struct owned_bytes restore_inheritance_of(const struct restore_plan *plan)
 {
 	const struct cluster_map *predecessor = predecessor_of(plan);
 
-	return predecessor != NULL && map_feature(plan->session.map, FEATURE_INVENTORY) ? encode(predecessor)
-											: (struct owned_bytes){ 0 };
+	return predecessor != NULL && map_feature(plan->session.map, FEATURE_INVENTORY)
+		       ? restore_encode_inheritance(predecessor)
+		       : (struct owned_bytes){ 0 };
 }
 
 /* The map as it will be once the predecessor is adopted, or as it would be with an inventory. The caller frees it. */
@@ -45,7 +46,7 @@ static struct cluster_map *map_after_adoption(const struct restore_plan *plan, c
 {
 	struct cluster_map *map =
 		cluster_map_init(restore_must(calloc(1, cluster_map_size(&map_limits_default))), &map_limits_default);
-	struct owned_bytes inheritance = encode(predecessor);
+	struct owned_bytes inheritance = restore_encode_inheritance(predecessor);
 	struct backup_change adoption = { .action = BACKUP_ADD_ANCESTORS, .inheritance = owned(&inheritance) };
 	void *storage = restore_must(malloc(sizeof(struct backup_change_bytes) + inheritance.size));
 	const bool copied = cluster_map_copy(plan->session.map, map);

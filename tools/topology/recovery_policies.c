@@ -1,5 +1,6 @@
 /* Chooses the policies that a run of `cluster restore` restores, and runs `backup restore` for them. See recovery.h. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -8,6 +9,7 @@
 #include "policy/map/restore_table.h"
 #include "tools/backup/control.h"
 #include "tools/cli/parse.h"
+#include "tools/restore/predecessor.h"
 #include "tools/topology/recovery.h"
 
 enum { LABEL_BYTES = 4, POLICIES_PER_RUN = GIVEN_MAX - 3 };
@@ -114,17 +116,20 @@ static bool may_restore(struct recovery *recovery, const struct restore_survey *
 	if (json_object_get(survey->policies, policy) == NULL) {
 		set(recovery->without_backup, policy, json_true());
 		set(recovery->policy_problems, policy,
-			json_sprintf("no readable target has a backup of it; add its target, or give it up with "
-				     "`domctl restore cancel --policy %s`",
+			json_sprintf(
+				"no readable target has a backup of it; add its target, remove missing targets that "
+				"are lost, or as a last resort give it up with `domctl restore cancel --policy %s`",
 				policy));
 		return false;
 	}
 	if (!is_begun(map, policy) || (confirm != NULL && strcmp(confirm, map->name) == 0))
 		return true;
 	set(recovery->policy_problems, policy,
-		json_sprintf("an earlier restore wrote a part of it; pass --confirm %s to restore it again, which also "
-			     "brings back keys that were deleted since",
-			map->name));
+		json_sprintf(
+			"an earlier restore wrote a part of it, or an older state; pass --confirm %s to restore it "
+			"again, which also brings back keys that were deleted since, or keep it as it is with "
+			"`domctl restore cancel --policy %s`",
+			map->name, policy));
 	return false;
 }
 
@@ -305,7 +310,8 @@ static bool is_history_clear(struct recovery *recovery)
 	return false;
 }
 
-/* Its erasures count from here on, even if its backups have none of the missing policies. */
+/* Its erasures count from here on, and its targets, policies and feeds are missed, even if its backups have none of the
+ * missing policies. */
 static bool adopt_successor(struct recovery *recovery, const char *history)
 {
 	struct session *session = &recovery->up.session;
@@ -316,10 +322,14 @@ static bool adopt_successor(struct recovery *recovery, const char *history)
 		return true;
 	if (recovery->failure.error != NULL)
 		return false;
-	const struct backup_change change = { .action = BACKUP_ADD_ANCESTORS, .ancestors = recovery->survey.ancestors };
+	const struct owned_bytes inheritance = restore_encode_inheritance(recovery->survey.rules);
+	const struct backup_change change = { .action = BACKUP_ADD_ANCESTORS,
+		.ancestors = recovery->survey.ancestors,
+		.inheritance = owned(&inheritance) };
+	const int code = backup_submit(session, &change, "cannot record the backup's cluster", &answer);
 
-	if (backup_submit(session, &change, "cannot record the backup's cluster", &answer) == EXIT_OK &&
-		session_refresh_upto(session, answer.epoch) == EXIT_OK)
+	free(inheritance.data);
+	if (code == EXIT_OK && session_refresh_upto(session, answer.epoch) == EXIT_OK)
 		return true;
 	recovery_keep_failure(recovery);
 	return false;

@@ -135,7 +135,9 @@ static struct inherited_policy *add_policy(struct cluster_map *map, const char *
 struct adoption {
 	uint64_t first_id;
 	uint64_t bits[INHERITED_TARGETS_MAX];
-	uint64_t listed;    /* The absent targets that the inheritance has too. */
+	uint64_t listed; /* The absent targets that the inheritance has too. */
+	bool is_later;	 /* The inventory has taken the lists of some ancestor before. */
+	const uint8_t *cluster;
 	bool uninventoried; /* Policies were restored from this ancestor before the map had an inventory. */
 };
 
@@ -152,6 +154,16 @@ static void adopt_policy(
 	if (entry->id < adoption->first_id || !entry->policy.unrestored ||
 		(adoption->uninventoried && map_policy_by_name(map, name) != NULL))
 		return;
+	const struct ancestor *owner = lineage_find(&map->lineage, entry->policy.cluster);
+
+	/* This cluster has restored it already. A successor that lacked it has nothing to add, and another restore from
+	 * one that had it would undo this cluster's deletions. */
+	if (adoption->is_later && !policy->unrestored && map_policy_by_name(map, name) != NULL) {
+		if (owner != NULL && owner->inventoried != 0 &&
+			memcmp(owner->cluster, adoption->cluster, LINEAGE_ID_SIZE) != 0)
+			return;
+		policy->begun = true;
+	}
 	policy->unrestored = true;
 	memcpy(policy->cluster, entry->policy.cluster, sizeof(policy->cluster));
 }
@@ -166,7 +178,7 @@ static void note_inventoried(struct lineage *lineage, const uint8_t *cluster, ui
 
 void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inheritance, bool was_ancestor)
 {
-	struct adoption adoption = { .first_id = first_new_id(map, inheritance) };
+	struct adoption adoption = { .first_id = first_new_id(map, inheritance), .cluster = inheritance->cluster };
 	struct inventory *inventory = map->inventory;
 	struct inheritance_policy policy;
 	struct pending_feed feed;
@@ -175,6 +187,8 @@ void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inh
 	if (lineage_find(&map->lineage, inheritance->cluster) == NULL || inheritance->id_next <= adoption.first_id)
 		return;
 	adoption.uninventoried = was_ancestor && adoption.first_id == 0;
+	for (uint32_t i = 0; i < map->lineage.count; i++)
+		adoption.is_later |= map->lineage.at[i].inventoried != 0;
 	adopt_targets(map, inheritance->targets, adoption.first_id, adoption.bits);
 	for (unsigned i = 0; i < INHERITED_TARGETS_MAX; i++)
 		adoption.listed |= adoption.bits[i];

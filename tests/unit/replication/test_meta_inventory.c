@@ -230,6 +230,25 @@ static void test_a_second_disaster_inherits_what_was_lacking(void **state)
 	free(second);
 }
 
+static void test_a_late_successor_restores_no_policy_twice(void **state)
+{
+	struct cluster_map *successor = map;
+
+	(void)state;
+	adopt(successor, lost);
+	restore("us", lost);
+	map = new_cluster(3);
+	adopt(map, lost);
+	restore("eu", lost);
+	restore("us", lost);
+	adopt(map, successor);
+	assert_false(inventory_policy_is_unrestored(map, "eu")); /* The successor never had it. */
+	const struct inherited_policy *newer = inventory_policy_by_name(map, "us");
+
+	assert_true(newer->unrestored && newer->begun);
+	free(successor);
+}
+
 static void test_no_other_store_takes_the_place_of_an_absent_target(void **state)
 {
 	struct backup_change change = adding_store("us", "us/us-east-1", OTHER_STORE);
@@ -366,6 +385,7 @@ int main(void)
 		TEST(test_a_repeated_restore_takes_only_what_is_new),
 		TEST(test_only_a_whole_and_complete_restore_counts),
 		TEST(test_a_second_disaster_inherits_what_was_lacking),
+		TEST(test_a_late_successor_restores_no_policy_twice),
 		TEST(test_no_other_store_takes_the_place_of_an_absent_target),
 		TEST(test_a_backup_without_identities_lists_its_targets),
 		TEST(test_a_target_created_in_a_mount_point_is_detached),
