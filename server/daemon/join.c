@@ -9,12 +9,15 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "server/daemon/listener.h"
 #include "server/daemon/server_internal.h"
+#include "server/node/control/admin.h"
 #include "wire/frame.h"
 
 enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, ATTEMPT_TIMEOUT_MS = 15000, REQUEST_JOIN = 1, REQUEST_MAP = 2 };
 
 struct join {
+	char member[ADDRESS_TEXT_MAX]; /* From `cluster.join`. If not empty, it replaces the configured addresses. */
 	struct server *server;
 	struct connection *connection; /* NULL: waiting for the timer */
 	struct event *timer;	       /* waiting: the next attempt; else: the end of this one */
@@ -28,7 +31,7 @@ struct join {
 static bool wanted(const struct join *join)
 {
 	const struct node *node = join->server->node;
-	return node_id(node) == 0 ? join->server->config.join_count > 0 : node_unmapped(node);
+	return node_id(node) == 0 ? join->server->config.join_count > 0 || join->member[0] : node_unmapped(node);
 }
 
 static void wait_to_dial(struct join *join, uint32_t delay_ms)
@@ -188,6 +191,10 @@ static bool next_address(struct join *join, char address[ADDRESS_TEXT_MAX])
 	const struct cluster_map *map = node_map(server->node);
 	uint32_t count = server->config.join_count + map->node_count;
 
+	if (join->member[0] && map->epoch == 0) {
+		memcpy(address, join->member, ADDRESS_TEXT_MAX);
+		return true;
+	}
 	for (uint32_t i = 0; i < count; i++) {
 		uint32_t at = join->next % count;
 		const struct map_node *node;
@@ -276,6 +283,48 @@ void join_wake(struct join *join)
 		join->backoff_ms = BACKOFF_MAX_MS; /* nobody waits at a terminal */
 		wait_to_dial(join, 1);
 	}
+}
+
+static enum status take_request(struct join *join, struct bytes body, const char **why)
+{
+	struct node *node = server_node(join->server);
+	const struct cluster_map *map = node_map(node);
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, body);
+	const struct bytes cluster = unpack_raw(&unpacker, body.size > 0 ? sizeof(map->cluster) : 0);
+	const struct bytes address = unpack_raw(&unpacker, body.size - unpacker.at);
+
+	*why = "the request is malformed";
+	if (unpacker.bad || address.size >= sizeof(join->member) || (cluster.size > 0 && address.size == 0))
+		return STATUS_INVALID;
+	*why = "this node belongs to another cluster";
+	if (map->epoch > 0)
+		return bytes_equal(cluster, bytes_of(map->cluster, sizeof(map->cluster))) ? STATUS_OK : STATUS_CONFLICT;
+	memset(join->member, 0, sizeof(join->member));
+	if (address.size > 0)
+		memcpy(join->member, address.data, address.size);
+	admin_set_joining(node, address.size > 0);
+	if (!join->connection)
+		wait_to_dial(join, 1);
+	return STATUS_OK;
+}
+
+bool join_requested(
+	struct join *join, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	if (message->kind != MESSAGE_ADMIN || !bytes_equal(message->admin.verb, bytes_text("cluster.join")))
+		return false;
+	const char *why = "only an administrator can choose a node's cluster; use an admin certificate";
+	const enum status status =
+		who->role == PEER_ADMIN ? take_request(join, message->admin.body, &why) : STATUS_DENIED;
+	const struct message reply = { .kind = MESSAGE_REPLY,
+		.request = message->request,
+		.reply.status = (uint32_t)status,
+		.reply.detail = bytes_text(status == STATUS_OK ? "" : why) };
+
+	listener_reply(join->server->listener, connection, &reply);
+	return true;
 }
 
 void join_free(struct join *join)

@@ -193,6 +193,7 @@ static const struct verb verbs[] = {
 	PEER("node.told",            node_status_told),
 	PEER("rtt",                  rtt_received),
 
+	DAEMON("cluster.join",   ADMIN),
 	DAEMON("crl.give",       ACCESS_BY_CLUSTER),
 	DAEMON("crl.list",       READERS | OPERATOR | GATEWAY),
 	DAEMON("crl.offer",      ACCESS_BY_CLUSTER),

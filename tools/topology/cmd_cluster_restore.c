@@ -57,13 +57,13 @@ static int ask_absent_nodes(struct recovery *recovery, uint32_t *absent_count)
 	return code;
 }
 
-/* Takes the nodes that do not answer out of `file`. The first stays, since only it can initialize the cluster. */
+/* Takes the nodes that do not answer out of `file`. */
 static int leave_out_absent_nodes(struct recovery *recovery, struct cluster_file *file)
 {
 	const struct invocation *invocation = recovery->up.deployment->invocation;
 	const uint64_t timeout_ms = wait_timeout_ms(invocation, ABSENT_AFTER_MS);
 	struct wait wait = wait_begin(invocation, timeout_ms < ABSENT_AFTER_MS ? timeout_ms : ABSENT_AFTER_MS, POLL_MS);
-	uint32_t absent_count, kept = 1;
+	uint32_t absent_count, kept = 0;
 	int code;
 
 	memset(recovery->absent, true, file->node_count);
@@ -71,7 +71,11 @@ static int leave_out_absent_nodes(struct recovery *recovery, struct cluster_file
 		code = ask_absent_nodes(recovery, &absent_count);
 	while (code == EXIT_OK && absent_count > 0 && wait_for(&wait, "%u node(s) to start", absent_count));
 	wait_end(&wait);
-	for (uint32_t i = 1; i < file->node_count; i++)
+	if (code == EXIT_OK && absent_count == file->node_count)
+		return fail(invocation, "DOM-Q003", "no node answers",
+			"check that the nodes are running and read their logs, then run this command again",
+			"cannot reach %s: %s", recovery->up.admin.endpoint, dom_connect_message());
+	for (uint32_t i = 0; i < file->node_count; i++)
 		if (!recovery->absent[i])
 			file->nodes[kept++] = file->nodes[i];
 	file->node_count = kept;
@@ -90,9 +94,9 @@ static int check_cluster(const struct up *up)
 		return fail(&up->admin, "DOM-P005", "the cluster is a drill",
 			"pass --drill to continue it; for a real restore, empty its nodes' data directories",
 			"the cluster at %s was formed for a drill", up->admin.endpoint);
-	if (map->policy_count > 0 && up->drill && !map->restores->is_drill)
+	if (map->policy_count + map->lineage.count > 0 && up->drill && !map->restores->is_drill)
 		return fail(&up->admin, "DOM-P005", "a drill needs a new cluster", fix,
-			"the cluster at %s has policies, and is no drill", up->admin.endpoint);
+			"the cluster at %s is in use, and is no drill", up->admin.endpoint);
 	if (map->policy_count > 0 && map->lineage.count == 0 && !map->restores->awaits_restore)
 		return fail(&up->admin, "DOM-P005", "a restore of a whole cluster needs a new one", fix,
 			"the cluster at %s has policies, and was not restored from another", up->admin.endpoint);
@@ -109,6 +113,9 @@ static int form_cluster(struct recovery *recovery, struct cluster_file *file)
 		code = up_connect(up);
 	if (code == EXIT_OK)
 		code = check_cluster(up);
+	up->installing = up->session.map == NULL; /* The members of an existing cluster may be down. */
+	if (code == EXIT_OK && up->installing && recovery->absent[0])
+		code = up_allow_init(up);
 	if (code == EXIT_OK)
 		code = up_form_cluster(up);
 	if (code != EXIT_OK)
@@ -169,7 +176,7 @@ static const struct backup_schedule *former_schedule(
 	const struct backup_state *then = &recovery->survey.rules->backup;
 
 	for (uint32_t i = 0; i < listed->count; i++)
-		if (strcmp(listed->at[i].target.name, target->name) == 0)
+		if (strcmp(listed->at[i].target.name, target->name) == 0 && listed->at[i].target.schedule.every_s != 0)
 			return &listed->at[i].target.schedule;
 	for (uint32_t i = 0; i < then->target_count; i++)
 		if (memcmp(then->targets[i].fingerprint, target->fingerprint, sizeof(target->fingerprint)) == 0)
@@ -209,11 +216,12 @@ static int restore_and_report(struct recovery *recovery)
 	add_targets(recovery);
 	if (up->session.map->backup.target_count > 0)
 		recovery_restore_policies(recovery);
-	if (recovery->survey.rules != NULL && !up->session.map->restores->awaits_restore)
-		start_schedules(recovery);
 	up_restart_wait(up);
 	if (up_wait_until_settled(up) != EXIT_OK)
 		recovery_keep_failure(recovery);
+	/* By now the map shows the schedules that the restore has set. */
+	if (recovery->survey.rules != NULL && !up->session.map->restores->awaits_restore)
+		start_schedules(recovery);
 	errors_divert(NULL, NULL);
 	return recovery_report(recovery);
 }

@@ -200,7 +200,7 @@ static void print_next_steps(const struct deployment *deployment)
 		several |= deployment->file.nodes[i].instance > 0;
 	deployment_progress(deployment,
 		"Install each node's directory as /etc/domicile on its machine and start domiciled.\n%s"
-		"Then run `domctl cluster up` where the admin certificate is.",
+		"Then run `domctl cluster up` where the admin certificate is, or `cluster restore` after a disaster.",
 		several ? "A machine's further nodes go to /etc/domicile/NAME, and start as domiciled@NAME.\n" : "");
 }
 

@@ -59,7 +59,7 @@ static int check_members(const struct up *up)
 {
 	const struct cluster_map *map = up->session.map;
 
-	if (map_node_by_place(map, up->file->nodes[0].place.text) == NULL)
+	if (map_node_by_place(map, up->file->nodes[0].place.text) == NULL && !up_forms_in_stages(up))
 		return fail(&up->admin, "DOM-P005",
 			"the first node in the file is not a member of the existing cluster",
 			"list a member first, run `domctl cluster prepare`, and reinstall the new node's configuration",
@@ -116,6 +116,8 @@ int up_form_cluster(struct up *up)
 
 	if (code == EXIT_OK)
 		code = up_sign_for_joining_nodes(up);
+	if (code == EXIT_OK)
+		code = up_invite_nodes(up);
 	return code == EXIT_OK ? up_wait_until_settled(up) : code;
 }
 

@@ -8,7 +8,7 @@
 #include "tools/topology/up.h"
 
 struct recovery {
-	struct up up;		      /* Its file has only the nodes that answered, and the first one. */
+	struct up up;		      /* Its file has only the nodes that answered. */
 	bool absent[MAP_NODES_MAX];   /* By position in the deployment's file: the node did not answer. */
 	struct restore_survey survey; /* Of the cluster that is restored; without rules if no backup could be read. */
 	json_t *attempted;	      /* Has a member for each policy that this run has considered. */

@@ -62,6 +62,10 @@ int up_connect(struct up *up);	    /* To a member, or else to the first node. Th
 int up_form_cluster(struct up *up); /* Registers the regions, and waits for the nodes. */
 
 /* up_succession.c */
+/* Whether the cluster is formed from whichever nodes are up. Its nodes' `join` settings then do not suffice. */
+bool up_forms_in_stages(const struct up *up);
+int up_allow_init(struct up *up);   /* Has the session's node accept `cluster init`, although it is not the first. */
+int up_invite_nodes(struct up *up); /* Has each node that answers and is no member join through the endpoint. */
 int up_sign_for_joining_nodes(struct up *up); /* For a restore whose file has min_rules_sequence. */
 int up_declare_restore(struct up *up);	      /* Records in the map that the cluster is for a restore or a drill. */
 int up_check_predecessor(struct up *up); /* Fails while the cluster awaits a restore, unless told to start afresh. */

@@ -8,6 +8,66 @@
 #include "tools/backup/control.h"
 #include "tools/topology/up.h"
 
+bool up_forms_in_stages(const struct up *up)
+{
+	const struct cluster_map *map = up->session.map;
+
+	return map_feature(map, FEATURE_CLUSTER_RESTORE) &&
+	       (up->for_restore || map->restores->awaits_restore || map->lineage.count > 0);
+}
+
+/* The next step notices any other failure, since the node then does not join or initialize. */
+static int send_join(const struct session *session, struct bytes body)
+{
+	const struct invocation *invocation = session->invocation;
+	dom_call *call = client_admin(session->client, ADMIN_ANY_NODE, "cluster.join", body, invocation->timeout_ms);
+	int code = EXIT_OK;
+
+	if (call == NULL)
+		return fail(invocation, "DOM-X001", "out of memory", NULL, NULL);
+	if (dom_call_wait(call) == DOM_CONFLICT)
+		code = fail(invocation, "DOM-P005", "the file's nodes belong to different clusters",
+			"stop the nodes of the cluster that serves no applications, empty their data directories, "
+			"start "
+			"them, and run this command again",
+			"the node at %s belongs to another cluster", invocation->endpoint);
+	dom_call_free(call);
+	return code;
+}
+
+int up_allow_init(struct up *up)
+{
+	return send_join(&up->session, bytes_of(NULL, 0));
+}
+
+int up_invite_nodes(struct up *up)
+{
+	int code = session_refresh(&up->session);
+
+	if (code != EXIT_OK || !up_forms_in_stages(up))
+		return code;
+	const struct cluster_map *map = up->session.map;
+	uint8_t body[sizeof(map->cluster) + ADDRESS_TEXT_MAX];
+	struct invocation invocation = up->admin;
+	struct packer packer;
+
+	pack_init(&packer, body, sizeof(body));
+	pack_raw(&packer, map->cluster, sizeof(map->cluster));
+	pack_raw(&packer, up->admin.endpoint, strlen(up->admin.endpoint));
+	for (uint32_t i = 0; i < up->file->node_count && code == EXIT_OK; i++) {
+		struct session session;
+
+		if (map_node_by_place(map, up->file->nodes[i].place.text) != NULL)
+			continue;
+		invocation.endpoint = up->file->nodes[i].address;
+		code = session_try_open(&session, &invocation, AS_ADMIN);
+		if (code == EXIT_OK && session.client != NULL)
+			code = send_join(&session, pack_result(&packer));
+		session_close(&session);
+	}
+	return code;
+}
+
 int up_sign_for_joining_nodes(struct up *up)
 {
 	const uint64_t sequence = up->file->min_rules_sequence;

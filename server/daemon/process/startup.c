@@ -611,7 +611,8 @@ static bool start(struct server *server, const char *listening_file, struct serv
 static bool serve_verb(
 	struct server *server, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
-	return restore_jobs_requested(server->restores, connection, who, message);
+	return restore_jobs_requested(server->restores, connection, who, message) ||
+	       join_requested(server->join, connection, who, message);
 }
 
 static const struct server_hooks hooks = {

@@ -318,6 +318,11 @@ static enum status begin_as_first_node(struct node *node, const struct change_in
 	return node_host(node, META_GROUP, META_FIRST_REPLICA, false, 0, &birth);
 }
 
+void admin_set_joining(struct node *node, bool joins)
+{
+	node->options.join = joins;
+}
+
 /* With `signs_next`, the administrator is about to sign the new cluster's rules. */
 static void init_cluster(struct node *node, const struct verb_call *call, bool signs_next)
 {

@@ -7,6 +7,8 @@
 struct change;
 struct meta_result;
 
+/* Overrides the `join` setting until a restart. A node that joins refuses to initialize a cluster. */
+void admin_set_joining(struct node *node, bool joins);
 /* Answers NOT_LEADER, naming meta's leader. */
 void admin_not_leader(struct node *node, uint64_t connection, uint64_t request);
 /* On success the caller frees *memory; otherwise that is NULL. */
