@@ -7,6 +7,7 @@
 #include "client/view/json.h"
 #include "tools/cli/errors.h"
 #include "tools/restore/choice.h"
+#include "tools/restore/predecessor.h"
 #include "tools/restore/settings.h"
 
 /* Schedules and feeds are not rules, so only the archived settings have their last changes. */
@@ -83,6 +84,8 @@ int restore_survey(const struct invocation *invocation, struct restore_survey *s
 			set(survey->unread, plan.session.map->backup.targets[i].name, json_string(choice.unread[i]));
 	if (code == EXIT_OK)
 		code = read_points(&choice, survey);
+	if (code == EXIT_OK)
+		survey->inheritance = restore_encode_inheritance(survey->rules);
 	survey->ancestors = plan.ancestors;
 	free(choice.points);
 	free(choice.timeline.reaches);
@@ -94,6 +97,7 @@ int restore_survey(const struct invocation *invocation, struct restore_survey *s
 void restore_survey_free(struct restore_survey *survey)
 {
 	free(survey->rules);
+	free(survey->inheritance.data);
 	json_decref(survey->policies);
 	json_decref(survey->elsewhere);
 	json_decref(survey->unread);

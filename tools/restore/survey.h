@@ -6,6 +6,7 @@
 
 #include "policy/map/restore.h"
 #include "tools/cli/command.h"
+#include "tools/cli/form.h"
 
 struct restore_survey {
 	struct cluster_map *rules; /* The newest map that was archived; at the start of its own allocation. */
@@ -13,6 +14,7 @@ struct restore_survey {
 	json_t *elsewhere;	  /* For each policy whose newest backup is in none of those, the target that has it. */
 	json_t *unread;		  /* For each target that cannot be read, the cause. */
 	struct lineage ancestors; /* What a restore of them would add to the cluster's lineage. */
+	struct owned_bytes inheritance; /* What it would add to the inventory: the lists of `rules`, encoded. */
 };
 
 /* Call it while errors are diverted. Looks at the backups that `backup restore` would use with the invocation's

@@ -1,6 +1,5 @@
 /* Chooses the policies that a run of `cluster restore` restores, and runs `backup restore` for them. See recovery.h. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -9,7 +8,6 @@
 #include "policy/map/restore_table.h"
 #include "tools/backup/control.h"
 #include "tools/cli/parse.h"
-#include "tools/restore/predecessor.h"
 #include "tools/topology/recovery.h"
 
 enum { LABEL_BYTES = 4, POLICIES_PER_RUN = GIVEN_MAX - 3 };
@@ -322,14 +320,12 @@ static bool adopt_successor(struct recovery *recovery, const char *history)
 		return true;
 	if (recovery->failure.error != NULL)
 		return false;
-	const struct owned_bytes inheritance = restore_encode_inheritance(recovery->survey.rules);
 	const struct backup_change change = { .action = BACKUP_ADD_ANCESTORS,
 		.ancestors = recovery->survey.ancestors,
-		.inheritance = owned(&inheritance) };
-	const int code = backup_submit(session, &change, "cannot record the backup's cluster", &answer);
+		.inheritance = owned(&recovery->survey.inheritance) };
 
-	free(inheritance.data);
-	if (code == EXIT_OK && session_refresh_upto(session, answer.epoch) == EXIT_OK)
+	if (backup_submit(session, &change, "cannot record the backup's cluster", &answer) == EXIT_OK &&
+		session_refresh_upto(session, answer.epoch) == EXIT_OK)
 		return true;
 	recovery_keep_failure(recovery);
 	return false;
