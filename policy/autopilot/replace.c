@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/map/host.h"
+#include "policy/map/operation_history.h"
 
 uint16_t node_position(const struct cluster_map *map, uint64_t node)
 {
@@ -218,7 +219,7 @@ uint32_t autopilot_operation_room(const struct cluster_map *map, uint64_t wall_u
 		const uint64_t age_us = wall_us > ended_us ? wall_us - ended_us : ended_us - wall_us;
 		if (operation->state == OPERATION_FAILED && age_us < FAILURE_KEPT_US)
 			return room;
-		room += operation->state != OPERATION_RUNNING;
+		room += operation->state != OPERATION_RUNNING && !map_operation_is_kept(map, operation, wall_us);
 	}
 	return UINT32_MAX;
 }

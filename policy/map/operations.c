@@ -5,6 +5,7 @@
 
 #include "base/large_key.h"
 
+#include "policy/map/operation_history.h"
 #include "policy/map/subject.h"
 #include "policy/map/subject_binding.h"
 
@@ -219,12 +220,7 @@ uint64_t map_switches(const struct cluster_map *map)
 
 bool map_operations_since(const struct cluster_map *map, uint64_t operation)
 {
-	uint32_t ended = 0;
-	while (ended < map->operation_count && map->operations[ended].state == OPERATION_RUNNING)
-		ended++;
-	/* The oldest ended one made room: all that ended and went are older than the oldest that is there. */
-	return map->operation_count < map->operation_max ||
-	       (ended < map->operation_count && map->operations[ended].id <= operation);
+	return map_operations_complete_from(map) <= operation;
 }
 
 /* Keys of some prefix live by the policy. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "policy/autopilot/revert.h"
+#include "policy/map/operation_history.h"
 
 #include "base/text.h"
 
@@ -31,10 +32,7 @@ struct map_operation *meta_operation_begin(
 	struct cluster_map *map, enum operation_kind kind, uint64_t policy, uint64_t binding_policy, uint64_t now_us)
 {
 	if (map->operation_count == map->operation_max) {
-		uint32_t at = 0;
-		while (at < map->operation_count && map->operations[at].state == OPERATION_RUNNING)
-			at++;
-		assert(at < map->operation_count);
+		const uint32_t at = map_operation_to_forget(map, now_us);
 		memmove(&map->operations[at], &map->operations[at + 1],
 			(map->operation_count - at - 1) * sizeof(*map->operations));
 		map->operation_count--;

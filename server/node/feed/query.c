@@ -1,6 +1,7 @@
 /* Reads a feed's queue on the pool, and decides which of its rows belong to the shard. See feed.h. */
 #include <stdlib.h>
 
+#include "policy/map/operation_history.h"
 #include "server/node/feed/internal.h"
 #include "server/node/node_job.h"
 
@@ -54,11 +55,11 @@ static bool was_aborted(const struct map_operation *operation)
 	       !has_switched(operation);
 }
 
-/* A full map forgets its oldest operations. The first that it still has keeps an earlier sum from coming back. */
+/* A full map forgets operations. The point from which it has all keeps an earlier sum from coming back. */
 uint64_t feed_ownership(struct feed_owner owner)
 {
 	const struct cluster_map *map = owner.map;
-	uint64_t rebinds = 0, first_ended = 0;
+	uint64_t rebinds = 0;
 
 	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++) {
 		if (at->kind == OPERATION_BINDING && has_switched(at) &&
@@ -66,10 +67,8 @@ uint64_t feed_ownership(struct feed_owner owner)
 			rebinds += at->id;
 		if (was_aborted(at) && map_operation_has_target(at, owner.shard))
 			rebinds += at->id;
-		if (first_ended == 0 && at->state != OPERATION_RUNNING && map->operation_count == map->operation_max)
-			first_ended = at->id;
 	}
-	const uint64_t parts[] = { owner.shard->range_epoch, rebinds, first_ended };
+	const uint64_t parts[] = { owner.shard->range_epoch, rebinds, map_operations_complete_from(map) };
 
 	return hash64(bytes_of(parts, sizeof(parts)));
 }

@@ -1,4 +1,4 @@
-/* Which nodes must confirm an erasure once meta has forgotten versions of the policy. */
+/* Which nodes must confirm an erasure once meta has forgotten versions of the policy, or operations. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,9 +7,11 @@
 #include <cmocka.h>
 
 #include "policy/erasure/scope.h"
+#include "policy/map/operation_history.h"
 #include "policy/map/versions.h"
 #include "policy/map/statement.h"
-#include "tests/unit/replication/meta_apply.h"
+#include "replication/meta/meta_internal.h"
+#include "tests/unit/replication/meta_binding.h"
 
 enum { EU_NODES = 6, ALL_NODES = 8, OLD_LEVEL = FEATURE_FORGOTTEN_VERSIONS - 1 };
 
@@ -181,6 +183,74 @@ static void test_a_copy_without_room_for_versions_asks_every_node(void **state)
 	assert_int_equal(confirming_nodes("p"), ALL_NODES);
 }
 
+/* Moves a prefix from the policy "us" to "p", and returns the operation. */
+static uint64_t rebind(const char *prefix)
+{
+	assert_int_equal(set_binding(map, binding_of(prefix, "us")).status, STATUS_OK);
+	const uint64_t id = set_binding(map, binding_of(prefix, "p")).id;
+
+	finish_fence(map, id);
+	while (map_operation_find(map, id)->state == OPERATION_RUNNING)
+		finish_phase(map, id, map_operation_find(map, id)->phase);
+	return id;
+}
+
+/* Ends as many operations as the map holds. Whatever it forgets for them must be before the point that it reports. */
+static void churn_operations(uint64_t now_us)
+{
+	for (uint32_t i = 0; i < map->operation_max; i++) {
+		const bool full = map->operation_count == map->operation_max;
+		const uint64_t forgotten = full ? map->operations[map_operation_to_forget(map, now_us)].id : 0;
+		struct map_operation *operation = meta_operation_begin(map, OPERATION_PLACE, 0, 0, now_us);
+
+		meta_operation_add_shard(operation, map->shards[0].id);
+		meta_operation_moved(operation, map->shards[0].id, now_us);
+		assert_true(!full || map_operations_complete_from(map) > forgotten);
+	}
+}
+
+static void test_a_rebind_is_remembered_for_its_sources_erase_within(void **state)
+{
+	(void)state;
+	edit("p", "eu", 1);
+	edit("us", "us", 1);
+	const uint64_t id = rebind("k");
+	const uint64_t due_us = map_operation_find(map, id)->ended_us + ERASE_WITHIN_S_DEFAULT * UINT64_C(1000000);
+
+	churn_operations(due_us);
+	assert_int_equal(confirming_nodes("p"), ALL_NODES);
+	assert_false(map_operations_since(map, id));
+	assert_true(map_operations_since(map, map->operations[1].id));
+	churn_operations(due_us + 1);
+	assert_int_equal(confirming_nodes("p"), EU_NODES);
+}
+
+static void test_rebinds_leave_half_of_the_table_to_other_operations(void **state)
+{
+	(void)state;
+	edit("p", "eu", 1);
+	edit("us", "us", 1);
+	const uint64_t ids[] = { rebind("a"), rebind("b"), rebind("c"), rebind("d") };
+
+	assert_int_equal(map->operation_max, 6);
+	churn_operations(0);
+	assert_null(map_operation_find(map, ids[0]));
+	for (unsigned i = 1; i < 4; i++)
+		assert_non_null(map_operation_find(map, ids[i]));
+}
+
+static void test_level_3_forgets_the_oldest_operation_as_its_release_does(void **state)
+{
+	(void)state;
+	edit("p", "eu", 1);
+	edit("us", "us", 1);
+	const uint64_t id = rebind("k");
+
+	map->feature_level = OLD_LEVEL;
+	churn_operations(0);
+	assert_null(map_operation_find(map, id));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -194,6 +264,9 @@ int main(void)
 		TEST(test_what_level_3_forgot_may_have_been_anywhere),
 		TEST(test_both_levels_sign_the_same_versions),
 		TEST(test_a_copy_without_room_for_versions_asks_every_node),
+		TEST(test_a_rebind_is_remembered_for_its_sources_erase_within),
+		TEST(test_rebinds_leave_half_of_the_table_to_other_operations),
+		TEST(test_level_3_forgets_the_oldest_operation_as_its_release_does),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
