@@ -33,6 +33,8 @@ uint64_t controller_tick_us(const struct controller *controller); /* The interva
 
 /* Somebody has heard from the node. `direct`: meta's leader itself has. */
 void controller_heard(struct controller *controller, uint64_t node, bool direct);
+/* Whether nobody has heard the node for several polls. False for a new node, and while the controller itself is new. */
+bool controller_is_silent(const struct controller *controller, uint64_t node);
 void controller_disk_reported(struct controller *controller, uint64_t node, const struct disk_report *disk);
 /* One replica's load. It is ignored unless the map has a replica of the shard on the node `from`. */
 void controller_measured(

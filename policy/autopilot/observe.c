@@ -32,6 +32,12 @@ void controller_heard(struct controller *controller, uint64_t node, bool direct)
 		record->missed_us = 0;
 }
 
+bool controller_is_silent(const struct controller *controller, uint64_t node)
+{
+	const struct node_record *record = controller_node(controller, node);
+	return record != NULL && record->silent_us > STALE_POLLS * controller->poll_us;
+}
+
 bool controller_reachable(const struct controller *controller, uint16_t node)
 {
 	return controller->nodes[node].missed_us <= STALE_POLLS * controller->poll_us;

@@ -291,6 +291,13 @@ static void autopilot_expired(struct node *node)
 		tick(node, status.last);
 }
 
+bool autopilot_is_silent(const struct node *node, uint64_t id)
+{
+	const struct controller *controller = autopilot_state(node)->controller;
+
+	return controller != NULL && controller_is_silent(controller, id);
+}
+
 bool autopilot_check_room(struct node *node, struct change *change, struct meta_result *result)
 {
 	const struct controller *controller = autopilot_state(node)->controller;

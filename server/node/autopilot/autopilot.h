@@ -17,6 +17,9 @@ struct load_counter {
 	uint64_t applied; /* The applied index at the last report if the replica led then; else 0. */
 };
 
+/* On meta's leader: whether the polls show that nobody hears this node. They also cover nodes that it does not watch.
+ */
+bool autopilot_is_silent(const struct node *node, uint64_t id);
 /* For an administrator's change on meta's leader, after admin_name_away(); see meta_check_room(). */
 bool autopilot_check_room(struct node *node, struct change *change, struct meta_result *result);
 

@@ -114,7 +114,7 @@ static enum status attest_authority(const struct cluster_map *map, const struct 
 }
 
 /* Of what moves replicas off nodes: who does not answer gets nothing, if there is another place; and no feature level
- * rises past him. Whom this node does not watch is as well as any. */
+ * rises past him. The autopilot's polls tell about the nodes that this one does not watch. */
 void admin_name_away(const struct node *node, struct change *change)
 {
 	if (change->kind == CHANGE_SHARD_RECOVER)
@@ -125,8 +125,10 @@ void admin_name_away(const struct node *node, struct change *change)
 	for (uint32_t i = 0; i < node->map->node_count; i++) {
 		const uint64_t id = node->map->nodes[i].id;
 
-		if (id != node->identity.node && liveness_watches(node->liveness, id) &&
-			!liveness_alive(node->liveness, id, node->time.now_ns))
+		if (id == node->identity.node)
+			continue;
+		if (liveness_watches(node->liveness, id) ? !liveness_alive(node->liveness, id, node->time.now_ns)
+							 : autopilot_is_silent(node, id))
 			change->away[change->away_count++] = id;
 	}
 }

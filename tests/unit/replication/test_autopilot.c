@@ -97,6 +97,21 @@ static void test_dead_node_is_replaced_and_used_again(void **state)
 	model_free(model);
 }
 
+static void test_a_node_is_silent_long_before_it_is_dead(void **state)
+{
+	(void)state;
+	struct model *model = three_regions(1, 6, 0);
+	model->down[4] = true;
+	model_run(model, 45);
+	assert_false(is_dead(model, 4));
+	for (uint32_t i = 0; i < model->map->node_count; i++)
+		assert_int_equal(controller_is_silent(model->controller, model->map->nodes[i].id), i == 4);
+	model->down[4] = false;
+	model_run(model, 15);
+	assert_false(controller_is_silent(model->controller, model->map->nodes[4].id));
+	model_free(model);
+}
+
 static void test_new_leader_gathers_its_own_evidence(void **state)
 {
 	(void)state;
@@ -619,6 +634,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_small_idle_cluster_is_left_alone),
 		cmocka_unit_test(test_dead_node_is_replaced_and_used_again),
+		cmocka_unit_test(test_a_node_is_silent_long_before_it_is_dead),
 		cmocka_unit_test(test_new_leader_gathers_its_own_evidence),
 		cmocka_unit_test(test_stalled_leader_has_no_evidence),
 		cmocka_unit_test(test_waits_for_a_compliant_node),
