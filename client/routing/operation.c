@@ -292,8 +292,15 @@ static struct operation_action await(struct operation_machine *operation, enum o
 /* All copies that can be applied must have the same start time (docs/internals/replication.md). */
 static void renew_start(struct operation_machine *operation, uint64_t now_ns)
 {
-	if (!is_write(operation) || operation_may_have_been_proposed(operation))
+	if (!is_write(operation))
 		return;
+	if (operation_may_have_been_proposed(operation)) {
+		/* A shard that has evicted nothing would apply a retry without a start time, and could apply the first
+		 * copy after evicting that record. No shard admits this time, so the retry only finds a record. */
+		if (operation->start_us == 0 && operation->start_was_ahead)
+			operation->start_us = UINT64_MAX;
+		return;
+	}
 	operation->start_us = operation->start_refusals < START_REFUSALS_MAX
 				      ? router_start_us(operation->router, operation->target.shard, now_ns)
 				      : 0;
@@ -750,8 +757,10 @@ struct operation_action operation_replied(
 		operation->maybe_proposed = true;
 	if (refuses_start(operation, reply)) {
 		router_learn_time(operation->router, closed.shard, reply->version, now_ns);
-		if (operation->start_refusals < START_REFUSALS_MAX)
+		if (operation->start_refusals < START_REFUSALS_MAX) {
 			operation->start_refusals++;
+			operation->start_was_ahead = operation->start_us > reply->version;
+		}
 	}
 	if (attempt != operation->attempt_current)
 		return keep_on(operation);

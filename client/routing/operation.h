@@ -188,6 +188,7 @@ struct operation_machine {
 	uint8_t switch_polls;	/* Attempts repeated because the key was switching shards. */
 	uint8_t unknowns;	/* answers "unknown outcome" so far */
 	uint8_t start_refusals; /* Replies that refused `start_us`. */
+	bool start_was_ahead;	/* The last of them found it too late, rather than below the floor. */
 	uint8_t rejections;	/* Nodes that did not accept the client's certificate in this round. */
 	uint8_t locked;		/* Nodes that had the policy locked in this round. */
 	bool rejected;		/* A node did so in any round, and `text` may give its reason. */

@@ -67,6 +67,30 @@ static void test_a_refused_start_time_corrects_the_clock(void **state)
 	bench_end(&bench);
 }
 
+/* The start time of the retry of a write whose own was refused twice, the second time for being `ahead_us` late. */
+static uint64_t start_of_retry_after_refusals(int64_t ahead_us)
+{
+	struct bench bench;
+	bench_start_at_level(&bench, FEATURE_SESSION_FLOOR);
+	refuse_start(&bench);
+	const struct message_reply refusal = { .status = STATUS_STALE_MAP, .version = (uint64_t)(SHARD_US - ahead_us) };
+	bench.action = operation_replied(&bench.operation, bench.operation.attempt_current, &refusal, bench.now_ns);
+	assert_int_equal(sent(&bench).start_us, 0);
+	lose(&bench, true);
+	assert_true(sent(&bench).retry);
+	const uint64_t start_us = sent(&bench).start_us;
+	bench_end(&bench);
+	return start_us;
+}
+
+/* The origin dates the first copy when it arrives, however late, so no shard may apply the retry. */
+static void test_a_retry_without_a_start_time_only_looks_for_a_record(void **state)
+{
+	(void)state;
+	assert_int_equal(start_of_retry_after_refusals(2000000), UINT64_MAX);
+	assert_int_equal(start_of_retry_after_refusals(-1), 0); /* That shard has evicted records. */
+}
+
 static void test_a_shard_that_is_ahead_does_not_keep_resetting_the_clock(void **state)
 {
 	(void)state;
@@ -97,6 +121,7 @@ int main(void)
 		cmocka_unit_test(test_a_start_time_needs_level_4),
 		cmocka_unit_test(test_the_start_time_is_fixed_while_a_copy_may_be_applied),
 		cmocka_unit_test(test_a_refused_start_time_corrects_the_clock),
+		cmocka_unit_test(test_a_retry_without_a_start_time_only_looks_for_a_record),
 		cmocka_unit_test(test_a_shard_that_is_ahead_does_not_keep_resetting_the_clock),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
