@@ -39,9 +39,14 @@ struct feed_caller {
 	uint64_t generation; /* 0 if the consumer began below feature level 4. */
 };
 
-static inline bool feed_generation_is_valid(uint64_t generation)
+/* Later consumers need higher generations, so the limit rises with the clock. It is too far ahead for a wrong clock to
+ * matter. */
+static inline bool feed_generation_is_valid(uint64_t generation, uint64_t wall_us)
 {
-	return generation % 2 == 0 && generation < INT64_MAX;
+	const uint64_t century_ms = UINT64_C(100) * 365 * 24 * 3600 * 1000;
+
+	return generation % 2 == 0 && generation < INT64_MAX &&
+	       generation >> FEED_GENERATION_BITS <= wall_us / 1000 + century_ms;
 }
 
 static inline uint64_t feed_generation_after(uint64_t floor, uint64_t random)

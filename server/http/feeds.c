@@ -360,7 +360,8 @@ static bool read_generation(struct feed_request *asked, const struct http_reques
 	asked->generation = UNNAMED;
 	if (!http_parameter_given(request, "generation") ||
 		(http_parameter_text(request, "generation", text, sizeof(text)) &&
-			parse_u64(text, &asked->generation) && feed_generation_is_valid(asked->generation) &&
+			parse_u64(text, &asked->generation) &&
+			feed_generation_is_valid(asked->generation, clock_wall_us()) &&
 			(asked->generation == 0 || map_feature(map_of(asked), FEATURE_FEED_GENERATIONS))))
 		return true;
 	return refuse_invalid(asked, "`generation` must be 0 for a new consumer, and then that of the last read");

@@ -275,12 +275,12 @@ static enum status check_request(const struct node *node, const struct message_r
 {
 	struct feed_caller caller;
 
-	(void)node;
 	if (ask->restore_version != 0 || ask->subject.id != 0)
 		*why = "a request for a feed cannot belong to a restore or a subject";
 	else if (ask->value.size > FEED_PAGE_CURSOR_MAX)
 		*why = "the feed's cursor is too long";
-	else if (feed_caller_decode(ask->after, &caller) && !feed_generation_is_valid(caller.generation))
+	else if (feed_caller_decode(ask->after, &caller) &&
+		 !feed_generation_is_valid(caller.generation, node_time(node).wall_us))
 		*why = "no consumer has this generation";
 	else
 		return STATUS_OK;

@@ -484,7 +484,7 @@ static void a_generation_exceeds_those_of_all_shards_and_outlasts_a_rewind(void 
 	assert_string_equal(taken(), "p5 ");
 	const uint64_t generation = feed_consumer_generation(world.consumer);
 
-	assert_true(generation > 1 << 30 && feed_generation_is_valid(generation));
+	assert_true(generation > 1 << 30 && feed_generation_is_valid(generation, 0));
 	feed_consumer_rewind(world.consumer);
 	feed_consumer_acknowledge(world.consumer);
 	assert_null(find(A, ACK));

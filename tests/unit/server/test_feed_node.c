@@ -476,6 +476,17 @@ static void test_a_replaced_consumer_stays_replaced(void **state)
 	assert_true(queue()->rows == 1 && queue()->generation == new);
 }
 
+static void test_no_generation_locks_out_later_consumers(void **state)
+{
+	(void)state;
+	define("highest");
+	create();
+	put("highest/a");
+	assert_int_equal(ask_as(INT64_MAX - 1, OPERATION_FEED_READ, none)->status, STATUS_INVALID);
+	expect_page(ask_as(next_generation(), OPERATION_FEED_READ, none), "a");
+	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_OK);
+}
+
 static void test_consumers_without_a_generation_replace_and_are_replaced(void **state)
 {
 	(void)state;
@@ -892,6 +903,7 @@ int main(void)
 		cmocka_unit_test(test_a_late_acknowledgement_takes_nothing_from_a_successor),
 		cmocka_unit_test(test_a_late_read_does_not_revive_a_cursor),
 		cmocka_unit_test(test_a_replaced_consumer_stays_replaced),
+		cmocka_unit_test(test_no_generation_locks_out_later_consumers),
 		cmocka_unit_test(test_consumers_without_a_generation_replace_and_are_replaced),
 		cmocka_unit_test(test_an_initial_copy_with_progress_lets_changes_pass),
 		cmocka_unit_test(test_writes_that_many_feeds_copy_take_turns),
