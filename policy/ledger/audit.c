@@ -10,8 +10,6 @@
 
 enum { AUDIT_REGIONS_MAX = 4 * MAP_REGIONS_MAX }; /* with those that have gone */
 
-enum { AUDIT_POLICIES_MAX = 4 * MAP_POLICIES_MAX }; /* Includes deleted policies. */
-
 struct audited_region {
 	struct site site;
 	uint8_t pinned[2][SHA256_SIZE]; /* of the authority in force and its successor; all 0: none */
@@ -25,10 +23,10 @@ struct audit {
 	uint64_t last_us; /* of the last record */
 	uint64_t gap_end; /* Sequence of the last gap record; consecutive ones make one finding. */
 	uint8_t cluster[16];
-	uint32_t region_count, policy_count, replica_count;
+	uint32_t region_count, policy_count, policy_capacity, replica_count;
 	struct audited_region regions[AUDIT_REGIONS_MAX]; /* no two contain one another: the older of such has gone */
-	struct audit_policy policies[AUDIT_POLICIES_MAX];
 	struct audit_replica replicas[MAP_SHARDS_MAX];
+	struct audit_policy policies[]; /* Includes deleted policies, since the ledger does not record a deletion. */
 };
 
 const char *audit_kind_name(enum audit_kind kind)
@@ -60,9 +58,26 @@ const char *audit_kind_name(enum audit_kind kind)
 	return "?";
 }
 
+static size_t size_with(size_t policies)
+{
+	return sizeof(struct audit) + policies * sizeof(struct audit_policy);
+}
+
 size_t audit_size(void)
 {
-	return sizeof(struct audit);
+	return size_with(MAP_POLICIES_MAX);
+}
+
+size_t audit_size_needed(const struct audit *audit)
+{
+	return audit->policy_count < audit->policy_capacity ? 0 : size_with(audit->policy_capacity + MAP_POLICIES_MAX);
+}
+
+struct audit *audit_grown(void *memory)
+{
+	struct audit *audit = memory;
+	audit->policy_capacity += MAP_POLICIES_MAX;
+	return audit;
 }
 
 struct audit *audit_init(void *memory, const struct place *place, audit_fn *fn, void *arg)
@@ -74,6 +89,7 @@ struct audit *audit_init(void *memory, const struct place *place, audit_fn *fn, 
 	audit->node = audit->last_us = audit->gap_end = 0;
 	memset(audit->cluster, 0, sizeof(audit->cluster));
 	audit->region_count = audit->policy_count = audit->replica_count = 0;
+	audit->policy_capacity = MAP_POLICIES_MAX;
 	return audit;
 }
 
@@ -172,7 +188,7 @@ static void take_policy(struct audit *audit, const struct ledger_record *record)
 	uint32_t at = 0;
 	while (at < audit->policy_count && audit->policies[at].id != record->policy)
 		at++;
-	if (at == AUDIT_POLICIES_MAX) {
+	if (at == audit->policy_capacity) {
 		find(audit, AUDIT_TOO_MANY, record, "the ledger has more policies than an audit can track");
 		return;
 	}

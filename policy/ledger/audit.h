@@ -49,6 +49,10 @@ struct audit_policy {
 size_t audit_size(void);
 /* place: the ledger's own, from its first file. */
 struct audit *audit_init(void *memory, const struct place *place, audit_fn *fn, void *arg);
+/* The size to which the audit's memory must grow before the next record; 0 if it has room. The caller reallocates it,
+ * and passes the result to audit_grown(). */
+size_t audit_size_needed(const struct audit *audit);
+struct audit *audit_grown(void *memory);
 void audit_record(struct audit *audit, const struct ledger_record *record);
 
 /* After the last record: what should have been purged by then, and is not. read_us: when the ledger was read, and so

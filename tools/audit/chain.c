@@ -350,6 +350,19 @@ void chain_begin(struct chain *chain, uint64_t incarnation, const struct place *
 	chain->at = ledger_origin(incarnation, &chain->place);
 }
 
+static void grow_audit(struct chain *chain)
+{
+	const size_t size = audit_size_needed(chain->audit);
+
+	if (size == 0)
+		return;
+	void *memory = realloc(chain->audit, size);
+
+	if (memory == NULL)
+		abort();
+	chain->audit = audit_grown(memory);
+}
+
 void chain_take(struct chain *chain, const struct trusted *trusted, const struct ledger_record *record,
 	const struct ledger_position *behind)
 {
@@ -362,6 +375,7 @@ void chain_take(struct chain *chain, const struct trusted *trusted, const struct
 		return;
 	if (record->kind == LEDGER_CERTIFICATE)
 		take_certificate(chain, record, trusted);
+	grow_audit(chain);
 	audit_record(chain->audit, record);
 	if (record->kind == LEDGER_ERASED || record->kind == LEDGER_PURGED)
 		end_late_findings(chain, record);

@@ -10,7 +10,7 @@
 #include "tests/unit/wire/authority.h"
 #include "tools/audit/chain.h"
 
-/* While set, chain.c uses it for every audit. An audit has over 80 MB, which a sanitizer takes long to allocate. */
+/* While set, chain.c uses it for every audit. A sanitizer takes long to allocate one. */
 static void *reused_audit;
 
 static void *malloc_or_reuse(size_t size)
@@ -34,6 +34,8 @@ static void free_unless_reused(void *memory)
 #include "tools/cli/output.c"
 
 #include <cmocka.h> /* behind ours: it makes a macro of `fail` */
+
+#include "tests/unit/policy/policies.h"
 
 static const char place_text[] = "eu/ie/eu-west-1/a/n1";
 static const uint8_t cluster[16] = { 7 };
@@ -376,11 +378,53 @@ static void no_authority_is_silently_ignored(void **state)
 	assert_int_equal(many.count, 0);
 }
 
+static void take(struct chain *chain, struct ledger_record record)
+{
+	struct ledger_position behind = chain->at;
+	record.sequence = ++behind.sequence;
+	chain_take(chain, &trusted, &record, &behind);
+}
+
+/* A ledger has every policy that the cluster ever had. */
+static void any_number_of_policies_is_audited(void **state)
+{
+	enum { POLICIES = 4 * MAP_POLICIES_MAX + 1 };
+	static uint8_t body[LEDGER_RECORD_MAX];
+	struct policy policy = policy_named("p", "eu");
+	struct place place;
+	struct chain chain;
+	uint32_t count;
+	(void)state;
+	assert_true(place_parse(place_text, &place, NULL));
+	policy_complete(&policy, FIELD_STORE_IN);
+	chain_init(&chain);
+	chain_begin(&chain, incarnation, &place);
+	take(&chain, (struct ledger_record){
+			     .kind = LEDGER_STARTED, .node = node_id, .place = place, .body = bytes_of(cluster, 16) });
+	for (policy.id = policy.epoch = 1; policy.id <= POLICIES; policy.id++) {
+		struct ledger_record record = {
+			.kind = LEDGER_POLICY, .policy = policy.id, .policy_epoch = policy.epoch
+		};
+		struct packer packer;
+		pack_init(&packer, body, sizeof(body));
+		policy_encode_level1(&policy, &packer);
+		record.body = pack_result(&packer);
+		sha256_of(record.body, record.digest);
+		take(&chain, record);
+	}
+	chain_end(&chain);
+	assert_int_equal(json_array_size(chain.findings), 0);
+	assert_int_equal(audit_policies(chain.audit, &count)[POLICIES - 1].id, POLICIES);
+	assert_int_equal(count, POLICIES);
+	chain_free(&chain);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = { cmocka_unit_test(in_order), cmocka_unit_test(every_byte),
 		cmocka_unit_test(another_past), cmocka_unit_test(signed_by_another),
 		cmocka_unit_test(not_its_certificate), cmocka_unit_test(of_their_time),
-		cmocka_unit_test(no_authority_is_silently_ignored) };
+		cmocka_unit_test(no_authority_is_silently_ignored),
+		cmocka_unit_test(any_number_of_policies_is_audited) };
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }
