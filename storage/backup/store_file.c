@@ -216,8 +216,9 @@ static enum status file_put(struct backup_store *store, const char *name, struct
 		number = move_into_place(&upload, &path);
 	if (number == 0)
 		number = sync_ancestors(store, path);
+	/* If the directory vanished meanwhile, the object is in one that this call has created in its place. */
 	if (number == 0)
-		return STATUS_OK;
+		return check_mounted(store, error);
 	(void)unlink(upload.text);
 	status = fail(error, number, "write", &path);
 	return number == ECANCELED ? STATUS_CANCELLED : status;

@@ -221,6 +221,21 @@ static void test_unmounted_directory_is_not_an_empty_target(void **state)
 	backup_store_close(store);
 }
 
+/* The identity is reached through a link that the put replaces, so it vanishes during that call. */
+static void test_put_fails_if_the_target_vanishes_meanwhile(void **state)
+{
+	struct backup_store *store = open_directory("");
+	(void)state;
+	assert_ok(put(store, "identity", "x"));
+	assert_ok(put(store, "real/identity", "x"));
+	assert_int_equal(unlink("identity"), 0);
+	assert_int_equal(symlink("real", "mount"), 0);
+	assert_int_equal(symlink("mount/identity", "identity"), 0);
+	assert_ok(put(store, "data/x", "x"));
+	assert_fails(put(store, "mount", "x"), STATUS_IO, "identity");
+	backup_store_close(store);
+}
+
 static void test_failed_write_leaves_the_old_object(void **state)
 {
 	struct backup_store *store = open_directory("");
@@ -639,6 +654,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_file_store, make_directory, remove_directory),
 		cmocka_unit_test_setup_teardown(
 			test_unmounted_directory_is_not_an_empty_target, make_directory, remove_directory),
+		cmocka_unit_test_setup_teardown(
+			test_put_fails_if_the_target_vanishes_meanwhile, make_directory, remove_directory),
 		cmocka_unit_test_setup_teardown(
 			test_failed_write_leaves_the_old_object, make_directory, remove_directory),
 		cmocka_unit_test_setup_teardown(test_only_old_uploads_are_cleaned, make_directory, remove_directory),
