@@ -192,7 +192,8 @@ static void print_next_steps(const struct deployment *deployment)
 		deployment_progress(deployment,
 			"In each region, apply %s/kubernetes/REGION/secrets.yaml and install the chart with "
 			"values.yaml.\n"
-			"Then run `domctl cluster up` in the pod `ops`; see deploy/kubernetes/README.md.",
+			"Then run `domctl cluster up` in the pod `ops`, or `cluster restore` after a disaster.\n"
+			"See deploy/kubernetes/README.md.",
 			deployment->dir);
 		return;
 	}
