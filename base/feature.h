@@ -77,6 +77,7 @@ enum feature {
 	FEATURE_FEED_GENERATIONS = 4,	/* a feed's consumers have generations, and its events have positions */
 	FEATURE_ADD = 4,		/* a shard's leader adds to a counter */
 	FEATURE_ALIAS_EXPIRY = 4,	/* an alias can have an expiry time */
+	FEATURE_KEPT_REBINDS = 4,	/* the map remembers a rebind until its sources' erase_within has passed */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_ALIAS_HINTS,

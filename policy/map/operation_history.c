@@ -5,7 +5,7 @@
 
 static bool may_be_kept(const struct cluster_map *map, const struct map_operation *operation)
 {
-	return operation->kind == OPERATION_BINDING && map_feature(map, FEATURE_ERASURE_RECORDS);
+	return operation->kind == OPERATION_BINDING && map_feature(map, FEATURE_KEPT_REBINDS);
 }
 
 static uint32_t kept_max(const struct cluster_map *map)
