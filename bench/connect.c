@@ -17,6 +17,7 @@ int load_connect(const struct load_settings *settings, struct event_base *base, 
 	options.cert_file = cert;
 	options.key_file = key;
 	options.base = base;
+	options.connect_timeout_ms = (uint32_t)settings->timeout_ms;
 	options.in_flight_max = (uint32_t)settings->depth + 1;
 	status = dom_connect(&options, client);
 	if (status != DOM_OK)
