@@ -23,7 +23,7 @@ enum {
 	EXTRA_TABLE_DIVISOR = 4,  /* Tables made from level 0 are this much smaller, since later ranges pass through. */
 	MERGE_AFTER_TABLES = 4,	  /* An extra level is merged once this many tables' worth has been flushed. */
 	SMALL_TABLE_COUNT = 32,	  /* An engine with small tables has this many, which its descriptors always allow. */
-	SMALL_TABLE_DIVISOR = 16, /* They are at most this much smaller than usual. */
+	SMALL_TABLE_DIVISOR = 64, /* They are at most this much smaller than usual. */
 	CONFLICT_PAUSE_NS = 20 * 1000 * 1000,
 	CONFLICTS_MAX = 1500, /* In a row, with RocksDB's own compactions. */
 };
