@@ -24,6 +24,7 @@
 #include "wire/command.h"
 
 enum { WORD = 8, SLOT_WORDS = 16, SLOT_SIZE = SLOT_WORDS * WORD, SLOT_PROBES = 8 };
+enum { FIELDS_OPERATION_MAX = 3 + 1 + 2 + SLOT_WORDS * 9 }; /* A definition, the slot, the mask and the differences. */
 enum {
 	LENGTH_SHORT = 0x80, /* With the length in the low 6 bits. */
 	LENGTH_LONG = 0xc0,  /* With its high 6 bits; the low 8 follow. */
@@ -78,13 +79,14 @@ static uint16_t checksum(struct bytes payload)
 }
 
 /* A signed difference, zigzag encoded, in groups of 7 bits. A ninth byte has the last 8. */
-static void pack_difference(struct packer *out, uint64_t difference)
+static uint8_t *put_difference(uint8_t *out, uint64_t difference)
 {
 	uint64_t rest = difference << 1 ^ (0 - (difference >> 63));
 
 	for (unsigned i = 0; i < 8 && rest >= 0x80; i++, rest >>= 7)
-		pack_u8(out, (uint8_t)(rest | 0x80));
-	pack_u8(out, (uint8_t)rest);
+		*out++ = (uint8_t)(rest | 0x80);
+	*out++ = (uint8_t)rest;
+	return out;
 }
 
 static uint64_t unpack_difference(struct unpacker *in)
@@ -154,33 +156,37 @@ static void write_fields(struct encoder *encoder, size_t size, size_t lead, uint
 	const uint8_t shift = (uint8_t)((WORD - lead % WORD) % WORD);
 	const uint32_t index = choose_slot(encoder->table, tag);
 	struct slot *slot = &encoder->table->slots[index];
-	uint64_t words[SLOT_WORDS] = { 0 };
+	uint64_t words[SLOT_WORDS];
+	uint8_t operation[FIELDS_OPERATION_MAX], *end = operation;
 	unsigned changed = 0;
 
 	assert(size > 0 && shift + size <= SLOT_SIZE && size <= encoder->payload.size - encoder->at);
 	write_literal(encoder);
 	if (slot->size != size || slot->shift != shift) {
 		*slot = (struct slot){ .size = (uint8_t)size, .shift = shift };
-		pack_u8(&encoder->out, OP_DEFINE);
-		pack_u8(&encoder->out, slot->size);
-		pack_u8(&encoder->out, slot->shift);
+		*end++ = OP_DEFINE;
+		*end++ = slot->size;
+		*end++ = slot->shift;
 	}
 	slot->tag = tag;
-	pack_u8(&encoder->out, (uint8_t)index);
-	memcpy((uint8_t *)words + shift, (const uint8_t *)encoder->payload.data + encoder->at, size);
+	*end++ = (uint8_t)index;
 	const unsigned count = word_count(slot);
+	uint8_t *const mask = end;
 
-	for (unsigned i = 0; i < count; i++)
-		changed |= (unsigned)(words[i] != slot->words[i]) << i;
-	pack_u8(&encoder->out, (uint8_t)changed);
-	if (count > 8)
-		pack_u8(&encoder->out, (uint8_t)(changed >> 8));
-	for (; changed != 0; changed &= changed - 1) {
-		const int i = __builtin_ctz(changed);
-
-		pack_difference(&encoder->out, le64toh(words[i]) - le64toh(slot->words[i]));
+	words[0] = words[count - 1] = 0; /* The bytes may not fill these two. */
+	memcpy((uint8_t *)words + shift, (const uint8_t *)encoder->payload.data + encoder->at, size);
+	end += count > 8 ? 2 : 1;
+	for (unsigned i = 0; i < count; i++) {
+		if (words[i] == slot->words[i])
+			continue;
+		changed |= 1U << i;
+		end = put_difference(end, le64toh(words[i]) - le64toh(slot->words[i]));
 		slot->words[i] = words[i];
 	}
+	mask[0] = (uint8_t)changed;
+	if (count > 8)
+		mask[1] = (uint8_t)(changed >> 8);
+	pack_raw(&encoder->out, operation, (size_t)(end - operation));
 	encoder->written = encoder->at += size;
 }
 
@@ -353,7 +359,8 @@ static struct bytes read_operation(struct compact_table *table, struct unpacker 
 	return unpack_raw(in, operation == OP_LITERAL_LONG ? unpack_u16(in) : operation - OP_LITERAL_SHORT + 1U);
 }
 
-enum status compact_decode(
+/* `flatten` lets the unpacker stay in registers. */
+__attribute__((flatten)) enum status compact_decode(
 	struct compact_table *table, struct bytes frame, uint8_t out[COMPACT_PAYLOAD_MAX], struct bytes *payload)
 {
 	struct unpacker in;

@@ -78,9 +78,9 @@ static bool takes_turns(const struct group *group)
 
 static uint64_t turn_ns(struct group *group, uint64_t election_ns)
 {
-	uint64_t slot_ns = 3 * round_ns(group) / 4;
 	if (!takes_turns(group))
 		return prng_below(&group->prng, election_ns);
+	uint64_t slot_ns = 3 * round_ns(group) / 4;
 	return turn_of(group) * slot_ns + prng_below(&group->prng, slot_ns / 4 + 1);
 }
 

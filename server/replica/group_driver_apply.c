@@ -443,12 +443,13 @@ static enum status apply_gather(struct driver *driver, struct apply *apply, uint
 	uint64_t count_max = upto - driver->applied;
 	if (count_max > APPLY_ENTRIES_MAX)
 		count_max = APPLY_ENTRIES_MAX;
-	apply->changes = calloc((size_t)count_max, sizeof(*apply->changes));
+	apply->changes = malloc((size_t)count_max * sizeof(*apply->changes));
 	if (!apply->changes)
 		return STATUS_NO_MEMORY;
 	uint64_t size = 0;
 	while (apply->count < count_max && size < APPLY_BYTES_MAX) {
 		struct change_record *change = &apply->changes[apply->count];
+		*change = (struct change_record){ 0 };
 		enum status status =
 			driver_log_entry(driver, driver->applied + 1 + apply->count, &change->entry, &change->body);
 		if (status == STATUS_NOT_FOUND) { /* lost by the disk, and awaited */
