@@ -36,6 +36,7 @@ help:
 	  'make mutants         check that the tests detect violations of the safety rules; FILTER=name' \
 	  'make scale           simulate map size, traffic and recovery at NODES=200 SHARDS=50000' \
 	  'make soak            fail if memory, descriptors, disk, map or CPU grow with age; MINUTES=100' \
+	  'make check-instructions  bound the instructions per put and get in the simulator; needs valgrind' \
 	  'make idle            measure the cost of 10,000 idle Raft groups' \
 	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service check-header check-workflows' \
 	  'make check-kubernetes   the Helm chart against a real API server from conda-forge (micromamba)' \
@@ -95,7 +96,7 @@ TEST_DEPS := git=cmd:git patch=cmd:patch ca-certificates=file:/etc/ssl/certs/ca-
 	python3-cachelib=file:/usr/lib/python3/dist-packages/cachelib python3-dogpile.cache=file:/usr/lib/python3/dist-packages/dogpile \
 	chromium=cmd:chromium zsh=cmd:zsh fish=cmd:fish iproute2=cmd:ip iputils-ping=cmd:ping \
 	gunicorn=file:/usr/lib/python3/dist-packages/gunicorn \
-	softhsm2=cmd:softhsm2-util opensc=cmd:pkcs11-tool
+	softhsm2=cmd:softhsm2-util opensc=cmd:pkcs11-tool valgrind=cmd:valgrind
 .PHONY: deps quick-deps test-deps
 deps:
 	$(Q)tests/checks/deps $(DEPS)

@@ -8,7 +8,12 @@
 #include "storage/engine/engine_writer.h"
 #include "tests/sim/engine_store.h"
 
-enum { WRITE_BUFFER_SIZE = 4 << 10 };
+static uint64_t write_buffer_size = 4 << 10;
+
+void engine_model_write_buffer(uint64_t size)
+{
+	write_buffer_size = size;
+}
 
 enum status engine_shared_open(const struct engine_options *options, struct engine_shared **out)
 {
@@ -16,7 +21,7 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 
 	shared->shelf = shelf_of(options->dir);
 	shared->generation = shared->shelf->generation;
-	shared->write_buffer_size = WRITE_BUFFER_SIZE; /* small, as the load is: so that flushes are many */
+	shared->write_buffer_size = write_buffer_size;
 	shared->protection.keys = options->keys;
 	*out = shared;
 	return STATUS_OK;
