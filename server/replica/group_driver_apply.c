@@ -61,9 +61,8 @@ enum status apply_find(struct driver *driver, struct change_record *change, stru
 void apply_put(struct driver *driver, struct change_record *change, const struct row_change *row)
 {
 	uint8_t head[STORED_HEAD];
-	struct packer packer;
+	struct packer packer = { .data = head, .capacity = sizeof(head) };
 	HOOKS_RUN(on_row_writing, driver, change, row);
-	pack_init(&packer, head, sizeof(head));
 	pack_u64(&packer, row->state.version);
 	pack_row_expiry(&packer, row->state.expires_us, row->large);
 	if (large_row_of(row->key) == LARGE_ROW_CHUNK) {
@@ -71,7 +70,7 @@ void apply_put(struct driver *driver, struct change_record *change, const struct
 		engine_batch_bulk(change->batch);
 		driver->flush.chunks += size > LARGE_CHUNK_SIZE ? (uint32_t)(size / LARGE_CHUNK_SIZE) : 1;
 	}
-	engine_batch_put_two(change->batch, ENGINE_SPACE_KEYS, row->key, pack_result(&packer), row->value);
+	engine_batch_put_two(change->batch, ENGINE_SPACE_KEYS, row->key, bytes_of(head, packer.size), row->value);
 	overlay_set(&change->apply->overlay, row->key, row->state)->value = row->large ? bytes_of(NULL, 0) : row->value;
 	HOOKS_RUN(on_row_written, driver, change, row);
 }

@@ -40,10 +40,10 @@ void record_seal(uint8_t *at, struct record *record, uint64_t seed)
 	const bool encrypted = record->key != DATA_KEY_NONE;
 	assert(record->stored_size - record_overhead(record) <= record->body_size);
 	assert(!encrypted || record->type == RECORD_ENTRY);
-	struct packer packer;
 	record->body_check =
 		hash64_seeded(bytes_of(at + RECORD_HEADER_SIZE, (size_t)align_up(record->stored_size, 8)), seed);
-	pack_init(&packer, at, RECORD_HEADER_SIZE);
+	/* Without a call of pack_init(), the compiler knows the capacity and drops each field's checks. */
+	struct packer packer = { .data = at, .capacity = RECORD_HEADER_SIZE };
 	pack_u64(&packer, 0);
 	pack_u64(&packer, record->body_check);
 	pack_u32(&packer, record->stored_size);
@@ -60,7 +60,7 @@ void record_seal(uint8_t *at, struct record *record, uint64_t seed)
 	pack_u64(&packer, record->request);
 	assert(packer.size == RECORD_HEADER_SIZE);
 	uint64_t check = hash64_seeded(bytes_of(at + 8, RECORD_HEADER_SIZE - 8), seed);
-	pack_init(&packer, at, 8);
+	packer.size = 0;
 	pack_u64(&packer, check);
 }
 
@@ -183,8 +183,7 @@ struct mark_item mark_item_of(const struct record *record)
  * and key hash. Consecutive entries of one group and term share an item. */
 void mark_item_encode(uint8_t *at, const struct mark_item *item)
 {
-	struct packer packer;
-	pack_init(&packer, at, MARK_ITEM_SIZE);
+	struct packer packer = { .data = at, .capacity = MARK_ITEM_SIZE };
 	pack_u32(&packer, item->type);
 	pack_u32(&packer, item->count);
 	pack_u64(&packer, item->group);

@@ -38,10 +38,9 @@ static void delete_row(void *batch, uint64_t client, uint32_t slot)
 void session_rows_record(struct session_table *table, struct engine_batch *batch, struct session_result result)
 {
 	uint8_t key[KEY_SIZE], row[ROW_SIZE_MAX];
-	struct packer packer;
+	struct packer packer = { .data = row, .capacity = sizeof(row) };
 
 	session_record(table, &result, delete_row, batch);
-	pack_init(&packer, row, sizeof(row));
 	pack_u8(&packer, ROW_VERSION);
 	pack_u64(&packer, result.client);
 	pack_u64(&packer, result.sequence);
@@ -55,7 +54,7 @@ void session_rows_record(struct session_table *table, struct engine_batch *batch
 		pack_u64(&packer, result.masked_sum);
 	assert(!packer.overflow);
 	engine_batch_put(batch, ENGINE_SPACE_SESSIONS, row_key(key, result.client, session_slot(result.sequence)),
-		pack_result(&packer));
+		bytes_of(row, packer.size));
 }
 
 enum status driver_session_decode(struct bytes row, struct session_result *result)
