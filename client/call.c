@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "base/time_units.h"
 #include "client/client_internal.h"
+#include "policy/map/reach.h"
 
 enum { ANSWER_SIZE_MIN = 256, READ_ANSWER_SIZE = 2048 };
 
@@ -167,7 +168,8 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 	uncount(call);
 	list_remove(&call->link);
 	call->status = public_status(status);
-	if (status == STATUS_RESIDENCY_REFUSED)
+	if (status == STATUS_RESIDENCY_REFUSED ||
+		(status == STATUS_QUORUM_UNAVAILABLE && map_has_unplaced_policy(router_map(client->router))))
 		fetch_doubted(client);
 	if (call->kind->ended)
 		call->kind->ended(call, status);

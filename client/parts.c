@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/text.h"
 #include "client/client_internal.h"
+#include "policy/map/reach.h"
 
 enum {
 	POLICIES_MAX = 32,
@@ -259,6 +260,18 @@ static bool keep_home(struct dom_call *call, uint64_t policies[], unsigned *coun
 	return false;
 }
 
+/* The keys of such a policy are only in backups, so a listing without them would be wrong. An erasure's purge has meta
+ * hold its record instead. */
+static void check_placed(struct dom_call *call, const uint64_t policies[], unsigned count)
+{
+	const struct cluster_map *map = router_map(call->client->router);
+	char why[ROUTER_WHY_MAX];
+	struct router_target target;
+	for (unsigned i = 0; i < count && !call->erases && call->parts->failed == STATUS_OK; i++)
+		if (policy_is_unplaced(map, policies[i]))
+			parts_fail(call, NULL, router_locate(call->client->router, policies[i], 0, &target, why), why);
+}
+
 bool parts_plan(struct dom_call *call)
 {
 	struct parts *parts = call->parts;
@@ -281,6 +294,7 @@ bool parts_plan(struct dom_call *call)
 		parts_fail(call, NULL, STATUS_RESIDENCY_REFUSED, "no binding covers any key with this prefix");
 	else
 		judge(call, policies, count);
+	check_placed(call, policies, count);
 	uint32_t shards = parts->failed == STATUS_OK ? count_shards(call, policies, count) : 0;
 	if (parts->failed == STATUS_OK) {
 		parts->at = calloc(shards == 0 ? 1 : shards, sizeof(*parts->at));

@@ -6,12 +6,14 @@
 
 #include "base/large_key.h"
 #include "client/composite.h"
+#include "client/erasure/held.h"
 #include "client/erasure/uploads.h"
 #include "client/erasure/purge.h"
 #include "client/scan/scan.h"
 #include "client/subject/subject.h"
 #include "client/unavailable.h"
 #include "policy/erasure/scope.h"
+#include "policy/map/reach.h"
 #include "policy/map/subject.h"
 #include "policy/map/subject_binding.h"
 
@@ -23,6 +25,7 @@ enum {
 
 enum erase_phase {
 	ERASE_STARTING,
+	ERASE_FINDING_HOME,
 	ERASE_SCANNING,
 	ERASE_DELETING,
 	ERASE_UPLOADS,
@@ -364,6 +367,46 @@ static bool children_ended(const struct erase *erase)
 	return true;
 }
 
+static void start_deleting(struct dom_call *call, struct erase *erase)
+{
+	if ((erase->flags & DOM_ERASE_PREFIX) != 0)
+		start_scan(call, erase);
+	else
+		start_delete(call, erase, 0, public_key(call));
+}
+
+static void home_found(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *look_up = erase->composite.children[SLOT_MAIN];
+
+	erase->home = unplaced_home_named(router_map(call->client->router), dom_call_home(look_up, 0));
+	composite_drop(call, SLOT_MAIN);
+	if (erase->home == 0)
+		start_deleting(call, erase);
+	else
+		start_purge(call, erase);
+}
+
+/* A policy that is waiting for its nodes has nothing to delete. */
+static void begin(struct dom_call *call, struct erase *erase)
+{
+	const struct cluster_map *map = router_map(call->client->router);
+	const dom_options options = request_options(call, false);
+	struct erase_target target = { 0 };
+	uint32_t unplaced = 0;
+
+	if (map_has_unplaced_policy(map) && !find_policies(call, erase, &target))
+		return;
+	for (uint32_t i = 0; i < target.policy_count; i++)
+		unplaced += policy_is_unplaced(map, target.policies[i]);
+	if (unplaced > 0 && unplaced == target.policy_count)
+		start_purge(call, erase);
+	else if (unplaced == 0 || spans_shards(call, erase))
+		start_deleting(call, erase);
+	else if (composite_adopt(call, SLOT_MAIN, dom_subject_get(call->client, public_key(call), &options)))
+		erase->phase = ERASE_FINDING_HOME;
+}
+
 static void step(struct dom_call *call)
 {
 	struct erase *erase = (struct erase *)call->composite;
@@ -386,10 +429,10 @@ static void step(struct dom_call *call)
 		deleted(call, erase);
 	else if (erase->phase == ERASE_SCANNING)
 		scanned(call, erase);
-	else if ((erase->flags & DOM_ERASE_PREFIX) != 0)
-		start_scan(call, erase);
+	else if (erase->phase == ERASE_FINDING_HOME)
+		home_found(call, erase);
 	else
-		start_delete(call, erase, 0, public_key(call));
+		begin(call, erase);
 }
 
 dom_call *dom_erase(dom_client *client, dom_bytes key, unsigned flags, const dom_options *options)

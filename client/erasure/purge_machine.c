@@ -7,6 +7,7 @@
 
 #include "base/buffer.h"
 #include "base/time_units.h"
+#include "policy/map/reach.h"
 #include "policy/map/subject.h"
 
 enum {
@@ -307,8 +308,9 @@ static uint64_t give_up_ns(const struct purge *purge)
 static void finish(struct purge *purge)
 {
 	struct erase_backups target;
+	const bool only_held = purge->no_wait && policy_is_unplaced(router_map(purge->router), purge->query.home);
 
-	if (!receipt_unexcluded(&purge->receipt, &target)) {
+	if (only_held || !receipt_unexcluded(&purge->receipt, &target)) {
 		end_with_receipt(purge, STATUS_OK);
 		return;
 	}

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/composite.h"
+#include "client/erasure/held.h"
 #include "client/erasure/purge.h"
 #include "client/erasure/receipt.h"
 #include "client/subject/subject.h"
@@ -68,11 +69,13 @@ static void start_purge(struct dom_call *call, struct subject_receipt *receipt)
 static void waited(struct dom_call *call, struct subject_receipt *receipt, const dom_call *wait)
 {
 	const char *home = dom_call_home(wait, 0);
+	/* The directory keeps such a subject's entry, since only its home can delete that. */
+	const bool is_held = call->home[0] == '\0' && unplaced_home_named(router_map(call->client->router), home) != 0;
 	char message[MESSAGE_SIZE];
 
 	if (wait->status != DOM_OK && wait->status != DOM_NOT_FOUND) {
 		call_end(call, (enum status)wait->status, wait->message);
-	} else if (strcmp(home, call->home) != 0) {
+	} else if (strcmp(home, call->home) != 0 && !is_held) {
 		snprintf(message, sizeof(message), "the subject was moved, erased or created meanwhile; its home is %s",
 			home[0] != '\0' ? home : "none");
 		call_end(call, STATUS_CONFLICT, message);

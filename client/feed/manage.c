@@ -65,7 +65,7 @@ static void begin_survey(struct dom_call *call, struct management *state)
 
 		if (state->task == TASK_CREATE && map->feeds[i].id != state->wanted.id)
 			continue;
-		*feed = (struct surveyed_feed){ .definition = map->feeds[i] };
+		*feed = (struct surveyed_feed){ .definition = map->feeds[i], .lost = map->feeds[i].lost };
 		snprintf(feed->home, sizeof(feed->home), "%s", home ? home->name : "");
 		state->feed_count++;
 	}

@@ -12,6 +12,7 @@
 #include "client/routing/patience.h"
 #include "client/routing/stall.h"
 #include "client/routing/subject_flow.h"
+#include "policy/map/reach.h"
 #include "wire/txn.h"
 
 enum state { STATE_IDLE, STATE_SENT, STATE_WAITING, STATE_FETCHING, STATE_DONE };
@@ -400,7 +401,7 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 	if (operation->step != STEP_NONE && subject_interrupts(operation, now_ns, &step))
 		return take_step(operation, step, now_ns);
 	enum status status = settle(operation);
-	if (status == STATUS_QUORUM_UNAVAILABLE) {
+	if (status == STATUS_QUORUM_UNAVAILABLE && !map_has_unplaced_policy(router_map(operation->router))) {
 		remember(operation, status,
 			bytes_text(router_epoch(operation->router) == 0 ? "no cluster map is known yet"
 									: "the policy has no shards yet"));

@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "client/routing/router_internal.h"
+#include "policy/map/reach.h"
 #include "policy/signed/verify.h"
 #include "policy/map/resolve.h"
 #include "policy/map/subject.h"
@@ -293,8 +294,9 @@ static enum status target_shard(const struct cluster_map *map, uint64_t policy_i
 {
 	if (!shard) {
 		const struct policy *policy = map_policy_find(map, policy_id);
-		say(why,
-			(const char *[]){ "policy ", policy ? policy->name : "(deleted)", " has no shards yet", NULL });
+		say(why, (const char *[]){ "policy ", policy ? policy->name : "(deleted)",
+				 policy_is_unplaced(map, policy_id) ? POLICY_UNPLACED_TEXT : " has no shards yet",
+				 NULL });
 		return STATUS_QUORUM_UNAVAILABLE;
 	}
 	*target = (struct router_target){ .map_epoch = map->epoch, .policy = policy_id, .shard = shard->id };

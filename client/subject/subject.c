@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "client/client_internal.h"
+#include "client/subject/task.h"
 
 bool subject_call_attach(struct dom_call *call, size_t count)
 {
@@ -44,7 +45,7 @@ static void keep_subject_result(struct dom_call *call)
 	subject_name_policy(call->client, result->destination, call->subject->destination);
 }
 
-static void task_finished(
+void subject_task_finished(
 	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
 {
 	struct dom_call *call = run->call;
@@ -58,13 +59,13 @@ static void task_finished(
 
 static const struct call_kind task_kind = {
 	.start = single_start,
-	.finished = task_finished,
+	.finished = subject_task_finished,
 	.in_doubt = single_in_doubt,
 	.single = true,
 };
 
-static dom_call *task_call(
-	dom_client *client, enum subject_task task, dom_bytes subject, const char *policy, const dom_options *options)
+dom_call *subject_task_call(dom_client *client, const struct call_kind *kind, enum subject_task task, dom_bytes subject,
+	const char *policy, const dom_options *options)
 {
 	static const struct bytes none;
 	static const enum operation operations[] = {
@@ -81,7 +82,7 @@ static dom_call *task_call(
 
 	if (!call)
 		return NULL;
-	call->kind = &task_kind;
+	call->kind = kind;
 	call->task = (uint8_t)task;
 	call->level = READ_STRONG;
 	call->staleness_max_ms = 0;
@@ -98,38 +99,33 @@ static dom_call *task_call(
 
 dom_call *dom_subject_set(dom_client *client, dom_bytes subject, const char *policy, const dom_options *options)
 {
-	return task_call(client, SUBJECT_TASK_SET, subject, policy, options);
+	return subject_task_call(client, &task_kind, SUBJECT_TASK_SET, subject, policy, options);
 }
 
 dom_call *dom_subject_get(dom_client *client, dom_bytes subject, const dom_options *options)
 {
-	return task_call(client, SUBJECT_TASK_GET, subject, NULL, options);
+	return subject_task_call(client, &task_kind, SUBJECT_TASK_GET, subject, NULL, options);
 }
 
 dom_call *dom_subject_move(dom_client *client, dom_bytes subject, const char *policy, const dom_options *options)
 {
-	return task_call(client, SUBJECT_TASK_MOVE, subject, policy, options);
-}
-
-dom_call *dom_subject_erase(dom_client *client, dom_bytes subject, const dom_options *options)
-{
-	return task_call(client, SUBJECT_TASK_ERASE, subject, NULL, options);
+	return subject_task_call(client, &task_kind, SUBJECT_TASK_MOVE, subject, policy, options);
 }
 
 dom_call *dom_subject_wait(dom_client *client, dom_bytes subject, const dom_options *options)
 {
-	return task_call(client, SUBJECT_TASK_WAIT, subject, NULL, options);
+	return subject_task_call(client, &task_kind, SUBJECT_TASK_WAIT, subject, NULL, options);
 }
 
 dom_call *client_wait_former_homes(
 	dom_client *client, dom_bytes subject, const char *former, const dom_options *options)
 {
-	return task_call(client, SUBJECT_TASK_WAIT_FORMER, subject, former, options);
+	return subject_task_call(client, &task_kind, SUBJECT_TASK_WAIT_FORMER, subject, former, options);
 }
 
 dom_call *client_erase_subject_in(dom_client *client, dom_bytes subject, const char *home, const dom_options *options)
 {
-	return task_call(client, SUBJECT_TASK_ERASE, subject, home, options);
+	return subject_task_call(client, &task_kind, SUBJECT_TASK_ERASE, subject, home, options);
 }
 
 const char *dom_subject_state_name(enum dom_subject_state state)

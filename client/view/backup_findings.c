@@ -49,7 +49,7 @@ static enum problem setup_problem_of(const struct cluster_map *map, const struct
 	const bool rebuilt = map_feature(map, FEATURE_OPTIONAL_DIRECTORY) &&
 			     backup_need_of(map, policy->id) == BACKUP_NEED_DIRECTORY;
 
-	if (policy_is_abandoned(map, policy))
+	if (policy_lacks_shards(map, policy))
 		return PROBLEMS;
 	if (!summary.has_target)
 		return rebuilt ? NO_DIRECTORY_TARGET : NO_TARGET;

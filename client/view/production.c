@@ -202,7 +202,7 @@ static void check_policies(
 		for (uint32_t i = 0; i < map->policy_count; i++) {
 			const struct used_policy used = { map, &map->policies[i], needs[i], now_us };
 
-			if (used.need == BACKUP_NEED_NONE || policy_is_abandoned(map, used.policy) ||
+			if (used.need == BACKUP_NEED_NONE || policy_lacks_shards(map, used.policy) ||
 				!check->fails(&used))
 				continue;
 			json_t *more = count++ == 0

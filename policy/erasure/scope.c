@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "policy/map/reach.h"
 #include "policy/map/versions.h"
 #include "policy/map/subject.h"
 #include "policy/map/subject_binding.h"
@@ -221,13 +222,21 @@ static bool must_confirm(
 	return false;
 }
 
-static void plan_nodes(const struct cluster_map *map, struct erase_request *request)
+const struct policy *erase_unplaced_policy(const struct cluster_map *map, const struct erase_request *request)
+{
+	for (uint32_t i = 0; i < request->policy_count; i++)
+		if (policy_is_unplaced(map, request->policies[i].id))
+			return map_policy_find(map, request->policies[i].id);
+	return NULL;
+}
+
+static void plan_nodes(const struct cluster_map *map, struct erase_request *request, bool with_meta)
 {
 	request->node_count = 0;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const struct map_node *node = &map->nodes[i];
 
-		if (!must_confirm(map, request, node))
+		if (!must_confirm(map, request, node) && !(with_meta && node->meta_voter))
 			continue;
 		uint32_t at = request->node_count++;
 		for (; at > 0 && request->nodes[at - 1].id > node->id; at--)
@@ -376,7 +385,10 @@ enum status erase_plan(const struct cluster_map *map, const struct erase_target 
 			.name = bytes_text(policy == NULL ? "" : policy->name) };
 	}
 	request->last_move = last_move_of(map, request, last_rebind);
-	plan_nodes(map, request);
+	plan_nodes(map, request, false);
+	if (request->node_count == 0 &&
+		erase_unplaced_policy(map, request) != NULL) /* Some node must hand meta the record. */
+		plan_nodes(map, request, true);
 	return STATUS_OK;
 }
 

@@ -26,6 +26,8 @@ bool erase_plan_covers(const struct erase_request *request, const struct erase_r
 bool erase_request_matches(const struct cluster_map *map, const struct erase_request *request);
 const struct erase_policy *erase_request_policy(const struct erase_request *request, uint64_t policy);
 const struct erase_node *erase_request_node(const struct erase_request *request, uint64_t node);
+/* The first of the request's policies that is waiting for its nodes, or NULL. */
+const struct policy *erase_unplaced_policy(const struct cluster_map *map, const struct erase_request *request);
 /* Whether keys that `policy` has or had may have been rebound to or from `other`. */
 bool erase_rebind_links(const struct cluster_map *map, uint64_t policy, uint64_t other);
 /* Sets allowed[i] for each policy of the request that is a home in the same subject binding as a writable one, and in

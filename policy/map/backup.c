@@ -138,7 +138,7 @@ bool backup_place_complies(const struct cluster_map *map, const struct policy *p
 bool backup_target_takes(const struct cluster_map *map, const struct policy *policy, const struct backup_target *target)
 {
 	return !target->read_only && backup_place_complies(map, policy, &target->place) &&
-	       !policy_is_abandoned(map, policy);
+	       !policy_lacks_shards(map, policy);
 }
 
 bool backup_target_complies(const struct cluster_map *map, uint64_t policy, uint64_t target)

@@ -223,6 +223,12 @@ static void restore_codec(struct codec codec, struct change_restore *restore)
 	encoded_codec(codec, &restore->encoded);
 }
 
+static void taken_codec(struct codec codec, struct change_taken *taken)
+{
+	codec_u64(codec, &taken->shard);
+	codec_u64(codec, &taken->range_epoch);
+}
+
 #define BODY(member, description) description(codec, &change->member)
 #define RAW_BODY(member)	  CODEC_RAW(codec, change->member)
 #define TEXT_BODY(member)	  CODEC_TEXT(codec, change->member)
@@ -253,7 +259,7 @@ static enum status change_codec(struct codec codec, const struct change_scratch 
 
 	codec_constant(codec, CHANGE_FORMAT);
 	codec_u8(codec, &change->kind);
-	CODEC_FLAGS(codec, &change->dry_run, &is_signed);
+	CODEC_FLAGS(codec, &change->dry_run, &is_signed, &change->awaits_nodes);
 	codec_u64(codec, &change->epoch);
 	codec_u64(codec, &change->plan);
 	codec_u64(codec, &change->now_us);

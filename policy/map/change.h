@@ -6,6 +6,7 @@
 
 #include "policy/map/change_kind.h"
 #include "policy/map/feed.h"
+#include "policy/map/held.h"
 #include "policy/map/map.h"
 
 struct change_binding {
@@ -115,11 +116,18 @@ struct change_restore {
 	struct bytes encoded; /* A struct restore_change (policy/restore/change.h). Borrowed. */
 };
 
+struct change_taken {
+	uint64_t shard;
+	uint64_t range_epoch; /* The shard's, when it took them. */
+};
+
 /* --- the change --------------------------------------------------------------------------------------------- */
 
 struct change {
-	uint8_t kind;	 /* enum change_kind */
-	bool dry_run;	 /* Check and answer, but change nothing. */
+	uint8_t kind; /* enum change_kind */
+	bool dry_run; /* Check and answer, but change nothing. */
+	/* An APPLY creates a new policy without shards if it cannot be placed. Needs FEATURE_INVENTORY. */
+	bool awaits_nodes;
 	uint64_t epoch;	 /* Unless 0, apply only if the map is at this epoch. */
 	uint64_t plan;	 /* Unless 0, apply only if this is still the plan's ID (policy/placement/plan.h). */
 	uint64_t now_us; /* The proposer's wall clock. */
@@ -152,6 +160,8 @@ struct change {
 		struct change_restore restore;
 		struct feed_definition feed;
 		uint8_t alias_secret[16];
+		struct held_record held;
+		struct change_taken taken;
 	};
 
 	/* Empty without CHANGE_HAS_RULES, so that plan IDs, signatures and proposals can treat all kinds alike. */

@@ -180,7 +180,15 @@ struct change_info {
 		.traits = CHANGE_NEVER_SIGNED) \
 	/* Sets the alias secret, unless there is one. */ \
 	X(CHANGE_ALIAS_SECRET, 41, RAW_BODY(alias_secret), .feature = FEATURE_ALIASES, \
-		.proposers = CHANGE_BY_ANY_NODE, .traits = CHANGE_NEVER_SIGNED)
+		.proposers = CHANGE_BY_ANY_NODE, .traits = CHANGE_NEVER_SIGNED) \
+	/* Holds an erasure record for a policy that has no shards yet. */ \
+	X(CHANGE_RECORD_HOLD, 42, BODY(held, held_name_codec), .feature = FEATURE_ERASURE_RECORDS, \
+		.proposers = CHANGE_BY_ANY_NODE, \
+		.traits = CHANGE_NEVER_SIGNED | CHANGE_KEEPS_RULES | CHANGE_KEEPS_SHARD_ORDER) \
+	/* The shard has applied every held record that concerns it. */ \
+	X(CHANGE_RECORDS_TAKEN, 43, BODY(taken, taken_codec), .feature = FEATURE_ERASURE_RECORDS, \
+		.shard_at = ID_AT(taken.shard), .proposers = CHANGE_BY_ITS_SHARD, \
+		.traits = CHANGE_OF_SHARDS | CHANGE_KEEPS_RULES | CHANGE_KEEPS_SHARD_ORDER)
 /* clang-format on */
 
 enum change_kind {

@@ -23,7 +23,7 @@ struct map_cutter {
 	uint32_t section;      /* Number of the current section. */
 	bool unversioned;      /* Its elements can change within an epoch, as ledger heads do. */
 	bool withholds_access; /* Set by the caller to leave out the access records. */
-	bool withholds_secret; /* The same for the alias secret. */
+	bool withholds_secret; /* The same for the alias secret and the held erasure records. */
 };
 void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *packer, struct map_cutter *cutter);
 uint64_t map_piece_hash(const struct map_cutter *cutter, struct bytes piece);

@@ -107,7 +107,8 @@ static struct inventory room_for(const struct map_limits *limits)
 
 	return (struct inventory){ .target_max = scaled < INVENTORY_TARGETS_MAX ? scaled : INVENTORY_TARGETS_MAX,
 		.policy_max = limits->policies,
-		.feed_max = scaled < MAP_FEEDS_MAX ? scaled : MAP_FEEDS_MAX };
+		.feed_max = scaled < MAP_FEEDS_MAX ? scaled : MAP_FEEDS_MAX,
+		.held_max = HELD_RECORDS_MAX / MAP_POLICIES_MAX * limits->policies };
 }
 
 size_t inventory_size(const struct map_limits *limits)
@@ -115,7 +116,7 @@ size_t inventory_size(const struct map_limits *limits)
 	const struct inventory room = room_for(limits);
 
 	return sizeof(room) + room.policy_max * sizeof(*room.policies) + room.feed_max * sizeof(*room.feeds) +
-	       room.target_max * sizeof(*room.targets);
+	       room.held_max * sizeof(*room.held) + room.target_max * sizeof(*room.targets);
 }
 
 struct inventory *inventory_init(void *memory, const struct map_limits *limits)
@@ -125,27 +126,30 @@ struct inventory *inventory_init(void *memory, const struct map_limits *limits)
 	*inventory = room_for(limits);
 	inventory->policies = (struct inherited_policy *)(inventory + 1);
 	inventory->feeds = (struct pending_feed *)(inventory->policies + inventory->policy_max);
-	inventory->targets = (struct absent_target *)(inventory->feeds + inventory->feed_max);
+	inventory->held = (struct held_record *)(inventory->feeds + inventory->feed_max);
+	inventory->targets = (struct absent_target *)(inventory->held + inventory->held_max);
 	return inventory;
 }
 
 void inventory_clear(struct inventory *inventory)
 {
-	inventory->target_count = inventory->policy_count = inventory->feed_count = 0;
+	inventory->target_count = inventory->policy_count = inventory->feed_count = inventory->held_count = 0;
 }
 
 void inventory_copy(const struct inventory *inventory, struct inventory *to)
 {
 	inventory_clear(to);
 	if (inventory->target_count > to->target_max || inventory->policy_count > to->policy_max ||
-		inventory->feed_count > to->feed_max)
+		inventory->feed_count > to->feed_max || inventory->held_count > to->held_max)
 		return;
 	to->target_count = inventory->target_count;
 	to->policy_count = inventory->policy_count;
 	to->feed_count = inventory->feed_count;
+	to->held_count = inventory->held_count;
 	memcpy(to->targets, inventory->targets, to->target_count * sizeof(*to->targets));
 	memcpy(to->policies, inventory->policies, to->policy_count * sizeof(*to->policies));
 	memcpy(to->feeds, inventory->feeds, to->feed_count * sizeof(*to->feeds));
+	memcpy(to->held, inventory->held, to->held_count * sizeof(*to->held));
 }
 
 /* --- bytes -------------------------------------------------------------------------------------------------- */
@@ -177,6 +181,20 @@ void pending_feed_codec(struct codec codec, struct pending_feed *feed)
 	CODEC_TEXT(codec, feed->home);
 }
 
+static void held_codec(struct codec codec, struct inventory *inventory, struct map_cutter *cutter)
+{
+	uint32_t count = cutter != NULL && cutter->withholds_secret ? 0 : inventory->held_count;
+
+	CODEC_COUNT(codec, uint16_t, count, inventory->held_max);
+	CODEC_SET(codec, inventory->held_count, count);
+	for (uint32_t i = 0; i < count; i++) {
+		map_end_piece(codec, cutter);
+		held_record_codec(codec, &inventory->held[i]);
+		CODEC_CHECK(codec, inventory->held[i].version > (i > 0 ? inventory->held[i - 1].version : 0));
+	}
+	map_end_piece(codec, cutter);
+}
+
 void inventory_codec(struct codec codec, struct inventory *inventory, struct map_cutter *cutter)
 {
 	CODEC_COUNT(codec, uint8_t, inventory->target_count, inventory->target_max);
@@ -196,6 +214,7 @@ void inventory_codec(struct codec codec, struct inventory *inventory, struct map
 		pending_feed_codec(codec, &inventory->feeds[i]);
 	}
 	map_end_piece(codec, cutter);
+	held_codec(codec, inventory, cutter);
 }
 
 struct digester {

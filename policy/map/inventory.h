@@ -5,6 +5,7 @@
 #define DOMICILE_POLICY_MAP_INVENTORY_H
 
 #include "policy/map/feed.h"
+#include "policy/map/held.h"
 
 enum { INVENTORY_TARGETS_MAX = 2 * BACKUP_TARGETS_MAX };
 
@@ -33,11 +34,12 @@ struct pending_feed {
 };
 
 struct inventory {
-	uint32_t target_count, policy_count, feed_count;
-	uint32_t target_max, policy_max, feed_max;
+	uint32_t target_count, policy_count, feed_count, held_count;
+	uint32_t target_max, policy_max, feed_max, held_max;
 	struct absent_target *targets;
 	struct inherited_policy *policies; /* Without absent targets, only the unrestored ones. */
 	struct pending_feed *feeds;
+	struct held_record *held; /* By rising version. See held.h. */
 };
 
 /* Whether the cluster lacks nothing. */

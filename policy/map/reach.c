@@ -99,6 +99,31 @@ bool policy_is_abandoned(const struct cluster_map *map, const struct policy *pol
 	return map_shards_of(map, policy->id, &count) == NULL && policy_outlives_owners(map, policy);
 }
 
+bool policy_is_unplaced(const struct cluster_map *map, uint64_t policy)
+{
+	uint32_t count;
+
+	if (!map_feature(map, FEATURE_INVENTORY) || map_shards_of(map, policy, &count) != NULL)
+		return false;
+	const struct policy *rules = map_policy_find(map, policy);
+
+	return rules != NULL && !policy_is_closed(map, rules);
+}
+
+bool policy_lacks_shards(const struct cluster_map *map, const struct policy *policy)
+{
+	return policy_is_abandoned(map, policy) || policy_is_unplaced(map, policy->id);
+}
+
+bool map_has_unplaced_policy(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		if (policy_is_unplaced(map, map->policies[i].id))
+			return true;
+	}
+	return false;
+}
+
 bool policy_lacks_owner(const struct cluster_map *map, const struct policy *policy)
 {
 	for (unsigned i = 0; i < policy->owners.count; i++) {

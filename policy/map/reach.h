@@ -37,6 +37,12 @@ bool policy_is_closed(const struct cluster_map *map, const struct policy *policy
 bool policy_only_closes(const struct cluster_map *map, const struct policy *next);
 /* Whether the policy is closed and has no shards, because they were lost with its owner. It cannot be opened again. */
 bool policy_is_abandoned(const struct cluster_map *map, const struct policy *policy);
+/* Whether a restore has created the policy while its nodes were absent. It has no shards, and so has never had a key in
+ * this cluster. Applying it again once it can be placed creates them. */
+bool policy_is_unplaced(const struct cluster_map *map, uint64_t policy);
+#define POLICY_UNPLACED_TEXT " is waiting for its nodes; start them, and run `domctl cluster restore` again"
+bool policy_lacks_shards(const struct cluster_map *map, const struct policy *policy); /* For either reason. */
+bool map_has_unplaced_policy(const struct cluster_map *map);
 /* Whether one of its owners is not a registered region. Nobody can approve for that owner (A14). */
 bool policy_lacks_owner(const struct cluster_map *map, const struct policy *policy);
 /* A14: whether the policy's owners may be unregistered. */

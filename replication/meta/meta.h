@@ -106,6 +106,8 @@ struct meta_result {
 void meta_apply(struct cluster_map *map, const struct change *change, struct meta_result *result);
 void meta_check(const struct cluster_map *map);
 uint64_t meta_digest(const struct cluster_map *map);
+/* Whether the nodes that take replicas can carry the policy. If not, `result` has the refusal. */
+bool meta_policy_placeable(const struct cluster_map *map, const struct policy *policy, struct meta_result *result);
 /* Members of meta's group beside its voters. All five of those may be replaced at once, and a group has room for
  * REPLICAS_MAX members, both configurations together. */
 enum { META_LEARNERS_MAX = 6 };

@@ -191,3 +191,12 @@ bool meta_refuse_abandoned(struct meta_result *result, const struct policy *poli
 			" was abandoned with its lost owner, so it stays closed and keeps its keys"),
 		TEXTS("leave it and its bindings in place, and use another prefix for new data"));
 }
+
+bool meta_refuse_shardless(
+	const struct cluster_map *map, struct meta_result *result, const struct policy *policy, uint32_t line)
+{
+	if (policy_is_closed(map, policy))
+		return meta_refuse_abandoned(result, policy, line);
+	return meta_refuse(result, STATUS_CONFLICT, line, TEXTS("policy ", policy->name, " is waiting for its nodes"),
+		TEXTS("start them and run `domctl cluster restore` again, or give the policy other places"));
+}

@@ -20,5 +20,8 @@ bool meta_policy_gets_no_shards(const struct cluster_map *map, const struct poli
 /* Whether `next` leaves the policy closed and its replicas where they are, which is possible when they are lost. */
 bool meta_policy_stays_closed(const struct cluster_map *map, const struct policy *next);
 bool meta_refuse_abandoned(struct meta_result *result, const struct policy *policy, uint32_t line);
+/* The same for a policy that is abandoned or unplaced, or is about to be. */
+bool meta_refuse_shardless(
+	const struct cluster_map *map, struct meta_result *result, const struct policy *policy, uint32_t line);
 
 #endif

@@ -201,7 +201,7 @@ static void check_shards(const struct cluster_map *map)
 	for (uint32_t i = 0; i < map->policy_count; i++) {
 		uint32_t count;
 		meta_shards_of(map, map->policies[i].id, &count);
-		assert(count > 0 || policy_is_abandoned(map, &map->policies[i]));
+		assert(count > 0 || policy_lacks_shards(map, &map->policies[i]));
 		assert(count <= map_policy_shard_limit(map));
 		check_id(map, map->policies[i].id);
 		assert(map->policies[i].epoch <= map->epoch);
@@ -662,7 +662,7 @@ uint64_t meta_digest(const struct cluster_map *map)
 		if (at->inventoried != 0)
 			mix_u64(&digest, at->inventoried);
 	}
-	if (!inventory_is_empty(map))
+	if (!inventory_is_empty(map) || map->inventory->held_count > 0)
 		mix_u64(&digest, inventory_digest(map->inventory));
 	if (map->restores->count + map->restores->claim_count + map->restores->drill_count > 0)
 		mix_u64(&digest, restore_table_digest(map->restores));

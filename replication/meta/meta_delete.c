@@ -28,7 +28,7 @@ static bool check_unused(const struct cluster_map *map, const struct policy *pol
 		if (!binding_uses_policy(&map->bindings[i], policy->id))
 			continue;
 		if (count == 0)
-			return meta_refuse_abandoned(result, policy, 0);
+			return meta_refuse_shardless(map, result, policy, 0);
 		text_init(&text, binding, sizeof(binding));
 		meta_binding_describe(&text, &map->bindings[i]);
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("policy ", policy->name, " is used by ", binding),

@@ -149,9 +149,7 @@ bool meta_judge_features(const struct cluster_map *map, const struct map_node *n
 /* meta_authority.c */
 void meta_authority_forget(struct cluster_map *map, const struct place *region); /* the region has gone */
 
-/* meta_rules.c. Whether the nodes that take replicas can carry the policy; where they carry a shard of one that they
- * can. */
-bool meta_policy_placeable(const struct cluster_map *map, const struct policy *policy, struct meta_result *result);
+/* meta_rules.c. Where the nodes carry a shard of a policy that meta_policy_placeable() accepts. */
 struct placement meta_shard_placement(
 	const struct cluster_map *map, const struct policy *policy, const struct map_shard *current);
 /* What its first members are born with, whom `replicas` names. */

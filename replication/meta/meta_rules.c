@@ -14,6 +14,7 @@
 
 #include "base/text.h"
 #include "policy/field.h"
+#include "policy/map/inventory.h"
 #include "policy/map/reach.h"
 #include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_batch.h"
@@ -198,6 +199,9 @@ bool meta_policy_placeable(const struct cluster_map *map, const struct policy *p
 
 bool meta_policies_supported(const struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
+	if (change->awaits_nodes && !map_feature(map, FEATURE_INVENTORY))
+		return meta_refuse(result, STATUS_UNSUPPORTED, 0,
+			TEXTS("a policy without nodes requires feature level 4"), TEXTS(META_FINALIZE_UPGRADE));
 	for (uint32_t i = 0; i < change->policy_count; i++) {
 		const struct policy *policy = &change->policies[i];
 		if (!policy_fits_level(policy, map->feature_level, &result->flaw))
@@ -222,6 +226,38 @@ struct growth {
 	uint64_t shards;
 };
 
+static bool is_placeable(const struct cluster_map *map, const struct policy *policy)
+{
+	return meta_policy_placeable(map, policy, &(struct meta_result){ 0 });
+}
+
+/* Whether the change creates the policy without shards, because its nodes are absent. */
+static bool is_new_and_unplaced(const struct trial *trial, const struct policy *policy)
+{
+	return trial->change->awaits_nodes && map_policy_by_name(trial->map, policy->name) == NULL &&
+	       !policy_is_closed(trial->map, policy) && !is_placeable(trial->map, policy);
+}
+
+/* Whether the change gives an unplaced policy its shards. A closed one without shards is abandoned instead. */
+static bool gets_first_shards(const struct cluster_map *map, const struct policy *next)
+{
+	const struct policy *now = map_policy_by_name(map, next->name);
+
+	return now != NULL && policy_is_unplaced(map, now->id) && !policy_is_closed(map, next) &&
+	       is_placeable(map, next);
+}
+
+/* Closing an unplaced policy abandons it for good, so its keys must have been given up. */
+static bool judge_unplaced(const struct trial *trial, const struct policy *next)
+{
+	if (!policy_is_closed(trial->map, next))
+		return meta_policy_placeable(trial->map, next, trial->result);
+	return !inventory_policy_is_unrestored(trial->map, next->name) ||
+	       meta_refuse(trial->result, STATUS_CONFLICT, next->line,
+		       TEXTS("policy ", next->name, " has no shards yet, so closing it cannot be undone"),
+		       TEXTS("first give up its keys with `domctl restore cancel --policy ", next->name, "`"));
+}
+
 static bool judge_policy(const struct trial *trial, uint32_t at, struct growth *fresh, uint32_t *moving)
 {
 	const struct change *change = trial->change;
@@ -234,12 +270,15 @@ static bool judge_policy(const struct trial *trial, uint32_t at, struct growth *
 			return meta_refuse(result, STATUS_INVALID, policy->line,
 				TEXTS("policy ", policy->name, " is defined twice"), TEXTS("rename or delete one"));
 	const struct policy *now = map_policy_by_name(trial->map, policy->name);
+	fresh->shards += gets_first_shards(trial->map, policy) ? policy_shards(policy) : 0;
 	if (now && policy_equal(now, policy))
 		return true;
+	if (now && policy_is_unplaced(trial->map, now->id))
+		return judge_unplaced(trial, policy);
 	const bool has_shards = !meta_policy_gets_no_shards(trial->map, policy);
 	if (!has_shards && !policy_is_closed(trial->map, policy))
 		return meta_refuse_abandoned(result, policy, policy->line);
-	if (has_shards && !meta_policy_stays_closed(trial->map, policy) &&
+	if (has_shards && !is_new_and_unplaced(trial, policy) && !meta_policy_stays_closed(trial->map, policy) &&
 		!meta_policy_fits_beside_dead(trial->map, policy) &&
 		(!meta_policy_placeable(trial->map, policy, result) || !judge_witnesses(trial, policy)))
 		return false;
@@ -723,10 +762,14 @@ static void shards_create(struct cluster_map *map, const struct policy *policy)
 {
 	const uint32_t count = policy_shards(policy);
 	const uint64_t width = UINT64_MAX / count + 1; /* Wraps to 0 for one shard. The last shard ends the ring. */
+	uint32_t first = map->shard_count;
+	while (first > 0 && map->shards[first - 1].policy > policy->id)
+		first--;
 	for (uint32_t i = 0; i < count; i++) {
 		assert(map->shard_count < map->shard_max);
 		struct placement placement = meta_shard_placement(map, policy, NULL);
-		struct map_shard *shard = &map->shards[map->shard_count];
+		struct map_shard *shard = &map->shards[first + i];
+		memmove(shard + 1, shard, (map->shard_count - first - i) * sizeof(*shard));
 		memset(shard, 0, sizeof(*shard));
 		shard->id = map->id_next++;
 		shard->policy = policy->id;
@@ -737,7 +780,7 @@ static void shards_create(struct cluster_map *map, const struct policy *policy)
 		memcpy(shard->replicas, shard->wanted, sizeof(shard->replicas));
 		shard->replica_count = shard->member_count = shard->wanted_count;
 		meta_shard_birth(map, policy, shard);
-		assert(map->shard_count == 0 || map->shards[map->shard_count - 1].policy <= policy->id);
+		assert(shard == map->shards || shard[-1].policy <= policy->id);
 		map->shard_count++;
 	}
 }
@@ -795,8 +838,12 @@ static void commit_policies(struct trial *trial)
 	for (uint32_t i = 0; i < trial->change->policy_count; i++) {
 		const struct policy *from = &trial->change->policies[i];
 		const struct policy *now = map_policy_by_name(map, from->name);
-		if (now && policy_equal(now, from))
+		const bool unplaced = is_new_and_unplaced(trial, from), placed = gets_first_shards(map, from);
+		if (now && policy_equal(now, from)) {
+			if (placed)
+				shards_create(map, now);
 			continue;
+		}
 		struct policy *policy = now ? &map->policies[now - map->policies] : &map->policies[map->policy_count++];
 		uint64_t id = now ? now->id : map->id_next++;
 		const bool stays = meta_policy_stays_closed(map, from);
@@ -810,7 +857,7 @@ static void commit_policies(struct trial *trial)
 		policy->epoch = map->epoch + 1;
 		policy->changed_us = trial->change->now_us;
 		policy->line = 0;
-		if (!now && !policy_lacks_owner(map, policy))
+		if (placed || (!now && !unplaced && !policy_lacks_owner(map, policy)))
 			shards_create(map, policy);
 		else if (now && !stays)
 			shards_move(trial, policy);
@@ -991,13 +1038,17 @@ static const struct policy *abandoned_end(const struct trial *trial, const struc
 	const struct map_binding *cover = unset && !binding->exact ? cover_now(map, prefix_of(binding)) : NULL;
 	if (named && (ends.count > 0 || binding->subject != SUBJECT_NONE) && meta_policy_gets_no_shards(map, named))
 		return named;
+	const struct policy *existing = named ? map_policy_by_name(map, named->name) : NULL;
+	if (named && ends.count > 0 &&
+		(existing ? policy_is_unplaced(map, existing->id) : is_new_and_unplaced(trial, named)))
+		return named;
 	if (cover && ends.count > 0)
 		fence(&ends, cover->policy);
 	if (unset && binding->exact)
 		fence_all_prefixes(trial, 0, &ends);
 	for (unsigned i = 0; i < ends.count; i++) {
 		const struct policy *policy = map_policy_find(map, ends.policies[i]);
-		if (policy && policy_is_abandoned(map, policy))
+		if (policy && policy_lacks_shards(map, policy))
 			return policy;
 	}
 	return NULL;
@@ -1009,7 +1060,8 @@ static bool check_abandoned(const struct trial *trial)
 		const struct map_binding *binding = &trial->map->bindings[i];
 		const struct policy *abandoned = is_marked(binding) ? abandoned_end(trial, binding) : NULL;
 		if (abandoned)
-			return meta_refuse_abandoned(trial->result, abandoned, mark_of(trial, binding)->line);
+			return meta_refuse_shardless(
+				trial->map, trial->result, abandoned, mark_of(trial, binding)->line);
 	}
 	return true;
 }

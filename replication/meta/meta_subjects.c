@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/map/reach.h"
 #include "policy/map/subject.h"
 #include "replication/meta/meta_internal.h"
 
@@ -103,6 +104,7 @@ unsigned meta_subject_sources(const struct cluster_map *map, const struct change
 	const struct map_binding *binding, uint64_t sources[OPERATION_POLICIES_MAX])
 {
 	struct sources found = { 0 };
+	unsigned count = 0;
 
 	if (change->kind == CHANGE_BINDING_UNSET)
 		found = sources_of_removal(map, binding);
@@ -112,9 +114,11 @@ unsigned meta_subject_sources(const struct cluster_map *map, const struct change
 	for (unsigned i = 0; i < found.count; i++) {
 		const struct policy *policy = map_policy_by_name(map, found.names[i]);
 
-		sources[i] = policy ? policy->id : 0;
+		/* An unplaced policy has no keys that a new binding could hide. */
+		if (!policy || change->kind == CHANGE_BINDING_UNSET || !policy_is_unplaced(map, policy->id))
+			sources[count++] = policy ? policy->id : 0;
 	}
-	return found.count;
+	return count;
 }
 
 /* --- validation ---------------------------------------------------------------------------------------- */

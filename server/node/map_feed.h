@@ -22,7 +22,7 @@ struct map_feed {
 	struct buffer *delta;		/* The latest delta, kept for the caller. */
 	uint64_t sent_bytes[MAP_FORMS]; /* Totals returned by map_feed_reply(). */
 	bool withholds_access;		/* Set before the first request to leave out the access records. */
-	bool withholds_secret;		/* The same for the alias secret. */
+	bool withholds_secret;		/* The same for the alias secret and the held erasure records. */
 };
 
 /* Results are valid until the next call, and empty if memory runs out. */

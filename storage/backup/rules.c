@@ -4,15 +4,19 @@
 #include <inttypes.h>
 
 #include "base/array.h"
+#include "policy/map/inventory.h"
 #include "storage/backup/listing.h"
 #include "storage/backup/object.h"
 
 struct buffer *backup_rules_encode(const struct cluster_map *map)
 {
 	struct cluster_map stored = *map;
+	struct inventory inventory = *map->inventory;
 	struct packer packer;
 
 	stored.has_alias_secret = false; /* With it, a backup of the directory would confirm guessed aliases. */
+	inventory.held_count = 0;
+	stored.inventory = &inventory;
 	pack_init(&packer, NULL, 0);
 	cluster_map_encode(&stored, &packer);
 	struct buffer *rules = buffer_new(packer.size);

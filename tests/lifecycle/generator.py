@@ -26,6 +26,8 @@ BEFORE_DISASTER = ("put", "delete", "transaction", "move_subject", "rebind", "ro
 # A cluster that lives through the absence of a volume may lose the nodes that took an erasure meanwhile.
 AFTER_ERASURE = ("drain", "drain", "kill", "stop_node", "put")
 CHANCE_OF_ABSENCE, CHANCE_OF_SECOND_DISASTER = 0.5, 0.4
+# In these seeds' disasters, a region's nodes return only after the first stage.
+LATE_REGION_EVERY = 3
 
 
 class Generator:
@@ -35,6 +37,7 @@ class Generator:
                       if name not in OUTAGE_KINDS | DISASTER_KINDS
                       and (self.chance.random() < 0.5 or name in ALWAYS_DRAWN)]
         self.favourites = (self.chance.choice(PREFIXES), self.chance.choice(SUBJECTS))
+        self.has_late_region = seed % LATE_REGION_EVERY == 0
         self.steps: list[Step] = []
         self.state, self.steps_in_state = SERVING, 0
         self.steps_left_in_second_cluster = 0
@@ -116,6 +119,8 @@ class Generator:
 
     def add_stages(self) -> None:
         self.add("lose_cluster")
+        if self.has_late_region:
+            self.add("restore_without_nodes")
         for _ in range(self.chance.randint(1, 2)):
             self.add_mount((2, 7, 1))
             self.add("restore_stage")

@@ -105,6 +105,9 @@ DISASTER_KINDS = {
     "lose_cluster": Kind(disasters.lose_cluster, 0, {}, (SERVING, NODE_DOWN, EMPTY), EMPTY),
     "restore_stage": Kind(disasters.restore_stage, 2, {"way": WAYS, "scope": ("all",) * 4 + (*TARGETS, *HOMES)},
                           (EMPTY,)),
+    "restore_without_nodes": Kind(disasters.restore_without_nodes, 0,
+                                  {"subject": SUBJECTS, "key": ("a/1", "b/1", "b/2", "cust/1/p", "cust/2/p"),
+                                   "prefix": ("a/x/", "b/2", "cust/2/q"), "us": ("own", "absent")}, (EMPTY,)),
     "back_up_stage": Kind(disasters.back_up_stage, 2, {}, (EMPTY,)),
     "finish_recovery": Kind(disasters.finish_recovery, 0, {"way": WAYS}, (EMPTY,), SERVING),
 }

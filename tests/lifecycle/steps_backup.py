@@ -141,9 +141,10 @@ def did_its_best(result: Result) -> bool:
     return result.exit == 0 or (result.exit == 15 and bool(result.listed("omitted")) and not has_failure)
 
 
-def flags_asked_for(model: Model, failed: Result, arguments: list[str]) -> list[str]:
+def flags_asked_for(model: Model, failed: Result, arguments: list[str], is_formed: bool = True) -> list[str]:
+    """A cluster joins the model's lineage only once it `is_formed`."""
     text = str(failed.error)
-    ancestors = [cluster for cluster in model.lineage[:-1] if cluster[:8] in text]
+    ancestors = [cluster for cluster in model.lineage[:-1 if is_formed else None] if cluster[:8] in text]
     if "--history" in text and "--history" not in arguments and ancestors:
         return ["--history", ancestors[-1][:8]]
     return ["--relocate"] if "--relocate" in text and "--relocate" not in arguments else []

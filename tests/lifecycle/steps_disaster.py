@@ -10,12 +10,13 @@ from typing import Any
 from absences import check_stand_ins, check_status, lacking_targets, read_missing
 from administration import approve_proposals, insist, no_way_out, persist, read_rules
 from feeds import delete_restored_feeds
-from invariants import check_restored_bindings
+from invariants import check_files, check_restored_bindings, check_whole_value, read_homes, read_key
 from model import ABSENT, Source
 from processes import CLUSTER, PLACES, Result
-from rules import ROWS
+from rules import KEYS, ROWS, subject_of
 from steps_backup import allow_relocation, flags_asked_for, newest_values, resume_service
 from steps_cluster import ensure_backup
+from steps_data import erase_key, erase_prefix, erase_subject
 from violation import Invariant
 from volumes import Volume
 from world import Recovery, World
@@ -125,7 +126,7 @@ def follow_advice(world: World, recovery: Recovery, *command: str, target: str |
         result = persist(site, *arguments, final=WRONG_DIRECTORY_EXITS if may_fail else ())
         if result.exit == 0:
             break
-        flags = flags_asked_for(world.model, result, arguments)
+        flags = flags_asked_for(world.model, result, arguments, recovery.is_formed)
         if "--relocate" in flags:
             if result.verb != "backup restore":
                 break
@@ -267,6 +268,44 @@ def restore_stage(world: World, way: str = "cluster_restore", scope: str = "all"
     if result.exit != 0 and not result.items and not result.error.get("do"):
         world.report(Invariant.WAY_OUT, f"{result.code} names no way out", str(result))
     conclude_stage(world, recovery, result, "a stage of a restore")
+
+
+def check_reads_without_region(world: World, region: str) -> None:
+    """A policy that has only absent nodes must say so. Calling its keys absent would be wrong."""
+    model = world.model
+    read_homes(world)
+    for key in KEYS if model.rules.bindings else ():
+        if model.regions_of(key) != {region}:
+            if subject_of(key) is None or subject_of(key) in model.homes:
+                check_whole_value(world, key, read_key(world, key), "read")
+            continue
+        result = world.site.cluster.domctl("key", "get", key, "--as-region", region)
+        if f"policy {model.policy_of(key)} is waiting for its nodes" not in result.messages:
+            world.report(Invariant.WAY_OUT, "a read does not name the policy that has no nodes", str(result))
+
+
+def restore_without_nodes(world: World, subject: str = "cust/1", key: str = "b/1", prefix: str = "b/",
+                          us: str = "own") -> None:
+    """The first stage has no node or volume in the US. Its nodes start after three erasures, and `us` is mounted."""
+    site, recovery = world.site, world.site.recovery
+    if recovery is None or recovery.is_formed or not world.has_level_4:
+        return
+    late = [node for node in site.cluster.nodes if node.region == "nyc"]
+    for node in late:
+        site.cluster.kill(node)
+    mount(world, us="absent")
+    restore_cluster(world, recovery)
+    check_reads_without_region(world, "nyc")
+    erase_subject(world, subject)
+    erase_key(world, key)
+    erase_prefix(world, prefix)
+    check_files(world)
+    check_stand_ins(world)
+    check_status(world)
+    for node in late:
+        site.cluster.start(node)
+    mount(world, us=us)
+    restore_cluster(world, recovery)
 
 
 def back_up_stage(world: World) -> None:

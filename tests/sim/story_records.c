@@ -5,8 +5,10 @@
 #include <string.h>
 
 #include "base/time_units.h"
+#include "policy/backup/change.h"
 #include "policy/erasure/backups.h"
 #include "policy/erasure/scope.h"
+#include "policy/map/inventory.h"
 #include "server/node/backup/records.h"
 #include "server/node/node_internal.h"
 #include "server/node/restore/records.h"
@@ -91,7 +93,7 @@ static bool all_confirm(struct world *world, struct erasure_polls *polls)
 	return all;
 }
 
-static void erase_key(struct world *world)
+static void erase_key_in(struct world *world, uint64_t policy)
 {
 	static struct erasure_polls polls;
 	const struct cluster_map *map = world_newest_map(world);
@@ -104,7 +106,7 @@ static void erase_key(struct world *world)
 		.name = bytes_text(key),
 		.shard_key = bytes_text(key),
 		.policy_count = 1,
-		.policies = { map_binding_of(map, bytes_text(key))->policy } };
+		.policies = { policy } };
 
 	polls = (struct erasure_polls){ .query = { .evidence = true, .known = target.name, .home = target.policies[0] },
 		.stored = world->backups->targets[TARGET_EU].down_until_ns == 0 };
@@ -116,6 +118,11 @@ static void erase_key(struct world *world)
 	polls.encoded = pack_result(&packer);
 	run.erased[run.erased_count++] = polls.request.name_hash;
 	AWAIT(world, all_confirm(world, &polls), "an erasure");
+}
+
+static void erase_key(struct world *world)
+{
+	erase_key_in(world, map_binding_of(world_newest_map(world), bytes_text(PREFIX))->policy);
 }
 
 static bool has_imported(struct world *world, const struct packer *request)
@@ -286,12 +293,8 @@ static bool deliveries_are_logged(const struct world *world)
 	return true;
 }
 
-static void expect_records(struct world *world, uint64_t expected, const char *when)
+static void expect_records_in(struct world *world, const struct map_shard *shard, uint64_t expected, const char *when)
 {
-	uint32_t count;
-	const struct map_shard *shard = home_shards(world, &count);
-
-	story_wait_ms(world, 2000);
 	for (unsigned i = 0; i < shard->replica_count && world->failure[0] == '\0'; i++) {
 		const struct node *node = world->nodes[story_slot_of(world, shard->replicas[i].node)].node;
 		const uint64_t found = driver_records(node_hosted(node, shard->id)->driver)->count;
@@ -300,6 +303,14 @@ static void expect_records(struct world *world, uint64_t expected, const char *w
 			world_fail(world, "a replica has %u records %s, not %u", (unsigned)found, when,
 				(unsigned)expected);
 	}
+}
+
+static void expect_records(struct world *world, uint64_t expected, const char *when)
+{
+	uint32_t count;
+
+	story_wait_ms(world, 2000);
+	expect_records_in(world, home_shards(world, &count), expected, when);
 }
 
 /* Then the nodes look for obsolete records. */
@@ -386,6 +397,55 @@ static void play(struct world *world)
 	expect_records(world, 1, "while an older backup exists");
 }
 
+/* --- a policy that gets its shards late --- */
+
+enum { LATE_SHARDS = 3 };
+
+static void apply_late_policy(struct world *world, bool placeable)
+{
+	static struct policy policy;
+
+	policy = *map_policy_by_name(world_newest_map(world), "eu-only");
+	policy.id = policy.epoch = policy.changed_us = 0;
+	policy.shards = LATE_SHARDS;
+	snprintf(policy.name, sizeof(policy.name), "late");
+	if (!placeable) {
+		policy.copies = COPIES_MAX;
+		policy.spread = SPREAD_REGION;
+	}
+	change_map(world,
+		(struct change){ .kind = CHANGE_APPLY, .awaits_nodes = true, .policies = &policy, .policy_count = 1 });
+}
+
+static void play_held(struct world *world)
+{
+	struct backup_change adoption = { .action = BACKUP_ADD_ANCESTORS,
+		.ancestors = { .count = 1, .at = { { .cluster = "old" } } } };
+	struct backup_change_bytes storage;
+	struct change change;
+	uint32_t count;
+
+	memset(&run, 0, sizeof(run));
+	backup_change_wrap(&adoption, &storage, &change);
+	change_map(world, change);
+	apply_late_policy(world, false);
+	if (world->failure[0] != '\0')
+		return;
+	const uint64_t late = map_policy_by_name(world_newest_map(world), "late")->id;
+
+	while (run.erased_count < ERASED_MAX && world->failure[0] == '\0')
+		erase_key_in(world, late);
+	if (world_newest_map(world)->inventory->held_count != ERASED_MAX)
+		world_fail(world, "meta does not hold the records of confirmed erasures");
+	apply_late_policy(world, true);
+	AWAIT(world, world_newest_map(world)->inventory->held_count == 0, "the shards to take the records");
+	AWAIT(world, holdings_of(world, TARGET_EU).distinct == ERASED_MAX, "the records' delivery");
+	story_wait_ms(world, 2000);
+	for (unsigned i = 0; i < LATE_SHARDS && world->failure[0] == '\0'; i++)
+		expect_records_in(
+			world, map_shards_of(world_newest_map(world), late, &count) + i, ERASED_MAX, "from meta");
+}
+
 static void records_knobs(struct world_knobs *knobs)
 {
 	story_calm(knobs);
@@ -398,5 +458,7 @@ static void records_knobs(struct world_knobs *knobs)
 static const struct scenario scenarios[] = {
 	{ "erasure-records", "records outlast their shards and policy, reach the target, and go when unneeded",
 		records_knobs, play },
+	{ "held-records", "meta holds records until their policy has shards, and every shard then gets them",
+		records_knobs, play_held },
 };
 const struct stories stories_records = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

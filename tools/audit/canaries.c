@@ -177,7 +177,7 @@ int canaries_choose(struct canaries *canaries)
 		code = policy == NULL ? EXIT_NOT_FOUND : choose_of(canaries, policy, (uint32_t)keys);
 	}
 	for (uint32_t i = 0; i < map->policy_count && code == EXIT_OK && !flag_given(invocation, "policy"); i++) {
-		if (prefix_of(map, map->policies[i].id) != NULL && !policy_is_abandoned(map, &map->policies[i]))
+		if (prefix_of(map, map->policies[i].id) != NULL && !policy_lacks_shards(map, &map->policies[i]))
 			code = choose_of(canaries, &map->policies[i], (uint32_t)keys);
 	}
 	if (code == EXIT_OK && canaries->count == 0)

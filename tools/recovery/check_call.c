@@ -129,11 +129,11 @@ struct checked_shard *check_shard_of(const struct check *check, const struct map
 	return &check->shards[shard - check->map->shards];
 }
 
-bool check_is_abandoned(const struct check *check, uint64_t policy)
+bool check_lacks_shards(const struct check *check, uint64_t policy)
 {
 	const struct policy *rules = map_policy_find(check->map, policy);
 
-	return rules != NULL && policy_is_abandoned(check->map, rules);
+	return rules != NULL && policy_lacks_shards(check->map, rules);
 }
 
 static bool fetch_map(struct check *check)

@@ -167,7 +167,7 @@ static struct shard_loss directory_loss(const struct cluster_map *map, const str
 	return loss;
 }
 
-/* False if one of the subject's shards was not read, or if it may belong to an abandoned home. */
+/* False if one of the subject's shards was not read, or if it may belong to a home without shards. */
 static bool gather(struct merge *merge, const struct listed_row *listed, size_t count)
 {
 	const struct cluster_map *map = merge->check->map;
@@ -175,6 +175,9 @@ static bool gather(struct merge *merge, const struct listed_row *listed, size_t 
 	uint8_t buffer[SUBJECT_ROW_KEY_MAX];
 	const struct bytes key =
 		subject_row_key(&(struct subject){ merge->binding, listed->hash }, SUBJECT_ROW_ENTRY, buffer);
+
+	if (check_lacks_shards(merge->check, merge->binding->directory))
+		return false;
 	struct checked_shard *directory =
 		check_shard_of(merge->check, map_shard_of(map, merge->binding->directory, key));
 	bool read = directory->read;
@@ -188,7 +191,7 @@ static bool gather(struct merge *merge, const struct listed_row *listed, size_t 
 		*home = (struct home_rows){
 			.policy = home->policy, .owned = home->owned, .outsiders = home->outsiders
 		};
-		if (check_is_abandoned(merge->check, home->policy))
+		if (check_lacks_shards(merge->check, home->policy))
 			continue;
 		merge->shards[i] = check_shard_of(merge->check, map_shard_of(map, home->policy, key));
 		home->loss = merge->shards[i]->state.loss;
@@ -200,13 +203,13 @@ static bool gather(struct merge *merge, const struct listed_row *listed, size_t 
 		if (row->type == SUBJECT_ROW_ENTRY) {
 			rows->entry_version = row->version;
 			rows->entry = row->entry;
-			read = read && !check_is_abandoned(merge->check, row->entry.home);
+			read = read && !check_lacks_shards(merge->check, row->entry.home);
 		} else if (row->type == SUBJECT_ROW_MARKER) {
 			home->marker_version = row->version;
 			home->marker = row->marker;
 			home->excluded = row->erased;
 			read = read && (row->marker.state == SUBJECT_OPEN ||
-					       !check_is_abandoned(merge->check, row->marker.peer));
+					       !check_lacks_shards(merge->check, row->marker.peer));
 		} else {
 			home->job_version = row->version;
 		}

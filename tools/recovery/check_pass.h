@@ -44,7 +44,7 @@ void check_count(struct check *check, const struct finding *finding, enum findin
 bool check_open_shards(struct check *check);
 struct checked_shard *check_shard_of(const struct check *check, const struct map_shard *shard);
 /* Its subjects are lost, but their names and aliases stay taken, so their rows in the directory are not faults. */
-bool check_is_abandoned(const struct check *check, uint64_t policy);
+bool check_lacks_shards(const struct check *check, uint64_t policy);
 /* Fills in the request's addresses. The answer's items last until the next call. If the shard does not answer, it is
  * marked as not read, and the result is false. */
 bool check_call(

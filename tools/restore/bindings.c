@@ -89,3 +89,11 @@ enum binding_fate binding_fate_of(const struct binding_question *question, const
 		       ? BINDING_LEFT_TO_CLUSTER
 		       : BINDING_NOT_NEEDED;
 }
+
+bool binding_is_unclaimed(const struct binding_question *question, const struct map_binding *binding)
+{
+	if (!map_binding_in_force(question->rules, binding) || !is_lacking(question, binding))
+		return false;
+	return binding->exact ? question->today->binding_count == 0
+			      : binding_active_for(question->today, prefix_of(binding)) == NULL;
+}

@@ -19,6 +19,9 @@ enum binding_fate {
 };
 enum binding_fate binding_fate_of(const struct binding_question *question, const struct map_binding *binding);
 
+/* Whether the backup's binding would bind keys that today's rules refuse, and could be added without moving any. */
+bool binding_is_unclaimed(const struct binding_question *question, const struct map_binding *binding);
+
 /* The active binding with the longest prefix of these bytes; NULL if there is none. */
 const struct map_binding *binding_active_for(const struct cluster_map *map, struct bytes bytes);
 

@@ -41,14 +41,21 @@ static int catch_up(struct session *session, const dom_call *call)
 	return session_refresh_upto(session, unpack_u64(&unpacker));
 }
 
+/* What meta's refusal waits for, or NULL if waiting does not help. */
+static const char *awaited_by(const dom_call *call)
+{
+	if (strstr(dom_call_message(call), META_PRUNE_RUNS) != NULL)
+		return "a prune to end";
+	return strstr(dom_call_message(call), META_HOLDS_RECORDS) != NULL ? "new shards to take their erasures" : NULL;
+}
+
 static int change_record(struct session *session, const struct restore_change *restore, const char *what)
 {
 	const struct invocation *invocation = session->invocation;
 	struct wait wait = wait_begin(invocation, PRUNE_WAIT_MS, RETRY_MS);
 	dom_call *call = send_change(session, restore, invocation->dry_run);
 
-	while (dom_call_wait(call) != DOM_OK && strstr(dom_call_message(call), META_PRUNE_RUNS) != NULL &&
-		wait_for(&wait, "a prune to end")) {
+	while (dom_call_wait(call) != DOM_OK && awaited_by(call) != NULL && wait_for(&wait, "%s", awaited_by(call))) {
 		dom_call_free(call);
 		call = send_change(session, restore, invocation->dry_run);
 	}

@@ -1,13 +1,16 @@
 /* Compares a backup's rules with today's. Rules that exist are never changed. Another cluster gets the policies and
  * bindings that it lacks; the cluster that made the backup gets only those whose keys would have no binding at all. A
- * partial restore also creates the bindings inside those, so that no omitted prefix falls to a wider policy. */
+ * partial restore also creates the bindings inside those, so that no omitted prefix falls to a wider policy.
+ * While nodes are absent, it creates those of their policies too, so that their keys can be erased (placement.h). */
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
 #include "tools/cli/wait.h"
 #include "tools/restore/plan.h"
 #include "tools/restore/bindings.h"
+#include "tools/restore/placement.h"
 #include "tools/restore/settings.h"
 #include "tools/cli/errors.h"
 
@@ -57,11 +60,38 @@ static struct binding_question question_of(const struct restore_plan *plan)
 	return question;
 }
 
-/* Returns the policy's name. */
+/* Whether the backup's policy would have no shards after the restore has created or applied it. */
+static bool stays_unplaced(const struct restore_plan *plan, uint64_t id, struct meta_result *refusal)
+{
+	const struct cluster_map *map = plan->session.map;
+	struct policy policy = restore_policy_for(map, map_policy_find(plan->rules, id));
+	const struct policy *now = map_policy_by_name(map, policy.name);
+
+	if (now != NULL)
+		return policy_is_unplaced(map, now->id) && !meta_policy_placeable(map, now, refusal);
+	return plan->session.invocation->awaits_nodes && !policy_is_closed(map, &policy) &&
+	       !restore_reduce_policy(map, &policy, refusal);
+}
+
+/* Whether the restore writes to the backup's policy, as a part's or as the directory of a part's subjects. */
+static bool is_written(const struct restore_plan *plan, uint64_t id)
+{
+	const struct cluster_map *rules = plan->rules;
+
+	for (const struct map_binding *at = rules->bindings; at < rules->bindings + rules->binding_count; at++)
+		for (unsigned i = 0; at->subject != SUBJECT_NONE && at->directory == id && i < at->among_count; i++)
+			if (part_of(plan, at->among[i]) != NULL)
+				return true;
+	return part_of(plan, id) != NULL;
+}
+
+/* Applying an unplaced policy again creates its shards. Returns the policy's name. */
 static const char *need_policy(const struct restore_plan *plan, struct change *change, uint64_t id)
 {
 	const struct policy *then = map_policy_find(plan->rules, id);
-	bool known = map_policy_by_name(plan->session.map, then->name) != NULL;
+	const struct cluster_map *map = plan->session.map;
+	const struct policy *now = map_policy_by_name(map, then->name);
+	bool known = now != NULL && !(policy_is_unplaced(map, now->id) && is_written(plan, id));
 
 	for (uint32_t i = 0; i < change->policy_count; i++) {
 		known = known || strcmp(change->policies[i].name, then->name) == 0;
@@ -69,9 +99,9 @@ static const char *need_policy(const struct restore_plan *plan, struct change *c
 	if (!known) {
 		struct policy *policy = &change->policies[change->policy_count++];
 
-		*policy = *then;
-		policy->id = policy->epoch = policy->changed_us = 0;
-		policy->follow_auto &= map_feature(plan->session.map, FEATURE_FOLLOW_READS);
+		*policy = restore_policy_for(map, now != NULL ? now : then);
+		if (now == NULL && change->awaits_nodes && !policy_is_closed(map, policy))
+			(void)restore_reduce_policy(map, policy, &(struct meta_result){ 0 });
 	}
 	return then->name;
 }
@@ -127,6 +157,17 @@ static void need_binding(const struct restore_plan *plan, const struct map_bindi
 	change->bindings[change->binding_count++] = binding;
 }
 
+static bool waits_for_nodes(const struct restore_plan *plan, const struct map_binding *then)
+{
+	unsigned count;
+	const uint64_t *homes = binding_homes(then, &count);
+
+	for (unsigned i = 0; plan->session.invocation->awaits_nodes && i < count; i++)
+		if (stays_unplaced(plan, homes[i], &(struct meta_result){ 0 }))
+			return true;
+	return false;
+}
+
 static struct missing *find_missing(const struct restore_plan *plan, const struct restore_reports *checks)
 {
 	const struct cluster_map *rules = plan->rules;
@@ -134,11 +175,14 @@ static struct missing *find_missing(const struct restore_plan *plan, const struc
 	struct change *change = &missing->change;
 
 	change->kind = CHANGE_APPLY;
+	change->awaits_nodes = plan->session.invocation->awaits_nodes;
 	change->policies = restore_must(calloc(rules->policy_count + 1, sizeof(*change->policies)));
 	change->bindings = restore_must(calloc(rules->binding_count + 1, sizeof(*change->bindings)));
 	for (uint32_t i = 0; i < rules->policy_count; i++) {
+		const struct policy *now = map_policy_by_name(plan->session.map, rules->policies[i].name);
+
 		if (memcmp(rules->cluster, plan->session.map->cluster, sizeof(rules->cluster)) != 0 &&
-			part_of(plan, rules->policies[i].id) != NULL)
+			(now != NULL || part_of(plan, rules->policies[i].id) != NULL))
 			need_policy(plan, change, rules->policies[i].id);
 	}
 	const struct binding_question question = question_of(plan);
@@ -146,7 +190,9 @@ static struct missing *find_missing(const struct restore_plan *plan, const struc
 	for (uint32_t i = 0; i < rules->binding_count; i++) {
 		const enum binding_fate fate = binding_fate_of(&question, &rules->bindings[i]);
 
-		if (fate == BINDING_FOR_KEYS || fate == BINDING_AS_GUARD)
+		if (fate == BINDING_FOR_KEYS || fate == BINDING_AS_GUARD ||
+			(binding_is_unclaimed(&question, &rules->bindings[i]) &&
+				waits_for_nodes(plan, &rules->bindings[i])))
 			need_binding(plan, &rules->bindings[i], checks, missing);
 		missing->guards += fate == BINDING_AS_GUARD;
 	}
@@ -177,6 +223,25 @@ static int adopt_secret(struct restore_plan *plan)
 	const int code = session_change(&plan->session, change, "cannot prepare the cluster for the restore", &answer);
 	free(change);
 	return code == EXIT_OK ? session_refresh_upto(&plan->session, answer.epoch) : code;
+}
+
+static int check_placed(struct restore_plan *plan)
+{
+	struct meta_result refusal = { 0 };
+
+	for (const struct policy *at = plan->rules->policies; at < plan->rules->policies + plan->rules->policy_count;
+		at++) {
+		if (!is_written(plan, at->id) || !stays_unplaced(plan, at->id, &refusal))
+			continue;
+		const int code = adopt_secret(plan);
+
+		return code != EXIT_OK ? code
+				       : fail(plan->session.invocation, "DOM-B023",
+						 "the backup's rules do not fit this cluster; nothing was restored",
+						 CURE_OF_RULES, "policy %s is waiting for its nodes: %s", at->name,
+						 refusal.flaw.reason);
+	}
+	return EXIT_OK;
 }
 
 static int try_missing(struct restore_plan *plan)
@@ -331,8 +396,10 @@ static void warn_of_own_bindings(const struct restore_plan *plan)
 
 int restore_check_rules(struct restore_plan *plan)
 {
-	int code = try_missing(plan);
+	int code = check_placed(plan);
 
+	if (code == EXIT_OK)
+		code = try_missing(plan);
 	if (code == EXIT_OK)
 		warn_of_own_bindings(plan);
 	if (code == EXIT_OK)
@@ -395,6 +462,21 @@ static void warn_of_hashes(const struct restore_plan *plan, const struct missing
 			missing->lost_exact);
 }
 
+static void warn_of_reductions(const struct restore_plan *plan, const struct change *change)
+{
+	for (const struct policy *at = change->policies;
+		change->awaits_nodes && at < change->policies + change->policy_count; at++) {
+		const struct policy full =
+			restore_policy_for(plan->session.map, map_policy_by_name(plan->rules, at->name));
+
+		if (map_policy_by_name(plan->session.map, at->name) == NULL && !policy_equal(at, &full))
+			fprintf(stderr,
+				"warning: policy %s has %u copies with spread: %s, until you run this command again "
+				"with all nodes\n",
+				at->name, at->copies, spread_name(at->spread));
+	}
+}
+
 int restore_create_rules(struct restore_plan *plan, const struct restore_reports *checks)
 {
 	struct change_answer answer;
@@ -407,6 +489,7 @@ int restore_create_rules(struct restore_plan *plan, const struct restore_reports
 	struct missing *missing = find_missing(plan, checks);
 	struct change *change = &missing->change;
 	warn_of_hashes(plan, missing);
+	warn_of_reductions(plan, change);
 	if (change->policy_count + change->binding_count > 0) {
 		code = session_change(&plan->session, change, "cannot create the backup's rules", &answer);
 		if (code == EXIT_OK)

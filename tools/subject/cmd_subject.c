@@ -12,7 +12,9 @@
 #include "client/view/conditions.h"
 #include "client/view/judge.h"
 #include "client/view/subjects.h"
+#include "policy/map/inventory.h"
 #include "policy/map/outage.h"
+#include "policy/map/reach.h"
 #include "policy/map/subject.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
@@ -453,12 +455,30 @@ static int erase(struct subject_command *command)
 	if (code != EXIT_OK || !erase_waits(command->invocation))
 		return code == EXIT_OK ? report(command) : code;
 	code = wait_for_job(command, NULL, true, "the erasure is queued, but its end was not seen");
-	if (code == EXIT_OK && dom_call_subject_state(command->call) != DOM_SUBJECT_NONE)
+	/* The directory keeps the entry of a subject whose home is waiting for its nodes. */
+	const struct policy *home = reported_home(command);
+	const bool is_held = home != NULL && policy_is_unplaced(command->session.map, home->id);
+
+	if (code == EXIT_OK && dom_call_subject_state(command->call) != DOM_SUBJECT_NONE && !is_held)
 		code = fail(command->invocation, "DOM-P004", "the subject still exists",
 			"stop the application that writes its keys, and repeat the erasure",
 			"it has a home in policy %s, so it was probably created again",
 			dom_call_home(command->call, 0));
 	return code == EXIT_OK ? purge(command, ERASE_SUBJECT, NULL, NULL) : code;
+}
+
+/* Whether the library has meta hold the erasure of a subject without a home. */
+static bool may_write_unplaced_home(const struct subject_command *command)
+{
+	const struct cluster_map *map = command->session.map;
+	const struct map_binding *binding = command->subject.binding;
+	struct site site;
+
+	for (unsigned i = 0; i < binding->among_count && map_site(map, &command->session.place, &site); i++)
+		if (policy_is_unplaced(map, binding->among[i]) &&
+			policy_may_write(map_policy_find(map, binding->among[i]), &site))
+			return true;
+	return false;
 }
 
 int run_subject_erase(const struct invocation *invocation)
@@ -471,8 +491,12 @@ int run_subject_erase(const struct invocation *invocation)
 	if (code == EXIT_OK)
 		code = check_access(&command);
 	if (code == EXIT_OK && reported_home(&command) == NULL && invocation->output == OUTPUT_TABLE)
-		fputs("note: the subject has no home; it is already erased, or its name is misspelled\n", stderr);
-	if (code == EXIT_OK && reported_home(&command) == NULL && !erase_waits(invocation))
+		fputs(inventory_has_unrestored_policy(command.session.map)
+				? "note: the subject has no home yet, but may be in backups that are not restored\n"
+				: "note: the subject has no home; it is already erased, or its name is misspelled\n",
+			stderr);
+	if (code == EXIT_OK && reported_home(&command) == NULL && !erase_waits(invocation) &&
+		!may_write_unplaced_home(&command))
 		fputs("note: nothing was recorded for backups; add --wait to keep the subject out of later restores\n",
 			stderr);
 	if (code == EXIT_OK)

@@ -5,8 +5,10 @@
 
 #include "client/view/json.h"
 #include "policy/backup/secrets.h"
+#include "policy/consent/approval.h"
 #include "policy/map/restore_table.h"
 #include "tools/backup/control.h"
+#include "tools/restore/placement.h"
 #include "tools/topology/recovery.h"
 
 enum { ABSENT_AFTER_MS = 15000, POLL_MS = 200 };
@@ -208,6 +210,32 @@ static void start_schedules(struct recovery *recovery)
 
 /* --- the command -------------------------------------------------------------------------------------------- */
 
+/* Places the policies that an earlier run had to reduce or leave without shards. */
+static int complete_policies(struct recovery *recovery)
+{
+	static struct change change;
+	static struct policy next;
+	struct session *session = &recovery->up.session;
+	struct change_answer answer;
+	int code = session_refresh(session);
+
+	/* A change now would outdate the proposal that adds a target. The run after its approval does this. */
+	if (json_object_size(recovery->target_problems) > 0 && proposals_waiting(session->map).count > 0)
+		return code;
+	for (uint32_t i = 0; code == EXIT_OK && i < session->map->policy_count; i++) {
+		if (!restore_complete_policy(session->map, recovery->survey.rules, &session->map->policies[i], &next))
+			continue;
+		change = (struct change){ .kind = CHANGE_APPLY, .policy_count = 1, .policies = &next };
+		code = session_change(
+			session, &change, "cannot place a policy on the nodes that have returned", &answer);
+		if (code == EXIT_OK)
+			code = session_refresh_upto(session, answer.epoch);
+		if (code == EXIT_OK)
+			deployment_progress(recovery->up.deployment, "placing all copies of policy %s", next.name);
+	}
+	return code;
+}
+
 static int restore_and_report(struct recovery *recovery)
 {
 	struct up *up = &recovery->up;
@@ -216,6 +244,8 @@ static int restore_and_report(struct recovery *recovery)
 	add_targets(recovery);
 	if (up->session.map->backup.target_count > 0)
 		recovery_restore_policies(recovery);
+	if (complete_policies(recovery) != EXIT_OK)
+		recovery_keep_failure(recovery);
 	up_restart_wait(up);
 	if (up_wait_until_settled(up) != EXIT_OK)
 		recovery_keep_failure(recovery);

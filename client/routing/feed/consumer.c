@@ -168,6 +168,8 @@ static void plan(struct feed_consumer *consumer)
 
 	for (unsigned i = 0; i < count && status == STATUS_OK; i++)
 		status = router_may_access(consumer->spec.router, policies[i], false, why);
+	if (status == STATUS_OK && count > 0 && consumer->count == 0) /* Its policies are waiting for their nodes. */
+		status = router_locate(consumer->spec.router, policies[0], 0, &(struct router_target){ 0 }, why);
 	consumer->trouble.status = STATUS_OK;
 	if (status != STATUS_OK)
 		stop(consumer, status, why);

@@ -6,6 +6,7 @@
 #include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
 #include "replication/meta/backup/backup.h"
+#include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_internal.h"
 
 enum need { NOT_NEEDED, ENROLLED, REQUESTED, AS_DIRECTORY };
@@ -25,7 +26,7 @@ static enum need need_of(const struct cluster_map *map, const struct backup_run 
 		return broken ? REQUESTED : NOT_NEEDED;
 	if (run->trigger == BACKUP_BY_SCHEDULE)
 		return backup_target_complies(map, policy->id, run->target) ? REQUESTED : NOT_NEEDED;
-	if (!run->all || policy_is_abandoned(map, policy)) /* An empty backup would let prunes delete the real ones. */
+	if (!run->all || policy_lacks_shards(map, policy)) /* An empty backup would let prunes delete the real ones. */
 		return NOT_NEEDED;
 	return map_feature(map, FEATURE_OPTIONAL_DIRECTORY) && backup_need_of(map, policy->id) == BACKUP_NEED_DIRECTORY
 		       ? AS_DIRECTORY
@@ -186,6 +187,8 @@ bool meta_backup_plan(const struct cluster_map *map, const struct backup_run *ru
 				TEXTS("policy ", map->policies[position].name,
 					" was abandoned, and has no data to back up"),
 				TEXTS("select other policies"));
+		if (policy_is_unplaced(map, id))
+			return meta_refuse_shardless(map, result, &map->policies[position], 0);
 		needs[position] = REQUESTED;
 	}
 	add_directories(map, needs);

@@ -7,6 +7,7 @@
 #include "policy/map/inventory.h"
 #include "policy/restore/change.h"
 #include "replication/meta/restore/drill.h"
+#include "replication/meta/restore/held.h"
 #include "replication/meta/meta_internal.h"
 
 /* One change that is being applied. */
@@ -162,6 +163,8 @@ void meta_restore_observe(struct cluster_map *map, const struct change *change)
 		if (restore_node_refusal(map, table->claims[i].node, "") != NULL)
 			remove_claim(table, i);
 	meta_drill_observe(map);
+	if (!change_has_trait(change->kind, CHANGE_KEEPS_RULES))
+		meta_held_observe(map);
 }
 
 /* --- room --------------------------------------------------------------------------------------------------- */
@@ -326,6 +329,16 @@ static bool submit(struct step *step)
 	return true;
 }
 
+/* The jobs find the records in the policy's shards. */
+static bool check_records_taken(const struct step *step, const struct restore_task *task)
+{
+	const struct policy *policy = map_policy_by_name(step->map, task->source.policy);
+
+	return policy == NULL || !held_records_await_policy(step->map, policy->id) ||
+	       meta_refuse(step->result, STATUS_CONFLICT, 0, TEXTS(META_HOLDS_RECORDS, policy->name),
+		       TEXTS("see `domctl status`, and run the restore again when its shards have leaders"));
+}
+
 static bool begin_writes(struct step *step)
 {
 	struct restore_record *record = find_record(step->table, step->body.request.id);
@@ -346,6 +359,9 @@ static bool begin_writes(struct step *step)
 			TEXTS("restore ", meta_number(checked.id).text,
 				is_running(tasks) ? " is not verified yet" : " has ended: ", tasks->progress.cause),
 			TEXTS("see `domctl restore status -o wide`, and run the restore again"));
+	for (uint32_t i = 0; i < record->task_count; i++)
+		if (!check_records_taken(step, &tasks[i]))
+			return false;
 	step->changed = true;
 	if (step->change->dry_run)
 		return true;
@@ -639,6 +655,7 @@ void meta_restore_check(const struct cluster_map *map)
 	}
 	assert(first == table->task_count);
 	meta_drill_check(map);
+	meta_held_assert_invariants(map);
 	for (uint32_t i = 0; i < table->claim_count; i++)
 		assert(map_node_find(map, table->claims[i].node) != NULL);
 }

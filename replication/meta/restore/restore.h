@@ -5,8 +5,9 @@
 
 #include "replication/meta/meta.h"
 
-/* A refusal of a restore starts with this text if it lasts only seconds. domctl answers it by trying again. */
-#define META_PRUNE_RUNS "a prune is deleting backups from target "
+/* A refusal of a restore starts with one of these texts if it lasts only seconds. domctl answers it by trying again. */
+#define META_PRUNE_RUNS	   "a prune is deleting backups from target "
+#define META_HOLDS_RECORDS "meta still holds erasures for the shards of policy "
 
 /* RP3: moves or ends the parts whose nodes the change has made unfit. Call it after every change that is taken, before
  * the epoch rises. */

@@ -137,7 +137,7 @@ static const struct policy *choose_accepted_home(struct restore_writer *writer, 
 	return NULL;
 }
 
-const struct policy *restore_choose_policy(struct restore_writer *writer, const struct map_binding *binding,
+static const struct policy *choose_policy(struct restore_writer *writer, const struct map_binding *binding,
 	bool planned, const struct restore_row *row, const char *moved_to)
 {
 	if (binding->subject != SUBJECT_NONE)
@@ -153,5 +153,19 @@ const struct policy *restore_choose_policy(struct restore_writer *writer, const 
 	else
 		restore_count_refused(
 			writer, row, "without --relocate, keys cannot go to the wider policy %s", policy->name);
+	return NULL;
+}
+
+const struct policy *restore_choose_policy(struct restore_writer *writer, const struct map_binding *binding,
+	bool planned, const struct restore_row *row, const char *moved_to)
+{
+	const struct policy *policy = choose_policy(writer, binding, planned, row, moved_to);
+
+	if (policy == NULL || planned || !policy_is_unplaced(writer->map, policy->id))
+		return policy;
+	if (writer->request->mode != RESTORE_WRITE && strcmp(policy->name, writer->origin->name) == 0)
+		restore_count_written(writer, false, row); /* The real run would place the policy first. */
+	else
+		restore_count_refused(writer, row, "policy %s" POLICY_UNPLACED_TEXT, policy->name);
 	return NULL;
 }

@@ -1,6 +1,7 @@
 /* Access checks for admin verbs and map changes. See server/node/access/gate.h. */
 #include "policy/access/admin_rules.h"
 #include "policy/consent/operator.h"
+#include "policy/map/inventory.h"
 #include "server/node/access/gate.h"
 #include "server/node/core.h"
 #include "server/node/verbs.h"
@@ -52,7 +53,7 @@ struct map_feed *node_access_feed(struct node *node, const struct peer_identity 
 		map->access.changed_epoch == 0 || (node_access_roles(node, who) & ACCESS_ROLE_ADMIN) != 0;
 	struct map_feed *feed = sees_access ? &access_state(node)->admin_feed : &access_state(node)->public_feed;
 
-	if (who->role == PEER_NODE || (sees_access && !map->has_alias_secret))
+	if (who->role == PEER_NODE || (sees_access && !map->has_alias_secret && map->inventory->held_count == 0))
 		return map_feed_state(node);
 	feed->withholds_access = !sees_access;
 	feed->withholds_secret = true;

@@ -201,10 +201,18 @@ static uint64_t absent_holders_of(const struct cluster_map *map, uint64_t id)
 	return inventory_holders_of(map, policy != NULL ? policy->name : "");
 }
 
-void exclusion_request_report_absent(struct node *node, const struct erase_request *request,
-	const struct map_binding *binding, struct packer *packer)
+void exclusion_report_lacking(const char *target, const struct place *place, const char *problem, struct packer *packer)
 {
-	static const char problem[] =
+	erase_backups_encode(
+		&(struct erase_backups){
+			.target = shortened(target), .place = shortened(place->text), .problem = shortened(problem) },
+		packer);
+}
+
+void exclusion_request_report_absent(struct node *node, const struct erase_request *request,
+	const struct map_binding *binding, const char *problem, struct packer *packer)
+{
+	static const char detached[] =
 		"it belonged to this cluster's predecessor and is not attached; run `domctl backup "
 		"target add`, or `remove` if it is gone for good";
 	const struct cluster_map *map = node_map_in_force(node);
@@ -225,9 +233,7 @@ void exclusion_request_report_absent(struct node *node, const struct erase_reque
 		const struct absent_target *target = &map->inventory->targets[i];
 
 		if ((holders >> i & 1) != 0)
-			erase_backups_encode(&(struct erase_backups){ .target = shortened(target->name),
-						     .place = shortened(target->place.text),
-						     .problem = bytes_text(problem) },
-				packer);
+			exclusion_report_lacking(
+				target->name, &target->place, problem != NULL ? problem : detached, packer);
 	}
 }

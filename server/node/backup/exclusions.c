@@ -5,6 +5,7 @@
 #include "base/array.h"
 #include "base/log.h"
 #include "base/time_units.h"
+#include "policy/map/inventory.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/records.h"
 #include "server/node/core.h"
@@ -328,6 +329,7 @@ static void run(struct node *node)
 
 	exclusion_file_run(node);
 	exclusion_outboxes_run(node);
+	held_records_run(node);
 	record_walks_run(node);
 	for (uint32_t i = 0; i < state->target_count; i++)
 		run_target(node, &state->targets[i]);
@@ -361,7 +363,7 @@ static void notice_rows(struct node *node, struct hosted *hosted)
 
 static void map_changed(struct node *node)
 {
-	if (backup_exclusions_state(node)->file.loaded != NULL)
+	if (backup_exclusions_state(node)->file.loaded != NULL || node_map_in_force(node)->inventory->held_count > 0)
 		node_wake(node, SERVICE_ID(backup_exclusions), 0);
 }
 

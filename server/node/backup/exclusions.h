@@ -113,6 +113,9 @@ bool exclusion_request_report(struct node *node, const struct erase_request *req
 	uint64_t since_ns, const struct exclusion_doubts *doubts, struct packer *packer) MUST;
 /* Appends an entry for each target of a predecessor that is not attached, and may hold what the request erases. */
 void exclusion_request_report_absent(struct node *node, const struct erase_request *request,
-	const struct map_binding *binding, struct packer *packer);
+	const struct map_binding *binding, const char *problem, struct packer *packer); /* `problem` may be NULL. */
+/* The entry of one target that lacks the exclusion, and was not listed. */
+void exclusion_report_lacking(
+	const char *target, const struct place *place, const char *problem, struct packer *packer);
 
 #endif

@@ -2,9 +2,10 @@
  * exclusions.c. Runs on the event loop.
  *
  *   record_add.c        gets records into a shard's log
- *   record_walk.c       reads a shard's records in order, for the next three
+ *   record_walk.c       reads a shard's records in order, for delivery, handover and pruning
  *   record_delivery.c   stores them in the targets
  *   record_handover.c   gives them to another shard before theirs is removed
+ *   record_held.c       takes those that meta has held until the shard existed
  *   record_prune.c      deletes those that no backup needs */
 #ifndef DOMICILE_SERVER_NODE_BACKUP_RECORDS_H
 #define DOMICILE_SERVER_NODE_BACKUP_RECORDS_H
@@ -72,6 +73,9 @@ bool erasure_records_store_all(struct node *node, const struct hosted *hosted);
 bool record_handover_delays_merge(struct node *node, const struct hosted *hosted);
 bool record_handover_delays_removal(struct node *node, const struct hosted *hosted);
 void record_handover_held(struct node *node, uint64_t token);
+
+/* record_held.c */
+void held_records_run(struct node *node); /* Starts the walks of the shards that this node leads. */
 
 /* record_prune.c */
 void record_prune_begin(struct node *node, const struct hosted *hosted);

@@ -24,6 +24,7 @@
 #include "base/hash_index.h"
 #include "base/large_key.h"
 #include "base/time_units.h"
+#include "policy/map/held.h"
 #include "server/node/backup/backup.h"
 #include "server/node/erasure/erase_search.h"
 #include "server/node/core.h"
@@ -136,14 +137,16 @@ static bool leadership_of(const struct node *node, const struct hosted *hosted, 
 	return shard != NULL;
 }
 
-/* E13: a new leader may not have applied every erasure record yet, and the job would miss those. */
+/* E13: a new leader may not have applied every erasure record yet, and the job would miss those. So it would
+ * if meta still holds some for the shard. */
 static bool has_all_records(const struct node *node, const struct hosted *hosted)
 {
 	const struct group *group = driver_group(hosted->driver);
 	const struct group_status status = group_status(group, node_now_ns(node));
 	const uint64_t applied = driver_applied(hosted->driver);
 
-	return applied == status.last || group_term_of(group, applied) == status.term;
+	return (applied == status.last || group_term_of(group, applied) == status.term) &&
+	       !held_records_await_policy(node_map_in_force(node), hosted->policy);
 }
 
 /* NULL without memory. */

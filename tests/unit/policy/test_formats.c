@@ -448,6 +448,8 @@ static void test_changes(void **state)
 	CHANGE("backup", CHANGE_BACKUP, .backup = SLICE("body"));
 	CHANGE("shard-recover", CHANGE_SHARD_RECOVER, .recovered_shard = 11, AWAY);
 	CHANGE("alias-secret", CHANGE_ALIAS_SECRET, .alias_secret = "secret");
+	CHANGE("record-hold", CHANGE_RECORD_HOLD, .held = { 11, { 12, 13 }, 14, .subject_by = SUBJECT_BY_TAG });
+	CHANGE("records-taken", CHANGE_RECORDS_TAKEN, .taken = { 11, 12 });
 	CHANGE("hash-secret", CHANGE_HASH_SECRET, .hash_secret = "secret");
 	CHANGE("access", CHANGE_ACCESS, .access = { "digest", { true, 11, 12 }, 13, 14, SLICE("records"), "by" });
 	CHANGE("signing", CHANGE_SIGNING, .signing.required = 1, .signing.sequence = 11, .signed_digest = "digest",

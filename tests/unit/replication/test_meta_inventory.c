@@ -9,6 +9,9 @@
 
 #include "policy/backup/inheritance.h"
 #include "policy/backup/settings_record.h"
+#include "policy/map/delta.h"
+#include "policy/map/reach.h"
+#include "replication/meta/restore/restore.h"
 #include "tests/unit/replication/backup_cluster.h"
 #include "tests/unit/replication/meta_binding.h"
 #include "tests/unit/replication/restore_changes.h"
@@ -376,6 +379,159 @@ static void test_new_policies_and_feeds_reach_the_settings(void **state)
 	assert_true(with_policy != empty && settings_digest(map) != with_policy);
 }
 
+/* --- policies whose nodes are absent --- */
+
+enum { WIDE_SHARDS = 3 };
+
+/* The cluster has only two of its three nodes. */
+static struct policy wide_us(void)
+{
+	struct policy policy = policy_of("us", "us", 3, SPREAD_ZONE);
+
+	policy.shards = WIDE_SHARDS;
+	return policy;
+}
+
+static uint64_t create_unplaced(void)
+{
+	struct policy policies[] = { wide_us(), policy_of("eu", "eu", 1, SPREAD_ZONE) };
+	struct change_binding bindings[] = { binding_of("us/", "us"), binding_of("eu/", "eu") };
+	struct change change = {
+		.kind = CHANGE_APPLY, .policies = policies, .policy_count = 2, .bindings = bindings, .binding_count = 2
+	};
+
+	adopt(map, lost);
+	assert_int_equal(apply(map, &change).status, STATUS_RESIDENCY_REFUSED);
+	change.awaits_nodes = true;
+	assert_int_equal(apply(map, &change).status, STATUS_OK);
+	assert_false(policy_is_unplaced(map, map_policy_by_name(map, "eu")->id));
+	assert_true(policy_is_unplaced(map, map_policy_by_name(map, "us")->id));
+	return map_policy_by_name(map, "us")->id;
+}
+
+static void place_us(void)
+{
+	struct policy policy = wide_us();
+
+	add_node(map, "us/us-east-1/c/n9");
+	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
+	assert_false(map_has_unplaced_policy(map));
+}
+
+static struct meta_result hold(uint64_t policy, uint64_t hash, uint8_t subject_by)
+{
+	return apply(map, &(struct change){ .kind = CHANGE_RECORD_HOLD,
+				  .now_us = NOON,
+				  .held = { policy, { .low = hash }, .subject_by = subject_by } });
+}
+
+static uint32_t held_after_report(unsigned position)
+{
+	const struct map_shard *shard = shard_of(map, "us", position);
+	const struct change report = { .kind = CHANGE_RECORDS_TAKEN, .taken = { shard->id, shard->range_epoch } };
+
+	assert_int_equal(apply(map, &report).status, STATUS_OK);
+	return map->inventory->held_count;
+}
+
+static void test_an_unplaced_policy_takes_no_keys_and_no_backup(void **state)
+{
+	const uint64_t us = create_unplaced();
+	struct change_binding out = binding_of("us/", "eu"), in = binding_of("eu/", "us");
+	struct policy same = wide_us(), wider = wide_us();
+
+	(void)state;
+	assert_refused(apply_rules(map, NULL, 0, &out, 1), STATUS_CONFLICT, "waiting for its nodes");
+	assert_refused(apply_rules(map, NULL, 0, &in, 1), STATUS_CONFLICT, "waiting for its nodes");
+	wider.copies = 5;
+	assert_int_equal(apply_rules(map, &wider, 1, NULL, 0).status, STATUS_RESIDENCY_REFUSED);
+	assert_int_equal(apply_rules(map, &same, 1, NULL, 0).status, STATUS_OK);
+	assert_true(policy_is_unplaced(map, us));
+	accept(map, adding_store("us", "us/us-east-1", US_STORE));
+	create(map, "");
+	assert_null(backup_stream_find(&map->backup, us, target_id(map, "us")));
+}
+
+static void test_held_records_stay_until_every_shard_has_them(void **state)
+{
+	const uint64_t us = create_unplaced();
+
+	(void)state;
+	assert_refused(hold(map_policy_by_name(map, "eu")->id, 1, SUBJECT_NONE), STATUS_CONFLICT, "not waiting");
+	for (unsigned repeat = 0; repeat < 2; repeat++) {
+		assert_int_equal(hold(us, 1, SUBJECT_NONE).status, STATUS_OK);
+		assert_int_equal(hold(us, UINT64_MAX, SUBJECT_BY_SEGMENT).status, STATUS_OK);
+	}
+	map = reopened(map);
+	assert_int_equal(map->inventory->held_count, 2);
+	place_us();
+	assert_refused(hold(us, 2, SUBJECT_NONE), STATUS_CONFLICT, "not waiting");
+	assert_refused(apply(map, &(struct change){ .kind = CHANGE_RECORDS_TAKEN,
+					  .taken = { shard_of(map, "us", 0)->id, 1 } }),
+		STATUS_CONFLICT, "range");
+	assert_int_equal(held_after_report(1), 2);
+	assert_int_equal(held_after_report(2), 1); /* Only the subject's own shard needs its record. */
+	assert_int_equal(held_after_report(0), 1);
+	assert_int_equal(held_after_report(2), 1);
+	assert_int_equal(held_after_report(1), 1);
+	assert_int_equal(held_after_report(2), 0);
+}
+
+static void test_no_restore_writes_before_the_records_are_taken(void **state)
+{
+	const uint64_t us = create_unplaced();
+	struct restore_task task = task_of("us", "eu", (uint64_t[]){ map_node_by_place(map, "n8")->id, 0 });
+
+	(void)state;
+	assert_int_equal(hold(us, 0, SUBJECT_BY_SEGMENT).status, STATUS_OK);
+	restore("eu", lost);
+	place_us();
+	restore_step(planning(1000, &task, 1));
+	const struct restore_record *record = restore_record_find(map->restores, 1000);
+
+	restore_step(reporting(record, restore_tasks_of(map->restores, record), RESTORE_COMPLETE));
+	const struct restore_change begin = beginning(record);
+	const struct change change = restore_change_of(&begin);
+
+	assert_refused(apply(map, &change), STATUS_CONFLICT, META_HOLDS_RECORDS);
+	assert_int_equal(held_after_report(0), 0);
+	restore_step(begin);
+}
+
+static void test_held_records_have_a_limit(void **state)
+{
+	const uint64_t us = create_unplaced();
+
+	(void)state;
+	map->inventory->held_max = 1;
+	assert_int_equal(hold(us, 1, SUBJECT_NONE).status, STATUS_OK);
+	assert_refused(hold(us, 2, SUBJECT_NONE), STATUS_TOO_LARGE, "limit");
+	assert_int_equal(hold(us, 1, SUBJECT_NONE).status, STATUS_OK);
+}
+
+static void ignore_piece(struct map_cutter *cutter, struct packer *packer)
+{
+	(void)cutter, (void)packer;
+}
+
+static void test_clients_get_no_held_records(void **state)
+{
+	static uint8_t bytes[1 << 16];
+	struct map_cutter for_clients = { .end_piece = ignore_piece, .withholds_secret = true };
+	struct cluster_map *copy = map_new();
+	struct packer packer;
+
+	(void)state;
+	assert_int_equal(hold(create_unplaced(), 1, SUBJECT_NONE).status, STATUS_OK);
+	assert_true(cluster_map_copy(map, copy));
+	assert_int_equal(copy->inventory->held_count, 1);
+	pack_init(&packer, bytes, sizeof(bytes));
+	cluster_map_encode_pieces(map, &packer, &for_clients);
+	assert_int_equal(cluster_map_decode(pack_result(&packer), copy), STATUS_OK);
+	assert_int_equal(copy->inventory->held_count, 0);
+	free(copy);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -396,6 +552,11 @@ int main(void)
 		TEST(test_a_full_inventory_refuses),
 		TEST(test_an_identity_is_learned_once_and_only_at_level_4),
 		TEST(test_new_policies_and_feeds_reach_the_settings),
+		TEST(test_an_unplaced_policy_takes_no_keys_and_no_backup),
+		TEST(test_held_records_stay_until_every_shard_has_them),
+		TEST(test_no_restore_writes_before_the_records_are_taken),
+		TEST(test_held_records_have_a_limit),
+		TEST(test_clients_get_no_held_records),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

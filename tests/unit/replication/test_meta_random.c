@@ -555,6 +555,9 @@ static void run_random(uint64_t seed, unsigned *accepted, unsigned *refused, uns
 static unsigned uncovered_kind(const unsigned *accepted, const unsigned *refused)
 {
 	for (unsigned kind = CHANGE_REGION_ADD; kind <= CHANGE_KIND_LAST; kind++) {
+		/* These need a restored cluster; test_meta_inventory.c has them. */
+		if (kind == CHANGE_RECORD_HOLD || kind == CHANGE_RECORDS_TAKEN)
+			continue;
 		if (kind != CHANGE_NODE_ADDRESSES && (accepted[kind] == 0 || refused[kind] == 0))
 			return kind;
 	}

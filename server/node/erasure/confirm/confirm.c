@@ -376,11 +376,13 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 		poll->answer.awaits_targets = true;
 	if (poll->unrecorded != 0)
 		erase_poll_wait(poll, "its replica of shard ", poll->unrecorded, " lacks the record of the erasure");
+	erase_exclude_hold(node, poll);
 	await_purges(node, poll);
 	if (node_restore_ran_unfenced(node, poll->answer.start.ns))
 		erase_poll_wait(poll, "it was running a restore, which may have written the name; ", 0,
 			"wait for its end or run `domctl restore cancel`, and then erase again");
 	erase_exclude_report(node, poll);
+	erase_feeds_note_unplaced(node, poll);
 	erase_feeds_report(poll);
 	if (poll->reason[0] == '\0')
 		sign(node, poll);
@@ -436,6 +438,13 @@ static void serve(struct node *node, const struct verb_call *call, struct erase_
 		return;
 	} else {
 		narrow_for_gateway(node, call->who, poll);
+		if (!erase_exclude_may_hold(node, poll)) {
+			verb_reply(node, call, STATUS_ACCESS_DENIED,
+				"the name's policy is waiting for its nodes, so no node can check the name; erase it "
+				"as an "
+				"administrator, or as a client that may write all of that policy");
+			return;
+		}
 		work(node, poll, start);
 	}
 	send_answer(node, call->connection, call->request, poll);

@@ -4,12 +4,14 @@
  * client may write. See docs/internals/erasure.md. */
 #include <stdio.h>
 
+#include "policy/map/reach.h"
 #include "policy/map/subject.h"
 #include "policy/map/subject_binding.h"
 #include "server/node/backup/records.h"
 #include "server/node/restore/fence.h"
 #include "server/node/erasure/confirm/poll.h"
 #include "server/node/core.h"
+#include "server/node/meta_change.h"
 
 static_assert((int)EXCLUSION_RECORD_POLICIES_MAX >= (int)ERASE_POLICIES_MAX, "a record lists a request's policies");
 
@@ -222,6 +224,40 @@ void erase_exclude_record(struct node *node, struct erase_poll *poll, bool first
 	buffer_unref(step);
 }
 
+bool erase_exclude_may_hold(const struct node *node, const struct erase_poll *poll)
+{
+	return poll->request.kind == ERASE_OLD_HOME || poll->admin || may_write(poll, poll->query.home) ||
+	       !policy_is_unplaced(node_map_in_force(node), poll->query.home);
+}
+
+void erase_exclude_hold(struct node *node, struct erase_poll *poll)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+
+	for (uint32_t i = 0; i < poll->request.policy_count; i++) {
+		const uint64_t policy = poll->request.policies[i].id;
+
+		if (!policy_is_unplaced(map, policy) || !(poll->admin || poll->writable[i]) ||
+			!has_own_exclusion(node, poll))
+			continue;
+		const struct exclusion item = exclusion_of(node, poll, 0);
+		struct change change = { .kind = CHANGE_RECORD_HOLD,
+			.held = { policy, item.hash, item.prefix_size, .subject_by = item.subject_by } };
+
+		if (held_records_contain(map, &change.held))
+			continue;
+		poll->answer.awaits_targets = true;
+		if (held_records_are_full(map)) {
+			erase_poll_wait(poll, "meta can hold no more erasures for absent nodes; ", 0,
+				"start them, run `domctl cluster restore`, and repeat the erasure");
+			continue;
+		}
+		erase_poll_wait(poll, "meta has not committed the erasure's record for policy ", 0,
+			map_policy_find(map, policy)->name);
+		meta_send_change(node, &change);
+	}
+}
+
 bool erase_exclude_is_queued(struct node *node, const struct erase_poll *poll, uint64_t queued_ns)
 {
 	const struct backup_state *state = &node_map_in_force(node)->backup;
@@ -350,23 +386,46 @@ static enum exclusion_outcome store(
 	return worst;
 }
 
+/* A target gets a held record only from the shards that take it. */
+static bool may_have_unplaced(const struct cluster_map *map, const struct erase_request *request, uint64_t target)
+{
+	for (uint32_t i = 0; i < request->policy_count; i++)
+		if (policy_is_unplaced(map, request->policies[i].id) &&
+			backup_target_may_hold(map, request->policies[i].id, target))
+			return true;
+	return false;
+}
+
 /* A target that fails does not hold up the confirmation, which then says so. */
 void erase_exclude_report(struct node *node, struct erase_poll *poll)
 {
-	const struct backup_state *state = &node_map_in_force(node)->backup;
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct backup_state *state = &map->backup;
+	const struct policy *unplaced = erase_unplaced_policy(map, &poll->request);
 	const bool erased = poll->reason[0] == '\0';
+	char waiting[ERASE_BACKUP_TEXT_MAX];
 	struct packer packer;
 
-	if (poll->version == 0 || (!erased && !erase_is_of_keys(poll->request.kind)))
+	if ((poll->version == 0 && unplaced == NULL) || (!erased && !erase_is_of_keys(poll->request.kind)))
 		return;
+	if (unplaced != NULL)
+		snprintf(waiting, sizeof(waiting), "policy %s" POLICY_UNPLACED_TEXT "; then repeat the erasure",
+			unplaced->name);
 	pack_init(&packer, poll->backups, sizeof(poll->backups));
 	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++) {
-		if (!concerns(node, poll, at))
+		const bool waits = may_have_unplaced(map, &poll->request, at->id);
+
+		if (poll->version == 0 || !concerns(node, poll, at)) {
+			if (waits)
+				exclusion_report_lacking(at->name, &at->place, waiting, &packer);
 			continue;
+		}
 		struct exclusion_target *target = exclusion_target_of(node, at->id);
 		const enum exclusion_outcome stored = at->read_only ? EXCLUSION_DONE : store(node, poll, at);
 		struct exclusion_doubts doubts = doubts_of(node, poll, at->id);
 
+		if (waits)
+			doubts.always = waiting;
 		if (at->read_only || stored == EXCLUSION_FAILED)
 			doubts.always = at->read_only ? read_only : target->error.text;
 		poll->answer.awaits_targets |= stored != EXCLUSION_DONE;
@@ -375,8 +434,8 @@ void erase_exclude_report(struct node *node, struct erase_poll *poll)
 			erase_poll_wait(poll, "it is waiting for backup target ", 0, at->name);
 	}
 	if (erased)
-		exclusion_request_report_absent(
-			node, &poll->request, erase_query_binding(node_map_in_force(node), &poll->query), &packer);
+		exclusion_request_report_absent(node, &poll->request, erase_query_binding(map, &poll->query),
+			unplaced != NULL ? waiting : NULL, &packer);
 	assert(!packer.overflow);
 	poll->answer.outcome.confirmation.backups = pack_result(&packer);
 }

@@ -2,6 +2,7 @@
 #include <assert.h>
 
 #include "base/time_units.h"
+#include "policy/map/reach.h"
 #include "replication/group/hlc.h"
 #include "server/node/erasure/lookup.h"
 #include "server/node/erasure/confirm/poll.h"
@@ -42,6 +43,23 @@ void erase_feeds_note(const struct node *node, struct erase_poll *poll, const st
 
 		if (entry.kept_until_us != 0 || (queue != NULL && !queue->deleted && may_cover(poll, feed)))
 			erase_feed_merge(&poll->feeds[i], &entry);
+	}
+}
+
+void erase_feeds_note_unplaced(const struct node *node, struct erase_poll *poll)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+
+	for (uint32_t at = 0; at < poll->request.policy_count; at++) {
+		const uint64_t policy = poll->request.policies[at].id;
+
+		for (uint32_t i = 0; i < map->feed_count && policy_is_unplaced(map, policy); i++) {
+			const struct feed_definition *feed = &map->feeds[i];
+
+			if (feed->lost && map_feed_concerns(map, feed, policy) && may_cover(poll, feed))
+				erase_feed_merge(&poll->feeds[i],
+					&(struct erase_feed){ feed->id, bytes_text(feed->name), .lost = true });
+		}
 	}
 }
 

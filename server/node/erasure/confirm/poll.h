@@ -43,6 +43,10 @@ bool erase_poll_covers(const struct node *node, const struct erase_poll *poll, c
 /* From level 4 on: has the shards where the name could be written commit the erasure's record, and sets `unrecorded`.
  * A follower leaves that to its leader in the first poll. */
 void erase_exclude_record(struct node *node, struct erase_poll *poll, bool first);
+/* Has meta hold the record for each of the request's policies that has no shards yet. The poll waits for that. */
+void erase_exclude_hold(struct node *node, struct erase_poll *poll);
+/* False if the name lives in such a policy, and the client has not shown its right to erase it there. */
+bool erase_exclude_may_hold(const struct node *node, const struct erase_poll *poll);
 /* Whether every target that the request concerns was there when the poll's exclusion was queued. */
 bool erase_exclude_is_queued(struct node *node, const struct erase_poll *poll, uint64_t queued_ns);
 /* Closes the restore fence to the name. Below level 4 it also queues the erasure's own exclusion. */
@@ -56,6 +60,8 @@ void erase_exclude_report(struct node *node, struct erase_poll *poll);
 /* feeds.c */
 void erase_feeds_note(const struct node *node, struct erase_poll *poll, const struct hosted *hosted,
 	const struct erase_finding *finding);
+/* Notes the predecessor's feeds of the policies that have no replica to speak for them. */
+void erase_feeds_note_unplaced(const struct node *node, struct erase_poll *poll);
 /* Puts what the replicas have noted into the confirmation. */
 void erase_feeds_report(struct erase_poll *poll);
 

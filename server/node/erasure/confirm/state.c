@@ -10,6 +10,7 @@
 #include "policy/access/evaluate.h"
 #include "policy/map/inventory.h"
 #include "policy/map/outage.h"
+#include "policy/map/reach.h"
 #include "policy/map/subject.h"
 #include "server/node/backup/records.h"
 #include "server/node/caller.h"
@@ -206,7 +207,12 @@ static void check_node(struct inquiry *inquiry, struct bytes body)
 		else
 			check_replica(inquiry, hosted, id);
 	}
+	const struct policy *unplaced = erase_unplaced_policy(inquiry->map, &inquiry->poll.request);
+
+	if (unplaced != NULL)
+		add_wait(inquiry, ERASE_STAGE_TARGETS, 0, "policy %s" POLICY_UNPLACED_TEXT, unplaced->name);
 	check_former_replicas(inquiry);
+	erase_feeds_note_unplaced(node, &inquiry->poll);
 	check_feeds(inquiry);
 }
 

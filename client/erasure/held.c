@@ -1,0 +1,130 @@
+/* See held.h. */
+#include "client/erasure/held.h"
+
+#include <stdlib.h>
+
+#include "client/composite.h"
+#include "client/erasure/purge.h"
+#include "client/erasure/receipt.h"
+#include "client/subject/subject.h"
+#include "client/subject/task.h"
+#include "policy/map/reach.h"
+#include "policy/map/subject.h"
+
+struct holding {
+	struct composite composite;
+	uint64_t home;
+	bool has_entry; /* The directory names that home. */
+	uint8_t name[KEY_SIZE_MAX];
+};
+
+uint64_t unplaced_home_named(const struct cluster_map *map, const char *name)
+{
+	const struct policy *policy = map_policy_by_name(map, name);
+
+	return policy != NULL && policy_is_unplaced(map, policy->id) ? policy->id : 0;
+}
+
+static void start_purge(struct dom_call *call, struct holding *holding)
+{
+	struct subject subject;
+
+	if (subject_of_key(router_map(call->client->router), call->key, &subject) != SUBJECT_KEY_USER) {
+		call_end(call, STATUS_BUSY, "the key's binding changed meanwhile; retry");
+		return;
+	}
+	const struct bytes name = subject_name(subject.binding, call->key, holding->name);
+	const struct purge_options options = { .policies = &holding->home,
+		.policy_count = 1,
+		.kind = ERASE_SUBJECT,
+		.name = name,
+		.shard_key = name,
+		.home = holding->home,
+		.written_for = call->written_for,
+		.deleted = RECEIPT_UNCOUNTED,
+		.no_wait = true,
+		.timeout_ms = composite_left_ms(call) };
+
+	(void)!composite_adopt(call, 0, client_purge(call->client, &options));
+}
+
+static void step(struct dom_call *call)
+{
+	struct holding *holding = (struct holding *)call->composite;
+	const dom_call *purge = holding->composite.children[0];
+
+	if (purge == NULL) {
+		start_purge(call, holding);
+	} else if (purge->done && !policy_is_unplaced(router_map(call->client->router), holding->home)) {
+		call_end(call, STATUS_BUSY, "the subject's home has just returned; retry");
+	} else if (purge->done && purge->status == DOM_OK && !holding->has_entry) {
+		call_end(call, STATUS_NOT_FOUND, "the subject has no home");
+	} else if (purge->done) {
+		call->subject->state = purge->status == DOM_OK ? DOM_SUBJECT_ERASING : DOM_SUBJECT_UNKNOWN;
+		subject_name_policy(call->client, holding->home, call->subject->rows[0].home);
+		composite_end_like(call, purge, NULL);
+	}
+}
+
+/* The directory may not be restored either, so a subject without an entry may be in the backups of any home. */
+static uint64_t writable_unplaced_home(const struct dom_call *call)
+{
+	const struct router *router = call->client->router;
+	const struct map_binding *binding = map_binding_of(router_map(router), call->key);
+	char why[ROUTER_WHY_MAX];
+
+	for (unsigned i = 0; binding != NULL && i < binding->among_count; i++) {
+		const uint64_t home = binding->among[i];
+
+		if (policy_is_unplaced(router_map(router), home) &&
+			router_may_access(router, home, true, why) == STATUS_OK &&
+			(call->written_for == NULL ||
+				router_may_write_for(router, home, call->written_for, why) == STATUS_OK))
+			return home;
+	}
+	return 0;
+}
+
+/* If the subject is, or may be, in an unplaced home, the call goes on until meta holds the record. */
+static bool continues(struct dom_call *call, enum status status)
+{
+	const bool has_entry = status == STATUS_QUORUM_UNAVAILABLE;
+	const uint64_t home = status == STATUS_NOT_FOUND ? writable_unplaced_home(call)
+			      : has_entry		 ? call->run.operation.target.policy
+							 : 0;
+
+	if (!policy_is_unplaced(router_map(call->client->router), home))
+		return false;
+	struct holding *holding = calloc(1, sizeof(*holding));
+
+	assert(call->composite == NULL && call->subject != NULL);
+	if (holding == NULL) {
+		call_end(call, STATUS_NO_MEMORY, NULL);
+		return true;
+	}
+	holding->home = home;
+	holding->has_entry = has_entry;
+	holding->composite.step = step;
+	holding->composite.deadline_ns = call->run.operation.spec.deadline_ns;
+	holding->composite.wake_ns = UINT64_MAX;
+	call->kind = &call_kind_composite;
+	call->composite = &holding->composite;
+	composite_wake_at(call, client_now());
+	return true;
+}
+
+static void erase_finished(
+	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
+{
+	if (!continues(run->call, action->status))
+		subject_task_finished(run, action, reply, node);
+}
+
+dom_call *dom_subject_erase(dom_client *client, dom_bytes subject, const dom_options *options)
+{
+	static const struct call_kind kind = {
+		.start = single_start, .finished = erase_finished, .in_doubt = single_in_doubt, .single = true
+	};
+
+	return subject_task_call(client, &kind, SUBJECT_TASK_ERASE, subject, NULL, options);
+}
