@@ -285,13 +285,17 @@ static int find_coverage(const struct session *session, struct bytes key, struct
 	*coverage = (struct coverage){ .count = 1, .homes = has_subject ? "named" : NULL };
 	if (!has_subject || flag_given(session->invocation, "home"))
 		return subject_home_shard(session, key, &coverage->shards[0]);
-	const int code = subject_home_if_permitted(session, key, &home);
+	int code = subject_home_if_permitted(session, key, &home);
 
 	coverage->homes = home != NULL ? "current" : "all";
 	coverage->count = home != NULL ? 1 : subject.binding->among_count;
-	for (unsigned i = 0; i < coverage->count; i++)
-		coverage->shards[i] =
-			map_shard_of(session->map, home != NULL ? home->id : subject.binding->among[i], key);
+	for (unsigned i = 0; i < coverage->count && code == EXIT_OK; i++) {
+		const uint64_t policy = home != NULL ? home->id : subject.binding->among[i];
+
+		coverage->shards[i] = map_shard_of(session->map, policy, key);
+		code = subject_home_check_placed(
+			session, map_policy_find(session->map, policy), "the key has no shard");
+	}
 	return code;
 }
 

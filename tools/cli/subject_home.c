@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/view/subjects.h"
+#include "policy/map/reach.h"
 #include "policy/map/subject.h"
 #include "tools/cli/errors.h"
 
@@ -96,6 +97,14 @@ int subject_home_for_write(const struct session *session, struct bytes key, cons
 	return EXIT_OK;
 }
 
+int subject_home_check_placed(const struct session *session, const struct policy *policy, const char *what)
+{
+	if (policy == NULL || !policy_is_unplaced(session->map, policy->id))
+		return EXIT_OK;
+	return fail(session->invocation, "DOM-Q001", what, "start them, and run `domctl cluster restore` again",
+		"policy %s is waiting for its nodes", policy->name);
+}
+
 int subject_fail_without_home(const struct invocation *invocation, const char *what)
 {
 	return fail(invocation, "DOM-K005", what, "give it one: `domctl subject set SUBJECT POLICY`",
@@ -111,9 +120,11 @@ int subject_home_shard(const struct session *session, struct bytes key, const st
 
 	*shard = NULL;
 	if (subject_of_key(session->map, key, &subject) != SUBJECT_KEY_USER) {
-		if (binding != NULL)
-			*shard = map_shard_of(session->map, binding->policy, key);
-		return EXIT_OK;
+		if (binding == NULL)
+			return EXIT_OK;
+		*shard = map_shard_of(session->map, binding->policy, key);
+		return subject_home_check_placed(
+			session, map_policy_find(session->map, binding->policy), "the key has no shard");
 	}
 	const int code = name != NULL ? subject_home_named(session, binding, name, &home)
 				      : subject_home_lookup(session, key, &home);
@@ -122,5 +133,5 @@ int subject_home_shard(const struct session *session, struct bytes key, const st
 	if (home == NULL)
 		return subject_fail_without_home(session->invocation, "the key is stored nowhere");
 	*shard = map_shard_of(session->map, home->id, key);
-	return EXIT_OK;
+	return subject_home_check_placed(session, home, "the key has no shard");
 }

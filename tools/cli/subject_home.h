@@ -21,6 +21,8 @@ int subject_home_for_write(const struct session *session, struct bytes key, cons
 /* The shard that stores the key; NULL if no binding covers it. --home replaces the lookup of a subject's home. */
 int subject_home_shard(const struct session *session, struct bytes key, const struct map_shard **shard);
 
+/* Fails if the policy is waiting for its nodes, and so has no shards. `policy` may be NULL. */
+int subject_home_check_placed(const struct session *session, const struct policy *policy, const char *what);
 int subject_fail_without_home(const struct invocation *invocation, const char *what);
 
 #endif

@@ -218,6 +218,9 @@ static int dry(struct key_call *call, const char *what)
 	judge_without_home(&judgement, home);
 	if (judgement.code != NULL)
 		return fail(call->session.invocation, judgement.code, what, judgement.cure, "%s", judgement.reason);
+	code = subject_home_check_placed(&call->session, judgement.policy, what);
+	if (code != EXIT_OK)
+		return code;
 	printf("would be sent to shard %llu of policy %s; nothing was sent\n", (unsigned long long)judgement.shard->id,
 		judgement.policy->name);
 	return EXIT_OK;

@@ -193,6 +193,7 @@ static int dry(struct txn_call *call)
 			judge_without_home(&judgement, home);
 		if (judgement.code != NULL)
 			return fail(invocation, judgement.code, what, judgement.cure, "%s", judgement.reason);
+		code = subject_home_check_placed(&call->session, judgement.policy, what);
 		if (first.shard == NULL)
 			first = judgement;
 		across |= judgement.shard != NULL && judgement.shard != first.shard;
