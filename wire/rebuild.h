@@ -48,6 +48,10 @@ enum replica_condition {
 };
 const char *replica_condition_name(uint8_t condition);
 
+/* A row with this group describes no replica. It says that the node has its map from a peer, and not from its own log.
+ * Earlier releases skip it, like any group that the map lacks. */
+#define SURVEY_MAP_FROM_PEER UINT64_MAX
+
 struct survey_replica {
 	uint64_t group, replica, term;
 	struct log_position last;

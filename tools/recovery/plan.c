@@ -251,8 +251,8 @@ const struct survivor *plan_newest_map(const struct group_plan *plan)
 	return newest;
 }
 
-/* Q10: the best log has every map that a member has committed. It need not have the map of a node outside meta: its end
- * may be a deposed leader's, with other changes under the same epochs. */
+/* Q10: the best log has every map that a member has committed. It need not have the map of a node outside meta, or one
+ * that a member took from a peer: its end may be a deposed leader's, with other changes under the same epochs. */
 bool plan_may_replay(const struct group_plan *plan)
 {
 	uint64_t inside = 0, outside = 0;
@@ -260,7 +260,8 @@ bool plan_may_replay(const struct group_plan *plan)
 		const struct survey_replica *replica = plan->survivors[i].replica;
 		const bool member =
 			replica->last.index != 0 && membership_find(&replica->membership, replica->replica) >= 0;
-		uint64_t *newest = member ? &inside : &outside;
+		const bool from_peer = survey_replica_of(plan->survivors[i].node, SURVEY_MAP_FROM_PEER) != NULL;
+		uint64_t *newest = member && !from_peer ? &inside : &outside;
 		if (replica->condition == REPLICA_USABLE)
 			*newest = larger(*newest, plan->survivors[i].node->facts.map_epoch);
 	}

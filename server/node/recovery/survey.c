@@ -85,6 +85,10 @@ static void encode(struct node *node, const struct survey_node *survey, struct p
 			.condition = REPLICA_IS_LOCKED };
 		survey_replica_encode(&replica, packer);
 	}
+	if (survey->map_epoch > node_meta_map(node)->epoch)
+		survey_replica_encode(
+			&(struct survey_replica){ .group = SURVEY_MAP_FROM_PEER, .condition = REPLICA_IS_EMPTY },
+			packer);
 }
 
 struct buffer *survey_encoded(struct node *node)

@@ -87,6 +87,37 @@ static void test_a_majority_is_not_always_a_quorum(void **state)
 	assert_int_equal(verdict(), GROUP_HAS_QUORUM);
 }
 
+static bool may_replay_beside_a_newer_map(bool from_peer)
+{
+	uint8_t answer[1024];
+	struct packer packer;
+
+	begin(5);
+	for (uint64_t node = 1; node <= 2; node++) {
+		const struct survey_replica meta = {
+			.group = META_GROUP, .replica = 10 + node, .last = { 50 / node, 1 }, .membership = members
+		};
+		const struct survey_replica mark = { .group = SURVEY_MAP_FROM_PEER, .condition = REPLICA_IS_EMPTY };
+
+		facts.map_epoch = 10 * node;
+		pack_init(&packer, answer, sizeof(answer));
+		survey_node_encode(&facts, &packer);
+		survey_replica_encode(&meta, &packer);
+		if (from_peer && node == 2)
+			survey_replica_encode(&mark, &packer);
+		assert_true(survey_add(&survey, node, pack_result(&packer)));
+	}
+	plan_group(&survey, &map, META_GROUP, &plan);
+	return plan_may_replay(&plan);
+}
+
+static void test_no_log_is_replayed_over_a_map_from_a_peer(void **state)
+{
+	(void)state;
+	assert_true(may_replay_beside_a_newer_map(false));
+	assert_false(may_replay_beside_a_newer_map(true));
+}
+
 static void test_the_latest_term_wins_over_the_longest_log(void **state)
 {
 	(void)state;
@@ -205,6 +236,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_quorum_or_a_lease_refuses),
 		cmocka_unit_test(test_a_majority_is_not_always_a_quorum),
+		cmocka_unit_test(test_no_log_is_replayed_over_a_map_from_a_peer),
 		cmocka_unit_test(test_the_latest_term_wins_over_the_longest_log),
 		cmocka_unit_test(test_a_locked_copy_is_not_given_up),
 		cmocka_unit_test(test_only_a_usable_copy_is_chosen),
