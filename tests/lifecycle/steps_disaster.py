@@ -312,7 +312,9 @@ def back_up_stage(world: World) -> None:
     """The new cluster backs up what it has so far, which must not hide what it still lacks."""
     recovery = world.site.recovery
     for policy in policies_within_reach(world, recovery) if recovery else ():
-        if policy in world.model.rules.store_in:
+        # A generated directory allows only the homes' regions, and the targets' places are wider.
+        is_generated = policy == world.features.directory and not world.features.own_directory
+        if policy in world.model.rules.store_in and not is_generated:
             insist(world.site, "backup", "create", "--wait", "--policy", policy)
 
 
