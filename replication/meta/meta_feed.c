@@ -69,9 +69,9 @@ static bool same_settings(const struct feed_definition *a, const struct feed_def
 	       strcmp(a->consumer, b->consumer) == 0;
 }
 
-static bool check_new(const struct cluster_map *map, const struct feed_definition *feed, struct meta_result *result)
+static bool check_limits(const struct cluster_map *map, const struct feed_definition *feed, struct meta_result *result)
 {
-	if (!check_coverage(map, feed, result) || !check_sync_size(map, feed, 0, result))
+	if (!check_sync_size(map, feed, 0, result))
 		return false;
 	return map->feed_count < MAP_FEEDS_MAX ||
 	       meta_refuse(result, STATUS_TOO_LARGE, 0,
@@ -91,10 +91,14 @@ static uint64_t add_feed(struct cluster_map *map, const struct feed_definition *
 	return feed->id;
 }
 
-bool meta_feeds_add_lost(struct cluster_map *map, const struct feed_definition *feed, uint64_t now_us)
+bool meta_feeds_add_lost(
+	struct cluster_map *map, const struct feed_definition *feed, bool needs_binding, uint64_t now_us)
 {
+	struct meta_result ignored = { 0 };
+
 	assert(feed->lost && map_feed_by_name(map, feed->name) == NULL);
-	if (map_feed_refusal(map, feed) != NULL || !check_new(map, feed, &(struct meta_result){ 0 }))
+	if (map_feed_refusal(map, feed) != NULL || (needs_binding && !check_coverage(map, feed, &ignored)) ||
+		!check_limits(map, feed, &ignored))
 		return false;
 	add_feed(map, feed, now_us);
 	return true;
@@ -118,7 +122,7 @@ static bool apply_feed_create(
 		       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("feed ", feed.name, " exists with other settings"),
 			       TEXTS("choose another name, or run `domctl feed delete` first"));
 	}
-	if (!check_new(map, &feed, result))
+	if (!check_coverage(map, &feed, result) || !check_limits(map, &feed, result))
 		return false;
 	if (change->dry_run)
 		return true;

@@ -133,8 +133,10 @@ bool meta_size_check_rules(const struct cluster_map *map, const struct change *c
 bool meta_size_check_split(const struct cluster_map *map, const struct policy *policy, struct meta_result *result);
 
 /* meta_feed.c */
-/* Adds a predecessor's feed, whose name is free. False if no key of it is bound, or if a limit is in the way. */
-bool meta_feeds_add_lost(struct cluster_map *map, const struct feed_definition *feed, uint64_t now_us);
+/* Adds a predecessor's feed, whose name is free. False if a limit is in the way, or if it `needs_binding` and no key of
+ * it is bound. */
+bool meta_feeds_add_lost(
+	struct cluster_map *map, const struct feed_definition *feed, bool needs_binding, uint64_t now_us);
 bool meta_feeds_check_bindings(const struct cluster_map *map, const struct change *change, struct meta_result *result);
 bool meta_feeds_check_unset(const struct cluster_map *map, const struct change *change, struct meta_result *result);
 bool meta_feeds_check_unused(const struct cluster_map *map, const struct policy *policy, struct meta_result *result);

@@ -73,15 +73,39 @@ bool meta_inventory_check_room(
 		      "missing"));
 }
 
-/* IV3: a blank target at the URL of an absent one was created in the mount point of its volume. */
-static void detach_substitute(struct cluster_map *map, const struct absent_target *absent)
+static bool has_stream(const struct backup_state *state, const struct backup_target *target)
+{
+	for (uint32_t i = 0; i < state->stream_count; i++)
+		if (state->streams[i].target == target->id)
+			return true;
+	return false;
+}
+
+static bool is_listed(struct bytes targets, const struct backup_target *target)
+{
+	struct inheritance_target entry;
+	struct unpacker list;
+
+	for (unpack_init(&list, targets); inheritance_next_target(&list, &entry);)
+		if (absent_target_is(&entry.target, target))
+			return true;
+	return false;
+}
+
+/* IV3: another store at the URL of an absent target was created in the mount point of its volume, or is the wrong
+ * volume. It stays if this cluster has backups there, or if it may belong to an ancestor. */
+static void detach_substitute(
+	struct cluster_map *map, const struct absent_target *absent, struct bytes listed, bool is_first_adoption)
 {
 	const struct backup_state *state = &map->backup;
 
-	for (uint32_t i = state->target_count; i-- > 0;)
-		if (strcmp(state->targets[i].url, absent->url) == 0 &&
-			backup_target_is_blank(state, &state->targets[i]))
-			meta_backup_remove_target(map, state->targets[i].name, false, &(struct meta_result){ 0 });
+	for (uint32_t i = state->target_count; i-- > 0;) {
+		const struct backup_target *target = &state->targets[i];
+		const bool is_foreign = is_first_adoption && !has_stream(state, target) && !is_listed(listed, target);
+
+		if (strcmp(target->url, absent->url) == 0 && (is_foreign || backup_target_is_blank(state, target)))
+			meta_backup_remove_target(map, target->name, false, &(struct meta_result){ 0 });
+	}
 }
 
 static void make_name_unique(const struct cluster_map *map, struct absent_target *target)
@@ -96,16 +120,26 @@ static void make_name_unique(const struct cluster_map *map, struct absent_target
 		bytes_of(target->fingerprint, NAME_SUFFIX_BYTES));
 }
 
+struct adoption {
+	uint64_t first_id;
+	uint64_t bits[INHERITED_TARGETS_MAX];
+	uint64_t listed; /* The absent targets that the inheritance has too. */
+	bool is_later;	 /* The inventory has taken the lists of some ancestor before. */
+	const uint8_t *cluster;
+	bool uninventoried; /* Policies were restored from this ancestor before the map had an inventory. */
+};
+
 /* Sets bits[i] to the bit that the inheritance's target i has in the inventory, if it has one. */
-static void adopt_targets(struct cluster_map *map, struct bytes targets, uint64_t first_id, uint64_t bits[])
+static void adopt_targets(struct cluster_map *map, struct bytes targets, struct adoption *adoption)
 {
 	struct inventory *inventory = map->inventory;
+	uint64_t *bits = adoption->bits;
 	struct inheritance_target entry;
 	struct unpacker list;
 
 	for (unpack_init(&list, targets); inheritance_next_target(&list, &entry); bits++) {
-		if (is_missed(map, &entry, first_id)) {
-			detach_substitute(map, &entry.target);
+		if (is_missed(map, &entry, adoption->first_id)) {
+			detach_substitute(map, &entry.target, targets, !adoption->is_later);
 			make_name_unique(map, &entry.target);
 			assert(inventory->target_count < inventory->target_max);
 			inventory->targets[inventory->target_count++] = entry.target;
@@ -131,15 +165,6 @@ static struct inherited_policy *add_policy(struct cluster_map *map, const char *
 	memcpy(policy->name, name, sizeof(policy->name));
 	return policy;
 }
-
-struct adoption {
-	uint64_t first_id;
-	uint64_t bits[INHERITED_TARGETS_MAX];
-	uint64_t listed; /* The absent targets that the inheritance has too. */
-	bool is_later;	 /* The inventory has taken the lists of some ancestor before. */
-	const uint8_t *cluster;
-	bool uninventoried; /* Policies were restored from this ancestor before the map had an inventory. */
-};
 
 static void adopt_policy(
 	struct cluster_map *map, const struct adoption *adoption, const struct inheritance_policy *entry)
@@ -189,7 +214,7 @@ void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inh
 	adoption.uninventoried = was_ancestor && adoption.first_id == 0;
 	for (uint32_t i = 0; i < map->lineage.count; i++)
 		adoption.is_later |= map->lineage.at[i].inventoried != 0;
-	adopt_targets(map, inheritance->targets, adoption.first_id, adoption.bits);
+	adopt_targets(map, inheritance->targets, &adoption);
 	for (unsigned i = 0; i < INHERITED_TARGETS_MAX; i++)
 		adoption.listed |= adoption.bits[i];
 	for (unpack_init(&list, inheritance->policies); inheritance_next_policy(&list, &policy);)
@@ -265,14 +290,15 @@ void meta_inventory_follow_keys(
 	}
 }
 
-static bool create_feed(struct cluster_map *map, const struct pending_feed *pending, uint64_t now_us)
+/* A feed waits for its bindings only while some may still be restored. The predecessor may have had none under it. */
+static bool create_feed(struct cluster_map *map, const struct pending_feed *pending, bool restoring, uint64_t now_us)
 {
 	const struct policy *home = map_policy_by_name(map, pending->home);
 	struct feed_definition feed = pending->definition;
 
 	feed.home = home != NULL ? home->id : 0;
 	feed.lost = true;
-	return (home != NULL || pending->home[0] == '\0') && meta_feeds_add_lost(map, &feed, now_us);
+	return (home != NULL || pending->home[0] == '\0') && meta_feeds_add_lost(map, &feed, restoring, now_us);
 }
 
 void meta_inventory_settle(struct cluster_map *map, const struct change *change)
@@ -293,8 +319,8 @@ void meta_inventory_settle(struct cluster_map *map, const struct change *change)
 	for (uint32_t i = 0; i < inventory->feed_count; i++) {
 		const struct pending_feed *feed = &inventory->feeds[i];
 
-		if (map_feed_by_name(map, feed->definition.name) == NULL && !create_feed(map, feed, change->now_us) &&
-			restoring)
+		if (map_feed_by_name(map, feed->definition.name) == NULL &&
+			!create_feed(map, feed, restoring, change->now_us) && restoring)
 			inventory->feeds[kept++] = *feed;
 	}
 	inventory->feed_count = kept;

@@ -289,6 +289,18 @@ static void test_a_target_created_in_a_mount_point_is_detached(void **state)
 	accept(map, adding_store("us", "us/us-east-1", US_STORE));
 }
 
+static void test_the_wrong_volume_in_a_mount_point_is_detached(void **state)
+{
+	struct backup_change foreign = adding_store("us", "us/us-east-1", OTHER_STORE);
+
+	(void)state;
+	memset(foreign.target.history, UINT8_MAX, sizeof(foreign.target.history));
+	accept(map, foreign);
+	adopt(map, lost);
+	assert_null(backup_target_by_name(&map->backup, "us"));
+	assert_refused(submit(map, foreign), STATUS_CONFLICT, "does not lead to target us");
+}
+
 static void test_a_target_in_use_keeps_its_name(void **state)
 {
 	(void)state;
@@ -337,6 +349,20 @@ static void test_feeds_return_as_lost_with_their_bindings(void **state)
 	give_up("us");
 	assert_int_equal(map->inventory->feed_count, 0);
 	assert_int_equal(map->feed_count, 1);
+}
+
+static void test_a_feed_whose_home_has_no_keys_returns_at_the_end(void **state)
+{
+	struct policy unbound = policy_of("us", "us", 1, SPREAD_ZONE);
+
+	(void)state;
+	create_feed(lost, "us-index", "us");
+	adopt(map, lost);
+	assert_int_equal(apply_rules(map, &unbound, 1, NULL, 0).status, STATUS_OK);
+	restore("eu", lost);
+	assert_null(map_feed_by_name(map, "us-index"));
+	restore("us", lost);
+	assert_true(map_feed_by_name(map, "us-index")->lost);
 }
 
 static void test_a_full_inventory_refuses(void **state)
@@ -545,10 +571,12 @@ int main(void)
 		TEST(test_no_other_store_takes_the_place_of_an_absent_target),
 		TEST(test_a_backup_without_identities_lists_its_targets),
 		TEST(test_a_target_created_in_a_mount_point_is_detached),
+		TEST(test_the_wrong_volume_in_a_mount_point_is_detached),
 		TEST(test_a_target_in_use_keeps_its_name),
 		TEST(test_holders_follow_the_keys),
 		TEST(test_a_policy_with_its_own_bindings_may_be_in_any_target),
 		TEST(test_feeds_return_as_lost_with_their_bindings),
+		TEST(test_a_feed_whose_home_has_no_keys_returns_at_the_end),
 		TEST(test_a_full_inventory_refuses),
 		TEST(test_an_identity_is_learned_once_and_only_at_level_4),
 		TEST(test_new_policies_and_feeds_reach_the_settings),
