@@ -132,7 +132,9 @@ int restore_fail_target(const struct restore_plan *plan, const char *target, con
 				? "run the command again once that region is back"
 				: "wait for that region, or select the policies of other regions with --policy",
 			"%s; %s", why, availability_describe(&plan->availability, down, outage));
-	return fail(plan->session.invocation, "DOM-B020", what, "repair the target, or choose another with --target",
+	return fail(plan->session.invocation, "DOM-B020", what,
+		flag_given(plan->session.invocation, "target") ? "repair the target, or name another one"
+							       : "repair the target, or choose another with --target",
 		"%s", why);
 }
 

@@ -7,8 +7,8 @@
 #include "tools/cli/signing.h"
 
 #define WAY_OUT                                                                                                        \
-	"repair the target, or use another with --target; or set the rights and publish the CRLs yourself, and pass "  \
-	"--settings keep"
+	"repair the target, or use another with --target NAME; or set the rights and publish the CRLs yourself, and "  \
+	"pass --settings keep"
 
 struct reading {
 	struct restore_plan *plan;
