@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Measures backups, restores and requests on an S3 target with weeks of history. docs/performance.md has the method.
+"""Measures backups, restores and requests on an S3 target with weeks of history. bench/README.md has the method.
 
 Run it with `make bench-backup`. Exits with 1 if a check failed or a target was missed.
 """
