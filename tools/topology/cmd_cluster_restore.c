@@ -152,22 +152,31 @@ static const struct cluster_file_node *absent_user(const struct recovery *recove
 	return recovery->absent[best] ? &file->nodes[best] : NULL;
 }
 
-static void add_targets(struct recovery *recovery)
+/* `selected` has a bit for each of the file's targets. Returns those that wait for the approval of owners. */
+static uint32_t add_targets(struct recovery *recovery, uint32_t selected)
 {
 	struct up *up = &recovery->up;
+	uint32_t proposed = 0;
 
 	for (uint32_t i = 0; i < up->file->targets.count; i++) {
+		if ((selected >> i & 1) == 0)
+			continue;
 		const struct backup_target *target = &up->file->targets.at[i].target;
 		const struct cluster_file_node *absent = absent_user(recovery, target);
 
 		up->skipped_targets = ~(1U << i);
-		if (absent != NULL)
+		json_object_del(recovery->target_problems, target->name);
+		if (absent != NULL) {
 			set(recovery->target_problems, target->name,
 				json_sprintf(
 					"it needs a node near %s, such as %s", target->place.text, absent->place.text));
-		else if (up_targets_apply(up, false) != EXIT_OK)
+		} else if (up_targets_apply(up, false) != EXIT_OK) {
 			recovery_note_problem(recovery, recovery->target_problems, target->name);
+			if (recovery->last.error != NULL && strcmp(recovery->last.error->code, "DOM-O001") == 0)
+				proposed |= 1U << i;
+		}
 	}
+	return proposed;
 }
 
 /* The file's, or else the one that the predecessor had for the same store. NULL if there is none. */
@@ -241,7 +250,8 @@ static int restore_and_report(struct recovery *recovery)
 	struct up *up = &recovery->up;
 
 	errors_divert(note_failure, recovery);
-	add_targets(recovery);
+	const uint32_t proposed = add_targets(recovery, UINT32_MAX);
+
 	if (up->session.map->backup.target_count > 0)
 		recovery_restore_policies(recovery);
 	if (complete_policies(recovery) != EXIT_OK)
@@ -252,6 +262,9 @@ static int restore_and_report(struct recovery *recovery)
 	/* By now the map shows the schedules that the restore has set. */
 	if (recovery->survey.rules != NULL && !up->session.map->restores->awaits_restore)
 		start_schedules(recovery);
+	/* The restore's own changes outdate a proposal, and the report must name one that can be approved. */
+	if (proposed != 0 && session_refresh(&up->session) == EXIT_OK && proposals_waiting(up->session.map).count == 0)
+		(void)add_targets(recovery, proposed);
 	errors_divert(NULL, NULL);
 	return recovery_report(recovery);
 }
