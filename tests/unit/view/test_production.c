@@ -20,6 +20,7 @@ enum { POLICY = 5, TARGET = 6 };
 static struct map_region region = { .name = "fra", .site.place = { "eu/fra" } };
 static struct map_node node = { .id = 2, .place = { "eu/fra/a/n1" } };
 static struct policy policy;
+static struct map_shard shard = { .id = 9, .policy = POLICY, .hash_last = UINT64_MAX };
 static struct map_binding binding;
 static struct backup_stream stream;
 static struct restore_drill drill;
@@ -57,6 +58,8 @@ static int set_up(void **state)
 		.node_count = 1,
 		.policies = &policy,
 		.policy_count = 1,
+		.shards = &shard,
+		.shard_count = 1,
 		.bindings = &binding,
 		.binding_count = 1,
 		.inventory = &inventory,
