@@ -106,6 +106,7 @@ struct usage {
 	enum status status;	     /* Of the last one that ended. */
 	uint64_t rested_ns;	     /* No measurement starts earlier. */
 	uint64_t wanted_ns;	     /* The next one starts then, or once rested. UINT64_MAX: none is wanted. */
+	bool superseded;	     /* A replica has opened or the keys have changed since the latest one started. */
 };
 
 struct rewriting {
@@ -203,8 +204,9 @@ bool assign_run(struct node *node); /* False: it must be called again, though no
 
 /* usage.c */
 void usage_want(struct node *node, uint64_t at_ns); /* Asks for a measurement that begins at that time or later. */
-bool usage_run(struct node *node);		    /* True if a measurement has just ended. */
-void usage_count(struct node *node);		    /* Must follow a change of the keys. */
+void usage_supersede(struct node *node); /* Asks for one that covers a new replica or a change of the keys. */
+bool usage_run(struct node *node);	 /* True if a measurement has just ended. */
+void usage_count(struct node *node);	 /* Must follow a change of the keys. */
 void usage_close(struct node *node);
 
 /* rewrite.c, retire.c. The first two follow each measurement that succeeded. */

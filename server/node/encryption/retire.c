@@ -6,7 +6,7 @@
  * A measurement is the stores' own account, and includes what the journal has not written yet. A search reads the
  * whole data directory, and so finds files that no store owns. The pause lets a writer that chose the key just before
  * the rotation write its header. Either can miss a file that is being moved, so no replica may be opened from the first
- * search to the end, nor be splitting or installing a snapshot at any step. */
+ * measurement to the end, nor be splitting or installing a snapshot at any step. */
 #include "server/node/encryption/internal.h"
 
 #include <assert.h>
@@ -166,6 +166,9 @@ static void choose_keys(struct node *node)
 	struct encryption *state = encryption_state(node);
 	struct retiring *retiring = &state->retiring;
 
+	/* The measurement lacks a new replica, or saw a key that was still in use for writing. Another follows. */
+	if (state->usage.superseded)
+		return;
 	retiring->openings_at_first = retiring->openings;
 	for (const struct data_key *key = state->keys; key < state->keys + state->key_count; key++) {
 		if (is_candidate(node, key) && !ARRAY_APPEND(retiring->ids, retiring->count, key->id))

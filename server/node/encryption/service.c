@@ -54,7 +54,7 @@ static void service_replica_opened(struct node *node, struct hosted *hosted)
 	(void)hosted;
 	encryption_state(node)->retiring.openings++;
 	if (encryption_settings(node)->key != NULL)
-		usage_want(node, 0);
+		usage_supersede(node);
 }
 
 /* False if out of memory. */
@@ -69,7 +69,7 @@ static bool reload_keys(struct node *node)
 	if (status != STATUS_OK)
 		node_fail(node, status, why);
 	usage_count(node);
-	usage_want(node, 0);
+	usage_supersede(node);
 	return true;
 }
 

@@ -136,6 +136,7 @@ static void measurement_start(struct node *node)
 	ARRAY_SORT(measurement->replicas, measurement->replica_count, compare_replicas);
 	usage->running = measurement;
 	usage->wanted_ns = UINT64_MAX;
+	usage->superseded = false;
 	node_job_start(&measurement->job, node, NULL, &type, measurement);
 }
 
@@ -200,6 +201,12 @@ void usage_want(struct node *node, uint64_t at_ns)
 		usage->wanted_ns = at_ns;
 	if (usage->running == NULL)
 		encryption_wake(node, usage->wanted_ns > usage->rested_ns ? usage->wanted_ns : usage->rested_ns);
+}
+
+void usage_supersede(struct node *node)
+{
+	encryption_state(node)->usage.superseded = true;
+	usage_want(node, 0);
 }
 
 /* The measurement gets the old rows, and frees them. */

@@ -520,6 +520,40 @@ static void test_a_new_replica_restarts_the_searches(void **state)
 	WITHIN(120, retired(key));
 }
 
+static void test_no_key_is_chosen_by_a_measurement_that_lacks_a_replica(void **state)
+{
+	(void)state;
+	create_cluster();
+	const uint32_t key = key_of("owned");
+	assert_int_equal(rotate(ROTATE_DATA, policy_id("owned")), STATUS_OK);
+	for (const uint64_t end_ns = now_ns + 120 * SECOND_NS; now_ns < end_ns; step()) {
+		if (encryption_state(node)->usage.running != NULL)
+			encryption_service.replica_open(node, node_meta(node));
+		assert_int_equal(encryption_state(node)->retiring.count, 0);
+	}
+	assert_int_equal(encryption_state(node)->usage.total.older, 0);
+	WITHIN(120, retired(key));
+}
+
+static void test_no_key_is_chosen_by_a_measurement_from_before_its_rotation(void **state)
+{
+	(void)state;
+	create_cluster();
+	pass(10);
+	usage_want(node, 0);
+	WITHIN(5, encryption_state(node)->usage.running != NULL);
+	assert_int_equal(job_count, 1);
+	const struct queued_job measurement = jobs[--job_count];
+	measurement.run(measurement.arg);
+	assert_int_equal(rotate(ROTATE_DATA, policy_id("owned")), STATUS_OK);
+	const uint32_t key = key_of("owned");
+	assert_int_equal(rotate(ROTATE_DATA, policy_id("owned")), STATUS_OK);
+	measurement.done(measurement.arg);
+	WITHIN(5, encryption_state(node)->usage.running == NULL);
+	assert_int_equal(encryption_state(node)->retiring.count, 0);
+	WITHIN(300, retired(key));
+}
+
 static void test_only_a_deleted_policy_loses_its_active_key(void **state)
 {
 	static struct change change = { .kind = CHANGE_POLICY_DELETE, .deleted_policy = "unbound" };
@@ -559,6 +593,8 @@ int main(void)
 		TEST(test_a_key_is_searched_for_only_after_its_stores_are_rewritten),
 		TEST(test_a_new_replica_is_measured_soon),
 		TEST(test_a_new_replica_restarts_the_searches),
+		TEST(test_no_key_is_chosen_by_a_measurement_that_lacks_a_replica),
+		TEST(test_no_key_is_chosen_by_a_measurement_from_before_its_rotation),
 		TEST(test_only_a_deleted_policy_loses_its_active_key),
 	};
 
