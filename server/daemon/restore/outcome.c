@@ -152,6 +152,7 @@ static enum status retry_row(struct restore_writer *writer, struct restore_row *
 	const uint64_t found_home = home_found(review->batch, review->failure);
 
 	row->expected = 0;
+	row->history.alias_exists = false;
 	row->history.refusals += is_refusal(review->failure);
 	row->history.found_home = found_home != 0 ? found_home : row->history.found_home;
 	if (row->history.refusals < REFUSALS_MAX)

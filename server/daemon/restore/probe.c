@@ -102,6 +102,10 @@ void restore_hold_back(struct restore_writer *writer, const struct restore_row *
 	struct restore_progress *progress = writer->progress;
 	struct text cause;
 
+	if (row->history.alias_exists) {
+		progress->counts[RESTORE_UNCHANGED]++;
+		return;
+	}
 	restore_count_refused(writer, row, "%s", "");
 	if (restore_held_back(progress))
 		return;
@@ -206,6 +210,26 @@ bool restore_finish_probe(struct restore_writer *writer, const struct restore_ba
 	return confirmed;
 }
 
+static bool is_from_job_time(const struct restore_writer *writer, uint64_t version)
+{
+	const uint64_t written_us = backup_cut_us(version);
+
+	return written_us >= writer->progress->started_us && written_us <= writer->port->moment.wall_us;
+}
+
+/* A text row other than the backup's may come from a restore that stopped before the index row. So the alias waits for
+ * the directory, and is held back if this job may have written the row. */
+static enum status route_found_alias(struct restore_writer *writer, struct restore_row *row, uint64_t version)
+{
+	if (version == row->history.version) {
+		writer->progress->counts[RESTORE_UNCHANGED]++;
+		return STATUS_OK;
+	}
+	row->history.probe_failed = true;
+	row->history.alias_exists = !is_from_job_time(writer, version);
+	return restore_route_again(writer, row, false);
+}
+
 enum status restore_route_probed(struct restore_writer *writer, struct restore_row *row)
 {
 	const struct restore_review *review = &writer->review;
@@ -215,9 +239,8 @@ enum status restore_route_probed(struct restore_writer *writer, struct restore_r
 
 	if (found && batch->route.entries) /* The subject exists, so it needs no new entry. */
 		return STATUS_OK;
+	if (found && of_rows)
+		return route_found_alias(writer, row, batch->calls.at[review->rows.next - 1].version);
 	row->history.probe_failed = !found;
-	if (!found || !of_rows)
-		return restore_route_again(writer, row, batch->route.entries);
-	writer->progress->counts[RESTORE_UNCHANGED]++;
-	return STATUS_OK;
+	return restore_route_again(writer, row, batch->route.entries);
 }

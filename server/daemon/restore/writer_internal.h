@@ -20,6 +20,7 @@ struct restore_history {
 	uint64_t subject_id;			   /* As in struct backup_row, like `generation`. */
 	uint32_t generation;
 	bool probe_failed; /* The row can only wait for the unavailable shard. */
+	bool alias_exists; /* Its text row does, so it counts as unchanged if it waits in vain. */
 };
 
 struct restore_row {

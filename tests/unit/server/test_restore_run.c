@@ -180,7 +180,7 @@ dom_call *client_restore_call(dom_client *client, const struct restore_call *req
 	if (request->operation == OPERATION_TXN)
 		return transact(request->value, request->ticket);
 	if (key_is_internal(request->key))
-		return answer(f.chunk_is_gone ? DOM_NOT_FOUND : DOM_OK, 0, bytes_text(""));
+		return answer(f.chunk_is_gone ? DOM_NOT_FOUND : DOM_OK, f.text_version, bytes_text(""));
 	const uint64_t version = *version_of(request->key);
 
 	f.reads++;
@@ -1434,6 +1434,55 @@ static void test_an_alias_that_is_erased_meanwhile_leaves_no_index_row(void **st
 	assert_true(f.text_version == 0 && f.index_version == 0);
 }
 
+static void elect_directory_leader(void)
+{
+	f.leaderless = 0;
+	f.models_alias = true;
+}
+
+/* Restores an alias that has only its text row, while the directory has no leader. Returns the counts. */
+static const uint64_t *restore_half_an_alias(uint64_t text_version, void (*at_next_ticket)(void))
+{
+	uint8_t key[LARGE_KEY_SIZE];
+	const struct txn_part text = alias_row_part(TXN_PUT, bytes_text("a@b"), bytes_text("a"), key);
+	const struct backup_row row = { .kind = BACKUP_ROW_KEY,
+		.key = text.key,
+		.value = text.value,
+		.version = 1,
+		.subject_id = backed_up.id,
+		.generation = backed_up.generation };
+	struct map_binding *binding = (struct map_binding *)map_binding_of(f.map, bytes_text("a"));
+
+	f.leaderless = binding->directory = map_policy_by_name(f.map, "eu")->id;
+	publish_map();
+	f.marker = backed_up;
+	f.text_version = text_version;
+	f.job.progress = (struct restore_progress){ .started_us = backup_cut_us(backed_up.id) };
+	struct restore_writer *writer = open_writer();
+
+	f.on_flush = at_next_ticket;
+	if (at_next_ticket == NULL) /* Spares the test the wait. */
+		writer->gave_up_ns = restore_now(writer);
+	assert_int_equal(restore_writer_add(writer, &row), STATUS_OK);
+	assert_int_equal(run_until_idle(writer), STATUS_OK);
+	assert_int_equal(flush(writer), STATUS_OK);
+	close_writer(writer);
+	return f.job.progress.counts;
+}
+
+static void test_a_text_row_does_not_prove_that_an_alias_is_whole(void **state)
+{
+	const uint64_t before_the_job = 2, during_the_job = backed_up.id;
+
+	(void)state;
+	add_another_home();
+	assert_int_equal(restore_half_an_alias(before_the_job, NULL)[RESTORE_UNCHANGED], 1);
+	assert_int_equal(restore_half_an_alias(during_the_job, NULL)[RESTORE_REFUSED], 1);
+	assert_true(restore_held_back(&f.job.progress));
+	assert_int_equal(restore_half_an_alias(before_the_job, elect_directory_leader)[RESTORE_WRITTEN], 1);
+	assert_int_not_equal(f.index_version, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -1464,6 +1513,7 @@ int main(void)
 		TEST(test_a_job_with_nothing_to_write_needs_no_space),
 		TEST(test_an_alias_that_is_claimed_meanwhile_is_left),
 		TEST(test_an_alias_that_is_erased_meanwhile_leaves_no_index_row),
+		TEST(test_a_text_row_does_not_prove_that_an_alias_is_whole),
 		TEST(test_subjects_are_refused_while_another_home_is_down),
 		TEST(test_subjects_wait_for_an_election_in_another_home),
 		TEST(test_a_leader_of_another_range_does_not_count),
