@@ -150,6 +150,8 @@ static void start_request(struct sim_call *call)
 	struct client_process *client = &call->caller->client;
 	struct client_operation *operation = client_operation_new(client, request_finished, call);
 
+	if (router_epoch(client->shared.router) == 0) /* The node that was asked for the first map may be down. */
+		client_process_ask_map(client);
 	call->started = true;
 	call->caller->running++;
 	call->spec.deadline_ns = client->world->now_ns + REQUEST_TIMEOUT_S * SECOND_NS;
