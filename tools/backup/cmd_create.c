@@ -262,6 +262,50 @@ static int follow(struct session *session, const struct backup_change *backup, u
 	return failure;
 }
 
+static const char NOT_STARTED[] = "the backup was not started";
+
+struct refusal {
+	const struct error_code *error;
+	char what[DOM_MESSAGE_SIZE], why[DOM_MESSAGE_SIZE], fix[DOM_MESSAGE_SIZE];
+};
+
+static void keep_refusal(void *arg, const struct error_code *error, const char *what, const char *why, const char *fix)
+{
+	struct refusal *refusal = arg;
+
+	refusal->error = error;
+	snprintf(refusal->what, sizeof(refusal->what), "%s", what);
+	snprintf(refusal->why, sizeof(refusal->why), "%s", why);
+	snprintf(refusal->fix, sizeof(refusal->fix), "%s", fix);
+}
+
+/* Waits until no backup runs, and starts this one. A schedule may get in first, which means waiting again. */
+static int start_in_turn(struct session *session, const struct backup_change *backup, struct waiting *waiting,
+	struct change_answer *answer)
+{
+	int code = EXIT_OK;
+
+	while (code == EXIT_OK) {
+		struct refusal refusal = { 0 };
+
+		if (session->map->backup.run.id != 0) {
+			announce_waiter(session, &waiting->leader);
+			code = wait_for_end(session, session->map->backup.run.id, waiting);
+			continue;
+		}
+		errors_divert(keep_refusal, &refusal);
+		code = backup_submit(session, backup, NOT_STARTED, answer);
+		errors_divert(NULL, NULL);
+		if (code == EXIT_OK || refusal.error == NULL)
+			return code;
+		if (strstr(refusal.why, " is still running") == NULL || !wait_pause(&waiting->wait))
+			return fail(session->invocation, refusal.error->code, refusal.what,
+				refusal.fix[0] != '\0' ? refusal.fix : NULL, "%s", refusal.why);
+		code = session_refresh(session);
+	}
+	return code;
+}
+
 static int create(struct session *session, const struct backup_change *backup)
 {
 	const struct invocation *invocation = session->invocation;
@@ -270,19 +314,15 @@ static int create(struct session *session, const struct backup_change *backup)
 		.wait = wait_begin(invocation, wait_timeout_ms(invocation, WAIT_FOREVER), POLL_MIN_MS),
 		.checked_ns = clock_boot_ns(),
 	};
-	struct change_answer answer;
-	int code = EXIT_OK;
+	struct change_answer answer = { 0 };
 
 	if (invocation->dry_run)
 		return backup_submit_and_report(session, backup, "backup create", "the backup would not start");
-	while (code == EXIT_OK && session->map->backup.run.id != 0) {
+	if (!wait && session->map->backup.run.id != 0)
 		announce_waiter(session, &waiting.leader);
-		if (!wait)
-			break;
-		code = wait_for_end(session, session->map->backup.run.id, &waiting);
-	}
-	if (code == EXIT_OK)
-		code = backup_submit(session, backup, "the backup was not started", &answer);
+	int code = wait ? start_in_turn(session, backup, &waiting, &answer)
+			: backup_submit(session, backup, NOT_STARTED, &answer);
+
 	if (code == EXIT_OK)
 		code = session_refresh_upto(session, answer.epoch);
 	if (code != EXIT_OK)
