@@ -84,3 +84,20 @@ enum status key_history_check(struct backup_store *store, const struct backup_ke
 	}
 	return STATUS_OK;
 }
+
+static enum status count_object(void *arg, const struct backup_entry *entry, struct backup_error *error)
+{
+	(void)entry, (void)error;
+	++*(uint32_t *)arg;
+	return STATUS_OK;
+}
+
+enum status key_history_is_ahead(
+	struct backup_store *store, const struct backup_key *catalog, bool *ahead, struct backup_error *error)
+{
+	uint32_t rotations = 0;
+	const enum status status = backup_store_list(store, "keys/", count_object, &rotations, error);
+
+	*ahead = rotations > catalog->other_count;
+	return status;
+}

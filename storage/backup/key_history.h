@@ -16,6 +16,9 @@ enum status key_history_put(struct backup_store *store, const struct backup_key 
 /* Needs one intact copy. NOT_FOUND if there is no copy, as for a target's first key. */
 enum status key_history_get(struct backup_store *store, const struct backup_key *catalog, struct buffer **history,
 	struct backup_error *error) MUST;
+/* Whether the target has seen more rotations than `catalog` has, so that its newest objects may need a later key. */
+enum status key_history_is_ahead(
+	struct backup_store *store, const struct backup_key *catalog, bool *ahead, struct backup_error *error) MUST;
 /* CORRUPT if a copy is missing or altered. */
 enum status key_history_check(
 	struct backup_store *store, const struct backup_key *catalog, struct backup_error *error) MUST;

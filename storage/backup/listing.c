@@ -7,6 +7,7 @@
 #include "base/array.h"
 #include "storage/backup/cache.h"
 #include "storage/backup/fetch.h"
+#include "storage/backup/key_history.h"
 
 struct backup_label backup_label_of(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
 {
@@ -105,8 +106,12 @@ enum status backup_listing_load(struct backup_store *store, const struct backup_
 		status = backup_no_memory(error);
 	for (size_t i = 0; i < found.count && status == STATUS_OK; i++)
 		status = load_manifest(store, fetch, catalog, &found.names[i], listing, &other_keys, error);
-	/* A manifest with another key counts as damaged, unless ours opens none and so may be the wrong one. */
-	if (status == STATUS_OK && other_keys > 0 && listing->count == 0)
+	/* A manifest with another key counts as damaged, unless ours may be the wrong one or an outdated one. */
+	bool doubts_key = listing->count == 0;
+
+	if (status == STATUS_OK && other_keys > 0 && !doubts_key)
+		status = key_history_is_ahead(store, catalog, &doubts_key, error);
+	if (status == STATUS_OK && other_keys > 0 && doubts_key)
 		status = backup_fail(error, STATUS_DENIED, "%s", listing->damaged[0].error.text);
 	backup_fetch_close(fetch);
 	free(found.names);
