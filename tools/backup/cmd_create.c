@@ -264,21 +264,6 @@ static int follow(struct session *session, const struct backup_change *backup, u
 
 static const char NOT_STARTED[] = "the backup was not started";
 
-struct refusal {
-	const struct error_code *error;
-	char what[DOM_MESSAGE_SIZE], why[DOM_MESSAGE_SIZE], fix[DOM_MESSAGE_SIZE];
-};
-
-static void keep_refusal(void *arg, const struct error_code *error, const char *what, const char *why, const char *fix)
-{
-	struct refusal *refusal = arg;
-
-	refusal->error = error;
-	snprintf(refusal->what, sizeof(refusal->what), "%s", what);
-	snprintf(refusal->why, sizeof(refusal->why), "%s", why);
-	snprintf(refusal->fix, sizeof(refusal->fix), "%s", fix);
-}
-
 /* Waits until no backup runs, and starts this one. A schedule may get in first, which means waiting again. */
 static int start_in_turn(struct session *session, const struct backup_change *backup, struct waiting *waiting,
 	struct change_answer *answer)
@@ -286,14 +271,14 @@ static int start_in_turn(struct session *session, const struct backup_change *ba
 	int code = EXIT_OK;
 
 	while (code == EXIT_OK) {
-		struct refusal refusal = { 0 };
+		struct kept_error refusal = { 0 };
 
 		if (session->map->backup.run.id != 0) {
 			announce_waiter(session, &waiting->leader);
 			code = wait_for_end(session, session->map->backup.run.id, waiting);
 			continue;
 		}
-		errors_divert(keep_refusal, &refusal);
+		errors_divert(errors_keep, &refusal);
 		code = backup_submit(session, backup, NOT_STARTED, answer);
 		errors_divert(NULL, NULL);
 		if (code == EXIT_OK || refusal.error == NULL)

@@ -433,6 +433,16 @@ static struct {
 	void *arg;
 } diversion;
 
+void errors_keep(void *arg, const struct error_code *error, const char *what, const char *why, const char *cure)
+{
+	struct kept_error *kept = arg;
+
+	kept->error = error;
+	snprintf(kept->what, sizeof(kept->what), "%s", what);
+	snprintf(kept->why, sizeof(kept->why), "%s", why);
+	snprintf(kept->fix, sizeof(kept->fix), "%s", cure);
+}
+
 void errors_divert(error_receiver *receiver, void *arg)
 {
 	diversion.receiver = receiver;

@@ -58,6 +58,13 @@ void errors_silence(void);
 typedef void error_receiver(
 	void *arg, const struct error_code *error, const char *what, const char *why, const char *cure);
 void errors_divert(error_receiver *receiver, void *arg);
+
+struct kept_error {
+	const struct error_code *error; /* NULL if nothing has failed. */
+	char what[768], why[4096], fix[4096];
+};
+error_receiver errors_keep; /* Copies the error into its argument, a struct kept_error. */
+
 int fail_call(const struct invocation *invocation, enum dom_status status, const char *message, const char *what);
 
 #endif

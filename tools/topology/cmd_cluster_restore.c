@@ -13,19 +13,9 @@
 
 enum { ABSENT_AFTER_MS = 15000, POLL_MS = 200 };
 
-static void note_failure(void *arg, const struct error_code *error, const char *what, const char *why, const char *fix)
-{
-	struct up_failure *last = &((struct recovery *)arg)->last;
-
-	last->error = error;
-	snprintf(last->what, sizeof(last->what), "%s", what);
-	snprintf(last->why, sizeof(last->why), "%s", why);
-	snprintf(last->fix, sizeof(last->fix), "%s", fix);
-}
-
 void recovery_note_problem(const struct recovery *recovery, json_t *problems, const char *name)
 {
-	const struct up_failure *last = &recovery->last;
+	const struct kept_error *last = &recovery->last;
 
 	set(problems, name,
 		json_sprintf("%s%s%s", last->why[0] != '\0' ? last->why : last->what, last->fix[0] != '\0' ? "; " : "",
@@ -249,7 +239,7 @@ static int restore_and_report(struct recovery *recovery)
 {
 	struct up *up = &recovery->up;
 
-	errors_divert(note_failure, recovery);
+	errors_divert(errors_keep, &recovery->last);
 	const uint32_t proposed = add_targets(recovery, UINT32_MAX);
 
 	if (up->session.map->backup.target_count > 0)

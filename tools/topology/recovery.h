@@ -15,8 +15,8 @@ struct recovery {
 	json_t *without_backup;	      /* Those of which the last ancestor that was tried has no backup. */
 	json_t *target_problems;      /* By name: why the target was not added, or cannot be read. */
 	json_t *policy_problems;      /* By name: why the policy was not restored. */
-	struct up_failure last;	      /* The latest failure of any step. */
-	struct up_failure failure;    /* The first that the return of a region or target would not cure. */
+	struct kept_error last;	      /* The latest failure of any step. */
+	struct kept_error failure;    /* The first that the return of a region or target would not cure. */
 };
 
 /* Stores the latest failure as the member `name`. */

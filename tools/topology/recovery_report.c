@@ -220,7 +220,7 @@ static void compare_feeds(struct report *report)
 static int judge(const struct report *report)
 {
 	const struct recovery *recovery = report->recovery;
-	const struct up_failure *failure = &recovery->failure;
+	const struct kept_error *failure = &recovery->failure;
 	const struct up *up = &recovery->up;
 	char names[MESSAGE_SIZE];
 	struct text missing;

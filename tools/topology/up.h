@@ -15,11 +15,6 @@
 
 enum { REASON_SIZE = 768, MESSAGE_SIZE = 4096 };
 
-struct up_failure {
-	const struct error_code *error; /* NULL if nothing has failed. */
-	char what[REASON_SIZE], why[MESSAGE_SIZE], fix[MESSAGE_SIZE];
-};
-
 struct up {
 	const struct deployment *deployment;
 	const struct cluster_file *file;
@@ -33,7 +28,7 @@ struct up {
 	bool drill;		   /* With `for_restore`: the targets are read-only. */
 	bool installing;	   /* The cluster had no policies when the run began. */
 	uint32_t skipped_targets;  /* A bit for each of the file's backup targets that cannot be used now. */
-	struct up_failure failure; /* The first one that was collected. */
+	struct kept_error failure; /* The first one that was collected. */
 	const struct error_code *last_error;
 	uint32_t drift_count; /* What up_report_drift() has found. */
 	bool awaits_owners;   /* The run has left a proposal that its owners can approve now. */

@@ -8,7 +8,7 @@
 static void note_failure(void *arg, const struct error_code *error, const char *what, const char *why, const char *fix)
 {
 	struct up *up = arg;
-	struct up_failure *first = &up->failure;
+	struct kept_error *first = &up->failure;
 
 	up->last_error = error;
 	if (first->error != NULL) {
@@ -16,10 +16,7 @@ static void note_failure(void *arg, const struct error_code *error, const char *
 			fprintf(stderr, "warning: %s: %s; %s\n", what, why, fix[0] != '\0' ? fix : error->title);
 		return;
 	}
-	first->error = error;
-	snprintf(first->what, sizeof(first->what), "%s", what);
-	snprintf(first->why, sizeof(first->why), "%s", why);
-	snprintf(first->fix, sizeof(first->fix), "%s", fix);
+	errors_keep(first, error, what, why, fix);
 }
 
 void up_collect_failures(struct up *up)
@@ -75,7 +72,7 @@ static void fail_as_unfinished(struct up *up)
 
 int up_report_outcome(struct up *up)
 {
-	const struct up_failure *failure = &up->failure;
+	const struct kept_error *failure = &up->failure;
 
 	if (!last_error_is(up, "DOM-A001"))
 		(void)up_compare(up, "Not applied:"); /* A failure is collected like any other. */
