@@ -1,4 +1,6 @@
 """The operator's part of a round. It leaves the same rules, shards, feeds and grants as it found."""
+from collections import Counter
+
 from administration import apply_rules, create_token, insist, settle, start_serving
 from application import USER
 from processes import CLUSTER, PLACES, Node
@@ -87,7 +89,8 @@ def revoke_certificate(world: World, name: str) -> None:
     insist(world.site, "cert", "publish-crl", "ca/ca-fra.crl")
 
 
-def run_round(world: World, round_number: int) -> None:
+def run_round(world: World, round_number: int, rotations: Counter[str]) -> None:
+    """Counts each rotation of a target's key in `rotations`."""
     month, week = divmod(round_number, ROUNDS_PER_MONTH)
     host_tenant(world, f"t-{round_number:05}")
     bind_and_unbind(world, [f"s-{round_number:05}/"])
@@ -97,8 +100,9 @@ def run_round(world: World, round_number: int) -> None:
         split_and_merge(world)
     elif week == 1:
         revoke_certificate(world, f"former-{month}")
-    elif week == 2 and month < KEY_ROTATIONS_MAX:
+    elif week == 2 and rotations["eu"] < KEY_ROTATIONS_MAX:
         rotate_key(world, "eu")
+        rotations["eu"] += 1
     settle(world.site)
 
 

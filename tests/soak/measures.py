@@ -1,7 +1,7 @@
 """Samples what the nodes, the backup targets and the application use, once in each round."""
 import os
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -40,6 +40,9 @@ class AuditRecords:
 LEDGER = AuditRecords("ledger", "record", 4200)
 # A target keeps these for a day longer than its oldest backup, so none is pruned during a soak.
 EXCLUSIONS = AuditRecords("exclusions", "erasure", 1024)
+# A rotation stores the target's earlier keys twice, at most 60 times. They stay, so that every key file that an operator
+# has kept opens the backups of its time. Each copy has 32 bytes for each earlier key.
+KEY_HISTORY = AuditRecords("key history", "rotation", 4200)
 # Shards keep erasure records for at least 30 days.
 RECORD_BYTES_PER_ERASURE = 128
 # A node writes at most one every 5 s and keeps 4 MiB of them, which a soak does not reach. A new key starts a new file.
@@ -97,7 +100,7 @@ class Measures:
         self.add(DISK, owner, (sum(sizes.values()) - allowed_bytes) / MIB)
         self.add(FILES, owner, len(sizes))
 
-    def sample(self, world: World, erasures: int, visits: int) -> None:
+    def sample(self, world: World, erasures: int, visits: int, rotations: Counter[str]) -> None:
         self.sample_process("application", os.getpid())
         all_records = 0
         for node in world.site.cluster.nodes:
@@ -116,4 +119,5 @@ class Measures:
             owner, sizes = f"target {target}", file_sizes(world.home / f"target-{target}")
             self.audit[LEDGER, owner].append((take_out(sizes, "logs/[^/]*/ledger/"), all_records))
             self.audit[EXCLUSIONS, owner].append((take_out(sizes, "exclusion"), erasures))
+            self.audit[KEY_HISTORY, owner].append((take_out(sizes, "keys(-copy)?/"), rotations[target]))
             self.sample_files(owner, sizes)
