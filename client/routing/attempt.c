@@ -85,7 +85,8 @@ void attempt_note_refusal(const struct operation_machine *operation, uint64_t no
 	refuser->last_ns = now_ns;
 }
 
-/* A replica with a full disk refuses every strong read, and asking it first would add a round trip to each. */
+/* A replica that has a full disk, or is cut off from the others, refuses every strong read. Asking it first would add a
+ * round trip to each. */
 static void put_refuser_last(
 	const struct operation_machine *operation, uint64_t *nodes, unsigned count, uint64_t now_ns)
 {

@@ -664,6 +664,7 @@ static struct operation_action refusal(
 		/* Judged by the same map, yet different: nothing to fetch. Another node, or later. */
 		return go_on(operation, now_ns);
 	case STATUS_QUORUM_UNAVAILABLE:
+		attempt_note_refusal(operation, node, now_ns);
 		router_forget_leader(operation->router, operation->target.shard, node);
 		remember(operation, STATUS_QUORUM_UNAVAILABLE, reply->detail);
 		if (reply->more && reply->map_epoch <= operation->target.map_epoch)
