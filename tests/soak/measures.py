@@ -40,8 +40,8 @@ class AuditRecords:
 LEDGER = AuditRecords("ledger", "record", 4200)
 # A target keeps these for a day longer than its oldest backup, so none is pruned during a soak.
 EXCLUSIONS = AuditRecords("exclusions", "erasure", 1024)
-# A rotation stores the target's earlier keys twice, at most 60 times. They stay, so that every key file that an operator
-# has kept opens the backups of its time. Each copy has 32 bytes for each earlier key.
+# A rotation stores the target's earlier keys twice, at most 60 times. They stay, so that every key file that an
+# operator has kept opens the backups of its time. Each copy has 32 bytes for each earlier key.
 KEY_HISTORY = AuditRecords("key history", "rotation", 4200)
 # Shards keep erasure records for at least 30 days.
 RECORD_BYTES_PER_ERASURE = 128
