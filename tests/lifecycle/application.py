@@ -18,8 +18,8 @@ class Refusal(str):
 
 class Connection:
     def __init__(self, host: str, timeout: float) -> None:
-        with socket.create_connection((host, REDIS_PORT), timeout=timeout) as connected:
-            self.stream = connected.makefile("rwb")
+        with socket.create_connection((host, REDIS_PORT), timeout=timeout) as self.socket:
+            self.stream = self.socket.makefile("rwb")  # The socket stays open until the stream is closed.
 
     def close(self) -> None:
         with suppress(OSError):

@@ -91,9 +91,9 @@ class Expectations:
         if self.outage and not self.failover_ends and not self.is_blocked and seconds > self.scaled(limit):
             self.complain(f"{verb} is slow without needing what is out", f"{seconds:.1f} s")
 
-    def check_refusal(self, verb: str, text: str, began: float) -> bool:
+    def check_refusal(self, verb: str, text: str, began: float, ended: float | None = None) -> bool:
         """For an operation that the table of exceptions lists. Returns whether it failed as it should."""
-        if (seconds := time.monotonic() - began) > FAILURE_S:
+        if (seconds := (ended or time.monotonic()) - began) > FAILURE_S:
             self.complain(f"{verb} waits for the outage to end", f"{seconds:.0f} s: {text}")
         elif not self.names_region(text):
             self.complain(f"{verb} does not name the region that it waits for", text)
