@@ -16,13 +16,30 @@ void endpoint_report_up(struct endpoint *endpoint)
 	endpoint->logged.up = true;
 }
 
-/* During the pause, only a more severe line gets through. */
+/* The endpoint whose last line suppresses this one, or NULL. During the pause, only a more severe line gets through.
+ * An address has several endpoints if it is both a seed and in the map, or while credentials are renewed. */
+static const struct endpoint *suppressor(const struct endpoint *endpoint, enum dom_log_level level, uint64_t now_ns)
+{
+	LIST_EACH_SAFE(link, &endpoint->client->endpoints)
+	{
+		const struct endpoint *other = LIST_ENTRY(link, struct endpoint, link);
+
+		if (now_ns < other->logged.pause_until_ns && level <= other->logged.level &&
+			strcmp(other->address, endpoint->address) == 0)
+			return other;
+	}
+	return NULL;
+}
+
 static void log_down(struct endpoint *endpoint, enum dom_log_level level, const char *what, const char *why)
 {
 	const uint64_t now_ns = client_now();
+	const struct endpoint *other = suppressor(endpoint, level, now_ns);
 
-	if (now_ns < endpoint->logged.pause_until_ns && level <= endpoint->logged.level)
+	if (other != NULL) {
+		endpoint->logged = other->logged; /* Either of them may be the one that reconnects. */
 		return;
+	}
 	endpoint->logged = (struct endpoint_logged){ .pause_until_ns = now_ns + LOG_PAUSE_MS * MS_NS, .level = level };
 	observer_log(&endpoint->client->observer, level, "%s %s: %s", what, endpoint->address, why);
 }

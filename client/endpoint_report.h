@@ -1,4 +1,4 @@
-/* Log lines and statistics about connections. An endpoint that stays down or keeps flapping logs once a minute. */
+/* Log lines and statistics about connections. An address that stays down or keeps flapping logs once a minute. */
 #ifndef DOMICILE_CLIENT_ENDPOINT_REPORT_H
 #define DOMICILE_CLIENT_ENDPOINT_REPORT_H
 

@@ -393,6 +393,10 @@ static void test_refused_writes_fail_for_certain(void **state)
 	disconnect();
 	expect(put(), DOM_CANNOT_CONNECT, "certificate revoked");
 	expect(put(), DOM_CANNOT_CONNECT, "certificate revoked");
+	tick(); /* It returns to the seed, which is the same address. */
+	const struct endpoint *seed = endpoint_find(client, 0, ENDPOINT_ACTIVE);
+	assert_non_null(seed);
+	RUN_UNTIL(seed->rejection[0] != '\0');
 	assert_int_equal(logged("error: cannot connect"), 1);
 	node.barred = "next";
 	expect(renew_as("next"), DOM_OK, "");
