@@ -692,7 +692,7 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 			heard_refusal(endpoint, bytes_text(why));
 			note_rejection(endpoint);
 		}
-		if (!client->resolved) {
+		if (!client->resolved || router_epoch(client->router) == 0) {
 			struct text text;
 			text_init(&text, client->why, sizeof(client->why));
 			text_add(&text, endpoint->address);

@@ -55,6 +55,29 @@ void unavailable_explain(struct dom_client *client, struct outage_group group, c
 	append_outage(message, &outage, router_map(client->router), group);
 }
 
+static void explain_no_map(struct dom_client *client, char message[MESSAGE_SIZE])
+{
+	char why[MESSAGE_SIZE] = "this node has not received it yet";
+	struct text text;
+
+	if (client->own == NULL)
+		fetch_explain_no_map(client, why);
+	text_init(&text, message, MESSAGE_SIZE);
+	text_add(&text, "cannot get the cluster map: ");
+	text_add(&text, why);
+}
+
+bool unavailable_end_without_map(struct dom_call *call)
+{
+	char message[MESSAGE_SIZE];
+
+	if (router_epoch(call->client->router) != 0)
+		return false;
+	explain_no_map(call->client, message);
+	call_end(call, STATUS_QUORUM_UNAVAILABLE, message);
+	return true;
+}
+
 static bool says_locked(const struct message_reply *reply)
 {
 	return reply->status == STATUS_QUORUM_UNAVAILABLE && reply->more;
@@ -183,6 +206,8 @@ void unavailable_explain_run(struct run *run, enum status status)
 		unavailable_explain(run->call->client, (struct outage_group){ 0 }, operation->text);
 	if (!unavailable_status(status) || operation->rejected)
 		return;
+	if (router_epoch(operation->router) == 0)
+		explain_no_map(run->call->client, operation->text);
 	if (status != STATUS_UNKNOWN_OUTCOME && operation_needs_write_access(&operation->spec) &&
 		strstr(operation->text, "nothing was") == NULL)
 		append(operation->text, "nothing was changed");

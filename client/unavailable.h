@@ -12,6 +12,8 @@ bool unavailable_status(enum status status);
 void unavailable_explain(struct dom_client *client, struct outage_group group, char message[MESSAGE_SIZE]);
 /* Whether this client finds too many of the shard's voters unreachable. */
 bool unavailable_lacks_quorum(struct dom_client *client, const struct map_shard *shard);
+/* Ends the call, and says why, if the client has no cluster map. False: it has one. */
+bool unavailable_end_without_map(struct dom_call *call) MUST;
 /* Remembers the node if its reply says that the policy is locked there. */
 void unavailable_note_reply(struct run *run, uint64_t node, const struct message_reply *reply);
 /* Takes the answer to the SLOT_LOCK ping that unavailable_limit_wait() sends to a move's destination. */

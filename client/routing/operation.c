@@ -243,6 +243,8 @@ static enum status settle(struct operation_machine *operation)
 {
 	struct operation_spec *spec = &operation->spec;
 	struct router_target target;
+	if (router_epoch(operation->router) == 0)
+		return STATUS_QUORUM_UNAVAILABLE;
 	if (operation->target.map_epoch == router_epoch(operation->router))
 		return STATUS_OK;
 	if (operation->step != STEP_NONE)

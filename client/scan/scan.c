@@ -18,6 +18,7 @@
 #include "client/scan/listing.h"
 #include "client/scan/range.h"
 #include "client/scan/subjects.h"
+#include "client/unavailable.h"
 
 enum {
 	PLANS_MAX = 8,
@@ -360,7 +361,6 @@ static void plan(struct dom_call *call)
 
 static void scan_start(struct dom_call *call)
 {
-	struct dom_client *client = call->client;
 	if (call->limit == 0)
 		call->limit = SCAN_ROWS_MAX;
 	call->parts = calloc(1, sizeof(*call->parts));
@@ -369,10 +369,8 @@ static void scan_start(struct dom_call *call)
 		return;
 	}
 	call->parts->deadline_ns = client_now() + call->timeout_ns;
-	if (router_epoch(client->router) == 0) {
-		call_end(call, STATUS_QUORUM_UNAVAILABLE, "no cluster map is known yet");
+	if (unavailable_end_without_map(call))
 		return;
-	}
 	if (listing_has_cursor(call) && !listing_start(call))
 		return;
 	if ((listing_of(call)->flags & LISTING_EXPORT) != 0)

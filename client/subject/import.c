@@ -8,6 +8,7 @@
 
 #include "client/client_internal.h"
 #include "client/subject/subject.h"
+#include "client/unavailable.h"
 #include "wire/txn.h"
 
 enum {
@@ -353,10 +354,8 @@ static void import_start(struct dom_call *call)
 {
 	struct subject_import *import = call->state;
 
-	if (router_epoch(call->client->router) == 0) {
-		call_end(call, STATUS_QUORUM_UNAVAILABLE, "no cluster map is known yet");
+	if (unavailable_end_without_map(call))
 		return;
-	}
 	import->deadline_ns = client_now() + call->timeout_ns;
 	plan_rows(call);
 	if (import->row_count < call->row_count)

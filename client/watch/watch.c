@@ -20,6 +20,7 @@
 #include <stdlib.h>
 
 #include "client/client_internal.h"
+#include "client/unavailable.h"
 
 enum {
 	PLANS_MAX = 8,
@@ -261,10 +262,8 @@ static void feed_start(struct dom_call *feed)
 		call_end(feed, STATUS_NO_MEMORY, NULL);
 		return;
 	}
-	if (router_epoch(feed->client->router) == 0) {
-		call_end(feed, STATUS_QUORUM_UNAVAILABLE, "no cluster map is known yet");
+	if (unavailable_end_without_map(feed))
 		return;
-	}
 	feed->parts->failed = STATUS_STALE_MAP; /* there is no plan yet */
 	go_on(feed);
 }

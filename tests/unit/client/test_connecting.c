@@ -289,6 +289,25 @@ static void test_waiting_for_the_cluster(void **state)
 	expect_connect(DOM_INVALID, "endpoints must be");
 }
 
+/* Only an administrator can connect to a node that has no map. */
+static void test_calls_without_a_map_say_why(void **state)
+{
+	char why[MESSAGE_SIZE];
+	(void)state;
+	node.epoch = 0;
+	options.cert_file = "ops.crt";
+	options.key_file = "ops.key";
+	expect_connect(DOM_OK, "");
+	snprintf(why, sizeof(why), "cannot get the cluster map: %s belongs to no cluster yet", node.ports[0].address);
+	expect(put_within(50), DOM_QUORUM_UNAVAILABLE, why);
+	expect(dom_scan(client, (dom_bytes){ "k/", 2 }, (dom_bytes){ 0 }, 1, NULL), DOM_QUORUM_UNAVAILABLE, why);
+
+	node.ports[0].down = true;
+	disconnect();
+	snprintf(why, sizeof(why), "cannot get the cluster map: %s: ", node.ports[0].address);
+	expect(put_within(50), DOM_QUORUM_UNAVAILABLE, why);
+}
+
 static void test_returning_to_the_seeds(void **state)
 {
 	char seeds[80];
@@ -600,6 +619,7 @@ int main(void)
 		TEST(test_environment),
 		TEST(test_pem_text),
 		TEST(test_waiting_for_the_cluster),
+		TEST(test_calls_without_a_map_say_why),
 		TEST(test_returning_to_the_seeds),
 		TEST(test_a_ping_sent_during_the_tick_has_not_timed_out),
 		TEST(test_a_silent_node_does_not_hold_up_the_map),
