@@ -1,5 +1,6 @@
 /* Storage gets its worst case whenever the limit allows. Small replicas need a fraction of that, so under a low limit
- * the ports still get a quarter of what small replicas leave, instead of nothing. */
+ * the ports still get a quarter of what small replicas leave, instead of nothing. Table files are
+ * then limited to the rest. */
 #include "server/daemon/connection_limits.h"
 
 enum {
@@ -49,6 +50,7 @@ struct connection_limits connection_limits_derive(const struct descriptor_demand
 		.privileged = admins + (uint32_t)demand->peers * INBOUND_PER_PEER,
 		.handshakes = share(available / 8, HANDSHAKES_MAX),
 		.http = demand->http ? share(available / 8, HTTP_FIRST_MAX) : 0,
+		.table_files = if_small > available ? if_small - available : 0,
 		.starved = if_small < PORT_DESCRIPTORS_MIN,
 	};
 

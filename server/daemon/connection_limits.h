@@ -20,6 +20,7 @@ struct connection_limits {
 	uint32_t privileged;  /* Native port: additional slots for nodes and administrators. */
 	uint32_t handshakes;  /* Native port: additional slots for connections that are not authenticated yet. */
 	uint32_t http, redis; /* 0 if the port is disabled. */
+	uint64_t table_files; /* Descriptors that remain for the table files of all replicas. */
 	bool starved;	      /* The descriptor limit is too low for this many replicas and peers. */
 };
 

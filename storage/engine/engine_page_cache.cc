@@ -10,6 +10,8 @@
 #include <system_error>
 #include <unistd.h>
 
+#include "storage/engine/descriptor_cache.h"
+
 namespace
 {
 
@@ -62,16 +64,36 @@ IOStatus system_error(const std::string &path)
 	return IOStatus::IOError(path, text);
 }
 
+/* Keeps a file open during one call. */
+class descriptor
+{
+      public:
+	explicit descriptor(cached_file *file) : fd(cached_file_acquire(file, !must_not_block)), file_(file)
+	{
+	}
+
+	~descriptor()
+	{
+		if (fd >= 0)
+			cached_file_release(file_);
+	}
+
+	const int fd; /* -1 if the file is closed. */
+
+      private:
+	cached_file *const file_;
+};
+
 class readable_file final : public rocksdb::FSRandomAccessFile
 {
       public:
-	readable_file(int fd, std::string path) : fd_(fd), path_(std::move(path))
+	readable_file(cached_file *file, std::string path) : file_(file), path_(std::move(path))
 	{
 	}
 
 	~readable_file() override
 	{
-		close(fd_);
+		cached_file_close(file_);
 	}
 
 	IOStatus Read(uint64_t offset, size_t size, const IOOptions &, rocksdb::Slice *result, char *scratch,
@@ -88,22 +110,29 @@ class readable_file final : public rocksdb::FSRandomAccessFile
 	IOStatus Prefetch(uint64_t offset, size_t size, const IOOptions &, IODebugContext *) override
 	{
 		const opening_call call(reads_ < READS_TO_OPEN);
+		const descriptor open(file_);
 
-		(void)readahead(fd_, static_cast<off_t>(offset), size); /* The read itself reports any error. */
-		return IOStatus::OK();
+		if (open.fd >= 0)
+			(void)readahead(open.fd, static_cast<off_t>(offset), size);
+		return IOStatus::OK(); /* The read itself reports any error. */
 	}
 
 	void Hint(AccessPattern pattern) override
 	{
-		(void)posix_fadvise(fd_, 0, 0, pattern == kRandom ? POSIX_FADV_RANDOM : POSIX_FADV_NORMAL);
+		const descriptor open(file_);
+
+		if (open.fd >= 0)
+			(void)posix_fadvise(open.fd, 0, 0, pattern == kRandom ? POSIX_FADV_RANDOM : POSIX_FADV_NORMAL);
 	}
 
       private:
 	/* Any failure is a refusal, also from a file system without RWF_NOWAIT. The blocking read finds real ones. */
 	IOStatus read_cached(uint64_t offset, const iovec &to) const
 	{
-		if (use == PAGE_CACHE_REFUSED || to.iov_len > SMALL_READ_MAX ||
-			preadv2(fd_, &to, 1, static_cast<off_t>(offset), RWF_NOWAIT) !=
+		const descriptor open(file_);
+
+		if (open.fd < 0 || use == PAGE_CACHE_REFUSED || to.iov_len > SMALL_READ_MAX ||
+			preadv2(open.fd, &to, 1, static_cast<off_t>(offset), RWF_NOWAIT) !=
 				static_cast<ssize_t>(to.iov_len))
 			return refuse();
 		use = PAGE_CACHE_READ;
@@ -113,8 +142,12 @@ class readable_file final : public rocksdb::FSRandomAccessFile
 	/* Lowers *size at the end of the file. */
 	IOStatus read_blocking(uint64_t offset, char *to, size_t *size) const
 	{
+		const descriptor open(file_);
+
+		if (open.fd < 0)
+			return system_error(path_);
 		for (size_t done = 0; done < *size;) {
-			const ssize_t got = pread(fd_, to + done, *size - done, static_cast<off_t>(offset + done));
+			const ssize_t got = pread(open.fd, to + done, *size - done, static_cast<off_t>(offset + done));
 
 			if (got > 0)
 				done += static_cast<size_t>(got);
@@ -126,7 +159,7 @@ class readable_file final : public rocksdb::FSRandomAccessFile
 		return IOStatus::OK();
 	}
 
-	const int fd_;
+	cached_file *const file_;
 	const std::string path_;
 	mutable std::atomic<unsigned> reads_{ 0 }; /* Counted up to READS_TO_OPEN. */
 };
@@ -150,11 +183,11 @@ class file_system final : public rocksdb::FileSystemWrapper
 		if (must_not_block)
 			return refuse();
 		const opening_call call(true);
-		const auto fd = static_cast<int>(TEMP_FAILURE_RETRY(open(path.c_str(), O_RDONLY | O_CLOEXEC)));
+		cached_file *opened = cached_file_open(path.c_str());
 
-		if (fd < 0)
+		if (opened == nullptr)
 			return system_error(path);
-		*file = std::make_unique<readable_file>(fd, path);
+		*file = std::make_unique<readable_file>(opened, path);
 		return IOStatus::OK();
 	}
 

@@ -17,13 +17,14 @@
 #include "server/metrics/metrics.h"
 #include "server/node/counts.h"
 #include "server/redis/connection_limit.h"
+#include "storage/engine/descriptor_cache.h"
 #include "storage/engine/table_files.h"
 #include "wire/congestion.h"
 
 /* A condition outlasts its last event by this long, so that it does not flap. */
 static const uint64_t CONDITION_HOLD_NS = 3000000000;
 
-enum { DESCRIPTOR_LIMIT_MIN = 64 };
+enum { DESCRIPTOR_LIMIT_MIN = 64, RECOMMENDED_BASE = 1024, RECOMMENDED_PER_REPLICA = 128 };
 
 enum port { PORT_NATIVE, PORT_HTTP, PORT_REDIS, PORT_COUNT };
 static const char *const port_labels[PORT_COUNT] = { "clients", "http", "redis" };
@@ -63,6 +64,7 @@ bool resources_check_limit(struct server_failure *failure)
 {
 	char problem[96];
 
+	descriptor_cache_set_limit(table_files_pool(descriptor_limit()));
 	snprintf(problem, sizeof(problem), "the file descriptor limit is %" PRIu64 ", but a node needs at least %d",
 		descriptor_limit(), DESCRIPTOR_LIMIT_MIN);
 	return descriptor_limit() >= DESCRIPTOR_LIMIT_MIN ||
@@ -101,8 +103,9 @@ static void report_connections(struct resources *resources, bool starved)
 	if (starved)
 		snprintf(detail, sizeof(detail),
 			"the file descriptor limit of %" PRIu64 " is too low for %" PRIu64 " replicas and %" PRIu64
-			" peers",
-			demand->limit, demand->replicas, demand->peers);
+			" peers; raise it to %" PRIu64,
+			demand->limit, demand->replicas, demand->peers,
+			RECOMMENDED_BASE + RECOMMENDED_PER_REPLICA * demand->replicas);
 	node_condition_set(
 		server_node(resources->server), CONDITION_CONNECTION_LIMIT, detail[0] != '\0' ? detail : NULL);
 }
@@ -138,8 +141,10 @@ void resources_update(struct resources *resources)
 
 	resources->demand = current_demand(server);
 	struct descriptor_demand outside_pool = resources->demand;
-	outside_pool.limit -= table_files_pool(outside_pool.limit);
+	const uint64_t pool = table_files_pool(outside_pool.limit);
+	outside_pool.limit -= pool;
 	struct connection_limits limits = connection_limits_derive(&outside_pool);
+	descriptor_cache_set_limit(pool + limits.table_files);
 	resources->ports[PORT_NATIVE] = listener_limit_connections(server->listener, &limits);
 	if (server->web)
 		resources->ports[PORT_HTTP] = web_limit_connections(server->web, limits.http);

@@ -10,6 +10,7 @@
 #include "base/io_error.h"
 #include "server/daemon/front/resources.h"
 #include "storage/engine/engine_internal.h"
+#include "storage/engine/table_files.h"
 #include "tests/unit/server/shell.h"
 
 static uint64_t total(struct connection_limits limits)
@@ -28,9 +29,11 @@ static void ports_leave_room_for_storage_and_peers(void **state)
 			uint64_t others = total(limits) + demand.journal_segments + 2 * demand.peers + 32;
 			assert_true(total(limits) <= previous);
 			assert_true(limits.clients > 0 && limits.privileged > 2 * demand.peers);
-			assert_true(limits.starved || others + 12 * replicas <= limit);
-			if (limit >= 1024 + 128 * replicas)
+			assert_true(limits.starved || others + 12 * replicas + limits.table_files <= limit);
+			if (limit >= 1024 + 128 * replicas) {
 				assert_true(!limits.starved && others + 80 * replicas <= limit);
+				assert_true(limits.table_files >= TABLE_FILES_BASE * replicas);
+			}
 			previous = total(limits);
 		}
 	}

@@ -18,6 +18,7 @@
 
 #include "base/large_key.h"
 #include "base/prng.h"
+#include "storage/engine/descriptor_cache.h"
 #include "storage/engine/engine_internal.h"
 #include "storage/engine/engine_page_cache.h"
 #include "storage/engine/table_files.h"
@@ -87,6 +88,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
 	(void)state;
+	descriptor_cache_set_limit(UINT64_MAX);
 	engine_close(engine);
 	assert_int_equal(shared->spare_files, table_files_pool(DESCRIPTOR_LIMIT));
 	assert_int_equal(engine_remove(shared, 1), STATUS_OK);
@@ -311,6 +313,44 @@ static void tables_stay_open_within_the_pool(void **state)
 	assert_in_range(descriptors, tables, DESCRIPTOR_LIMIT);
 	assert_int_equal(table_files_loan(100, 100000), 50);
 	assert_int_equal(table_files_loan(table_files_pool(1024), 100000), 0);
+}
+
+static unsigned open_descriptors(void)
+{
+	unsigned count = 0;
+	assert_int_equal(disk_list("/proc/self/fd", count_name, &count), STATUS_OK);
+	return count;
+}
+
+/* RocksDB's own limit is above the process's here, as the sum of many engines' limits can be. */
+static void an_engine_works_with_more_tables_than_descriptors(void **state)
+{
+	enum { CACHED = 4, TEMPORARY = 16 };
+	const unsigned without_tables = open_descriptors();
+	struct buffer *row;
+	(void)state;
+	fill();
+	assert_true(open_descriptors() > without_tables + TABLE_FILES_BASE);
+	descriptor_cache_set_limit(CACHED);
+	assert_in_range(open_descriptors(), without_tables, without_tables + CACHED);
+
+	const struct rlimit low = { without_tables + CACHED + TEMPORARY, DESCRIPTOR_LIMIT };
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &low), 0);
+	assert_int_equal(scan("", "", false, STATUS_END), 20000);
+	write_rows("a", 0, 20000, 100, VALUE_SIZE);
+	flush();
+	rocksdb_compact_range(engine->db, NULL, 0, NULL, 0);
+	assert_int_equal(engine_health(engine), STATUS_OK);
+	descriptor_cache_set_limit(0);
+	restart();
+	assert_int_equal(engine_get(engine, ENGINE_SPACE_KEYS, bytes_text("a00000000"), &row), STATUS_OK);
+	buffer_unref(row);
+	descriptor_cache_set_limit(0); /* Closes that table, and a read that must not block does not open it. */
+	cached_reads = 1;
+	assert_int_equal(engine_get_cached(engine, ENGINE_SPACE_KEYS, bytes_text("a00000050"), &row), STATUS_BUSY);
+	assert_int_equal(cached_reads, 1);
+	cached_reads = 0;
+	assert_int_equal(scan("", "", false, STATUS_END), 20000);
 }
 
 /* After a restart most tables are not open, and RocksDB then answers a cache-only read with an empty value. */
@@ -538,6 +578,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(reclaiming_is_due_after_many_deletions, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(tables_stay_open_within_the_pool, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_cached_read_of_a_closed_table_is_busy, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(an_engine_works_with_more_tables_than_descriptors, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(removal_returns_its_descriptors, set_up, tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
