@@ -4,6 +4,7 @@ import (
 	linked "container/list"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,18 +15,42 @@ type turns struct {
 }
 
 // A turn is a transaction's place in a queue. It joins one at most, so no two wait for each other.
+//
+// A function that has a turn and is not reading may be waiting for a nested transaction, on any goroutine. So one that
+// starts at such a time joins no queue until that function has returned.
 type turn struct {
 	turns    *turns
 	deadline time.Time
 	key      string
 	place    *linked.Element // nil until it has joined a queue.
 	ready    chan struct{}   // Closed once it is first.
+	attempt  atomic.Pointer[Txn]
+	outers   []*Txn
+}
+
+func (s *turns) newTurn(deadline time.Time) *turn {
+	t := &turn{turns: s, deadline: deadline}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, queue := range s.queues {
+		holder := queue.Front().Value.(*turn).attempt.Load()
+		if !holder.returned.Load() && holder.openReads.Load() == 0 {
+			t.outers = append(t.outers, holder)
+		}
+	}
+	return t
 }
 
 // join queues for the first of the keys that has a queue. With start, it starts one if there is none.
 func (t *turn) join(start bool, keys ...string) {
 	t.turns.mu.Lock()
 	defer t.turns.mu.Unlock()
+	for _, outer := range t.outers {
+		if !outer.returned.Load() {
+			return
+		}
+	}
+	t.outers = nil
 	for _, key := range keys {
 		queue := t.turns.queues[key]
 		if t.place != nil || (queue == nil && !start) {

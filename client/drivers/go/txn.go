@@ -28,6 +28,7 @@ type Txn struct {
 	turn    *turn
 
 	openReads atomic.Int32 // Including those that wait for mu.
+	returned  atomic.Bool  // Like ended, for other transactions, which must not wait for mu.
 
 	mu       sync.Mutex
 	ended    bool
@@ -73,7 +74,7 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 	}
 	// Each commit gets the whole timeout. With only the remainder, contention would end in an unknown outcome.
 	deadline := time.Now().Add(o.timeout)
-	place := &turn{turns: &c.turns, deadline: deadline}
+	place := c.turns.newTurn(deadline)
 	defer place.leave()
 	var previous expectation
 	for backoff := firstBackoff; ; {
@@ -87,6 +88,7 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 			writes:   map[string]txnWrite{},
 			aliases:  map[txnAlias]int64{},
 		}
+		place.attempt.Store(t)
 		result, conflict, err := t.attempt(fn)
 		if conflict == nil {
 			return result, err
@@ -281,6 +283,7 @@ func (t *Txn) update(change func()) error {
 // run calls fn. Afterwards nothing can change t, so the commit needs no lock.
 func (t *Txn) run(fn func(*Txn) error) error {
 	defer func() {
+		t.returned.Store(true)
 		open := t.openReads.Load() > 0 // Before the lock, which waits for them.
 		t.mu.Lock()
 		defer t.mu.Unlock()

@@ -72,6 +72,23 @@ func TestAReadDoesNotReplaceAnExpectation(t *testing.T) {
 	}
 }
 
+func TestANestedTransactionDoesNotWaitForTheOuterOnesTurn(t *testing.T) {
+	client := connect(t)
+	started := time.Now()
+	var seen []byte
+	must(client.Transaction(ctx, func(txn *domicile.Txn) error {
+		if must(txn.GetMany(t.Name()))[0] == nil { // After this conflict, the second run has the turn.
+			return errorOf(client.Put(ctx, t.Name(), value))
+		}
+		return errorOf(client.Transaction(ctx, func(nested *domicile.Txn) (err error) {
+			seen, err = nested.Get(t.Name())
+			return err
+		}, domicile.Timeout(time.Minute)))
+	}))
+	equal(t, seen, value)
+	equal(t, time.Since(started) < time.Minute, true)
+}
+
 func TestAnErrorAfterInconsistentReadsReruns(t *testing.T) {
 	client := connect(t)
 	for failure, want := range map[error]int{

@@ -157,6 +157,19 @@ final class ApiTest {
         Check.equal(List.of(failure), List.of(closed.getSuppressed()));
     }
 
+    static void testNestedTransactionDoesNotWaitForTheOuterOnesTurn(Client client, Bytes key) {
+        Duration timeout = Duration.ofSeconds(60);
+        long started = System.nanoTime();
+        Check.equal(Optional.of(key), client.transaction(txn -> {
+            if (txn.get(key).isEmpty()) {
+                client.put(key, key); // After this conflict, the second run has the turn.
+                return Optional.empty();
+            }
+            return client.transaction(nested -> nested.get(key), Option.timeout(timeout));
+        }));
+        Check.equal(true, System.nanoTime() - started < timeout.toNanos());
+    }
+
     static void testHopelessExpectRunsTwice(Client client, Bytes key) {
         AtomicInteger runs = new AtomicInteger();
         Check.fails(DomicileException.Conflict.class, () -> client.transaction(txn -> {

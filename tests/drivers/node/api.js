@@ -164,6 +164,17 @@ test('an error after reads from different instants reruns the function', async (
 	assert.deepEqual([name, cause], ['ClosedError', ordinary]);
 });
 
+test('a nested transaction does not wait for the turn of the outer one', async (client) => {
+	const key = 'txn/nested';
+	const started = performance.now();
+	const value = await client.transaction(async (txn) => {
+		if (!(await txn.get(key))) return client.put(key, 'x'); // After this conflict, the second run has the turn.
+		return client.transaction((nested) => nested.get(key), { timeoutMs: 60000 });
+	});
+	assert.equal(String(value), 'x');
+	assert.ok(performance.now() - started < 59000);
+});
+
 test('the same expect() failing twice in a row ends a transaction', async (client) => {
 	for (const writes of [false, true]) {
 		const versions = [1n, 2n, 2n, 0n];

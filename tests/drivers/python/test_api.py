@@ -8,6 +8,7 @@ import os
 import pickle
 import shutil
 import tarfile
+import time
 import unittest
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
@@ -116,6 +117,16 @@ class Api(unittest.TestCase):
         with self.assertRaises(domicile.ClosedError) as caught:
             self.db.transaction(lambda txn: (txn.get("a"), txn.get("b"), self.db.close(), 1 / 0))
         self.assertIsInstance(caught.exception.__cause__, ZeroDivisionError)
+
+    def test_nested_transaction_does_not_wait_for_the_outer_ones_turn(self) -> None:
+        def outer(txn: domicile.Transaction) -> object:
+            if txn.get(self.key) is None:
+                return self.db.put(self.key, "x")  # After this conflict, the second run has the turn.
+            return self.db.transaction(lambda nested: nested.get(self.key), timeout=60)
+
+        started = time.monotonic()
+        self.assertEqual(self.db.transaction(outer), b"x")
+        self.assertLess(time.monotonic() - started, 60)
 
     def test_same_expectation_failing_twice_ends_a_transaction(self) -> None:
         for writes in (False, True):

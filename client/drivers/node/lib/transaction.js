@@ -66,6 +66,7 @@ class Transaction {
 	/** @param {Channel} channel @param {validate.CallOptions} options @param {Turn} turn */
 	constructor(channel, { timeoutMs, signal, session, policy, traceparent }, turn) {
 		this.#turn = turn;
+		turn.attempt = { running: () => !this.#ended, reading: () => this.#openReads.size > 0 };
 		this.#channel = channel;
 		this.#readOptions = { timeoutMs, signal, session, policy, traceparent };
 	}

@@ -4,9 +4,19 @@
 const { unlessAborted } = require('./abort');
 
 /** @typedef {Map<string, Set<Turn>>} Queues The transactions that compete for each key, in order of arrival. */
+/** @typedef {{ running(): boolean, reading(): boolean }} Attempt One run of a transaction's function. */
 
-/** A transaction's place in a queue. It joins one at most, so no two wait for each other. */
+/**
+ * A transaction's place in a queue. It joins one at most, so no two wait for each other.
+ *
+ * A function that has a turn and is not reading may be waiting for a nested transaction. So one that starts at such a
+ * time joins no queue until that function has returned.
+ */
 class Turn {
+	/** @type {Attempt | undefined} */
+	attempt;
+	/** @type {Attempt[]} */
+	#outers = [];
 	#queues;
 	#deadline;
 	#signal;
@@ -22,6 +32,8 @@ class Turn {
 		this.#queues = queues;
 		this.#deadline = deadline;
 		this.#signal = signal;
+		for (const [{ attempt }] of queues.values())
+			if (attempt?.running() && !attempt.reading()) this.#outers.push(attempt);
 	}
 
 	/** Queues behind the transactions that already compete for one of the keys. @param {string[]} keys */
@@ -31,7 +43,8 @@ class Turn {
 
 	/** Queues for the key. Returns a promise only if it has to wait. @param {string | undefined} key */
 	take(key) {
-		if (this.#key === undefined && key !== undefined && !this.#left) {
+		const nested = this.#outers.some((outer) => outer.running());
+		if (this.#key === undefined && key !== undefined && !this.#left && !nested) {
 			const queue = this.#queues.get(key) ?? new Set();
 			this.#key = key;
 			this.#queues.set(key, queue.add(this));
@@ -55,6 +68,7 @@ class Turn {
 
 	leave() {
 		this.#left = true;
+		this.#outers = [];
 		this.#wake();
 		if (this.#key === undefined) return;
 		const queue = /** @type {Set<Turn>} */ (this.#queues.get(this.#key));

@@ -196,7 +196,7 @@ async def run_transaction(connection: Connection, turns: Turns, function: Callab
     turn = Turn(turns, connection.waiter, deadline)
     try:
         while True:
-            transaction = AsyncTransaction(connection, read_options, turn)
+            transaction = turn.attempt = AsyncTransaction(connection, read_options, turn)
             try:
                 return await transaction._attempt(function, commit_options)
             except ConflictError as error:

@@ -77,6 +77,7 @@ public final class Transaction {
         Optional<Expectation> previous = Optional.empty();
         for (long backoff = BACKOFF_MIN_NS;; backoff = Math.min(2 * backoff, BACKOFF_MAX_NS)) {
             Transaction attempt = new Transaction(owner, options, turn);
+            turn.begin(attempt);
             try {
                 T value = attempt.apply(function);
                 attempt.commit();
@@ -301,6 +302,14 @@ public final class Transaction {
         }
         byte[][] arrays = Arguments.arrays(keys);
         return read(client -> Native.getMany(client, arrays, options.forReads()), Reply::toEntries);
+    }
+
+    boolean isRunning() {
+        return !finished;
+    }
+
+    boolean isReading() {
+        return openReads.get() > 0;
     }
 
     private void awaitTurn(List<Bytes> keys) {

@@ -1,5 +1,6 @@
 package domicile;
 
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -13,10 +14,17 @@ final class Turns {
     /** In order of arrival. Its monitor guards the sets too. */
     private final Map<Bytes, Set<Turn>> queues = new HashMap<>();
 
-    /** A transaction's place in a queue. It joins one at most, so no two wait for each other. */
+    /**
+     * A transaction's place in a queue. It joins one at most, so no two wait for each other.
+     *
+     * <p>A function that has a turn and is not reading may be waiting for a nested transaction, on any thread. So one
+     * that starts at such a time joins no queue until that function has returned.
+     */
     final class Turn implements AutoCloseable {
         private final CountDownLatch ready = new CountDownLatch(1);
         private final long deadline;
+        private final List<Transaction> outers = new ArrayList<>();
+        private volatile Transaction attempt;
         /** Null until it has joined a queue. */
         private Bytes key;
         /** A read on another thread that outlives the transaction must not queue. */
@@ -25,6 +33,18 @@ final class Turns {
         /** The deadline is by {@link System#nanoTime}. */
         Turn(long deadline) {
             this.deadline = deadline;
+            synchronized (queues) {
+                for (Set<Turn> queue : queues.values()) {
+                    Transaction holder = queue.iterator().next().attempt;
+                    if (holder.isRunning() && !holder.isReading()) {
+                        outers.add(holder);
+                    }
+                }
+            }
+        }
+
+        void begin(Transaction next) {
+            attempt = next;
         }
 
         /** Waits behind the transactions that already compete for one of the keys. */
@@ -44,7 +64,8 @@ final class Turns {
         }
 
         private void join(Bytes contended) {
-            if (closed || key != null || contended.equals(Bytes.EMPTY)) {
+            boolean nested = outers.stream().anyMatch(Transaction::isRunning);
+            if (closed || nested || key != null || contended.equals(Bytes.EMPTY)) {
                 return;
             }
             key = contended;
@@ -70,6 +91,7 @@ final class Turns {
         public void close() {
             synchronized (queues) {
                 closed = true;
+                outers.clear();
                 if (key == null) {
                     return;
                 }
