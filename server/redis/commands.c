@@ -209,7 +209,8 @@ const struct command commands[] = {
 	CONNECTION("reset", 1, F | U | A | G, answer_reset, "6.2.0", "", "Resets the connection's state.", NULL),
 	TASK("scan", -2, 0, "generic", task_scan, "2.8.0", "cursor [MATCH pattern] [COUNT count] [TYPE type]",
 		"Iterates over the keys of the database.",
-		"keys come in byte order; leaves out keys that may not be read from here"),
+		"keys come in byte order; leaves out keys that may not be read from here, or fails, as `redis.scans` "
+		"says"),
 	{ .name = "script",
 		.arity = -2,
 		.kind = COMMAND_WHOLE,
