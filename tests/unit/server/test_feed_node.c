@@ -14,7 +14,9 @@
 #include "server/node/feed/internal.h"
 #include "server/node/verbs.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/txn/intents_internal.h"
 #include "tests/unit/server/direct_requests.h"
+#include "tests/unit/server/txn_parts.h"
 #include "wire/command_add.h"
 
 #define REGION "eu/ie/eu-west-1"
@@ -563,6 +565,41 @@ static void test_writes_that_many_feeds_copy_take_turns(void **state)
 	}
 }
 
+static const struct message_reply *take_step(struct txn_step step, struct command parts)
+{
+	const struct txn_participant only = { replica()->group, 1 };
+	const struct message_reply *reply = await(send_request((struct message_request){ .operation = OPERATION_TXN,
+		.client = 4,
+		.sequence = requests + 1,
+		.value = parts.value,
+		.txn_step = step_bytes(step, &only, step.kind == TXN_STEP_PREPARE) }));
+
+	assert_int_equal(reply->status, STATUS_OK);
+	return reply;
+}
+
+/* `domctl feed read` ends at the first page that is drained. */
+static void test_a_feed_is_not_drained_while_commits_are_paced(void **state)
+{
+	(void)state;
+	define("paced");
+	create();
+	struct feed_queues *queues = (struct feed_queues *)driver_feeds(replica()->driver);
+	struct txn_step step = { .kind = TXN_STEP_PREPARE, .id = { 4, 1 }, .start_us = server_time().wall_us };
+
+	replica_intents(replica()->driver)->maintaining++; /* Recovery then proposes nothing. */
+	step.version = take_step(step, TXN(putting("paced/a", "1")))->version;
+	queues->heavy_ns = server_time().now_ns + 3600000 * MS_NS; /* The pause after a heavy entry. */
+	assert_false(expect_page(ask(OPERATION_FEED_READ, none), "").drained);
+
+	step.kind = TXN_STEP_COMMIT;
+	take_step(step, TXN(expecting("paced/a", 0)));
+	assert_true(expect_page(ask(OPERATION_FEED_READ, none), "a").drained);
+	queues->heavy_ns = 0;
+	replica_intents(replica()->driver)->maintaining--;
+	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_OK);
+}
+
 static void test_all_shards_of_a_lost_feed_stop_capturing(void **state)
 {
 	(void)state;
@@ -907,6 +944,7 @@ int main(void)
 		cmocka_unit_test(test_consumers_without_a_generation_replace_and_are_replaced),
 		cmocka_unit_test(test_an_initial_copy_with_progress_lets_changes_pass),
 		cmocka_unit_test(test_writes_that_many_feeds_copy_take_turns),
+		cmocka_unit_test(test_a_feed_is_not_drained_while_commits_are_paced),
 		cmocka_unit_test(test_all_shards_of_a_lost_feed_stop_capturing),
 		cmocka_unit_test(test_only_a_member_of_the_lost_shard_is_believed),
 		cmocka_unit_test(test_an_addition_is_a_put_of_its_sum),
