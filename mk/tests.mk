@@ -128,7 +128,7 @@ $(OUT)/tests/unit/storage/test_engine_gaps: LDFLAGS_ALL += -Wl,--wrap=rocksdb_pe
 $(OUT)/tests/unit/storage/test_engine_scale: LDFLAGS_ALL += -Wl,--wrap=preadv2,--wrap=pread
 $(addprefix $(OUT)/tests/unit/wire/,test_coalescer test_connection): LDFLAGS_ALL += -Wl,--wrap=getsockopt
 $(OUT)/tests/unit/storage/test_encrypted_files: LDFLAGS_ALL += -Wl,--wrap=disk_sync_dir
-$(OUT)/tests/unit/server/test_restore_run: LDFLAGS_ALL += -Wl,--wrap=clock_boot_ns
+$(addprefix $(OUT)/tests/unit/server/test_restore_,run outage subjects): LDFLAGS_ALL += -Wl,--wrap=clock_boot_ns
 
 # --- the power-cut shim: LD_PRELOAD, no sanitizers ---------------------------------------------------
 $(BUILD)/powercut.so $(BUILD)/sick.so: $(BUILD)/%.so: tests/lib/%.c
