@@ -1,13 +1,16 @@
 /* `domctl cluster restore`: takes empty nodes to a serving cluster. See recovery.h. */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/view/json.h"
 #include "policy/backup/secrets.h"
 #include "policy/consent/approval.h"
 #include "policy/map/restore_table.h"
 #include "tools/backup/control.h"
+#include "tools/cli/whole_file.h"
 #include "tools/restore/placement.h"
 #include "tools/topology/recovery.h"
 
@@ -95,6 +98,78 @@ static int check_cluster(const struct up *up)
 	return EXIT_OK;
 }
 
+static bool has_address(const struct cluster_file *file, const char *address)
+{
+	for (uint32_t i = 0; i < file->node_count; i++)
+		if (strcmp(file->nodes[i].address, address) == 0)
+			return true;
+	return false;
+}
+
+/* Every node that answers is empty. The cluster of an earlier run is gone only if all its nodes are among them. */
+static int check_earlier_nodes(const struct up *up, const char *path)
+{
+	char address[ADDRESS_TEXT_MAX + 1], fix[PKI_PATH_MAX + 128];
+	FILE *list = fopen(path, "re");
+	bool answers = true;
+
+	if (list == NULL && errno == ENOENT)
+		return EXIT_OK;
+	if (list == NULL)
+		return fail(&up->admin, "DOM-D003", "cannot read the nodes of an earlier restore", NULL, "%s: %s", path,
+			strerror(errno));
+	while (answers && fgets(address, sizeof(address), list) != NULL) {
+		address[strcspn(address, "\n")] = '\0';
+		answers = has_address(up->file, address);
+	}
+	fclose(list);
+	if (answers)
+		return EXIT_OK;
+	snprintf(fix, sizeof(fix), "make a node of that run reachable; if they are all lost for good, delete %s", path);
+	return fail(&up->admin, "DOM-P005", "this would form a second cluster", fix,
+		"only empty nodes answer, and an earlier run restored into the node at %s, which does not", address);
+}
+
+/* Lists the members and the nodes that are about to join, unless no node is left that could form another cluster.
+ * Returns 0 or an errno value. */
+static int save_restored_nodes(const struct recovery *recovery, const char *path)
+{
+	const struct cluster_file *file = &recovery->up.deployment->file;
+	const struct cluster_map *map = recovery->up.session.map;
+	bool included[MAP_NODES_MAX], all = true;
+
+	for (uint32_t i = 0; i < file->node_count; i++) {
+		included[i] = !recovery->absent[i] ||
+			      (map != NULL && map_node_by_place(map, file->nodes[i].place.text) != NULL);
+		all &= included[i];
+	}
+	if (all)
+		return access(path, F_OK) != 0 || unlink(path) == 0 ? 0 : errno;
+	FILE *list = whole_file_open(path);
+
+	if (list == NULL)
+		return errno;
+	for (uint32_t i = 0; i < file->node_count; i++)
+		if (included[i])
+			fprintf(list, "%s\n", file->nodes[i].address);
+	return whole_file_commit(list);
+}
+
+/* A read-only directory must not stop a restore. */
+static int prevent_second_cluster(const struct recovery *recovery)
+{
+	char path[PKI_PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/restored-nodes", recovery->up.deployment->dir);
+	const int code = recovery->up.session.map == NULL ? check_earlier_nodes(&recovery->up, path) : EXIT_OK;
+	const int error = code == EXIT_OK ? save_restored_nodes(recovery, path) : 0;
+
+	if (error != 0)
+		fprintf(stderr, "warning: cannot update %s: %s; make sure that later runs reach a node of this one\n",
+			path, strerror(error));
+	return code;
+}
+
 static int form_cluster(struct recovery *recovery, struct cluster_file *file)
 {
 	struct up *up = &recovery->up;
@@ -105,6 +180,8 @@ static int form_cluster(struct recovery *recovery, struct cluster_file *file)
 		code = up_connect(up);
 	if (code == EXIT_OK)
 		code = check_cluster(up);
+	if (code == EXIT_OK && !up->drill)
+		code = prevent_second_cluster(recovery);
 	up->installing = up->session.map == NULL; /* The members of an existing cluster may be down. */
 	if (code == EXIT_OK && up->installing && recovery->absent[0])
 		code = up_allow_init(up);

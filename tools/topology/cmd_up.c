@@ -51,7 +51,6 @@ static int find_cluster(struct up *up)
 	if (flag_given(&up->admin, "check"))
 		return EXIT_OK;
 	up->admin.endpoint = up->file->nodes[0].address;
-	deployment_progress(up->deployment, "initializing cluster %s on %s", up->file->name, up->admin.endpoint);
 	return session_open(&up->session, &up->admin, AS_ADMIN);
 }
 
@@ -104,6 +103,8 @@ int up_form_cluster(struct up *up)
 	const struct cluster_file *file = up->file;
 
 	up->changed |= up->session.map == NULL;
+	if (up->session.map == NULL)
+		deployment_progress(up->deployment, "initializing cluster %s on %s", file->name, up->admin.endpoint);
 	for (uint32_t i = 0; i < file->topology.region_count && up->session.map != NULL; i++) {
 		if (map_region_find(up->session.map, file->topology.regions[i].name) != NULL)
 			continue;

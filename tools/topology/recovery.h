@@ -1,6 +1,7 @@
 /* The state and the steps of `cluster restore`. It forms the cluster with the steps of `cluster up`, and restores with
- * `backup restore`. It keeps no state of its own: the map's inventory says what is still missing, so a later run leaves
- * alone what an earlier one has restored. Functions that return int have called fail(), and return its exit code. */
+ * `backup restore`. The map's inventory says what is still missing, so a later run leaves alone what an earlier one has
+ * restored. DIR/restored-nodes only keeps that run from forming a second cluster.
+ * Functions that return int have called fail(), and return its exit code. */
 #ifndef DOMICILE_TOOLS_TOPOLOGY_RECOVERY_H
 #define DOMICILE_TOOLS_TOPOLOGY_RECOVERY_H
 
