@@ -66,7 +66,8 @@ void ledger_record_encode(const struct ledger_record *record, struct packer *pac
 /* The one encoding of each record and nothing else: INVALID; UNSUPPORTED: a newer version's. Borrows. */
 enum status ledger_record_decode(struct bytes bytes, struct ledger_record *record) MUST;
 /* A group was rebuilt from this replica after a lost quorum. Released clients reject unknown kinds, so this is a
- * snapshot that the node took from itself; first..last are the log indexes that were given up. */
+ * snapshot that the node took from itself; first..last are the log indexes that were given up. `last` is 0
+ * if the replica went on with --accept-data-loss instead. */
 static inline bool ledger_record_is_recovery(const struct ledger_record *record)
 {
 	return record->kind == LEDGER_SNAPSHOT_TAKEN && record->first != 0;

@@ -79,6 +79,9 @@ struct driver_owner {
 	void (*watch)(void *arg, uint64_t node, bool watch); /* liveness: a member came or went */
 	/* Whether `node` has answered a probe since this node restarted, or need not. NULL: always. */
 	bool (*disk_checked)(void *arg, uint64_t node);
+	/* Recovery is about to give up the log after `index`. False: ask again, the owner's record of that is not
+	 * durable yet. May be NULL. */
+	bool (*records_loss)(void *arg, struct driver *driver, uint64_t index);
 	/* The enum disk_level (storage/disk_budget.h) of this node or a peer. NULL: all disks have space. */
 	uint8_t (*disk_level)(void *arg, uint64_t node);
 	/* Whether the disk has room for more of a snapshot, after `received` bytes. The owner may keep a number for

@@ -5,6 +5,7 @@
 #include "server/replica/recovery/polling.h"
 #include "tests/sim/accidents.h"
 #include "tests/sim/disk_model.h"
+#include "tests/sim/ledgers.h"
 
 /* The three nodes in the EU, which hold every shard of the policy `eu-only`. */
 enum { KEEPER = 0, LAGGARD = 1, VICTIM = 3 };
@@ -82,13 +83,14 @@ static void play_rollback(struct world *world)
 	return_without_keeper(world);
 }
 
-static unsigned groups_with_lost_quorum(const struct world *world, unsigned slot)
+/* 0 if there is none. */
+static uint64_t group_with_lost_quorum(const struct world *world, unsigned slot)
 {
 	const struct node *node = world->nodes[slot].node;
-	unsigned count = 0;
 	for (size_t i = 0; node != NULL && i < node->table_size; i++)
-		count += node->table[i] != NULL && driver_quorum_lost(node->table[i]->driver);
-	return count;
+		if (node->table[i] != NULL && driver_quorum_lost(node->table[i]->driver))
+			return node->table[i]->group;
+	return 0;
 }
 
 /* Both holders of the last writes have an accident, and the victim is polled before anyone can tell it of its own. The
@@ -109,12 +111,16 @@ static void play_two_accidents(struct world *world)
 	story_wait_ms(world, 8000);
 	story_whole_again(world);
 	story_wait_ms(world, 10000);
-	if (groups_with_lost_quorum(world, KEEPER) == 0)
+	const uint64_t waiting = group_with_lost_quorum(world, KEEPER);
+	if (waiting == 0)
 		world_fail(world, "a write quorum lost state, and its groups did not wait for the operator");
 	world->nodes[KEEPER].accept_data_loss = true;
 	story_kill(world, KEEPER, false);
 	story_start(world, KEEPER);
 	story_wait_ms(world, 15000);
+	if (!ledgers_show_recovery(world, &world->nodes[KEEPER], waiting))
+		world_fail(
+			world, "the ledger does not show that group %llu gave up writes", (unsigned long long)waiting);
 }
 
 static unsigned groups_led(const struct world *world, unsigned slot)

@@ -703,7 +703,7 @@ enum status node_ledger_rebuilt(struct node *node, struct hosted *hosted, uint64
 		.last = base_index };
 	struct snapshot_told *told = &hosted->ledger->snapshots;
 
-	if (told->rebuilt_index != base_index) {
+	if (told->rebuilt_sequence == 0 || told->rebuilt_index != base_index) {
 		const enum status status = append(node, &record);
 
 		if (status != STATUS_OK)
@@ -713,6 +713,23 @@ enum status node_ledger_rebuilt(struct node *node, struct hosted *hosted, uint64
 	}
 	write_begin(node);
 	return told->rebuilt_sequence <= node_ledger_durable(node) ? STATUS_OK : STATUS_BUSY;
+}
+
+/* For --accept-data-loss: a recovery record without an end, since nobody knows where the lost log ended. Audits read it
+ * as a snapshot, and would report it as a breach on a witness or on a copy that has to leave. */
+static bool record_loss(void *arg, struct driver *driver, uint64_t index)
+{
+	struct node *node = arg;
+	struct hosted *hosted = node_hosted(node, driver_group_id(driver));
+
+	if (hosted == NULL)
+		return false;
+	if (driver_is_witness(driver) || (hosted->policy != 0 && !residency_hold(node, hosted->policy, false)))
+		return true;
+	if (node_ledger_rebuilt(node, hosted, index, 0) != STATUS_OK)
+		return false;
+	hosted->ledger->snapshots.rebuilt_sequence = 0; /* A later loss gets its own record. */
+	return true;
 }
 
 static bool subject_record_expired(const struct node *node, const struct keys_recorded *recorded)
@@ -1138,10 +1155,16 @@ static bool drops_sent(struct node *node, struct hosted *hosted, uint64_t peer, 
 	return message->kind == MESSAGE_SNAPSHOT_CHUNK && !node_ledger_snapshot(node, hosted, peer, message, true);
 }
 
+static void ledger_attach(struct driver_owner *owner)
+{
+	owner->records_loss = record_loss;
+}
+
 const struct service ledger_service = {
 	.stage = SERVICE_ADMITTED,
 	.state_size = sizeof(struct node_ledger),
 	.replica_size = sizeof(struct ledger_replica),
+	.attach = ledger_attach,
 	.open = node_ledger_begin,
 	.recovered = node_ledger_reconcile,
 	.close = node_ledger_end,

@@ -17,12 +17,13 @@ static const uint64_t STRAGGLER_WAIT_NS = 10 * SECOND_NS;
 
 struct polling {
 	struct recovery_poll poll;
-	uint64_t began_ns; /* When this round began. */
-	bool repeated;	   /* An earlier round was complete. */
-	uint64_t asked_ns; /* When requests were last sent; 0 before the first. */
-	unsigned backoff;  /* The next ones follow after the retransmit time << backoff. */
-	uint64_t contact;  /* The last replica heard from. It may belong to a membership that is not known here. */
-	bool quorum_lost;  /* The last round could not rule out lost writes. */
+	uint64_t began_ns;  /* When this round began. */
+	bool repeated;	    /* An earlier round was complete. */
+	uint64_t asked_ns;  /* When requests were last sent; 0 before the first. */
+	unsigned backoff;   /* The next ones follow after the retransmit time << backoff. */
+	uint64_t contact;   /* The last replica heard from. It may belong to a membership that is not known here. */
+	bool quorum_lost;   /* The last round could not rule out lost writes. */
+	bool loss_recorded; /* The owner has a durable record that this recovery gives up writes. */
 };
 
 struct poller {
@@ -118,10 +119,22 @@ static void polling_answer(struct driver *driver, const struct message *request)
 	driver_send(driver, answer.to, &answer);
 }
 
+/* Returns false until the record is durable. */
+static bool record_loss(struct driver *driver, uint64_t index)
+{
+	const struct driver_owner *owner = driver_owner(driver);
+	struct polling *polling = replica_poller(driver)->polling;
+	if (!polling->loss_recorded)
+		polling->loss_recorded = owner->records_loss == NULL || owner->records_loss(owner->arg, driver, index);
+	if (!polling->loss_recorded)
+		polling->backoff = 0;
+	return polling->loss_recorded;
+}
+
 /* R5: only the second complete round counts. During the first, a leader may commit an entry on the forgotten
  * acknowledgement, and then crash before it has synced that entry.
  *
- * Returns false if the round still waits for answers. Otherwise polling may have stopped. */
+ * Returns false if the round still waits, for answers or for record_loss(). Otherwise polling may have stopped. */
 static bool finish_round(struct driver *driver, struct node_time time)
 {
 	struct polling *polling = replica_poller(driver)->polling;
@@ -135,6 +148,9 @@ static bool finish_round(struct driver *driver, struct node_time time)
 	struct group_event event = { .kind = GROUP_POLLED, .polled = { polling->poll.term, polling->poll.floor } };
 	if (result != POLL_COMPLETE)
 		event.polled.floor = poll_best_copy(&polling->poll);
+	if (result != POLL_COMPLETE && driver_options(driver)->accept_data_loss &&
+		!record_loss(driver, event.polled.floor.index))
+		return false;
 	poll_next_round(&polling->poll);
 	polling->began_ns = time.now_ns;
 	if (result == POLL_COMPLETE && !polling->repeated) { /* R5 */
