@@ -78,6 +78,8 @@ enum feature {
 	FEATURE_ADD = 4,		/* a shard's leader adds to a counter */
 	FEATURE_ALIAS_EXPIRY = 4,	/* an alias can have an expiry time */
 	FEATURE_KEPT_REBINDS = 4,	/* the map remembers a rebind until its sources' erase_within has passed */
+	FEATURE_APPLY_AWAY = 4,		/* a change of policies lists the unreachable nodes, which placement avoids */
+	FEATURE_RESERVED_IDS = 4,	/* a proposal's new policies and targets get IDs that nothing else takes */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_ALIAS_HINTS,

@@ -229,6 +229,12 @@ static void taken_codec(struct codec codec, struct change_taken *taken)
 	codec_u64(codec, &taken->range_epoch);
 }
 
+static void away_codec(struct codec codec, struct change *change)
+{
+	CODEC_COUNT(codec, uint16_t, change->away_count, MAP_NODES_MAX);
+	codec_u64s(codec, change->away, change->away_count);
+}
+
 #define BODY(member, description) description(codec, &change->member)
 #define RAW_BODY(member)	  CODEC_RAW(codec, change->member)
 #define TEXT_BODY(member)	  CODEC_TEXT(codec, change->member)
@@ -245,11 +251,19 @@ static enum status body_codec(struct codec codec, const struct change_scratch *s
 	default:
 		return STATUS_UNSUPPORTED;
 	}
-	if (change_has_trait(change->kind, CHANGE_HAS_AWAY)) {
-		CODEC_COUNT(codec, uint16_t, change->away_count, MAP_NODES_MAX);
-		codec_u64s(codec, change->away, change->away_count);
+	const bool has_away = change_has_trait(change->kind, CHANGE_HAS_AWAY);
+
+	if (has_away)
+		away_codec(codec, change);
+	const enum status status =
+		change_has_trait(change->kind, CHANGE_HAS_RULES) ? rules_codec(codec, scratch, change) : STATUS_OK;
+
+	if (status == STATUS_OK && !has_away && change_has_trait(change->kind, CHANGE_NOTES_AWAY) &&
+		CODEC_TAIL(codec, change->away_count > 0)) {
+		away_codec(codec, change);
+		CODEC_CHECK(codec, change->away_count > 0);
 	}
-	return change_has_trait(change->kind, CHANGE_HAS_RULES) ? rules_codec(codec, scratch, change) : STATUS_OK;
+	return status;
 }
 
 /* `scratch` is NULL when writing. Malformed input is reported in the unpacker, and takes precedence over the status. */

@@ -134,6 +134,9 @@ struct change {
 	/* With FEATURE_SIGNED_RULES: the digest of the statement that results, and its signature (borrowed). */
 	uint8_t signed_digest[SHA256_SIZE];
 	struct signature signature;
+	/* Unless 0, the ID of the first policy or backup target that the change creates. Not encoded: meta derives it
+	 * from `signed_digest` (replication/meta/meta_signed.h). */
+	uint64_t reserved_id;
 
 	/* The body. Only the member that the kind's row names is valid. */
 	union {
@@ -168,8 +171,8 @@ struct change {
 	uint32_t policy_count, binding_count;
 	struct policy *policies;
 	struct change_binding *bindings;
-	/* Empty without CHANGE_HAS_AWAY. While the change is applied, these nodes count as unreachable: they get no
-	 * replica that has another place, and the feature level does not rise past them. */
+	/* Empty without CHANGE_HAS_AWAY or CHANGE_NOTES_AWAY. While the change is applied, these nodes count as
+	 * unreachable: they get no replica that has another place, and the feature level does not rise past them. */
 	uint16_t away_count;
 	uint64_t away[MAP_NODES_MAX];
 };

@@ -25,7 +25,9 @@ enum change_trait {
 	CHANGE_HAS_RULES = 1 << 0, /* `policies` and `bindings` */
 	CHANGE_HAS_AWAY = 1 << 1,  /* `away` */
 
-	CHANGE_NOTES_AWAY = 1 << 2, /* Meta's leader lists the nodes that do not answer it in `away`. */
+	/* Meta's leader lists the nodes that do not answer it in `away`. Without CHANGE_HAS_AWAY that needs
+	 * FEATURE_APPLY_AWAY, and the list ends the encoding unless it is empty. */
+	CHANGE_NOTES_AWAY = 1 << 2,
 	/* It may send copies or keys to other nodes, so meta's leader first checks their disk space. */
 	CHANGE_MOVES_DATA = 1 << 3,
 	CHANGE_STEERABLE = 1 << 4, /* Meta chooses the destinations, and avoids the nodes in `away`. */
@@ -80,7 +82,7 @@ struct change_info {
 		.traits = CHANGE_NEVER_SIGNED | CHANGE_MAY_LAG) \
 	/* The policies and bindings of a file, all or nothing. */ \
 	X(CHANGE_APPLY, 5, NO_BODY, \
-		.proposers = CHANGE_BY_ADMIN, .traits = CHANGE_OF_RULES | CHANGE_REPEATABLE) \
+		.proposers = CHANGE_BY_ADMIN, .traits = CHANGE_OF_RULES | CHANGE_NOTES_AWAY | CHANGE_REPEATABLE) \
 	/* These two carry exactly one binding. */ \
 	X(CHANGE_BINDING_SET, 6, NO_BODY, \
 		.proposers = CHANGE_BY_ADMIN, .traits = CHANGE_OF_RULES | CHANGE_REPEATABLE | CHANGE_MAY_LAG) \
@@ -166,7 +168,7 @@ struct change_info {
 		.proposers = CHANGE_BY_ADMIN) \
 	/* Approves or withdraws a proposal, which has its own signature. */ \
 	X(CHANGE_CONSENT, 36, BODY(consent, consent_codec), .feature = FEATURE_CONSENT, \
-		.proposers = CHANGE_BY_ADMIN | CHANGE_BY_OPERATOR, .traits = CHANGE_NEVER_SIGNED) \
+		.proposers = CHANGE_BY_ADMIN | CHANGE_BY_OPERATOR, .traits = CHANGE_NOTES_AWAY | CHANGE_NEVER_SIGNED) \
 	/* Records a restore, starts its writes or cancels it. Its plan has its own signature. */ \
 	X(CHANGE_RESTORE, 37, BODY(restore, restore_codec), .feature = FEATURE_RESTORE_PLAN, \
 		.proposers = CHANGE_BY_ADMIN, .traits = CHANGE_HAS_AWAY | CHANGE_REPEATABLE | CHANGE_NEVER_SIGNED) \

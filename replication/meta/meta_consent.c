@@ -100,6 +100,7 @@ static bool store_proposal(
 	struct packer packer;
 
 	lasting.epoch = lasting.plan = 0; /* Replicas may move while it waits. Its signature fixes the rules. */
+	lasting.away_count = 0;		  /* The last approval brings its own list. */
 	pack_init(&packer, NULL, 0);
 	meta_proposal_encode(map, &lasting, &packer);
 	uint8_t *space = consent_proposal_space(&map->consent, packer.size);
@@ -231,6 +232,10 @@ static bool draft_proposal(const struct cluster_map *map, const struct change *c
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the proposal cannot be applied"),
 			TEXTS("withdraw it with `domctl policy withdraw`"));
 	change->now_us = consent->now_us;
+	if (change->kind == CHANGE_APPLY) {
+		change->away_count = consent->away_count;
+		memcpy(change->away, consent->away, sizeof(change->away));
+	}
 	if (proposal.sequence == current_sequence(map) && meta_draft_signed(map, change, scratch->draft, result)) {
 		rules_statement_digest(&scratch->draft->signed_rules.seal->statement, statement);
 		if (memcmp(statement, proposal.statement, sizeof(statement)) == 0)

@@ -835,6 +835,8 @@ static void shards_move(struct trial *trial, const struct policy *policy)
 static void commit_policies(struct trial *trial)
 {
 	struct cluster_map *map = trial->map;
+	uint64_t reserved_id = trial->change->reserved_id;
+	uint64_t *id_next = reserved_id != 0 ? &reserved_id : &map->id_next;
 	for (uint32_t i = 0; i < trial->change->policy_count; i++) {
 		const struct policy *from = &trial->change->policies[i];
 		const struct policy *now = map_policy_by_name(map, from->name);
@@ -845,7 +847,7 @@ static void commit_policies(struct trial *trial)
 			continue;
 		}
 		struct policy *policy = now ? &map->policies[now - map->policies] : &map->policies[map->policy_count++];
-		uint64_t id = now ? now->id : map->id_next++;
+		uint64_t id = now ? now->id : (*id_next)++;
 		const bool stays = meta_policy_stays_closed(map, from);
 		assert(map->policy_count <= map->policy_max);
 		if (now)

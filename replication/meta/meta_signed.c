@@ -4,8 +4,14 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/consent/widening.h"
 #include "replication/meta/meta_consent.h"
 #include "replication/meta/meta_internal.h"
+
+/* One ID in each block can be reserved, and a change may take either of the next two. The map's counter then skips
+ * three blocks, which leaves the low 16 bits of replica IDs in sequence: log entries name their origin by those. */
+enum { ID_BLOCK = 1 << 16, IDS_SKIPPED = 3 * ID_BLOCK };
+static_assert((int)MAP_POLICIES_MAX <= (int)ID_BLOCK, "the IDs of a change's new policies are among the skipped ones");
 
 bool meta_may_need_signature(const struct cluster_map *map, const struct change *change)
 {
@@ -27,7 +33,7 @@ static bool restate(const struct cluster_map *map, struct cluster_map *draft, ui
 		TEXTS("run `domctl doctor` and `domctl access list`"));
 }
 
-bool meta_draft_signed(const struct cluster_map *map, const struct change *change, struct cluster_map *draft,
+static bool draft_change(const struct cluster_map *map, const struct change *change, struct cluster_map *draft,
 	struct meta_result *result)
 {
 	const struct rules_statement *statement = &draft->signed_rules.seal->statement;
@@ -43,11 +49,61 @@ bool meta_draft_signed(const struct cluster_map *map, const struct change *chang
 	if (!signing && !restate(map, draft, sequence, true, result))
 		return false;
 	rules_statement_digest(statement, unchanged);
+	if (change->reserved_id != 0)
+		draft->id_next += IDS_SKIPPED;
 	meta_apply(draft, change, result);
 	if (result->status != STATUS_OK || !restate(map, draft, sequence, !signing || change->signing.required, result))
 		return false;
 	rules_statement_digest(statement, changed);
 	return signing || memcmp(unchanged, changed, sizeof(changed)) != 0;
+}
+
+static bool is_as_signed(const struct cluster_map *draft, const struct change *change)
+{
+	uint8_t digest[SHA256_SIZE];
+	rules_statement_digest(&draft->signed_rules.seal->statement, digest);
+	return memcmp(digest, change->signed_digest, sizeof(digest)) == 0;
+}
+
+/* Only the IDs of policies and backup targets are signed. */
+static bool may_reserve_ids(const struct cluster_map *map, const struct cluster_map *draft)
+{
+	return map_feature(map, FEATURE_RESERVED_IDS) &&
+	       (draft->policy_count > map->policy_count || draft->backup.target_count > map->backup.target_count);
+}
+
+/* The offset in the block depends only on the signed rules. It follows the newest policy's, so that policies do not all
+ * share one slot of a target's history. */
+static uint64_t next_reservable_id(const struct cluster_map *map)
+{
+	const uint64_t offset = map->policy_count == 0 ? 1 : map->policies[map->policy_count - 1].id + 1;
+	return map->id_next + (offset - map->id_next) % ID_BLOCK;
+}
+
+uint64_t meta_reserve_id(const struct cluster_map *map, const struct cluster_map *draft)
+{
+	if (!may_reserve_ids(map, draft) || widenings_find(map, draft, NULL, NULL) == 0)
+		return 0;
+	return next_reservable_id(map) + ID_BLOCK;
+}
+
+bool meta_draft_signed(const struct cluster_map *map, const struct change *change, struct cluster_map *draft,
+	struct meta_result *result)
+{
+	if (!draft_change(map, change, draft, result))
+		return false;
+	if (change->signature.value.size == 0 || is_as_signed(draft, change) || !may_reserve_ids(map, draft))
+		return true;
+	struct change other = *change;
+	for (uint64_t block = 0; block < 2; block++) {
+		other.reserved_id = next_reservable_id(map) + block * ID_BLOCK;
+		if (draft_change(map, &other, draft, result) && is_as_signed(draft, change))
+			return true;
+	}
+	/* The signer did not know `away`. Avoiding those nodes can move more replicas, which shifts the later IDs. */
+	other.reserved_id = 0;
+	other.away_count = 0;
+	return draft_change(map, &other, draft, result);
 }
 
 static bool check_signature(struct cluster_map *map, const struct change *change, signature_check_fn *check,
@@ -56,12 +112,10 @@ static bool check_signature(struct cluster_map *map, const struct change *change
 	const struct rules_verifier verifier = { .check = check };
 	struct rules_verdict verdict;
 	struct signer_identity signer;
-	uint8_t digest[SHA256_SIZE];
 	if (change->signature.value.size == 0)
 		return meta_refuse(result, STATUS_DENIED, 0, TEXTS(META_UNSIGNED, ", and the change is not signed"),
 			TEXTS("make it with a domctl that has `domctl rules`, and a cluster admin's certificate"));
-	rules_statement_digest(&draft->signed_rules.seal->statement, digest);
-	if (memcmp(digest, change->signed_digest, sizeof(digest)) != 0)
+	if (!is_as_signed(draft, change))
 		return meta_refuse(
 			result, STATUS_CONFLICT, 0, TEXTS(META_SIGNED_TOO_EARLY), TEXTS("run the command again"));
 	if (!rules_attach(map, draft, &change->signature) || !rules_signer(draft, check, &signer) ||

@@ -15,9 +15,15 @@
 bool meta_may_need_signature(const struct cluster_map *map, const struct change *change);
 
 /* Applies the change to `draft`, which becomes a copy of `map` and must have the same limits. Returns true if the
- * change is valid and needs a signature; draft's statement is then the one to sign. domctl and meta both call this. */
+ * change is valid and needs a signature; draft's statement is then the one to sign. domctl and meta both call this.
+ * A change that has a signature gets the reserved IDs that were signed, if they are still free. */
 bool meta_draft_signed(const struct cluster_map *map, const struct change *change, struct cluster_map *draft,
 	struct meta_result *result);
+
+/* The signature covers the IDs of new policies and backup targets, and any move or backup takes the next free ID. A
+ * change that will wait for owners is therefore drafted again, and signed, with this as its `reserved_id`. Meta does
+ * not reach it for at least 65,536 IDs. Returns 0 if the change that led to `draft` needs none. */
+uint64_t meta_reserve_id(const struct cluster_map *map, const struct cluster_map *draft);
 
 /* Like meta_apply(). DENIED if the change needs a signature and has no valid one; CONFLICT if its signature is for
  * other rules, as after a concurrent change. `draft` is scratch memory. */

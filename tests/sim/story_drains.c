@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/map/change.h"
+#include "policy/placement/plan.h"
 #include "server/node/node_internal.h"
 #include "server/node/placement/rtt.h"
 #include "tests/sim/drains.h"
@@ -329,6 +330,39 @@ static void play_levelled(struct world *world)
 	}
 }
 
+/* Counts the replicas that a new policy gets on the node. A policy with eight shards would use every node. */
+static unsigned apply_and_count(struct world *world, const char *name, bool planned, uint64_t node)
+{
+	static struct change change;
+	static struct policy policy;
+	const unsigned before = carried(world_newest_map(world), node);
+
+	found_policy_other(&policy, false);
+	snprintf(policy.name, sizeof(policy.name), "%s", name);
+	policy.shards = 8;
+	change = (struct change){ .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 };
+	change.plan = planned ? plan_id(world_newest_map(world), &change) : 0;
+	if (found_change(world, &change, 10 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(world, "policy %s was not applied: %s", name, found_detail());
+	return carried(world_newest_map(world), node) - before;
+}
+
+static void play_apply_unreachable(struct world *world)
+{
+	const unsigned slot = (unsigned)(world->seed % world->node_count);
+	const bool avoids = map_feature(world_newest_map(world), FEATURE_APPLY_AWAY);
+
+	story_wait_ms(world, 3000);
+	story_kill(world, slot, false);
+	story_wait_ms(world, 10000);
+	if ((apply_and_count(world, "plain", false, world->nodes[slot].id) == 0) != avoids)
+		world_fail(world, "a new policy should %s the unreachable node %u", avoids ? "avoid" : "use", slot);
+	if (apply_and_count(world, "planned", true, world->nodes[slot].id) == 0)
+		world_fail(world, "an unreachable node has changed the outcome of a plan");
+	story_start(world, slot);
+	story_wait_ms(world, 10000);
+}
+
 static void levelled(struct world_knobs *knobs)
 {
 	story_calm(knobs);
@@ -345,6 +379,8 @@ static const struct scenario scenarios[] = {
 	{ "levelled",
 		"what nodes carry is levelled under load, one of them loses power, and somebody cancels it or not",
 		levelled, play_levelled },
+	{ "apply-unreachable", "policies are created while a node is down, but not yet dead", story_calm,
+		play_apply_unreachable },
 	{ "away", "all others are replaced while a node is down", replaced, play_away },
 	{ "region-gone", "a region is emptied, removed from the map and registered again, under load", region_gone,
 		play_region_gone },

@@ -249,6 +249,9 @@ static bool compute_digest(struct attempt *attempt, uint8_t digest[SHA256_SIZE],
 		pin(local->rotation.authority.ca_der, local->rotation.authority.ca_size,
 			local->rotation.authority.spki_sha256);
 	*needed = meta_prepare(map, local, &result) && meta_draft_signed(map, local, draft, &result);
+	local->reserved_id = *needed ? meta_reserve_id(map, draft) : 0;
+	if (local->reserved_id != 0)
+		*needed = meta_draft_signed(map, local, draft, &result);
 	rules_statement_digest(&draft->signed_rules.seal->statement, digest);
 	free(draft);
 	free(policies);

@@ -336,7 +336,7 @@ static bool apply_backup(
 		return refuse_malformed(result);
 	switch (backup.action) {
 	case BACKUP_ADD_TARGET:
-		return meta_backup_add_target(map, &backup.target, change->dry_run, result);
+		return meta_backup_add_target(map, &backup.target, change->reserved_id, change->dry_run, result);
 	case BACKUP_REMOVE_TARGET:
 		return meta_backup_remove_target(map, backup.target.name, change->dry_run, result);
 	case BACKUP_ROTATE_KEY:

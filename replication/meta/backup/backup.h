@@ -8,8 +8,9 @@
 
 /* backup/target.c */
 bool meta_backup_check_writable(const struct backup_target *target, struct meta_result *result);
-bool meta_backup_add_target(
-	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
+/* A new target gets `reserved_id`, unless that is 0. */
+bool meta_backup_add_target(struct cluster_map *map, const struct backup_target *wanted, uint64_t reserved_id,
+	bool dry_run, struct meta_result *result);
 bool meta_backup_remove_target(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);
 bool meta_backup_rotate_key(
 	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);

@@ -133,8 +133,8 @@ static bool history_is_stale(const struct cluster_map *map, const struct backup_
 	return wanted->revision != 0 && wanted->revision != meta_backup_ownership_digest(&ownership);
 }
 
-bool meta_backup_add_target(
-	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result)
+bool meta_backup_add_target(struct cluster_map *map, const struct backup_target *wanted, uint64_t reserved_id,
+	bool dry_run, struct meta_result *result)
 {
 	struct backup_state *state = &map->backup;
 	const struct backup_target *old = backup_target_by_name(state, wanted->name);
@@ -160,7 +160,7 @@ bool meta_backup_add_target(
 	*target = *wanted;
 	if (history_is_stale(map, wanted))
 		memset(target->history, UINT8_MAX, sizeof(target->history));
-	target->id = map->id_next++;
+	target->id = reserved_id != 0 ? reserved_id : map->id_next++;
 	target->revision = 1;
 	target->schedule = (struct backup_schedule){ 0 };
 	target->scheduled_us = 0;

@@ -122,6 +122,10 @@ void admin_name_away(const struct node *node, struct change *change)
 	change->away_count = 0;
 	if (!change_has_trait(change->kind, CHANGE_NOTES_AWAY))
 		return;
+	/* A plan's ID does not cover `away`, and must still decide the outcome. */
+	if (!change_has_trait(change->kind, CHANGE_HAS_AWAY) &&
+		(!map_feature(node->map, FEATURE_APPLY_AWAY) || change->plan != 0))
+		return;
 	for (uint32_t i = 0; i < node->map->node_count; i++) {
 		const uint64_t id = node->map->nodes[i].id;
 

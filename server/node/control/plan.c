@@ -39,6 +39,8 @@ static bool plan(struct node *node, uint64_t connection, uint64_t request, struc
 		change->dry_run = false;
 		change->now_us = node_time(node).wall_us;
 		admin_name_away(node, change);
+		if (change->kind == CHANGE_APPLY)
+			change->away_count = 0; /* As when it is applied with the plan's ID. */
 		if (meta_prepare(map, change, &result) && autopilot_check_room(node, change, &result))
 			meta_apply(map, change, &result);
 		if (result.status == STATUS_OK)

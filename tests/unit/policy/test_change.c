@@ -368,8 +368,8 @@ static void test_rows_are_consistent(void **state)
 		const struct change_info *info = change_info(kind);
 		assert_true(info->node_at != 0 || !change_may_come_from(kind, CHANGE_BY_ITS_NODE));
 		assert_true(info->shard_at != 0 || !change_may_come_from(kind, CHANGE_BY_ITS_SHARD));
-		/* A replica must see the same unreachable nodes as the leader. */
-		if (change_has_trait(kind, CHANGE_NOTES_AWAY) || change_has_trait(kind, CHANGE_STEERABLE))
+		/* A replica must see the same avoided nodes as the leader, at every feature level. */
+		if (change_has_trait(kind, CHANGE_STEERABLE))
 			assert_true(change_has_trait(kind, CHANGE_HAS_AWAY));
 		if (change_has_trait(kind, CHANGE_HAS_RULES))
 			assert_false(change_has_trait(kind, CHANGE_NEVER_SIGNED) ||

@@ -413,6 +413,7 @@ static void test_changes(void **state)
 
 	(void)state;
 	golden_check("apply", &decoded_format, &apply, true);
+	CHANGE("apply-away", CHANGE_APPLY, AWAY);
 	CHANGE("init", CHANGE_INIT, .init.name = "name", .init.cluster = "cluster", .init.hash_secret = "secret",
 		.init.admin_spki_sha256 = "admin", .init.region = { REGION }, .init.node = { NODE });
 	CHANGE("region-add", CHANGE_REGION_ADD, .region = { REGION }, .dry_run = true);

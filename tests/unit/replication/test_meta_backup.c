@@ -362,13 +362,13 @@ static void test_a_history_for_other_bindings_is_not_believed(void **state)
 
 	meta_backup_ownership(map, &ownership);
 	wanted.revision = meta_backup_ownership_digest(&ownership);
-	assert_true(meta_backup_add_target(map, &wanted, false, &result));
+	assert_true(meta_backup_add_target(map, &wanted, 0, false, &result));
 	assert_false(may_hold(map, "current", "eu"));
 	wanted = (struct backup_target){
 		.name = "stale", .url = "file:///stale", .place.text = "ap", .revision = wanted.revision
 	};
 	wanted.revision ^= 2;
-	assert_true(meta_backup_add_target(map, &wanted, false, &result));
+	assert_true(meta_backup_add_target(map, &wanted, 0, false, &result));
 	assert_true(may_hold(map, "stale", "eu"));
 	free(map);
 }

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "policy/backup/change.h"
 #include "policy/consent/operator.h"
 #include "policy/map/reach.h"
 #include "replication/meta/meta_consent.h"
@@ -55,8 +56,13 @@ static struct meta_result submit(struct change change)
 		meta_apply(map, &change, &result);
 		return checked(result, epoch);
 	}
-	if (meta_draft_signed(map, &change, draft, &result))
+	if (meta_draft_signed(map, &change, draft, &result)) {
+		struct change reserving = change;
+
+		reserving.reserved_id = meta_reserve_id(map, draft);
+		assert_true(meta_draft_signed(map, &reserving, draft, &result));
 		toy_sign_change(&admin, draft, &change);
+	}
 	meta_apply_signed(map, &change, toy_check, draft, &result);
 	return checked(result, epoch);
 }
@@ -83,7 +89,8 @@ static struct meta_result submit_policy(struct policy policy)
 	return submit((struct change){ .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 });
 }
 
-static struct meta_result send_consent(enum consent_action action, struct consent_record record)
+/* `away` is a node that meta's leader does not hear, or 0. */
+static struct meta_result send_consent_without(uint64_t away, enum consent_action action, struct consent_record record)
 {
 	static struct policy policies[4];
 	static struct change_binding bindings[4];
@@ -94,11 +101,18 @@ static struct meta_result send_consent(enum consent_action action, struct consen
 	struct meta_result result;
 	struct packer packer;
 
+	change.away_count = away != 0;
+	change.away[0] = away;
 	pack_init(&packer, bytes, sizeof(bytes));
 	change_encode(&change, &packer);
 	assert_int_equal(change_decode(pack_result(&packer), &scratch.decoding, &change), STATUS_OK);
 	meta_apply_consent(map, &change, toy_check, &scratch, &result);
 	return checked(result, epoch);
+}
+
+static struct meta_result send_consent(enum consent_action action, struct consent_record record)
+{
+	return send_consent_without(0, action, record);
 }
 
 /* Straight after a change was refused as waiting, `draft` holds its outcome. */
@@ -562,6 +576,142 @@ static void test_the_end_of_a_move_outdates_a_proposal(void **state)
 	assert_true(newest_proposal_is_waiting());
 }
 
+static uint64_t node_at(const char *place)
+{
+	return map_node_by_place(map, place)->id;
+}
+
+static unsigned replicas_on(const char *policy, uint64_t node)
+{
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, map_policy_by_name(map, policy)->id, &count);
+	unsigned found = 0;
+
+	for (uint32_t i = 0; i < count; i++)
+		found += map_replica_on(shards[i].wanted, shards[i].wanted_count, node) != NULL;
+	return found;
+}
+
+static void move_replicas(void)
+{
+	const uint64_t id_next = map->id_next;
+	const struct change drain = { .kind = CHANGE_NODE_STATE,
+		.drain = { .node = node_at(IE "/b/n2"), .state = NODE_DRAINING } };
+
+	assert_int_equal(submit(drain).status, STATUS_OK);
+	assert_true(map->id_next > id_next);
+}
+
+static struct consent_record propose_new_policies(void)
+{
+	struct policy policies[] = { health("eu", 1), policy_of("first", "us", 1, SPREAD_NODE),
+		policy_of("second", "us", 1, SPREAD_NODE) };
+	const struct change change = { .kind = CHANGE_APPLY,
+		.policies = policies,
+		.policy_count = 3,
+		.away_count = 1,
+		.away = { node_at("us/us-east-1/a/n7") } };
+
+	assert_refused(submit(change), STATUS_CONFLICT, META_AWAITS_OWNERS);
+	return approval_by(&anna, DE);
+}
+
+static void test_new_policies_outlast_replica_moves(void **state)
+{
+	(void)state;
+	const struct consent_record approval = propose_new_policies();
+
+	move_replicas();
+	assert_true(newest_proposal_is_waiting());
+	map->id_next += 65000;
+	const uint64_t id_next = map->id_next;
+
+	assert_int_equal(send_consent(CONSENT_APPROVE, approval).status, STATUS_OK);
+	const struct map_shard *shard = shard_of(map, "first", 0);
+
+	assert_int_equal((uint16_t)shard->id, (uint16_t)id_next);
+	assert_true(map_policy_by_name(map, "second")->id < shard->id);
+}
+
+static void test_a_new_target_outlasts_replica_moves(void **state)
+{
+	const struct backup_change add = { BACKUP_ADD_TARGET,
+		.target = { .name = "de", .url = "file:///de", .place.text = DE } };
+	struct backup_change_bytes storage;
+	struct change change;
+
+	(void)state;
+	backup_change_wrap(&add, &storage, &change);
+	assert_refused(submit(change), STATUS_CONFLICT, META_AWAITS_OWNERS);
+	const struct consent_record approval = approval_by(&anna, DE);
+
+	move_replicas();
+	assert_int_equal(send_consent(CONSENT_APPROVE, approval).status, STATUS_OK);
+	assert_non_null(backup_target_by_name(&map->backup, "de"));
+}
+
+static void test_a_reserved_id_is_never_assigned_twice(void **state)
+{
+	(void)state;
+	const struct consent_record approval = propose_new_policies();
+
+	map->id_next = map_policy_by_name(draft, "first")->id + 1;
+	assert_false(newest_proposal_is_waiting());
+	assert_refused(send_consent(CONSENT_APPROVE, approval), STATUS_CONFLICT, "rules have changed");
+}
+
+static void test_reserved_ids_need_their_feature_level(void **state)
+{
+	(void)state;
+	map->feature_level = seen->feature_level = FEATURE_RESERVED_IDS - 1;
+	const uint64_t id_next = map->id_next;
+
+	assert_int_equal(send_consent(CONSENT_APPROVE, propose_new_policies()).status, STATUS_OK);
+	assert_int_equal(map_policy_by_name(map, "first")->id, id_next);
+}
+
+static void test_the_last_approval_avoids_unreachable_nodes(void **state)
+{
+	static struct policy policies[3];
+	const struct change_scratch scratch = { .policies = policies, .policy_max = 3 };
+	const uint64_t away = node_at("us/us-east-1/b/n8");
+	const struct consent_record approval = propose_new_policies();
+	struct consent_record proposal;
+	struct change stored;
+
+	(void)state;
+	assert_true(consent_find_proposal(&map->consent, &approval.proposal, &proposal));
+	assert_int_equal(change_decode(proposal.change, &scratch, &stored), STATUS_OK);
+	assert_int_equal(stored.away_count, 0); /* A level 3 domctl could not decode it. */
+	assert_int_equal(send_consent_without(away, CONSENT_APPROVE, approval).status, STATUS_OK);
+	assert_int_equal(replicas_on("first", away) + replicas_on("second", away), 0);
+}
+
+/* Only n7 satisfies both rules with one move. Two moves would give the new policy another ID than the signed one. */
+static void test_a_signature_overrides_unreachable_nodes(void **state)
+{
+	struct policy policies[] = { policy_of("moved", "eu/de", 2, SPREAD_NODE),
+		policy_of("new", "us", 1, SPREAD_NODE) };
+	struct change change = { .kind = CHANGE_APPLY, .policies = policies, .policy_count = 2 };
+	const uint64_t away = node_at("us/us-east-1/a/n7");
+	struct meta_result result;
+
+	(void)state;
+	assert_int_equal(submit_policy(policies[0]).status, STATUS_OK);
+	policies[0] = policy_of("moved", "*", 2, SPREAD_NODE);
+	policies[0].copy_in[policies[0].copy_in_count++] =
+		(struct copy_rule){ .in = policies[1].store_in.at[0], .copies = 1 };
+	selectors_add(&policies[0].lead_in, "us/us-east-1/a");
+	selectors_add(&policies[0].lead_in, "eu/se");
+	if (!meta_draft_signed(map, &change, draft, &result))
+		fail_msg("%s", result.flaw.reason);
+	toy_sign_change(&admin, draft, &change);
+	change.away[change.away_count++] = away;
+	meta_apply_signed(map, &change, toy_check, draft, &result);
+	assert_int_equal(checked(result, map->epoch - 1).status, STATUS_OK);
+	assert_int_not_equal(replicas_on("moved", away), 0);
+}
+
 static void test_a_closed_policy_outlives_its_region(void **state)
 {
 	struct cluster_map *lagging = map_new();
@@ -638,6 +788,12 @@ int main(void)
 		TEST(test_only_an_owners_operator_approves),
 		TEST(test_withdrawn_and_outdated_proposals),
 		TEST(test_the_end_of_a_move_outdates_a_proposal),
+		TEST(test_new_policies_outlast_replica_moves),
+		TEST(test_a_new_target_outlasts_replica_moves),
+		TEST(test_a_reserved_id_is_never_assigned_twice),
+		TEST(test_reserved_ids_need_their_feature_level),
+		TEST(test_the_last_approval_avoids_unreachable_nodes),
+		TEST(test_a_signature_overrides_unreachable_nodes),
 		TEST(test_signatures_stay_on),
 		TEST(test_node_that_missed_changes),
 		TEST(test_forgery_needs_an_approval),
