@@ -25,6 +25,7 @@ enum {
 struct peer {
 	uint64_t node; /* 0: free */
 	uint32_t watches;
+	uint64_t watched_ns;	      /* When `watches` last rose from 0. */
 	uint32_t rtts_us[RTT_WINDOW]; /* the last ones, in turn; 0: none yet */
 	uint32_t rtt_at;	      /* where the next one goes */
 	uint64_t boot, boot_before;   /* 0: never heard */
@@ -152,6 +153,7 @@ bool liveness_watch(struct liveness *liveness, uint64_t node, uint64_t now_ns)
 	if (!peer)
 		return false;
 	if (peer->watches++ == 0) {
+		peer->watched_ns = now_ns;
 		peer->ping_at_ns = now_ns;
 		peer->ping_interval_us = liveness->config.heartbeat_us;
 	}
@@ -747,6 +749,12 @@ bool liveness_watches(const struct liveness *liveness, uint64_t node)
 {
 	const struct peer *peer = peer_find(liveness, node);
 	return peer && peer->watches > 0;
+}
+
+bool liveness_is_new(const struct liveness *liveness, uint64_t node, uint64_t now_ns)
+{
+	const struct peer *peer = peer_find(liveness, node);
+	return peer && peer->watches > 0 && now_ns < peer->watched_ns + liveness->config.support_us * 1000;
 }
 
 uint32_t liveness_rtt_us(const struct liveness *liveness, uint64_t node)

@@ -120,6 +120,8 @@ bool liveness_may_be_elected(const struct liveness *liveness, uint64_t node, uin
 bool liveness_alive(
 	const struct liveness *liveness, uint64_t node, uint64_t now_ns); /* heard from within the support time */
 bool liveness_watches(const struct liveness *liveness, uint64_t node);	  /* else it is never heard from */
+/* Whether the node has been watched for less than the support time, so that its silence means nothing yet. */
+bool liveness_is_new(const struct liveness *liveness, uint64_t node, uint64_t now_ns);
 /* The shortest of the last eight round trips, at most UINT32_MAX; 0: unknown. */
 uint32_t liveness_rtt_us(const struct liveness *liveness, uint64_t node);
 /* Whether a peer is too far away for leases of support_max_us. The caller then stores LIVENESS_EXTENDED_MAX_US as the

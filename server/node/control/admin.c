@@ -122,14 +122,18 @@ void admin_name_away(const struct node *node, struct change *change)
 	change->away_count = 0;
 	if (!change_has_trait(change->kind, CHANGE_NOTES_AWAY))
 		return;
+	const bool of_policies = !change_has_trait(change->kind, CHANGE_HAS_AWAY);
+
 	/* A plan's ID does not cover `away`, and must still decide the outcome. */
-	if (!change_has_trait(change->kind, CHANGE_HAS_AWAY) &&
-		(!map_feature(node->map, FEATURE_APPLY_AWAY) || change->plan != 0))
+	if (of_policies && (!map_feature(node->map, FEATURE_APPLY_AWAY) || change->plan != 0))
 		return;
 	for (uint32_t i = 0; i < node->map->node_count; i++) {
 		const uint64_t id = node->map->nodes[i].id;
 
 		if (id == node->identity.node)
+			continue;
+		/* Policies often follow a join at once, and must use the new node. */
+		if (of_policies && liveness_is_new(node->liveness, id, node->time.now_ns))
 			continue;
 		if (liveness_watches(node->liveness, id) ? !liveness_alive(node->liveness, id, node->time.now_ns)
 							 : autopilot_is_silent(node, id))
