@@ -30,15 +30,16 @@ enum node_event {
 };
 
 enum replica_event {
-	REPLICA_JOINING,   /* It has just been created without a membership, and will get its state from others. */
-	REPLICA_TOUCHED,   /* Its driver may have changed. Several times for each request, so keep the hook cheap. */
-	REPLICA_APPLIED,   /* Its turn has applied entries. */
-	REPLICA_LED,	   /* NODE_RECONCILE has found that it leads a shard. */
-	REPLICA_OUTBOX,	   /* It leads, and may have new rows about subjects that were erased or have arrived. */
-	REPLICA_RESIGNING, /* It leads, after NODE_RESIGNING. */
-	REPLICA_LOCKED,	   /* It is open although its policy is locked. */
-	REPLICA_STOPPING,  /* Before hosted_stop(). */
-	REPLICA_LEAVING,   /* It is about to be closed or removed, and the node goes on. */
+	REPLICA_JOINING,    /* It has just been created without a membership, and will get its state from others. */
+	REPLICA_TOUCHED,    /* Its driver may have changed. Several times for each request, so keep the hook cheap. */
+	REPLICA_APPLIED,    /* Its turn has applied entries. */
+	REPLICA_PERSISTING, /* Its engine is about to be flushed or replaced. Called from inside the driver. */
+	REPLICA_LED,	    /* NODE_RECONCILE has found that it leads a shard. */
+	REPLICA_OUTBOX,	    /* It leads, and may have new rows about subjects that were erased or have arrived. */
+	REPLICA_RESIGNING,  /* It leads, after NODE_RESIGNING. */
+	REPLICA_LOCKED,	    /* It is open although its policy is locked. */
+	REPLICA_STOPPING,   /* Before hosted_stop(). */
+	REPLICA_LEAVING,    /* It is about to be closed or removed, and the node goes on. */
 	REPLICA_ENGINE_CLOSING, /* After REPLICA_LEAVING, and when the node closes. */
 	REPLICA_EVENTS,
 };

@@ -218,6 +218,14 @@ static bool on_has_copied(void *arg, uint64_t id)
 	       operation->phase == PHASE_ABORT;
 }
 
+static void on_persisting(void *arg, struct driver *driver)
+{
+	struct hosted *hosted = hosted_of(arg, driver);
+
+	if (hosted != NULL)
+		services_notify_replica(arg, hosted, REPLICA_PERSISTING);
+}
+
 static void on_flush_wanted(void *arg)
 {
 	struct node *node = arg;
@@ -302,6 +310,7 @@ const struct driver_owner hosted_callbacks = {
 	.is_incoming = on_is_incoming,
 	.has_copied = on_has_copied,
 	.has_feature = has_feature,
+	.persisting = on_persisting,
 	.flush_wanted = on_flush_wanted,
 	.fatal = on_fatal,
 	.watch = on_watch,

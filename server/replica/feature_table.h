@@ -202,7 +202,7 @@ HOOKS(log_preferences, uint64_t, (const struct driver *, uint64_t floor),
 /* The log up to `index` must go: to free the disk, or else because an entry is lost. */
 HOOKS(on_log_released, void, (struct driver *, uint64_t index, bool for_space),
 	log_retention_released, archive_log_released);
-/* The state has jumped to `index`, and the old log is still in the journal. */
+/* The state jumps to `index`, and the old log is still in the journal. */
 HOOKS(on_log_replaced, void, (struct driver *, uint64_t index),
 	obsolete_note);
 /* Between flushing and trimming. The second list says when that is needed without a turn. */

@@ -74,6 +74,9 @@ struct driver_owner {
 	void (*forwarded)(void *arg, struct driver *driver, uint16_t origin, struct bytes body);
 	/* Whether the cluster's feature level has this. NULL: it has every feature. */
 	bool (*has_feature)(void *arg, enum feature feature);
+	/* The engine is about to be flushed or replaced. After that, a restart no longer replays the applied entries.
+	 * May be NULL. */
+	void (*persisting)(void *arg, struct driver *driver);
 	void (*flush_wanted)(void *arg);
 	void (*fatal)(void *arg, struct driver *driver, enum status status, const char *what);
 	void (*watch)(void *arg, uint64_t node, bool watch); /* liveness: a member came or went */

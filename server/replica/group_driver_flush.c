@@ -160,6 +160,12 @@ bool driver_takes_chunks(const struct driver *driver)
 	return driver->flush.no_space || driver->flush.chunks < FLUSH_CHUNKS + FLUSH_CHUNKS / 2;
 }
 
+void driver_announce_persisting(struct driver *driver)
+{
+	if (driver->owner->persisting != NULL)
+		driver->owner->persisting(driver->owner->arg, driver);
+}
+
 static void begin(struct driver *driver, struct node_time time)
 {
 	struct flushing *flush = &driver->flush;
@@ -182,6 +188,7 @@ static void begin(struct driver *driver, struct node_time time)
 	*flush = (struct flushing){ .no_space = flush->no_space };
 	HOOKS_RUN(on_flush_begun, driver);
 	label_take(driver);
+	driver_announce_persisting(driver);
 	driver_job_start(&flush->job, driver, &flush_type, driver);
 }
 
@@ -227,6 +234,7 @@ enum status driver_flush(struct driver *driver, uint64_t keep, struct node_time 
 		return status;
 	if (status == STATUS_OK) {
 		label_take(driver);
+		driver_announce_persisting(driver);
 		status = flush_run(driver);
 		pool_job_end(&driver->flush.job, status);
 		driver_flush_settle(driver, time);

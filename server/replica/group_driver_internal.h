@@ -298,7 +298,8 @@ void driver_log_tail_trim(struct driver *driver);
 
 /* group_driver_flush.c */
 uint64_t driver_flush_deadline(const struct driver *driver);
-void driver_flush_drop(struct driver *driver); /* the driver ends */
+void driver_announce_persisting(struct driver *driver); /* Calls the owner's `persisting`. */
+void driver_flush_drop(struct driver *driver);		/* the driver ends */
 /* Stops or resumes applying, flushing and erasing, as for an engine that awaits reopening. */
 void driver_engine_suspend(struct driver *driver, bool suspend);
 

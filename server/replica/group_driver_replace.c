@@ -55,6 +55,9 @@ static bool swap_start(struct driver *driver, const struct received_snapshot *sn
 		.replica = driver->options.replica };
 	if (!driver_is_meta(driver)) /* Meta's label holds the map, which is known only after loading. */
 		replacement->label = label_with_membership(driver, &snapshot->membership);
+	if (driver->applied > 0 || keeps_log) /* The old log may hold values that the snapshot no longer has. */
+		HOOKS_RUN(on_log_replaced, driver, snapshot->index);
+	driver_announce_persisting(driver);
 	driver->replacement = replacement;
 	driver_engine_suspend(driver, true);
 	driver_job_start(&replacement->job, driver, &swap_type, replacement);
@@ -200,8 +203,6 @@ enum replace_outcome replace_continue(struct driver *driver, struct node_time ti
 	const bool keeps_log = driver->replacement->keeps_log;
 	enum status status = driver->replacement->job.status;
 	replacement_free(driver);
-	if (driver->applied > 0 || keeps_log) /* The old log may hold values that the snapshot no longer has. */
-		HOOKS_RUN(on_log_replaced, driver, snapshot->index);
 	if (status == STATUS_OK) {
 		engine_install_attach(snapshot->install);
 		driver_engine_suspend(driver, false);

@@ -165,9 +165,52 @@ static void play_downtime(struct world *world)
 		world_fail(world, "%u idle replicas were checked, and %u busy ones were late", idle_total, late_total);
 }
 
+/* As if the node had crashed before it stored any debt. */
+static void forget_debts(struct world *world, unsigned slot)
+{
+	struct erasures stored;
+	enum status status = erasures_load(world->nodes[slot].dir, &stored);
+
+	for (uint32_t i = 0; i < stored.count; i++)
+		stored.at[i].owes_nothing = !stored.at[i].left;
+	if (status == STATUS_OK)
+		status = erasures_store(world->nodes[slot].dir, &stored);
+	if (status != STATUS_OK)
+		world_fail(world, "cannot rewrite the file ERASURES of node %u: %s", slot, status_name(status));
+	erasures_deinit(&stored);
+}
+
+/* Each node in turn restarts before its deadline, and finds no leader until that has passed. */
+static void play_unstored_debt(struct world *world)
+{
+	unsigned late_total = 0, late;
+
+	for (unsigned slot = 0; slot < 3 && world->failure[0] == '\0'; slot++) {
+		story_wait_ms(world, 6000);
+		story_kill(world, slot, false);
+		forget_debts(world, slot);
+		for (unsigned other = 0; other < world->node_count; other++)
+			story_cut(world, other, slot);
+		story_start(world, slot);
+		story_wait_ms(world, 1000 * ((uint64_t)world->knobs.erase_within_s + 1));
+		if (!map_feature(node_map_in_force(world->nodes[slot].node), FEATURE_ERASE_DEBT))
+			return;
+		count_replicas(world->nodes[slot].node, "other", &late);
+		if (late > 0)
+			world_fail(world, "node %u is late in %u replicas that never held a key", slot, late);
+		count_replicas(world->nodes[slot].node, "world", &late);
+		late_total += late;
+		story_whole_again(world);
+	}
+	if (world->failure[0] == '\0' && late_total == 0)
+		world_fail(world, "no replica has reported the missed deadline");
+}
+
 static const struct scenario scenarios[] = {
 	{ "erased-downtime", "downtime makes only those replicas late that hold obsolete data", with_idle_policy,
 		play_downtime },
+	{ "erased-unstored", "a deletion that a crash kept out of ERASURES still makes its replica late",
+		with_idle_policy, play_unstored_debt },
 	{ "erased", "what is no copy any more is gone from every disk in time", erased_soon, play_erased },
 	{ "erased-witness", "the same beside two copies and a witness, who has nothing", erased_witnessed,
 		play_erased },

@@ -332,6 +332,22 @@ static void shorten(struct node *node, struct cleanliness *clean, uint32_t befor
 	erasure_state(node)->dirty = true;
 }
 
+/* A debt that a crash kept out of ERASURES matters only if it becomes overdue before its entry is replayed. */
+static void search_tail_if_overdue(struct node *node, struct hosted *hosted)
+{
+	struct cleanliness *clean = hosted->clean;
+
+	if (clean->debt.owed || clean->tail_searched ||
+		now_of(node) <= clean->since_ns + clean->within_s * SIGNED_SECOND_NS)
+		return;
+	const uint64_t last = last_of(node, hosted);
+
+	clean->tail_searched = true;
+	clean->debt.owed =
+		driver_tail_makes_obsolete(hosted->driver, clean->found_index < last ? clean->found_index : last);
+	erasure_state(node)->dirty |= clean->debt.owed;
+}
+
 static void clean_begin(struct node *node, struct hosted *hosted)
 {
 	const struct erasure *erasure = erasures_find(&erasure_state(node)->owed, driver_replica_id(hosted->driver));
@@ -351,10 +367,7 @@ static void clean_begin(struct node *node, struct hosted *hosted)
 		.since_ns = hosted->clean->since_ns };
 	shorten(node, hosted->clean, erasure != NULL && !erasure->left ? erasure->within_s : 0,
 		within_s(node, hosted->policy));
-	/* A debt that a crash kept out of ERASURES matters only if it would be overdue. */
-	if (!hosted->clean->debt.owed &&
-		now_of(node) > hosted->clean->since_ns + hosted->clean->within_s * SIGNED_SECOND_NS)
-		hosted->clean->debt.owed = driver_tail_makes_obsolete(hosted->driver, hosted->clean->found_index);
+	search_tail_if_overdue(node, hosted);
 	if (erasure == NULL)
 		erasure_state(node)->dirty = true; /* from now on there is a record of it */
 }
@@ -629,7 +642,8 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 	if (clean->state == CLEANING_IDLE && now_of(node) >= due_ns - within_ns / 2) {
 		if (driver_applied(hosted->driver) == clean->clean_index && !in_doubt(node, hosted)) {
 			clean->since_ns = now_of(node); /* nothing was written: nothing was deleted */
-			clean->debt.owed = false;
+			/* A snapshot that is being installed has already been noted. */
+			clean->debt.owed = driver_obsolete(hosted->driver)->last > driver_applied(hosted->driver);
 			due_ns = clean->since_ns + within_ns;
 			erasure_state(node)->dirty = true;
 		} else {
@@ -646,6 +660,8 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 		clean->state = CLEANING_ENGINE;
 	if (clean->state != CLEANING_IDLE)
 		driver_obsolete_watch(hosted->driver, clean->marked_index);
+	if (driver_rows_whole(hosted->driver))
+		search_tail_if_overdue(node, hosted);
 	if (!clean->late && clean->debt.owed && now_of(node) > erase_debt_start_ns(hosted) + limit_ns) {
 		clean->late = true;
 		erasure_state(node)->late++;
@@ -739,6 +755,36 @@ static void look_at_hosted(struct node *node)
 	empty_journal(node, compacting);
 }
 
+static void records_update(struct node *node)
+{
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		if (node_hosted_at(node, i) != NULL && node_hosted_at(node, i)->clean->known)
+			clean_record(node, node_hosted_at(node, i));
+	}
+}
+
+/* Once a deletion is in the engine's files, a restart would not find it in the log. So a new debt is stored first. The
+ * other replicas' records go with it, so that many flushes cost one write. */
+static void erasure_persisting(struct node *node, struct hosted *hosted)
+{
+	struct erasure *record = erasures_find(&erasure_state(node)->owed, driver_replica_id(hosted->driver));
+
+	if (hosted->doomed || (record != NULL && !record->owes_nothing))
+		return;
+	if (hosted->clean->known) {
+		(void)erase_debt_update(hosted, now_of(node));
+		if (!hosted->clean->debt.owed)
+			return;
+	} else if (record != NULL && driver_obsolete(hosted->driver)->last != 0) {
+		record->owes_nothing = false; /* It replays its log before the node knows its policy. */
+	} else {
+		return;
+	}
+	records_update(node);
+	store(node);
+	erasure_wake(node);
+}
+
 static void records_store(struct node *node)
 {
 	int64_t at_ns = (int64_t)erasure_state(node)->stored_ns + STORE_MS * SIGNED_MS_NS;
@@ -749,10 +795,7 @@ static void records_store(struct node *node)
 		look_by(node, at_ns);
 		return;
 	}
-	for (size_t i = 0; i < node_hosted_slots(node); i++) {
-		if (node_hosted_at(node, i) != NULL && node_hosted_at(node, i)->clean->known)
-			clean_record(node, node_hosted_at(node, i));
-	}
+	records_update(node);
 	for (uint32_t i = erasure_state(node)->owed.count; i-- > 0;) {
 		const struct erasure *erasure = &erasure_state(node)->owed.at[i];
 
@@ -960,6 +1003,7 @@ const struct service erasure_service = {
 	.on[NODE_RESIGNING] = erasure_cancel,
 	.on_replica[REPLICA_JOINING] = erasure_joining,
 	.on_replica[REPLICA_TOUCHED] = erasure_touched,
+	.on_replica[REPLICA_PERSISTING] = erasure_persisting,
 	.on_replica[REPLICA_STOPPING] = erasure_closing,
 	.on_replica[REPLICA_LEAVING] = erasure_released,
 };

@@ -38,6 +38,7 @@ struct cleanliness {
 	bool asking;	  /* marked, and waits for what was in the log then to be applied */
 	bool doubtful;	  /* what is being cleaned is not all that may have been deleted before the mark */
 
+	bool tail_searched;	/* The entries up to found_index have been searched for a debt that was not stored. */
 	bool on_demand;		/* Only a request has hurried the pass. */
 	bool only_deleted;	/* The running pass may leave overwritten values, so it does not meet the deadline. */
 	uint64_t deleted_index; /* What was deleted up to here has left the node's files; 0 before the first pass. */
