@@ -66,21 +66,48 @@ void erase_allow_homes(
 	}
 }
 
-/* Whether the erasure of a key or prefix in `policy` can include this rebind in its plan. An operation does not record
- * the prefixes of a single key, and keys without a binding belong to no policy, so those concern every policy. */
-static bool rebind_concerns(const struct cluster_map *map, const struct map_operation *operation, uint64_t policy)
+static struct bytes prefix_of(const struct rebound_source *source)
+{
+	return bytes_of(source->prefix, source->prefix_size);
+}
+
+static const struct rebound_source *rebound_source_of(const struct cluster_map *map, uint64_t policy)
+{
+	for (uint32_t i = 0; i < map->forgotten_rebinds.count; i++)
+		if (map->forgotten_rebinds.sources[i].policy == policy)
+			return &map->forgotten_rebinds.sources[i];
+	return NULL;
+}
+
+/* Whether keys of the name may have left the source. If `is_prefix`, those are all keys that begin with the name. */
+static bool may_have_left(const struct rebound_source *source, struct bytes name, bool is_prefix)
+{
+	return bytes_starts_with(name, prefix_of(source)) || (is_prefix && bytes_starts_with(prefix_of(source), name));
+}
+
+/* Keys without a binding belong to no policy, so they concern every one. */
+static bool prefix_concerns(const struct cluster_map *map, struct bytes prefix, uint64_t policy)
 {
 	uint64_t present[ERASE_POLICIES_MAX];
+	const unsigned count = map_policies_under(map, prefix, present, ERASE_POLICIES_MAX);
 
-	if (operation->exact || rebinds_policy(operation, policy))
-		return true;
-	const unsigned count = map_policies_under(
-		map, bytes_of(operation->prefix, operation->prefix_size), present, ERASE_POLICIES_MAX);
 	return count == 0 || count > ERASE_POLICIES_MAX || contains(present, count, policy);
+}
+
+/* Whether the erasure of a key or prefix in `policy` can include this rebind in its plan. An operation does not record
+ * the prefixes of a single key, so that concerns every policy. */
+static bool rebind_concerns(const struct cluster_map *map, const struct map_operation *operation, uint64_t policy)
+{
+	return operation->exact || rebinds_policy(operation, policy) ||
+	       prefix_concerns(map, bytes_of(operation->prefix, operation->prefix_size), policy);
 }
 
 bool erase_rebind_links(const struct cluster_map *map, uint64_t policy, uint64_t other)
 {
+	const struct rebound_source *source = rebound_source_of(map, other);
+
+	if (source != NULL && prefix_concerns(map, prefix_of(source), policy))
+		return true;
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		if (rebinds_policy(&map->operations[i], other) && rebind_concerns(map, &map->operations[i], policy))
 			return true;
@@ -150,7 +177,7 @@ bool erase_is_only_directory(const struct cluster_map *map, const struct erase_q
 	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++)
 		if (at->kind == OPERATION_BINDING && contains(at->sources, at->source_count, policy))
 			return false;
-	return true;
+	return rebound_source_of(map, policy) == NULL;
 }
 
 bool erase_is_named(const struct cluster_map *map, const struct erase_request *request, struct bytes known)
@@ -158,6 +185,19 @@ bool erase_is_named(const struct cluster_map *map, const struct erase_request *r
 	return erase_is_of_keys(request->kind) && known.size > 0 &&
 	       (request->kind == ERASE_KEY || known.size == request->prefix_size) &&
 	       hash128_equal(hash_keyed(known, map->hash_secret), request->name_hash);
+}
+
+bool erase_lacks_source(
+	const struct cluster_map *map, const struct erase_request *request, struct bytes known, uint64_t now_us)
+{
+	const struct forgotten_rebinds *forgotten = &map->forgotten_rebinds;
+	const bool is_prefix = request->kind == ERASE_PREFIX && erase_is_named(map, request, known);
+
+	for (const struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++)
+		if (now_us <= at->until_us && may_have_left(at, known, is_prefix) &&
+			erase_request_policy(request, at->policy) == NULL)
+			return true;
+	return false;
 }
 
 /* Whether a rebind can involve keys with this prefix. No exact binding applies under a subject binding. */
@@ -316,6 +356,14 @@ static bool add_rebound_policies(const struct map_operation *operation, struct e
 	return fits;
 }
 
+static bool add_forgotten_sources(const struct forgotten_rebinds *forgotten, struct erase_target *target)
+{
+	for (const struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++)
+		if (may_have_left(at, target->name, target->kind != ERASE_KEY) && !erase_target_add(target, at->policy))
+			return false;
+	return true;
+}
+
 /* The map does not record where a subject has lived, so every possible home counts. */
 static bool add_subject_homes(const struct cluster_map *map, struct erase_target *target)
 {
@@ -360,7 +408,8 @@ enum status erase_plan(const struct cluster_map *map, const struct erase_target 
 	const uint64_t last_rebind = last_rebind_of(map, target), index = index_of(map, target);
 	struct erase_target widened = *target;
 
-	if (!add_subject_homes(map, &widened) || (index != 0 && !erase_target_add(&widened, index)))
+	if (!add_subject_homes(map, &widened) || (index != 0 && !erase_target_add(&widened, index)) ||
+		!add_forgotten_sources(&map->forgotten_rebinds, &widened))
 		return STATUS_TOO_LARGE;
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		if (map->operations[i].id <= last_rebind && covers_target(map, &map->operations[i], target) &&

@@ -58,6 +58,10 @@ const struct map_binding *erase_query_binding(const struct cluster_map *map, con
 /* AL10: whether the request erases a subject, and leaves out directory shards that may have its aliases' index rows. */
 bool erase_lacks_index(
 	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query);
+/* Whether the request leaves out a policy that a forgotten rebind may have taken the name from, as that of a level 3
+ * client does. The name begins with `known`. */
+bool erase_lacks_source(
+	const struct cluster_map *map, const struct erase_request *request, struct bytes known, uint64_t now_us);
 /* Whether the policy is the directory of the name's subject, and cannot have had its keys. */
 bool erase_is_only_directory(const struct cluster_map *map, const struct erase_query *query, uint64_t policy);
 /* Whether `known` is the whole key or prefix of the request. */

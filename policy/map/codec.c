@@ -397,6 +397,15 @@ static void operation_codec(struct codec codec, const struct cluster_map *map, s
 		codec_u64(codec, &operation->copy_epoch);
 		codec_u32(codec, &operation->batch_size);
 	}
+	if (map_feature(map, FEATURE_KEPT_REBINDS) && operation->kind == OPERATION_BINDING)
+		codec_u32(codec, &operation->deleted_within_s);
+}
+
+static void rebound_source_codec(struct codec codec, struct rebound_source *source)
+{
+	codec_u64(codec, &source->policy);
+	codec_u64(codec, &source->until_us);
+	CODEC_BLOB(codec, source->prefix, source->prefix_size);
 }
 
 /* --- sections ----------------------------------------------------------------------------------------------- */
@@ -503,6 +512,15 @@ static void shard_sections(struct codec codec, struct pass *pass)
 	ELEMENTS(map->operations, map->operation_count, operation_codec(codec, map, &map->operations[i]));
 }
 
+static void forgotten_rebinds_section(struct codec codec, struct pass *pass)
+{
+	struct forgotten_rebinds *forgotten = &pass->map->forgotten_rebinds;
+
+	begin_history(codec, pass, &forgotten->count, REBOUND_SOURCES_MAX, REBOUND_SOURCES_MAX);
+	codec_u64(codec, &forgotten->overflow_until_us);
+	ELEMENTS(forgotten->sources, forgotten->count, rebound_source_codec(codec, &forgotten->sources[i]));
+}
+
 static bool shows_alias_secret(const struct pass *pass)
 {
 	return pass->map->has_alias_secret && !(pass->cutter && pass->cutter->withholds_secret);
@@ -583,6 +601,8 @@ static void map_codec(struct codec codec, struct pass *pass)
 	topology_sections(codec, pass);
 	rule_sections(codec, pass);
 	shard_sections(codec, pass);
+	if (map_feature(map, FEATURE_KEPT_REBINDS))
+		forgotten_rebinds_section(codec, pass);
 	if (map_feature(map, FEATURE_SIGNED_RULES))
 		signed_rules_codec(codec, map, pass->cutter);
 	if (map_feature(map, FEATURE_CONSENT)) {
@@ -608,6 +628,8 @@ static void map_codec(struct codec codec, struct pass *pass)
 	if (map_feature(map, FEATURE_RESTORE_PLAN))
 		restore_table_codec(codec, map->restores, map->feature_level, pass->cutter);
 	/* Fields added here form one piece. */
+	if (map_feature(map, FEATURE_ALIAS_EPOCH))
+		codec_u64(codec, &map->alias_epoch);
 	map_end_piece(codec, pass->cutter);
 	if (map_feature(map, FEATURE_FEEDS))
 		feed_section(codec, pass);
@@ -632,7 +654,7 @@ void cluster_map_encode(const struct cluster_map *map, struct packer *packer)
 /* The identity is gone too: an empty map has no secret. Limits and arrays stay. */
 static void map_empty(struct cluster_map *map)
 {
-	map->epoch = map->id_next = 0;
+	map->epoch = map->id_next = map->alias_epoch = 0;
 	map->index.size = 0;
 	map->feature_level = feature_range_own.oldest; /* of a cluster that begins, its first node says */
 	memset(map->cluster, 0, sizeof(map->cluster));
@@ -644,6 +666,7 @@ static void map_empty(struct cluster_map *map)
 	memset(&map->controller, 0, sizeof(map->controller));
 	backup_state_clear(&map->backup);
 	map->lineage.count = 0;
+	map->forgotten_rebinds.overflow_until_us = map->forgotten_rebinds.count = 0;
 	inventory_clear(map->inventory);
 	restore_table_clear(map->restores);
 	signed_rules_clear(&map->signed_rules);

@@ -266,6 +266,22 @@ struct map_operation {
 	struct hash128 hash;
 	uint16_t prefix_size;
 	uint8_t prefix[BINDING_PREFIX_MAX];
+	/* Level 4: the longest erase_within among the deleted policies in which it left bytes; 0 if none is known. */
+	uint32_t deleted_within_s;
+};
+
+/* Level 4: what erasures need to know of the rebinds that the map has forgotten; see operation_history.h. */
+enum { REBOUND_SOURCES_MAX = 256, REBOUND_PREFIX_MAX = 63 };
+struct rebound_source {
+	uint64_t policy;   /* Its nodes may have the bytes of keys that have left it. It may have been deleted. */
+	uint64_t until_us; /* When its erase_within has passed for all of those keys. */
+	uint8_t prefix_size;
+	uint8_t prefix[REBOUND_PREFIX_MAX]; /* All of those keys begin with it. */
+};
+struct forgotten_rebinds {
+	uint64_t overflow_until_us; /* The latest until_us of a source for which there was no room; 0 if none. */
+	uint32_t count;
+	struct rebound_source sources[REBOUND_SOURCES_MAX]; /* One for each policy. */
 };
 
 /* A node that was decommissioned: how far its ledger went, for audits of what was on it. */
@@ -302,11 +318,15 @@ struct cluster_map {
 	uint8_t hash_secret[16];
 	bool has_alias_secret; /* False until aliases are first used, and in the maps of clients and backups. */
 	uint8_t alias_secret[16];
+	/* Level 4: the epoch of the last change to the set of subject bindings since aliases were first used, or 0. A
+	 * claim under an older map may miss an index. */
+	uint64_t alias_epoch;
 	struct map_authority admin; /* in force, of the administrators */
 	struct map_successor admin_successor;
 	struct controller_state controller;
 	struct backup_state backup;
 	struct lineage lineage;
+	struct forgotten_rebinds forgotten_rebinds;
 	struct restore_table *restores; /* In the map's block; see restore_table.h. */
 	struct inventory *inventory;	/* In the map's block; see inventory.h. */
 	struct signed_rules signed_rules;

@@ -2,6 +2,7 @@
 #include "policy/map/operation_history.h"
 
 #include <assert.h>
+#include <string.h>
 
 static bool may_be_kept(const struct cluster_map *map, const struct map_operation *operation)
 {
@@ -13,28 +14,48 @@ static uint32_t kept_max(const struct cluster_map *map)
 	return map->operation_max / 2;
 }
 
-/* The map has no rules of a deleted policy, so that one counts with the longest time that any can have. */
-static bool may_have_bytes(
-	const struct cluster_map *map, const uint64_t policies[], unsigned count, uint64_t since_us, uint64_t now_us)
+/* The policies in which an ended rebind has left bytes. For one that failed, those are the targets. */
+static const uint64_t *policies_left(const struct map_operation *operation, unsigned *count)
 {
-	for (unsigned i = 0; i < count; i++) {
-		const struct policy *policy = map_policy_find(map, policies[i]);
-		const uint64_t within_s = policy != NULL ? policy->erase_within_s : ERASE_WITHIN_S_MAX;
+	const bool failed = operation->state == OPERATION_FAILED;
 
-		if (now_us <= since_us + within_s * 1000000)
+	*count = failed ? operation->target_count : operation->source_count;
+	return failed ? operation->targets : operation->sources;
+}
+
+/* A policy that was deleted below level 4 counts with the longest time that any can have. */
+static uint64_t erased_by_us(const struct cluster_map *map, const struct map_operation *operation, uint64_t id)
+{
+	const struct policy *policy = map_policy_find(map, id);
+	const uint64_t within_s = policy != NULL ? policy->erase_within_s : operation->deleted_within_s;
+
+	return operation->ended_us + (within_s != 0 ? within_s : ERASE_WITHIN_S_MAX) * 1000000;
+}
+
+bool map_operation_is_kept(const struct cluster_map *map, const struct map_operation *operation, uint64_t now_us)
+{
+	unsigned count;
+
+	if (!may_be_kept(map, operation) || operation->state == OPERATION_RUNNING)
+		return false;
+	const uint64_t *policies = policies_left(operation, &count);
+
+	for (unsigned i = 0; i < count; i++)
+		if (now_us <= erased_by_us(map, operation, policies[i]))
 			return true;
-	}
 	return false;
 }
 
-/* A rebind that failed has left its bytes in the targets. */
-bool map_operation_is_kept(const struct cluster_map *map, const struct map_operation *operation, uint64_t now_us)
+void map_operations_note_deletion(struct cluster_map *map, const struct policy *policy)
 {
-	if (!may_be_kept(map, operation) || operation->state == OPERATION_RUNNING)
-		return false;
-	if (operation->state == OPERATION_FAILED)
-		return may_have_bytes(map, operation->targets, operation->target_count, operation->ended_us, now_us);
-	return may_have_bytes(map, operation->sources, operation->source_count, operation->ended_us, now_us);
+	for (struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++) {
+		unsigned count;
+		const uint64_t *policies = policies_left(at, &count);
+
+		for (unsigned i = 0; may_be_kept(map, at) && i < count; i++)
+			if (policies[i] == policy->id && at->deleted_within_s < policy->erase_within_s)
+				at->deleted_within_s = policy->erase_within_s;
+	}
 }
 
 uint32_t map_operation_to_forget(const struct cluster_map *map, uint64_t now_us)
@@ -51,6 +72,80 @@ uint32_t map_operation_to_forget(const struct cluster_map *map, uint64_t now_us)
 	}
 	assert(kept > 0);
 	return oldest;
+}
+
+static void drop_expired_sources(struct forgotten_rebinds *forgotten, uint64_t now_us)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < forgotten->count; i++)
+		if (now_us <= forgotten->sources[i].until_us)
+			forgotten->sources[count++] = forgotten->sources[i];
+	forgotten->count = count;
+}
+
+static void note_source(struct forgotten_rebinds *forgotten, uint64_t policy, uint64_t until_us, struct bytes prefix)
+{
+	struct rebound_source *source = forgotten->sources;
+	const uint8_t *bytes = prefix.data;
+	uint8_t common = 0;
+
+	while (source < forgotten->sources + forgotten->count && source->policy != policy)
+		source++;
+	if (source == forgotten->sources + REBOUND_SOURCES_MAX) {
+		if (forgotten->overflow_until_us < until_us)
+			forgotten->overflow_until_us = until_us;
+		return;
+	}
+	if (source == forgotten->sources + forgotten->count) {
+		forgotten->count++;
+		*source = (struct rebound_source){ .policy = policy };
+		source->prefix_size = (uint8_t)(prefix.size < REBOUND_PREFIX_MAX ? prefix.size : REBOUND_PREFIX_MAX);
+		memcpy(source->prefix, bytes, source->prefix_size);
+	}
+	while (common < source->prefix_size && common < prefix.size && source->prefix[common] == bytes[common])
+		common++;
+	source->prefix_size = common;
+	if (source->until_us < until_us)
+		source->until_us = until_us;
+}
+
+/* Notes the policies in which `rebind` may still have left bytes of the keys that it shares with `dropped`. */
+static void note_rebind(struct cluster_map *map, const struct map_operation *rebind,
+	const struct map_operation *dropped, uint64_t now_us)
+{
+	const struct map_operation *inner =
+		!dropped->exact && dropped->prefix_size > rebind->prefix_size ? dropped : rebind;
+	unsigned count;
+	const uint64_t *policies = policies_left(rebind, &count);
+
+	for (unsigned i = 0; i < count; i++) {
+		const uint64_t until_us = erased_by_us(map, rebind, policies[i]);
+
+		if (now_us <= until_us)
+			note_source(&map->forgotten_rebinds, policies[i], until_us,
+				bytes_of(inner->prefix, inner->exact ? 0 : inner->prefix_size));
+	}
+}
+
+/* An erasure passes over the rebind of a prefix if the name has a closer binding, unless the operation of that binding
+ * shows that it came later. So earlier rebinds around the dropped one are noted too. */
+static bool may_enclose(const struct map_operation *earlier, const struct map_operation *dropped)
+{
+	return !earlier->exact && map_operation_overlaps(earlier, dropped->exact, dropped->hash,
+					  bytes_of(dropped->prefix, dropped->prefix_size));
+}
+
+void map_operation_forget(struct cluster_map *map, uint64_t now_us)
+{
+	struct map_operation *dropped = &map->operations[map_operation_to_forget(map, now_us)];
+
+	drop_expired_sources(&map->forgotten_rebinds, now_us);
+	for (const struct map_operation *at = map->operations; may_be_kept(map, dropped) && at <= dropped; at++)
+		if (map_operation_is_kept(map, at, now_us) && (at == dropped || may_enclose(at, dropped)))
+			note_rebind(map, at, dropped, now_us);
+	map->operation_count--;
+	memmove(dropped, dropped + 1, (size_t)(map->operations + map->operation_count - dropped) * sizeof(*dropped));
 }
 
 /* map_operation_to_forget() has never passed over the operation that this finds. */

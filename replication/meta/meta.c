@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "policy/placement/plan.h"
 #include "policy/map/subject_binding.h"
+#include "policy/subject/alias.h"
 
 enum { META_GROUP_ID = 1, NODE_DEPTH = 2 };
 
@@ -506,6 +507,9 @@ void meta_apply(struct cluster_map *map, const struct change *change, struct met
 {
 	assert(map);
 	const uint64_t id_next = map->id_next;
+	/* A node without the secret serves no claim, so the bindings from before it need no epoch. */
+	const bool has_aliases = map->has_alias_secret && map_feature(map, FEATURE_ALIAS_EPOCH);
+	const uint64_t indexes = has_aliases ? alias_bindings_digest(map) : 0;
 	struct meta_memo memos[META_HOOKS_COUNT];
 	bool changed = true;
 	memset(result, 0, sizeof(*result));
@@ -524,6 +528,8 @@ void meta_apply(struct cluster_map *map, const struct change *change, struct met
 		map->epoch++;
 	else
 		assert(map->id_next == id_next);
+	if (took_effect && has_aliases && alias_bindings_digest(map) != indexes)
+		map->alias_epoch = map->epoch;
 	if (took_effect && !change_has_trait(change->kind, CHANGE_KEEPS_SHARD_ORDER))
 		map_index_shards(map);
 	result->epoch = map->epoch;

@@ -618,6 +618,8 @@ static void mix_operation(struct digest *digest, const struct map_operation *ope
 	mix_u64(digest, operation->copy_epoch);
 	if (operation->batch_size > 0)
 		mix_u64(digest, operation->batch_size);
+	if (operation->deleted_within_s > 0)
+		mix_u64(digest, operation->deleted_within_s);
 	mix_u64(digest, operation->keys);
 	mix_u64(digest, operation->version);
 	mix_u64(digest, operation->shard_from);
@@ -639,6 +641,17 @@ static void mix_operation(struct digest *digest, const struct map_operation *ope
 		mix_u64(digest, operation->step_policies[i]);
 }
 
+static void mix_forgotten_rebinds(struct digest *digest, const struct forgotten_rebinds *forgotten)
+{
+	if (forgotten->overflow_until_us != 0)
+		mix_u64(digest, forgotten->overflow_until_us);
+	for (const struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++) {
+		mix_u64(digest, at->policy);
+		mix_u64(digest, at->until_us);
+		mix(digest, at->prefix, at->prefix_size);
+	}
+}
+
 uint64_t meta_digest(const struct cluster_map *map)
 {
 	struct digest digest = { 0 };
@@ -650,6 +663,8 @@ uint64_t meta_digest(const struct cluster_map *map)
 	mix_authority(&digest, &map->admin);
 	mix_successor(&digest, &map->admin_successor);
 	mix_u64(&digest, map->id_next);
+	if (map->alias_epoch != 0)
+		mix_u64(&digest, map->alias_epoch);
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		mix_u64(&digest, controller_state_digest(&map->controller));
 	if (map->backup.target_count + map->backup.result_count > 0)
@@ -690,5 +705,6 @@ uint64_t meta_digest(const struct cluster_map *map)
 	mix_u64(&digest, map->operation_count);
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		mix_operation(&digest, &map->operations[i]);
+	mix_forgotten_rebinds(&digest, &map->forgotten_rebinds);
 	return digest.value;
 }

@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "policy/map/operation_history.h"
 #include "policy/map/subject_binding.h"
 #include "replication/meta/meta_abandon.h"
 
@@ -72,6 +73,7 @@ static bool apply_policy_delete(
 	for (uint32_t i = map->version_count; i-- > 0;)
 		if (map->versions[i].rules.id == policy->id)
 			meta_remove_elements(map->versions, &map->version_count, sizeof(*map->versions), i, 1);
+	map_operations_note_deletion(map, policy);
 	meta_remove_elements(map->policies, &map->policy_count, sizeof(*policy), policy - map->policies, 1);
 	return true;
 }

@@ -31,12 +31,8 @@ uint32_t meta_operations_free(const struct cluster_map *map)
 struct map_operation *meta_operation_begin(
 	struct cluster_map *map, enum operation_kind kind, uint64_t policy, uint64_t binding_policy, uint64_t now_us)
 {
-	if (map->operation_count == map->operation_max) {
-		const uint32_t at = map_operation_to_forget(map, now_us);
-		memmove(&map->operations[at], &map->operations[at + 1],
-			(map->operation_count - at - 1) * sizeof(*map->operations));
-		map->operation_count--;
-	}
+	if (map->operation_count == map->operation_max)
+		map_operation_forget(map, now_us);
 	struct map_operation *operation = &map->operations[map->operation_count++];
 	memset(operation, 0, sizeof(*operation));
 	operation->map = map;

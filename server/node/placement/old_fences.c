@@ -1,6 +1,7 @@
 /* See old_fences.h. */
 #include "server/node/placement/old_fences.h"
 
+#include "policy/subject/alias.h"
 #include "server/node/core.h"
 #include "server/node/placement/moves.h"
 
@@ -13,6 +14,16 @@ static bool is_old(const struct cluster_map *map, const struct command *fence)
 	       (operation == NULL || operation->state != OPERATION_RUNNING);
 }
 
+static bool admits_stale_claims(const struct cluster_map *map, const struct hosted *hosted)
+{
+	if (driver_write_epoch(hosted->driver) >= map->alias_epoch)
+		return false;
+	for (const struct map_binding *binding = NULL; (binding = alias_next_binding(map, binding)) != NULL;)
+		if (binding->directory == hosted->policy)
+			return true;
+	return false;
+}
+
 bool old_fences_settled(struct node *node, struct hosted *hosted)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -23,8 +34,11 @@ bool old_fences_settled(struct node *node, struct hosted *hosted)
 		if (is_old(map, &fence) && count++ == 0)
 			lift.operation = fence.operation;
 	}
-	if (count <= OLD_FENCES_KEPT)
-		return true;
+	if (count <= OLD_FENCES_KEPT) {
+		if (!admits_stale_claims(map, hosted))
+			return true;
+		lift = (struct command){ .kind = COMMAND_UNFENCE, .map_epoch = map->alias_epoch };
+	}
 	moves_propose_unread(node, hosted, &lift, 0);
 	node_touch(node, hosted);
 	return false;

@@ -85,6 +85,19 @@ static void serve_stored(struct node *node, const struct client_request *request
 	request->handler->serve(node, &stored);
 }
 
+/* AL2: an alias that is found absent here may be claimed in a newer binding. This shard must by then refuse the claims
+ * of clients and gateways that lack that binding. Only a map as new as the client's tells from which epoch on. */
+static bool is_check_premature(const struct node *node, const struct client_request *request)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct message_request *ask = &request->message->ask;
+
+	if (ask->operation != OPERATION_TXN || txn_step_resolves(txn_step_kind(ask->txn_step)) ||
+		txn_write_count(ask->value) > 0)
+		return false;
+	return request_is_ahead(node, request) || driver_write_epoch(request->hosted->driver) < map->alias_epoch;
+}
+
 void alias_serve_index(struct node *node, const struct client_request *request)
 {
 	const struct message *message = request->message;
@@ -98,6 +111,9 @@ void alias_serve_index(struct node *node, const struct client_request *request)
 	else if (!alias_secret_ready(node))
 		gateway_busy(node, request->connection, message->request, BUSY_BEHIND,
 			"the first use of aliases needs meta to store a secret; retry shortly, or run domctl status");
+	else if (is_check_premature(node, request))
+		gateway_busy(node, request->connection, message->request, BUSY_BEHIND,
+			"the directory has not caught up with the client's cluster map yet; retry shortly");
 	else
 		serve_stored(node, request);
 }

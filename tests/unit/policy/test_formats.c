@@ -378,6 +378,24 @@ static void test_map_with_inventory(void **state)
 	golden_check("map-with-inventory", &map_block_format, &block, false);
 }
 
+static void test_map_with_forgotten_rebinds(void **state)
+{
+	static struct map_block block;
+	struct cluster_map *map = map_in(&block);
+
+	(void)state;
+	map->feature_level = FEATURE_KEPT_REBINDS;
+	map->alias_epoch = 11;
+	SET(map->forgotten_rebinds, { 12, 1, { { 13, 14, 2, "t/" } } });
+	FILL(map->operations, map->operation_count,
+		{ .id = 15,
+			.kind = OPERATION_BINDING,
+			.state = OPERATION_DONE,
+			.phase = PHASE_PURGE,
+			.deleted_within_s = 16 });
+	golden_check("map-with-forgotten-rebinds", &map_block_format, &block, false);
+}
+
 /* --- changes ------------------------------------------------------------------------------------------------ */
 
 struct decoded {
@@ -775,6 +793,7 @@ int main(void)
 		cmocka_unit_test(test_map),
 		cmocka_unit_test(test_map_with_host),
 		cmocka_unit_test(test_map_with_inventory),
+		cmocka_unit_test(test_map_with_forgotten_rebinds),
 		cmocka_unit_test(test_changes),
 		cmocka_unit_test(test_backup_records),
 		cmocka_unit_test(test_restore_records),

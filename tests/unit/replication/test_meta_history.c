@@ -49,17 +49,23 @@ static void apply_ok(struct change change)
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 }
 
-static uint32_t confirming_nodes(const char *name)
+static struct erase_request request;
+
+static uint32_t nodes_for(enum erase_kind kind, const char *erased, const char *name)
 {
-	static struct erase_request request;
-	const struct erase_target target = { .kind = ERASE_KEY,
-		.name = bytes_text("k"),
+	const struct erase_target target = { .kind = (uint8_t)kind,
+		.name = bytes_text(erased),
 		.policy_count = 1,
 		.policies = { map_policy_by_name(map, name)->id } };
 
 	assert_int_equal(erase_plan(map, &target, &request), STATUS_OK);
 	assert_true(erase_request_matches(map, &request));
 	return request.node_count;
+}
+
+static uint32_t confirming_nodes(const char *name)
+{
+	return nodes_for(ERASE_KEY, "k", name);
 }
 
 /* Pushes all older versions out of the history, and then empties it. */
@@ -183,16 +189,26 @@ static void test_a_copy_without_room_for_versions_asks_every_node(void **state)
 	assert_int_equal(confirming_nodes("p"), ALL_NODES);
 }
 
-/* Moves a prefix from the policy "us" to "p", and returns the operation. */
-static uint64_t rebind(const char *prefix)
+static uint64_t move_to(const char *prefix, const char *policy)
 {
-	assert_int_equal(set_binding(map, binding_of(prefix, "us")).status, STATUS_OK);
-	const uint64_t id = set_binding(map, binding_of(prefix, "p")).id;
+	const uint64_t id = set_binding(map, binding_of(prefix, policy)).id;
 
 	finish_fence(map, id);
 	while (map_operation_find(map, id)->state == OPERATION_RUNNING)
 		finish_phase(map, id, map_operation_find(map, id)->phase);
 	return id;
+}
+
+/* Moves a prefix from the policy "us" to "p", and returns the operation. */
+static uint64_t rebind(const char *prefix)
+{
+	assert_int_equal(set_binding(map, binding_of(prefix, "us")).status, STATUS_OK);
+	return move_to(prefix, "p");
+}
+
+static uint64_t due_us_of(uint64_t operation)
+{
+	return map_operation_find(map, operation)->ended_us + ERASE_WITHIN_S_DEFAULT * UINT64_C(1000000);
 }
 
 /* Ends as many operations as the map holds. Whatever it forgets for them must be before the point that it reports. */
@@ -215,7 +231,7 @@ static void test_a_rebind_is_remembered_for_its_sources_erase_within(void **stat
 	edit("p", "eu", 1);
 	edit("us", "us", 1);
 	const uint64_t id = rebind("k");
-	const uint64_t due_us = map_operation_find(map, id)->ended_us + ERASE_WITHIN_S_DEFAULT * UINT64_C(1000000);
+	const uint64_t due_us = due_us_of(id);
 
 	churn_operations(due_us);
 	assert_int_equal(confirming_nodes("p"), ALL_NODES);
@@ -237,6 +253,85 @@ static void test_rebinds_leave_half_of_the_table_to_other_operations(void **stat
 	assert_null(map_operation_find(map, ids[0]));
 	for (unsigned i = 1; i < 4; i++)
 		assert_non_null(map_operation_find(map, ids[i]));
+}
+
+/* Has the map forget the rebinds of "t/a1" and "t/a2" while they matter. Returns until when they do. */
+static uint64_t crowd_out_rebinds(void)
+{
+	edit("p", "eu", 1);
+	edit("us", "us", 1);
+	const uint64_t ids[] = { rebind("t/a1"), rebind("t/a2"), rebind("x"), rebind("y"), rebind("z") };
+	const uint64_t due_us = due_us_of(ids[1]);
+
+	churn_operations(0);
+	map = reopened(map);
+	assert_null(map_operation_find(map, ids[0]));
+	assert_null(map_operation_find(map, ids[1]));
+	return due_us;
+}
+
+static void test_the_source_of_a_forgotten_rebind_is_still_asked(void **state)
+{
+	(void)state;
+	const uint64_t due_us = crowd_out_rebinds();
+
+	assert_int_equal(nodes_for(ERASE_KEY, "t/a1/k", "p"), ALL_NODES);
+	assert_int_equal(nodes_for(ERASE_KEY, "t/a2/k", "p"), ALL_NODES);
+	assert_int_equal(nodes_for(ERASE_PREFIX, "t/", "p"), ALL_NODES);
+	assert_true(erase_rebind_links(map, request.policies[0].id, request.policies[1].id));
+	assert_false(erase_lacks_source(map, &request, bytes_text("t/"), due_us));
+	request.policy_count = 1; /* As a level 3 client plans it. */
+	assert_true(erase_lacks_source(map, &request, bytes_text("t/"), due_us));
+	assert_false(erase_lacks_source(map, &request, bytes_text("t/"), due_us + 1));
+	assert_int_equal(nodes_for(ERASE_KEY, "t/b", "p"), EU_NODES);
+	assert_int_equal(nodes_for(ERASE_KEY, "t/", "p"), EU_NODES);
+	assert_false(erase_lacks_source(map, &request, bytes_text("t/"), due_us));
+	churn_operations(due_us + 1);
+	assert_int_equal(nodes_for(ERASE_KEY, "t/a1/k", "p"), EU_NODES);
+}
+
+static void test_a_forgotten_rebind_does_not_hide_an_earlier_one(void **state)
+{
+	struct policy brief[] = { policy_of("p", "eu", 1, SPREAD_NODE), policy_of("q", "eu", 1, SPREAD_NODE) };
+
+	(void)state;
+	brief[0].shards = brief[1].shards = 1;
+	brief[0].erase_within_s = brief[1].erase_within_s = ERASE_WITHIN_S_MIN;
+	assert_int_equal(apply_rules(map, brief, 2, NULL, 0).status, STATUS_OK);
+	edit("us", "us", 1);
+	const uint64_t outer = rebind("k"), inner = move_to("k/1", "q");
+
+	churn_operations(due_us_of(outer));
+	assert_non_null(map_operation_find(map, outer));
+	assert_null(map_operation_find(map, inner));
+	assert_int_equal(nodes_for(ERASE_KEY, "k/1/k", "q"), ALL_NODES);
+}
+
+static void test_a_deleted_source_counts_for_its_own_erase_within(void **state)
+{
+	(void)state;
+	edit("p", "eu", 1);
+	edit("us", "us", 1);
+	const uint64_t due_us = due_us_of(rebind("k"));
+
+	apply_ok((struct change){ .kind = CHANGE_POLICY_DELETE, .deleted_policy = "us" });
+	map = reopened(map);
+	churn_operations(due_us);
+	assert_int_equal(confirming_nodes("p"), ALL_NODES);
+	churn_operations(due_us + 1);
+	assert_int_equal(confirming_nodes("p"), EU_NODES);
+}
+
+static void test_a_source_without_room_leaves_its_deadline(void **state)
+{
+	struct forgotten_rebinds *forgotten = &map->forgotten_rebinds;
+
+	(void)state;
+	while (forgotten->count < REBOUND_SOURCES_MAX)
+		forgotten->sources[forgotten->count++] = (struct rebound_source){ map->id_next++, UINT64_MAX, 1, "o" };
+	const uint64_t due_us = crowd_out_rebinds();
+
+	assert_int_equal(map->forgotten_rebinds.overflow_until_us, due_us);
 }
 
 static void test_level_3_forgets_the_oldest_operation_as_its_release_does(void **state)
@@ -266,6 +361,10 @@ int main(void)
 		TEST(test_a_copy_without_room_for_versions_asks_every_node),
 		TEST(test_a_rebind_is_remembered_for_its_sources_erase_within),
 		TEST(test_rebinds_leave_half_of_the_table_to_other_operations),
+		TEST(test_the_source_of_a_forgotten_rebind_is_still_asked),
+		TEST(test_a_forgotten_rebind_does_not_hide_an_earlier_one),
+		TEST(test_a_deleted_source_counts_for_its_own_erase_within),
+		TEST(test_a_source_without_room_leaves_its_deadline),
 		TEST(test_level_3_forgets_the_oldest_operation_as_its_release_does),
 	};
 

@@ -68,7 +68,8 @@ static inline const struct direct_reply *direct_send(const struct map_shard *sha
 
 	assert_true(message.request < DIRECT_REQUESTS_MAX);
 	memcpy(who.issuer_spki_sha256, map->regions[0].spki_sha256, sizeof(who.issuer_spki_sha256));
-	message.ask.map_epoch = map->epoch;
+	if (request.map_epoch == 0)
+		message.ask.map_epoch = map->epoch;
 	message.ask.policy = shard->policy;
 	message.ask.shard = shard->id;
 	gateway_request(server->node, DIRECT_CONNECTION, &who, &message);

@@ -14,6 +14,8 @@
 #include "policy/subject/alias.h"
 #include "server/daemon/own_client.h"
 #include "server/node/access/gate.h"
+#include "server/replica/duplicates.h"
+#include "server/replica/group_driver_internal.h"
 #include "server/replica/txn/intents.h"
 #include "storage/backup/rules.h"
 #include "tests/unit/server/direct_requests.h"
@@ -381,6 +383,40 @@ static void test_a_claim_notices_a_new_binding(void **state)
 	assert_int_equal(outcome(slow), quick == DOM_OK ? DOM_CONFLICT : DOM_OK);
 }
 
+/* Expects the alias to be absent from the directory of "seg/", as a claim in another binding does. */
+static enum status check_absence(const char *alias, uint64_t map_epoch)
+{
+	const struct txn_part absent = { .kind = TXN_EXPECT, .key = index_key(alias) };
+	const struct message_request ask = { .operation = OPERATION_TXN,
+		.client = 9,
+		.sequence = direct.requests + 1,
+		.map_epoch = map_epoch,
+		.value = TXN(absent).value };
+
+	return direct_call(shard_of("directory", absent.key), ask)->status;
+}
+
+/* AL2. A gateway that lacks the new binding would propose a claim with its old epoch. */
+static void test_a_directory_refuses_claims_from_before_a_new_binding(void **state)
+{
+	(void)state;
+	assert_int_equal(get("twice@n"), DOM_NOT_FOUND);
+	const struct command claim = { .kind = COMMAND_TXN, .map_epoch = map()->epoch };
+	struct driver *directory = node_hosted(server->node, shard_of("directory", index_key("twice@n"))->id)->driver;
+
+	bind_subjects("newer/", SUBJECT_BY_SEGMENT);
+	assert_int_equal(set("twice@n", "newer/n"), DOM_OK);
+	assert_true(driver_write_is_stale(directory, &claim));
+
+	assert_int_equal(check_absence("free@n", map()->epoch), STATUS_OK);
+	assert_int_equal(check_absence("free@n", map()->epoch + 1), STATUS_BUSY);
+	directory = node_hosted(server->node, shard_of("directory", index_key("free@n"))->id)->driver;
+	directory->write_epoch = claim.map_epoch; /* As before its leader has seen the binding. */
+	assert_int_equal(check_absence("free@n", map()->epoch), STATUS_BUSY);
+	node_reconcile_soon(server->node);
+	assert_int_equal(set("free@n", "newer/n"), DOM_OK);
+}
+
 static void test_aliases_follow_moves_and_erasures(void **state)
 {
 	enum { COUNT = 20 }; /* More than one round of a job. */
@@ -631,6 +667,7 @@ int main(void)
 		cmocka_unit_test(test_calls_for_another_place),
 		cmocka_unit_test(test_a_race_has_one_winner_and_leaves_no_loser),
 		cmocka_unit_test(test_a_claim_notices_a_new_binding),
+		cmocka_unit_test(test_a_directory_refuses_claims_from_before_a_new_binding),
 		cmocka_unit_test(test_aliases_follow_moves_and_erasures),
 		cmocka_unit_test(test_a_receipt_covers_the_index_rows),
 		cmocka_unit_test(test_the_directory_and_the_map_confirm_no_guess),

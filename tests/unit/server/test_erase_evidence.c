@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/large_key.h"
+#include "base/time_units.h"
 #include "client/embed.h"
 #include "client/erasure/purge.h"
 #include "client/subject/subject.h"
@@ -235,6 +236,60 @@ static void a_name_that_was_found_is_looked_for_again(void **state)
 	while (!asked.answer.outcome.confirmed)
 		send_poll();
 	assert_int_equal(erase_backlog(server->node).deletions, 0);
+}
+
+static void a_request_must_cover_forgotten_rebinds(void **state)
+{
+	struct forgotten_rebinds *forgotten = &server->node->map->forgotten_rebinds;
+
+	(void)state;
+	begin_poll(ERASE_KEY, "a/moved", "a/moved");
+	forgotten->sources[forgotten->count++] = (struct rebound_source){ id_of("far"), UINT64_MAX, 3, "a/m" };
+	settle();
+	assert_non_null(strstr(asked.reason, "omits a policy"));
+	expect_confirmation(ERASE_KEY, "a/moved", "a/moved");
+	assert_non_null(erase_request_policy(&asked.request, id_of("far")));
+	forgotten->count = 0;
+
+	forgotten->overflow_until_us = server->node->time.wall_us + 3600 * UINT64_C(1000000);
+	expect_refusal(ERASE_KEY, "a/moved", "a/moved", "more policies than meta can remember");
+	forgotten->overflow_until_us = server->node->time.wall_us;
+	expect_confirmation(ERASE_KEY, "a/moved", "a/moved");
+}
+
+/* What a restart would find after a crash. */
+static bool stored_debt_of(const struct hosted *hosted)
+{
+	struct erasures stored;
+
+	assert_int_equal(erasures_load(server->config.data, &stored), STATUS_OK);
+	const struct erasure *record = erasures_find(&stored, driver_replica_id(hosted->driver));
+
+	assert_non_null(record);
+	const bool owed = !record->owes_nothing;
+
+	erasures_deinit(&stored);
+	return owed;
+}
+
+static void a_debt_is_stored_before_a_flush(void **state)
+{
+	struct node_erasure *erasure = erasure_state(server->node);
+	struct hosted *hosted = replica_of("near");
+
+	(void)state;
+	assert_int_equal(outcome(dom_put(own(), text("a/flushed"), text("v"), NULL)), DOM_OK);
+	expect_confirmation(ERASE_KEY, "a/none", "a/none");
+	UNTIL(!erasure->dirty);
+	erasure->stored_ns += 3600 * SECOND_NS; /* Postpones the periodic write. */
+	assert_int_equal(outcome(dom_delete(own(), text("a/flushed"), NULL)), DOM_OK);
+	const uint64_t deleted = driver_applied(hosted->driver);
+
+	assert_false(stored_debt_of(hosted));
+	driver_flush_soon(hosted->driver);
+	driver_flush_when_due(hosted->driver, server->node->time);
+	assert_true(stored_debt_of(hosted));
+	UNTIL(engine_flushed(driver_engine(hosted->driver)) >= deleted);
 }
 
 /* Overwrites one key and erases another, in an engine that counts as large. Returns whether the pass was a full one. */
@@ -845,6 +900,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(a_name_that_exists_is_not_confirmed, with_cluster),
 		cmocka_unit_test_setup(a_name_that_was_found_is_looked_for_again, with_cluster),
+		cmocka_unit_test_setup(a_request_must_cover_forgotten_rebinds, with_cluster),
+		cmocka_unit_test_setup(a_debt_is_stored_before_a_flush, with_cluster),
 		cmocka_unit_test_setup(a_pass_over_deleted_rows_leaves_the_periodic_one_due, with_cluster),
 		cmocka_unit_test_setup(a_restore_without_tickets_outdates_a_search, with_cluster),
 		cmocka_unit_test_setup(a_chunk_counts_as_its_key, with_cluster),

@@ -317,6 +317,20 @@ static void await_purges(const struct node *node, struct erase_poll *poll)
 	}
 }
 
+/* The node still erases and records the name, but cannot say that the request lists all nodes that may have it. */
+static void await_forgotten_rebinds(const struct node *node, struct erase_poll *poll)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const uint64_t now_us = node_time(node).wall_us, overflow_us = map->forgotten_rebinds.overflow_until_us;
+
+	if (now_us < overflow_us)
+		erase_poll_wait(poll, "keys have left more policies than meta can remember; repeat the erasure in ",
+			(overflow_us - now_us) / 1000000 + 1, " s, when their erase_within has passed");
+	else if (erase_lacks_source(map, &poll->request, poll->query.known, now_us))
+		erase_poll_wait(poll, "the request omits a policy that the keys may have been rebound from; ", 0,
+			"repeat the erasure with a current domctl or library");
+}
+
 static void sign(struct node *node, struct erase_poll *poll)
 {
 	struct erase_confirmation *confirmation = &poll->answer.outcome.confirmation;
@@ -384,6 +398,7 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	erase_exclude_report(node, poll);
 	erase_feeds_note_unplaced(node, poll);
 	erase_feeds_report(poll);
+	await_forgotten_rebinds(node, poll);
 	if (poll->reason[0] == '\0')
 		sign(node, poll);
 }
