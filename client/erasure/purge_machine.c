@@ -130,6 +130,7 @@ static bool plan(struct purge *purge)
 	if (map->epoch == purge->planned_epoch)
 		return false;
 	purge->planned_epoch = map->epoch;
+	purge->target.now_us = router_start_us(purge->router, 0, purge->now_ns);
 	if (erase_plan(map, &purge->target, &purge->newer) != STATUS_OK) {
 		fail(purge, STATUS_INVALID, "the keys have been in more than 64 policies; erase a longer prefix");
 		return false;

@@ -75,6 +75,7 @@ static enum status plan(const struct dom_call *call, struct inquiry *inquiry)
 	for (unsigned i = 0; i < subject.binding->among_count; i++)
 		if (!erase_target_add(&target, subject.binding->among[i]))
 			return STATUS_TOO_LARGE;
+	target.now_us = router_start_us(call->client->router, 0, client_now());
 	enum status status = erase_plan(map, &target, &inquiry->request);
 
 	if (status == STATUS_OK)

@@ -71,12 +71,12 @@ static struct bytes prefix_of(const struct rebound_source *source)
 	return bytes_of(source->prefix, source->prefix_size);
 }
 
-static const struct rebound_source *rebound_source_of(const struct cluster_map *map, uint64_t policy)
+static bool is_forgotten_source(const struct cluster_map *map, uint64_t policy)
 {
 	for (uint32_t i = 0; i < map->forgotten_rebinds.count; i++)
 		if (map->forgotten_rebinds.sources[i].policy == policy)
-			return &map->forgotten_rebinds.sources[i];
-	return NULL;
+			return true;
+	return false;
 }
 
 /* Whether keys of the name may have left the source. If `is_prefix`, those are all keys that begin with the name. */
@@ -104,10 +104,11 @@ static bool rebind_concerns(const struct cluster_map *map, const struct map_oper
 
 bool erase_rebind_links(const struct cluster_map *map, uint64_t policy, uint64_t other)
 {
-	const struct rebound_source *source = rebound_source_of(map, other);
+	const struct forgotten_rebinds *forgotten = &map->forgotten_rebinds;
 
-	if (source != NULL && prefix_concerns(map, prefix_of(source), policy))
-		return true;
+	for (const struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++)
+		if (at->policy == other && prefix_concerns(map, prefix_of(at), policy))
+			return true;
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		if (rebinds_policy(&map->operations[i], other) && rebind_concerns(map, &map->operations[i], policy))
 			return true;
@@ -177,7 +178,7 @@ bool erase_is_only_directory(const struct cluster_map *map, const struct erase_q
 	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++)
 		if (at->kind == OPERATION_BINDING && contains(at->sources, at->source_count, policy))
 			return false;
-	return rebound_source_of(map, policy) == NULL;
+	return !is_forgotten_source(map, policy);
 }
 
 bool erase_is_named(const struct cluster_map *map, const struct erase_request *request, struct bytes known)
@@ -187,17 +188,29 @@ bool erase_is_named(const struct cluster_map *map, const struct erase_request *r
 	       hash128_equal(hash_keyed(known, map->hash_secret), request->name_hash);
 }
 
-bool erase_lacks_source(
-	const struct cluster_map *map, const struct erase_request *request, struct bytes known, uint64_t now_us)
+/* Whether a node must check every source under `known`, not only those around it. A client that sends evidence tells
+ * the name to the nodes of its home, so other nodes leave that to them, unless the request had no room for more
+ * sources. */
+static bool is_checked_as_prefix(
+	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
+{
+	if (erase_is_named(map, request, query->known))
+		return request->kind == ERASE_PREFIX;
+	return !query->evidence || request->policy_count == ERASE_POLICIES_MAX;
+}
+
+uint64_t erase_lacks_source_until(
+	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
 {
 	const struct forgotten_rebinds *forgotten = &map->forgotten_rebinds;
-	const bool is_prefix = request->kind == ERASE_PREFIX && erase_is_named(map, request, known);
+	const bool is_prefix = is_checked_as_prefix(map, request, query);
+	uint64_t until_us = 0;
 
 	for (const struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++)
-		if (now_us <= at->until_us && may_have_left(at, known, is_prefix) &&
+		if (at->until_us > until_us && may_have_left(at, query->known, is_prefix) &&
 			erase_request_policy(request, at->policy) == NULL)
-			return true;
-	return false;
+			until_us = at->until_us;
+	return until_us;
 }
 
 /* Whether a rebind can involve keys with this prefix. No exact binding applies under a subject binding. */
@@ -356,12 +369,13 @@ static bool add_rebound_policies(const struct map_operation *operation, struct e
 	return fits;
 }
 
-static bool add_forgotten_sources(const struct forgotten_rebinds *forgotten, struct erase_target *target)
+/* If some do not fit, the nodes still erase the name, but do not confirm; see erase_lacks_source_until(). */
+static void add_forgotten_sources(const struct forgotten_rebinds *forgotten, struct erase_target *target)
 {
 	for (const struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++)
-		if (may_have_left(at, target->name, target->kind != ERASE_KEY) && !erase_target_add(target, at->policy))
-			return false;
-	return true;
+		if (target->now_us <= at->until_us && may_have_left(at, target->name, target->kind != ERASE_KEY) &&
+			!erase_target_add(target, at->policy))
+			return;
 }
 
 /* The map does not record where a subject has lived, so every possible home counts. */
@@ -408,13 +422,13 @@ enum status erase_plan(const struct cluster_map *map, const struct erase_target 
 	const uint64_t last_rebind = last_rebind_of(map, target), index = index_of(map, target);
 	struct erase_target widened = *target;
 
-	if (!add_subject_homes(map, &widened) || (index != 0 && !erase_target_add(&widened, index)) ||
-		!add_forgotten_sources(&map->forgotten_rebinds, &widened))
+	if (!add_subject_homes(map, &widened) || (index != 0 && !erase_target_add(&widened, index)))
 		return STATUS_TOO_LARGE;
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		if (map->operations[i].id <= last_rebind && covers_target(map, &map->operations[i], target) &&
 			!add_rebound_policies(&map->operations[i], &widened))
 			return STATUS_TOO_LARGE;
+	add_forgotten_sources(&map->forgotten_rebinds, &widened);
 	memcpy(request->cluster, map->cluster, sizeof(map->cluster));
 	request->cluster_name = bytes_text(map->name);
 	request->kind = target->kind;

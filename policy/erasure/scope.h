@@ -11,13 +11,14 @@ struct erase_target {
 	struct bytes name;	/* Never copied into the request. */
 	struct bytes shard_key; /* Selects one shard per policy; empty selects all. */
 	bool has_aliases;	/* A node has said that the cluster has some, which a client's map does not show. */
+	uint64_t now_us;	/* Unix time, by which the sources of forgotten rebinds expire. 0: none has. */
 	uint32_t policy_count;
 	uint64_t policies[ERASE_POLICIES_MAX];
 };
 bool erase_target_add(struct erase_target *target, uint64_t policy) MUST; /* False if there are too many. */
 
 /* Fills in all of the request but the name's digest and the requester. It borrows from the map. TOO_LARGE: more than
- * ERASE_POLICIES_MAX policies are involved. */
+ * ERASE_POLICIES_MAX policies are involved. The sources of forgotten rebinds are added only while they fit. */
 enum status erase_plan(
 	const struct cluster_map *map, const struct erase_target *target, struct erase_request *request) MUST;
 /* Whether confirmations of `request` still suffice, given a plan made with a newer map. */
@@ -58,10 +59,10 @@ const struct map_binding *erase_query_binding(const struct cluster_map *map, con
 /* AL10: whether the request erases a subject, and leaves out directory shards that may have its aliases' index rows. */
 bool erase_lacks_index(
 	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query);
-/* Whether the request leaves out a policy that a forgotten rebind may have taken the name from, as that of a level 3
- * client does. The name begins with `known`. */
-bool erase_lacks_source(
-	const struct cluster_map *map, const struct erase_request *request, struct bytes known, uint64_t now_us);
+/* Until when the request lacks a policy that a forgotten rebind may have taken the name from; 0 if it omits none. The
+ * request of an older client can, and so can one that is full. */
+uint64_t erase_lacks_source_until(
+	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query);
 /* Whether the policy is the directory of the name's subject, and cannot have had its keys. */
 bool erase_is_only_directory(const struct cluster_map *map, const struct erase_query *query, uint64_t policy);
 /* Whether `known` is the whole key or prefix of the request. */

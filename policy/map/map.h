@@ -281,7 +281,7 @@ struct rebound_source {
 struct forgotten_rebinds {
 	uint64_t overflow_until_us; /* The latest until_us of a source for which there was no room; 0 if none. */
 	uint32_t count;
-	struct rebound_source sources[REBOUND_SOURCES_MAX]; /* One for each policy. */
+	struct rebound_source sources[REBOUND_SOURCES_MAX]; /* A policy can have several. */
 };
 
 /* A node that was decommissioned: how far its ledger went, for audits of what was on it. */

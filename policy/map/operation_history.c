@@ -84,30 +84,69 @@ static void drop_expired_sources(struct forgotten_rebinds *forgotten, uint64_t n
 	forgotten->count = count;
 }
 
+static uint8_t common_prefix_size(const struct rebound_source *a, const struct rebound_source *b)
+{
+	uint8_t size = 0;
+
+	while (size < a->prefix_size && size < b->prefix_size && a->prefix[size] == b->prefix[size])
+		size++;
+	return size;
+}
+
+/* Makes `source` stand for the keys of `other` too. */
+static void merge_source(struct rebound_source *source, const struct rebound_source *other)
+{
+	assert(source->policy == other->policy);
+	source->prefix_size = common_prefix_size(source, other);
+	if (source->until_us < other->until_us)
+		source->until_us = other->until_us;
+}
+
+/* Adds to a full table by merging the two sources of one policy that have the longest common prefix. One of them may
+ * be `added`. False if no policy has two. */
+static bool add_by_merging(struct forgotten_rebinds *forgotten, struct rebound_source *added)
+{
+	struct rebound_source *kept = NULL, *freed = NULL;
+	int longest = -1;
+
+	for (uint32_t i = 0; i < forgotten->count; i++) {
+		for (uint32_t j = i + 1; j <= forgotten->count; j++) {
+			struct rebound_source *a = &forgotten->sources[i];
+			struct rebound_source *b = j < forgotten->count ? &forgotten->sources[j] : added;
+
+			if (a->policy != b->policy || common_prefix_size(a, b) <= longest)
+				continue;
+			longest = common_prefix_size(a, b);
+			kept = a;
+			freed = b;
+		}
+	}
+	if (kept == NULL)
+		return false;
+	merge_source(kept, freed);
+	*freed = *added;
+	return true;
+}
+
 static void note_source(struct forgotten_rebinds *forgotten, uint64_t policy, uint64_t until_us, struct bytes prefix)
 {
-	struct rebound_source *source = forgotten->sources;
-	const uint8_t *bytes = prefix.data;
-	uint8_t common = 0;
+	struct rebound_source added = { .policy = policy,
+		.until_us = until_us,
+		.prefix_size = (uint8_t)(prefix.size < REBOUND_PREFIX_MAX ? prefix.size : REBOUND_PREFIX_MAX) };
 
-	while (source < forgotten->sources + forgotten->count && source->policy != policy)
-		source++;
-	if (source == forgotten->sources + REBOUND_SOURCES_MAX) {
-		if (forgotten->overflow_until_us < until_us)
-			forgotten->overflow_until_us = until_us;
-		return;
+	memcpy(added.prefix, prefix.data, added.prefix_size);
+	for (struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++) {
+		const bool encloses = at->policy == policy && common_prefix_size(at, &added) == at->prefix_size;
+
+		if (encloses && (at->prefix_size == added.prefix_size || until_us <= at->until_us)) {
+			merge_source(at, &added);
+			return;
+		}
 	}
-	if (source == forgotten->sources + forgotten->count) {
-		forgotten->count++;
-		*source = (struct rebound_source){ .policy = policy };
-		source->prefix_size = (uint8_t)(prefix.size < REBOUND_PREFIX_MAX ? prefix.size : REBOUND_PREFIX_MAX);
-		memcpy(source->prefix, bytes, source->prefix_size);
-	}
-	while (common < source->prefix_size && common < prefix.size && source->prefix[common] == bytes[common])
-		common++;
-	source->prefix_size = common;
-	if (source->until_us < until_us)
-		source->until_us = until_us;
+	if (forgotten->count < REBOUND_SOURCES_MAX)
+		forgotten->sources[forgotten->count++] = added;
+	else if (!add_by_merging(forgotten, &added) && forgotten->overflow_until_us < until_us)
+		forgotten->overflow_until_us = until_us;
 }
 
 /* Notes the policies in which `rebind` may still have left bytes of the keys that it shares with `dropped`. */
@@ -130,10 +169,19 @@ static void note_rebind(struct cluster_map *map, const struct map_operation *reb
 
 /* An erasure passes over the rebind of a prefix if the name has a closer binding, unless the operation of that binding
  * shows that it came later. So earlier rebinds around the dropped one are noted too. */
-static bool may_enclose(const struct map_operation *earlier, const struct map_operation *dropped)
+static bool may_enclose(
+	const struct cluster_map *map, const struct map_operation *earlier, const struct map_operation *dropped)
 {
-	return !earlier->exact && map_operation_overlaps(earlier, dropped->exact, dropped->hash,
-					  bytes_of(dropped->prefix, dropped->prefix_size));
+	if (earlier->exact)
+		return false;
+	if (!dropped->exact)
+		return map_operation_overlaps(
+			earlier, false, dropped->hash, bytes_of(dropped->prefix, dropped->prefix_size));
+	const struct map_binding *exact = map_binding_by_hash(map, dropped->hash);
+	const struct prefix_probe probe =
+		prefix_probe_of(bytes_of(earlier->prefix, earlier->prefix_size), map->hash_secret);
+
+	return exact == NULL || prefix_filter_matches(&exact->filter, &probe);
 }
 
 void map_operation_forget(struct cluster_map *map, uint64_t now_us)
@@ -142,7 +190,7 @@ void map_operation_forget(struct cluster_map *map, uint64_t now_us)
 
 	drop_expired_sources(&map->forgotten_rebinds, now_us);
 	for (const struct map_operation *at = map->operations; may_be_kept(map, dropped) && at <= dropped; at++)
-		if (map_operation_is_kept(map, at, now_us) && (at == dropped || may_enclose(at, dropped)))
+		if (map_operation_is_kept(map, at, now_us) && (at == dropped || may_enclose(map, at, dropped)))
 			note_rebind(map, at, dropped, now_us);
 	map->operation_count--;
 	memmove(dropped, dropped + 1, (size_t)(map->operations + map->operation_count - dropped) * sizeof(*dropped));

@@ -16,11 +16,13 @@
 enum { EU_NODES = 6, ALL_NODES = 8, OLD_LEVEL = FEATURE_FORGOTTEN_VERSIONS - 1 };
 
 static struct cluster_map *map;
+static uint64_t planned_us; /* The clock of the client that plans an erasure. */
 
 static int set_up(void **state)
 {
 	(void)state;
 	map = cluster();
+	planned_us = 0;
 	return 0;
 }
 
@@ -55,6 +57,7 @@ static uint32_t nodes_for(enum erase_kind kind, const char *erased, const char *
 {
 	const struct erase_target target = { .kind = (uint8_t)kind,
 		.name = bytes_text(erased),
+		.now_us = planned_us,
 		.policy_count = 1,
 		.policies = { map_policy_by_name(map, name)->id } };
 
@@ -189,14 +192,19 @@ static void test_a_copy_without_room_for_versions_asks_every_node(void **state)
 	assert_int_equal(confirming_nodes("p"), ALL_NODES);
 }
 
-static uint64_t move_to(const char *prefix, const char *policy)
+static uint64_t move(struct change_binding binding)
 {
-	const uint64_t id = set_binding(map, binding_of(prefix, policy)).id;
+	const uint64_t id = set_binding(map, binding).id;
 
 	finish_fence(map, id);
 	while (map_operation_find(map, id)->state == OPERATION_RUNNING)
 		finish_phase(map, id, map_operation_find(map, id)->phase);
 	return id;
+}
+
+static uint64_t move_to(const char *prefix, const char *policy)
+{
+	return move(binding_of(prefix, policy));
 }
 
 /* Moves a prefix from the policy "us" to "p", and returns the operation. */
@@ -270,6 +278,14 @@ static uint64_t crowd_out_rebinds(void)
 	return due_us;
 }
 
+/* What a node says of the last request. A level 2 client sends no evidence. */
+static uint64_t lacks_until(const char *known, bool evidence)
+{
+	const struct erase_query query = { .evidence = evidence, .known = bytes_text(known) };
+
+	return erase_lacks_source_until(map, &request, &query);
+}
+
 static void test_the_source_of_a_forgotten_rebind_is_still_asked(void **state)
 {
 	(void)state;
@@ -279,32 +295,152 @@ static void test_the_source_of_a_forgotten_rebind_is_still_asked(void **state)
 	assert_int_equal(nodes_for(ERASE_KEY, "t/a2/k", "p"), ALL_NODES);
 	assert_int_equal(nodes_for(ERASE_PREFIX, "t/", "p"), ALL_NODES);
 	assert_true(erase_rebind_links(map, request.policies[0].id, request.policies[1].id));
-	assert_false(erase_lacks_source(map, &request, bytes_text("t/"), due_us));
+	assert_int_equal(lacks_until("t/", true), 0);
 	request.policy_count = 1; /* As a level 3 client plans it. */
-	assert_true(erase_lacks_source(map, &request, bytes_text("t/"), due_us));
-	assert_false(erase_lacks_source(map, &request, bytes_text("t/"), due_us + 1));
-	assert_int_equal(nodes_for(ERASE_KEY, "t/b", "p"), EU_NODES);
+	assert_int_equal(lacks_until("t/", true), due_us);
+	assert_int_equal(nodes_for(ERASE_KEY, "t/a3", "p"), EU_NODES);
 	assert_int_equal(nodes_for(ERASE_KEY, "t/", "p"), EU_NODES);
-	assert_false(erase_lacks_source(map, &request, bytes_text("t/"), due_us));
+	assert_int_equal(lacks_until("t/", true), 0);
 	churn_operations(due_us + 1);
+	assert_int_equal(map->forgotten_rebinds.count, 0);
+}
+
+static void test_a_source_expires_without_further_operations(void **state)
+{
+	(void)state;
+	planned_us = crowd_out_rebinds();
+	assert_int_equal(nodes_for(ERASE_KEY, "t/a1/k", "p"), ALL_NODES);
+	planned_us++;
 	assert_int_equal(nodes_for(ERASE_KEY, "t/a1/k", "p"), EU_NODES);
 }
 
-static void test_a_forgotten_rebind_does_not_hide_an_earlier_one(void **state)
+static void test_a_level_2_request_without_a_name_lacks_every_source(void **state)
+{
+	(void)state;
+	const uint64_t due_us = crowd_out_rebinds();
+
+	assert_int_equal(nodes_for(ERASE_KEY, "t/", "p"), EU_NODES);
+	assert_int_equal(lacks_until("", false), due_us);
+	assert_int_equal(lacks_until("t/", false), 0);
+	assert_int_equal(lacks_until("", true), 0);
+}
+
+static void add_source(uint64_t policy, uint64_t until_us, const char *prefix)
+{
+	struct rebound_source *source = &map->forgotten_rebinds.sources[map->forgotten_rebinds.count++];
+
+	*source = (struct rebound_source){ policy, until_us, (uint8_t)strlen(prefix), "" };
+	memcpy(source->prefix, prefix, source->prefix_size);
+}
+
+static void test_sources_that_do_not_fit_are_left_to_the_nodes(void **state)
+{
+	(void)state;
+	edit("p", "eu", 1);
+	edit("us", "us", 1);
+	rebind("k");
+	for (unsigned i = 1; i <= ERASE_POLICIES_MAX; i++)
+		add_source(map->id_next++, i, "k");
+	assert_int_equal(confirming_nodes("p"), ALL_NODES);
+	assert_int_equal(request.policy_count, ERASE_POLICIES_MAX);
+	assert_non_null(erase_request_policy(&request, map_policy_by_name(map, "us")->id));
+	assert_int_equal(lacks_until("k", true), ERASE_POLICIES_MAX);
+	assert_int_equal(lacks_until("", true), ERASE_POLICIES_MAX);
+}
+
+static void test_every_prefix_of_a_source_links_it(void **state)
+{
+	(void)state;
+	edit("p", "eu", 1);
+	edit("q", "eu", 1);
+	assert_int_equal(set_binding(map, binding_of("a/", "p")).status, STATUS_OK);
+	assert_int_equal(set_binding(map, binding_of("b/", "q")).status, STATUS_OK);
+	const uint64_t source = map->id_next++, q = map_policy_by_name(map, "q")->id;
+
+	add_source(source, UINT64_MAX, "a/");
+	assert_false(erase_rebind_links(map, q, source));
+	add_source(source, UINT64_MAX, "b/");
+	assert_true(erase_rebind_links(map, q, source));
+}
+
+/* Adds "p" and "q", whose rebinds expire long before those from "us". */
+static void add_brief_policies(void)
 {
 	struct policy brief[] = { policy_of("p", "eu", 1, SPREAD_NODE), policy_of("q", "eu", 1, SPREAD_NODE) };
 
-	(void)state;
 	brief[0].shards = brief[1].shards = 1;
 	brief[0].erase_within_s = brief[1].erase_within_s = ERASE_WITHIN_S_MIN;
 	assert_int_equal(apply_rules(map, brief, 2, NULL, 0).status, STATUS_OK);
 	edit("us", "us", 1);
+}
+
+static void test_a_forgotten_rebind_does_not_hide_an_earlier_one(void **state)
+{
+	(void)state;
+	add_brief_policies();
 	const uint64_t outer = rebind("k"), inner = move_to("k/1", "q");
 
 	churn_operations(due_us_of(outer));
 	assert_non_null(map_operation_find(map, outer));
 	assert_null(map_operation_find(map, inner));
 	assert_int_equal(nodes_for(ERASE_KEY, "k/1/k", "q"), ALL_NODES);
+}
+
+/* Rebinds "acme/" and "zeta/", and then the key "acme/k", whose operation the map forgets. */
+static void forget_rebind_of_a_key(bool with_filter)
+{
+	const struct bytes key = bytes_text("acme/k");
+	struct change_binding exact = { .exact = true, .hash = hash_keyed(key, map->hash_secret), .policy = "p" };
+
+	add_brief_policies();
+	const uint64_t due_us = due_us_of(rebind("acme/"));
+
+	rebind("zeta/");
+	if (with_filter)
+		exact.filter = prefix_filter_of(key, map->hash_secret);
+	assert_int_equal(set_binding(map, exact).status, STATUS_OK);
+	strcpy(exact.policy, "q");
+	const uint64_t id = move(exact);
+
+	churn_operations(due_us);
+	assert_null(map_operation_find(map, id));
+	assert_int_equal(nodes_for(ERASE_KEY, "acme/k", "q"), ALL_NODES);
+	assert_int_equal(nodes_for(ERASE_KEY, "other/k", "p"), EU_NODES);
+}
+
+static void test_a_forgotten_rebind_of_a_key_involves_no_other_prefix(void **state)
+{
+	(void)state;
+	forget_rebind_of_a_key(false);
+	assert_int_equal(map->forgotten_rebinds.count, 2);
+}
+
+static void test_a_keys_filter_rules_out_earlier_rebinds(void **state)
+{
+	(void)state;
+	forget_rebind_of_a_key(true);
+	assert_int_equal(map->forgotten_rebinds.count, 1);
+}
+
+static void test_a_full_table_merges_the_closest_prefixes(void **state)
+{
+	const uint64_t other = map->id_next++;
+
+	(void)state;
+	add_source(other, UINT64_MAX - 1, "m/1");
+	add_source(other, UINT64_MAX, "n");
+	add_source(other, UINT64_MAX, "m/2");
+	while (map->forgotten_rebinds.count < REBOUND_SOURCES_MAX)
+		add_source(map->id_next++, UINT64_MAX, "o");
+	crowd_out_rebinds();
+	assert_int_equal(map->forgotten_rebinds.overflow_until_us, 0);
+	assert_int_equal(nodes_for(ERASE_KEY, "t/a1/k", "p"), ALL_NODES);
+	assert_int_equal(nodes_for(ERASE_KEY, "t/a2/k", "p"), ALL_NODES);
+	assert_int_equal(nodes_for(ERASE_KEY, "t/b", "p"), EU_NODES);
+	planned_us = UINT64_MAX;
+	assert_int_equal(nodes_for(ERASE_KEY, "m/2", "p"), ALL_NODES);
+	assert_int_equal(nodes_for(ERASE_KEY, "n", "p"), ALL_NODES);
+	assert_int_equal(nodes_for(ERASE_KEY, "m", "p"), EU_NODES);
 }
 
 static void test_a_deleted_source_counts_for_its_own_erase_within(void **state)
@@ -324,11 +460,9 @@ static void test_a_deleted_source_counts_for_its_own_erase_within(void **state)
 
 static void test_a_source_without_room_leaves_its_deadline(void **state)
 {
-	struct forgotten_rebinds *forgotten = &map->forgotten_rebinds;
-
 	(void)state;
-	while (forgotten->count < REBOUND_SOURCES_MAX)
-		forgotten->sources[forgotten->count++] = (struct rebound_source){ map->id_next++, UINT64_MAX, 1, "o" };
+	while (map->forgotten_rebinds.count < REBOUND_SOURCES_MAX)
+		add_source(map->id_next++, UINT64_MAX, "o");
 	const uint64_t due_us = crowd_out_rebinds();
 
 	assert_int_equal(map->forgotten_rebinds.overflow_until_us, due_us);
@@ -362,7 +496,14 @@ int main(void)
 		TEST(test_a_rebind_is_remembered_for_its_sources_erase_within),
 		TEST(test_rebinds_leave_half_of_the_table_to_other_operations),
 		TEST(test_the_source_of_a_forgotten_rebind_is_still_asked),
+		TEST(test_a_source_expires_without_further_operations),
+		TEST(test_a_level_2_request_without_a_name_lacks_every_source),
+		TEST(test_sources_that_do_not_fit_are_left_to_the_nodes),
+		TEST(test_every_prefix_of_a_source_links_it),
 		TEST(test_a_forgotten_rebind_does_not_hide_an_earlier_one),
+		TEST(test_a_forgotten_rebind_of_a_key_involves_no_other_prefix),
+		TEST(test_a_keys_filter_rules_out_earlier_rebinds),
+		TEST(test_a_full_table_merges_the_closest_prefixes),
 		TEST(test_a_deleted_source_counts_for_its_own_erase_within),
 		TEST(test_a_source_without_room_leaves_its_deadline),
 		TEST(test_level_3_forgets_the_oldest_operation_as_its_release_does),

@@ -12,7 +12,7 @@
 #include "base/large_key.h"
 #include "base/time_units.h"
 #include "client/embed.h"
-#include "client/erasure/purge.h"
+#include "client/erasure/purge_machine.h"
 #include "client/subject/subject.h"
 #include "policy/subject/alias.h"
 #include "policy/backup/change.h"
@@ -166,7 +166,7 @@ static void begin_poll(enum erase_kind kind, const char *name, const char *known
 
 static void send_poll(void)
 {
-	uint8_t request[1024], body[2048];
+	uint8_t request[4096], body[8192];
 	struct packer inner, packer;
 
 	pack_init(&inner, request, sizeof(request));
@@ -249,12 +249,63 @@ static void a_request_must_cover_forgotten_rebinds(void **state)
 	assert_non_null(strstr(asked.reason, "omits a policy"));
 	expect_confirmation(ERASE_KEY, "a/moved", "a/moved");
 	assert_non_null(erase_request_policy(&asked.request, id_of("far")));
+	expect_refusal(ERASE_KEY, "a/other", NULL, "omits a policy");
+	assert_non_null(strstr(asked.reason, "has passed"));
+	forgotten->sources[0].until_us = server->node->time.wall_us;
+	expect_confirmation(ERASE_KEY, "a/other", NULL);
+
+	for (forgotten->count = 0; forgotten->count < ERASE_POLICIES_MAX; forgotten->count++)
+		forgotten->sources[forgotten->count] =
+			(struct rebound_source){ map()->id_next + forgotten->count, UINT64_MAX, 0, "" };
+	expect_refusal(ERASE_KEY, "a/moved", "a/moved", "more than 64 policies");
 	forgotten->count = 0;
 
 	forgotten->overflow_until_us = server->node->time.wall_us + 3600 * UINT64_C(1000000);
 	expect_refusal(ERASE_KEY, "a/moved", "a/moved", "more policies than meta can remember");
 	forgotten->overflow_until_us = server->node->time.wall_us;
 	expect_confirmation(ERASE_KEY, "a/moved", "a/moved");
+}
+
+/* How many policies a client with this clock plans for "a/moved". */
+static uint32_t policies_planned_at(uint64_t wall_us)
+{
+	static uint8_t encoded[64 << 10];
+	const uint64_t near = id_of("near");
+	const struct purge_options options = {
+		.policies = &near, .policy_count = 1, .kind = ERASE_KEY, .name = bytes_text("a/moved")
+	};
+	void *memory = calloc(1, router_size(&map_limits_default));
+	struct router *router = router_init(memory, &map_limits_default, server->node->site.place.text);
+	struct purge *purge = calloc(1, sizeof(*purge));
+	struct packer packer;
+
+	pack_init(&packer, encoded, sizeof(encoded));
+	cluster_map_encode(map(), &packer);
+	assert_int_equal(router_learn_map(router, pack_result(&packer)), STATUS_OK);
+	router_set_clock(router, wall_us, 0);
+	assert_true(purge_init(purge, &options));
+	purge->router = router;
+	purge->requester_place = bytes_text(server->node->site.place.text);
+	purge->deadline_ns = UINT64_MAX;
+	assert_true(purge_step(purge, 0).restarted);
+	const uint32_t count = purge->receipt.request.policy_count;
+
+	purge_clear(purge);
+	free(purge);
+	free(memory);
+	return count;
+}
+
+static void a_client_omits_expired_sources(void **state)
+{
+	struct forgotten_rebinds *forgotten = &server->node->map->forgotten_rebinds;
+	const uint64_t until_us = server->node->time.wall_us;
+
+	(void)state;
+	forgotten->sources[forgotten->count++] = (struct rebound_source){ id_of("far"), until_us, 3, "a/m" };
+	assert_int_equal(policies_planned_at(until_us), 2);
+	assert_int_equal(policies_planned_at(until_us + 1), 1);
+	forgotten->count = 0;
 }
 
 /* What a restart would find after a crash. */
@@ -901,6 +952,7 @@ int main(void)
 		cmocka_unit_test_setup(a_name_that_exists_is_not_confirmed, with_cluster),
 		cmocka_unit_test_setup(a_name_that_was_found_is_looked_for_again, with_cluster),
 		cmocka_unit_test_setup(a_request_must_cover_forgotten_rebinds, with_cluster),
+		cmocka_unit_test_setup(a_client_omits_expired_sources, with_cluster),
 		cmocka_unit_test_setup(a_debt_is_stored_before_a_flush, with_cluster),
 		cmocka_unit_test_setup(a_pass_over_deleted_rows_leaves_the_periodic_one_due, with_cluster),
 		cmocka_unit_test_setup(a_restore_without_tickets_outdates_a_search, with_cluster),

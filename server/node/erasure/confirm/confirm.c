@@ -322,13 +322,21 @@ static void await_forgotten_rebinds(const struct node *node, struct erase_poll *
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const uint64_t now_us = node_time(node).wall_us, overflow_us = map->forgotten_rebinds.overflow_until_us;
+	const uint64_t lacks_us = erase_lacks_source_until(map, &poll->request, &poll->query);
+	const uint64_t until_us = lacks_us > overflow_us ? lacks_us : overflow_us;
+	const char *why;
 
+	if (now_us >= until_us)
+		return;
 	if (now_us < overflow_us)
-		erase_poll_wait(poll, "keys have left more policies than meta can remember; repeat the erasure in ",
-			(overflow_us - now_us) / 1000000 + 1, " s, when their erase_within has passed");
-	else if (erase_lacks_source(map, &poll->request, poll->query.known, now_us))
-		erase_poll_wait(poll, "the request omits a policy that the keys may have been rebound from; ", 0,
-			"repeat the erasure with a current domctl or library");
+		why = "keys have left more policies than meta can remember; repeat the erasure in ";
+	else if (poll->request.policy_count == ERASE_POLICIES_MAX)
+		why = "the keys may have been in more than 64 policies; erase a longer prefix, or repeat the erasure "
+		      "in ";
+	else
+		why = "the request omits a policy that the keys may have been rebound from; use a current domctl or "
+		      "library with a correct clock, or repeat the erasure in ";
+	erase_poll_wait(poll, why, (until_us - now_us) / SECOND_US + 1, " s, when erase_within has passed");
 }
 
 static void sign(struct node *node, struct erase_poll *poll)
