@@ -130,29 +130,33 @@ static int check_earlier_nodes(const struct up *up, const char *path)
 		"only empty nodes answer, and an earlier run restored into the node at %s, which does not", address);
 }
 
-/* Lists the members and the nodes that are about to join, unless no node is left that could form another cluster.
- * Returns 0 or an errno value. */
+/* Lists the members and the nodes that are about to join. Returns 0 or an errno value. */
 static int save_restored_nodes(const struct recovery *recovery, const char *path)
 {
 	const struct cluster_file *file = &recovery->up.deployment->file;
 	const struct cluster_map *map = recovery->up.session.map;
-	bool included[MAP_NODES_MAX], all = true;
-
-	for (uint32_t i = 0; i < file->node_count; i++) {
-		included[i] = !recovery->absent[i] ||
-			      (map != NULL && map_node_by_place(map, file->nodes[i].place.text) != NULL);
-		all &= included[i];
-	}
-	if (all)
-		return access(path, F_OK) != 0 || unlink(path) == 0 ? 0 : errno;
 	FILE *list = whole_file_open(path);
 
 	if (list == NULL)
 		return errno;
 	for (uint32_t i = 0; i < file->node_count; i++)
-		if (included[i])
+		if (!recovery->absent[i] || (map != NULL && map_node_by_place(map, file->nodes[i].place.text) != NULL))
 			fprintf(list, "%s\n", file->nodes[i].address);
 	return whole_file_commit(list);
+}
+
+static void restored_nodes_path(const struct recovery *recovery, char path[PKI_PATH_MAX])
+{
+	snprintf(path, PKI_PATH_MAX, "%s/restored-nodes", recovery->up.deployment->dir);
+}
+
+/* After a complete restore. A list that remains only makes the next disaster's restore ask for its removal. */
+static void forget_restored_nodes(const struct recovery *recovery)
+{
+	char path[PKI_PATH_MAX];
+
+	restored_nodes_path(recovery, path);
+	(void)unlink(path);
 }
 
 /* A read-only directory must not stop a restore. */
@@ -160,7 +164,7 @@ static int prevent_second_cluster(const struct recovery *recovery)
 {
 	char path[PKI_PATH_MAX];
 
-	snprintf(path, sizeof(path), "%s/restored-nodes", recovery->up.deployment->dir);
+	restored_nodes_path(recovery, path);
 	const int code = recovery->up.session.map == NULL ? check_earlier_nodes(&recovery->up, path) : EXIT_OK;
 	const int error = code == EXIT_OK ? save_restored_nodes(recovery, path) : 0;
 
@@ -354,6 +358,8 @@ static int recover(const struct deployment *deployment)
 		code = form_cluster(&recovery, file);
 	if (code == EXIT_OK)
 		code = restore_and_report(&recovery);
+	if (code == EXIT_OK && !drill)
+		forget_restored_nodes(&recovery);
 	session_close(&up->session);
 	statuses_free(&up->statuses);
 	restore_survey_free(&recovery.survey);
