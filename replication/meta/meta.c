@@ -12,6 +12,7 @@
 #include "policy/placement/plan.h"
 #include "policy/map/subject_binding.h"
 #include "policy/subject/alias.h"
+#include "replication/meta/meta_away.h"
 
 enum { META_GROUP_ID = 1, NODE_DEPTH = 2 };
 
@@ -492,17 +493,6 @@ static bool judge_plan(const struct cluster_map *map, const struct change *chang
 		TEXTS("review the current plan, ", now, ", with `domctl policy plan`"));
 }
 
-/* What meta's leader does not hear is known for the time of the change only: every replica applies the same. */
-static void mark_away(struct cluster_map *map, const struct change *change, bool away)
-{
-	assert(change->away_count <= MAP_NODES_MAX);
-	for (unsigned i = 0; i < change->away_count; i++) {
-		struct map_node *node = meta_node(map, change->away[i]);
-		if (node)
-			node->away = away;
-	}
-}
-
 void meta_apply(struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
 	assert(map);
@@ -514,13 +504,13 @@ void meta_apply(struct cluster_map *map, const struct change *change, struct met
 	bool changed = true;
 	memset(result, 0, sizeof(*result));
 	meta_hooks_before(map, change, memos);
-	mark_away(map, change, true);
+	meta_mark_away(map, change, true);
 	const bool taken = judge_epoch(map, change, result) && judge_plan(map, change, result) &&
 			   meta_dispatch(map, change, result, &changed);
 	const bool took_effect = taken && changed && !change->dry_run;
 	if (took_effect)
 		meta_hooks_after(map, change, memos);
-	mark_away(map, change, false);
+	meta_mark_away(map, change, false);
 	assert(taken == (result->status == STATUS_OK));
 	if (!taken)
 		result->id = 0;

@@ -17,6 +17,7 @@
 #include "policy/map/inventory.h"
 #include "policy/map/reach.h"
 #include "replication/meta/meta_abandon.h"
+#include "replication/meta/meta_away.h"
 #include "replication/meta/meta_batch.h"
 #include "replication/meta/meta_subjects.h"
 
@@ -758,7 +759,7 @@ void meta_shard_birth(const struct cluster_map *map, const struct policy *policy
 		shard->birth_areas[i] = membership.at[i].areas;
 }
 
-static void shards_create(struct cluster_map *map, const struct policy *policy)
+static void shards_create(struct cluster_map *map, const struct change *change, const struct policy *policy)
 {
 	const uint32_t count = policy_shards(policy);
 	const uint64_t width = UINT64_MAX / count + 1; /* Wraps to 0 for one shard. The last shard ends the ring. */
@@ -767,7 +768,7 @@ static void shards_create(struct cluster_map *map, const struct policy *policy)
 		first--;
 	for (uint32_t i = 0; i < count; i++) {
 		assert(map->shard_count < map->shard_max);
-		struct placement placement = meta_shard_placement(map, policy, NULL);
+		struct placement placement = meta_policy_placement(map, change, policy, NULL);
 		struct map_shard *shard = &map->shards[first + i];
 		memmove(shard + 1, shard, (map->shard_count - first - i) * sizeof(*shard));
 		memset(shard, 0, sizeof(*shard));
@@ -808,7 +809,7 @@ static void shards_move(struct trial *trial, const struct policy *policy)
 	uint32_t count;
 	struct map_shard *shards = meta_shards_of(map, policy->id, &count);
 	for (uint32_t i = 0; i < count; i++) {
-		struct placement placement = meta_shard_placement(map, policy, &shards[i]);
+		struct placement placement = meta_policy_placement(map, trial->change, policy, &shards[i]);
 		const uint64_t before = shards[i].operation;
 		const bool differs = meta_shard_want(map, &shards[i], &placement);
 		if (before == 0 ? !differs : !operation_lists_shards(meta_operation(map, before)->kind))
@@ -843,7 +844,7 @@ static void commit_policies(struct trial *trial)
 		const bool unplaced = is_new_and_unplaced(trial, from), placed = gets_first_shards(map, from);
 		if (now && policy_equal(now, from)) {
 			if (placed)
-				shards_create(map, now);
+				shards_create(map, trial->change, now);
 			continue;
 		}
 		struct policy *policy = now ? &map->policies[now - map->policies] : &map->policies[map->policy_count++];
@@ -860,7 +861,7 @@ static void commit_policies(struct trial *trial)
 		policy->changed_us = trial->change->now_us;
 		policy->line = 0;
 		if (placed || (!now && !unplaced && !policy_lacks_owner(map, policy)))
-			shards_create(map, policy);
+			shards_create(map, trial->change, policy);
 		else if (now && !stays)
 			shards_move(trial, policy);
 	}
