@@ -22,11 +22,6 @@ struct restore_alias {
 	uint64_t expires_us;	/* Of the text row as last read, or else of the backup's. */
 };
 
-uint64_t restore_alias_directory(const struct restore_alias *alias)
-{
-	return alias->directory;
-}
-
 /* The call goes to the subject's home if `directory` is 0. */
 static void add_call(
 	struct restore_writer *writer, struct restore_batch *batch, uint64_t directory, struct restore_call request)
@@ -148,6 +143,13 @@ static uint64_t version_found(const struct restore_reply *read)
 	return read->status == STATUS_OK ? read->version : 0;
 }
 
+/* A write to full disks is refused only when its call times out, and the job would wait for that. */
+static bool has_space(struct restore_writer *writer, const struct restore_batch *batch)
+{
+	return restore_predict_space(writer, (struct outage_group){ batch->route.policy, 0 }) == STATUS_OK &&
+	       restore_predict_space(writer, (struct outage_group){ batch->alias->directory, 0 }) == STATUS_OK;
+}
+
 /* Every read has an answer. `taken`: another binding has the alias. */
 static struct alias_outcome reconcile_alias(struct restore_writer *writer, struct restore_batch *batch, bool taken)
 {
@@ -170,6 +172,8 @@ static struct alias_outcome reconcile_alias(struct restore_writer *writer, struc
 		return version != 0 && version == alias->written ? change_text(writer, batch, TXN_DELETE)
 								 : count_taken(writer, &alias->row);
 	const bool whole = ours && entry.home == batch->route.policy && entry.claimed <= version;
+	if (!whole && !has_space(writer, batch))
+		return (struct alias_outcome){ .next = ALIAS_NO_SPACE };
 	if (!whole && writer->request->mode == RESTORE_WRITE)
 		return version == 0 ? change_text(writer, batch, TXN_PUT) : change_index(writer, batch, version);
 	if (whole && alias->claimed == 0)

@@ -256,32 +256,20 @@ static void finish_write(struct restore_writer *writer, const struct restore_bat
 	}
 }
 
-/* An alias has a row in its subject's home, and one in the directory. */
-static enum status predict_alias_space(struct restore_writer *writer, const struct restore_batch *batch)
-{
-	const enum status status = restore_predict_space(writer, (struct outage_group){ batch->route.policy, 0 });
-
-	if (status != STATUS_OK)
-		return status;
-	return restore_predict_space(writer, (struct outage_group){ restore_alias_directory(batch->alias), 0 });
-}
-
 static enum status finish_alias(struct restore_writer *writer, struct restore_batch *batch)
 {
-	const uint64_t written = rows_written(writer);
 	const struct alias_outcome outcome = restore_alias_continue(writer, batch);
 
+	if (outcome.next == ALIAS_NO_SPACE)
+		return STATUS_QUORUM_UNAVAILABLE;
 	if (outcome.next == ALIAS_SENT) {
 		writer->review.batch = NULL;
-		return predict_alias_space(writer, batch);
+		return STATUS_OK;
 	}
 	if (outcome.next == ALIAS_COUNTED) {
-		const enum status status =
-			would_write(writer, written) ? predict_alias_space(writer, batch) : STATUS_OK;
-
 		writer->full_ns = 0;
 		writer->success_ns = restore_now(writer);
-		return status == STATUS_OK ? end_review(writer) : status;
+		return end_review(writer);
 	}
 	if (outcome.next == ALIAS_ROUTE_AGAIN || has_stalled(writer, STALL_S) || writer->port->moment.stop)
 		return retry(writer, outcome.failure);

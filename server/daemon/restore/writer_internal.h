@@ -251,7 +251,8 @@ enum status restore_predict_space(struct restore_writer *writer, struct outage_g
 
 /* alias.c */
 struct alias_outcome {
-	enum { ALIAS_SENT, ALIAS_COUNTED, ALIAS_READ_AGAIN, ALIAS_ROUTE_AGAIN } next;
+	/* ALIAS_NO_SPACE: restore_predict_space() has failed, and has set the writer's error. */
+	enum { ALIAS_SENT, ALIAS_COUNTED, ALIAS_NO_SPACE, ALIAS_READ_AGAIN, ALIAS_ROUTE_AGAIN } next;
 	const struct restore_reply *failure; /* For the last two. The batch owns it. */
 };
 enum status restore_alias_start(
@@ -259,7 +260,6 @@ enum status restore_alias_start(
 struct alias_outcome restore_alias_read(struct restore_writer *writer, struct restore_batch *batch);
 /* The batch's calls have ended. Takes its next step. */
 struct alias_outcome restore_alias_continue(struct restore_writer *writer, struct restore_batch *batch);
-uint64_t restore_alias_directory(const struct restore_alias *alias); /* The policy of its index row. */
 
 /* outcome.c */
 /* `format` is the cause, as for printf(). */

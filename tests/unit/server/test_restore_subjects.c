@@ -468,9 +468,13 @@ static void test_a_dry_run_refuses_what_the_restore_does(void **state)
 /* Runs one alias until it is counted or must be routed again. */
 static struct alias_outcome restore_an_alias(void (*meanwhile)(void))
 {
-	struct restore_writer writer = {
-		.port = &f.port, .request = &f.job.request, .progress = &f.job.progress, .map = f.map, .ticket.id = 1
-	};
+	struct backup_error error;
+	struct restore_writer writer = { .port = &f.port,
+		.request = &f.job.request,
+		.progress = &f.job.progress,
+		.error = &error,
+		.map = f.map,
+		.ticket.id = 1 };
 	struct map_binding *binding = (struct map_binding *)map_binding_of(f.map, bytes_text("a"));
 	const struct restore_route route = { .policy = binding->policy, .hash.low = 1 };
 	struct alias_outcome outcome = { .next = ALIAS_SENT };
@@ -483,6 +487,8 @@ static struct alias_outcome restore_an_alias(void (*meanwhile)(void))
 	binding->subject = SUBJECT_BY_KEY;
 	binding->directory = binding->policy;
 	list_init(&writer.sent);
+	for (uint32_t i = 0; f.disks_are_full && i < f.map->node_count; i++)
+		writer.full_nodes[writer.full_node_count++] = f.map->nodes[i].id;
 	assert_int_equal(
 		restore_alias_start(&writer, &route, &(struct restore_row){ .key = text.key, .value = text.value }),
 		STATUS_OK);
@@ -515,6 +521,14 @@ static void test_an_alias_that_is_claimed_meanwhile_is_left(void **state)
 	assert_int_equal(restore_an_alias(claim_for_another).next, ALIAS_COUNTED);
 	assert_true(f.text_version == 0 && f.index_version == APPLICATION_VERSION);
 	assert_int_equal(f.job.progress.counts[RESTORE_DIFFERING], 1);
+}
+
+static void test_no_row_of_an_alias_is_sent_to_full_disks(void **state)
+{
+	(void)state;
+	f.disks_are_full = true;
+	assert_int_equal(restore_an_alias(NULL).next, ALIAS_NO_SPACE);
+	assert_true(f.text_version == 0 && f.index_version == 0);
 }
 
 static void erase_the_text(void)
@@ -582,6 +596,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_an_alias_that_is_claimed_meanwhile_is_left),
+		TEST(test_no_row_of_an_alias_is_sent_to_full_disks),
 		TEST(test_an_alias_that_is_erased_meanwhile_leaves_no_index_row),
 		TEST(test_a_text_row_does_not_prove_that_an_alias_is_whole),
 		TEST(test_subjects_are_refused_while_another_home_is_down),
