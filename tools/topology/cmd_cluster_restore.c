@@ -150,11 +150,16 @@ static void restored_nodes_path(const struct recovery *recovery, char path[PKI_P
 	snprintf(path, PKI_PATH_MAX, "%s/restored-nodes", recovery->up.deployment->dir);
 }
 
-/* After a complete restore. A list that remains only makes the next disaster's restore ask for its removal. */
+/* Once every node has joined, none is left that could form another cluster. If the list cannot be removed, the next
+ * disaster's restore may ask for that. */
 static void forget_restored_nodes(const struct recovery *recovery)
 {
+	const struct cluster_file *file = &recovery->up.deployment->file;
 	char path[PKI_PATH_MAX];
 
+	for (uint32_t i = 0; i < file->node_count; i++)
+		if (map_node_by_place(recovery->up.session.map, file->nodes[i].place.text) == NULL)
+			return;
 	restored_nodes_path(recovery, path);
 	(void)unlink(path);
 }
@@ -193,6 +198,8 @@ static int form_cluster(struct recovery *recovery, struct cluster_file *file)
 		code = up_form_cluster(up);
 	if (code != EXIT_OK)
 		return code;
+	if (!up->drill)
+		forget_restored_nodes(recovery);
 	if (!map_feature(up->session.map, FEATURE_CLUSTER_RESTORE))
 		return fail(&up->admin, "DOM-P005", "the cluster was not restored",
 			"install this version on every node, or use `domctl cluster up --for-restore` and `domctl "
@@ -358,8 +365,6 @@ static int recover(const struct deployment *deployment)
 		code = form_cluster(&recovery, file);
 	if (code == EXIT_OK)
 		code = restore_and_report(&recovery);
-	if (code == EXIT_OK && !drill)
-		forget_restored_nodes(&recovery);
 	session_close(&up->session);
 	statuses_free(&up->statuses);
 	restore_survey_free(&recovery.survey);
