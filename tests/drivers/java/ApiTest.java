@@ -162,7 +162,7 @@ final class ApiTest {
         long started = System.nanoTime();
         Check.equal(Optional.of(key), client.transaction(txn -> {
             if (txn.get(key).isEmpty()) {
-                client.put(key, key); // After this conflict, the second run has the turn.
+                client.put(key, key).await(); // After this conflict, the second run has the turn.
                 return Optional.empty();
             }
             return client.transaction(nested -> nested.get(key), Option.timeout(timeout));
