@@ -106,6 +106,12 @@ static bool has_address(const struct cluster_file *file, const char *address)
 	return false;
 }
 
+static int fail_to_read(const struct up *up, const char *path, int error)
+{
+	return fail(&up->admin, "DOM-D003", "cannot read the nodes of an earlier restore", NULL, "%s: %s", path,
+		strerror(error));
+}
+
 /* Every node that answers is empty. The cluster of an earlier run is gone only if all its nodes are among them. */
 static int check_earlier_nodes(const struct up *up, const char *path)
 {
@@ -113,16 +119,17 @@ static int check_earlier_nodes(const struct up *up, const char *path)
 	FILE *list = fopen(path, "re");
 	bool answers = true;
 
-	if (list == NULL && errno == ENOENT)
-		return EXIT_OK;
 	if (list == NULL)
-		return fail(&up->admin, "DOM-D003", "cannot read the nodes of an earlier restore", NULL, "%s: %s", path,
-			strerror(errno));
+		return errno == ENOENT ? EXIT_OK : fail_to_read(up, path, errno);
 	while (answers && fgets(address, sizeof(address), list) != NULL) {
 		address[strcspn(address, "\n")] = '\0';
 		answers = has_address(up->file, address);
 	}
+	const int error = ferror(list) ? errno : 0;
+
 	fclose(list);
+	if (error != 0)
+		return fail_to_read(up, path, error);
 	if (answers)
 		return EXIT_OK;
 	snprintf(fix, sizeof(fix), "make a node of that run reachable; if they are all lost for good, delete %s", path);
