@@ -360,8 +360,27 @@ static void check_former(struct world *world, struct ledgers *ledgers, const str
 		world_fail(world, "what meta keeps of node %u's life %u is not of its ledger", node->slot, life);
 }
 
+static bool every_node_has_a_head(const struct world *world)
+{
+	for (const struct world_node *node = world->nodes; node < world->nodes + world->node_count; node++)
+		if (node->node != NULL && node->id != 0 && kept_head(world, node).sequence == 0)
+			return false;
+	return true;
+}
+
+/* A node reports its head every 10 s, so a short run can end before a lost report is repeated. */
+static void await_heads(struct world *world)
+{
+	const uint64_t end_ns = world->now_ns + 11 * (uint64_t)WORLD_SECOND;
+
+	while (!every_node_has_a_head(world) && world->now_ns < end_ns)
+		if (!world_run_until(world, world->now_ns + WORLD_SECOND / 2))
+			return;
+}
+
 void ledgers_check(struct world *world, struct ledgers *ledgers)
 {
+	await_heads(world);
 	const struct cluster_map *map = map_that_counts(world);
 
 	for (uint32_t i = 0; map != NULL && i < map->former_count && world->failure[0] == '\0'; i++)
