@@ -132,6 +132,7 @@ struct subject_flow {
 	struct subject subject;	      /* In the map of `map_epoch`. */
 	struct hash128 cache_key;
 	uint64_t map_epoch;
+	uint64_t homes_digest;	    /* Of the binding's `among` in that map. */
 	struct subject_place place; /* Where the request goes. */
 	/* The newest place with a copy of the write that may be applied; no home if there is none. Until it is refused
 	 * for good, the write goes to no other home. */

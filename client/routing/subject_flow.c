@@ -43,6 +43,60 @@ static bool is_refusal(enum status status)
 	return status == STATUS_RESIDENCY_REFUSED || status == STATUS_POLICY_MISMATCH;
 }
 
+/* --- the binding -------------------------------------------------------------------------------------------- */
+
+/* Reads the binding from the newest map. */
+static enum status read_binding(struct operation_machine *operation)
+{
+	struct subject_flow *flow = &operation->subject;
+	const struct cluster_map *map = router_map(operation->router);
+
+	if (subject_identify(operation, &flow->subject) != STATUS_OK)
+		return STATUS_INVALID;
+	const struct map_binding *binding = flow->subject.binding;
+	const uint64_t homes = hash64(bytes_of(binding->among, binding->among_count * sizeof(*binding->among)));
+
+	if (homes != flow->homes_digest) /* These bits are positions in `among`. */
+		flow->owned_asked = flow->waited = 0;
+	flow->homes_digest = homes;
+	flow->map_epoch = map->epoch;
+	flow->wanted = binding->default_home;
+	if (!flow->asked.home || !(is_write(flow) || subject_task_waits(flow)))
+		return STATUS_OK;
+	const struct policy *policy = map_policy_by_name(map, flow->asked.home);
+	if (!policy || !subject_may_live_in(binding, policy->id))
+		return subject_unknown_home(operation);
+	if (flow->asked.task == SUBJECT_TASK_MOVE && policy_is_unplaced(map, policy->id))
+		return subject_end(operation, STATUS_QUORUM_UNAVAILABLE,
+			(const char *[]){ "policy ", policy->name, POLICY_UNPLACED_TEXT, NULL })
+			.status;
+	flow->wanted = policy->id;
+	return STATUS_OK;
+}
+
+/* A binding that is removed and added again with another directory starts with an empty cache. */
+struct hash128 subject_cache_key(const struct subject *subject)
+{
+	return (struct hash128){ .low = subject->hash.low ^ subject->binding->directory, .high = subject->hash.high };
+}
+
+/* Every event begins here, because a new map reuses the memory that the binding was in. If the operation cannot go on,
+ * returns false and sets *next. */
+static bool follow_map(struct operation_machine *operation, struct subject_next *next)
+{
+	struct subject_flow *flow = &operation->subject;
+
+	if (flow->map_epoch == router_epoch(operation->router))
+		return true;
+	const enum status status = read_binding(operation);
+
+	if (status == STATUS_OK && subject_cache_key(&flow->subject).low == flow->cache_key.low)
+		return true;
+	*next = status != STATUS_OK ? end_as_told(status)
+				    : end(operation, STATUS_BUSY, "the key's binding changed meanwhile; retry");
+	return false;
+}
+
 /* --- places ------------------------------------------------------------------------------------------------- */
 
 /* SO6: what an operation caches after it has skipped an owned home only replaces the read of the directory. SO3 applies
@@ -411,12 +465,25 @@ static struct subject_next entry_read(
 	return go_to(operation, place, strong, now_ns);
 }
 
+/* The home that the entry just written names. `wanted` may have changed with the binding's default since. */
+static uint64_t written_home(const struct operation_machine *operation, uint64_t version)
+{
+	struct subject_entry entry;
+	const enum status status = subject_entry_decode(operation->spec.value, version, &entry);
+
+	assert(status == STATUS_OK);
+	return entry.home;
+}
+
 struct subject_next subject_answered(
 	struct operation_machine *operation, const struct message_reply *reply, uint64_t now_ns)
 {
 	struct subject_flow *flow = &operation->subject;
 	struct subject_place place = flow->place;
+	struct subject_next next;
 
+	if (!follow_map(operation, &next))
+		return next;
 	if (operation->step != STEP_PROBE && flow->resume != STEP_REQUEST)
 		operation->refused = STATUS_OK;
 	if (operation->spec.operation == OPERATION_GET && reply->status == STATUS_OK && reply->row_count != 1)
@@ -435,7 +502,9 @@ struct subject_next subject_answered(
 	if (reply->status == STATUS_CONFLICT)
 		return subject_step(operation, STEP_CONFIRM, 0, now_ns);
 	if (operation->step == STEP_CREATE)
-		place = (struct subject_place){ .home = flow->wanted, .id = reply->version, .generation = 1 };
+		place = (struct subject_place){
+			.home = written_home(operation, reply->version), .id = reply->version, .generation = 1
+		};
 	place.entry_version = flow->renewed_version = reply->version;
 	flow->claim_floor = flow->refused_home == place.home ? flow->refused_version : 0;
 	return go_to(operation, place, true, now_ns);
@@ -541,7 +610,10 @@ struct subject_next subject_refused(
 {
 	struct subject_flow *flow = &operation->subject;
 	struct subject_marker marker = { 0 };
+	struct subject_next next;
 
+	if (!follow_map(operation, &next))
+		return next;
 	if (reply->row_count > 0 && subject_marker_decode(reply->rows[0].value, &marker) != STATUS_OK)
 		return end(operation, STATUS_INVALID, "cannot decode the subject's marker; upgrade the client");
 	operation->refused = STATUS_OK;
@@ -562,7 +634,10 @@ struct subject_next subject_refused(
 struct subject_next subject_failed(struct operation_machine *operation, enum status status, uint64_t now_ns)
 {
 	struct subject_flow *flow = &operation->subject;
+	struct subject_next next;
 
+	if (!follow_map(operation, &next))
+		return next;
 	if (operation->step == STEP_PROBE)
 		return probe_next(operation, now_ns);
 	if (operation->step == STEP_ASK_OWNED) /* A node rechecks only read access if its map changes meanwhile. */
@@ -595,35 +670,6 @@ struct subject_next subject_failed(struct operation_machine *operation, enum sta
 		return end(operation, STATUS_OK, "");
 	}
 	return end_as_told(status);
-}
-
-/* Reads the binding from the newest map. */
-static enum status read_binding(struct operation_machine *operation)
-{
-	struct subject_flow *flow = &operation->subject;
-	const struct cluster_map *map = router_map(operation->router);
-
-	if (subject_identify(operation, &flow->subject) != STATUS_OK)
-		return STATUS_INVALID;
-	flow->map_epoch = map->epoch;
-	flow->wanted = flow->subject.binding->default_home;
-	if (!flow->asked.home || !(is_write(flow) || subject_task_waits(flow)))
-		return STATUS_OK;
-	const struct policy *policy = map_policy_by_name(map, flow->asked.home);
-	if (!policy || !subject_may_live_in(flow->subject.binding, policy->id))
-		return subject_unknown_home(operation);
-	if (flow->asked.task == SUBJECT_TASK_MOVE && policy_is_unplaced(map, policy->id))
-		return subject_end(operation, STATUS_QUORUM_UNAVAILABLE,
-			(const char *[]){ "policy ", policy->name, POLICY_UNPLACED_TEXT, NULL })
-			.status;
-	flow->wanted = policy->id;
-	return STATUS_OK;
-}
-
-/* A binding that is removed and added again with another directory starts with an empty cache. */
-struct hash128 subject_cache_key(const struct subject *subject)
-{
-	return (struct hash128){ .low = subject->hash.low ^ subject->binding->directory, .high = subject->hash.high };
 }
 
 static struct subject_next stalled(struct operation_machine *operation, uint64_t now_ns)
@@ -694,17 +740,8 @@ static bool has_stalled(struct operation_machine *operation, uint64_t now_ns)
 
 bool subject_interrupts(struct operation_machine *operation, uint64_t now_ns, struct subject_next *next)
 {
-	struct subject_flow *flow = &operation->subject;
-
-	if (flow->map_epoch != router_epoch(operation->router)) {
-		const enum status status = read_binding(operation);
-		if (status != STATUS_OK || subject_cache_key(&flow->subject).low != flow->cache_key.low) {
-			*next = status != STATUS_OK
-					? end_as_told(status)
-					: end(operation, STATUS_BUSY, "the key's binding changed meanwhile; retry");
-			return true;
-		}
-	}
+	if (!follow_map(operation, next))
+		return true;
 	if (operation->step == STEP_FOLLOW)
 		*next = follow(operation, now_ns);
 	else if (has_stalled(operation, now_ns))

@@ -227,6 +227,7 @@ struct subject_next subject_step(
 {
 	struct subject_flow *flow = &operation->subject;
 
+	assert(flow->map_epoch == router_epoch(operation->router));
 	leave_step(operation);
 	operation->step = (uint8_t)step;
 	if (step == STEP_REQUEST)

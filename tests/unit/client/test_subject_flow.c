@@ -257,6 +257,56 @@ static void test_concurrent_first_writes_create_once(void **state)
 	expect_request(&second, FIRST, ID, 1);
 }
 
+/* Two maps, so that the router decodes over the one that running operations began with. */
+static void learn_twice(struct cluster_map *map)
+{
+	for (unsigned i = 0; i < 2; i++) {
+		map->epoch = router_epoch(world.router) + 1;
+		assert_int_equal(world_learn(world.router, map), STATUS_OK);
+	}
+	free(map);
+}
+
+static void set_default_home(uint64_t home)
+{
+	struct cluster_map *map = subject_world_map((const uint64_t[]){ CLOSED, FIRST, SECOND }, 3);
+
+	map->bindings[map_binding_by_prefix(map, bytes_text("cust/")) - map->bindings].default_home = home;
+	learn_twice(map);
+}
+
+static void test_binding_shifts_in_the_map_during_a_step(void **state)
+{
+	struct cluster_map *map = subject_world_map((const uint64_t[]){ CLOSED, FIRST, SECOND }, 3);
+	struct script script;
+
+	(void)state;
+	start_put(&script, "eu-open");
+	expect_lookup(&script, READ_NEAREST);
+	bind_prefix(map, "bank/", TIGHT); /* It takes the position that "cust/" had. */
+	learn_twice(map);
+	reply(&script, STATUS_NOT_FOUND, 0);
+	expect_row(&script, OPERATION_CAS, SUBJECT_ROW_ENTRY, DIRECTORY);
+	reply(&script, STATUS_OK, ID);
+	expect_request(&script, FIRST, ID, 1);
+}
+
+static void test_default_home_changes_during_a_creation(void **state)
+{
+	struct script script;
+
+	(void)state;
+	set_default_home(FIRST);
+	start_put(&script, NULL);
+	reply(&script, STATUS_NOT_FOUND, 0);
+	expect_row(&script, OPERATION_CAS, SUBJECT_ROW_ENTRY, DIRECTORY);
+	set_default_home(SECOND);
+	lose(&script, false);
+	expect_row(&script, OPERATION_CAS, SUBJECT_ROW_ENTRY, DIRECTORY);
+	reply(&script, STATUS_OK, ID);
+	expect_request(&script, FIRST, ID, 1); /* The home that the entry names. */
+}
+
 static void test_lost_race_adopts_the_winner(void **state)
 {
 	struct script script;
@@ -1077,6 +1127,27 @@ static void test_locked_directory_replica_starts_a_search(void **state)
 	expect_request(&script, home, ID, 1);
 }
 
+static void test_no_owned_home_is_missed_if_the_homes_change(void **state)
+{
+	struct cluster_map *map = subject_world_map((const uint64_t[]){ FIRST, CLOSED, SECOND }, 3);
+	struct script script;
+
+	(void)state;
+	own(1);
+	start_misdirected_put(&script);
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		if (map->policies[i].id == FIRST || map->policies[i].id == CLOSED) {
+			map->policies[i].owners = selectors("eu/ie/eu-west-1");
+			map->policies[i].store_in = selectors("eu/ie");
+		}
+	}
+	learn_twice(map); /* CLOSED now has owners, and the position that FIRST had. */
+	answer_as_owned(&script, FIRST, 0);
+	answer_as_owned(&script, FIRST, 0);
+	answer_as_owned(&script, CLOSED, 0);
+	expect_request(&script, SECOND, LATER_ID, 1);
+}
+
 static void test_owned_homes_must_agree(void **state)
 {
 	struct script script;
@@ -1097,6 +1168,8 @@ int main(void)
 		TEST(test_lookup_is_cached),
 		TEST(test_cache_evicts_least_recently_used),
 		TEST(test_concurrent_first_writes_create_once),
+		TEST(test_binding_shifts_in_the_map_during_a_step),
+		TEST(test_default_home_changes_during_a_creation),
 		TEST(test_lost_race_adopts_the_winner),
 		TEST(test_expired_claim_is_renewed),
 		TEST(test_only_the_write_in_doubt_keeps_its_start_time),
@@ -1130,6 +1203,7 @@ int main(void)
 		TEST(test_silence_expires_without_a_recheck),
 		TEST(test_locked_owned_home_counts_as_silent),
 		TEST(test_locked_directory_replica_starts_a_search),
+		TEST(test_no_owned_home_is_missed_if_the_homes_change),
 		TEST(test_owned_homes_must_agree),
 	};
 
