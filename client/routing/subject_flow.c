@@ -56,8 +56,10 @@ static enum status read_binding(struct operation_machine *operation)
 	const struct map_binding *binding = flow->subject.binding;
 	const uint64_t homes = hash64(bytes_of(binding->among, binding->among_count * sizeof(*binding->among)));
 
-	if (homes != flow->homes_digest) /* These bits are positions in `among`. */
+	if (homes != flow->homes_digest) { /* These bits are positions in `among`. */
 		flow->owned_asked = flow->waited = 0;
+		flow->unvisited = flow->unvisited != 0 ? UINT32_MAX : 0;
+	}
 	flow->homes_digest = homes;
 	flow->map_epoch = map->epoch;
 	flow->wanted = binding->default_home;
