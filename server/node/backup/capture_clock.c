@@ -1,5 +1,6 @@
 /* Stores a clock mark in each stream that this node writes when its clock steps, or when a shard's versions are ahead
  * of it. A restore refuses the times that a mark covers. Runs on the event loop. */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -85,11 +86,27 @@ static void note(struct capture_clock *clock, struct clock_doubt doubt)
 	clock->unstored |= clock->doubt.from_us != before.from_us || clock->doubt.through_us != before.through_us;
 }
 
+struct capture_clock *capture_clock_of(
+	struct capture_clock clocks[BACKUP_TARGETS_MAX], const struct backup_state *state, uint64_t target)
+{
+	struct capture_clock *unused = NULL;
+
+	for (struct capture_clock *clock = clocks; clock < clocks + BACKUP_TARGETS_MAX; clock++) {
+		if (clock->target == target)
+			return clock;
+		if (backup_target_find(state, clock->target) == NULL && (unused == NULL || unused->uploads > 0))
+			unused = clock;
+	}
+	assert(unused != NULL);
+	*unused = (struct capture_clock){ .target = target, .uploads = unused->uploads };
+	return unused;
+}
+
 /* A doubt that has been stored is kept until it is over, so that a version that stays ahead makes no new mark. */
 static void run_target(struct node *node, const struct backup_target *target, struct clock_doubt step)
 {
 	const struct backup_state *state = &node_map_in_force(node)->backup;
-	struct capture_clock *clock = &backup_capture_state(node)->clocks[target - state->targets];
+	struct capture_clock *clock = capture_clock_of(backup_capture_state(node)->clocks, state, target->id);
 	const struct backup_stream *end = state->streams + state->stream_count;
 	uint64_t version;
 

@@ -22,6 +22,7 @@ enum { CAPTURE_RETRY_MS = 500 };
 
 /* What one target has to learn about this node's clock. */
 struct capture_clock {
+	uint64_t target; /* Its ID. */
 	struct clock_doubt doubt;
 	bool unstored;	  /* A stream may lack the mark of `doubt`. */
 	uint64_t streams; /* A digest of the streams that it was last sent to. */
@@ -72,7 +73,7 @@ struct backup_capture {
 	uint32_t merges[BACKUP_TARGETS_MAX];
 	uint32_t bundled[BACKUP_TARGETS_MAX]; /* Segments that a stream_writer has taken over. */
 	struct clock_pair reading;
-	struct capture_clock clocks[BACKUP_TARGETS_MAX]; /* By position of the target. */
+	struct capture_clock clocks[BACKUP_TARGETS_MAX]; /* By capture_clock_of(). */
 };
 
 /* An object that is built and then stored. */
@@ -201,6 +202,9 @@ void capture_watermark_run(struct node *node, const struct backup_stream *stream
 #define CAPTURE_VERB_ACTIVE "backup.active"
 void capture_announce_activity(struct node *node);
 void capture_clock_run(struct node *node);
+/* The entry of a target in `state`. A new target takes over that of a removed one. */
+struct capture_clock *capture_clock_of(
+	struct capture_clock clocks[BACKUP_TARGETS_MAX], const struct backup_state *state, uint64_t target);
 
 /* Where the target's uploads are counted. Each has its own limits, so that one that hangs does not stop another. */
 unsigned capture_slot_of(struct backup_capture *all, uint64_t target);
