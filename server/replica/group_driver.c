@@ -608,7 +608,9 @@ void driver_set_journal(struct driver *driver, struct journal *journal)
 static void driver_end(struct driver *driver)
 {
 	driver_flush_drop(driver);
+	driver->dismissing = true;
 	driver_queues_end(driver);
+	driver->dismissing = false;
 	FEATURES_RUN(end, driver);
 	unwatch_members(driver);
 }

@@ -131,6 +131,7 @@ struct driver {
 	struct group *group;
 	struct engine *engine;
 	bool started, failed;
+	bool dismissing; /* It is about to close, and answers those who still wait. */
 	bool stopped;	 /* `failed` was set by driver_stop(), and the engine may still be flushed. */
 	bool stepping;	 /* within the effects of a step */
 	bool leads;	 /* as of the last GROUP_ROLE */

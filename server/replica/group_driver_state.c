@@ -224,7 +224,8 @@ void state_unfence(struct driver *driver, struct engine_batch *batch, const stru
 
 bool driver_rows_whole(const struct driver *driver)
 {
-	return !driver->failed && driver->started && !driver->flush.restore_due && !driver->reseed.running;
+	return !driver->failed && driver->started && !driver->dismissing && !driver->flush.restore_due &&
+	       !driver->reseed.running;
 }
 
 bool driver_fence_of(const struct driver *driver, uint64_t operation)

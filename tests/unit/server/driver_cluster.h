@@ -28,6 +28,7 @@ enum { SLOT_SHARD, SLOT_META, SLOTS };
 struct cluster;
 struct answer {
 	bool done;
+	bool rows_whole;	       /* Whether the owner could have read the engine when it was told. */
 	struct driver_outcome outcome; /* its key is in `key` */
 	struct meta_result meta;
 	char key[32];
@@ -174,10 +175,10 @@ static inline void on_send(void *arg, struct driver *driver, uint64_t to, const 
 static inline void on_proposed(void *arg, struct driver *driver, uint64_t token, const struct driver_outcome *outcome)
 {
 	struct test_node *node = arg;
-	(void)driver;
 	assert_true(token < TOKENS_MAX);
 	struct answer *answer = &node->cluster->answers[token];
 	assert_false(answer->done); /* exactly once */
+	answer->rows_whole = driver_rows_whole(driver);
 	answer->done = true;
 	answer->outcome = *outcome;
 	if (outcome->meta)

@@ -571,6 +571,20 @@ static void test_a_follower_has_few_rounds_out_at_level_1(void **state)
 	assert_int_equal(rounds_asked(driver), 20);
 }
 
+/* A refused alias lookup falls back to a hint from the engine, which may take a job that outlives the replica. */
+static void test_a_closing_replica_offers_no_rows_to_the_reads_that_it_refuses(void **state)
+{
+	(void)state;
+	const uint64_t follower = other_than(cluster_leader(&cluster, SLOT_SHARD), 0), token = token_next(&cluster);
+
+	assert_true(driver_rows_whole(driver_at(follower)));
+	driver_read(driver_at(follower), token, cluster.time);
+	node_stop(&cluster.nodes[follower], true);
+	assert_true(cluster.answers[token].done);
+	assert_int_equal(cluster.answers[token].outcome.status, STATUS_NOT_LEADER);
+	assert_false(cluster.answers[token].rows_whole);
+}
+
 /* One of two voters can block elections, and so goes on leading. */
 static void test_requests_stop_waiting_for_a_leader_that_cannot_commit(void **state)
 {
@@ -728,6 +742,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_held_read_looks_again_when_its_leader_is_gone, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			test_requests_stop_waiting_for_a_leader_that_cannot_commit, setup_empty, teardown),
+		cmocka_unit_test_setup_teardown(
+			test_a_closing_replica_offers_no_rows_to_the_reads_that_it_refuses, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_no_write_while_a_responder_may_not_know, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			test_a_restarted_responder_holds_all_until_it_has_caught_up, setup, teardown),
