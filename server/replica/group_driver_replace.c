@@ -21,6 +21,7 @@ struct replacement {
 	struct pool_job job;
 	const struct received_snapshot *snapshot;
 	bool keeps_log; /* The log covers the snapshot, which replaces a corrupt engine or lost entry bodies. */
+	const struct driver_owner *owner;
 	struct engine_shared *engines;
 	uint64_t replica;
 	struct buffer *label; /* Written after the swap. NULL leaves that to label_check. */
@@ -29,6 +30,8 @@ struct replacement {
 static enum status swap_run(void *arg)
 {
 	const struct replacement *replacement = arg;
+	if (replacement->owner->persist_barrier != NULL)
+		replacement->owner->persist_barrier(replacement->owner->arg);
 	const enum status swapped = engine_install_swap(replacement->snapshot->install);
 	if (swapped != STATUS_OK || !replacement->label)
 		return swapped;
@@ -51,6 +54,7 @@ static bool swap_start(struct driver *driver, const struct received_snapshot *sn
 	}
 	*replacement = (struct replacement){ .snapshot = snapshot,
 		.keeps_log = keeps_log,
+		.owner = driver->owner,
 		.engines = driver->options.engines,
 		.replica = driver->options.replica };
 	if (!driver_is_meta(driver)) /* Meta's label holds the map, which is known only after loading. */

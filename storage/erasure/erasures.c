@@ -170,3 +170,51 @@ enum status erasures_store(const char *dir, const struct erasures *erasures)
 	free(data);
 	return status;
 }
+
+/* --- storing from other threads ------------------------------------------------------------------ */
+
+static void free_copy(struct erasures *copy)
+{
+	if (copy != NULL)
+		erasures_deinit(copy);
+	free(copy);
+}
+
+void erasures_writer_init(struct erasures_writer *writer, const char *dir)
+{
+	writer->dir = dir;
+	pthread_mutex_init(&writer->lock, NULL);
+	atomic_init(&writer->posted, NULL);
+}
+
+void erasures_writer_deinit(struct erasures_writer *writer)
+{
+	free_copy(atomic_exchange(&writer->posted, NULL));
+	pthread_mutex_destroy(&writer->lock);
+}
+
+enum status erasures_post(struct erasures_writer *writer, const struct erasures *erasures)
+{
+	struct erasures *copy = calloc(1, sizeof(*copy));
+
+	if (copy == NULL || !ARRAY_RESERVE(copy->at, copy->capacity, 0, erasures->count)) {
+		free(copy);
+		return STATUS_NO_MEMORY;
+	}
+	for (; copy->count < erasures->count; copy->count++)
+		copy->at[copy->count] = erasures->at[copy->count];
+	free_copy(atomic_exchange(&writer->posted, copy));
+	return STATUS_OK;
+}
+
+enum status erasures_store_posted(struct erasures_writer *writer)
+{
+	pthread_mutex_lock(&writer->lock);
+	struct erasures *copy = atomic_exchange(&writer->posted, NULL), *none = NULL;
+	const enum status status = copy != NULL ? erasures_store(writer->dir, copy) : STATUS_OK;
+
+	if (status == STATUS_OK || !atomic_compare_exchange_strong(&writer->posted, &none, copy))
+		free_copy(copy);
+	pthread_mutex_unlock(&writer->lock);
+	return status;
+}

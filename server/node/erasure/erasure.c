@@ -53,16 +53,51 @@ static void look_by(struct node *node, int64_t at_ns)
 		erasure_state(node)->next_ns = at;
 }
 
-static void store(struct node *node)
+static void check_store(struct node *node, enum status status)
 {
-	enum status status = erasures_store(node_data_path(node), &erasure_state(node)->owed);
-
-	erasure_state(node)->stored_ns = node_now_ns(node);
-	erasure_state(node)->dirty = status != STATUS_OK;
-	if (status == STATUS_OK || status == STATUS_NO_SPACE)
+	erasure_state(node)->dirty |= status != STATUS_OK;
+	if (status == STATUS_OK || status == STATUS_NO_SPACE || status == STATUS_CANCELLED)
 		return; /* without room: tried again; what is owed is done meanwhile */
 	node_fail(node, status, "cannot write the list of pending erasures (file ERASURES)");
 }
+
+/* Hands the records to the writer. They are durable after the next store_posted(). */
+static void post(struct node *node)
+{
+	check_store(node, erasures_post(&erasure_state(node)->writer, &erasure_state(node)->owed));
+}
+
+/* Blocks. Any thread may call it. */
+static enum status store_posted(void *node)
+{
+	return erasures_store_posted(&erasure_state(node)->writer);
+}
+
+static void begin_store(struct node *node)
+{
+	erasure_state(node)->stored_ns = node_now_ns(node);
+	erasure_state(node)->dirty = false;
+	post(node);
+}
+
+static void store(struct node *node)
+{
+	begin_store(node);
+	check_store(node, store_posted(node));
+}
+
+static void store_done(void *arg)
+{
+	struct node *node = arg;
+
+	check_store(node, erasure_state(node)->storing.status);
+	if (!erasure_state(node)->dirty)
+		return;
+	look_by(node, now_of(node));
+	node_flush_wanted(node); /* The deadline has changed. */
+}
+
+static const struct pool_job_type store_type = { .run = store_posted, .done = store_done };
 
 /* --- replicas that left ---------------------------------------------------------------------------------------------
  */
@@ -763,8 +798,9 @@ static void records_update(struct node *node)
 	}
 }
 
-/* Once a deletion is in the engine's files, a restart would not find it in the log. So a new debt is stored first. The
- * other replicas' records go with it, so that many flushes cost one write. */
+/* Once a deletion is in the engine's files, a restart would not find it in the log. So a new debt is posted here, and
+ * erasure_persist_barrier() stores it first. The other replicas' records go with it, so that many flushes cost one
+ * write. */
 static void erasure_persisting(struct node *node, struct hosted *hosted)
 {
 	struct erasure *record = erasures_find(&erasure_state(node)->owed, driver_replica_id(hosted->driver));
@@ -781,15 +817,23 @@ static void erasure_persisting(struct node *node, struct hosted *hosted)
 		return;
 	}
 	records_update(node);
-	store(node);
+	post(node);
+	erasure_state(node)->dirty = true;
 	erasure_wake(node);
+}
+
+static void erasure_persist_barrier(void *node)
+{
+	const enum status status = store_posted(node);
+
+	(void)status; /* records_store() repeats the write, and handles its failure. */
 }
 
 static void records_store(struct node *node)
 {
 	int64_t at_ns = (int64_t)erasure_state(node)->stored_ns + STORE_MS * SIGNED_MS_NS;
 
-	if (!erasure_state(node)->dirty)
+	if (!erasure_state(node)->dirty || (pool_job_running(&erasure_state(node)->storing) && !node_resigning(node)))
 		return;
 	if (erasure_state(node)->stored_ns != 0 && !node_resigning(node) && now_of(node) < at_ns) {
 		look_by(node, at_ns);
@@ -802,7 +846,12 @@ static void records_store(struct node *node)
 		if (!erasure->left && !still_hosted(node, erasure))
 			erasures_drop(&erasure_state(node)->owed, erasure->replica); /* its birth was never durable */
 	}
-	store(node);
+	if (node_resigning(node)) {
+		store(node);
+	} else {
+		begin_store(node);
+		node_job_start(&erasure_state(node)->storing, node, NULL, &store_type, node);
+	}
 	if (erasure_state(node)->dirty)
 		look_by(node, at_ns);
 }
@@ -865,6 +914,7 @@ static void erasure_cancel(struct node *node)
 {
 	reclaim_cancel(node);
 	records_store(node); /* Closing flushes the engines, after which a replay would not find a new debt. */
+	check_store(node, store_posted(node)); /* A job that was to do this may be skipped. */
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		if (node_hosted_at(node, i) != NULL && node_hosted_at(node, i)->clean->state == CLEANING_ENGINE)
 			driver_erase_cancel(node_hosted_at(node, i)->driver);
@@ -947,7 +997,19 @@ static enum status erasure_open(struct node *node, const char **why)
 {
 	(void)why;
 	erasure_state(node)->next_ns = UINT64_MAX;
+	erasures_writer_init(&erasure_state(node)->writer, node_data_path(node));
 	return STATUS_OK;
+}
+
+static void erasure_close(struct node *node)
+{
+	erasure_end(node);
+	erasures_writer_deinit(&erasure_state(node)->writer);
+}
+
+static void erasure_attach(struct driver_owner *owner)
+{
+	owner->persist_barrier = erasure_persist_barrier;
 }
 
 static uint64_t erasure_deadline(const struct node *node)
@@ -991,7 +1053,8 @@ const struct service erasure_service = {
 	.replica_size = sizeof(struct cleanliness),
 	.open = erasure_open,
 	.recovered = erasure_begin,
-	.close = erasure_end,
+	.close = erasure_close,
+	.attach = erasure_attach,
 	.run = erasure_run,
 	.deadline = erasure_deadline,
 	.map_changed = erasure_wake, /* A policy may now promise an earlier erasure. */

@@ -54,6 +54,8 @@ struct cleanliness {
 
 struct node_erasure {
 	struct erasures owed;
+	struct erasures_writer writer;
+	struct pool_job storing; /* The periodic write of ERASURES. */
 	struct reclaim reclaim;
 	uint64_t next_ns;	    /* the next look; UINT64_MAX: none */
 	uint64_t stored_ns;	    /* the file was written then */

@@ -244,7 +244,8 @@ static void a_request_must_cover_forgotten_rebinds(void **state)
 
 	(void)state;
 	begin_poll(ERASE_KEY, "a/moved", "a/moved");
-	forgotten->sources[forgotten->count++] = (struct rebound_source){ id_of("far"), UINT64_MAX, 3, "a/m" };
+	forgotten->sources[forgotten->count++] =
+		(struct rebound_source){ id_of("far"), UINT64_MAX, 3, .prefix = "a/m" };
 	settle();
 	assert_non_null(strstr(asked.reason, "omits a policy"));
 	expect_confirmation(ERASE_KEY, "a/moved", "a/moved");
@@ -256,7 +257,7 @@ static void a_request_must_cover_forgotten_rebinds(void **state)
 
 	for (forgotten->count = 0; forgotten->count < ERASE_POLICIES_MAX; forgotten->count++)
 		forgotten->sources[forgotten->count] =
-			(struct rebound_source){ map()->id_next + forgotten->count, UINT64_MAX, 0, "" };
+			(struct rebound_source){ map()->id_next + forgotten->count, .until_us = UINT64_MAX };
 	expect_refusal(ERASE_KEY, "a/moved", "a/moved", "more than 64 policies");
 	forgotten->count = 0;
 
@@ -302,7 +303,7 @@ static void a_client_omits_expired_sources(void **state)
 	const uint64_t until_us = server->node->time.wall_us;
 
 	(void)state;
-	forgotten->sources[forgotten->count++] = (struct rebound_source){ id_of("far"), until_us, 3, "a/m" };
+	forgotten->sources[forgotten->count++] = (struct rebound_source){ id_of("far"), until_us, 3, .prefix = "a/m" };
 	assert_int_equal(policies_planned_at(until_us), 2);
 	assert_int_equal(policies_planned_at(until_us + 1), 1);
 	forgotten->count = 0;
@@ -331,16 +332,38 @@ static void a_debt_is_stored_before_a_flush(void **state)
 	(void)state;
 	assert_int_equal(outcome(dom_put(own(), text("a/flushed"), text("v"), NULL)), DOM_OK);
 	expect_confirmation(ERASE_KEY, "a/none", "a/none");
-	UNTIL(!erasure->dirty);
+	UNTIL(!erasure->dirty && !pool_job_running(&erasure->storing));
 	erasure->stored_ns += 3600 * SECOND_NS; /* Postpones the periodic write. */
 	assert_int_equal(outcome(dom_delete(own(), text("a/flushed"), NULL)), DOM_OK);
 	const uint64_t deleted = driver_applied(hosted->driver);
 
 	assert_false(stored_debt_of(hosted));
+	pthread_mutex_lock(&erasure->writer.lock); /* As if the disk were slow. */
 	driver_flush_soon(hosted->driver);
 	driver_flush_when_due(hosted->driver, server->node->time);
-	assert_true(stored_debt_of(hosted));
+	assert_int_equal(outcome(dom_put(own(), text("a/kept"), text("v"), NULL)), DOM_OK);
+	assert_false(stored_debt_of(hosted));
+	assert_true(engine_flushed(driver_engine(hosted->driver)) < deleted);
+	pthread_mutex_unlock(&erasure->writer.lock);
 	UNTIL(engine_flushed(driver_engine(hosted->driver)) >= deleted);
+	assert_true(stored_debt_of(hosted));
+	erasure->stored_ns = 0;
+}
+
+static void the_periodic_store_of_debts_delays_no_request(void **state)
+{
+	struct node_erasure *erasure = erasure_state(server->node);
+
+	(void)state;
+	pthread_mutex_lock(&erasure->writer.lock);
+	erasure->dirty = true;
+	erasure_wake(server->node);
+	node_turn(server->node);
+	UNTIL(pool_job_running(&erasure->storing));
+	assert_int_equal(outcome(dom_put(own(), text("a/kept"), text("v"), NULL)), DOM_OK);
+	pthread_mutex_unlock(&erasure->writer.lock);
+	UNTIL(!erasure->dirty && !pool_job_running(&erasure->storing));
+	assert_null(atomic_load(&erasure->writer.posted));
 }
 
 /* Overwrites one key and erases another, in an engine that counts as large. Returns whether the pass was a full one. */
@@ -954,6 +977,7 @@ int main(void)
 		cmocka_unit_test_setup(a_request_must_cover_forgotten_rebinds, with_cluster),
 		cmocka_unit_test_setup(a_client_omits_expired_sources, with_cluster),
 		cmocka_unit_test_setup(a_debt_is_stored_before_a_flush, with_cluster),
+		cmocka_unit_test_setup(the_periodic_store_of_debts_delays_no_request, with_cluster),
 		cmocka_unit_test_setup(a_pass_over_deleted_rows_leaves_the_periodic_one_due, with_cluster),
 		cmocka_unit_test_setup(a_restore_without_tickets_outdates_a_search, with_cluster),
 		cmocka_unit_test_setup(a_chunk_counts_as_its_key, with_cluster),

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/prng.h"
 #include "server/replica/erasure/erase.h"
+#include "server/replica/erasure/obsolete.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/snapshot/internal.h"
 #include "server/replica/snapshot/snapshot.h"
@@ -375,17 +376,54 @@ static void a_restart_after_the_swap_finds_the_new_state(void **state)
 	restart_at_swap(true);
 }
 
-static void an_abandoned_transfer_is_deleted(void **state)
+static bool has_incoming_files(void)
 {
-	(void)state;
 	char path[400];
 	snprintf(path, sizeof(path), "%s/shards/%016llx.incoming", cluster.nodes[receiver].dir,
 		(unsigned long long)replica_of(receiver, SLOT_SHARD));
+	return access(path, F_OK) == 0;
+}
+
+static unsigned announcements, barriers;
+
+static void expect_obsolete_data(void *arg, struct driver *driver)
+{
+	(void)arg;
+	assert_true(driver_obsolete(driver)->last > driver_applied(driver));
+	announcements++;
+}
+
+static void expect_old_engine(void *arg)
+{
+	(void)arg;
+	assert_true(has_incoming_files());
+	barriers++;
+}
+
+static void the_owner_can_store_a_debt_before_the_swap(void **state)
+{
+	(void)state;
+	cluster.owners[receiver].persisting = expect_obsolete_data;
+	cluster.owners[receiver].persist_barrier = expect_old_engine;
+	run_to_swap();
+	assert_int_equal(announcements, 1);
+	assert_int_equal(barriers, 0); /* It is part of the job. */
+	end_job(true);
+	assert_int_equal(barriers, 1);
+	assert_false(has_incoming_files());
+	cluster.owners[receiver].persisting = NULL;
+	cluster.owners[receiver].persist_barrier = NULL;
+	assert_catches_up(1);
+}
+
+static void an_abandoned_transfer_is_deleted(void **state)
+{
+	(void)state;
 	cluster.nodes[receiver].cut = true;
 	resume_receiver();
-	assert_int_equal(access(path, F_OK), 0);
+	assert_true(has_incoming_files());
 	cluster_run(&cluster, 20000);
-	assert_int_not_equal(access(path, F_OK), 0);
+	assert_false(has_incoming_files());
 	assert_int_equal(driver_log_retained(driver_of(leader)), 0);
 }
 
@@ -410,6 +448,7 @@ int main(void)
 		SNAPSHOT_TEST(erasure_waits_for_the_swap),
 		SNAPSHOT_TEST(a_restart_before_the_swap_finds_the_old_state),
 		SNAPSHOT_TEST(a_restart_after_the_swap_finds_the_new_state),
+		SNAPSHOT_TEST(the_owner_can_store_a_debt_before_the_swap),
 		SNAPSHOT_TEST(an_abandoned_transfer_is_deleted),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
