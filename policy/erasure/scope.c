@@ -80,9 +80,17 @@ static bool is_forgotten_source(const struct cluster_map *map, uint64_t policy)
 }
 
 /* Whether keys of the name may have left the source. If `is_prefix`, those are all keys that begin with the name. */
-static bool may_have_left(const struct rebound_source *source, struct bytes name, bool is_prefix)
+static bool may_have_left(
+	const struct cluster_map *map, const struct rebound_source *source, struct bytes name, bool is_prefix)
 {
-	return bytes_starts_with(name, prefix_of(source)) || (is_prefix && bytes_starts_with(prefix_of(source), name));
+	if (!source->exact)
+		return bytes_starts_with(name, prefix_of(source)) ||
+		       (is_prefix && bytes_starts_with(prefix_of(source), name));
+	if (!is_prefix)
+		return hash128_equal(source->hash, hash_keyed(name, map->hash_secret));
+	const struct prefix_probe probe = prefix_probe_of(name, map->hash_secret);
+
+	return prefix_filter_matches(&source->filter, &probe);
 }
 
 /* Keys without a binding belong to no policy, so they concern every one. */
@@ -199,6 +207,15 @@ static bool is_checked_as_prefix(
 	return !query->evidence || request->policy_count == ERASE_POLICIES_MAX;
 }
 
+/* Every node can compare the hashes of two keys, whatever it knows of the name. */
+static bool needs_source(const struct cluster_map *map, const struct erase_request *request, struct bytes known,
+	bool is_prefix, const struct rebound_source *source)
+{
+	if (source->exact && request->kind == ERASE_KEY)
+		return hash128_equal(source->hash, request->name_hash);
+	return (is_prefix || !source->exact) && may_have_left(map, source, known, is_prefix);
+}
+
 uint64_t erase_lacks_source_until(
 	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
 {
@@ -207,7 +224,7 @@ uint64_t erase_lacks_source_until(
 	uint64_t until_us = 0;
 
 	for (const struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++)
-		if (at->until_us > until_us && may_have_left(at, query->known, is_prefix) &&
+		if (at->until_us > until_us && needs_source(map, request, query->known, is_prefix, at) &&
 			erase_request_policy(request, at->policy) == NULL)
 			until_us = at->until_us;
 	return until_us;
@@ -370,10 +387,12 @@ static bool add_rebound_policies(const struct map_operation *operation, struct e
 }
 
 /* If some do not fit, the nodes still erase the name, but do not confirm; see erase_lacks_source_until(). */
-static void add_forgotten_sources(const struct forgotten_rebinds *forgotten, struct erase_target *target)
+static void add_forgotten_sources(const struct cluster_map *map, struct erase_target *target)
 {
+	const struct forgotten_rebinds *forgotten = &map->forgotten_rebinds;
+
 	for (const struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++)
-		if (target->now_us <= at->until_us && may_have_left(at, target->name, target->kind != ERASE_KEY) &&
+		if (target->now_us <= at->until_us && may_have_left(map, at, target->name, target->kind != ERASE_KEY) &&
 			!erase_target_add(target, at->policy))
 			return;
 }
@@ -428,7 +447,7 @@ enum status erase_plan(const struct cluster_map *map, const struct erase_target 
 		if (map->operations[i].id <= last_rebind && covers_target(map, &map->operations[i], target) &&
 			!add_rebound_policies(&map->operations[i], &widened))
 			return STATUS_TOO_LARGE;
-	add_forgotten_sources(&map->forgotten_rebinds, &widened);
+	add_forgotten_sources(map, &widened);
 	memcpy(request->cluster, map->cluster, sizeof(map->cluster));
 	request->cluster_name = bytes_text(map->name);
 	request->kind = target->kind;

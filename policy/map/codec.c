@@ -403,9 +403,19 @@ static void operation_codec(struct codec codec, const struct cluster_map *map, s
 
 static void rebound_source_codec(struct codec codec, struct rebound_source *source)
 {
+	CODEC_CLEAR(codec, source);
 	codec_u64(codec, &source->policy);
 	codec_u64(codec, &source->until_us);
-	CODEC_BLOB(codec, source->prefix, source->prefix_size);
+	codec_bool(codec, &source->exact);
+	if (!source->exact) {
+		CODEC_BLOB(codec, source->prefix, source->prefix_size);
+		return;
+	}
+	codec_u64(codec, &source->hash.high);
+	codec_u64(codec, &source->hash.low);
+	codec_bool(codec, &source->filter.present);
+	if (source->filter.present)
+		prefix_filter_codec(codec, &source->filter);
 }
 
 /* --- sections ----------------------------------------------------------------------------------------------- */

@@ -277,6 +277,9 @@ struct rebound_source {
 	uint64_t until_us; /* When its erase_within has passed for all of those keys. */
 	uint8_t prefix_size;
 	uint8_t prefix[REBOUND_PREFIX_MAX]; /* All of those keys begin with it. */
+	bool exact;			    /* There is one key, with `hash` and `filter`. The prefix is then empty. */
+	struct hash128 hash;
+	struct prefix_filter filter; /* Absent if the key's binding had none, or was already gone. */
 };
 struct forgotten_rebinds {
 	uint64_t overflow_until_us; /* The latest until_us of a source for which there was no room; 0 if none. */

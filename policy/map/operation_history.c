@@ -93,10 +93,19 @@ static uint8_t common_prefix_size(const struct rebound_source *a, const struct r
 	return size;
 }
 
+/* Whether every key of `inner` is one of `outer`. */
+static bool encloses(const struct rebound_source *outer, const struct rebound_source *inner)
+{
+	if (outer->exact)
+		return inner->exact && hash128_equal(outer->hash, inner->hash);
+	return common_prefix_size(outer, inner) == outer->prefix_size;
+}
+
 /* Makes `source` stand for the keys of `other` too. */
 static void merge_source(struct rebound_source *source, const struct rebound_source *other)
 {
 	assert(source->policy == other->policy);
+	source->exact = source->exact && encloses(source, other);
 	source->prefix_size = common_prefix_size(source, other);
 	if (source->until_us < other->until_us)
 		source->until_us = other->until_us;
@@ -128,25 +137,38 @@ static bool add_by_merging(struct forgotten_rebinds *forgotten, struct rebound_s
 	return true;
 }
 
-static void note_source(struct forgotten_rebinds *forgotten, uint64_t policy, uint64_t until_us, struct bytes prefix)
+static void note_source(struct forgotten_rebinds *forgotten, struct rebound_source added)
 {
-	struct rebound_source added = { .policy = policy,
-		.until_us = until_us,
-		.prefix_size = (uint8_t)(prefix.size < REBOUND_PREFIX_MAX ? prefix.size : REBOUND_PREFIX_MAX) };
-
-	memcpy(added.prefix, prefix.data, added.prefix_size);
 	for (struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++) {
-		const bool encloses = at->policy == policy && common_prefix_size(at, &added) == at->prefix_size;
-
-		if (encloses && (at->prefix_size == added.prefix_size || until_us <= at->until_us)) {
+		if (at->policy == added.policy && encloses(at, &added) &&
+			(encloses(&added, at) || added.until_us <= at->until_us)) {
 			merge_source(at, &added);
 			return;
 		}
 	}
 	if (forgotten->count < REBOUND_SOURCES_MAX)
 		forgotten->sources[forgotten->count++] = added;
-	else if (!add_by_merging(forgotten, &added) && forgotten->overflow_until_us < until_us)
-		forgotten->overflow_until_us = until_us;
+	else if (!add_by_merging(forgotten, &added) && forgotten->overflow_until_us < added.until_us)
+		forgotten->overflow_until_us = added.until_us;
+}
+
+/* The keys of a rebind, as a source without a policy or a deadline. */
+static struct rebound_source keys_of(const struct cluster_map *map, const struct map_operation *rebind)
+{
+	struct rebound_source keys = { .exact = rebind->exact };
+
+	if (rebind->exact) {
+		const struct map_binding *binding = map_binding_by_hash(map, rebind->hash);
+
+		keys.hash = rebind->hash;
+		if (binding != NULL)
+			keys.filter = binding->filter;
+		return keys;
+	}
+	keys.prefix_size =
+		(uint8_t)(rebind->prefix_size < REBOUND_PREFIX_MAX ? rebind->prefix_size : REBOUND_PREFIX_MAX);
+	memcpy(keys.prefix, rebind->prefix, keys.prefix_size);
+	return keys;
 }
 
 /* Notes the policies in which `rebind` may still have left bytes of the keys that it shares with `dropped`. */
@@ -155,15 +177,15 @@ static void note_rebind(struct cluster_map *map, const struct map_operation *reb
 {
 	const struct map_operation *inner =
 		!dropped->exact && dropped->prefix_size > rebind->prefix_size ? dropped : rebind;
+	struct rebound_source source = keys_of(map, inner);
 	unsigned count;
 	const uint64_t *policies = policies_left(rebind, &count);
 
 	for (unsigned i = 0; i < count; i++) {
-		const uint64_t until_us = erased_by_us(map, rebind, policies[i]);
-
-		if (now_us <= until_us)
-			note_source(&map->forgotten_rebinds, policies[i], until_us,
-				bytes_of(inner->prefix, inner->exact ? 0 : inner->prefix_size));
+		source.policy = policies[i];
+		source.until_us = erased_by_us(map, rebind, policies[i]);
+		if (now_us <= source.until_us)
+			note_source(&map->forgotten_rebinds, source);
 	}
 }
 

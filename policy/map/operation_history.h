@@ -1,7 +1,7 @@
 /* Which ended operations a full map forgets. That is the oldest, but from level 4 a rebind outlasts later operations
  * while a policy that its keys left may still have their bytes, since only the rebind leads an erasure to that policy's
  * nodes. Up to half of the table is kept in this way. Of a rebind that goes earlier, the map's forgotten_rebinds keep
- * that policy and a prefix of the keys. Pure. */
+ * that policy and a prefix of the keys, or the hash of a single key. Pure. */
 #ifndef DOMICILE_POLICY_MAP_OPERATION_HISTORY_H
 #define DOMICILE_POLICY_MAP_OPERATION_HISTORY_H
 

@@ -649,6 +649,12 @@ static void mix_forgotten_rebinds(struct digest *digest, const struct forgotten_
 		mix_u64(digest, at->policy);
 		mix_u64(digest, at->until_us);
 		mix(digest, at->prefix, at->prefix_size);
+		if (!at->exact)
+			continue;
+		mix_u64(digest, at->hash.high);
+		mix_u64(digest, at->hash.low);
+		for (unsigned i = 0; at->filter.present && i < PREFIX_FILTER_SEGMENTS; i++)
+			mix_u64(digest, at->filter.words[i]);
 	}
 }
 

@@ -386,7 +386,11 @@ static void test_map_with_forgotten_rebinds(void **state)
 	(void)state;
 	map->feature_level = FEATURE_KEPT_REBINDS;
 	map->alias_epoch = 11;
-	SET(map->forgotten_rebinds, { 12, 1, { { 13, 14, 2, "t/" } } });
+	SET(map->forgotten_rebinds,
+		{ 12, 3,
+			{ { 13, 14, 2, .prefix = "t/" }, { 17, 18, .exact = true, .hash = { 19, 20 } },
+				{ 21, 22, .exact = true, .hash = { 23, 24 },
+					.filter = { true, { 25, 26, 27, 28 } } } } });
 	FILL(map->operations, map->operation_count,
 		{ .id = 15,
 			.kind = OPERATION_BINDING,

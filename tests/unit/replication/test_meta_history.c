@@ -329,7 +329,7 @@ static void add_source(uint64_t policy, uint64_t until_us, const char *prefix)
 {
 	struct rebound_source *source = &map->forgotten_rebinds.sources[map->forgotten_rebinds.count++];
 
-	*source = (struct rebound_source){ policy, until_us, (uint8_t)strlen(prefix), "" };
+	*source = (struct rebound_source){ policy, until_us, .prefix_size = (uint8_t)strlen(prefix) };
 	memcpy(source->prefix, prefix, source->prefix_size);
 }
 
@@ -422,6 +422,70 @@ static void test_a_keys_filter_rules_out_earlier_rebinds(void **state)
 	assert_int_equal(map->forgotten_rebinds.count, 1);
 }
 
+static void rebind_key(const char *name, bool with_filter)
+{
+	const struct bytes key = bytes_text(name);
+	struct change_binding exact = { .exact = true, .hash = hash_keyed(key, map->hash_secret), .policy = "us" };
+
+	if (with_filter)
+		exact.filter = prefix_filter_of(key, map->hash_secret);
+	assert_int_equal(set_binding(map, exact).status, STATUS_OK);
+	strcpy(exact.policy, "p");
+	move(exact);
+}
+
+/* Has the map forget the rebinds of the keys "acme/k" and "beta/k" from "us" while they matter. */
+static void crowd_out_keys(bool with_filter)
+{
+	edit("p", "eu", 1);
+	edit("us", "us", 1);
+	rebind_key("acme/k", with_filter);
+	rebind_key("beta/k", with_filter);
+	rebind("x");
+	rebind("y");
+	rebind("z");
+	churn_operations(0);
+	map = reopened(map);
+}
+
+static void test_a_forgotten_rebind_of_a_key_concerns_only_names_that_may_contain_it(void **state)
+{
+	(void)state;
+	crowd_out_keys(true);
+	assert_int_equal(nodes_for(ERASE_KEY, "acme/other", "p"), EU_NODES);
+	assert_int_equal(lacks_until("", false), 0);
+	assert_int_equal(nodes_for(ERASE_PREFIX, "other/", "p"), EU_NODES);
+	assert_int_equal(lacks_until("other/", true), 0);
+	assert_int_equal(nodes_for(ERASE_SUBJECT, "other/", "p"), EU_NODES);
+	assert_int_equal(nodes_for(ERASE_SUBJECT, "acme/", "p"), ALL_NODES);
+	assert_int_equal(nodes_for(ERASE_KEY, "beta/k", "p"), ALL_NODES);
+	assert_int_equal(nodes_for(ERASE_KEY, "acme/k", "p"), ALL_NODES);
+	request.policy_count = 1; /* As a level 3 client plans it. */
+	assert_int_not_equal(lacks_until("", true), 0);
+	assert_int_equal(nodes_for(ERASE_PREFIX, "acme/", "p"), ALL_NODES);
+	request.policy_count = 1;
+	assert_int_not_equal(lacks_until("acme/", true), 0);
+}
+
+static void test_a_key_without_a_filter_may_be_under_any_prefix(void **state)
+{
+	(void)state;
+	crowd_out_keys(false);
+	assert_int_equal(nodes_for(ERASE_KEY, "acme/other", "p"), EU_NODES);
+	assert_int_equal(nodes_for(ERASE_PREFIX, "other/", "p"), ALL_NODES);
+}
+
+static void test_a_full_table_merges_keys_into_the_empty_prefix(void **state)
+{
+	(void)state;
+	while (map->forgotten_rebinds.count < REBOUND_SOURCES_MAX - 1)
+		add_source(map->id_next++, UINT64_MAX, "o");
+	crowd_out_keys(true);
+	assert_int_equal(map->forgotten_rebinds.overflow_until_us, 0);
+	assert_int_equal(nodes_for(ERASE_KEY, "acme/k", "p"), ALL_NODES);
+	assert_int_equal(nodes_for(ERASE_KEY, "beta/k", "p"), ALL_NODES);
+}
+
 static void test_a_full_table_merges_the_closest_prefixes(void **state)
 {
 	const uint64_t other = map->id_next++;
@@ -503,6 +567,9 @@ int main(void)
 		TEST(test_a_forgotten_rebind_does_not_hide_an_earlier_one),
 		TEST(test_a_forgotten_rebind_of_a_key_involves_no_other_prefix),
 		TEST(test_a_keys_filter_rules_out_earlier_rebinds),
+		TEST(test_a_forgotten_rebind_of_a_key_concerns_only_names_that_may_contain_it),
+		TEST(test_a_key_without_a_filter_may_be_under_any_prefix),
+		TEST(test_a_full_table_merges_keys_into_the_empty_prefix),
 		TEST(test_a_full_table_merges_the_closest_prefixes),
 		TEST(test_a_deleted_source_counts_for_its_own_erase_within),
 		TEST(test_a_source_without_room_leaves_its_deadline),
