@@ -7,6 +7,8 @@
 
 #include <string.h>
 
+#include "policy/backup/secrets.h"
+#include "policy/map/inventory.h"
 #include "policy/map/operation_history.h"
 #include "policy/map/subject_binding.h"
 #include "replication/meta/meta_abandon.h"
@@ -41,6 +43,44 @@ static bool check_unused(const struct cluster_map *map, const struct policy *pol
 	return true;
 }
 
+/* Whether a replica of the shard can hand its erasure records to another policy (record_handover.c). */
+static bool has_heir(const struct cluster_map *map, const struct map_shard *shard)
+{
+	for (const struct policy *heir = map->policies; heir < map->policies + map->policy_count; heir++) {
+		uint32_t count;
+
+		if (heir->id == shard->policy || map_shards_of(map, heir->id, &count) == NULL)
+			continue;
+		for (const struct map_replica *at = shard->replicas; at < shard->replicas + shard->replica_count; at++)
+			if (at->role != ROLE_WITNESS &&
+				(map_node_has_copy(map, heir->id, at->node) ||
+					backup_may_hold_key(map, &map_node_find(map, at->node)->place, heir)))
+				return true;
+	}
+	return false;
+}
+
+/* Without an heir, the records remain only in the attached targets. */
+static bool check_records_kept(const struct cluster_map *map, const struct policy *policy, struct meta_result *result)
+{
+	const uint64_t holders = inventory_holders_of(map, policy->name);
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, policy->id, &count);
+
+	for (uint32_t i = 0; holders != 0 && i < count; i++) {
+		const char *target = map->inventory->targets[__builtin_ctzll(holders)].name;
+
+		if (!has_heir(map, &shards[i]))
+			return meta_refuse(result, STATUS_CONFLICT, 0,
+				TEXTS("backup target ", target,
+					" is not attached, and may lack the erasures of policy ", policy->name,
+					", whose nodes serve no other policy that could keep them"),
+				TEXTS("add the target; or, if it is gone for good, run `domctl backup target remove ",
+					target, "`"));
+	}
+	return true;
+}
+
 void meta_remove_elements(void *array, uint32_t *count, size_t element_size, ptrdiff_t first, uint32_t removed)
 {
 	char *at = (char *)array + (size_t)first * element_size;
@@ -61,7 +101,7 @@ static bool apply_policy_delete(
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no policy ", change->deleted_policy),
 			TEXTS("see `domctl policy list`"));
 	if (!check_unused(map, policy, result) || !meta_hooks_check_policy_idle(map, policy, result) ||
-		!meta_feeds_check_unused(map, policy, result))
+		!meta_feeds_check_unused(map, policy, result) || !check_records_kept(map, policy, result))
 		return false;
 	if (change->dry_run)
 		return true;

@@ -166,6 +166,35 @@ static void test_it_empties_as_targets_and_policies_return(void **state)
 	assert_true(inventory_is_empty(map));
 }
 
+/* Creates a policy without bindings, and asks whether it may be deleted. */
+static struct meta_result try_deleting(const char *name, const char *store_in)
+{
+	struct policy policy = policy_of(name, store_in, 1, SPREAD_ZONE);
+	struct change change = { .kind = CHANGE_POLICY_DELETE, .dry_run = true };
+
+	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
+	snprintf(change.deleted_policy, sizeof(change.deleted_policy), "%s", name);
+	return apply(map, &change);
+}
+
+static void test_a_policy_without_an_heir_stays_while_its_target_is_absent(void **state)
+{
+	(void)state;
+	adopt(map, lost);
+	assert_int_equal(try_deleting("eu", "eu").status, STATUS_OK);
+	assert_refused(try_deleting("us", "us"), STATUS_CONFLICT, "target us is not attached");
+	accept(map, adding_store("us", "us/us-east-1", US_STORE));
+	assert_int_equal(try_deleting("us", "us").status, STATUS_OK);
+}
+
+static void test_a_policy_with_an_heir_goes_while_its_target_is_absent(void **state)
+{
+	(void)state;
+	adopt(map, lost);
+	assert_int_equal(try_deleting("heir", "us").status, STATUS_CONFLICT);
+	assert_int_equal(try_deleting("us", "us").status, STATUS_OK);
+}
+
 static void test_a_repeated_restore_takes_only_what_is_new(void **state)
 {
 	(void)state;
@@ -564,6 +593,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_it_empties_as_targets_and_policies_return),
+		TEST(test_a_policy_without_an_heir_stays_while_its_target_is_absent),
+		TEST(test_a_policy_with_an_heir_goes_while_its_target_is_absent),
 		TEST(test_a_repeated_restore_takes_only_what_is_new),
 		TEST(test_only_a_whole_and_complete_restore_counts),
 		TEST(test_a_second_disaster_inherits_what_was_lacking),
