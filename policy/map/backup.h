@@ -44,6 +44,7 @@ struct backup_target {
 	/* Level 4: the content of its identity object. Zero until a node has reached a target that was added without
 	 * it. */
 	uint8_t identity[BACKUP_IDENTITY_SIZE];
+	uint32_t times_readded; /* Level 4: how often it was added again, and so sent all erasure records again. */
 };
 
 bool backup_identity_is_known(const uint8_t identity[BACKUP_IDENTITY_SIZE]);

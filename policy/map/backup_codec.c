@@ -114,8 +114,10 @@ void backup_read_only_codec(struct codec codec, struct backup_state *state)
 
 void backup_identities_codec(struct codec codec, struct backup_state *state)
 {
-	for (uint32_t i = 0; i < state->target_count; i++)
+	for (uint32_t i = 0; i < state->target_count; i++) {
 		CODEC_RAW(codec, state->targets[i].identity);
+		codec_u32(codec, &state->targets[i].times_readded);
+	}
 }
 
 /* Folds what was packed into the digest, and empties the packer. */
@@ -140,6 +142,8 @@ uint64_t backup_state_digest(const struct backup_state *backup)
 		backup_target_codec(codec, &state->targets[i]);
 		if (backup_identity_is_known(state->targets[i].identity))
 			CODEC_RAW(codec, state->targets[i].identity);
+		if (state->targets[i].times_readded != 0)
+			codec_u32(codec, &state->targets[i].times_readded);
 		digest = fold(&packer, digest) + state->targets[i].read_only;
 	}
 	for (uint32_t i = 0; i < state->stream_count; i++) {

@@ -49,7 +49,7 @@ struct backup_store *backups_open_store(
 static void install_keys(struct world *world, const struct sim_target *target, const struct backup_target *added)
 {
 	struct backup_secrets secrets = {
-		.revision = 1, .epoch = world_newest_map(world)->epoch, .catalog = target->catalog
+		.revision = added->revision + 1, .epoch = world_newest_map(world)->epoch, .catalog = target->catalog
 	};
 	struct backup_error error;
 
@@ -92,6 +92,19 @@ static void add_target(struct world *world, struct sim_target *target, const cha
 	snprintf(add.target.url, sizeof(add.target.url), URL_PREFIX "%s", name);
 	if (!place_parse(place, &add.target.place, &why) || submit(world, &add, true) != STATUS_OK)
 		world_fail(world, "cannot add target %s: %s", name, found_detail());
+	else
+		install_keys(world, target, &add.target);
+}
+
+void backups_add_again(struct world *world, unsigned number)
+{
+	const struct sim_target *target = &world->backups->targets[number];
+	const struct backup_target *listed = backup_target_by_name(&world_newest_map(world)->backup, target->name);
+	struct backup_change add = { .action = BACKUP_ADD_TARGET, .target = *listed };
+
+	add.target.identity[0] = 1;
+	if (submit(world, &add, true) != STATUS_OK)
+		world_fail(world, "cannot add target %s again: %s", target->name, found_detail());
 	else
 		install_keys(world, target, &add.target);
 }

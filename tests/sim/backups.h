@@ -26,7 +26,8 @@ struct sim_backups {
 
 /* Adds the targets. False: the world has failed. */
 bool backups_begin(struct world *world);
-void backups_free(struct sim_backups *backups); /* Accepts NULL. */
+void backups_add_again(struct world *world, unsigned number); /* The target then has an identity in the map. */
+void backups_free(struct sim_backups *backups);		      /* Accepts NULL. */
 /* For node_io.open_store. */
 struct backup_store *backups_open_store(
 	void *node, const char *url, const struct backup_credentials *credentials, struct backup_error *error);

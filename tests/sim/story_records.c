@@ -375,6 +375,17 @@ static void reach_target(struct world *world)
 		world_fail(world, "a target gets the records of a policy that it cannot hold");
 }
 
+static void roll_back_target(struct world *world)
+{
+	backups_add_again(world, TARGET_EU);
+	story_wait_ms(world, 2 * TICK_MS);
+	AWAIT(world, deliveries_are_logged(world), "the positions for a target with an identity");
+	backup_memory_clear(&world->backups->targets[TARGET_EU].memory);
+	backups_add_again(world, TARGET_EU);
+	AWAIT(world, holdings_of(world, TARGET_EU).distinct == run.erased_count + INHERITED,
+		"the records' delivery to an older copy of the target");
+}
+
 static void play(struct world *world)
 {
 	memset(&run, 0, sizeof(run));
@@ -385,6 +396,8 @@ static void play(struct world *world)
 	world->backups->targets[TARGET_EU].down_until_ns = 0;
 	if (world->failure[0] == '\0')
 		reach_target(world);
+	if (world->failure[0] == '\0')
+		roll_back_target(world);
 	if (world->failure[0] != '\0')
 		return;
 	skip_days(world, 29);

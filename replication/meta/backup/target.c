@@ -113,9 +113,13 @@ static bool check_store(const struct cluster_map *map, const struct backup_targe
 			       listed->name, "`"));
 }
 
-static void update_target(struct backup_state *state, struct backup_target *target, const struct backup_target *wanted)
+static void update_target(struct cluster_map *map, struct backup_target *target, const struct backup_target *wanted)
 {
+	struct backup_state *state = &map->backup;
+
 	target->revision++;
+	if (map_feature(map, FEATURE_INVENTORY))
+		target->times_readded++;
 	target->archive = wanted->archive;
 	memcpy(target->identity, wanted->identity, sizeof(target->identity));
 	for (uint32_t i = 0; !wanted->archive && i < state->stream_count; i++) {
@@ -152,7 +156,7 @@ bool meta_backup_add_target(struct cluster_map *map, const struct backup_target 
 	if (dry_run)
 		return true;
 	if (old != NULL) {
-		update_target(state, &state->targets[old - state->targets], wanted);
+		update_target(map, &state->targets[old - state->targets], wanted);
 		return true;
 	}
 	struct backup_target *target = &state->targets[state->target_count++];

@@ -23,13 +23,15 @@ struct delivery {
 
 static record_walk_fn deliver;
 
-/* Not 0. A target gets all records again when this changes, so it must not change with a new key or new credentials:
- * each would store another copy of every record. A target without an identity may be another store at each revision. */
+/* Not 0. A target gets all records again when this changes, so it must not change with a new key: each rotation
+ * would store another copy of every record. A target that is added again may be an older copy of itself, and one
+ * without an identity may be another store at each revision. */
 static uint64_t store_of(const struct backup_target *target)
 {
 	if (!backup_identity_is_known(target->identity))
 		return target->revision;
-	return hash64(bytes_of(target->identity, sizeof(target->identity))) | UINT64_C(1) << 63;
+	return hash64_seeded(bytes_of(target->identity, sizeof(target->identity)), target->times_readded) |
+	       UINT64_C(1) << 63;
 }
 
 bool erasure_record_concerns(

@@ -368,7 +368,7 @@ static void test_map_with_inventory(void **state)
 
 	(void)state;
 	map->feature_level = FEATURE_INVENTORY;
-	FILL(map->backup.targets, map->backup.target_count, { TARGET, .identity = "identity" });
+	FILL(map->backup.targets, map->backup.target_count, { TARGET, .identity = "identity", .times_readded = 14 });
 	FILL(map->feeds, map->feed_count, { FEED });
 	map->feeds[0].lost = true;
 	FILL(map->lineage.at, map->lineage.count, { "a", "first", 11, 12, 13 });
