@@ -66,8 +66,9 @@ static enum status add_object(void *arg, const struct backup_entry *entry, struc
 	if (name.kind != BACKUP_OBJECT_CHUNK && name.kind != BACKUP_OBJECT_SEGMENT && !bundle)
 		return STATUS_OK;
 	const bool chunk = name.kind == BACKUP_OBJECT_CHUNK;
-	struct backup_leftover object = { name.stream, chunk ? name.chunk.base : 0,
-		chunk ? name.chunk.rect.after : name.segment.after, search->is_old, false };
+	const uint64_t after = chunk ? name.chunk.rect.after : name.segment.after;
+	struct backup_leftover object = { name.stream, chunk ? name.chunk.base : 0, after, after, search->is_old,
+		false };
 
 	if (is_same(&object, &search->listed) || has_manifest(search->listing, &object)) {
 		search->listed = object;
@@ -78,8 +79,10 @@ static enum status add_object(void *arg, const struct backup_entry *entry, struc
 	for (size_t i = 0; i < found->count; i++) {
 		if (!is_same(&found->at[i], &object))
 			continue;
-		if (object.after < found->at[i].after)
-			found->at[i] = object;
+		if (after < found->at[i].after)
+			found->at[i].after = after;
+		if (after > found->at[i].latest)
+			found->at[i].latest = after;
 		return STATUS_OK;
 	}
 	return ARRAY_APPEND(found->at, found->count, object) ? STATUS_OK : backup_no_memory(error);
@@ -145,17 +148,43 @@ enum status backup_leftovers_load(struct backup_store *store, const struct backu
 										: status;
 }
 
-/* If the versions of a base were ahead of the clock, only its manifest tells when it was scanned. */
-static bool is_earlier(
-	const struct backup_listing *listing, const struct backup_manifest_policy *policy, uint64_t erased_us)
+/* The time since the erasure, in Unix microseconds. */
+struct clean_period {
+	uint64_t erased_us, now_us;
+};
+
+/* A time after the present comes from a clock that was ahead, and may stand for any earlier one. */
+static bool may_precede(uint64_t time_us, struct clean_period period)
+{
+	return time_us < period.erased_us || time_us > period.now_us;
+}
+
+static const struct backup_manifest *base_of(
+	const struct backup_listing *listing, const struct backup_manifest_policy *policy)
 {
 	for (const struct backup_manifest *at = listing->manifests; at < listing->manifests + listing->count; at++)
-		if (at->id == policy->base && memcmp(at->cluster, policy->stream.cluster, sizeof(at->cluster)) == 0 &&
-			backup_manifest_time_us(at) < backup_version_us(at->cut) && at->started_us < erased_us)
+		if (at->id == policy->base && memcmp(at->cluster, policy->stream.cluster, sizeof(at->cluster)) == 0)
+			return at;
+	return NULL;
+}
+
+/* If the versions of a base were ahead of the clock, only its manifest tells when it was scanned. */
+static bool is_earlier(
+	const struct backup_listing *listing, const struct backup_manifest_policy *policy, struct clean_period period)
+{
+	const struct backup_manifest *base = base_of(listing, policy);
+	const bool ahead = base != NULL && backup_manifest_time_us(base) < backup_version_us(base->cut);
+
+	if (base != NULL && base->stored_us != 0 && base->stored_us < period.erased_us)
+		return true;
+	if (ahead && may_precede(base->started_us, period))
+		return true;
+	for (uint32_t i = 0; i < policy->piece_count; i++) {
+		const uint64_t after_us = backup_version_us(policy->pieces[i].rect.after);
+
+		if (ahead ? after_us < period.erased_us : may_precede(after_us, period))
 			return true;
-	for (uint32_t i = 0; i < policy->piece_count; i++)
-		if (backup_version_us(policy->pieces[i].rect.after) < erased_us)
-			return true;
+	}
 	return false;
 }
 
@@ -174,15 +203,16 @@ static bool is_own(const struct backup_manifest *manifest, const struct cluster_
 
 /* When the policy got, or is scheduled to get, a base without the data; UINT64_MAX if nothing says so. */
 static uint64_t clean_base_us(const struct backup_listing *listing, const struct cluster_map *map,
-	const struct backup_target *target, const struct erase_policy *policy, uint64_t erased_us)
+	const struct backup_target *target, const struct erase_policy *policy, struct clean_period period)
 {
+	const uint64_t erased_us = period.erased_us;
 	const struct backup_schedule *schedule = &target->schedule;
 	const struct backup_stream *stream = backup_stream_find(&map->backup, policy->id, target->id);
 
 	for (size_t i = 0; i < listing->count; i++) {
 		const struct backup_manifest_policy *part = part_of(&listing->manifests[i], policy->name);
 
-		if (part != NULL && is_own(&listing->manifests[i], map) && !is_earlier(listing, part, erased_us))
+		if (part != NULL && is_own(&listing->manifests[i], map) && !is_earlier(listing, part, period))
 			return backup_version_us(part->base_cut);
 	}
 	if (schedule->every_s == 0 || (schedule->full_every_s == 0 && target->archive) ||
@@ -224,6 +254,9 @@ struct holder_search {
 	const struct cluster_map *map;
 	const struct erase_request *request;
 	struct backup_holders *holders;
+	struct clean_period period;
+	uint64_t
+		newest_us; /* The latest time that a counted backup is dated. Retention keeps it until that has aged. */
 	bool held[ERASE_POLICIES_MAX]; /* By position in the request. */
 	bool undated;		       /* Retention leaves other clusters' backups alone. */
 };
@@ -248,15 +281,17 @@ static bool take_stream(struct holder_search *search, const struct backup_stream
 	return holds;
 }
 
-static void add_manifest(struct holder_search *search, const struct backup_manifest *manifest, uint64_t erased_us)
+static void add_manifest(struct holder_search *search, const struct backup_manifest *manifest)
 {
 	bool holds = false;
 
 	for (uint32_t i = 0; i < manifest->policy_count; i++)
 		holds |= take_stream(search, &manifest->policies[i].stream,
-			is_earlier(search->listing, &manifest->policies[i], erased_us));
+			is_earlier(search->listing, &manifest->policies[i], search->period));
 	if (holds)
 		add(search->holders, manifest->cluster, manifest->id, false);
+	if (holds && backup_manifest_time_us(manifest) > search->newest_us)
+		search->newest_us = backup_manifest_time_us(manifest);
 	search->holders->foreign |= !is_own(manifest, search->map);
 }
 
@@ -276,16 +311,19 @@ static uint64_t deletable_us(const struct backup_leftovers *leftovers, uint64_t 
 
 void backup_holders_find(const struct backup_listing *listing, const struct backup_leftovers *leftovers,
 	const struct cluster_map *map, const struct backup_target *target, const struct erase_request *request,
-	uint64_t erased_us, struct backup_holders *holders)
+	uint64_t erased_us, uint64_t now_us, struct backup_holders *holders)
 {
 	const uint32_t keep_s = target->schedule.keep_s;
-	struct holder_search search = { .listing = listing, .map = map, .request = request, .holders = holders };
+	const struct clean_period period = { erased_us, now_us };
+	struct holder_search search = {
+		.listing = listing, .map = map, .request = request, .holders = holders, .period = period
+	};
 	bool running = false, finished = false;
 	uint64_t clean_us = erased_us;
 
 	*holders = (struct backup_holders){ 0 };
 	for (const struct backup_manifest *at = listing->manifests; at < listing->manifests + listing->count; at++) {
-		add_manifest(&search, at, erased_us);
+		add_manifest(&search, at);
 		finished |= is_own(at, map) && at->id == map->backup.run.id;
 	}
 	for (size_t i = 0; i < listing->damaged_count; i++)
@@ -294,9 +332,10 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 
 	for (size_t i = 0; i < leftovers->count; i++) {
 		const struct backup_leftover *left = &leftovers->at[i];
+		const bool earlier = may_precede(backup_version_us(left->after), period) ||
+				     may_precede(backup_version_us(left->latest), period);
 
-		if ((left->outlived && in_backups) ||
-			!take_stream(&search, &left->stream, backup_version_us(left->after) < erased_us))
+		if ((left->outlived && in_backups) || !take_stream(&search, &left->stream, earlier))
 			continue;
 		add(holders, left->stream.cluster, left->backup, left->is_old);
 		search.undated |= left->outlived;
@@ -305,10 +344,12 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 		if (!finished && is_running(map, target, request->policies[i].id))
 			running = search.held[i] = true;
 		const uint64_t at_us =
-			search.held[i] ? clean_base_us(listing, map, target, &request->policies[i], erased_us) : 0;
+			search.held[i] ? clean_base_us(listing, map, target, &request->policies[i], period) : 0;
 
 		clean_us = at_us > clean_us ? at_us : clean_us;
 	}
+	if (search.newest_us > clean_us)
+		clean_us = search.newest_us;
 	if (running)
 		add(holders, map->cluster, map->backup.run.id, false);
 	const uint32_t lag_s =

@@ -14,6 +14,7 @@ struct backup_leftover {
 	struct backup_stream_id stream;
 	uint64_t backup; /* The ID of the backup that scanned; 0 for changes. */
 	uint64_t after;	 /* The lowest version at which one of them begins. */
+	uint64_t latest; /* The highest such version. */
 	bool is_old;	 /* They are old versions. */
 	bool outlived;	 /* They are bundles with changes from before every base, which stay for their later ones.
 			  */
@@ -42,9 +43,10 @@ struct backup_holders {
 };
 
 /* A backup of one of the request's policies counts if its scan began before `erased_us`, even if it never ended. So
- * does a damaged one. Another cluster's counts whatever its clocks said. Pure. */
+ * does a damaged one, and one that is dated after `now_us`, by a wrong clock. Another cluster's counts whatever its
+ * clocks said. Pure. */
 void backup_holders_find(const struct backup_listing *listing, const struct backup_leftovers *leftovers,
 	const struct cluster_map *map, const struct backup_target *target, const struct erase_request *request,
-	uint64_t erased_us, struct backup_holders *holders);
+	uint64_t erased_us, uint64_t now_us, struct backup_holders *holders);
 
 #endif

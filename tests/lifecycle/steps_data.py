@@ -240,8 +240,7 @@ def erase(world: World, keys: list[str], step: str, *command: str) -> None:
         result = persist(site, *command, "2s", final=[7, 15])
         if result.exit == 7:
             result = persist(site, *command, "20s", final=[15])
-    # A backup that was taken while the clocks were ahead can seem later than the erasure.
-    if world.bucket and not world.shifts_clocks:
+    if world.bucket:
         world.report_all(world.bucket.check_receipt(scans, result))
     has_rules = model.rules.has_subjects if subject is not None else model.policy_of(keys[0]) is not None
     if result.exit in (0, 15):

@@ -164,7 +164,8 @@ bool exclusion_request_report(struct node *node, const struct erase_request *req
 		return false;
 	if (entry.listed) {
 		backup_holders_find(&state->listing, &state->leftovers, map, listed, request,
-			node_time(node).wall_us - (node_now_ns(node) - since_ns) / 1000, &holders);
+			node_time(node).wall_us - (node_now_ns(node) - since_ns) / 1000, node_time(node).wall_us,
+			&holders);
 		entry.count = holders.count;
 		entry.until_us = holders.until_us;
 		for (uint32_t i = 0; i < erase_backups_named(&entry); i++)

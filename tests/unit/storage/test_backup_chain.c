@@ -504,7 +504,8 @@ static void test_prune_collects_only_ended_backups(void **state)
 	assert_int_equal(verify(), 0);
 }
 
-/* The backups that may hold a key of policy "eu" that was erased at this second, separated by spaces. */
+/* The backups that may hold a key of policy "eu" that was erased at this second, separated by spaces. The receipt is
+ * made 100 s later. */
 static const char *holders_at(unsigned erased)
 {
 	static const struct backup_target target = { .schedule.keep_s = 800 };
@@ -519,7 +520,7 @@ static const char *holders_at(unsigned erased)
 	request.policies[0].name = bytes_text("eu");
 	assert_int_equal(backup_listing_load(store, &catalog, &listing, &error), STATUS_OK);
 	assert_int_equal(backup_leftovers_load(store, &listing, &leftovers, &error), STATUS_OK);
-	backup_holders_find(&listing, &leftovers, &map, &target, &request, US(erased), &holders);
+	backup_holders_find(&listing, &leftovers, &map, &target, &request, US(erased), US(erased + 100), &holders);
 	held_until_us = holders.until_us;
 	labels[0] = '\0';
 	for (uint32_t i = 0; i < holders.count; i++)
@@ -551,6 +552,31 @@ static void test_a_receipt_counts_a_base_whose_versions_are_ahead(void **state)
 	back_up(4000, 0);
 	assert_string_equal(holders_at(200), "aa000000-4000 ");
 	assert_string_equal(holders_at(90), "");
+}
+
+static void test_a_receipt_counts_what_a_clock_that_was_ahead_has_dated(void **state)
+{
+	(void)state;
+	memory.now_us = US(4000);
+	back_up(4000, 0);
+	chunk(4010, LOWER, 250, START, 7);
+	chunk(4010, UPPER, 4005, START, 7);
+	assert_string_equal(holders_at(200), "aa000000-4000 aa000000-4010 ");
+	assert_int_equal(held_until_us, 0); /* No base is clean, and none is scheduled. */
+	memory.now_us = US(260);
+	back_up(5000, 0);
+	assert_string_equal(holders_at(200), "aa000000-4000 aa000000-4010 ");
+	assert_true(held_until_us >= US(4000 + 800));
+}
+
+/* The clock is just passing the time that it once showed. Only the store knows that the backup is old. */
+static void test_a_receipt_counts_a_backup_that_was_stored_before(void **state)
+{
+	(void)state;
+	memory.now_us = US(100);
+	store_lag_us = US(3900);
+	back_up(4000, 0);
+	assert_string_equal(holders_at(3950), "aa000000-4000 ");
 }
 
 static struct backup_old_versions old;
@@ -1043,6 +1069,10 @@ int main(void)
 			test_only_an_unbroken_archive_of_a_wrong_clock_is_uneven, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_receipt_counts_a_base_whose_versions_are_ahead, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_receipt_counts_what_a_clock_that_was_ahead_has_dated, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_receipt_counts_a_backup_that_was_stored_before, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_retention_goes_by_the_clock, set_up, tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
