@@ -16,7 +16,8 @@
 #include "wire/command_sweep.h"
 #include "wire/txn.h"
 
-enum { COMMAND_VERSION = 3, COMMAND_VERSION_WITH_START = 4 };	  /* The second needs FEATURE_SESSION_FLOOR. */
+enum { COMMAND_VERSION = 3, COMMAND_VERSION_WITH_START = 4 }; /* The second needs FEATURE_SESSION_FLOOR. */
+enum { VERSION_CLOCK_STEP = 2 }; /* Added to either if the body ends with `clock_us`. Needs FEATURE_LEADER_CLOCK. */
 enum { KIND_OFFSET = 1, FLAGS_OFFSET = 2, GUARD_OFFSET = 3 + 8 }; /* The map epoch precedes the guard. */
 enum { RECORD_HAS_SUM = 1 << 30 }; /* In a record's status. Only the record of an ADD has it. */
 
@@ -236,19 +237,22 @@ static void fence_encode(const struct command *command, struct packer *packer)
 }
 
 /* A body is u8 version, u8 kind, u8 flags (the low byte of enum command_body) and u64 map_epoch, followed by those of
- * the fields below that are present. Version 4 has the start time in place of low_water. */
+ * the fields below that are present. Version 4 has the start time in place of low_water. Versions 5 and 6 are 3 and 4
+ * followed by the leader's clock. */
 void command_encode(const struct command *command, struct packer *packer)
 {
 	const struct command_info *info = command_info(command->kind);
 	const uint32_t present = present_in(info, flags_of(command));
 	const bool has_start = (present & BODY_SESSION) != 0 && command->start_us != 0;
+	const uint8_t version = has_start ? COMMAND_VERSION_WITH_START : COMMAND_VERSION;
 
 	assert(command->kind >= COMMAND_PUT);
 	assert(command->kind <= COMMAND_KIND_LAST);
 	assert(!command->exact || !command->range);
 	assert(command->life_us == 0 || command->expires_us == 0);
 	assert((command->life_us | command->expires_us) <= LIFE_US_MAX);
-	pack_u8(packer, has_start ? COMMAND_VERSION_WITH_START : COMMAND_VERSION);
+	assert(command->clock_us == 0 || command_takes_clock(command->kind));
+	pack_u8(packer, command->clock_us != 0 ? (uint8_t)(version + VERSION_CLOCK_STEP) : version);
 	pack_u8(packer, command->kind);
 	pack_u8(packer, (uint8_t)(present & BODY_FLAGS));
 	pack_u64(packer, command->map_epoch);
@@ -279,6 +283,8 @@ void command_encode(const struct command *command, struct packer *packer)
 	}
 	if (present & BODY_OPERATION_FLOOR)
 		pack_u64(packer, command->operation_floor);
+	if (command->clock_us != 0)
+		pack_u64(packer, command->clock_us);
 }
 
 /* --- decoding ----------------------------------------------------------------------------------------------- */
@@ -298,7 +304,7 @@ static void flags_decode(uint8_t flags, struct command *command)
 	}
 }
 
-/* A TTL or an expiry time. The encoder omits 0. */
+/* A TTL or a Unix time. The encoder omits 0. */
 static uint64_t expiry_decode(struct unpacker *unpacker)
 {
 	const uint64_t us = unpack_u64(unpacker);
@@ -363,12 +369,15 @@ enum status command_decode(struct bytes body, struct command *command)
 
 	unpack_init(&unpacker, body);
 	memset(command, 0, sizeof(*command));
-	const uint8_t version = unpack_u8(&unpacker);
+	uint8_t version = unpack_u8(&unpacker);
 	const uint8_t kind = unpack_u8(&unpacker);
 	const uint8_t flags = unpack_u8(&unpacker);
 	const struct command_info *info = command_info(kind);
 	if (unpacker.bad || version == 0)
 		return STATUS_CORRUPT;
+	const bool has_clock = version > COMMAND_VERSION_WITH_START && command_takes_clock(kind);
+	if (has_clock)
+		version -= VERSION_CLOCK_STEP;
 	const bool has_start = version == COMMAND_VERSION_WITH_START && (info->body & BODY_SESSION) != 0;
 	if ((version != COMMAND_VERSION && !has_start) || kind < COMMAND_PUT || kind > COMMAND_KIND_LAST)
 		return STATUS_UNSUPPORTED;
@@ -377,6 +386,8 @@ enum status command_decode(struct bytes body, struct command *command)
 	command->kind = kind;
 	flags_decode(flags, command);
 	fields_decode(&unpacker, info, present_in(info, flags), command);
+	if (has_clock)
+		command->clock_us = expiry_decode(&unpacker);
 	if (has_start) {
 		command->start_us = command->low_water;
 		command->low_water = 0;

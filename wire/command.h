@@ -42,6 +42,9 @@ struct command {
 	/* PUT, CAS, TXN: when the value ends: so long after the entry's own version time, or at that instant. At most
 	 * one of the two is not 0; none: never. Up to LIFE_US_MAX. */
 	uint64_t life_us, expires_us;
+	/* Level 4, a client's write or an EXPIRE: the leader's Unix time, if the log's versions were ahead of it. It
+	 * then replaces the version's time for TTLs and expiry. Otherwise 0. */
+	uint64_t clock_us;
 	uint64_t operation;	  /* from FENCE on: id of the operation that wants it */
 	uint64_t operation_floor; /* IMPORT, CHECKPOINT, SWEEP: all operations with a lower ID have ended. */
 	uint64_t exact_hash[2];
@@ -55,6 +58,12 @@ struct command {
 static inline bool command_changes_keys(const struct command *command)
 {
 	return command_is_write(command->kind) && txn_step_writes(txn_step_kind(command->txn_step));
+}
+
+/* Whether a body of this kind can carry `clock_us`. */
+static inline bool command_takes_clock(uint8_t kind)
+{
+	return command_is_write(kind) || kind == COMMAND_EXPIRE;
 }
 
 /* For struct entry: the hash of its only key, or 0. */

@@ -59,15 +59,15 @@ typedef enum status change_fn(struct driver *driver, struct change_record *chang
 
 /* What the key has at this point of the batch. */
 enum status apply_find(struct driver *driver, struct change_record *change, struct bytes key, struct key_state *state);
-/* The same, but it deletes a value that has expired by the entry's version. */
+/* The same, but it deletes a value that has expired by the entry's time. */
 enum status apply_find_unexpired(
 	struct driver *driver, struct change_record *change, struct bytes key, struct key_state *state);
 /* These three change a key's row, and call the row hooks. */
 void apply_put(struct driver *driver, struct change_record *change, const struct row_change *row);
 void apply_delete(struct driver *driver, struct change_record *change, struct bytes key, struct key_state was);
 void apply_expire(struct driver *driver, struct change_record *change, struct bytes key, struct key_state was);
-/* Whether the value has expired by the time of this version. */
-bool expire_reached(struct key_state state, uint64_t version);
+/* Whether the value has expired by the entry's time; see entry_time_us(). */
+bool expire_reached(struct key_state state, const struct change_record *change);
 
 /* For a COMMAND_TXN: sets the outcome to CONFLICT at the first expectation that the state does not meet. */
 change_fn apply_expectations;

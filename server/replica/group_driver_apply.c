@@ -3,7 +3,7 @@
  * index. Outcomes are reported after the batch is written. Runs on the event loop.
  *
  * An entry's effect depends only on the log before it. A compare-and-set or a delete reads the batch's overlay and then
- * the engine; a blind put reads nothing. A value that has expired by the entry's version counts as absent and is
+ * the engine; a blind put reads nothing. A value that has expired by the entry's time counts as absent and is
  * deleted, even before its EXPIRE. A transaction checks all its expectations before it writes anything. A write that
  * meets a fence leaves no session record, because its client sends it again elsewhere. */
 #include "server/replica/group_driver_internal.h"
@@ -95,23 +95,25 @@ void apply_expire(struct driver *driver, struct change_record *change, struct by
 	change->ended = true;
 }
 
-bool expire_reached(struct key_state state, uint64_t version)
+bool expire_reached(struct key_state state, const struct change_record *change)
 {
-	return state.expires_us != 0 && state.expires_us <= hlc_wall_us(version);
+	return state.expires_us != 0 && state.expires_us <= entry_time_us(&change->command, change->entry.version);
 }
 
 /* After a leader's clock was ahead, versions stand still in the future. They then say nothing about an expiry time that
- * had already passed by the value's own version. That is left to the EXPIRE, which follows the leader's clock. */
-static bool expire_found(struct key_state state, uint64_t version)
+ * had already passed by the value's own version. Unless the entry has the leader's clock, that is left to the
+ * EXPIRE. */
+static bool expire_found(struct key_state state, const struct change_record *change)
 {
-	return expire_reached(state, version) && !expire_reached(state, state.version);
+	return expire_reached(state, change) &&
+	       (change->command.clock_us != 0 || state.expires_us > hlc_wall_us(state.version));
 }
 
 enum status apply_find_unexpired(
 	struct driver *driver, struct change_record *change, struct bytes key, struct key_state *state)
 {
 	const enum status status = apply_find(driver, change, key, state);
-	if (status == STATUS_OK && expire_found(*state, change->entry.version)) {
+	if (status == STATUS_OK && expire_found(*state, change)) {
 		apply_expire(driver, change, key, *state);
 		*state = (struct key_state){ 0 };
 	}
@@ -126,8 +128,7 @@ static enum status find_expected(
 	struct driver *driver, struct change_record *change, struct bytes key, struct key_state *state)
 {
 	const enum status status = apply_find(driver, change, key, state);
-	if (status != STATUS_OK || !expire_found(*state, change->entry.version) ||
-		!txn_writes(change->command.value, key))
+	if (status != STATUS_OK || !expire_found(*state, change) || !txn_writes(change->command.value, key))
 		return status;
 	return apply_find_unexpired(driver, change, key, state);
 }

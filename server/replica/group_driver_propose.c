@@ -6,6 +6,8 @@
 
 #include <assert.h>
 
+#include "replication/cluster_clock.h"
+#include "replication/group/hlc.h"
 #include "server/replica/disk_pressure.h"
 #include "wire/command_keys.h"
 
@@ -292,6 +294,44 @@ static bool forward_or_refuse(struct driver *driver)
 	return !driver->failed;
 }
 
+/* Versions never fall, so they stay ahead after a wrong clock was corrected. Backups and moves pass them on to other
+ * shards. */
+static bool needs_clock(const struct driver *driver, struct node_time time)
+{
+	const struct driver_owner *owner = driver->owner;
+	const uint64_t limit_us = time.wall_us + CLOCK_TOLERANCE_US;
+
+	if (hlc_wall_us(driver_version_floor(driver)) <= limit_us &&
+		hlc_wall_us(group_version_max(driver->group)) <= limit_us)
+		return false;
+	return !driver_is_meta(driver) &&
+	       (owner->has_feature == NULL || owner->has_feature(owner->arg, FEATURE_LEADER_CLOCK));
+}
+
+/* Writes this leader's clock into the first `count` gathered proposals. An origin could not do that, because it does
+ * not know which versions they will get. False: out of memory. */
+static bool add_clock(struct proposals *proposals, uint32_t count, struct node_time time)
+{
+	for (size_t i = proposals->begin; i < proposals->begin + count; i++) {
+		struct proposal *proposal = &proposals->about[i];
+		struct command command;
+
+		if (command_decode(buffer_bytes(proposal->body), &command) != STATUS_OK ||
+			!command_takes_clock(command.kind))
+			continue;
+		command.clock_us = time.wall_us;
+		struct buffer *body = driver_encode_command(&command);
+		if (body == NULL)
+			return false;
+		proposals->size = proposals->size - proposal->body->size + body->size;
+		proposals->entries[i].size = (uint32_t)body->size;
+		buffer_unref(proposal->body);
+		proposal->body = body;
+		proposal->origin = 0; /* The origin's copy differs now, so it must not be sent a reference. */
+	}
+	return true;
+}
+
 /* False: nothing more can be given to the group now. */
 static bool propose_some(struct driver *driver, struct node_time time)
 {
@@ -330,6 +370,10 @@ static bool propose_some(struct driver *driver, struct node_time time)
 		proposals_refused(driver, 1, refusal, 0);
 	if (count == 0)
 		return refusal != STATUS_OK;
+	if (needs_clock(driver, time) && !add_clock(&driver->proposals, count, time)) {
+		driver_fail(driver, STATUS_NO_MEMORY, "out of memory while proposing a write");
+		return false;
+	}
 	struct group_event event = { .kind = GROUP_PROPOSED };
 	event.proposed.entries = driver->proposals.entries + driver->proposals.begin;
 	event.proposed.count = count;

@@ -10,6 +10,7 @@
 #include "storage/backup/log_objects.h"
 #include "tests/sim/backup_read.h"
 #include "tests/sim/load.h"
+#include "tests/sim/ttl_starts.h"
 
 enum { KEYS_MAX = 256, DOUBT_SECONDS = 15 };
 
@@ -45,7 +46,8 @@ static bool in_doubt(const struct load_record *record)
 
 static uint64_t expiry_of(const struct load_record *record)
 {
-	return record->life_us != 0 ? hlc_wall_us(record->version) + record->life_us : record->expires_us;
+	return record->life_us != 0 ? ttl_start_us(record->version, record->value) + record->life_us
+				    : record->expires_us;
 }
 
 /* The last write of the key that a client made or saw. NULL: none. */

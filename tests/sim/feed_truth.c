@@ -9,6 +9,7 @@
 #include "server/replica/group_driver_internal.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/feed_rows.h"
+#include "tests/sim/ttl_starts.h"
 
 enum { SHARDS_MAX = 512, NAME_SLOTS = 2 * TRUE_NAMES_MAX };
 
@@ -323,5 +324,6 @@ enum status observed_archive_consume(struct driver *driver, const struct change_
 {
 	if (truth != NULL && change->entry.kind == ENTRY_COMMAND && change->entry.size > 0)
 		command_applied(driver, change->batch, &change->entry, &change->command);
+	ttl_starts_observe(change);
 	return real_archive_consume(driver, change);
 }

@@ -10,6 +10,7 @@
 #include "base/status.h"
 #include "tests/lib/linearizability.h"
 #include "tests/sim/load.h"
+#include "tests/sim/ttl_starts.h"
 
 enum { SEARCH_STEPS_MAX = 30000000 };
 
@@ -135,7 +136,8 @@ static void check_ends(struct world *world, const struct load_record *history, s
 			read->value > count || writes[read->value] == NULL)
 			continue;
 		write = writes[read->value];
-		expires_us = write->life_us != 0 ? (read->version >> 12) + write->life_us : write->expires_us;
+		expires_us = write->life_us != 0 ? ttl_start_us(read->version, read->value) + write->life_us
+						 : write->expires_us;
 		if (read->expires_us != expires_us)
 			world_fail(world,
 				"key %u: value %" PRIu64 " was to end at %" PRIu64

@@ -10,8 +10,10 @@
 #include "base/buffer.h"
 #include "client/routing/operation.h"
 #include "tests/sim/found.h"
+#include "tests/sim/load.h"
 #include "tests/sim/subjects_internal.h"
 #include "tests/sim/txns_internal.h"
+#include "tests/sim/ttl_starts.h"
 #include "tests/lib/toy_signature.h"
 #include "wire/txn.h"
 
@@ -108,7 +110,8 @@ uint64_t subject_load_check_row(struct subjects *subjects, const struct reply_ro
 		return 0;
 	}
 	note_version(value, row->version);
-	if (row->expires_us != (subjects->load->values[value].expires ? (row->version >> 12) + LONG_TTL_US : 0))
+	const uint64_t start_us = ttl_start_us(row->version, load_value_number(row->value));
+	if (row->expires_us != (subjects->load->values[value].expires ? start_us + LONG_TTL_US : 0))
 		world_fail(subjects->world, "value %" PRIu64 " has lost its expiry time", value);
 	return value;
 }

@@ -22,6 +22,7 @@
 #include "tests/sim/keys.h"
 #include "tests/sim/signing.h"
 #include "tests/sim/standing.h"
+#include "tests/sim/ttl_starts.h"
 
 const char *const world_places[WORLD_REGIONS_MAX] = { "eu/ie/eu-west-1", "eu/de/eu-central-1", "us/us-east-1",
 	"eu/se/eu-north-1", "ap/sg/ap-southeast-1" };
@@ -1139,6 +1140,7 @@ void world_free(struct world *world)
 			free(event->arg);
 	}
 	checkers_free(world->checkers);
+	ttl_starts_reset();
 	disk_model_reset();
 	engine_model_reset();
 	free(world->event_pool);

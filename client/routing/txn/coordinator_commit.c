@@ -173,6 +173,10 @@ static void piece_aborted(struct coordinator *coordinator, const struct message_
 	text_add(&text, "one of the shards was written while the clocks were ahead; nothing was changed; retry in ");
 	text_add_u64(&text, apart_s);
 	text_add(&text, " s, when the others have reached its time");
+	/* At earlier levels that would make live keys expire. */
+	if (map_feature(router_map(coordinator->client->router), FEATURE_LEADER_CLOCK))
+		text_add(&text,
+			", or after `domctl backup create --wait`, which gives all shards that it covers that time");
 	coordinator_fail_attempt(coordinator, apart_s > 0 ? why : locked);
 }
 

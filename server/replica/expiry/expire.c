@@ -156,7 +156,7 @@ enum status expire_apply(struct driver *driver, struct change_record *change)
 	if (intents_block_write(driver, change) || feed_capture_holds_expiry(driver, key))
 		return STATUS_OK;
 	const enum status status = apply_find(driver, change, key, &state);
-	if (status == STATUS_OK && expire_reached(state, change->entry.version))
+	if (status == STATUS_OK && expire_reached(state, change))
 		apply_expire(driver, change, key, state);
 	return status;
 }

@@ -3,10 +3,17 @@
 
 #include "replication/group/hlc.h"
 
+uint64_t entry_time_us(const struct command *command, uint64_t version)
+{
+	const uint64_t version_us = hlc_wall_us(version);
+
+	return command->clock_us != 0 && command->clock_us < version_us ? command->clock_us : version_us;
+}
+
 /* Never above LIFE_US_MAX, the latest time that a move can carry to another shard. */
 uint64_t entry_expires_us(const struct command *command, uint64_t version)
 {
-	const uint64_t begin_us = hlc_wall_us(version);
+	const uint64_t begin_us = entry_time_us(command, version);
 
 	if (command->life_us == 0)
 		return command->expires_us;

@@ -11,7 +11,10 @@ struct entry_rows {
 	struct command_parts parts;
 };
 
-/* When the command's values expire; 0: never. A TTL counts from the version, so all replicas agree. */
+/* The Unix time at which the command takes effect: the version's, unless that was ahead of the leader's clock. Both are
+ * in the log, so all replicas agree. */
+uint64_t entry_time_us(const struct command *command, uint64_t version);
+/* When the command's values expire; 0: never. A TTL counts from entry_time_us(). */
 uint64_t entry_expires_us(const struct command *command, uint64_t version);
 /* The command must outlive the iteration. */
 struct entry_rows entry_rows_of(const struct command *command, uint64_t entry_version);

@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "replication/group/hlc.h"
+#include "server/replica/rows/entry_rows.h"
 #include "server/replica/txn/intents_internal.h"
 #include "wire/command_keys.h"
 #include "wire/txn.h"
@@ -70,6 +71,12 @@ static struct conflict find_conflict(
 
 /* --- reservations ------------------------------------------------------------------------------------------- */
 
+/* Versions that are ahead of the clock stand still, so by their time a reservation would not end. */
+static uint64_t reservation_time_us(const struct change_record *change)
+{
+	return entry_time_us(&change->command, change->entry.version);
+}
+
 /* Keyed, because the row may outlive the key's erasure. */
 static uint64_t reservation_key(const struct driver *driver, struct bytes key)
 {
@@ -78,7 +85,8 @@ static uint64_t reservation_key(const struct driver *driver, struct bytes key)
 
 static void reserve(struct driver *driver, struct change_record *change, struct bytes key, uint64_t first_us)
 {
-	txn_reserve(&replica_intents(driver)->table->admission, reservation_key(driver, key), first_us, now_us(change));
+	txn_reserve(&replica_intents(driver)->table->admission, reservation_key(driver, key), first_us,
+		reservation_time_us(change));
 	intents_store_admission(driver, change->batch);
 }
 
@@ -96,8 +104,9 @@ static void unreserve(struct driver *driver, struct change_record *change)
 	while (admission->reservation_count > 0 && command_parts_next(&parts, &part))
 		if (change->command.knows_own_reservation ? part.kind != TXN_EXPECT
 							  : txn_lock_first(driver, part.key) == NULL)
-			changed =
-				txn_unreserve(admission, reservation_key(driver, part.key), now_us(change)) || changed;
+			changed = txn_unreserve(
+					  admission, reservation_key(driver, part.key), reservation_time_us(change)) ||
+				  changed;
 	if (changed)
 		intents_store_admission(driver, change->batch);
 }
@@ -111,8 +120,8 @@ static bool key_is_reserved(
 	if (change->command.knows_own_reservation && txn_is_reserved_by(admission, hash, step->first_us))
 		return false;
 	/* Age counts only among writers, or a reader could claim to be the oldest. */
-	return txn_is_reserved(admission, hash, UINT64_MAX, now_us(change)) &&
-	       (txn_is_reserved(admission, hash, step->first_us, now_us(change)) ||
+	return txn_is_reserved(admission, hash, UINT64_MAX, reservation_time_us(change)) &&
+	       (txn_is_reserved(admission, hash, step->first_us, reservation_time_us(change)) ||
 		       !txn_writes(change->command.value, key));
 }
 

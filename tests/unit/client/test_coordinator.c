@@ -532,6 +532,7 @@ static void shards_of_different_times_are_not_called_locked(void **state)
 	answer(EU_OPEN, TXN_STEP_PREPARE, STATUS_TXN_ABORTED, (uint64_t)WALL_US << 12);
 	assert_non_null(
 		strstr(rig.coordinator->outcome.text, "the clocks were ahead; nothing was changed; retry in 3600 s"));
+	assert_null(strstr(rig.coordinator->outcome.text, "backup")); /* It is not safe below level 4. */
 }
 
 static void one_forbidden_key_keeps_all_back(void **state)

@@ -265,6 +265,68 @@ static void test_a_clock_that_was_ahead_ends_nothing_early(void **state)
 	assert_gone("k");
 }
 
+/* As a backup or a move does. The log has no such version yet. */
+static uint64_t raise_by_a_day(void)
+{
+	const uint64_t leader = cluster_leader(&cluster, SLOT_SHARD);
+
+	driver_raise_versions(driver_at(leader), hlc_next(0, cluster.time.wall_us + 86400000000));
+	return leader;
+}
+
+static void test_raised_versions_expire_no_live_key(void **state)
+{
+	(void)state;
+	static char large[4096]; /* Its origin would get a reference. */
+	struct command lock = living("k", "v", 10000), rival = by(put("k", "w"), 77, 1, false);
+
+	memset(large, 'w', sizeof(large));
+	rival.kind = COMMAND_CAS;
+	rival.value = bytes_of(large, sizeof(large));
+	const uint64_t version = commit(&cluster, &lock).version;
+	assert_converged(&cluster, SLOT_SHARD);
+	const uint64_t leader = raise_by_a_day();
+	const struct driver_outcome refused = await(&cluster, propose(&cluster, leader % 3 + 1, &rival))->outcome;
+	assert_int_equal(refused.status, STATUS_CONFLICT);
+	assert_int_equal(refused.version, version);
+	wall_jump(11000);
+	rival.sequence++;
+	assert_int_equal(await(&cluster, propose(&cluster, leader, &rival))->outcome.status, STATUS_OK);
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
+static void test_a_ttl_counts_from_the_clock_when_versions_are_ahead(void **state)
+{
+	(void)state;
+	struct command command = living("k", "v", 10000), expire = { .kind = COMMAND_EXPIRE, .key = bytes_text("k") };
+	const uint64_t leader = raise_by_a_day(), before_us = cluster.time.wall_us;
+
+	commit(&cluster, &command);
+	assert_in_range(stored_at(leader, "k").expires_us, before_us + 10000000, cluster.time.wall_us + 10000000);
+	commit(&cluster, &expire); /* Proposed for an earlier value. */
+	cluster_run(&cluster, 9000);
+	assert_true(there(leader, "k"));
+	cluster_run(&cluster, 2000);
+	assert_gone("k");
+}
+
+static bool is_at_level_3(void *arg, enum feature feature)
+{
+	(void)arg;
+	return feature <= 3;
+}
+
+static void test_level_3_logs_no_clock(void **state)
+{
+	(void)state;
+	struct command command = living("k", "v", 10000);
+	const uint64_t leader = raise_by_a_day();
+
+	cluster.owners[leader].has_feature = is_at_level_3;
+	const uint64_t version = commit(&cluster, &command).version;
+	assert_int_equal(stored_at(leader, "k").expires_us, hlc_wall_us(version) + 10000000);
+}
+
 static void test_a_retry_brings_nothing_back(void **state)
 {
 	(void)state;
@@ -519,6 +581,9 @@ int main(void)
 		TEST(test_a_new_value_outlives_the_end_of_the_old),
 		TEST(test_nothing_ends_before_its_time),
 		TEST(test_a_clock_that_was_ahead_ends_nothing_early),
+		TEST(test_raised_versions_expire_no_live_key),
+		TEST(test_a_ttl_counts_from_the_clock_when_versions_are_ahead),
+		TEST(test_level_3_logs_no_clock),
 		TEST(test_a_retry_brings_nothing_back),
 		TEST(test_the_next_leader_goes_on),
 		TEST(test_thousands_end_at_once),

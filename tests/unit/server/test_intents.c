@@ -706,6 +706,23 @@ static void test_another_shard_cannot_move_the_clock_far(void **state)
 	assert_true(driver_version_max(driver_at(leader())) < peer.version);
 }
 
+static void test_a_reservation_ends_while_versions_stand_still(void **state)
+{
+	(void)state;
+	const uint64_t ahead_us = cluster.time.wall_us + 3600 * (uint64_t)SECOND_US;
+	struct txn_step reader = attempt(1), starved = attempt(2), later = attempt(3);
+
+	driver_raise_versions(driver_at(leader()), hlc_next(0, ahead_us));
+	reader.kind = TXN_STEP_LOCK;
+	reader.start_us = starved.start_us = later.start_us = later.first_us = ahead_us;
+	(void)prepare(reader, TXN(expecting("a", 0)));
+	assert_int_equal(status_of(piece_of(starved, 1, TXN(putting("a", "1")))), STATUS_TXN_ABORTED);
+	resolve(reader, 0);
+	assert_int_equal(status_of(piece_of(later, 1, TXN(putting("a", "2")))), STATUS_TXN_ABORTED);
+	cluster_run(&cluster, TXN_RESERVATION_US / 1000 + 100);
+	(void)prepare(later, TXN(putting("a", "2")));
+}
+
 static bool would_stall(struct txn_step step, uint64_t other_shard)
 {
 	const struct txn_participant participants[] = { { SHARD_GROUP, 1 }, { other_shard, 2 }, { PEER + 9, 1 } };
@@ -907,6 +924,7 @@ int main(void)
 		TEST(test_absence_is_dated),
 		TEST(test_a_replica_that_was_never_asked_blames_no_other_key),
 		TEST(test_the_state_survives_a_restart),
+		TEST(test_a_reservation_ends_while_versions_stand_still),
 		TEST(test_a_reservation_survives_a_restart),
 		TEST(test_the_order_of_locks_does_not_matter),
 	};

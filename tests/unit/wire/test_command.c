@@ -119,6 +119,28 @@ static void test_kinds(void **state)
 	}
 }
 
+static void test_the_leaders_clock(void **state)
+{
+	(void)state;
+	struct command command = full, decoded;
+	uint8_t data[256];
+
+	command.kind = COMMAND_CAS;
+	command.clock_us = 11;
+	for (command.start_us = 0; command.start_us < 2; command.start_us++) {
+		const size_t size = encode(&command, data, sizeof(data));
+
+		assert_int_equal(data[0], 5 + command.start_us);
+		assert_int_equal(command_decode(bytes_of(data, size), &decoded), STATUS_OK);
+		assert_true(decoded.clock_us == 11 && decoded.start_us == command.start_us);
+		assert_int_equal(command_decode(bytes_of(data, size - 8), &decoded), STATUS_CORRUPT);
+		memset(data + size - 8, 0, 8);
+		assert_int_equal(command_decode(bytes_of(data, size), &decoded), STATUS_CORRUPT);
+		data[1] = COMMAND_UNFENCE;
+		assert_int_equal(command_decode(bytes_of(data, size), &decoded), STATUS_UNSUPPORTED);
+	}
+}
+
 static void test_refusals(void **state)
 {
 	(void)state;
@@ -126,7 +148,7 @@ static void test_refusals(void **state)
 	uint8_t data[256];
 	command.kind = COMMAND_DELETE;
 	size_t size = encode(&command, data, sizeof(data));
-	data[0] = 5;
+	data[0] = 7;
 	assert_int_equal(command_decode(bytes_of(data, size), &decoded), STATUS_UNSUPPORTED);
 	data[0] = 0;
 	assert_int_equal(command_decode(bytes_of(data, size), &decoded), STATUS_CORRUPT);
@@ -376,6 +398,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_start_time_replaces_the_low_water_mark),
 		cmocka_unit_test(test_kinds),
+		cmocka_unit_test(test_the_leaders_clock),
 		cmocka_unit_test(test_refusals),
 		cmocka_unit_test(test_lives),
 		cmocka_unit_test(test_a_range_is_one),

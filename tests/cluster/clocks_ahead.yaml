@@ -1,0 +1,9 @@
+# For test_clocks_ahead. Policy probe shows the clock of b's node without a write to b.
+policies:
+  a: { store_in: [lan/lan-a], copies: 1, shards: 1, read_from: [lan], write_from: [lan] }
+  b: { store_in: [lan/lan-b], copies: 1, shards: 1, read_from: [lan], write_from: [lan] }
+  probe: { store_in: [lan/lan-b], copies: 1, shards: 1, read_from: [lan], write_from: [lan] }
+bindings:
+  "a/": a
+  "b/": b
+  "probe/": probe
