@@ -66,6 +66,7 @@ enum feature {
 	FEATURE_MOVE_ROOM = 4, /* a move of keys is abandoned when its destination has no room */
 	FEATURE_LOST_REGION = 4,	/* a region that is lost for good can be removed with its closed policies */
 	FEATURE_SESSION_FLOOR = 4,	/* a shard that has forgotten clients still recognises a retry that is new */
+	FEATURE_UNFORWARDED = 4,	/* a node notes on disk that access records wait to be forwarded */
 	FEATURE_HOSTS = 4,		/* nodes report their host, and placement spreads copies over hosts */
 	FEATURE_FOLLOW_READS = 4,	/* leaders also follow strong reads, by default in new policies */
 	FEATURE_ENTRY_REFERENCES = 4,	/* a leader does not send a value back to the replica that forwarded it */

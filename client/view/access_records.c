@@ -10,7 +10,7 @@
 static const struct {
 	const char *name, *text;
 } gaps[GAP_COUNT] = {
-	[GAP_CRASH] = { "crash", "the node crashed and may have lost its last records" },
+	[GAP_CRASH] = { "crash", "the node crashed, or one that forwards to it stopped, and records may be lost" },
 	[GAP_OFF] = { "off", "the policy had no access log" },
 	[GAP_OVERFLOW] = { "overflow", "the node dropped records, usually a flood of refusals" },
 	[GAP_TRIMMED] = { "trimmed", "the records were deleted to meet the policy's limits" },

@@ -91,6 +91,7 @@ void forward_copy(struct node *node, struct policy_log *log, const struct log_se
 	struct log_block block;
 	size_t offset = 0;
 
+	forwarding->copying = true;
 	while (log_block_next(bytes, &offset, &block)) {
 		if (block.header.before.sequence != forwarding->copied_to.sequence)
 			policy_log_append_gap(
@@ -103,6 +104,7 @@ void forward_copy(struct node *node, struct policy_log *log, const struct log_se
 	forwarding->copied = segment->next == 0;
 	if (forwarding->copied && forwarding->copied_to.time_us < log->stored.time_us)
 		policy_log_append_gap(node, log, GAP_TRIMMED, forwarding->copied_to.time_us, log->stored.time_us);
+	forwarding->copying = false;
 	logs_wake(node, node_now_ns(node));
 }
 

@@ -21,6 +21,7 @@ struct log_chunk {
 	bool sealed;		 /* It is being written or sent, or belongs to another node's message. */
 	uint64_t sender, number; /* The message to acknowledge once the chunk is durable; 0 if none. */
 	uint64_t begun_us;	 /* Unix time of its first record. */
+	uint64_t oldest_ms;	 /* Earliest Unix time that would be lost with it; UINT64_MAX if it has only copies. */
 	uint8_t data[CHUNK_SIZE];
 };
 
@@ -33,9 +34,17 @@ struct log_forwarding {
 	struct {
 		uint64_t sequence, time_us;
 	} copied_to;	      /* The last block that has been queued. */
+	bool copying;	      /* The records that are being appended come from a stored segment. */
 	bool copied;	      /* All stored segments have been queued. */
 	uint64_t evict_at_us; /* When they are deleted, whether handed over or not. */
 	bool abandoned;	      /* The policy is deleted, so no node is known to be inside its places. */
+};
+
+/* A log's entry in the file UNFORWARDED. */
+struct log_unforwarded {
+	uint64_t stored_ms;  /* Its Unix time; 0 if there is no entry. */
+	uint64_t planned_ms; /* The same, once the running job has replaced the file. */
+	uint64_t linger_ns;  /* It stays until then, even if no record waits. */
 };
 
 struct refusal_budget {
@@ -63,6 +72,7 @@ struct policy_log {
 	uint64_t omitted_from;
 	struct refusal_budget refusals;
 	struct log_forwarding forwarding;
+	struct log_unforwarded unforwarded;
 };
 
 /* What is known of a request until its outcome is. */
@@ -107,6 +117,7 @@ struct access_logs {
 	uint64_t wake_ns;
 	uint64_t reencrypt_ns; /* Earliest time to rewrite segments with the active data key. */
 	bool busy;
+	bool unforwarded_failing; /* The last write of UNFORWARDED failed. */
 	struct list fetches;
 	uint32_t fetch_count;
 	struct log_anchoring anchoring;
@@ -117,7 +128,8 @@ struct access_logs {
 
 /* logs.c */
 struct policy_log *logs_find(const struct access_logs *logs, uint64_t policy);
-bool logs_follow_map(struct node *node) MUST; /* False if out of memory. */
+struct policy_log *logs_find_or_add(struct node *node, uint64_t policy); /* NULL if out of memory. */
+bool logs_follow_map(struct node *node) MUST;				 /* False if out of memory. */
 /* The log that takes forwarded records of the policy, or NULL if they may not be stored here. */
 struct policy_log *logs_for_forwarded(struct node *node, uint64_t policy);
 void logs_wake(struct node *node, uint64_t at_ns);
@@ -161,6 +173,14 @@ void anchor_finish(struct node *node, const struct anchor_work *work);
 void forward_tick(struct node *node, struct policy_log *log);
 void forward_copy(struct node *node, struct policy_log *log, const struct log_segment *segment);
 void forward_acknowledge(struct node *node, const struct policy_log *log, const struct log_chunk *chunk);
+
+/* unforwarded.c */
+enum status unforwarded_load(struct node *node) MUST; /* After the stored logs are open. */
+void unforwarded_note_record(struct node *node, struct policy_log *log);
+struct buffer *unforwarded_plan(const struct node *node); /* The file's new content, or NULL if it stays. */
+enum status unforwarded_run(const char *data, const struct buffer *content) MUST;
+void unforwarded_finish(struct node *node, struct buffer *content, enum status status); /* Releases `content`. */
+void unforwarded_close(struct node *node);						/* Only while no job runs. */
 
 /* verbs.c */
 #define VERB_ASK_HEAD	 "accesslog.ask"

@@ -52,6 +52,13 @@ static struct policy_log *add_log(struct node *node, uint64_t policy)
 	return log;
 }
 
+struct policy_log *logs_find_or_add(struct node *node, uint64_t policy)
+{
+	struct policy_log *log = logs_find(access_logs_state(node), policy);
+
+	return log != NULL ? log : add_log(node, policy);
+}
+
 void logs_wake(struct node *node, uint64_t at_ns)
 {
 	if (at_ns >= access_logs_state(node)->wake_ns)
@@ -124,8 +131,7 @@ bool logs_follow_map(struct node *node)
 	for (uint32_t i = 0; i < map->policy_count; i++) {
 		const struct policy *policy = &map->policies[i];
 
-		if (policy->access_log_keep_s > 0 && logs_find(logs, policy->id) == NULL &&
-			add_log(node, policy->id) == NULL)
+		if (policy->access_log_keep_s > 0 && logs_find_or_add(node, policy->id) == NULL)
 			return false;
 	}
 	for (uint32_t i = 0; i < logs->count; i++) {
@@ -145,9 +151,7 @@ struct policy_log *logs_for_forwarded(struct node *node, uint64_t policy)
 {
 	if (!logs_follow_map(node) || !residency_hold(node, policy, false))
 		return NULL;
-	struct policy_log *log = logs_find(access_logs_state(node), policy);
-	if (log == NULL)
-		log = add_log(node, policy);
+	struct policy_log *log = logs_find_or_add(node, policy);
 	return log != NULL && log->state != LOG_AWAY ? log : NULL;
 }
 
@@ -170,16 +174,27 @@ void policy_log_drop(struct node *node, struct policy_log *log, uint64_t time_ms
 	access_logs_state(node)->dropped++;
 }
 
+static bool chunk_add(
+	struct node *node, struct policy_log *log, struct log_chunk *chunk, const struct log_record *record)
+{
+	const uint64_t from_ms = record->gap != GAP_NONE ? record->gap_from_ms : record->time_ms;
+
+	if (chunk->sealed || !log_encoder_add(&chunk->encoder, record))
+		return false;
+	if (log->forwarding.copying)
+		return true;
+	if (from_ms < chunk->oldest_ms)
+		chunk->oldest_ms = from_ms;
+	unforwarded_note_record(node, log);
+	return true;
+}
+
 void policy_log_append(struct node *node, struct policy_log *log, const struct log_record *record)
 {
 	enum { FLUSH_CHUNKS = 16 };
 
-	if (log->chunk_count > 0) {
-		struct log_chunk *last = LIST_ENTRY(log->chunks.prev, struct log_chunk, link);
-
-		if (!last->sealed && log_encoder_add(&last->encoder, record))
-			return;
-	}
+	if (log->chunk_count > 0 && chunk_add(node, log, LIST_ENTRY(log->chunks.prev, struct log_chunk, link), record))
+		return;
 	struct log_chunk *chunk = malloc(sizeof(*chunk));
 	if (chunk == NULL) {
 		policy_log_drop(node, log, record->time_ms);
@@ -187,9 +202,10 @@ void policy_log_append(struct node *node, struct policy_log *log, const struct l
 	}
 	chunk->sealed = false;
 	chunk->begun_us = node_time(node).wall_us;
+	chunk->oldest_ms = UINT64_MAX;
 	chunk->sender = chunk->number = 0;
 	log_encoder_init(&chunk->encoder, chunk->data, sizeof(chunk->data));
-	const bool added = log_encoder_add(&chunk->encoder, record);
+	const bool added = chunk_add(node, log, chunk, record);
 	assert(added);
 	list_push_back(&log->chunks, &chunk->link);
 	log->chunk_count++;
@@ -272,9 +288,17 @@ static enum status access_log_open(struct node *node, const char **why)
 	if (logs->anchoring.store == NULL || logs->current == NULL)
 		return STATUS_NO_MEMORY;
 	*why = "the access logs could not be opened; check the permissions of access/ in the data directory";
-	const enum status status = log_store_list(node_data_path(node), open_log, &opening);
+	enum status status = log_store_list(node_data_path(node), open_log, &opening);
+	if (status == STATUS_OK)
+		status = opening.status;
+	if (status == STATUS_OK) {
+		*why = "cannot read UNFORWARDED in the data directory; if you delete it, audits will not show that "
+		       "this node "
+		       "may have lost access records";
+		status = unforwarded_load(node);
+	}
 	logs->wake_ns = logs->count > 0 ? node_now_ns(node) : UINT64_MAX;
-	return status == STATUS_OK ? opening.status : status;
+	return status;
 }
 
 static void access_log_close(struct node *node)

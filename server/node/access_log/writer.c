@@ -1,5 +1,5 @@
-/* The access log's job on the block pool: it writes buffered chunks, trims, writes a checkpoint and loads segments for
- * auditors, in that order, so that an auditor sees every record that was buffered when it asked. */
+/* The access log's job on the block pool: it writes UNFORWARDED and buffered chunks, trims, writes a checkpoint and
+ * loads segments for auditors, in that order, so that an auditor sees every record that was buffered when it asked. */
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -22,6 +22,9 @@ struct log_work {
 
 struct writer_job {
 	struct pool_job pool;
+	const char *data;
+	struct buffer *unforwarded; /* The new content of UNFORWARDED; NULL if it stays. */
+	enum status unforwarded_status;
 	struct anchor_work anchor;
 	struct list fetches;
 	const struct log_store **stores; /* Those that a checkpoint names. */
@@ -158,6 +161,8 @@ static enum status job_run(void *arg)
 {
 	struct writer_job *job = arg;
 
+	if (job->unforwarded != NULL)
+		job->unforwarded_status = unforwarded_run(job->data, job->unforwarded);
 	for (uint32_t i = 0; i < job->count; i++)
 		run_log(&job->work[i]);
 	anchor_run(&job->anchor, job->stores, job->store_count);
@@ -175,6 +180,8 @@ static void job_done(void *arg)
 	struct writer_job *job = arg;
 	struct node *node = job->pool.node;
 
+	if (job->unforwarded != NULL)
+		unforwarded_finish(node, job->unforwarded, job->unforwarded_status);
 	for (uint32_t i = 0; i < job->count; i++)
 		finish_log(node, &job->work[i]);
 	anchor_finish(node, &job->anchor);
@@ -219,6 +226,9 @@ void writer_start(struct node *node)
 			log_update_expiry(node, logs->logs[i]);
 		job->outdated = find_outdated(node);
 		needed = anchor_plan(node, &job->anchor) || !list_empty(&logs->fetches) || job->outdated != NULL;
+		job->data = node_data_path(node);
+		job->unforwarded = unforwarded_plan(node);
+		needed |= job->unforwarded != NULL;
 		for (; job->count < logs->count; job->count++) {
 			struct policy_log *log = logs->logs[job->count];
 
@@ -245,7 +255,9 @@ void writer_close(struct node *node)
 	const struct access_logs *logs = access_logs_state(node);
 	struct log_work work;
 
-	for (uint32_t i = 0; i < logs->count && !logs->busy && !node_failed(node); i++) {
+	if (logs->busy || node_failed(node))
+		return;
+	for (uint32_t i = 0; i < logs->count; i++) {
 		struct policy_log *log = logs->logs[i];
 
 		if (log->state == LOG_AWAY && log->chunk_count > 0)
@@ -263,4 +275,5 @@ void writer_close(struct node *node)
 		if (plan_log(node, log, LOG_CLOSED, &work))
 			run_log(&work);
 	}
+	unforwarded_close(node);
 }

@@ -339,6 +339,125 @@ static void a_refusal_puts_no_hash_into_another_home(void **state)
 	assert_int_equal(log_of(US)->chunk_count + log_of(EU)->chunk_count, 0);
 }
 
+static void restart(bool crashes)
+{
+	const char *why;
+
+	node.failed = crashes; /* A failed node writes nothing when it closes. */
+	services_close(&node, SERVICE_LOCKED);
+	node.failed = false;
+	node.time.wall_us += 60 * SECOND_US;
+	assert_int_equal(service_open(&node, SERVICE_ID(access_logs), &why), STATUS_OK);
+}
+
+/* Refuses a request for EU, whose places this node is outside of. Returns the time. */
+static uint64_t refuse_abroad(void)
+{
+	map.feature_level = FEATURE_NEWEST;
+	bindings[0].policy = EU;
+	map_changed();
+	refuse("doc/a", false);
+	return node.time.wall_us / 1000;
+}
+
+static void acknowledge_forward(uint64_t policy)
+{
+	uint8_t body[2 * sizeof(uint64_t)];
+	struct packer packer;
+
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, policy);
+	pack_u64(&packer, log_of(policy)->forwarding.number);
+	forward_acknowledged(&node, PEER, pack_result(&packer));
+	assert_int_equal(log_of(policy)->chunk_count, 0);
+}
+
+/* Whether the first record that waits to be forwarded is a crash gap that covers this time. */
+static bool forwards_gap_at(uint64_t policy, uint64_t time_ms)
+{
+	const struct policy_log *log = log_of(policy);
+	struct log_decoder decoder;
+	struct log_record record;
+
+	assert_int_equal(log->state, LOG_AWAY);
+	if (log->chunk_count == 0)
+		return false;
+	log_decoder_init(
+		&decoder, pack_result(&LIST_ENTRY(list_first(&log->chunks), struct log_chunk, link)->encoder.body));
+	assert_true(log_decoder_next(&decoder, &record));
+	return record.gap == GAP_CRASH && record.gap_from_ms <= time_ms && time_ms <= record.time_ms;
+}
+
+static void unforwarded_records_leave_a_gap_until_it_is_forwarded(void **state)
+{
+	const uint64_t refused_ms = refuse_abroad();
+
+	(void)state;
+	access_logs_service.run(&node); /* No time passes before the crash. */
+	for (unsigned i = 0; i < 3; i++) {
+		restart(i != 1);
+		run_seconds(30);
+		assert_true(forwards_gap_at(EU, refused_ms));
+	}
+	assert_false(is_on_disk(EU));
+	acknowledge_forward(EU);
+	run_seconds(1);
+	restart(true);
+	run_seconds(1);
+	assert_int_equal(log_of(EU)->chunk_count, 0);
+}
+
+static void a_clean_stop_leaves_a_gap_only_if_records_wait(void **state)
+{
+	(void)state;
+	(void)refuse_abroad();
+	run_seconds(1);
+	acknowledge_forward(EU);
+	restart(false);
+	run_seconds(1);
+	assert_int_equal(log_of(EU)->chunk_count, 0);
+	const uint64_t refused_ms = refuse_abroad();
+	restart(false);
+	run_seconds(1);
+	assert_true(forwards_gap_at(EU, refused_ms));
+}
+
+static void the_gap_outlasts_the_replay_of_older_maps(void **state)
+{
+	const uint64_t refused_ms = refuse_abroad();
+
+	(void)state;
+	restart(false);
+	const struct cluster_map current = map;
+	map.epoch--;
+	map.policy_count = map.binding_count = 0;
+	run_seconds(1);
+	map = current;
+	run_seconds(1);
+	assert_true(forwards_gap_at(EU, refused_ms));
+}
+
+static void a_stop_during_a_handover_loses_only_what_was_never_stored(void **state)
+{
+	(void)state;
+	map.feature_level = FEATURE_NEWEST;
+	const uint64_t stored_ms = node.time.wall_us / 1000;
+	refuse("doc/a", false);
+	run_seconds(30);
+	assert_true(selector_parse("eu", &policies[US - 1].store_in.at[0], NULL));
+	map_changed();
+	run_seconds(2);
+	assert_true(log_of(US)->chunk_count > 0);
+	restart(true);
+	assert_int_equal(log_of(US)->chunk_count, 0);
+	run_seconds(2);
+	const uint64_t refused_ms = node.time.wall_us / 1000;
+	refuse("doc/a", false);
+	restart(false);
+	assert_true(forwards_gap_at(US, refused_ms));
+	assert_false(forwards_gap_at(US, stored_ms));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -351,6 +470,12 @@ int main(void)
 			an_expired_log_stays_while_the_head_in_meta_names_it, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_log_stays_while_its_policy_exists, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_refusal_puts_no_hash_into_another_home, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			unforwarded_records_leave_a_gap_until_it_is_forwarded, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_clean_stop_leaves_a_gap_only_if_records_wait, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(the_gap_outlasts_the_replay_of_older_maps, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			a_stop_during_a_handover_loses_only_what_was_never_stored, set_up, tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
