@@ -53,14 +53,25 @@ static bool piece_is_resolved(const struct driver *driver, const struct command 
 	return true;
 }
 
+/* The floor only rises, so the log would not apply this copy either, however far this replica lags. */
+static bool starts_below_floor(const struct driver *driver, const struct command *write)
+{
+	return write->client != 0 && write->start_us != 0 && write->start_us <= driver_session_bounds(driver).floor_us;
+}
+
 bool driver_has_applied(const struct driver *driver, const struct command *write, struct driver_outcome *outcome)
 {
 	if (!driver_rows_whole(driver))
 		return false;
 	if (txn_step_kind(write->txn_step) >= TXN_STEP_COMMIT)
 		return piece_is_resolved(driver, write, outcome);
-	/* Only the log can decide about a retry that has no record. */
-	return session_outcome(driver, write, false, outcome);
+	/* Only the log can decide about any other retry without a record, since its first copy may be on the way. */
+	if (!starts_below_floor(driver, write))
+		return session_outcome(driver, write, false, outcome);
+	if (!driver_recorded_outcome(driver, write, outcome))
+		*outcome = (struct driver_outcome){ .status = STATUS_STALE_MAP,
+			.version = driver_session_start_us(driver) };
+	return true;
 }
 
 bool driver_write_is_stale(const struct driver *driver, const struct command *write)

@@ -8,8 +8,8 @@
 
 /* True if the sessions decide the outcome of this write: it was applied, or its record may be gone. */
 bool driver_recorded_outcome(const struct driver *driver, const struct command *write, struct driver_outcome *outcome);
-/* True if this is another copy of an applied write, or one that its client has finished with. `outcome` is then what
- * applying it would give, and may borrow from `write`. */
+/* True if this is another copy of an applied write, one that its client has finished with, or one whose record may have
+ * been evicted. `outcome` is then what applying it would give, and may borrow from `write`. */
 bool driver_has_applied(const struct driver *driver, const struct command *write, struct driver_outcome *outcome);
 /* True if the write was routed by a map from before the last move, so that it cannot take effect here. */
 bool driver_write_is_stale(const struct driver *driver, const struct command *write);

@@ -143,14 +143,14 @@ static void forward_again(struct driver *driver, struct forward *forward, bool d
 {
 	struct proposal *proposal = &forward->proposal;
 	struct driver_outcome outcome;
-	if (has_applied(driver, proposal, &outcome)) { /* This replica may be the next leader. */
+	proposal->doubtful |= doubtful;
+	if (proposal->doubtful)
+		proposal->body = as_retry(proposal->body);
+	if (proposal->body && has_applied(driver, proposal, &outcome)) { /* This replica may be the next leader. */
 		driver_tell(driver, proposal->token, &outcome);
 		buffer_unref(proposal->body);
 		return;
 	}
-	proposal->doubtful |= doubtful;
-	if (proposal->doubtful)
-		proposal->body = as_retry(proposal->body);
 	if (proposal->body && proposal->forwarded < FORWARDS_MAX &&
 		proposals_push(&driver->proposals, &forward->entry, proposal) == STATUS_OK)
 		return;

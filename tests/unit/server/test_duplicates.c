@@ -160,6 +160,69 @@ static void test_an_origin_that_becomes_leader(void **state)
 	assert_int_equal(cluster.retries_sent, 0);
 }
 
+/* As if the replica had evicted a write that started then. */
+static void raise_floor(uint64_t node, uint64_t floor_us)
+{
+	session_raise_bounds(driver_at(node)->sessions, (struct session_bounds){ floor_us, floor_us });
+	session_set_evicted_ever(driver_at(node)->sessions);
+}
+
+static struct command started_at(uint64_t start_us, bool retry)
+{
+	struct command write = by(put("k", "v"), CLIENT, 1, retry);
+
+	write.start_us = start_us;
+	return write;
+}
+
+static void test_a_copy_whose_record_may_have_been_evicted(void **state)
+{
+	const uint64_t floor_us = cluster.time.wall_us, last = last_index();
+
+	(void)state;
+	for (uint64_t node = 1; node <= 3; node++)
+		raise_floor(node, floor_us);
+	assert_int_equal(outcome_at(origin, started_at(floor_us, true)).status, STATUS_UNKNOWN_OUTCOME);
+	const struct driver_outcome refused = outcome_at(origin, started_at(floor_us, false));
+	assert_int_equal(refused.status, STATUS_STALE_MAP);
+	assert_int_equal(last_index(), last);
+	assert_int_equal(outcome_at(origin, started_at(refused.version, true)).status, STATUS_OK);
+}
+
+/* The first copy is in the log, and no replica that sees the retry has a record yet. */
+static void test_a_retry_without_a_start_time_waits_for_its_first_copy(void **state)
+{
+	const struct command first = started_at(cluster.time.wall_us, false), retry = started_at(0, true);
+
+	(void)state;
+	for (uint64_t node = 1; node <= 3; node++) {
+		raise_floor(node, first.start_us - 1);
+		pause_applying(node, true);
+	}
+	(void)propose(&cluster, leader, &first);
+	const uint64_t token = propose(&cluster, origin, &retry);
+	cluster_run(&cluster, 200);
+	for (uint64_t node = 1; node <= 3; node++)
+		pause_applying(node, false);
+	assert_int_equal(await(&cluster, token)->outcome.status, STATUS_OK);
+}
+
+/* A refusal would tell the client that nothing was applied, which the origin cannot know. */
+static void test_a_lost_forward_below_the_floor_has_an_unknown_outcome(void **state)
+{
+	const struct command write = started_at(cluster.time.wall_us, false);
+
+	(void)state;
+	cluster.nodes[origin].cut = true;
+	const uint64_t token = propose(&cluster, origin, &write);
+	(void)node_turn(&cluster.nodes[origin]);
+	cluster.nodes[origin].cut = false;
+	for (uint64_t node = 1; node <= 3; node++)
+		raise_floor(node, write.start_us);
+	driver_transfer(driver_at(leader), replica_of(origin, SLOT_SHARD), cluster.time);
+	assert_int_equal(await(&cluster, token)->outcome.status, STATUS_UNKNOWN_OUTCOME);
+}
+
 static struct command prepare_of(struct txn_step *step)
 {
 	const struct txn_participant participants[] = { { SHARD_GROUP, 1 }, { SHARD_GROUP + 1, 1 } };
@@ -216,6 +279,11 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_copy_that_waited_for_its_turn, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_forward_from_before_a_move, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_origin_that_becomes_leader, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_copy_whose_record_may_have_been_evicted, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			test_a_retry_without_a_start_time_waits_for_its_first_copy, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			test_a_lost_forward_below_the_floor_has_an_unknown_outcome, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_the_steps_of_a_transaction, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_commit_ahead_of_the_leader_is_no_duplicate, setup, teardown),
 	};
