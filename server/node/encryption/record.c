@@ -1,6 +1,9 @@
 /* Writes the ledger's records of encryption, by comparing the keys with what it has recorded since the start. Each
- * start thus records the active keys again, which covers a record that a crash has lost. */
+ * start thus records the active keys again, and the retirements that the ledger lacks, in case a crash
+ * has lost a record. */
 #include "server/node/encryption/internal.h"
+
+#include <string.h>
 
 #include "base/array.h"
 #include "base/text.h"
@@ -8,20 +11,26 @@
 #include "server/node/ledger/node_ledger.h"
 
 /* False: the ledger has no room now. */
+static bool append_entry(struct node *node, const struct ledger_encryption *entry)
+{
+	uint8_t body[LEDGER_ENCRYPTION_BODY_MAX];
+	struct packer packer;
+
+	pack_init(&packer, body, sizeof(body));
+	struct ledger_record record = ledger_encryption_record(entry, &packer);
+	return node_ledger_append(node, NULL, &record) == STATUS_OK;
+}
+
 static bool append(struct node *node, struct ledger_encryption entry, const struct data_key *key)
 {
 	const struct root *root = known_root(node, key->root);
-	uint8_t body[LEDGER_ENCRYPTION_BODY_MAX];
-	struct packer packer;
 	struct text name;
 
 	entry.policy = key->policy;
 	entry.data_key = key->id;
 	text_init(&name, entry.outer_key, sizeof(entry.outer_key));
 	text_add(&name, root != NULL ? root->key.outer_key : "");
-	pack_init(&packer, body, sizeof(body));
-	struct ledger_record record = ledger_encryption_record(&entry, &packer);
-	return node_ledger_append(node, NULL, &record) == STATUS_OK;
+	return append_entry(node, &entry);
 }
 
 static bool append_event(struct node *node, enum encryption_event event, const struct data_key *key)
@@ -85,10 +94,28 @@ static bool record_retired(struct node *node)
 	return complete;
 }
 
+static bool record_retired_before_start(struct node *node)
+{
+	const struct ledger_encryption *last;
+
+	for (uint32_t at = 0; (last = node_ledger_data_key(node, at)) != NULL;) {
+		struct ledger_encryption entry = {
+			.event = ENCRYPTION_KEY_RETIRED, .policy = last->policy, .data_key = last->data_key
+		};
+
+		memcpy(entry.outer_key, last->outer_key, sizeof(entry.outer_key));
+		if (!data_keys_retired(node_data_keys(node), entry.data_key))
+			at++;
+		else if (!append_entry(node, &entry))
+			return false;
+	}
+	return true;
+}
+
 bool record_keys(struct node *node)
 {
 	struct encryption *state = encryption_state(node);
-	bool complete = record_retired(node);
+	bool complete = state->recorded_count == 0 ? record_retired_before_start(node) : record_retired(node);
 	const size_t sorted = state->recorded_count;
 
 	for (const struct data_key *key = state->keys; complete && key < state->keys + state->key_count; key++) {

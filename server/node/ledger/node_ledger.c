@@ -87,6 +87,8 @@ struct node_ledger {
 	uint32_t replica_count;
 	struct recorded_policy *policies; /* Includes deleted policies, so the map's limit does not bound it. */
 	uint32_t policy_count;
+	struct ledger_encryption *data_keys; /* See node_ledger_data_key(). */
+	uint32_t data_key_count;
 	struct recorded_region regions[MAP_REGIONS_MAX];
 	uint32_t region_count;
 	uint8_t certificate[SHA256_SIZE]; /* digest of the one last recorded */
@@ -198,6 +200,28 @@ static bool region_note(struct node_ledger *ledger, const struct ledger_record *
 	return ledger_region_decode(record->body, &site, region->pinned[1]) == STATUS_OK;
 }
 
+static bool data_key_note(struct node_ledger *ledger, const struct ledger_record *record)
+{
+	struct ledger_encryption entry;
+	uint32_t at = 0;
+
+	if (!ledger_encryption_decode(record, &entry))
+		return true;
+	while (at < ledger->data_key_count && ledger->data_keys[at].data_key != entry.data_key)
+		at++;
+	if (at == ledger->data_key_count)
+		return entry.event == ENCRYPTION_KEY_RETIRED ||
+		       ARRAY_APPEND(ledger->data_keys, ledger->data_key_count, entry);
+	ledger->data_keys[at] =
+		entry.event == ENCRYPTION_KEY_RETIRED ? ledger->data_keys[--ledger->data_key_count] : entry;
+	return true;
+}
+
+const struct ledger_encryption *node_ledger_data_key(const struct node *node, uint32_t at)
+{
+	return node->ledger != NULL && at < node->ledger->data_key_count ? &node->ledger->data_keys[at] : NULL;
+}
+
 static void replica_note(
 	struct node_ledger *ledger, struct recorded_replica *replica, const struct ledger_record *record)
 {
@@ -223,7 +247,8 @@ static bool note(struct node_ledger *ledger, const struct ledger_record *record)
 		sha256_of(record->body, ledger->certificate);
 		return true;
 	case LEDGER_REGION:
-		return ledger_record_is_encryption(record) || region_note(ledger, record);
+		return ledger_record_is_encryption(record) ? data_key_note(ledger, record)
+							   : region_note(ledger, record);
 	case LEDGER_POLICY:
 		return policy_note(ledger, record);
 	case LEDGER_CREATED:
@@ -499,6 +524,7 @@ static void node_ledger_end(struct node *node)
 	ledger_close(node->ledger->ledger);
 	free(node->ledger->replicas);
 	free(node->ledger->policies);
+	free(node->ledger->data_keys);
 }
 
 /* --- replicas ---------------------------------------------------------------------------------------- */

@@ -11,6 +11,7 @@
 
 struct node;
 struct hosted;
+struct ledger_encryption;
 struct ledger_record;
 struct node_ledger;
 struct policy;
@@ -47,6 +48,9 @@ uint32_t node_ledger_erase_within_s(const struct node *node, uint64_t policy, ui
 bool node_ledger_unborn(struct node *node, uint64_t group, uint64_t wanted);
 /* The groups of replicas that are recorded as here, *at being the next to look at: from 0 until false. */
 bool node_ledger_here(const struct node *node, uint32_t *at, uint64_t *group);
+/* The last record of each data key that the ledger does not show as retired; NULL past the end. Appending a key's
+ * retirement moves the last one to its position. */
+const struct ledger_encryption *node_ledger_data_key(const struct node *node, uint32_t at);
 /* Takes each group message that passed the residency check, and records the first chunk of a snapshot with rows.
  * Returns false if the chunk must be dropped, because the ledger has a later version of its policy than the map. */
 bool node_ledger_snapshot(

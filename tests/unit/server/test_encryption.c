@@ -443,6 +443,25 @@ static void test_a_data_rotation_resumes_after_a_restart(void **state)
 	assert_true(serves("shared") && serves("owned"));
 }
 
+static void test_a_retirement_that_a_crash_kept_from_the_ledger_is_recorded_once(void **state)
+{
+	(void)state;
+	create_cluster();
+	const uint64_t policy = policy_id("owned");
+	const uint32_t key = key_of("owned");
+	assert_int_equal(rotate(ROTATE_DATA, policy), STATUS_OK);
+	WITHIN(120, encryption_state(node)->retiring.searches == 1);
+	struct data_keys *keys = data_keys_ref(node_data_keys(node));
+	stop();
+	assert_int_equal(data_keys_retire(keys, &key, 1), STATUS_OK);
+	data_keys_close(keys);
+	for (unsigned i = 0; i < 2; i++) {
+		start();
+		read_ledger(policy);
+		assert_int_equal(events[ENCRYPTION_KEY_RETIRED], 1);
+	}
+}
+
 static void test_a_locked_replica_keeps_its_old_key_and_misses_the_deadline(void **state)
 {
 	(void)state;
@@ -588,6 +607,7 @@ int main(void)
 		TEST(test_a_key_replaced_under_its_name_falls_back_to_the_previous_one),
 		TEST(test_moving_a_policy_between_keys_rewrites_it),
 		TEST(test_a_data_rotation_resumes_after_a_restart),
+		TEST(test_a_retirement_that_a_crash_kept_from_the_ledger_is_recorded_once),
 		TEST(test_a_locked_replica_keeps_its_old_key_and_misses_the_deadline),
 		TEST(test_a_file_that_appears_after_the_first_search_keeps_its_key),
 		TEST(test_a_key_is_searched_for_only_after_its_stores_are_rewritten),
