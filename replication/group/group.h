@@ -90,7 +90,7 @@ enum group_event_kind {
 	GROUP_APPLIED,	     /* the driver has applied up to index */
 	GROUP_COMPACTED,     /* entries up to index are no longer in the journal */
 	GROUP_INSTALLED,     /* the snapshot of the INSTALL effect is in place (or, failed: not) */
-	GROUP_TRANSFER,	     /* give the lead to replica `to` */
+	GROUP_TRANSFER,	     /* give the lead to replica `to`; with 0, a damaged leader resigns */
 	GROUP_STATE_LOST,    /* the disk turns out to lack votes or entries that were durable */
 	GROUP_POLLED,	     /* all other voters have answered a recovery poll */
 	GROUP_CONFLICT,	     /* the driver found that the leader's history contradicts this log */

@@ -240,6 +240,10 @@ static uint64_t transfer_window_ns(struct group *group)
 
 void transfer_begin(struct group *group, uint64_t to, struct group_effects *out)
 {
+	if (to == 0 && group->damaged && group->role == GROUP_LEADER) { /* It has found no successor. */
+		resign(group, group->term, out);
+		return;
+	}
 	enum status status = STATUS_OK;
 	int at = membership_find(membership_in_force(group), to);
 	if (group->role != GROUP_LEADER)

@@ -107,8 +107,9 @@ struct reseeding {
 		all_damaged;	     /* made so far; the last ones in a row in which every other copy was damaged too */
 	uint64_t candidate_until_ns; /* An intact copy that this log can bring up to date has asked for a vote. */
 	uint32_t leaderless_rounds;
-	member_set probed; /* In this round, by reseed_probes_instead(). */
-	bool caretaker;	   /* It was allowed to campaign. If it leads, its owner sees no leader. */
+	uint32_t stranded_rounds; /* Rounds in a row in which it led and had no successor. */
+	member_set probed;	  /* In this round, by reseed_probes_instead(). */
+	bool caretaker;		  /* It was allowed to campaign. If it leads, its owner sees no leader. */
 };
 
 struct recovered {

@@ -138,7 +138,8 @@ static bool all_damaged(const struct driver *driver, uint64_t now_ns)
 	return membership->count > 0;
 }
 
-static void hand_over(struct driver *driver, struct node_time time)
+/* 0 if no intact copy can take over now. */
+static uint64_t find_successor(const struct driver *driver, struct node_time time)
 {
 	const struct membership *membership = members_of(driver);
 	unsigned first = driver->reseed.rounds / TRANSFER_ROUNDS;
@@ -150,9 +151,22 @@ static void hand_over(struct driver *driver, struct node_time time)
 			continue;
 		if (!group_progress(driver->group, to, &progress) || !progress.active || progress.snapshotting)
 			continue;
-		driver_transfer(driver, to, time);
-		return;
+		return to;
 	}
+	return 0;
+}
+
+/* Without a successor it resigns, since witnesses and other damaged copies would let it lead for ever. It campaigns
+ * again if a copy that returns needs its log. */
+static void hand_over(struct driver *driver, struct node_time time)
+{
+	struct reseeding *reseed = &driver->reseed;
+	const uint64_t successor = driver->leads ? find_successor(driver, time) : 0;
+	reseed->stranded_rounds = driver->leads && successor == 0 ? reseed->stranded_rounds + 1 : 0;
+	if (successor != 0 && reseed->rounds % TRANSFER_ROUNDS == 0)
+		driver_transfer(driver, successor, time);
+	else if (reseed->stranded_rounds >= CARETAKER_ROUNDS)
+		driver_transfer(driver, 0, time);
 }
 
 static struct message reseed_request(const struct driver *driver, struct node_time time)
@@ -245,8 +259,7 @@ void driver_reseed_expired(struct driver *driver, struct node_time time)
 	ask(driver, time);
 	campaign_if_needed(driver);
 	reseed->probed = 0;
-	if (driver->leads && reseed->rounds % TRANSFER_ROUNDS == 0)
-		hand_over(driver, time);
+	hand_over(driver, time);
 	reseed->rounds++;
 }
 

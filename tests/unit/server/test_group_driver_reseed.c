@@ -280,6 +280,44 @@ static void test_the_successor_has_a_conflicting_tail(void **state)
 	assert_there(bad, "y", 20);
 }
 
+static bool either_leads(uint64_t a, uint64_t b)
+{
+	return status_of(a).role == GROUP_LEADER || status_of(b).role == GROUP_LEADER;
+}
+
+/* Two damaged copies are a quorum, so one of them could lead for ever: first the old leader, and then a caretaker. */
+static void test_it_resigns_without_a_successor(void **state)
+{
+	(void)state;
+	write_some("x", 60);
+	cluster_run(&cluster, 1000);
+	const uint64_t leader = cluster_leader(&cluster, SLOT_SHARD);
+	const uint64_t bad[] = { leader, leader % 3 + 1 }, intact = bad[1] % 3 + 1;
+	for (unsigned i = 0; i < 2; i++)
+		flush_shard(&cluster.nodes[bad[i]], 0);
+	node_stop(&cluster.nodes[intact], false);
+	write_some("y", 20);
+	for (unsigned i = 0; i < 2; i++) {
+		damage(&cluster.nodes[bad[i]], replica_of(bad[i], SLOT_SHARD), "*.sst");
+		read_all(bad[i]);
+	}
+	cluster_run(&cluster, 20000);
+	assert_false(either_leads(bad[0], bad[1]));
+
+	node_start(&cluster.nodes[intact]);
+	for (unsigned i = 0; i < 1000000 && !either_leads(bad[0], bad[1]); i++)
+		(void)cluster_step(&cluster);
+	assert_true(either_leads(bad[0], bad[1]));
+	node_stop(&cluster.nodes[intact], false);
+	cluster_run(&cluster, 20000);
+	assert_false(either_leads(bad[0], bad[1]));
+
+	node_start(&cluster.nodes[intact]);
+	assert_hands_over(bad[0], intact);
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_there(bad[0], "y", 20);
+}
+
 /* Two of three are damaged at once: the third has it all. */
 static void test_two_of_three(void **state)
 {
@@ -375,6 +413,7 @@ int main(void)
 		TEST(test_the_newest_log_is_on_the_damaged_copy),
 		TEST(test_the_same_after_a_restart),
 		TEST(test_the_successor_has_a_conflicting_tail),
+		TEST(test_it_resigns_without_a_successor),
 		TEST(test_two_of_three),
 		TEST(test_every_copy),
 		TEST(test_meta),
