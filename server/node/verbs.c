@@ -106,7 +106,7 @@ struct verb {
  *   leading.reads          u64 shard, u32 strong reads that the replica received in the last 5 s
  *   links.lost             u64 for each peer that shares a group and is not heard; nine stand for all
  *   locking.closed         u64 for each policy that the sender has locked
- *   node.status            empty; answered by node.told with the status as JSON
+ *   node.status            empty, or "all" to lift the limit of 1 MiB; answered by node.told with the status as JSON
  *   rtt                    see server/node/placement/rtt.h */
 static const struct verb verbs[] = {
 	REQUEST("access.read",             READERS,            RIGHTS,     access_table_requested),

@@ -221,6 +221,7 @@ void driver_enable_recovery(struct driver *driver);
 /* The disk lacks votes or entries that were durable. May be called before driver_started. */
 void driver_state_lost(struct driver *driver, struct node_time time);
 bool driver_recovering(const struct driver *driver);
+bool driver_engine_damaged(const struct driver *driver); /* It awaits a snapshot, and applies and reads nothing. */
 bool driver_diverged(const struct driver *driver);
 /* After a restart, applies the log up to the journal's commit hint, for a replica that has no leader to say so. Must
  * not be called from one of the driver's callbacks. */

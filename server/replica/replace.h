@@ -6,8 +6,7 @@
 #include "server/replica/core.h"
 
 bool driver_replacing_engine(const struct driver *driver);
-bool driver_engine_damaged(const struct driver *driver); /* It awaits a snapshot, and applies and reads nothing. */
-bool driver_log_damaged(const struct driver *driver);	 /* Some entries' bodies are lost. */
+bool driver_log_damaged(const struct driver *driver); /* Some entries' bodies are lost. */
 
 /* Sending a snapshot. */
 bool driver_may_reseed(const struct driver *driver, uint64_t replica); /* It may ask for one, even as a non-member. */

@@ -72,7 +72,7 @@ static void search_statuses(struct session *session, const struct needles *needl
 {
 	for (uint32_t i = 0; i < count; i++)
 		asking[i].call = nodes[i].wanted ? client_admin(session->client, nodes[i].node, "node.status",
-							   bytes_of(NULL, 0), session->invocation->timeout_ms)
+							   bytes_text("all"), session->invocation->timeout_ms)
 						 : NULL;
 	for (uint32_t i = 0; i < count; i++) {
 		dom_bytes said;

@@ -610,7 +610,7 @@ void session_statuses(struct session *session, uint32_t timeout_ms, struct statu
 	struct answers answers = { map, statuses };
 	dom_call *calls[MAP_NODES_MAX];
 
-	session_send_each(session, "node.status", bytes_of(NULL, 0), timeout_ms, NULL, calls);
+	session_send_each(session, "node.status", bytes_text("all"), timeout_ms, NULL, calls);
 	statuses->count = map->node_count;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const uint64_t now_ns = clock_boot_ns();

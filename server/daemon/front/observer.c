@@ -17,7 +17,6 @@ enum {
 	NODES_PER_PERIOD = 32, /* a status has a few hundred bytes a replica, and is read on the loop */
 	LOOKED_MS = 5000,      /* then nobody looks any more */
 	SILENT_MS = 2500,      /* then a node does not answer */
-	STATUS_MAX = 1 << 20,  /* bytes */
 };
 
 struct observer {
@@ -136,7 +135,7 @@ static void begin_round(struct observer *observer)
 void observer_told(struct observer *observer, uint64_t node, struct bytes status)
 {
 	uint32_t at = find(observer, node);
-	if (at == observer->statuses.count || observer->told[at] || status.size > STATUS_MAX)
+	if (at == observer->statuses.count || observer->told[at])
 		return; /* nobody asked for that */
 	node_status_take(&observer->statuses.at[at], status);
 	observer->told_ns[at] = clock_boot_ns();

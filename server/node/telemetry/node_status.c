@@ -26,7 +26,14 @@
 #include "server/replica/txn/intents.h"
 #include "storage/disk.h"
 
-enum { STATUS_JSON_MAX = 1 << 20, STATUS_ENCODED_MAX = 64 << 10 };
+enum {
+	STATUS_JSON_MAX = 1 << 20, /* Bytes that every release can read. */
+	STATUS_REPLICA_MAX = 4096, /* Bytes of one replica. */
+	STATUS_ENCODED_MAX = 64 << 10,
+};
+
+/* The body of a request whose sender reads a status of any size that fits in a message. Earlier releases ignore it. */
+static const char ASK_FOR_ALL[] = "all";
 
 static const char *member_role_name(uint8_t role)
 {
@@ -103,7 +110,12 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 	struct group_status status = group_status(group, node->time.now_ns);
 	const struct membership *membership = group_membership(group);
 	int own = membership_find(membership, driver_replica_id(hosted->driver));
+	const bool damaged = driver_engine_damaged(hosted->driver);
 
+	if (damaged && status.role == GROUP_LEADER) { /* It serves nothing, and leads only to transfer leadership. */
+		status.role = GROUP_FOLLOWER;
+		status.lead_until_ns = 0;
+	}
 	json_begin_object(json, NULL);
 	json_write_id(json, "shard", hosted->group);
 	json_write_id(json, "policy", hosted->policy);
@@ -120,12 +132,12 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 	json_write_u64(json, "size", engine_size(driver_engine(hosted->driver)));
 	json_write_id(json, "leader_node", driver_leader_node(hosted->driver));
 	json_write_bool(json, "lease", status.lead_until_ns > node->time.now_ns);
-	if (hosted_recovering(node, hosted))
-		json_write_string(json, "state", "recovering");
 	if (driver_diverged(hosted->driver))
 		json_write_string(json, "state", "diverged");
 	else if (hosted->closing)
 		json_write_string(json, "state", "locked");
+	else if (damaged || hosted_recovering(node, hosted))
+		json_write_string(json, "state", "recovering");
 	if (status.role == GROUP_LEADER) {
 		status_copies(node, hosted, json);
 		status_locks(node, hosted, json);
@@ -292,11 +304,34 @@ static void status_progress(const struct node *node, struct json_writer *json)
 
 enum status_reader { STATUS_FOR_CLIENT, STATUS_FOR_OPERATOR, STATUS_FOR_VIEWER };
 
-static struct buffer *status_make(const struct node *node, enum status_reader reader)
+static bool has_room_for_replica(const struct text *text)
+{
+	return text->size + STATUS_REPLICA_MAX <= text->capacity;
+}
+
+static void status_replicas(const struct node *node, struct json_writer *json)
+{
+	json_begin_array(json, "replicas");
+	for (size_t i = 0; i < node->table_size && has_room_for_replica(json->text); i++)
+		if (node->table[i] != NULL)
+			status_replica(node, node->table[i], json);
+	for (size_t i = 0; i < node->closed_count && has_room_for_replica(json->text); i++)
+		status_closed(&node->closed[i], json);
+	json_end(json);
+}
+
+static size_t size_limit(struct bytes request, size_t message_max)
+{
+	return bytes_equal(request, bytes_text(ASK_FOR_ALL)) ? message_max : STATUS_JSON_MAX;
+}
+
+/* The replicas are written last, and those beyond `size_max` bytes are left out. */
+static struct buffer *status_make(const struct node *node, enum status_reader reader, size_t size_max)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const bool slow = reader != STATUS_FOR_CLIENT;
-	struct buffer *buffer = buffer_new(STATUS_JSON_MAX);
+	const size_t enough = STATUS_JSON_MAX + (node->table_size + node->closed_count) * STATUS_REPLICA_MAX;
+	struct buffer *buffer = buffer_new(enough < size_max ? enough : size_max);
 	struct text text;
 	struct json_writer *json = &(struct json_writer){ .text = &text };
 
@@ -315,13 +350,6 @@ static struct buffer *status_make(const struct node *node, enum status_reader re
 	encryption_json(node, slow, json);
 	if (reader == STATUS_FOR_VIEWER)
 		status_progress(node, json);
-	json_begin_array(json, "replicas");
-	for (size_t i = 0; i < node->table_size; i++)
-		if (node->table[i] != NULL && text.size + 4096 <= text.capacity)
-			status_replica(node, node->table[i], json);
-	for (size_t i = 0; i < node->closed_count && text.size + 4096 <= text.capacity; i++)
-		status_closed(&node->closed[i], json);
-	json_end(json);
 	status_residency(node, json);
 	erasure_json(node, json);
 	status_old_authorities(node, json);
@@ -334,6 +362,7 @@ static struct buffer *status_make(const struct node *node, enum status_reader re
 	slow_json(node, slow ? SLOW_TOLD : 0, json);
 	json_write_string(json, "version", DOMICILE_VERSION);
 	json_write_string(json, "commit", build_commit);
+	status_replicas(node, json);
 	json_end(json);
 	buffer->size = text.size; /* it is nobody else's yet */
 	return buffer;
@@ -342,7 +371,7 @@ static struct buffer *status_make(const struct node *node, enum status_reader re
 struct buffer *node_status(struct node *node, struct node_time time)
 {
 	node_enter(node, time);
-	return status_make(node, STATUS_FOR_VIEWER);
+	return status_make(node, STATUS_FOR_VIEWER, DETAIL_SIZE_MAX);
 }
 
 static enum status_reader reader_of(const struct node *node, const struct peer_identity *who)
@@ -354,7 +383,7 @@ static enum status_reader reader_of(const struct node *node, const struct peer_i
 
 void node_status_requested(struct node *node, const struct verb_call *call)
 {
-	struct buffer *status = status_make(node, reader_of(node, call->who));
+	struct buffer *status = status_make(node, reader_of(node, call->who), size_limit(call->body, DETAIL_SIZE_MAX));
 	struct message reply = { .kind = MESSAGE_REPLY, .request = call->request };
 
 	if (status == NULL) {
@@ -371,14 +400,13 @@ void node_status_requested(struct node *node, const struct verb_call *call)
 
 void node_ask_status(struct node *node, uint64_t peer)
 {
-	verb_send(node, peer, "node.status", bytes_of(NULL, 0));
+	verb_send(node, peer, "node.status", bytes_text(ASK_FOR_ALL));
 }
 
 void node_status_asked(struct node *node, uint64_t from, struct bytes body)
 {
-	struct buffer *status = status_make(node, STATUS_FOR_VIEWER);
+	struct buffer *status = status_make(node, STATUS_FOR_VIEWER, size_limit(body, ADMIN_SIZE_MAX));
 
-	(void)body;
 	if (status != NULL)
 		verb_send(node, from, "node.told", buffer_bytes(status));
 	buffer_unref(status);
