@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/view/states.h"
 #include "replication/meta/meta_abandon.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/session.h"
@@ -162,6 +163,22 @@ static void warn_of_abandoned_policies(const struct cluster_map *map, const stru
 	}
 }
 
+static void warn_if_unreachable(struct session *session, const struct map_node *node)
+{
+	enum { STATUS_TIMEOUT_MS = 2000 };
+	static struct statuses statuses;
+
+	session_statuses(session, STATUS_TIMEOUT_MS, &statuses);
+	const enum node_health health = node_health_of(statuses_node(&statuses, node->id));
+	statuses_free(&statuses);
+	if (health != NODE_HEALTH_ALIVE)
+		fprintf(stderr,
+			"warning: node %s %s, so its disks may still hold data. Once it is decommissioned, erasure "
+			"receipts "
+			"omit it: stop it and wipe its disks yourself\n",
+			node->place.text, node_health_phrase(health));
+}
+
 int run_node_decommission(const struct invocation *invocation)
 {
 	static struct change change;
@@ -176,6 +193,7 @@ int run_node_decommission(const struct invocation *invocation)
 		code = EXIT_NOT_FOUND;
 	if (code == EXIT_OK) {
 		warn_of_abandoned_policies(session.map, node);
+		warn_if_unreachable(&session, node);
 		code = confirm(invocation, node->place.text);
 	}
 	if (code == EXIT_OK) {
