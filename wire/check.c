@@ -7,7 +7,7 @@ enum { ITEMS_SIZE_MAX = 1 << 20 };
 
 static void request_codec(struct codec codec, struct check_request *request)
 {
-	codec_enum(codec, &request->step, CHECK_SHARD, CHECK_WRITE);
+	codec_enum(codec, &request->step, CHECK_SHARD, CHECK_REOPEN);
 	codec_u8(codec, &request->deletes);
 	codec_u64(codec, &request->shard);
 	codec_u64(codec, &request->range_epoch);
@@ -49,6 +49,7 @@ static void answer_codec(struct codec codec, struct check_answer *answer)
 	}
 	codec_u64(codec, &answer->written_since);
 	codec_bytes(codec, &answer->items, ITEMS_SIZE_MAX);
+	codec_tail_flag(codec, &answer->closed);
 }
 CODEC_ENCODER(check_answer_encode, answer_codec, struct check_answer)
 CODEC_DECODER(check_answer_decode, answer_codec, struct check_answer)

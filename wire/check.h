@@ -12,6 +12,10 @@
 #define CHECK_VERB_READ	  "check.read"
 #define CHECK_VERB_REPAIR "check.repair"
 
+/* A directory shard that starts empty is closed to clients by a fence over all hashes, with this in place of an
+ * operation's ID. Only CHECK_REOPEN lifts it. Level 4. */
+#define CHECK_FENCE_ID UINT64_MAX
+
 enum {
 	CHECK_KEY_MAX = 512, /* Bytes of a subject's entry, marker or job key. */
 	CHECK_VALUE_MAX = 64,
@@ -24,7 +28,8 @@ enum check_step {
 	CHECK_SHARD = 1, /* Only the state that every answer has. The items are one byte if aliases are in use. */
 	CHECK_SUBJECTS,	 /* The reserved rows of one type after `key`. The items are struct check_row. */
 	CHECK_ROWS,	 /* Continues the pass's scan of all rows. */
-	CHECK_WRITE, /* The request's items are struct check_write, the answer's their new versions; 0 if refused. */
+	CHECK_WRITE,  /* The request's items are struct check_write, the answer's their new versions; 0 if refused. */
+	CHECK_REOPEN, /* The pass has found no entry or index row missing. The answer shows whether that sufficed. */
 };
 
 /* What the scan finds wrong with a row. */
@@ -81,6 +86,7 @@ struct check_answer {
 	uint64_t deleted[ROW_FAULTS];
 	uint64_t written_since; /* The ROWS_RETIRED that were written after the shard's recovery. */
 	struct bytes items;
+	bool closed; /* The shard has the fence CHECK_FENCE_ID. */
 };
 
 struct check_row {
@@ -108,7 +114,8 @@ static inline uint64_t check_alias_tag(const struct check_alias *alias)
 
 static inline bool check_request_changes(const struct check_request *request)
 {
-	return request->step == CHECK_WRITE || request->deletes != 0 || request->items.size > 0;
+	return request->step == CHECK_WRITE || request->step == CHECK_REOPEN || request->deletes != 0 ||
+	       request->items.size > 0;
 }
 
 /* Applied only if the row, and a marker's job row, have these versions; 0 means absent. It deletes that job row. */

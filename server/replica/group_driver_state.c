@@ -32,6 +32,7 @@
 #include "server/replica/duplicates.h"
 #include "server/replica/row_reader.h"
 #include "server/replica/rows/session_rows.h"
+#include "wire/check.h"
 #include "wire/command_keys.h"
 
 enum { ROW_VERSION = 3, ROW_SIZE_MAX = 64, FENCE_KEY_SIZE = 6 + 8 };
@@ -260,14 +261,18 @@ bool state_key_fenced(const struct driver *driver, struct bytes key)
 	return driver_fenced(driver, key, (const uint64_t[2]){ hash.high, hash.low });
 }
 
-static bool reserved_key_fenced(const struct driver *driver, struct bytes key)
+/* A closed directory takes a check's repairs and the steps of jobs, which have no session and lock nothing. */
+static bool reserved_key_fenced(const struct driver *driver, const struct command *command, struct bytes key)
 {
+	const bool from_node = command->client == 0 && command->txn_step.size == 0;
 	struct hash128 subject;
 
 	(void)guard_parse_key(key, &subject);
 	for (uint32_t i = 0; i < driver->fence_count; i++) {
 		const struct fence *fence = &driver->fences[i];
 
+		if (from_node && fence->operation == CHECK_FENCE_ID)
+			continue;
 		if (fence->range ? hash_within(subject.low, fence->hash_first, fence->hash_last)
 				 : !fence->exact && bytes_starts_with(key, buffer_bytes(fence->prefix)))
 			return true;
@@ -282,9 +287,9 @@ bool driver_guard_fenced(const struct driver *driver, const struct command *comm
 	if (driver->fence_count == 0)
 		return false;
 	if (guard_has_marker(&command->guard))
-		return reserved_key_fenced(driver, command->guard.marker);
+		return reserved_key_fenced(driver, command, command->guard.marker);
 	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);)
-		if (reserved_key_fenced(driver, part.key))
+		if (reserved_key_fenced(driver, command, part.key))
 			return true;
 	return false;
 }

@@ -10,7 +10,9 @@
 #include "policy/subject/alias.h"
 #include "tests/sim/found.h"
 #include "tests/sim/keys.h"
+#include "tests/sim/operator.h"
 #include "tests/sim/sim_client.h"
+#include "tests/sim/subject_rig.h"
 
 enum { IRELAND, GERMANY, USA, SWEDEN, EU = 1 << IRELAND | 1 << GERMANY | 1 << SWEDEN };
 enum { CLIENT_NUMBER = 120, TIMEOUT_MS = 5000, NAME_SIZE = 32 };
@@ -259,13 +261,18 @@ static void set_outage(unsigned regions, enum outage outage, bool on)
 	}
 }
 
+static const struct map_shard *directory_shards(uint32_t *count)
+{
+	const struct cluster_map *map = world_newest_map(play.world);
+
+	return map_shards_of(map, alias_next_binding(map, NULL)->directory, count);
+}
+
 /* The US node that has the directory's only shard. */
 static unsigned us_directory_slot(void)
 {
-	const struct cluster_map *map = world_newest_map(play.world);
 	uint32_t count;
-	const struct map_replica *replica =
-		map_shards_of(map, alias_next_binding(map, NULL)->directory, &count)->replicas;
+	const struct map_replica *replica = directory_shards(&count)->replicas;
 
 	while (world_node_by_id(play.world, replica->node)->region != USA)
 		replica++;
@@ -449,6 +456,211 @@ static void play_us_silent(struct world *world)
 	end();
 }
 
+/* --- a directory that starts empty --- */
+
+/* Returns the bits of the lost slots. Nothing is repaired. */
+static uint64_t lose_directory(void)
+{
+	uint32_t count;
+	const struct map_shard shard = *directory_shards(&count);
+	uint64_t lost = 0;
+
+	for (unsigned i = 0; i < shard.replica_count; i++) {
+		const unsigned slot = story_slot_of(play.world, shard.replicas[i].node);
+
+		lost |= UINT64_C(1) << slot;
+		story_kill(play.world, slot, true);
+	}
+	story_wait_ms(play.world, 8000);
+	const struct operator_orders meta = { .scope = META_GROUP, .lost = lost };
+	if (operator_plan(play.world, &meta) == STATUS_OK)
+		(void)operator_recover(play.world, &meta);
+	(void)operator_recover(play.world,
+		&(struct operator_orders){
+			.scope = RECOVER_ALL_SHARDS, .lost = lost, .starts_empty = true, .skips_repair = true });
+	story_wait_ms(play.world, 15000);
+	return lost;
+}
+
+static void expect_closed(const char *when)
+{
+	const struct operation_spec write = { .operation = OPERATION_PUT,
+		.key = bytes_text("cust/30/name"),
+		.value = bytes_text("x"),
+		.home = "us-home" };
+
+	world_log(play.world, "the directory must be closed %s", when);
+	for (int alias = 0; alias < US_CUSTOMERS; alias++)
+		expect_unavailable(look_up(alias), "a lookup");
+	expect_unavailable(change_alias(TXN_PUT, 0, 1, NULL), "a claim of a taken alias");
+	expect_unavailable(call(write), "a creation");
+	expect_unavailable(
+		call((struct operation_spec){
+			.operation = OPERATION_SUBJECT_JOB, .task = SUBJECT_TASK_ERASE, .key = bytes_text("cust/30") }),
+		"an erasure of an unknown subject");
+}
+
+static void expect_check(uint64_t lost, bool repairs, bool reopens)
+{
+	struct check check = { .repairs = repairs };
+
+	operator_check(play.world, lost, &check);
+	if (going() && (check_has_closed_shard(&check) == reopens || check_is_complete(&check) != reopens))
+		world_fail(play.world, "the check has %s the directory", reopens ? "not reopened" : "reopened");
+	if (going() && reopens && !check_is_consistent(&check))
+		world_fail(play.world, "the check has left a finding");
+	check_free(&check);
+}
+
+/* A replica that does not have the shard's state yet would forward this write. */
+static void expect_log_refuses_entry(void)
+{
+	const struct cluster_map *map = world_newest_map(play.world);
+	const struct subject subject = { alias_next_binding(map, NULL), { 1, 1 } };
+	uint8_t key[SUBJECT_ROW_KEY_MAX], value[CHECK_VALUE_MAX];
+	uint32_t count;
+	const uint64_t group = directory_shards(&count)->id;
+	struct world_node *at = &play.world->nodes[story_leader_slot_of(play.world, group)];
+	const struct rig_leader leader = { at, node_hosted(at->node, group) };
+	const uint64_t applied = driver_applied(leader.hosted->driver);
+	const struct command create = { .kind = COMMAND_CAS,
+		.client = 1,
+		.sequence = 1,
+		.key = subject_row_key(&subject, SUBJECT_ROW_ENTRY, key),
+		.value = subject_entry_encode(&(struct subject_entry){ .generation = 1, .home = play.us_home }, value),
+		.guard.kind = GUARD_ENTRIES };
+
+	rig_propose(leader, create);
+	story_wait_ms(play.world, 2000);
+	if (driver_applied(leader.hosted->driver) == applied || rig_row(leader, create.key).version != 0)
+		world_fail(play.world, "a client's entry was not refused by the log of the closed directory");
+}
+
+/* Sends one request of a check to the leader of the directory's only shard. Returns whether that is closed. */
+static bool is_closed_after(enum check_step step, uint32_t pass)
+{
+	uint32_t count;
+	const struct map_shard *shard = directory_shards(&count);
+	const struct check_request request = {
+		.step = (uint8_t)step, .shard = shard->id, .range_epoch = shard->range_epoch, .ticket = 1, .pass = pass
+	};
+	struct check_answer answer = { 0 };
+	struct unpacker detail;
+	struct packer body;
+	uint8_t packed[128];
+
+	pack_init(&body, packed, sizeof(packed));
+	check_request_encode(&request, &body);
+	const struct message message = { .kind = MESSAGE_ADMIN,
+		.admin = { bytes_text(CHECK_VERB_REPAIR), pack_result(&body), 1000 } };
+	const struct message_reply *reply = found_request(play.world,
+		(unsigned)story_leader_slot_of(play.world, request.shard), &play.world->admin, &message, WORLD_SECOND);
+	if (reply != NULL) {
+		unpack_init(&detail, reply->detail);
+		check_answer_decode(&detail, &answer);
+	}
+	if (answer.state != CHECK_READY)
+		world_fail(play.world, "the directory does not answer step %u of a check", step);
+	return answer.closed;
+}
+
+static void move_customer(const char *name, const char *home)
+{
+	expect_ok(call((struct operation_spec){ .operation = OPERATION_SUBJECT_JOB,
+			  .task = SUBJECT_TASK_MOVE,
+			  .key = bytes_text(name),
+			  .home = home }),
+		"a move", NOBODY);
+	story_wait_ms(play.world, 10000);
+}
+
+static void expect_doubtful_passes_refused(void)
+{
+	if (!is_closed_after(CHECK_REOPEN, 1))
+		world_fail(play.world, "a pass that began at another leader has reopened the directory");
+	(void)is_closed_after(CHECK_SHARD, 2);
+	move_customer("cust/7", "eu-home");
+	if (!is_closed_after(CHECK_REOPEN, 2))
+		world_fail(play.world, "a pass during which a subject moved has reopened the directory");
+	move_customer("cust/7", "us-home");
+}
+
+static void split_and_begin_merge(void)
+{
+	static struct change change;
+	uint32_t count;
+
+	change = (struct change){ .kind = CHANGE_SHARD_SPLIT, .range.shard = directory_shards(&count)->id };
+	if (found_change(play.world, &change, 10 * (uint64_t)WORLD_SECOND) != STATUS_OK) {
+		world_fail(play.world, "the split is refused: %s", found_detail());
+		return;
+	}
+	story_wait_ms(play.world, 20000);
+	expect_closed("after a split");
+	const struct map_shard *halves = directory_shards(&count);
+	change = (struct change){ .kind = CHANGE_SHARD_MERGE,
+		.range = { .shard = halves[0].id, .merged = halves[count - 1].id } };
+	if (found_change(play.world, &change, 10 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(play.world, "the merge is refused: %s", found_detail());
+	story_wait_ms(play.world, 20000);
+	(void)directory_shards(&count);
+	if (count != 2)
+		world_fail(play.world, "a closed shard was merged into another");
+}
+
+static void expect_rebuilt(void)
+{
+	uint32_t count;
+
+	new_client(USA);
+	for (int customer = 0; customer < US_CUSTOMERS; customer++) {
+		expect_holder(customer, customer);
+		use_keys(customer);
+	}
+	expect_holder(EU_CUSTOMER, EU_CUSTOMER);
+	if (look_up(NOBODY) != STATUS_NOT_FOUND || change_alias(TXN_PUT, 0, 1, NULL) != STATUS_CONFLICT)
+		world_fail(play.world, "the rebuilt directory does not tell free aliases from taken ones");
+	expect_ok(change_alias(TXN_PUT, NEW_CUSTOMER, NEW_CUSTOMER, "eu-home"), "the creation", NEW_CUSTOMER);
+	story_wait_ms(play.world, 20000);
+	(void)directory_shards(&count);
+	if (count != 1)
+		world_fail(play.world, "the merge does not end after the directory has reopened");
+}
+
+/* With an odd seed the homes have owners, and the closed shard is split and merged. */
+static void play_emptied(struct world *world)
+{
+	const bool reshapes = world->seed % 2 == 1;
+
+	world->silent = ~0U;
+	begin(world, reshapes);
+	const uint64_t lost = going() ? lose_directory() : 0;
+	if (going()) {
+		new_client(USA);
+		expect_closed("after the recovery");
+		use_keys(0);
+		expect_log_refuses_entry();
+		expect_doubtful_passes_refused();
+		expect_check(lost, false, false);
+		/* The operator does not reach the US home. */
+		uint64_t unreached = lost;
+		for (unsigned slot = 0; slot < world->node_count; slot++)
+			unreached |= (uint64_t)(world->nodes[slot].region == USA) << slot;
+		expect_check(unreached, true, false);
+		expect_closed("while a home is unread");
+		operator_replace_fenced(world);
+	}
+	if (going() && reshapes)
+		split_and_begin_merge();
+	if (going())
+		expect_check(0, true, true);
+	if (going()) {
+		story_wait_ms(world, 5000);
+		expect_rebuilt();
+	}
+	end();
+}
+
 static void production(struct world_knobs *knobs)
 {
 	story_calm(knobs);
@@ -463,6 +675,13 @@ static void production(struct world_knobs *knobs)
 	knobs->disk_us = 300;
 }
 
+/* The US home keeps three nodes after one is lost. */
+static void with_spare_nodes(struct world_knobs *knobs)
+{
+	production(knobs);
+	knobs->nodes_per_region = 4;
+}
+
 static const struct scenario scenarios[] = {
 	{ "directory-eu-stopped", "US customers log in and use their keys while the EU is down", production,
 		play_eu_stopped },
@@ -471,5 +690,7 @@ static const struct scenario scenarios[] = {
 	{ "directory-stale-hints", "a directory replica that is cut off has rows that are no longer true", production,
 		play_stale_hints },
 	{ "directory-us-silent", "customers sign up in the EU while the US is cut off", production, play_us_silent },
+	{ "directory-emptied", "every copy of the directory is lost, and a check rebuilds it from the homes",
+		with_spare_nodes, play_emptied },
 };
 const struct stories stories_directory_outage = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

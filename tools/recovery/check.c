@@ -104,10 +104,19 @@ static bool look(struct check *check, struct findings *confirmed)
 	return check->status == STATUS_OK;
 }
 
-/* What waits for a shard that is down will not settle. */
-static bool wait_to_settle(const struct check *check)
+bool check_has_closed_shard(const struct check *check)
 {
-	bool in_time = check->unsettled > 0 && count_unread(check) == 0;
+	for (uint32_t i = 0; i < check->map->shard_count; i++)
+		if (check->shards[i].state.closed)
+			return true;
+	return false;
+}
+
+/* What waits for a shard that is down will not settle. If no finding keeps a shard closed, a job does. */
+static bool wait_to_settle(const struct check *check, const struct findings *findings)
+{
+	const bool changing = check->unsettled > 0 || (findings->count == 0 && check_has_closed_shard(check));
+	bool in_time = changing && count_unread(check) == 0;
 
 	for (unsigned i = 0; in_time && i < WAIT_PAUSES; i++)
 		in_time = check->io.pause(check->io.arg);
@@ -122,7 +131,7 @@ bool check_run(struct check *check)
 	while (look(check, &findings) && check->repairs) {
 		if (repairs < REPAIRS_MAX && check_repair(check, &findings))
 			repairs++;
-		else if (waits++ == WAITS_MAX || !wait_to_settle(check))
+		else if (waits++ == WAITS_MAX || !(check_reopen(check) || wait_to_settle(check, &findings)))
 			break;
 	}
 	for (size_t i = 0; i < findings.count && check->status == STATUS_OK; i++)
@@ -145,7 +154,7 @@ bool check_is_complete(const struct check *check)
 	for (uint32_t i = 0; i < check->map->shard_count; i++)
 		if (check->shards[i].state.erasures_unread)
 			return false;
-	return check->unsettled == 0 && count_unread(check) == 0;
+	return check->unsettled == 0 && count_unread(check) == 0 && !check_has_closed_shard(check);
 }
 
 bool check_missed_target(const struct check *check, const struct recovery *recovery)

@@ -153,11 +153,17 @@ static void describe_homes(struct merge *merge)
 	}
 }
 
-/* K3: the record of a recovery does not survive a merge, so nothing is known of entries from before one. */
+/* K3: the record of a recovery does not survive a merge, so nothing is known of entries from before one. A shard that
+ * has started empty may have lost any entry. Once it has reopened, an older entry that is missing may also have been
+ * erased since, so the operator decides. */
 static struct shard_loss directory_loss(const struct cluster_map *map, const struct checked_shard *shard)
 {
 	struct shard_loss loss = shard->state.loss;
 
+	if (shard->state.closed)
+		return (struct shard_loss){ .resumed = loss.resumed, .earlier = UINT64_MAX };
+	if (loss.survived == 0 && map_feature(map, FEATURE_EMPTY_DIRECTORY))
+		loss.survived = loss.earlier = loss.resumed;
 	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++)
 		if (at->kind == OPERATION_MERGE && at->policy == shard->shard->policy) {
 			const uint64_t began = at->started_us << HLC_COUNTER_BITS;
@@ -259,6 +265,21 @@ static void choose_repair(const struct merge *merge, const struct subject_verdic
 	}
 }
 
+/* Whether the subject has a live marker and no entry. One that has left for a home without shards is gone. */
+static bool lacks_entry(const struct check *check, const struct listed_row *listed, size_t count)
+{
+	bool alive = false;
+
+	for (const struct listed_row *row = listed; row < listed + count; row++) {
+		if (row->type == SUBJECT_ROW_ENTRY)
+			return false;
+		if (row->type == SUBJECT_ROW_MARKER && row->marker.state != SUBJECT_TOMBSTONE)
+			alive = alive || row->marker.state != SUBJECT_LEFT ||
+				!check_lacks_shards(check, row->marker.peer);
+	}
+	return alive;
+}
+
 static void judge(struct merge *merge, const struct listed_row *listed, size_t count)
 {
 	static const enum finding_kind kinds[] = { [FAULT_ENTRY_MISSING] = FINDING_ENTRY_MISSING,
@@ -269,7 +290,10 @@ static void judge(struct merge *merge, const struct listed_row *listed, size_t c
 		[FAULT_SUBJECT_ERASED] = FINDING_SUBJECT_ERASED,
 		[FAULT_COPY_ABANDONED] = FINDING_COPY_ABANDONED };
 
-	if (!gather(merge, listed, count))
+	const bool whole = gather(merge, listed, count);
+	if (merge->shards[RECONCILE_DIRECTORY] != NULL && lacks_entry(merge->check, listed, count))
+		merge->shards[RECONCILE_DIRECTORY]->lacks_rows = true;
+	if (!whole)
 		return;
 	const struct subject_verdict verdict = subject_reconcile(&merge->rows);
 	merge->check->subjects++;

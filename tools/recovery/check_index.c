@@ -120,13 +120,29 @@ static const struct listed_alias *counterpart(const struct index_check *index, c
 	return NULL;
 }
 
+static struct checked_shard *index_shard(const struct check *check, const struct listed_alias *listed)
+{
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+
+	return check_shard_of(check, map_shard_of(check->map, listed->binding->directory,
+					     alias_index_key(listed->binding, listed->row.hash, key)));
+}
+
+/* A closed shard must not reopen while an alias of its range would count as free. */
+static void note_missing_row(const struct index_check *index)
+{
+	for (const struct listed_alias *at = index->first; at < index->end; at++)
+		if (counterpart(index, at) != NULL)
+			return;
+	for (const struct listed_alias *at = index->first; at < index->end; at++)
+		if (at->row.claimed == 0 && !check_lacks_shards(index->check, at->binding->directory))
+			index_shard(index->check, at)->lacks_rows = true;
+}
+
 /* `version` is that of the index row which the repair replaces. */
 static void report_alias(
 	const struct index_check *index, enum finding_kind kind, const struct listed_alias *listed, uint64_t version)
 {
-	uint8_t key[SUBJECT_ROW_KEY_MAX];
-	const struct map_shard *directory = map_shard_of(
-		index->check->map, listed->binding->directory, alias_index_key(listed->binding, listed->row.hash, key));
 	struct finding finding = { .kind = kind,
 		.shard = listed->shard->shard->id,
 		.hash = { listed->row.subject, listed->row.hash.high },
@@ -140,7 +156,7 @@ static void report_alias(
 	for (const struct listed_alias *at = index->first; at < index->end; at++)
 		finding.fingerprint += at->row.version;
 	if (finding.certain)
-		finding.repair_shard = check_shard_of(index->check, directory);
+		finding.repair_shard = index_shard(index->check, listed);
 	findings_add(index->findings, &finding);
 }
 
@@ -192,6 +208,7 @@ void check_aliases(struct check *check, struct findings *findings)
 	for (index.first = index.end = check->aliases; index.first < end; index.first = index.end) {
 		while (index.end < end && hash128_equal(index.end->row.hash, index.first->row.hash))
 			index.end++;
+		note_missing_row(&index);
 		if (is_alias_settled(&index))
 			judge_alias(&index);
 	}

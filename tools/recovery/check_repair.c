@@ -157,3 +157,30 @@ bool check_repair(struct check *check, struct findings *findings)
 	}
 	return attempted;
 }
+
+/* Whether the pass has seen every subject and alias. A transaction from before the recovery may yet commit an alias. */
+static bool saw_all_subjects(const struct check *check, const struct checked_shard *directory)
+{
+	for (const struct checked_shard *at = check->shards; at < check->shards + check->map->shard_count; at++) {
+		const uint64_t oldest = at->state.txns.oldest;
+
+		if (check_may_have_aliases(check, at) &&
+			(!at->read || (oldest != 0 && oldest < directory->state.loss.resumed)))
+			return false;
+	}
+	return true;
+}
+
+bool check_reopen(struct check *check)
+{
+	struct check_answer answer;
+	bool attempted = false;
+
+	for (struct checked_shard *shard = check->shards; shard < check->shards + check->map->shard_count; shard++) {
+		if (!shard->state.closed || shard->lacks_rows || !saw_all_subjects(check, shard))
+			continue;
+		(void)check_call(check, shard, &(struct check_request){ .step = CHECK_REOPEN }, &answer);
+		attempted = true;
+	}
+	return attempted;
+}

@@ -106,6 +106,7 @@ static json_t *loss_view(const struct cluster_map *map, const struct checked_sha
 	set(view, "partial_versions", versions);
 	set(view, "incomplete_operations", operations);
 	set(view, "targets_unread", json_boolean(shard->state.erasures_unread));
+	set(view, "closed", json_boolean(shard->state.closed));
 	return view;
 }
 
@@ -183,6 +184,11 @@ static void print_loss_details(const json_t *loss)
 		print_ids(json_object_get(loss, "incomplete_operations"));
 		printf("; restore them with `domctl backup restore`.\n");
 	}
+	if (json_is_true(json_object_get(loss, "closed")))
+		printf("Shard %s has started empty, and serves nothing until `domctl cluster check --repair` has read "
+		       "all homes "
+		       "and written its entries and aliases again.\n",
+			shard);
 	if (json_is_true(json_object_get(loss, "targets_unread")))
 		printf("Shard %s cannot read the erasures in a backup target; see its node's log, repair the target, "
 		       "and "

@@ -75,6 +75,10 @@ static int report_reconciliation(
 	if (check_missed_target(check, recovery))
 		return fail(invocation, "DOM-S021", what, "run `domctl cluster check --repair`",
 			"a recovered shard did not answer the check");
+	if (check_has_closed_shard(check))
+		return fail(invocation, "DOM-S021", what,
+			"make every home available, decide the findings, and run `domctl cluster check --repair`",
+			"a directory that has started empty does not serve yet");
 	if (has_unread_shards(result) || (check_is_consistent(check) && check_is_complete(check)))
 		return EXIT_OK;
 	return fail(invocation, "DOM-S021", what,
@@ -88,7 +92,8 @@ static bool resume(const struct invocation *invocation, struct cluster *cluster,
 {
 	json_t *view = plan_view_new(recovery), *items = json_array();
 	struct check check = reconcile(cluster, recovery);
-	const bool resumed = check.status == STATUS_OK && (check.line_count > 0 || check.unsettled > 0);
+	const bool resumed = check.status == STATUS_OK &&
+			     (check.line_count > 0 || check.unsettled > 0 || check_has_closed_shard(&check));
 	json_array_append_new(items, view);
 	if (resumed) {
 		set(view, "recovered", json_true());

@@ -134,8 +134,8 @@ static bool survey_again(struct recovery *recovery)
 
 /* --- the plan --- */
 
-/* An empty directory would let clients create its subjects again. An empty home leaves entries without a marker, which
- * the cluster check of level 3 reports and repairs. */
+/* Below level 4, an empty directory would let clients create its subjects again. An empty home leaves entries without a
+ * marker, which the cluster check of level 3 reports and repairs. */
 static bool needs_its_rows(const struct cluster_map *map, uint64_t group)
 {
 	const uint64_t policy = map_shard_find(map, group)->policy;
@@ -143,14 +143,14 @@ static bool needs_its_rows(const struct cluster_map *map, uint64_t group)
 		const struct map_binding *binding = &map->bindings[i];
 		if (binding->subject == SUBJECT_NONE)
 			continue;
-		if (binding->directory == policy ||
+		if ((binding->directory == policy && !map_feature(map, FEATURE_EMPTY_DIRECTORY)) ||
 			(subject_may_live_in(binding, policy) && !map_feature(map, FEATURE_RECONCILE)))
 			return true;
 	}
 	return false;
 }
 
-/* Q12: a shard starts empty only on request, and only if it has no usable copy. A subject directory never does. */
+/* Q12: a shard starts empty only on request, and only if it has no usable copy. */
 static bool may_start_empty(const struct recovery *recovery, const struct group_plan *plan)
 {
 	return recovery->starts_empty && plan->verdict == GROUP_HAS_NO_COPY && plan->group != META_GROUP &&
@@ -161,9 +161,10 @@ static const char *no_copy_fix(const struct recovery *recovery, uint64_t group)
 {
 	if (group == META_GROUP)
 		return "start a node that has a copy, or restore a backup";
-	return recovery->starts_empty ? "a subject directory cannot start empty, nor can a home below feature level 3; "
-					"start a node that has a copy, or restore a backup into a new cluster"
-				      : NO_COPY_FIX;
+	return recovery->starts_empty
+		       ? "to start empty, a subject directory needs feature level 4, and a home level 3; "
+			 "start a node that has a copy, or restore a backup into a new cluster"
+		       : NO_COPY_FIX;
 }
 
 static void add_target(struct recovery *recovery, const struct group_plan *plan)

@@ -11,6 +11,7 @@
 #include "server/node/gateway/request.h"
 #include "server/node/node_internal.h"
 #include "server/node/residency.h"
+#include "server/replica/recovery/rebuild.h"
 #include "wire/txn.h"
 
 bool request_refuse(const struct client_request *request, enum status status, const char *why)
@@ -198,6 +199,10 @@ bool gateway_check_replica(const struct node *node, struct client_request *reque
 	if (driver_diverged(hosted->driver))
 		return request_refuse(request, STATUS_QUORUM_UNAVAILABLE,
 			"this node's replica of the shard has diverged; run domctl doctor");
+	if (driver_is_closed(hosted->driver))
+		return request_refuse(request, STATUS_QUORUM_UNAVAILABLE,
+			"the directory's shard has started empty and is not rebuilt yet; run domctl cluster check "
+			"--repair");
 	request->hosted = hosted;
 	return request->loop != NULL || driver_tracks_keys(hosted->driver); /* The first lookup starts the tracking. */
 }

@@ -12,6 +12,7 @@
 #include "server/node/services.h"
 #include "server/replica/duplicates.h"
 #include "server/replica/placement/move_marks.h"
+#include "server/replica/recovery/rebuild.h"
 
 enum {
 	WINDOW_BYTES = 8 << 20, /* Unacknowledged; then no further round is read. */
@@ -283,12 +284,19 @@ static bool send_batches(struct node *node, struct copy_source *source)
 	return all;
 }
 
+/* A closed directory's fence does not pass to the shard that it is merged into, which would take missing rows as
+ * absent. */
+static bool holds_merge(struct node *node, const struct hosted *hosted)
+{
+	return services_need_log(node, hosted) || driver_is_closed(hosted->driver);
+}
+
 static void report_step(struct node *node, struct copy_source *source, const struct map_operation *operation)
 {
 	const struct copy_checkpoint *queued = &source->stream.queued.at;
 
 	if (map_operation_awaits(operation, source->task.hosted->group) &&
-		(operation->kind != OPERATION_MERGE || !services_need_log(node, source->task.hosted)))
+		(operation->kind != OPERATION_MERGE || !holds_merge(node, source->task.hosted)))
 		moves_report(node, &source->task, operation, COPY_STEP_DONE,
 			queued->keys > 0 ? queued->keys : queued->sent_rows);
 }

@@ -41,6 +41,7 @@
 #include "server/node/placement/moves.h"
 #include "server/node/placement/rebind.h"
 #include "server/node/placement/split.h"
+#include "wire/check.h"
 
 struct mover_replica {
 	uint64_t named_epoch;		      /* Of the last map that was seen to have the shard. */
@@ -339,7 +340,7 @@ static bool unfence(struct node *node, struct hosted *hosted)
 				operation->stage != STAGE_HANDOVER;
 		if (operation != NULL && map_operation_fences(operation) && !fence.ordered)
 			continue;
-		if (node_map_in_force(node)->epoch < fence.map_epoch)
+		if (fence.operation == CHECK_FENCE_ID || node_map_in_force(node)->epoch < fence.map_epoch)
 			continue;
 		if (fence_has_moved(node, hosted, &fence) && !keys_return(node_map_in_force(node), hosted, &fence))
 			continue; /* its keys live elsewhere now: whoever still comes here has an old map */

@@ -29,6 +29,8 @@ struct check_session {
 	/* The pass. */
 	uint32_t pass;
 	uint64_t ready_index;	    /* Nothing is read before this index is applied. */
+	uint64_t opening_term;	    /* The term in which its CHECK_SHARD arrived; 0 if another leader got that. */
+	uint64_t unrecorded_moves;  /* The node's count when it began (subject_jobs.h). */
 	struct buffer *scanned;	    /* The last key that the scan has dealt with; NULL before the first. */
 	struct check_answer totals; /* Only the scan's fields are used. */
 	struct packer aliases;	    /* Items that have not been sent yet. Owns its data. */

@@ -4,6 +4,7 @@
 #include "server/node/placement/moves.h"
 #include "server/node/recovery/check_session.h"
 #include "server/node/reply.h"
+#include "server/node/subject/subject_jobs.h"
 #include "server/node/verbs.h"
 #include "server/replica/recovery/rebuild.h"
 
@@ -74,14 +75,21 @@ static struct check_session *open_session(struct node *node, struct hosted *host
 	return session;
 }
 
+static uint64_t term_of(const struct check_session *session)
+{
+	return group_status(driver_group(session->hosted->driver), node_now_ns(session->node)).term;
+}
+
 /* K1: a leader with a lease has every acknowledged write in its log. */
-static void begin_pass(struct check_session *session, uint32_t pass)
+static void begin_pass(struct check_session *session, const struct check_request *request)
 {
 	buffer_unref(session->scanned);
 	session->scanned = NULL;
 	session->totals = (struct check_answer){ 0 };
 	session->alias_count = session->aliases.size = 0;
-	session->pass = pass;
+	session->pass = request->pass;
+	session->opening_term = request->step == CHECK_SHARD ? term_of(session) : 0;
+	session->unrecorded_moves = subject_jobs_state(session->node)->unrecorded_moves;
 	session->ready_index = group_last_position(driver_group(session->hosted->driver)).index;
 }
 
@@ -123,6 +131,7 @@ void check_reply(struct check_session *session, enum check_state state, bool end
 	answer.loss = session->loss;
 	answer.erasures_unread = session->erasures != NULL && lost_erasures_unread(session->erasures);
 	answer.ended = ended;
+	answer.closed = driver_is_closed(session->hosted->driver);
 	answer.items = session->step == CHECK_ROWS && state == CHECK_READY ? check_take_aliases(session, empty) : items;
 	if (session->step == CHECK_SHARD)
 		driver_check_txns(session->hosted->driver, node_now_ns(session->node), &answer.txns);
@@ -155,7 +164,7 @@ static void repair_proposed(
 	if (session != NULL) {
 		if (outcome->status == STATUS_OK && session->step == CHECK_WRITE)
 			session->versions[pending->limit] = outcome->version;
-		else if (outcome->status == STATUS_OK)
+		else if (outcome->status == STATUS_OK && session->step == CHECK_ROWS)
 			session->totals.deleted[pending->limit]++;
 		check_proposals_made(session);
 	}
@@ -197,6 +206,18 @@ void check_proposals_made(struct check_session *session)
 	check_reply(session, CHECK_READY, session->totals.ended, pack_result(&packer));
 }
 
+/* A pass reads the homes at different times, so it can miss a subject that moves meanwhile. Such a move sends this
+ * shard a step for each of its rows before the source deletes them, and that step finds the row missing. The pass
+ * therefore counts only if this node has led throughout, and has seen no such step. */
+static void reopen(struct check_session *session)
+{
+	session->proposals = 1;
+	if (driver_is_closed(session->hosted->driver) && session->opening_term == term_of(session) &&
+		session->unrecorded_moves == subject_jobs_state(session->node)->unrecorded_moves)
+		check_propose(session, &(struct command){ .kind = COMMAND_UNFENCE, .operation = CHECK_FENCE_ID }, 0);
+	check_proposals_made(session);
+}
+
 /* False if the request is invalid. */
 static bool take_step(struct check_session *session, const struct check_request *request)
 {
@@ -211,6 +232,8 @@ static bool take_step(struct check_session *session, const struct check_request 
 		return false;
 	if (request->step == CHECK_ROWS)
 		check_scan(session);
+	else if (request->step == CHECK_REOPEN)
+		reopen(session);
 	else
 		check_reply(
 			session, CHECK_READY, false, bytes_of("a", node_map_in_force(session->node)->has_alias_secret));
@@ -238,7 +261,7 @@ static struct check_session *admit(struct node *node, const struct check_request
 		return NULL;
 	session->used_ns = node_now_ns(node);
 	if (session->pass != request->pass)
-		begin_pass(session, request->pass);
+		begin_pass(session, request);
 	if (session->erasures != NULL && !lost_erasures_load(session->erasures))
 		return NULL;
 	return request->step == CHECK_SHARD || driver_applied(hosted->driver) >= session->ready_index ? session : NULL;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "policy/subject/alias.h"
 #include "replication/meta/recovery/lost.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/residency.h"
@@ -65,6 +66,22 @@ static struct buffer *rebuilt_map(struct node *node, const struct rebuild_order 
 	return encoded;
 }
 
+/* Such a shard would tell clients that every subject and alias is free. */
+static bool is_empty_directory(const struct node *node, const struct hosted *hosted)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	for (const struct map_binding *binding = NULL; (binding = alias_next_binding(map, binding)) != NULL;) {
+		if (binding->directory == hosted->policy)
+			return driver_version_max(hosted->driver) == 0;
+	}
+	return false;
+}
+
+static bool may_close(const struct node *node)
+{
+	return map_feature(node_map_in_force(node), FEATURE_EMPTY_DIRECTORY);
+}
+
 /* The ledger record is durable before the rebuild, so no recovery goes unrecorded. One that is interrupted may be
  * recorded twice. It is a `snapshot-taken` record from this node itself, with the skipped indexes in `first` and
  * `last`. */
@@ -74,7 +91,8 @@ static struct outcome record_and_rebuild(struct node *node, struct hosted *hoste
 	struct driver_rebuild rebuild = { .base = order->base,
 		.map_epoch = node_map_in_force(node)->epoch,
 		.version = order->version,
-		.reconciles = map_feature(node_map_in_force(node), FEATURE_RECONCILE) };
+		.reconciles = map_feature(node_map_in_force(node), FEATURE_RECONCILE),
+		.closes = is_empty_directory(node, hosted) && may_close(node) };
 	if (!driver_can_rebuild(hosted->driver))
 		return PENDING;
 	enum status status = node_ledger_rebuilt(node, hosted, last, order->base.index);
@@ -130,6 +148,8 @@ static struct outcome check_order(struct node *node, const struct hosted *hosted
 {
 	if (order->empty && !is_blank(node, hosted))
 		return refusal(STATUS_CONFLICT, "this replica is not empty, or not permitted; run the command again");
+	if (order->empty && is_empty_directory(node, hosted) && !may_close(node))
+		return refusal(STATUS_UNSUPPORTED, "a subject directory can start empty only at feature level 4");
 	if (!order->empty && survey_condition(node, hosted) != REPLICA_USABLE)
 		return refusal(STATUS_CONFLICT, "this replica is not a usable copy; run the command again");
 	if (order->lost.count == 0 || driver_may_read(hosted->driver, node_now_ns(node)))

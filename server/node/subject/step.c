@@ -334,6 +334,9 @@ static void take_step(struct node *node, uint64_t from, const struct message_sub
 		refuse(node, from, step, STATUS_STALE_MAP); /* FQ8: feeds need the name. */
 		return;
 	}
+	if (row == NULL && subject_step_is_for_directory(step->kind) && step->home != 0 &&
+		driver_is_closed(checked->hosted->driver))
+		jobs->unrecorded_moves++;
 	pack_init(&parts, jobs->taken_parts, sizeof(jobs->taken_parts));
 	if (step->data.size == 0 ||
 		step->kind != SUBJECT_STEP_COPY) /* An entry's only guard; also, a transaction needs a part. */

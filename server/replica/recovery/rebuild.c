@@ -39,8 +39,10 @@ bool driver_can_rebuild(const struct driver *driver)
 static void put_lost_versions(const struct driver *driver, const struct driver_rebuild *rebuild, struct node_time time,
 	struct engine_batch *batch)
 {
-	lost_versions_put(batch, (struct shard_loss){ .survived = driver_version_max(driver),
-					 .resumed = hlc_next(driver_version_max(driver), time.wall_us),
+	const uint64_t survived = driver_version_max(driver);
+	const uint64_t highest = rebuild->version > survived ? rebuild->version : survived;
+	lost_versions_put(batch, (struct shard_loss){ .survived = survived,
+					 .resumed = hlc_next(highest, time.wall_us),
 					 .earlier = rebuild->reconciles ? driver_loss(driver).resumed : 0 });
 }
 
@@ -57,6 +59,12 @@ static void put_state(struct driver *driver, const struct driver_rebuild *rebuil
 	/* The term history starts afresh, or a survivor with a conflicting log would report a divergence. */
 	divergence_delete_terms(batch);
 	archive_break(driver, batch, rebuild->base.index);
+	if (rebuild->closes)
+		state_put_fence(batch, &(struct command){ .kind = COMMAND_FENCE,
+					       .operation = CHECK_FENCE_ID,
+					       .map_epoch = rebuild->map_epoch,
+					       .range = true,
+					       .hash_last = UINT64_MAX });
 	if (driver_is_meta(driver))
 		engine_batch_put(batch, ENGINE_SPACE_KEYS, bytes_text("map"), rebuild->map);
 }
@@ -101,6 +109,11 @@ enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *r
 	}
 	driver_restart_log(driver, rebuild->base, time);
 	return driver_failed(driver) ? STATUS_IO : STATUS_OK;
+}
+
+bool driver_is_closed(const struct driver *driver)
+{
+	return driver_fence_of(driver, CHECK_FENCE_ID);
 }
 
 uint32_t driver_recovery_stamp(const struct driver *driver)

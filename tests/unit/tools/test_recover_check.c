@@ -55,7 +55,8 @@ static void ask_leader(void *arg, const struct node_set *asked, const char *verb
 	unpack_init(&unpacker, body);
 	check_request_decode(&unpacker, &request);
 	assert_true(unpack_end(&unpacker));
-	assert_string_equal(verb, request.deletes != 0 ? CHECK_VERB_REPAIR : CHECK_VERB_READ);
+	assert_string_equal(
+		verb, request.deletes != 0 || request.step == CHECK_REOPEN ? CHECK_VERB_REPAIR : CHECK_VERB_READ);
 	for (unsigned fault = 0; fault < ROW_FAULTS; fault++) {
 		answer.deleted[fault] = request.deletes >> fault & 1 ? answer.rows[fault] : 0;
 		leader->answer.rows[fault] -= answer.deleted[fault];
@@ -225,6 +226,63 @@ static void test_an_erased_subject_gets_no_index_row(void **state)
 	free(findings.at);
 }
 
+static void test_a_directory_reopens_only_if_no_subject_can_be_hidden(void **state)
+{
+	struct map_binding binding = { .subject = SUBJECT_BY_KEY,
+		.directory = policies[DESTINATION].id,
+		.among = { policies[SOURCE].id },
+		.among_count = 1 };
+	struct checked_shard checked[] = { { .shard = &shards[SOURCE] },
+		{ .shard = &shards[DESTINATION],
+			.node = 2,
+			.read = true,
+			.state = { .closed = true, .loss.resumed = 100 } } };
+	struct cluster_map bound = map;
+	struct check check = {
+		.io = { .ask = ask_leader, .pause = no_pause }, .map = &bound, .shards = checked, .pass = 1
+	};
+
+	(void)state;
+	bound.bindings = &binding;
+	bound.binding_count = 1;
+	assert_false(check_reopen(&check)); /* The home is unread. */
+	checked[SOURCE].read = true;
+	checked[SOURCE].state.txns.oldest = 99;
+	assert_false(check_reopen(&check));
+	checked[SOURCE].state.txns.oldest = 101;
+	assert_true(check_reopen(&check));
+
+	/* The alias's subject is moving, so there is no finding. */
+	struct listed_alias text = { { .hash.high = 1, .subject = 1, .version = 1 }, &binding, checked };
+	struct findings findings = { 0 };
+	check.aliases = &text;
+	check.alias_count = 1;
+	check_aliases(&check, &findings);
+	assert_int_equal(findings.count, 0);
+	assert_false(check_reopen(&check));
+}
+
+static void test_an_emptied_directory_proves_no_erasure_of_an_older_subject(void **state)
+{
+	struct checked_shard directory = { .shard = &shards[DESTINATION],
+		.state = { .closed = true, .loss.resumed = 100 } };
+	struct subject_rows rows = { .home_count = 1,
+		.homes = { { .policy = policies[SOURCE].id,
+			.loss = { 200, 300, 0 },
+			.marker_version = 60,
+			.marker = { .state = SUBJECT_OPEN, .id = 50, .generation = 1 } } } };
+	struct cluster_map newest = map;
+
+	(void)state;
+	newest.feature_level = FEATURE_EMPTY_DIRECTORY;
+	rows.directory_loss = directory_loss(&newest, &directory);
+	assert_int_equal(subject_reconcile(&rows).safe.action, REPAIR_WRITE_ENTRY);
+	directory.state.closed = false;
+	rows.directory_loss = directory_loss(&newest, &directory);
+	assert_int_equal(subject_reconcile(&rows).fault, FAULT_ENTRY_MISSING);
+	assert_int_equal(subject_reconcile(&rows).safe.action, REPAIR_NONE);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -233,6 +291,8 @@ int main(void)
 		cmocka_unit_test_setup(test_a_later_leader_must_read_the_targets_too, begin),
 		cmocka_unit_test_setup(test_only_other_shards_may_be_down_after_a_recovery, begin),
 		cmocka_unit_test_setup(test_an_erased_subject_gets_no_index_row, begin),
+		cmocka_unit_test_setup(test_a_directory_reopens_only_if_no_subject_can_be_hidden, begin),
+		cmocka_unit_test_setup(test_an_emptied_directory_proves_no_erasure_of_an_older_subject, begin),
 		cmocka_unit_test_setup(test_a_finding_must_last, begin),
 		cmocka_unit_test_setup(test_only_a_lost_purge_explains_a_stray_row, begin),
 	};

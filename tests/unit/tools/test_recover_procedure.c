@@ -142,22 +142,23 @@ static void test_a_shard_starts_empty_only_on_request(void **state)
 	target = (struct recovery_target){ .group = META_GROUP };
 }
 
-static void test_a_home_starts_empty_only_if_the_check_can_follow(void **state)
+static void test_subject_shards_start_empty_only_if_the_check_can_follow(void **state)
 {
 	struct map_binding binding = { .subject = SUBJECT_BY_KEY, .directory = 5, .among = { 6 }, .among_count = 1 };
 	struct cluster_map bound = map;
 	(void)state;
-	for (unsigned attempt = 0; attempt < 3; attempt++) {
+	for (unsigned attempt = 0; attempt < 4; attempt++) {
 		begin();
 		answers(1, 5, 9, 0);
 		bound.bindings = &binding;
 		bound.binding_count = 1;
-		bound.feature_level = attempt == 0 ? FEATURE_RECONCILE - 1 : FEATURE_RECONCILE;
-		shard.policy = attempt == 1 ? binding.directory : binding.among[0];
+		const bool is_directory = attempt >= 2, too_old = attempt % 2 == 0;
+		bound.feature_level = (uint8_t)((is_directory ? FEATURE_EMPTY_DIRECTORY : FEATURE_RECONCILE) - too_old);
+		shard.policy = is_directory ? binding.directory : binding.among[0];
 		subject.map = &bound;
 		subject.target_count = 0;
 		subject.starts_empty = true;
-		assert_int_equal(plan_one_group(&subject, shard.id), attempt == 2);
+		assert_int_equal(plan_one_group(&subject, shard.id), !too_old);
 	}
 	target = (struct recovery_target){ .group = META_GROUP };
 }
@@ -170,7 +171,7 @@ int main(void)
 		cmocka_unit_test(test_a_node_that_refuses_is_not_lost),
 		cmocka_unit_test(test_a_log_does_not_displace_a_newer_map_from_outside_meta),
 		cmocka_unit_test(test_a_shard_starts_empty_only_on_request),
-		cmocka_unit_test(test_a_home_starts_empty_only_if_the_check_can_follow),
+		cmocka_unit_test(test_subject_shards_start_empty_only_if_the_check_can_follow),
 	};
 	const int failed = cmocka_run_group_tests(tests, NULL, NULL);
 	survey_clear(&subject.survey);
