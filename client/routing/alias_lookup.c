@@ -9,7 +9,7 @@
  * AL11: a hint counts only once a strong read of the subject's home shows the alias, with a version no later than the
  * hinted claim. The answer is then linearizable: one transaction writes or deletes both rows, a strong read waits for
  * its intents, and an erasure closes the marker before it touches the index. A home that was recovered from a lost
- * quorum may have forgotten a release, until the cluster check has run. */
+ * quorum may have forgotten a release, until a repair has deleted the text row again. */
 #include "client/routing/alias_lookup.h"
 
 #include <assert.h>
