@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "client/view/json.h"
 #include "policy/backup/secrets.h"
@@ -132,12 +131,34 @@ static int check_earlier_nodes(const struct up *up, const char *path)
 		return fail_to_read(up, path, error);
 	if (answers)
 		return EXIT_OK;
-	snprintf(fix, sizeof(fix), "make a node of that run reachable; if they are all lost for good, delete %s", path);
+	snprintf(fix, sizeof(fix),
+		"list a node of that run in the file, and make it reachable; if they are all lost for good, delete %s",
+		path);
 	return fail(&up->admin, "DOM-P005", "this would form a second cluster", fix,
 		"only empty nodes answer, and an earlier run restored into the node at %s, which does not", address);
 }
 
-/* Lists the members and the nodes that are about to join. Returns 0 or an errno value. */
+/* Copies the listed addresses that the file lacks. Returns 0 or an errno value. */
+static int copy_other_nodes(const struct cluster_file *file, const char *path, FILE *to)
+{
+	char address[ADDRESS_TEXT_MAX + 1];
+	FILE *list = fopen(path, "re");
+
+	if (list == NULL)
+		return errno == ENOENT ? 0 : errno;
+	while (fgets(address, sizeof(address), list) != NULL) {
+		address[strcspn(address, "\n")] = '\0';
+		if (!has_address(file, address))
+			fprintf(to, "%s\n", address);
+	}
+	const int error = ferror(list) ? errno : 0;
+
+	fclose(list);
+	return error;
+}
+
+/* Lists the members and the nodes that are about to join. Any run's file may leave nodes out, so none can tell that the
+ * list, or an address in it, is no longer needed. Returns 0 or an errno value. */
 static int save_restored_nodes(const struct recovery *recovery, const char *path)
 {
 	const struct cluster_file *file = &recovery->up.deployment->file;
@@ -146,29 +167,16 @@ static int save_restored_nodes(const struct recovery *recovery, const char *path
 
 	if (list == NULL)
 		return errno;
+	const int error = copy_other_nodes(file, path, list);
+
+	if (error != 0) {
+		whole_file_discard(list);
+		return error;
+	}
 	for (uint32_t i = 0; i < file->node_count; i++)
 		if (!recovery->absent[i] || (map != NULL && map_node_by_place(map, file->nodes[i].place.text) != NULL))
 			fprintf(list, "%s\n", file->nodes[i].address);
 	return whole_file_commit(list);
-}
-
-static void restored_nodes_path(const struct recovery *recovery, char path[PKI_PATH_MAX])
-{
-	snprintf(path, PKI_PATH_MAX, "%s/restored-nodes", recovery->up.deployment->dir);
-}
-
-/* Once every node has joined, none is left that could form another cluster. If the list cannot be removed, the next
- * disaster's restore may ask for that. */
-static void forget_restored_nodes(const struct recovery *recovery)
-{
-	const struct cluster_file *file = &recovery->up.deployment->file;
-	char path[PKI_PATH_MAX];
-
-	for (uint32_t i = 0; i < file->node_count; i++)
-		if (map_node_by_place(recovery->up.session.map, file->nodes[i].place.text) == NULL)
-			return;
-	restored_nodes_path(recovery, path);
-	(void)unlink(path);
 }
 
 /* A read-only directory must not stop a restore. */
@@ -176,7 +184,7 @@ static int prevent_second_cluster(const struct recovery *recovery)
 {
 	char path[PKI_PATH_MAX];
 
-	restored_nodes_path(recovery, path);
+	snprintf(path, sizeof(path), "%s/restored-nodes", recovery->up.deployment->dir);
 	const int code = recovery->up.session.map == NULL ? check_earlier_nodes(&recovery->up, path) : EXIT_OK;
 	const int error = code == EXIT_OK ? save_restored_nodes(recovery, path) : 0;
 
@@ -205,8 +213,6 @@ static int form_cluster(struct recovery *recovery, struct cluster_file *file)
 		code = up_form_cluster(up);
 	if (code != EXIT_OK)
 		return code;
-	if (!up->drill)
-		forget_restored_nodes(recovery);
 	if (!map_feature(up->session.map, FEATURE_CLUSTER_RESTORE))
 		return fail(&up->admin, "DOM-P005", "the cluster was not restored",
 			"install this version on every node, or use `domctl cluster up --for-restore` and `domctl "

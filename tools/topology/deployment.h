@@ -5,7 +5,7 @@
  *   DIR/nodes/NAME/   what goes into /etc/domicile on that node
  *   DIR/operators/REGION/, DIR/admins/NAME/, DIR/clients/NAME/   certificates to hand out, each for DOMCTL_CERTS
  *   DIR/secrets/      backup keys, tokens and passwords
- *   DIR/restored-nodes   addresses of the nodes that `cluster restore` has used, until all have joined
+ *   DIR/restored-nodes   addresses of the nodes that `cluster restore` has used
  *   DIR/kubernetes/REGION/   Secrets and chart values */
 #ifndef DOMICILE_TOOLS_DEPLOYMENT_H
 #define DOMICILE_TOOLS_DEPLOYMENT_H
