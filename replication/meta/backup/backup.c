@@ -433,31 +433,33 @@ static void enforce_compliance(struct cluster_map *map, uint64_t now_us)
 	}
 }
 
-/* Brings the streams and the running backup in line with the rules. */
-static void follow_rules(struct cluster_map *map, const struct change *change)
+void meta_backup_renew_rules(struct cluster_map *map, uint64_t now_us)
 {
 	struct backup_state *state = &map->backup;
 	struct meta_result planning = { 0 };
 	struct backup_plan plan;
 
-	if (state->target_count == 0 || change_has_trait(change->kind, CHANGE_KEEPS_RULES))
+	if (state->target_count == 0)
 		return;
-	const uint64_t digest = rules_digest(map);
-
-	if (digest == state->rules_digest)
-		return;
-	state->rules_digest = digest;
+	state->rules_digest = rules_digest(map);
 	state->rules_epoch = map->epoch + 1;
-	state->rules_us = rules_time_us(state, change->now_us);
-	enforce_compliance(map, change->now_us);
+	state->rules_us = rules_time_us(state, now_us);
+	enforce_compliance(map, now_us);
 	if (state->run.id == 0)
 		return;
 	if (meta_backup_plan(map, &state->run, bytes_of(NULL, 0), &plan, &planning)) {
 		meta_backup_enrol(map, &plan);
 		begin_stage(map, BACKUP_SCAN, 0);
 	} else {
-		fail_by_flaw(state, &planning.flaw, change->now_us);
+		fail_by_flaw(state, &planning.flaw, now_us);
 	}
+}
+
+static void follow_rules(struct cluster_map *map, const struct change *change)
+{
+	if (map->backup.target_count > 0 && !change_has_trait(change->kind, CHANGE_KEEPS_RULES) &&
+		rules_digest(map) != map->backup.rules_digest)
+		meta_backup_renew_rules(map, change->now_us);
 }
 
 static void before_change(const struct cluster_map *map, const struct change *change, struct meta_memo *memo)

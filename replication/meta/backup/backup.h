@@ -6,6 +6,11 @@
 #include "policy/backup/change.h"
 #include "replication/meta/meta.h"
 
+/* backup/backup.c */
+/* Has the rules archived as those of the next epoch, and brings the streams and the running backup in line with them.
+ */
+void meta_backup_renew_rules(struct cluster_map *map, uint64_t now_us);
+
 /* backup/target.c */
 bool meta_backup_check_writable(const struct backup_target *target, struct meta_result *result);
 /* A new target gets `reserved_id`, unless that is 0. */

@@ -9,6 +9,7 @@
 
 #include "policy/backup/summary.h"
 #include "replication/meta/backup/backup.h"
+#include "replication/meta/recovery/lost.h"
 #include "policy/backup/need.h"
 #include "policy/backup/users.h"
 #include "tests/unit/replication/backup_cluster.h"
@@ -283,6 +284,27 @@ static void test_new_rules_discard_the_cut(void **state)
 	free(map);
 }
 
+/* A restore uses the archived rules with the highest epoch, and the lost nodes may have archived some. */
+static void test_a_rebuilt_meta_supersedes_lost_rules(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+
+	create(map, "");
+	reach_commit(map);
+	meta_rebuild(map, &(struct meta_rebuild){ .survivor = map->nodes[0].id,
+				  .lost = &map->nodes[1].id,
+				  .lost_count = 1,
+				  .epoch = map->epoch + 100,
+				  .id_next = map->id_next + 100,
+				  .now_us = NOON + 5000000 });
+	assert_int_equal(map->backup.rules_epoch, map->epoch);
+	assert_int_equal(map->backup.rules_us, NOON + 5000000);
+	assert_int_equal(map->backup.run.stage, BACKUP_SCAN); /* Its cut may be from the time of the lost rules. */
+	reach_commit(map);
+	free(map);
+}
+
 static void test_a_binding_switch_discards_the_cut(void **state)
 {
 	(void)state;
@@ -549,6 +571,7 @@ int main(void)
 		cmocka_unit_test(test_archiving_stops_without_a_base_or_when_off),
 		cmocka_unit_test(test_tightening_stops_the_stream),
 		cmocka_unit_test(test_new_rules_discard_the_cut),
+		cmocka_unit_test(test_a_rebuilt_meta_supersedes_lost_rules),
 		cmocka_unit_test(test_a_binding_switch_discards_the_cut),
 		cmocka_unit_test(test_a_rebound_key_adds_only_its_new_policy),
 		cmocka_unit_test(test_a_history_for_other_bindings_is_not_believed),
