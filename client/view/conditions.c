@@ -24,7 +24,8 @@ static const struct condition_info known[] = {
 		"NODE`" },
 	{ "log_blocked", false, "is dropping log lines", "its standard error is not being read fast enough",
 		"check the process that reads the node's log, such as journald or the container runtime" },
-	{ "connection_limit", false, "is at its connection limit", "new client connections may be refused",
+	{ "connection_limit", false, "is at its connection limit",
+		"new client connections may be refused, and new replicas postponed",
 		"close idle clients, or raise the file descriptor limit (LimitNOFILE, `ulimit -n`) and restart the "
 		"node" },
 	{ "trace_export", false, "cannot export traces", "spans may be lost; requests are not affected",

@@ -66,3 +66,10 @@ struct connection_limits connection_limits_derive(const struct descriptor_demand
 	limits.clients = share(available, CLIENTS_MAX);
 	return limits;
 }
+
+uint64_t connection_limits_replicas_max(const struct descriptor_demand *demand)
+{
+	const uint64_t available = larger(remaining(demand, 0), PORT_DESCRIPTORS_MIN) - PORT_DESCRIPTORS_MIN;
+
+	return larger(available / SMALL_REPLICA_DESCRIPTORS, SPARE_REPLICAS + 1) - SPARE_REPLICAS;
+}

@@ -25,5 +25,7 @@ struct connection_limits {
 };
 
 struct connection_limits connection_limits_derive(const struct descriptor_demand *demand);
+/* The most replicas with which the limits are not `starved`, but at least 1, for meta. Ignores demand->replicas. */
+uint64_t connection_limits_replicas_max(const struct descriptor_demand *demand);
 
 #endif

@@ -58,6 +58,7 @@ void counts_held(struct node *node, struct pending *pending); /* a strong read t
 
 struct storage_counts { /* What keeps files open. */
 	uint64_t replicas, journal_segments;
+	uint64_t postponed; /* Further replicas that wait for file descriptors. */
 };
 struct storage_counts node_storage_counts(const struct node *node);
 

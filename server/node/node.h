@@ -88,6 +88,9 @@ struct node_io {
 	struct buffer *(*metrics)(void *arg);
 	/* This node's own restore jobs, as in an answer to restore.status. The hook and its result may be NULL. */
 	struct buffer *(*restore_jobs)(void *arg);
+	/* How many replicas the file descriptor limit allows, meta's included; 0 while that is unknown. NULL: any
+	 * number. */
+	uint64_t (*replicas_max)(void *arg);
 };
 
 struct node_options {

@@ -53,7 +53,8 @@ struct node {
 	struct hosted *meta;
 	struct closed_replica *closed; /* Sorted by group. No group is both here and in `table`. */
 	size_t closed_count;
-	uint64_t *locked; /* Policies; see closed.h. */
+	size_t postponed_count; /* Replicas that the mover's last run did not create, because of io.replicas_max. */
+	uint64_t *locked;	/* Policies; see closed.h. */
 	size_t locked_count;
 
 	struct pending *pending;

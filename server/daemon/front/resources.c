@@ -39,6 +39,7 @@ struct resources {
 	struct server *server;
 	struct event *timer;
 	struct descriptor_demand demand;
+	uint64_t replicas_max; /* The node creates no replica beyond this number. */
 	struct port_usage ports[PORT_COUNT];
 	struct counter_watch rejected[PORT_COUNT], dropped_lines;
 	uint64_t dropped_lines_logged; /* Dropped lines that the log has already reported. */
@@ -90,7 +91,9 @@ static struct descriptor_demand current_demand(struct server *server)
 static void report_connections(struct resources *resources, bool starved)
 {
 	const struct descriptor_demand *demand = &resources->demand;
-	char detail[CONDITION_DETAIL_MAX] = "";
+	const uint64_t postponed = node_storage_counts(resources->server->node).postponed;
+	const uint64_t replicas = demand->replicas + postponed;
+	char detail[CONDITION_DETAIL_MAX] = "", consequence[64] = "";
 
 	for (unsigned i = 0; i < PORT_COUNT; i++) {
 		const struct port_usage *port = &resources->ports[i];
@@ -100,12 +103,14 @@ static void report_connections(struct resources *resources, bool starved)
 				"the %s port reached its limit of %u connections (file descriptor limit: %" PRIu64 ")",
 				port_names[i], port->limit, demand->limit);
 	}
-	if (starved)
+	if (postponed > 0)
+		snprintf(consequence, sizeof(consequence), ", so %" PRIu64 " replicas are not created", postponed);
+	if (starved || postponed > 0)
 		snprintf(detail, sizeof(detail),
 			"the file descriptor limit of %" PRIu64 " is too low for %" PRIu64 " replicas and %" PRIu64
-			" peers; raise it to %" PRIu64,
-			demand->limit, demand->replicas, demand->peers,
-			RECOMMENDED_BASE + RECOMMENDED_PER_REPLICA * demand->replicas);
+			" peers%s; raise it to %" PRIu64,
+			demand->limit, replicas, demand->peers, consequence,
+			RECOMMENDED_BASE + RECOMMENDED_PER_REPLICA * replicas);
 	node_condition_set(
 		server_node(resources->server), CONDITION_CONNECTION_LIMIT, detail[0] != '\0' ? detail : NULL);
 }
@@ -144,6 +149,7 @@ void resources_update(struct resources *resources)
 	const uint64_t pool = table_files_pool(outside_pool.limit);
 	outside_pool.limit -= pool;
 	struct connection_limits limits = connection_limits_derive(&outside_pool);
+	resources->replicas_max = connection_limits_replicas_max(&outside_pool);
 	descriptor_cache_set_limit(pool + limits.table_files);
 	resources->ports[PORT_NATIVE] = listener_limit_connections(server->listener, &limits);
 	if (server->web)
@@ -153,6 +159,11 @@ void resources_update(struct resources *resources)
 	report_connections(resources, limits.starved);
 	report_log(resources);
 	report_congestion(resources);
+}
+
+uint64_t resources_replicas_max(const struct resources *resources)
+{
+	return resources != NULL ? resources->replicas_max : 0;
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)

@@ -15,6 +15,8 @@ bool resources_check_limit(struct server_failure *failure) MUST;
 struct resources *resources_new(struct server *server);
 /* Derives and applies the limits now. This also happens once a second. */
 void resources_update(struct resources *resources);
+/* As of the last update. Returns 0 for NULL, that is, while the node starts. */
+uint64_t resources_replicas_max(const struct resources *resources);
 void resources_metrics(const struct resources *resources, struct metrics *metrics);
 void resources_free(struct resources *resources); /* Accepts NULL. */
 

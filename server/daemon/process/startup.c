@@ -445,6 +445,13 @@ static struct buffer *io_metrics(void *arg)
 	return shell_metrics(arg, false);
 }
 
+static uint64_t io_replicas_max(void *arg)
+{
+	const struct server *server = arg;
+
+	return resources_replicas_max(server->resources);
+}
+
 static bool open_node(struct server *server, struct server_failure *failure)
 {
 	const struct node_io io = {
@@ -471,6 +478,7 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.old_clients = io_old_clients,
 		.metrics = io_metrics,
 		.restore_jobs = io_restore_jobs,
+		.replicas_max = io_replicas_max,
 	};
 	const struct server_config *config = &server->config;
 	struct node_time now = server_time();

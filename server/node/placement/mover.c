@@ -638,7 +638,7 @@ static bool remove_closed(struct node *node)
 	return settled;
 }
 
-static bool host_shard(struct node *node, const struct map_shard *shard)
+static bool host_shard(struct node *node, const struct map_shard *shard, uint64_t replicas_max)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	struct hosted *hosted = node_hosted(node, shard->id);
@@ -670,6 +670,10 @@ static bool host_shard(struct node *node, const struct map_shard *shard)
 		if (is_wanted(shard, own->replica))
 			node->residency.violation[RESIDENCY_PLACEMENT]++;
 		return true;
+	}
+	if (node->hosted_count + node->closed_count >= replicas_max) {
+		node->postponed_count += replicas_max != 0;
+		return false;
 	}
 	/* A replica that is wanted, or was added while this node was down, learns its membership from the leader. */
 	bool founds = in_force && first_member(shard, own->replica);
@@ -840,11 +844,14 @@ static void mover_run(struct node *node)
 	gone = decommissioned(node);
 	if (!remove_closed(node))
 		settled = false;
+	const uint64_t replicas_max = node->io.replicas_max != NULL ? node->io.replicas_max(node->io.arg) : UINT64_MAX;
+
+	node->postponed_count = 0;
 	for (uint32_t i = 0; i < map->shard_count && !node->failed; i++) {
 		const struct map_shard *shard = &map->shards[i];
 		struct hosted *hosted;
 
-		if (!host_shard(node, shard))
+		if (!host_shard(node, shard, replicas_max))
 			settled = false;
 		hosted = node_hosted(node, shard->id);
 		if (hosted != NULL)

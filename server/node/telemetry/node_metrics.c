@@ -320,7 +320,7 @@ struct storage_counts node_storage_counts(const struct node *node)
 
 	if (node->journal != NULL)
 		journal_stats(node->journal, &stats);
-	return (struct storage_counts){ node->hosted_count, stats.segments };
+	return (struct storage_counts){ node->hosted_count, stats.segments, node->postponed_count };
 }
 
 const struct node_counts *node_counts(const struct node *node)

@@ -28,6 +28,8 @@ static void ports_leave_room_for_storage_and_peers(void **state)
 			struct connection_limits limits = connection_limits_derive(&demand);
 			uint64_t others = total(limits) + demand.journal_segments + 2 * demand.peers + 32;
 			assert_true(total(limits) <= previous);
+			assert_true(replicas <= 1 ||
+				    limits.starved == (replicas > connection_limits_replicas_max(&demand)));
 			assert_true(limits.clients > 0 && limits.privileged > 2 * demand.peers);
 			assert_true(limits.starved || others + 12 * replicas + limits.table_files <= limit);
 			if (limit >= 1024 + 128 * replicas) {
