@@ -192,6 +192,8 @@ uint64_t plan_id(const struct cluster_map *map, const struct change *change)
 	digest = mix_rules(digest, map);
 	digest = mix_subjects(digest, map, change);
 	digest = mix_shards(digest, map, change);
+	for (unsigned i = 0; change->kind == CHANGE_APPLY && i < change->away_count; i++)
+		digest = mix_u64(digest, change->away[i]);
 	return digest == 0 ? 1 : digest;
 }
 

@@ -489,7 +489,9 @@ static bool judge_plan(const struct cluster_map *map, const struct change *chang
 	text_init(&text, now, sizeof(now));
 	text_add_hex64(&text, id);
 	return meta_refuse(result, STATUS_CONFLICT, 0,
-		TEXTS("plan ", named, " is out of date: the nodes, rules, replicas or the file have changed"),
+		TEXTS("plan ", named,
+			" is out of date: the nodes, their reachability, the rules, the replicas or the file have "
+			"changed"),
 		TEXTS("review the current plan, ", now, ", with `domctl policy plan`"));
 }
 

@@ -381,6 +381,8 @@ static int apply_planned(struct session *session, const struct policy_file *file
 		return code;
 	change_of(file, session->map, &change);
 	change.plan = plan;
+	if (plan != 0)
+		plan_list_unreachable(session, &change);
 	json_t *impact = backup_impact_of(session, &change);
 	code = session_change(session, &change, "the policies were not applied", answer);
 	if (code == EXIT_OK) {
@@ -426,6 +428,8 @@ static int show_plan(struct session *session, struct change *change)
 	const struct invocation *invocation = session->invocation;
 	struct plan plan;
 	json_t *items;
+
+	plan_list_unreachable(session, change);
 	int code = plan_ask(session, change, &plan);
 
 	if (code != EXIT_OK)

@@ -18,6 +18,33 @@ enum { ASK_ROUNDS = 8, STATUS_TIMEOUT_MS = 3000 };
 
 /* --- asking ----------------------------------------------------------------------------------------- */
 
+static bool is_heard(const struct statuses *statuses, uint64_t node)
+{
+	for (uint32_t i = 0; i < statuses->count; i++) {
+		const json_t *alive = json_object_get(statuses->at[i].json, "alive");
+
+		for (size_t j = 0; j < json_array_size(alive); j++)
+			if (field_u64(json_array_get(alive, j), "") == node)
+				return true;
+	}
+	return false;
+}
+
+void plan_list_unreachable(struct session *session, struct change *change)
+{
+	static struct statuses statuses;
+	const struct cluster_map *map = session->map;
+
+	change->away_count = 0;
+	if (!map_feature(map, FEATURE_APPLY_AWAY))
+		return;
+	session_statuses(session, STATUS_TIMEOUT_MS, &statuses);
+	for (uint32_t i = 0; i < map->node_count; i++)
+		if (!is_heard(&statuses, map->nodes[i].id))
+			change->away[change->away_count++] = map->nodes[i].id;
+	statuses_free(&statuses);
+}
+
 static int take_map(struct session *session, dom_call *call, struct plan *plan)
 {
 	dom_bytes bytes = dom_call_value(call, 0);

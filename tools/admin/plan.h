@@ -13,6 +13,9 @@ struct plan {
 	const char *code;   /* refused: of the error */
 	char refusal[2048]; /* why, and what to do; the file's line in front where it is known */
 };
+/* For a change of policies that is planned, or applied with a plan's ID. That ID covers the list, so meta's leader
+ * cannot make it. */
+void plan_list_unreachable(struct session *session, struct change *change);
 /* Asks meta's leader, until the answer was made from the map that the session holds. EXIT_OK, also when the change is
  * refused; what prevents asking is printed. */
 int plan_ask(struct session *session, struct change *change, struct plan *plan);

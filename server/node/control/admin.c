@@ -119,13 +119,14 @@ void admin_name_away(const struct node *node, struct change *change)
 {
 	if (change->kind == CHANGE_SHARD_RECOVER)
 		return; /* The administrator has named them. */
+	if (change->kind == CHANGE_APPLY && change->plan != 0 && map_feature(node->map, FEATURE_APPLY_AWAY))
+		return; /* The client has named them, and the plan's ID covers them. */
 	change->away_count = 0;
 	if (!change_has_trait(change->kind, CHANGE_NOTES_AWAY))
 		return;
 	const bool of_policies = !change_has_trait(change->kind, CHANGE_HAS_AWAY);
 
-	/* A plan's ID does not cover `away`, and must still decide the outcome. */
-	if (of_policies && (!map_feature(node->map, FEATURE_APPLY_AWAY) || change->plan != 0))
+	if (of_policies && !map_feature(node->map, FEATURE_APPLY_AWAY))
 		return;
 	for (uint32_t i = 0; i < node->map->node_count; i++) {
 		const uint64_t id = node->map->nodes[i].id;

@@ -38,9 +38,9 @@ static bool plan(struct node *node, uint64_t connection, uint64_t request, struc
 	if (done) {
 		change->dry_run = false;
 		change->now_us = node_time(node).wall_us;
-		admin_name_away(node, change);
-		if (change->kind == CHANGE_APPLY)
-			change->away_count = 0; /* As when it is applied with the plan's ID. */
+		if (change->kind !=
+			CHANGE_APPLY) /* That has the client's list, as when it is applied with the plan's ID. */
+			admin_name_away(node, change);
 		if (meta_prepare(map, change, &result) && autopilot_check_room(node, change, &result))
 			meta_apply(map, change, &result);
 		if (result.status == STATUS_OK)

@@ -88,6 +88,7 @@ static void test_what_decides_makes_another_id(void **state)
 	assert_other_id(id, change.bindings[0].policy[0] = 'm');
 	assert_other_id(id, change.binding_count = 0);
 	/* the world */
+	assert_other_id(id, change.away[change.away_count++] = map->nodes[0].id);
 	assert_other_id(id, add_node(map, "us/us-east-1/b/n2"));
 	assert_other_id(id, map->regions[0].site.tags[0][6] = 'c');
 	assert_other_id(id, map->policies[1].copies = 2);
