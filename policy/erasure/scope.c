@@ -198,13 +198,14 @@ bool erase_is_named(const struct cluster_map *map, const struct erase_request *r
 
 /* Whether a node must check every source under `known`, not only those around it. A client that sends evidence tells
  * the name to the nodes of its home, so other nodes leave that to them, unless the request had no room for more
- * sources. */
+ * sources, or is for a prefix without a binding, which has no home. */
 static bool is_checked_as_prefix(
 	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
 {
 	if (erase_is_named(map, request, query->known))
 		return request->kind == ERASE_PREFIX;
-	return !query->evidence || request->policy_count == ERASE_POLICIES_MAX;
+	return !query->evidence || request->policy_count == ERASE_POLICIES_MAX ||
+	       (request->kind == ERASE_PREFIX && query->home == 0 && map_binding_of(map, query->known) == NULL);
 }
 
 /* Every node can compare the hashes of two keys, whatever it knows of the name. */
@@ -390,9 +391,12 @@ static bool add_rebound_policies(const struct map_operation *operation, struct e
 static void add_forgotten_sources(const struct cluster_map *map, struct erase_target *target)
 {
 	const struct forgotten_rebinds *forgotten = &map->forgotten_rebinds;
+	/* No node is told a prefix without a binding, so none can rule out a source. */
+	const bool untold = target->kind == ERASE_PREFIX && map_binding_of(map, target->name) == NULL;
 
 	for (const struct rebound_source *at = forgotten->sources; at < forgotten->sources + forgotten->count; at++)
-		if (target->now_us <= at->until_us && may_have_left(map, at, target->name, target->kind != ERASE_KEY) &&
+		if (target->now_us <= at->until_us &&
+			(untold || may_have_left(map, at, target->name, target->kind != ERASE_KEY)) &&
 			!erase_target_add(target, at->policy))
 			return;
 }

@@ -452,6 +452,7 @@ static void test_a_forgotten_rebind_of_a_key_concerns_only_names_that_may_contai
 {
 	(void)state;
 	crowd_out_keys(true);
+	assert_int_equal(set_binding(map, binding_of("other/", "p")).status, STATUS_OK);
 	assert_int_equal(nodes_for(ERASE_KEY, "acme/other", "p"), EU_NODES);
 	assert_int_equal(lacks_until("", false), 0);
 	assert_int_equal(nodes_for(ERASE_PREFIX, "other/", "p"), EU_NODES);
@@ -465,6 +466,18 @@ static void test_a_forgotten_rebind_of_a_key_concerns_only_names_that_may_contai
 	assert_int_equal(nodes_for(ERASE_PREFIX, "acme/", "p"), ALL_NODES);
 	request.policy_count = 1;
 	assert_int_not_equal(lacks_until("acme/", true), 0);
+}
+
+static void test_a_prefix_without_a_binding_needs_every_source(void **state)
+{
+	(void)state;
+	crowd_out_keys(true);
+	assert_null(map_binding_of(map, bytes_text("acme/")));
+	assert_int_equal(nodes_for(ERASE_PREFIX, "none/", "p"), ALL_NODES);
+	assert_int_equal(lacks_until("", true), 0);
+	assert_int_equal(nodes_for(ERASE_PREFIX, "acme/", "p"), ALL_NODES);
+	request.policy_count = 1; /* As a level 3 client plans it. No node is told the name. */
+	assert_int_not_equal(lacks_until("", true), 0);
 }
 
 static void test_a_key_without_a_filter_may_be_under_any_prefix(void **state)
@@ -568,6 +581,7 @@ int main(void)
 		TEST(test_a_forgotten_rebind_of_a_key_involves_no_other_prefix),
 		TEST(test_a_keys_filter_rules_out_earlier_rebinds),
 		TEST(test_a_forgotten_rebind_of_a_key_concerns_only_names_that_may_contain_it),
+		TEST(test_a_prefix_without_a_binding_needs_every_source),
 		TEST(test_a_key_without_a_filter_may_be_under_any_prefix),
 		TEST(test_a_full_table_merges_keys_into_the_empty_prefix),
 		TEST(test_a_full_table_merges_the_closest_prefixes),
