@@ -7,7 +7,7 @@ static uint8_t kind_of(uint8_t action)
 {
 	return action <= BACKUP_CANCEL || action == BACKUP_ADD_ANCESTORS || action == BACKUP_ROTATE_KEY ||
 			       action == BACKUP_GIVE_UP_POLICY ||
-			       (action >= BACKUP_EXPECT_RESTORE && action <= BACKUP_START_AFRESH)
+			       (action >= BACKUP_EXPECT_RESTORE && action <= BACKUP_FORGET_TARGET)
 		       ? CHANGE_BACKUP
 		       : CHANGE_BACKUP_STEP;
 }

@@ -31,7 +31,8 @@ enum backup_action {
 	BACKUP_EXPECT_RESTORE = 18, /* The cluster is no drill. If it is new, it awaits a restore. */
 	BACKUP_BEGIN_DRILL = 19,    /* The same, but it is a drill. */
 	BACKUP_START_AFRESH = 20,   /* It awaits none. */
-	BACKUP_ACTION_LAST = BACKUP_START_AFRESH,
+	BACKUP_FORGET_TARGET = 21,  /* An administrator's, at level 4. target: the name of a removed one. */
+	BACKUP_ACTION_LAST = BACKUP_FORGET_TARGET,
 };
 
 struct backup_change {

@@ -117,11 +117,14 @@ static void head_codec(struct codec codec, struct inheritance *inheritance)
 	codec_u64(codec, &inheritance->id_next);
 	lineage_codec(codec, &inheritance->lineage);
 	lineage_inventoried_codec(codec, &inheritance->lineage);
+	removed_targets_codec(codec, &inheritance->removed, NULL);
 }
 
 void inheritance_encode(const struct cluster_map *predecessor, struct packer *packer)
 {
-	struct inheritance head = { .id_next = predecessor->id_next, .lineage = predecessor->lineage };
+	struct inheritance head = { .id_next = predecessor->id_next,
+		.lineage = predecessor->lineage,
+		.removed = predecessor->inventory->removed };
 
 	memcpy(head.cluster, predecessor->cluster, sizeof(head.cluster));
 	head_codec(codec_writer(packer), &head);

@@ -15,6 +15,7 @@ struct inheritance { /* The lists borrow from the encoded bytes. */
 	uint8_t cluster[LINEAGE_ID_SIZE];
 	uint64_t id_next;
 	struct lineage lineage; /* The predecessor's, with `inventoried`. */
+	struct removed_targets removed;
 	struct bytes targets, policies, feeds;
 };
 

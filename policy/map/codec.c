@@ -629,8 +629,10 @@ static void map_codec(struct codec codec, struct pass *pass)
 		backup_read_only_codec(codec, &map->backup);
 		lineage_codec(codec, &map->lineage);
 	}
-	if (map_feature(map, FEATURE_INVENTORY))
+	if (map_feature(map, FEATURE_INVENTORY)) {
 		backup_identities_codec(codec, &map->backup);
+		removed_targets_codec(codec, &map->inventory->removed, pass->cutter);
+	}
 	if (map_feature(map, FEATURE_INVENTORY) && map->lineage.count > 0) {
 		lineage_inventoried_codec(codec, &map->lineage);
 		inventory_codec(codec, map->inventory, pass->cutter);

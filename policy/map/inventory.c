@@ -134,11 +134,14 @@ struct inventory *inventory_init(void *memory, const struct map_limits *limits)
 void inventory_clear(struct inventory *inventory)
 {
 	inventory->target_count = inventory->policy_count = inventory->feed_count = inventory->held_count = 0;
+	inventory->removed.count = 0;
+	inventory->removed.lost_us = 0;
 }
 
 void inventory_copy(const struct inventory *inventory, struct inventory *to)
 {
 	inventory_clear(to);
+	to->removed = inventory->removed;
 	if (inventory->target_count > to->target_max || inventory->policy_count > to->policy_max ||
 		inventory->feed_count > to->feed_max || inventory->held_count > to->held_max)
 		return;
@@ -238,6 +241,7 @@ uint64_t inventory_digest(const struct inventory *inventory)
 	struct packer packer;
 
 	pack_init(&packer, bytes, sizeof(bytes));
+	removed_targets_codec(codec_writer(&packer), (struct removed_targets *)&inventory->removed, &digester.cutter);
 	inventory_codec(codec_writer(&packer), (struct inventory *)inventory, &digester.cutter);
 	return digester.digest;
 }

@@ -6,6 +6,7 @@
 
 #include "policy/map/feed.h"
 #include "policy/map/held.h"
+#include "policy/map/removed.h"
 
 enum { INVENTORY_TARGETS_MAX = 2 * BACKUP_TARGETS_MAX };
 
@@ -39,7 +40,8 @@ struct inventory {
 	struct absent_target *targets;
 	struct inherited_policy *policies; /* Without absent targets, only the unrestored ones. */
 	struct pending_feed *feeds;
-	struct held_record *held; /* By rising version. See held.h. */
+	struct held_record *held;	/* By rising version. See held.h. */
+	struct removed_targets removed; /* Also in a cluster without ancestors. inventory_codec() leaves it out. */
 };
 
 /* Whether the cluster lacks nothing. */

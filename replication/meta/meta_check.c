@@ -683,7 +683,8 @@ uint64_t meta_digest(const struct cluster_map *map)
 		if (at->inventoried != 0)
 			mix_u64(&digest, at->inventoried);
 	}
-	if (!inventory_is_empty(map) || map->inventory->held_count > 0)
+	if (!inventory_is_empty(map) || map->inventory->held_count > 0 || map->inventory->removed.count > 0 ||
+		map->inventory->removed.lost_us != 0)
 		mix_u64(&digest, inventory_digest(map->inventory));
 	if (map->restores->count + map->restores->claim_count + map->restores->drill_count > 0)
 		mix_u64(&digest, restore_table_digest(map->restores));

@@ -100,13 +100,29 @@ void backups_add_again(struct world *world, unsigned number)
 {
 	const struct sim_target *target = &world->backups->targets[number];
 	const struct backup_target *listed = backup_target_by_name(&world_newest_map(world)->backup, target->name);
-	struct backup_change add = { .action = BACKUP_ADD_TARGET, .target = *listed };
+	struct backup_change add = { .action = BACKUP_ADD_TARGET,
+		.target = listed != NULL ? *listed : target->removed };
 
 	add.target.identity[0] = 1;
 	if (submit(world, &add, true) != STATUS_OK)
 		world_fail(world, "cannot add target %s again: %s", target->name, found_detail());
 	else
 		install_keys(world, target, &add.target);
+}
+
+void backups_change_target(struct world *world, unsigned number, uint8_t action)
+{
+	struct sim_target *target = &world->backups->targets[number];
+	const struct backup_target *listed = backup_target_by_name(&world_newest_map(world)->backup, target->name);
+	struct backup_change change = { .action = action };
+
+	if (listed != NULL) {
+		target->removed = *listed;
+		target->removed.revision = 0;
+	}
+	memcpy(change.target.name, target->removed.name, sizeof(change.target.name));
+	if (submit(world, &change, true) != STATUS_OK)
+		world_fail(world, "cannot change target %s: %s", change.target.name, found_detail());
 }
 
 bool backups_begin(struct world *world)

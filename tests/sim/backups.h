@@ -15,7 +15,8 @@ struct sim_target {
 	uint64_t puts;
 	uint64_t down_until_ns; /* Every call fails until then. */
 	bool refuses_rules, refuses_puts;
-	uint32_t fault_ppm; /* Of calls that fail at other times. */
+	uint32_t fault_ppm;	      /* Of calls that fail at other times. */
+	struct backup_target removed; /* Its last entry in the map, once it has been removed. */
 };
 
 struct sim_backups {
@@ -27,7 +28,8 @@ struct sim_backups {
 /* Adds the targets. False: the world has failed. */
 bool backups_begin(struct world *world);
 void backups_add_again(struct world *world, unsigned number); /* The target then has an identity in the map. */
-void backups_free(struct sim_backups *backups);		      /* Accepts NULL. */
+void backups_change_target(struct world *world, unsigned number, uint8_t action); /* Removes or forgets it. */
+void backups_free(struct sim_backups *backups);					  /* Accepts NULL. */
 /* For node_io.open_store. */
 struct backup_store *backups_open_store(
 	void *node, const char *url, const struct backup_credentials *credentials, struct backup_error *error);

@@ -9,6 +9,7 @@
 #include "policy/erasure/backups.h"
 #include "policy/erasure/scope.h"
 #include "policy/map/inventory.h"
+#include "policy/backup/change.h"
 #include "server/node/backup/records.h"
 #include "server/node/node_internal.h"
 #include "server/node/restore/records.h"
@@ -408,6 +409,14 @@ static void play(struct world *world)
 	erase_key(world);
 	skip_days(world, 31);
 	expect_records(world, 1, "while an older backup exists");
+	AWAIT(world, world_newest_map(world)->backup.run.id == 0, "the end of a backup");
+	backups_change_target(world, TARGET_EU, BACKUP_REMOVE_TARGET);
+	skip_days(world, 1);
+	expect_records(world, 1, "while a removed target has an older backup");
+	backups_change_target(world, TARGET_EU, BACKUP_FORGET_TARGET);
+	skip_days(world, 1);
+	expect_records(world, 0, "once the removed target is forgotten");
+	backups_add_again(world, TARGET_EU);
 }
 
 /* --- a policy that gets its shards late --- */

@@ -1,4 +1,4 @@
-/* domctl backup target add, list and remove; backup keygen; backup schedule. */
+/* domctl backup target add, list, remove and forget; backup keygen; backup schedule. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -82,6 +82,32 @@ static int remove_target(struct session *session)
 	return backup_submit_and_report(session, &backup, "backup target remove", "the target was not removed");
 }
 
+static int forget_target(struct session *session)
+{
+	struct backup_change backup = { .action = BACKUP_FORGET_TARGET };
+	const char *name = session->invocation->arguments[1], *failure = "the target was not forgotten";
+	const struct removed_targets *removed = &session->map->inventory->removed;
+
+	for (const struct removed_target *at = removed->at; at < removed->at + removed->count; at++) {
+		if (at->removed_us == 0 || strcmp(at->name, name) != 0)
+			continue;
+		memcpy(backup.target.name, at->name, sizeof(at->name));
+		return backup_submit_and_report(session, &backup, "backup target forget", failure);
+	}
+	return fail(session->invocation, "DOM-M001", failure, "`domctl backup target list` names the removed targets",
+		"the cluster keeps no erasure records for a removed target '%s'", name);
+}
+
+static void note_removed_targets(const struct removed_targets *removed)
+{
+	for (const struct removed_target *at = removed->at; at < removed->at + removed->count; at++)
+		if (at->removed_us != 0)
+			fprintf(stderr,
+				"note: erasure records are kept for the removed target %s; once its backups are "
+				"destroyed, run `domctl backup target forget %s`\n",
+				at->name, at->name);
+}
+
 static void add_duration_column(json_t *item, const char *name, uint32_t seconds)
 {
 	char text[UNITS_TEXT_MAX];
@@ -114,6 +140,8 @@ static int list_targets(struct session *session)
 			add_duration_column(json_array_get(items, i), "keep", schedule->keep_s);
 		}
 		output_table(stdout, items, columns, session->invocation->output == OUTPUT_WIDE);
+		if (!session->invocation->quiet)
+			note_removed_targets(&session->map->inventory->removed);
 	}
 	json_decref(items);
 	return EXIT_OK;
@@ -128,6 +156,7 @@ static const struct action {
 	{ "add", ADD_USAGE, 3, AS_ADMIN, add_target },
 	{ "list", "domctl backup target list", 1, AS_READER, list_targets },
 	{ "remove", "domctl backup target remove NAME", 2, AS_ADMIN, remove_target },
+	{ "forget", "domctl backup target forget NAME", 2, AS_ADMIN, forget_target },
 };
 
 static int check_usage(const struct invocation *invocation, const struct action *action)
@@ -166,8 +195,8 @@ int run_backup_target(const struct invocation *invocation)
 		session_close(&session);
 		return code;
 	}
-	return fail(invocation, "DOM-U001", "unknown command", "use add, list or remove", "`backup target` has no '%s'",
-		invocation->arguments[0]);
+	return fail(invocation, "DOM-U001", "unknown command", "use add, list, remove or forget",
+		"`backup target` has no '%s'", invocation->arguments[0]);
 }
 
 static bool write_key(int fd)

@@ -84,15 +84,16 @@ static const struct command maintenance_commands[] = {
 		.run = run_backup_keygen },
 	{ .noun = "backup",
 		.verb = "target",
-		.arguments = "add NAME URL | list | remove NAME",
+		.arguments = "add NAME URL | list | remove NAME | forget NAME",
 		.argument_min = 1,
 		.argument_max = 3,
-		.complete = "add|list|remove -",
+		.complete = "add|list|remove|forget -",
 		.summary = "add, list or remove the places that backups go to",
 		.detail = "add needs --place and --key-file. The URL is file:///DIR, a directory that the nodes\n"
 			  "share, or s3://BUCKET/PREFIX. Repeat it to change the credentials or --archive.\n"
 			  "remove stops archiving and deletes no backup. It also declares a predecessor's\n"
-			  "target gone for good. The JSON kind of both is ChangeResult.",
+			  "target gone for good. forget declares a removed target's backups destroyed, so that\n"
+			  "erasure records are no longer kept for it. The JSON kind of all three is ChangeResult.",
 		.example = "domctl backup target add eu file:///mnt/backups --place eu/de --key-file eu.key",
 		.flags = FLAGS(&flag_target_place, &flag_target_key, &flag_target_credentials,
 			&flag_target_node_credentials, &flag_target_archive, &flag_target_read_only),

@@ -6,6 +6,7 @@
 #include "policy/backup/need.h"
 #include "policy/map/restore_table.h"
 #include "replication/meta/backup/inventory.h"
+#include "replication/meta/backup/removed.h"
 #include "replication/meta/meta_internal.h"
 
 static uint32_t target_bit(const struct backup_state *state, uint64_t target)
@@ -313,9 +314,23 @@ static bool add_ancestors(struct cluster_map *map, const struct change *change, 
 		if (memcmp(ancestor.cluster, map->cluster, sizeof(map->cluster)) != 0)
 			lineage_add(&map->lineage, &ancestor);
 	}
-	if (inherits)
+	if (inherits) {
 		meta_inventory_adopt(map, &inheritance, was_ancestor);
+		meta_removed_adopt(map, &inheritance.removed);
+	}
 	return true;
+}
+
+static bool remove_target(
+	struct cluster_map *map, const struct change *change, const char *name, struct meta_result *result)
+{
+	const struct backup_target *target = backup_target_by_name(&map->backup, name);
+
+	if (!meta_backup_remove_target(map, name, true, result))
+		return false;
+	if (target != NULL && !change->dry_run)
+		meta_removed_remember(map, target, change->now_us);
+	return meta_backup_remove_target(map, name, change->dry_run, result);
 }
 
 /* A replica of an older version cannot decode these, and all replicas must refuse alike. */
@@ -338,7 +353,9 @@ static bool apply_backup(
 	case BACKUP_ADD_TARGET:
 		return meta_backup_add_target(map, &backup.target, change->reserved_id, change->dry_run, result);
 	case BACKUP_REMOVE_TARGET:
-		return meta_backup_remove_target(map, backup.target.name, change->dry_run, result);
+		return remove_target(map, change, backup.target.name, result);
+	case BACKUP_FORGET_TARGET:
+		return meta_removed_forget(map, backup.target.name, change->dry_run, result);
 	case BACKUP_ROTATE_KEY:
 		return meta_backup_rotate_key(map, &backup.target, change->dry_run, result);
 	case BACKUP_SET_SCHEDULE:

@@ -4,6 +4,7 @@
 #include "policy/backup/url.h"
 #include "policy/map/restore_table.h"
 #include "replication/meta/backup/inventory.h"
+#include "replication/meta/backup/removed.h"
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/restore/restore.h"
 
@@ -169,6 +170,7 @@ bool meta_backup_add_target(struct cluster_map *map, const struct backup_target 
 	target->schedule = (struct backup_schedule){ 0 };
 	target->scheduled_us = 0;
 	meta_inventory_target_attached(map, target);
+	meta_removed_target_attached(map, target);
 	return true;
 }
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/time_units.h"
+#include "policy/map/inventory.h"
 #include "server/node/restore/formats.h"
 #include "server/node/residency.h"
 #include "storage/backup/exclusion_index.h"
@@ -81,12 +82,22 @@ static enum status prepare(struct restore_machine *run)
 	return backup_allow_uneven_end(&run->replay, run->manifest.cut, &run->error);
 }
 
-static enum status open_exclusions(struct restore_machine *run)
+static enum status check_no_erasure_lost(struct restore_machine *run)
 {
 	const struct backup_replay_options *replay = &run->replay;
-	enum status status = run->request->skips_lost_exclusions ? STATUS_OK
-								 : exclusion_index_check(replay->store, replay->catalog,
-									   replay->policy->base_cut, &run->error);
+	const struct backup_target *target = backup_target_by_name(&run->map->backup, run->request->source.target);
+
+	if (target != NULL &&
+		removed_target_lost_erasures(&run->map->inventory->removed, target, replay->policy->base_cut))
+		return backup_fail(&run->error, STATUS_CORRUPT,
+			"target %s may have missed erasures while it was removed, and their records are gone",
+			target->name);
+	return exclusion_index_check(replay->store, replay->catalog, replay->policy->base_cut, &run->error);
+}
+
+static enum status open_exclusions(struct restore_machine *run)
+{
+	enum status status = run->request->skips_lost_exclusions ? STATUS_OK : check_no_erasure_lost(run);
 
 	if (status == STATUS_OK)
 		status = backup_exclusions_open(&run->replay, run->exclusion_scratch, &run->exclusions, &run->error);

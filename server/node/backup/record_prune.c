@@ -6,7 +6,7 @@
 #include "server/node/backup/records.h"
 #include "server/node/core.h"
 
-/* A target that is removed and added again within this time gets the erasures that it has missed. */
+/* A target that the map does not remember, and that is added within this time, gets the erasures that it has missed. */
 #define KEEP_MIN_US (30 * DAY_S * SECOND_US)
 
 /* DONE if no backup that this node can list may have the record's name. FAILED if it must stay. */
@@ -38,10 +38,11 @@ static enum exclusion_outcome is_obsolete(struct node *node, const struct hosted
 	return EXCLUSION_DONE;
 }
 
-/* A restored cluster cannot list the targets that it lacks, and may yet get the keys of any backup. */
+/* The cluster cannot list absent or removed targets, and a restored one may yet get the keys of any backup. */
 static bool lacks_backups(const struct cluster_map *map)
 {
-	return map->inventory->target_count > 0 || map->inventory->policy_count > 0;
+	return map->inventory->target_count > 0 || map->inventory->policy_count > 0 ||
+	       removed_targets_need_records(&map->inventory->removed);
 }
 
 static bool prune(struct node *node, struct hosted *hosted, struct record_walk *walk)

@@ -375,6 +375,8 @@ static void test_map_with_inventory(void **state)
 	FILL(inventory->targets, inventory->target_count, { "u", "file:///u", { "us" }, "print", "identity" });
 	FILL(inventory->policies, inventory->policy_count, { "p", 1, true, true, "a" });
 	FILL(inventory->feeds, inventory->feed_count, { { FEED }, "p" });
+	FILL(inventory->removed.at, inventory->removed.count, { "r", "print", "identity", "history", 15, 16 });
+	inventory->removed.lost_us = 17;
 	golden_check("map-with-inventory", &map_block_format, &block, false);
 }
 
@@ -568,6 +570,7 @@ static void test_backup_records(void **state)
 	GOLDEN("add-target-with-identity", backup_change, .action = BACKUP_ADD_TARGET, .target.identity = "identity");
 	GOLDEN("note-identity", backup_change, .action = BACKUP_NOTE_IDENTITY, .target.identity = "identity");
 	GOLDEN("give-up-policy", backup_change, .action = BACKUP_GIVE_UP_POLICY, .unrestored = "p");
+	GOLDEN("forget-target", backup_change, .action = BACKUP_FORGET_TARGET, .target.name = "t");
 	GOLDEN("rotate-key", backup_change, .action = BACKUP_ROTATE_KEY);
 	GOLDEN("backup-report", backup_report, 11, 12, 13, 14, 15, true, false, 16, 17, 18, 19, true, "error");
 	GOLDEN("backup-report-gap", backup_report, .gap = true, .permanent = true);

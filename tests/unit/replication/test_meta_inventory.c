@@ -195,6 +195,80 @@ static void test_a_policy_with_an_heir_goes_while_its_target_is_absent(void **st
 	assert_int_equal(try_deleting("us", "us").status, STATUS_OK);
 }
 
+static bool keeps_records(const struct cluster_map *in)
+{
+	return removed_targets_need_records(&in->inventory->removed);
+}
+
+static bool has_lost_erasures(const struct cluster_map *in, uint8_t store, uint64_t began_us)
+{
+	const struct backup_target target = adding_store("any", "us", store).target;
+
+	return removed_target_lost_erasures(&in->inventory->removed, &target, began_us << BACKUP_VERSION_SHIFT);
+}
+
+static void test_a_removed_target_is_remembered_until_it_is_writable_again(void **state)
+{
+	struct backup_change again = adding_store("renamed", "us/us-east-1", US_STORE);
+
+	(void)state;
+	accept(map, naming(BACKUP_REMOVE_TARGET, "eu"));
+	assert_false(keeps_records(map)); /* It never had a backup. */
+	accept(lost, naming(BACKUP_REMOVE_TARGET, "us"));
+	assert_refused(submit(lost, naming(BACKUP_REMOVE_TARGET, "us")), STATUS_NOT_FOUND, "no backup target");
+	accept(lost, adding_store("us", "us/us-east-1", OTHER_STORE));
+	lost = reopened(lost);
+	assert_true(keeps_records(lost));
+	again.target.fingerprint[0] = ROTATED;
+	again.target.read_only = true;
+	accept(lost, again);
+	assert_true(keeps_records(lost));
+	accept(lost, naming(BACKUP_REMOVE_TARGET, "renamed"));
+	again.target.read_only = false;
+	accept(lost, again);
+	assert_int_equal(lost->inventory->removed.count, 0);
+}
+
+static void test_only_a_removed_target_can_be_forgotten(void **state)
+{
+	(void)state;
+	assert_refused(submit(lost, naming(BACKUP_FORGET_TARGET, "us")), STATUS_NOT_FOUND, "removed target us");
+	accept(lost, naming(BACKUP_REMOVE_TARGET, "us"));
+	accept(lost, naming(BACKUP_FORGET_TARGET, "us"));
+	assert_false(keeps_records(lost));
+	assert_true(has_lost_erasures(lost, US_STORE, NOON));
+}
+
+static void test_a_full_list_of_removed_targets_distrusts_old_backups(void **state)
+{
+	(void)state;
+	for (unsigned i = 0; i <= REMOVED_TARGETS_MAX; i++) {
+		struct backup_change used = adding_store("used", "us", (uint8_t)(ROTATED + i));
+
+		assert_false(has_lost_erasures(map, ROTATED, NOON));
+		used.target.history[0] = 1;
+		accept(map, used);
+		assert_int_equal(submit_at(map, naming(BACKUP_REMOVE_TARGET, "used"), NOON + i).status, STATUS_OK);
+	}
+	map = reopened(map);
+	assert_true(has_lost_erasures(map, ROTATED, NOON));
+	assert_false(has_lost_erasures(map, EU_STORE, NOON + 1));
+}
+
+static void test_a_successor_distrusts_a_removed_target(void **state)
+{
+	const uint64_t began_us = backup_cut_us(stream_of(lost, "us", "us")->base_cut);
+
+	(void)state;
+	accept(lost, naming(BACKUP_REMOVE_TARGET, "us"));
+	assert_false(has_lost_erasures(lost, US_STORE, began_us));
+	adopt(map, lost);
+	assert_false(keeps_records(map));
+	accept(map, adding_store("us", "us/us-east-1", US_STORE));
+	assert_true(has_lost_erasures(map, US_STORE, began_us));
+	assert_false(has_lost_erasures(map, EU_STORE, began_us));
+}
+
 static void test_a_repeated_restore_takes_only_what_is_new(void **state)
 {
 	(void)state;
@@ -595,6 +669,10 @@ int main(void)
 		TEST(test_it_empties_as_targets_and_policies_return),
 		TEST(test_a_policy_without_an_heir_stays_while_its_target_is_absent),
 		TEST(test_a_policy_with_an_heir_goes_while_its_target_is_absent),
+		TEST(test_a_removed_target_is_remembered_until_it_is_writable_again),
+		TEST(test_only_a_removed_target_can_be_forgotten),
+		TEST(test_a_full_list_of_removed_targets_distrusts_old_backups),
+		TEST(test_a_successor_distrusts_a_removed_target),
 		TEST(test_a_repeated_restore_takes_only_what_is_new),
 		TEST(test_only_a_whole_and_complete_restore_counts),
 		TEST(test_a_second_disaster_inherits_what_was_lacking),

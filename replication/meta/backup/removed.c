@@ -1,0 +1,105 @@
+/* See backup/removed.h. */
+#include "replication/meta/backup/removed.h"
+
+#include <string.h>
+
+#include "replication/meta/meta_internal.h"
+
+static void raise_to(uint64_t *time_us, uint64_t least_us)
+{
+	if (*time_us < least_us)
+		*time_us = least_us;
+}
+
+static void drop(struct removed_targets *removed, const struct removed_target *entry)
+{
+	meta_remove_elements(removed->at, &removed->count, sizeof(*entry), entry - removed->at, 1);
+}
+
+/* Returns the store's entry, which is now the newest. */
+static struct removed_target *enter(
+	struct removed_targets *removed, const char *name, const uint8_t *fingerprint, const uint8_t *identity)
+{
+	const struct removed_target *known = removed_target_find(removed, fingerprint, identity);
+	struct removed_target entry = known != NULL ? *known : (struct removed_target){ 0 };
+
+	if (known != NULL) {
+		drop(removed, known);
+	} else if (removed->count == REMOVED_TARGETS_MAX) {
+		raise_to(&removed->lost_us, removed->at[0].removed_us);
+		raise_to(&removed->lost_us, removed->at[0].lost_us);
+		drop(removed, &removed->at[0]);
+	}
+	memcpy(entry.name, name, sizeof(entry.name));
+	memcpy(entry.fingerprint, fingerprint, sizeof(entry.fingerprint));
+	if (backup_identity_is_known(identity))
+		memcpy(entry.identity, identity, sizeof(entry.identity));
+	removed->at[removed->count] = entry;
+	return &removed->at[removed->count++];
+}
+
+void meta_removed_remember(struct cluster_map *map, const struct backup_target *target, uint64_t now_us)
+{
+	const struct backup_state *state = &map->backup;
+
+	if (!map_feature(map, FEATURE_INVENTORY) || backup_target_is_blank(state, target))
+		return;
+	struct removed_target *entry =
+		enter(&map->inventory->removed, target->name, target->fingerprint, target->identity);
+
+	raise_to(&entry->removed_us, now_us + 1);
+	for (const struct backup_stream *at = state->streams; at < state->streams + state->stream_count; at++) {
+		if (at->target != target->id)
+			continue;
+		removed_target_add_policy(entry, at->policy);
+		raise_to(&entry->removed_us, backup_cut_us(at->last_cut) + 1); /* It can be ahead of meta's clock. */
+	}
+	for (size_t i = 0; i < sizeof(entry->history); i++)
+		entry->history[i] |= target->history[i];
+}
+
+/* A read-only target gets no records, so the cluster goes on keeping them for it. */
+void meta_removed_target_attached(struct cluster_map *map, const struct backup_target *target)
+{
+	struct removed_targets *removed = &map->inventory->removed;
+
+	if (target->read_only || removed_target_find(removed, target->fingerprint, target->identity) == NULL)
+		return;
+	struct removed_target *entry = enter(removed, target->name, target->fingerprint, target->identity);
+
+	entry->removed_us = 0;
+	if (entry->lost_us == 0)
+		drop(removed, entry);
+}
+
+bool meta_removed_forget(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result)
+{
+	struct removed_targets *removed = &map->inventory->removed;
+	bool found = false;
+
+	for (struct removed_target *at = removed->at; at < removed->at + removed->count; at++) {
+		if (strcmp(at->name, name) != 0 || at->removed_us == 0)
+			continue;
+		found = true;
+		if (!dry_run) {
+			raise_to(&at->lost_us, at->removed_us);
+			at->removed_us = 0;
+		}
+	}
+	return found || meta_refuse(result, STATUS_NOT_FOUND, 0,
+				TEXTS("the cluster keeps no erasure records for a removed target ", name),
+				TEXTS("`domctl backup target list` names the removed targets"));
+}
+
+void meta_removed_adopt(struct cluster_map *map, const struct removed_targets *inherited)
+{
+	struct removed_targets *removed = &map->inventory->removed;
+
+	raise_to(&removed->lost_us, inherited->lost_us);
+	for (const struct removed_target *at = inherited->at; at < inherited->at + inherited->count; at++) {
+		struct removed_target *entry = enter(removed, at->name, at->fingerprint, at->identity);
+
+		raise_to(&entry->lost_us, at->removed_us);
+		raise_to(&entry->lost_us, at->lost_us);
+	}
+}

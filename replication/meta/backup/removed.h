@@ -1,0 +1,17 @@
+/* Keeps the list of removed targets (policy/map/removed.h). Either the cluster has every erasure record that a removed
+ * target's backups need, or the list says that those backups have lost erasures. Pure. */
+#ifndef DOMICILE_REPLICATION_META_BACKUP_REMOVED_H
+#define DOMICILE_REPLICATION_META_BACKUP_REMOVED_H
+
+#include "policy/map/inventory.h"
+#include "replication/meta/meta.h"
+
+/* Call it before the target and its streams leave the map. */
+void meta_removed_remember(struct cluster_map *map, const struct backup_target *target, uint64_t now_us);
+void meta_removed_target_attached(struct cluster_map *map, const struct backup_target *target);
+/* Stops keeping records for the removed targets of that name. They stay listed, in case a backup has survived. */
+bool meta_removed_forget(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);
+/* Takes over a predecessor's list. The records that its shards kept for those targets may be in no backup. */
+void meta_removed_adopt(struct cluster_map *map, const struct removed_targets *inherited);
+
+#endif
