@@ -60,6 +60,14 @@ static bool has_heir(const struct cluster_map *map, const struct map_shard *shar
 	return false;
 }
 
+static bool all_have_heirs(const struct cluster_map *map, const struct map_shard *shards, uint32_t count)
+{
+	for (uint32_t i = 0; i < count; i++)
+		if (!has_heir(map, &shards[i]))
+			return false;
+	return true;
+}
+
 /* Without an heir, the records remain only in the attached targets. */
 static bool check_records_kept(const struct cluster_map *map, const struct policy *policy, struct meta_result *result)
 {
@@ -67,18 +75,27 @@ static bool check_records_kept(const struct cluster_map *map, const struct polic
 	uint32_t count;
 	const struct map_shard *shards = map_shards_of(map, policy->id, &count);
 
-	for (uint32_t i = 0; holders != 0 && i < count; i++) {
-		const char *target = map->inventory->targets[__builtin_ctzll(holders)].name;
+	if (holders == 0 || all_have_heirs(map, shards, count))
+		return true;
+	const char *target = map->inventory->targets[__builtin_ctzll(holders)].name;
 
-		if (!has_heir(map, &shards[i]))
-			return meta_refuse(result, STATUS_CONFLICT, 0,
-				TEXTS("backup target ", target,
-					" is not attached, and may lack the erasures of policy ", policy->name,
-					", whose nodes serve no other policy that could keep them"),
-				TEXTS("add the target; or, if it is gone for good, run `domctl backup target remove ",
-					target, "`"));
+	return meta_refuse(result, STATUS_CONFLICT, 0,
+		TEXTS("backup target ", target, " is not attached, and may lack the erasures of policy ", policy->name,
+			", whose nodes serve no other policy that could keep them"),
+		TEXTS("add the target; or, if it is gone for good, run `domctl backup target remove ", target, "`"));
+}
+
+/* `inherited`: another policy takes over the erasure records of the deleted one. */
+static void note_in_removed_targets(struct removed_targets *removed, uint64_t policy, bool inherited)
+{
+	for (struct removed_target *at = removed->at; at < removed->at + removed->count; at++) {
+		if (!removed_target_may_hold(at, policy))
+			continue;
+		if (inherited) /* The replicas choose the heir, so any policy may now have records for this target. */
+			memset(at->history, UINT8_MAX, sizeof(at->history));
+		else if (at->lost_us < at->removed_us)
+			at->lost_us = at->removed_us;
 	}
-	return true;
 }
 
 void meta_remove_elements(void *array, uint32_t *count, size_t element_size, ptrdiff_t first, uint32_t removed)
@@ -108,6 +125,7 @@ static bool apply_policy_delete(
 
 	uint32_t count;
 	const struct map_shard *shards = meta_shards_of(map, policy->id, &count);
+	note_in_removed_targets(&map->inventory->removed, policy->id, count > 0 && all_have_heirs(map, shards, count));
 	if (count > 0)
 		meta_remove_elements(map->shards, &map->shard_count, sizeof(*shards), shards - map->shards, count);
 	for (uint32_t i = map->version_count; i-- > 0;)

@@ -3,6 +3,7 @@
  * exclusions. Keys without a binding count as those of policy 0. See backup/backup.h. */
 #include "base/hash.h"
 #include "replication/meta/backup/inventory.h"
+#include "replication/meta/backup/removed.h"
 
 enum { UNKNOWN_OWNER = BACKUP_POLICY_SLOTS };
 
@@ -89,7 +90,7 @@ void meta_backup_history_before(
 	const struct cluster_map *map, const struct change *change, struct backup_ownership *before)
 {
 	before->taken = false;
-	if (map->backup.target_count + map->inventory->target_count > 0 &&
+	if (map->backup.target_count + map->inventory->target_count + map->inventory->removed.count > 0 &&
 		!change_has_trait(change->kind, CHANGE_KEEPS_RULES))
 		meta_backup_ownership(map, before);
 }
@@ -118,6 +119,7 @@ void meta_backup_history_after(struct cluster_map *map, const struct backup_owne
 	meta_backup_ownership(map, &after);
 	meta_backup_changed_slots(before, &after, changed);
 	meta_inventory_follow_keys(map, before, changed);
+	meta_removed_follow_keys(map, changed);
 	/* A key that gets an exact binding may come from any policy, but goes only to that binding's. */
 	const bool binds_keys = map_feature(map, FEATURE_ERASE_EVIDENCE) && after.exact_count > before->exact_count;
 

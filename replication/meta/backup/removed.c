@@ -103,3 +103,18 @@ void meta_removed_adopt(struct cluster_map *map, const struct removed_targets *i
 		raise_to(&entry->lost_us, at->lost_us);
 	}
 }
+
+void meta_removed_follow_keys(struct cluster_map *map, const bool changed[BACKUP_POLICY_SLOTS])
+{
+	struct removed_targets *removed = &map->inventory->removed;
+
+	for (struct removed_target *at = removed->at; at < removed->at + removed->count; at++) {
+		bool holds = false;
+
+		for (unsigned slot = 0; slot < BACKUP_POLICY_SLOTS; slot++)
+			holds |= changed[slot] && removed_target_may_hold(at, slot);
+		for (unsigned slot = 0; holds && slot < BACKUP_POLICY_SLOTS; slot++)
+			if (changed[slot])
+				removed_target_add_policy(at, slot);
+	}
+}

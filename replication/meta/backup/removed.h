@@ -13,5 +13,7 @@ void meta_removed_target_attached(struct cluster_map *map, const struct backup_t
 bool meta_removed_forget(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);
 /* Takes over a predecessor's list. The records that its shards kept for those targets may be in no backup. */
 void meta_removed_adopt(struct cluster_map *map, const struct removed_targets *inherited);
+/* After a change in which the policies in `changed` may have exchanged keys. */
+void meta_removed_follow_keys(struct cluster_map *map, const bool changed[BACKUP_POLICY_SLOTS]);
 
 #endif

@@ -269,6 +269,57 @@ static void test_a_successor_distrusts_a_removed_target(void **state)
 	assert_false(has_lost_erasures(map, EU_STORE, began_us));
 }
 
+static void add_policy_in(const char *name, const char *store_in)
+{
+	struct policy policy = policy_of(name, store_in, 1, SPREAD_ZONE);
+
+	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
+}
+
+static void delete_policy(const char *name)
+{
+	struct change change = { .kind = CHANGE_POLICY_DELETE };
+
+	snprintf(change.deleted_policy, sizeof(change.deleted_policy), "%s", name);
+	assert_int_equal(apply(map, &change).status, STATUS_OK);
+}
+
+/* Adds and removes a target that has the keys of one slot. */
+static void remove_holder_of(uint64_t policy, uint8_t store)
+{
+	struct backup_change used = adding_store("used", "us", store);
+
+	backup_history_add(&used.target, policy);
+	accept(map, used);
+	accept(map, naming(BACKUP_REMOVE_TARGET, "used"));
+}
+
+static void test_a_removed_target_loses_the_erasures_of_the_last_heir(void **state)
+{
+	(void)state;
+	add_policy_in("us", "us");
+	add_policy_in("heir", "us");
+	add_policy_in("eu", "eu");
+	remove_holder_of(map_policy_by_name(map, "us")->id, US_STORE);
+	remove_holder_of(map_policy_by_name(map, "eu")->id, OTHER_STORE);
+	delete_policy("us");
+	assert_false(has_lost_erasures(map, US_STORE, NOON));
+	delete_policy("heir");
+	accept(map, adding_store("us", "us", US_STORE));
+	assert_true(has_lost_erasures(map, US_STORE, NOON));
+	assert_false(has_lost_erasures(map, US_STORE, NOON + 1));
+	assert_false(has_lost_erasures(map, OTHER_STORE, NOON));
+}
+
+static void test_a_removed_target_follows_its_keys(void **state)
+{
+	(void)state;
+	accept(map, naming(BACKUP_REMOVE_TARGET, "eu"));
+	remove_holder_of(0, US_STORE);
+	create_policy(map, "us");
+	assert_true(removed_target_may_hold(map->inventory->removed.at, map_policy_by_name(map, "us")->id));
+}
+
 static void test_a_repeated_restore_takes_only_what_is_new(void **state)
 {
 	(void)state;
@@ -673,6 +724,8 @@ int main(void)
 		TEST(test_only_a_removed_target_can_be_forgotten),
 		TEST(test_a_full_list_of_removed_targets_distrusts_old_backups),
 		TEST(test_a_successor_distrusts_a_removed_target),
+		TEST(test_a_removed_target_loses_the_erasures_of_the_last_heir),
+		TEST(test_a_removed_target_follows_its_keys),
 		TEST(test_a_repeated_restore_takes_only_what_is_new),
 		TEST(test_only_a_whole_and_complete_restore_counts),
 		TEST(test_a_second_disaster_inherits_what_was_lacking),
