@@ -68,10 +68,22 @@ static bool all_have_heirs(const struct cluster_map *map, const struct map_shard
 	return true;
 }
 
+/* The absent targets that may need the policy's records. It may have inherited those of a deleted policy. */
+static uint64_t absent_holders_of(const struct cluster_map *map, const struct policy *policy)
+{
+	const struct inventory *inventory = map->inventory;
+	uint64_t holders = inventory_holders_of(map, policy->name);
+
+	for (uint32_t i = 0; i < inventory->policy_count; i++)
+		if (!inventory->policies[i].unrestored && map_policy_by_name(map, inventory->policies[i].name) == NULL)
+			holders |= inventory->policies[i].holders;
+	return holders;
+}
+
 /* Without an heir, the records remain only in the attached targets. */
 static bool check_records_kept(const struct cluster_map *map, const struct policy *policy, struct meta_result *result)
 {
-	const uint64_t holders = inventory_holders_of(map, policy->name);
+	const uint64_t holders = absent_holders_of(map, policy);
 	uint32_t count;
 	const struct map_shard *shards = map_shards_of(map, policy->id, &count);
 

@@ -187,6 +187,39 @@ static void test_a_policy_without_an_heir_stays_while_its_target_is_absent(void 
 	assert_int_equal(try_deleting("us", "us").status, STATUS_OK);
 }
 
+static void test_the_last_heir_stays_while_a_deleted_policys_target_is_absent(void **state)
+{
+	struct change deletion = { .kind = CHANGE_POLICY_DELETE, .deleted_policy = "us" };
+	struct policy heir = policy_of("heir", "us", 1, SPREAD_ZONE);
+
+	(void)state;
+	assert_int_equal(apply_rules(lost, &heir, 1, NULL, 0).status, STATUS_OK);
+	adopt(map, lost);
+	for (uint32_t i = 0; i < map->inventory->policy_count; i++) {
+		struct inherited_policy *inherited = &map->inventory->policies[i];
+
+		inherited->unrestored = false;
+		inherited->holders = strcmp(inherited->name, "us") == 0;
+	}
+	assert_int_equal(try_deleting("us", "us").status, STATUS_CONFLICT);
+	assert_int_equal(try_deleting("heir", "us").status, STATUS_OK);
+	assert_int_equal(apply(map, &deletion).status, STATUS_OK);
+	assert_refused(try_deleting("heir", "us"), STATUS_CONFLICT, "target us is not attached");
+}
+
+static void test_a_target_gets_its_records_again_only_on_request(void **state)
+{
+	struct backup_change again = adding_store("eu", "eu/de", EU_STORE);
+
+	(void)state;
+	accept(map, again);
+	assert_int_equal(backup_target_by_name(&map->backup, "eu")->times_readded, 0);
+	again.target.times_readded = 1;
+	accept(map, again);
+	accept(map, again);
+	assert_int_equal(backup_target_by_name(&map->backup, "eu")->times_readded, 2);
+}
+
 static void test_a_policy_with_an_heir_goes_while_its_target_is_absent(void **state)
 {
 	(void)state;
@@ -719,6 +752,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_it_empties_as_targets_and_policies_return),
 		TEST(test_a_policy_without_an_heir_stays_while_its_target_is_absent),
+		TEST(test_the_last_heir_stays_while_a_deleted_policys_target_is_absent),
+		TEST(test_a_target_gets_its_records_again_only_on_request),
 		TEST(test_a_policy_with_an_heir_goes_while_its_target_is_absent),
 		TEST(test_a_removed_target_is_remembered_until_it_is_writable_again),
 		TEST(test_only_a_removed_target_can_be_forgotten),
