@@ -16,10 +16,14 @@ static uint8_t kind_of(uint8_t action)
 static void addition_codec(struct codec codec, struct backup_target *target)
 {
 	bool has_identity = backup_identity_is_known(target->identity);
+	bool resends = has_identity && target->times_readded != 0;
 
 	if (!CODEC_TAIL(codec, target->read_only || has_identity))
 		return;
-	CODEC_FLAGS(codec, &target->read_only, &has_identity);
+	CODEC_FLAGS(codec, &target->read_only, &has_identity, &resends);
+	CODEC_CHECK(codec, has_identity || !resends);
+	if (codec.in != NULL)
+		target->times_readded = resends;
 	if (has_identity)
 		CODEC_RAW(codec, target->identity);
 	CODEC_CHECK(codec, has_identity ? backup_identity_is_known(target->identity) : target->read_only);

@@ -104,6 +104,7 @@ void backups_add_again(struct world *world, unsigned number)
 		.target = listed != NULL ? *listed : target->removed };
 
 	add.target.identity[0] = 1;
+	add.target.times_readded = listed != NULL;
 	if (submit(world, &add, true) != STATUS_OK)
 		world_fail(world, "cannot add target %s again: %s", target->name, found_detail());
 	else

@@ -59,6 +59,8 @@ static int add_target(struct session *session)
 		.node_credentials = flag_given(invocation, "node-credentials") };
 	int code = read_target(session, &backup.target);
 
+	/* The store may be an older copy of itself. `cluster up` repeats additions as a routine, and does not ask. */
+	backup.target.times_readded = backup_target_by_name(&session->map->backup, backup.target.name) != NULL;
 	if (code == EXIT_OK)
 		code = backup_check_with_meta(session, &backup, "the target was not added");
 	if (code == EXIT_OK && !invocation->dry_run)

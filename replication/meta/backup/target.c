@@ -119,7 +119,7 @@ static void update_target(struct cluster_map *map, struct backup_target *target,
 	struct backup_state *state = &map->backup;
 
 	target->revision++;
-	if (map_feature(map, FEATURE_INVENTORY))
+	if (map_feature(map, FEATURE_INVENTORY) && wanted->times_readded != 0) /* In a change, it asks for that. */
 		target->times_readded++;
 	target->archive = wanted->archive;
 	memcpy(target->identity, wanted->identity, sizeof(target->identity));
