@@ -11,8 +11,7 @@ bool txn_is_too_old(const struct txn_admission *admission, uint64_t start_us)
 /* A start in the future would later raise the floor above the present, and so lock out everybody else. */
 bool txn_may_begin(const struct txn_admission *admission, uint64_t start_us, uint64_t now_us)
 {
-	return !txn_is_too_old(admission, start_us) && start_us <= now_us + TXN_AHEAD_MAX_US &&
-	       now_us >= admission->drain_until_us;
+	return !txn_is_too_old(admission, start_us) && start_us <= now_us + TXN_AHEAD_MAX_US;
 }
 
 bool txn_is_in_time(uint64_t start_us, uint64_t version_us)

@@ -198,7 +198,21 @@ static enum status prevent(struct driver *driver, struct change_record *change, 
 
 /* --- PREPARE and LOCK --------------------------------------------------------------------------------------- */
 
-static bool may_join(const struct driver *driver, const struct change_record *change, const struct txn_step *step,
+/* A fence has only its version's time, which stands still while it is ahead of the clock. The first transaction that
+ * carries the leader's clock therefore limits the drain by that. */
+static bool meets_drain(struct driver *driver, struct change_record *change)
+{
+	struct txn_admission *admission = &replica_intents(driver)->table->admission;
+	const uint64_t time_us = entry_time_us(&change->command, change->entry.version);
+
+	if (change->command.clock_us != 0 && admission->drain_until_us > time_us + TXN_DRAIN_US) {
+		admission->drain_until_us = time_us + TXN_DRAIN_US;
+		intents_store_admission(driver, change->batch);
+	}
+	return time_us < admission->drain_until_us;
+}
+
+static bool may_join(struct driver *driver, struct change_record *change, const struct txn_step *step,
 	const struct txn_record *record)
 {
 	const struct intent_table *table = replica_intents(driver)->table;
@@ -209,8 +223,8 @@ static bool may_join(const struct driver *driver, const struct change_record *ch
 		return record->standing.outcome != TXN_ABORTED && record->standing.start_us == step->start_us &&
 		       bytes_equal(bytes_of(record->list, record->list_size), step->list) &&
 		       table->bytes < 2 * (uint64_t)HELD_BYTES_MAX;
-	return txn_may_begin(&table->admission, step->start_us, now_us(change)) && table->records.count < RECORDS_MAX &&
-	       table->bytes < HELD_BYTES_MAX;
+	return txn_may_begin(&table->admission, step->start_us, now_us(change)) && !meets_drain(driver, change) &&
+	       table->records.count < RECORDS_MAX && table->bytes < HELD_BYTES_MAX;
 }
 
 static enum status judge_locks(struct driver *driver, struct change_record *change, const struct txn_step *step)

@@ -723,6 +723,25 @@ static void test_a_reservation_ends_while_versions_stand_still(void **state)
 	(void)prepare(later, TXN(putting("a", "2")));
 }
 
+static void test_an_abandoned_drain_ends_while_versions_stand_still(void **state)
+{
+	(void)state;
+	const uint64_t ahead_us = cluster.time.wall_us + 3600 * (uint64_t)SECOND_US;
+	const struct command fence = { .kind = COMMAND_FENCE, .operation = 5, .key = bytes_text("in/") };
+	struct txn_step holder = attempt(1), early = attempt(2), later = attempt(3);
+
+	driver_raise_versions(driver_at(leader()), hlc_next(0, ahead_us));
+	holder.start_us = early.start_us = later.start_us = ahead_us;
+	(void)prepare(holder, TXN(putting("in/a", "1")));
+	assert_int_equal(status_of(fence), STATUS_LOCKED);
+	assert_int_equal(status_of(piece_of(early, 1, TXN(putting("out", "1")))), STATUS_TXN_ABORTED);
+	cluster_run(&cluster, TXN_DRAIN_US / 2000);
+	assert_int_equal(status_of(piece_of(early, 1, TXN(putting("out", "1")))), STATUS_TXN_ABORTED);
+	cluster_run(&cluster, TXN_DRAIN_US / 2000 + 100);
+	(void)prepare(later, TXN(putting("out", "2")));
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
 static bool would_stall(struct txn_step step, uint64_t other_shard)
 {
 	const struct txn_participant participants[] = { { SHARD_GROUP, 1 }, { other_shard, 2 }, { PEER + 9, 1 } };
@@ -925,6 +944,7 @@ int main(void)
 		TEST(test_a_replica_that_was_never_asked_blames_no_other_key),
 		TEST(test_the_state_survives_a_restart),
 		TEST(test_a_reservation_ends_while_versions_stand_still),
+		TEST(test_an_abandoned_drain_ends_while_versions_stand_still),
 		TEST(test_a_reservation_survives_a_restart),
 		TEST(test_the_order_of_locks_does_not_matter),
 	};
