@@ -36,6 +36,7 @@
 #include "server/node/placement/old_fences.h"
 #include "server/node/reply.h"
 #include "server/replica/feed/move.h"
+#include "server/replica/recovery/rebuild.h"
 #include "wire/command_copy.h"
 
 enum {
@@ -555,6 +556,8 @@ static void rebind_adopt(struct node *node, uint64_t from, const struct message 
 	if (!residency_adopt_receive(node, shard->policy, status))
 		status = STATUS_RESIDENCY_REFUSED;
 	if (status == STATUS_OK && residency_evacuates(node, hosted))
+		status = STATUS_BUSY;
+	if (status == STATUS_OK && driver_is_closed(hosted->driver)) /* Its fence would cover the new keys too. */
 		status = STATUS_BUSY;
 	if (status == STATUS_OK &&
 		!check_room(node, hosted, map_operation_find(node_map_in_force(node), adopt->operation), !empty))
