@@ -536,11 +536,12 @@ static void expect_log_refuses_entry(void)
 		world_fail(play.world, "a client's entry was not refused by the log of the closed directory");
 }
 
-/* Sends one request of a check to the leader of the directory's only shard. Returns whether that is closed. */
-static bool is_closed_after(enum check_step step, uint32_t pass)
+/* Sends one request of a check to the leader of the directory's shard at this position. Returns whether that is
+ * closed. */
+static bool is_closed_after(unsigned position, enum check_step step, uint32_t pass)
 {
 	uint32_t count;
-	const struct map_shard *shard = directory_shards(&count);
+	const struct map_shard *shard = &directory_shards(&count)[position];
 	const struct check_request request = {
 		.step = (uint8_t)step, .shard = shard->id, .range_epoch = shard->range_epoch, .ticket = 1, .pass = pass
 	};
@@ -574,18 +575,41 @@ static void move_customer(const char *name, const char *home)
 	story_wait_ms(play.world, 10000);
 }
 
+/* Whether the shard serves after a pass that has found nothing missing. */
+static bool pass_reopens(unsigned position, uint32_t pass)
+{
+	(void)is_closed_after(position, CHECK_SHARD, pass);
+	return !is_closed_after(position, CHECK_REOPEN, pass);
+}
+
+/* Uses passes 1 to 3. */
+static void outlast_claims(unsigned position)
+{
+	if (pass_reopens(position, 1) || pass_reopens(position, 2))
+		world_fail(play.world, "the directory has reopened while claims on its lost entries are valid");
+	for (unsigned i = 0; i < play.world->node_count; i++)
+		play.world->nodes[i].wall_error_us += (int64_t)(SUBJECT_CLAIM_US + SUBJECT_CLAIM_US / 10);
+	play.world->stats.clock_steps++;
+	story_wait_ms(play.world, 10000);
+	if (pass_reopens(position, 3))
+		world_fail(
+			play.world, "a pass that may have begun before the claims expired has reopened the directory");
+}
+
 static void expect_doubtful_passes_refused(void)
 {
-	if (!is_closed_after(CHECK_REOPEN, 1))
+	outlast_claims(0);
+	if (!is_closed_after(0, CHECK_REOPEN, 4))
 		world_fail(play.world, "a pass that began at another leader has reopened the directory");
-	(void)is_closed_after(CHECK_SHARD, 2);
+	(void)is_closed_after(0, CHECK_SHARD, 5);
 	move_customer("cust/7", "eu-home");
-	if (!is_closed_after(CHECK_REOPEN, 2))
+	if (!is_closed_after(0, CHECK_REOPEN, 5))
 		world_fail(play.world, "a pass during which a subject moved has reopened the directory");
 	move_customer("cust/7", "us-home");
 }
 
-static void split_and_begin_merge(void)
+/* Only the half at position `reopened` serves when the upper one is to be merged into the lower. */
+static void split_and_begin_merge(unsigned reopened)
 {
 	static struct change change;
 	uint32_t count;
@@ -596,7 +620,11 @@ static void split_and_begin_merge(void)
 		return;
 	}
 	story_wait_ms(play.world, 20000);
-	expect_closed("after a split");
+	expect_check(0, true, false);
+	expect_closed("after a split, and a repair that came too early");
+	outlast_claims(reopened);
+	if (!pass_reopens(reopened, 4))
+		world_fail(play.world, "a rebuilt shard stays closed after the claims have expired");
 	const struct map_shard *halves = directory_shards(&count);
 	change = (struct change){ .kind = CHANGE_SHARD_MERGE,
 		.range = { .shard = halves[0].id, .merged = halves[count - 1].id } };
@@ -605,7 +633,7 @@ static void split_and_begin_merge(void)
 	story_wait_ms(play.world, 20000);
 	(void)directory_shards(&count);
 	if (count != 2)
-		world_fail(play.world, "a closed shard was merged into another");
+		world_fail(play.world, "a closed shard was merged with one that serves");
 }
 
 static void expect_rebuilt(void)
@@ -640,7 +668,8 @@ static void play_emptied(struct world *world)
 		expect_closed("after the recovery");
 		use_keys(0);
 		expect_log_refuses_entry();
-		expect_doubtful_passes_refused();
+		if (!reshapes)
+			expect_doubtful_passes_refused();
 		expect_check(lost, false, false);
 		/* The operator does not reach the US home. */
 		uint64_t unreached = lost;
@@ -651,7 +680,7 @@ static void play_emptied(struct world *world)
 		operator_replace_fenced(world);
 	}
 	if (going() && reshapes)
-		split_and_begin_merge();
+		split_and_begin_merge((unsigned)(world->seed / 2 % 2));
 	if (going())
 		expect_check(0, true, true);
 	if (going()) {

@@ -112,10 +112,19 @@ bool check_has_closed_shard(const struct check *check)
 	return false;
 }
 
-/* What waits for a shard that is down will not settle. If no finding keeps a shard closed, a job does. */
+static bool has_shard_due_to_reopen(const struct check *check)
+{
+	for (uint32_t i = 0; i < check->map->shard_count; i++)
+		if (check->shards[i].state.closed && check->shards[i].state.ended)
+			return true;
+	return false;
+}
+
+/* What waits for a shard that is down will not settle. If no finding keeps a shard closed beyond its time, a job
+ * does. */
 static bool wait_to_settle(const struct check *check, const struct findings *findings)
 {
-	const bool changing = check->unsettled > 0 || (findings->count == 0 && check_has_closed_shard(check));
+	const bool changing = check->unsettled > 0 || (findings->count == 0 && has_shard_due_to_reopen(check));
 	bool in_time = changing && count_unread(check) == 0;
 
 	for (unsigned i = 0; in_time && i < WAIT_PAUSES; i++)

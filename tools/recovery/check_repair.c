@@ -2,6 +2,8 @@
  * that the finding rests on in that shard. One that fails is left to the next pass. */
 #include "tools/recovery/check_pass.h"
 
+#include "replication/recovery/reopening.h"
+
 struct write_batch {
 	struct check *check;
 	struct checked_shard *shard;
@@ -158,14 +160,16 @@ bool check_repair(struct check *check, struct findings *findings)
 	return attempted;
 }
 
-/* Whether the pass has seen every subject and alias. A transaction from before the recovery may yet commit an alias. */
+/* Whether the pass has seen every subject and alias. An open transaction may yet commit one that rests on a
+ * lost row. */
 static bool saw_all_subjects(const struct check *check, const struct checked_shard *directory)
 {
 	for (const struct checked_shard *at = check->shards; at < check->shards + check->map->shard_count; at++) {
 		const uint64_t oldest = at->state.txns.oldest;
 
 		if (check_may_have_aliases(check, at) &&
-			(!at->read || (oldest != 0 && oldest < directory->state.loss.resumed)))
+			(!at->read || (oldest != 0 &&
+					      hlc_wall_us(oldest) < reopening_time_us(directory->state.loss.resumed))))
 			return false;
 	}
 	return true;
@@ -177,7 +181,7 @@ bool check_reopen(struct check *check)
 	bool attempted = false;
 
 	for (struct checked_shard *shard = check->shards; shard < check->shards + check->map->shard_count; shard++) {
-		if (!shard->state.closed || shard->lacks_rows || !saw_all_subjects(check, shard))
+		if (!shard->state.closed || !shard->state.ended || shard->lacks_rows || !saw_all_subjects(check, shard))
 			continue;
 		(void)check_call(check, shard, &(struct check_request){ .step = CHECK_REOPEN }, &answer);
 		attempted = true;

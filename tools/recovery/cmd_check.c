@@ -38,6 +38,7 @@ static int parse_choices(const struct invocation *invocation, struct check *chec
 
 static int report(const struct invocation *invocation, struct session *session, const struct check *check)
 {
+	static const char incomplete[] = "the check is incomplete";
 	char outage[DOM_MESSAGE_SIZE] = "";
 	json_t *view = check_view_new(check), *items = json_array();
 
@@ -53,7 +54,10 @@ static int report(const struct invocation *invocation, struct session *session, 
 			"run the command that each finding names", "%s", outage);
 	if (check_is_complete(check))
 		return EXIT_OK;
-	return fail(invocation, "DOM-S021", "the check is incomplete",
+	const int code = check_fail_if_early(invocation, check, incomplete);
+	if (code != EXIT_OK)
+		return code;
+	return fail(invocation, "DOM-S021", incomplete,
 		"remove the cause that the result names, and run the command again", "%s", outage);
 }
 

@@ -75,6 +75,9 @@ static int report_reconciliation(
 	if (check_missed_target(check, recovery))
 		return fail(invocation, "DOM-S021", what, "run `domctl cluster check --repair`",
 			"a recovered shard did not answer the check");
+	const int code = check_fail_if_early(invocation, check, what);
+	if (code != EXIT_OK)
+		return code;
 	if (check_has_closed_shard(check))
 		return fail(invocation, "DOM-S021", what,
 			"make every home available, decide the findings, and run `domctl cluster check --repair`",

@@ -22,7 +22,8 @@ struct check_session {
 	struct node *node;
 	struct hosted *hosted;
 	uint64_t ticket;
-	uint64_t used_ns; /* When its latest request arrived. */
+	uint64_t used_ns;    /* When its latest request arrived. */
+	bool claims_expired; /* That request came at or after reopening_time_us(). */
 	struct shard_loss loss;
 	struct lost_erasures *erasures; /* NULL unless the shard was recovered. */
 
@@ -31,6 +32,7 @@ struct check_session {
 	uint64_t ready_index;	    /* Nothing is read before this index is applied. */
 	uint64_t opening_term;	    /* The term in which its CHECK_SHARD arrived; 0 if another leader got that. */
 	uint64_t unrecorded_moves;  /* The node's count when it began (subject_jobs.h). */
+	bool follows_claims;	    /* A request of an earlier pass had found `claims_expired`. */
 	struct buffer *scanned;	    /* The last key that the scan has dealt with; NULL before the first. */
 	struct check_answer totals; /* Only the scan's fields are used. */
 	struct packer aliases;	    /* Items that have not been sent yet. Owns its data. */

@@ -1,6 +1,7 @@
 /* Admits the requests of a check, keeps its sessions and answers; see check_session.h. */
 #include "server/node/recovery/check_verbs.h"
 
+#include "replication/recovery/reopening.h"
 #include "server/node/placement/moves.h"
 #include "server/node/recovery/check_session.h"
 #include "server/node/reply.h"
@@ -90,6 +91,7 @@ static void begin_pass(struct check_session *session, const struct check_request
 	session->pass = request->pass;
 	session->opening_term = request->step == CHECK_SHARD ? term_of(session) : 0;
 	session->unrecorded_moves = subject_jobs_state(session->node)->unrecorded_moves;
+	session->follows_claims = session->claims_expired;
 	session->ready_index = group_last_position(driver_group(session->hosted->driver)).index;
 }
 
@@ -208,11 +210,15 @@ void check_proposals_made(struct check_session *session)
 
 /* A pass reads the homes at different times, so it can miss a subject that moves meanwhile. Such a move sends this
  * shard a step for each of its rows before the source deletes them, and that step finds the row missing. The pass
- * therefore counts only if this node has led throughout, and has seen no such step. */
+ * therefore counts only if this node has led throughout, and has seen no such step.
+ *
+ * It also misses a subject whose first write is still to come, so all claims must have expired before it began. A pass
+ * may reach a home before this shard, so only the pass before it can show that. */
 static void reopen(struct check_session *session)
 {
 	session->proposals = 1;
-	if (driver_is_closed(session->hosted->driver) && session->opening_term == term_of(session) &&
+	if (driver_is_closed(session->hosted->driver) && session->follows_claims &&
+		session->opening_term == term_of(session) &&
 		session->unrecorded_moves == subject_jobs_state(session->node)->unrecorded_moves)
 		check_propose(session, &(struct command){ .kind = COMMAND_UNFENCE, .operation = CHECK_FENCE_ID }, 0);
 	check_proposals_made(session);
@@ -235,8 +241,8 @@ static bool take_step(struct check_session *session, const struct check_request 
 	else if (request->step == CHECK_REOPEN)
 		reopen(session);
 	else
-		check_reply(
-			session, CHECK_READY, false, bytes_of("a", node_map_in_force(session->node)->has_alias_secret));
+		check_reply(session, CHECK_READY, session->claims_expired && driver_is_closed(session->hosted->driver),
+			bytes_of("a", node_map_in_force(session->node)->has_alias_secret));
 	return true;
 }
 
@@ -262,6 +268,7 @@ static struct check_session *admit(struct node *node, const struct check_request
 	session->used_ns = node_now_ns(node);
 	if (session->pass != request->pass)
 		begin_pass(session, request);
+	session->claims_expired = node_time(node).wall_us >= reopening_time_us(session->loss.resumed);
 	if (session->erasures != NULL && !lost_erasures_load(session->erasures))
 		return NULL;
 	return request->step == CHECK_SHARD || driver_applied(hosted->driver) >= session->ready_index ? session : NULL;

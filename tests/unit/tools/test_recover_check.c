@@ -236,7 +236,7 @@ static void test_a_directory_reopens_only_if_no_subject_can_be_hidden(void **sta
 		{ .shard = &shards[DESTINATION],
 			.node = 2,
 			.read = true,
-			.state = { .closed = true, .loss.resumed = 100 } } };
+			.state = { .closed = true, .ended = true, .loss.resumed = 100 } } };
 	struct cluster_map bound = map;
 	struct check check = {
 		.io = { .ask = ask_leader, .pause = no_pause }, .map = &bound, .shards = checked, .pass = 1
@@ -247,9 +247,12 @@ static void test_a_directory_reopens_only_if_no_subject_can_be_hidden(void **sta
 	bound.binding_count = 1;
 	assert_false(check_reopen(&check)); /* The home is unread. */
 	checked[SOURCE].read = true;
-	checked[SOURCE].state.txns.oldest = 99;
+	checked[SOURCE].state.txns.oldest = hlc_next(0, SUBJECT_CLAIM_US); /* It may hold a claim. */
 	assert_false(check_reopen(&check));
-	checked[SOURCE].state.txns.oldest = 101;
+	checked[SOURCE].state.txns.oldest = hlc_next(0, reopening_time_us(100));
+	checked[DESTINATION].state.ended = false;
+	assert_false(check_reopen(&check));
+	checked[DESTINATION].state.ended = true;
 	assert_true(check_reopen(&check));
 
 	/* The alias's subject is moving, so there is no finding. */

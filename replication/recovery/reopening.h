@@ -1,0 +1,19 @@
+/* When a directory shard that has started empty may serve again (docs/internals/recovery.md). Pure.
+ *
+ * In its answer to CHECK_SHARD, a closed shard sets `ended` once its leader's clock has reached that time. */
+#ifndef DOMICILE_REPLICATION_RECOVERY_REOPENING_H
+#define DOMICILE_REPLICATION_RECOVERY_REOPENING_H
+
+#include "replication/cluster_clock.h"
+#include "replication/group/hlc.h"
+#include "wire/subject.h"
+
+/* The Unix time from which no home accepts a claim that rests on a lost entry. `resumed` is the version at which the
+ * shard started empty. Four clocks may each be off: the lost leader's, the rebuilding node's, the present leader's and
+ * the home's. */
+static inline uint64_t reopening_time_us(uint64_t resumed)
+{
+	return hlc_wall_us(resumed) + SUBJECT_CLAIM_US + 4 * (uint64_t)CLOCK_TOLERANCE_US;
+}
+
+#endif
