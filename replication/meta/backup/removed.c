@@ -38,11 +38,22 @@ static struct removed_target *enter(
 	return &removed->at[removed->count++];
 }
 
+/* Whether the same store stays attached under another name, and so goes on getting the records. */
+static bool has_twin(const struct backup_state *state, const struct backup_target *target)
+{
+	const struct absent_target store = absent_target_of(target);
+
+	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
+		if (at != target && !at->read_only && absent_target_is(&store, at))
+			return true;
+	return false;
+}
+
 void meta_removed_remember(struct cluster_map *map, const struct backup_target *target, uint64_t now_us)
 {
 	const struct backup_state *state = &map->backup;
 
-	if (!map_feature(map, FEATURE_INVENTORY) || backup_target_is_blank(state, target))
+	if (!map_feature(map, FEATURE_INVENTORY) || backup_target_is_blank(state, target) || has_twin(state, target))
 		return;
 	struct removed_target *entry =
 		enter(&map->inventory->removed, target->name, target->fingerprint, target->identity);

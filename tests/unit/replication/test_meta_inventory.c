@@ -262,6 +262,14 @@ static void test_a_removed_target_is_remembered_until_it_is_writable_again(void 
 	assert_int_equal(lost->inventory->removed.count, 0);
 }
 
+static void test_a_target_that_stays_under_another_name_is_not_remembered(void **state)
+{
+	(void)state;
+	accept(lost, adding_store("moved", "us/us-east-1", US_STORE));
+	accept(lost, naming(BACKUP_REMOVE_TARGET, "us"));
+	assert_int_equal(lost->inventory->removed.count, 0);
+}
+
 static void test_only_a_removed_target_can_be_forgotten(void **state)
 {
 	(void)state;
@@ -756,6 +764,7 @@ int main(void)
 		TEST(test_a_target_gets_its_records_again_only_on_request),
 		TEST(test_a_policy_with_an_heir_goes_while_its_target_is_absent),
 		TEST(test_a_removed_target_is_remembered_until_it_is_writable_again),
+		TEST(test_a_target_that_stays_under_another_name_is_not_remembered),
 		TEST(test_only_a_removed_target_can_be_forgotten),
 		TEST(test_a_full_list_of_removed_targets_distrusts_old_backups),
 		TEST(test_a_successor_distrusts_a_removed_target),
