@@ -159,6 +159,8 @@ int restore_make_plan(struct restore_plan *plan)
 		code = restore_choose_points(plan);
 	if (code == EXIT_OK)
 		code = restore_check_settings(plan);
+	if (code == EXIT_OK)
+		code = restore_check_removed_targets(plan);
 	if (code != EXIT_OK)
 		return code;
 	restore_omit_predecessor(plan);

@@ -7,7 +7,9 @@
 #include "policy/backup/change.h"
 #include "policy/backup/inheritance.h"
 #include "policy/consent/approval.h"
+#include "policy/map/inventory.h"
 #include "replication/meta/meta.h"
+#include "tools/cli/errors.h"
 #include "tools/restore/omissions.h"
 #include "tools/restore/settings.h"
 
@@ -106,6 +108,32 @@ static void omit_feeds(
 			omit_feed(plan, predecessor->feeds[i].name, omissions);
 	for (uint32_t i = 0; first_id == 0 && i < predecessor->inventory->feed_count; i++)
 		omit_feed(plan, predecessor->inventory->feeds[i].definition.name, omissions);
+}
+
+int restore_check_removed_targets(const struct restore_plan *plan)
+{
+	const struct cluster_map *predecessor = predecessor_of(plan);
+
+	if (predecessor == NULL || plan->request.skips_lost_exclusions ||
+		!map_feature(plan->session.map, FEATURE_INVENTORY))
+		return EXIT_OK;
+	struct cluster_map *after = map_after_adoption(plan, predecessor);
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; code == EXIT_OK && i < plan->part_count; i++) {
+		const struct restore_source *source = &plan->parts[i].source;
+		const struct backup_target *target = backup_target_by_name(&after->backup, source->target);
+
+		if (target != NULL && removed_target_lost_erasures(&after->inventory->removed, target, source->version))
+			code = fail(plan->session.invocation, "DOM-B020",
+				"the backup may have erased keys; nothing was restored",
+				"restore from another target, or see `--ignore-lost-erasures` of `domctl backup "
+				"restore`",
+				"target %s may have missed erasures while it was removed, and their records are gone",
+				target->name);
+	}
+	free(after);
+	return code;
 }
 
 void restore_omit_predecessor(struct restore_plan *plan)
