@@ -112,7 +112,12 @@ static void marker_seen(struct subjects *run, struct subject_truth *truth, int h
 		run->homes[home], marker->state, marker->id, marker->generation, marker->peer);
 	truth->markers[home] = *marker;
 	truth->marker_versions[home] = row->version;
-	if (marker->state == SUBJECT_ERASING && (before.state != SUBJECT_ERASING || before.id != marker->id))
+	/* The marker is read some time after its entries were applied, so ERASING can go unseen. */
+	const bool erased_unseen =
+		marker->state == SUBJECT_TOMBSTONE && before.state == SUBJECT_OPEN && before.id == marker->id;
+
+	if (erased_unseen ||
+		(marker->state == SUBJECT_ERASING && (before.state != SUBJECT_ERASING || before.id != marker->id)))
 		erasure_began(run, truth, marker->id);
 	run->world->stats.subjects_moved += marker->state == SUBJECT_LEFT && before.state != SUBJECT_LEFT;
 	if (holds_keys(marker) && marker->id == truth->erased_id)
