@@ -51,10 +51,16 @@ static bool in_line(const uint8_t *last, const struct lineage *lineage, const ui
 	return memcmp(last, cluster, LINEAGE_ID_SIZE) == 0 || lineage_find(lineage, cluster) != NULL;
 }
 
+static bool has_backups(const struct history_question *question, const struct history_cluster *cluster)
+{
+	return cluster->last_cut != 0 &&
+	       !(question->own_unlisted && memcmp(cluster->id, question->map->cluster, LINEAGE_ID_SIZE) == 0);
+}
+
 static const struct history_cluster *with_backups(const struct history_question *question, const uint8_t *id)
 {
 	for (const struct history_cluster *at = question->clusters; at < question->clusters + question->count; at++)
-		if (memcmp(at->id, id, LINEAGE_ID_SIZE) == 0 && at->last_cut != 0)
+		if (memcmp(at->id, id, LINEAGE_ID_SIZE) == 0 && has_backups(question, at))
 			return at;
 	return NULL;
 }
@@ -85,7 +91,7 @@ static enum history_outcome find_source(const struct history_question *question,
 	if (*source != NULL)
 		return HISTORY_CLEAR;
 	for (const struct history_cluster *at = question->clusters; at < question->clusters + question->count; at++) {
-		if (at->last_cut != 0) {
+		if (has_backups(question, at)) {
 			*source = at;
 			candidates++;
 		}

@@ -27,6 +27,7 @@ struct history_question {
 	const struct history_cluster *named;  /* It made the backup that the operator named; NULL if none was. */
 	const struct history_cluster *chosen; /* The operator's --history; NULL without it. */
 	bool is_restoring;		      /* The cluster still lacks a policy of its ancestors. */
+	bool own_unlisted; /* It had no backup when they were listed. One that has ended since cannot be chosen. */
 };
 enum history_outcome {
 	HISTORY_CLEAR,

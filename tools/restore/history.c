@@ -206,14 +206,15 @@ static void warn_of_ignored(const struct restore_plan *plan, const struct cluste
 				label_of(at->id, label));
 }
 
-static int decide(struct restore_plan *plan, const struct clusters *clusters, const uint8_t *named)
+static int decide(struct restore_plan *plan, const struct clusters *clusters, const uint8_t *named, bool own_unlisted)
 {
 	const struct invocation *invocation = plan->session.invocation;
 	struct history_question question = { .clusters = clusters->at,
 		.count = clusters->count,
 		.map = plan->session.map,
 		.named = named != NULL ? find(clusters, named) : NULL,
-		.is_restoring = inventory_has_unrestored_policy(plan->session.map) };
+		.is_restoring = inventory_has_unrestored_policy(plan->session.map),
+		.own_unlisted = own_unlisted };
 	struct history_answer answer;
 	const int code = find_chosen(invocation, clusters, &question.chosen);
 
@@ -238,15 +239,15 @@ int restore_choose_history(
 
 	assert(count > 0);
 	add_points(&clusters, points, count);
+	const bool own_unlisted = find(&clusters, map->cluster) == NULL;
 	const bool own = !flag_given(plan->session.invocation, "history") &&
-			 (named != NULL ? memcmp(named, map->cluster, sizeof(map->cluster)) == 0
-					: find(&clusters, map->cluster) != NULL);
+			 (named != NULL ? memcmp(named, map->cluster, sizeof(map->cluster)) == 0 : !own_unlisted);
 
 	if ((!own || inventory_has_unrestored_policy(map)) && map_feature(map, FEATURE_LINEAGE))
 		code = add_targets(plan, points, count, &clusters);
 	drop_own_without_backups(map, &clusters);
 	if (code == EXIT_OK)
-		code = decide(plan, &clusters, named);
+		code = decide(plan, &clusters, named, own_unlisted);
 	free(clusters.at);
 	return code;
 }

@@ -66,6 +66,16 @@ static void test_own_backups_come_first(void **state)
 	expect_clear(NEW, "");
 }
 
+static void test_an_own_backup_that_ends_after_the_listing_is_not_chosen(void **state)
+{
+	(void)state;
+	cluster(PRODUCTION, 100, 0);
+	descend(&cluster(NEW, 500, 0)->lineage, PRODUCTION, 400);
+	descend(&f.map.lineage, PRODUCTION, 400);
+	f.question.is_restoring = f.question.own_unlisted = true;
+	expect_clear(PRODUCTION, "2");
+}
+
 static void test_unrelated_clusters_need_a_choice(void **state)
 {
 	(void)state;
@@ -187,6 +197,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(test_the_only_cluster_is_meant, set_up),
 		cmocka_unit_test_setup(test_own_backups_come_first, set_up),
+		cmocka_unit_test_setup(test_an_own_backup_that_ends_after_the_listing_is_not_chosen, set_up),
 		cmocka_unit_test_setup(test_unrelated_clusters_need_a_choice, set_up),
 		cmocka_unit_test_setup(test_a_descendant_needs_a_choice, set_up),
 		cmocka_unit_test_setup(test_another_clusters_erasures_need_a_choice, set_up),
