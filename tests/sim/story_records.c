@@ -9,7 +9,6 @@
 #include "policy/erasure/backups.h"
 #include "policy/erasure/scope.h"
 #include "policy/map/inventory.h"
-#include "policy/backup/change.h"
 #include "server/node/backup/records.h"
 #include "server/node/node_internal.h"
 #include "server/node/restore/records.h"
