@@ -709,6 +709,25 @@ static void test_directory_cut_off(void **state)
 	assert_true(world.now_ns < 2500 * MS);
 }
 
+static void test_a_search_misses_no_home_if_the_homes_change(void **state)
+{
+	const uint64_t homes[] = { CLOSED, FIRST, SECOND };
+	struct script script;
+	unsigned probed = 0, first = 0;
+
+	(void)state;
+	for (start_put(&script, NULL); sent(&script).policy == DIRECTORY;)
+		lose(&script, false);
+	while (homes[first] != sent(&script).policy)
+		first++;
+	/* Another home takes the position of the one that is being asked. */
+	learn_twice(subject_world_map((const uint64_t[]){ FIRST, SECOND, CLOSED }, 3));
+	reply(&script, STATUS_NOT_FOUND, 0);
+	for (; sent(&script).policy != DIRECTORY; reply(&script, STATUS_NOT_FOUND, 0))
+		probed += sent(&script).policy == homes[(first + 1) % 3];
+	assert_int_equal(probed, 1);
+}
+
 static void test_cached_home_is_down(void **state)
 {
 	struct script script;
@@ -1188,6 +1207,7 @@ int main(void)
 		TEST(test_refusal_is_rechecked),
 		TEST(test_session_reads_are_strong),
 		TEST(test_directory_cut_off),
+		TEST(test_a_search_misses_no_home_if_the_homes_change),
 		TEST(test_cached_home_is_down),
 		TEST(test_write_avoids_a_silent_cached_home),
 		TEST(test_stalled_home_is_refused_unless_the_subject_has_left),
