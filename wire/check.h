@@ -81,7 +81,7 @@ struct check_answer {
 	struct shard_loss loss;
 	bool erasures_unread; /* A backup target that may know of lost erasures cannot be read. */
 	struct check_txns txns;
-	bool ended;		   /* CHECK_SUBJECTS, CHECK_ROWS: there are no more rows. */
+	bool ended;		   /* There are no more rows. For CHECK_SHARD: a closed shard may reopen now. */
 	uint64_t rows[ROW_FAULTS]; /* CHECK_ROWS: found in this pass so far. */
 	uint64_t deleted[ROW_FAULTS];
 	uint64_t written_since; /* The ROWS_RETIRED that were written after the shard's recovery. */

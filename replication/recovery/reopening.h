@@ -1,6 +1,4 @@
-/* When a directory shard that has started empty may serve again (docs/internals/recovery.md). Pure.
- *
- * In its answer to CHECK_SHARD, a closed shard sets `ended` once its leader's clock has reached that time. */
+/* When a directory shard that has started empty may serve again (docs/internals/recovery.md). Pure. */
 #ifndef DOMICILE_REPLICATION_RECOVERY_REOPENING_H
 #define DOMICILE_REPLICATION_RECOVERY_REOPENING_H
 

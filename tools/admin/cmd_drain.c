@@ -174,8 +174,7 @@ static void warn_if_unreachable(struct session *session, const struct map_node *
 	if (health != NODE_HEALTH_ALIVE)
 		fprintf(stderr,
 			"warning: node %s %s, so its disks may still hold data. Once it is decommissioned, erasure "
-			"receipts "
-			"omit it: stop it and wipe its disks yourself\n",
+			"receipts omit it: stop it and wipe its disks yourself\n",
 			node->place.text, node_health_phrase(health));
 }
 

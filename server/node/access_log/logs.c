@@ -293,8 +293,7 @@ static enum status access_log_open(struct node *node, const char **why)
 		status = opening.status;
 	if (status == STATUS_OK) {
 		*why = "cannot read UNFORWARDED in the data directory; if you delete it, audits will not show that "
-		       "this node "
-		       "may have lost access records";
+		       "this node may have lost access records";
 		status = unforwarded_load(node);
 	}
 	logs->wake_ns = logs->count > 0 ? node_now_ns(node) : UINT64_MAX;
