@@ -9,12 +9,17 @@
 enum { GRACE_DIVISOR = 8 };
 
 /* IDs are never reused, so a map that is merely old has not reached the policy's. */
-static bool is_finished(const struct node *node, const struct policy_log *log)
+static bool is_deleted(const struct node *node, uint64_t policy)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 
+	return policy < map->id_next && map_policy_find(map, policy) == NULL;
+}
+
+static bool is_finished(const struct node *node, const struct policy_log *log)
+{
 	return log->state != LOG_OPEN && log->stored.state == log->state && log->chunk_count == 0 &&
-	       log->policy < map->id_next && map_policy_find(map, log->policy) == NULL;
+	       is_deleted(node, log->policy);
 }
 
 static uint64_t keep_us(const struct policy_log *log)
@@ -44,4 +49,12 @@ bool log_may_be_removed(const struct node *node, const struct policy_log *log)
 {
 	return log->omitted_from != 0 && access_logs_state(node)->anchoring.kept.at.sequence >= log->omitted_from &&
 	       log->stored.time_us + keep_us(log) + keep_us(log) / GRACE_DIVISOR <= node_time(node).wall_us;
+}
+
+bool log_may_be_freed(const struct node *node, const struct policy_log *log)
+{
+	const bool is_stored = log->stored.state != 0 || log->unforwarded.stored_ms != 0;
+	const bool expects_records = log->chunk_count > 0 || log->dropped_ms != 0 || log->open_requests > 0;
+
+	return !is_stored && !expects_records && is_deleted(node, log->policy);
 }

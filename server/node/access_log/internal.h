@@ -66,6 +66,7 @@ struct policy_log {
 	uint32_t keep_s, size_mib;
 	struct list chunks; /* Oldest first. */
 	uint32_t chunk_count;
+	uint32_t open_requests;		      /* Deferred requests that point to this log. */
 	uint64_t dropped_from_ms, dropped_ms; /* Records were dropped in this period; 0 if none were. */
 	uint64_t overflow_gap_ns;	      /* Earliest time of the next overflow gap. */
 	/* Not 0 once the log has expired: checkpoints from this sequence on leave it out. See expiry.c. */
@@ -111,7 +112,7 @@ struct log_fetch {
 };
 
 struct access_logs {
-	struct policy_log **logs; /* Sorted by policy. None is freed before the node closes. */
+	struct policy_log **logs; /* Sorted by policy. */
 	uint32_t count;
 	uint64_t map_epoch; /* Of the map that the logs follow. */
 	uint64_t wake_ns;
@@ -149,6 +150,7 @@ bool refusal_append(struct node *node, struct policy_log *log, const struct log_
 bool log_awaits_expiry(const struct node *node, const struct policy_log *log); /* It needs no more blocks. */
 void log_update_expiry(struct node *node, struct policy_log *log);	       /* Sets omitted_from. */
 bool log_may_be_removed(const struct node *node, const struct policy_log *log);
+bool log_may_be_freed(const struct node *node, const struct policy_log *log);
 
 /* request.c */
 struct request_scratch *request_scratch_new(void);

@@ -52,6 +52,37 @@ static struct policy_log *add_log(struct node *node, uint64_t policy)
 	return log;
 }
 
+static void free_log(struct policy_log *log)
+{
+	LIST_EACH_SAFE(link, &log->chunks)
+	free(LIST_ENTRY(link, struct log_chunk, link));
+	log_store_free(log->store);
+	free(log);
+}
+
+/* Only while no job runs. */
+static void free_ended_logs(struct node *node)
+{
+	struct access_logs *logs = access_logs_state(node);
+	uint32_t kept = 0;
+
+	if (logs->fetch_count > 0) /* A fetch points to a store. */
+		return;
+	for (uint32_t i = 0; i < logs->count; i++) {
+		if (log_may_be_freed(node, logs->logs[i]))
+			free_log(logs->logs[i]);
+		else
+			logs->logs[kept++] = logs->logs[i];
+	}
+	logs->count = kept;
+}
+
+/* Checkpoints outlast the last log, and must still be encrypted again when the node's key changes. */
+static bool needs_ticks(const struct access_logs *logs)
+{
+	return logs->count > 0 || log_store_size(logs->anchoring.store) > 0;
+}
+
 struct policy_log *logs_find_or_add(struct node *node, uint64_t policy)
 {
 	struct policy_log *log = logs_find(access_logs_state(node), policy);
@@ -296,7 +327,7 @@ static enum status access_log_open(struct node *node, const char **why)
 		       "this node may have lost access records";
 		status = unforwarded_load(node);
 	}
-	logs->wake_ns = logs->count > 0 ? node_now_ns(node) : UINT64_MAX;
+	logs->wake_ns = needs_ticks(logs) ? node_now_ns(node) : UINT64_MAX;
 	return status;
 }
 
@@ -308,12 +339,8 @@ static void access_log_close(struct node *node)
 	for (uint32_t i = 0; i < logs->count; i++)
 		append_overflow_gap(node, logs->logs[i]);
 	writer_close(node);
-	for (uint32_t i = 0; i < logs->count; i++) {
-		LIST_EACH_SAFE(link, &logs->logs[i]->chunks)
-		free(LIST_ENTRY(link, struct log_chunk, link));
-		log_store_free(logs->logs[i]->store);
-		free(logs->logs[i]);
-	}
+	for (uint32_t i = 0; i < logs->count; i++)
+		free_log(logs->logs[i]);
 	LIST_EACH_SAFE(link, &logs->fetches)
 	free(LIST_ENTRY(link, struct log_fetch, link));
 	log_store_free(logs->anchoring.store);
@@ -327,7 +354,8 @@ static void access_log_run(struct node *node)
 
 	if (!logs_follow_map(node) || logs->busy || logs->wake_ns > node_now_ns(node))
 		return;
-	logs->wake_ns = logs->count > 0 ? node_now_ns(node) + SECOND_NS : UINT64_MAX;
+	free_ended_logs(node);
+	logs->wake_ns = needs_ticks(logs) ? node_now_ns(node) + SECOND_NS : UINT64_MAX;
 	for (uint32_t i = 0; i < logs->count; i++) {
 		struct policy_log *log = logs->logs[i];
 

@@ -278,6 +278,7 @@ void access_log_defer(struct node *node, const struct client_request *asked, str
 		copy->actor.principal = copy_text(&text, actor->principal);
 		copy->actor.place = copy_text(&text, actor->place);
 		copy->actor.address = copy_text(&text, actor->address);
+		copy->log->open_requests++;
 	} else {
 		policy_log_drop(node, request->log, node_time(node).wall_us / 1000);
 	}
@@ -291,6 +292,7 @@ void access_log_released(struct node *node, struct pending *pending)
 		return;
 	record_request(
 		node, *logged_of(pending), pending->answered ? (enum status)pending->status : STATUS_UNKNOWN_OUTCOME);
+	(*logged_of(pending))->log->open_requests--;
 	free(*logged_of(pending));
 }
 

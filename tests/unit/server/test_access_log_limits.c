@@ -278,7 +278,20 @@ static void the_log_of_a_deleted_policy_goes_after_its_records(void **state)
 	run_anchored(SHORT_KEEP_S + SHORT_KEEP_S / 4);
 	assert_false(last_checkpoint_names(US));
 	assert_false(is_on_disk(US));
-	assert_int_equal(log_of(US)->stored_size, 0);
+	assert_int_equal(node.access_logs->count, 0); /* EU's log, which this node never stored, is freed too. */
+}
+
+static void a_log_stays_in_memory_while_a_request_points_to_it(void **state)
+{
+	(void)state;
+	map.id_next = DIRECTORY + 1;
+	log_of(EU)->open_requests = 1;
+	delete_all_policies();
+	run_seconds(2);
+	assert_non_null(log_of(EU));
+	log_of(EU)->open_requests = 0;
+	run_seconds(1);
+	assert_null(log_of(EU));
 }
 
 static void an_expired_log_stays_while_the_head_in_meta_names_it(void **state)
@@ -348,6 +361,19 @@ static void restart(bool crashes)
 	node.failed = false;
 	node.time.wall_us += 60 * SECOND_US;
 	assert_int_equal(service_open(&node, SERVICE_ID(access_logs), &why), STATUS_OK);
+}
+
+/* Otherwise no job would encrypt them again, and a rotation of the node's key would never end. */
+static void checkpoints_keep_the_service_running_after_the_last_log(void **state)
+{
+	(void)state;
+	log_for_a_while();
+	delete_all_policies();
+	run_anchored(3 * SHORT_KEEP_S);
+	restart(false);
+	run_seconds(2);
+	assert_int_equal(node.access_logs->count, 0);
+	assert_true(access_logs_service.deadline(&node) <= node.time.now_ns + SECOND_NS);
 }
 
 /* Refuses a request for EU, whose places this node is outside of. Returns the time. */
@@ -469,6 +495,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			an_expired_log_stays_while_the_head_in_meta_names_it, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_log_stays_while_its_policy_exists, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_log_stays_in_memory_while_a_request_points_to_it, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			checkpoints_keep_the_service_running_after_the_last_log, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_refusal_puts_no_hash_into_another_home, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			unforwarded_records_leave_a_gap_until_it_is_forwarded, set_up, tear_down),
