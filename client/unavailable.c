@@ -3,6 +3,7 @@
 
 #include "base/time_units.h"
 #include "client/routing/subject_flow.h"
+#include "policy/map/awaited.h"
 #include "policy/map/reach.h"
 
 enum { NEEDED_GROUPS_MAX = 5, CHECK_AFTER_MS = 1000 };
@@ -211,8 +212,8 @@ void unavailable_explain_run(struct run *run, enum status status)
 	if (status != STATUS_UNKNOWN_OUTCOME && operation_needs_write_access(&operation->spec) &&
 		strstr(operation->text, "nothing was") == NULL)
 		append(operation->text, "nothing was changed");
-	if (strstr(operation->text, POLICY_UNPLACED_TEXT) != NULL) /* No shard is to blame. */
-		return;
+	if (strstr(operation->text, POLICY_UNPLACED_TEXT) != NULL || awaited_home_is_cause(operation->text))
+		return; /* No shard is to blame. */
 	const struct map_shard *shard = blocking_shard(run);
 
 	if (shard == NULL)

@@ -13,6 +13,7 @@
 #include "client/subject/subject.h"
 #include "client/unavailable.h"
 #include "policy/erasure/scope.h"
+#include "policy/map/awaited.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject.h"
 #include "policy/map/subject_binding.h"
@@ -157,7 +158,7 @@ static void await_move(struct dom_call *call, struct erase *erase)
 	options.timeout_ms =
 		erase->phase == ERASE_LOCATING ? request_options(call, false).timeout_ms : composite_left_ms(call);
 	if (erase->phase == ERASE_LOCATING)
-		next = dom_subject_get(call->client, public_key(call), &options);
+		next = client_find_subject(call->client, public_key(call), &options);
 	else if (nodes_wait)
 		next = dom_subject_wait(call->client, public_key(call), &options);
 	else
@@ -269,10 +270,20 @@ static bool may_delete_prefix(struct dom_call *call, const struct erase *erase)
 
 static void deleted(struct dom_call *call, struct erase *erase);
 
+/* The keys' subject can only be in the backups of an awaited home. The purge keeps it from coming back. */
+static bool is_not_restored(const dom_call *child)
+{
+	return child->status == DOM_QUORUM_UNAVAILABLE && awaited_home_is_cause(child->message);
+}
+
 static void scanned(struct dom_call *call, struct erase *erase)
 {
 	const dom_call *page = erase->composite.children[SLOT_MAIN];
 
+	if (is_not_restored(page)) {
+		await_move(call, erase);
+		return;
+	}
 	if (page->status != DOM_OK) {
 		fail(call, erase, page->status, page->message);
 		return;
@@ -326,7 +337,8 @@ static void deleted(struct dom_call *call, struct erase *erase)
 			call->effect = EFFECT_POSSIBLE;
 	}
 	for (uint32_t i = 0; i < count; i++) {
-		if (children[i]->status != DOM_OK && children[i]->status != DOM_NOT_FOUND) {
+		if (children[i]->status != DOM_OK && children[i]->status != DOM_NOT_FOUND &&
+			!is_not_restored(children[i])) {
 			call->refused_by_node = children[i]->refused_by_node;
 			fail(call, erase, children[i]->status, children[i]->message);
 			return;
@@ -403,7 +415,7 @@ static void begin(struct dom_call *call, struct erase *erase)
 		start_purge(call, erase);
 	else if (unplaced == 0 || spans_shards(call, erase))
 		start_deleting(call, erase);
-	else if (composite_adopt(call, SLOT_MAIN, dom_subject_get(call->client, public_key(call), &options)))
+	else if (composite_adopt(call, SLOT_MAIN, client_find_subject(call->client, public_key(call), &options)))
 		erase->phase = ERASE_FINDING_HOME;
 }
 

@@ -45,6 +45,7 @@ enum subject_task {
 	SUBJECT_TASK_NONE,
 	SUBJECT_TASK_SET,  /* CAS, with `home`. */
 	SUBJECT_TASK_GET,  /* GET */
+	SUBJECT_TASK_FIND, /* GET. The same, but a subject that an awaited home may have counts as absent. */
 	SUBJECT_TASK_WAIT, /* GET */
 	/* GET. Until no former home has a job row either. With `home`, it looks only in that policy. */
 	SUBJECT_TASK_WAIT_FORMER,

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/routing/stall.h"
+#include "policy/map/awaited.h"
 #include "policy/map/reach.h"
 #include "wire/command_kind.h"
 #include "wire/large.h"
@@ -295,6 +296,36 @@ static struct subject_next task_without_subject(struct operation_machine *operat
 	return end(operation, STATUS_NOT_FOUND, "the subject has no home");
 }
 
+/* An awaited home does not hold up a restore, which brings the subject back, or an erasure, which keeps it out. */
+static bool heeds_awaited_homes(const struct operation_machine *operation)
+{
+	const struct subject_flow *flow = &operation->subject;
+
+	return flow->asked.task != SUBJECT_TASK_ERASE && flow->asked.task != SUBJECT_TASK_FIND &&
+	       !subject_task_waits(flow) && router_restore_version(operation->router) == 0;
+}
+
+/* A home that may have the subject although the directory has no entry, or NULL. */
+static const struct policy *awaited_home(const struct operation_machine *operation)
+{
+	return heeds_awaited_homes(operation)
+		       ? awaited_home_of(router_map(operation->router), operation->subject.subject.binding)
+		       : NULL;
+}
+
+/* Whether the subject's home may lack its marker only because it is not restored yet. */
+static bool own_home_is_awaited(const struct operation_machine *operation)
+{
+	return policy_is_awaited(router_map(operation->router), operation->subject.place.home) &&
+	       heeds_awaited_homes(operation);
+}
+
+static struct subject_next end_awaiting(struct operation_machine *operation, const struct policy *home)
+{
+	awaited_home_explain(home, "subject", operation->text, sizeof(operation->text));
+	return end_as_told(STATUS_QUORUM_UNAVAILABLE);
+}
+
 /* The directory has no entry, or only that of a subject that is being erased. */
 static struct subject_next no_subject(
 	struct operation_machine *operation, bool strong, bool being_erased, uint64_t now_ns)
@@ -302,10 +333,12 @@ static struct subject_next no_subject(
 	struct subject_flow *flow = &operation->subject;
 	enum status status = STATUS_NOT_FOUND;
 	const bool stores = flow->asked.task == SUBJECT_TASK_NONE && !result_without_keys(flow, &status);
+	const struct policy *awaited = being_erased ? NULL : awaited_home(operation);
 
 	flow->confirmed = strong;
 	if (!strong) { /* The compare-and-set is its own confirmation. */
-		if (stores && flow->wanted != 0 && subject_check_home(operation, flow->wanted) == STATUS_OK)
+		if (stores && awaited == NULL && flow->wanted != 0 &&
+			subject_check_home(operation, flow->wanted) == STATUS_OK)
 			return write_entry(operation, STEP_CREATE, now_ns);
 		return subject_step(operation, STEP_CONFIRM, 0, now_ns);
 	}
@@ -315,6 +348,8 @@ static struct subject_next no_subject(
 	}
 	if (!being_erased)
 		forget(operation);
+	if (awaited != NULL)
+		return end_awaiting(operation, awaited);
 	if (subject_task_inspects(operation))
 		return subject_task_located(operation, now_ns);
 	if (flow->asked.task != SUBJECT_TASK_NONE)
@@ -429,6 +464,8 @@ static struct subject_next unmarked_entry(
 			return subject_poll(operation, STEP_REQUEST, moving, now_ns);
 		return go_to(operation, place, true, now_ns);
 	}
+	if (own_home_is_awaited(operation))
+		return end_awaiting(operation, map_policy_find(router_map(operation->router), place.home));
 	if (!is_write(flow))
 		return end(operation, STATUS_NOT_FOUND, "");
 	if (place.entry_version != flow->place.entry_version)
@@ -562,7 +599,7 @@ static struct subject_next no_marker(struct operation_machine *operation, uint64
 	struct subject_flow *flow = &operation->subject;
 
 	flow->unmarked = true;
-	if (is_write(flow) && flow->place.entry_version != 0)
+	if (is_write(flow) && flow->place.entry_version != 0 && !own_home_is_awaited(operation))
 		return write_entry(operation, STEP_RENEW, now_ns);
 	return subject_step(operation, STEP_CONFIRM, 0, now_ns);
 }
@@ -771,11 +808,10 @@ struct subject_next subject_begin(struct operation_machine *operation, uint64_t 
 	const struct subject_slot *slot = subject_cached(operation, false);
 	if (subject_task_waits(flow) && flow->asked.home) /* It needs no entry to know where to wait. */
 		return subject_task_located(operation, now_ns);
+	if (flow->asked.task == SUBJECT_TASK_SET && !(slot && slot->place.home != 0) && awaited_home(operation) == NULL)
+		return subject_step(operation, STEP_CREATE, 0, now_ns);
 	if (subject_task_inspects(operation))
-		return subject_step(operation,
-			flow->asked.task == SUBJECT_TASK_SET && !(slot && slot->place.home != 0) ? STEP_CREATE
-												 : STEP_CONFIRM,
-			0, now_ns);
+		return subject_step(operation, STEP_CONFIRM, 0, now_ns);
 	if (flow->asked.task == SUBJECT_TASK_ERASE && flow->asked.home) { /* The directory may not know it. */
 		flow->visited = flow->wanted;
 		flow->resume = STEP_CONFIRM;

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "base/time_units.h"
 #include "client/routing/subject_flow.h"
+#include "policy/map/awaited.h"
 #include "wire/txn.h"
 
 enum {
@@ -368,7 +369,8 @@ static void blame_directory(struct operation_machine *operation, enum status sta
 				(status == STATUS_TIMED_OUT && flow->polls == 0);
 
 	if (!unanswered || operation->step == STEP_REQUEST || operation->step == STEP_JOB ||
-		flow->resume == STEP_REQUEST || flow->map_epoch != router_epoch(operation->router))
+		flow->resume == STEP_REQUEST || flow->map_epoch != router_epoch(operation->router) ||
+		awaited_home_is_cause(operation->text))
 		return;
 	if (operation->step == STEP_ASK_OWNED) {
 		subject_end(operation, status,

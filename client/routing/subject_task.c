@@ -15,7 +15,8 @@ bool subject_task_inspects(const struct operation_machine *operation)
 {
 	const enum subject_task task = operation->subject.asked.task;
 
-	return task == SUBJECT_TASK_SET || task == SUBJECT_TASK_GET || subject_task_waits(&operation->subject);
+	return task == SUBJECT_TASK_SET || task == SUBJECT_TASK_GET || task == SUBJECT_TASK_FIND ||
+	       subject_task_waits(&operation->subject);
 }
 
 static struct subject_next report(struct operation_machine *operation, enum subject_condition state)
@@ -28,7 +29,8 @@ static struct subject_next report(struct operation_machine *operation, enum subj
 	if (state != SUBJECT_IS_ABSENT && flow->asked.guard && strcmp(flow->asked.guard, home) != 0)
 		return subject_end(operation, STATUS_POLICY_MISMATCH,
 			(const char *[]){ "the subject's home is policy ", home, ", not ", flow->asked.guard, NULL });
-	if (flow->asked.task == SUBJECT_TASK_GET && state == SUBJECT_IS_ABSENT)
+	if ((flow->asked.task == SUBJECT_TASK_GET || flow->asked.task == SUBJECT_TASK_FIND) &&
+		state == SUBJECT_IS_ABSENT)
 		return subject_end(operation, STATUS_NOT_FOUND, (const char *[]){ "the subject has no home", NULL });
 	if (flow->asked.task != SUBJECT_TASK_SET)
 		return subject_end(operation, STATUS_OK, NULL);

@@ -9,6 +9,7 @@
 #include "client/subject/subject.h"
 #include "client/txn/builder.h"
 #include "client/txn/coordination.h"
+#include "policy/map/awaited.h"
 #include "policy/subject/alias.h"
 #include "wire/alias.h"
 
@@ -234,6 +235,17 @@ static unsigned rank_of(const struct dom_call *lookup)
 	return lookup->status == DOM_OK ? FOUND : lookup->status == DOM_NOT_FOUND ? ABSENT : FAILED;
 }
 
+static void end_absent(struct dom_call *call, const struct dom_call *lookup)
+{
+	const struct policy *awaited = awaited_home_of_aliases(router_map(call->client->router));
+	char why[ROUTER_WHY_MAX];
+
+	if (awaited != NULL)
+		call_end(call, STATUS_QUORUM_UNAVAILABLE, awaited_home_explain(awaited, "alias", why, sizeof(why)));
+	else
+		composite_end_like(call, lookup, "no subject has this alias");
+}
+
 static void collect_lookups(struct dom_call *call)
 {
 	const struct alias_call *state = state_of(call);
@@ -251,8 +263,10 @@ static void collect_lookups(struct dom_call *call)
 		found(call, best);
 	} else if (operation_is_write(call->operation) && status_retryable((enum status)best->status)) {
 		composite_end_like(call, best, alias_change_failure(best->message, (char[ROUTER_WHY_MAX]){ "" }));
+	} else if (best->status == DOM_NOT_FOUND) {
+		end_absent(call, best);
 	} else {
-		composite_end_like(call, best, best->status == DOM_NOT_FOUND ? "no subject has this alias" : NULL);
+		composite_end_like(call, best, NULL);
 	}
 }
 

@@ -9,6 +9,7 @@
 #include "client/client_internal.h"
 #include "client/subject/subject.h"
 #include "client/unavailable.h"
+#include "policy/map/awaited.h"
 #include "wire/txn.h"
 
 enum {
@@ -338,6 +339,12 @@ static void plan_rows(struct dom_call *call)
 		outcome->message = row_flaw(map, &call->rows[i], &subject, &row->wanted);
 		if (outcome->message)
 			continue;
+		if (awaited_home_of(map, subject.binding) != NULL) {
+			outcome->status = DOM_QUORUM_UNAVAILABLE;
+			outcome->message = "one of the binding's homes" AWAITED_HOME_TEXT
+					   "subject; finish `domctl cluster restore`";
+			continue;
+		}
 		row->outcome = outcome;
 		row->entry_key = subject_row_key(&subject, SUBJECT_ROW_ENTRY, entry_key);
 		row->directory = subject.binding->directory;

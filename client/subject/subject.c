@@ -71,6 +71,7 @@ dom_call *subject_task_call(dom_client *client, const struct call_kind *kind, en
 	static const enum operation operations[] = {
 		[SUBJECT_TASK_SET] = OPERATION_CAS,
 		[SUBJECT_TASK_GET] = OPERATION_GET,
+		[SUBJECT_TASK_FIND] = OPERATION_GET,
 		[SUBJECT_TASK_WAIT] = OPERATION_GET,
 		[SUBJECT_TASK_WAIT_FORMER] = OPERATION_GET,
 		[SUBJECT_TASK_MOVE] = OPERATION_SUBJECT_JOB,
@@ -105,6 +106,11 @@ dom_call *dom_subject_set(dom_client *client, dom_bytes subject, const char *pol
 dom_call *dom_subject_get(dom_client *client, dom_bytes subject, const dom_options *options)
 {
 	return subject_task_call(client, &task_kind, SUBJECT_TASK_GET, subject, NULL, options);
+}
+
+dom_call *client_find_subject(dom_client *client, dom_bytes subject, const dom_options *options)
+{
+	return subject_task_call(client, &task_kind, SUBJECT_TASK_FIND, subject, NULL, options);
 }
 
 dom_call *dom_subject_move(dom_client *client, dom_bytes subject, const char *policy, const dom_options *options)

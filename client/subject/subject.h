@@ -11,6 +11,9 @@
 /* Like dom_subject_erase(), but begins with the subject's marker in that policy instead of the directory. */
 DOM_MUST dom_call *client_erase_subject_in(
 	dom_client *client, dom_bytes subject, const char *home, const dom_options *options);
+/* Like dom_subject_get(), but NOT_FOUND only means that the subject is not in this cluster now. It may be in the
+ * backups of a home that is not restored yet. */
+DOM_MUST dom_call *client_find_subject(dom_client *client, dom_bytes subject, const dom_options *options);
 /* Like dom_subject_wait(), but until the job row with the subject's name is gone from every possible home, as a purge
  * requires. If `former` is not NULL, it waits only for the job in that policy. */
 DOM_MUST dom_call *client_wait_former_homes(

@@ -118,13 +118,15 @@ static void head_codec(struct codec codec, struct inheritance *inheritance)
 	lineage_codec(codec, &inheritance->lineage);
 	lineage_inventoried_codec(codec, &inheritance->lineage);
 	removed_targets_codec(codec, &inheritance->removed, NULL);
+	codec_bool(codec, &inheritance->awaited);
 }
 
-void inheritance_encode(const struct cluster_map *predecessor, struct packer *packer)
+void inheritance_encode(const struct cluster_map *predecessor, bool awaited, struct packer *packer)
 {
 	struct inheritance head = { .id_next = predecessor->id_next,
 		.lineage = predecessor->lineage,
-		.removed = predecessor->inventory->removed };
+		.removed = predecessor->inventory->removed,
+		.awaited = awaited };
 
 	memcpy(head.cluster, predecessor->cluster, sizeof(head.cluster));
 	head_codec(codec_writer(packer), &head);

@@ -16,6 +16,7 @@ struct inheritance { /* The lists borrow from the encoded bytes. */
 	uint64_t id_next;
 	struct lineage lineage; /* The predecessor's, with `inventoried`. */
 	struct removed_targets removed;
+	bool awaited; /* The operator wants all of it back, and has not merely selected a part. */
 	struct bytes targets, policies, feeds;
 };
 
@@ -29,7 +30,7 @@ struct inheritance_policy {
 	struct inherited_policy policy; /* Its `holders` are positions in the list of targets. */
 };
 
-void inheritance_encode(const struct cluster_map *predecessor, struct packer *packer);
+void inheritance_encode(const struct cluster_map *predecessor, bool awaited, struct packer *packer);
 bool inheritance_decode(struct bytes bytes, struct inheritance *inheritance) MUST; /* Validates the lists too. */
 
 /* Each returns false at the end of its list. */

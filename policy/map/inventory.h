@@ -25,6 +25,7 @@ struct inherited_policy {
 	uint64_t holders; /* Bit per position in `targets`: that absent target may have keys of the policy. */
 	bool unrestored;  /* No restore has written all of its keys, and the operator has not given them up. */
 	bool begun;	  /* It is unrestored, but a restore of all its keys has begun to write. */
+	bool awaited;	  /* With `unrestored`: `cluster restore` means to bring it back. See awaited.h. */
 	uint8_t cluster[LINEAGE_ID_SIZE]; /* The ancestor whose backups have those keys. */
 };
 

@@ -12,6 +12,7 @@
 #include "base/units.h"
 #include "client/admin.h"
 #include "client/embed.h"
+#include "client/subject/subject.h"
 #include "client/view/json.h"
 #include "client/view/judge.h"
 #include "client/view/subject_access.h"
@@ -281,7 +282,7 @@ void subject_access_serve(struct http *http, struct visit *visit, const struct h
 	search->found = subject_access_new();
 	if (search->found != NULL)
 		search->lookup =
-			dom_subject_get(http->client, (dom_bytes){ search->name, search->name_size }, &options);
+			client_find_subject(http->client, (dom_bytes){ search->name, search->name_size }, &options);
 	if (search->lookup == NULL) {
 		refuse_busy(http, visit, "it is out of memory");
 		search_free(search);

@@ -105,6 +105,8 @@ class Application:
             if not isinstance(reply, Refusal) or reply.startswith("RESIDENCY") or "large" in reply:
                 self.expectations.succeeded(verb, began)
                 return reply
+            if words[0] in ("GET", "DOM.HOME") and self.expectations.is_not_restored(reply):
+                return None
             self.cluster.note(f"{words[:2]} in {region}: {reply}")
             self.left_in_doubt |= reply.startswith("UNCERTAIN")
             self.reconnect()

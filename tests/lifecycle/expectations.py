@@ -42,6 +42,12 @@ class Expectations:
         self.outage: Outage | None = None
         self.failover_ends = 0.0
         self.thread = threading.local()
+        # The homes that `cluster restore` has not brought back yet.
+        self.awaited_homes: set[str] = set()
+
+    def is_not_restored(self, error: str) -> bool:
+        """Whether the error says, rightly, that a subject or alias can only be in the backups of an awaited home."""
+        return any(f"policy {home} is not restored yet" in error for home in self.awaited_homes)
 
     @property
     def is_blocked(self) -> bool:

@@ -157,7 +157,7 @@ def check_alias_list(world: World, subject: str) -> None:
     model, rows = world.model, aliases_under(subject + "/")
     texts = world.site.application.native.call(
         model.regions_of(rows[0]), "alias list", subject,
-        lambda client: client.alias_list(subject)) if subject in model.homes else []
+        lambda client: client.alias_list(subject), if_not_restored=list) if subject in model.homes else []
     known = {alias.key: alias.data for alias in model.values_of(rows) if alias.data in texts}
     if texts != sorted(known.values()):
         world.report(Invariant.WHOLE, "a subject has a foreign alias", f"{subject} has {texts}")
@@ -170,7 +170,8 @@ def check_lookup(world: World, alias: Value, region: str) -> None:
     model, subject = world.model, subject_of(alias.key) or ""
     for _ in attempts():
         found = world.site.application.native.call(frozenset({region}), "lookup", alias.key,
-                                                   lambda client: client.alias_get(alias.data), elsewhere=False)
+                                                   lambda client: client.alias_get(alias.data), elsewhere=False,
+                                                   if_not_restored=lambda: None)
         if found is None and world.site.restore and alias in model.permitted(alias.key):
             return
         check_value(world, alias.key, alias.data if found else None, "looked up as an alias")

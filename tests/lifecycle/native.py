@@ -46,7 +46,8 @@ class NativeClients:
             return operation(self.client_in(region))
 
     def call(self, first_choice: frozenset[str], verb: str, key: str,
-             operation: Callable[[domicile.Client], Result], elsewhere: bool = True) -> Result:
+             operation: Callable[[domicile.Client], Result], elsewhere: bool = True,
+             if_not_restored: Callable[[], Result] | None = None) -> Result:
         """For operations that some region may do. Even a refusal is retried, because a client's rules can be old."""
         self.left_in_doubt, began = False, time.monotonic()
         regions = sorted(PLACES if elsewhere else first_choice, key=lambda region: region not in first_choice)
@@ -59,6 +60,8 @@ class NativeClients:
                     return result
                 except domicile.Error as error:
                     failure = error
+                if if_not_restored is not None and self.expectations.is_not_restored(str(failure)):
+                    return if_not_restored()
                 self.cluster.note(f"the driver's {verb} of {key} in {region}: {failure!r}")
                 self.left_in_doubt |= failure.maybe_applied
                 if not isinstance(failure, domicile.ResidencyRefusedError):
@@ -76,7 +79,7 @@ class NativeClients:
                 with client.download(key) as download:
                     return download.read()
 
-        return self.call(first_choice, "get", key, read)
+        return self.call(first_choice, "get", key, read, if_not_restored=lambda: None)
 
     def put(self, first_choice: frozenset[str], key: str, value: bytes, ttl_ms: int | None) -> None:
         self.call(first_choice, "put", key, lambda client: client.put(key, value, ttl=ttl_ms and ttl_ms / 1000))

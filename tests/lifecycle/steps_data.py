@@ -29,6 +29,8 @@ def writer_region(world: World, key: str) -> str:
 def give_home(world: World, key: str, home: str) -> bool:
     """Makes sure that the key has a policy, if the rules can give it one."""
     model, subject = world.model, subject_of(key)
+    if model.homes.get(subject or "") in world.site.expectations.awaited_homes:
+        return False
     if subject is not None and model.rules.has_subjects and subject not in model.homes:
         if world.site.recovery:
             # Its backups may have it in another home, and the restore would refuse its keys.

@@ -217,6 +217,8 @@ def conclude_stage(world: World, recovery: Recovery, result: Result, step: str) 
     if not recovery.has_begun:
         return
     missing = read_missing(world)
+    site.expectations.awaited_homes = {policy for policy in missing.get("policies", ())
+                                       if recovery.awaits_homes and policy.startswith("home-")}
     done = (set(recovery.rules.store_in) - set(missing["policies"]) if missing
             else {item["policy"] for item in result.items if result.exit == 0})
     source = Source(recovery.values, overwrite=False)
@@ -235,7 +237,7 @@ def restore_cluster(world: World, recovery: Recovery) -> None:
     result = follow_advice(world, recovery, "cluster", "restore", *write_file(world, list(world.volumes), {}))
     were_added = {item["name"] for item in result.items if item["kind"] == "target" and item["state"] == "present"}
     has_all_mounted = all(name in were_added for name, volume in world.volumes.items() if volume.is_mounted)
-    has_stand_ins = bool(recovery.stand_ins)
+    has_stand_ins, recovery.awaits_homes = bool(recovery.stand_ins), True
     note_attached(world, recovery)
     conclude_stage(world, recovery, result, "cluster restore")
     lacking = lacking_targets(world) + sorted(set(recovery.rules.store_in) - recovery.restored)
@@ -274,6 +276,10 @@ def check_reads_without_region(world: World, region: str) -> None:
     """A policy that has only absent nodes must say so. Calling its keys absent would be wrong."""
     model = world.model
     read_homes(world)
+    if model.rules.has_subjects and world.site.expectations.awaited_homes:
+        stranger = world.site.cluster.domctl("key", "get", "cust/stranger/p", "--as-region", region)
+        if not world.site.expectations.is_not_restored(stranger.messages):
+            world.report(Invariant.WHOLE, "a subject is called absent while a home is not restored", str(stranger))
     for key in KEYS if model.rules.bindings else ():
         if model.regions_of(key) != {region}:
             if subject_of(key) is None or subject_of(key) in model.homes:

@@ -47,6 +47,8 @@ class Recovery:
     is_formed: bool = False
     # Whether it has rules, and so has read a backup.
     has_begun: bool = False
+    # Whether `cluster restore` has run, which makes the cluster wait for its missing homes.
+    awaits_homes: bool = False
     # The targets whose own volume it has added, and those for which it has added another directory.
     attached: set[str] = field(default_factory=set)
     stand_ins: set[str] = field(default_factory=set)

@@ -5,7 +5,9 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "client/subject/subject.h"
 #include "client/view/subjects.h"
+#include "policy/map/awaited.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject.h"
 #include "tools/cli/errors.h"
@@ -26,7 +28,7 @@ int subject_home_named(
 static int ask_directory(const struct session *session, dom_client *client, struct bytes key, bool may_be_refused,
 	const struct policy **home)
 {
-	dom_call *call = dom_subject_get(client, (dom_bytes){ key.data, key.size }, NULL);
+	dom_call *call = client_find_subject(client, (dom_bytes){ key.data, key.size }, NULL);
 	int code = EXIT_OK;
 
 	if (call == NULL)
@@ -91,6 +93,8 @@ int subject_home_for_write(const struct session *session, struct bytes key, cons
 
 	if (code != EXIT_OK || *home != NULL || subject_of_key(session->map, key, &subject) != SUBJECT_KEY_USER)
 		return code;
+	if (awaited_home_of(session->map, subject.binding) != NULL)
+		return subject_fail_without_home(session, key, "cannot write the key");
 	if (name != NULL)
 		return subject_home_named(session, subject.binding, name, home);
 	*home = map_policy_find(session->map, subject.binding->default_home);
@@ -105,9 +109,24 @@ int subject_home_check_placed(const struct session *session, const struct policy
 		"policy %s is waiting for its nodes", policy->name);
 }
 
-int subject_fail_without_home(const struct invocation *invocation, const char *what)
+int subject_check_homes_restored(const struct session *session, struct bytes key, const char *what)
 {
-	return fail(invocation, "DOM-K005", what, "give it one: `domctl subject set SUBJECT POLICY`",
+	const struct policy *awaited = awaited_home_of(session->map, map_binding_of(session->map, key));
+
+	if (awaited == NULL)
+		return EXIT_OK;
+	return fail(session->invocation, "DOM-Q001", what,
+		"finish `domctl cluster restore`, or give the policy up with `domctl restore cancel --policy`",
+		"policy %s" AWAITED_HOME_TEXT "subject", awaited->name);
+}
+
+int subject_fail_without_home(const struct session *session, struct bytes key, const char *what)
+{
+	const int code = subject_check_homes_restored(session, key, what);
+
+	if (code != EXIT_OK)
+		return code;
+	return fail(session->invocation, "DOM-K005", what, "give it one: `domctl subject set SUBJECT POLICY`",
 		"the subject has no home");
 }
 
@@ -131,7 +150,7 @@ int subject_home_shard(const struct session *session, struct bytes key, const st
 	if (code != EXIT_OK)
 		return code;
 	if (home == NULL)
-		return subject_fail_without_home(session->invocation, "the key is stored nowhere");
+		return subject_fail_without_home(session, key, "the key is stored nowhere");
 	*shard = map_shard_of(session->map, home->id, key);
 	return subject_home_check_placed(session, home, "the key has no shard");
 }

@@ -23,6 +23,8 @@ int subject_home_shard(const struct session *session, struct bytes key, const st
 
 /* Fails if the policy is waiting for its nodes, and so has no shards. `policy` may be NULL. */
 int subject_home_check_placed(const struct session *session, const struct policy *policy, const char *what);
-int subject_fail_without_home(const struct invocation *invocation, const char *what);
+/* For a key whose subject was not found: fails if a home that is not restored yet may have it. */
+int subject_check_homes_restored(const struct session *session, struct bytes key, const char *what);
+int subject_fail_without_home(const struct session *session, struct bytes key, const char *what);
 
 #endif

@@ -21,16 +21,16 @@ static const struct cluster_map *predecessor_of(const struct restore_plan *plan)
 	return memcmp(newest->cluster, plan->session.map->cluster, sizeof(newest->cluster)) != 0 ? newest : NULL;
 }
 
-struct owned_bytes restore_encode_inheritance(const struct cluster_map *predecessor)
+struct owned_bytes restore_encode_inheritance(const struct cluster_map *predecessor, bool awaited)
 {
 	struct packer packer;
 
 	pack_init(&packer, NULL, 0);
-	inheritance_encode(predecessor, &packer);
+	inheritance_encode(predecessor, awaited, &packer);
 	const struct owned_bytes encoded = { .data = restore_must(malloc(packer.size)), .size = packer.size };
 
 	pack_init(&packer, encoded.data, encoded.size);
-	inheritance_encode(predecessor, &packer);
+	inheritance_encode(predecessor, awaited, &packer);
 	return encoded;
 }
 
@@ -39,7 +39,7 @@ struct owned_bytes restore_inheritance_of(const struct restore_plan *plan)
 	const struct cluster_map *predecessor = predecessor_of(plan);
 
 	return predecessor != NULL && map_feature(plan->session.map, FEATURE_INVENTORY)
-		       ? restore_encode_inheritance(predecessor)
+		       ? restore_encode_inheritance(predecessor, plan->session.invocation->restores_cluster)
 		       : (struct owned_bytes){ 0 };
 }
 
@@ -48,7 +48,7 @@ static struct cluster_map *map_after_adoption(const struct restore_plan *plan, c
 {
 	struct cluster_map *map =
 		cluster_map_init(restore_must(calloc(1, cluster_map_size(&map_limits_default))), &map_limits_default);
-	struct owned_bytes inheritance = restore_encode_inheritance(predecessor);
+	struct owned_bytes inheritance = restore_encode_inheritance(predecessor, false);
 	struct backup_change adoption = { .action = BACKUP_ADD_ANCESTORS, .inheritance = owned(&inheritance) };
 	void *storage = restore_must(malloc(sizeof(struct backup_change_bytes) + inheritance.size));
 	const bool copied = cluster_map_copy(plan->session.map, map);

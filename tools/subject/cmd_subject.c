@@ -109,14 +109,14 @@ static int finish(struct subject_command *command, dom_call *call, bool absent_o
 	if (status == DOM_OK || (status == DOM_NOT_FOUND && absent_ok))
 		return EXIT_OK;
 	if (status == DOM_NOT_FOUND)
-		return subject_fail_without_home(command->invocation, command->failure);
+		return subject_fail_without_home(&command->session, owned(&command->name), command->failure);
 	return fail(command->invocation, error_code_of(status, status == DOM_CONFLICT), command->failure, NULL, "%s",
 		dom_call_message(call));
 }
 
 static int look_up(struct subject_command *command, bool absent_ok)
 {
-	return finish(command, dom_subject_get(command->session.client, name_of(command), NULL), absent_ok);
+	return finish(command, client_find_subject(command->session.client, name_of(command), NULL), absent_ok);
 }
 
 /* Waits for the job in `former` if that is known. Otherwise, with `purges`, for those of all possible homes. */
@@ -305,7 +305,7 @@ static int show(struct subject_command *command)
 	if (has_home)
 		return EXIT_OK;
 	if (field_text(command->erasure, "erased_at")[0] == '\0')
-		return subject_fail_without_home(invocation, command->failure);
+		return subject_fail_without_home(&command->session, owned(&command->name), command->failure);
 	return fail(invocation, "DOM-K005", "the subject has no home", NULL, "it was erased");
 }
 
@@ -321,8 +321,10 @@ int run_subject_show(const struct invocation *invocation)
 
 static int set_dry(struct subject_command *command)
 {
-	const int code = look_up(command, true);
+	int code = look_up(command, true);
 
+	if (code == EXIT_OK && reported_home(command) == NULL)
+		code = subject_check_homes_restored(&command->session, owned(&command->name), command->failure);
 	if (code != EXIT_OK)
 		return code;
 	if (reported_home(command) != NULL && reported_home(command) != command->wanted)

@@ -37,6 +37,7 @@ static struct invocation *restore_line(const struct recovery *recovery, const ch
 {
 	struct invocation *invocation = command_line(recovery, "backup", "restore");
 
+	invocation->restores_cluster = true;
 	invocation->awaits_nodes = recovery->up.file->node_count < recovery->up.deployment->file.node_count;
 	add_flag(invocation, "to", "latest");
 	if (history != NULL)

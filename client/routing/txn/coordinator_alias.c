@@ -3,6 +3,7 @@
  * subject bindings to be absent. See docs/internals/subjects.md. */
 #include "client/routing/alias_lookup.h"
 #include "client/routing/txn/coordinator_internal.h"
+#include "policy/map/awaited.h"
 #include "policy/subject/alias.h"
 #include "wire/alias.h"
 
@@ -218,6 +219,18 @@ static bool is_released(
 	return false;
 }
 
+static void refuse_if_awaited(struct coordinator *coordinator)
+{
+	const struct policy *awaited = awaited_home_of_aliases(router_map(coordinator->client->router));
+	char why[ROUTER_WHY_MAX];
+
+	if (awaited == NULL)
+		return;
+	coordinator_decide(
+		coordinator, STATUS_QUORUM_UNAVAILABLE, awaited_home_explain(awaited, "alias", why, sizeof(why)));
+	coordinator_fail_attempt(coordinator, "");
+}
+
 void index_looked_up(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result)
 {
 	const struct piece_member *text = &coordinator->members[piece->first];
@@ -226,6 +239,8 @@ void index_looked_up(struct coordinator *coordinator, struct piece *piece, const
 
 	if (result->status == STATUS_NOT_FOUND) {
 		row->written = row->claims;
+		if (row->claims)
+			refuse_if_awaited(coordinator);
 	} else if (result->status != STATUS_OK) {
 		struct piece_result refusal = *result;
 		char why[ROUTER_WHY_MAX];

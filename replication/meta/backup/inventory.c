@@ -127,6 +127,7 @@ struct adoption {
 	bool is_later;	 /* The inventory has taken the lists of some ancestor before. */
 	const uint8_t *cluster;
 	bool uninventoried; /* Policies were restored from this ancestor before the map had an inventory. */
+	bool awaited;
 };
 
 /* Sets bits[i] to the bit that the inheritance's target i has in the inventory, if it has one. */
@@ -189,6 +190,7 @@ static void adopt_policy(
 			return;
 		policy->begun = true;
 	}
+	policy->awaited = adoption->awaited || (policy->unrestored && policy->awaited);
 	policy->unrestored = true;
 	memcpy(policy->cluster, entry->policy.cluster, sizeof(policy->cluster));
 }
@@ -203,7 +205,9 @@ static void note_inventoried(struct lineage *lineage, const uint8_t *cluster, ui
 
 void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inheritance, bool was_ancestor)
 {
-	struct adoption adoption = { .first_id = first_new_id(map, inheritance), .cluster = inheritance->cluster };
+	struct adoption adoption = { .first_id = first_new_id(map, inheritance),
+		.cluster = inheritance->cluster,
+		.awaited = inheritance->awaited };
 	struct inventory *inventory = map->inventory;
 	struct inheritance_policy policy;
 	struct pending_feed feed;

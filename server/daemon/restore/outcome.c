@@ -7,6 +7,7 @@
 
 #include "base/time_units.h"
 #include "server/daemon/restore/writer_internal.h"
+#include "wire/alias.h"
 #include "wire/large.h"
 
 enum {
@@ -46,12 +47,30 @@ void restore_count_written(struct restore_writer *writer, bool entry, const stru
 	}
 }
 
+/* The directory, if it has refused this node the index row of an alias. Its advice to gateways is of no use here. */
+static const struct policy *refusing_directory(
+	const struct cluster_map *map, const struct restore_row *row, const struct restore_reply *call)
+{
+	const struct map_binding *binding = key_is_alias_row(row->key) ? map_binding_of(map, row->key) : NULL;
+
+	if (binding == NULL || call->status != STATUS_RESIDENCY_REFUSED ||
+		strstr(call->message, "transit: stay") == NULL)
+		return NULL;
+	return map_policy_find(map, binding->directory);
+}
+
 static void give_up(struct restore_writer *writer, const struct restore_row *row, uint64_t found_home,
 	const struct restore_reply *call)
 {
 	const struct policy *found = map_policy_find(writer->map, found_home);
+	const struct policy *directory = refusing_directory(writer->map, row, call);
 
-	if (found == NULL || restore_approves(writer, found))
+	if (directory != NULL)
+		restore_count_refused(writer, row,
+			"the nodes of policy %s cannot look up its aliases in directory %s; give the directory "
+			"`transit: any`, or a copy in their region",
+			writer->origin->name, directory->name);
+	else if (found == NULL || restore_approves(writer, found))
 		restore_count_refused(writer, row, "%s", call->message);
 	else if (writer->closed != 0)
 		restore_refuse_closed(writer, row, found);

@@ -45,6 +45,7 @@ struct served_read;
 	CHECK(gateway_check_place)       /* read_from, write_from and transit */ \
 	CHECK(subject_check_job)         /* subject/ */ \
 	CHECK(access_check_request)      /* access/ */ \
+	CHECK(subject_check_awaited)     /* subject/ */ \
 	CHECK(gateway_check_replica) \
 	CHECK(subject_choose_path)       /* subject/ */
 

@@ -1,8 +1,10 @@
-/* The subjects' rows of REQUEST_CHECKS: routing, and the residency checks besides read_from and write_from. See
- * docs/internals/subjects.md. Reactors get past the routing only with a GET of a subject's own key. */
+/* The subjects' rows of REQUEST_CHECKS: routing, awaited homes, and the residency checks besides read_from and
+ * write_from. See docs/internals/subjects.md. Reactors get past the routing only with a GET of a subject's own key. */
+#include "policy/map/awaited.h"
 #include "server/node/residency.h"
 #include "server/node/subject/alias_request.h"
 #include "server/node/subject/request.h"
+#include "wire/txn.h"
 
 bool subject_route_request(const struct node *node, struct client_request *request)
 {
@@ -83,6 +85,42 @@ bool subject_check_job(const struct node *node, struct client_request *request)
 {
 	(void)node;
 	return request->message->ask.operation != OPERATION_SUBJECT_JOB || request->place_exempt || check_job(request);
+}
+
+/* For a request to a directory: whether it writes a row that it expects to be absent. */
+static bool creates_row(const struct message_request *ask)
+{
+	struct unpacker parts;
+	struct txn_part first;
+
+	if (ask->operation != OPERATION_TXN)
+		return ask->operation == OPERATION_CAS && ask->version == 0;
+	unpack_init(&parts, ask->value);
+	return !txn_step_resolves(txn_step_kind(ask->txn_step)) && txn_write_count(ask->value) > 0 &&
+	       txn_part_next(&parts, &first) && first.kind == TXN_EXPECT && first.version == 0;
+}
+
+static __attribute__((noinline)) bool check_awaited(const struct node *node, const struct client_request *request)
+{
+	const struct subject_route *route = request_route(request);
+	const struct cluster_map *map = node_map_in_force(node);
+	const bool is_alias = route->kind == ROUTE_ALIAS;
+	const struct policy *home =
+		is_alias ? awaited_home_of_aliases(map) : awaited_home_of(map, route->subject.binding);
+	char why[256];
+
+	if (home == NULL || request->message->ask.restore_version != 0 || !creates_row(&request->message->ask))
+		return true;
+	return request_refuse(request, STATUS_QUORUM_UNAVAILABLE,
+		awaited_home_explain(home, is_alias ? "alias" : "subject", why, sizeof(why)));
+}
+
+/* A client of an earlier release does not know of awaited homes, and would take their subjects and aliases. */
+bool subject_check_awaited(const struct node *node, struct client_request *request)
+{
+	const enum route_kind kind = request_route(request)->kind;
+
+	return (kind != ROUTE_ENTRIES && kind != ROUTE_ALIAS) || check_awaited(node, request);
 }
 
 bool subject_choose_path(const struct node *node, struct client_request *request)

@@ -6,6 +6,7 @@
 #include <assert.h>
 
 #include "base/buffer.h"
+#include "policy/map/awaited.h"
 #include "replication/group/hlc.h"
 #include "server/node/gateway/read.h"
 #include "server/node/gateway/write.h"
@@ -347,6 +348,18 @@ static const struct pending_type guarded_type = {
 	.kind = PENDING_WRITE, .proposed = guarded_proposed, .readable = guarded_readable
 };
 
+/* A claim creates the marker, and a home trusts only its writers with that. While the home is awaited, a subject
+ * without a marker may have keys in its backups, so only a restore or an erasure may claim it. */
+static bool allows_claim(const struct node *node, const struct client_write *write)
+{
+	const struct message_request *ask = write->ask;
+	const bool erases = ask->operation == OPERATION_SUBJECT_JOB && ask->version == 0;
+
+	return !write->request->as_reader &&
+	       (erases || ask->restore_version != 0 ||
+		       !policy_is_awaited(node_map_in_force(node), write->hosted->policy));
+}
+
 static void write_subject(struct node *node, struct client_write *write, const struct subject *subject)
 {
 	uint8_t marker[SUBJECT_ROW_KEY_MAX];
@@ -355,7 +368,7 @@ static void write_subject(struct node *node, struct client_write *write, const s
 
 	write->pending->type = &guarded_type;
 	*expected = write->ask->subject;
-	if (write->request->as_reader) /* A claim creates the marker, and a home trusts only its writers with that. */
+	if (!allows_claim(node, write))
 		expected->claim_until_us = 0;
 	guarded.guard.kind = GUARD_CLIENT;
 	guarded.guard.marker = subject_row_key(subject, SUBJECT_ROW_MARKER, marker);

@@ -72,7 +72,7 @@ static struct meta_result try_adopting(struct cluster_map *by, const struct clus
 
 	memcpy(adoption.ancestors.at[adoption.ancestors.count++].cluster, predecessor->cluster, LINEAGE_ID_SIZE);
 	pack_init(&packer, encoded, sizeof(encoded));
-	inheritance_encode(predecessor, &packer);
+	inheritance_encode(predecessor, false, &packer);
 	adoption.inheritance = pack_result(&packer);
 	backup_change_wrap_large(&adoption, storage, &change);
 	return apply(by, &change);

@@ -1,0 +1,19 @@
+/* Homes that `cluster restore` has yet to bring back. A restore rebuilds a directory from its homes, so until then the
+ * directory cannot tell that a subject or alias does not exist, nor the home that a subject has no keys. Pure. */
+#ifndef DOMICILE_POLICY_MAP_AWAITED_H
+#define DOMICILE_POLICY_MAP_AWAITED_H
+
+#include "policy/map/map.h"
+
+bool policy_is_awaited(const struct cluster_map *map, uint64_t policy);
+/* One of the binding's homes that is awaited, or NULL. The binding may be NULL, or have no subjects. */
+const struct policy *awaited_home_of(const struct cluster_map *map, const struct map_binding *binding);
+/* The same for all bindings, since an alias is unique across them. */
+const struct policy *awaited_home_of_aliases(const struct cluster_map *map);
+
+/* Writes the error into `out`, and returns that. `thing` is "subject" or "alias". */
+const char *awaited_home_explain(const struct policy *home, const char *thing, char *out, size_t size);
+bool awaited_home_is_cause(const char *error);
+#define AWAITED_HOME_TEXT " is not restored yet, and may have the "
+
+#endif
