@@ -693,6 +693,8 @@ static struct operation_action refusal(
 			return poll_switch(operation, now_ns);
 		if (reply->status == STATUS_BUSY && reply->more)
 			return wait_for_turn(operation, now_ns);
+		if (reply->map_epoch < operation->target.map_epoch) /* It may be cut off, and never get the map. */
+			attempt_note_refusal(operation, node, now_ns);
 		operation->overloaded = true;
 		if (!is_write(operation) || reply->status != STATUS_BUSY)
 			return go_on(operation, now_ns);

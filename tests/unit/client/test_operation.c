@@ -28,14 +28,14 @@ static uint64_t first_asked_after(struct bench *bench, uint64_t ms)
 	return bench->action.node;
 }
 
-static void check_that_a_refusing_replica_is_asked_last(enum status refusal)
+static void check_that_a_refusing_replica_is_asked_last(enum status refusal, uint64_t epoch)
 {
 	struct bench bench;
 	bench_start(&bench, OPERATION_GET, "eu/k");
 	const uint64_t nearest = bench.action.node;
 	for (unsigned i = 0; i < 3; i++) {
 		assert_int_equal(first_asked_after(&bench, 500), nearest);
-		reply(&bench, bench.action.attempt, refusal, 0, 7);
+		reply(&bench, bench.action.attempt, refusal, 0, epoch);
 		reply(&bench, bench.action.attempt, STATUS_OK, 0, 7);
 	}
 	assert_int_not_equal(first_asked_after(&bench, 1900), nearest);
@@ -45,7 +45,7 @@ static void check_that_a_refusing_replica_is_asked_last(enum status refusal)
 	assert_int_equal(first_asked_after(&bench, 100), nearest);
 	reply(&bench, bench.action.attempt, STATUS_OK, 0, 7);
 	assert_int_equal(first_asked_after(&bench, 0), nearest);
-	reply(&bench, bench.action.attempt, refusal, 0, 7);
+	reply(&bench, bench.action.attempt, refusal, 0, epoch);
 	assert_int_equal(first_asked_after(&bench, 0), nearest);
 	bench_end(&bench);
 }
@@ -53,8 +53,9 @@ static void check_that_a_refusing_replica_is_asked_last(enum status refusal)
 static void test_a_replica_that_keeps_refusing_strong_reads_is_asked_last(void **state)
 {
 	(void)state;
-	check_that_a_refusing_replica_is_asked_last(STATUS_NOT_LEADER);
-	check_that_a_refusing_replica_is_asked_last(STATUS_QUORUM_UNAVAILABLE);
+	check_that_a_refusing_replica_is_asked_last(STATUS_NOT_LEADER, 7);
+	check_that_a_refusing_replica_is_asked_last(STATUS_QUORUM_UNAVAILABLE, 7);
+	check_that_a_refusing_replica_is_asked_last(STATUS_BUSY, 6); /* It lacks the client's map. */
 }
 
 /* What each status does to a first send, and to a write that may have been proposed before. */
