@@ -170,7 +170,7 @@ static void scanned(struct world *world, struct sim_client *client, struct sim_o
 static void ask_map(struct world *world, struct sim_client *client)
 {
 	struct message message = { .kind = MESSAGE_MAP_REQUEST };
-	unsigned slot = (unsigned)prng_below(&world->load, world->node_count);
+	unsigned slot = standing_map_source(world, (unsigned)prng_below(&world->load, world->node_count));
 
 	if (client->map_asked && world->now_ns - client->map_asked_ns < WORLD_SECOND / 2)
 		return;

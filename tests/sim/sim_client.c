@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "tests/lib/toy_signature.h"
+#include "tests/sim/standing.h"
 #include "wire/command_txn.h"
 
 enum { MAP_INTERVAL_NS = 200000000, LATE_ONE_IN = 60, SLOW_ONE_IN = 16, LOST_ONE_IN = 60, LATE_SECONDS_MAX = 6 };
@@ -70,8 +71,10 @@ void client_process_ask_map(struct client_process *client)
 		return;
 	client->map_asked_ns = client->world->now_ns;
 	message.map_request.epoch = router_epoch(client->shared.router);
+	const unsigned drawn =
+		draw(client, 2) == 0 ? client->region : (unsigned)draw(client, client->world->node_count);
 	world_request(client->world, client->number, client->region, &client->who,
-		draw(client, 2) == 0 ? client->region : (unsigned)draw(client, client->world->node_count), &message);
+		standing_map_source(client->world, drawn), &message);
 }
 
 /* A late write meets recovery. A slow request of any kind lets other transactions pass between two pieces. */

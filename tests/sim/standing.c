@@ -35,6 +35,7 @@ enum {
 	ABANDON_MS = 7000,
 	CHECKED_MIN = 30,
 	SLOW_PERCENT_MAX = 5,
+	RESTARTS_MAX = 3, /* That get time of their own. More would hide a lock that the fault has left behind. */
 	DISK_BYTES = 1 << 30,
 	NEARLY_FULL_BYTES = 40 << 20, /* Less than the disk's margin, and more than half of it. */
 };
@@ -212,6 +213,13 @@ static void change_policy(struct world *world)
 	found_change_async(world, &(struct change){ .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 });
 }
 
+unsigned standing_map_source(const struct world *world, unsigned drawn)
+{
+	while (run.sick[drawn] && !world->healing)
+		drawn = (drawn + 1) % world->node_count;
+	return drawn;
+}
+
 /* --- the check --- */
 
 static uint64_t longest_round_trip_ns(const struct world *world)
@@ -263,12 +271,14 @@ void standing_check(struct world *world, const struct standing_request *request)
 	if (request->invoked_ns < checked_ns || request->invoked_ns >= checked_ns + CHECKED_MS * MS_NS)
 		return;
 	run.checked++;
-	const bool slow = took_ns > usual_limit_ns(world) && !had_turn_within(world, took_ns);
+	const uint64_t restarts_ns =
+		(request->restarts < RESTARTS_MAX ? request->restarts : RESTARTS_MAX) * run.usual_ns;
+	const bool slow = took_ns > usual_limit_ns(world) + restarts_ns && !had_turn_within(world, took_ns);
 	run.slow += slow;
 	if (slow)
 		world_log(world, "standing: a request of %.6f from %s is slow", (double)request->invoked_ns / 1e9,
 			world_region_names[request->region]);
-	if (!request->answered || (slow && took_ns > hard_limit_ns(world)))
+	if (!request->answered || (slow && took_ns > hard_limit_ns(world) + restarts_ns))
 		world_fail(world,
 			"while %s, a request of kind %u from %s at %.6f takes %" PRIu64 " ms (usually up to %" PRIu64
 			"): %s %s",

@@ -21,12 +21,16 @@ void standing_prepare(struct world *world);
 uint64_t standing_duration_ns(void); /* Of standing_play(). */
 /* Measures the usual latency, injects the fault and lets it stand. Afterwards world_heal() ends it. */
 void standing_play(struct world *world);
+/* The node to ask for the map: `drawn`, unless that is sick. The library asks the node whose reply showed a newer one.
+ */
+unsigned standing_map_source(const struct world *world, unsigned drawn);
 
 struct standing_request {
 	unsigned region, kind; /* For the message: the client's region, and the workload's number for the operation. */
 	uint64_t invoked_ns;
-	bool needs_eu; /* It uses a policy that is stored in the EU only. */
-	bool answered; /* With success, "not found" or a conflict. */
+	unsigned restarts; /* How often a transaction began again, as it must when it meets another. */
+	bool needs_eu;	   /* It uses a policy that is stored in the EU only. */
+	bool answered;	   /* With success, "not found" or a conflict. */
 	enum status status;
 	const char *text;
 };

@@ -66,6 +66,13 @@ static bool crosses_shards(const struct call *call)
 	return false;
 }
 
+static unsigned restarts_of(const struct call *call)
+{
+	const uint32_t attempts = call->coordinator != NULL ? coordinator_attempts(call->coordinator) : 0;
+
+	return attempts > 0 ? attempts - 1 : 0;
+}
+
 static void end_call(struct call *call, enum status status, struct workload_result result, const char *text)
 {
 	struct world *world = run->world;
@@ -83,6 +90,7 @@ static void end_call(struct call *call, enum status status, struct workload_resu
 		standing_check(world, &(struct standing_request){ .region = call->client->region,
 					      .kind = operation,
 					      .invoked_ns = call->work.invoked,
+					      .restarts = restarts_of(call),
 					      .answered = result.outcome < WORKLOAD_FAILED,
 					      .status = status,
 					      .text = text });
