@@ -11,6 +11,7 @@
 #include "base/hash_index.h"
 
 enum { NONE = 0, INDEX_ITEMS_FIRST = 64 };
+enum { PINNED_SHARE = 4 }; /* At most one in this many records is pinned. */
 
 struct record {
 	struct session_result result;
@@ -23,6 +24,7 @@ struct client {
 struct session_table {
 	uint32_t records_max, records_used; /* No position above records_used has been touched. */
 	uint32_t first_free;
+	uint32_t pinned_count;
 	struct record *records;	   /* [1 + records_max] */
 	struct hash_index by_slot; /* Of `records`. It grows in place, so that a small table touches few pages. */
 	struct session_bounds bounds;
@@ -127,6 +129,16 @@ static bool is_full(const struct session_table *table)
 	return table->by_slot.count == table->records_max;
 }
 
+static bool is_pinned(const struct session_result *result)
+{
+	return result->start_us == SESSION_START_UNKNOWN;
+}
+
+static bool can_pin(const struct session_table *table)
+{
+	return table->pinned_count < table->records_max / PINNED_SHARE;
+}
+
 static void add_record(struct session_table *table, const struct session_result *result)
 {
 	assert(!is_full(table));
@@ -139,6 +151,7 @@ static void add_record(struct session_table *table, const struct session_result 
 		at = ++table->records_used;
 	assert(at <= table->records_max);
 	table->records[at].result = *result;
+	table->pinned_count += is_pinned(result);
 	link_as_newest(table->records, at);
 	hash_index_add(&table->by_slot, hash_of_record(table->records, at), at);
 }
@@ -155,12 +168,23 @@ static void evict_record(struct session_table *table, uint32_t at, session_evict
 	table->first_free = at;
 }
 
+/* Moves pinned records out of the way, since their order does not matter. Some record must not be pinned. */
+static uint32_t oldest_unpinned(struct record *records)
+{
+	while (is_pinned(&records[records[NONE].newer].result)) {
+		const uint32_t at = records[NONE].newer;
+		unlink_record(records, at);
+		link_as_newest(records, at);
+	}
+	return records[NONE].newer;
+}
+
 /* Records that one entry has inherited go together, because their order is not stored. */
 static void evict_oldest_records(struct session_table *table, session_evicted_fn *evicted, void *arg)
 {
-	const struct record *records = table->records;
-	const uint64_t index = records[records[NONE].newer].result.index;
-	while (records[NONE].newer != NONE && records[records[NONE].newer].result.index == index)
+	struct record *records = table->records;
+	const uint64_t index = records[oldest_unpinned(records)].result.index;
+	while (table->by_slot.count > table->pinned_count && records[oldest_unpinned(records)].result.index == index)
 		evict_record(table, records[NONE].newer, evicted, arg);
 }
 
@@ -238,6 +262,8 @@ enum session_verdict session_check(
 	}
 	if (recorded > write->sequence)
 		return SESSION_UNKNOWN; /* Its record may have been replaced. */
+	if (write->start_us == SESSION_START_UNKNOWN)
+		return write->retry && (table->evicted_ever || !can_pin(table)) ? SESSION_UNKNOWN : SESSION_NEW;
 	const bool may_be_evicted =
 		write->start_us != 0 ? write->start_us <= table->bounds.floor_us : table->evicted_ever;
 	return write->retry && may_be_evicted ? SESSION_UNKNOWN : SESSION_NEW;
@@ -251,6 +277,8 @@ uint64_t session_start_us(const struct session_table *table, uint64_t now_us)
 /* The upper limit is not needed for safety. It keeps a wrong clock from raising the floor above everyone else. */
 bool session_admits(const struct session_table *table, uint64_t start_us, uint64_t now_us)
 {
+	if (start_us == SESSION_START_UNKNOWN)
+		return can_pin(table);
 	return start_us == 0 || (start_us > table->bounds.floor_us &&
 					start_us <= session_start_us(table, now_us + SESSION_AHEAD_MAX_US));
 }
@@ -259,7 +287,9 @@ void session_record(struct session_table *table, struct session_result *result, 
 {
 	assert(result->client != 0);
 	assert(result->sequence != 0);
-	table->bounds.newest_us = later(table->bounds.newest_us, result->start_us);
+	assert(!is_pinned(result) || can_pin(table));
+	/* A pinned record gives the table bounds too, which ends the eviction of whole clients. */
+	table->bounds.newest_us = later(table->bounds.newest_us, is_pinned(result) ? 1 : result->start_us);
 	if (limits_clients(table))
 		(void)note_client(table, result, evicted, arg);
 	const uint32_t at = find_record(table, result->client, session_slot(result->sequence));
@@ -271,6 +301,7 @@ void session_record(struct session_table *table, struct session_result *result, 
 	}
 	struct session_result *replaced = &table->records[at].result;
 	assert(replaced->sequence < result->sequence);
+	table->pinned_count += is_pinned(result) && !is_pinned(replaced);
 	result->start_us = later(result->start_us, replaced->start_us);
 	*replaced = *result;
 	unlink_record(table->records, at);
@@ -279,7 +310,9 @@ void session_record(struct session_table *table, struct session_result *result, 
 
 bool session_restore(struct session_table *table, const struct session_result *result)
 {
-	if (result->client == 0 || result->sequence == 0 || result->start_us > table->bounds.newest_us)
+	if (result->client == 0 || result->sequence == 0)
+		return false;
+	if (is_pinned(result) ? limits_clients(table) || !can_pin(table) : result->start_us > table->bounds.newest_us)
 		return false;
 	if (is_full(table) || find_record(table, result->client, session_slot(result->sequence)) != NONE)
 		return false;

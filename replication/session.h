@@ -21,6 +21,10 @@ enum {
 	SESSION_AHEAD_MAX_US = 1000000, /* How far a start time may be ahead of the log's time. */
 };
 
+/* The start time of a retry whose client sends none. Its first copy may still get any start time, which no floor would
+ * cover. If such a retry is applied, its slot is therefore pinned: it keeps this start time, and is never evicted. */
+#define SESSION_START_UNKNOWN (UINT64_MAX - 1)
+
 struct session_write {
 	uint64_t client, sequence, low_water;
 	uint64_t start_us; /* The same in every copy that can be applied. 0: the write has none. */
@@ -37,7 +41,7 @@ struct session_result {
 /* Both are 0 until a start time reaches the shard, which takes FEATURE_SESSION_FLOOR. */
 struct session_bounds {
 	uint64_t floor_us;  /* Every applied write with a later start time is covered by a record. */
-	uint64_t newest_us; /* No record has a later start time. At least floor_us. */
+	uint64_t newest_us; /* No record has a later start time, unless it is pinned. At least floor_us. */
 };
 enum session_verdict {
 	SESSION_NEW = 1, /* apply it, if session_admits() its start time */

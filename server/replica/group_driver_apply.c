@@ -306,7 +306,8 @@ static bool session_decides(struct driver *driver, struct change_record *change)
 	return true;
 }
 
-/* A retry of an older client has no start time, but an origin may have given one to the first copy. */
+/* An origin that does not know of level 4 yet gives a retry no start time, but another may have given the first copy
+ * one. */
 static uint64_t start_to_record(const struct driver *driver, const struct change_record *change)
 {
 	if (change->command.start_us != 0 || session_bounds(driver->sessions).newest_us == 0)

@@ -48,13 +48,13 @@ bool gateway_check_fence(struct node *node, struct client_write *write)
 	return request_refuse(write->request, STATUS_STALE_MAP, "the key is moving to another shard");
 }
 
-/* An older client sends no start time. Its first copy gets one here, so that this node can resend it in a failover. */
+/* An older client sends no start time. Its first copy gets one here, so that this node can resend it in a failover.
+ * That copy may have been delayed for any time, so the shard must keep the record of a retry that overtakes it. */
 static uint64_t start_of_write(const struct node *node, const struct hosted *hosted, const struct message_request *ask)
 {
-	if (ask->start_us != 0 || ask->retry || ask->client == 0 ||
-		!map_feature(node_map_in_force(node), FEATURE_SESSION_FLOOR))
+	if (ask->start_us != 0 || ask->client == 0 || !map_feature(node_map_in_force(node), FEATURE_SESSION_FLOOR))
 		return ask->start_us;
-	return driver_session_start_us(hosted->driver);
+	return ask->retry ? SESSION_START_UNKNOWN : driver_session_start_us(hosted->driver);
 }
 
 /* The policy's TTL is read once, here, from the map that routed the key. */

@@ -95,7 +95,8 @@ enum status purge_apply(struct driver *driver, struct change_record *change)
 
 /* --- the destination ---------------------------------------------------------------------------------------- */
 
-/* Takes over the source's deduplication records. They get this entry's index, by which their writes are here. */
+/* Takes over the source's deduplication records. They get this entry's index, by which their writes are here. None is
+ * pinned, because a delayed first copy names the source. */
 static void inherit(struct driver *driver, const struct change_record *change, struct bytes packed, uint64_t newest_us)
 {
 	struct unpacker records;
@@ -139,6 +140,12 @@ static void put_row(struct driver *driver, struct change_record *change, const s
 		&(struct row_change){ row->key, row->value, { row->version, row->expires_us }, .large = row->large });
 }
 
+/* Keeps a time from a peer clear of SESSION_START_UNKNOWN. */
+static uint64_t capped_us(uint64_t time_us)
+{
+	return time_us < INT64_MAX ? time_us : INT64_MAX;
+}
+
 /* M6: the closing batch raises the destination's versions above the source's, and holds its local reads. Versions never
  * go backwards, and a lagging replica must not answer.
  *
@@ -156,8 +163,10 @@ enum status import_apply(struct driver *driver, struct change_record *change)
 		return status;
 	if (import.rows.size >= APPLY_BULK_BYTES)
 		engine_batch_bulk(change->batch);
-	session_raise_bounds(driver_sessions(driver), (struct session_bounds){ import.floor_us, import.newest_us });
-	inherit(driver, change, import.records, import.newest_us);
+	const struct session_bounds bounds = { capped_us(import.floor_us), capped_us(import.newest_us) };
+
+	session_raise_bounds(driver_sessions(driver), bounds);
+	inherit(driver, change, import.records, bounds.newest_us);
 	unpack_init(&rows, import.rows);
 	while (status == STATUS_OK && command_row_next(COMMAND_ADOPT, &rows, &row)) {
 		if (key_is_feed_row(row.key))

@@ -458,6 +458,46 @@ static void test_no_copy_is_applied_twice_whatever_the_clocks(void **state)
 	free(other);
 }
 
+/* Retries of an older client overtake their first copies, which come after many evictions and get new start times. */
+static void test_a_retry_without_a_start_time_pins_its_slot(void **state)
+{
+	(void)state;
+	enum { PINNED = SESSION_RESULTS / 4 };
+	static rows_by_slot rows;
+	struct session_table *table = table_new(1);
+	struct session_result result;
+	uint64_t index = 0;
+	for (uint64_t client = 1; client <= PINNED + 1; client++) {
+		const struct session_write retry = { client, 1, .start_us = SESSION_START_UNKNOWN, .retry = true };
+		assert_int_equal(apply(table, retry, ++index, delete_row, &rows, &result), client <= PINNED);
+		if (client <= PINNED)
+			rows[client][1] = result;
+		else
+			assert_int_equal(session_check(table, &retry, &result), SESSION_UNKNOWN);
+	}
+	assert_false(session_admits(table, SESSION_START_UNKNOWN, index));
+	for (uint64_t i = 0; i < WRITES; i++) {
+		/* Client 1 reuses its pinned slot. The others take turns, and several share an index. */
+		const struct session_write write = { i == 0 ? 1 : PINNED + 1 + i % (WRITERS - PINNED),
+			(i + 1) * SESSION_RESULTS + 1, .start_us = session_start_us(table, index) };
+		index += i % 5 == 0;
+		assert_true(apply(table, write, index, delete_row, &rows, &result));
+		rows[result.client][1] = result;
+		if (i % 500 == 0) {
+			struct session_table *again = reloaded(table, &rows);
+			free(table);
+			table = again;
+		}
+	}
+	assert_true(session_evicted_ever(table));
+	assert_true(session_bounds(table).newest_us < SESSION_AHEAD_MAX_US);
+	for (uint64_t client = 1; client <= PINNED; client++) {
+		const struct session_write first = { client, 1, .start_us = session_start_us(table, index) };
+		assert_int_equal(session_check(table, &first, &result), client == 1 ? SESSION_UNKNOWN : SESSION_REPEAT);
+	}
+	free(table);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -472,6 +512,7 @@ int main(void)
 		cmocka_unit_test(test_retries_are_applied_after_100000_clients),
 		cmocka_unit_test(test_a_wrong_clock_does_not_raise_the_floor),
 		cmocka_unit_test(test_no_copy_is_applied_twice_whatever_the_clocks),
+		cmocka_unit_test(test_a_retry_without_a_start_time_pins_its_slot),
 		cmocka_unit_test(test_index_with_many_clients),
 		cmocka_unit_test(test_digest_sees_every_field),
 	};

@@ -79,6 +79,34 @@ static void test_the_library_sends_the_time(void **state)
 	assert_true(driver_session_bounds(replica(shard_of_key())).newest_us > last_us + 100000);
 }
 
+static void ignore_eviction(void *arg, uint64_t client, uint32_t slot)
+{
+	(void)arg, (void)client, (void)slot;
+}
+
+/* It needs a shard that has evicted nothing, so it runs before the tests that raise the floor. */
+static void test_an_older_clients_first_copy_finds_the_retry_after_any_delay(void **state)
+{
+	(void)state;
+	struct message_request write = {
+		.operation = OPERATION_PUT, .client = 8, .sequence = 1, .key = bytes_text("k"), .retry = true
+	};
+	struct driver *driver = replica(shard_of_key());
+	const struct direct_reply applied = *direct_call(shard_of_key(), write);
+
+	assert_int_equal(applied.status, STATUS_OK);
+	for (uint64_t client = 100; client <= 100 + SESSION_CLIENTS_DEFAULT * SESSION_RESULTS; client++) {
+		struct session_result other = { .client = client, .sequence = 1, .index = client, .start_us = 1 };
+
+		session_record(driver->sessions, &other, ignore_eviction, NULL);
+	}
+	assert_true(driver_evicted_ever(driver));
+	write.retry = false;
+	const struct direct_reply *late = direct_call(shard_of_key(), write);
+	assert_int_equal(late->status, STATUS_OK);
+	assert_int_equal(late->version, applied.version);
+}
+
 static void test_an_older_client_gets_a_start_time_only_for_its_first_copy(void **state)
 {
 	(void)state;
@@ -118,6 +146,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_the_library_sends_the_time),
+		cmocka_unit_test(test_an_older_clients_first_copy_finds_the_retry_after_any_delay),
 		cmocka_unit_test(test_an_older_client_gets_a_start_time_only_for_its_first_copy),
 		cmocka_unit_test(test_a_merge_carries_the_floor_and_writes_go_on),
 	};
