@@ -59,6 +59,8 @@ struct engine_memory engine_shared_memory(struct engine_shared *shared);
 /* The ids that exist, rising; until the callback says false. The callback may open and remove engines. */
 typedef bool engine_list_fn(void *arg, uint64_t id);
 enum status engine_list(struct engine_shared *shared, engine_list_fn *fn, void *arg) MUST;
+/* How many engines exist under engine_options.dir, without opening anything. 0 if they cannot be listed. */
+size_t engine_count(const char *dir);
 /* Physical: every file is unlinked and the directory synced when it returns. The engine is not open. NOT_FOUND. */
 enum status engine_remove(struct engine_shared *shared, uint64_t id) MUST;
 

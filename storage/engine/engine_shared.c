@@ -37,6 +37,7 @@ enum {
 	BLOB_VALUE_MIN = 32 << 10,
 	BLOB_FILE_SIZE = 32 << 20,
 };
+#define ENGINES_DIR "shards"
 static const uint64_t MEMTABLE_NEVER_FULL = UINT64_C(32) << 30; /* RocksDB flushes when it is asked to, and only then */
 
 void engine_path(const struct engine_shared *shared, uint64_t id, const char *suffix, char path[ENGINE_PATH_MAX])
@@ -246,6 +247,17 @@ enum status engine_list(struct engine_shared *shared, engine_list_fn *fn, void *
 	return status;
 }
 
+size_t engine_count(const char *dir)
+{
+	struct listing listing = { .suffix = "" };
+	char path[DISK_PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/" ENGINES_DIR, dir);
+	const enum status status = disk_list(path, list_name, &listing);
+	free(listing.ids);
+	return status == STATUS_OK ? listing.count : 0;
+}
+
 enum status engine_dir_replace(struct engine_shared *shared, uint64_t id)
 {
 	char path[ENGINE_PATH_MAX], ready[ENGINE_PATH_MAX], removing[ENGINE_PATH_MAX];
@@ -318,7 +330,7 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	struct engine_shared *shared = calloc(1, sizeof(*shared));
 	if (!shared)
 		return STATUS_NO_MEMORY;
-	int length = snprintf(shared->dir, sizeof(shared->dir), "%s/shards", options->dir);
+	int length = snprintf(shared->dir, sizeof(shared->dir), "%s/" ENGINES_DIR, options->dir);
 	enum status status =
 		length > 0 && (size_t)length < sizeof(shared->dir) ? disk_make_dir(shared->dir) : STATUS_TOO_LARGE;
 	if (status == STATUS_OK)

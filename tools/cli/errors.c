@@ -158,8 +158,8 @@ const struct error_code error_codes[] = {
 		"Check the disk and permissions, or replace the node." },
 	{ "DOM-N007", 1, "a node cannot listen",
 		"The address is not local, the port is in use, or the listening file cannot be written." },
-	{ "DOM-N008", 1, "a node lacks memory or threads",
-		"An allocation failed at startup. Check the process's memory and thread limits." },
+	{ "DOM-N008", 1, "a node lacks memory, threads or file descriptors",
+		"An allocation failed at startup, or a limit of the process is too low. Check the one that it names." },
 	{ "DOM-N009", EXIT_CONNECT, "a node's certificate self-test failed",
 		"domiciled cannot start because it would accept an invalid certificate. Check cas.pem and the\n"
 		"machine's OpenSSL configuration." },

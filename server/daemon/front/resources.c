@@ -18,13 +18,16 @@
 #include "server/node/counts.h"
 #include "server/redis/connection_limit.h"
 #include "storage/engine/descriptor_cache.h"
+#include "storage/engine/engine.h"
 #include "storage/engine/table_files.h"
 #include "wire/congestion.h"
 
 /* A condition outlasts its last event by this long, so that it does not flap. */
 static const uint64_t CONDITION_HOLD_NS = 3000000000;
 
-enum { DESCRIPTOR_LIMIT_MIN = 64, RECOMMENDED_BASE = 1024, RECOMMENDED_PER_REPLICA = 128 };
+/* A node cannot start with fewer. RocksDB keeps 7 descriptors open for a replica, besides its table files. */
+enum { REQUIRED_BASE = 64, REQUIRED_PER_REPLICA = 7 };
+enum { RECOMMENDED_BASE = 1024, RECOMMENDED_PER_REPLICA = 128 };
 
 enum port { PORT_NATIVE, PORT_HTTP, PORT_REDIS, PORT_COUNT };
 static const char *const port_labels[PORT_COUNT] = { "clients", "http", "redis" };
@@ -61,15 +64,25 @@ static uint64_t descriptor_limit(void)
 	return getrlimit(RLIMIT_NOFILE, &files) == 0 ? files.rlim_cur : RLIM_INFINITY;
 }
 
-bool resources_check_limit(struct server_failure *failure)
+static uint64_t recommended_limit(uint64_t replicas)
 {
-	char problem[96];
+	return RECOMMENDED_BASE + RECOMMENDED_PER_REPLICA * replicas;
+}
 
-	descriptor_cache_set_limit(table_files_pool(descriptor_limit()));
-	snprintf(problem, sizeof(problem), "the file descriptor limit is %" PRIu64 ", but a node needs at least %d",
-		descriptor_limit(), DESCRIPTOR_LIMIT_MIN);
-	return descriptor_limit() >= DESCRIPTOR_LIMIT_MIN ||
-	       server_fail(failure, EXIT_FAILURE, "DOM-N008", problem, "; raise it with LimitNOFILE= or ulimit -n", "");
+bool resources_check_limit(const char *data, struct server_failure *failure)
+{
+	const uint64_t limit = descriptor_limit(), replicas = engine_count(data);
+	const uint64_t required = REQUIRED_BASE + REQUIRED_PER_REPLICA * replicas;
+	char problem[224];
+
+	descriptor_cache_set_limit(table_files_pool(limit));
+	if (limit >= required)
+		return true;
+	snprintf(problem, sizeof(problem),
+		"the file descriptor limit is %" PRIu64 ", but a node with %" PRIu64 " replicas needs at least %" PRIu64
+		"; raise it to %" PRIu64,
+		limit, replicas, required, recommended_limit(replicas));
+	return server_fail(failure, EXIT_FAILURE, "DOM-N008", problem, " with LimitNOFILE= or ulimit -n", "");
 }
 
 static struct descriptor_demand current_demand(struct server *server)
@@ -109,8 +122,7 @@ static void report_connections(struct resources *resources, bool starved)
 		snprintf(detail, sizeof(detail),
 			"the file descriptor limit of %" PRIu64 " is too low for %" PRIu64 " replicas and %" PRIu64
 			" peers%s; raise it to %" PRIu64,
-			demand->limit, replicas, demand->peers, consequence,
-			RECOMMENDED_BASE + RECOMMENDED_PER_REPLICA * replicas);
+			demand->limit, replicas, demand->peers, consequence, recommended_limit(replicas));
 	node_condition_set(
 		server_node(resources->server), CONDITION_CONNECTION_LIMIT, detail[0] != '\0' ? detail : NULL);
 }

@@ -8,9 +8,9 @@
 struct metrics;
 struct resources;
 
-/* Fails if the file descriptor limit is too low for even an empty node. Call it before the replicas open: their number
- * is unknown until then, so it lets them keep only few table files open. */
-bool resources_check_limit(struct server_failure *failure) MUST;
+/* Fails if the file descriptor limit is too low to open the replicas in the data directory. Call it before they open.
+ * It lets them keep only few table files open until the first update. */
+bool resources_check_limit(const char *data, struct server_failure *failure) MUST;
 /* Call once the node and its ports are open. Returns NULL if out of memory. */
 struct resources *resources_new(struct server *server);
 /* Derives and applies the limits now. This also happens once a second. */

@@ -548,7 +548,7 @@ static bool start(struct server *server, const char *listening_file, struct serv
 	const uint32_t pool_threads =
 		(uint32_t)clamp(3 * (uint64_t)server->config.engine_threads, BLOCK_THREADS, BLOCK_POOL_THREADS_MAX / 2);
 	server->region = place_prefix(&server->config.place, place_depth(&server->config.place) - 2);
-	if (!resources_check_limit(failure) || !certificates_load(server, failure) ||
+	if (!resources_check_limit(server->config.data, failure) || !certificates_load(server, failure) ||
 		!key_wait_prepare(server, failure))
 		return false;
 	server->base = event_base_new();
