@@ -143,6 +143,25 @@ static void shards(struct diagnosis *diagnosis)
 			: "see what each replica waits for with `domctl shard show SHARD`");
 }
 
+static void evictions(struct diagnosis *diagnosis)
+{
+	const struct cluster_map *map = diagnosis->map;
+	char why[FIX_MAX];
+	struct text text;
+
+	text_init(&text, why, sizeof(why));
+	for (uint32_t i = 0; i < map->shard_count; i++) {
+		if (!outage_of_eviction(map, diagnosis->statuses, &map->shards[i], &text))
+			continue;
+		advise(diagnosis, VERDICT_UNAVAILABLE,
+			json_sprintf("a move of policy %s cannot proceed", policy_name_of(map, map->shards[i].policy)),
+			json_string(why),
+			"return the shard's other voters to service; or run `domctl policy rollback NAME --to EPOCH`, "
+			"wait until the replica has caught up, and apply the policy again");
+		return;
+	}
+}
+
 static bool has_unhealthy_replica(const struct diagnosis *diagnosis)
 {
 	for (uint32_t i = 0; i < diagnosis->map->shard_count; i++) {
@@ -668,6 +687,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	for (uint32_t i = 0; i < statuses->count; i++)
 		node_conditions(&diagnosis, &statuses->at[i], diagnosis.blame[i]);
 	meta(&diagnosis);
+	evictions(&diagnosis);
 	shards(&diagnosis);
 	writability(&diagnosis);
 	for (uint32_t i = 0; i < statuses->count; i++)

@@ -2,6 +2,8 @@
 #include "client/view/outages.h"
 
 #include "client/view/conditions.h"
+#include "client/view/json.h"
+#include "client/view/names.h"
 #include "client/view/states.h"
 #include "wire/message.h"
 
@@ -104,6 +106,62 @@ static bool outage_of_policies(const struct cluster_map *map, const struct statu
 	return false;
 }
 
+/* The log index that an evicted voter must have reached to take part in a quorum. It gets no snapshot, and it gets
+ * entries only if the shard is evacuating. Leadership does not last without a quorum, so the longest log counts. */
+static uint64_t index_to_take_part(
+	const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard)
+{
+	const json_t *longest = NULL;
+
+	for (unsigned i = 0; i < shard->member_count; i++) {
+		const json_t *replica = statuses_replica(statuses, shard->replicas[i].node, shard->id);
+
+		if (field_u64(replica, "last") > field_u64(longest, "last"))
+			longest = replica;
+	}
+	return field_u64(longest, map_shard_is_evacuating(map, shard) ? "trimmed" : "last");
+}
+
+bool outage_of_eviction(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard,
+	struct text *text)
+{
+	const struct policy *policy = map_policy_find(map, shard->policy);
+	const struct map_node *stranded = NULL;
+	unsigned voters = 0, alive = 0, usable = 0;
+	char label[PLACE_TEXT_MAX];
+
+	if (shard->operation == 0 || policy == NULL)
+		return false;
+	const uint64_t needed = index_to_take_part(map, statuses, shard);
+
+	for (unsigned i = 0; i < shard->member_count; i++) {
+		const struct map_replica *member = &shard->replicas[i];
+		const struct map_node *node = map_node_find(map, member->node);
+		const json_t *replica = statuses_replica(statuses, member->node, shard->id);
+
+		voters += member->role != ROLE_LEARNER;
+		if (member->role == ROLE_LEARNER || node == NULL || is_faulty(statuses, node->id, shard->id))
+			continue;
+		alive++;
+		if (replica != NULL && field_u64(replica, "last") < needed &&
+			!map_node_may_hold(map, policy, node, member->role == ROLE_WITNESS))
+			stranded = node;
+		else
+			usable++;
+	}
+	if (stranded == NULL || 2 * usable > voters || 2 * alive <= voters)
+		return false;
+	node_label(map, stranded->id, label);
+	text_add(text, "shard ");
+	text_add_u64(text, shard->id);
+	text_add(text, " has no quorum without its replica on node ");
+	text_add(text, label);
+	text_add(text, ", which is behind and cannot catch up, because policy ");
+	text_add(text, policy->name);
+	text_add(text, " no longer allows that node");
+	return true;
+}
+
 static bool outage_of_move(const struct cluster_map *map, const struct statuses *statuses,
 	const struct map_shard *shard, struct text *text)
 {
@@ -120,7 +178,8 @@ static bool outage_of_move(const struct cluster_map *map, const struct statuses 
 			outage_mark(&outage, map, node, NODE_FAULT_LOCKED);
 	}
 	if (!outage_breaks_quorum(&outage, map, group))
-		return outage_describe_move(&outage, map, shard, text);
+		return outage_describe_move(&outage, map, shard, text) ||
+		       outage_of_eviction(map, statuses, shard, text);
 	outage_describe(&outage, map, group, text);
 	return true;
 }

@@ -23,8 +23,12 @@ bool outage_blame_meta(
  * and returns true. */
 bool outage_of_policy(
 	const struct cluster_map *map, const struct statuses *statuses, uint64_t policy, struct text *text);
-/* The same if they hold up a running operation: meta or a policy that it involves has no quorum, or a replica cannot
- * move to its new node. */
+/* If a moving shard has no quorum without a voter that is behind and that its policy has evicted, appends a phrase that
+ * says so and returns true. */
+bool outage_of_eviction(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard,
+	struct text *text);
+/* Likewise if a running operation is held up: meta or a policy that it involves has no quorum, or a replica cannot move
+ * to its new node. */
 bool outage_of_operation(const struct cluster_map *map, const struct statuses *statuses,
 	const struct map_operation *operation, struct text *text);
 

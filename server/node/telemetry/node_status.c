@@ -22,6 +22,7 @@
 #include "server/node/placement/moves.h"
 #include "server/node/telemetry/lag.h"
 #include "server/node/counts.h"
+#include "server/replica/core.h"
 #include "server/replica/snapshot/snapshot.h"
 #include "server/replica/txn/intents.h"
 #include "storage/disk.h"
@@ -110,6 +111,7 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 	struct group_status status = group_status(group, node->time.now_ns);
 	const struct membership *membership = group_membership(group);
 	int own = membership_find(membership, driver_replica_id(hosted->driver));
+	const struct map_shard *shard = map_shard_find(node_map_in_force(node), hosted->group);
 	const bool damaged = driver_engine_damaged(hosted->driver);
 
 	if (damaged && status.role == GROUP_LEADER) { /* It serves nothing, and leads only to transfer leadership. */
@@ -127,6 +129,8 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 			: member_role_name(membership->at[own].role_new));
 	json_write_u64(json, "term", status.term);
 	json_write_u64(json, "last", status.last);
+	if (shard != NULL && shard->operation != 0)
+		json_write_u64(json, "trimmed", driver_log_trimmed(hosted->driver));
 	json_write_u64(json, "commit", status.commit);
 	json_write_u64(json, "applied", driver_applied(hosted->driver));
 	json_write_u64(json, "size", engine_size(driver_engine(hosted->driver)));
