@@ -43,6 +43,7 @@ struct diagnosis {
 	/* The first shard without a leader that those nodes do not explain; otherwise the first that they do. */
 	const struct map_shard *leaderless;
 	bool leaderless_explained;
+	uint32_t leaderless_count;
 };
 
 /* Takes over what and why. */
@@ -72,8 +73,9 @@ static void find_causes(struct diagnosis *diagnosis)
 
 	diagnosis->meta_explained = outage_blame_meta(map, diagnosis->statuses, diagnosis->blame);
 	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
-		if (statuses_leader(diagnosis->statuses, shard->id) != 0)
+		if (!statuses_lack_leader(diagnosis->statuses, shard))
 			continue;
+		diagnosis->leaderless_count++;
 		const bool explained = outage_blame_shard(map, diagnosis->statuses, shard, diagnosis->blame);
 
 		if (diagnosis->leaderless == NULL || (diagnosis->leaderless_explained && !explained)) {
@@ -121,7 +123,7 @@ static void shards(struct diagnosis *diagnosis)
 	const struct map_shard *first = diagnosis->leaderless;
 	unsigned voters = 0, answer = 0;
 
-	if (health->led == health->shards || first == NULL)
+	if (first == NULL)
 		return;
 	for (unsigned i = 0; i < first->replica_count; i++) {
 		if (first->replicas[i].role == ROLE_LEARNER)
@@ -132,7 +134,7 @@ static void shards(struct diagnosis *diagnosis)
 	}
 	advise(diagnosis, VERDICT_UNAVAILABLE,
 		json_sprintf("%u of %u shards have no leader: writes and strong reads of their keys fail",
-			health->shards - health->led, health->shards),
+			diagnosis->leaderless_count, health->shards),
 		json_sprintf("shard %llu (policy %s) has %u of %u voters available", (unsigned long long)first->id,
 			policy_name_of(map, first->policy), answer, voters),
 		diagnosis->leaderless_explained ? FIX_CAUSE_ABOVE

@@ -97,6 +97,10 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 	bool counted[MAP_REGIONS_MAX] = { false }, under;
 	unsigned copies = shard_live_copies(statuses, shard, leader == NULL ? 0 : leader->id);
 
+	/* Omitted replicas may be healthy. Their node's condition makes the verdict degraded. */
+	for (unsigned i = 0; i < shard->replica_count; i++)
+		copies += shard->replicas[i].role == ROLE_VOTER &&
+			  replica_health_of(statuses, shard->replicas[i].node, shard->id, 0) == REPLICA_HEALTH_UNKNOWN;
 	under = policy != NULL && copies < policy->copies;
 	health->shards++;
 	health->under_copied += under;
@@ -112,7 +116,7 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 	}
 	if (leader != NULL)
 		health->regions[leader->region].leaders++;
-	else
+	else if (statuses_lack_leader(statuses, shard))
 		worse(health, VERDICT_UNAVAILABLE, "%s%llu has no reachable leader", "shard ", shard->id);
 	if (under)
 		worse(health, VERDICT_DEGRADED, "%s%llu has fewer live copies than its policy requires", "shard ",
@@ -190,8 +194,7 @@ static json_t *nodes_json(const struct cluster_map *map, const struct statuses *
 		set(item, "answers", json_boolean(status->json != NULL));
 		node_health_describe(item, status);
 		set(item, "map_epoch", json_integer((json_int_t)field_u64(status->json, "map_epoch")));
-		set(item, "replicas",
-			json_integer((json_int_t)json_array_size(json_object_get(status->json, "replicas"))));
+		set(item, "replicas", json_integer((json_int_t)node_status_hosted(status)));
 		set_said(item, status->json, "residency");
 		set_said(item, status->json, "erasure");
 		set_said(item, status->json, "certificate_days_left");

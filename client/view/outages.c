@@ -21,7 +21,7 @@ bool outage_blame_shard(const struct cluster_map *map, const struct statuses *st
 	const struct map_node *faulty[REPLICAS_MAX];
 	unsigned voters = 0, count = 0;
 
-	if (statuses_leader(statuses, shard->id) != 0)
+	if (!statuses_lack_leader(statuses, shard))
 		return false;
 	for (unsigned i = 0; i < shard->replica_count; i++) {
 		const struct map_node *node = map_node_find(map, shard->replicas[i].node);

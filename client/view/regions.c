@@ -95,7 +95,7 @@ json_t *node_item(const struct cluster_map *map, const struct statuses *statuses
 	node_health_describe(item, status);
 	set(item, "service", json_string(node_service(map, node)));
 	set(item, "meta", json_string(meta_duty(statuses, node)));
-	set(item, "replicas", json_integer((json_int_t)json_array_size(json_object_get(json, "replicas"))));
+	set(item, "replicas", json_integer((json_int_t)node_status_hosted(status)));
 	set(item, "leads", json_integer((json_int_t)led));
 	set(item, "map_epoch", json_integer((json_int_t)field_u64(json, "map_epoch")));
 	set(item, "requests", json_integer((json_int_t)field_u64(json, "requests")));

@@ -163,7 +163,7 @@ enum replica_health replica_health_of(const struct statuses *statuses, uint64_t 
 	if (host != NODE_HEALTH_ALIVE)
 		return node_healths[host].replicas;
 	if (replica == NULL)
-		return REPLICA_HEALTH_MISSING;
+		return statuses_omit(statuses, node, shard) ? REPLICA_HEALTH_UNKNOWN : REPLICA_HEALTH_MISSING;
 	if (strcmp(state, "diverged") == 0)
 		return REPLICA_HEALTH_DIVERGED;
 	if (strcmp(state, "locked") == 0)
@@ -186,6 +186,7 @@ const char *replica_health_name(enum replica_health health)
 		[REPLICA_HEALTH_DIVERGED] = "diverged",
 		[REPLICA_HEALTH_LOCKED] = "locked",
 		[REPLICA_HEALTH_BEHIND] = "behind",
+		[REPLICA_HEALTH_UNKNOWN] = "unknown",
 	};
 
 	return names[health];

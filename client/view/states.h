@@ -24,8 +24,9 @@ enum replica_health {
 	REPLICA_HEALTH_MISSING, /* The node is alive but does not host the replica. */
 	REPLICA_HEALTH_RECOVERING,
 	REPLICA_HEALTH_DIVERGED,
-	REPLICA_HEALTH_LOCKED, /* Its node lacks the policy's encryption key. */
-	REPLICA_HEALTH_BEHIND, /* A voter that lacks entries committed more than 5 s ago. */
+	REPLICA_HEALTH_LOCKED,	/* Its node lacks the policy's encryption key. */
+	REPLICA_HEALTH_BEHIND,	/* A voter that lacks entries committed more than 5 s ago. */
+	REPLICA_HEALTH_UNKNOWN, /* Its node's status is truncated and omits it. */
 };
 
 /* Compares the nodes' views of each other. Call it once after collecting statuses over client connections, which can

@@ -65,6 +65,11 @@ void node_status_take(struct node_status *status, struct bytes text)
 	qsort(status->replicas, status->replica_count, sizeof(*status->replicas), by_shard);
 }
 
+uint64_t node_status_hosted(const struct node_status *status)
+{
+	return status == NULL ? 0 : status->replica_count + field_u64(status->json, "replicas_omitted");
+}
+
 void statuses_free(struct statuses *statuses)
 {
 	for (uint32_t i = 0; i < statuses->count; i++)
@@ -98,6 +103,14 @@ const json_t *statuses_replica(const struct statuses *statuses, uint64_t node, u
 	return status == NULL ? NULL : replica_of(status, shard);
 }
 
+bool statuses_omit(const struct statuses *statuses, uint64_t node, uint64_t shard)
+{
+	const struct node_status *status = statuses_node(statuses, node);
+
+	return status != NULL && node_status_hosted(status) > status->replica_count &&
+	       replica_of(status, shard) == NULL;
+}
+
 uint64_t statuses_leader(const struct statuses *statuses, uint64_t shard)
 {
 	uint64_t leader = 0, term = 0;
@@ -112,6 +125,17 @@ uint64_t statuses_leader(const struct statuses *statuses, uint64_t shard)
 		leader = statuses->at[i].node;
 	}
 	return leader;
+}
+
+bool statuses_lack_leader(const struct statuses *statuses, const struct map_shard *shard)
+{
+	if (statuses_leader(statuses, shard->id) != 0)
+		return false;
+	for (unsigned i = 0; i < shard->replica_count; i++)
+		if (shard->replicas[i].role != ROLE_WITNESS &&
+			statuses_omit(statuses, shard->replicas[i].node, shard->id))
+			return false;
+	return true;
 }
 
 void statuses_rtt(const struct statuses *statuses, const struct cluster_map *map, struct rtt_matrix *matrix)
@@ -162,7 +186,7 @@ uint32_t statuses_leaderless(
 	const struct map_shard *shards = map_shards_of(map, policy, &count);
 
 	for (*total = 0; *total < count && !map_shard_empty(&shards[*total]); ++*total)
-		leaderless += statuses_leader(statuses, shards[*total].id) == 0;
+		leaderless += statuses_lack_leader(statuses, &shards[*total]);
 	return leaderless;
 }
 

@@ -30,13 +30,18 @@ struct statuses {
 void node_status_take(struct node_status *status, struct bytes text);
 void node_status_drop(struct node_status *status); /* it has not said anything */
 void node_status_mark_wiped(struct node_status *status);
+uint64_t node_status_hosted(const struct node_status *status); /* Replicas, including omitted ones. Accepts NULL. */
 void statuses_free(struct statuses *statuses);
 
 const struct node_status *statuses_node(const struct statuses *statuses, uint64_t node); /* NULL if unknown. */
-/* The replica's entry in its node's status; NULL: the node does not answer or does not host it. */
+/* The replica's entry in its node's status; NULL: the node does not answer, does not host it or has omitted it. */
 const json_t *statuses_replica(const struct statuses *statuses, uint64_t node, uint64_t shard);
+/* The node's status is truncated and lacks the shard, so it is unknown whether the node hosts it. */
+bool statuses_omit(const struct statuses *statuses, uint64_t node, uint64_t shard);
 /* The node that leads the shard, by the highest term; 0: none says so. */
 uint64_t statuses_leader(const struct statuses *statuses, uint64_t shard);
+/* No node says that it leads the shard, and no omitted replica could. */
+bool statuses_lack_leader(const struct statuses *statuses, const struct map_shard *shard);
 /* How many of the policy's shards that have keys have no leader. Sets *total to the number of those that have keys. */
 uint32_t statuses_leaderless(
 	const struct statuses *statuses, const struct cluster_map *map, uint64_t policy, uint32_t *total);

@@ -80,7 +80,7 @@ function Explained({ explained, op, regions }) {
 	const leaderless = explained.policy !== null && !explained.replicas.some((replica) => replica.leads);
 	const most = Math.max(1, ...rows.flatMap((one) => [one.write_ms, one.read_ms, one.write_floor_ms, one.read_floor_ms]));
 	return html`<${Verdict} explained=${explained} op=${op} />
-		${leaderless && html`<p class="lead refused"><${Bad} /> Shard ${explained.shard} has no leader, so this key is unavailable.</p>`}
+		${leaderless && html`<p class="lead refused"><${Bad} /> Shard ${explained.shard} has no leader that this node knows of. Without one, this key is unavailable.</p>`}
 		${explained.subject && html`<${Subject} subject=${explained.subject} />`}
 		${
 			explained.policy !== null &&

@@ -10,7 +10,7 @@ const WIDTH = 1000; // of a range, in its own units
 const replica_label = ({ label, health }) => (health === 'ok' ? label : `${label} (${health})`);
 // What is wrong with it, worst first, and how it is coloured; null: nothing.
 function trouble(shard) {
-	if (shard.leader === null) return { text: 'no leader', kind: 'leaderless' };
+	if (shard.leader === null && !shard.problems.includes('unknown')) return { text: 'no leader', kind: 'leaderless' };
 	if (shard.problems.length > 0) return { text: `replica ${shard.problems.join(', ')}`, kind: 'under' };
 	if (shard.copies_live < shard.copies_wanted) return { text: 'too few copies', kind: 'under' };
 	return shard.operation ? { text: 'moving', kind: 'moving' } : null;

@@ -50,17 +50,22 @@ bool node_condition_active(const struct node *node, enum node_condition conditio
 	return conditions_state(node)->active[condition];
 }
 
-void node_conditions_json(const struct node *node, struct json_writer *json)
+static void write_condition(const char *name, const char *detail, struct json_writer *json)
+{
+	json_begin_object(json, NULL);
+	json_write_string(json, "name", name);
+	json_write_string(json, "detail", detail);
+	json_end(json);
+}
+
+void node_conditions_json(const struct node *node, const char *truncation, struct json_writer *json)
 {
 	json_begin_array(json, "conditions");
-	for (unsigned i = 0; i < CONDITION_COUNT; i++) {
-		if (!conditions_state(node)->active[i])
-			continue;
-		json_begin_object(json, NULL);
-		json_write_string(json, "name", names[i]);
-		json_write_string(json, "detail", conditions_state(node)->detail[i]);
-		json_end(json);
-	}
+	for (unsigned i = 0; i < CONDITION_COUNT; i++)
+		if (conditions_state(node)->active[i])
+			write_condition(names[i], conditions_state(node)->detail[i], json);
+	if (truncation != NULL)
+		write_condition("status_truncated", truncation, json);
 	json_end(json);
 }
 

@@ -40,8 +40,9 @@ struct node_conditions {
 void node_condition_set(struct node *node, enum node_condition condition, const char *detail);
 bool node_condition_active(const struct node *node, enum node_condition condition);
 
-/* Appends the "conditions" member of the node status. */
-void node_conditions_json(const struct node *node, struct json_writer *json);
+/* Appends the "conditions" member of the node status. `truncation` is the detail of "status_truncated", which belongs
+ * to this status alone; NULL if the status is whole. */
+void node_conditions_json(const struct node *node, const char *truncation, struct json_writer *json);
 void node_conditions_metrics(const struct node *node, struct metrics *metrics);
 
 #endif

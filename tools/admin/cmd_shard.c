@@ -93,6 +93,7 @@ int run_shard_show(const struct invocation *invocation)
 		set(item, "replicas", shard_replicas(session.map, &statuses, shard));
 		json_array_append_new(items, item);
 		if (!output_machine(invocation, "Shard", session_cluster(&session), items, "id")) {
+			const char *no_leader = statuses_lack_leader(&statuses, shard) ? "none" : "unknown";
 			char hashes[64] = "no hash range yet";
 
 			if (!map_shard_empty(shard))
@@ -101,7 +102,7 @@ int run_shard_show(const struct invocation *invocation)
 			printf("shard %s of policy %s, %s, %llu of %llu copies, leader %s\n", field_text(item, "id"),
 				field_text(item, "policy"), hashes, (unsigned long long)field_u64(item, "copies_live"),
 				(unsigned long long)field_u64(item, "copies_wanted"),
-				json_is_null(json_object_get(item, "leader")) ? "none" : field_text(item, "leader"));
+				json_is_null(json_object_get(item, "leader")) ? no_leader : field_text(item, "leader"));
 			output_table(
 				stdout, json_object_get(item, "replicas"), columns, invocation->output == OUTPUT_WIDE);
 			print_snapshots(json_object_get(item, "snapshots"));

@@ -99,6 +99,9 @@ static void verify_node(struct verification *verification, const struct map_node
 			"the node is unreachable, so its replicas cannot be verified");
 		return;
 	}
+	if (node_status_hosted(said) > said->replica_count)
+		found(verification, "unknown", 0, 0, node->id, "add nodes or merge shards, and verify again",
+			"the node's status is truncated, so some of its replicas cannot be verified");
 	json_array_foreach(json_object_get(said->json, "replicas"), at, replica)
 	{
 		if (field_u64(replica, "shard") != META_GROUP_ID)
@@ -175,7 +178,8 @@ static void verify_presence(struct verification *verification, const struct map_
 		for (uint32_t j = 0; j < verification->statuses->count; j++)
 			answers |= verification->statuses->at[j].node == node &&
 				   verification->statuses->at[j].json != NULL;
-		if (answers && statuses_replica(verification->statuses, node, shard->id) == NULL)
+		if (answers && statuses_replica(verification->statuses, node, shard->id) == NULL &&
+			!statuses_omit(verification->statuses, node, shard->id))
 			found(verification, "missing", shard->policy, shard->id, node,
 				"wait for the replica to be created; if it stays missing, check the node's log",
 				"the node lacks a copy that the cluster map assigns to it");

@@ -30,6 +30,8 @@
 enum {
 	STATUS_JSON_MAX = 1 << 20, /* Bytes that every release can read. */
 	STATUS_REPLICA_MAX = 4096, /* Bytes of one replica. */
+	/* Bytes after the replicas: the conditions, whose details may double when they are escaped. */
+	STATUS_TAIL_MAX = (CONDITION_COUNT + 2) * (2 * CONDITION_DETAIL_MAX + 64),
 	STATUS_ENCODED_MAX = 64 << 10,
 };
 
@@ -310,18 +312,47 @@ enum status_reader { STATUS_FOR_CLIENT, STATUS_FOR_OPERATOR, STATUS_FOR_VIEWER }
 
 static bool has_room_for_replica(const struct text *text)
 {
-	return text->size + STATUS_REPLICA_MAX <= text->capacity;
+	return text->size + STATUS_REPLICA_MAX + STATUS_TAIL_MAX <= text->capacity;
 }
 
-static void status_replicas(const struct node *node, struct json_writer *json)
+/* Returns how many it has omitted. Meta's replica is never one of them. */
+static size_t status_replicas(const struct node *node, struct json_writer *json)
 {
+	size_t omitted = 0;
+
 	json_begin_array(json, "replicas");
-	for (size_t i = 0; i < node->table_size && has_room_for_replica(json->text); i++)
-		if (node->table[i] != NULL)
+	if (node->meta != NULL)
+		status_replica(node, node->meta, json);
+	for (size_t i = 0; i < node->table_size; i++) {
+		if (node->table[i] == NULL || node->table[i] == node->meta)
+			continue;
+		if (has_room_for_replica(json->text))
 			status_replica(node, node->table[i], json);
-	for (size_t i = 0; i < node->closed_count && has_room_for_replica(json->text); i++)
-		status_closed(&node->closed[i], json);
+		else
+			omitted++;
+	}
+	for (size_t i = 0; i < node->closed_count; i++) {
+		if (has_room_for_replica(json->text))
+			status_closed(&node->closed[i], json);
+		else
+			omitted++;
+	}
 	json_end(json);
+	return omitted;
+}
+
+/* Earlier releases ignore "replicas_omitted", but show the condition. */
+static void status_conditions(const struct node *node, size_t omitted, struct json_writer *json)
+{
+	char detail[CONDITION_DETAIL_MAX];
+	struct text text;
+
+	text_init(&text, detail, sizeof(detail));
+	text_add_u64(&text, omitted);
+	text_add(&text, " replicas do not fit into the node's status");
+	if (omitted > 0)
+		json_write_u64(json, "replicas_omitted", omitted);
+	node_conditions_json(node, omitted > 0 ? detail : NULL, json);
 }
 
 static size_t size_limit(struct bytes request, size_t message_max)
@@ -329,7 +360,7 @@ static size_t size_limit(struct bytes request, size_t message_max)
 	return bytes_equal(request, bytes_text(ASK_FOR_ALL)) ? message_max : STATUS_JSON_MAX;
 }
 
-/* The replicas are written last, and those beyond `size_max` bytes are left out. */
+/* Replicas that do not fit into `size_max` bytes are omitted, and the status says so. */
 static struct buffer *status_make(const struct node *node, enum status_reader reader, size_t size_max)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -347,7 +378,6 @@ static struct buffer *status_make(const struct node *node, enum status_reader re
 	json_write_string(json, "place", node->options.place.text);
 	json_write_u64(json, "map_epoch", map->epoch);
 	json_write_u64(json, "requests", node->requests);
-	node_conditions_json(node, json);
 	if (slow)
 		status_latency(node, json);
 	status_peers(node, json);
@@ -366,7 +396,7 @@ static struct buffer *status_make(const struct node *node, enum status_reader re
 	slow_json(node, slow ? SLOW_TOLD : 0, json);
 	json_write_string(json, "version", DOMICILE_VERSION);
 	json_write_string(json, "commit", build_commit);
-	status_replicas(node, json);
+	status_conditions(node, status_replicas(node, json), json);
 	json_end(json);
 	buffer->size = text.size; /* it is nobody else's yet */
 	return buffer;

@@ -26,7 +26,7 @@ static json_t *reported_conditions(void)
 
 	text_init(&text, data, sizeof(data));
 	json_begin_object(&json, NULL);
-	node_conditions_json(&node, &json);
+	node_conditions_json(&node, NULL, &json);
 	json_end(&json);
 	status = json_loads(data, 0, NULL);
 	assert_non_null(status);

@@ -43,6 +43,17 @@ static const json_t *replicas_for(enum peer_role role, const char *body)
 	return json_object_get(last_status, "replicas");
 }
 
+static bool is_marked_truncated(void)
+{
+	const json_t *conditions = json_object_get(last_status, "conditions");
+
+	for (size_t i = 0; i < json_array_size(conditions); i++)
+		if (strcmp(json_string_value(json_object_get(json_array_get(conditions, i), "name")),
+			    "status_truncated") == 0)
+			return true;
+	return false;
+}
+
 static void test_the_size_depends_on_what_the_caller_can_read(void **state)
 {
 	static struct closed_replica closed[CLOSED_REPLICAS];
@@ -53,8 +64,14 @@ static void test_the_size_depends_on_what_the_caller_can_read(void **state)
 	node->closed = closed;
 	node->closed_count = CLOSED_REPLICAS;
 	const size_t listed = json_array_size(replicas_for(PEER_CLIENT, "all"));
+	const bool marked_when_whole =
+		json_object_get(last_status, "replicas_omitted") != NULL || is_marked_truncated();
 	size_t sizes[3];
-	(void)replicas_for(PEER_CLIENT, "");
+	const json_t *some = replicas_for(PEER_CLIENT, "");
+	const size_t accounted =
+		json_array_size(some) + (size_t)json_integer_value(json_object_get(last_status, "replicas_omitted"));
+	const bool meta_first = strcmp(json_string_value(json_object_get(json_array_get(some, 0), "shard")), "1") == 0;
+	const bool marked = is_marked_truncated();
 	sizes[0] = status_size;
 	(void)replicas_for(PEER_NODE, "");
 	sizes[1] = status_size;
@@ -64,6 +81,10 @@ static void test_the_size_depends_on_what_the_caller_can_read(void **state)
 	node->closed_count = 0;
 
 	assert_int_equal(listed, OPEN_REPLICAS + CLOSED_REPLICAS);
+	assert_false(marked_when_whole);
+	assert_int_equal(accounted, listed);
+	assert_true(meta_first);
+	assert_true(marked);
 	assert_in_range(sizes[0], MIB / 2, MIB);
 	assert_in_range(sizes[1], MIB / 2, MIB);
 	assert_in_range(sizes[2], 2 * MIB, ADMIN_SIZE_MAX);

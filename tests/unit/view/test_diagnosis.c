@@ -112,6 +112,24 @@ static void of_a_sound_cluster_there_is_nothing_to_say(void **state)
 	json_decref(items);
 }
 
+static void an_omitted_replica_is_unknown(void **state)
+{
+	json_t *items =
+		diagnose((const char *const[NODES]){ "{\"replicas\":[" META "],\"replicas_omitted\":1,"
+						     "\"conditions\":[{\"name\":\"status_truncated\"}]," WELL "}",
+			"{\"replicas\":[" FOLLOW "]," WELL "}", "{\"replicas\":[" FOLLOW "]," WELL "}", "{" WELL "}" });
+
+	(void)state;
+	assert_string_equal(replica_health_name(replica_health_of(&statuses, 1, 7, 0)), "unknown");
+	assert_string_equal(replica_health_name(replica_health_of(&statuses, 4, 7, 0)), "missing");
+	assert_int_equal(node_status_hosted(&statuses.at[0]), 2);
+	assert_int_equal(health.verdict, VERDICT_DEGRADED);
+	assert_int_equal(health.under_copied, 0);
+	assert_int_equal(json_array_size(items), 1);
+	assert_says(items, 0, "what", "node near/a/n1 reports only some of its replicas");
+	json_decref(items);
+}
+
 static void the_most_urgent_comes_first(void **state)
 {
 	/* Nothing in `far`, n2 away: the shard has no leader, and meta has. */
@@ -461,6 +479,7 @@ int main(void)
 		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
 		cmocka_unit_test_setup(a_cluster_without_writable_keys_is_reported, set_up),
 		cmocka_unit_test_setup(of_a_sound_cluster_there_is_nothing_to_say, set_up),
+		cmocka_unit_test_setup(an_omitted_replica_is_unknown, set_up),
 		cmocka_unit_test_setup(the_most_urgent_comes_first, set_up),
 		cmocka_unit_test_setup(a_locked_key_is_named_once_and_first, set_up),
 		cmocka_unit_test_setup(a_node_that_is_down_comes_before_the_election_that_it_causes, set_up),
