@@ -43,6 +43,7 @@ struct diagnosis {
 	/* The first shard without a leader that those nodes do not explain; otherwise the first that they do. */
 	const struct map_shard *leaderless;
 	bool leaderless_explained;
+	uint32_t leaderless_count;
 };
 
 /* Takes over what and why. */
@@ -72,8 +73,9 @@ static void find_causes(struct diagnosis *diagnosis)
 
 	diagnosis->meta_explained = outage_blame_meta(map, diagnosis->statuses, diagnosis->blame);
 	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
-		if (statuses_leader(diagnosis->statuses, shard->id) != 0)
+		if (!statuses_lack_leader(diagnosis->statuses, shard))
 			continue;
+		diagnosis->leaderless_count++;
 		const bool explained = outage_blame_shard(map, diagnosis->statuses, shard, diagnosis->blame);
 
 		if (diagnosis->leaderless == NULL || (diagnosis->leaderless_explained && !explained)) {
@@ -121,7 +123,7 @@ static void shards(struct diagnosis *diagnosis)
 	const struct map_shard *first = diagnosis->leaderless;
 	unsigned voters = 0, answer = 0;
 
-	if (health->led == health->shards || first == NULL)
+	if (first == NULL)
 		return;
 	for (unsigned i = 0; i < first->replica_count; i++) {
 		if (first->replicas[i].role == ROLE_LEARNER)
@@ -132,7 +134,7 @@ static void shards(struct diagnosis *diagnosis)
 	}
 	advise(diagnosis, VERDICT_UNAVAILABLE,
 		json_sprintf("%u of %u shards have no leader: writes and strong reads of their keys fail",
-			health->shards - health->led, health->shards),
+			diagnosis->leaderless_count, health->shards),
 		json_sprintf("shard %llu (policy %s) has %u of %u voters available", (unsigned long long)first->id,
 			policy_name_of(map, first->policy), answer, voters),
 		diagnosis->leaderless_explained ? FIX_CAUSE_ABOVE
@@ -141,6 +143,25 @@ static void shards(struct diagnosis *diagnosis)
 		: health->alive < health->nodes
 			? "start the nodes that are down; if they are lost for good, run `domctl shard recover --all`"
 			: "see what each replica waits for with `domctl shard show SHARD`");
+}
+
+static void evictions(struct diagnosis *diagnosis)
+{
+	const struct cluster_map *map = diagnosis->map;
+	char why[FIX_MAX];
+	struct text text;
+
+	text_init(&text, why, sizeof(why));
+	for (uint32_t i = 0; i < map->shard_count; i++) {
+		if (!outage_of_eviction(map, diagnosis->statuses, &map->shards[i], &text))
+			continue;
+		advise(diagnosis, VERDICT_UNAVAILABLE,
+			json_sprintf("a move of policy %s cannot proceed", policy_name_of(map, map->shards[i].policy)),
+			json_string(why),
+			"return the shard's other voters to service; or run `domctl policy rollback NAME --to EPOCH`, "
+			"wait until the replica has caught up, and apply the policy again");
+		return;
+	}
 }
 
 static bool has_unhealthy_replica(const struct diagnosis *diagnosis)
@@ -668,6 +689,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	for (uint32_t i = 0; i < statuses->count; i++)
 		node_conditions(&diagnosis, &statuses->at[i], diagnosis.blame[i]);
 	meta(&diagnosis);
+	evictions(&diagnosis);
 	shards(&diagnosis);
 	writability(&diagnosis);
 	for (uint32_t i = 0; i < statuses->count; i++)
