@@ -54,8 +54,7 @@ static const struct condition_info known[] = {
 	{ "status_truncated", true, "reports only some of its replicas",
 		"the state of the others is unknown, and they may be healthy",
 		"use `domctl`, which reads a larger status than the HTTP port; if it shows this too, add nodes or "
-		"merge "
-		"shards" },
+		"merge shards" },
 };
 
 const struct condition_info *condition_lookup(const char *name)
