@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/text.h"
 #include "client/client_internal.h"
+#include "policy/map/awaited.h"
 #include "policy/map/reach.h"
 
 enum {
@@ -267,9 +268,14 @@ static void check_placed(struct dom_call *call, const uint64_t policies[], unsig
 	const struct cluster_map *map = router_map(call->client->router);
 	char why[ROUTER_WHY_MAX];
 	struct router_target target;
-	for (unsigned i = 0; i < count && !call->erases && call->parts->failed == STATUS_OK; i++)
+	for (unsigned i = 0; i < count && !call->erases && call->parts->failed == STATUS_OK; i++) {
 		if (policy_is_unplaced(map, policies[i]))
 			parts_fail(call, NULL, router_locate(call->client->router, policies[i], 0, &target, why), why);
+		else if (policy_is_wholly_awaited(map, policies[i]))
+			parts_fail(call, NULL, STATUS_QUORUM_UNAVAILABLE,
+				awaited_home_explain(
+					map_policy_find(map, policies[i])->name, "keys", why, sizeof(why)));
+	}
 }
 
 bool parts_plan(struct dom_call *call)

@@ -8,6 +8,7 @@
 #include "client/erasure/receipt.h"
 #include "client/subject/subject.h"
 #include "client/subject/task.h"
+#include "policy/map/awaited.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject.h"
 
@@ -66,8 +67,29 @@ static void step(struct dom_call *call)
 	}
 }
 
-/* The directory may not be restored either, so a subject without an entry may be in the backups of any home. */
-static uint64_t writable_unplaced_home(const struct dom_call *call)
+/* An awaited home that has shards keeps the record itself. */
+static void step_in_shards(struct dom_call *call)
+{
+	const dom_call *purge = call->composite->children[0];
+	dom_options options = DOM_OPTIONS;
+
+	if (purge != NULL) {
+		if (purge->done && purge->status == DOM_OK)
+			call_end(call, STATUS_NOT_FOUND, "the subject has no home");
+		else if (purge->done)
+			composite_end_like(call, purge, NULL);
+		return;
+	}
+	options.timeout_ms = composite_left_ms(call);
+	options.actor = &call->actor;
+	options.written_for = call->written_for != NULL ? call->written_for->text : NULL;
+	(void)!composite_adopt(call, 0,
+		client_record_subject_erasure(call->client, (dom_bytes){ call->key.data, call->key.size }, &options));
+}
+
+/* The directory may not be restored either, so a subject without an entry may be in the backups of any home. Returns
+ * one for which `is_missing` holds and that the caller may write, or 0. */
+static uint64_t writable_home(const struct dom_call *call, bool (*is_missing)(const struct cluster_map *, uint64_t))
 {
 	const struct router *router = call->client->router;
 	const struct map_binding *binding = map_binding_of(router_map(router), call->key);
@@ -76,8 +98,7 @@ static uint64_t writable_unplaced_home(const struct dom_call *call)
 	for (unsigned i = 0; binding != NULL && i < binding->among_count; i++) {
 		const uint64_t home = binding->among[i];
 
-		if (policy_is_unplaced(router_map(router), home) &&
-			router_may_access(router, home, true, why) == STATUS_OK &&
+		if (is_missing(router_map(router), home) && router_may_access(router, home, true, why) == STATUS_OK &&
 			(call->written_for == NULL ||
 				router_may_write_for(router, home, call->written_for, why) == STATUS_OK))
 			return home;
@@ -85,15 +106,16 @@ static uint64_t writable_unplaced_home(const struct dom_call *call)
 	return 0;
 }
 
-/* If the subject is, or may be, in an unplaced home, the call goes on until meta holds the record. */
+/* If the subject is, or may be, in a home that is not restored, the call goes on until the erasure is recorded. */
 static bool continues(struct dom_call *call, enum status status)
 {
 	const bool has_entry = status == STATUS_QUORUM_UNAVAILABLE;
-	const uint64_t home = status == STATUS_NOT_FOUND ? writable_unplaced_home(call)
+	const uint64_t home = status == STATUS_NOT_FOUND ? writable_home(call, policy_is_unplaced)
 			      : has_entry		 ? call->run.operation.target.policy
 							 : 0;
+	const bool is_held = policy_is_unplaced(router_map(call->client->router), home);
 
-	if (!policy_is_unplaced(router_map(call->client->router), home))
+	if (!is_held && (status != STATUS_NOT_FOUND || writable_home(call, policy_is_awaited) == 0))
 		return false;
 	struct holding *holding = calloc(1, sizeof(*holding));
 
@@ -104,7 +126,7 @@ static bool continues(struct dom_call *call, enum status status)
 	}
 	holding->home = home;
 	holding->has_entry = has_entry;
-	holding->composite.step = step;
+	holding->composite.step = is_held ? step : step_in_shards;
 	holding->composite.deadline_ns = call->run.operation.spec.deadline_ns;
 	holding->composite.wake_ns = UINT64_MAX;
 	call->kind = &call_kind_composite;

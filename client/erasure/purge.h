@@ -22,6 +22,7 @@ struct purge_options {
 	uint64_t deleted;		 /* How many keys the caller deleted, for the receipt. */
 	unsigned round;			 /* How many purges of this erasure came before. */
 	bool no_wait;			 /* End with DOM_OK once every node has started. */
+	bool ignores_targets;		 /* End with DOM_OK even if a backup target lacks the exclusion. */
 	uint32_t timeout_ms;		 /* 0: the client's default. */
 };
 

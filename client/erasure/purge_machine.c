@@ -28,6 +28,7 @@ bool purge_init(struct purge *purge, const struct purge_options *options)
 	purge->receipt.deleted = options->deleted;
 	purge->round = options->round;
 	purge->no_wait = options->no_wait;
+	purge->ignores_targets = options->ignores_targets;
 	purge->subject_home = options->home;
 	if (options->written_for != NULL)
 		purge->written_for = *options->written_for;
@@ -311,7 +312,7 @@ static void finish(struct purge *purge)
 	struct erase_backups target;
 	const bool only_held = purge->no_wait && policy_is_unplaced(router_map(purge->router), purge->query.home);
 
-	if (only_held || !receipt_unexcluded(&purge->receipt, &target)) {
+	if (only_held || purge->ignores_targets || !receipt_unexcluded(&purge->receipt, &target)) {
 		end_with_receipt(purge, STATUS_OK);
 		return;
 	}

@@ -43,7 +43,7 @@ struct purge {
 	uint64_t erased_in;	  /* As some node has answered. */
 	uint32_t finder;	  /* The position of a node that found the name, if `found_in` is not empty. */
 	unsigned round;
-	bool no_wait;
+	bool no_wait, ignores_targets;
 	bool rechecking;	/* Every node has confirmed, and is being asked once more. */
 	uint64_t now_ns;	/* Of the current event. */
 	uint64_t began_ns;	/* When the current request was planned. */

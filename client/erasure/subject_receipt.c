@@ -17,6 +17,7 @@ struct subject_receipt {
 	struct composite composite;
 	bool waiting;
 	unsigned purges; /* That have been started. */
+	bool ignores_targets;
 	uint8_t name[KEY_SIZE_MAX];
 };
 
@@ -51,6 +52,7 @@ static void start_purge(struct dom_call *call, struct subject_receipt *receipt)
 		.written_for = call->written_for,
 		.deleted = RECEIPT_UNCOUNTED,
 		.round = receipt->purges++,
+		.ignores_targets = receipt->ignores_targets,
 		.timeout_ms = composite_left_ms(call) };
 	for (unsigned i = 0; i < subject.binding->among_count; i++) {
 		const uint64_t policy = subject.binding->among[i];
@@ -148,7 +150,8 @@ static void step(struct dom_call *call)
 	}
 }
 
-dom_call *dom_subject_receipt(dom_client *client, dom_bytes subject, const char *home, const dom_options *options)
+static dom_call *submit(
+	dom_client *client, dom_bytes subject, const char *home, bool ignores_targets, const dom_options *options)
 {
 	static const struct bytes none;
 	const bool fits = subject.size <= KEY_SIZE_MAX;
@@ -163,10 +166,21 @@ dom_call *dom_subject_receipt(dom_client *client, dom_bytes subject, const char 
 		return NULL;
 	}
 	receipt->composite.step = step;
+	receipt->ignores_targets = ignores_targets;
 	call->home[0] = '\0';
 	if (!fits)
 		call_refuse(call, DOM_TOO_LARGE, "the subject's name exceeds 4 KiB");
 	else if (home != NULL)
 		call_home(call, home);
 	return composite_submit(call, &receipt->composite);
+}
+
+dom_call *dom_subject_receipt(dom_client *client, dom_bytes subject, const char *home, const dom_options *options)
+{
+	return submit(client, subject, home, false, options);
+}
+
+dom_call *client_record_subject_erasure(dom_client *client, dom_bytes subject, const dom_options *options)
+{
+	return submit(client, subject, NULL, true, options);
 }

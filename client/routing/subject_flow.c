@@ -306,7 +306,7 @@ static bool heeds_awaited_homes(const struct operation_machine *operation)
 }
 
 /* A home that may have the subject although the directory has no entry, or NULL. */
-static const struct policy *awaited_home(const struct operation_machine *operation)
+static const char *awaited_home(const struct operation_machine *operation)
 {
 	return heeds_awaited_homes(operation)
 		       ? awaited_home_of(router_map(operation->router), operation->subject.subject.binding)
@@ -320,7 +320,7 @@ static bool own_home_is_awaited(const struct operation_machine *operation)
 	       heeds_awaited_homes(operation);
 }
 
-static struct subject_next end_awaiting(struct operation_machine *operation, const struct policy *home)
+static struct subject_next end_awaiting(struct operation_machine *operation, const char *home)
 {
 	awaited_home_explain(home, "subject", operation->text, sizeof(operation->text));
 	return end_as_told(STATUS_QUORUM_UNAVAILABLE);
@@ -333,7 +333,7 @@ static struct subject_next no_subject(
 	struct subject_flow *flow = &operation->subject;
 	enum status status = STATUS_NOT_FOUND;
 	const bool stores = flow->asked.task == SUBJECT_TASK_NONE && !result_without_keys(flow, &status);
-	const struct policy *awaited = being_erased ? NULL : awaited_home(operation);
+	const char *awaited = being_erased ? NULL : awaited_home(operation);
 
 	flow->confirmed = strong;
 	if (!strong) { /* The compare-and-set is its own confirmation. */
@@ -465,7 +465,7 @@ static struct subject_next unmarked_entry(
 		return go_to(operation, place, true, now_ns);
 	}
 	if (own_home_is_awaited(operation))
-		return end_awaiting(operation, map_policy_find(router_map(operation->router), place.home));
+		return end_awaiting(operation, subject_policy_name(operation, place.home));
 	if (!is_write(flow))
 		return end(operation, STATUS_NOT_FOUND, "");
 	if (place.entry_version != flow->place.entry_version)

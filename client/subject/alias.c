@@ -237,7 +237,7 @@ static unsigned rank_of(const struct dom_call *lookup)
 
 static void end_absent(struct dom_call *call, const struct dom_call *lookup)
 {
-	const struct policy *awaited = awaited_home_of_aliases(router_map(call->client->router));
+	const char *awaited = awaited_home_of_aliases(router_map(call->client->router));
 	char why[ROUTER_WHY_MAX];
 
 	if (awaited != NULL)

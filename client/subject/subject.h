@@ -14,6 +14,8 @@ DOM_MUST dom_call *client_erase_subject_in(
 /* Like dom_subject_get(), but NOT_FOUND only means that the subject is not in this cluster now. It may be in the
  * backups of a home that is not restored yet. */
 DOM_MUST dom_call *client_find_subject(dom_client *client, dom_bytes subject, const dom_options *options);
+/* Like dom_subject_receipt() for an erasure, but OK once every node has confirmed, even if a backup target lacks it. */
+DOM_MUST dom_call *client_record_subject_erasure(dom_client *client, dom_bytes subject, const dom_options *options);
 /* Like dom_subject_wait(), but until the job row with the subject's name is gone from every possible home, as a purge
  * requires. If `former` is not NULL, it waits only for the job in that policy. */
 DOM_MUST dom_call *client_wait_former_homes(

@@ -5,6 +5,7 @@
 
 #include "policy/backup/need.h"
 #include "policy/map/reach.h"
+#include "policy/map/subject_binding.h"
 
 static void target_codec(struct codec codec, struct inheritance_target *entry)
 {
@@ -57,6 +58,7 @@ static struct inheritance_policy entry_of(const struct cluster_map *map, const s
 		memcpy(entry.policy.cluster, map->cluster, sizeof(entry.policy.cluster));
 		entry.policy.unrestored = needs_restore(map, policy);
 	}
+	entry.policy.is_home |= map_is_subject_home(map, policy->id);
 	entry.policy.holders = inventory_holders_of(map, policy->name) << map->backup.target_count;
 	for (uint32_t i = 0; i < map->backup.target_count; i++)
 		entry.policy.holders |= (uint64_t)backup_target_may_hold(map, policy->id, map->backup.targets[i].id)

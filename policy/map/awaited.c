@@ -6,40 +6,59 @@
 #include "base/text.h"
 #include "policy/map/inventory.h"
 
-bool policy_is_awaited(const struct cluster_map *map, uint64_t policy)
+static bool is_awaited(const struct inherited_policy *policy)
+{
+	return policy->is_home && policy->unrestored && policy->awaited;
+}
+
+static const struct inherited_policy *find_awaited(const struct cluster_map *map, uint64_t policy)
 {
 	const struct policy *found = map->inventory->policy_count > 0 ? map_policy_find(map, policy) : NULL;
 	const struct inherited_policy *inherited = found != NULL ? inventory_policy_by_name(map, found->name) : NULL;
 
-	return inherited != NULL && inherited->unrestored && inherited->awaited;
+	return inherited != NULL && is_awaited(inherited) ? inherited : NULL;
 }
 
-const struct policy *awaited_home_of(const struct cluster_map *map, const struct map_binding *binding)
+bool policy_is_awaited(const struct cluster_map *map, uint64_t policy)
+{
+	return find_awaited(map, policy) != NULL;
+}
+
+bool policy_is_wholly_awaited(const struct cluster_map *map, uint64_t policy)
+{
+	const struct inherited_policy *home = find_awaited(map, policy);
+
+	return home != NULL && !home->begun;
+}
+
+const char *awaited_home_of(const struct cluster_map *map, const struct map_binding *binding)
 {
 	if (binding == NULL || binding->subject == SUBJECT_NONE)
 		return NULL;
-	for (unsigned i = 0; i < binding->among_count; i++)
-		if (policy_is_awaited(map, binding->among[i]))
-			return map_policy_find(map, binding->among[i]);
+	for (unsigned i = 0; i < binding->among_count; i++) {
+		const struct inherited_policy *home = find_awaited(map, binding->among[i]);
+
+		if (home != NULL)
+			return home->name;
+	}
 	return NULL;
 }
 
-const struct policy *awaited_home_of_aliases(const struct cluster_map *map)
+const char *awaited_home_of_aliases(const struct cluster_map *map)
 {
-	const struct policy *home = NULL;
-
-	for (uint32_t i = 0; map->inventory->policy_count > 0 && home == NULL && i < map->binding_count; i++)
-		home = awaited_home_of(map, &map->bindings[i]);
-	return home;
+	for (uint32_t i = 0; i < map->inventory->policy_count; i++)
+		if (is_awaited(&map->inventory->policies[i]))
+			return map->inventory->policies[i].name;
+	return NULL;
 }
 
-const char *awaited_home_explain(const struct policy *home, const char *thing, char *out, size_t size)
+const char *awaited_home_explain(const char *home, const char *thing, char *out, size_t size)
 {
 	struct text text;
 
 	text_init(&text, out, size);
 	text_add(&text, "policy ");
-	text_add(&text, home->name);
+	text_add(&text, home);
 	text_add(&text, AWAITED_HOME_TEXT);
 	text_add(&text, thing);
 	text_add(&text,

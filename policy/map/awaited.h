@@ -6,13 +6,15 @@
 #include "policy/map/map.h"
 
 bool policy_is_awaited(const struct cluster_map *map, uint64_t policy);
-/* One of the binding's homes that is awaited, or NULL. The binding may be NULL, or have no subjects. */
-const struct policy *awaited_home_of(const struct cluster_map *map, const struct map_binding *binding);
-/* The same for all bindings, since an alias is unique across them. */
-const struct policy *awaited_home_of_aliases(const struct cluster_map *map);
+/* Whether it is awaited, and no restore has written any of it. */
+bool policy_is_wholly_awaited(const struct cluster_map *map, uint64_t policy);
+/* The name of one of the binding's homes that is awaited, or NULL. The binding may be NULL, or have no subjects. */
+const char *awaited_home_of(const struct cluster_map *map, const struct map_binding *binding);
+/* The same for all bindings, also those that are not restored yet, since an alias is unique across them. */
+const char *awaited_home_of_aliases(const struct cluster_map *map);
 
-/* Writes the error into `out`, and returns that. `thing` is "subject" or "alias". */
-const char *awaited_home_explain(const struct policy *home, const char *thing, char *out, size_t size);
+/* Writes the error into `out`, and returns that. `thing` is what the home may have, such as "subject". */
+const char *awaited_home_explain(const char *home, const char *thing, char *out, size_t size);
 bool awaited_home_is_cause(const char *error);
 #define AWAITED_HOME_TEXT " is not restored yet, and may have the "
 

@@ -173,7 +173,7 @@ void inherited_policy_codec(struct codec codec, struct inherited_policy *policy)
 	CODEC_CLEAR(codec, policy);
 	CODEC_TEXT(codec, policy->name);
 	codec_u64(codec, &policy->holders);
-	CODEC_FLAGS(codec, &policy->unrestored, &policy->begun, &policy->awaited);
+	CODEC_FLAGS(codec, &policy->unrestored, &policy->begun, &policy->awaited, &policy->is_home);
 	CODEC_RAW(codec, policy->cluster);
 }
 

@@ -26,6 +26,7 @@ struct inherited_policy {
 	bool unrestored;  /* No restore has written all of its keys, and the operator has not given them up. */
 	bool begun;	  /* It is unrestored, but a restore of all its keys has begun to write. */
 	bool awaited;	  /* With `unrestored`: `cluster restore` means to bring it back. See awaited.h. */
+	bool is_home;	  /* A subject binding of an ancestor had it among its homes. */
 	uint8_t cluster[LINEAGE_ID_SIZE]; /* The ancestor whose backups have those keys. */
 };
 

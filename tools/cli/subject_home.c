@@ -111,13 +111,13 @@ int subject_home_check_placed(const struct session *session, const struct policy
 
 int subject_check_homes_restored(const struct session *session, struct bytes key, const char *what)
 {
-	const struct policy *awaited = awaited_home_of(session->map, map_binding_of(session->map, key));
+	const char *awaited = awaited_home_of(session->map, map_binding_of(session->map, key));
 
 	if (awaited == NULL)
 		return EXIT_OK;
 	return fail(session->invocation, "DOM-Q001", what,
 		"finish `domctl cluster restore`, or give the policy up with `domctl restore cancel --policy`",
-		"policy %s" AWAITED_HOME_TEXT "subject", awaited->name);
+		"policy %s" AWAITED_HOME_TEXT "subject", awaited);
 }
 
 int subject_fail_without_home(const struct session *session, struct bytes key, const char *what)

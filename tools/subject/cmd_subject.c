@@ -12,6 +12,7 @@
 #include "client/view/conditions.h"
 #include "client/view/judge.h"
 #include "client/view/subjects.h"
+#include "policy/map/awaited.h"
 #include "policy/map/inventory.h"
 #include "policy/map/outage.h"
 #include "policy/map/reach.h"
@@ -469,15 +470,15 @@ static int erase(struct subject_command *command)
 	return code == EXIT_OK ? purge(command, ERASE_SUBJECT, NULL, NULL) : code;
 }
 
-/* Whether the library has meta hold the erasure of a subject without a home. */
-static bool may_write_unplaced_home(const struct subject_command *command)
+/* Whether the library records the erasure of a subject without a home. */
+static bool may_write_missing_home(const struct subject_command *command)
 {
 	const struct cluster_map *map = command->session.map;
 	const struct map_binding *binding = command->subject.binding;
 	struct site site;
 
 	for (unsigned i = 0; i < binding->among_count && map_site(map, &command->session.place, &site); i++)
-		if (policy_is_unplaced(map, binding->among[i]) &&
+		if ((policy_is_unplaced(map, binding->among[i]) || policy_is_awaited(map, binding->among[i])) &&
 			policy_may_write(map_policy_find(map, binding->among[i]), &site))
 			return true;
 	return false;
@@ -498,7 +499,7 @@ int run_subject_erase(const struct invocation *invocation)
 				: "note: the subject has no home; it is already erased, or its name is misspelled\n",
 			stderr);
 	if (code == EXIT_OK && reported_home(&command) == NULL && !erase_waits(invocation) &&
-		!may_write_unplaced_home(&command))
+		!may_write_missing_home(&command))
 		fputs("note: nothing was recorded for backups; add --wait to keep the subject out of later restores\n",
 			stderr);
 	if (code == EXIT_OK)

@@ -221,7 +221,7 @@ static bool is_released(
 
 static void refuse_if_awaited(struct coordinator *coordinator)
 {
-	const struct policy *awaited = awaited_home_of_aliases(router_map(coordinator->client->router));
+	const char *awaited = awaited_home_of_aliases(router_map(coordinator->client->router));
 	char why[ROUTER_WHY_MAX];
 
 	if (awaited == NULL)

@@ -127,7 +127,6 @@ struct adoption {
 	bool is_later;	 /* The inventory has taken the lists of some ancestor before. */
 	const uint8_t *cluster;
 	bool uninventoried; /* Policies were restored from this ancestor before the map had an inventory. */
-	bool awaited;
 };
 
 /* Sets bits[i] to the bit that the inheritance's target i has in the inventory, if it has one. */
@@ -190,7 +189,8 @@ static void adopt_policy(
 			return;
 		policy->begun = true;
 	}
-	policy->awaited = adoption->awaited || (policy->unrestored && policy->awaited);
+	policy->awaited &= policy->unrestored;
+	policy->is_home |= entry->policy.is_home;
 	policy->unrestored = true;
 	memcpy(policy->cluster, entry->policy.cluster, sizeof(policy->cluster));
 }
@@ -203,11 +203,9 @@ static void note_inventoried(struct lineage *lineage, const uint8_t *cluster, ui
 		lineage->at[ancestor - lineage->at].inventoried = id_next;
 }
 
-void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inheritance, bool was_ancestor)
+static void adopt_lists(struct cluster_map *map, const struct inheritance *inheritance, bool was_ancestor)
 {
-	struct adoption adoption = { .first_id = first_new_id(map, inheritance),
-		.cluster = inheritance->cluster,
-		.awaited = inheritance->awaited };
+	struct adoption adoption = { .first_id = first_new_id(map, inheritance), .cluster = inheritance->cluster };
 	struct inventory *inventory = map->inventory;
 	struct inheritance_policy policy;
 	struct pending_feed feed;
@@ -233,6 +231,14 @@ void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inh
 	for (uint32_t i = 0; i < inheritance->lineage.count; i++)
 		note_inventoried(
 			&map->lineage, inheritance->lineage.at[i].cluster, inheritance->lineage.at[i].inventoried);
+}
+
+void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inheritance, bool was_ancestor)
+{
+	adopt_lists(map, inheritance, was_ancestor);
+	/* A restore of some part may have come first, and taken the lists. */
+	for (uint32_t i = 0; inheritance->awaited && i < map->inventory->policy_count; i++)
+		map->inventory->policies[i].awaited = map->inventory->policies[i].unrestored;
 }
 
 /* --- shrinking ---------------------------------------------------------------------------------------------- */
