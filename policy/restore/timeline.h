@@ -6,8 +6,9 @@
 #include "policy/clock_doubt.h"
 #include "policy/map/restore.h"
 
-/* The last byte of the request. A node of level 2 treats TIMELINE as WINDOWS. */
-enum restore_detail { RESTORE_DETAIL_NONE, RESTORE_DETAIL_WINDOWS, RESTORE_DETAIL_TIMELINE };
+/* The last byte of the request. A node of level 2 treats TIMELINE as WINDOWS. BASE requires level 4 and a whole
+ * source. Its answer has no points, only a u64: the cut of the full backup that the source builds on. */
+enum restore_detail { RESTORE_DETAIL_NONE, RESTORE_DETAIL_WINDOWS, RESTORE_DETAIL_TIMELINE, RESTORE_DETAIL_BASE };
 /* The first byte of a record. They differ from every enum restore_point_kind. */
 enum { RESTORE_RECORD_REACH = 64, RESTORE_RECORD_DOUBT };
 

@@ -32,6 +32,28 @@ enum status backup_load_source(struct backup_store *store, const struct backup_k
 	return status;
 }
 
+enum status backup_get_base_cut(struct backup_store *store, const struct backup_key *catalog,
+	const struct restore_source *source, struct buffer **answer, struct backup_error *error)
+{
+	struct backup_manifest manifest = { 0 };
+	enum status status = backup_manifest_get(store, catalog, source->cluster, source->backup, &manifest, error);
+	const struct backup_manifest_policy *policy =
+		status == STATUS_OK ? backup_manifest_find(&manifest, source->policy) : NULL;
+	struct packer packer;
+
+	*answer = policy != NULL ? buffer_new(sizeof(policy->base_cut)) : NULL;
+	if (*answer != NULL) {
+		pack_init(&packer, (*answer)->data, (*answer)->size);
+		pack_u64(&packer, policy->base_cut);
+	} else if (policy != NULL) {
+		status = backup_no_memory(error);
+	} else if (status == STATUS_OK) {
+		status = backup_fail(error, STATUS_NOT_FOUND, "the backup does not have policy %s", source->policy);
+	}
+	backup_manifest_clear(&manifest);
+	return status;
+}
+
 static bool ends_changes(const struct backup_archive *archive, uint64_t version)
 {
 	for (size_t i = 0; i < archive->segment_count; i++)

@@ -10,6 +10,10 @@
 enum status backup_load_source(struct backup_store *store, const struct backup_key *catalog,
 	const struct restore_source *source, struct backup_manifest *manifest, struct backup_error *error) MUST;
 
+/* Encodes the answer to RESTORE_DETAIL_BASE. */
+enum status backup_get_base_cut(struct backup_store *store, const struct backup_key *catalog,
+	const struct restore_source *source, struct buffer **answer, struct backup_error *error) MUST;
+
 /* If the options' version is an uneven end (struct restore_reach), makes it `uneven_end`, and lowers the version to the
  * last one that every shard has archived. `cut` is the manifest's. */
 enum status backup_allow_uneven_end(

@@ -99,7 +99,7 @@ dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, 
 	pack_init(&packer, body, sizeof(body));
 	restore_source_encode(source, &packer);
 	pack_raw(&packer, more.data, more.size);
-	if (strcmp(verb, RESTORE_VERB_POINTS) == 0)
+	if (strcmp(verb, RESTORE_VERB_POINTS) == 0 && more.size == 0)
 		pack_u8(&packer, RESTORE_DETAIL_TIMELINE);
 	if (strcmp(verb, RESTORE_VERB_RULES) == 0 && map_feature(map, FEATURE_LINEAGE))
 		pack_u8(&packer, feature_range_own.newest);

@@ -10,6 +10,7 @@
 #include "policy/map/inventory.h"
 #include "replication/meta/meta.h"
 #include "tools/cli/errors.h"
+#include "tools/restore/choice.h"
 #include "tools/restore/omissions.h"
 #include "tools/restore/settings.h"
 
@@ -110,6 +111,34 @@ static void omit_feeds(
 		omit_feed(plan, predecessor->inventory->feeds[i].definition.name, omissions);
 }
 
+/* The check that the source's job will make once the map is `after`. */
+static int check_no_erasure_lost(
+	const struct restore_plan *plan, const struct cluster_map *after, const struct restore_source *source)
+{
+	const struct backup_target *target = backup_target_by_name(&after->backup, source->target);
+	const struct removed_targets *removed = &after->inventory->removed;
+	const uint8_t detail = RESTORE_DETAIL_BASE;
+	char why[RESTORE_CAUSE_MAX];
+	struct unpacker answer;
+
+	if (target == NULL || !removed_target_lost_erasures(removed, target, 0)) /* Then no backup of any age has. */
+		return EXIT_OK;
+	dom_call *call = restore_try_target(plan, RESTORE_VERB_POINTS, source, bytes_of(&detail, sizeof(detail)), why);
+
+	if (call == NULL)
+		return restore_fail_target(plan, target->name, why);
+	unpack_init(&answer, restore_answer_of(call));
+	const uint64_t base_cut = unpack_u64(&answer);
+	const bool intact = unpack_end(&answer) && !removed_target_lost_erasures(removed, target, base_cut);
+
+	dom_call_free(call);
+	if (intact)
+		return EXIT_OK;
+	return fail(plan->session.invocation, "DOM-B020", "the backup may have erased keys; nothing was restored",
+		"restore from another target, or see `--ignore-lost-erasures` of `domctl backup restore`",
+		"target %s may have missed erasures while it was removed, and their records are gone", target->name);
+}
+
 int restore_check_removed_targets(const struct restore_plan *plan)
 {
 	const struct cluster_map *predecessor = predecessor_of(plan);
@@ -120,18 +149,8 @@ int restore_check_removed_targets(const struct restore_plan *plan)
 	struct cluster_map *after = map_after_adoption(plan, predecessor);
 	int code = EXIT_OK;
 
-	for (uint32_t i = 0; code == EXIT_OK && i < plan->part_count; i++) {
-		const struct restore_source *source = &plan->parts[i].source;
-		const struct backup_target *target = backup_target_by_name(&after->backup, source->target);
-
-		if (target != NULL && removed_target_lost_erasures(&after->inventory->removed, target, source->version))
-			code = fail(plan->session.invocation, "DOM-B020",
-				"the backup may have erased keys; nothing was restored",
-				"restore from another target, or see `--ignore-lost-erasures` of `domctl backup "
-				"restore`",
-				"target %s may have missed erasures while it was removed, and their records are gone",
-				target->name);
-	}
+	for (uint32_t i = 0; code == EXIT_OK && i < plan->part_count; i++)
+		code = check_no_erasure_lost(plan, after, &plan->parts[i].source);
 	free(after);
 	return code;
 }

@@ -62,6 +62,11 @@ static void inquiry_run(void *arg)
 			inquiry->ca, &inquiry->answer, &inquiry->error);
 		return;
 	}
+	if (inquiry->question == ASK_POINTS && inquiry->detail == RESTORE_DETAIL_BASE) {
+		inquiry->status = backup_get_base_cut(
+			access->store, &access->catalog, &inquiry->source, &inquiry->answer, &inquiry->error);
+		return;
+	}
 	if (inquiry->question == ASK_POINTS) {
 		inquiry->status = backup_list_points(access->store, &access->catalog, inquiry->source.target,
 			inquiry->detail, inquiry->now_us, &inquiry->answer, &inquiry->error);
