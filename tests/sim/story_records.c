@@ -467,6 +467,86 @@ static void play_held(struct world *world)
 			world, map_shards_of(world_newest_map(world), late, &count) + i, ERASED_MAX, "from meta");
 }
 
+/* --- an heir whose nodes do not use the target --- */
+
+#define VAULT "us/vault"
+
+/* Then only the nodes in the US use a target there, unless its history says more. */
+static void forbid_vault(struct world *world)
+{
+	static struct policy policy;
+	const char *why;
+
+	policy = *map_policy_by_name(world_newest_map(world), "world");
+	policy.id = policy.epoch = policy.changed_us = 0;
+	if (!selector_parse(VAULT, &policy.never_in.at[policy.never_in.count++], &why))
+		abort();
+	change_map(world, (struct change){ .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 });
+}
+
+/* Adds the removed target with the history that backups of the policy give it. */
+static void add_vault(struct world *world, uint64_t policy)
+{
+	struct backup_target *target = &world->backups->targets[TARGET_US].removed;
+
+	target->place = (struct place){ VAULT };
+	memset(target->history, 0, sizeof(target->history));
+	backup_history_add(target, policy);
+	backups_add_again(world, TARGET_US);
+}
+
+static uint64_t records_in_all_replicas(const struct world *world)
+{
+	uint64_t count = 0;
+
+	for (unsigned slot = 0; slot < world->node_count; slot++) {
+		for (size_t i = 0; i < node_hosted_slots(world->nodes[slot].node); i++) {
+			const struct hosted *hosted = node_hosted_at(world->nodes[slot].node, i);
+
+			count += hosted != NULL ? driver_records(hosted->driver)->count : 0;
+		}
+	}
+	return count;
+}
+
+/* Erases a key of a new policy and deletes that, while the target is down or removed. Returns the policy's ID. */
+static uint64_t miss_an_erasure(struct world *world, bool removes)
+{
+	apply_late_policy(world, true);
+	if (world->failure[0] != '\0')
+		return 0;
+	const uint64_t late = map_policy_by_name(world_newest_map(world), "late")->id;
+
+	backups_change_target(world, TARGET_US, BACKUP_REMOVE_TARGET);
+	add_vault(world, late);
+	if (removes)
+		backups_change_target(world, TARGET_US, BACKUP_REMOVE_TARGET);
+	erase_key_in(world, late);
+	change_map(world, (struct change){ .kind = CHANGE_POLICY_DELETE, .deleted_policy = "late" });
+	story_wait_ms(world, 10000);
+	return late;
+}
+
+static void play_heir(struct world *world)
+{
+	memset(&run, 0, sizeof(run));
+	forbid_vault(world);
+	world->backups->targets[TARGET_US].down_until_ns = UINT64_MAX;
+	(void)miss_an_erasure(world, false);
+	const uint64_t inherited = records_in_all_replicas(world);
+
+	skip_days(world, 31);
+	if (inherited == 0 || records_in_all_replicas(world) < inherited)
+		world_fail(world, "an heir drops a record for a target that it cannot list");
+	if (world->failure[0] != '\0')
+		return;
+	const uint64_t deleted = miss_an_erasure(world, true);
+
+	world->backups->targets[TARGET_US].down_until_ns = 0;
+	add_vault(world, deleted);
+	AWAIT(world, holdings_of(world, TARGET_US).distinct == run.erased_count, "the delivery of inherited records");
+}
+
 static void records_knobs(struct world_knobs *knobs)
 {
 	story_calm(knobs);
@@ -481,5 +561,7 @@ static const struct scenario scenarios[] = {
 		records_knobs, play },
 	{ "held-records", "meta holds records until their policy has shards, and every shard then gets them",
 		records_knobs, play_held },
+	{ "inherited-records", "an heir keeps records for a target that it does not use, and a re-added one gets them",
+		records_knobs, play_heir },
 };
 const struct stories stories_records = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -330,6 +330,8 @@ static bool remove_target(
 		return false;
 	if (target != NULL && !change->dry_run)
 		meta_removed_remember(map, target, change->now_us);
+	else if (!change->dry_run)
+		meta_removed_remember_absent(map, inventory_target_by_name(map, name), change->now_us);
 	return meta_backup_remove_target(map, name, change->dry_run, result);
 }
 

@@ -69,8 +69,21 @@ void meta_removed_remember(struct cluster_map *map, const struct backup_target *
 		entry->history[i] |= target->history[i];
 }
 
+/* The cluster has kept every record while the target was absent. Its backups are an ancestor's, whose policies have
+ * other IDs here, so it counts as holding every policy. */
+void meta_removed_remember_absent(struct cluster_map *map, const struct absent_target *target, uint64_t now_us)
+{
+	struct removed_target *entry =
+		enter(&map->inventory->removed, target->name, target->fingerprint, target->identity);
+
+	raise_to(&entry->removed_us, now_us + 1);
+	for (uint32_t i = 0; i < map->lineage.count; i++) /* An ancestor's versions can be ahead of meta's clock. */
+		raise_to(&entry->removed_us, backup_cut_us(map->lineage.at[i].version) + 1);
+	memset(entry->history, UINT8_MAX, sizeof(entry->history));
+}
+
 /* A read-only target gets no records, so the cluster goes on keeping them for it. */
-void meta_removed_target_attached(struct cluster_map *map, const struct backup_target *target)
+void meta_removed_target_attached(struct cluster_map *map, struct backup_target *target)
 {
 	struct removed_targets *removed = &map->inventory->removed;
 
@@ -78,6 +91,10 @@ void meta_removed_target_attached(struct cluster_map *map, const struct backup_t
 		return;
 	struct removed_target *entry = enter(removed, target->name, target->fingerprint, target->identity);
 
+	/* The target's backups do not show which policies have inherited the records that were kept for it. */
+	for (size_t i = 0; entry->removed_us != 0 && i < sizeof(entry->history); i++)
+		target->history[i] |= entry->history[i];
+	memset(entry->history, 0, sizeof(entry->history));
 	entry->removed_us = 0;
 	if (entry->lost_us == 0)
 		drop(removed, entry);

@@ -8,7 +8,10 @@
 
 /* Call it before the target and its streams leave the map. */
 void meta_removed_remember(struct cluster_map *map, const struct backup_target *target, uint64_t now_us);
-void meta_removed_target_attached(struct cluster_map *map, const struct backup_target *target);
+/* The same for a predecessor's target that is given up, before it leaves the inventory. */
+void meta_removed_remember_absent(struct cluster_map *map, const struct absent_target *target, uint64_t now_us);
+/* Adds the policies that may have records for the target to its history, so that their shards deliver them. */
+void meta_removed_target_attached(struct cluster_map *map, struct backup_target *target);
 /* Stops keeping records for the removed targets of that name. They stay listed, in case a backup has survived. */
 bool meta_removed_forget(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);
 /* Takes over a predecessor's list. The records that its shards kept for those targets may be in no backup. */

@@ -9,7 +9,19 @@
 /* A target that the map does not remember, and that is added within this time, gets the erasures that it has missed. */
 #define KEEP_MIN_US (30 * DAY_S * SECOND_US)
 
-/* DONE if no backup that this node can list may have the record's name. FAILED if it must stay. */
+/* Whether the target concerns the record only through other policies that still exist. Their shards keep their own
+ * copies of the record. A deleted policy's copy may be this one. */
+static bool is_kept_by_others(
+	const struct cluster_map *map, const struct exclusion_record *record, uint64_t policy, uint64_t target)
+{
+	for (unsigned i = 0; i < record->policy_count; i++)
+		if (map_policy_find(map, record->policies[i]) == NULL &&
+			backup_target_may_hold(map, record->policies[i], target))
+			return false;
+	return !backup_target_may_hold(map, policy, target);
+}
+
+/* DONE if no backup needs this shard's copy of the record. FAILED if it must stay. */
 static enum exclusion_outcome is_obsolete(struct node *node, const struct hosted *hosted, const struct found_row *found)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -23,9 +35,13 @@ static enum exclusion_outcome is_obsolete(struct node *node, const struct hosted
 		const struct backup_target *listed = &map->backup.targets[i];
 		struct exclusion_target *target = exclusion_target_of(node, listed->id);
 
-		if (!erasure_record_concerns(map, &record, hosted->policy, listed->id) ||
-			!backup_access_needed(node, listed))
+		if (!erasure_record_concerns(map, &record, hosted->policy, listed->id))
 			continue;
+		if (!backup_access_needed(node, listed)) {
+			if (!is_kept_by_others(map, &record, hosted->policy, listed->id))
+				return EXCLUSION_FAILED;
+			continue;
+		}
 		const uint64_t began_ns = backup_exclusions_state(node)->pruned_ns;
 		const enum exclusion_outcome listing = exclusion_rounds_ask(
 			node, &target->listings, began_ns > target->known_ns ? began_ns : target->known_ns);

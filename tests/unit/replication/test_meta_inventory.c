@@ -352,6 +352,73 @@ static void test_a_removed_target_loses_the_erasures_of_the_last_heir(void **sta
 	assert_false(has_lost_erasures(map, OTHER_STORE, NOON));
 }
 
+static bool may_hold(const char *target, const char *policy)
+{
+	return backup_target_may_hold(
+		map, map_policy_by_name(map, policy)->id, backup_target_by_name(&map->backup, target)->id);
+}
+
+static void test_a_target_that_returns_gets_the_records_of_an_heir(void **state)
+{
+	(void)state;
+	add_policy_in("us", "us");
+	add_policy_in("heir", "us");
+	remove_holder_of(map_policy_by_name(map, "us")->id, US_STORE);
+	accept(map, adding_store("far", "eu/se", US_STORE));
+	assert_true(may_hold("far", "us"));
+	assert_false(may_hold("far", "heir"));
+	accept(map, naming(BACKUP_REMOVE_TARGET, "far"));
+	delete_policy("us");
+	accept(map, adding_store("far", "eu/se", US_STORE));
+	assert_true(may_hold("far", "heir"));
+	assert_false(has_lost_erasures(map, US_STORE, NOON));
+
+	/* No records are kept for a forgotten target, now or after its next removal. */
+	accept(map, naming(BACKUP_REMOVE_TARGET, "far"));
+	accept(map, naming(BACKUP_FORGET_TARGET, "far"));
+	remove_holder_of(0, US_STORE);
+	accept(map, adding_store("far", "eu/se", US_STORE));
+	assert_false(may_hold("far", "heir"));
+}
+
+static void test_an_absent_target_that_is_given_up_is_remembered(void **state)
+{
+	(void)state;
+	adopt(map, lost);
+	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
+	map = reopened(map);
+	assert_null(inventory_target_by_name(map, "us"));
+	assert_true(keeps_records(map));
+	accept(map, adding_store("found", "us/us-east-1", US_STORE));
+	assert_int_equal(map->inventory->removed.count, 0);
+}
+
+static void test_a_given_up_target_loses_the_erasures_of_a_policy_without_an_heir(void **state)
+{
+	(void)state;
+	adopt(map, lost);
+	assert_refused(try_deleting("us", "us"), STATUS_CONFLICT, "target us is not attached");
+	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
+	assert_false(has_lost_erasures(map, US_STORE, NOON));
+	delete_policy("us");
+	accept(map, adding_store("us", "us/us-east-1", US_STORE));
+	assert_true(has_lost_erasures(map, US_STORE, NOON));
+}
+
+static void test_a_given_up_target_can_be_forgotten(void **state)
+{
+	const uint64_t ahead_us = NOON + 1000;
+
+	(void)state;
+	adopt(map, lost);
+	map->lineage.at[0].version = ahead_us << BACKUP_VERSION_SHIFT;
+	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
+	accept(map, naming(BACKUP_FORGET_TARGET, "us"));
+	assert_false(keeps_records(map));
+	assert_true(has_lost_erasures(map, US_STORE, ahead_us));
+	assert_false(has_lost_erasures(map, US_STORE, ahead_us + 1));
+}
+
 static void test_a_removed_target_follows_its_keys(void **state)
 {
 	(void)state;
@@ -769,6 +836,10 @@ int main(void)
 		TEST(test_a_full_list_of_removed_targets_distrusts_old_backups),
 		TEST(test_a_successor_distrusts_a_removed_target),
 		TEST(test_a_removed_target_loses_the_erasures_of_the_last_heir),
+		TEST(test_a_target_that_returns_gets_the_records_of_an_heir),
+		TEST(test_an_absent_target_that_is_given_up_is_remembered),
+		TEST(test_a_given_up_target_loses_the_erasures_of_a_policy_without_an_heir),
+		TEST(test_a_given_up_target_can_be_forgotten),
 		TEST(test_a_removed_target_follows_its_keys),
 		TEST(test_a_repeated_restore_takes_only_what_is_new),
 		TEST(test_only_a_whole_and_complete_restore_counts),
