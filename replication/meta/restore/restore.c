@@ -124,6 +124,19 @@ static bool has_keys_of(const struct lineage *lineage, const uint8_t *source, co
 	return used != NULL && (wanted == NULL || used <= wanted);
 }
 
+/* A schedule that an earlier stage has started would leave the policy without a backup for up to its whole period. */
+static void make_schedules_due(struct cluster_map *map, const char *name)
+{
+	const struct policy *policy = map_policy_by_name(map, name);
+
+	for (uint32_t i = 0; policy != NULL && i < map->backup.target_count; i++) {
+		struct backup_target *target = &map->backup.targets[i];
+
+		if (target->schedule.every_s != 0 && backup_target_takes(map, policy, target))
+			target->scheduled_us = 0;
+	}
+}
+
 /* Call it when a part begins to write, and when it ends. */
 static void note_in_inventory(
 	struct cluster_map *map, const struct restore_record *record, const struct restore_task *part)
@@ -135,8 +148,11 @@ static void note_in_inventory(
 		return;
 	struct inherited_policy *policy = &map->inventory->policies[found - map->inventory->policies];
 
-	if (part->progress.state == RESTORE_COMPLETE && part->progress.counts[RESTORE_REFUSED] == 0)
+	if (policy->unrestored && part->progress.state == RESTORE_COMPLETE &&
+		part->progress.counts[RESTORE_REFUSED] == 0) {
 		policy->unrestored = false;
+		make_schedules_due(map, policy->name);
+	}
 	policy->begun = policy->unrestored;
 }
 

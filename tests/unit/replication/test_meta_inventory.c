@@ -405,6 +405,23 @@ static void test_only_a_whole_and_complete_restore_counts(void **state)
 	assert_true(inventory_policy_is_unrestored(map, "eu"));
 }
 
+static void test_a_restored_policy_makes_its_schedules_due(void **state)
+{
+	struct backup_target *eu = &map->backup.targets[0];
+
+	(void)state;
+	adopt(map, lost);
+	eu->schedule.every_s = 3600;
+	eu->scheduled_us = 1;
+	restore("us", lost); /* The target may not hold it. */
+	assert_int_equal(eu->scheduled_us, 1);
+	restore("eu", lost);
+	assert_int_equal(eu->scheduled_us, 0);
+	eu->scheduled_us = 2;
+	restore("eu", lost);
+	assert_int_equal(eu->scheduled_us, 2);
+}
+
 static void test_a_second_disaster_inherits_what_was_lacking(void **state)
 {
 	(void)state;
@@ -772,6 +789,7 @@ int main(void)
 		TEST(test_a_removed_target_follows_its_keys),
 		TEST(test_a_repeated_restore_takes_only_what_is_new),
 		TEST(test_only_a_whole_and_complete_restore_counts),
+		TEST(test_a_restored_policy_makes_its_schedules_due),
 		TEST(test_a_second_disaster_inherits_what_was_lacking),
 		TEST(test_a_late_successor_restores_no_policy_twice),
 		TEST(test_no_other_store_takes_the_place_of_an_absent_target),
