@@ -224,8 +224,8 @@ void backup_findings_of_inventory(const struct cluster_map *map, json_t *items)
 			json_sprintf("the predecessor's polic%s %s %s not restored", policies.count == 1 ? "y" : "ies",
 				names_end(&policies), policies.count == 1 ? "is" : "are"),
 			"keys that the predecessor had are missing from this cluster",
-			"run `domctl backup restore --to latest`, or give a policy up with `domctl restore cancel "
-			"--policy`");
+			"run `domctl cluster restore` or `domctl backup restore --to latest --policy`, or give a "
+			"policy up with `domctl restore cancel --policy`");
 	names_begin(&feeds);
 	for (uint32_t i = 0; i < inventory->feed_count; i++)
 		names_add(&feeds, inventory->feeds[i].definition.name);

@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "policy/map/inventory.h"
+#include "policy/map/restore_table.h"
 #include "policy/map/subject.h"
 
 void selectors_text(const struct selectors *selectors, char *out, size_t capacity)
@@ -110,6 +112,15 @@ void judge_without_home(struct judgement *judgement, const struct policy *home)
 		"run `domctl subject set SUBJECT POLICY`, or pass --home POLICY");
 }
 
+const char *judge_unbound_fix(const struct cluster_map *map)
+{
+	if (map->restores->awaits_restore || inventory_has_unrestored_policy(map))
+		return "its binding may belong to a policy that is not restored yet; see `domctl status`, and continue "
+		       "with "
+		       "`domctl cluster restore`";
+	return "bind its prefix: `domctl binding set PREFIX POLICY`";
+}
+
 void judge(const struct cluster_map *map, struct bytes key, const struct place *place, bool write,
 	struct judgement *judgement)
 {
@@ -129,8 +140,7 @@ void judge_at_home(const struct cluster_map *map, struct bytes key, const struct
 		snprintf(judgement->rule, sizeof(judgement->rule), "no binding, no place");
 		snprintf(judgement->reason, sizeof(judgement->reason),
 			"no binding covers this key, so no policy applies to it");
-		snprintf(judgement->cure, sizeof(judgement->cure),
-			"bind its prefix: `domctl binding set PREFIX POLICY`");
+		snprintf(judgement->cure, sizeof(judgement->cure), "%s", judge_unbound_fix(map));
 		return;
 	}
 	site_or_bare(map, place, &site);

@@ -30,6 +30,7 @@ void judge_prefix(const struct cluster_map *map, struct bytes prefix, const char
 	struct judgement *judgement);
 /* The same for one policy and no map: what stands in a file. tags: of the place's region, unknown offline. */
 void judge_policy(const struct policy *policy, const struct site *site, bool write, struct judgement *judgement);
+const char *judge_unbound_fix(const struct cluster_map *map); /* The advice for a key that no binding covers. */
 void selectors_text(const struct selectors *selectors, char *out, size_t capacity); /* "[eu, uk]" */
 
 #endif

@@ -143,7 +143,8 @@ def did_its_best(result: Result) -> bool:
 
 def flags_asked_for(model: Model, failed: Result, arguments: list[str], is_formed: bool = True) -> list[str]:
     """A cluster joins the model's lineage only once it `is_formed`."""
-    text = str(failed.error)
+    # `cluster restore` may end its advice with a `backup restore` line, whose flags it does not ask for.
+    text = str(failed.error).partition("those arguments belong to")[0]
     ancestors = [cluster for cluster in model.lineage[:-1 if is_formed else None] if cluster[:8] in text]
     if "--history" in text and "--history" not in arguments and ancestors:
         return ["--history", ancestors[-1][:8]]

@@ -11,6 +11,7 @@
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
 #include "client/view/items.h"
+#include "client/view/judge.h"
 #include "policy/map/subject_binding.h"
 #include "tools/admin/subject_rules.h"
 
@@ -56,8 +57,8 @@ int run_binding_which(const struct invocation *invocation)
 		return code;
 	code = session_open_with_map(&session, invocation, AS_READER);
 	if (code == EXIT_OK && (binding = map_binding_of(session.map, owned(&key))) == NULL)
-		code = fail(invocation, "DOM-R001", "the key has no policy",
-			"bind its prefix: `domctl binding set PREFIX POLICY`", "no binding covers it");
+		code = fail(invocation, "DOM-R001", "the key has no policy", judge_unbound_fix(session.map),
+			"no binding covers it");
 	if (code == EXIT_OK) {
 		items = json_array();
 		json_array_append_new(items, binding_item(session.map, binding, form_of(invocation, "key-format")));

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/view/judge.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
@@ -21,8 +22,8 @@ static int no_shard(const struct session *session, struct bytes key)
 	if (map_binding_of(session->map, key) != NULL)
 		return fail(invocation, "DOM-R005", "the key is stored nowhere", NULL,
 			"its policy was abandoned with its lost owner");
-	return fail(invocation, "DOM-R001", "the key has no policy",
-		"bind its prefix: `domctl binding set PREFIX POLICY`", "no binding covers it");
+	return fail(invocation, "DOM-R001", "the key has no policy", judge_unbound_fix(session->map),
+		"no binding covers it");
 }
 
 /* The leader's log end less what the replica has applied; null while either is unknown. */

@@ -111,7 +111,7 @@ static int read_settings(struct distribution *distribution, const char *path, st
 		return EXIT_OK;
 	return fail(invocation, path ? "DOM-P001" : "DOM-U003", distribution->failure,
 		"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in the environment or in --credentials-file; or use "
-		"--node-credentials",
+		"--node-credentials (in a topology file, these are credentials_file and node_credentials)",
 		"%s: %s", path ? path : "S3 credentials", why);
 }
 
@@ -296,8 +296,8 @@ int distribution_find_salt(struct distribution *distribution)
 	if (!found && target->read_only)
 		return fail(invocation, "DOM-B010", distribution->failure,
 			"check the URL, and mount the directory if it is one",
-			"node %s finds target %s empty, and --read-only needs one with backups", call.node->place.text,
-			target->name);
+			"node %s finds target %s empty, and a read-only target must have backups",
+			call.node->place.text, target->name);
 	const struct absent_target *listed = inventory_displaced_by(distribution->session->map, target);
 
 	if (!found && listed != NULL)

@@ -65,7 +65,8 @@ struct invocation {
 	enum output output;
 	enum color color;
 	bool quiet, yes, dry_run;
-	bool awaits_nodes; /* Set by `cluster restore` for its restores, while nodes of its file are absent. */
+	bool in_cluster_restore; /* `cluster restore` runs this command, and reports what is left out itself. */
+	bool awaits_nodes;	 /* Set by `cluster restore` for its restores, while nodes of its file are absent. */
 	uint32_t timeout_ms;
 	const char *endpoint, *certs, *as_region, *confirm; /* NULL: not given */
 	uint32_t argument_count;

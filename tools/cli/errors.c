@@ -46,7 +46,8 @@ const struct error_code error_codes[] = {
 	{ "DOM-C003", EXIT_CLOSED, "closed", "The client was closed while the request was in progress." },
 	{ "DOM-R001", EXIT_RESIDENCY, "no binding covers the key",
 		"A key without a binding has no policy and cannot be stored, so it was not sent. Bind its\n"
-		"prefix with `domctl binding set PREFIX POLICY`. The empty prefix \"\" matches every key." },
+		"prefix with `domctl binding set PREFIX POLICY`. The empty prefix \"\" matches every key.\n"
+		"During a disaster recovery, run `domctl cluster restore` instead: it brings the bindings back." },
 	{ "DOM-R002", EXIT_RESIDENCY, "the policy does not let this place read the key",
 		"The place in the client's certificate is not in the policy's `read_from`, so the key was not\n"
 		"sent. Use a certificate from an allowed region, or change the policy. `domctl key explain\n"

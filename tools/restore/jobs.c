@@ -5,9 +5,11 @@
 
 #include "base/array.h"
 #include "policy/map/restore_waiting.h"
+#include "policy/map/subject_binding.h"
 #include "policy/restore/unread.h"
 #include "tools/cli/wait.h"
 #include "tools/restore/plan.h"
+#include "tools/restore/survey.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 
@@ -458,6 +460,41 @@ static void warn_of_unread_targets(const struct restore_report *report)
 			paint(stderr, PAINT_WARN), report->request.source.policy, names, paint(stderr, PAINT_OFF));
 }
 
+/* Nodes count a taken alias as a differing key. */
+static bool may_have_taken_alias(const struct cluster_map *map, const struct restore_reports *reports)
+{
+	for (const struct restore_report *at = reports->at; at < reports->at + reports->count; at++) {
+		const struct policy *policy = map_policy_by_name(map, at->request.source.policy);
+
+		if (at->progress.counts[RESTORE_DIFFERING] > 0 && policy != NULL &&
+			map_stores_subjects_in(map, policy->id))
+			return true;
+	}
+	return false;
+}
+
+static void warn_of_differing(const struct session *session, const struct restore_reports *reports, uint64_t count)
+{
+	const char *cluster = session_cluster(session);
+	char command[RESTORE_COMMAND_MAX];
+
+	fprintf(stderr, "%swarning: %" PRIu64 " existing keys differ from the backup and %s kept%s; to replace them, ",
+		paint(stderr, PAINT_WARN), count, reports->at[0].request.mode == RESTORE_WRITE ? "were" : "would be",
+		paint(stderr, PAINT_OFF));
+	if (reports->plan == NULL)
+		fprintf(stderr, "repeat that `domctl backup restore` with --overwrite --confirm %s\n", cluster);
+	else if (session->invocation->in_cluster_restore)
+		fprintf(stderr, "and bring back keys deleted since, run `%s --overwrite --confirm %s`\n",
+			restore_command_text(session->invocation, reports->plan->source_cluster, command), cluster);
+	else
+		fprintf(stderr, "add --overwrite --confirm %s\n", cluster);
+	if (may_have_taken_alias(session->map, reports))
+		fputs("  an alias that another subject has claimed since counts as such a key; it is restored only "
+		      "after "
+		      "`domctl alias delete`\n",
+			stderr);
+}
+
 int restore_verdict(const struct session *session, const struct restore_reports *reports)
 {
 	uint64_t differing = 0, excluded = 0;
@@ -471,12 +508,7 @@ int restore_verdict(const struct session *session, const struct restore_reports 
 		fprintf(stderr, "left out %" PRIu64 " key%s erased after the backup\n", excluded,
 			excluded == 1 ? " that was" : "s that were");
 	if (differing > 0)
-		fprintf(stderr,
-			"%swarning: %" PRIu64 " existing keys differ from the backup and %s kept%s; "
-			"to replace them, add --overwrite --confirm %s\n",
-			paint(stderr, PAINT_WARN), differing,
-			reports->at[0].request.mode == RESTORE_WRITE ? "were" : "would be", paint(stderr, PAINT_OFF),
-			session_cluster(session));
+		warn_of_differing(session, reports, differing);
 	const struct restore_report *worst = NULL; /* A failure may be the reason why other parts were cancelled. */
 	for (size_t i = 0; i < reports->count; i++) {
 		const struct restore_progress *progress = &reports->at[i].progress;

@@ -125,13 +125,13 @@ static void print_keys(const json_t *item)
 	fputs(count + exact > 0 ? ")" : "", stderr);
 }
 
-void omissions_print(const json_t *omissions, bool quiet)
+void omissions_print(const json_t *omissions, const struct invocation *invocation)
 {
 	for (size_t i = 0; i < json_array_size(omissions); i++) {
 		const json_t *item = json_array_get(omissions, i), *remedy = json_object_get(item, "remedy");
 		const bool selected = strcmp(field_text(item, "cause"), causes[OMITTED_BY_SELECTION].cause) != 0;
 
-		if (quiet && !selected)
+		if (!selected && (invocation->quiet || invocation->in_cluster_restore))
 			continue;
 		fprintf(stderr, "%s: %s %s", selected ? "warning" : "note",
 			is_of_policy(field_text(item, "kind")) ? "policy" : field_text(item, "kind"),
@@ -141,6 +141,9 @@ void omissions_print(const json_t *omissions, bool quiet)
 		if (json_is_string(json_object_get(item, "as_of")))
 			fprintf(stderr, "; its state is that of %s", field_text(item, "as_of"));
 		fputc('\n', stderr);
+		/* The error that follows has the remedy, with the command that takes its flags. */
+		if (invocation->in_cluster_restore && json_is_true(json_object_get(item, "requested")))
+			continue;
 		if (json_is_string(remedy) &&
 			!json_equal(remedy, json_object_get(json_array_get(omissions, i + 1), "remedy")))
 			fprintf(stderr, "  %s\n", json_string_value(remedy));

@@ -6,6 +6,7 @@
 #include <jansson.h>
 
 #include "policy/map/map.h"
+#include "tools/cli/command.h"
 
 enum omission_cause {
 	OMITTED_BY_SELECTION, /* By --policy, --prefix or --subject. */
@@ -37,8 +38,8 @@ struct omission {
 };
 void omissions_add(json_t *omissions, const struct cluster_map *rules, struct omission omission);
 
-/* On standard error. `quiet` skips what a flag has excluded. */
-void omissions_print(const json_t *omissions, bool quiet);
+/* On standard error. --quiet skips what a flag has excluded. So does `cluster restore`, which chose those flags. */
+void omissions_print(const json_t *omissions, const struct invocation *invocation);
 /* The first one that the command asked for; NULL if there is none. */
 const json_t *omissions_first_requested(const json_t *omissions);
 /* Call it once the only selected subject has been found in a restored home. It needs no other home or target. Returns

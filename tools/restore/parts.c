@@ -625,7 +625,7 @@ int restore_choose_points(struct restore_plan *plan)
 	if (code == EXIT_OK)
 		code = choose_parts(&choice);
 	if (code == EXIT_OK)
-		omissions_print(plan->omissions, invocation->quiet);
+		omissions_print(plan->omissions, invocation);
 	free(choice.points);
 	free(choice.timeline.reaches);
 	free(choice.timeline.doubts);

@@ -217,7 +217,8 @@ static void warn_of_ancestor(const struct choice *choice)
 	const struct cluster_map *map = choice->plan->session.map;
 	char label[RESTORE_LABEL_MAX];
 
-	if (choice->backup != NULL || memcmp(choice->plan->source_cluster, map->cluster, sizeof(map->cluster)) != 0)
+	if (choice->backup != NULL || choice->invocation->in_cluster_restore ||
+		memcmp(choice->plan->source_cluster, map->cluster, sizeof(map->cluster)) != 0)
 		return;
 	for (uint32_t i = map->lineage.count; i-- > 0;) {
 		for (const struct restore_point *at = choice->points; at < choice->points + choice->count; at++) {

@@ -153,7 +153,7 @@ void restore_omit_predecessor(struct restore_plan *plan)
 	if (known == NULL && proposals_waiting(predecessor).count > 0)
 		omit(plan, omissions, OMITTED_SETTING, "proposals",
 			"those that waited for approval must be made again");
-	omissions_print(omissions, plan->session.invocation->quiet);
+	omissions_print(omissions, plan->session.invocation);
 	json_array_extend(plan->omissions, omissions);
 	json_decref(omissions);
 	free(after);

@@ -14,6 +14,7 @@
 #include "tools/admin/signatures.h"
 #include "tools/backup/control.h"
 #include "tools/restore/omissions.h"
+#include "tools/restore/survey.h"
 #include "tools/cli/errors.h"
 #include "tools/pki/pki.h"
 #include "wire/certificate.h"
@@ -192,7 +193,7 @@ static int check_access(const struct restore_plan *plan)
 {
 	struct restore_settings *settings = plan->settings;
 	const struct cluster_map *map = plan->session.map;
-	char cure[256];
+	char cure[256], command[RESTORE_COMMAND_MAX];
 
 	if (compare_access(plan, NULL) == 0)
 		return EXIT_OK;
@@ -212,7 +213,12 @@ static int check_access(const struct restore_plan *plan)
 	if (opens)
 		return fail(plan->session.invocation, "DOM-A001", "every client could use the restored keys", cure,
 			"the backup has access control on, and this cluster has it off");
-	if (!settings->replaces)
+	if (plan->session.invocation->in_cluster_restore)
+		fprintf(stderr,
+			"to take the backup's rights, and bring back keys deleted since, run `%s --settings replace "
+			"--confirm %s`\n",
+			restore_command_text(plan->session.invocation, plan->source_cluster, command), map->name);
+	else if (!settings->replaces)
 		fprintf(stderr, "%s\n", cure);
 	return EXIT_OK;
 }
@@ -385,8 +391,9 @@ int restore_apply_schedules(struct restore_plan *plan)
 			(target != NULL && same_schedule(&old->schedule, &target->schedule)))
 			continue;
 		if (obstacle != NULL) {
-			fprintf(stderr, "note: the schedule of target %s is not restored, because %s\n", old->name,
-				obstacle);
+			if (!plan->session.invocation->in_cluster_restore) /* That sets the remaining schedules. */
+				fprintf(stderr, "note: the schedule of target %s is not restored, because %s\n",
+					old->name, obstacle);
 			continue;
 		}
 		change.target = *target;

@@ -10,6 +10,8 @@
 #include "tools/restore/predecessor.h"
 #include "tools/restore/settings.h"
 
+enum { LABEL_BYTES = 4 };
+
 /* Schedules and feeds are not rules, so only the archived settings have their last changes. */
 static void take_newest_map(
 	struct restore_plan *plan, const struct restore_source *source, struct restore_survey *survey)
@@ -92,6 +94,33 @@ int restore_survey(const struct invocation *invocation, struct restore_survey *s
 	free(choice.timeline.doubts);
 	session_close(&plan.session);
 	return code;
+}
+
+const char *restore_command_text(
+	const struct invocation *invocation, const uint8_t *cluster, char out[RESTORE_COMMAND_MAX])
+{
+	char label[2 * LABEL_BYTES + 1];
+	struct text text;
+
+	text_init(&text, out, RESTORE_COMMAND_MAX);
+	text_add(&text, "domctl --endpoint ");
+	text_add(&text, invocation->endpoint);
+	text_add(&text, " --certs ");
+	text_add(&text, invocation->certs);
+	text_add(&text, " backup restore");
+	for (uint32_t i = 0; i < invocation->given_count; i++) {
+		text_add(&text, " --");
+		text_add(&text, invocation->given[i].flag->name);
+		text_add(&text, invocation->given[i].flag->kind != FLAG_SWITCH ? " " : "");
+		text_add(&text, invocation->given[i].value);
+	}
+	/* By the time that the operator runs it, the cluster has backups of its own, which it would prefer. */
+	if (cluster != NULL && !flag_given(invocation, "history")) {
+		hex_encode(label, sizeof(label), bytes_of(cluster, LABEL_BYTES));
+		text_add(&text, " --history ");
+		text_add(&text, label);
+	}
+	return out;
 }
 
 void restore_survey_free(struct restore_survey *survey)

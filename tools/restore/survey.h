@@ -8,6 +8,8 @@
 #include "tools/cli/command.h"
 #include "tools/cli/form.h"
 
+enum { RESTORE_COMMAND_MAX = 3072 };
+
 struct restore_survey {
 	struct cluster_map *rules; /* The newest map that was archived; at the start of its own allocation. */
 	json_t *policies;	   /* Has a member for each policy with a backup in a readable target. */
@@ -23,5 +25,9 @@ int restore_survey(const struct invocation *invocation, struct restore_survey *s
 void restore_survey_free(struct restore_survey *survey);
 /* Makes the checks with which `backup restore` begins, and starts no job. The invocation must be a dry run. */
 int restore_check_plan(const struct invocation *invocation);
+/* The `backup restore` that `cluster restore` runs, for advice to repeat it with a flag that only that command has.
+ * `cluster` made the backups, and may be NULL. */
+const char *restore_command_text(
+	const struct invocation *invocation, const uint8_t *cluster, char out[RESTORE_COMMAND_MAX]);
 
 #endif

@@ -28,6 +28,7 @@ static struct invocation *command_line(const struct recovery *recovery, const ch
 	invocation.command = command_find(noun, verb);
 	invocation.argument_count = invocation.separator = invocation.given_count = 0;
 	invocation.output = OUTPUT_TABLE;
+	invocation.in_cluster_restore = true;
 	add_flag(&invocation, "wait", "");
 	return &invocation;
 }
@@ -42,6 +43,30 @@ static struct invocation *restore_line(const struct recovery *recovery, const ch
 	if (history != NULL)
 		add_flag(invocation, "history", history);
 	return invocation;
+}
+
+/* Whether the text names a backup or a flag that only `backup restore` takes. */
+static bool needs_backup_restore(const char *advice)
+{
+	char word[64];
+
+	for (const struct flag *const *flag = command_find("backup", "restore")->flags; *flag != NULL; flag++) {
+		snprintf(word, sizeof(word), "--%s", (*flag)->name);
+		if (strcmp(word, "--history") != 0 && strstr(advice, word) != NULL)
+			return true;
+	}
+	return strstr(advice, "backup from `domctl backup list`") != NULL;
+}
+
+/* Adds the failed command to advice that this one cannot follow. `cluster` made the backups, and may be NULL. */
+static void complete_advice(struct kept_error *error, const struct invocation *failed, const uint8_t *cluster)
+{
+	const size_t size = strlen(error->fix);
+	char command[RESTORE_COMMAND_MAX];
+
+	if (needs_backup_restore(error->why) || needs_backup_restore(error->fix))
+		snprintf(error->fix + size, sizeof(error->fix) - size, "%sthose arguments belong to `%s`",
+			size > 0 ? "; " : "", restore_command_text(failed, cluster, command));
 }
 
 /* The other command's table is only progress here, so it goes to standard error. */
@@ -133,7 +158,8 @@ static bool may_restore(struct recovery *recovery, const struct restore_survey *
 }
 
 /* With an empty list it restores every policy. */
-static int restore_policies(struct recovery *recovery, const char *history, const json_t *policies)
+static int restore_policies(
+	struct recovery *recovery, const char *history, const uint8_t *cluster, const json_t *policies)
 {
 	size_t next = 0;
 	int worst = EXIT_OK;
@@ -146,7 +172,10 @@ static int restore_policies(struct recovery *recovery, const char *history, cons
 			add_flag(invocation, "policy", json_string_value(json_array_get(policies, next)));
 		const int code = run(recovery, invocation);
 
-		worst = code != EXIT_OK ? code : worst;
+		if (code == EXIT_OK)
+			continue;
+		complete_advice(&recovery->last, invocation, cluster);
+		worst = code;
 	} while (next < json_array_size(policies));
 	return worst;
 }
@@ -173,15 +202,16 @@ static void drop_unplaceable(struct recovery *recovery, const char *history, jso
 }
 
 /* Restores them together, so that they are of the same time. `all` says that the backups have no others. */
-static void restore_together(struct recovery *recovery, const char *history, json_t *policies, bool all)
+static void restore_together(
+	struct recovery *recovery, const char *history, const uint8_t *cluster, json_t *policies, bool all)
 {
 	if (json_array_size(policies) == 0)
 		return;
-	int code = restore_policies(recovery, history, all ? NULL : policies);
+	int code = restore_policies(recovery, history, cluster, all ? NULL : policies);
 
 	if (code != EXIT_OK && needs_more_nodes(recovery)) {
 		drop_unplaceable(recovery, history, policies);
-		code = json_array_size(policies) > 0 ? restore_policies(recovery, history, policies) : EXIT_OK;
+		code = json_array_size(policies) > 0 ? restore_policies(recovery, history, cluster, policies) : EXIT_OK;
 	}
 	if (code == EXIT_OK)
 		return;
@@ -193,8 +223,13 @@ static void restore_together(struct recovery *recovery, const char *history, jso
 
 static int survey_backups(struct recovery *recovery, const char *history, struct restore_survey *survey)
 {
-	const int code = restore_survey(restore_line(recovery, history), survey);
+	struct invocation *invocation = restore_line(recovery, history);
 
+	invocation->quiet = true; /* The restore that follows says which backups it uses. */
+	const int code = restore_survey(invocation, survey);
+
+	if (code != EXIT_OK)
+		complete_advice(&recovery->last, invocation, NULL);
 	json_object_update(recovery->target_problems, survey->unread);
 	return code;
 }
@@ -220,7 +255,7 @@ static void restore_first(struct recovery *recovery, const char *history)
 		else
 			all = false;
 	}
-	restore_together(recovery, history, policies, all);
+	restore_together(recovery, history, survey->rules->cluster, policies, all);
 	json_decref(policies);
 }
 
@@ -268,7 +303,7 @@ static void restore_rest(struct recovery *recovery, struct ancestor ancestor)
 		if (code != EXIT_OK || !may_restore(recovery, &survey, policy))
 			json_array_remove(policies, i);
 	}
-	restore_together(recovery, history, policies, false);
+	restore_together(recovery, history, ancestor.cluster, policies, false);
 	json_decref(policies);
 	if (recovery->survey.rules == NULL && code == EXIT_OK) {
 		restore_survey_free(&recovery->survey);

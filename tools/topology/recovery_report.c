@@ -116,8 +116,9 @@ static void add_outcome(json_t *item, const struct restore_progress *progress)
 	set(item, "unread_targets", restore_unread_targets_json(progress));
 	if (unread != NULL)
 		set(item, "detail",
-			json_sprintf("%s%srepeat erasures that had no complete receipt; unread targets: %s", detail,
-				detail[0] != '\0' ? "; " : "", unread));
+			json_sprintf("%s%sits restore could not read the erasures in target%s %s, so repeat those that "
+				     "had no complete receipt",
+				detail, detail[0] != '\0' ? "; " : "", strchr(unread, ' ') != NULL ? "s" : "", unread));
 }
 
 static void compare_policy(struct report *report, const char *name, const struct policy *then)
@@ -129,7 +130,8 @@ static void compare_policy(struct report *report, const char *name, const struct
 		lacks  ? MISSING
 		: same ? PRESENT
 		       : CHANGED,
-		lacks	      ? problem_of(report->recovery->policy_problems, name, "")
+		lacks	      ? problem_of(report->recovery->policy_problems, name,
+					"no restore of it is complete; see `domctl restore status`")
 		: now == NULL ? "the cluster does not have it"
 		: same	      ? ""
 			      : "the cluster's policy differs from the backups'");
@@ -150,14 +152,15 @@ static void compare_policies(struct report *report)
 			compare_policy(report, lacking->policies[i].name, NULL);
 }
 
-static const char *binding_state(const struct report *report, const struct map_binding *then)
+/* Sets *awaited to a policy of the binding that is not restored, if it has one. */
+static const char *binding_state(const struct report *report, const struct map_binding *then, const char **awaited)
 {
 	const struct map_binding *now =
 		then->exact ? map_binding_by_hash(report->map, then->hash)
 			    : map_binding_by_prefix(report->map, bytes_of(then->prefix, then->prefix_size));
 	unsigned count, count_now = 0;
 	const uint64_t *homes = binding_homes(then, &count);
-	bool same = now != NULL && now->subject == then->subject, lacks = false;
+	bool same = now != NULL && now->subject == then->subject;
 
 	if (same)
 		(void)binding_homes(now, &count_now);
@@ -166,9 +169,10 @@ static const char *binding_state(const struct report *report, const struct map_b
 		const struct policy *policy = map_policy_by_name(report->map, name);
 
 		same = same && count_now == count && policy != NULL && binding_uses_policy(now, policy->id);
-		lacks |= lacks_policy(report, name);
+		if (lacks_policy(report, name))
+			*awaited = name;
 	}
-	return same ? PRESENT : now == NULL && lacks ? MISSING : CHANGED;
+	return same ? PRESENT : now == NULL && *awaited != NULL ? MISSING : CHANGED;
 }
 
 /* The key of an exact binding is personal data, so those share one item, which has the worst state. */
@@ -176,25 +180,32 @@ static void compare_bindings(struct report *report)
 {
 	const struct cluster_map *then = report->then;
 	char name[4 * BINDING_PREFIX_MAX + 3], prefix[4 * BINDING_PREFIX_MAX + 1];
+	char detail[POLICY_NAME_MAX + 32], exact_detail[sizeof(detail)] = "";
 	const char *exact_state = PRESENT;
 	uint32_t exact = 0, exact_present = 0;
 
 	for (const struct map_binding *at = then->bindings; at < then->bindings + then->binding_count; at++) {
 		if (!map_binding_in_force(then, at))
 			continue;
-		const char *state = binding_state(report, at);
+		const char *awaited = NULL, *state = binding_state(report, at, &awaited);
 		const bool present = strcmp(state, PRESENT) == 0;
 
+		detail[0] = '\0';
+		if (strcmp(state, MISSING) == 0)
+			snprintf(detail, sizeof(detail), "it waits for policy %s", awaited);
 		exact += at->exact;
 		exact_present += at->exact && present;
-		if (at->exact && !present && strcmp(exact_state, MISSING) != 0)
+		if (at->exact && !present && strcmp(exact_state, MISSING) != 0) {
 			exact_state = state;
+			memcpy(exact_detail, detail, sizeof(detail));
+		}
 		text_escape(prefix, sizeof(prefix), bytes_of(at->prefix, at->prefix_size));
 		snprintf(name, sizeof(name), "\"%s\"", prefix);
 		if (!at->exact)
-			add(report, "binding", name, state, "");
+			add(report, "binding", name, state, detail);
 	}
-	snprintf(name, sizeof(name), "the cluster has %u of %u", exact_present, exact);
+	snprintf(name, sizeof(name), "the cluster has %u of %u%s%s", exact_present, exact,
+		exact_detail[0] != '\0' ? "; " : "", exact_detail);
 	if (exact > 0)
 		add(report, "binding", "exact keys", exact_state, name);
 }
@@ -212,8 +223,10 @@ static void compare_feeds(struct report *report)
 		if (now != NULL)
 			add(report, "feed", name, PRESENT,
 				now->lost ? "it is lost, so its consumer must start again" : "");
+		else if (report->map->lineage.count == 0)
+			add(report, "feed", name, MISSING, "it waits for its binding");
 		else
-			add(report, "feed", name, report->map->lineage.count == 0 ? MISSING : CHANGED, "");
+			add(report, "feed", name, CHANGED, "");
 	}
 }
 
