@@ -40,7 +40,7 @@ struct owned_bytes restore_inheritance_of(const struct restore_plan *plan)
 	const struct cluster_map *predecessor = predecessor_of(plan);
 
 	return predecessor != NULL && map_feature(plan->session.map, FEATURE_INVENTORY)
-		       ? restore_encode_inheritance(predecessor, plan->session.invocation->restores_cluster)
+		       ? restore_encode_inheritance(predecessor, plan->session.invocation->in_cluster_restore)
 		       : (struct owned_bytes){ 0 };
 }
 
@@ -172,7 +172,7 @@ void restore_omit_predecessor(struct restore_plan *plan)
 	if (known == NULL && proposals_waiting(predecessor).count > 0)
 		omit(plan, omissions, OMITTED_SETTING, "proposals",
 			"those that waited for approval must be made again");
-	omissions_print(omissions, plan->session.invocation->quiet);
+	omissions_print(omissions, plan->session.invocation);
 	json_array_extend(plan->omissions, omissions);
 	json_decref(omissions);
 	free(after);
