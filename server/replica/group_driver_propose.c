@@ -9,6 +9,7 @@
 #include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
 #include "server/replica/disk_pressure.h"
+#include "server/replica/txn/intents.h"
 #include "wire/command_keys.h"
 
 enum {
@@ -121,6 +122,20 @@ bool driver_propose_first(struct driver *driver, const struct command *command, 
 	return true;
 }
 
+/* Versions never fall, so they stay ahead after a wrong clock was corrected. Backups and moves pass them on to other
+ * shards. */
+static bool needs_clock(const struct driver *driver, struct node_time time)
+{
+	const struct driver_owner *owner = driver->owner;
+	const uint64_t limit_us = time.wall_us + CLOCK_TOLERANCE_US;
+
+	if (hlc_wall_us(driver_version_floor(driver)) <= limit_us &&
+		hlc_wall_us(group_version_max(driver->group)) <= limit_us)
+		return false;
+	return !driver_is_meta(driver) &&
+	       (owner->has_feature == NULL || owner->has_feature(owner->arg, FEATURE_LEADER_CLOCK));
+}
+
 void driver_propose(
 	struct driver *driver, const struct command *command, uint64_t key_hash, uint64_t token, struct node_time time)
 {
@@ -137,6 +152,10 @@ void driver_propose(
 	if (status == STATUS_OK && command->kind == COMMAND_FENCE && driver->fence_count >= FENCES_MAX &&
 		!driver_fence_of(driver, command->operation))
 		status = STATUS_BUSY;
+	/* No transaction ages by versions that stand still, so each retry of the fence would renew its drain. */
+	if (status == STATUS_OK && command->kind == COMMAND_FENCE && needs_clock(driver, time) &&
+		driver_fence_is_stuck(driver, command, time.now_ns))
+		status = STATUS_LOCKED;
 	if (status != STATUS_OK) {
 		refuse_later(driver, token, status);
 		return;
@@ -292,20 +311,6 @@ static bool forward_or_refuse(struct driver *driver)
 	else
 		proposals_refused(driver, count, STATUS_NOT_LEADER, driver->leader);
 	return !driver->failed;
-}
-
-/* Versions never fall, so they stay ahead after a wrong clock was corrected. Backups and moves pass them on to other
- * shards. */
-static bool needs_clock(const struct driver *driver, struct node_time time)
-{
-	const struct driver_owner *owner = driver->owner;
-	const uint64_t limit_us = time.wall_us + CLOCK_TOLERANCE_US;
-
-	if (hlc_wall_us(driver_version_floor(driver)) <= limit_us &&
-		hlc_wall_us(group_version_max(driver->group)) <= limit_us)
-		return false;
-	return !driver_is_meta(driver) &&
-	       (owner->has_feature == NULL || owner->has_feature(owner->arg, FEATURE_LEADER_CLOCK));
 }
 
 /* Writes this leader's clock into the first `count` gathered proposals. An origin could not do that, because it does

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 
 #include "base/buffer.h"
-#include "replication/group/hlc.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/feed/internal.h"
 #include "server/replica/backup/archive_log.h"
@@ -141,8 +140,7 @@ static bool awaits_transaction(const struct node *node, const struct hosted *hos
 	return commits_are_paced(node, hosted, pending) ||
 	       (driver_prefix_has_intent(
 			hosted->driver, buffer_bytes(pending->key), feed_call_of(pending)->asked_version) &&
-		       node_time(node).wall_us <
-			       hlc_wall_us(driver_oldest_intent(hosted->driver)) + (uint64_t)LOCK_WAIT_MS * 1000);
+		       driver_txn_age(hosted->driver, true, node_time(node)).us < (uint64_t)LOCK_WAIT_MS * 1000);
 }
 
 /* When a read that has just arrived should begin. */

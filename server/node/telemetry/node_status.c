@@ -11,7 +11,6 @@
 #include "base/json_writer.h"
 #include "base/time_units.h"
 #include "base/units.h"
-#include "replication/group/hlc.h"
 #include "server/node/access/gate.h"
 #include "server/node/backup/backup.h"
 #include "server/node/erasure/erasure.h"
@@ -91,14 +90,13 @@ static void status_members(const struct hosted *hosted, uint64_t durable, struct
 static void status_locks(const struct node *node, const struct hosted *hosted, struct json_writer *json)
 {
 	const struct txn_locks locks = driver_txn_locks(hosted->driver, node->time.now_ns);
-	const uint64_t since_us = hlc_wall_us(locks.oldest), now_us = node_time(node).wall_us;
 
 	if (locks.transactions == 0)
 		return;
 	json_begin_object(json, "locks");
 	json_write_u64(json, "transactions", locks.transactions);
 	json_write_u64(json, "keys", locks.keys);
-	json_write_u64(json, "oldest_ms", since_us < now_us ? (now_us - since_us) / 1000 : 0);
+	json_write_u64(json, "oldest_ms", driver_txn_age(hosted->driver, false, node_time(node)).us / 1000);
 	json_write_id(json, "awaited", locks.awaited);
 	json_end(json);
 }

@@ -6,7 +6,6 @@
 
 #include "policy/map/subject.h"
 #include "replication/cluster_clock.h"
-#include "replication/group/hlc.h"
 #include "server/node/gateway/read.h"
 #include "server/node/node_job.h"
 #include "server/node/txn/txn.h"
@@ -37,13 +36,14 @@ static bool accepts_staleness(const struct node *node, const struct hosted *host
 {
 	if (pending->read.level != READ_NEAREST && pending->read.level != READ_BOUNDED)
 		return false;
-	const uint64_t prepared_us = hlc_wall_us(driver_oldest_intent(hosted->driver));
-	const uint64_t age_us = (node_time(node).wall_us > prepared_us ? node_time(node).wall_us - prepared_us : 0) +
-				CLOCK_TOLERANCE_US;
+	const struct txn_age age = driver_txn_age(hosted->driver, true, node_time(node));
+	const uint64_t age_us = age.us + CLOCK_TOLERANCE_US;
 	/* The reply adds 1% for drift, and rounds up. */
-	if (pending->read.level == READ_BOUNDED && (age_us + age_us / 100) / 1000 >= pending->read.staleness_max_ms)
+	if (pending->read.level == READ_BOUNDED &&
+		(age.may_be_more || (age_us + age_us / 100) / 1000 >= pending->read.staleness_max_ms))
 		return false;
-	const uint64_t fresh_ns = pending->arrived_ns > age_us * 1000 ? pending->arrived_ns - age_us * 1000 : 0;
+	const uint64_t fresh_ns =
+		!age.may_be_more && pending->arrived_ns > age_us * 1000 ? pending->arrived_ns - age_us * 1000 : 0;
 	if (pending->read.by != READ_BY_AGE || fresh_ns < pending->read.fresh_ns)
 		pending->read.fresh_ns = fresh_ns;
 	pending->read.by = READ_BY_AGE;

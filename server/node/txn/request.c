@@ -209,7 +209,8 @@ void txn_released(struct node *node, struct pending *pending)
 void txn_metrics(const struct node *node, struct metrics *metrics)
 {
 	static const char *const results[TXN_RESULTS] = { "prepared", "conflict", "aborted", "read_lock" };
-	struct txn_counts sum = { .oldest = UINT64_MAX };
+	struct txn_counts sum = { 0 };
+	uint64_t oldest_us = 0;
 
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		if (node_hosted_at(node, i) == NULL)
@@ -218,8 +219,9 @@ void txn_metrics(const struct node *node, struct metrics *metrics)
 		sum.pieces += counts.pieces;
 		sum.commits += counts.commits;
 		sum.tombstones += counts.tombstones;
-		if (counts.pieces > 0 && counts.oldest < sum.oldest)
-			sum.oldest = counts.oldest;
+		const uint64_t age_us = driver_txn_age(node_hosted_at(node, i)->driver, false, node_time(node)).us;
+		if (age_us > oldest_us)
+			oldest_us = age_us;
 	}
 	metrics_family(metrics, METRIC_TXN_PIECES);
 	for (unsigned i = 0; i < TXN_RESULTS; i++)
@@ -238,7 +240,5 @@ void txn_metrics(const struct node *node, struct metrics *metrics)
 		"used", NULL);
 	metrics_add(metrics, (double)txn_memory_limit(node_options(node)->memory_size), "kind", "limit", NULL);
 	metrics_family(metrics, METRIC_TXN_OLDEST_LOCK);
-	const uint64_t since_us = hlc_wall_us(sum.oldest);
-	metrics_add(metrics,
-		since_us < node_time(node).wall_us ? (double)(node_time(node).wall_us - since_us) / 1e6 : 0, NULL);
+	metrics_add(metrics, (double)oldest_us / 1e6, NULL);
 }

@@ -19,7 +19,6 @@ struct txn_counts {
 };
 struct txn_locks {
 	uint64_t transactions, keys;
-	uint64_t oldest;  /* The lowest version of a piece; 0 if there is none. */
 	uint64_t awaited; /* At the leader: a shard for which a stalled transaction waits; 0 if there is none. */
 };
 struct txn_locks driver_txn_locks(const struct driver *driver, uint64_t now_ns);
@@ -31,6 +30,14 @@ size_t driver_txn_count(const struct driver *driver);
 bool driver_has_txn_records(const struct driver *driver);
 /* No transaction that is prepared in the applied state commits below this version. UINT64_MAX if none writes here. */
 uint64_t driver_oldest_intent(const struct driver *driver);
+struct txn_age {
+	uint64_t us;	  /* 0 if there is no piece. */
+	bool may_be_more; /* A piece is dated in the future, so `us` counts only the time since it arrived here. */
+};
+/* The age of the oldest piece, or with `writing` of the oldest intent. */
+struct txn_age driver_txn_age(const struct driver *driver, bool writing, struct node_time time);
+/* Whether a transaction keeps the fence out and has been here so long that draining would not help. Not replicated. */
+bool driver_fence_is_stuck(const struct driver *driver, const struct command *fence, uint64_t now_ns);
 /* Every change with a stamp up to this version has been applied. It lags while transactions are prepared. */
 uint64_t driver_settled_version(const struct driver *driver);
 

@@ -428,6 +428,27 @@ bool intents_block_fence(struct driver *driver, struct change_record *change)
 	return oldest != UINT64_MAX;
 }
 
+static bool has_stuck_record(struct list *records, uint64_t now_ns)
+{
+	LIST_EACH_SAFE(link, records)
+	{
+		const struct txn_record *record = LIST_ENTRY(link, struct txn_record, link);
+
+		if ((record->standing.held > 0 || record->standing.outcome == TXN_COMMITTED) &&
+			now_ns >= record->touched_ns + STUCK_US * UINT64_C(1000))
+			return true;
+	}
+	return false;
+}
+
+bool driver_fence_is_stuck(const struct driver *driver, const struct command *fence, uint64_t now_ns)
+{
+	struct intent_table *table = replica_intents(driver)->table;
+
+	return table != NULL && !driver_fence_of(driver, fence->operation) &&
+	       (has_stuck_record(&table->open, now_ns) || (!fence->split && has_stuck_record(&table->closed, now_ns)));
+}
+
 bool intents_still_block(const struct driver *driver, const struct command *command)
 {
 	struct txn_step step;

@@ -475,7 +475,7 @@ static uint64_t awaited_shard(const struct txn_record *record)
 
 struct txn_locks driver_txn_locks(const struct driver *driver, uint64_t now_ns)
 {
-	struct txn_locks locks = { .oldest = driver_txn_counts(driver).oldest };
+	struct txn_locks locks = { 0 };
 
 	if (replica_intents(driver)->table == NULL)
 		return locks;

@@ -10,7 +10,9 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "replication/cluster_clock.h"
 #include "server/replica/row_reader.h"
+#include "server/replica/rows/entry_rows.h"
 #include "server/replica/txn/intents_internal.h"
 #include "wire/txn.h"
 
@@ -439,6 +441,33 @@ bool driver_has_txn_records(const struct driver *driver)
 uint64_t driver_oldest_intent(const struct driver *driver)
 {
 	return replica_intents(driver)->table != NULL ? oldest_piece(replica_intents(driver)->table, true) : UINT64_MAX;
+}
+
+/* A version can be ahead of the clock, but its piece then carries the leader's clock, unless that was ahead too. */
+struct txn_age driver_txn_age(const struct driver *driver, bool writing, struct node_time time)
+{
+	struct txn_age age = { 0 };
+
+	if (replica_intents(driver)->table == NULL)
+		return age;
+	LIST_EACH_SAFE(link, &replica_intents(driver)->table->open)
+	{
+		LIST_EACH_SAFE(inner, &LIST_ENTRY(link, struct txn_record, link)->pieces)
+		{
+			const struct txn_piece *piece = LIST_ENTRY(inner, struct txn_piece, link);
+			const uint64_t prepared_us = entry_time_us(&piece->command, piece->version);
+			const uint64_t touched_ns = piece->record->touched_ns;
+
+			if (writing && !piece->writes)
+				continue;
+			if (time.wall_us > prepared_us + age.us)
+				age.us = time.wall_us - prepared_us;
+			if (time.now_ns > touched_ns + age.us * 1000)
+				age.us = (time.now_ns - touched_ns) / 1000;
+			age.may_be_more |= prepared_us > time.wall_us + CLOCK_TOLERANCE_US;
+		}
+	}
+	return age;
 }
 
 uint64_t driver_settled_version(const struct driver *driver)

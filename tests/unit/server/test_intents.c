@@ -742,6 +742,48 @@ static void test_an_abandoned_drain_ends_while_versions_stand_still(void **state
 	assert_converged(&cluster, SLOT_SHARD);
 }
 
+static void test_a_stuck_transaction_stops_the_drain_while_versions_stand_still(void **state)
+{
+	(void)state;
+	const uint64_t ahead_us = cluster.time.wall_us + 3600 * (uint64_t)SECOND_US;
+	const struct command fence = { .kind = COMMAND_FENCE, .operation = 5, .key = bytes_text("in/") };
+	struct txn_step holder = attempt(1), other = attempt(2);
+
+	driver_raise_versions(driver_at(leader()), hlc_next(0, ahead_us));
+	holder.start_us = other.start_us = ahead_us;
+	(void)prepare(holder, TXN(putting("in/a", "1")));
+	assert_int_equal(status_of(fence), STATUS_LOCKED);
+	assert_int_equal(status_of(piece_of(other, 1, TXN(putting("out", "1")))), STATUS_TXN_ABORTED);
+	cluster_run(&cluster, 8000);
+	assert_int_equal(status_of(fence), STATUS_LOCKED);
+	(void)prepare(other, TXN(putting("out", "2")));
+	resolve(other, 0);
+	resolve(holder, 0);
+	assert_int_equal(status_of(fence), STATUS_OK);
+	assert_non_null(driver_fence_of(driver_at(leader()), fence.operation));
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
+static void test_an_intent_ages_while_versions_stand_still(void **state)
+{
+	(void)state;
+	const uint64_t ahead_us = cluster.time.wall_us + 3600 * (uint64_t)SECOND_US;
+	struct txn_step holder = attempt(1);
+
+	driver_raise_versions(driver_at(leader()), hlc_next(0, ahead_us));
+	holder.start_us = ahead_us;
+	(void)prepare(holder, TXN(putting("a", "1")));
+	cluster_run(&cluster, 2000);
+	struct node_time time = cluster.time;
+	const struct txn_age age = driver_txn_age(driver_at(follower()), true, time);
+
+	assert_in_range(age.us, 2 * SECOND_US, 3 * SECOND_US);
+	assert_false(age.may_be_more);
+	time.wall_us -= 60 * SECOND_US; /* The leader's clock was ahead too. */
+	assert_in_range(driver_txn_age(driver_at(follower()), true, time).us, SECOND_US, 3 * SECOND_US);
+	assert_true(driver_txn_age(driver_at(follower()), true, time).may_be_more);
+}
+
 static bool would_stall(struct txn_step step, uint64_t other_shard)
 {
 	const struct txn_participant participants[] = { { SHARD_GROUP, 1 }, { other_shard, 2 }, { PEER + 9, 1 } };
@@ -945,6 +987,8 @@ int main(void)
 		TEST(test_the_state_survives_a_restart),
 		TEST(test_a_reservation_ends_while_versions_stand_still),
 		TEST(test_an_abandoned_drain_ends_while_versions_stand_still),
+		TEST(test_a_stuck_transaction_stops_the_drain_while_versions_stand_still),
+		TEST(test_an_intent_ages_while_versions_stand_still),
 		TEST(test_a_reservation_survives_a_restart),
 		TEST(test_the_order_of_locks_does_not_matter),
 	};
