@@ -27,7 +27,7 @@ bool purge_init(struct purge *purge, const struct purge_options *options)
 	purge->target.shard_key = options->shard_key;
 	purge->receipt.deleted = options->deleted;
 	purge->round = options->round;
-	purge->no_wait = options->no_wait;
+	purge->no_wait = purge->target.no_receipt = options->no_wait;
 	purge->subject_home = options->home;
 	if (options->written_for != NULL)
 		purge->written_for = *options->written_for;

@@ -32,7 +32,10 @@ enum backup_action {
 	BACKUP_BEGIN_DRILL = 19,    /* The same, but it is a drill. */
 	BACKUP_START_AFRESH = 20,   /* It awaits none. */
 	BACKUP_FORGET_TARGET = 21,  /* An administrator's, at level 4. target: the name of a removed one. */
-	BACKUP_ACTION_LAST = BACKUP_FORGET_TARGET,
+	/* The coordinator's, at level 4. target: id, history, and as revision the digest of the ownership that the
+	 * history is for; stage_epoch: of the map in which the search began. */
+	BACKUP_NOTE_SEARCH = 22,
+	BACKUP_ACTION_LAST = BACKUP_NOTE_SEARCH,
 };
 
 struct backup_change {

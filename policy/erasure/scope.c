@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "policy/erasure/lost_changes.h"
 #include "policy/map/reach.h"
 #include "policy/map/versions.h"
 #include "policy/map/subject.h"
@@ -301,13 +302,14 @@ const struct policy *erase_unplaced_policy(const struct cluster_map *map, const 
 	return NULL;
 }
 
-static void plan_nodes(const struct cluster_map *map, struct erase_request *request, bool with_meta)
+static void plan_nodes(const struct cluster_map *map, struct erase_request *request, bool with_lost, bool with_meta)
 {
 	request->node_count = 0;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const struct map_node *node = &map->nodes[i];
 
-		if (!must_confirm(map, request, node) && !(with_meta && node->meta_voter))
+		if (!must_confirm(map, request, node) && !(with_lost && node_awaits_decommission(node)) &&
+			!(with_meta && node->meta_voter))
 			continue;
 		uint32_t at = request->node_count++;
 		for (; at > 0 && request->nodes[at - 1].id > node->id; at--)
@@ -471,10 +473,13 @@ enum status erase_plan(const struct cluster_map *map, const struct erase_target 
 			.name = bytes_text(policy == NULL ? "" : policy->name) };
 	}
 	request->last_move = last_move_of(map, request, last_rebind);
-	plan_nodes(map, request, false);
-	if (request->node_count == 0 &&
-		erase_unplaced_policy(map, request) != NULL) /* Some node must hand meta the record. */
-		plan_nodes(map, request, true);
+	plan_nodes(map, request, false, false);
+	/* Some node must hand meta the record. */
+	const bool with_meta = request->node_count == 0 && erase_unplaced_policy(map, request) != NULL;
+	const bool with_lost = !target->no_receipt && lost_changes_concern(map, request);
+
+	if (with_lost || with_meta)
+		plan_nodes(map, request, with_lost, with_meta);
 	return STATUS_OK;
 }
 

@@ -11,6 +11,7 @@ struct erase_target {
 	struct bytes name;	/* Never copied into the request. */
 	struct bytes shard_key; /* Selects one shard per policy; empty selects all. */
 	bool has_aliases;	/* A node has said that the cluster has some, which a client's map does not show. */
+	bool no_receipt;	/* The erasure only has to start, which needs none of the nodes in lost_changes.h. */
 	uint64_t now_us;	/* Unix time, by which the sources of forgotten rebinds expire. 0: none has. */
 	uint32_t policy_count;
 	uint64_t policies[ERASE_POLICIES_MAX];

@@ -97,7 +97,7 @@ bool backup_target_is_blank(const struct backup_state *state, const struct backu
 	for (uint32_t i = 0; i < state->stream_count; i++)
 		if (state->streams[i].target == target->id)
 			return false;
-	return memcmp(target->history, no_history, sizeof(no_history)) == 0;
+	return target->lost_after_epoch == 0 && memcmp(target->history, no_history, sizeof(no_history)) == 0;
 }
 
 bool backup_gap_is_news(const struct backup_state *state, const struct backup_stream *stream, uint64_t base)

@@ -45,6 +45,9 @@ struct backup_target {
 	 * it. */
 	uint8_t identity[BACKUP_IDENTITY_SIZE];
 	uint32_t times_readded; /* Level 4: how often it was added again, and so sent all erasure records again. */
+	/* Level 4: the last epoch that survived a rebuild of meta, until a search of the target has added to `history`
+	 * what later, lost changes put there. Otherwise 0. */
+	uint64_t lost_after_epoch;
 };
 
 bool backup_identity_is_known(const uint8_t identity[BACKUP_IDENTITY_SIZE]);

@@ -117,6 +117,7 @@ void backup_identities_codec(struct codec codec, struct backup_state *state)
 	for (uint32_t i = 0; i < state->target_count; i++) {
 		CODEC_RAW(codec, state->targets[i].identity);
 		codec_u32(codec, &state->targets[i].times_readded);
+		codec_u64(codec, &state->targets[i].lost_after_epoch);
 	}
 }
 
@@ -144,6 +145,8 @@ uint64_t backup_state_digest(const struct backup_state *backup)
 			CODEC_RAW(codec, state->targets[i].identity);
 		if (state->targets[i].times_readded != 0)
 			codec_u32(codec, &state->targets[i].times_readded);
+		if (state->targets[i].lost_after_epoch != 0)
+			codec_u64(codec, &state->targets[i].lost_after_epoch);
 		digest = fold(&packer, digest) + state->targets[i].read_only;
 	}
 	for (uint32_t i = 0; i < state->stream_count; i++) {

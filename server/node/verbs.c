@@ -101,6 +101,7 @@ struct verb {
  *   backup.logs.report     u64 epoch of the latest commit stage for which the sender has archived its logs, or 0
  *   backup.records.offer   u64 shard, u64 token, a RECORDS step; answered by backup.records.held with a nonzero token
  *   backup.retention       the ID of a target to prune
+ *   backup.searched        u64 target, u64 map epoch, u64 digest of the ownership, and the history that a search found
  *   feed.lost              u64 shard that has lost a feed, and its LOSE step
  *   leading.chosen         u64 shard; precedes a transfer of leadership that `follow: auto` makes
  *   leading.reads          u64 shard, u32 strong reads that the replica received in the last 5 s
@@ -181,6 +182,7 @@ static const struct verb verbs[] = {
 	PEER("backup.report",        backup_reports_received),
 	PEER("backup.restore.alive", restore_alive_heard),
 	PEER("backup.retention",     backup_retention_delegated),
+	PEER("backup.searched",      backup_search_received),
 	PEER("feed.limit",           feed_limit_told),
 	PEER("feed.limit-wanted",    feed_limit_asked),
 	PEER("feed.lost",            feed_loss_told),

@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "base/time_units.h"
+#include "policy/erasure/lost_changes.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/merge.h"
 #include "storage/backup/old_versions.h"
@@ -259,6 +260,7 @@ struct holder_search {
 		newest_us; /* The latest time that a counted backup is dated. Retention keeps it until that has aged. */
 	bool held[ERASE_POLICIES_MAX]; /* By position in the request. */
 	bool undated;		       /* Retention leaves other clusters' backups alone. */
+	bool lost_changes;	       /* See lost_changes_concern(). */
 };
 
 /* Whether the stream may have the name. The request does not say what a deleted policy was called, nor which policy
@@ -281,6 +283,30 @@ static bool take_stream(struct holder_search *search, const struct backup_stream
 	return holds;
 }
 
+/* A lost rebind may have put the name under any policy in what began before meta was rebuilt. `id` is from meta's
+ * counter. The schedules of the request's policies do not say when that goes. */
+static bool take_by_lost_changes(struct holder_search *search, const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
+{
+	const bool holds = search->lost_changes && memcmp(cluster, search->map->cluster, BACKUP_CLUSTER_SIZE) == 0 &&
+			   meta_was_rebuilt_since(id, search->map->id_next);
+
+	search->undated |= holds;
+	return holds;
+}
+
+/* The changes of a stream that the map has are accounted for by its backups. */
+static bool take_leftover_by_lost_changes(
+	struct holder_search *search, const struct backup_target *target, const struct backup_leftover *left)
+{
+	const struct policy *policy = map_policy_by_name(search->map, left->stream.policy);
+
+	if (left->backup == 0 && policy != NULL &&
+		backup_stream_find(&search->map->backup, policy->id, target->id) != NULL)
+		return false;
+	return take_by_lost_changes(
+		search, left->stream.cluster, left->backup != 0 ? left->backup : left->stream.number);
+}
+
 static void add_manifest(struct holder_search *search, const struct backup_manifest *manifest)
 {
 	bool holds = false;
@@ -288,6 +314,7 @@ static void add_manifest(struct holder_search *search, const struct backup_manif
 	for (uint32_t i = 0; i < manifest->policy_count; i++)
 		holds |= take_stream(search, &manifest->policies[i].stream,
 			is_earlier(search->listing, &manifest->policies[i], search->period));
+	holds = holds || take_by_lost_changes(search, manifest->cluster, manifest->id);
 	if (holds)
 		add(search->holders, manifest->cluster, manifest->id, false);
 	if (holds && backup_manifest_time_us(manifest) > search->newest_us)
@@ -315,9 +342,12 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 {
 	const uint32_t keep_s = target->schedule.keep_s;
 	const struct clean_period period = { erased_us, now_us };
-	struct holder_search search = {
-		.listing = listing, .map = map, .request = request, .holders = holders, .period = period
-	};
+	struct holder_search search = { .listing = listing,
+		.map = map,
+		.request = request,
+		.holders = holders,
+		.period = period,
+		.lost_changes = lost_changes_concern(map, request) };
 	bool running = false, finished = false;
 	uint64_t clean_us = erased_us;
 
@@ -335,7 +365,8 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 		const bool earlier = may_precede(backup_version_us(left->after), period) ||
 				     may_precede(backup_version_us(left->latest), period);
 
-		if ((left->outlived && in_backups) || !take_stream(&search, &left->stream, earlier))
+		if ((left->outlived && in_backups) || !(take_stream(&search, &left->stream, earlier) ||
+							      take_leftover_by_lost_changes(&search, target, left)))
 			continue;
 		add(holders, left->stream.cluster, left->backup, left->is_old);
 		search.undated |= left->outlived;

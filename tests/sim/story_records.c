@@ -7,14 +7,19 @@
 #include "base/time_units.h"
 #include "policy/backup/change.h"
 #include "policy/erasure/backups.h"
+#include "policy/erasure/lost_changes.h"
 #include "policy/erasure/scope.h"
 #include "policy/map/inventory.h"
 #include "server/node/backup/records.h"
 #include "server/node/node_internal.h"
 #include "server/node/restore/records.h"
+#include "storage/backup/object.h"
+#include "storage/backup/rules.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/found.h"
+#include "tests/sim/operator.h"
 #include "tests/sim/story.h"
+#include "tools/recovery/procedure.h"
 
 #define PREFIX "eu/k/"
 enum { ERASED_MAX = 16, INHERITED = RECORDS_PER_STEP_MAX + 1, STEP_MS = 50, PATIENCE_MS = 90000 };
@@ -65,6 +70,9 @@ struct erasure_polls {
 	struct erase_query query;
 	struct erase_start starts[WORLD_NODES_MAX];
 	bool stored; /* What the confirmations must say of the target. */
+	unsigned confirmations;
+	bool lists_us;		 /* A confirmation has an entry for the US target, */
+	struct erase_backups us; /* which is this one. Its texts have not lasted. */
 };
 
 static bool all_confirm(struct world *world, struct erasure_polls *polls)
@@ -89,22 +97,29 @@ static bool all_confirm(struct world *world, struct erasure_polls *polls)
 		if (answer.outcome.confirmed && answer.outcome.confirmation.replicas > 0 &&
 			(!erase_backups_next(&targets, &target) || target.excluded != polls->stored))
 			world_fail(world, "a confirmation is wrong about the target");
+		polls->confirmations += answer.outcome.confirmed;
+		if (answer.outcome.confirmed && erase_backups_next(&targets, &target)) {
+			polls->lists_us = true;
+			polls->us = target;
+		}
 	}
 	return all;
 }
 
-static void erase_key_in(struct world *world, uint64_t policy)
+/* The result lasts until the next call. */
+static struct erasure_polls *plan_erasure(struct world *world, uint64_t policy, bool no_receipt)
 {
 	static struct erasure_polls polls;
+	static uint8_t encoded[2048];
+	static char key[16];
 	const struct cluster_map *map = world_newest_map(world);
-	uint8_t encoded[2048];
 	struct packer packer;
-	char key[16];
 
 	snprintf(key, sizeof(key), PREFIX "%u", run.erased_count);
 	const struct erase_target target = { .kind = ERASE_KEY,
 		.name = bytes_text(key),
 		.shard_key = bytes_text(key),
+		.no_receipt = no_receipt,
 		.policy_count = 1,
 		.policies = { policy } };
 
@@ -117,7 +132,15 @@ static void erase_key_in(struct world *world, uint64_t policy)
 	erase_request_encode(&polls.request, &packer);
 	polls.encoded = pack_result(&packer);
 	run.erased[run.erased_count++] = polls.request.name_hash;
-	AWAIT(world, all_confirm(world, &polls), "an erasure");
+	return &polls;
+}
+
+static const struct erasure_polls *erase_key_in(struct world *world, uint64_t policy)
+{
+	struct erasure_polls *polls = plan_erasure(world, policy, false);
+
+	AWAIT(world, all_confirm(world, polls), "an erasure");
+	return polls;
 }
 
 static void erase_key(struct world *world)
@@ -467,6 +490,172 @@ static void play_held(struct world *world)
 			world, map_shards_of(world_newest_map(world), late, &count) + i, ERASED_MAX, "from meta");
 }
 
+/* --- map changes that a recovery of meta undoes --- */
+
+/* What the lost nodes have left in the US target. */
+enum lost_change { LOST_NOTHING, LOST_WIDENING, LOST_REBIND };
+
+static void put_abroad(struct world *world, struct backup_name name, struct bytes content)
+{
+	struct sim_target *target = &world->backups->targets[TARGET_US];
+	struct backup_store *store = backup_memory_open(&target->memory);
+	struct backup_error error;
+
+	if (backup_blob_put(store, name.text, &target->catalog, &(struct backup_salt){ 0 }, content, &error) !=
+		STATUS_OK)
+		world_fail(world, "cannot write to the target: %s", error.text);
+	backup_store_close(store);
+}
+
+/* The first object of a backup that the survivors never heard of. */
+static void begin_lost_backup(struct world *world, const char *policy)
+{
+	const struct cluster_map *map = world_newest_map(world);
+	struct backup_stream_id stream = { .number = map->id_next };
+	const struct backup_chunk chunk = { map->id_next + 1, 1, { 0, UINT64_MAX, 1, 1 }, BACKUP_CURSOR_START, 7, 0 };
+
+	memcpy(stream.cluster, map->cluster, sizeof(stream.cluster));
+	snprintf(stream.policy, sizeof(stream.policy), "%s", policy);
+	put_abroad(world, backup_name_chunk(&stream, &chunk), bytes_text("rows"));
+}
+
+static void archive_lost_rebind(struct world *world, const char *policy)
+{
+	struct buffer *encoded = backup_rules_encode(world_newest_map(world));
+	struct cluster_map *lost;
+
+	if (backup_rules_decode(buffer_bytes(encoded), &lost, &(struct backup_error){ 0 }) != STATUS_OK)
+		abort();
+	buffer_unref(encoded);
+	lost->epoch += 10;
+	lost->bindings[map_binding_of(lost, bytes_text(PREFIX)) - lost->bindings].policy =
+		map_policy_by_name(lost, policy)->id;
+	encoded = backup_rules_encode(lost);
+	put_abroad(world, backup_name_rules(lost->cluster, 1, lost->epoch, 0), buffer_bytes(encoded));
+	buffer_unref(encoded);
+	backup_rules_free(lost);
+}
+
+/* Loses meta's voters outside the EU and one inside it. Returns the ID of the one in the US. */
+static uint64_t recover_meta(struct world *world)
+{
+	struct operator_orders orders = { .scope = META_GROUP };
+	uint64_t abroad = 0;
+
+	for (unsigned slot = 0; slot < world->node_count; slot++) {
+		const struct map_node *node = story_in_map(world, slot);
+
+		if (!node->meta_voting || place_within(&node->place, "eu/de") || place_within(&node->place, "eu/se"))
+			continue;
+		orders.lost |= UINT64_C(1) << slot;
+		abroad = place_within(&node->place, "us") ? node->id : abroad;
+	}
+	for (unsigned slot = 0; slot < world->node_count; slot++)
+		if (orders.lost >> slot & 1)
+			story_kill(world, slot, true);
+	story_wait_ms(world, 3000);
+	if (!operator_recover(world, &orders))
+		return 0;
+	orders.scope = RECOVER_ALL_SHARDS;
+	story_wait_ms(world, 2000);
+	if (operator_plan(world, &orders) != STATUS_CONFLICT)
+		(void)operator_recover(world, &orders);
+	return abroad;
+}
+
+/* The fenced node in the EU goes first, so that the map shows no reason to wait for another. */
+static void expect_wait_for(struct world *world, uint64_t policy, uint64_t abroad)
+{
+	for (unsigned slot = 0; slot < world->node_count; slot++) {
+		const struct world_node *node = &world->nodes[slot];
+
+		if (node->fenced && place_within(&node->who.place, "eu") &&
+			!(story_insist(world, CHANGE_NODE_STATE, node->id, NODE_DRAINING) &&
+				story_insist(world, CHANGE_NODE_REMOVE, node->id, 0)))
+			return;
+	}
+	story_wait_ms(world, 2000);
+	if (erase_request_node(&plan_erasure(world, policy, false)->request, abroad) == NULL)
+		world_fail(world, "a receipt does not wait for a fenced node outside the policy's places");
+	run.erased_count = 0;
+	struct erasure_polls *older = plan_erasure(world, policy, true);
+
+	for (unsigned i = 0; i < 40; i++) {
+		(void)all_confirm(world, older);
+		story_wait_ms(world, 250);
+	}
+	if (older->confirmations > 0)
+		world_fail(world, "a request that omits a fenced node is confirmed");
+	if (holdings_of(world, TARGET_EU).distinct != 1)
+		world_fail(world, "a request that omits a fenced node is not carried out");
+}
+
+static void decommission_fenced(struct world *world)
+{
+	for (unsigned slot = 0; slot < world->node_count; slot++) {
+		const struct map_node *node = story_in_map(world, slot);
+		const uint64_t id = world->nodes[slot].id;
+
+		if (node != NULL && node_awaits_decommission(node) &&
+			!(story_insist(world, CHANGE_NODE_STATE, id, NODE_DRAINING) &&
+				story_insist(world, CHANGE_NODE_REMOVE, id, 0)))
+			return;
+	}
+	story_wait_ms(world, 5000);
+}
+
+static void play_lost(struct world *world, enum lost_change change)
+{
+	struct sim_target *us = &world->backups->targets[TARGET_US];
+	const uint64_t policy = map_policy_by_name(world_newest_map(world), "eu-only")->id;
+
+	memset(&run, 0, sizeof(run));
+	story_wait_ms(world, 5000);
+	world->silent = ~0U;
+	story_wait_ms(world, 3000);
+	if (change != LOST_NOTHING)
+		begin_lost_backup(world, change == LOST_REBIND ? "world" : "eu-only");
+	if (change == LOST_REBIND)
+		archive_lost_rebind(world, "world");
+	us->down_until_ns = UINT64_MAX;
+	const uint64_t abroad = recover_meta(world);
+
+	if (world->failure[0] != '\0')
+		return;
+	expect_wait_for(world, policy, abroad);
+	decommission_fenced(world);
+	const struct erasure_polls *polls = erase_key_in(world, policy);
+
+	if (!polls->lists_us || polls->us.excluded)
+		world_fail(world, "a receipt is complete before a target is searched");
+	us->down_until_ns = 0;
+	AWAIT(world, backup_target_by_name(&world_newest_map(world)->backup, us->name)->lost_after_epoch == 0,
+		"the search");
+	story_wait_ms(world, 2 * TICK_MS);
+	polls = erase_key_in(world, policy);
+	if (change == LOST_NOTHING ? polls->lists_us : !polls->us.excluded || polls->us.count != 1)
+		world_fail(world, "a receipt is wrong about what the searched target holds");
+	if (holdings_of(world, TARGET_US).distinct != (change == LOST_NOTHING ? 0 : run.erased_count))
+		world_fail(world, "the searched target has the wrong exclusions");
+	backup_memory_clear(&us->memory);
+	world->silent = 0;
+}
+
+static void play_lost_nothing(struct world *world)
+{
+	play_lost(world, LOST_NOTHING);
+}
+
+static void play_lost_widening(struct world *world)
+{
+	play_lost(world, LOST_WIDENING);
+}
+
+static void play_lost_rebind(struct world *world)
+{
+	play_lost(world, LOST_REBIND);
+}
+
 static void records_knobs(struct world_knobs *knobs)
 {
 	story_calm(knobs);
@@ -476,10 +665,27 @@ static void records_knobs(struct world_knobs *knobs)
 	knobs->cold = 0;
 }
 
+/* Meta has a voter in each of five regions, and every region has a spare node. */
+static void lost_knobs(struct world_knobs *knobs)
+{
+	records_knobs(knobs);
+	knobs->regions = 5;
+	knobs->nodes_per_region = 2;
+	knobs->clock_jumps = knobs->clock_steps = false;
+	knobs->support_us = 1000000;
+	knobs->heartbeat_us = 100000;
+}
+
 static const struct scenario scenarios[] = {
 	{ "erasure-records", "records outlast their shards and policy, reach the target, and go when unneeded",
 		records_knobs, play },
 	{ "held-records", "meta holds records until their policy has shards, and every shard then gets them",
 		records_knobs, play_held },
+	{ "lost-no-change", "after a recovery of meta, receipts need a target abroad only until it is searched",
+		lost_knobs, play_lost_nothing },
+	{ "lost-widening", "a target gets the exclusions of a policy that only a lost change allowed there", lost_knobs,
+		play_lost_widening },
+	{ "lost-rebind", "a target gets the exclusions of keys that only a lost change had rebound", lost_knobs,
+		play_lost_rebind },
 };
 const struct stories stories_records = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

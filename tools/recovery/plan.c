@@ -4,13 +4,13 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "policy/erasure/lost_changes.h"
 #include "policy/quorum.h"
 
 /* Q6: how far a recovery skips ahead for each fenced node. No number is reused, so session tokens are satisfied,
  * watches get a gap and the new map wins. The lost nodes are assumed to be less far ahead of the survivors. Log
  * entries name their origin by the low 16 bits of its ID, which these jumps leave in sequence. */
 static const uint64_t INDEX_JUMP = UINT64_C(1) << 32;
-static const uint64_t COUNTER_JUMP = UINT64_C(1) << 24; /* Map epochs and IDs. */
 
 static const uint64_t EMPTY_INDEX_JUMP = UINT64_C(1) << 40;
 
@@ -310,8 +310,8 @@ void plan_order(const struct survey *survey, const struct group_plan *plan, cons
 	}
 	order->base.index += jumps * INDEX_JUMP;
 	order->base.term += jumps * REBUILD_TERM_JUMP;
-	order->id_next += jumps * COUNTER_JUMP;
-	order->map_epoch = survey_epoch_seen(survey) + jumps * COUNTER_JUMP;
+	order->id_next += jumps * META_REBUILD_JUMP;
+	order->map_epoch = survey_epoch_seen(survey) + jumps * META_REBUILD_JUMP;
 	if (from == plan->blank)
 		start_empty(survey, jumps, order);
 }

@@ -368,6 +368,8 @@ static bool apply_backup(
 		return add_ancestors(map, change, &backup, result);
 	case BACKUP_NOTE_IDENTITY:
 		return meta_backup_note_identity(map, &backup.target, change->dry_run, result);
+	case BACKUP_NOTE_SEARCH:
+		return meta_backup_note_search(map, &backup, change->dry_run, result);
 	case BACKUP_GIVE_UP_POLICY:
 		return meta_inventory_give_up_policy(map, backup.unrestored, change->dry_run, result);
 	case BACKUP_EXPECT_RESTORE:

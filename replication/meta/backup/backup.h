@@ -23,6 +23,8 @@ bool meta_backup_set_schedule(
 	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
 bool meta_backup_note_identity(
 	struct cluster_map *map, const struct backup_target *seen, bool dry_run, struct meta_result *result);
+bool meta_backup_note_search(
+	struct cluster_map *map, const struct backup_change *search, bool dry_run, struct meta_result *result);
 /* Refuses the change if it returns NULL. */
 struct backup_target *meta_backup_target(struct cluster_map *map, const char *name, struct meta_result *result);
 /* Stops archiving, which breaks the chain. */

@@ -66,7 +66,7 @@ void meta_removed_remember(struct cluster_map *map, const struct backup_target *
 		raise_to(&entry->removed_us, backup_cut_us(at->last_cut) + 1); /* It can be ahead of meta's clock. */
 	}
 	for (size_t i = 0; i < sizeof(entry->history); i++)
-		entry->history[i] |= target->history[i];
+		entry->history[i] |= target->lost_after_epoch != 0 ? UINT8_MAX : target->history[i];
 }
 
 /* A read-only target gets no records, so the cluster goes on keeping them for it. */

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "policy/backup/url.h"
+#include "policy/erasure/lost_changes.h"
 #include "policy/map/restore_table.h"
 #include "replication/meta/backup/inventory.h"
 #include "replication/meta/backup/removed.h"
@@ -185,6 +186,31 @@ bool meta_backup_note_identity(
 			TEXTS("decide again from the current map"));
 	if (!dry_run)
 		memcpy(state->targets[target - state->targets].identity, seen->identity, sizeof(seen->identity));
+	return true;
+}
+
+bool meta_backup_note_search(
+	struct cluster_map *map, const struct backup_change *search, bool dry_run, struct meta_result *result)
+{
+	struct backup_state *state = &map->backup;
+	const struct backup_target *found = backup_target_find(state, search->target.id);
+
+	if (found == NULL || found->lost_after_epoch == 0 || history_is_stale(map, &search->target) ||
+		meta_was_rebuilt_since(search->stage_epoch, map->epoch))
+		return meta_refuse(result, STATUS_CONFLICT, 0,
+			TEXTS("the map has changed since the target was searched"),
+			TEXTS("search it again with the current map"));
+	if (dry_run)
+		return true;
+	struct backup_target *target = &state->targets[found - state->targets];
+	bool grew = false;
+
+	for (size_t i = 0; i < sizeof(target->history); i++) {
+		grew |= (search->target.history[i] & ~target->history[i]) != 0;
+		target->history[i] |= search->target.history[i];
+	}
+	target->times_readded += grew; /* The shards have skipped the erasure records of those policies. */
+	target->lost_after_epoch = 0;
 	return true;
 }
 

@@ -74,12 +74,22 @@ static void keep_one_host(struct cluster_map *map, struct map_node *survivor)
 	map->regions[survivor->region].state = REGION_ACTIVE;
 }
 
+/* Lost changes may have put any policy's keys there. */
+static void mark_targets_for_search(struct cluster_map *map)
+{
+	for (uint32_t i = 0; map_feature(map, FEATURE_INVENTORY) && i < map->backup.target_count; i++) {
+		if (map->backup.targets[i].lost_after_epoch == 0)
+			map->backup.targets[i].lost_after_epoch = map->epoch;
+	}
+}
+
 void meta_rebuild(struct cluster_map *map, const struct meta_rebuild *rebuild)
 {
 	struct map_node *marked[MAP_NODES_MAX];
 	struct map_node *survivor = meta_node(map, rebuild->survivor);
 	assert(rebuild->epoch > map->epoch);
 	assert(rebuild->id_next > map->id_next);
+	mark_targets_for_search(map);
 	map->epoch = rebuild->epoch;
 	map->id_next = rebuild->id_next;
 	map_index_shards(map);

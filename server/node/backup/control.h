@@ -30,14 +30,21 @@ struct backup_commit_slot {
 	struct commit_job *job;	      /* Running or finished; NULL before it starts. */
 };
 
+struct lost_search_slot {
+	struct lost_search *job; /* NULL unless a search is running. */
+	uint64_t retry_ns;	 /* No search begins earlier. */
+	bool failing;		 /* The last search failed, and that was logged. */
+};
+
 struct backup_control {
 	struct backup_reporting reporting;
 	struct backup_coordination coordination;
 	struct backup_commit_slot commits[BACKUP_TARGETS_MAX];
 	struct backup_rules_queue rules[BACKUP_TARGETS_MAX];
 	struct backup_settings_archive settings;
-	struct log_archiver *logs;	  /* See log_archiver.h. */
-	struct backup_recorded *recorded; /* Transfers that are in the ledger; see ledger.c. */
+	struct lost_search_slot lost_searches[BACKUP_TARGETS_MAX]; /* By position of the target. */
+	struct log_archiver *logs;				   /* See log_archiver.h. */
+	struct backup_recorded *recorded;			   /* Transfers that are in the ledger; see ledger.c. */
 	uint32_t recorded_count;
 };
 
@@ -52,6 +59,10 @@ void backup_coordination_close(struct backup_coordination *coordination);
 
 void backup_commits_run(struct node *node);
 void backup_commits_close(struct backup_control *control);
+
+void lost_searches_run(struct node *node);
+void lost_searches_close(struct backup_control *control);
+#define BACKUP_VERB_SEARCHED "backup.searched"
 
 void backup_control_metrics(const struct node *node, struct metrics *metrics);
 

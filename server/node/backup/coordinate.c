@@ -5,6 +5,7 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "base/time_units.h"
+#include "policy/backup/users.h"
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/backup/retention.h"
@@ -141,6 +142,28 @@ void backup_identity_received(struct node *node, uint64_t from, struct bytes bod
 	if (!unpack_end(&unpacker))
 		node_count_dropped(node);
 	else if (coordinator_of(node) != NULL)
+		propose(node, &step);
+}
+
+void backup_search_received(struct node *node, uint64_t from, struct bytes body)
+{
+	struct backup_change step = { .action = BACKUP_NOTE_SEARCH };
+	struct unpacker unpacker;
+
+	if (coordinator_of(node) == NULL)
+		return;
+	unpack_init(&unpacker, body);
+	step.target.id = unpack_u64(&unpacker);
+	step.stage_epoch = unpack_u64(&unpacker);
+	step.target.revision = unpack_u64(&unpacker);
+	CODEC_RAW(codec_reader(&unpacker), step.target.history);
+	const struct cluster_map *map = node_meta_map(node);
+	const struct backup_target *target = backup_target_find(&map->backup, step.target.id);
+	const struct map_node *sender = map_node_find(map, from);
+
+	if (!unpack_end(&unpacker))
+		node_count_dropped(node);
+	else if (target != NULL && sender != NULL && backup_target_used_by(map, target, sender))
 		propose(node, &step);
 }
 

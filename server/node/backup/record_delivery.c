@@ -29,7 +29,7 @@ static record_walk_fn deliver;
 static uint64_t store_of(const struct backup_target *target)
 {
 	if (!backup_identity_is_known(target->identity))
-		return target->revision;
+		return target->revision + target->times_readded;
 	return hash64_seeded(bytes_of(target->identity, sizeof(target->identity)), target->times_readded) |
 	       UINT64_C(1) << 63;
 }

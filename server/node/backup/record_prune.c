@@ -41,6 +41,9 @@ static enum exclusion_outcome is_obsolete(struct node *node, const struct hosted
 /* The cluster cannot list absent or removed targets, and a restored one may yet get the keys of any backup. */
 static bool lacks_backups(const struct cluster_map *map)
 {
+	for (uint32_t i = 0; i < map->backup.target_count; i++)
+		if (map->backup.targets[i].lost_after_epoch != 0) /* It may turn out to need any record. */
+			return true;
 	return map->inventory->target_count > 0 || map->inventory->policy_count > 0 ||
 	       removed_targets_need_records(&map->inventory->removed);
 }

@@ -2,7 +2,10 @@
  * the maps before and after a change. */
 #include "server/node/backup/target_history.h"
 
-#include "storage/backup/listing.h"
+#include <stdlib.h>
+
+#include "policy/erasure/lost_changes.h"
+#include "storage/backup/holders.h"
 #include "storage/backup/object.h"
 #include "storage/backup/rules.h"
 
@@ -10,6 +13,9 @@ struct search {
 	const struct backup_access *access;
 	struct target_history *history;
 	struct backup_listing listing;
+	/* Only in a search for lost changes: */
+	struct cluster_map *today;
+	struct backup_leftovers leftovers;
 };
 
 void target_history_begin(const struct cluster_map *map, struct target_history *history)
@@ -19,12 +25,27 @@ void target_history_begin(const struct cluster_map *map, struct target_history *
 	meta_backup_ownership(map, &history->today);
 }
 
-static bool has_backup_of(const struct backup_listing *listing, const char *policy)
+static bool is_own(const struct search *search, const uint8_t cluster[BACKUP_CLUSTER_SIZE])
 {
-	for (size_t i = 0; i < listing->count; i++)
-		if (backup_manifest_find(&listing->manifests[i], policy) != NULL)
+	return memcmp(cluster, search->history->cluster, BACKUP_CLUSTER_SIZE) == 0;
+}
+
+static bool has_backup_of(const struct search *search, const char *policy)
+{
+	for (size_t i = 0; i < search->listing.count; i++)
+		if (backup_manifest_find(&search->listing.manifests[i], policy) != NULL)
+			return true;
+	for (size_t i = 0; i < search->leftovers.count; i++)
+		if (strcmp(search->leftovers.at[i].stream.policy, policy) == 0)
 			return true;
 	return false;
+}
+
+/* Meta has followed the keys through all rules but the lost ones. */
+static bool is_known_to_meta(const struct search *search, const struct cluster_map *rules)
+{
+	return search->today != NULL && (rules->epoch <= search->history->target.lost_after_epoch ||
+						!meta_was_rebuilt_since(rules->epoch, search->today->epoch));
 }
 
 static enum status add_rules(const struct search *search, const struct buffer *encoded, struct backup_error *error)
@@ -40,7 +61,7 @@ static enum status add_rules(const struct search *search, const struct buffer *e
 	meta_backup_ownership(rules, &then);
 	meta_backup_changed_slots(&then, &search->history->today, changed);
 	for (const struct policy *at = rules->policies; at < rules->policies + rules->policy_count; at++) {
-		if (!has_backup_of(&search->listing, at->name))
+		if (is_known_to_meta(search, rules) || !has_backup_of(search, at->name))
 			continue;
 		backup_history_add(target, at->id);
 		spreads = spreads || changed[at->id % BACKUP_POLICY_SLOTS];
@@ -57,8 +78,8 @@ static enum status add_manifest(
 {
 	struct backup_manifest manifest = { 0 };
 
-	if (memcmp(listed->cluster, search->history->cluster, sizeof(listed->cluster)) != 0)
-		return STATUS_UNSUPPORTED;
+	if (!is_own(search, listed->cluster))
+		return search->today != NULL ? STATUS_OK : STATUS_UNSUPPORTED;
 	enum status status = backup_manifest_get(
 		search->access->store, &search->access->catalog, listed->cluster, listed->id, &manifest, error);
 
@@ -81,19 +102,72 @@ static enum status add_archived(void *arg, const struct backup_entry *entry, str
 	return status;
 }
 
+static enum status add_all_rules(struct search *search, struct backup_error *error)
+{
+	const struct backup_name archived = backup_prefix_rules(search->history->cluster);
+	enum status status = STATUS_OK;
+
+	for (size_t i = 0; status == STATUS_OK && i < search->listing.count; i++)
+		status = add_manifest(search, &search->listing.manifests[i], error);
+	return status == STATUS_OK
+		       ? backup_store_list(search->access->store, archived.text, add_archived, search, error)
+		       : status;
+}
+
 void target_history_find(const struct backup_access *access, struct target_history *history)
 {
 	struct search search = { .access = access, .history = history };
-	const struct backup_name archived = backup_prefix_rules(history->cluster);
 	struct backup_error error;
 	enum status status = backup_listing_load(access->store, &access->catalog, &search.listing, &error);
 
-	for (size_t i = 0; status == STATUS_OK && i < search.listing.count; i++)
-		status = add_manifest(&search, &search.listing.manifests[i], &error);
 	if (status == STATUS_OK)
-		status = backup_store_list(access->store, archived.text, add_archived, &search, &error);
+		status = add_all_rules(&search, &error);
 	/* A target without backups may be one that another cluster has just begun to use. */
 	if (status != STATUS_OK || search.listing.damaged_count > 0 || search.listing.count == 0)
 		memset(history->target.history, UINT8_MAX, sizeof(history->target.history));
 	backup_listing_clear(&search.listing);
+}
+
+/* A backup that never ended may have left no rules, but its objects are named after their policy. */
+static void add_lost_streams(const struct search *search)
+{
+	const struct cluster_map *map = search->today;
+	struct backup_target *target = &search->history->target;
+
+	for (const struct policy *at = map->policies; at < map->policies + map->policy_count; at++)
+		if (backup_stream_find(&map->backup, at->id, target->id) == NULL && has_backup_of(search, at->name))
+			backup_history_add(target, at->id);
+}
+
+static enum status check_undamaged(const struct search *search, struct backup_error *error)
+{
+	for (size_t i = 0; i < search->listing.damaged_count; i++) {
+		if (is_own(search, search->listing.damaged[i].cluster)) {
+			*error = search->listing.damaged[i].error;
+			return STATUS_CORRUPT;
+		}
+	}
+	return STATUS_OK;
+}
+
+enum status target_history_find_lost(const struct backup_access *access, const struct buffer *map,
+	struct target_history *history, struct backup_error *error)
+{
+	struct search search = { .access = access, .history = history };
+	enum status status = backup_rules_decode(buffer_bytes(map), &search.today, error);
+
+	if (status == STATUS_OK)
+		status = backup_listing_load(access->store, &access->catalog, &search.listing, error);
+	if (status == STATUS_OK)
+		status = check_undamaged(&search, error);
+	if (status == STATUS_OK)
+		status = backup_leftovers_load(access->store, &search.listing, &search.leftovers, error);
+	if (status == STATUS_OK)
+		status = add_all_rules(&search, error);
+	if (status == STATUS_OK)
+		add_lost_streams(&search);
+	free(search.leftovers.at);
+	backup_listing_clear(&search.listing);
+	backup_rules_free(search.today);
+	return status;
 }

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "policy/erasure/lost_changes.h"
 #include "policy/erasure/scope.h"
 #include "tests/unit/policy/policies.h"
 
@@ -105,6 +106,26 @@ static void only_allowed_places_confirm_and_no_key_is_sent(void **state)
 	assert_true(erase_request_matches(map, &newer));
 	for (size_t size = 0; size < packer.size; size++)
 		assert_int_equal(erase_request_decode(bytes_of(encoded, size), &newer), STATUS_INVALID);
+}
+
+static void nodes_fenced_with_meta_confirm_if_one_could_have_the_data(void **state)
+{
+	(void)state;
+	map->feature_level = FEATURE_NEWEST;
+	map->nodes[1].lost = true;
+	map->epoch += META_REBUILD_JUMP;
+	assert_int_equal(erase_plan(map, &target, &newer), STATUS_OK);
+	assert_null(erase_request_node(&newer, us_node)); /* Every node of the policy has survived. */
+	map->formers[map->former_count++] = (struct map_former){ .place = map->nodes[0].place, .never_lost = true };
+	assert_false(lost_changes_concern(map, &request));
+	map->formers[0].never_lost = false;
+	expect_us_node_needed();
+	map->epoch -= META_REBUILD_JUMP; /* The recovery of a shard loses no change of the map. */
+	assert_false(lost_changes_concern(map, &request));
+	map->epoch += META_REBUILD_JUMP;
+	map->nodes[1].state = NODE_GONE;
+	assert_int_equal(erase_plan(map, &target, &newer), STATUS_OK);
+	assert_null(erase_request_node(&newer, us_node));
 }
 
 static void formerly_allowed_places_confirm(void **state)
@@ -243,6 +264,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(only_allowed_places_confirm_and_no_key_is_sent, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			nodes_fenced_with_meta_confirm_if_one_could_have_the_data, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(formerly_allowed_places_confirm, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_full_history_involves_every_node, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_rebind_adds_its_source_and_is_awaited, set_up, tear_down),

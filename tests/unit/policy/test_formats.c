@@ -368,7 +368,8 @@ static void test_map_with_inventory(void **state)
 
 	(void)state;
 	map->feature_level = FEATURE_INVENTORY;
-	FILL(map->backup.targets, map->backup.target_count, { TARGET, .identity = "identity", .times_readded = 14 });
+	FILL(map->backup.targets, map->backup.target_count,
+		{ TARGET, .identity = "identity", .times_readded = 14, .lost_after_epoch = 18 });
 	FILL(map->feeds, map->feed_count, { FEED });
 	map->feeds[0].lost = true;
 	FILL(map->lineage.at, map->lineage.count, { "a", "first", 11, 12, 13 });
@@ -569,6 +570,8 @@ static void test_backup_records(void **state)
 	GOLDEN("add-ancestors", backup_change, .action = BACKUP_ADD_ANCESTORS, .ancestors = LINEAGE);
 	GOLDEN("add-target-with-identity", backup_change, .action = BACKUP_ADD_TARGET, .target.identity = "identity");
 	GOLDEN("note-identity", backup_change, .action = BACKUP_NOTE_IDENTITY, .target.identity = "identity");
+	GOLDEN("note-search", backup_change, .action = BACKUP_NOTE_SEARCH, .target.history = "history",
+		.stage_epoch = 11);
 	GOLDEN("give-up-policy", backup_change, .action = BACKUP_GIVE_UP_POLICY, .unrestored = "p");
 	GOLDEN("forget-target", backup_change, .action = BACKUP_FORGET_TARGET, .target.name = "t");
 	GOLDEN("rotate-key", backup_change, .action = BACKUP_ROTATE_KEY);

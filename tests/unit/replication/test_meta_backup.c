@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "policy/backup/summary.h"
+#include "policy/erasure/lost_changes.h"
 #include "replication/meta/backup/backup.h"
 #include "replication/meta/recovery/lost.h"
 #include "policy/backup/need.h"
@@ -305,6 +306,35 @@ static void test_a_rebuilt_meta_supersedes_lost_rules(void **state)
 	free(map);
 }
 
+static void test_only_a_search_since_the_rebuild_of_meta_counts(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	const struct backup_target *target = &map->backup.targets[0];
+	const uint64_t survived = map->epoch;
+	struct backup_change search = {
+		.action = BACKUP_NOTE_SEARCH, .target.id = target->id, .stage_epoch = survived
+	};
+
+	map->feature_level = FEATURE_INVENTORY;
+	meta_rebuild(map, &(struct meta_rebuild){ .survivor = map->nodes[0].id,
+				  .lost = &map->nodes[1].id,
+				  .lost_count = 1,
+				  .epoch = map->epoch + META_REBUILD_JUMP,
+				  .id_next = map->id_next + META_REBUILD_JUMP });
+	assert_int_equal(target->lost_after_epoch, survived);
+	assert_false(backup_target_is_blank(&map->backup, target));
+	backup_history_add(&search.target, 77);
+	assert_refused(submit(map, search), STATUS_CONFLICT, "since the target was searched");
+	search.stage_epoch = map->epoch;
+	search.target.revision = 2; /* The digest of other bindings. */
+	assert_refused(submit(map, search), STATUS_CONFLICT, "since the target was searched");
+	search.target.revision = 0;
+	assert_int_equal(submit(map, search).status, STATUS_OK);
+	assert_true(target->lost_after_epoch == 0 && backup_history_has(target, 77));
+	free(map);
+}
+
 static void test_a_binding_switch_discards_the_cut(void **state)
 {
 	(void)state;
@@ -572,6 +602,7 @@ int main(void)
 		cmocka_unit_test(test_tightening_stops_the_stream),
 		cmocka_unit_test(test_new_rules_discard_the_cut),
 		cmocka_unit_test(test_a_rebuilt_meta_supersedes_lost_rules),
+		cmocka_unit_test(test_only_a_search_since_the_rebuild_of_meta_counts),
 		cmocka_unit_test(test_a_binding_switch_discards_the_cut),
 		cmocka_unit_test(test_a_rebound_key_adds_only_its_new_policy),
 		cmocka_unit_test(test_a_history_for_other_bindings_is_not_believed),

@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "base/text.h"
 #include "base/time_units.h"
+#include "policy/erasure/lost_changes.h"
 #include "server/node/access/erase_rights.h"
 #include "server/node/access/gate.h"
 #include "server/node/restore/restore.h"
@@ -339,6 +340,19 @@ static void await_forgotten_rebinds(const struct node *node, struct erase_poll *
 	erase_poll_wait(poll, why, (until_us - now_us) / SECOND_US + 1, " s, when erase_within has passed");
 }
 
+/* The same for a request that omits a fenced node, as an older client's does. */
+static void await_lost_nodes(const struct node *node, struct erase_poll *poll)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+
+	if (!lost_changes_concern(map, &poll->request))
+		return;
+	for (const struct map_node *at = map->nodes; at < map->nodes + map->node_count; at++)
+		if (node_awaits_decommission(at) && erase_request_node(&poll->request, at->id) == NULL)
+			erase_poll_wait(
+				poll, "a fenced node may have the name; wipe and decommission ", 0, at->place.text);
+}
+
 static void sign(struct node *node, struct erase_poll *poll)
 {
 	struct erase_confirmation *confirmation = &poll->answer.outcome.confirmation;
@@ -407,6 +421,7 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	erase_feeds_note_unplaced(node, poll);
 	erase_feeds_report(poll);
 	await_forgotten_rebinds(node, poll);
+	await_lost_nodes(node, poll);
 	if (poll->reason[0] == '\0')
 		sign(node, poll);
 }

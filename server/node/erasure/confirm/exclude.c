@@ -4,6 +4,7 @@
  * client may write. See docs/internals/erasure.md. */
 #include <stdio.h>
 
+#include "policy/erasure/lost_changes.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject.h"
 #include "policy/map/subject_binding.h"
@@ -25,6 +26,9 @@ static const char other_homes[] =
 	"that may write every home, or run `domctl subject erase --wait` with an admin certificate in --certs too";
 static const char old_client[] = "it has backups of another cluster, and this client is too old to exclude a subject "
 				 "from them; repeat the erasure with a current domctl or library";
+static const char unsearched[] = "it has not been searched since meta was recovered; decommission the fenced nodes, "
+				 "and repeat the erasure when a "
+				 "node can read the target";
 
 /* An erasure of a former home deletes nothing that the move's exclusion does not cover. */
 static bool has_own_exclusion(const struct node *node, const struct erase_poll *poll)
@@ -416,8 +420,8 @@ void erase_exclude_report(struct node *node, struct erase_poll *poll)
 		const bool waits = may_have_unplaced(map, &poll->request, at->id);
 
 		if (poll->version == 0 || !concerns(node, poll, at)) {
-			if (waits)
-				exclusion_report_lacking(at->name, &at->place, waiting, &packer);
+			if (waits || target_awaits_search(map, &poll->request, at))
+				exclusion_report_lacking(at->name, &at->place, waits ? waiting : unsearched, &packer);
 			continue;
 		}
 		struct exclusion_target *target = exclusion_target_of(node, at->id);

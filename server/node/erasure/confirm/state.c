@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "policy/access/evaluate.h"
+#include "policy/erasure/lost_changes.h"
 #include "policy/map/inventory.h"
 #include "policy/map/outage.h"
 #include "policy/map/reach.h"
@@ -96,6 +97,9 @@ static void check_targets(
 				"backup target %s is absent; add it with `domctl backup target add`",
 				lacking->targets[i].name);
 	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++) {
+		if (target_awaits_search(inquiry->map, &inquiry->poll.request, at))
+			add_wait(inquiry, ERASE_STAGE_TARGETS, 0,
+				"backup target %s has not been searched since meta was recovered", at->name);
 		if (!exclusion_request_concerns(inquiry->node, &inquiry->poll.request, inquiry->binding, at->id))
 			continue;
 		if (at->read_only) {
