@@ -116,8 +116,7 @@ const char *judge_unbound_fix(const struct cluster_map *map)
 {
 	if (map->restores->awaits_restore || inventory_has_unrestored_policy(map))
 		return "its binding may belong to a policy that is not restored yet; see `domctl status`, and continue "
-		       "with "
-		       "`domctl cluster restore`";
+		       "with `domctl cluster restore`";
 	return "bind its prefix: `domctl binding set PREFIX POLICY`";
 }
 

@@ -490,8 +490,7 @@ static void warn_of_differing(const struct session *session, const struct restor
 		fprintf(stderr, "add --overwrite --confirm %s\n", cluster);
 	if (may_have_taken_alias(session->map, reports))
 		fputs("  an alias that another subject has claimed since counts as such a key; it is restored only "
-		      "after "
-		      "`domctl alias delete`\n",
+		      "after `domctl alias delete`\n",
 			stderr);
 }
 
