@@ -83,7 +83,7 @@ enum feature {
 	FEATURE_RESERVED_IDS = 4,	/* a proposal's new policies and targets get IDs that nothing else takes */
 	FEATURE_ALIAS_EPOCH = 4,	/* directories refuse claims from maps that lack a subject binding */
 	FEATURE_LEADER_CLOCK = 4,	/* keys expire by the leader's clock while a shard's versions are ahead of it */
-	FEATURE_EMPTY_DIRECTORY = 4,	/* a directory shard can start empty, and is closed until a check rebuilds it */
+	FEATURE_EMPTY_DIRECTORY = 4,	/* a directory shard can start empty, and is suspended until it is rebuilt */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_ALIAS_HINTS,

@@ -49,7 +49,7 @@ static void answer_codec(struct codec codec, struct check_answer *answer)
 	}
 	codec_u64(codec, &answer->written_since);
 	codec_bytes(codec, &answer->items, ITEMS_SIZE_MAX);
-	codec_tail_flag(codec, &answer->closed);
+	codec_tail_flag(codec, &answer->suspended);
 }
 CODEC_ENCODER(check_answer_encode, answer_codec, struct check_answer)
 CODEC_DECODER(check_answer_decode, answer_codec, struct check_answer)

@@ -12,8 +12,8 @@
 #define CHECK_VERB_READ	  "check.read"
 #define CHECK_VERB_REPAIR "check.repair"
 
-/* A directory shard that starts empty is closed to clients by a fence over all hashes, with this in place of an
- * operation's ID. Only CHECK_REOPEN lifts it. Level 4. */
+/* A directory shard that starts empty is suspended: it refuses clients by a fence over all hashes, with this in place
+ * of an operation's ID. Only CHECK_REOPEN lifts it. Level 4. */
 #define CHECK_FENCE_ID UINT64_MAX
 
 enum {
@@ -81,12 +81,12 @@ struct check_answer {
 	struct shard_loss loss;
 	bool erasures_unread; /* A backup target that may know of lost erasures cannot be read. */
 	struct check_txns txns;
-	bool ended;		   /* There are no more rows. For CHECK_SHARD: a closed shard may reopen now. */
+	bool ended;		   /* There are no more rows. For CHECK_SHARD: a suspended shard may reopen now. */
 	uint64_t rows[ROW_FAULTS]; /* CHECK_ROWS: found in this pass so far. */
 	uint64_t deleted[ROW_FAULTS];
 	uint64_t written_since; /* The ROWS_RETIRED that were written after the shard's recovery. */
 	struct bytes items;
-	bool closed; /* The shard has the fence CHECK_FENCE_ID. */
+	bool suspended; /* The shard has the fence CHECK_FENCE_ID. */
 };
 
 struct check_row {

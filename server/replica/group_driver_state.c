@@ -262,7 +262,7 @@ bool state_key_fenced(const struct driver *driver, struct bytes key)
 	return driver_fenced(driver, key, (const uint64_t[2]){ hash.high, hash.low });
 }
 
-/* A closed directory takes a check's repairs and the steps of jobs, which have no session and lock nothing. */
+/* A suspended directory takes a check's repairs and the steps of jobs, which have no session and lock nothing. */
 static bool reserved_key_fenced(const struct driver *driver, const struct command *command, struct bytes key)
 {
 	const bool from_node = command->client == 0 && command->txn_step.size == 0;

@@ -482,14 +482,14 @@ static uint64_t lose_directory(void)
 	return lost;
 }
 
-static void expect_closed(const char *when)
+static void expect_suspended(const char *when)
 {
 	const struct operation_spec write = { .operation = OPERATION_PUT,
 		.key = bytes_text("cust/30/name"),
 		.value = bytes_text("x"),
 		.home = "us-home" };
 
-	world_log(play.world, "the directory must be closed %s", when);
+	world_log(play.world, "the directory must be suspended %s", when);
 	for (int alias = 0; alias < US_CUSTOMERS; alias++)
 		expect_unavailable(look_up(alias), "a lookup");
 	expect_unavailable(change_alias(TXN_PUT, 0, 1, NULL), "a claim of a taken alias");
@@ -505,7 +505,7 @@ static void expect_check(uint64_t lost, bool repairs, bool reopens)
 	struct check check = { .repairs = repairs };
 
 	operator_check(play.world, lost, &check);
-	if (going() && (check_has_closed_shard(&check) == reopens || check_is_complete(&check) != reopens))
+	if (going() && (check_has_suspended_shard(&check) == reopens || check_is_complete(&check) != reopens))
 		world_fail(play.world, "the check has %s the directory", reopens ? "not reopened" : "reopened");
 	if (going() && reopens && !check_is_consistent(&check))
 		world_fail(play.world, "the check has left a finding");
@@ -533,12 +533,12 @@ static void expect_log_refuses_entry(void)
 	rig_propose(leader, create);
 	story_wait_ms(play.world, 2000);
 	if (driver_applied(leader.hosted->driver) == applied || rig_row(leader, create.key).version != 0)
-		world_fail(play.world, "a client's entry was not refused by the log of the closed directory");
+		world_fail(play.world, "a client's entry was not refused by the log of the suspended directory");
 }
 
 /* Sends one request of a check to the leader of the directory's shard at this position. Returns whether that is
- * closed. */
-static bool is_closed_after(unsigned position, enum check_step step, uint32_t pass)
+ * suspended. */
+static bool is_suspended_after(unsigned position, enum check_step step, uint32_t pass)
 {
 	uint32_t count;
 	const struct map_shard *shard = &directory_shards(&count)[position];
@@ -562,7 +562,7 @@ static bool is_closed_after(unsigned position, enum check_step step, uint32_t pa
 	}
 	if (answer.state != CHECK_READY)
 		world_fail(play.world, "the directory does not answer step %u of a check", step);
-	return answer.closed;
+	return answer.suspended;
 }
 
 static void move_customer(const char *name, const char *home)
@@ -578,8 +578,8 @@ static void move_customer(const char *name, const char *home)
 /* Whether the shard serves after a pass that has found nothing missing. */
 static bool pass_reopens(unsigned position, uint32_t pass)
 {
-	(void)is_closed_after(position, CHECK_SHARD, pass);
-	return !is_closed_after(position, CHECK_REOPEN, pass);
+	(void)is_suspended_after(position, CHECK_SHARD, pass);
+	return !is_suspended_after(position, CHECK_REOPEN, pass);
 }
 
 /* Uses passes 1 to 3. */
@@ -599,11 +599,11 @@ static void outlast_claims(unsigned position)
 static void expect_doubtful_passes_refused(void)
 {
 	outlast_claims(0);
-	if (!is_closed_after(0, CHECK_REOPEN, 4))
+	if (!is_suspended_after(0, CHECK_REOPEN, 4))
 		world_fail(play.world, "a pass that began at another leader has reopened the directory");
-	(void)is_closed_after(0, CHECK_SHARD, 5);
+	(void)is_suspended_after(0, CHECK_SHARD, 5);
 	move_customer("cust/7", "eu-home");
-	if (!is_closed_after(0, CHECK_REOPEN, 5))
+	if (!is_suspended_after(0, CHECK_REOPEN, 5))
 		world_fail(play.world, "a pass during which a subject moved has reopened the directory");
 	move_customer("cust/7", "us-home");
 }
@@ -621,10 +621,10 @@ static void split_and_begin_merge(unsigned reopened)
 	}
 	story_wait_ms(play.world, 20000);
 	expect_check(0, true, false);
-	expect_closed("after a split, and a repair that came too early");
+	expect_suspended("after a split, and a repair that came too early");
 	outlast_claims(reopened);
 	if (!pass_reopens(reopened, 4))
-		world_fail(play.world, "a rebuilt shard stays closed after the claims have expired");
+		world_fail(play.world, "a rebuilt shard stays suspended after the claims have expired");
 	const struct map_shard *halves = directory_shards(&count);
 	change = (struct change){ .kind = CHANGE_SHARD_MERGE,
 		.range = { .shard = halves[0].id, .merged = halves[count - 1].id } };
@@ -633,7 +633,7 @@ static void split_and_begin_merge(unsigned reopened)
 	story_wait_ms(play.world, 20000);
 	(void)directory_shards(&count);
 	if (count != 2)
-		world_fail(play.world, "a closed shard was merged with one that serves");
+		world_fail(play.world, "a suspended shard was merged with one that serves");
 }
 
 static void expect_rebuilt(void)
@@ -655,7 +655,7 @@ static void expect_rebuilt(void)
 		world_fail(play.world, "the merge does not end after the directory has reopened");
 }
 
-/* With an odd seed the homes have owners, and the closed shard is split and merged. */
+/* With an odd seed the homes have owners, and the suspended shard is split and merged. */
 static void play_emptied(struct world *world)
 {
 	const bool reshapes = world->seed % 2 == 1;
@@ -665,7 +665,7 @@ static void play_emptied(struct world *world)
 	const uint64_t lost = going() ? lose_directory() : 0;
 	if (going()) {
 		new_client(USA);
-		expect_closed("after the recovery");
+		expect_suspended("after the recovery");
 		use_keys(0);
 		expect_log_refuses_entry();
 		if (!reshapes)
@@ -676,7 +676,7 @@ static void play_emptied(struct world *world)
 		for (unsigned slot = 0; slot < world->node_count; slot++)
 			unreached |= (uint64_t)(world->nodes[slot].region == USA) << slot;
 		expect_check(unreached, true, false);
-		expect_closed("while a home is unread");
+		expect_suspended("while a home is unread");
 		operator_replace_fenced(world);
 	}
 	if (going() && reshapes)

@@ -104,10 +104,10 @@ static bool look(struct check *check, struct findings *confirmed)
 	return check->status == STATUS_OK;
 }
 
-bool check_has_closed_shard(const struct check *check)
+bool check_has_suspended_shard(const struct check *check)
 {
 	for (uint32_t i = 0; i < check->map->shard_count; i++)
-		if (check->shards[i].state.closed)
+		if (check->shards[i].state.suspended)
 			return true;
 	return false;
 }
@@ -115,12 +115,12 @@ bool check_has_closed_shard(const struct check *check)
 static bool has_shard_due_to_reopen(const struct check *check)
 {
 	for (uint32_t i = 0; i < check->map->shard_count; i++)
-		if (check->shards[i].state.closed && check->shards[i].state.ended)
+		if (check->shards[i].state.suspended && check->shards[i].state.ended)
 			return true;
 	return false;
 }
 
-/* What waits for a shard that is down will not settle. If no finding keeps a shard closed beyond its time, a job
+/* What waits for a shard that is down will not settle. If no finding keeps a shard suspended beyond its time, a job
  * does. */
 static bool wait_to_settle(const struct check *check, const struct findings *findings)
 {
@@ -163,7 +163,7 @@ bool check_is_complete(const struct check *check)
 	for (uint32_t i = 0; i < check->map->shard_count; i++)
 		if (check->shards[i].state.erasures_unread)
 			return false;
-	return check->unsettled == 0 && count_unread(check) == 0 && !check_has_closed_shard(check);
+	return check->unsettled == 0 && count_unread(check) == 0 && !check_has_suspended_shard(check);
 }
 
 bool check_missed_target(const struct check *check, const struct recovery *recovery)

@@ -80,9 +80,9 @@ struct check {
 /* `check` must be zeroed except for the fields above the result. Returns false if a node refuses, or there is no map. A
  * shard that does not answer is no failure. */
 bool check_run(struct check *check);
-bool check_is_consistent(const struct check *check);	/* No finding is left. */
-bool check_is_complete(const struct check *check);	/* Nothing was left out. */
-bool check_has_closed_shard(const struct check *check); /* A directory that has started empty does not serve yet. */
+bool check_is_consistent(const struct check *check);	   /* No finding is left. */
+bool check_is_complete(const struct check *check);	   /* Nothing was left out. */
+bool check_has_suspended_shard(const struct check *check); /* A directory that has started empty does not serve yet. */
 /* Whether a shard that the recovery has rebuilt could not be read. */
 bool check_missed_target(const struct check *check, const struct recovery *recovery);
 /* Whether the shard's recovery may have lost keys that the operation brought. */

@@ -160,7 +160,7 @@ static struct shard_loss directory_loss(const struct cluster_map *map, const str
 {
 	struct shard_loss loss = shard->state.loss;
 
-	if (shard->state.closed)
+	if (shard->state.suspended)
 		return (struct shard_loss){ .resumed = loss.resumed, .earlier = UINT64_MAX };
 	if (loss.survived == 0 && map_feature(map, FEATURE_EMPTY_DIRECTORY))
 		loss.survived = loss.earlier = loss.resumed;

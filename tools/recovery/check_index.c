@@ -128,7 +128,7 @@ static struct checked_shard *index_shard(const struct check *check, const struct
 					     alias_index_key(listed->binding, listed->row.hash, key)));
 }
 
-/* A closed shard must not reopen while an alias of its range would count as free. */
+/* A suspended shard must not reopen while an alias of its range would count as free. */
 static void note_missing_row(const struct index_check *index)
 {
 	for (const struct listed_alias *at = index->first; at < index->end; at++)

@@ -65,7 +65,7 @@ bool check_may_have_aliases(const struct check *check, const struct checked_shar
 void check_aliases(struct check *check, struct findings *findings);
 /* check_repair.c. The findings must be those of the last pass. Returns false if there was nothing to attempt. */
 bool check_repair(struct check *check, struct findings *findings);
-/* Asks the closed shards to serve again if the last pass has found them whole. Returns false if there was none. */
+/* Asks the suspended shards to serve again if the last pass has found them whole. Returns false if there was none. */
 bool check_reopen(struct check *check);
 
 #endif

@@ -181,7 +181,8 @@ bool check_reopen(struct check *check)
 	bool attempted = false;
 
 	for (struct checked_shard *shard = check->shards; shard < check->shards + check->map->shard_count; shard++) {
-		if (!shard->state.closed || !shard->state.ended || shard->lacks_rows || !saw_all_subjects(check, shard))
+		if (!shard->state.suspended || !shard->state.ended || shard->lacks_rows ||
+			!saw_all_subjects(check, shard))
 			continue;
 		(void)check_call(check, shard, &(struct check_request){ .step = CHECK_REOPEN }, &answer);
 		attempted = true;

@@ -89,10 +89,10 @@ static json_t *finding_view(const struct cluster_map *map, const struct check_li
 	return view;
 }
 
-/* 0 unless the shard is closed and its time to reopen has not come. */
-static uint64_t closed_until_us(const struct checked_shard *shard)
+/* 0 unless the shard is suspended and its time to reopen has not come. */
+static uint64_t suspended_until_us(const struct checked_shard *shard)
 {
-	return shard->state.closed && !shard->state.ended ? reopening_time_us(shard->state.loss.resumed) : 0;
+	return shard->state.suspended && !shard->state.ended ? reopening_time_us(shard->state.loss.resumed) : 0;
 }
 
 static json_t *loss_view(const struct cluster_map *map, const struct checked_shard *shard)
@@ -113,8 +113,8 @@ static json_t *loss_view(const struct cluster_map *map, const struct checked_sha
 	set(view, "partial_versions", versions);
 	set(view, "incomplete_operations", operations);
 	set(view, "targets_unread", json_boolean(shard->state.erasures_unread));
-	set(view, "closed", json_boolean(shard->state.closed));
-	set(view, "closed_until", json_time_us(closed_until_us(shard)));
+	set(view, "suspended", json_boolean(shard->state.suspended));
+	set(view, "suspended_until", json_time_us(suspended_until_us(shard)));
 	return view;
 }
 
@@ -149,12 +149,13 @@ int check_fail_if_early(const struct invocation *invocation, const struct check 
 	uint64_t until_us = 0;
 
 	for (const struct checked_shard *at = check->shards; at < check->shards + check->map->shard_count; at++)
-		until_us = closed_until_us(at) > until_us ? closed_until_us(at) : until_us;
+		until_us = suspended_until_us(at) > until_us ? suspended_until_us(at) : until_us;
 	if (until_us == 0)
 		return EXIT_OK;
 	json_t *until = json_time_us(until_us);
 	const int code = fail(invocation, "DOM-S021", what, "run `domctl cluster check --repair` after that time",
-		"a directory that has started empty stays closed until %s, since clients can still write subjects that "
+		"a directory that has started empty stays suspended until %s, since clients can still write subjects "
+		"that "
 		"only it knew",
 		json_string_value(until));
 	json_decref(until);
@@ -209,13 +210,13 @@ static void print_loss_details(const json_t *loss)
 		print_ids(json_object_get(loss, "incomplete_operations"));
 		printf("; restore them with `domctl backup restore`.\n");
 	}
-	if (json_is_true(json_object_get(loss, "closed")))
+	if (json_is_true(json_object_get(loss, "suspended")))
 		printf("Shard %s has started empty, and serves nothing until `domctl cluster check --repair` has read "
 		       "all homes "
 		       "and written its entries and aliases again.\n",
 			shard);
-	if (json_is_string(json_object_get(loss, "closed_until")))
-		printf("It can reopen from %s.\n", field_text(loss, "closed_until"));
+	if (json_is_string(json_object_get(loss, "suspended_until")))
+		printf("It can reopen from %s.\n", field_text(loss, "suspended_until"));
 	if (json_is_true(json_object_get(loss, "targets_unread")))
 		printf("Shard %s cannot read the erasures in a backup target; see its node's log, repair the target, "
 		       "and "

@@ -78,7 +78,7 @@ static int report_reconciliation(
 	const int code = check_fail_if_early(invocation, check, what);
 	if (code != EXIT_OK)
 		return code;
-	if (check_has_closed_shard(check))
+	if (check_has_suspended_shard(check))
 		return fail(invocation, "DOM-S021", what,
 			"make every home available, decide the findings, and run `domctl cluster check --repair`",
 			"a directory that has started empty does not serve yet");
@@ -96,7 +96,7 @@ static bool resume(const struct invocation *invocation, struct cluster *cluster,
 	json_t *view = plan_view_new(recovery), *items = json_array();
 	struct check check = reconcile(cluster, recovery);
 	const bool resumed = check.status == STATUS_OK &&
-			     (check.line_count > 0 || check.unsettled > 0 || check_has_closed_shard(&check));
+			     (check.line_count > 0 || check.unsettled > 0 || check_has_suspended_shard(&check));
 	json_array_append_new(items, view);
 	if (resumed) {
 		set(view, "recovered", json_true());

@@ -284,11 +284,11 @@ static bool send_batches(struct node *node, struct copy_source *source)
 	return all;
 }
 
-/* A closed directory's fence does not pass to the shard that it is merged into, which would take missing rows as
+/* A suspended directory's fence does not pass to the shard that it is merged into, which would take missing rows as
  * absent. */
 static bool holds_merge(struct node *node, const struct hosted *hosted)
 {
-	return services_need_log(node, hosted) || driver_is_closed(hosted->driver);
+	return services_need_log(node, hosted) || driver_is_suspended(hosted->driver);
 }
 
 static void report_step(struct node *node, struct copy_source *source, const struct map_operation *operation)

@@ -557,7 +557,7 @@ static void rebind_adopt(struct node *node, uint64_t from, const struct message 
 		status = STATUS_RESIDENCY_REFUSED;
 	if (status == STATUS_OK && residency_evacuates(node, hosted))
 		status = STATUS_BUSY;
-	if (status == STATUS_OK && driver_is_closed(hosted->driver)) /* Its fence would cover the new keys too. */
+	if (status == STATUS_OK && driver_is_suspended(hosted->driver)) /* Its fence would cover the new keys too. */
 		status = STATUS_BUSY;
 	if (status == STATUS_OK &&
 		!check_room(node, hosted, map_operation_find(node_map_in_force(node), adopt->operation), !empty))

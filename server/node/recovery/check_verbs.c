@@ -133,7 +133,7 @@ void check_reply(struct check_session *session, enum check_state state, bool end
 	answer.loss = session->loss;
 	answer.erasures_unread = session->erasures != NULL && lost_erasures_unread(session->erasures);
 	answer.ended = ended;
-	answer.closed = driver_is_closed(session->hosted->driver);
+	answer.suspended = driver_is_suspended(session->hosted->driver);
 	answer.items = session->step == CHECK_ROWS && state == CHECK_READY ? check_take_aliases(session, empty) : items;
 	if (session->step == CHECK_SHARD)
 		driver_check_txns(session->hosted->driver, node_now_ns(session->node), &answer.txns);
@@ -217,7 +217,7 @@ void check_proposals_made(struct check_session *session)
 static void reopen(struct check_session *session)
 {
 	session->proposals = 1;
-	if (driver_is_closed(session->hosted->driver) && session->follows_claims &&
+	if (driver_is_suspended(session->hosted->driver) && session->follows_claims &&
 		session->opening_term == term_of(session) &&
 		session->unrecorded_moves == subject_jobs_state(session->node)->unrecorded_moves)
 		check_propose(session, &(struct command){ .kind = COMMAND_UNFENCE, .operation = CHECK_FENCE_ID }, 0);
@@ -241,7 +241,8 @@ static bool take_step(struct check_session *session, const struct check_request 
 	else if (request->step == CHECK_REOPEN)
 		reopen(session);
 	else
-		check_reply(session, CHECK_READY, session->claims_expired && driver_is_closed(session->hosted->driver),
+		check_reply(session, CHECK_READY,
+			session->claims_expired && driver_is_suspended(session->hosted->driver),
 			bytes_of("a", node_map_in_force(session->node)->has_alias_secret));
 	return true;
 }

@@ -77,7 +77,7 @@ static bool is_empty_directory(const struct node *node, const struct hosted *hos
 	return false;
 }
 
-static bool may_close(const struct node *node)
+static bool may_suspend(const struct node *node)
 {
 	return map_feature(node_map_in_force(node), FEATURE_EMPTY_DIRECTORY);
 }
@@ -92,7 +92,7 @@ static struct outcome record_and_rebuild(struct node *node, struct hosted *hoste
 		.map_epoch = node_map_in_force(node)->epoch,
 		.version = order->version,
 		.reconciles = map_feature(node_map_in_force(node), FEATURE_RECONCILE),
-		.closes = is_empty_directory(node, hosted) && may_close(node) };
+		.suspends = is_empty_directory(node, hosted) && may_suspend(node) };
 	if (!driver_can_rebuild(hosted->driver))
 		return PENDING;
 	enum status status = node_ledger_rebuilt(node, hosted, last, order->base.index);
@@ -148,7 +148,7 @@ static struct outcome check_order(struct node *node, const struct hosted *hosted
 {
 	if (order->empty && !is_blank(node, hosted))
 		return refusal(STATUS_CONFLICT, "this replica is not empty, or not permitted; run the command again");
-	if (order->empty && is_empty_directory(node, hosted) && !may_close(node))
+	if (order->empty && is_empty_directory(node, hosted) && !may_suspend(node))
 		return refusal(STATUS_UNSUPPORTED, "a subject directory can start empty only at feature level 4");
 	if (!order->empty && survey_condition(node, hosted) != REPLICA_USABLE)
 		return refusal(STATUS_CONFLICT, "this replica is not a usable copy; run the command again");

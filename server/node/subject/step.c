@@ -335,7 +335,7 @@ static void take_step(struct node *node, uint64_t from, const struct message_sub
 		return;
 	}
 	if (row == NULL && subject_step_is_for_directory(step->kind) && step->home != 0 &&
-		driver_is_closed(checked->hosted->driver))
+		driver_is_suspended(checked->hosted->driver))
 		jobs->unrecorded_moves++;
 	pack_init(&parts, jobs->taken_parts, sizeof(jobs->taken_parts));
 	if (step->data.size == 0 ||

@@ -32,7 +32,7 @@ struct subject_jobs {
 	size_t batch_bytes; /* Of batches that are not acknowledged. */
 	size_t step_bytes;  /* Of `steps`. */
 	uint64_t queued, finished, retried;
-	uint64_t unrecorded_moves; /* Steps of moves that have found no row to update in a closed directory. */
+	uint64_t unrecorded_moves; /* Steps of moves that have found no row to update in a suspended directory. */
 	/* Scratch space for the parts of a step that is being sent, and of one that is being taken. */
 	uint8_t sent_parts[TXN_SIZE_MAX];
 	uint8_t taken_parts[TXN_SIZE_MAX + SUBJECT_ROW_KEY_MAX + TXN_PART_HEAD_MAX + SUBJECT_MARKER_SIZE];

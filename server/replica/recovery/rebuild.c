@@ -59,7 +59,7 @@ static void put_state(struct driver *driver, const struct driver_rebuild *rebuil
 	/* The term history starts afresh, or a survivor with a conflicting log would report a divergence. */
 	divergence_delete_terms(batch);
 	archive_break(driver, batch, rebuild->base.index);
-	if (rebuild->closes)
+	if (rebuild->suspends)
 		state_put_fence(batch, &(struct command){ .kind = COMMAND_FENCE,
 					       .operation = CHECK_FENCE_ID,
 					       .map_epoch = rebuild->map_epoch,
@@ -111,7 +111,7 @@ enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *r
 	return driver_failed(driver) ? STATUS_IO : STATUS_OK;
 }
 
-bool driver_is_closed(const struct driver *driver)
+bool driver_is_suspended(const struct driver *driver)
 {
 	return driver_fence_of(driver, CHECK_FENCE_ID);
 }

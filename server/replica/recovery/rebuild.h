@@ -20,7 +20,7 @@ struct driver_rebuild {
 	uint64_t version;	  /* New versions are above this one. */
 	struct bytes map;	  /* Meta only: the encoded map that replaces its state. */
 	bool reconciles;	  /* The cluster has FEATURE_RECONCILE. */
-	bool closes;		  /* The shard serves no client until a cluster check reopens it. */
+	bool suspends;		  /* The shard serves no client until a cluster check reopens it. */
 	struct bytes feeds;	  /* The FEED_STEP_SYNC of that map, or empty. */
 };
 /* Discards the log, keeps the applied state, and restarts the log after `base`. Atomic across crashes. NO_SPACE and
@@ -28,7 +28,7 @@ struct driver_rebuild {
 enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *rebuild, struct node_time time) MUST;
 
 /* The shard is a directory that has started empty, and may still lack rows. Reactors may call it. */
-bool driver_is_closed(const struct driver *driver);
+bool driver_is_suspended(const struct driver *driver);
 /* Changes with every rebuild, and differs between shards, so that rows which a split or merge has moved cannot match
  * it by accident. Never UINT32_MAX. */
 uint32_t driver_recovery_stamp(const struct driver *driver);

@@ -236,7 +236,7 @@ static void test_a_directory_reopens_only_if_no_subject_can_be_hidden(void **sta
 		{ .shard = &shards[DESTINATION],
 			.node = 2,
 			.read = true,
-			.state = { .closed = true, .ended = true, .loss.resumed = 100 } } };
+			.state = { .suspended = true, .ended = true, .loss.resumed = 100 } } };
 	struct cluster_map bound = map;
 	struct check check = {
 		.io = { .ask = ask_leader, .pause = no_pause }, .map = &bound, .shards = checked, .pass = 1
@@ -268,7 +268,7 @@ static void test_a_directory_reopens_only_if_no_subject_can_be_hidden(void **sta
 static void test_an_emptied_directory_proves_no_erasure_of_an_older_subject(void **state)
 {
 	struct checked_shard directory = { .shard = &shards[DESTINATION],
-		.state = { .closed = true, .loss.resumed = 100 } };
+		.state = { .suspended = true, .loss.resumed = 100 } };
 	struct subject_rows rows = { .home_count = 1,
 		.homes = { { .policy = policies[SOURCE].id,
 			.loss = { 200, 300, 0 },
@@ -280,7 +280,7 @@ static void test_an_emptied_directory_proves_no_erasure_of_an_older_subject(void
 	newest.feature_level = FEATURE_EMPTY_DIRECTORY;
 	rows.directory_loss = directory_loss(&newest, &directory);
 	assert_int_equal(subject_reconcile(&rows).safe.action, REPAIR_WRITE_ENTRY);
-	directory.state.closed = false;
+	directory.state.suspended = false;
 	rows.directory_loss = directory_loss(&newest, &directory);
 	assert_int_equal(subject_reconcile(&rows).fault, FAULT_ENTRY_MISSING);
 	assert_int_equal(subject_reconcile(&rows).safe.action, REPAIR_NONE);

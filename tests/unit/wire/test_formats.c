@@ -169,7 +169,7 @@ static void test_recovery_records(void **state)
 		{ 16, 17, 18, 19, 2, { 20, 21 } }, false, { 22, 23, 24, 25, 26, 27 }, { 28, 29, 30, 31, 32, 33 }, 34,
 		SLICE("items"), false);
 	GOLDEN("check-reopen", check_request, .step = CHECK_REOPEN, .pass = 1);
-	GOLDEN("check-closed", check_answer, .state = CHECK_READY, .closed = true);
+	GOLDEN("check-suspended", check_answer, .state = CHECK_READY, .suspended = true);
 	GOLDEN("check-row", check_row, { 2, 3 }, 1, true, SLICE("value"));
 	GOLDEN("check-alias", check_alias, { 2, 3 }, 4, 5, 6, 7, 8, SLICE("entry"));
 	GOLDEN("check-write", check_write, SLICE("key"), SLICE("value"), 2, 3, true);
