@@ -143,6 +143,19 @@ static void shards(struct diagnosis *diagnosis)
 			: "see what each replica waits for with `domctl shard show SHARD`");
 }
 
+static void suspended_directories(struct diagnosis *diagnosis)
+{
+	const uint32_t count = diagnosis->health->suspended;
+
+	if (count > 0)
+		advise(diagnosis, VERDICT_UNAVAILABLE,
+			json_sprintf("%u directory shard%s suspended", count, count == 1 ? " is" : "s are"),
+			json_string("a shard that has started empty refuses requests until a check reopens it, so "
+				    "logins by "
+				    "alias and new subjects fail"),
+			"run `domctl cluster check --repair`; if it is too early, it prints when to run it again");
+}
+
 static bool has_unhealthy_replica(const struct diagnosis *diagnosis)
 {
 	for (uint32_t i = 0; i < diagnosis->map->shard_count; i++) {
@@ -669,6 +682,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 		node_conditions(&diagnosis, &statuses->at[i], diagnosis.blame[i]);
 	meta(&diagnosis);
 	shards(&diagnosis);
+	suspended_directories(&diagnosis);
 	writability(&diagnosis);
 	for (uint32_t i = 0; i < statuses->count; i++)
 		replicas_behind(&diagnosis, &statuses->at[i]);

@@ -114,6 +114,11 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 		health->regions[leader->region].leaders++;
 	else
 		worse(health, VERDICT_UNAVAILABLE, "%s%llu has no reachable leader", "shard ", shard->id);
+	if (leader != NULL &&
+		json_is_true(json_object_get(statuses_replica(statuses, leader->id, shard->id), "suspended"))) {
+		health->suspended++;
+		worse(health, VERDICT_UNAVAILABLE, "%s%llu is suspended", "directory shard ", shard->id);
+	}
 	if (under)
 		worse(health, VERDICT_DEGRADED, "%s%llu has fewer live copies than its policy requires", "shard ",
 			shard->id);

@@ -12,6 +12,7 @@ struct health {
 	enum verdict verdict;
 	uint32_t nodes, alive, shards, led, under_copied, operations;
 	uint32_t unreported; /* Nodes that encrypt or are about to, which placement does not know yet. */
+	uint32_t suspended;  /* Directory shards that have started empty and do not serve yet. */
 	uint32_t meta_voters, meta_voters_alive, meta_voters_wanted;
 	uint64_t meta_leader; /* node; 0: none says so */
 	uint64_t refused_total, violation_total;

@@ -23,6 +23,7 @@
 #include "server/node/telemetry/lag.h"
 #include "server/node/counts.h"
 #include "server/replica/snapshot/snapshot.h"
+#include "server/replica/recovery/rebuild.h"
 #include "server/replica/txn/intents.h"
 #include "storage/disk.h"
 
@@ -143,6 +144,8 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 		status_locks(node, hosted, json);
 		if (status.degraded)
 			json_write_bool(json, "degraded", true);
+		if (driver_is_suspended(hosted->driver))
+			json_write_bool(json, "suspended", true);
 		json_write_u64(json, "due_index", lag_due_index(node, hosted));
 		status_members(hosted, status.durable, json);
 	}

@@ -453,6 +453,22 @@ static void a_cluster_without_writable_keys_is_reported(void **state)
 	assert_unwritable("has no policy");
 }
 
+static void a_suspended_directory_is_reported(void **state)
+{
+	json_t *items = diagnose((const char *const[NODES]){
+		"{\"replicas\":[" META ",{\"shard\":\"7\",\"role\":\"leader\",\"term\":2,\"suspended\":true}]," WELL
+		"}",
+		"{\"replicas\":[" FOLLOW "]," WELL "}", "{\"replicas\":[" FOLLOW "]," WELL "}", "{" WELL "}" });
+
+	(void)state;
+	assert_int_equal(health.verdict, VERDICT_UNAVAILABLE);
+	assert_int_equal(json_array_size(items), 1);
+	assert_string_equal(urgency(items, 0), "unavailable");
+	assert_says(items, 0, "what", "1 directory shard is suspended");
+	assert_says(items, 0, "do", "domctl cluster check --repair");
+	json_decref(items);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -461,6 +477,7 @@ int main(void)
 		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
 		cmocka_unit_test_setup(a_cluster_without_writable_keys_is_reported, set_up),
 		cmocka_unit_test_setup(of_a_sound_cluster_there_is_nothing_to_say, set_up),
+		cmocka_unit_test_setup(a_suspended_directory_is_reported, set_up),
 		cmocka_unit_test_setup(the_most_urgent_comes_first, set_up),
 		cmocka_unit_test_setup(a_locked_key_is_named_once_and_first, set_up),
 		cmocka_unit_test_setup(a_node_that_is_down_comes_before_the_election_that_it_causes, set_up),
