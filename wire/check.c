@@ -15,6 +15,7 @@ static void request_codec(struct codec codec, struct check_request *request)
 	codec_u32(codec, &request->pass);
 	codec_bytes(codec, &request->key, CHECK_KEY_MAX);
 	codec_bytes(codec, &request->items, ITEMS_SIZE_MAX);
+	codec_tail_flag(codec, &request->reads_suspended);
 	CODEC_CHECK(codec, request->deletes >> ROW_FAULTS == 0 && request->pass != 0);
 }
 CODEC_ENCODER(check_request_encode, request_codec, struct check_request)

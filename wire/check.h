@@ -51,6 +51,7 @@ struct check_request {
 	uint64_t ticket;      /* Random; tells concurrent checks apart. */
 	uint32_t pass;	      /* A pass sees every write that was acknowledged before its first request. */
 	struct bytes key, items;
+	bool reads_suspended; /* Level 4: the asker can decode an answer that has `suspended` set. */
 };
 
 /* Versions; all are 0 in a shard that was never recovered. */

@@ -536,17 +536,18 @@ static void expect_log_refuses_entry(void)
 		world_fail(play.world, "a client's entry was not refused by the log of the suspended directory");
 }
 
-/* Sends one request of a check to the leader of the directory's shard at this position. Returns whether that is
- * suspended. */
-static bool is_suspended_after(unsigned position, enum check_step step, uint32_t pass)
+/* Sends one request of a check to the leader of the directory's shard at this position, as a domctl of that feature
+ * level does. */
+static const struct message_reply *ask_check(unsigned position, enum check_step step, uint32_t pass, uint8_t level)
 {
 	uint32_t count;
 	const struct map_shard *shard = &directory_shards(&count)[position];
-	const struct check_request request = {
-		.step = (uint8_t)step, .shard = shard->id, .range_epoch = shard->range_epoch, .ticket = 1, .pass = pass
-	};
-	struct check_answer answer = { 0 };
-	struct unpacker detail;
+	const struct check_request request = { .step = (uint8_t)step,
+		.shard = shard->id,
+		.range_epoch = shard->range_epoch,
+		.ticket = 1,
+		.pass = pass,
+		.reads_suspended = level >= FEATURE_EMPTY_DIRECTORY };
 	struct packer body;
 	uint8_t packed[128];
 
@@ -554,8 +555,24 @@ static bool is_suspended_after(unsigned position, enum check_step step, uint32_t
 	check_request_encode(&request, &body);
 	const struct message message = { .kind = MESSAGE_ADMIN,
 		.admin = { bytes_text(CHECK_VERB_REPAIR), pack_result(&body), 1000 } };
-	const struct message_reply *reply = found_request(play.world,
-		(unsigned)story_leader_slot_of(play.world, request.shard), &play.world->admin, &message, WORLD_SECOND);
+	return found_request(play.world, (unsigned)story_leader_slot_of(play.world, request.shard), &play.world->admin,
+		&message, WORLD_SECOND);
+}
+
+static void expect_level_3_check_refused(void)
+{
+	const struct message_reply *reply = ask_check(0, CHECK_SHARD, 1, FEATURE_RECONCILE);
+
+	if (reply == NULL || reply->status != STATUS_UNSUPPORTED)
+		world_fail(play.world, "a suspended shard does not refuse the check of a level 3 domctl");
+}
+
+static bool is_suspended_after(unsigned position, enum check_step step, uint32_t pass)
+{
+	const struct message_reply *reply = ask_check(position, step, pass, FEATURE_EMPTY_DIRECTORY);
+	struct check_answer answer = { 0 };
+	struct unpacker detail;
+
 	if (reply != NULL) {
 		unpack_init(&detail, reply->detail);
 		check_answer_decode(&detail, &answer);
@@ -668,6 +685,7 @@ static void play_emptied(struct world *world)
 		expect_suspended("after the recovery");
 		use_keys(0);
 		expect_log_refuses_entry();
+		expect_level_3_check_refused();
 		if (!reshapes)
 			expect_doubtful_passes_refused();
 		expect_check(lost, false, false);

@@ -69,6 +69,7 @@ static enum check_state ask_once(
 	request->range_epoch = shard->range_epoch;
 	request->ticket = check->ticket;
 	request->pass = check->pass;
+	request->reads_suspended = map_feature(check->map, FEATURE_EMPTY_DIRECTORY);
 	pack_init(&packer, body, sizeof(body));
 	check_request_encode(request, &packer);
 	for (unsigned next = 0; check->status == STATUS_OK;) {

@@ -302,6 +302,11 @@ static void serve(struct node *node, const struct verb_call *call, bool may_chan
 		send_answer(node, call->connection, call->request, &answer);
 		return;
 	}
+	if (!request.reads_suspended && driver_is_suspended(session->hosted->driver)) {
+		verb_reply(node, call, STATUS_UNSUPPORTED,
+			"a directory shard has started empty; check it with a domctl of the same version as the node");
+		return;
+	}
 	session->busy = true;
 	session->connection = call->connection;
 	session->request = call->request;
