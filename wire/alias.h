@@ -19,7 +19,8 @@ enum {
 };
 
 /* Level 4. As the `limit` of an OPERATION_ALIAS_GET, it lets a replica without a quorum answer from its own state. Such
- * a reply has `more` set and is only a hint. Without a row, it is QUORUM_UNAVAILABLE. */
+ * a reply has `more` set and is only a hint. Its `version` is a map epoch: the row reflects every release that was
+ * committed before that map. Without a row, it is QUORUM_UNAVAILABLE. */
 enum { ALIAS_GET_ACCEPTS_HINT = 1 };
 
 /* 96 bits that stand for the text. The hash has no key, so it must stay where the text may be. */

@@ -8,8 +8,10 @@
  *
  * AL11: a hint counts only once a strong read of the subject's home shows the alias, with a version no later than the
  * hinted claim. The answer is then linearizable: one transaction writes or deletes both rows, a strong read waits for
- * its intents, and an erasure closes the marker before it touches the index. A home that was recovered from a lost
- * quorum may have forgotten a release, until a repair has deleted the text row again. */
+ * its intents, and an erasure closes the marker before it touches the index.
+ *
+ * A home that was recovered from a lost quorum may have forgotten a release, so it confirms no hint from before that.
+ */
 #include "client/routing/alias_lookup.h"
 
 #include <assert.h>
@@ -101,6 +103,7 @@ static bool keep_hint(struct alias_lookup *lookup, const struct cluster_map *map
 
 	if (reply->row_count != 1 || !alias_entry_decode(reply->rows[0].value, reply->rows[0].version, hint))
 		return false;
+	lookup->hint_epoch = reply->version;
 	hint->sealed.data = memcpy(lookup->sealed_bytes, hint->sealed.data, hint->sealed.size);
 	lookup->subject = alias_entry_subject(map, lookup->index_read.key, lookup->alias, hint, lookup->subject_bytes);
 	return lookup->subject.size > 0;
@@ -123,6 +126,18 @@ static const struct message_reply *confirm(
 	return &lookup->confirmed;
 }
 
+/* Whether a recovery since the hint can have brought the text row back. A subject that has begun a move since may have
+ * passed through any home. The hint has a generation only if a move has updated its row. */
+static bool may_be_revived(const struct alias_lookup *lookup, const struct operation_machine *operation)
+{
+	const struct recovered_homes *homes = &router_map(operation->router)->recovered_homes;
+	const uint32_t generation = lookup->hint.generation != 0 ? lookup->hint.generation : 1;
+
+	if (operation->target.policy == lookup->hint.home && operation->subject.place.generation == generation)
+		return recovered_homes_epoch_of(homes, lookup->hint.home) > lookup->hint_epoch;
+	return recovered_homes_last_epoch(homes) > lookup->hint_epoch;
+}
+
 static bool page_arrived(struct alias_lookup *lookup, const struct operation_machine *operation,
 	const struct message_reply **reply, uint64_t now_ns, struct operation_spec *next)
 {
@@ -130,6 +145,15 @@ static bool page_arrived(struct alias_lookup *lookup, const struct operation_mac
 	struct bytes last = { 0 };
 
 	assert(operation->spec.operation == OPERATION_ALIAS_LIST && operation->spec.level == READ_STRONG);
+	if (page->map_epoch > router_epoch(operation->router)) { /* Only the home's map may show a recovery. */
+		*next = list_aliases(lookup, now_ns);
+		next->map_epoch_min = page->map_epoch;
+		return true;
+	}
+	if (may_be_revived(lookup, operation)) {
+		refuse_hints(lookup, false, now_ns, next);
+		return true;
+	}
 	for (uint32_t i = 0; i < page->row_count; i++) {
 		/* A later row may be that of a restore which has not won the index row, and never will. */
 		if (bytes_equal(page->rows[i].value, lookup->alias) && page->rows[i].version <= lookup->hint.claimed) {

@@ -19,6 +19,7 @@ struct alias_lookup {
 	struct bytes alias;		  /* In `alias_bytes`. */
 	struct bytes subject;		  /* The hint's, in `subject_bytes`. */
 	struct alias_entry hint;	  /* Its `sealed` is in `sealed_bytes`. */
+	uint64_t hint_epoch;		  /* The hint reflects the releases before the map of this epoch. */
 	struct message_reply confirmed;	  /* What the directory would have answered, with `confirmed_row`. */
 	struct reply_row confirmed_row;
 	uint8_t alias_bytes[ALIAS_SIZE_MAX];

@@ -531,6 +531,16 @@ static void forgotten_rebinds_section(struct codec codec, struct pass *pass)
 	ELEMENTS(forgotten->sources, forgotten->count, rebound_source_codec(codec, &forgotten->sources[i]));
 }
 
+static void recovered_homes_codec(struct codec codec, struct recovered_homes *homes)
+{
+	codec_u64(codec, &homes->dropped_epoch);
+	CODEC_COUNT(codec, uint8_t, homes->count, RECOVERED_HOMES_MAX);
+	for (struct recovered_home *at = homes->at; at < homes->at + homes->count; at++) {
+		codec_u64(codec, &at->policy);
+		codec_u64(codec, &at->epoch);
+	}
+}
+
 static bool shows_alias_secret(const struct pass *pass)
 {
 	return pass->map->has_alias_secret && !(pass->cutter && pass->cutter->withholds_secret);
@@ -642,6 +652,8 @@ static void map_codec(struct codec codec, struct pass *pass)
 	/* Fields added here form one piece. */
 	if (map_feature(map, FEATURE_ALIAS_EPOCH))
 		codec_u64(codec, &map->alias_epoch);
+	if (map_feature(map, FEATURE_ALIAS_HINTS) && map->alias_epoch != 0)
+		recovered_homes_codec(codec, &map->recovered_homes);
 	map_end_piece(codec, pass->cutter);
 	if (map_feature(map, FEATURE_FEEDS))
 		feed_section(codec, pass);
@@ -667,6 +679,7 @@ void cluster_map_encode(const struct cluster_map *map, struct packer *packer)
 static void map_empty(struct cluster_map *map)
 {
 	map->epoch = map->id_next = map->alias_epoch = 0;
+	map->recovered_homes.dropped_epoch = map->recovered_homes.count = 0;
 	map->index.size = 0;
 	map->feature_level = feature_range_own.oldest; /* of a cluster that begins, its first node says */
 	memset(map->cluster, 0, sizeof(map->cluster));

@@ -15,6 +15,7 @@
 #include "policy/map/autopilot_state.h"
 #include "policy/ledger_record.h"
 #include "policy/map/lineage.h"
+#include "policy/map/recovered_homes.h"
 #include "policy/prefix_filter.h"
 #include "policy/rules.h"
 #include "policy/map/seal.h"
@@ -321,10 +322,11 @@ struct cluster_map {
 	uint8_t hash_secret[16];
 	bool has_alias_secret; /* False until aliases are first used, and in the maps of clients and backups. */
 	uint8_t alias_secret[16];
-	/* Level 4: the epoch of the last change to the set of subject bindings since aliases were first used, or 0. A
-	 * claim under an older map may miss an index. */
+	/* Level 4: the epoch of the last change to the set of subject bindings, or recovery of a home, since aliases
+	 * were first used; or 0. Directories log it. A claim under an older map may miss an index. */
 	uint64_t alias_epoch;
-	struct map_authority admin; /* in force, of the administrators */
+	struct recovered_homes recovered_homes; /* Empty while alias_epoch is 0. */
+	struct map_authority admin;		/* in force, of the administrators */
 	struct map_successor admin_successor;
 	struct controller_state controller;
 	struct backup_state backup;

@@ -671,6 +671,13 @@ uint64_t meta_digest(const struct cluster_map *map)
 	mix_u64(&digest, map->id_next);
 	if (map->alias_epoch != 0)
 		mix_u64(&digest, map->alias_epoch);
+	if (map->recovered_homes.count > 0) {
+		mix_u64(&digest, map->recovered_homes.dropped_epoch);
+		for (uint32_t i = 0; i < map->recovered_homes.count; i++) {
+			mix_u64(&digest, map->recovered_homes.at[i].policy);
+			mix_u64(&digest, map->recovered_homes.at[i].epoch);
+		}
+	}
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		mix_u64(&digest, controller_state_digest(&map->controller));
 	if (map->backup.target_count + map->backup.result_count > 0)

@@ -61,6 +61,7 @@ struct pending_read {
 	uint64_t fresh_ns;	 /* READ_BY_AGE: the state was current as of this time. */
 	uint64_t held_ns;	 /* Since when it has waited for a write to its key; 0 if it does not. */
 	uint64_t locks_until_ns; /* When its wait for locks ends; 0 until it could first be served. */
+	uint64_t hint_epoch;	 /* Of a hint for an alias: the epoch that its reply carries (wire/alias.h). */
 	uint32_t staleness_max_ms;
 	uint8_t level;	   /* enum read_level */
 	uint8_t by;	   /* enum read_by */

@@ -708,6 +708,92 @@ static void play_emptied(struct world *world)
 	end();
 }
 
+/* --- a home that is recovered --- */
+
+static void cut_apart(unsigned slot, unsigned other)
+{
+	story_cut(play.world, slot, other);
+	story_cut(play.world, other, slot);
+}
+
+/* Gives alias 0 to the EU customer, and recovers customer 0's shard from a replica that has missed the release. The
+ * directory keeps all its nodes. */
+static void lose_release(void)
+{
+	const struct map_shard shard = *map_shard_of(world_newest_map(play.world), play.us_home, bytes_text("cust/0"));
+	const struct map_replica *survivor =
+		map_replica_on(shard.replicas, shard.replica_count, play.world->nodes[us_directory_slot()].id);
+	const unsigned kept = story_slot_of(play.world, (survivor != NULL ? survivor : shard.replicas)->node);
+	uint64_t lost = 0;
+
+	for (unsigned i = 0; i < shard.replica_count; i++) {
+		const unsigned slot = story_slot_of(play.world, shard.replicas[i].node);
+
+		if (slot != kept) {
+			lost |= UINT64_C(1) << slot;
+			cut_apart(slot, kept);
+		}
+	}
+	story_wait_ms(play.world, 5000);
+	expect_ok(change_alias(TXN_DELETE, 0, 0, NULL), "a release", 0);
+	expect_ok(change_alias(TXN_PUT, 0, EU_CUSTOMER, NULL), "a claim", EU_CUSTOMER);
+	story_wait_ms(play.world, 1000);
+	for (unsigned slot = 0; slot < play.world->node_count; slot++)
+		if (lost >> slot & 1)
+			story_kill(play.world, slot, true);
+	story_wait_ms(play.world, 8000);
+	(void)operator_recover(play.world,
+		&(struct operator_orders){ .scope = RECOVER_ALL_SHARDS, .lost = lost, .skips_repair = true });
+	story_wait_ms(play.world, 5000);
+}
+
+/* With its US replica isolated, the directory then has no quorum. Every shard of the EU home keeps one. */
+static void cut_eu_directory_apart(void)
+{
+	uint32_t count;
+	const struct map_shard *shard = directory_shards(&count);
+
+	for (unsigned i = 0; i < shard->replica_count; i++)
+		cut_apart(story_slot_of(play.world, shard->replicas[i].node),
+			story_slot_of(play.world, shard->replicas[(i + 1) % shard->replica_count].node));
+	story_wait_ms(play.world, 8000);
+}
+
+static void play_recovered_home(struct world *world)
+{
+	world->silent = ~0U;
+	begin(world, false);
+	if (going()) {
+		expect_ok(change_alias(TXN_PUT, NEW_CUSTOMER, NEW_CUSTOMER, "us-home"), "the creation", NEW_CUSTOMER);
+		move_customer("cust/30", "eu-home");
+		isolate(us_directory_slot());
+		lose_release();
+	}
+	if (going())
+		expect_holder(0, EU_CUSTOMER);
+	if (going()) {
+		cut_eu_directory_apart();
+		new_client(USA);
+		expect_holder(EU_CUSTOMER, EU_CUSTOMER);
+	}
+	if (going())
+		expect_holder(NEW_CUSTOMER, NEW_CUSTOMER);
+	if (going()) { /* Once the replica has caught up, the recovered home confirms its hints again. */
+		story_whole_again(world);
+		story_wait_ms(world, 10000);
+		new_client(USA);
+		set_outage(EU, SILENT, true);
+		story_wait_ms(world, 5000);
+	}
+	for (int customer = 1; going() && customer < US_CUSTOMERS; customer++)
+		expect_holder(customer, customer);
+	if (going()) {
+		set_outage(EU, SILENT, false);
+		operator_replace_fenced(world);
+	}
+	end();
+}
+
 static void production(struct world_knobs *knobs)
 {
 	story_calm(knobs);
@@ -729,6 +815,12 @@ static void with_spare_nodes(struct world_knobs *knobs)
 	knobs->nodes_per_region = 4;
 }
 
+static void with_two_spare_nodes(struct world_knobs *knobs)
+{
+	production(knobs);
+	knobs->nodes_per_region = 5;
+}
+
 static const struct scenario scenarios[] = {
 	{ "directory-eu-stopped", "US customers log in and use their keys while the EU is down", production,
 		play_eu_stopped },
@@ -739,5 +831,8 @@ static const struct scenario scenarios[] = {
 	{ "directory-us-silent", "customers sign up in the EU while the US is cut off", production, play_us_silent },
 	{ "directory-emptied", "every copy of the directory is lost, and a check rebuilds it from the homes",
 		with_spare_nodes, play_emptied },
+	{ "directory-recovered-home",
+		"a home forgets the release of an alias, which a directory replica has missed too",
+		with_two_spare_nodes, play_recovered_home },
 };
 const struct stories stories_directory_outage = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

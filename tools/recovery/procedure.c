@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "policy/map/subject.h"
+#include "policy/map/subject_binding.h"
 
 static const char NO_COPY_FIX[] = "start a node that has a copy; or pass --start-empty, and then restore a backup";
 static const char RUN_AGAIN[] = "run the command again; it continues an interrupted recovery";
@@ -444,10 +445,27 @@ static bool prepare_order(struct recovery *recovery, struct recovery_target *tar
 	return true;
 }
 
+/* AL11: clients learn of a home's recovery from its replies, so its node needs the map that records it. */
+static bool await_recorded(struct recovery *recovery, const struct recovery_target *target, uint64_t epoch)
+{
+	const struct map_shard *shard = map_shard_find(recovery->map, target->group);
+	if (shard == NULL || !map_feature(recovery->map, FEATURE_ALIAS_HINTS) ||
+		!map_is_subject_home(recovery->map, shard->policy))
+		return true;
+	do {
+		const struct surveyed_node *node = survey_node_of(&recovery->survey, target->node);
+		if (node != NULL && node->facts.map_epoch >= epoch)
+			return true;
+	} while (wait_for(recovery, "a survivor to receive the cluster map") && survey_again(recovery));
+	return false;
+}
+
 static bool rebuild_targets(struct recovery *recovery)
 {
+	const uint64_t recorded_epoch = survey_map_epoch(&recovery->survey);
 	for (size_t i = 0; i < recovery->target_count; i++) {
-		if (!prepare_order(recovery, &recovery->targets[i]))
+		if (!prepare_order(recovery, &recovery->targets[i]) ||
+			!await_recorded(recovery, &recovery->targets[i], recorded_epoch))
 			return false;
 	}
 	size_t left = recovery->target_count;

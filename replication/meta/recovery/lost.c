@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "policy/map/subject_binding.h"
 #include "replication/meta/backup/backup.h"
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/restore/restore.h"
@@ -41,6 +42,17 @@ static bool abort_moves(struct cluster_map *map, uint64_t shard_id, uint64_t now
 	return aborted;
 }
 
+/* AL11: the shard may forget that an alias was released. Returns false if it can have no alias. */
+static bool note_recovered_home(struct cluster_map *map, uint64_t shard_id)
+{
+	const uint64_t policy = map_shard_find(map, shard_id)->policy;
+	if (!map_feature(map, FEATURE_ALIAS_HINTS) || !map->has_alias_secret || !map_is_subject_home(map, policy))
+		return false;
+	map->alias_epoch = map->epoch + 1;
+	recovered_homes_add(&map->recovered_homes, policy, map->alias_epoch);
+	return true;
+}
+
 /* Marks the nodes in `away` as lost, and aborts the key moves that depend on the shard's log. */
 static bool apply_shard_recover(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
@@ -57,7 +69,8 @@ static bool apply_shard_recover(
 			marked[i]->lost = false;
 		return allowed;
 	}
-	*changed = abort_moves(map, change->recovered_shard, change->now_us) || count > 0;
+	const bool is_home = note_recovered_home(map, change->recovered_shard);
+	*changed = abort_moves(map, change->recovered_shard, change->now_us) || is_home || count > 0;
 	if (count > 0)
 		meta_replace_lost(map, marked[0]->id, change->now_us);
 	return true;

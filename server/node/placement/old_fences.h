@@ -4,7 +4,7 @@
  * safe, because the shard then rejects all requests from older maps.
  *
  * A directory's shard must likewise reject maps from before the map's alias_epoch (AL2). It does so by lifting the
- * fence of operation 0, which does not exist. */
+ * fence of operation 0, which does not exist. That entry also dates its replicas' hints (AL11). */
 #ifndef DOMICILE_SERVER_NODE_PLACEMENT_OLD_FENCES_H
 #define DOMICILE_SERVER_NODE_PLACEMENT_OLD_FENCES_H
 

@@ -12,6 +12,7 @@
 #include "server/node/subject/alias_route.h"
 #include "server/node/subject/alias_secret.h"
 #include "server/node/subject/request.h"
+#include "server/replica/txn/intents.h"
 #include "wire/alias.h"
 
 enum { PIECE_SIZE_MAX = 2 * (TXN_PART_HEAD_MAX + SUBJECT_ROW_KEY_MAX) + ALIAS_ENTRY_SIZE_MAX };
@@ -139,7 +140,7 @@ static void reply_entry(
 		entry.sealed = alias_mask(&entry, node_map_in_force(node)->alias_secret, sealed);
 		entry.nonce = entry.expires_us = 0;
 		row = (struct reply_row){ .value = alias_entry_encode(&entry, value), .version = stored->version };
-		reply->reply.version = stored->version;
+		reply->reply.version = pending->read.hint ? pending->read.hint_epoch : stored->version;
 		reply->reply.rows = &row;
 		reply->reply.row_count = 1;
 	}
@@ -152,7 +153,11 @@ static bool takes_hint(const struct node *node, const struct hosted *hosted, str
 	if (pending->limit != ALIAS_GET_ACCEPTS_HINT || pending->read.hint || node_leader_heard(node, hosted) ||
 		!driver_rows_whole(hosted->driver))
 		return false;
+	/* AL11: an intent may be a release that has committed, at any time. */
+	const bool locked = driver_key_has_intent(hosted->driver, buffer_bytes(pending->key), UINT64_MAX);
+
 	pending->read.hint = true;
+	pending->read.hint_epoch = locked ? 0 : driver_write_epoch(hosted->driver);
 	pending->read.level = READ_NEAREST;
 	pending->read.session_index = 0;
 	return true;

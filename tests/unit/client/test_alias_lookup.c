@@ -15,6 +15,7 @@
 #define SUBJECT "cust/ada"
 
 enum { HINTED_HOME = EU_OPEN, HOME = TIGHT, HINTED_VERSION = 9, TEXT_VERSION = 5, TIMEOUT_MS = 10000 };
+enum { RECOVERY_EPOCH = 2 };
 
 static struct {
 	struct alias_lookup lookup;
@@ -23,17 +24,24 @@ static struct {
 	uint8_t index_key[SUBJECT_ROW_KEY_MAX];
 	struct place user;
 	uint64_t now_ns;
+	uint64_t hint_epoch, hint_home, page_epoch; /* Of the next hint, and of the next page's sender. */
+	uint32_t hint_generation;
 } script;
 
-static void begin_at_level(uint8_t level)
+static void begin_with(uint8_t level, uint64_t recovered_home)
 {
 	struct cluster_map *map = subject_world_map((const uint64_t[]){ HINTED_HOME, HOME }, 2);
 
 	map->feature_level = level;
+	if (recovered_home != 0) {
+		map->alias_epoch = RECOVERY_EPOCH;
+		recovered_homes_add(&map->recovered_homes, recovered_home, RECOVERY_EPOCH);
+	}
 	free(script.operation.router);
 	script.operation.router = router_blank("eu/ie/eu-west-1");
 	assert_int_equal(world_learn(script.operation.router, map), STATUS_OK);
-	script.now_ns = 0;
+	script.now_ns = script.hint_epoch = script.page_epoch = script.hint_generation = 0;
+	script.hint_home = HINTED_HOME;
 	script.operation.spec = (struct operation_spec){ .operation = OPERATION_ALIAS_GET,
 		.level = READ_NEAREST,
 		.key = alias_index_key(alias_next_binding(map, NULL), alias_token(map, alias_digest(bytes_text(ALIAS))),
@@ -48,7 +56,7 @@ static void begin_at_level(uint8_t level)
 static int set_up(void **state)
 {
 	(void)state;
-	begin_at_level(FEATURE_ALIAS_HINTS);
+	begin_with(FEATURE_ALIAS_HINTS, 0);
 	return 0;
 }
 
@@ -83,13 +91,15 @@ static bool time_out(void)
 static bool give_hint(const char *sealed_with, const char *subject)
 {
 	uint8_t sealed[ALIAS_SEALED_MAX], value[ALIAS_ENTRY_SIZE_MAX];
-	const struct alias_entry entry = { .home = HINTED_HOME,
+	const struct alias_entry entry = { .home = script.hint_home,
+		.generation = script.hint_generation,
 		.claimed = TEXT_VERSION,
 		.sealed = alias_seal(bytes_text(sealed_with), bytes_text(subject), sealed) };
 	const struct reply_row row = { .value = alias_entry_encode(&entry, value), .version = HINTED_VERSION };
 
 	assert_int_equal(script.operation.spec.limit, ALIAS_GET_ACCEPTS_HINT);
-	return finish(STATUS_OK, &(struct message_reply){ .more = true, .row_count = 1, .rows = &row });
+	return finish(STATUS_OK,
+		&(struct message_reply){ .version = script.hint_epoch, .more = true, .row_count = 1, .rows = &row });
 }
 
 static bool give_row(const char *alias, uint64_t version, bool more)
@@ -104,7 +114,8 @@ static bool give_row(const char *alias, uint64_t version, bool more)
 	assert_ptr_equal(spec->written_for, &script.user);
 	assert_true(bytes_equal(spec->key, bytes_text(SUBJECT)));
 	script.operation.target.policy = HOME;
-	return finish(STATUS_OK, &(struct message_reply){ .more = more, .row_count = 1, .rows = &row });
+	return finish(STATUS_OK,
+		&(struct message_reply){ .map_epoch = script.page_epoch, .more = more, .row_count = 1, .rows = &row });
 }
 
 static bool give_page(const char *alias, bool more)
@@ -123,7 +134,7 @@ static void expect_last_index_read(void)
 static void test_level_3_accepts_no_hint(void **state)
 {
 	(void)state;
-	begin_at_level(FEATURE_ALIAS_HINTS - 1);
+	begin_with(FEATURE_ALIAS_HINTS - 1, 0);
 	expect_last_index_read();
 }
 
@@ -188,6 +199,63 @@ static void test_silent_home_and_directory_take_turns(void **state)
 	expect_last_index_read();
 }
 
+static void test_recovery_voids_the_hints_that_it_can_falsify(void **state)
+{
+	static const struct {
+		uint64_t recovered_home, hint_epoch, hint_home;
+		uint32_t hint_generation, generation;
+		bool confirmed;
+	} cases[] = {
+		{ HOME, RECOVERY_EPOCH - 1, HOME, 0, 1, false },
+		{ HOME, RECOVERY_EPOCH, HOME, 0, 1, true },
+		{ HINTED_HOME, RECOVERY_EPOCH - 1, HOME, 0, 1, true },
+		{ HINTED_HOME, RECOVERY_EPOCH - 1, HOME, 3, 3, true },
+		{ HINTED_HOME, RECOVERY_EPOCH - 1, HINTED_HOME, 0, 3, false }, /* It has left the recovered home. */
+		{ HINTED_HOME, RECOVERY_EPOCH - 1, HOME, 0, 5, false },	       /* It has been there and back. */
+		{ HINTED_HOME, RECOVERY_EPOCH, HINTED_HOME, 0, 3, true },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+		begin_with(FEATURE_ALIAS_HINTS, cases[i].recovered_home);
+		script.hint_epoch = cases[i].hint_epoch;
+		script.hint_home = cases[i].hint_home;
+		script.hint_generation = cases[i].hint_generation;
+		script.operation.subject.place.generation = cases[i].generation;
+		assert_true(give_hint(ALIAS, SUBJECT));
+		assert_int_equal(give_page(ALIAS, false), !cases[i].confirmed);
+		if (!cases[i].confirmed)
+			expect_last_index_read();
+		assert_int_equal(script.confirmed, cases[i].confirmed);
+	}
+}
+
+static void test_confirmation_needs_the_homes_map(void **state)
+{
+	(void)state;
+	script.page_epoch = router_epoch(script.operation.router) + 1;
+	assert_true(give_hint(ALIAS, SUBJECT));
+	assert_true(give_page(ALIAS, false));
+	assert_int_equal(script.operation.spec.operation, OPERATION_ALIAS_LIST);
+	assert_int_equal(script.operation.spec.map_epoch_min, script.page_epoch);
+}
+
+static void test_a_full_table_forgets_no_recovery(void **state)
+{
+	struct recovered_homes homes = { 0 };
+
+	(void)state;
+	for (uint64_t policy = 1; policy <= RECOVERED_HOMES_MAX; policy++)
+		recovered_homes_add(&homes, policy, 100 + policy);
+	recovered_homes_add(&homes, 1, 200);
+	assert_int_equal(recovered_homes_epoch_of(&homes, RECOVERED_HOMES_MAX + 1), 0);
+	recovered_homes_add(&homes, RECOVERED_HOMES_MAX + 1, 201);
+	assert_int_equal(recovered_homes_epoch_of(&homes, 1), 200);
+	assert_int_equal(recovered_homes_epoch_of(&homes, 2), 102);
+	assert_int_equal(recovered_homes_epoch_of(&homes, 3), 103);
+	assert_int_equal(recovered_homes_last_epoch(&homes), 201);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -198,6 +266,9 @@ int main(void)
 		TEST(test_text_row_after_the_claim_confirms_nothing),
 		TEST(test_forged_hint_is_not_followed),
 		TEST(test_silent_home_and_directory_take_turns),
+		TEST(test_recovery_voids_the_hints_that_it_can_falsify),
+		TEST(test_confirmation_needs_the_homes_map),
+		cmocka_unit_test(test_a_full_table_forgets_no_recovery),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -388,6 +388,7 @@ static void test_map_with_forgotten_rebinds(void **state)
 	(void)state;
 	map->feature_level = FEATURE_KEPT_REBINDS;
 	map->alias_epoch = 11;
+	SET(map->recovered_homes, { 9, 1, { { 29, 10 } } });
 	SET(map->forgotten_rebinds,
 		{ 12, 3,
 			{ { 13, 14, 2, .prefix = "t/" }, { 17, 18, .exact = true, .hash = { 19, 20 } },

@@ -163,6 +163,33 @@ static void test_subject_shards_start_empty_only_if_the_check_can_follow(void **
 	target = (struct recovery_target){ .group = META_GROUP };
 }
 
+static bool out_of_time(void *arg)
+{
+	(void)arg;
+	return false;
+}
+
+static void test_a_home_is_rebuilt_only_with_the_map_that_records_it(void **state)
+{
+	struct map_binding binding = { .subject = SUBJECT_BY_KEY, .directory = 5, .among = { 6 }, .among_count = 1 };
+	const struct recovery_target rebuilt = { .group = 7, .node = 1 };
+	struct cluster_map bound = map;
+	(void)state;
+	begin();
+	answers(1, 5, 9, 0);
+	bound.bindings = &binding;
+	bound.binding_count = 1;
+	bound.feature_level = FEATURE_ALIAS_HINTS;
+	subject.map = &bound;
+	subject.io.pause = out_of_time;
+	shard.policy = binding.directory;
+	assert_true(await_recorded(&subject, &rebuilt, 6));
+	shard.policy = binding.among[0];
+	assert_true(await_recorded(&subject, &rebuilt, 5));
+	assert_false(await_recorded(&subject, &rebuilt, 6));
+	assert_int_equal(subject.status, STATUS_TIMED_OUT);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -172,6 +199,7 @@ int main(void)
 		cmocka_unit_test(test_a_log_does_not_displace_a_newer_map_from_outside_meta),
 		cmocka_unit_test(test_a_shard_starts_empty_only_on_request),
 		cmocka_unit_test(test_subject_shards_start_empty_only_if_the_check_can_follow),
+		cmocka_unit_test(test_a_home_is_rebuilt_only_with_the_map_that_records_it),
 	};
 	const int failed = cmocka_run_group_tests(tests, NULL, NULL);
 	survey_clear(&subject.survey);
