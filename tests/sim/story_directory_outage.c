@@ -482,14 +482,14 @@ static uint64_t lose_directory(void)
 	return lost;
 }
 
-static void expect_closed(const char *when)
+static void expect_suspended(const char *when)
 {
 	const struct operation_spec write = { .operation = OPERATION_PUT,
 		.key = bytes_text("cust/30/name"),
 		.value = bytes_text("x"),
 		.home = "us-home" };
 
-	world_log(play.world, "the directory must be closed %s", when);
+	world_log(play.world, "the directory must be suspended %s", when);
 	for (int alias = 0; alias < US_CUSTOMERS; alias++)
 		expect_unavailable(look_up(alias), "a lookup");
 	expect_unavailable(change_alias(TXN_PUT, 0, 1, NULL), "a claim of a taken alias");
@@ -505,7 +505,7 @@ static void expect_check(uint64_t lost, bool repairs, bool reopens)
 	struct check check = { .repairs = repairs };
 
 	operator_check(play.world, lost, &check);
-	if (going() && (check_has_closed_shard(&check) == reopens || check_is_complete(&check) != reopens))
+	if (going() && (check_has_suspended_shard(&check) == reopens || check_is_complete(&check) != reopens))
 		world_fail(play.world, "the check has %s the directory", reopens ? "not reopened" : "reopened");
 	if (going() && reopens && !check_is_consistent(&check))
 		world_fail(play.world, "the check has left a finding");
@@ -533,20 +533,21 @@ static void expect_log_refuses_entry(void)
 	rig_propose(leader, create);
 	story_wait_ms(play.world, 2000);
 	if (driver_applied(leader.hosted->driver) == applied || rig_row(leader, create.key).version != 0)
-		world_fail(play.world, "a client's entry was not refused by the log of the closed directory");
+		world_fail(play.world, "a client's entry was not refused by the log of the suspended directory");
 }
 
-/* Sends one request of a check to the leader of the directory's shard at this position. Returns whether that is
- * closed. */
-static bool is_closed_after(unsigned position, enum check_step step, uint32_t pass)
+/* Sends one request of a check to the leader of the directory's shard at this position, as a domctl of that feature
+ * level does. */
+static const struct message_reply *ask_check(unsigned position, enum check_step step, uint32_t pass, uint8_t level)
 {
 	uint32_t count;
 	const struct map_shard *shard = &directory_shards(&count)[position];
-	const struct check_request request = {
-		.step = (uint8_t)step, .shard = shard->id, .range_epoch = shard->range_epoch, .ticket = 1, .pass = pass
-	};
-	struct check_answer answer = { 0 };
-	struct unpacker detail;
+	const struct check_request request = { .step = (uint8_t)step,
+		.shard = shard->id,
+		.range_epoch = shard->range_epoch,
+		.ticket = 1,
+		.pass = pass,
+		.reads_suspended = level >= FEATURE_EMPTY_DIRECTORY };
 	struct packer body;
 	uint8_t packed[128];
 
@@ -554,15 +555,31 @@ static bool is_closed_after(unsigned position, enum check_step step, uint32_t pa
 	check_request_encode(&request, &body);
 	const struct message message = { .kind = MESSAGE_ADMIN,
 		.admin = { bytes_text(CHECK_VERB_REPAIR), pack_result(&body), 1000 } };
-	const struct message_reply *reply = found_request(play.world,
-		(unsigned)story_leader_slot_of(play.world, request.shard), &play.world->admin, &message, WORLD_SECOND);
+	return found_request(play.world, (unsigned)story_leader_slot_of(play.world, request.shard), &play.world->admin,
+		&message, WORLD_SECOND);
+}
+
+static void expect_level_3_check_refused(void)
+{
+	const struct message_reply *reply = ask_check(0, CHECK_SHARD, 1, FEATURE_RECONCILE);
+
+	if (reply == NULL || reply->status != STATUS_UNSUPPORTED)
+		world_fail(play.world, "a suspended shard does not refuse the check of a level 3 domctl");
+}
+
+static bool is_suspended_after(unsigned position, enum check_step step, uint32_t pass)
+{
+	const struct message_reply *reply = ask_check(position, step, pass, FEATURE_EMPTY_DIRECTORY);
+	struct check_answer answer = { 0 };
+	struct unpacker detail;
+
 	if (reply != NULL) {
 		unpack_init(&detail, reply->detail);
 		check_answer_decode(&detail, &answer);
 	}
 	if (answer.state != CHECK_READY)
 		world_fail(play.world, "the directory does not answer step %u of a check", step);
-	return answer.closed;
+	return answer.suspended;
 }
 
 static void move_customer(const char *name, const char *home)
@@ -578,8 +595,8 @@ static void move_customer(const char *name, const char *home)
 /* Whether the shard serves after a pass that has found nothing missing. */
 static bool pass_reopens(unsigned position, uint32_t pass)
 {
-	(void)is_closed_after(position, CHECK_SHARD, pass);
-	return !is_closed_after(position, CHECK_REOPEN, pass);
+	(void)is_suspended_after(position, CHECK_SHARD, pass);
+	return !is_suspended_after(position, CHECK_REOPEN, pass);
 }
 
 /* Uses passes 1 to 3. */
@@ -599,11 +616,11 @@ static void outlast_claims(unsigned position)
 static void expect_doubtful_passes_refused(void)
 {
 	outlast_claims(0);
-	if (!is_closed_after(0, CHECK_REOPEN, 4))
+	if (!is_suspended_after(0, CHECK_REOPEN, 4))
 		world_fail(play.world, "a pass that began at another leader has reopened the directory");
-	(void)is_closed_after(0, CHECK_SHARD, 5);
+	(void)is_suspended_after(0, CHECK_SHARD, 5);
 	move_customer("cust/7", "eu-home");
-	if (!is_closed_after(0, CHECK_REOPEN, 5))
+	if (!is_suspended_after(0, CHECK_REOPEN, 5))
 		world_fail(play.world, "a pass during which a subject moved has reopened the directory");
 	move_customer("cust/7", "us-home");
 }
@@ -621,10 +638,10 @@ static void split_and_begin_merge(unsigned reopened)
 	}
 	story_wait_ms(play.world, 20000);
 	expect_check(0, true, false);
-	expect_closed("after a split, and a repair that came too early");
+	expect_suspended("after a split, and a repair that came too early");
 	outlast_claims(reopened);
 	if (!pass_reopens(reopened, 4))
-		world_fail(play.world, "a rebuilt shard stays closed after the claims have expired");
+		world_fail(play.world, "a rebuilt shard stays suspended after the claims have expired");
 	const struct map_shard *halves = directory_shards(&count);
 	change = (struct change){ .kind = CHANGE_SHARD_MERGE,
 		.range = { .shard = halves[0].id, .merged = halves[count - 1].id } };
@@ -633,7 +650,7 @@ static void split_and_begin_merge(unsigned reopened)
 	story_wait_ms(play.world, 20000);
 	(void)directory_shards(&count);
 	if (count != 2)
-		world_fail(play.world, "a closed shard was merged with one that serves");
+		world_fail(play.world, "a suspended shard was merged with one that serves");
 }
 
 static void expect_rebuilt(void)
@@ -655,7 +672,7 @@ static void expect_rebuilt(void)
 		world_fail(play.world, "the merge does not end after the directory has reopened");
 }
 
-/* With an odd seed the homes have owners, and the closed shard is split and merged. */
+/* With an odd seed the homes have owners, and the suspended shard is split and merged. */
 static void play_emptied(struct world *world)
 {
 	const bool reshapes = world->seed % 2 == 1;
@@ -665,9 +682,10 @@ static void play_emptied(struct world *world)
 	const uint64_t lost = going() ? lose_directory() : 0;
 	if (going()) {
 		new_client(USA);
-		expect_closed("after the recovery");
+		expect_suspended("after the recovery");
 		use_keys(0);
 		expect_log_refuses_entry();
+		expect_level_3_check_refused();
 		if (!reshapes)
 			expect_doubtful_passes_refused();
 		expect_check(lost, false, false);
@@ -676,7 +694,7 @@ static void play_emptied(struct world *world)
 		for (unsigned slot = 0; slot < world->node_count; slot++)
 			unreached |= (uint64_t)(world->nodes[slot].region == USA) << slot;
 		expect_check(unreached, true, false);
-		expect_closed("while a home is unread");
+		expect_suspended("while a home is unread");
 		operator_replace_fenced(world);
 	}
 	if (going() && reshapes)
@@ -686,6 +704,92 @@ static void play_emptied(struct world *world)
 	if (going()) {
 		story_wait_ms(world, 5000);
 		expect_rebuilt();
+	}
+	end();
+}
+
+/* --- a home that is recovered --- */
+
+static void cut_apart(unsigned slot, unsigned other)
+{
+	story_cut(play.world, slot, other);
+	story_cut(play.world, other, slot);
+}
+
+/* Gives alias 0 to the EU customer, and recovers customer 0's shard from a replica that has missed the release. The
+ * directory keeps all its nodes. */
+static void lose_release(void)
+{
+	const struct map_shard shard = *map_shard_of(world_newest_map(play.world), play.us_home, bytes_text("cust/0"));
+	const struct map_replica *survivor =
+		map_replica_on(shard.replicas, shard.replica_count, play.world->nodes[us_directory_slot()].id);
+	const unsigned kept = story_slot_of(play.world, (survivor != NULL ? survivor : shard.replicas)->node);
+	uint64_t lost = 0;
+
+	for (unsigned i = 0; i < shard.replica_count; i++) {
+		const unsigned slot = story_slot_of(play.world, shard.replicas[i].node);
+
+		if (slot != kept) {
+			lost |= UINT64_C(1) << slot;
+			cut_apart(slot, kept);
+		}
+	}
+	story_wait_ms(play.world, 5000);
+	expect_ok(change_alias(TXN_DELETE, 0, 0, NULL), "a release", 0);
+	expect_ok(change_alias(TXN_PUT, 0, EU_CUSTOMER, NULL), "a claim", EU_CUSTOMER);
+	story_wait_ms(play.world, 1000);
+	for (unsigned slot = 0; slot < play.world->node_count; slot++)
+		if (lost >> slot & 1)
+			story_kill(play.world, slot, true);
+	story_wait_ms(play.world, 8000);
+	(void)operator_recover(play.world,
+		&(struct operator_orders){ .scope = RECOVER_ALL_SHARDS, .lost = lost, .skips_repair = true });
+	story_wait_ms(play.world, 5000);
+}
+
+/* With its US replica isolated, the directory then has no quorum. Every shard of the EU home keeps one. */
+static void cut_eu_directory_apart(void)
+{
+	uint32_t count;
+	const struct map_shard *shard = directory_shards(&count);
+
+	for (unsigned i = 0; i < shard->replica_count; i++)
+		cut_apart(story_slot_of(play.world, shard->replicas[i].node),
+			story_slot_of(play.world, shard->replicas[(i + 1) % shard->replica_count].node));
+	story_wait_ms(play.world, 8000);
+}
+
+static void play_recovered_home(struct world *world)
+{
+	world->silent = ~0U;
+	begin(world, false);
+	if (going()) {
+		expect_ok(change_alias(TXN_PUT, NEW_CUSTOMER, NEW_CUSTOMER, "us-home"), "the creation", NEW_CUSTOMER);
+		move_customer("cust/30", "eu-home");
+		isolate(us_directory_slot());
+		lose_release();
+	}
+	if (going())
+		expect_holder(0, EU_CUSTOMER);
+	if (going()) {
+		cut_eu_directory_apart();
+		new_client(USA);
+		expect_holder(EU_CUSTOMER, EU_CUSTOMER);
+	}
+	if (going())
+		expect_holder(NEW_CUSTOMER, NEW_CUSTOMER);
+	if (going()) { /* Once the replica has caught up, the recovered home confirms its hints again. */
+		story_whole_again(world);
+		story_wait_ms(world, 10000);
+		new_client(USA);
+		set_outage(EU, SILENT, true);
+		story_wait_ms(world, 5000);
+	}
+	for (int customer = 1; going() && customer < US_CUSTOMERS; customer++)
+		expect_holder(customer, customer);
+	if (going()) {
+		set_outage(EU, SILENT, false);
+		operator_replace_fenced(world);
 	}
 	end();
 }
@@ -711,6 +815,12 @@ static void with_spare_nodes(struct world_knobs *knobs)
 	knobs->nodes_per_region = 4;
 }
 
+static void with_two_spare_nodes(struct world_knobs *knobs)
+{
+	production(knobs);
+	knobs->nodes_per_region = 5;
+}
+
 static const struct scenario scenarios[] = {
 	{ "directory-eu-stopped", "US customers log in and use their keys while the EU is down", production,
 		play_eu_stopped },
@@ -721,5 +831,8 @@ static const struct scenario scenarios[] = {
 	{ "directory-us-silent", "customers sign up in the EU while the US is cut off", production, play_us_silent },
 	{ "directory-emptied", "every copy of the directory is lost, and a check rebuilds it from the homes",
 		with_spare_nodes, play_emptied },
+	{ "directory-recovered-home",
+		"a home forgets the release of an alias, which a directory replica has missed too",
+		with_two_spare_nodes, play_recovered_home },
 };
 const struct stories stories_directory_outage = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
