@@ -59,7 +59,6 @@ struct session_table *driver_sessions(const struct driver *driver); /* NULL for 
 bool state_key_fenced(const struct driver *driver, struct bytes key);
 
 /* The log. */
-uint64_t driver_log_trimmed(const struct driver *driver);	     /* The group's log begins above this index. */
 struct buffer *driver_encode_command(const struct command *command); /* NULL: no memory. */
 /* The entry and a reference to its body, which is NULL if empty. NOT_FOUND: a peer is repairing it. */
 enum status driver_log_entry(struct driver *driver, uint64_t index, struct entry *entry, struct buffer **body) MUST;

@@ -68,6 +68,9 @@ FEATURE_COMMANDS(FEATURE_COMMAND_DECLARE)
 
 /* --- Proposals, in the order in which one meets them --- */
 
+/* True: something has kept the fence out for so long that draining would not help. Not replicated. */
+HOOKS(fence_is_stuck, bool, (const struct driver *, const struct command *fence, uint64_t now_ns),
+	intents_fence_is_stuck);
 /* True: the hook has taken over the body of a client's write, and queues it later. */
 HOOKS(holds_write, bool, (struct driver *, const struct command *, struct buffer *, uint64_t key_hash, uint64_t token),
 	intents_hold_write);

@@ -234,6 +234,7 @@ struct engine *driver_engine(const struct driver *driver);
 uint64_t driver_group_id(const struct driver *driver);
 uint64_t driver_replica_id(const struct driver *driver);
 uint64_t driver_applied(const struct driver *driver);
+uint64_t driver_log_trimmed(const struct driver *driver); /* The group's log begins above this index. */
 bool driver_leads(const struct driver *driver);
 bool driver_is_witness(const struct driver *driver);
 /* It said so of late: it cannot lead until it is mended, whatever of the log it has. */

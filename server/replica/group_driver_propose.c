@@ -9,7 +9,6 @@
 #include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
 #include "server/replica/disk_pressure.h"
-#include "server/replica/txn/intents.h"
 #include "wire/command_keys.h"
 
 enum {
@@ -154,7 +153,7 @@ void driver_propose(
 		status = STATUS_BUSY;
 	/* No transaction ages by versions that stand still, so each retry of the fence would renew its drain. */
 	if (status == STATUS_OK && command->kind == COMMAND_FENCE && needs_clock(driver, time) &&
-		driver_fence_is_stuck(driver, command, time.now_ns))
+		HOOKS_ANY(fence_is_stuck, driver, command, time.now_ns))
 		status = STATUS_LOCKED;
 	if (status != STATUS_OK) {
 		refuse_later(driver, token, status);

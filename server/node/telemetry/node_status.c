@@ -21,7 +21,6 @@
 #include "server/node/placement/moves.h"
 #include "server/node/telemetry/lag.h"
 #include "server/node/counts.h"
-#include "server/replica/core.h"
 #include "server/replica/snapshot/snapshot.h"
 #include "server/replica/recovery/rebuild.h"
 #include "server/replica/txn/intents.h"

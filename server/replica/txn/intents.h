@@ -36,8 +36,6 @@ struct txn_age {
 };
 /* The age of the oldest piece, or with `writing` of the oldest intent. */
 struct txn_age driver_txn_age(const struct driver *driver, bool writing, struct node_time time);
-/* Whether a transaction keeps the fence out and has been here so long that draining would not help. Not replicated. */
-bool driver_fence_is_stuck(const struct driver *driver, const struct command *fence, uint64_t now_ns);
 /* Every change with a stamp up to this version has been applied. It lags while transactions are prepared. */
 uint64_t driver_settled_version(const struct driver *driver);
 

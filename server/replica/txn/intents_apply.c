@@ -441,7 +441,7 @@ static bool has_stuck_record(struct list *records, uint64_t now_ns)
 	return false;
 }
 
-bool driver_fence_is_stuck(const struct driver *driver, const struct command *fence, uint64_t now_ns)
+bool intents_fence_is_stuck(const struct driver *driver, const struct command *fence, uint64_t now_ns)
 {
 	struct intent_table *table = replica_intents(driver)->table;
 
