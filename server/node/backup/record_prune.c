@@ -1,5 +1,6 @@
 /* See records.h. A leader deletes its shard's oldest records, up to the first that must stay. One stays while a target
- * that may have its name has an older backup, another cluster's backup or a damaged manifest, or cannot be listed. */
+ * that may have its name has an older backup, another cluster's backup or a damaged manifest, or cannot be listed. The
+ * leader steps over a record that it keeps for a target that its node does not use, since that may never change. */
 #include "base/time_units.h"
 #include "policy/map/inventory.h"
 #include "server/node/backup/access.h"
@@ -21,27 +22,33 @@ static bool is_kept_by_others(
 	return !backup_target_may_hold(map, policy, target);
 }
 
-/* DONE if no backup needs this shard's copy of the record. FAILED if it must stay. */
-static enum exclusion_outcome is_obsolete(struct node *node, const struct hosted *hosted, const struct found_row *found)
+static bool is_kept_for_unused_target(const struct node *node, const struct exclusion_record *record, uint64_t policy)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const uint64_t added_us = backup_cut_us(record_key_position(buffer_bytes(found->key)));
-	const uint64_t now_us = node_time(node).wall_us;
-	struct exclusion_record record;
+	const struct backup_state *state = &map->backup;
 
-	if (added_us + KEEP_MIN_US > now_us || !record_walk_decode(found, &record))
+	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
+		if (!is_kept_by_others(map, record, policy, at->id) && !backup_access_needed(node, at))
+			return true;
+	return false;
+}
+
+/* DONE if no backup in the targets that this node uses needs the record. FAILED if it must stay. */
+static enum exclusion_outcome is_obsolete(
+	struct node *node, const struct hosted *hosted, const struct exclusion_record *record, uint64_t added_us)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const uint64_t now_us = node_time(node).wall_us;
+
+	if (added_us + KEEP_MIN_US > now_us)
 		return EXCLUSION_FAILED;
 	for (uint32_t i = 0; i < map->backup.target_count; i++) {
 		const struct backup_target *listed = &map->backup.targets[i];
 		struct exclusion_target *target = exclusion_target_of(node, listed->id);
 
-		if (!erasure_record_concerns(map, &record, hosted->policy, listed->id))
+		if (!erasure_record_concerns(map, record, hosted->policy, listed->id) ||
+			!backup_access_needed(node, listed))
 			continue;
-		if (!backup_access_needed(node, listed)) {
-			if (!is_kept_by_others(map, &record, hosted->policy, listed->id))
-				return EXCLUSION_FAILED;
-			continue;
-		}
 		const uint64_t began_ns = backup_exclusions_state(node)->pruned_ns;
 		const enum exclusion_outcome listing = exclusion_rounds_ask(
 			node, &target->listings, began_ns > target->known_ns ? began_ns : target->known_ns);
@@ -79,10 +86,16 @@ static bool prune(struct node *node, struct hosted *hosted, struct record_walk *
 	pack_init(&packer, step, sizeof(step));
 	pack_u8(&packer, RECORDS_PRUNE);
 	for (uint32_t i = 0; i < slice->count; i++) {
-		outcome = is_obsolete(node, hosted, &slice->rows[i]);
+		const uint64_t position = record_key_position(buffer_bytes(slice->rows[i].key));
+		struct exclusion_record record;
+
+		outcome = record_walk_decode(&slice->rows[i], &record)
+				  ? is_obsolete(node, hosted, &record, backup_cut_us(position))
+				  : EXCLUSION_FAILED;
 		if (outcome != EXCLUSION_DONE)
 			break;
-		pack_u64(&packer, record_key_position(buffer_bytes(slice->rows[i].key)));
+		if (!is_kept_for_unused_target(node, &record, hosted->policy))
+			pack_u64(&packer, position);
 	}
 	if (outcome == EXCLUSION_PENDING)
 		return true;
