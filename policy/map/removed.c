@@ -45,6 +45,8 @@ void removed_targets_codec(struct codec codec, struct removed_targets *removed, 
 		CODEC_RAW(codec, at->history);
 		codec_u64(codec, &at->removed_us);
 		codec_u64(codec, &at->lost_us);
+		codec_u64(codec, &at->lost_after_epoch);
+		codec_bool(codec, &at->incomplete);
 		map_end_piece(codec, cutter);
 	}
 }

@@ -13,8 +13,10 @@ struct removed_target {
 	uint8_t fingerprint[BACKUP_TARGET_FINGERPRINT_SIZE];
 	uint8_t identity[BACKUP_IDENTITY_SIZE];	  /* Zero if the cluster did not know it. */
 	uint8_t history[BACKUP_POLICY_SLOTS / 8]; /* As in struct backup_target. */
-	uint64_t removed_us; /* Later than its backups. 0 unless the cluster keeps erasure records for it. */
-	uint64_t lost_us;    /* Backups that began earlier may have names whose records are gone. */
+	uint64_t removed_us;	   /* Later than its backups. 0 unless the cluster keeps erasure records for it. */
+	uint64_t lost_us;	   /* Backups that began earlier may have names whose records are gone. */
+	uint64_t lost_after_epoch; /* As in struct backup_target. The search happens once the target is added again. */
+	bool incomplete;	   /* A policy that `history` omits may have records for it. */
 };
 
 struct removed_targets {

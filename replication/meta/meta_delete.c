@@ -43,20 +43,26 @@ static bool check_unused(const struct cluster_map *map, const struct policy *pol
 	return true;
 }
 
-/* Whether a replica of the shard can hand its erasure records to another policy (record_handover.c). */
+/* Whether a replica of the shard can hand its erasure records to that policy (record_handover.c). */
+static bool may_inherit(const struct cluster_map *map, const struct policy *heir, const struct map_shard *shard)
+{
+	uint32_t count;
+
+	if (heir->id == shard->policy || map_shards_of(map, heir->id, &count) == NULL)
+		return false;
+	for (const struct map_replica *at = shard->replicas; at < shard->replicas + shard->replica_count; at++)
+		if (at->role != ROLE_WITNESS &&
+			(map_node_has_copy(map, heir->id, at->node) ||
+				backup_may_hold_key(map, &map_node_find(map, at->node)->place, heir)))
+			return true;
+	return false;
+}
+
 static bool has_heir(const struct cluster_map *map, const struct map_shard *shard)
 {
-	for (const struct policy *heir = map->policies; heir < map->policies + map->policy_count; heir++) {
-		uint32_t count;
-
-		if (heir->id == shard->policy || map_shards_of(map, heir->id, &count) == NULL)
-			continue;
-		for (const struct map_replica *at = shard->replicas; at < shard->replicas + shard->replica_count; at++)
-			if (at->role != ROLE_WITNESS &&
-				(map_node_has_copy(map, heir->id, at->node) ||
-					backup_may_hold_key(map, &map_node_find(map, at->node)->place, heir)))
-				return true;
-	}
+	for (const struct policy *heir = map->policies; heir < map->policies + map->policy_count; heir++)
+		if (may_inherit(map, heir, shard))
+			return true;
 	return false;
 }
 
@@ -97,15 +103,29 @@ static bool check_records_kept(const struct cluster_map *map, const struct polic
 		TEXTS("add the target; or, if it is gone for good, run `domctl backup target remove ", target, "`"));
 }
 
-/* `inherited`: another policy takes over the erasure records of the deleted one. */
-static void note_in_removed_targets(struct removed_targets *removed, uint64_t policy, bool inherited)
+/* The replicas choose the heir, and may also take a policy that only shares a target with them. */
+static void add_heirs(
+	const struct cluster_map *map, const struct map_shard *shards, uint32_t count, struct removed_target *entry)
 {
+	for (const struct policy *heir = map->policies; heir < map->policies + map->policy_count; heir++)
+		for (uint32_t i = 0; i < count && !removed_target_may_hold(entry, heir->id); i++)
+			if (may_inherit(map, heir, &shards[i]))
+				removed_target_add_policy(entry, heir->id);
+	entry->incomplete = true;
+}
+
+static void note_in_removed_targets(
+	struct cluster_map *map, uint64_t policy, const struct map_shard *shards, uint32_t count)
+{
+	struct removed_targets *removed = &map->inventory->removed;
+	const bool inherited = count > 0 && all_have_heirs(map, shards, count);
+
 	for (struct removed_target *at = removed->at; at < removed->at + removed->count; at++) {
-		if (!removed_target_may_hold(at, policy))
-			continue;
-		if (inherited) /* The replicas choose the heir, so any policy may now have records for this target. */
-			memset(at->history, UINT8_MAX, sizeof(at->history));
-		else if (at->lost_us < at->removed_us)
+		const bool holds = removed_target_may_hold(at, policy);
+
+		if (inherited && holds)
+			add_heirs(map, shards, count, at);
+		else if (!inherited && (holds || at->incomplete) && at->lost_us < at->removed_us)
 			at->lost_us = at->removed_us;
 	}
 }
@@ -137,7 +157,7 @@ static bool apply_policy_delete(
 
 	uint32_t count;
 	const struct map_shard *shards = meta_shards_of(map, policy->id, &count);
-	note_in_removed_targets(&map->inventory->removed, policy->id, count > 0 && all_have_heirs(map, shards, count));
+	note_in_removed_targets(map, policy->id, shards, count);
 	if (count > 0)
 		meta_remove_elements(map->shards, &map->shard_count, sizeof(*shards), shards - map->shards, count);
 	for (uint32_t i = map->version_count; i-- > 0;)

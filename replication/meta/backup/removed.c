@@ -66,11 +66,28 @@ void meta_removed_remember(struct cluster_map *map, const struct backup_target *
 		raise_to(&entry->removed_us, backup_cut_us(at->last_cut) + 1); /* It can be ahead of meta's clock. */
 	}
 	for (size_t i = 0; i < sizeof(entry->history); i++)
-		entry->history[i] |= target->lost_after_epoch != 0 ? UINT8_MAX : target->history[i];
+		entry->history[i] |= target->history[i];
+	if (entry->lost_after_epoch == 0)
+		entry->lost_after_epoch = target->lost_after_epoch;
+	entry->incomplete |= target->lost_after_epoch != 0;
 }
 
-/* The cluster has kept every record while the target was absent. Its backups are an ancestor's, whose policies have
- * other IDs here, so it counts as holding every policy. */
+/* Slot 0 stands for the keys without a binding. An inherited policy that the map lacks may be created later, or may
+ * have left its records to any other. */
+static void add_inherited_policies(const struct cluster_map *map, uint64_t holder, struct removed_target *entry)
+{
+	const struct inventory *inventory = map->inventory;
+
+	removed_target_add_policy(entry, 0);
+	for (const struct policy *at = map->policies; at < map->policies + map->policy_count; at++)
+		if ((inventory_holders_of(map, at->name) & holder) != 0)
+			removed_target_add_policy(entry, at->id);
+	for (uint32_t i = 0; i < inventory->policy_count; i++)
+		entry->incomplete |= (inventory->policies[i].holders & holder) != 0 &&
+				     map_policy_by_name(map, inventory->policies[i].name) == NULL;
+}
+
+/* The cluster has kept every record while the target was absent. */
 void meta_removed_remember_absent(struct cluster_map *map, const struct absent_target *target, uint64_t now_us)
 {
 	struct removed_target *entry =
@@ -79,15 +96,17 @@ void meta_removed_remember_absent(struct cluster_map *map, const struct absent_t
 	raise_to(&entry->removed_us, now_us + 1);
 	for (uint32_t i = 0; i < map->lineage.count; i++) /* An ancestor's versions can be ahead of meta's clock. */
 		raise_to(&entry->removed_us, backup_cut_us(map->lineage.at[i].version) + 1);
-	memset(entry->history, UINT8_MAX, sizeof(entry->history));
+	add_inherited_policies(map, UINT64_C(1) << (target - map->inventory->targets), entry);
 }
 
 /* A read-only target gets no records, so the cluster goes on keeping them for it. */
 void meta_removed_target_attached(struct cluster_map *map, struct backup_target *target)
 {
 	struct removed_targets *removed = &map->inventory->removed;
+	const struct removed_target *known = removed_target_find(removed, target->fingerprint, target->identity);
 
-	if (target->read_only || removed_target_find(removed, target->fingerprint, target->identity) == NULL)
+	target->lost_after_epoch = known != NULL ? known->lost_after_epoch : 0;
+	if (target->read_only || known == NULL)
 		return;
 	struct removed_target *entry = enter(removed, target->name, target->fingerprint, target->identity);
 
@@ -95,7 +114,8 @@ void meta_removed_target_attached(struct cluster_map *map, struct backup_target 
 	for (size_t i = 0; entry->removed_us != 0 && i < sizeof(entry->history); i++)
 		target->history[i] |= entry->history[i];
 	memset(entry->history, 0, sizeof(entry->history));
-	entry->removed_us = 0;
+	entry->removed_us = entry->lost_after_epoch = 0;
+	entry->incomplete = false;
 	if (entry->lost_us == 0)
 		drop(removed, entry);
 }

@@ -10,7 +10,8 @@
 void meta_removed_remember(struct cluster_map *map, const struct backup_target *target, uint64_t now_us);
 /* The same for a predecessor's target that is given up, before it leaves the inventory. */
 void meta_removed_remember_absent(struct cluster_map *map, const struct absent_target *target, uint64_t now_us);
-/* Adds the policies that may have records for the target to its history, so that their shards deliver them. */
+/* Adds the policies that may have records for the target to its history, so that their shards deliver them.
+ * If it was removed before its search for lost changes, it awaits that again. */
 void meta_removed_target_attached(struct cluster_map *map, struct backup_target *target);
 /* Stops keeping records for the removed targets of that name. They stay listed, in case a backup has survived. */
 bool meta_removed_forget(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);

@@ -381,6 +381,59 @@ static void test_a_target_that_returns_gets_the_records_of_an_heir(void **state)
 	assert_false(may_hold("far", "heir"));
 }
 
+static void test_a_target_that_returns_serves_no_policy_that_cannot_be_an_heir(void **state)
+{
+	(void)state;
+	add_policy_in("us", "us");
+	add_policy_in("heir", "us");
+	add_policy_in("eu", "eu");
+	remove_holder_of(map_policy_by_name(map, "us")->id, US_STORE);
+	delete_policy("us");
+	accept(map, adding_store("us", "us", US_STORE));
+	assert_false(may_hold("us", "eu"));
+}
+
+static void test_a_target_that_returns_unsearched_awaits_its_search_again(void **state)
+{
+	(void)state;
+	add_policy_in("eu", "eu");
+	accept(map, adding_store("us", "us", US_STORE));
+	map->backup.targets[1].lost_after_epoch = 7;
+	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
+	map = reopened(map);
+	accept(map, adding_store("us", "us", US_STORE));
+	assert_int_equal(map->backup.targets[1].lost_after_epoch, 7);
+	assert_false(may_hold("us", "eu"));
+
+	/* Until then it may hold any policy. */
+	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
+	assert_false(has_lost_erasures(map, US_STORE, NOON));
+	delete_policy("eu");
+	assert_true(has_lost_erasures(map, US_STORE, NOON));
+}
+
+static void test_a_given_up_target_keeps_the_policies_of_the_inventory(void **state)
+{
+	(void)state;
+	adopt(map, lost);
+	restore("eu", lost);
+	add_policy_in("us", "us");
+	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
+	accept(map, adding_store("found", "elsewhere", US_STORE));
+	assert_true(may_hold("found", "us"));
+	assert_false(may_hold("found", "eu"));
+}
+
+static void test_a_given_up_target_may_hold_a_policy_that_is_created_later(void **state)
+{
+	(void)state;
+	adopt(map, lost);
+	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
+	add_policy_in("us", "us");
+	delete_policy("us");
+	assert_true(has_lost_erasures(map, US_STORE, NOON));
+}
+
 static void test_an_absent_target_that_is_given_up_is_remembered(void **state)
 {
 	(void)state;
@@ -854,6 +907,10 @@ int main(void)
 		TEST(test_a_successor_distrusts_a_removed_target),
 		TEST(test_a_removed_target_loses_the_erasures_of_the_last_heir),
 		TEST(test_a_target_that_returns_gets_the_records_of_an_heir),
+		TEST(test_a_target_that_returns_serves_no_policy_that_cannot_be_an_heir),
+		TEST(test_a_target_that_returns_unsearched_awaits_its_search_again),
+		TEST(test_a_given_up_target_keeps_the_policies_of_the_inventory),
+		TEST(test_a_given_up_target_may_hold_a_policy_that_is_created_later),
 		TEST(test_an_absent_target_that_is_given_up_is_remembered),
 		TEST(test_a_given_up_target_loses_the_erasures_of_a_policy_without_an_heir),
 		TEST(test_a_given_up_target_can_be_forgotten),
