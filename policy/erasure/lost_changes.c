@@ -1,5 +1,4 @@
-/* See lost_changes.h. The map does not say which recovery fenced a node, so those of shards count too once meta has
- * been rebuilt. */
+/* See lost_changes.h. */
 #include "policy/erasure/lost_changes.h"
 
 #include "policy/map/subject.h"
@@ -20,6 +19,7 @@ static bool may_have_stored_at(const struct cluster_map *map, const struct polic
 	return !map_site(map, place, &site) || policy_may_have_stored(map, policy, &site);
 }
 
+/* The map does not say which recovery fenced a former node, so those of shards count too. */
 static bool may_have_had_lost_node(const struct cluster_map *map, uint64_t id)
 {
 	const struct policy *policy = map_policy_find(map, id);
@@ -32,7 +32,8 @@ static bool may_have_had_lost_node(const struct cluster_map *map, uint64_t id)
 	return found;
 }
 
-/* A directory can have created a subject in a home that a lost change added. */
+/* A directory can have created a subject in a home that a lost change added. A request does not show whether its key or
+ * prefix belongs to a subject, so any in a home counts. */
 static bool may_have_had_lost_directory(const struct cluster_map *map, uint64_t home)
 {
 	for (const struct map_binding *at = map->bindings; at < map->bindings + map->binding_count; at++)
@@ -46,7 +47,7 @@ bool lost_changes_concern(const struct cluster_map *map, const struct erase_requ
 {
 	for (uint32_t i = 0; meta_was_rebuilt_since(0, map->epoch) && i < request->policy_count; i++)
 		if (may_have_had_lost_node(map, request->policies[i].id) ||
-			(request->kind == ERASE_SUBJECT && may_have_had_lost_directory(map, request->policies[i].id)))
+			(request->kind != ERASE_OLD_HOME && may_have_had_lost_directory(map, request->policies[i].id)))
 			return true;
 	return false;
 }

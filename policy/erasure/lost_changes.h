@@ -15,10 +15,10 @@ static inline bool meta_was_rebuilt_since(uint64_t earlier, uint64_t current)
 	return current > earlier && current - earlier >= META_REBUILD_JUMP / 2;
 }
 
-/* Whether a recovery has fenced the node, and it is not decommissioned yet. */
+/* Whether a rebuild of meta may be what fenced the node, and it is not decommissioned yet. */
 static inline bool node_awaits_decommission(const struct map_node *node)
 {
-	return node->lost && node->state != NODE_GONE;
+	return node->lost && !node->lost_with_shard && node->state != NODE_GONE;
 }
 bool any_node_awaits_decommission(const struct cluster_map *map);
 

@@ -76,16 +76,19 @@ static void region_codec(struct codec codec, struct map_region *region)
 /* Level 1 has no lost nodes. Its clients see them as draining. */
 static void node_state_codec(struct codec codec, const struct cluster_map *map, struct map_node *node)
 {
-	enum { LOST_BIT = 0x80, ENCRYPTS_BIT = 0x40, HOST_BIT = 0x20 };
+	enum { LOST_BIT = 0x80, ENCRYPTS_BIT = 0x40, HOST_BIT = 0x20, SHARD_BIT = 0x10 };
 	const bool has_bit = map_feature(map, FEATURE_REBUILD);
 	const uint8_t encrypts_bit = map_feature(map, FEATURE_ENCRYPTION) ? ENCRYPTS_BIT : 0;
 	const uint8_t host_bit = map_feature(map, FEATURE_HOSTS) ? HOST_BIT : 0;
+	const uint8_t shard_bit = map_feature(map, FEATURE_INVENTORY) ? SHARD_BIT : 0;
 	uint8_t state = node->state;
 
 	if (node->lost && has_bit)
 		state |= LOST_BIT;
 	else if (node->lost && state < NODE_DRAINING)
 		state = NODE_DRAINING;
+	if (node->lost_with_shard)
+		state |= shard_bit;
 	if (node->encrypts)
 		state |= encrypts_bit;
 	if (node->host[0] != '\0')
@@ -94,7 +97,8 @@ static void node_state_codec(struct codec codec, const struct cluster_map *map, 
 	if (state & host_bit)
 		host_codec(codec, node->host);
 	CODEC_SET(codec, node->encrypts, (state & encrypts_bit) != 0);
-	state &= (uint8_t) ~(encrypts_bit | host_bit);
+	CODEC_SET(codec, node->lost_with_shard, (state & shard_bit) != 0);
+	state &= (uint8_t) ~(encrypts_bit | host_bit | shard_bit);
 	CODEC_SET(codec, node->lost, has_bit && (state & LOST_BIT) != 0);
 	CODEC_SET(codec, node->state, node->lost ? state ^ LOST_BIT : state);
 	CODEC_CHECK(codec, node->state <= NODE_GONE);

@@ -125,6 +125,7 @@ struct map_node {
 	bool meta_voting;	       /* in fact, as meta's leader last reported */
 	uint8_t state;		       /* enum node_state; its region's counts too */
 	bool lost;		       /* Level 2: fenced for good by a recovery from a lost quorum. */
+	bool lost_with_shard;	       /* Level 4: that recovery was of a shard, so it undid no change of the map. */
 	bool encrypts;		       /* Level 3: it has reported that it encrypts its files. Never cleared. */
 	bool away;		       /* only while a change is applied that says so; of no map that anybody sees */
 	struct ledger_head ledger;     /* the newest that it told; not a rule, so the epoch does not move with it */

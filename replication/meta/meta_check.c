@@ -500,6 +500,8 @@ static void mix_node(struct digest *digest, const struct map_node *node)
 	mix_u64(digest, node->state);
 	if (node->lost)
 		mix_u64(digest, node->id);
+	if (node->lost_with_shard)
+		mix_text(digest, "lost with a shard");
 }
 
 static void mix_formers(struct digest *digest, const struct cluster_map *map)

@@ -284,14 +284,20 @@ static bool take_stream(struct holder_search *search, const struct backup_stream
 }
 
 /* A lost rebind may have put the name under any policy in what began before meta was rebuilt. `id` is from meta's
- * counter. The schedules of the request's policies do not say when that goes. */
-static bool take_by_lost_changes(struct holder_search *search, const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
+ * counter. */
+static bool may_have_lost_changes(
+	const struct holder_search *search, const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
 {
-	const bool holds = search->lost_changes && memcmp(cluster, search->map->cluster, BACKUP_CLUSTER_SIZE) == 0 &&
-			   meta_was_rebuilt_since(id, search->map->id_next);
+	return search->lost_changes && memcmp(cluster, search->map->cluster, BACKUP_CLUSTER_SIZE) == 0 &&
+	       meta_was_rebuilt_since(id, search->map->id_next);
+}
 
-	search->undated |= holds;
-	return holds;
+static bool is_requested(const struct erase_request *request, const char *policy)
+{
+	for (uint32_t i = 0; i < request->policy_count; i++)
+		if (bytes_equal(request->policies[i].name, bytes_text(policy)))
+			return true;
+	return false;
 }
 
 /* The changes of a stream that the map has are accounted for by its backups. */
@@ -303,18 +309,27 @@ static bool take_leftover_by_lost_changes(
 	if (left->backup == 0 && policy != NULL &&
 		backup_stream_find(&search->map->backup, policy->id, target->id) != NULL)
 		return false;
-	return take_by_lost_changes(
-		search, left->stream.cluster, left->backup != 0 ? left->backup : left->stream.number);
+	if (!may_have_lost_changes(
+		    search, left->stream.cluster, left->backup != 0 ? left->backup : left->stream.number))
+		return false;
+	search->holders->strayed |= !is_requested(search->request, left->stream.policy);
+	search->undated = true;
+	return true;
 }
 
 static void add_manifest(struct holder_search *search, const struct backup_manifest *manifest)
 {
+	const bool lost = may_have_lost_changes(search, manifest->cluster, manifest->id);
 	bool holds = false;
 
-	for (uint32_t i = 0; i < manifest->policy_count; i++)
-		holds |= take_stream(search, &manifest->policies[i].stream,
-			is_earlier(search->listing, &manifest->policies[i], search->period));
-	holds = holds || take_by_lost_changes(search, manifest->cluster, manifest->id);
+	for (uint32_t i = 0; i < manifest->policy_count; i++) {
+		const struct backup_manifest_policy *part = &manifest->policies[i];
+
+		holds |= take_stream(search, &part->stream, is_earlier(search->listing, part, search->period));
+		search->holders->strayed |= lost && !is_requested(search->request, part->stream.policy);
+	}
+	search->undated |= lost && !holds; /* The schedules of the request's policies do not say when it goes. */
+	holds |= lost;
 	if (holds)
 		add(search->holders, manifest->cluster, manifest->id, false);
 	if (holds && backup_manifest_time_us(manifest) > search->newest_us)

@@ -40,6 +40,7 @@ struct backup_holders {
 	uint64_t until_us;				     /* As in struct erase_backups. */
 	bool foreign; /* The target has a backup that another cluster made, whatever its policies are. */
 	bool deleted; /* One of the counted backups has a policy that no longer exists. */
+	bool strayed; /* A lost map change may have put the name in a backup of a policy that the request omits. */
 };
 
 /* A backup of one of the request's policies counts if its scan began before `erased_us`, even if it never ended. So

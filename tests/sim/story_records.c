@@ -44,12 +44,13 @@ static bool waiting(struct world *world, uint64_t since_ns, bool done, const cha
 
 #define AWAIT(world, done, what) for (const uint64_t since_ns = (world)->now_ns; waiting(world, since_ns, done, what);)
 
-static const struct message_reply *ask(struct world *world, uint64_t node, const char *verb, const struct packer *body)
+static const struct message_reply *ask(struct world *world, const struct peer_identity *who, uint64_t node,
+	const char *verb, const struct packer *body)
 {
 	const struct message request = { .kind = MESSAGE_ADMIN,
 		.admin = { .verb = bytes_text(verb), .body = pack_result(body) } };
 	const struct message_reply *reply =
-		found_request(world, story_slot_of(world, node), &world->admin, &request, WORLD_SECOND);
+		found_request(world, story_slot_of(world, node), who, &request, WORLD_SECOND);
 
 	return reply != NULL && reply->status == STATUS_OK ? reply : NULL;
 }
@@ -65,6 +66,7 @@ static const struct map_shard *home_shards(const struct world *world, uint32_t *
 /* --- making records --- */
 
 struct erasure_polls {
+	struct peer_identity who;
 	struct erase_request request;
 	struct bytes encoded;
 	struct erase_query query;
@@ -88,7 +90,8 @@ static bool all_confirm(struct world *world, struct erasure_polls *polls)
 
 		pack_init(&packer, body, sizeof(body));
 		erase_poll_encode(polls->encoded, polls->starts[i], &polls->query, &packer);
-		const struct message_reply *reply = ask(world, polls->request.nodes[i].id, ERASE_VERB, &packer);
+		const struct message_reply *reply =
+			ask(world, &polls->who, polls->request.nodes[i].id, ERASE_VERB, &packer);
 
 		if (reply != NULL && erase_answer_decode(reply->detail, &answer) == STATUS_OK)
 			polls->starts[i] = answer.start;
@@ -106,14 +109,25 @@ static bool all_confirm(struct world *world, struct erasure_polls *polls)
 	return all;
 }
 
+static void request_as(struct erasure_polls *polls, const struct peer_identity *who)
+{
+	static uint8_t encoded[2048];
+	struct packer packer;
+
+	polls->who = *who;
+	polls->request.requester_name = bytes_text(polls->who.name);
+	polls->request.requester_place = bytes_text(polls->who.place.text);
+	pack_init(&packer, encoded, sizeof(encoded));
+	erase_request_encode(&polls->request, &packer);
+	polls->encoded = pack_result(&packer);
+}
+
 /* The result lasts until the next call. */
 static struct erasure_polls *plan_erasure(struct world *world, uint64_t policy, bool no_receipt)
 {
 	static struct erasure_polls polls;
-	static uint8_t encoded[2048];
 	static char key[16];
 	const struct cluster_map *map = world_newest_map(world);
-	struct packer packer;
 
 	snprintf(key, sizeof(key), PREFIX "%u", run.erased_count);
 	const struct erase_target target = { .kind = ERASE_KEY,
@@ -127,10 +141,7 @@ static struct erasure_polls *plan_erasure(struct world *world, uint64_t policy, 
 		.stored = world->backups->targets[TARGET_EU].down_until_ns == 0 };
 	if (erase_plan(map, &target, &polls.request) != STATUS_OK)
 		abort();
-	polls.request.requester_name = bytes_text(world->admin.name);
-	pack_init(&packer, encoded, sizeof(encoded));
-	erase_request_encode(&polls.request, &packer);
-	polls.encoded = pack_result(&packer);
+	request_as(&polls, &world->admin);
 	run.erased[run.erased_count++] = polls.request.name_hash;
 	return &polls;
 }
@@ -148,26 +159,24 @@ static void erase_key(struct world *world)
 	erase_key_in(world, map_binding_of(world_newest_map(world), bytes_text(PREFIX))->policy);
 }
 
-static bool has_imported(struct world *world, const struct packer *request)
+static bool has_imported(struct world *world, uint64_t id, const struct packer *request)
 {
-	uint32_t count;
-	const struct map_shard *shard = home_shards(world, &count);
-	const struct message_reply *reply = ask(world,
+	const struct map_shard *shard = map_shard_find(world_newest_map(world), id);
+	const struct message_reply *reply = ask(world, &world->admin,
 		shard->replicas[prng_below(&world->faults, shard->replica_count)].node, RESTORE_VERB_RECORDS, request);
 
 	return reply != NULL && bytes_equal(reply->detail, bytes_of("\1", 1));
 }
 
 /* As a restore does. They are more than one read returns. */
-static void import_records(struct world *world, unsigned first, unsigned end)
+static void import_records(struct world *world, uint64_t shard, unsigned first, unsigned end)
 {
 	static uint8_t body[1 + 8 + RECORDS_STEP_SIZE_MAX];
 	struct packer packer;
-	uint32_t count;
 
 	pack_init(&packer, body, sizeof(body));
 	pack_u8(&packer, RECORDS_IMPORT);
-	pack_u64(&packer, home_shards(world, &count)->id);
+	pack_u64(&packer, shard);
 	pack_u8(&packer, RECORDS_ADD);
 	for (unsigned i = first; i < end; i++)
 		erasure_record_pack(&(struct exclusion_record){ .item = { .kind = EXCLUSION_KEY,
@@ -175,7 +184,7 @@ static void import_records(struct world *world, unsigned first, unsigned end)
 									.version = i + 1,
 									.origin = ancestor } },
 			bytes_of(NULL, 0), &packer);
-	AWAIT(world, has_imported(world, &packer), "an import");
+	AWAIT(world, has_imported(world, shard, &packer), "an import");
 }
 
 /* --- changing the map --- */
@@ -351,10 +360,12 @@ static void skip_days(struct world *world, int64_t days)
 
 static void outlast_shards(struct world *world)
 {
+	uint32_t count;
+
 	bind_to(world, "first");
 	erase_key(world);
-	import_records(world, 0, INHERITED - 1);
-	import_records(world, 1, INHERITED);
+	import_records(world, home_shards(world, &count)->id, 0, INHERITED - 1);
+	import_records(world, home_shards(world, &count)->id, 1, INHERITED);
 	resize_to(world, 2);
 	while (run.erased_count < ERASED_MAX / 2 && world->failure[0] == '\0')
 		erase_key(world);
@@ -532,6 +543,19 @@ static uint64_t records_in_all_replicas(const struct world *world)
 	return count;
 }
 
+/* Gives each shard that has records a later one, which no backup needs. */
+static void add_obsolete_records(struct world *world)
+{
+	for (unsigned slot = 0; slot < world->node_count; slot++) {
+		for (size_t i = 0; i < node_hosted_slots(world->nodes[slot].node); i++) {
+			const struct hosted *hosted = node_hosted_at(world->nodes[slot].node, i);
+
+			if (hosted != NULL && driver_records(hosted->driver)->count > 0)
+				import_records(world, hosted->group, 0, 1);
+		}
+	}
+}
+
 /* Erases a key of a new policy and deletes that, while the target is down or removed. Returns the policy's ID. */
 static uint64_t miss_an_erasure(struct world *world, bool removes)
 {
@@ -558,7 +582,10 @@ static void play_heir(struct world *world)
 	(void)miss_an_erasure(world, false);
 	const uint64_t inherited = records_in_all_replicas(world);
 
+	add_obsolete_records(world);
 	skip_days(world, 31);
+	if (records_in_all_replicas(world) > inherited)
+		world_fail(world, "an inherited record keeps an heir from pruning later ones");
 	if (inherited == 0 || records_in_all_replicas(world) < inherited)
 		world_fail(world, "an heir drops a record for a target that it cannot list");
 	if (world->failure[0] != '\0')
@@ -684,6 +711,19 @@ static void decommission_fenced(struct world *world)
 	story_wait_ms(world, 5000);
 }
 
+/* No node is told the key, so its exclusion counts only for the policy. */
+static const struct erasure_polls *erase_key_as_client(struct world *world, uint64_t policy)
+{
+	struct erasure_polls *polls = plan_erasure(world, policy, false);
+	struct peer_identity client = world->nodes[story_slot_of(world, polls->request.nodes[0].id)].who;
+
+	client.role = PEER_CLIENT;
+	polls->query.known = bytes_text(PREFIX);
+	request_as(polls, &client);
+	AWAIT(world, all_confirm(world, polls), "a client's erasure");
+	return polls;
+}
+
 static void play_lost(struct world *world, enum lost_change change)
 {
 	struct sim_target *us = &world->backups->targets[TARGET_US];
@@ -717,6 +757,8 @@ static void play_lost(struct world *world, enum lost_change change)
 		world_fail(world, "a receipt is wrong about what the searched target holds");
 	if (holdings_of(world, TARGET_US).distinct != (change == LOST_NOTHING ? 0 : run.erased_count))
 		world_fail(world, "the searched target has the wrong exclusions");
+	if (erase_key_as_client(world, policy)->us.excluded != (change == LOST_WIDENING))
+		world_fail(world, "a receipt is wrong about whether one policy's exclusion covers the searched target");
 	backup_memory_clear(&us->memory);
 	world->silent = 0;
 }

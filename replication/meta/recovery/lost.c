@@ -60,6 +60,8 @@ static bool apply_shard_recover(
 	*changed = abort_moves(map, change->recovered_shard, change->now_us) || count > 0;
 	if (count > 0)
 		meta_replace_lost(map, marked[0]->id, change->now_us);
+	for (unsigned i = 0; i < count; i++)
+		marked[i]->lost_with_shard = map_feature(map, FEATURE_INVENTORY);
 	return true;
 }
 

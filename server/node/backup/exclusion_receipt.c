@@ -143,6 +143,8 @@ static const char *problem_of(const struct exclusion_doubts *doubts, const struc
 		return doubts->always;
 	if (doubts->foreign != NULL && (holders == NULL || holders->foreign))
 		return doubts->foreign;
+	if (doubts->strayed != NULL && (holders == NULL || holders->strayed))
+		return doubts->strayed;
 	return holders == NULL || holders->deleted ? doubts->deleted : NULL;
 }
 

@@ -107,6 +107,7 @@ struct exclusion_doubts {
 	const char *always;
 	const char *foreign; /* If the target has backups that another cluster made. */
 	const char *deleted; /* If it has backups of a policy that no longer exists. */
+	const char *strayed; /* If a lost map change may have put the name in its backups of another policy. */
 };
 /* Appends the target's entry of policy/erasure/backups.h. False if its listing is not there yet. */
 bool exclusion_request_report(struct node *node, const struct erase_request *request, uint64_t target,

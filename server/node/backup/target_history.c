@@ -142,10 +142,13 @@ static void add_lost_streams(const struct search *search)
 static enum status check_undamaged(const struct search *search, struct backup_error *error)
 {
 	for (size_t i = 0; i < search->listing.damaged_count; i++) {
-		if (is_own(search, search->listing.damaged[i].cluster)) {
-			*error = search->listing.damaged[i].error;
-			return STATUS_CORRUPT;
-		}
+		const struct backup_damaged *damaged = &search->listing.damaged[i];
+		const struct backup_label label = backup_label_of(damaged->cluster, damaged->id);
+
+		if (is_own(search, damaged->cluster))
+			return backup_fail(error, STATUS_CORRUPT,
+				"backup %s is damaged (%s); repair it, or delete it with `domctl backup prune %s`",
+				label.text, damaged->error.text, label.text);
 	}
 	return STATUS_OK;
 }

@@ -128,6 +128,26 @@ static void nodes_fenced_with_meta_confirm_if_one_could_have_the_data(void **sta
 	assert_null(erase_request_node(&newer, us_node));
 }
 
+static void a_lost_directory_concerns_the_keys_of_its_subjects(void **state)
+{
+	(void)state;
+	map->feature_level = FEATURE_NEWEST;
+	map->bindings[map->binding_count++] = (struct map_binding){ .prefix = "cust/",
+		.prefix_size = 5,
+		.subject = SUBJECT_BY_SEGMENT,
+		.among_count = 1,
+		.among = { eu },
+		.directory = us };
+	map->nodes[1].lost = true;
+	map->epoch += META_REBUILD_JUMP;
+	expect_us_node_needed();
+	target.kind = ERASE_PREFIX;
+	expect_us_node_needed();
+	map->nodes[1].lost_with_shard = true;
+	assert_int_equal(erase_plan(map, &target, &newer), STATUS_OK);
+	assert_null(erase_request_node(&newer, us_node));
+}
+
 static void formerly_allowed_places_confirm(void **state)
 {
 	(void)state;
@@ -266,6 +286,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(only_allowed_places_confirm_and_no_key_is_sent, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			nodes_fenced_with_meta_confirm_if_one_could_have_the_data, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_lost_directory_concerns_the_keys_of_its_subjects, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(formerly_allowed_places_confirm, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_full_history_involves_every_node, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_rebind_adds_its_source_and_is_awaited, set_up, tear_down),

@@ -368,15 +368,18 @@ static void test_map_with_inventory(void **state)
 
 	(void)state;
 	map->feature_level = FEATURE_INVENTORY;
+	FILL(map->regions, map->region_count, { REGION });
+	FILL(map->nodes, map->node_count, { NODE, .lost = true, .lost_with_shard = true });
 	FILL(map->backup.targets, map->backup.target_count,
 		{ TARGET, .identity = "identity", .times_readded = 14, .lost_after_epoch = 18 });
 	FILL(map->feeds, map->feed_count, { FEED });
 	map->feeds[0].lost = true;
 	FILL(map->lineage.at, map->lineage.count, { "a", "first", 11, 12, 13 });
 	FILL(inventory->targets, inventory->target_count, { "u", "file:///u", { "us" }, "print", "identity" });
-	FILL(inventory->policies, inventory->policy_count, { "p", 1, true, true, "a" });
+	FILL(inventory->policies, inventory->policy_count, { "p", 1, true, true, false, true, "a" });
 	FILL(inventory->feeds, inventory->feed_count, { { FEED }, "p" });
-	FILL(inventory->removed.at, inventory->removed.count, { "r", "print", "identity", "history", 15, 16 });
+	FILL(inventory->removed.at, inventory->removed.count,
+		{ "r", "print", "identity", "history", 15, 16, 19, true });
 	inventory->removed.lost_us = 17;
 	golden_check("map-with-inventory", &map_block_format, &block, false);
 }

@@ -335,6 +335,31 @@ static void test_only_a_search_since_the_rebuild_of_meta_counts(void **state)
 	free(map);
 }
 
+static bool receipts_wait_after_a_shard_recovery(uint8_t feature_level)
+{
+	struct cluster_map *map = targeted();
+	const struct change recovery = { .kind = CHANGE_SHARD_RECOVER,
+		.recovered_shard = map->shards[0].id,
+		.away_count = 1,
+		.away = { map->nodes[1].id } };
+
+	map->feature_level = feature_level;
+	assert_int_equal(apply(map, &recovery).status, STATUS_OK);
+	map = reopened(map);
+	assert_true(map->nodes[1].lost);
+	const bool waits = any_node_awaits_decommission(map);
+
+	free(map);
+	return waits;
+}
+
+static void test_a_node_fenced_with_a_shard_has_no_lost_changes(void **state)
+{
+	(void)state;
+	assert_false(receipts_wait_after_a_shard_recovery(FEATURE_INVENTORY));
+	assert_true(receipts_wait_after_a_shard_recovery(FEATURE_LINEAGE)); /* That map cannot tell. */
+}
+
 static void test_a_binding_switch_discards_the_cut(void **state)
 {
 	(void)state;
@@ -603,6 +628,7 @@ int main(void)
 		cmocka_unit_test(test_new_rules_discard_the_cut),
 		cmocka_unit_test(test_a_rebuilt_meta_supersedes_lost_rules),
 		cmocka_unit_test(test_only_a_search_since_the_rebuild_of_meta_counts),
+		cmocka_unit_test(test_a_node_fenced_with_a_shard_has_no_lost_changes),
 		cmocka_unit_test(test_a_binding_switch_discards_the_cut),
 		cmocka_unit_test(test_a_rebound_key_adds_only_its_new_policy),
 		cmocka_unit_test(test_a_history_for_other_bindings_is_not_believed),

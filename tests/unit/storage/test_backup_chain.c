@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
+#include "policy/erasure/lost_changes.h"
 #include "storage/backup/clock_marks.h"
 #include "storage/backup/commit.h"
 #include "storage/backup/exclusion.h"
@@ -545,6 +546,34 @@ static void test_a_receipt_counts_objects_without_a_manifest(void **state)
 	assert_string_equal(holders_at(24), "aa000000-20 bb000000-50 ");
 }
 
+/* For an erasure in policy "eu", which the map lacks, so that any rebuild of meta concerns it. */
+static bool may_have_strayed(uint64_t meta_jump)
+{
+	static struct cluster_map map = { .cluster = { 0xaa } };
+	static struct erase_request request = { .policy_count = 1 };
+	struct backup_listing listing;
+	struct backup_holders holders;
+
+	map.epoch = map.id_next = 100 + meta_jump;
+	request.policies[0].name = bytes_text("eu");
+	assert_int_equal(backup_listing_load(store, &catalog, &listing, &error), STATUS_OK);
+	backup_holders_find(&listing, &(struct backup_leftovers){ 0 }, &map, &(struct backup_target){ 0 }, &request,
+		US(100), US(200), &holders);
+	backup_listing_clear(&listing);
+	return holders.strayed;
+}
+
+static void test_a_lost_change_may_have_put_a_name_in_another_policy(void **state)
+{
+	(void)state;
+	back_up(20, 0);
+	assert_false(may_have_strayed(META_REBUILD_JUMP));
+	snprintf(stream.policy, sizeof(stream.policy), "lost-home");
+	back_up(40, 0);
+	assert_true(may_have_strayed(META_REBUILD_JUMP));
+	assert_false(may_have_strayed(0));
+}
+
 static void test_a_receipt_counts_a_base_whose_versions_are_ahead(void **state)
 {
 	(void)state;
@@ -1067,6 +1096,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_clock_mark_outlasts_a_copy_and_a_prune, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_only_an_unbroken_archive_of_a_wrong_clock_is_uneven, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_lost_change_may_have_put_a_name_in_another_policy, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_receipt_counts_a_base_whose_versions_are_ahead, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

@@ -26,9 +26,14 @@ static const char other_homes[] =
 	"that may write every home, or run `domctl subject erase --wait` with an admin certificate in --certs too";
 static const char old_client[] = "it has backups of another cluster, and this client is too old to exclude a subject "
 				 "from them; repeat the erasure with a current domctl or library";
-static const char unsearched[] = "it has not been searched since meta was recovered; decommission the fenced nodes, "
-				 "and repeat the erasure when a "
-				 "node can read the target";
+static const char strayed[] =
+	"its backups from before meta was recovered may have the name in another policy; prune them, or for a "
+	"subject run `domctl subject erase --wait` with an admin certificate in --certs too";
+static const char unsearched[] =
+	"it has not been searched since meta was recovered; decommission the fenced nodes, run `domctl backup prune "
+	"ID` for any backup that `domctl backup list` shows as damaged, and repeat the erasure";
+static_assert(sizeof(strayed) <= ERASE_BACKUP_TEXT_MAX && sizeof(unsearched) <= ERASE_BACKUP_TEXT_MAX,
+	"a receipt has the whole text");
 
 /* An erasure of a former home deletes nothing that the move's exclusion does not cover. */
 static bool has_own_exclusion(const struct node *node, const struct erase_poll *poll)
@@ -345,6 +350,8 @@ static struct exclusion_doubts doubts_of(const struct node *node, const struct e
 
 	if (counts_everywhere(node, poll) || poll->vouched_ns != 0 || home_decides)
 		return doubts;
+	if (lost_changes_concern(map, request))
+		doubts.strayed = strayed;
 	for (uint32_t i = 0; i < request->policy_count; i++) {
 		if (poll->writable[i] || erase_is_only_directory(map, &poll->query, request->policies[i].id))
 			continue;
