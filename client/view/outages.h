@@ -27,8 +27,8 @@ bool outage_of_policy(
  * says so and returns true. */
 bool outage_of_eviction(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard,
 	struct text *text);
-/* Likewise if a running operation is held up: meta or a policy that it involves has no quorum, or a replica cannot move
- * to its new node. */
+/* Appends the cause and returns true if a running operation is held up: meta or a policy that it involves has no
+ * quorum, or a replica cannot move to its new node. */
 bool outage_of_operation(const struct cluster_map *map, const struct statuses *statuses,
 	const struct map_operation *operation, struct text *text);
 

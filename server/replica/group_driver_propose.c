@@ -151,7 +151,8 @@ void driver_propose(
 	if (status == STATUS_OK && command->kind == COMMAND_FENCE && driver->fence_count >= FENCES_MAX &&
 		!driver_fence_of(driver, command->operation))
 		status = STATUS_BUSY;
-	/* No transaction ages by versions that stand still, so each retry of the fence would renew its drain. */
+	/* While versions are ahead of the clock, they do not show a transaction's age, so each retry of the fence would
+	 * restart the drain. */
 	if (status == STATUS_OK && command->kind == COMMAND_FENCE && needs_clock(driver, time) &&
 		HOOKS_ANY(fence_is_stuck, driver, command, time.now_ns))
 		status = STATUS_LOCKED;
