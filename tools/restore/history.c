@@ -162,7 +162,8 @@ static int fail_unclear(
 			: "another cluster has erased or moved keys of this backup, and it is unclear whether that "
 			  "counts",
 		"pass --history ID with the cluster that last served the applications; the erasures of the others are "
-		"ignored, except those of its ancestors; if that cluster still serves, restore into it instead",
+		"ignored, except those of its ancestors; if that cluster still serves and this is no drill, restore "
+		"into it instead",
 		"the choices are %s", describe(clusters, choices));
 }
 
