@@ -187,7 +187,7 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Shards led by this node that have dropped unacknowledged changes")                                    \
 	X(FEED_EVENTS, "feed_events", COUNTER, "", "", "Events sent to the consumers of feeds, including repeats")     \
 	X(ENCRYPTION_STATE, "encryption_state", GAUGE, "", "state",                                                    \
-		"Always 1. state: off, waiting (for an upgrade or a policy's key), on")                           \
+		"Always 1. state: off, waiting (for an upgrade or a policy's key), on")                                \
 	X(ENCRYPTION_BYTES, "encryption_bytes", GAUGE, "bytes", "key",                                                 \
 		"Stored data by the key that protects it; none without `encryption.key`. key: active, older, plain")   \
 	X(ENCRYPTION_KEY_AGE, "encryption_key_age_seconds", GAUGE, "seconds", "",                                      \
