@@ -1,5 +1,5 @@
-/* Homes that `cluster restore` has yet to bring back. A restore rebuilds a directory from its homes, so until then the
- * directory cannot tell that a subject or alias does not exist, nor the home that a subject has no keys. Pure. */
+/* Homes that `cluster restore` has yet to bring back. Until such a home is restored, a subject or alias that the
+ * cluster lacks may be in the home's backups, so it must be neither reported as absent nor created. Pure. */
 #ifndef DOMICILE_POLICY_MAP_AWAITED_H
 #define DOMICILE_POLICY_MAP_AWAITED_H
 
