@@ -75,6 +75,9 @@ static bool wanted(const struct group *group, uint64_t replica)
 		return false;
 	if (!fit_for_lease(group, now->at[membership_find(now, replica)].node))
 		return false;
+	/* Its node still renews the lease, so an idle group's next write would have to wait until that is withheld. */
+	if (group_member_closed(group, replica))
+		return false;
 	const struct membership *next = &group->change_wanted;
 	return !group->change_waiting || (is_responder(next, replica) && !leaves(group, next));
 }

@@ -660,6 +660,38 @@ static void test_no_word_stops_a_replica(void **state)
 	cluster_free(cluster);
 }
 
+static void tell_leader(struct cluster *cluster, const struct roles *of, enum liveness_change change)
+{
+	struct group_event event = { .kind = GROUP_PEER };
+
+	event.peer.node = member_of(of->responder + 1, ROLE_VOTER).node;
+	event.peer.change = change;
+	step(cluster, of->leader, &event);
+}
+
+/* A locked replica answers nothing, while its node keeps renewing the leases of all groups. */
+static void test_an_idle_group_ends_the_lease_of_a_locked_replica(void **state)
+{
+	(void)state;
+	struct roles of;
+	struct cluster *cluster = settled(1, &of);
+	const uint64_t commit = status_of(cluster, of.leader).commit;
+
+	wire.hold_from[of.responder] = commit + 1;
+	wire.no_grants[of.responder] = true;
+	tell_leader(cluster, &of, LIVENESS_CLOSED);
+	run_ms(cluster, 3000);
+	propose(cluster, of.leader, 1);
+	run_ms(cluster, 20);
+	assert_int_equal(status_of(cluster, of.leader).commit, commit + 1);
+
+	memset(&wire, 0, sizeof(wire));
+	tell_leader(cluster, &of, LIVENESS_REOPENED);
+	run_ms(cluster, 1500);
+	assert_true(may_read(cluster, of.responder));
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -687,6 +719,7 @@ int main(void)
 		cmocka_unit_test(test_an_origin_commits_up_to_its_own_entry),
 		cmocka_unit_test(test_notes_count_after_the_no_op),
 		cmocka_unit_test(test_no_word_stops_a_replica),
+		cmocka_unit_test(test_an_idle_group_ends_the_lease_of_a_locked_replica),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
