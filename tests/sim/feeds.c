@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/time_units.h"
+#include "replication/group/hlc.h"
 #include "tests/sim/feed_app.h"
 #include "tests/sim/feed_rows.h"
 
@@ -180,6 +181,12 @@ void feeds_operate(struct world *world, const char *prefix)
 	add_random(world);
 }
 
+/* Marks only rise, so none can follow one that was given while most clocks were ahead. */
+static bool has_future_mark(const struct world *world, const struct feed_app *app)
+{
+	return world->knobs.clock_jumps && app->marked_ns != 0 && hlc_wall_us(app->index.mark) > world_wall_us(world);
+}
+
 const char *feeds_unsettled(struct world *world)
 {
 	if (!world->knobs.feeds)
@@ -189,8 +196,10 @@ const char *feeds_unsettled(struct world *world)
 			return "a feed is never created";
 		if (feed_rows_dropped(world, feeds.apps[i]->index.feed.id))
 			return "a feed never reports its loss";
-		if (!feeds.apps[i]->caught_up || feeds.apps[i]->marked_ns <= feeds.faulty_ns)
-			return "a feed never catches up, or gives no marks";
+		if (!feeds.apps[i]->caught_up)
+			return "a feed never catches up";
+		if (feeds.apps[i]->marked_ns <= feeds.faulty_ns && !has_future_mark(world, feeds.apps[i]))
+			return "a feed gives no marks";
 	}
 	if (abandoned_feed() != NULL)
 		return "a feed is never deleted";
