@@ -306,7 +306,7 @@ enum subject_step_kind {
 	SUBJECT_STEP_PIN = 1,
 	SUBJECT_STEP_SET_HOME,
 	SUBJECT_STEP_REMOVE, /* Deletes the entry. Up to here, steps go to the directory. */
-	SUBJECT_STEP_COPY,
+	SUBJECT_STEP_COPY,   /* Level 4: `home` is the map epoch of the last recovery of any home, or 0. */
 	SUBJECT_STEP_OPEN,
 	SUBJECT_STEP_DISCARD, /* Removes every copy with a lower generation. */
 	SUBJECT_STEP_REVOKE,  /* Ensures that a copy never opens. Answered END if it has. */

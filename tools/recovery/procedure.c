@@ -445,7 +445,7 @@ static bool prepare_order(struct recovery *recovery, struct recovery_target *tar
 	return true;
 }
 
-/* AL11: clients learn of a home's recovery from its replies, so its node needs the map that records it. */
+/* AL11: a rebuilt home refuses maps from before its recovery, so its node needs the map that records it. */
 static bool await_recorded(struct recovery *recovery, const struct recovery_target *target, uint64_t epoch)
 {
 	const struct map_shard *shard = map_shard_find(recovery->map, target->group);

@@ -93,6 +93,9 @@ static struct outcome record_and_rebuild(struct node *node, struct hosted *hoste
 		.version = order->version,
 		.reconciles = map_feature(node_map_in_force(node), FEATURE_RECONCILE),
 		.suspends = is_empty_directory(node, hosted) && may_suspend(node) };
+	if (hosted != node_meta(node)) /* AL11: whoever reads a home's aliases must know of its recovery. */
+		rebuild.write_epoch =
+			recovered_homes_epoch_of(&node_map_in_force(node)->recovered_homes, hosted->policy);
 	if (!driver_can_rebuild(hosted->driver))
 		return PENDING;
 	enum status status = node_ledger_rebuilt(node, hosted, last, order->base.index);

@@ -137,8 +137,10 @@ static const struct map_shard *address_step(const struct job *job, const struct 
 	step->key = subject_row_key(subject, home != 0 ? SUBJECT_ROW_MARKER : SUBJECT_ROW_ENTRY, key);
 	if (step->kind == SUBJECT_STEP_COPY || step->kind == SUBJECT_STEP_OPEN)
 		step->version = driver_version_max(hosted->driver);
-	if (step->kind == SUBJECT_STEP_COPY)
+	if (step->kind == SUBJECT_STEP_COPY) {
 		step->round = job->round;
+		step->home = recovered_homes_last_epoch(&map->recovered_homes);
+	}
 	if (step->kind == SUBJECT_STEP_OPEN)
 		step->home = newest_feed(hosted);
 	if (step->kind == SUBJECT_STEP_REMOVE && serves_feeds(job))

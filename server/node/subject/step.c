@@ -10,6 +10,7 @@
 #include "server/node/subject/runner.h"
 #include "server/node/subject/subject_jobs.h"
 #include "server/node/placement/move_room.h"
+#include "server/node/placement/moves.h"
 #include "server/node/reply.h"
 #include "server/replica/recovery/rebuild.h"
 #include "storage/backup/exclusion_record.h"
@@ -178,7 +179,8 @@ static enum subject_row row_of_step(const struct message_subject_step *step)
 
 static bool names_home(const struct message_subject_step *step)
 {
-	return step->kind == SUBJECT_STEP_SET_HOME || (step->kind != SUBJECT_STEP_OPEN && step->home != 0);
+	return step->kind == SUBJECT_STEP_SET_HOME ||
+	       (step->kind != SUBJECT_STEP_OPEN && step->kind != SUBJECT_STEP_COPY && step->home != 0);
 }
 
 /* Whether, by this node's map, the sender holds a home of the subject and this shard is where the row belongs.
@@ -213,6 +215,17 @@ static enum status check_route(
 	return check_data(map, &checked->subject, step);
 }
 
+/* AL11: a copy may have an alias that a recovery brought back. So this shard first logs that it refuses maps from
+ * before that recovery, as in old_fences.h. Returns the answer to the step, which its sender repeats. */
+static enum status log_recovery(struct node *node, struct hosted *hosted, uint64_t epoch)
+{
+	if (recovered_homes_last_epoch(&node_map_in_force(node)->recovered_homes) < epoch)
+		return STATUS_STALE_MAP;
+	moves_propose_unread(node, hosted, &(struct command){ .kind = COMMAND_UNFENCE, .map_epoch = epoch }, 0);
+	node_touch(node, hosted);
+	return STATUS_BUSY;
+}
+
 static enum status check_step(
 	struct node *node, uint64_t from, const struct message_subject_step *step, struct checked_step *checked)
 {
@@ -232,6 +245,8 @@ static enum status check_step(
 		return STATUS_BUSY;
 	if (step->kind == SUBJECT_STEP_COPY && move_room_lacking_node(node, hosted, step->data.size > 0) != 0)
 		return STATUS_NO_SPACE;
+	if (step->kind == SUBJECT_STEP_COPY && driver_write_epoch(hosted->driver) < step->home)
+		return log_recovery(node, hosted, step->home);
 	checked->awaits_ledger = step->data.size > 0 && !shard_call_record_arrival(node, hosted, 0, source, from);
 	return checked->awaits_ledger ? STATUS_BUSY : STATUS_OK;
 }

@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "replication/group/hlc.h"
+#include "server/replica/apply.h"
 #include "server/replica/backup/archive_marks.h"
 #include "server/replica/divergence.h"
 #include "server/replica/feature.h"
@@ -59,6 +60,9 @@ static void put_state(struct driver *driver, const struct driver_rebuild *rebuil
 	/* The term history starts afresh, or a survivor with a conflicting log would report a divergence. */
 	divergence_delete_terms(batch);
 	archive_break(driver, batch, rebuild->base.index);
+	if (rebuild->write_epoch != 0)
+		state_unfence(
+			driver, batch, &(struct command){ .kind = COMMAND_UNFENCE, .map_epoch = rebuild->write_epoch });
 	if (rebuild->suspends)
 		state_put_fence(batch, &(struct command){ .kind = COMMAND_FENCE,
 					       .operation = CHECK_FENCE_ID,

@@ -17,6 +17,7 @@ bool driver_can_rebuild(const struct driver *driver);
 struct driver_rebuild {
 	struct log_position base; /* Above the replica's term and last index. */
 	uint64_t map_epoch;	  /* Of the map that the new membership is based on. */
+	uint64_t write_epoch;	  /* Every replica refuses requests by older maps from now on. May be 0. */
 	uint64_t version;	  /* New versions are above this one. */
 	struct bytes map;	  /* Meta only: the encoded map that replaces its state. */
 	bool reconciles;	  /* The cluster has FEATURE_RECONCILE. */

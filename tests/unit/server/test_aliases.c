@@ -443,6 +443,26 @@ static void test_aliases_follow_moves_and_erasures(void **state)
 	}
 }
 
+/* AL11. A replica of the new home that lacks the recovery's map would confirm an alias that was revived. */
+static void test_a_move_makes_its_destination_refuse_maps_from_before_a_recovery(void **state)
+{
+	const struct bytes name = bytes_text("seg/revived");
+	const struct change recovery = { .kind = CHANGE_SHARD_RECOVER, .recovered_shard = shard_of("west", name)->id };
+	const struct driver *destination = node_hosted(server->node, shard_of("east", name)->id)->driver;
+
+	(void)state;
+	assert_int_equal(set("revived@r", "seg/revived"), DOM_OK);
+	assert_int_equal(outcome(client_change(admin, &recovery, 5000)), DOM_OK);
+	UNTIL(map()->recovered_homes.count == 1);
+	const uint64_t epoch = recovered_homes_last_epoch(&map()->recovered_homes);
+
+	assert_true(driver_write_epoch(destination) < epoch);
+	assert_int_equal(outcome(dom_subject_move(client, text("seg/revived"), "east", NULL)), DOM_OK);
+	assert_int_equal(outcome(dom_subject_wait(client, text("seg/revived"), NULL)), DOM_OK);
+	assert_int_equal(driver_write_epoch(destination), epoch);
+	assert_resolves("revived@r", "seg/revived", "east");
+}
+
 static void test_a_list_is_complete_and_sorted(void **state)
 {
 	enum { COUNT = 3 * DOM_TXN_ALIASES_MAX };
@@ -673,6 +693,7 @@ int main(void)
 		cmocka_unit_test(test_the_directory_and_the_map_confirm_no_guess),
 		cmocka_unit_test(test_other_requests_cannot_touch_the_rows),
 		cmocka_unit_test(test_bad_input),
+		cmocka_unit_test(test_a_move_makes_its_destination_refuse_maps_from_before_a_recovery),
 		cmocka_unit_test(test_a_list_is_complete_and_sorted),
 		cmocka_unit_test(test_aliases_work_with_many_bindings),
 		cmocka_unit_test(test_lookups_obey_the_rate_limit),

@@ -1,5 +1,6 @@
 /* Replicas with real journals and engines whose directory is rolled back, with and without anyone noticing. */
 #include "server/replica/recovery/polling.h"
+#include "server/replica/recovery/rebuild.h"
 #include "tests/unit/server/driver_cluster.h"
 
 static struct cluster cluster;
@@ -371,6 +372,23 @@ static void test_floor_held_only_by_a_witness(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* AL11 */
+static void test_rebuilt_state_refuses_older_maps(void **state)
+{
+	const struct driver_rebuild rebuild = {
+		.base = { .index = 1000, .term = 1000 }, .map_epoch = 9, .write_epoch = 8
+	};
+
+	(void)state;
+	cluster_run(&cluster, 1000);
+	stop(keeper);
+	stop(victim);
+	assert_int_equal(driver_rebuild(replica(laggard), &rebuild, cluster.time), STATUS_OK);
+	stop(laggard);
+	start(laggard);
+	assert_int_equal(driver_write_epoch(replica(laggard)), rebuild.write_epoch);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -385,6 +403,7 @@ int main(void)
 		TEST(test_committed_entries_are_not_truncated),
 		TEST(test_committed_entries_survive_a_snapshot),
 		TEST(test_returning_replica_is_not_elected),
+		TEST(test_rebuilt_state_refuses_older_maps),
 		TEST(test_reused_term_in_an_append),
 		TEST(test_reused_term_in_a_snapshot),
 		TEST(test_snapshot_for_a_follower_with_a_higher_term),
