@@ -5,6 +5,7 @@
 #include "policy/access/evaluate.h"
 #include "policy/prefix_lint.h"
 #include "tools/access/edit.h"
+#include "tools/cli/advice.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
@@ -166,7 +167,7 @@ static void warn_of_remaining_rights(const struct rights_command *command)
 
 	if (access_any_under(&caller, command->flags, owned(&command->prefix)))
 		fprintf(stderr, "warning: other grants still give %s such rights; see `domctl access list %s`\n",
-			command->principal, command->principal);
+			command->principal, shell_word(command->principal).text);
 	for (uint32_t i = 0; principal_region(principal).size == 0 && i < table->principal_count; i++) {
 		const struct bytes other = access_table_principal(table, &table->entries[i]).name;
 

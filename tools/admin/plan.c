@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "policy/placement/placement.h"
 #include "policy/placement/plan.h"
+#include "tools/cli/advice.h"
 #include "tools/cli/errors.h"
 #include "tools/admin/fields.h"
 #include "tools/cli/form.h"
@@ -705,6 +706,6 @@ void plan_print(const json_t *item)
 	printf("total to move: %s", size_text(json_object_get(item, "bytes_to_move"), size));
 	printf("; to erase: %s\n", size_text(json_object_get(item, "bytes_to_erase"), size));
 	printf("plan %s at epoch %llu. To apply exactly this plan:\n    domctl policy apply %s --plan %s\n",
-		field_text(item, "id"), (unsigned long long)field_u64(item, "epoch"), field_text(item, "file"),
-		field_text(item, "id"));
+		field_text(item, "id"), (unsigned long long)field_u64(item, "epoch"),
+		shell_word(field_text(item, "file")).text, field_text(item, "id"));
 }

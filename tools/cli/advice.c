@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "base/text.h"
+
 static bool consume(const char **at, const char *word)
 {
 	const bool found = strncmp(*at, word, strlen(word)) == 0;
@@ -89,4 +91,19 @@ void advice_remove_circular(const struct invocation *invocation, char *text)
 		if (*clause == '\0' && kept_end != NULL)
 			*kept_end = '\0';
 	}
+}
+
+struct shell_word shell_word(const char *argument)
+{
+	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+.,:/@";
+	const char *quote = argument[0] != '\0' && argument[strspn(argument, plain)] == '\0' ? "" : "'";
+	struct shell_word word;
+	struct text text;
+
+	text_init(&text, word.text, sizeof(word.text));
+	text_add(&text, quote);
+	for (const char *at = argument; *at != '\0'; at++)
+		text_add_bytes(&text, *at == '\'' ? bytes_text("'\\''") : bytes_of(at, 1));
+	text_add(&text, quote);
+	return word;
 }

@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "tools/admin/bootstrap.h"
+#include "tools/cli/advice.h"
 #include "tools/cli/output.h"
 #include "tools/admin/policies.h"
 #include "client/view/health.h"
@@ -456,17 +457,6 @@ static void announce(void)
 	fflush(stdout);
 }
 
-static void print_shell_word(const char *text)
-{
-	putchar('\'');
-	for (; *text != '\0'; text++) {
-		if (*text == '\'')
-			fputs("'\\'", stdout);
-		putchar(*text);
-	}
-	putchar('\'');
-}
-
 /* Runs until a signal ends the process. Returns only if the node of `domctl dev` exits. */
 static int stay(void)
 {
@@ -480,8 +470,7 @@ static int stay(void)
 	demo_endpoints(&demo, 0, endpoints, sizeof(endpoints));
 	printf("%sDomicile is ready. Press Ctrl-C to stop it. In another terminal:\n\n",
 		demo.options.serve_only ? "" : "\n");
-	printf("  export DOMCTL_ENDPOINT=%s\n  export DOMCTL_CERTS=", endpoints);
-	print_shell_word(demo.certs);
+	printf("  export DOMCTL_ENDPOINT=%s\n  export DOMCTL_CERTS=%s", endpoints, shell_word(demo.certs).text);
 	printf(" DOMCTL_AS_REGION=%s\n  domctl status\n", demo.topology.regions[0].name);
 	if (demo.redis[0][0] != '\0')
 		printf("  redis-cli -u redis://%s\n", demo.redis[0]);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/view/json.h"
+#include "tools/cli/advice.h"
 #include "tools/cli/errors.h"
 #include "tools/restore/choice.h"
 #include "tools/restore/predecessor.h"
@@ -104,15 +105,17 @@ const char *restore_command_text(
 
 	text_init(&text, out, RESTORE_COMMAND_MAX);
 	text_add(&text, "domctl --endpoint ");
-	text_add(&text, invocation->endpoint);
+	text_add(&text, shell_word(invocation->endpoint).text);
 	text_add(&text, " --certs ");
-	text_add(&text, invocation->certs);
+	text_add(&text, shell_word(invocation->certs).text);
 	text_add(&text, " backup restore");
 	for (uint32_t i = 0; i < invocation->given_count; i++) {
 		text_add(&text, " --");
 		text_add(&text, invocation->given[i].flag->name);
-		text_add(&text, invocation->given[i].flag->kind != FLAG_SWITCH ? " " : "");
-		text_add(&text, invocation->given[i].value);
+		if (invocation->given[i].flag->kind == FLAG_SWITCH)
+			continue;
+		text_add(&text, " ");
+		text_add(&text, shell_word(invocation->given[i].value).text);
 	}
 	/* By the time that the operator runs it, the cluster has backups of its own, which it would prefer. */
 	if (cluster != NULL && !flag_given(invocation, "history")) {

@@ -8,6 +8,7 @@
 #include "policy/map/restore_table.h"
 #include "policy/map/subject_binding.h"
 #include "policy/restore/unread.h"
+#include "tools/cli/advice.h"
 #include "tools/cli/output.h"
 #include "tools/topology/recovery.h"
 
@@ -57,10 +58,10 @@ static void compare_nodes(struct report *report)
 
 static void add_missing_target(struct report *report, const char *name, const char *url, const struct place *place)
 {
-	char advice[BACKUP_TARGET_NAME_MAX + BACKUP_TARGET_URL_MAX + PLACE_TEXT_MAX + 128];
+	char advice[sizeof(struct shell_word) + PLACE_TEXT_MAX + 128];
 
 	snprintf(advice, sizeof(advice), "add it with `domctl backup target add`%s, as %s in %s",
-		report->recovery->up.drill ? " and --read-only" : "", url, place->text);
+		report->recovery->up.drill ? " and --read-only" : "", shell_word(url).text, place->text);
 	add(report, "target", name, MISSING, problem_of(report->recovery->target_problems, name, advice));
 }
 
@@ -265,7 +266,8 @@ static int judge(const struct report *report)
 		return fail(&up->admin, "DOM-B028", "the data is restored, but the cluster is not healthy",
 			"see `domctl doctor`, then run this command again", "%s", up->unsettled);
 	deployment_progress(up->deployment, "The %s. Set DOMCTL_ENDPOINT to %s and DOMCTL_CERTS to %s.",
-		up->drill ? "drill's cluster is restored" : "cluster is restored", up->admin.endpoint, up->admin.certs);
+		up->drill ? "drill's cluster is restored" : "cluster is restored", shell_word(up->admin.endpoint).text,
+		shell_word(up->admin.certs).text);
 	return EXIT_OK;
 }
 

@@ -6,6 +6,7 @@
 
 #include "client/view/json.h"
 #include "tools/admin/approvals.h"
+#include "tools/cli/advice.h"
 #include "tools/cli/errors.h"
 #include "tools/topology/up.h"
 
@@ -75,7 +76,7 @@ static int leave_proposal(struct up *up, const char *id, const char *what, const
 {
 	static char commands[TOPOLOGY_REGIONS_MAX * COMMAND_TEXT_MAX];
 	const json_t *owners = json_object_get(item, "waiting_for");
-	char names[TOPOLOGY_REGIONS_MAX * (REGION_NAME_MAX + 2)], command[COMMAND_TEXT_MAX];
+	char names[TOPOLOGY_REGIONS_MAX * (REGION_NAME_MAX + 2)], command[sizeof(struct shell_word) + COMMAND_TEXT_MAX];
 	struct text fix, waiting;
 
 	if (json_array_size(owners) == 0)
@@ -92,7 +93,7 @@ static int leave_proposal(struct up *up, const char *id, const char *what, const
 		text_add(&waiting, region);
 		snprintf(command, sizeof(command),
 			"the operator of %s runs `domctl --endpoint %s --certs operators/%s policy approve %s`; ",
-			region, up_endpoint(up, region), region, id);
+			region, shell_word(up_endpoint(up, region)).text, region, id);
 		text_add(&fix, command);
 	}
 	text_add(&fix, "each in their prepared directory; then run this command again");

@@ -54,12 +54,22 @@ static void test_advice_that_leads_somewhere_stays(void **state)
 	check(NULL, NULL, "see `domctl doctor`", NULL);
 }
 
+static void test_arguments_are_quoted_only_if_needed(void **state)
+{
+	(void)state;
+	assert_string_equal(shell_word("10.0.0.1:7400,db-2:7400").text, "10.0.0.1:7400,db-2:7400");
+	assert_string_equal(shell_word("[::1]:7400").text, "'[::1]:7400'");
+	assert_string_equal(shell_word("Ada's $dir").text, "'Ada'\\''s $dir'");
+	assert_string_equal(shell_word("").text, "''");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_the_own_command_is_removed),
 		cmocka_unit_test(test_a_given_switch_is_removed),
 		cmocka_unit_test(test_advice_that_leads_somewhere_stays),
+		cmocka_unit_test(test_arguments_are_quoted_only_if_needed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
