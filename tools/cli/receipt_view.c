@@ -20,7 +20,10 @@ static void print_summary(const json_t *receipt, bool each_node)
 		printf("%s erasure: ", kind);
 	if (json_is_integer(json_object_get(receipt, "keys_deleted")))
 		printf("deleted %llu key%s; ", deleted, deleted == 1 ? "" : "s");
-	if (each_node)
+	if (each_node && !json_is_true(json_object_get(receipt, "complete")))
+		printf("%zu of %zu nodes confirmed their part, but it is INCOMPLETE for", confirmed,
+			json_array_size(nodes));
+	else if (each_node)
 		printf("%zu of %zu nodes confirmed erasure in", confirmed, json_array_size(nodes));
 	else
 		printf("%zu node%s started erasure in", json_array_size(nodes), json_array_size(nodes) == 1 ? "" : "s");
