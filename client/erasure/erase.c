@@ -160,7 +160,7 @@ static void await_move(struct dom_call *call, struct erase *erase)
 	if (erase->phase == ERASE_LOCATING)
 		next = client_find_subject(call->client, public_key(call), &options);
 	else if (nodes_wait)
-		next = dom_subject_wait(call->client, public_key(call), &options);
+		next = client_wait_erasing(call->client, public_key(call), &options);
 	else
 		next = client_wait_former_homes(call->client, public_key(call), NULL, &options);
 	if (!composite_adopt(call, SLOT_MAIN, next))

@@ -138,7 +138,10 @@ static bool continues(struct dom_call *call, enum status status)
 static void erase_finished(
 	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
 {
-	if (!continues(run->call, action->status))
+	if (continues(run->call, action->status))
+		return;
+	/* Nothing was recorded, so an awaited home that the caller may not write would bring the subject back. */
+	if (action->status != STATUS_NOT_FOUND || !subject_end_if_awaited(run->call))
 		subject_task_finished(run, action, reply, node);
 }
 

@@ -78,6 +78,8 @@ static void waited(struct dom_call *call, struct subject_receipt *receipt, const
 	if (wait->status != DOM_OK && wait->status != DOM_NOT_FOUND) {
 		call_end(call, (enum status)wait->status, wait->message);
 	} else if (strcmp(home, call->home) != 0 && !is_held) {
+		if (home[0] == '\0' && subject_end_if_awaited(call))
+			return;
 		snprintf(message, sizeof(message), "the subject was moved, erased or created meanwhile; its home is %s",
 			home[0] != '\0' ? home : "none");
 		call_end(call, STATUS_CONFLICT, message);

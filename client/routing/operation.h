@@ -47,6 +47,8 @@ enum subject_task {
 	SUBJECT_TASK_GET,  /* GET */
 	SUBJECT_TASK_FIND, /* GET. The same, but a subject that an awaited home may have counts as absent. */
 	SUBJECT_TASK_WAIT, /* GET */
+	/* GET. The same for an erasure, to which a subject that an awaited home may have counts as absent. */
+	SUBJECT_TASK_WAIT_ERASING,
 	/* GET. Until no former home has a job row either. With `home`, it looks only in that policy. */
 	SUBJECT_TASK_WAIT_FORMER,
 	SUBJECT_TASK_MOVE,  /* SUBJECT_JOB, with `home`. */

@@ -299,10 +299,10 @@ static struct subject_next task_without_subject(struct operation_machine *operat
 /* An awaited home does not hold up a restore, which brings the subject back, or an erasure, which keeps it out. */
 static bool heeds_awaited_homes(const struct operation_machine *operation)
 {
-	const struct subject_flow *flow = &operation->subject;
+	const enum subject_task task = operation->subject.asked.task;
 
-	return flow->asked.task != SUBJECT_TASK_ERASE && flow->asked.task != SUBJECT_TASK_FIND &&
-	       !subject_task_waits(flow) && router_restore_version(operation->router) == 0;
+	return task != SUBJECT_TASK_ERASE && task != SUBJECT_TASK_FIND && task != SUBJECT_TASK_WAIT_ERASING &&
+	       task != SUBJECT_TASK_WAIT_FORMER && router_restore_version(operation->router) == 0;
 }
 
 /* A home that may have the subject although the directory has no entry, or NULL. */

@@ -8,7 +8,8 @@
 
 bool subject_task_waits(const struct subject_flow *flow)
 {
-	return flow->asked.task == SUBJECT_TASK_WAIT || flow->asked.task == SUBJECT_TASK_WAIT_FORMER;
+	return flow->asked.task == SUBJECT_TASK_WAIT || flow->asked.task == SUBJECT_TASK_WAIT_ERASING ||
+	       flow->asked.task == SUBJECT_TASK_WAIT_FORMER;
 }
 
 bool subject_task_inspects(const struct operation_machine *operation)

@@ -235,6 +235,7 @@ static unsigned rank_of(const struct dom_call *lookup)
 	return lookup->status == DOM_OK ? FOUND : lookup->status == DOM_NOT_FOUND ? ABSENT : FAILED;
 }
 
+/* `lookup` is NULL if there is no directory to ask. */
 static void end_absent(struct dom_call *call, const struct dom_call *lookup)
 {
 	const char *awaited = awaited_home_of_aliases(router_map(call->client->router));
@@ -242,6 +243,8 @@ static void end_absent(struct dom_call *call, const struct dom_call *lookup)
 
 	if (awaited != NULL)
 		call_end(call, STATUS_QUORUM_UNAVAILABLE, awaited_home_explain(awaited, "alias", why, sizeof(why)));
+	else if (lookup == NULL)
+		call_end(call, STATUS_NOT_FOUND, "the cluster has no subject binding, and so no aliases");
 	else
 		composite_end_like(call, lookup, "no subject has this alias");
 }
@@ -284,7 +287,7 @@ static bool has_bindings(struct dom_call *call)
 	if (refresh != NULL && refresh->done && refresh->status != DOM_OK)
 		call_end(call, (enum status)refresh->status, refresh->message);
 	else if (refresh != NULL && refresh->done)
-		call_end(call, STATUS_NOT_FOUND, "the cluster has no subject binding, and so no aliases");
+		end_absent(call, NULL);
 	return false;
 }
 

@@ -5,6 +5,7 @@
 
 #include "client/client_internal.h"
 #include "client/subject/task.h"
+#include "policy/map/awaited.h"
 
 bool subject_call_attach(struct dom_call *call, size_t count)
 {
@@ -24,6 +25,17 @@ void subject_name_policy(const struct dom_client *client, uint64_t policy_id, ch
 	name[0] = '\0';
 	if (policy)
 		memcpy(name, policy->name, strlen(policy->name) + 1);
+}
+
+bool subject_end_if_awaited(struct dom_call *call)
+{
+	const struct cluster_map *map = router_map(call->client->router);
+	const char *awaited = awaited_home_of(map, map_binding_of(map, call->key));
+	char why[ROUTER_WHY_MAX];
+
+	if (awaited != NULL)
+		call_end(call, STATUS_QUORUM_UNAVAILABLE, awaited_home_explain(awaited, "subject", why, sizeof(why)));
+	return awaited != NULL;
 }
 
 static void keep_subject_result(struct dom_call *call)
@@ -73,6 +85,7 @@ dom_call *subject_task_call(dom_client *client, const struct call_kind *kind, en
 		[SUBJECT_TASK_GET] = OPERATION_GET,
 		[SUBJECT_TASK_FIND] = OPERATION_GET,
 		[SUBJECT_TASK_WAIT] = OPERATION_GET,
+		[SUBJECT_TASK_WAIT_ERASING] = OPERATION_GET,
 		[SUBJECT_TASK_WAIT_FORMER] = OPERATION_GET,
 		[SUBJECT_TASK_MOVE] = OPERATION_SUBJECT_JOB,
 		[SUBJECT_TASK_ERASE] = OPERATION_SUBJECT_JOB,
@@ -121,6 +134,11 @@ dom_call *dom_subject_move(dom_client *client, dom_bytes subject, const char *po
 dom_call *dom_subject_wait(dom_client *client, dom_bytes subject, const dom_options *options)
 {
 	return subject_task_call(client, &task_kind, SUBJECT_TASK_WAIT, subject, NULL, options);
+}
+
+dom_call *client_wait_erasing(dom_client *client, dom_bytes subject, const dom_options *options)
+{
+	return subject_task_call(client, &task_kind, SUBJECT_TASK_WAIT_ERASING, subject, NULL, options);
 }
 
 dom_call *client_wait_former_homes(

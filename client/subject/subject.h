@@ -16,10 +16,18 @@ DOM_MUST dom_call *client_erase_subject_in(
 DOM_MUST dom_call *client_find_subject(dom_client *client, dom_bytes subject, const dom_options *options);
 /* Like dom_subject_receipt() for an erasure, but OK once every node has confirmed, even if a backup target lacks it. */
 DOM_MUST dom_call *client_record_subject_erasure(dom_client *client, dom_bytes subject, const dom_options *options);
-/* Like dom_subject_wait(), but until the job row with the subject's name is gone from every possible home, as a purge
+/* Like dom_subject_wait(), but as part of an erasure, which a home that is not restored yet does not hold up. */
+DOM_MUST dom_call *client_wait_erasing(dom_client *client, dom_bytes subject, const dom_options *options);
+/* The same, but until the job row with the subject's name is gone from every possible home, as a purge
  * requires. If `former` is not NULL, it waits only for the job in that policy. */
 DOM_MUST dom_call *client_wait_former_homes(
 	dom_client *client, dom_bytes subject, const char *former, const dom_options *options);
+
+/* On the loop. */
+
+/* For a call whose subject was not found: ends it as unavailable, and returns true, if an awaited home may have that.
+ */
+bool subject_end_if_awaited(struct dom_call *call);
 
 /* For the files of this folder. */
 

@@ -5,6 +5,7 @@
 
 #include "client/embed.h"
 #include "client/erasure/state.h"
+#include "client/subject/subject.h"
 #include "client/view/json.h"
 #include "client/view/subjects.h"
 #include "server/http/http_internal.h"
@@ -64,6 +65,8 @@ static void start(struct subject_request *asked, bool queued)
 	else if (asked->receipt)
 		call = dom_subject_receipt(
 			asked->http->client, name, asked->action == ACTION_MOVE ? asked->policy : NULL, &options);
+	else if (asked->action == ACTION_ERASE)
+		call = client_wait_erasing(asked->http->client, name, &options);
 	else
 		call = dom_subject_wait(asked->http->client, name, &options);
 	if (call == NULL) {

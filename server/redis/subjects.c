@@ -1,6 +1,7 @@
 /* DOM.HOME, DOM.SETHOME, DOM.MOVE and DOM.ERASE. Each runs alone on its connection, as a chain of library calls. */
 #include <stdio.h>
 
+#include "client/subject/subject.h"
 #include "server/redis/answers.h"
 #include "server/redis/redis_internal.h"
 
@@ -145,7 +146,10 @@ static void on_queued(dom_call *call, void *arg)
 	options.timeout_ms = JOB_TIMEOUT_MS;
 	if (reply == REPLY_WHEN_DONE) {
 		options.read_for = request_place(request);
-		start(request, dom_subject_wait(request->redis->client, name_of(request), &options), on_result);
+		start(request,
+			is_move(request) ? dom_subject_wait(request->redis->client, name_of(request), &options)
+					 : client_wait_erasing(request->redis->client, name_of(request), &options),
+			on_result);
 	} else if (!is_move(request) || read_policy(request, policy)) {
 		start(request,
 			dom_subject_receipt(

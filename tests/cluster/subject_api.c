@@ -1,5 +1,6 @@
 /* Uses subjects through the C API from two regions of a demo cluster; see test_subject_api.
- * usage: subject_api IMPORTED MOVED (numbers of subjects) */
+ * usage: subject_api IMPORTED MOVED (numbers of subjects)
+ *        subject_api SUBJECT (of a home that is not restored yet; see test_disaster_subjects) */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -241,8 +242,22 @@ static void move_needs_read_access(void)
 	EXPECT(dom_subject_move(eu, key, "us", NULL), DOM_OK);
 }
 
+static void expect_unavailable(dom_bytes subject)
+{
+	dom_client *client = connect_in("fra", "DOMCTL_ENDPOINT");
+
+	EXPECT(dom_subject_get(client, subject, NULL), DOM_QUORUM_UNAVAILABLE);
+	EXPECT(dom_subject_wait(client, subject, NULL), DOM_QUORUM_UNAVAILABLE);
+	EXPECT(dom_subject_receipt(client, subject, "us", NULL), DOM_QUORUM_UNAVAILABLE);
+	dom_close(client);
+}
+
 int main(int argc, char **argv)
 {
+	if (argc == 2) {
+		expect_unavailable(text(argv[1]));
+		return 0;
+	}
 	CHECK(argc == 3);
 	const unsigned imported = (unsigned)strtoul(argv[1], NULL, 10), moved = (unsigned)strtoul(argv[2], NULL, 10);
 

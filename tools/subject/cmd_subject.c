@@ -451,9 +451,29 @@ int run_subject_move(const struct invocation *invocation)
 	return end(&command, code);
 }
 
+/* Whether the library records the erasure of a subject without a home. */
+static bool may_write_missing_home(const struct subject_command *command)
+{
+	const struct cluster_map *map = command->session.map;
+	const struct map_binding *binding = command->subject.binding;
+	struct site site;
+
+	for (unsigned i = 0; i < binding->among_count && map_site(map, &command->session.place, &site); i++)
+		if ((policy_is_unplaced(map, binding->among[i]) || policy_is_awaited(map, binding->among[i])) &&
+			policy_may_write(map_policy_find(map, binding->among[i]), &site))
+			return true;
+	return false;
+}
+
 static int erase(struct subject_command *command)
 {
-	int code = finish(command, dom_subject_erase(command->session.client, name_of(command), NULL), true);
+	/* The purge records it for an awaited home, even if this client may not write to that. */
+	const bool only_purges = erase_waits(command->invocation) && reported_home(command) == NULL &&
+				 awaited_home_of(command->session.map, command->subject.binding) != NULL &&
+				 !may_write_missing_home(command);
+	int code = only_purges
+			   ? EXIT_OK
+			   : finish(command, dom_subject_erase(command->session.client, name_of(command), NULL), true);
 
 	if (code != EXIT_OK || !erase_waits(command->invocation))
 		return code == EXIT_OK ? report(command) : code;
@@ -468,20 +488,6 @@ static int erase(struct subject_command *command)
 			"it has a home in policy %s, so it was probably created again",
 			dom_call_home(command->call, 0));
 	return code == EXIT_OK ? purge(command, ERASE_SUBJECT, NULL, NULL) : code;
-}
-
-/* Whether the library records the erasure of a subject without a home. */
-static bool may_write_missing_home(const struct subject_command *command)
-{
-	const struct cluster_map *map = command->session.map;
-	const struct map_binding *binding = command->subject.binding;
-	struct site site;
-
-	for (unsigned i = 0; i < binding->among_count && map_site(map, &command->session.place, &site); i++)
-		if ((policy_is_unplaced(map, binding->among[i]) || policy_is_awaited(map, binding->among[i])) &&
-			policy_may_write(map_policy_find(map, binding->among[i]), &site))
-			return true;
-	return false;
 }
 
 int run_subject_erase(const struct invocation *invocation)

@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 #include "base/list.h"
 #include "base/prng.h"
+#include "client/subject/subject.h"
 #include "client/txn/absence.h"
 #include "client/domicile.h"
 #include "client/embed.h"
@@ -568,6 +569,7 @@ bool client_embed_is_stalled(const dom_client *client, struct bytes key, bool wr
 #pragma GCC diagnostic ignored "-Wunused-parameter"
 NO_SUBJECTS(dom_call *, dom_subject_get, dom_client *c, dom_bytes s, const dom_options *o)
 NO_SUBJECTS(dom_call *, dom_subject_wait, dom_client *c, dom_bytes s, const dom_options *o)
+NO_SUBJECTS(dom_call *, client_wait_erasing, dom_client *c, dom_bytes s, const dom_options *o)
 NO_SUBJECTS(dom_call *, dom_subject_erase, dom_client *c, dom_bytes s, const dom_options *o)
 NO_SUBJECTS(dom_call *, dom_subject_set, dom_client *c, dom_bytes s, const char *p, const dom_options *o)
 NO_SUBJECTS(dom_call *, dom_subject_move, dom_client *c, dom_bytes s, const char *p, const dom_options *o)
