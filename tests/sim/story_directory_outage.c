@@ -745,6 +745,8 @@ static void lose_release(void)
 	(void)operator_recover(play.world,
 		&(struct operator_orders){ .scope = RECOVER_ALL_SHARDS, .lost = lost, .skips_repair = true });
 	story_wait_ms(play.world, 5000);
+	if (going() && driver_write_epoch(node_hosted(play.world->nodes[kept].node, shard.id)->driver) == 0)
+		world_fail(play.world, "a recovered home serves maps from before its recovery");
 }
 
 /* With its US replica isolated, the directory then has no quorum. Every shard of the EU home keeps one. */
@@ -791,6 +793,8 @@ static void play_recovered_home(struct world *world)
 		set_outage(EU, SILENT, false);
 		operator_replace_fenced(world);
 	}
+	if (going())
+		move_customer("cust/1", "eu-home");
 	end();
 }
 
