@@ -36,7 +36,19 @@ static void print_summary(const json_t *receipt, bool each_node)
 	puts(each_node ? "" : " (--wait waits for their confirmations)");
 }
 
-static void print_target(const json_t *target)
+/* A backup's ID begins with the first digits of its cluster's. */
+static bool lists_other_cluster(const json_t *ids, const char *cluster_id)
+{
+	for (size_t i = 0; i < json_array_size(ids); i++) {
+		const char *id = json_string_value(json_array_get(ids, i));
+
+		if (strncmp(id, cluster_id, strcspn(id, "-")) != 0)
+			return true;
+	}
+	return false;
+}
+
+static void print_target(const json_t *target, const char *cluster_id)
 {
 	const json_t *ids = json_object_get(target, "ids");
 	const unsigned long long count = field_u64(target, "count");
@@ -60,6 +72,10 @@ static void print_target(const json_t *target)
 		printf("until about %.19sZ:", field_text(target, "held_until"));
 	else if (field_u64(target, "keep_s") == 0)
 		fputs("until deleted by hand (no retention is set):", stdout);
+	else if (lists_other_cluster(ids, cluster_id))
+		printf("with no end date until you delete those of earlier clusters, whose IDs do not begin with %.8s "
+		       "(`domctl backup prune ID --confirm ID`, newest first):",
+			cluster_id);
 	else
 		fputs("with no end date yet (take a full backup, or delete them; a prune tells if the bucket keeps "
 		      "them):",
@@ -97,7 +113,8 @@ void receipt_show(const struct invocation *invocation, json_t *receipt, bool eac
 				stdout, json_object_get(receipt, "nodes"), columns, invocation->output == OUTPUT_WIDE);
 		print_summary(receipt, each_node);
 		for (size_t i = 0; i < json_array_size(json_object_get(receipt, "backups")); i++)
-			print_target(json_array_get(json_object_get(receipt, "backups"), i));
+			print_target(json_array_get(json_object_get(receipt, "backups"), i),
+				field_text(receipt, "cluster_id"));
 		for (size_t i = 0; i < json_array_size(json_object_get(receipt, "feeds")); i++)
 			print_feed(json_array_get(json_object_get(receipt, "feeds"), i));
 	}

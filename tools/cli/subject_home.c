@@ -129,7 +129,7 @@ int subject_fail_without_home(const struct session *session, struct bytes key, c
 	if (session->map->lineage.count > 0)
 		return fail(session->invocation, "DOM-K005", what,
 			"unless it was erased, give it one: `domctl subject set SUBJECT POLICY`",
-			"the subject has no home; it may have been erased before this cluster was restored");
+			"the subject has no home; it may have been erased before or during a restore");
 	return fail(session->invocation, "DOM-K005", what, "give it one: `domctl subject set SUBJECT POLICY`",
 		"the subject has no home");
 }
