@@ -12,7 +12,7 @@
 #include "storage/engine/engine.h"
 
 /* New files of the engine, its incoming snapshots and its checkpoint use this policy's key. The engine need not exist,
- * and may be open. It holds until engine_shared_close(), also after engine_remove(). Without this call they use
+ * and may be open. It holds until engine_remove() or engine_shared_close(). Without this call they use
  * engine_stored_policy(). Any thread. */
 void engine_protect(struct engine_shared *shared, uint64_t id, uint64_t policy);
 

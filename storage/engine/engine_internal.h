@@ -286,6 +286,7 @@ enum status engine_file_replace(struct engine_shared *shared, const char *dir, c
 
 void engine_keys_init(struct engine_keys *keys, struct data_keys *data);
 void engine_keys_deinit(struct engine_keys *keys);
+void engine_keys_forget(struct engine_keys *keys, uint64_t id); /* Undoes engine_protect(). */
 /* The data key for a new file at this path. On a node that encrypts, DATA_KEY_NONE makes the write fail. */
 uint32_t engine_key_for(struct engine_shared *shared, const char *path);
 /* KEY_UNAVAILABLE: a file in the directory cannot be decrypted, or a new one cannot be encrypted. The directory need

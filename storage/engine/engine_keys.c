@@ -72,6 +72,16 @@ void engine_protect(struct engine_shared *shared, uint64_t id, uint64_t policy)
 	set_policy(&shared->keys, id, policy, true);
 }
 
+void engine_keys_forget(struct engine_keys *keys, uint64_t id)
+{
+	pthread_mutex_lock(&keys->lock);
+	struct engine_policy *entry = find_policy(keys, id);
+	if (entry != NULL)
+		hash_table_remove(&keys->policies, &entry->link);
+	pthread_mutex_unlock(&keys->lock);
+	free(entry);
+}
+
 bool engine_encrypts(struct engine_shared *shared)
 {
 	return data_keys_for_writing(shared->keys.data, NODE_POLICY) != DATA_KEY_NONE;

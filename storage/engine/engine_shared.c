@@ -445,6 +445,7 @@ enum status engine_remove(struct engine_shared *shared, uint64_t id)
 {
 	char path[ENGINE_PATH_MAX], removing[ENGINE_PATH_MAX];
 	assert(!engine_find(shared, id));
+	engine_keys_forget(&shared->keys, id);
 	engine_path(shared, id, "", path);
 	engine_path(shared, id, ".removing", removing);
 	enum status status = engine_erase_dir(shared, removing); /* of a removal that failed half way */

@@ -395,6 +395,7 @@ enum status journal_append_remove(struct journal *journal, uint64_t group)
 	status = journal_push(journal, NULL, &record, NULL);
 	assert(status == STATUS_OK);
 	index_remove(&journal->index, log);
+	journal_keys_forget(&journal->keys, group);
 	return status;
 }
 

@@ -160,8 +160,8 @@ enum status journal_search(const char *dir, uint64_t incarnation, struct journal
  * the bodies out of memory, stop appending and wait until journal_durable() reaches the journal_ticket() of that time.
  * A flush that is under way when the key is locked may use it until it ends. */
 
-/* Declares whose key encrypts the group's entries. The group need not exist, and the declaration outlasts its removal,
- * but not the journal's close. Undeclared: the policy of its entries' keys, else NODE_POLICY. NO_MEMORY. */
+/* Declares whose key encrypts the group's entries. The group need not exist, and the declaration lasts until its
+ * removal or the journal's close. Undeclared: the policy of its entries' keys, else NODE_POLICY. NO_MEMORY. */
 enum status journal_protect(struct journal *journal, uint64_t group, uint64_t policy) MUST;
 /* Makes one group's calls of journal_open() again, with what has been appended since, except `removed` and `finished`.
  * They must not change the journal. There are none for a group that is not there. KEY_UNAVAILABLE: it is locked, and

@@ -58,6 +58,15 @@ enum status journal_keys_declare(struct journal_keys *keys, uint64_t group, uint
 	return STATUS_OK;
 }
 
+void journal_keys_forget(struct journal_keys *keys, uint64_t group)
+{
+	struct group_policy *declared = policy_find(keys, group);
+
+	if (declared != NULL)
+		hash_table_remove(&keys->policies, &declared->link);
+	free(declared);
+}
+
 /* The node's key tells nothing: it also stands in for a policy that has no key yet. */
 enum status journal_keys_infer(struct journal_keys *keys, uint64_t group, uint32_t key)
 {

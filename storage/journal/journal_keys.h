@@ -24,6 +24,7 @@ struct journal_keys {
 
 void journal_keys_deinit(struct journal_keys *keys); /* No key is held. */
 enum status journal_keys_declare(struct journal_keys *keys, uint64_t group, uint64_t policy) MUST;
+void journal_keys_forget(struct journal_keys *keys, uint64_t group);
 /* At open: an entry of the group has this key, which tells its policy. */
 enum status journal_keys_infer(struct journal_keys *keys, uint64_t group, uint32_t key) MUST;
 bool journal_keys_encrypt(const struct journal_keys *keys); /* New entries are encrypted, or refused. */

@@ -319,6 +319,19 @@ static void check_all_files_use(uint64_t id, uint32_t key)
 
 /* --- reading and writing -------------------------------------------------------------------------------------- */
 
+static void test_a_removed_engine_leaves_no_declaration(void **state)
+{
+	(void)state;
+	engine_protect(shared, ID, POLICY);
+	engine_protect(shared, OTHER, POLICY);
+	open_engine(ID, true);
+	close_engine();
+	assert_int_equal(engine_remove(shared, ID), STATUS_OK);
+	assert_int_equal(shared->keys.policies.count, 1);
+	assert_int_equal(engine_remove(shared, OTHER), STATUS_NOT_FOUND); /* As after a failed creation. */
+	assert_int_equal(shared->keys.policies.count, 0);
+}
+
 static void test_no_file_has_plain_text(void **state)
 {
 	(void)state;
@@ -912,6 +925,7 @@ static void test_a_full_disk_postpones_the_canary(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		TEST(test_a_removed_engine_leaves_no_declaration),
 		TEST(test_no_file_has_plain_text),
 		TEST(test_plain_and_encrypted_files_mix),
 		TEST(test_threads_read_one_file_at_once),

@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/prng.h"
+#include "storage/journal/journal_internal.h"
 #include "tests/unit/storage/journal_fixture.h"
 
 static const struct cipher_secret OTHER_SECRET = { { 4, 5, 6 } };
@@ -360,13 +361,25 @@ static void damage_in_a_locked_group_is_reported_by_the_replay(void **state)
 
 /* --- which key ------------------------------------------------------------------------------------------------ */
 
+static void a_removed_group_leaves_no_declaration(void **state)
+{
+	(void)state;
+	enable();
+	struct journal *journal = open_with_keys();
+	const size_t declared = journal->keys.policies.count;
+	append_canary(journal, OTHER_SHARD);
+	assert_int_equal(journal_append_remove(journal, OTHER_SHARD), STATUS_OK);
+	assert_int_equal(journal->keys.policies.count, declared - 1);
+	write_entries(journal, SHARD, 1);
+	assert_only_key(journal, policy_key);
+	journal_close(journal);
+}
+
 static void an_undeclared_group_keeps_its_policy(void **state)
 {
 	(void)state;
 	enable();
 	struct journal *journal = open_with_keys();
-	assert_int_equal(journal_append_state(journal, OTHER_SHARD, 1, 1), STATUS_OK);
-	assert_int_equal(journal_append_remove(journal, OTHER_SHARD), STATUS_OK);
 	write_entries(journal, OTHER_SHARD, 4);
 	assert_only_key(journal, other_key);
 	journal_close(journal);
@@ -599,6 +612,7 @@ int main(void)
 		KEYS_TEST(a_locked_group_can_be_removed),
 		KEYS_TEST(without_keys_nothing_is_lost_or_written_in_plain_text),
 		KEYS_TEST(damage_in_a_locked_group_is_reported_by_the_replay),
+		KEYS_TEST(a_removed_group_leaves_no_declaration),
 		KEYS_TEST(an_undeclared_group_keeps_its_policy),
 		KEYS_TEST(a_plain_body_in_a_recycled_file_names_no_key),
 		KEYS_TEST(recycled_files_count_until_they_are_erased),
