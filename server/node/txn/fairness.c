@@ -97,13 +97,13 @@ static bool may_have_turn(const struct command *command, struct bytes key)
 
 /* A transaction across shards states since when it has been trying, so that all its shards put it in the same order.
  * UINT64_MAX for any other write. */
-static uint64_t stated_rank_us(const struct command *command)
+static uint64_t stated_rank(const struct command *command)
 {
 	struct txn_step step;
 
 	if (txn_step_kind(command->txn_step) != TXN_STEP_PREPARE || !txn_step_decode(command->txn_step, &step))
 		return UINT64_MAX;
-	return step.first_us;
+	return hlc_next(0, step.first_us);
 }
 
 /* --- the line of a key --------------------------------------------------------------------------------------- */
@@ -138,9 +138,9 @@ static bool is_in_line(const struct losing_streak *streak, uint64_t key_hash, ui
 	       now_ns < streak->blocks_until_ns;
 }
 
-static bool goes_before(const struct losing_streak *streak, uint64_t rank_us, uint64_t client)
+static bool goes_before(const struct losing_streak *streak, uint64_t rank, uint64_t client)
 {
-	return streak->rank_us != rank_us ? streak->rank_us < rank_us : streak->client < client;
+	return streak->rank != rank ? streak->rank < rank : streak->client < client;
 }
 
 /* The position in its bucket of the client that has been losing the key for longest, or -1. */
@@ -150,7 +150,7 @@ static int first_way(const struct losing_streak *bucket, uint64_t key_hash, uint
 
 	for (int i = 0; i < FAIRNESS_WAYS; i++)
 		if (is_in_line(&bucket[i], key_hash, now_ns) &&
-			(first < 0 || goes_before(&bucket[i], bucket[first].rank_us, bucket[first].client)))
+			(first < 0 || goes_before(&bucket[i], bucket[first].rank, bucket[first].client)))
 			first = i;
 	return first;
 }
@@ -280,10 +280,10 @@ static void lose_during_turn(struct fairness *fairness, const struct command *co
 	}
 }
 
-static void start_losing(struct losing_streak *streak, uint64_t rank_us, uint64_t eligible_ns)
+static void start_losing(struct losing_streak *streak, uint64_t rank, uint64_t eligible_ns)
 {
 	streak->state = STREAK_LOSING;
-	streak->rank_us = rank_us;
+	streak->rank = rank;
 	streak->eligible_ns = eligible_ns;
 	streak->turn_began_ns = streak->exclusive_ns = 0;
 	streak->overtaken = false;
@@ -298,13 +298,13 @@ static bool has_starved(
 	return expected != streak->expected && now_ns >= streak->eligible_ns + after_ns;
 }
 
-static void lose_again(struct losing_streak *streak, const struct command *command, uint64_t expected, uint64_t rank_us,
-	uint64_t now_ns)
+static void lose_again(
+	struct losing_streak *streak, const struct command *command, uint64_t expected, uint64_t rank, uint64_t now_ns)
 {
 	if (turn_ran_out(streak, now_ns)) {
-		start_losing(streak, rank_us, rest_ends_ns(streak));
+		start_losing(streak, rank, rest_ends_ns(streak));
 	} else if (streak->state == STREAK_SERVED) {
-		start_losing(streak, rank_us, now_ns);
+		start_losing(streak, rank, now_ns);
 		if (streak->distant && expected != 0) /* It has shown before that it needs a turn. */
 			streak->state = STREAK_STARVED;
 	}
@@ -316,12 +316,13 @@ static void lose_again(struct losing_streak *streak, const struct command *comma
 static void note_conflict(struct fairness *fairness, const struct command *command, const struct txn_part *failed,
 	uint64_t current, uint64_t now_ns)
 {
-	const uint64_t key_hash = hash64(failed->key), stated_us = stated_rank_us(command);
+	const uint64_t key_hash = hash64(failed->key), stated = stated_rank(command);
 	const uint64_t newest = current > failed->version ? current : failed->version;
-	const uint64_t rank_us = stated_us != UINT64_MAX ? stated_us : hlc_wall_us(newest);
-	/* An absent key has no version to tell by. */
-	const bool distant = current == 0 || hlc_wall_us(current) >= hlc_wall_us(failed->version) + DISTANT_US;
+	const uint64_t rank = stated != UINT64_MAX ? stated : newest;
 	struct losing_streak *streak = streak_of(fairness, key_hash, command->client, now_ns);
+	/* An absent key has no version to tell by. */
+	const bool distant = current == 0 || hlc_wall_us(current) >= hlc_wall_us(failed->version) + DISTANT_US ||
+			     (streak && failed->version <= streak->stale_version);
 	struct losing_streak *turn = turn_of(fairness, command, now_ns);
 
 	if (streak && now_ns - streak->last_ns > streak->attempt_ns)
@@ -331,15 +332,15 @@ static void note_conflict(struct fairness *fairness, const struct command *comma
 		streak = streak_of(fairness, key_hash, command->client, now_ns);
 	} else if (streak) {
 		streak->distant = distant;
-		lose_again(streak, command, failed->version, rank_us, now_ns);
+		lose_again(streak, command, failed->version, rank, now_ns);
 	} else if ((streak = free_slot(fairness, key_hash, distant, now_ns))) {
 		*streak = (struct losing_streak){ .key_hash = key_hash, .client = command->client, .distant = distant };
-		start_losing(streak, rank_us, now_ns);
+		start_losing(streak, rank, now_ns);
 	}
 	if (!streak)
 		return;
-	if (stated_us != UINT64_MAX)
-		streak->rank_us = stated_us;
+	if (stated != UINT64_MAX)
+		streak->rank = stated;
 	if (current > streak->newest)
 		streak->newest = current;
 	streak->exists = current != 0;
@@ -401,6 +402,16 @@ static void note_prepared(struct fairness *fairness, const struct command *comma
 	}
 }
 
+/* Versions that are ahead of the clock stand still, so only the leader's clock tells how far apart two writes were. */
+static void sample_write(struct losing_streak *streak, uint64_t version, uint64_t clock_us)
+{
+	if (clock_us < streak->sampled_us + DISTANT_US)
+		return;
+	streak->stale_version = streak->sampled_version;
+	streak->sampled_version = version;
+	streak->sampled_us = clock_us;
+}
+
 static void note_written(struct fairness *fairness, const struct command *command, struct bytes key, uint64_t version,
 	bool exists, uint64_t now_ns)
 {
@@ -412,6 +423,7 @@ static void note_written(struct fairness *fairness, const struct command *comman
 		if (!is_live(streak, key_hash, now_ns))
 			continue;
 		const bool in_turn = takes_turns_on(fairness, command, key);
+		sample_write(streak, version, command->clock_us);
 		streak->newest = version;
 		streak->exists = exists;
 		streak->overtaken = streak->overtaken || !in_turn;
@@ -467,7 +479,7 @@ bool fairness_must_wait(
 
 	if (now_ns >= fairness->expires_ns || !is_conditional(command) || timeout_ms < TIMEOUT_MS_MIN)
 		return false;
-	uint64_t rank_us = stated_rank_us(command);
+	uint64_t rank = stated_rank(command);
 	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);) {
 		const uint64_t key_hash = hash64(expectation.key);
 		const struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS];
@@ -480,12 +492,12 @@ bool fairness_must_wait(
 			if (!is_in_line(streak, key_hash, now_ns))
 				continue;
 			if (streak->client == command->client)
-				rank_us = streak->rank_us < rank_us ? streak->rank_us : rank_us;
-			else if (!other || goes_before(streak, other->rank_us, other->client))
+				rank = streak->rank < rank ? streak->rank : rank;
+			else if (!other || goes_before(streak, other->rank, other->client))
 				other = streak;
 		}
 	}
-	return other && goes_before(other, rank_us, command->client);
+	return other && goes_before(other, rank, command->client);
 }
 
 static bool key_is_taken(const struct fairness *fairness, const struct command *command, struct bytes key,

@@ -25,7 +25,7 @@ struct losing_streak {
 	uint64_t expected;	  /* The newest version that it has expected. */
 	uint64_t newest;	  /* The key has had this version, so no lower one can match again. */
 	bool exists;		  /* The key did when it was last seen. */
-	uint64_t rank_us;	  /* Unix time since which it has been losing. The lowest goes first. */
+	uint64_t rank;		  /* The version since which it has been losing. The lowest goes first. */
 	uint64_t eligible_ns;	  /* Its time as a loser counts from here. In the future after an unused turn. */
 	uint64_t last_ns;	  /* Its last conflict or success. */
 	uint64_t attempt_ns;	  /* The longest time between two of them: an estimate of one attempt. */
@@ -39,6 +39,10 @@ struct losing_streak {
 	uint8_t yields; /* Commits that others may still make before its next turn. */
 	bool distant;	/* It has lost by more than a round trip within a data centre. */
 	bool overtaken; /* A write that does not take turns has changed the key during the streak. */
+
+	/* These are 0 unless the key's writes carry the leader's clock. */
+	uint64_t sampled_version, sampled_us; /* A recent write and its clock. */
+	uint64_t stale_version; /* The previous sample. A client that expects no later version is distant. */
 };
 
 struct fairness {

@@ -68,6 +68,48 @@ static void the_longest_starved_goes_first(void **state)
 	assert_false(waits(NEAR, "hot", 920));
 }
 
+/* The versions are an hour ahead of the clock, so only their counter rises: by one in each millisecond here. */
+static uint64_t version_ahead(uint64_t ms)
+{
+	return version_at(3600000) + ms;
+}
+
+static void applied_ahead(uint64_t client, enum status status, uint64_t lag_ms, uint64_t at_ms)
+{
+	struct command command = cas(client, "hot", version_ahead(at_ms - lag_ms));
+
+	command.clock_us = at_ms * 1000;
+	fairness_note(&fairness, &command, (struct fairness_result){ status, 0, version_ahead(at_ms) }, at_ms * MS);
+}
+
+static bool waits_ahead(uint64_t client, uint64_t at_ms)
+{
+	const struct command command = cas(client, "hot", version_ahead(at_ms));
+	return fairness_must_wait(&fairness, &command, TIMEOUT_MS, at_ms * MS);
+}
+
+static void the_order_holds_while_versions_stand_still(void **state)
+{
+	(void)state;
+	applied_ahead(FARTHER, STATUS_CONFLICT, LAG_MS, 100);
+	applied_ahead(FAR, STATUS_CONFLICT, LAG_MS, 110);
+	applied_ahead(FAR, STATUS_CONFLICT, LAG_MS, 1300);
+	applied_ahead(FARTHER, STATUS_CONFLICT, LAG_MS, 1400);
+	assert_true(waits_ahead(FAR, 1410));
+	assert_false(waits_ahead(FARTHER, 1410));
+}
+
+static void a_client_is_distant_while_versions_stand_still(void **state)
+{
+	(void)state;
+	for (uint64_t ms = 100; ms <= 500; ms++) {
+		applied_ahead(NEAR, STATUS_OK, 1, ms);
+		if (ms % 100 == 0)
+			applied_ahead(FAR, STATUS_CONFLICT, ms < 500 ? 20 : LAG_MS, ms);
+		assert_int_equal(waits_ahead(NEAR, ms), ms == 500);
+	}
+}
+
 static void quick_conflicts_and_polling_earn_no_turn(void **state)
 {
 	const struct command poll = cas(FARTHER, "hot", 0);
@@ -359,6 +401,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(the_longest_starved_goes_first, set_up),
+		cmocka_unit_test_setup(the_order_holds_while_versions_stand_still, set_up),
+		cmocka_unit_test_setup(a_client_is_distant_while_versions_stand_still, set_up),
 		cmocka_unit_test_setup(quick_conflicts_and_polling_earn_no_turn, set_up),
 		cmocka_unit_test_setup(a_turn_ends_without_success, set_up),
 		cmocka_unit_test_setup(others_commit_between_two_turns, set_up),
