@@ -1,6 +1,7 @@
 /* Keeps a shard's queues within their limits. The leader first logs that a feed is lost, and only then removes its
  * rows, so no reader can miss one without an error. A shard takes one step at a time. See feed.h. */
 #include "base/log.h"
+#include "replication/cluster_clock.h"
 #include "replication/group/hlc.h"
 #include "server/node/feed/internal.h"
 #include "server/node/health/disk_space.h"
@@ -34,11 +35,19 @@ const char *feed_loss_text(enum feed_loss loss)
 	return texts[loss];
 }
 
-static uint64_t age_ms(const struct node *node, uint64_t version)
+/* A version that was ahead of the clock makes its row seem younger than the replica knows it to be. */
+static uint64_t age_ms(const struct node *node, const struct hosted *hosted, uint64_t version)
 {
+	const struct feed_queues *queues = driver_feeds(hosted->driver);
 	const uint64_t now_us = node_time(node).wall_us, then_us = hlc_wall_us(version);
+	uint64_t age = now_us > then_us ? (now_us - then_us) / 1000 : 0;
 
-	return version != 0 && now_us > then_us ? (now_us - then_us) / 1000 : 0;
+	if (version == 0)
+		return 0;
+	for (uint32_t i = queues->sample_count; i > 0 && queues->samples[i - 1].version >= version; i--)
+		if (node_now_ns(node) > queues->samples[i - 1].at_ns + age * MS_NS)
+			age = (node_now_ns(node) - queues->samples[i - 1].at_ns) / MS_NS;
+	return age;
 }
 
 static uint64_t age_max_ms(const struct node *node, const struct hosted *hosted)
@@ -52,7 +61,7 @@ struct feed_backlog feed_backlog_of(
 	const struct node *node, const struct hosted *hosted, const struct feed_queue *queue)
 {
 	return (struct feed_backlog){ .bytes = queue->bytes,
-		.age_ms = age_ms(node, queue->oldest_version),
+		.age_ms = age_ms(node, hosted, queue->oldest_version),
 		.age_max_ms = age_max_ms(node, hosted),
 		.lost = queue->loss != FEED_LOSS_NONE };
 }
@@ -65,7 +74,14 @@ uint64_t feed_requeue_version(const struct node *node, const struct hosted *host
 
 	if (!map_feature(node_map_in_force(node), FEATURE_FEED_GENERATIONS) || wait_ms > now_ms)
 		return 0;
-	return (now_ms - wait_ms) * 1000 << HLC_COUNTER_BITS;
+	const struct feed_queues *queues = driver_feeds(hosted->driver);
+	uint64_t version = (now_ms - wait_ms) * 1000 << HLC_COUNTER_BITS;
+
+	for (uint32_t i = 0; i < queues->sample_count; i++)
+		if (queues->samples[i].version >= version &&
+			node_now_ns(node) > queues->samples[i].at_ns + wait_ms * MS_NS)
+			version = queues->samples[i].version + 1;
+	return version;
 }
 
 void feed_retention_decided(struct node *node, struct hosted *hosted, enum status status)
@@ -147,10 +163,10 @@ static void check_first_row(const struct feed_job *job, enum status status)
 	if (status == STATUS_OK && owner.shard != NULL)
 		feed_reader_deliver(
 			job->reader, (struct feed_filter){ feed_row_is_owned, &owner }, ignore_event, &result);
-	if (age_ms(job->node, result.oldest_version) > age_max_ms(job->node, job->hosted))
+	if (age_ms(job->node, job->hosted, result.oldest_version) > age_max_ms(job->node, job->hosted))
 		lose(job->node, job->hosted, job->query.feed, FEED_LOSS_AGE);
 	else if (result.oldest_version == 0 && result.more && !job->hosted->doomed &&
-		 age_ms(job->node, result.passed_version) > age_max_ms(job->node, job->hosted))
+		 age_ms(job->node, job->hosted, result.passed_version) > age_max_ms(job->node, job->hosted))
 		read_further(job, result.cursor);
 	else
 		end_probe(job->node, job->hosted);
@@ -172,7 +188,7 @@ static enum feed_loss due_loss(const struct node *node, const struct hosted *hos
 
 	if (feed != NULL && queue->bytes > feed->retain_bytes)
 		return FEED_LOSS_SIZE;
-	if (queue->bytes > FULL_DISK_BYTES && age_ms(node, queue->oldest_version) > FULL_DISK_AGE_MS &&
+	if (queue->bytes > FULL_DISK_BYTES && age_ms(node, hosted, queue->oldest_version) > FULL_DISK_AGE_MS &&
 		a_copy_lacks_space(node, hosted))
 		return FEED_LOSS_DISK;
 	return feed_loss_known(node, queue->id);
@@ -194,7 +210,8 @@ static void check_queue(struct node *node, struct hosted *hosted, const struct f
 		job.done = drop_rows;
 	} else if (loss != FEED_LOSS_NONE) {
 		lose(node, hosted, queue->id, loss);
-	} else if (queue->rows > 0 && (probe || age_ms(node, queue->oldest_version) > age_max_ms(node, hosted))) {
+	} else if (queue->rows > 0 &&
+		   (probe || age_ms(node, hosted, queue->oldest_version) > age_max_ms(node, hosted))) {
 		job.query.use = FEED_QUERY_READ;
 		job.query.ownership = feed_ownership(feed_owner_of(node, hosted));
 		job.done = check_first_row;
@@ -210,6 +227,9 @@ void feed_retention_check(struct node *node, struct hosted *hosted)
 	const struct feed_queues *queues = driver_feeds(hosted->driver);
 	struct shard_feeds *own = hosted->feeds;
 
+	/* Followers take samples too, so that an election does not reset the ages. */
+	if (hlc_wall_us(driver_version_max(hosted->driver)) > node_time(node).wall_us + CLOCK_TOLERANCE_US)
+		driver_feeds_sample_age(hosted->driver, age_max_ms(node, hosted), node_now_ns(node));
 	/* A new leader may not have applied the last acknowledgements yet. */
 	if (node_now_ns(node) < own->retry_ns || hosted->doomed || !driver_leads(hosted->driver) ||
 		!driver_archive_is_current(hosted->driver) || feed_owner_of(node, hosted).shard == NULL)

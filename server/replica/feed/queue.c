@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/codec.h"
+#include "base/time_units.h"
 #include "policy/map/subject.h"
 #include "server/replica/feature.h"
 #include "server/replica/feed/reader_internal.h"
@@ -21,6 +22,7 @@ enum {
 	QUEUE_FORMAT = 1,
 	QUEUE_SIZE = 3 + 10 * 8,
 	STORED_HEAD_SIZE = 8 + 8,
+	SAMPLES_PER_AGE = 64,
 };
 
 static struct feed_queue *find_queue(const struct feed_queues *queues, uint64_t id)
@@ -52,6 +54,31 @@ bool driver_feeds_take_pass(struct driver *driver)
 
 	replica_feeds(driver)->pass_due = false;
 	return due;
+}
+
+void driver_feeds_sample_age(struct driver *driver, uint64_t limit_ms, uint64_t now_ns)
+{
+	struct feed_queues *queues = replica_feeds(driver);
+	const struct feed_age_sample sample = { driver_version_max(driver), now_ns };
+
+	if (queues->sample_count > 0) {
+		const struct feed_age_sample *last = &queues->samples[queues->sample_count - 1];
+
+		if (last->version == sample.version || (now_ns - last->at_ns) / MS_NS <= limit_ms / SAMPLES_PER_AGE)
+			return;
+	}
+	if (queues->sample_count > SAMPLES_PER_AGE) { /* The second sample is beyond the limit too. */
+		queues->sample_count--;
+		memmove(queues->samples, queues->samples + 1, queues->sample_count * sizeof(sample));
+	}
+	(void)ARRAY_APPEND(queues->samples, queues->sample_count, sample); /* The next call tries again. */
+}
+
+/* A move imports rows with their source's versions. They must not count as old, or the feed would be lost early. */
+static void exclude_from_samples(struct feed_queues *queues, uint64_t version)
+{
+	for (uint32_t i = queues->sample_count; i > 0 && queues->samples[i - 1].version >= version; i--)
+		queues->samples[i - 1].version = version - 1;
 }
 
 /* --- marks -------------------------------------------------------------------------------------------------- */
@@ -162,6 +189,7 @@ static void feed_queues_forget(struct driver *driver)
 	struct feed_queues *queues = replica_feeds(driver);
 
 	free(queues->at);
+	free(queues->samples);
 	buffer_unref(queues->mark);
 	*queues = (struct feed_queues){ 0 };
 }
@@ -204,10 +232,12 @@ void feed_row_put(struct driver *driver, struct engine_batch *batch, struct byte
 		pack_raw(&packer, record.data, record.size);
 	assert(!packer.overflow);
 	engine_batch_put_two(batch, ENGINE_SPACE_KEYS, key, pack_result(&packer), tail.size > 0 ? tail : record);
-	if (old_size > 0)
+	if (old_size > 0) {
 		uncount_row(queue, key.size + old_size);
-	else
+	} else {
 		engine_batch_last_is_new(batch);
+		exclude_from_samples(replica_feeds(driver), name.version);
+	}
 	count_row(queue, name.version, key.size + STORED_HEAD_SIZE + record.size + tail.size);
 }
 

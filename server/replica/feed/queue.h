@@ -26,6 +26,11 @@ struct feed_queue {
 	bool dirty;				 /* Newer than its mark. */
 };
 
+/* This replica has had all its rows up to `version` since `at_ns`, by the monotonic clock. */
+struct feed_age_sample {
+	uint64_t version, at_ns;
+};
+
 struct feed_queues {
 	struct feed_queue *at; /* By ascending ID. */
 	uint32_t count;
@@ -38,6 +43,9 @@ struct feed_queues {
 			       */
 	uint64_t heavy_ns;    /* When that was proposed. Without one, when the next may be. */
 	bool awaits_flush;    /* The next batch is heavy. */
+
+	struct feed_age_sample *samples; /* Oldest first. Taken while versions are ahead of the clock. Not stored. */
+	uint32_t sample_count;
 };
 
 static inline bool feed_queue_captures(const struct feed_queue *queue)
@@ -52,6 +60,8 @@ const struct feed_queue *driver_feed(const struct driver *driver, uint64_t id);
 bool feed_pacing_is_active(const struct driver *driver, uint64_t now_ns);
 /* True once after a row that owed an erasure pass has been removed. */
 bool driver_feeds_take_pass(struct driver *driver);
+/* Dates the present rows. Regular calls tell ages up to `limit_ms`, too low by at most 1/64 of that. */
+void driver_feeds_sample_age(struct driver *driver, uint64_t limit_ms, uint64_t now_ns);
 
 /* The rest is for the replica's own files. */
 

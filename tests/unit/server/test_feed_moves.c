@@ -10,9 +10,11 @@
 
 #include "policy/erasure/scope.h"
 #include "policy/map/feed.h"
+#include "replication/group/hlc.h"
 #include "server/daemon/own_client.h"
 #include "server/node/erasure/demand.h"
 #include "server/node/erasure/scrub.h"
+#include "server/node/feed/internal.h"
 #include "server/node/placement/copy_feeds.h"
 #include "server/node/placement/moves.h"
 #include "server/replica/feed/queue.h"
@@ -667,6 +669,46 @@ static void imported_rows_do_not_suspend_the_age_limit(void **state)
 	finish_moves();
 }
 
+static struct hosted *replica_of(const char *policy)
+{
+	return node_hosted(server->node, shard_at(policy, 0)->id);
+}
+
+static uint64_t lag_ms(const char *policy, const char *feed)
+{
+	return feed_backlog_of(server->node, replica_of(policy), queue_at(policy, 0, feed)).age_ms;
+}
+
+/* It runs last, because the shard's versions stay ahead. */
+static void rows_age_while_versions_stand_still(void **state)
+{
+	(void)state;
+	begin_rebind("k/z/there/", false);
+	finish_moves();
+	create("ahead", "k/z/", 0, NULL);
+	driver_raise_versions(driver_at("b", 0), hlc_next(0, server_time().wall_us + 3600 * SECOND_US));
+	put("k/z/there/1", "own");
+	UNTIL(lag_ms("b", "ahead") > 1000);
+	consume("ahead");
+
+	const uint64_t written_ns = server_time().now_ns;
+
+	put("k/z/go/1", "imported with a lower version");
+	begin_rebind("k/z/go/", false);
+	finish_moves();
+	assert_in_range(lag_ms("b", "ahead"), 1, (server_time().now_ns - written_ns) / MS_NS + 500);
+	consume("ahead");
+
+	put("k/z/there/2", "own");
+	const uint64_t version = queue_at("b", 0, "ahead")->newest_version;
+	struct policy *policy = (struct policy *)map_policy_by_name(map(), "b");
+
+	policy->erase_within_s = 1;
+	UNTIL(queue_at("b", 0, "ahead")->loss == FEED_LOSS_AGE);
+	assert_true(feed_requeue_version(server->node, replica_of("b")) > version);
+	policy->erase_within_s = ERASE_WITHIN_S_DEFAULT;
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -685,6 +727,7 @@ int main(void)
 		cmocka_unit_test(a_destination_checks_feed_rows),
 		cmocka_unit_test(a_rebind_takes_the_largest_change),
 		cmocka_unit_test(imported_rows_do_not_suspend_the_age_limit),
+		cmocka_unit_test(rows_age_while_versions_stand_still),
 	};
 
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
