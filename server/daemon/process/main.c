@@ -25,6 +25,8 @@
 #include "storage/engine/engine_threads.h"
 
 extern char **environ;
+/* From jemalloc. NULL in sanitizer builds, which have their own allocator. */
+extern int mallctl(const char *name, void *old, size_t *old_size, void *value, size_t size) __attribute__((weak));
 
 enum { EXIT_USAGE = 2, EXIT_INVALID = 10, ARGUMENTS_MAX = 256 };
 
@@ -131,6 +133,16 @@ void __assert_fail(const char *assertion, const char *file, unsigned line, const
 }
 #endif
 
+/* Without these threads, jemalloc returns an arena's freed pages only while that arena is busy. Script workers must not
+ * have threads, so this is not set in malloc_conf. */
+static void start_allocator_threads(void)
+{
+	bool enabled = true;
+
+	if (mallctl != NULL && mallctl("background_thread", NULL, NULL, &enabled, sizeof(enabled)) != 0)
+		log_warn("cannot start the thread that returns freed memory");
+}
+
 static int run_node(const struct server_config *config, const char *listening_file)
 {
 	static struct server_failure failure;
@@ -189,6 +201,7 @@ int main(int argc, char **argv)
 		LOG_U("split_size", config.autopilot.split_size));
 	crash_handlers_install();
 	engine_threads_start(config.engine_threads);
+	start_allocator_threads();
 	int exit_code = run_node(&config, command.listening);
 	log_queue_flush();
 	return exit_code;
