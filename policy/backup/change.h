@@ -35,7 +35,9 @@ enum backup_action {
 	/* The coordinator's, at level 4. target: id, history, and as revision the digest of the ownership that the
 	 * history is for; stage_epoch: of the map in which the search began. */
 	BACKUP_NOTE_SEARCH = 22,
-	BACKUP_ACTION_LAST = BACKUP_NOTE_SEARCH,
+	/* The coordinator's, at level 4. target.id; cut: shards may drop their erasure records up to this version. */
+	BACKUP_RELEASE_RECORDS = 23,
+	BACKUP_ACTION_LAST = BACKUP_RELEASE_RECORDS,
 };
 
 struct backup_change {

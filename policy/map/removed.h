@@ -1,5 +1,6 @@
 /* The part of the inventory that lists removed backup targets, whose backups may still have names that were erased
- * later. Only meta changes it. It is empty below FEATURE_INVENTORY. See docs/internals/erasure.md. Pure. */
+ * later. It also lists attached targets, once the records that an old copy of them would need are gone. Only meta
+ * changes it. It is empty below FEATURE_INVENTORY. See docs/internals/erasure.md. Pure. */
 #ifndef DOMICILE_POLICY_MAP_REMOVED_H
 #define DOMICILE_POLICY_MAP_REMOVED_H
 
@@ -41,6 +42,9 @@ bool removed_targets_need_records(const struct removed_targets *removed);
 /* Whether a full backup in the target, with this cut, may have a name whose erasure record is gone. */
 bool removed_target_lost_erasures(
 	const struct removed_targets *removed, const struct backup_target *target, uint64_t base_cut);
+/* The cause of a restore's refusal. It takes the target's name. */
+#define LOST_ERASURES_FORMAT                                                                                           \
+	"target %s may be an old copy, or have missed erasures while it was removed, and their records are gone"
 
 struct map_cutter;
 void removed_targets_codec(

@@ -100,6 +100,7 @@ struct verb {
  *   backup.keys-wanted     u64 target; answered by backup.keys
  *   backup.logs.report     u64 epoch of the latest commit stage for which the sender has archived its logs, or 0
  *   backup.records.offer   u64 shard, u64 token, a RECORDS step; answered by backup.records.held with a nonzero token
+ *   backup.release         u64 target, u64 version up to which a shard wants to drop its erasure records
  *   backup.retention       the ID of a target to prune
  *   backup.searched        u64 target, u64 map epoch, u64 digest of the ownership, and the history that a search found
  *   feed.lost              u64 shard that has lost a feed, and its LOSE step
@@ -179,6 +180,7 @@ static const struct verb verbs[] = {
 	PEER("backup.logs.report",   log_archiver_reported),
 	PEER("backup.records.held",  erasure_records_acknowledged),
 	PEER("backup.records.offer", erasure_records_offered),
+	PEER("backup.release",       backup_release_received),
 	PEER("backup.report",        backup_reports_received),
 	PEER("backup.restore.alive", restore_alive_heard),
 	PEER("backup.retention",     backup_retention_delegated),

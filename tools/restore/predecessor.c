@@ -136,7 +136,7 @@ static int check_no_erasure_lost(
 		return EXIT_OK;
 	return fail(plan->session.invocation, "DOM-B020", "the backup may have erased keys; nothing was restored",
 		"restore from another target, or see `--ignore-lost-erasures` of `domctl backup restore`",
-		"target %s may have missed erasures while it was removed, and their records are gone", target->name);
+		LOST_ERASURES_FORMAT, target->name);
 }
 
 int restore_check_removed_targets(const struct restore_plan *plan)

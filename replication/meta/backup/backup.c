@@ -372,6 +372,8 @@ static bool apply_backup(
 		return meta_backup_note_identity(map, &backup.target, change->dry_run, result);
 	case BACKUP_NOTE_SEARCH:
 		return meta_backup_note_search(map, &backup, change->dry_run, result);
+	case BACKUP_RELEASE_RECORDS:
+		return meta_removed_release_records(map, backup.target.id, backup.cut, change->dry_run, result);
 	case BACKUP_GIVE_UP_POLICY:
 		return meta_inventory_give_up_policy(map, backup.unrestored, change->dry_run, result);
 	case BACKUP_EXPECT_RESTORE:

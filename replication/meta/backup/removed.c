@@ -139,6 +139,20 @@ bool meta_removed_forget(struct cluster_map *map, const char *name, bool dry_run
 				TEXTS("`domctl backup target list` names the removed targets"));
 }
 
+bool meta_removed_release_records(
+	struct cluster_map *map, uint64_t target_id, uint64_t cut, bool dry_run, struct meta_result *result)
+{
+	const struct backup_target *target = backup_target_find(&map->backup, target_id);
+	struct removed_targets *removed = &map->inventory->removed;
+
+	if (target == NULL || removed_target_lost_erasures(removed, target, cut))
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the target is gone, or has that mark already"),
+			TEXTS("decide again from the current map"));
+	if (!dry_run)
+		enter(removed, target->name, target->fingerprint, target->identity)->lost_us = backup_cut_us(cut) + 1;
+	return true;
+}
+
 void meta_removed_adopt(struct cluster_map *map, const struct removed_targets *inherited)
 {
 	struct removed_targets *removed = &map->inventory->removed;

@@ -89,9 +89,7 @@ static enum status check_no_erasure_lost(struct restore_machine *run)
 
 	if (target != NULL &&
 		removed_target_lost_erasures(&run->map->inventory->removed, target, replay->policy->base_cut))
-		return backup_fail(&run->error, STATUS_CORRUPT,
-			"target %s may have missed erasures while it was removed, and their records are gone",
-			target->name);
+		return backup_fail(&run->error, STATUS_CORRUPT, LOST_ERASURES_FORMAT, target->name);
 	return exclusion_index_check(replay->store, replay->catalog, replay->policy->base_cut, &run->error);
 }
 

@@ -63,6 +63,7 @@ void backup_commits_close(struct backup_control *control);
 void lost_searches_run(struct node *node);
 void lost_searches_close(struct backup_control *control);
 #define BACKUP_VERB_SEARCHED "backup.searched"
+#define BACKUP_VERB_RELEASE  "backup.release"
 
 void backup_control_metrics(const struct node *node, struct metrics *metrics);
 

@@ -145,6 +145,14 @@ void backup_identity_received(struct node *node, uint64_t from, struct bytes bod
 		propose(node, &step);
 }
 
+static bool sender_uses_target(const struct cluster_map *map, uint64_t from, uint64_t target_id)
+{
+	const struct backup_target *target = backup_target_find(&map->backup, target_id);
+	const struct map_node *sender = map_node_find(map, from);
+
+	return target != NULL && sender != NULL && backup_target_used_by(map, target, sender);
+}
+
 void backup_search_received(struct node *node, uint64_t from, struct bytes body)
 {
 	struct backup_change step = { .action = BACKUP_NOTE_SEARCH };
@@ -157,13 +165,23 @@ void backup_search_received(struct node *node, uint64_t from, struct bytes body)
 	step.stage_epoch = unpack_u64(&unpacker);
 	step.target.revision = unpack_u64(&unpacker);
 	CODEC_RAW(codec_reader(&unpacker), step.target.history);
-	const struct cluster_map *map = node_meta_map(node);
-	const struct backup_target *target = backup_target_find(&map->backup, step.target.id);
-	const struct map_node *sender = map_node_find(map, from);
-
 	if (!unpack_end(&unpacker))
 		node_count_dropped(node);
-	else if (target != NULL && sender != NULL && backup_target_used_by(map, target, sender))
+	else if (sender_uses_target(node_meta_map(node), from, step.target.id))
+		propose(node, &step);
+}
+
+void backup_release_received(struct node *node, uint64_t from, struct bytes body)
+{
+	struct backup_change step = { .action = BACKUP_RELEASE_RECORDS };
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, body);
+	step.target.id = unpack_u64(&unpacker);
+	step.cut = unpack_u64(&unpacker);
+	if (!unpack_end(&unpacker))
+		node_count_dropped(node);
+	else if (coordinator_of(node) != NULL && sender_uses_target(node_meta_map(node), from, step.target.id))
 		propose(node, &step);
 }
 

@@ -39,11 +39,12 @@ struct exclusion_target {
 	struct listed_targets listed;  /* With that round, if exclusion_awaits_inventory() held. */
 	struct exclusion_job *job;
 	uint64_t retry_ns;
-	bool unindexed;	   /* The index may lack a batch that this node stored. */
-	uint64_t index_ns; /* The earliest time of its next update. */
-	uint64_t dropped;  /* Counts the failures that emptied the queue of the outboxes' exclusions. */
-	uint64_t revision; /* The target's, in the map. */
-	uint64_t known_ns; /* Since when it has that revision here. It may lack the exclusions of earlier polls. */
+	bool unindexed;	     /* The index may lack a batch that this node stored. */
+	uint64_t index_ns;   /* The earliest time of its next update. */
+	uint64_t dropped;    /* Counts the failures that emptied the queue of the outboxes' exclusions. */
+	uint64_t revision;   /* The target's, in the map. */
+	uint64_t known_ns;   /* Since when it has that revision here. It may lack the exclusions of earlier polls. */
+	uint64_t release_ns; /* The earliest time of the next request that meta release records. */
 	struct backup_leftovers leftovers;
 	uint64_t leftovers_until_ns; /* When they must be listed again. */
 	uint64_t leftovers_result;   /* The ID of the latest backup that had ended when they were listed. */

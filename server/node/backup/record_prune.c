@@ -4,11 +4,51 @@
 #include "base/time_units.h"
 #include "policy/map/inventory.h"
 #include "server/node/backup/access.h"
+#include "server/node/backup/control.h"
 #include "server/node/backup/records.h"
 #include "server/node/core.h"
+#include "server/node/outside.h"
 
 /* A target that the map does not remember, and that is added within this time, gets the erasures that it has missed. */
 #define KEEP_MIN_US (30 * DAY_S * SECOND_US)
+/* A release covers this much more, so that few are needed. It is within the margin of exclusions_needed_from_us(), and
+ * so marks no backup that the target still has. */
+#define RELEASE_AHEAD_US (12 * HOUR_S * SECOND_US)
+enum { RELEASE_RETRY_MS = 500 };
+
+/* An old copy of the target has backups that the listing does not show, and lacks their exclusions. A record may
+ * therefore go only once the map makes a restore refuse the backups from before it. Returns whether that is so, and
+ * else asks meta. */
+static bool release(struct node *node, const struct backup_target *listed, uint64_t added_us, uint64_t ahead_us)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct exclusion_target *target = exclusion_target_of(node, listed->id);
+	uint8_t body[2 * sizeof(uint64_t)];
+	struct packer packer;
+
+	if (backup_target_is_blank(&map->backup, listed) ||
+		removed_target_lost_erasures(&map->inventory->removed, listed, added_us << BACKUP_VERSION_SHIFT))
+		return true;
+	if (node_now_ns(node) < target->release_ns)
+		return false;
+	target->release_ns = node_now_ns(node) + RELEASE_RETRY_MS * MS_NS;
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, listed->id);
+	pack_u64(&packer, (added_us + ahead_us) << BACKUP_VERSION_SHIFT);
+	backup_control_send(node, outside_meta_leader(node), BACKUP_VERB_RELEASE, pack_result(&packer));
+	return false;
+}
+
+bool erasure_records_release_all(struct node *node, const struct hosted *hosted)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+	bool all = true;
+
+	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
+		if (backup_access_needed(node, at))
+			all &= release(node, at, backup_cut_us(driver_records(hosted->driver)->last), 0);
+	return all;
+}
 
 /* Whether the target concerns the record only through other policies that still exist. Their shards keep their own
  * copies of the record. A deleted policy's copy may be this one. */
@@ -57,6 +97,8 @@ static enum exclusion_outcome is_obsolete(
 			return listing;
 		if (added_us >= exclusions_needed_from_us(&target->listing, map->cluster, now_us))
 			return EXCLUSION_FAILED;
+		if (!release(node, listed, added_us, RELEASE_AHEAD_US))
+			return EXCLUSION_PENDING;
 	}
 	return EXCLUSION_DONE;
 }
@@ -97,8 +139,10 @@ static bool prune(struct node *node, struct hosted *hosted, struct record_walk *
 		if (!is_kept_for_unused_target(node, &record, hosted->policy))
 			pack_u64(&packer, position);
 	}
-	if (outcome == EXCLUSION_PENDING)
+	if (outcome == EXCLUSION_PENDING) {
+		walk->due_ns = node_now_ns(node) + RELEASE_RETRY_MS * MS_NS;
 		return true;
+	}
 	if (packer.size > 1)
 		erasure_records_submit(node, hosted, pack_result(&packer));
 	const bool more = outcome == EXCLUSION_DONE && !slice->ended;

@@ -574,6 +574,7 @@ static void test_backup_records(void **state)
 	GOLDEN("add-ancestors", backup_change, .action = BACKUP_ADD_ANCESTORS, .ancestors = LINEAGE);
 	GOLDEN("add-target-with-identity", backup_change, .action = BACKUP_ADD_TARGET, .target.identity = "identity");
 	GOLDEN("note-identity", backup_change, .action = BACKUP_NOTE_IDENTITY, .target.identity = "identity");
+	GOLDEN("release-records", backup_change, .action = BACKUP_RELEASE_RECORDS, .target.id = 1, .cut = 2);
 	GOLDEN("note-search", backup_change, .action = BACKUP_NOTE_SEARCH, .target.history = "history",
 		.stage_epoch = 11);
 	GOLDEN("give-up-policy", backup_change, .action = BACKUP_GIVE_UP_POLICY, .unrestored = "p");

@@ -310,6 +310,26 @@ static void test_a_successor_distrusts_a_removed_target(void **state)
 	assert_false(has_lost_erasures(map, EU_STORE, began_us));
 }
 
+static void test_released_records_mark_every_copy_of_a_target(void **state)
+{
+	struct backup_change release = { .action = BACKUP_RELEASE_RECORDS,
+		.target.id = target_id(lost, "us"),
+		.cut = (uint64_t)NOON << BACKUP_VERSION_SHIFT };
+
+	(void)state;
+	accept(lost, release);
+	release.cut = 1;
+	assert_refused(submit(lost, release), STATUS_CONFLICT, "that mark already");
+	accept(lost, adding_store("snapshot", "us/us-east-1", US_STORE));
+	lost = reopened(lost);
+	assert_false(keeps_records(lost));
+	assert_true(has_lost_erasures(lost, US_STORE, NOON));
+	assert_false(has_lost_erasures(lost, US_STORE, NOON + 1));
+	assert_false(has_lost_erasures(lost, EU_STORE, NOON));
+	adopt(map, lost);
+	assert_true(has_lost_erasures(map, US_STORE, NOON));
+}
+
 static void add_policy_in(const char *name, const char *store_in)
 {
 	struct policy policy = policy_of(name, store_in, 1, SPREAD_ZONE);
@@ -905,6 +925,7 @@ int main(void)
 		TEST(test_only_a_removed_target_can_be_forgotten),
 		TEST(test_a_full_list_of_removed_targets_distrusts_old_backups),
 		TEST(test_a_successor_distrusts_a_removed_target),
+		TEST(test_released_records_mark_every_copy_of_a_target),
 		TEST(test_a_removed_target_loses_the_erasures_of_the_last_heir),
 		TEST(test_a_target_that_returns_gets_the_records_of_an_heir),
 		TEST(test_a_target_that_returns_serves_no_policy_that_cannot_be_an_heir),

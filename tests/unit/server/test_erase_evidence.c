@@ -17,6 +17,7 @@
 #include "policy/subject/alias.h"
 #include "policy/backup/change.h"
 #include "policy/erasure/scope.h"
+#include "policy/map/inventory.h"
 #include "policy/map/subject.h"
 #include "server/daemon/own_client.h"
 #include "server/node/backup/records.h"
@@ -928,6 +929,50 @@ static void a_deleted_policys_replica_stays_until_its_records_are_handed_over(vo
 	assert_true(heirs->count > count);
 }
 
+/* One step of a walk, 31 days from now, when all targets are listed as empty. */
+static bool step_next_month(struct hosted *replica, struct record_walk *walk)
+{
+	const uint64_t month_us = 31 * DAY_S * SECOND_US;
+
+	for (uint32_t i = 0; i < map()->backup.target_count; i++)
+		exclusion_target_of(server->node, map()->backup.targets[i].id)->listings.done_ns = UINT64_MAX;
+	server->node->time.wall_us += month_us;
+	const bool continues = walk->step(server->node, replica, walk);
+
+	server->node->time.wall_us -= month_us;
+	node_turn(server->node);
+	return continues;
+}
+
+static void a_record_is_pruned_only_once_older_backups_are_refused(void **state)
+{
+	static struct backup_change used = { .action = BACKUP_ADD_TARGET,
+		.target = { .name = "used",
+			.url = "file:///unused/used",
+			.place.text = "eu",
+			.fingerprint = "used",
+			.history = { 1 } } };
+	static struct backup_change_bytes storage;
+	static struct change change;
+	struct hosted *replica = replica_of("near");
+	const struct shard_records *records = driver_records(replica->driver);
+	bool ended = false;
+
+	(void)state;
+	backup_change_wrap(&used, &storage, &change);
+	change_map(&change);
+	assert_true(records->count > 0);
+	record_prune_begin(server->node, replica);
+	struct record_walk walk =
+		*LIST_ENTRY(backup_exclusions_state(server->node)->walks.prev, struct record_walk, link);
+
+	UNTIL(ended = ended || !step_next_month(replica, &walk));
+	UNTIL(records->count == 0);
+	assert_true(removed_target_lost_erasures(&map()->inventory->removed, &used.target, records->last));
+	assert_false(removed_target_lost_erasures(
+		&map()->inventory->removed, &used.target, records->last + (DAY_S * SECOND_US << BACKUP_VERSION_SHIFT)));
+}
+
 static void apply_step(uint8_t kind, const struct record_row *row, uint64_t position)
 {
 	uint8_t step[64];
@@ -1006,6 +1051,7 @@ int main(void)
 		cmocka_unit_test_setup(a_record_that_cannot_be_decoded_is_not_added, with_target),
 		cmocka_unit_test_setup(a_deleted_policys_replica_stays_until_its_records_are_handed_over, with_target),
 		cmocka_unit_test_setup(a_pruned_record_leaves_the_index_of_a_later_one, with_target),
+		cmocka_unit_test_setup(a_record_is_pruned_only_once_older_backups_are_refused, with_target),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }
