@@ -8,7 +8,7 @@
 
 enum { REMOVED_TARGETS_MAX = 32 };
 
-/* Times are Unix times, and at least one of the two is not 0. */
+/* Times are Unix times. Both are 0 if the entry only keeps the history of a target that is attached again. */
 struct removed_target {
 	char name[BACKUP_TARGET_NAME_MAX];
 	uint8_t fingerprint[BACKUP_TARGET_FINGERPRINT_SIZE];

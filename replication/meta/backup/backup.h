@@ -42,6 +42,12 @@ void meta_backup_ownership(const struct cluster_map *map, struct backup_ownershi
 uint64_t meta_backup_ownership_digest(const struct backup_ownership *ownership); /* Below 2^63, and never 0. */
 void meta_backup_changed_slots(
 	const struct backup_ownership *before, const struct backup_ownership *after, bool changed[BACKUP_POLICY_SLOTS]);
+/* Whether the target counts as holding every policy, and a search of it may replace that assumption. */
+bool meta_backup_history_is_assumed(const struct cluster_map *map, const struct backup_target *target);
+/* Adds to the history the policies that own, `today`, the keys that `policy` had `then`. That may be an ancestor's map.
+ */
+void meta_backup_add_present_owners(const struct cluster_map *then, const struct policy *policy,
+	const struct cluster_map *today, struct backup_target *target);
 void meta_backup_history_before(
 	const struct cluster_map *map, const struct change *change, struct backup_ownership *before);
 /* After a change that took effect: adds the policies that gained keys to the targets that may hold those keys. */

@@ -1,7 +1,11 @@
 /* Follows keys from policy to policy, so that an erasure reaches a target that has them under an earlier one. The
  * policies whose keys a change alters are taken to have exchanged keys with each other, which errs towards more
  * exclusions. Keys without a binding count as those of policy 0. See backup/backup.h. */
+#include <string.h>
+
 #include "base/hash.h"
+#include "policy/map/subject.h"
+#include "policy/map/subject_binding.h"
 #include "replication/meta/backup/inventory.h"
 #include "replication/meta/backup/removed.h"
 
@@ -130,5 +134,92 @@ void meta_backup_history_after(struct cluster_map *map, const struct backup_owne
 			if (binds_keys ? after.digests[slot] != before->digests[slot] : changed[slot])
 				backup_history_add(target, slot);
 		}
+	}
+}
+
+/* A read-only target belongs to a cluster that may still write any policy there. */
+bool meta_backup_history_is_assumed(const struct cluster_map *map, const struct backup_target *target)
+{
+	for (size_t i = 0; i < sizeof(target->history); i++)
+		if (target->history[i] != UINT8_MAX)
+			return false;
+	return map_feature(map, FEATURE_INVENTORY) && map->lineage.count > 0 && !target->read_only;
+}
+
+struct owner_search {
+	const struct cluster_map *then, *today;
+	uint64_t policy;   /* Its ID in `then`. */
+	uint64_t namesake; /* The ID of today's policy of that name, or 0. */
+	struct backup_target *target;
+};
+
+static const struct map_binding *binding_for(const struct cluster_map *map, struct bytes prefix)
+{
+	const struct map_binding *binding = map_binding_enclosing(map, prefix);
+
+	return binding == NULL || map_binding_in_force(map, binding) ? binding : outer_binding(map, binding);
+}
+
+static bool has_subjects(const struct map_binding *binding)
+{
+	return binding != NULL && binding->subject != SUBJECT_NONE;
+}
+
+/* Then an erasure of the policy's rows names its namesake, whichever home their subject has now. */
+static bool keeps_role(const struct owner_search *search, const struct map_binding *then, const struct map_binding *now)
+{
+	if (then->subject != now->subject || then->prefix_size != now->prefix_size)
+		return false;
+	return subject_may_live_in(then, search->policy) ? subject_may_live_in(now, search->namesake)
+							 : now->directory == search->namesake;
+}
+
+/* For the keys that have this prefix, and no longer one of either map. */
+static void add_prefix_owners(const struct owner_search *search, struct bytes prefix)
+{
+	const struct map_binding *then = binding_for(search->then, prefix), *now = binding_for(search->today, prefix);
+
+	/* A subject binding overrides exact bindings, whose keys cannot be seen. */
+	if (has_subjects(then) != has_subjects(now) && search->then->binding_count > 0 &&
+		search->then->bindings[0].exact)
+		memset(search->target->history, UINT8_MAX, sizeof(search->target->history));
+	if (then == NULL || !binding_uses_policy(then, search->policy))
+		return;
+	if (!has_subjects(now)) {
+		backup_history_add(search->target, now != NULL ? now->policy : 0);
+	} else if (!keeps_role(search, then, now)) {
+		backup_history_add(search->target, now->directory);
+		for (unsigned i = 0; i < now->among_count; i++)
+			backup_history_add(search->target, now->among[i]);
+	}
+}
+
+/* The map's exact binding in force for the same key, or NULL. With another hash secret it has none. */
+static const struct map_binding *same_key_in(const struct cluster_map *map, const struct map_binding *exact)
+{
+	const struct map_binding *found = map_binding_by_hash(map, exact->hash);
+
+	return found != NULL && map_binding_in_force(map, found) ? found : NULL;
+}
+
+void meta_backup_add_present_owners(const struct cluster_map *then, const struct policy *policy,
+	const struct cluster_map *today, struct backup_target *target)
+{
+	const struct policy *namesake = map_policy_by_name(today, policy->name);
+	const struct owner_search search = { then, today, policy->id, namesake != NULL ? namesake->id : 0, target };
+
+	if (namesake != NULL)
+		backup_history_add(target, namesake->id);
+	for (const struct map_binding *at = then->bindings; at < then->bindings + then->binding_count; at++) {
+		if (!at->exact)
+			add_prefix_owners(&search, bytes_of(at->prefix, at->prefix_size));
+		else if (at->policy == policy->id && same_key_in(today, at) == NULL) /* It may have any prefix. */
+			memset(target->history, UINT8_MAX, sizeof(target->history));
+	}
+	for (const struct map_binding *at = today->bindings; at < today->bindings + today->binding_count; at++) {
+		if (!at->exact)
+			add_prefix_owners(&search, bytes_of(at->prefix, at->prefix_size));
+		else if (same_key_in(then, at) == NULL || same_key_in(then, at)->policy == policy->id)
+			backup_history_add(target, at->policy);
 	}
 }

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "replication/meta/backup/backup.h"
 #include "replication/meta/meta_internal.h"
 
 static void raise_to(uint64_t *time_us, uint64_t least_us)
@@ -113,9 +114,11 @@ void meta_removed_target_attached(struct cluster_map *map, struct backup_target 
 	/* The target's backups do not show which policies have inherited the records that were kept for it. */
 	for (size_t i = 0; entry->removed_us != 0 && i < sizeof(entry->history); i++)
 		target->history[i] |= entry->history[i];
-	memset(entry->history, 0, sizeof(entry->history));
 	entry->removed_us = entry->lost_after_epoch = 0;
 	entry->incomplete = false;
+	if (meta_backup_history_is_assumed(map, target)) /* A search must not take those policies out again. */
+		return;
+	memset(entry->history, 0, sizeof(entry->history));
 	if (entry->lost_us == 0)
 		drop(removed, entry);
 }

@@ -189,14 +189,20 @@ bool meta_backup_note_identity(
 	return true;
 }
 
+static bool awaits_search(const struct cluster_map *map, const struct backup_target *target, uint64_t began_epoch)
+{
+	return target->lost_after_epoch != 0 ||
+	       (meta_backup_history_is_assumed(map, target) && began_epoch >= map->backup.rules_epoch);
+}
+
 bool meta_backup_note_search(
 	struct cluster_map *map, const struct backup_change *search, bool dry_run, struct meta_result *result)
 {
 	struct backup_state *state = &map->backup;
 	const struct backup_target *found = backup_target_find(state, search->target.id);
 
-	if (found == NULL || found->lost_after_epoch == 0 || history_is_stale(map, &search->target) ||
-		meta_was_rebuilt_since(search->stage_epoch, map->epoch))
+	if (found == NULL || !awaits_search(map, found, search->stage_epoch) ||
+		history_is_stale(map, &search->target) || meta_was_rebuilt_since(search->stage_epoch, map->epoch))
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("the map has changed since the target was searched"),
 			TEXTS("search it again with the current map"));
@@ -205,6 +211,12 @@ bool meta_backup_note_search(
 	struct backup_target *target = &state->targets[found - state->targets];
 	bool grew = false;
 
+	if (target->lost_after_epoch == 0) {
+		memcpy(target->history, search->target.history, sizeof(target->history));
+		if (backup_target_is_blank(state, target)) /* It has backups, and must not count as unused. */
+			backup_history_add(target, 0);
+		return true;
+	}
 	for (size_t i = 0; i < sizeof(target->history); i++) {
 		grew |= (search->target.history[i] & ~target->history[i]) != 0;
 		target->history[i] |= search->target.history[i];

@@ -33,6 +33,7 @@ struct backup_commit_slot {
 struct lost_search_slot {
 	struct lost_search *job; /* NULL unless a search is running. */
 	uint64_t retry_ns;	 /* No search begins earlier. */
+	uint64_t narrow_ns;	 /* No search that only narrows an assumed history begins earlier. */
 	bool failing;		 /* The last search failed, and that was logged. */
 };
 

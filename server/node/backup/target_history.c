@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "policy/erasure/lost_changes.h"
+#include "policy/map/inventory.h"
 #include "storage/backup/holders.h"
 #include "storage/backup/object.h"
 #include "storage/backup/rules.h"
@@ -13,7 +14,8 @@ struct search {
 	const struct backup_access *access;
 	struct target_history *history;
 	struct backup_listing listing;
-	/* Only in a search for lost changes: */
+	/* Only in target_history_find_lost(): */
+	bool narrows; /* It replaces an assumed history, and does not look for lost changes. */
 	struct cluster_map *today;
 	struct backup_leftovers leftovers;
 };
@@ -44,8 +46,9 @@ static bool has_backup_of(const struct search *search, const char *policy)
 /* Meta has followed the keys through all rules but the lost ones. */
 static bool is_known_to_meta(const struct search *search, const struct cluster_map *rules)
 {
-	return search->today != NULL && (rules->epoch <= search->history->target.lost_after_epoch ||
-						!meta_was_rebuilt_since(rules->epoch, search->today->epoch));
+	return search->today != NULL && !search->narrows &&
+	       (rules->epoch <= search->history->target.lost_after_epoch ||
+		       !meta_was_rebuilt_since(rules->epoch, search->today->epoch));
 }
 
 static enum status add_rules(const struct search *search, const struct buffer *encoded, struct backup_error *error)
@@ -63,8 +66,12 @@ static enum status add_rules(const struct search *search, const struct buffer *e
 	for (const struct policy *at = rules->policies; at < rules->policies + rules->policy_count; at++) {
 		if (is_known_to_meta(search, rules) || !has_backup_of(search, at->name))
 			continue;
-		backup_history_add(target, at->id);
-		spreads = spreads || changed[at->id % BACKUP_POLICY_SLOTS];
+		if (is_own(search, rules->cluster))
+			backup_history_add(target, at->id);
+		if (search->narrows)
+			meta_backup_add_present_owners(rules, at, search->today, target);
+		else
+			spreads = spreads || changed[at->id % BACKUP_POLICY_SLOTS];
 	}
 	for (unsigned slot = 0; spreads && slot < BACKUP_POLICY_SLOTS; slot++)
 		if (changed[slot])
@@ -78,7 +85,7 @@ static enum status add_manifest(
 {
 	struct backup_manifest manifest = { 0 };
 
-	if (!is_own(search, listed->cluster))
+	if (!is_own(search, listed->cluster) && !search->narrows)
 		return search->today != NULL ? STATUS_OK : STATUS_UNSUPPORTED;
 	enum status status = backup_manifest_get(
 		search->access->store, &search->access->catalog, listed->cluster, listed->id, &manifest, error);
@@ -109,6 +116,9 @@ static enum status add_all_rules(struct search *search, struct backup_error *err
 
 	for (size_t i = 0; status == STATUS_OK && i < search->listing.count; i++)
 		status = add_manifest(search, &search->listing.manifests[i], error);
+	for (uint32_t i = 0; status == STATUS_OK && search->narrows && i < search->today->lineage.count; i++)
+		status = backup_store_list(search->access->store,
+			backup_prefix_rules(search->today->lineage.at[i].cluster).text, add_archived, search, error);
 	return status == STATUS_OK
 		       ? backup_store_list(search->access->store, archived.text, add_archived, search, error)
 		       : status;
@@ -153,10 +163,43 @@ static enum status check_undamaged(const struct search *search, struct backup_er
 	return STATUS_OK;
 }
 
+static bool is_related(const struct search *search, const uint8_t cluster[BACKUP_CLUSTER_SIZE])
+{
+	return is_own(search, cluster) || lineage_find(&search->today->lineage, cluster) != NULL;
+}
+
+/* Whether an ancestor's backups explain the assumed history. Any other cluster may still be writing to the target. */
+static bool can_narrow(const struct search *search)
+{
+	bool inherited = false;
+
+	for (size_t i = 0; i < search->leftovers.count; i++)
+		if (!is_related(search, search->leftovers.at[i].stream.cluster))
+			return false;
+	for (size_t i = 0; i < search->listing.count; i++) {
+		if (!is_related(search, search->listing.manifests[i].cluster))
+			return false;
+		inherited |= !is_own(search, search->listing.manifests[i].cluster);
+	}
+	return inherited && search->listing.damaged_count == 0;
+}
+
+/* The backups do not show which policies have kept records for the target while it was removed, so those stay. */
+static void drop_assumption(const struct cluster_map *map, struct backup_target *target)
+{
+	const struct removed_target *entry =
+		removed_target_find(&map->inventory->removed, target->fingerprint, target->identity);
+
+	for (size_t i = 0; i < sizeof(target->history); i++)
+		target->history[i] = entry != NULL ? entry->history[i] : 0;
+}
+
 enum status target_history_find_lost(const struct backup_access *access, const struct buffer *map,
 	struct target_history *history, struct backup_error *error)
 {
-	struct search search = { .access = access, .history = history };
+	struct search search = {
+		.access = access, .history = history, .narrows = history->target.lost_after_epoch == 0
+	};
 	enum status status = backup_rules_decode(buffer_bytes(map), &search.today, error);
 
 	if (status == STATUS_OK)
@@ -165,6 +208,8 @@ enum status target_history_find_lost(const struct backup_access *access, const s
 		status = check_undamaged(&search, error);
 	if (status == STATUS_OK)
 		status = backup_leftovers_load(access->store, &search.listing, &search.leftovers, error);
+	if (status == STATUS_OK && search.narrows && can_narrow(&search))
+		drop_assumption(search.today, &history->target);
 	if (status == STATUS_OK)
 		status = add_all_rules(&search, error);
 	if (status == STATUS_OK)

@@ -19,6 +19,7 @@ void target_history_begin(const struct cluster_map *map, struct target_history *
 /* Blocks. Whatever it cannot read or judge, such as another cluster's backup, gives every policy. */
 void target_history_find(const struct backup_access *access, struct target_history *history);
 /* Blocks. Adds to `history->target`, a copy of the map's, what changes after its `lost_after_epoch` may have put there.
+ * Without such an epoch, it replaces the assumed history of an ancestor's target by what its backups show, if it can.
  * `map` is today's, encoded. Fails if anything of this cluster is unreadable. */
 enum status target_history_find_lost(const struct backup_access *access, const struct buffer *map,
 	struct target_history *history, struct backup_error *error) MUST;

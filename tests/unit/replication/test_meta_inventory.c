@@ -11,6 +11,7 @@
 #include "policy/backup/settings_record.h"
 #include "policy/map/delta.h"
 #include "policy/map/reach.h"
+#include "replication/meta/backup/backup.h"
 #include "replication/meta/restore/restore.h"
 #include "tests/unit/replication/backup_cluster.h"
 #include "tests/unit/replication/meta_binding.h"
@@ -376,6 +377,97 @@ static bool may_hold(const char *target, const char *policy)
 {
 	return backup_target_may_hold(
 		map, map_policy_by_name(map, policy)->id, backup_target_by_name(&map->backup, target)->id);
+}
+
+/* Whether today's policy may own keys of the predecessor's policy "us". NULL stands for no binding. */
+static bool owns_us_keys(const char *policy)
+{
+	struct backup_target found = { 0 };
+
+	meta_backup_add_present_owners(lost, map_policy_by_name(lost, "us"), map, &found);
+	return backup_history_has(&found, policy != NULL ? map_policy_by_name(map, policy)->id : 0);
+}
+
+static void bind_now(struct cluster_map *in, struct change_binding binding)
+{
+	assert_int_equal(set_binding(in, binding).status, STATUS_OK);
+	for (uint32_t i = 0; i < in->binding_count; i++) {
+		if (in->bindings[i].pending_operation != 0)
+			finish_fence(in, in->bindings[i].pending_operation);
+	}
+}
+
+static void test_an_ancestors_keys_are_traced_by_prefix(void **state)
+{
+	(void)state;
+	create_policy(map, "eu");
+	assert_true(owns_us_keys(NULL));
+	create_policy(map, "us");
+	assert_true(owns_us_keys("us"));
+	assert_false(owns_us_keys("eu") || owns_us_keys(NULL));
+	add_policy_in("inner", "us");
+	assert_false(owns_us_keys("inner"));
+	bind_now(map, binding_of("us/inner/", "inner"));
+	assert_true(owns_us_keys("inner"));
+}
+
+static void test_an_ancestors_home_is_traced_to_its_namesake(void **state)
+{
+	struct change_binding subjects = binding_of("cust/", "eu");
+
+	(void)state;
+	create_policy(map, "us");
+	create_policy(map, "eu");
+	subjects.subject = SUBJECT_BY_SEGMENT;
+	subjects.among = bytes_text("eu,us");
+	bind_now(lost, subjects);
+	bind_now(map, subjects);
+	assert_false(owns_us_keys("eu"));
+	subjects.prefix[0] = 'j';
+	bind_now(lost, subjects);
+	subjects.among = bytes_text("eu");
+	bind_now(map, subjects);
+	assert_true(owns_us_keys("eu"));
+}
+
+static void test_an_exact_key_is_traced_only_if_both_maps_bind_it(void **state)
+{
+	const struct change_binding in_us = { .exact = true, .hash = { 1, 1 }, .policy = "us" };
+	const struct change_binding in_eu = { .exact = true, .hash = { 2, 2 }, .policy = "eu" };
+
+	(void)state;
+	create_policy(map, "us");
+	create_policy(map, "eu");
+	bind_now(lost, in_us);
+	assert_true(owns_us_keys("eu"));
+	bind_now(map, in_us);
+	assert_false(owns_us_keys("eu"));
+	bind_now(map, in_eu);
+	assert_true(owns_us_keys("eu"));
+	bind_now(lost, in_eu);
+	assert_false(owns_us_keys("eu"));
+}
+
+static void test_a_current_search_replaces_an_assumed_history_once(void **state)
+{
+	struct backup_change used = adding_store("us", "us/us-east-1", US_STORE);
+	struct backup_change search = { .action = BACKUP_NOTE_SEARCH, .stage_epoch = map->epoch };
+
+	(void)state;
+	adopt(map, lost);
+	restore("eu", lost);
+	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
+	memset(used.target.history, UINT8_MAX, sizeof(used.target.history));
+	accept(map, used);
+	assert_false(keeps_records(map));
+	assert_true(map->inventory->removed.count == 1 && removed_target_may_hold(map->inventory->removed.at, 0));
+	search.target.id = target_id(map, "us");
+	assert_refused(submit(map, search), STATUS_CONFLICT, "since the target was searched");
+	search.stage_epoch = map->epoch;
+	accept(map, search);
+	assert_false(may_hold("us", "eu"));
+	assert_false(backup_target_is_blank(&map->backup, backup_target_by_name(&map->backup, "us")));
+	assert_refused(submit(map, search), STATUS_CONFLICT, "since the target was searched");
 }
 
 static void test_a_target_that_returns_gets_the_records_of_an_heir(void **state)
@@ -927,6 +1019,10 @@ int main(void)
 		TEST(test_a_successor_distrusts_a_removed_target),
 		TEST(test_released_records_mark_every_copy_of_a_target),
 		TEST(test_a_removed_target_loses_the_erasures_of_the_last_heir),
+		TEST(test_an_ancestors_keys_are_traced_by_prefix),
+		TEST(test_an_ancestors_home_is_traced_to_its_namesake),
+		TEST(test_an_exact_key_is_traced_only_if_both_maps_bind_it),
+		TEST(test_a_current_search_replaces_an_assumed_history_once),
 		TEST(test_a_target_that_returns_gets_the_records_of_an_heir),
 		TEST(test_a_target_that_returns_serves_no_policy_that_cannot_be_an_heir),
 		TEST(test_a_target_that_returns_unsearched_awaits_its_search_again),
