@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "replication/meta/backup/backup.h"
 #include "replication/meta/meta_internal.h"
 
 static void raise_to(uint64_t *time_us, uint64_t least_us)
@@ -113,9 +114,11 @@ void meta_removed_target_attached(struct cluster_map *map, struct backup_target 
 	/* The target's backups do not show which policies have inherited the records that were kept for it. */
 	for (size_t i = 0; entry->removed_us != 0 && i < sizeof(entry->history); i++)
 		target->history[i] |= entry->history[i];
-	memset(entry->history, 0, sizeof(entry->history));
 	entry->removed_us = entry->lost_after_epoch = 0;
 	entry->incomplete = false;
+	if (meta_backup_history_is_assumed(map, target)) /* A search must not take those policies out again. */
+		return;
+	memset(entry->history, 0, sizeof(entry->history));
 	if (entry->lost_us == 0)
 		drop(removed, entry);
 }
@@ -137,6 +140,20 @@ bool meta_removed_forget(struct cluster_map *map, const char *name, bool dry_run
 	return found || meta_refuse(result, STATUS_NOT_FOUND, 0,
 				TEXTS("the cluster keeps no erasure records for a removed target ", name),
 				TEXTS("`domctl backup target list` names the removed targets"));
+}
+
+bool meta_removed_release_records(
+	struct cluster_map *map, uint64_t target_id, uint64_t cut, bool dry_run, struct meta_result *result)
+{
+	const struct backup_target *target = backup_target_find(&map->backup, target_id);
+	struct removed_targets *removed = &map->inventory->removed;
+
+	if (target == NULL || removed_target_lost_erasures(removed, target, cut))
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the target is gone, or has that mark already"),
+			TEXTS("decide again from the current map"));
+	if (!dry_run)
+		enter(removed, target->name, target->fingerprint, target->identity)->lost_us = backup_cut_us(cut) + 1;
+	return true;
 }
 
 void meta_removed_adopt(struct cluster_map *map, const struct removed_targets *inherited)

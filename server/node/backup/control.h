@@ -33,6 +33,7 @@ struct backup_commit_slot {
 struct lost_search_slot {
 	struct lost_search *job; /* NULL unless a search is running. */
 	uint64_t retry_ns;	 /* No search begins earlier. */
+	uint64_t narrow_ns;	 /* No search that only narrows an assumed history begins earlier. */
 	bool failing;		 /* The last search failed, and that was logged. */
 };
 
@@ -63,6 +64,7 @@ void backup_commits_close(struct backup_control *control);
 void lost_searches_run(struct node *node);
 void lost_searches_close(struct backup_control *control);
 #define BACKUP_VERB_SEARCHED "backup.searched"
+#define BACKUP_VERB_RELEASE  "backup.release"
 
 void backup_control_metrics(const struct node *node, struct metrics *metrics);
 
