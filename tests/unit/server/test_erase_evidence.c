@@ -374,8 +374,9 @@ static bool erasure_makes_a_full_pass(void)
 	rocksdb_options_t *options = driver_engine(hosted->driver)->shared->options;
 	const uint64_t table_size = rocksdb_options_get_target_file_size_base(options);
 
-	assert_int_equal(outcome(dom_put(own(), text("a/kept"), text("v"), NULL)), DOM_OK);
 	rocksdb_options_set_target_file_size_base(options, 16);
+	UNTIL(hosted->clean->state < CLEANING_ENGINE); /* A refused request may have left a full pass running. */
+	assert_int_equal(outcome(dom_put(own(), text("a/kept"), text("v"), NULL)), DOM_OK);
 	const int64_t since_ns = hosted->clean->since_ns;
 
 	expect_confirmation(ERASE_KEY, "a/none", "a/none");
