@@ -36,6 +36,15 @@ void engine_protect(struct engine_shared *shared, uint64_t id, uint64_t policy)
 		abort();
 }
 
+void model_keys_forget(struct engine_shared *shared, uint64_t id)
+{
+	struct protection *protection = engine_model_protection(shared);
+	struct declared_policy *known = find_declared(protection, id);
+
+	if (known != NULL)
+		*known = protection->declared[--protection->count];
+}
+
 enum status engine_stored_policy(struct engine_shared *shared, uint64_t id, uint64_t *policy)
 {
 	const struct file_keys *files = engine_model_file_keys(shared, id);

@@ -27,6 +27,7 @@ struct file_keys *engine_model_file_keys(struct engine_shared *shared, uint64_t 
 struct protection *engine_model_protection(struct engine_shared *shared);
 struct engine_shared *engine_model_shared(struct engine *engine);
 
+void model_keys_forget(struct engine_shared *shared, uint64_t id); /* Undoes engine_protect(). */
 bool model_keys_locked(struct engine_shared *shared, uint64_t id); /* Its files or its next file lack their key. */
 /* Aborts if the engine's keys are locked. Otherwise it now has a file under its policy's active key. */
 void model_keys_use(struct engine_shared *shared, uint64_t id);

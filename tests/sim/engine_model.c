@@ -67,6 +67,7 @@ enum status engine_remove(struct engine_shared *shared, uint64_t id)
 
 	if (shared_is_dead(shared))
 		return STATUS_OK;
+	model_keys_forget(shared, id);
 	stored = stored_find(shared->shelf, id);
 	if (stored == NULL)
 		return STATUS_NOT_FOUND;
