@@ -44,8 +44,9 @@ enum status feed_move_import(
 	struct feed_key name;
 	size_t old_size;
 	bool owes_pass = false;
+	const bool decoded = feed_key_decode(row->key, &name);
 
-	if (feed_key_decode(row->key, &name) && name.version == FEED_NOTICE_VERSION) {
+	if (decoded && name.version == FEED_NOTICE_VERSION) {
 		take_notice(driver, batch, name, row->value);
 		return STATUS_OK;
 	}
@@ -54,6 +55,8 @@ enum status feed_move_import(
 	if (status != STATUS_OK)
 		return status;
 	replica_feeds(driver)->pass_due |= owes_pass && row->version == 0;
+	if (decoded && row->version != 0 && old_size == 0)
+		feed_samples_exclude(driver, name.version);
 	if (row->version == 0)
 		feed_row_delete(driver, batch, row->key, old_size);
 	else

@@ -74,9 +74,10 @@ void driver_feeds_sample_age(struct driver *driver, uint64_t limit_ms, uint64_t 
 	(void)ARRAY_APPEND(queues->samples, queues->sample_count, sample); /* The next call tries again. */
 }
 
-/* A move imports rows with their source's versions. They must not count as old, or the feed would be lost early. */
-static void exclude_from_samples(struct feed_queues *queues, uint64_t version)
+void feed_samples_exclude(struct driver *driver, uint64_t version)
 {
+	struct feed_queues *queues = replica_feeds(driver);
+
 	for (uint32_t i = queues->sample_count; i > 0 && queues->samples[i - 1].version >= version; i--)
 		queues->samples[i - 1].version = version - 1;
 }
@@ -232,12 +233,10 @@ void feed_row_put(struct driver *driver, struct engine_batch *batch, struct byte
 		pack_raw(&packer, record.data, record.size);
 	assert(!packer.overflow);
 	engine_batch_put_two(batch, ENGINE_SPACE_KEYS, key, pack_result(&packer), tail.size > 0 ? tail : record);
-	if (old_size > 0) {
+	if (old_size > 0)
 		uncount_row(queue, key.size + old_size);
-	} else {
+	else
 		engine_batch_last_is_new(batch);
-		exclude_from_samples(replica_feeds(driver), name.version);
-	}
 	count_row(queue, name.version, key.size + STORED_HEAD_SIZE + record.size + tail.size);
 }
 

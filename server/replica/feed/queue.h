@@ -71,6 +71,8 @@ void driver_feeds_sample_age(struct driver *driver, uint64_t limit_ms, uint64_t 
 void feed_row_put(struct driver *driver, struct engine_batch *batch, struct bytes key, struct bytes record,
 	struct bytes tail, size_t old_size);
 void feed_row_delete(struct driver *driver, struct engine_batch *batch, struct bytes key, size_t old_size);
+/* A move imports a row with its source's version. It must not count as old, or the feed would be lost early. */
+void feed_samples_exclude(struct driver *driver, uint64_t version);
 /* Whoever deletes a row with such a stored value also calls feed_start_pass(). Any thread. */
 bool feed_row_owes_pass(struct bytes stored);
 void feed_start_pass(struct driver *driver);

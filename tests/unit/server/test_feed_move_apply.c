@@ -57,10 +57,11 @@ static struct bytes row_key(const char *owner, uint64_t version)
 	return feed_key_encode(&(struct feed_key){ FEED, version, 0, bytes_text(owner) }, key);
 }
 
-static struct command scrub_of(const char *owner, uint64_t version)
+/* With a `size` of 0, a row that expands is written again instead of removed. */
+static struct command scrub_of(const char *owner, uint64_t version, uint32_t size)
 {
 	begin_command();
-	feed_removal_encode(&(struct feed_removal){ .key = row_key(owner, version), .size = 1 }, &inner);
+	feed_removal_encode(&(struct feed_removal){ .key = row_key(owner, version), .size = size }, &inner);
 	feed_step_encode(
 		&(struct feed_step){ .kind = FEED_STEP_SCRUB, .feed = FEED, .rows = pack_result(&inner) }, &outer);
 	return command_of(COMMAND_FEED);
@@ -122,19 +123,42 @@ static void a_scan_can_skip_the_feed_rows(void **state)
 	row_reader_clear(&reader);
 }
 
-static void a_row_that_is_imported_again_counts_once(void **state)
+static struct command import_of(struct bytes record, unsigned copies)
 {
-	const struct command_row row = { .version = 1, .key = row_key("k", 1), .value = bytes_text("record") };
+	const struct command_row row = { .version = 1, .key = row_key("k", 1), .value = record };
 
-	(void)state;
 	begin_command();
-	for (unsigned i = 0; i < 2; i++)
+	for (unsigned i = 0; i < copies; i++)
 		assert_true(command_row_add(COMMAND_ADOPT, &inner, &row));
 	import_batch_encode(
 		&(struct import_batch){ .source = 9, .stage_epoch = EPOCH, .rows = pack_result(&inner) }, &outer);
-	apply(command_of(COMMAND_IMPORT));
-	apply(command_of(COMMAND_IMPORT));
+	return command_of(COMMAND_IMPORT);
+}
+
+static void a_row_that_is_imported_again_counts_once(void **state)
+{
+	(void)state;
+	apply(import_of(bytes_text("record"), 2));
+	apply(import_of(bytes_text("record"), 2));
 	assert_queued(1);
+}
+
+static void a_row_that_a_scrub_rewrites_keeps_its_age(void **state)
+{
+	uint8_t record[FEED_ROW_HEAD_MAX];
+	struct packer packer;
+
+	(void)state;
+	pack_init(&packer, record, sizeof(record));
+	feed_row_encode(&(struct feed_row){ .kind = FEED_ROW_ARRIVED }, &packer);
+	apply(import_of(pack_result(&packer), 1));
+	assert_queued(1);
+	const uint64_t sampled = driver_version_max(driver_of(1));
+
+	driver_feeds_sample_age(driver_of(1), 1000, cluster.time.now_ns);
+	apply(scrub_of("k", 1, 0));
+	assert_queued(1);
+	assert_int_equal(driver_feeds(driver_of(1))->samples[0].version, sampled);
 }
 
 static void a_sweep_goes_on_when_its_next_feed_row_is_removed(void **state)
@@ -145,7 +169,7 @@ static void a_sweep_goes_on_when_its_next_feed_row_is_removed(void **state)
 	apply(put("p/1", "v"));
 	sweep_one_row(); /* The key p/1. */
 	sweep_one_row(); /* The feed row of "stays". */
-	apply(scrub_of("next", version));
+	apply(scrub_of("next", version, 1));
 	sweep_one_row();
 	assert_queued(1);
 	assert_true(driver_swept(driver_of(1), OPERATION, EPOCH));
@@ -155,7 +179,7 @@ static void a_scrub_sees_the_entries_before_it(void **state)
 {
 	(void)state;
 	apply(put("stays", "v"));
-	const struct command scrub = scrub_of("k", apply(put("k", "v")));
+	const struct command scrub = scrub_of("k", apply(put("k", "v")), 1);
 
 	(void)propose(&cluster, cluster_leader(&cluster, SLOT_SHARD), &scrub);
 	apply(scrub);
@@ -182,6 +206,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_scan_can_skip_the_feed_rows, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_row_that_is_imported_again_counts_once, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_row_that_a_scrub_rewrites_keeps_its_age, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_sweep_goes_on_when_its_next_feed_row_is_removed, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_scrub_sees_the_entries_before_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_recovery_loses_even_a_feed_that_the_replica_missed, setup, teardown),
