@@ -334,7 +334,8 @@ DOM_MUST dom_call *dom_subject_move(
 	dom_client *client, dom_bytes subject, const char *policy, const dom_options *options);
 DOM_MUST dom_call *dom_subject_erase(dom_client *client, dom_bytes subject, const dom_options *options);
 /* Ends when no move or erasure is in progress and the former home has deleted its keys, or with DOM_TIMED_OUT. After an
- * erasure the result is DOM_OK with DOM_SUBJECT_NONE, or DOM_QUORUM_UNAVAILABLE while a home awaits its restore. */
+ * erasure the result is DOM_OK with DOM_SUBJECT_NONE. While a possible home is not restored yet, it is
+ * DOM_QUORUM_UNAVAILABLE instead, even if the erasure has finished. */
 DOM_MUST dom_call *dom_subject_wait(dom_client *client, dom_bytes subject, const dom_options *options);
 /* Waits likewise, then has the former homes remove the subject's bytes from their files now, and ends like dom_erase.
  * `home` is the policy that the subject was moved to, or NULL after an erasure; DOM_CONFLICT if it ended up elsewhere.
