@@ -145,9 +145,5 @@ bool record_handover_delays_removal(struct node *node, const struct hosted *host
 		return false;
 	const struct map_shard *heir = heir_of(node, hosted->key_policy);
 
-	if (heir != NULL)
-		return is_pending(node, hosted, heir->id);
-	const bool released = erasure_records_release_all(node, hosted);
-
-	return !erasure_records_store_all(node, hosted) || !released;
+	return heir != NULL ? is_pending(node, hosted, heir->id) : !erasure_records_store_all(node, hosted);
 }

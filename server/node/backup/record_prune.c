@@ -19,7 +19,7 @@ enum { RELEASE_RETRY_MS = 500 };
 /* An old copy of the target has backups that the listing does not show, and lacks their exclusions. A record may
  * therefore go only once the map makes a restore refuse the backups from before it. Returns whether that is so, and
  * else asks meta. */
-static bool release(struct node *node, const struct backup_target *listed, uint64_t added_us, uint64_t ahead_us)
+static bool release(struct node *node, const struct backup_target *listed, uint64_t added_us)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	struct exclusion_target *target = exclusion_target_of(node, listed->id);
@@ -34,20 +34,9 @@ static bool release(struct node *node, const struct backup_target *listed, uint6
 	target->release_ns = node_now_ns(node) + RELEASE_RETRY_MS * MS_NS;
 	pack_init(&packer, body, sizeof(body));
 	pack_u64(&packer, listed->id);
-	pack_u64(&packer, (added_us + ahead_us) << BACKUP_VERSION_SHIFT);
+	pack_u64(&packer, (added_us + RELEASE_AHEAD_US) << BACKUP_VERSION_SHIFT);
 	backup_control_send(node, outside_meta_leader(node), BACKUP_VERB_RELEASE, pack_result(&packer));
 	return false;
-}
-
-bool erasure_records_release_all(struct node *node, const struct hosted *hosted)
-{
-	const struct backup_state *state = &node_map_in_force(node)->backup;
-	bool all = true;
-
-	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
-		if (backup_access_needed(node, at))
-			all &= release(node, at, backup_cut_us(driver_records(hosted->driver)->last), 0);
-	return all;
 }
 
 /* Whether the target concerns the record only through other policies that still exist. Their shards keep their own
@@ -79,6 +68,8 @@ static enum exclusion_outcome is_obsolete(
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const uint64_t now_us = node_time(node).wall_us;
+	const struct backup_target *checked[BACKUP_TARGETS_MAX];
+	unsigned count = 0;
 
 	if (added_us + KEEP_MIN_US > now_us)
 		return EXCLUSION_FAILED;
@@ -97,9 +88,12 @@ static enum exclusion_outcome is_obsolete(
 			return listing;
 		if (added_us >= exclusions_needed_from_us(&target->listing, map->cluster, now_us))
 			return EXCLUSION_FAILED;
-		if (!release(node, listed, added_us, RELEASE_AHEAD_US))
-			return EXCLUSION_PENDING;
+		checked[count++] = listed;
 	}
+	/* Only now, because a copy of a target shares its mark, and may keep its backups for longer. */
+	for (unsigned i = 0; i < count; i++)
+		if (!release(node, checked[i], added_us))
+			return EXCLUSION_PENDING;
 	return EXCLUSION_DONE;
 }
 

@@ -79,7 +79,5 @@ void held_records_run(struct node *node); /* Starts the walks of the shards that
 
 /* record_prune.c */
 void record_prune_begin(struct node *node, const struct hosted *hosted);
-/* Whether the map lets the replica drop all its records, for every target that this node uses. If not, asks meta. */
-bool erasure_records_release_all(struct node *node, const struct hosted *hosted);
 
 #endif

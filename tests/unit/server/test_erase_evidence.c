@@ -945,33 +945,51 @@ static bool step_next_month(struct hosted *replica, struct record_walk *walk)
 	return continues;
 }
 
-static void a_record_is_pruned_only_once_older_backups_are_refused(void **state)
+static void prune_next_month(struct hosted *replica)
 {
-	static struct backup_change used = { .action = BACKUP_ADD_TARGET,
-		.target = { .name = "used",
-			.url = "file:///unused/used",
-			.place.text = "eu",
-			.fingerprint = "used",
-			.history = { 1 } } };
-	static struct backup_change_bytes storage;
-	static struct change change;
-	struct hosted *replica = replica_of("near");
-	const struct shard_records *records = driver_records(replica->driver);
 	bool ended = false;
 
-	(void)state;
-	backup_change_wrap(&used, &storage, &change);
-	change_map(&change);
-	assert_true(records->count > 0);
 	record_prune_begin(server->node, replica);
 	struct record_walk walk =
 		*LIST_ENTRY(backup_exclusions_state(server->node)->walks.prev, struct record_walk, link);
 
 	UNTIL(ended = ended || !step_next_month(replica, &walk));
+}
+
+static struct backup_target add_used_target(const char *name)
+{
+	static struct backup_change add = { .action = BACKUP_ADD_TARGET,
+		.target = { .place.text = "eu", .history = { 1 } } };
+	static struct backup_change_bytes storage;
+	static struct change change;
+
+	snprintf(add.target.name, sizeof(add.target.name), "%s", name);
+	snprintf(add.target.url, sizeof(add.target.url), "file:///unused/%s", name);
+	snprintf((char *)add.target.fingerprint, sizeof(add.target.fingerprint), "%s", name);
+	backup_change_wrap(&add, &storage, &change);
+	change_map(&change);
+	return map()->backup.targets[map()->backup.target_count - 1];
+}
+
+static void a_record_is_pruned_only_once_older_backups_are_refused(void **state)
+{
+	const struct backup_target used = add_used_target("used"), later = add_used_target("damaged");
+	struct backup_listing *listing = &exclusion_target_of(server->node, later.id)->listing;
+	struct hosted *replica = replica_of("near");
+	const struct shard_records *records = driver_records(replica->driver);
+
+	(void)state;
+	listing->damaged_count = 1; /* So this target keeps the records, and none may be marked. */
+	prune_next_month(replica);
+	listing->damaged_count = 0;
+	assert_true(records->count > 0);
+	assert_false(removed_target_lost_erasures(&map()->inventory->removed, &used, records->last));
+
+	prune_next_month(replica);
 	UNTIL(records->count == 0);
-	assert_true(removed_target_lost_erasures(&map()->inventory->removed, &used.target, records->last));
+	assert_true(removed_target_lost_erasures(&map()->inventory->removed, &used, records->last));
 	assert_false(removed_target_lost_erasures(
-		&map()->inventory->removed, &used.target, records->last + (DAY_S * SECOND_US << BACKUP_VERSION_SHIFT)));
+		&map()->inventory->removed, &used, records->last + (DAY_S * SECOND_US << BACKUP_VERSION_SHIFT)));
 }
 
 static void apply_step(uint8_t kind, const struct record_row *row, uint64_t position)
