@@ -930,30 +930,32 @@ static void a_deleted_policys_replica_stays_until_its_records_are_handed_over(vo
 	assert_true(heirs->count > count);
 }
 
-/* One step of a walk, 31 days from now, when all targets are listed as empty. */
-static bool step_next_month(struct hosted *replica, struct record_walk *walk)
+static record_walk_fn *prune_step;
+
+/* One step of pruning, 31 days from now, when all targets count as listed. */
+static bool step_next_month(struct node *node, struct hosted *replica, struct record_walk *walk)
 {
 	const uint64_t month_us = 31 * DAY_S * SECOND_US;
 
 	for (uint32_t i = 0; i < map()->backup.target_count; i++)
-		exclusion_target_of(server->node, map()->backup.targets[i].id)->listings.done_ns = UINT64_MAX;
-	server->node->time.wall_us += month_us;
-	const bool continues = walk->step(server->node, replica, walk);
+		exclusion_target_of(node, map()->backup.targets[i].id)->listings.done_ns = UINT64_MAX;
+	node->time.wall_us += month_us;
+	const bool continues = prune_step(node, replica, walk);
 
-	server->node->time.wall_us -= month_us;
-	node_turn(server->node);
+	node->time.wall_us -= month_us;
 	return continues;
 }
 
 static void prune_next_month(struct hosted *replica)
 {
-	bool ended = false;
-
+	record_walks_close(server->node); /* The next walk is then the only one. */
 	record_prune_begin(server->node, replica);
-	struct record_walk walk =
-		*LIST_ENTRY(backup_exclusions_state(server->node)->walks.prev, struct record_walk, link);
+	struct record_walk *walk =
+		LIST_ENTRY(backup_exclusions_state(server->node)->walks.prev, struct record_walk, link);
 
-	UNTIL(ended = ended || !step_next_month(replica, &walk));
+	prune_step = walk->step;
+	walk->step = step_next_month;
+	UNTIL(record_walk_find(server->node, step_next_month, replica->group, 0) == NULL);
 }
 
 static struct backup_target add_used_target(const char *name)
