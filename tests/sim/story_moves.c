@@ -127,7 +127,7 @@ static void play_outside(struct world *world)
 	for (unsigned tick = 0; tick < 2400 && world->failure[0] == '\0'; tick++) {
 		if (tick % 200 == 0)
 			story_apply_world(world, tick % 400 == 0, tick % 400 == 0 ? 3 : 5);
-		story_wait_ms(world, 10);
+		story_wait_ms(world, tick % 200 < 20 ? 1 : 11); /* On a LAN, the replicas are gone within 10 ms. */
 		for (unsigned i = 0; i < world->node_count && world->failure[0] == '\0'; i++)
 			asked += world->nodes[i].node != NULL && write_outside(world, &world->nodes[i], keys[tick % 4]);
 	}
