@@ -88,7 +88,8 @@ static void play_batches(struct world *world)
 
 		apply_file(world);
 		story_wait_ms(world, prng_below(&world->faults, 1000));
-		if (round % 6 == 5)
+		/* A batch can take six rounds, so aborts begin only after one has finished. */
+		if (round % 6 == 5 && batches_that_moved_keys(newest_map(world)) > 0)
 			story_one_cannot_go(world);
 		story_disturb(world, slot, other);
 	}

@@ -42,6 +42,9 @@ static void play_named_damaged(struct world *world)
 		story_wait_ms(world, 100);
 	}
 	for (unsigned round = 0; round < 10 && world->failure[0] == '\0'; round++) {
+		/* An idle shard notices damage only at its next flush, so the repair can fall into a later round. */
+		const uint64_t repairs = engine_model_damaged() ? 2 : 1;
+
 		story_wait_ms(world, 10000);
 		for (uint32_t i = 0; i < map->shard_count; i++)
 			before[i] = term_of(world, map->shards[i].id);
@@ -51,7 +54,7 @@ static void play_named_damaged(struct world *world)
 		for (uint32_t i = 0; i < map->shard_count && world->failure[0] == '\0'; i++) {
 			uint64_t more = term_of(world, map->shards[i].id) - before[i];
 
-			if (more > 2)
+			if (more > 2 * repairs)
 				world_fail(world, "shard %llx was led in %llu more terms, for one damaged engine",
 					(unsigned long long)map->shards[i].id, (unsigned long long)more);
 		}
