@@ -150,7 +150,7 @@ static bool apply_range(struct cluster_map *map, const struct change *decision, 
 	struct change_range range, struct meta_result *result)
 {
 	const struct change change = {
-		.kind = kind, .dry_run = decision->dry_run, .now_us = decision->now_us, .range = range
+		.kind = (uint8_t)kind, .dry_run = decision->dry_run, .now_us = decision->now_us, .range = range
 	};
 	bool changed = true;
 	return meta_dispatch(map, &change, result, &changed);
