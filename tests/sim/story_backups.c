@@ -145,7 +145,7 @@ static void play_idle(struct world *world)
 	const struct sim_target *target = &world->backups->targets[TARGET_EU];
 
 	(void)backups_complete(world, true);
-	story_wait_ms(world, 20000);
+	story_wait_ms(world, 50000); /* Leaders still move for latency, and a node's first watermark is a new object. */
 	world->silent = ~0U;
 	story_wait_ms(world, 8000);
 	const uint64_t committed = checkers_committed(world);
