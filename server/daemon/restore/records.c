@@ -190,7 +190,7 @@ static enum status continue_import(struct target_records *records, const struct 
 		const uint32_t turn = records->attempts + (own != NULL ? (uint32_t)(own - shard->replicas) : 0);
 
 		restore_calls_ask(port, &records->import, shard->replicas[turn % shard->replica_count].node,
-			RESTORE_VERB_RECORDS, buffer_bytes(records->step));
+			RESTORE_VERB_RECORDS, buffer_bytes(records->step)); /* NOLINT(*.Malloc): reference counted. */
 	}
 	return STATUS_OK;
 }

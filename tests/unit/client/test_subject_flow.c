@@ -718,8 +718,9 @@ static void test_a_search_misses_no_home_if_the_homes_change(void **state)
 	(void)state;
 	for (start_put(&script, NULL); sent(&script).policy == DIRECTORY;)
 		lose(&script, false);
-	while (homes[first] != sent(&script).policy)
+	while (first < 2 && homes[first] != sent(&script).policy)
 		first++;
+	assert_int_equal(sent(&script).policy, homes[first]);
 	/* Another home takes the position of the one that is being asked. */
 	learn_twice(subject_world_map((const uint64_t[]){ FIRST, SECOND, CLOSED }, 3));
 	reply(&script, STATUS_NOT_FOUND, 0);
@@ -1075,7 +1076,7 @@ static bool starts_recheck(struct script *script, struct script *recheck)
 
 static void test_silent_home_is_rechecked_in_the_background(void **state)
 {
-	struct script script, recheck;
+	struct script script, recheck = { 0 };
 
 	(void)state;
 	own_skippable();
