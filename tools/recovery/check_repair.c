@@ -165,7 +165,7 @@ bool check_repair(struct check *check, struct findings *findings)
 static bool saw_all_subjects(const struct check *check, const struct checked_shard *directory)
 {
 	for (const struct checked_shard *at = check->shards; at < check->shards + check->map->shard_count; at++) {
-		const uint64_t oldest = at->state.txns.oldest;
+		const uint64_t oldest = at->state.txns.oldest; /* NOLINT(*.Assign): shard_count does not change. */
 
 		if (check_may_have_aliases(check, at) &&
 			(!at->read || (oldest != 0 &&
