@@ -722,12 +722,15 @@ static const char *queued_by_poll(const char *target_name)
 	const struct exclusion_target *target = target_named(target_name);
 	const struct driver *driver = replica_of("near")->driver;
 	struct new_exclusions found = { .after = driver_records(driver)->last };
-	const size_t before = target->queued;
+	size_t before = 0, seen = 0;
 
+	/* Positions in the queue change whenever a failed store drops the outboxes' exclusions. */
+	for (size_t i = 0; i < target->queued; i++)
+		before += !target->queue[i].in_outbox;
 	settle();
 	text_init(&found.policies, policies, sizeof(policies));
-	for (size_t i = before; i < target->queued; i++)
-		if (!target->queue[i].in_outbox)
+	for (size_t i = 0; i < target->queued; i++)
+		if (!target->queue[i].in_outbox && seen++ >= before)
 			list_policy(&found, &target->queue[i]);
 	assert_true(found.policies.size == 0 || !map_feature(map(), FEATURE_ERASURE_RECORDS));
 	assert_int_equal(rows_load(driver_engine(driver), ENGINE_SPACE_MARKS, bytes_text(RECORD_KEY_PREFIX),
