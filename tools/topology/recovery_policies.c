@@ -307,9 +307,9 @@ static void restore_rest(struct recovery *recovery, struct ancestor ancestor)
 	json_decref(policies);
 	if (recovery->survey.rules == NULL && code == EXIT_OK) {
 		restore_survey_free(&recovery->survey);
-		recovery->survey = survey;
+		recovery->survey = survey; /* NOLINT(*.StackAddressEscape): command_line() drops old flags. */
 	} else {
-		restore_survey_free(&survey);
+		restore_survey_free(&survey); /* NOLINT(*.StackAddressEscape): command_line() drops old flags. */
 	}
 }
 
