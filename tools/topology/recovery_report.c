@@ -28,7 +28,7 @@ static json_t *add(struct report *report, const char *kind, const char *name, co
 {
 	for (size_t i = 0; i < json_array_size(report->items); i++) {
 		json_t *item = json_array_get(report->items, i);
-		/* NOLINTNEXTLINE(*.NonNullParamChecker): it takes an element of the map's policies for NULL. */
+		/* NOLINTNEXTLINE(*.NonNullParamChecker): a policy's name is an array, never NULL. */
 		if (strcmp(field_text(item, "name"), name) == 0 && strcmp(field_text(item, "kind"), kind) == 0)
 			return item;
 	}

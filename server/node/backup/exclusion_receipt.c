@@ -38,7 +38,7 @@ bool exclusion_request_concerns(const struct node *node, const struct erase_requ
 
 static struct bytes shortened(const char *text)
 {
-	const size_t size = strlen(text); /* NOLINT(*.NonNullParamChecker): it takes an array member for NULL. */
+	const size_t size = strlen(text); /* NOLINT(*.NonNullParamChecker): the error text is an array, never NULL. */
 
 	return bytes_of(text, size < ERASE_BACKUP_TEXT_MAX ? size : ERASE_BACKUP_TEXT_MAX);
 }
