@@ -69,17 +69,9 @@ static void await_state(unsigned home, enum subject_state state)
 	}
 }
 
-static bool has_entry(void)
-{
-	const struct rig_leader directory = rig_await_leader(&play.rig, &play.subject, RIG_DIRECTORY);
-
-	return rig_row(directory, rig_row_key(&play.rig, &play.subject, SUBJECT_ROW_ENTRY)).version != 0;
-}
-
 static void create_subject(void)
 {
-	rig_propose_creation(&play.rig, &play.subject);
-	await_state(SOURCE, SUBJECT_OPEN);
+	rig_create(&play.rig, &play.subject);
 	for (unsigned tries = 0, missing = KEYS; missing > 0 && play.world->failure[0] == '\0'; tries++) {
 		const struct rig_leader source = leader_of(SOURCE);
 
@@ -88,11 +80,6 @@ static void create_subject(void)
 			if (rig_row(source, rig_key(&play.subject, i)).version != 0)
 				continue;
 			rig_propose_write(&play.rig, &play.subject, i, 20);
-			missing++;
-		}
-		if (tries > 0 && !has_entry()) { /* Nothing acknowledges the rig's proposals. */
-			world_log(play.world, "the subject's entry is proposed again");
-			rig_propose_creation(&play.rig, &play.subject);
 			missing++;
 		}
 		if (tries == 60)

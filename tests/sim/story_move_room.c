@@ -355,8 +355,7 @@ static void play_subject(struct world *world)
 {
 	if (!begin(world))
 		return;
-	rig_propose_creation(&play.rig, &play.subject);
-	story_wait_ms(world, 1000);
+	rig_create(&play.rig, &play.subject);
 	await(subject_written, "the subject is written");
 	story_wait_ms(world, 1000);
 	const uint64_t digest = rig_digest(&play.subject, leader_of(SOURCE));

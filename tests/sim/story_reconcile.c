@@ -107,10 +107,8 @@ static struct rig_subject new_subject(unsigned home, unsigned key_count)
 
 static bool propose_missing(const struct rig_subject *subject)
 {
-	if (state_at(subject, subject->home) != SUBJECT_OPEN || named_home(subject) == RIG_DIRECTORY) {
-		rig_propose_creation(&play.rig, subject);
+	if (!rig_ensure_created(&play.rig, subject))
 		return true;
-	}
 	const struct rig_leader home = leader_of(subject, subject->home);
 	bool missing = false;
 	for (unsigned i = 0; i < subject->key_count; i++) {

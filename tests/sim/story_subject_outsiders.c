@@ -78,10 +78,7 @@ static struct rig_leader leader_of(unsigned policy)
 static void create_subject(unsigned number)
 {
 	play.subject = (struct rig_subject){ SUBJECT_BY_SEGMENT, number, .key_count = 3, .home = HOME, .id = 1 };
-	leader_of(RIG_DIRECTORY);
-	leader_of(HOME);
-	rig_propose_creation(&play.rig, &play.subject);
-	story_wait_ms(play.world, 1000);
+	rig_create(&play.rig, &play.subject);
 	rig_propose_write(&play.rig, &play.subject, 1, 20);
 	story_wait_ms(play.world, 1000);
 	if (rig_digest(&play.subject, leader_of(HOME)) == 0)

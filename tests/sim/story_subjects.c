@@ -150,14 +150,10 @@ static bool complete_subject(const struct rig_subject *subject)
 {
 	const struct rig *rig = &play.rig;
 	const struct rig_leader home = rig_leader(rig, subject, subject->home);
-	const struct rig_leader directory = rig_leader(rig, subject, RIG_DIRECTORY);
-	bool complete = rig_marker(rig, subject, home).state != 0 &&
-			rig_row(directory, rig_row_key(rig, subject, SUBJECT_ROW_ENTRY)).version != 0;
+	bool complete = true;
 
-	if (!complete) {
-		rig_propose_creation(rig, subject);
+	if (!rig_ensure_created(rig, subject))
 		return false;
-	}
 	for (unsigned i = 0; i < subject->key_count; i++) {
 		if (rig_row(home, rig_key(subject, i)).version != 0)
 			continue;

@@ -264,6 +264,27 @@ void rig_propose_creation(const struct rig *rig, const struct rig_subject *subje
 	propose_part(rig, subject, subject->home, &part, false);
 }
 
+bool rig_ensure_created(const struct rig *rig, const struct rig_subject *subject)
+{
+	const struct rig_leader home = rig_leader(rig, subject, subject->home);
+	const struct rig_leader directory = rig_leader(rig, subject, RIG_DIRECTORY);
+	const bool created = rig_marker(rig, subject, home).state != 0 &&
+			     rig_row(directory, rig_row_key(rig, subject, SUBJECT_ROW_ENTRY)).version != 0;
+
+	if (!created)
+		rig_propose_creation(rig, subject);
+	return created;
+}
+
+void rig_create(const struct rig *rig, const struct rig_subject *subject)
+{
+	for (unsigned tries = 0; rig->world->failure[0] == '\0' && !rig_ensure_created(rig, subject); tries++) {
+		if (tries == 60)
+			world_fail(rig->world, "subject %u cannot be created", subject->number);
+		story_wait_ms(rig->world, 1000);
+	}
+}
+
 void rig_propose_write(const struct rig *rig, const struct rig_subject *subject, unsigned index, size_t size)
 {
 	static uint8_t value[VALUE_SIZE_MAX];

@@ -59,5 +59,9 @@ void rig_propose_creation(const struct rig *rig, const struct rig_subject *subje
 /* Applied only if the marker is OPEN. A size of 0 deletes the key. */
 void rig_propose_write(const struct rig *rig, const struct rig_subject *subject, unsigned index, size_t size);
 void rig_propose_job(const struct rig *rig, const struct rig_subject *subject, bool erases);
+/* True if the subject has its entry and its marker. Otherwise proposes them, and does not wait. */
+bool rig_ensure_created(const struct rig *rig, const struct rig_subject *subject);
+/* Repeats that until it is true, since a leader that is handing over drops proposals. */
+void rig_create(const struct rig *rig, const struct rig_subject *subject);
 
 #endif
