@@ -206,6 +206,13 @@ void engine_model_damage_one(const char *dir, uint64_t id)
 	stored_find(shelf_of(dir), id)->damaged = true;
 }
 
+bool engine_model_is_damaged(const char *dir, uint64_t id)
+{
+	const struct stored *stored = stored_find(shelf_of(dir), id);
+
+	return stored != NULL && stored->damaged;
+}
+
 bool engine_model_damage(const char *dir, struct prng *prng)
 {
 	struct shelf *shelf = shelf_of(dir);

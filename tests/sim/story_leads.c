@@ -29,12 +29,19 @@ static uint64_t term_of(const struct world *world, uint64_t shard)
 	return term;
 }
 
+static bool is_damaged(const struct world_node *node, const struct map_shard *shard)
+{
+	const struct map_replica *own = map_replica_on(shard->replicas, shard->replica_count, node->id);
+
+	return own != NULL && engine_model_is_damaged(node->dir, own->replica);
+}
+
 /* An engine of the node that is named to lead everything is damaged: the lead goes elsewhere, and is offered back only
  * when it is mended. */
 static void play_named_damaged(struct world *world)
 {
 	const struct cluster_map *map = node_map(world->nodes[0].node);
-	static uint64_t before[MAP_SHARDS_MAX];
+	static uint64_t before[MAP_SHARDS_MAX], repairs[MAP_SHARDS_MAX];
 	unsigned found = 0;
 
 	for (uint32_t i = 0; i < map->shard_count; i++) {
@@ -43,8 +50,8 @@ static void play_named_damaged(struct world *world)
 	}
 	for (unsigned round = 0; round < 10 && world->failure[0] == '\0'; round++) {
 		/* An idle shard notices damage only at its next flush, so the repair can fall into a later round. */
-		const uint64_t repairs = engine_model_damaged() ? 2 : 1;
-
+		for (uint32_t i = 0; i < map->shard_count; i++)
+			repairs[i] = is_damaged(&world->nodes[0], &map->shards[i]) ? 2 : 1;
 		story_wait_ms(world, 10000);
 		for (uint32_t i = 0; i < map->shard_count; i++)
 			before[i] = term_of(world, map->shards[i].id);
@@ -54,7 +61,7 @@ static void play_named_damaged(struct world *world)
 		for (uint32_t i = 0; i < map->shard_count && world->failure[0] == '\0'; i++) {
 			uint64_t more = term_of(world, map->shards[i].id) - before[i];
 
-			if (more > 2 * repairs)
+			if (more > 2 * repairs[i])
 				world_fail(world, "shard %llx was led in %llu more terms, for one damaged engine",
 					(unsigned long long)map->shards[i].id, (unsigned long long)more);
 		}
