@@ -42,7 +42,7 @@ void hosted_stop(struct node *node, struct hosted *hosted);
 bool hosted_close(struct node *node, struct hosted *hosted) MUST;
 /* BUSY: try again soon. KEY_UNAVAILABLE: it stays closed. Any other failure has stopped the node. */
 enum status closed_reopen(struct node *node, struct closed_replica *closed) MUST;
-/* Deletes its files and records, which needs no key. Returns false if that must wait. */
+/* Begins to delete its files and records, which needs no key. Returns false if that must wait. */
 bool closed_remove(struct node *node, const struct closed_replica *closed) MUST;
 
 #endif

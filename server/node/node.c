@@ -95,12 +95,9 @@ static bool may_delete(const struct node *node, const struct hosted *hosted)
 	return !hosted->closing && (!driver_diverged(hosted->driver) || node->options.accept_data_loss);
 }
 
-/* One goes even if new replicas have used up the time: they may be waiting for its room. */
 static void sweep_doomed(struct node *node)
 {
-	const size_t before = node->hosted_count;
-
-	for (size_t i = 0; i < node->table_size && (node->hosted_count == before || node_may_block(node));) {
+	for (size_t i = 0; i < node->table_size && replica_batch_takes_removal(node);) {
 		struct hosted *hosted = node->table[i];
 
 		/* A leader that was voted out hands over first: it leads no more within an election time. Where the
@@ -193,14 +190,13 @@ void node_turn(struct node *node)
 		node_map_noticed(node);
 		if (!node->reconcile_wanted && node->reconcile_ns > node->time.now_ns)
 			break;
+		replica_batch_settle(node);
 		services_notify(node, NODE_RECONCILE);
 		sweep_doomed(node);
 		node->reconcile_wanted = false;
 		if (node->reconcile_ns <= node->time.now_ns)
 			node->reconcile_ns = node->time.now_ns + (uint64_t)RECONCILE_PERIOD_MS * 1000000;
-		if (!node_may_block(node) && node->rested_ns < node->reconcile_ns)
-			node->reconcile_ns =
-				node->rested_ns; /* More replicas may be waiting to be created or removed. */
+		replica_batch_start(node);
 		if (list_empty(&node->turns))
 			break;
 	}

@@ -328,25 +328,13 @@ bool closed_remove(struct node *node, const struct closed_replica *closed)
 	const struct stored_replica was = {
 		.group = closed->group, .replica = closed->replica, .policy = closed->policy, .size = closed->size
 	};
-	const uint64_t began_ns = node_clock_ns(node);
 
 	/* A diverged replica may hold the only copy of acknowledged writes. */
 	if ((closed->diverged || driver_log_diverged(node->journal, was.group)) && !node->options.accept_data_loss)
 		return false;
-	if (!node_may_block(node))
+	if (!replica_batch_takes_removal(node))
 		return false;
-	services_replica_removing(node, &was);
-	enum status status = engine_remove(node->engines, was.replica);
-	if (status == STATUS_OK && has_log(node, was.group))
-		status = journal_append_remove(node->journal, was.group);
 	forget(node, closed);
-	node_blocked_since(node, began_ns);
-	log_info("replica removed", LOG_H("group", was.group), LOG_U("replica", was.replica),
-		LOG_S("status", status_name(status)));
-	if (status != STATUS_OK) {
-		node_fail(node, status, "a removed replica's files could not be deleted");
-		return false;
-	}
-	services_replica_removed(node, &was);
+	replica_batch_remove(node, &was, NULL);
 	return true;
 }

@@ -1,5 +1,4 @@
-/* The node's replicas: their table by group, their drivers' options and callbacks, their creation and removal. Runs on
- * the event loop. */
+/* The node's replicas: their table by group, and their drivers' options and callbacks. Runs on the event loop. */
 #include "server/node/node_internal.h"
 
 #include <assert.h>
@@ -420,9 +419,9 @@ void node_touch(struct node *node, struct hosted *hosted)
 	}
 }
 
-/* Creating or removing a replica blocks the event loop for several syncs, and one map change may ask for thousands. So
- * they run in short slices, each followed by a rest of the same length. A slice also costs a run of the mover over all
- * shards, and therefore grows with the map. It stays well below a lease. */
+/* Closing or reopening a replica blocks the event loop for several syncs, and one key may lock thousands. So they run
+ * in short slices, each followed by a rest of the same length. A slice also costs a run of the mover over all shards,
+ * and therefore grows with the map. It stays well below a lease. */
 enum { SLICE_MIN_US = 5000, SLICE_US_PER_SHARD = 4, LEASE_DIVISOR = 5 };
 
 static uint64_t within_lease(const struct node *node, uint64_t ns)
@@ -454,49 +453,6 @@ void node_blocked_since(struct node *node, uint64_t began_ns)
 		now_ns + (node->blocked_ns > slice_ns(node) ? within_lease(node, node->blocked_ns) : slice_ns(node));
 }
 
-enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,
-	const struct membership *birth)
-{
-	const struct stored_replica stored = {
-		.group = group, .replica = replica, .policy = policy, .witness = witness
-	};
-	struct driver_options options;
-	struct driver *driver;
-	struct hosted *hosted;
-	enum status status;
-	uint64_t began_ns;
-
-	assert(node_closed(node, group) == NULL);
-	if (group != META_GROUP && node_policy_locked(node, policy))
-		return STATUS_BUSY;
-	status = services_replica_creating(node, &stored);
-	if (status != STATUS_OK)
-		return status;
-	if (group != META_GROUP && !node_may_block(node))
-		return STATUS_BUSY;
-	hosted_options(node, group, replica, &options);
-	options.witness = witness;
-	engine_protect(node->engines, replica, policy);
-	began_ns = node->io.now(node->io.arg);
-	status = driver_create(&options, birth, node->time, &driver);
-	node_blocked_since(node, began_ns);
-	if (status != STATUS_OK)
-		return status;
-	hosted = hosted_add(node, group, policy, driver);
-	if (hosted == NULL) {
-		driver_close(driver);
-		return STATUS_NO_MEMORY;
-	}
-	if (group != META_GROUP)
-		hosted_protect(node, hosted, policy);
-	if (birth == NULL)
-		services_notify_replica(node, hosted, REPLICA_JOINING);
-	log_info("replica created", LOG_H("group", group), LOG_U("replica", replica), LOG_B("learns", birth == NULL),
-		LOG_B("witness", witness));
-	node_touch(node, hosted);
-	return STATUS_OK;
-}
-
 void hosted_release(struct node *node, struct hosted *hosted)
 {
 	assert(hosted != node->meta);
@@ -518,26 +474,15 @@ void hosted_forget(struct node *node, struct hosted *hosted)
 
 void node_unhost(struct node *node, struct hosted *hosted)
 {
-	const uint64_t group = hosted->group, replica = driver_replica_id(hosted->driver);
-	const uint64_t began_ns = node->io.now(node->io.arg);
-	const struct stored_replica stored = { .group = group,
-		.replica = replica,
+	const struct stored_replica stored = { .group = hosted->group,
+		.replica = driver_replica_id(hosted->driver),
 		.policy = hosted->policy,
 		.size = engine_size(driver_engine(hosted->driver)) };
-	enum status status;
 
-	services_replica_removing(node, &stored);
 	hosted_release(node, hosted);
-	status = driver_destroy(hosted->driver);
-	node_blocked_since(node, began_ns);
+	struct engine *engine = driver_release_engine(hosted->driver);
 	hosted_forget(node, hosted);
-	log_info("replica removed", LOG_H("group", group), LOG_U("replica", replica),
-		LOG_S("status", status_name(status)));
-	if (status != STATUS_OK) {
-		node_fail(node, status, "a removed replica's files could not be deleted");
-		return;
-	}
-	services_replica_removed(node, &stored);
+	replica_batch_remove(node, &stored, engine);
 }
 
 bool node_leader_heard(const struct node *node, const struct hosted *hosted)

@@ -7,6 +7,7 @@
 #include "replication/cluster_clock.h"
 #include "server/node/closed.h"
 #include "server/node/core.h"
+#include "server/node/replica_batch.h"
 #include "server/node/services.h"
 
 #define NODE_MEMBER(name, type) type *name;
@@ -53,6 +54,7 @@ struct node {
 	struct hosted *meta;
 	struct closed_replica *closed; /* Sorted by group. No group is both here and in `table`. */
 	size_t closed_count;
+	struct replica_batch replica_batch;
 	size_t postponed_count; /* Replicas that the mover's last run did not create, because of io.replicas_max. */
 	uint64_t *locked;	/* Policies; see closed.h. */
 	size_t locked_count;
@@ -66,7 +68,7 @@ struct node {
 	bool recovery_enabled;
 	uint64_t reconcile_ns;	/* When NODE_RECONCILE is due; UINT64_MAX while nothing is unsettled. */
 	uint64_t reconciled_ns; /* When the last one began. */
-	uint64_t blocked_ns;	/* for so long making and removing replicas has held the loop since its last rest */
+	uint64_t blocked_ns;	/* for so long closing and reopening replicas has held the loop since its last rest */
 	uint64_t rested_ns;	/* when it will have had its rest */
 	uint64_t tick_ns;
 	uint64_t map_epoch_seen;

@@ -570,6 +570,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 
 void node_close(struct node *node)
 {
+	replica_batch_close(node);
 	/* What still waits in a driver is answered now, and found through the table: that goes last. */
 	for (size_t i = 0; i < node->table_size; i++) {
 		if (node->table[i] == NULL)

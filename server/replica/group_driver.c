@@ -8,6 +8,7 @@
 
 #include "base/hash.h"
 #include "base/log.h"
+#include "server/replica/new_engine.h"
 #include "policy/quorum.h"
 #include "server/replica/entry_references.h"
 
@@ -503,69 +504,79 @@ static enum status group_new(struct driver *driver)
 	return STATUS_OK;
 }
 
-/* The first rows, on disk before anything is promised. */
-static enum status birth_write(struct driver *driver, const struct membership *membership)
+static enum status put_first_rows(struct driver *driver, const struct membership *membership, struct new_engine *files)
 {
-	struct engine_batch *batch = engine_batch_new();
-	if (!batch)
+	files->rows = engine_batch_new();
+	files->label = label_with_membership(driver, membership ? membership : &driver->membership);
+	if (!files->rows || !files->label)
 		return STATUS_NO_MEMORY;
-	state_put_birth(driver, batch);
-	state_put_secret(driver, batch);
-	state_put_mark(driver, batch);
+	state_put_birth(driver, files->rows);
+	state_put_secret(driver, files->rows);
+	state_put_mark(driver, files->rows);
 	if (membership)
-		state_put_membership(batch, membership);
-	enum status status = engine_apply(driver->engine, batch, 0, 0);
-	engine_batch_free(batch);
-	uint64_t flushed = 0;
-	return status == STATUS_OK ? engine_flush(driver->engine, &flushed) : status;
+		state_put_membership(files->rows, membership);
+	return STATUS_OK;
 }
 
-/* What was begun on the disk goes, so that the next attempt finds nothing there. */
-static void birth_undo(const struct driver *driver)
-{
-	enum status status = engine_remove(driver->options.engines, driver->options.replica);
-	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-		log_warn("cannot create a replica or remove its partial files", LOG_H("group", driver->options.group),
-			LOG_U("replica", driver->options.replica), LOG_S("status", status_name(status)));
-}
-
-enum status driver_create(const struct driver_options *options, const struct membership *membership,
-	struct node_time time, struct driver **out)
+enum status new_engine_prepare(
+	const struct driver_options *options, const struct membership *membership, struct new_engine *files)
 {
 	assert(options->group != 0);
 	assert(options->journal);
 	if (membership)
 		assert(membership->index == 0);
-	*out = NULL;
+	*files = (struct new_engine){ options->engines, options->group, options->replica, .status = STATUS_CANCELLED };
 	struct driver *driver = driver_new(options);
 	if (!driver)
 		return STATUS_NO_MEMORY;
 	enum status status = driver_log_clear(driver);
-	bool begun = status == STATUS_OK;
 	if (status == STATUS_OK)
-		status = engine_open(options->engines, options->replica, true, &driver->engine);
-	if (status == STATUS_OK)
-		status = birth_write(driver, membership);
-	if (status == STATUS_OK)
-		status = state_load(driver);
+		status = put_first_rows(driver, membership, files);
+	if (status != STATUS_OK)
+		new_engine_discard(files);
+	driver_free(driver);
+	return status;
+}
+
+enum status driver_create_from(
+	const struct driver_options *options, struct new_engine *files, struct node_time time, struct driver **out)
+{
+	*out = NULL;
+	struct driver *driver = files->status == STATUS_OK ? driver_new(options) : NULL;
+	if (!driver) {
+		new_engine_discard(files);
+		return files->status == STATUS_OK ? STATUS_NO_MEMORY : files->status;
+	}
+	driver->engine = files->engine;
+	enum status status = state_load(driver);
 	if (status == STATUS_OK)
 		status = group_new(driver);
 	if (status == STATUS_OK)
-		label_write(driver);
+		label_check(driver);
 	if (status == STATUS_OK)
 		status = driver_log_born(driver);
 	if (status == STATUS_OK)
 		status = driver_started(driver, time);
 	if (status != STATUS_OK) {
-		if (driver->engine)
-			engine_close(driver->engine);
-		if (begun && status != STATUS_CONFLICT)
-			birth_undo(driver);
+		new_engine_discard(files);
 		driver_free(driver);
 		return status;
 	}
+	files->engine = NULL;
 	*out = driver;
 	return STATUS_OK;
+}
+
+enum status driver_create(const struct driver_options *options, const struct membership *membership,
+	struct node_time time, struct driver **out)
+{
+	struct new_engine files;
+	*out = NULL;
+	const enum status status = new_engine_prepare(options, membership, &files);
+	if (status != STATUS_OK)
+		return status;
+	new_engine_write(&files);
+	return driver_create_from(options, &files, time, out);
 }
 
 enum status driver_open(const struct driver_options *options, struct driver **out)
@@ -648,26 +659,17 @@ void driver_close(struct driver *driver)
 	driver_free(driver);
 }
 
-void driver_abandon(struct driver *driver)
+struct engine *driver_release_engine(struct driver *driver)
 {
 	driver_end(driver);
-	engine_close(driver->engine);
+	struct engine *engine = driver->engine;
 	driver_free(driver);
+	return engine;
 }
 
-enum status driver_destroy(struct driver *driver)
+void driver_abandon(struct driver *driver)
 {
-	driver_end(driver);
-	struct engine_shared *engines = driver->options.engines;
-	uint64_t replica = driver->options.replica;
-	engine_close(driver->engine);
-	enum status status = engine_remove(engines, replica);
-	if (status == STATUS_OK)
-		status = journal_append_remove(driver->options.journal, driver->options.group);
-	if (status == STATUS_OK)
-		driver->owner->flush_wanted(driver->owner->arg);
-	driver_free(driver);
-	return status;
+	engine_close(driver_release_engine(driver));
 }
 
 /* --- for tests ------------------------------------------------------------------------------------ */

@@ -130,6 +130,12 @@ struct node_time;
  * replica of this group here is removed, and the journal's word of that is not durable yet. */
 enum status driver_create(const struct driver_options *options, const struct membership *membership,
 	struct node_time time, struct driver **driver) MUST;
+/* The same in three steps, with new_engine_write() between these two. The second consumes `files`. */
+struct new_engine;
+enum status new_engine_prepare(
+	const struct driver_options *options, const struct membership *membership, struct new_engine *files) MUST;
+enum status driver_create_from(const struct driver_options *options, struct new_engine *files, struct node_time time,
+	struct driver **driver) MUST;
 /* A replica found at start. Between driver_open and driver_started the journal's recovery feeds it. */
 /* With group 0 the group is read from the engine (NOT_FOUND: its birth was never durable). options->journal may be NULL
  * until driver_set_journal, before driver_started. */
@@ -145,8 +151,8 @@ enum status driver_started(
 	struct driver *driver, struct node_time time) MUST; /* replays what the engine lacks as it commits */
 /* A job is out: none of the four below may be called before its `done`. */
 bool driver_blocked(const struct driver *driver);
-/* Gone for good: engine files unlinked, journal told. Frees the driver. Proposals in it end as UNKNOWN_OUTCOME. */
-enum status driver_destroy(struct driver *driver) MUST;
+/* Frees the driver, and returns its engine, which is still open. Proposals in it end as UNKNOWN_OUTCOME. */
+struct engine *driver_release_engine(struct driver *driver) MUST;
 void driver_close(struct driver *driver);   /* flushes the engine; frees */
 void driver_abandon(struct driver *driver); /* frees, writes nothing: what a crash leaves is what is there */
 /* Takes the replica out of its group while the node keeps running. It then does nothing but finish its jobs, and

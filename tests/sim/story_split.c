@@ -370,8 +370,7 @@ static void play_erased(struct world *world)
 		story_wait_ms(world, 3000);
 		/* This node creates no replica for a while, so its parents hold their checkpoints during a cleaning. */
 		struct node *slow = world->nodes[round % world->node_count].node;
-		slow->blocked_ns = UINT32_MAX;
-		slow->rested_ns = slow->time.now_ns + 9 * (uint64_t)WORLD_SECOND;
+		slow->replica_batch.retry_ns = slow->time.now_ns + 9 * (uint64_t)WORLD_SECOND;
 		for (unsigned step = 0; world->now_ns < due_ns && !failed(world); step++) {
 			if (step < 8)
 				(void)begin_split(world, &split);

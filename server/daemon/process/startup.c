@@ -51,7 +51,8 @@
 #include "wire/revocations.h"
 
 enum {
-	BLOCK_THREADS = 6, /* Long jobs may occupy four: two compactions, a search and a certificate reload. */
+	/* Long jobs may occupy five: two compactions, a search, a certificate reload and a batch of replicas. */
+	BLOCK_THREADS = 7,
 	RESIGN_PERIOD_MS = 50,
 	RESIGN_GRACE_MS = 5000,
 	NO_SPACE_RETRY_MS = 500,

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "server/node/encryption/locking.h"
 #include "server/node/node_job.h"
+#include "server/node/replica_batch.h"
 #include "server/replica/placement/split_point.h"
 #include "storage/encryption/file_scan.h"
 #include "storage/engine/engine.h"
@@ -75,7 +76,8 @@ static bool files_may_be_moving(const struct node *node)
 					      engine_install_pending(driver_engine(hosted->driver))))
 			return true;
 	}
-	return retiring->count > 0 && retiring->openings != retiring->openings_at_first;
+	return replica_batch_count(node) > 0 ||
+	       (retiring->count > 0 && retiring->openings != retiring->openings_at_first);
 }
 
 static uint64_t pause_ns(const struct node *node)

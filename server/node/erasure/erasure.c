@@ -17,6 +17,7 @@
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
+#include "server/node/replica_batch.h"
 #include "server/replica/erasure/erase.h"
 #include "server/replica/feed/queue.h"
 #include "server/replica/erasure/obsolete.h"
@@ -86,6 +87,14 @@ static void store(struct node *node)
 	check_store(node, store_posted(node));
 }
 
+/* The records reach the disk soon, and before any replica is flushed, created or removed. */
+static void store_in_background(struct node *node)
+{
+	post(node);
+	erasure_state(node)->dirty = true;
+	look_by(node, now_of(node));
+}
+
 static void store_done(void *arg)
 {
 	struct node *node = arg;
@@ -121,7 +130,7 @@ static void erasure_leaving(struct node *node, const struct stored_replica *stor
 		.within_s = within_s(node, stored->policy),
 		.size = stored->size,
 		.left = true };
-	store(node);
+	store_in_background(node);
 }
 
 /* What the ledger has as removed and not as purged is owed, whoever removed it: a replica that was recorded and never
@@ -261,7 +270,7 @@ static void search_end(struct node *node)
 	for (uint32_t i = 0; i < search->count; i++)
 		search_judge(node, search, i);
 	free(search);
-	store(node);
+	store_in_background(node);
 }
 
 static void search_add(struct node *node, struct purge_search *search, const struct erasure *erasure)
@@ -337,7 +346,7 @@ static void look_at_left(struct node *node)
 				LOG_U("within_s", erasure->within_s));
 		}
 		erasure_state(node)->awaits_journal = true;
-		if (!erasure->removed)
+		if (!erasure->removed && !replica_batch_has(node, erasure->group))
 			erasure_left(node, erasure->replica); /* without memory before, or by an earlier process */
 	}
 	if (!erasure_state(node)->checking)

@@ -649,6 +649,8 @@ static bool host_shard(struct node *node, const struct map_shard *shard, uint64_
 
 	if (node_closed(node, shard->id) != NULL)
 		return true;
+	if (replica_batch_has(node, shard->id))
+		return false;
 	if (hosted == NULL && node_ledger_unborn(node, shard->id, own == NULL ? 0 : own->replica))
 		erasure_take_gone(node);
 	if (hosted == NULL && (own == NULL || overtaken(shard, own->replica)))
@@ -672,7 +674,7 @@ static bool host_shard(struct node *node, const struct map_shard *shard, uint64_
 			node->residency.violation[RESIDENCY_PLACEMENT]++;
 		return true;
 	}
-	if (node->hosted_count + node->closed_count >= replicas_max) {
+	if (node->hosted_count + node->closed_count + replica_batch_count(node) >= replicas_max) {
 		node->postponed_count += replicas_max != 0;
 		return false;
 	}
@@ -706,7 +708,7 @@ static bool leave_gone(struct node *node)
 	}
 	for (uint32_t at = 0; node_ledger_here(node, &at, &group);)
 		if (group != META_GROUP && node_replica_of(node, group) == 0 && map_shard_find(map, group) == NULL &&
-			node_ledger_unborn(node, group, 0))
+			!replica_batch_has(node, group) && node_ledger_unborn(node, group, 0))
 			erasure_take_gone(node);
 	return settled;
 }
@@ -808,7 +810,7 @@ static bool may_stop(const struct node *node)
 
 	if (node->hosted_count > (meta != NULL ? 1 : 0))
 		return false;
-	if (node->closed_count > 0)
+	if (node->closed_count > 0 || replica_batch_count(node) > 0)
 		return false;
 	if (erasure_owed(node))
 		return false; /* no node starts from here again to purge it */

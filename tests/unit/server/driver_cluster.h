@@ -17,6 +17,7 @@
 #include "base/hash.h"
 #include "base/text.h"
 #include "policy/quorum.h"
+#include "server/replica/core.h"
 #include "server/replica/group_driver.h"
 #include "server/node/node.h"
 #include "storage/disk.h"
@@ -511,6 +512,18 @@ static inline void node_create_as(
 {
 	struct driver_options options = node_options_of(node, slot == SLOT_META ? META_GROUP : SHARD_GROUP, replica);
 	assert_int_equal(driver_create(&options, membership, node->cluster->time, &node->drivers[slot]), STATUS_OK);
+}
+
+/* Removes a replica in the same order as a node does. */
+static inline enum status driver_destroy(struct driver *driver)
+{
+	const struct driver_options options = *driver_options(driver);
+	engine_close(driver_release_engine(driver));
+	enum status status = engine_remove(options.engines, options.replica);
+	if (status == STATUS_OK)
+		status = journal_append_remove(options.journal, options.group);
+	options.owner->flush_wanted(options.owner->arg);
+	return status;
 }
 
 /* membership NULL: a replica that joins later. */

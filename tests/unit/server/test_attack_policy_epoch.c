@@ -172,6 +172,8 @@ static struct node *member(struct cluster_map *map)
 		assert_int_equal(node_joined(node, &reply, time, &why), STATUS_CLOSED);
 	} else if (node_joined(node, &reply, time, &why) != STATUS_OK) {
 		fail_msg("%s", why);
+	} else {
+		node_expired(node, time); /* Hosts the replicas whose files were just written. */
 	}
 	free(bytes);
 	return node;

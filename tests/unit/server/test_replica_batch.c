@@ -1,0 +1,182 @@
+/* Only a pool job creates and deletes a replica's files, and the node keeps serving however long that job takes. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "server/node/erasure/erasure.h"
+#include "server/node/node_internal.h"
+#include "tests/unit/server/encrypting_node.h"
+
+static struct queued_job held;
+
+static void hold_batch(void *arg, void (*run)(void *), void (*done)(void *), void *job)
+{
+	if (job == &node->replica_batch.job)
+		held = (struct queued_job){ run, done, job, false };
+	else
+		queue_job(arg, run, done, job);
+}
+
+static void end_batch(bool runs)
+{
+	node->io.block = queue_job;
+	if (runs)
+		held.run(held.arg);
+	held.done(held.arg);
+}
+
+static struct stored_replica replica_of_extra(void)
+{
+	const struct map_shard *shard = map_shard_of(node_map(node), policy_id("extra"), bytes_text("key"));
+
+	return (struct stored_replica){ .group = shard->id, .replica = shard->replicas[0].replica };
+}
+
+static bool has_files(struct stored_replica stored)
+{
+	char path[300];
+
+	snprintf(path, sizeof(path), "%s/shards/%016llx", data, (unsigned long long)stored.replica);
+	return access(path, F_OK) == 0;
+}
+
+static bool has_log(struct stored_replica stored)
+{
+	struct journal_state state;
+
+	return journal_read_state(node->journal, stored.group, &state) == STATUS_OK;
+}
+
+static void delete_extra(void)
+{
+	static const struct change change = { .kind = CHANGE_POLICY_DELETE, .deleted_policy = "extra" };
+
+	change_map("change", &change);
+}
+
+static void serve_while_held(struct stored_replica stored)
+{
+	WITHIN(60, replica_batch_has(node, stored.group));
+	pass(10);
+	assert_int_equal(ask(OPERATION_PUT, "shared", "value"), STATUS_OK);
+	assert_null(node_hosted(node, stored.group));
+}
+
+static struct stored_replica hold_creation(void)
+{
+	create_cluster();
+	node->io.block = hold_batch;
+	add_policy("extra", false);
+	const struct stored_replica stored = replica_of_extra();
+
+	serve_while_held(stored);
+	assert_false(has_files(stored));
+	return stored;
+}
+
+static struct stored_replica hold_removal(void)
+{
+	create_cluster();
+	add_policy("extra", false);
+	pass(5);
+	const struct stored_replica stored = replica_of_extra();
+
+	node->io.block = hold_batch;
+	delete_extra();
+	serve_while_held(stored);
+	assert_true(has_files(stored));
+	assert_true(has_log(stored));
+	assert_true(erasure_owed(node));
+	return stored;
+}
+
+static void expect_purged(struct stored_replica stored)
+{
+	WITHIN(60, erasure_state(node)->finished == 1);
+	assert_false(has_files(stored));
+	assert_false(has_log(stored));
+	assert_false(erasure_owed(node));
+}
+
+static void test_a_replica_is_hosted_after_its_job(void **state)
+{
+	const struct stored_replica stored = hold_creation();
+
+	(void)state;
+	end_batch(true);
+	step();
+	assert_true(has_files(stored));
+	assert_non_null(node_hosted(node, stored.group));
+}
+
+static void test_a_purge_waits_for_the_job(void **state)
+{
+	const struct stored_replica stored = hold_removal();
+
+	(void)state;
+	end_batch(true);
+	expect_purged(stored);
+}
+
+static void test_a_refused_job_is_started_again(void **state)
+{
+	const struct stored_replica stored = hold_removal();
+
+	(void)state;
+	end_batch(false);
+	expect_purged(stored);
+}
+
+static void test_a_restart_finishes_a_removal(void **state)
+{
+	const struct stored_replica stored = hold_removal();
+
+	(void)state;
+	end_batch(false);
+	stop();
+	assert_true(has_files(stored));
+	start();
+	expect_purged(stored);
+}
+
+static void test_a_restart_repeats_a_creation(void **state)
+{
+	const struct stored_replica stored = hold_creation();
+
+	(void)state;
+	end_batch(true);
+	stop();
+	start();
+	WITHIN(60, node_hosted(node, stored.group) != NULL);
+}
+
+static void test_a_policy_that_was_locked_meanwhile_gets_no_replica(void **state)
+{
+	const struct stored_replica stored = hold_creation();
+
+	(void)state;
+	end_batch(true);
+	node_lock_policy(node, policy_id("extra"));
+	step();
+	assert_null(node_hosted(node, stored.group));
+	assert_false(has_files(stored));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_a_replica_is_hosted_after_its_job, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_purge_waits_for_the_job, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_refused_job_is_started_again, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_restart_finishes_a_removal, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_restart_repeats_a_creation, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_policy_that_was_locked_meanwhile_gets_no_replica, set_up, tear_down),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
