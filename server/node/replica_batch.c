@@ -14,16 +14,19 @@ uint32_t replica_batch_count(const struct node *node)
 	return node->replica_batch.creation_count + node->replica_batch.removal_count;
 }
 
-bool replica_batch_has(const struct node *node, uint64_t group)
+const struct stored_replica *replica_batch_at(const struct node *node, uint32_t at)
 {
 	const struct replica_batch *batch = &node->replica_batch;
 
-	for (uint32_t i = 0; i < batch->creation_count; i++) {
-		if (batch->creations[i].stored.group == group)
-			return true;
-	}
-	for (uint32_t i = 0; i < batch->removal_count; i++) {
-		if (batch->removals[i].stored.group == group)
+	assert(at < replica_batch_count(node));
+	return at < batch->creation_count ? &batch->creations[at].stored
+					  : &batch->removals[at - batch->creation_count].stored;
+}
+
+bool replica_batch_has(const struct node *node, uint64_t group)
+{
+	for (uint32_t i = 0; i < replica_batch_count(node); i++) {
+		if (replica_batch_at(node, i)->group == group)
 			return true;
 	}
 	return false;
@@ -105,12 +108,8 @@ static enum status finish_creation(struct node *node, struct replica_creation *c
 {
 	const struct driver_options options = options_of(node, &creation->stored);
 	struct driver *driver;
-
-	if (node_policy_locked(node, creation->stored.policy)) {
-		new_engine_discard(&creation->files);
-		return STATUS_KEY_UNAVAILABLE;
-	}
 	const enum status status = driver_create_from(&options, &creation->files, node->time, &driver);
+
 	return status == STATUS_OK ? host(node, creation, driver) : status;
 }
 
@@ -219,5 +218,5 @@ void replica_batch_close(struct node *node)
 	for (uint32_t i = 0; i < batch->removal_count; i++)
 		close_engine(&batch->removals[i]);
 	for (uint32_t i = 0; i < batch->creation_count; i++)
-		new_engine_discard(&batch->creations[i].files);
+		new_engine_close(&batch->creations[i].files);
 }

@@ -12,12 +12,18 @@ static void free_content(struct new_engine *files)
 	files->label = NULL;
 }
 
-/* The next attempt must find nothing there. */
-static void remove_files(struct new_engine *files)
+void new_engine_close(struct new_engine *files)
 {
+	free_content(files);
 	if (files->engine != NULL)
 		engine_close(files->engine);
 	files->engine = NULL;
+}
+
+/* The next attempt must find nothing there. */
+static void remove_files(struct new_engine *files)
+{
+	new_engine_close(files);
 	const enum status status = engine_remove(files->engines, files->replica);
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
 		log_warn("cannot create a replica or remove its partial files", LOG_H("group", files->group),

@@ -16,7 +16,8 @@ struct new_engine {
 
 /* Blocks, and may run on any thread. A failure leaves no file of its own behind. */
 void new_engine_write(struct new_engine *files);
-/* Frees everything, and deletes what was written. May be repeated. */
+/* Both free everything. The first keeps what was written, for the next start to find; the second deletes it. */
+void new_engine_close(struct new_engine *files);
 void new_engine_discard(struct new_engine *files);
 
 #endif

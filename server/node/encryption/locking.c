@@ -6,6 +6,7 @@
 
 #include "base/time_units.h"
 #include "server/node/erasure/erasure.h"
+#include "server/node/replica_batch.h"
 
 enum { RETRY_MS = 20 };
 
@@ -19,6 +20,9 @@ static void locks_changed(struct node *node)
 
 bool locking_closed(const struct node *node, uint64_t policy)
 {
+	for (uint32_t i = 0; i < replica_batch_count(node); i++)
+		if (replica_batch_at(node, i)->policy == policy || replica_batch_at(node, i)->policy == 0)
+			return false;
 	for (size_t i = 0; i < node_hosted_slots(node); i++)
 		if (node_hosted_at(node, i) != NULL && node_hosted_at(node, i)->key_policy == policy)
 			return false;

@@ -7,6 +7,7 @@
 #include "server/node/encryption/locking.h"
 #include "server/node/encryption/other_files.h"
 #include "server/node/node_job.h"
+#include "server/node/replica_batch.h"
 #include "storage/engine/engine_encryption.h"
 #include "storage/journal/journal.h"
 
@@ -133,6 +134,11 @@ static void measurement_start(struct node *node)
 							 .policy = hosted->policy });
 	}
 	locking_each(node, add_closed_replica, measurement);
+	for (uint32_t i = 0; i < replica_batch_count(node); i++) {
+		const struct stored_replica *stored = replica_batch_at(node, i);
+
+		add_closed_replica(measurement, stored->group, stored->replica, stored->policy);
+	}
 	ARRAY_SORT(measurement->replicas, measurement->replica_count, compare_replicas);
 	usage->running = measurement;
 	usage->wanted_ns = UINT64_MAX;

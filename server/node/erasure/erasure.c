@@ -285,9 +285,10 @@ static void search_add(struct node *node, struct purge_search *search, const str
 	for (; at > 0 && search->traces[at - 1].group > erasure->group; at--)
 		search->traces[at] = search->traces[at - 1];
 	/* While the group lives here again, what was written since is another replica's. */
+	const bool is_back = node_replica_of(node, erasure->group) != 0 || replica_batch_has(node, erasure->group);
+
 	search->traces[at] = (struct journal_trace){ .group = erasure->group,
-		.upto = node_replica_of(node, erasure->group) == 0 ? UINT64_MAX
-								   : journal_erased_segment(node_journal(node)) };
+		.upto = is_back ? journal_erased_segment(node_journal(node)) : UINT64_MAX };
 	search->trace_count++;
 }
 
@@ -1052,6 +1053,15 @@ static void erasure_released(struct node *node, struct hosted *hosted)
 	erasure_wake(node);
 }
 
+/* An interrupted creation is purged, and repeated with the same ID. After another crash ERASURES may still list that
+ * purge, which would then delete the new files. */
+static enum status erasure_creating(struct node *node, const struct stored_replica *stored)
+{
+	const struct erasure *erasure = erasures_find(&erasure_state(node)->owed, stored->replica);
+
+	return stored->group != META_GROUP && erasure != NULL && erasure->left ? STATUS_BUSY : STATUS_OK;
+}
+
 static void erasure_removed(struct node *node, const struct stored_replica *stored)
 {
 	erasure_left(node, stored->replica);
@@ -1068,6 +1078,7 @@ const struct service erasure_service = {
 	.deadline = erasure_deadline,
 	.map_changed = erasure_wake, /* A policy may now promise an earlier erasure. */
 	.replica_open = erasure_replica_open,
+	.replica_creating = erasure_creating,
 	.replica_removing = erasure_leaving,
 	.replica_removed = erasure_removed,
 	.on[NODE_FLUSH_DURABLE] = erasure_journal_flushed,

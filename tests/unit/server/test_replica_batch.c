@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "server/node/encryption/locking.h"
 #include "server/node/erasure/erasure.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/server/encrypting_node.h"
@@ -143,27 +144,61 @@ static void test_a_restart_finishes_a_removal(void **state)
 	expect_purged(stored);
 }
 
-static void test_a_restart_repeats_a_creation(void **state)
+static void test_a_restart_keeps_a_written_replica(void **state)
 {
 	const struct stored_replica stored = hold_creation();
 
 	(void)state;
 	end_batch(true);
 	stop();
+	assert_true(has_files(stored));
 	start();
-	WITHIN(60, node_hosted(node, stored.group) != NULL);
+	assert_non_null(node_hosted(node, stored.group));
 }
 
-static void test_a_policy_that_was_locked_meanwhile_gets_no_replica(void **state)
+static void test_a_creation_waits_for_a_purge_of_its_id(void **state)
+{
+	struct erasure *stale;
+
+	(void)state;
+	create_cluster();
+	node->replica_batch.retry_ns = UINT64_MAX;
+	add_policy("extra", false);
+	pass(1);
+	const struct stored_replica stored = replica_of_extra();
+
+	assert_int_equal(erasures_get(&erasure_state(node)->owed, stored.replica, &stale), STATUS_OK);
+	*stale = (struct erasure){ .replica = stored.replica, .group = stored.group, .left = true };
+	node->replica_batch.retry_ns = node->reconcile_ns = 0;
+	erasure_wake(node);
+	WITHIN(60, has_files(stored));
+	assert_int_equal(erasure_state(node)->finished, 1);
+	WITHIN(5, node_hosted(node, stored.group) != NULL);
+}
+
+static void test_a_lock_waits_for_the_job(void **state)
 {
 	const struct stored_replica stored = hold_creation();
 
 	(void)state;
 	end_batch(true);
 	node_lock_policy(node, policy_id("extra"));
-	step();
-	assert_null(node_hosted(node, stored.group));
-	assert_false(has_files(stored));
+	assert_false(locking_closed(node, policy_id("extra")));
+	WITHIN(5, locking_closed(node, policy_id("extra")));
+	assert_non_null(node_closed(node, stored.group));
+}
+
+static void test_files_count_as_used_until_they_are_deleted(void **state)
+{
+	const struct stored_replica stored = hold_removal();
+	const struct usage *usage = &encryption_state(node)->usage;
+
+	(void)state;
+	usage_want(node, 0);
+	pass(5);
+	end_batch(true);
+	assert_int_equal(usage->replicas[usage->replica_count - 1].replica, stored.replica);
+	assert_true(usage->replicas[usage->replica_count - 1].bytes.all > 0);
 }
 
 int main(void)
@@ -173,9 +208,10 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_purge_waits_for_the_job, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_refused_job_is_started_again, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_restart_finishes_a_removal, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_a_restart_repeats_a_creation, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(
-			test_a_policy_that_was_locked_meanwhile_gets_no_replica, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_restart_keeps_a_written_replica, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_creation_waits_for_a_purge_of_its_id, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_lock_waits_for_the_job, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_files_count_as_used_until_they_are_deleted, set_up, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
