@@ -542,6 +542,19 @@ static void play_archived(struct world *world)
 	epilogue(world, &cast);
 }
 
+static bool every_shard_survives(struct world *world, uint64_t lost_slots)
+{
+	const struct cluster_map *map = world_newest_map(world);
+	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
+		uint64_t slots = 0;
+		for (unsigned i = 0; i < shard->replica_count; i++)
+			slots |= UINT64_C(1) << story_slot_of(world, shard->replicas[i].node);
+		if ((slots & ~lost_slots) == 0)
+			return false;
+	}
+	return true;
+}
+
 /* Beside meta's lost voters, the operator cannot reach a node whose only link is to a survivor that shares no group
  * with it. */
 static void play_outsider(struct world *world)
@@ -553,8 +566,10 @@ static void play_outsider(struct world *world)
 		return;
 	const struct liveness *liveness = world->nodes[cast.survivor].node->liveness;
 	unsigned outsider = 0;
-	while (outsider < world->node_count && (outsider == cast.survivor || world->nodes[outsider].node == NULL ||
-						       liveness_watches(liveness, world->nodes[outsider].id)))
+	while (outsider < world->node_count &&
+		(outsider == cast.survivor || world->nodes[outsider].node == NULL ||
+			liveness_watches(liveness, world->nodes[outsider].id) ||
+			!every_shard_survives(world, cast.lost | UINT64_C(1) << outsider)))
 		outsider++;
 	if (outsider == world->node_count) {
 		world_fail(world, "every node shares a group with the survivor");
