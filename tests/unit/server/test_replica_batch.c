@@ -79,7 +79,7 @@ static struct stored_replica hold_creation(void)
 	return stored;
 }
 
-static struct stored_replica hold_removal(void)
+static struct stored_replica begin_removal(void)
 {
 	create_cluster();
 	add_policy("extra", false);
@@ -88,6 +88,13 @@ static struct stored_replica hold_removal(void)
 
 	node->io.block = hold_batch;
 	delete_extra();
+	return stored;
+}
+
+static struct stored_replica hold_removal(void)
+{
+	const struct stored_replica stored = begin_removal();
+
 	serve_while_held(stored);
 	assert_true(has_files(stored));
 	assert_true(has_log(stored));
@@ -121,6 +128,22 @@ static void test_a_purge_waits_for_the_job(void **state)
 	(void)state;
 	end_batch(true);
 	expect_purged(stored);
+}
+
+/* No other job runs in between, so the batch itself must write ERASURES. */
+static void test_the_job_records_a_removal(void **state)
+{
+	const struct stored_replica stored = begin_removal();
+	struct erasures on_disk = { 0 };
+
+	(void)state;
+	WITHIN(60, replica_batch_has(node, stored.group));
+	end_batch(true);
+	assert_int_equal(erasures_load(data, &on_disk), STATUS_OK);
+	const struct erasure *record = erasures_find(&on_disk, stored.replica);
+
+	assert_true(record != NULL && record->left);
+	erasures_deinit(&on_disk);
 }
 
 static void test_a_refused_job_is_started_again(void **state)
@@ -206,6 +229,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_a_replica_is_hosted_after_its_job, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_purge_waits_for_the_job, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_the_job_records_a_removal, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_refused_job_is_started_again, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_restart_finishes_a_removal, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_restart_keeps_a_written_replica, set_up, tear_down),
