@@ -61,7 +61,7 @@ void rig_propose_write(const struct rig *rig, const struct rig_subject *subject,
 void rig_propose_job(const struct rig *rig, const struct rig_subject *subject, bool erases);
 /* True if the subject has its entry and its marker. Otherwise proposes them, and does not wait. */
 bool rig_ensure_created(const struct rig *rig, const struct rig_subject *subject);
-/* Repeats that until it is true, since a leader that is handing over drops proposals. */
+/* Repeats that until it is true, since nothing acknowledges a proposal. */
 void rig_create(const struct rig *rig, const struct rig_subject *subject);
 
 #endif
