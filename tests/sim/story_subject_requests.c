@@ -3,11 +3,12 @@
 
 #include "base/time_units.h"
 #include "server/node/node_internal.h"
+#include "server/replica/subject/markers.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/story.h"
 #include "tests/sim/subject_rig.h"
 
-enum { CONNECTION = 900, WRITER = 77, REQUESTS_MAX = 24, ANSWER_MS = 8000 };
+enum { CONNECTION = 900, WRITER = 77, REQUESTS_MAX = 48, COLD_WATCHES = 20, ANSWER_MS = 8000 };
 
 static struct {
 	struct rig rig;
@@ -17,16 +18,19 @@ static struct {
 	struct answer {
 		bool arrived, duplicate;
 		enum status status;
+		unsigned rows;
 	} answers[REQUESTS_MAX];
 	void (*run)(void *), (*done)(void *); /* The pool job that is held back. */
 	void *job;
+	const struct pool_job_type *load_type; /* Of the first job that count_loads() saw. */
+	unsigned loads;
 } play;
 
 static void catch_reply(void *arg, uint64_t connection, const struct message *message)
 {
 	if (connection == CONNECTION)
-		play.answers[message->request] =
-			(struct answer){ true, message->reply.duplicate, (enum status)message->reply.status };
+		play.answers[message->request] = (struct answer){ true, message->reply.duplicate,
+			(enum status)message->reply.status, message->reply.row_count };
 	else
 		play.io.reply(arg, connection, message);
 }
@@ -260,6 +264,62 @@ static void cancel_an_erasure(unsigned number, bool racing)
 	await_state(source, SUBJECT_TOMBSTONE);
 }
 
+static void count_loads(void *arg, void (*run)(void *), void (*done)(void *), void *job)
+{
+	const struct pool_job_type *type = ((const struct pool_job *)job)->type;
+
+	if (play.load_type == NULL)
+		play.load_type = type;
+	play.loads += type == play.load_type;
+	play.io.block(arg, run, done, job);
+}
+
+/* Each watch is of another subject, whose marker has never been read. */
+static void cold_watches_load_once(unsigned number)
+{
+	const struct rig_leader leader = begin_subject(number);
+	const struct answer *answers[COLD_WATCHES];
+
+	engine_model_cold(1);
+	leader.at->node->io.block = count_loads;
+	for (unsigned sent = 0; sent < COLD_WATCHES; play.subject.id = ++play.subject.number) {
+		struct message_request ask = request(0, false);
+
+		ask.operation = OPERATION_CHANGES;
+		if (ask.shard == leader.hosted->group)
+			answers[sent++] = send(leader.at, ask);
+	}
+	for (unsigned i = 0; i < COLD_WATCHES; i++)
+		expect(answers[i], STATUS_NOT_HOME, "a watch of a subject without a marker");
+	leader.at->node->io.block = play.io.block;
+	engine_model_cold(0);
+	if (play.loads != COLD_WATCHES)
+		world_fail(play.rig.world, "%u watches loaded their markers %u times", COLD_WATCHES, play.loads);
+}
+
+/* An expiry is reported only after its subject's marker was read. The watch waits for that, and is not sent back. */
+static void watch_a_cold_expiry(unsigned number)
+{
+	const struct rig_leader leader = create_subject(number);
+	struct message_request put = request(100, false), watch = request(0, false);
+
+	put.life_us = 500000;
+	expect(send(leader.at, put), STATUS_OK, "a write with a TTL");
+	watch.operation = OPERATION_CHANGES;
+	watch.key = rig_key(&play.subject, 0);
+	watch.key.size--; /* The binding's prefix, since `number` has one digit. */
+	watch.subject = (struct request_subject){ 0 };
+	watch.session_index = driver_applied(leader.hosted->driver);
+	story_wait_ms(play.rig.world, 3000);
+	markers_clear(leader.hosted->driver);
+	engine_model_cold(1);
+	const struct answer *answer = send(leader.at, watch);
+	expect(answer, STATUS_OK, "a watch of an expiry");
+	engine_model_cold(0);
+	if (answer->rows != 1)
+		world_fail(play.rig.world, "a watch of an expiry with a cold marker got %u rows", answer->rows);
+}
+
 static void play_requests(struct world *world)
 {
 	memset(&play, 0, sizeof(play));
@@ -280,6 +340,8 @@ static void play_requests(struct world *world)
 	cancel_a_move(3);
 	cancel_an_erasure(4, false);
 	cancel_an_erasure(5, true);
+	watch_a_cold_expiry(6);
+	cold_watches_load_once(7);
 	world->stats.faults++;
 }
 
@@ -295,7 +357,7 @@ static void calm_lan(struct world_knobs *knobs)
 
 static const struct scenario scenarios[] = {
 	{ "subject-requests",
-		"racing claims, a retry at a replica that lags, a slow read across a move, and cancellations", calm_lan,
-		play_requests },
+		"racing claims, a retry at a lagging replica, a slow read across a move, cancellations, cold watches",
+		calm_lan, play_requests },
 };
 const struct stories stories_subject_requests = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -21,6 +21,7 @@ struct pending_subject {
 	bool confirmed;	  /* Writes: a ReadIndex round has ended since the request arrived or its guard last failed. */
 	bool admitted;	  /* Reads: the marker was as expected before the rows were read. */
 	bool loading;	  /* Watches: the marker is being loaded. */
+	bool loaded;	  /* The request is resuming from marker_load(), so its read of the marker may block. */
 };
 PRIVATE_PART(pending_subject, struct pending_subject, struct pending, subject)
 
@@ -34,6 +35,9 @@ void marker_refuse(struct node *node, const struct hosted *hosted, struct pendin
 /* Like driver_marker(), but a subject that may have left before a recovery counts as frozen (J13). */
 enum status marker_in_effect(
 	const struct hosted *hosted, struct bytes key, bool may_block, struct marker_row *row) MUST;
+/* Like marker_in_effect(). BUSY: call marker_load(), after which no cache miss sends the request back to the pool. */
+enum status marker_of_request(
+	const struct hosted *hosted, struct pending *pending, struct bytes key, struct marker_row *row) MUST;
 typedef void marker_loaded_fn(struct node *node, struct hosted *hosted, uint64_t token);
 /* Brings a marker or entry into memory, then calls `loaded`. False: it cannot be loaded now. */
 bool marker_load(struct node *node, struct hosted *hosted, struct bytes key, marker_loaded_fn *loaded, uint64_t token);

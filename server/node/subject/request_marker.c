@@ -62,6 +62,12 @@ enum status marker_in_effect(const struct hosted *hosted, struct bytes key, bool
 	return status;
 }
 
+enum status marker_of_request(
+	const struct hosted *hosted, struct pending *pending, struct bytes key, struct marker_row *row)
+{
+	return marker_in_effect(hosted, key, pending_subject(pending)->loaded, row);
+}
+
 struct marker_job {
 	struct pool_job pool;
 	marker_loaded_fn *loaded;
@@ -79,6 +85,14 @@ static enum status job_run(void *arg)
 	return marker_read(job->pool.engine, bytes_of(job->key, job->key_size), true, &row);
 }
 
+static void set_loaded(const struct marker_job *job, bool loaded)
+{
+	struct pending *pending = pending_find(job->pool.node, job->token);
+
+	if (pending != NULL)
+		pending_subject(pending)->loaded = loaded;
+}
+
 /* The row is read again because it may have changed meanwhile. It is in the engine's cache now. */
 static void job_done(void *arg)
 {
@@ -89,7 +103,9 @@ static void job_done(void *arg)
 		guard_is_marker_key(key) ? driver_marker(job->pool.hosted->driver, key, true, &row) : STATUS_OK;
 
 	(void)status; /* `loaded` meets the same error. */
+	set_loaded(job, true);
 	job->loaded(job->pool.node, job->pool.hosted, job->token);
+	set_loaded(job, false);
 	free(job);
 }
 

@@ -95,7 +95,7 @@ static bool admit(struct node *node, struct hosted *hosted, struct pending *pend
 	uint8_t bytes[SUBJECT_ROW_KEY_MAX];
 	const struct bytes key = subject_read_marker_key(pending, bytes);
 	struct marker_row row;
-	const enum status status = marker_in_effect(hosted, key, false, &row);
+	const enum status status = marker_of_request(hosted, pending, key, &row);
 
 	if (status == STATUS_BUSY && marker_load(node, hosted, key, resume, token))
 		return false;

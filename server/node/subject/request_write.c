@@ -121,7 +121,7 @@ static void decide(struct node *node, struct hosted *hosted, uint64_t token, str
 	struct pending *pending = pending_find(node, token);
 	const struct pending_subject *subject = pending_subject(pending);
 	struct marker_row row;
-	const enum status status = marker_in_effect(hosted, command->guard.marker, false, &row);
+	const enum status status = marker_of_request(hosted, pending, command->guard.marker, &row);
 
 	if (status != STATUS_OK) {
 		if (status != STATUS_BUSY || !keep(pending, command) ||

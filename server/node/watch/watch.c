@@ -36,7 +36,8 @@ struct told {
 	size_t size;
 	uint64_t index; /* up to here */
 	bool gap, full;
-	bool unclaimed; /* The watched subject has no marker here. */
+	bool unclaimed;		 /* The watched subject has no marker here. */
+	struct cold_marker cold; /* The marker that the next entry needs, if it is not in memory. */
 };
 
 struct node_watches {
@@ -88,7 +89,7 @@ static void take(struct node *node, struct hosted *hosted, const struct pending 
 			continue;
 		if (!node_access_shows(node, pending, change->key))
 			continue;
-		const enum watch_verdict verdict = subject_watch_judge(node, hosted, changes, change->key);
+		const enum watch_verdict verdict = subject_watch_judge(node, hosted, changes, change->key, &told->cold);
 		told->gap = verdict == WATCH_GAP;
 		told->full = verdict == WATCH_WAIT;
 		if (verdict != WATCH_REPORT)
@@ -124,7 +125,7 @@ static void gather(struct node *node, struct hosted *hosted, const struct pendin
 	uint64_t read = 0;
 
 	told->count = told->body_count = 0;
-	told->size = 0;
+	told->size = told->cold.size = 0;
 	told->gap = told->full = false;
 	told->index = pending->read.session_index;
 	for (uint32_t looked = 0; told->index < applied && looked < ENTRIES_MAX && read < ENTRIES_BYTES; looked++) {
@@ -163,8 +164,16 @@ static void answer(struct node *node, const struct hosted *hosted, const struct 
 	node_reply(node, pending->connection, &reply);
 }
 
-/* True: answered, and the slot is free. due: whatever there is. */
-static bool look(struct node *node, struct hosted *hosted, struct pending *pending, bool due)
+/* Whether the watch waits for a marker, or was refused. In both cases it may have been released. */
+static bool is_held_back(struct node *node, struct pending *pending, enum watch_verdict verdict)
+{
+	if (verdict == WATCH_REFUSED)
+		pending_release(node, pending);
+	return verdict == WATCH_REFUSED || verdict == WATCH_WAIT;
+}
+
+/* Answers and releases the watch if there is something to report, or if it is `due`. */
+static void look(struct node *node, struct hosted *hosted, struct pending *pending, bool due)
 {
 	struct told *told = &watches_state(node)->told;
 	const uint64_t applied = driver_applied(hosted->driver);
@@ -172,31 +181,32 @@ static bool look(struct node *node, struct hosted *hosted, struct pending *pendi
 						   ? WATCH_REFUSED
 						   : subject_watch_admit(node, hosted, pending, due);
 
-	if (verdict == WATCH_REFUSED)
-		pending_release(node, pending);
-	if (verdict == WATCH_REFUSED || verdict == WATCH_WAIT)
-		return verdict == WATCH_REFUSED;
+	if (is_held_back(node, pending, verdict))
+		return;
 	told->unclaimed = verdict == WATCH_UNCLAIMED;
 	if (pending->read.session_index == 0 && applied > 0) { /* from now on */
 		told->index = applied;
 		told->count = told->body_count = 0;
 		answer(node, hosted, pending, STATUS_OK, told);
 		pending_release(node, pending);
-		return true;
+		return;
 	}
 	gather(node, hosted, pending, told);
+	if (told->cold.size > 0 && told->count == 0 && !due) {
+		pending->read.session_index = told->index;
+		if (is_held_back(node, pending, subject_watch_await(node, hosted, pending, &told->cold)))
+			return;
+	}
 	/* Also when there is more to look at: it asks on at once, and others have their turn. */
 	due |= told->count > 0 || told->gap || told->index < applied;
 	if (due)
 		answer(node, hosted, pending, told->gap ? STATUS_END : STATUS_OK, told);
 	for (uint32_t i = 0; i < told->body_count; i++)
 		buffer_unref(told->bodies[i]);
-	if (due) {
+	if (due)
 		pending_release(node, pending);
-		return true;
-	}
-	pending->read.session_index = told->index;
-	return false;
+	else
+		pending->read.session_index = told->index;
 }
 
 static void watch_released(struct node *node, struct pending *pending)
@@ -221,19 +231,25 @@ static void serve_watch(struct node *node, const struct client_request *request)
 	if (watches_state(node)->waiting == AWAITING_MAX) {
 		request_busy(request, BUSY_REQUESTS, "too many watches are pending on this node; retry shortly");
 		pending_release(node, pending);
-	} else if (!look(node, hosted, pending, false)) {
+	} else {
 		list_init(watch_link(pending));
 		list_push_back(hosted->awaiting, watch_link(pending));
 		watches_state(node)->waiting++;
+		look(node, hosted, pending, false);
 	}
 }
 
 const struct request_handler HANDLER_OF(OPERATION_CHANGES) = { .serve = serve_watch };
 
-void watches_look(struct node *node, struct hosted *hosted)
+static void watches_look(struct node *node, struct hosted *hosted)
 {
 	LIST_EACH_SAFE(link, hosted->awaiting)
 	look(node, hosted, WATCH_OF(link), false);
+}
+
+void watch_resume(struct node *node, struct hosted *hosted, struct pending *pending)
+{
+	look(node, hosted, pending, false);
 }
 
 static void watches_tick(struct node *node)

@@ -9,6 +9,6 @@
 PRIVATE_PART(watch_link, struct list, struct pending, own)
 #define WATCH_OF(link) LIST_ENTRY(link, struct pending, own)
 
-void watches_look(struct node *node, struct hosted *hosted); /* Its log or the map has changed. */
+void watch_resume(struct node *node, struct hosted *hosted, struct pending *pending); /* Its marker is loaded. */
 
 #endif
