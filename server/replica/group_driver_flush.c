@@ -78,6 +78,8 @@ static void restore(struct driver *driver, struct node_time time)
 		status = meta_checkpoint(driver);
 	} else if (status == STATUS_OK) {
 		status = state_load(driver);
+		if (status == STATUS_OK && driver->applied > applied)
+			status = STATUS_IO; /* A witness's refused snapshot is durable. A restart resets the log. */
 		if (status == STATUS_OK)
 			status = driver_apply_again(driver, applied);
 	}

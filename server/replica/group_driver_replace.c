@@ -1,8 +1,8 @@
 /* See replace.h.
  *
- * Offers a received snapshot to the group and, if it is needed, puts it in place of the engine. The files are swapped
- * on the block pool. Meanwhile the replica applies nothing and ignores its group's messages, so that its log stays as
- * the group judged it.
+ * Offers a received snapshot to the group and, if it is needed, puts it in place of the engine. The block pool swaps
+ * the files, or flushes a witness's new position. Meanwhile the replica applies nothing and ignores its group's
+ * messages, so that its log stays as the group judged it.
  *
  * The new engine is durable before the journal's RESET(index, term) is appended. A restart therefore finds one of:
  *   - old engine, old log: nothing happened, and the leader sends again;
@@ -27,28 +27,73 @@ struct replacement {
 	struct buffer *label; /* Written after the swap. NULL leaves that to label_check. */
 };
 
-static enum status swap_run(void *arg)
+static enum status replacement_run(void *arg)
 {
 	const struct replacement *replacement = arg;
+	struct engine_install *install = replacement->snapshot->install;
 	if (replacement->owner->persist_barrier != NULL)
 		replacement->owner->persist_barrier(replacement->owner->arg);
-	const enum status swapped = engine_install_swap(replacement->snapshot->install);
-	if (swapped != STATUS_OK || !replacement->label)
-		return swapped;
+	const enum status stored = install ? engine_install_swap(install) : engine_flush_run(replacement->job.engine);
+	if (stored != STATUS_OK || !replacement->label)
+		return stored;
 	enum status status =
 		engine_label_write(replacement->engines, replacement->replica, buffer_bytes(replacement->label));
 	(void)status; /* label_check notices and tries again. */
 	return STATUS_OK;
 }
 
-static const struct pool_job_type swap_type = { .run = swap_run };
+static const struct pool_job_type replacement_type = { .run = replacement_run };
 
-/* False: nothing has changed. */
-static bool swap_start(struct driver *driver, const struct received_snapshot *snapshot, bool keeps_log)
+/* The engine may hold a position that is not durable. Reopening it drops that. */
+static void position_failed(struct driver *driver, enum status status, struct node_time time)
 {
+	if (status != STATUS_NO_SPACE) {
+		driver_fail(driver, status, "cannot install a snapshot");
+		return;
+	}
+	driver_reopen_engine(driver);
+	driver_flush_settle(driver, time);
+}
+
+static enum status position_flush_end(struct driver *driver, enum status ran)
+{
+	uint64_t flushed;
+	return engine_flush_end(driver->engine, ran, &flushed);
+}
+
+/* A witness has no rows. It writes the snapshot's position and membership as if it had applied them, and begins a
+ * flush. */
+static bool position_write(struct driver *driver, const struct received_snapshot *snapshot, struct node_time time)
+{
+	enum status status = engine_flush_begin(driver->engine);
+	if (status == STATUS_NO_SPACE && engine_health(driver->engine) == STATUS_OK)
+		return false; /* A trial, so that a disk that is known to be full costs no reopening. */
+	if (status == STATUS_OK)
+		(void)position_flush_end(driver, STATUS_CANCELLED);
+	struct engine_batch *batch = engine_batch_new();
+	if (!batch)
+		return false;
+	state_put_membership(batch, &snapshot->membership);
+	status = engine_apply(driver->engine, batch, snapshot->index, snapshot->term);
+	engine_batch_free(batch);
+	if (status == STATUS_OK)
+		status = engine_flush_begin(driver->engine);
+	if (status != STATUS_OK)
+		position_failed(driver, status, time);
+	return status == STATUS_OK;
+}
+
+/* False: the replica keeps its state. */
+static bool replacement_start(
+	struct driver *driver, const struct received_snapshot *snapshot, bool keeps_log, struct node_time time)
+{
+	const bool witness = driver->options.witness;
+	assert(witness == (snapshot->install == NULL));
 	assert(snapshot->index > driver->applied || (driver->reseed.running && snapshot->index == driver->applied));
 	struct replacement *replacement = malloc(sizeof(*replacement));
-	if (!replacement || engine_install_detach(snapshot->install) != STATUS_OK) {
+	if (!replacement)
+		return false;
+	if (witness ? !position_write(driver, snapshot, time) : engine_install_detach(snapshot->install) != STATUS_OK) {
 		free(replacement);
 		return false;
 	}
@@ -59,47 +104,24 @@ static bool swap_start(struct driver *driver, const struct received_snapshot *sn
 		.replica = driver->options.replica };
 	if (!driver_is_meta(driver)) /* Meta's label holds the map, which is known only after loading. */
 		replacement->label = label_with_membership(driver, &snapshot->membership);
-	if (driver->applied > 0 || keeps_log) /* The old log may hold values that the snapshot no longer has. */
+	/* The old log may hold values that the snapshot no longer has. */
+	if (!witness && (driver->applied > 0 || keeps_log))
 		HOOKS_RUN(on_log_replaced, driver, snapshot->index);
 	driver_announce_persisting(driver);
 	driver->replacement = replacement;
 	driver_engine_suspend(driver, true);
-	driver_job_start(&replacement->job, driver, &swap_type, replacement);
+	driver_job_start(&replacement->job, driver, &replacement_type, replacement);
 	return true;
 }
 
-static void replacement_free(struct driver *driver)
+/* Returns the job's status. */
+static enum status replacement_end(struct driver *driver)
 {
+	const enum status status = driver->replacement->job.status;
 	buffer_unref(driver->replacement->label);
 	free(driver->replacement);
 	driver->replacement = NULL;
-}
-
-/* A witness has no rows. It writes the snapshot's position and membership as if it had applied them. Returns false
- * without failing the driver if the disk is full before that write. */
-static bool replace_position(struct driver *driver, const struct received_snapshot *snapshot, struct node_time time)
-{
-	uint64_t flushed = 0;
-	assert(snapshot->index > driver->applied);
-	/* Through the driver, which reopens an engine whose flush ran out of space. */
-	if (driver_flush(driver, UINT64_MAX, time) != STATUS_OK)
-		return false;
-	struct engine_batch *batch = engine_batch_new();
-	if (!batch)
-		return false;
-	state_put_membership(batch, &snapshot->membership);
-	enum status status = engine_apply(driver->engine, batch, snapshot->index, snapshot->term);
-	engine_batch_free(batch);
-	if (status == STATUS_OK)
-		status = engine_flush(driver->engine, &flushed);
-	if (status == STATUS_OK)
-		status = state_load(driver);
-	if (status != STATUS_OK) {
-		driver_fail(driver, status, "cannot install a snapshot");
-		return false;
-	}
-	label_write(driver);
-	return true;
+	return driver->options.witness ? position_flush_end(driver, status) : status;
 }
 
 /* Answers the group's GROUP_INSTALL. If the state was replaced, the log restarts above the snapshot. */
@@ -153,9 +175,7 @@ static enum replace_outcome replace_under_log(
 		return REPLACE_DONE;
 	if (index < driver->applied || index > driver->commit)
 		return REPLACE_REFUSED; /* A new leader may not have applied yet what this replica had. */
-	if (driver->options.witness)
-		return replace_position(driver, snapshot, time) ? report_applied(driver, index, time) : REPLACE_REFUSED;
-	return swap_start(driver, snapshot, true) ? REPLACE_PENDING : REPLACE_REFUSED;
+	return replacement_start(driver, snapshot, true, time) ? REPLACE_PENDING : REPLACE_REFUSED;
 }
 
 /* A damaged engine is never reopened, so its replacement must not wait for that. */
@@ -169,7 +189,9 @@ bool replace_possible(const struct driver *driver, const struct received_snapsho
 	if (pool_job_started(&driver->flush.job) || HOOKS_ANY(blocks_replacement, driver) ||
 		replace_blocked_by_full_disk(driver))
 		return false;
-	return !snapshot->install || engine_install_request(snapshot->install);
+	if (!snapshot->install) /* A compaction could flush a position that the witness then refuses. */
+		return !engine_compacting(driver->engine);
+	return engine_install_request(snapshot->install);
 }
 
 enum replace_outcome replace_begin(
@@ -194,9 +216,9 @@ enum replace_outcome replace_begin(
 		return replace_under_log(driver, snapshot, time);
 	assert(driver->install_index == snapshot->index);
 	driver->install_index = 0;
-	if (driver->options.witness)
-		return report_installed(driver, snapshot, replace_position(driver, snapshot, time), time);
-	return swap_start(driver, snapshot, false) ? REPLACE_PENDING : report_installed(driver, snapshot, false, time);
+	if (replacement_start(driver, snapshot, false, time))
+		return REPLACE_PENDING;
+	return report_installed(driver, snapshot, false, time);
 }
 
 enum replace_outcome replace_continue(struct driver *driver, struct node_time time)
@@ -205,10 +227,15 @@ enum replace_outcome replace_continue(struct driver *driver, struct node_time ti
 		return REPLACE_PENDING;
 	const struct received_snapshot *snapshot = driver->replacement->snapshot;
 	const bool keeps_log = driver->replacement->keeps_log;
-	enum status status = driver->replacement->job.status;
-	replacement_free(driver);
+	enum status status = replacement_end(driver);
+	if (status != STATUS_OK && driver->options.witness) {
+		driver_engine_suspend(driver, false);
+		position_failed(driver, status, time);
+		return keeps_log ? REPLACE_REFUSED : report_installed(driver, snapshot, false, time);
+	}
 	if (status == STATUS_OK) {
-		engine_install_attach(snapshot->install);
+		if (snapshot->install)
+			engine_install_attach(snapshot->install);
 		driver_engine_suspend(driver, false);
 		status = state_load(driver);
 	}
@@ -218,7 +245,8 @@ enum replace_outcome replace_continue(struct driver *driver, struct node_time ti
 		driver_fail(driver, status, "cannot install a snapshot");
 		return REPLACE_REFUSED;
 	}
-	driver->installed = true;
+	if (snapshot->install)
+		driver->installed = true;
 	label_check(driver);
 	reseed_ended(driver);
 	return keeps_log ? report_applied(driver, snapshot->index, time)
@@ -236,7 +264,7 @@ void replace_abandon(struct driver *driver)
 	if (!driver_replacing_engine(driver))
 		return;
 	assert(!replace_job_running(driver));
-	replacement_free(driver);
+	(void)replacement_end(driver);
 	driver->failed = true;
 }
 

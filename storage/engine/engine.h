@@ -129,6 +129,7 @@ enum status engine_compact_begin(struct engine *engine) MUST;
 enum status engine_compact_run(struct engine *engine) MUST;
 void engine_compact_end(struct engine *engine);
 void engine_compact_cancel(struct engine *engine);
+bool engine_compacting(const struct engine *engine);  /* True between begin and end. */
 uint64_t engine_flushed(const struct engine *engine); /* known to be durable: as of the last flush that ended OK */
 
 /* Bytes of the rows, about: of its files, and what was put since the last flush. What a copy of it would take, as far

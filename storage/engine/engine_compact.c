@@ -188,6 +188,11 @@ enum status engine_compact_run(struct engine *engine)
 	return engine_compact_with(engine, engine_drop_obsolete);
 }
 
+bool engine_compacting(const struct engine *engine)
+{
+	return engine->compacting;
+}
+
 void engine_compact_end(struct engine *engine)
 {
 	assert(engine->compacting);

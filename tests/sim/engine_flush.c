@@ -186,6 +186,11 @@ enum status engine_merge_run(struct engine *engine)
 	return STATUS_OK;
 }
 
+bool engine_compacting(const struct engine *engine)
+{
+	return engine->compacting;
+}
+
 void engine_compact_end(struct engine *engine)
 {
 	assert(engine->compacting);
