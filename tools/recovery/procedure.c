@@ -333,8 +333,16 @@ static bool wait_for(struct recovery *recovery, const char *what)
 		       fail_with(recovery, STATUS_TIMED_OUT, RUN_AGAIN, "timed out waiting for %s", what));
 }
 
+static bool confirms_alias_hints(const struct cluster_map *map, uint64_t group)
+{
+	const struct map_shard *shard = map_shard_find(map, group);
+	return shard != NULL && map_feature(map, FEATURE_ALIAS_HINTS) && map_is_subject_home(map, shard->policy);
+}
+
+enum recorded_targets { ALL_TARGETS, ONLY_HOMES };
+
 /* From here on the decision stands, even if this process ends. */
-static bool record_in_meta(struct recovery *recovery)
+static bool record_in_meta(struct recovery *recovery, enum recorded_targets which)
 {
 	struct change change = { .kind = CHANGE_SHARD_RECOVER };
 	char why[RECOVERY_TEXT_MAX];
@@ -342,6 +350,8 @@ static bool record_in_meta(struct recovery *recovery)
 		change.away[change.away_count++] = recovery->lost.ids[i];
 	for (size_t i = 0; i < recovery->target_count; i++) {
 		change.recovered_shard = recovery->targets[i].group;
+		if (which == ONLY_HOMES && !confirms_alias_hints(recovery->map, change.recovered_shard))
+			continue;
 		const enum status status = recovery->io.change(recovery->io.arg, &change, why);
 		if (status != STATUS_OK)
 			return fail_with(recovery, status, RUN_AGAIN, "%s", why);
@@ -448,9 +458,7 @@ static bool prepare_order(struct recovery *recovery, struct recovery_target *tar
 /* AL11: a rebuilt home refuses maps from before its recovery, so its node needs the map that records it. */
 static bool await_recorded(struct recovery *recovery, const struct recovery_target *target, uint64_t epoch)
 {
-	const struct map_shard *shard = map_shard_find(recovery->map, target->group);
-	if (shard == NULL || !map_feature(recovery->map, FEATURE_ALIAS_HINTS) ||
-		!map_is_subject_home(recovery->map, shard->policy))
+	if (!confirms_alias_hints(recovery->map, target->group))
 		return true;
 	do {
 		const struct surveyed_node *node = survey_node_of(&recovery->survey, target->node);
@@ -507,10 +515,18 @@ static bool await_leaders(struct recovery *recovery)
 	return false;
 }
 
+/* AL11: until the fence, the lost nodes may return and commit the release of an alias, which the survivor then lacks.
+ * A second record therefore dates a home's recovery after every such release. */
+static bool record_and_fence(struct recovery *recovery)
+{
+	return record_in_meta(recovery, ALL_TARGETS) && fence_lost_nodes(recovery) &&
+	       record_in_meta(recovery, ONLY_HOMES);
+}
+
 bool recovery_run(struct recovery *recovery)
 {
 	const bool meta = recovery->targets[0].group == META_GROUP;
-	return (meta || record_in_meta(recovery)) && fence_lost_nodes(recovery) && survey_again(recovery) &&
+	return (meta ? fence_lost_nodes(recovery) : record_and_fence(recovery)) && survey_again(recovery) &&
 	       (!meta || replay_meta(recovery)) && rebuild_targets(recovery) && await_leaders(recovery);
 }
 

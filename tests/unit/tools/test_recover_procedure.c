@@ -190,6 +190,47 @@ static void test_a_home_is_rebuilt_only_with_the_map_that_records_it(void **stat
 	assert_int_equal(subject.status, STATUS_TIMED_OUT);
 }
 
+static unsigned fences, records[2]; /* Records before and after the fence. */
+
+static void count_fences(void *arg, const struct node_set *asked, const char *verb, struct bytes body,
+	recovery_answer_fn *answered, void *answered_arg)
+{
+	(void)arg, (void)asked, (void)body, (void)answered, (void)answered_arg;
+	fences += strcmp(verb, REBUILD_VERB_FENCE) == 0;
+}
+
+static enum status count_records(void *arg, struct change *change, char why[RECOVERY_TEXT_MAX])
+{
+	(void)arg;
+	why[0] = '\0';
+	records[fences > 0] += change->recovered_shard == shard.id;
+	return STATUS_OK;
+}
+
+static void test_a_home_is_recorded_again_after_the_fence(void **state)
+{
+	struct map_binding binding = { .subject = SUBJECT_BY_KEY, .directory = 5, .among = { 6 }, .among_count = 1 };
+	struct cluster_map bound = map;
+	(void)state;
+	bound.bindings = &binding;
+	bound.binding_count = 1;
+	bound.feature_level = FEATURE_ALIAS_HINTS;
+	for (unsigned is_home = 0; is_home < 2; is_home++) {
+		begin();
+		answers(1, 5, 9, 0);
+		subject.map = &bound;
+		subject.io.ask = count_fences;
+		subject.io.change = count_records;
+		target.group = shard.id;
+		shard.policy = is_home ? binding.among[0] : binding.directory;
+		fences = records[0] = records[1] = 0;
+		assert_true(record_and_fence(&subject));
+		assert_int_equal(records[0], 1);
+		assert_int_equal(records[1], is_home);
+	}
+	target = (struct recovery_target){ .group = META_GROUP };
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -200,6 +241,7 @@ int main(void)
 		cmocka_unit_test(test_a_shard_starts_empty_only_on_request),
 		cmocka_unit_test(test_subject_shards_start_empty_only_if_the_check_can_follow),
 		cmocka_unit_test(test_a_home_is_rebuilt_only_with_the_map_that_records_it),
+		cmocka_unit_test(test_a_home_is_recorded_again_after_the_fence),
 	};
 	const int failed = cmocka_run_group_tests(tests, NULL, NULL);
 	survey_clear(&subject.survey);
