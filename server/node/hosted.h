@@ -32,9 +32,8 @@ struct hosted {
 struct hosted *node_hosted(const struct node *node, uint64_t group); /* NULL if the group has no replica here. */
 /* Must follow any call that changes the replica's driver, to schedule its timer and its turn. */
 void node_touch(struct node *node, struct hosted *hosted);
-/* Creates meta's replica, or begins to create another (replica_batch.h). BUSY: it has begun, or must wait. */
-enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,
-	const struct membership *birth) MUST;
+/* Creates meta's replica. Others are created in batches (replica_batch.h). */
+enum status node_host_meta(struct node *node, uint64_t replica, const struct membership *birth) MUST;
 bool node_may_block(const struct node *node); /* False while the loop rests from closing and reopening replicas. */
 /* Recovering, and expected to finish: no leader feeds a removed replica, or meta's on a node outside meta. */
 bool hosted_recovering(const struct node *node, const struct hosted *hosted);

@@ -676,7 +676,7 @@ enum status node_joined(struct node *node, const struct message *message, struct
 	memcpy(node->identity.cluster, node->bootstrap_map->cluster, 16);
 	status = node_begin(node, why);
 	if (status == STATUS_OK && node->meta == NULL) {
-		status = node_host(node, META_GROUP, own->meta_replica, false, 0, NULL);
+		status = node_host_meta(node, own->meta_replica, NULL);
 		*why = "meta's replica could not be created";
 	}
 	if (status != STATUS_OK) { /* Services and engines are half open, so only a restart can try again. */

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/time_units.h"
+#include "server/node/erasure/erasure.h"
 #include "server/node/node_internal.h"
 #include "server/node/node_job.h"
 #include "storage/engine/engine_encryption.h"
@@ -70,37 +71,39 @@ static bool takes_creation(const struct node *node)
 	       node->time.now_ns >= batch->retry_ns;
 }
 
-enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,
-	const struct membership *birth)
+/* The node serves nothing yet, so it may block. */
+enum status node_host_meta(struct node *node, uint64_t replica, const struct membership *birth)
 {
-	struct replica_creation creation = {
-		.stored = { .group = group, .replica = replica, .policy = policy, .witness = witness },
+	const struct replica_creation creation = {
+		.stored = { .group = META_GROUP, .replica = replica },
 		.joins = birth == NULL,
 	};
-
-	assert(node_closed(node, group) == NULL);
-	assert(!replica_batch_has(node, group));
-	if (group != META_GROUP && node_policy_locked(node, policy))
-		return STATUS_BUSY;
+	struct driver *driver;
 	enum status status = services_replica_creating(node, &creation.stored);
+
 	if (status != STATUS_OK)
 		return status;
-	if (group != META_GROUP && !takes_creation(node))
-		return STATUS_BUSY;
 	const struct driver_options options = options_of(node, &creation.stored);
 
-	engine_protect(node->engines, replica, policy);
-	if (group == META_GROUP) { /* The node serves nothing yet, so it may block. */
-		struct driver *driver;
+	engine_protect(node->engines, replica, creation.stored.policy);
+	status = driver_create(&options, birth, node->time, &driver);
+	return status == STATUS_OK ? host(node, &creation, driver) : status;
+}
 
-		status = driver_create(&options, birth, node->time, &driver);
-		return status == STATUS_OK ? host(node, &creation, driver) : status;
-	}
-	status = new_engine_prepare(&options, birth, &creation.files);
-	if (status != STATUS_OK)
-		return status;
-	node->replica_batch.creations[node->replica_batch.creation_count++] = creation;
-	return STATUS_BUSY;
+void replica_batch_create(struct node *node, const struct stored_replica *stored, const struct membership *birth)
+{
+	struct replica_creation creation = { .stored = *stored, .joins = birth == NULL };
+
+	assert(node_closed(node, stored->group) == NULL);
+	assert(!replica_batch_has(node, stored->group));
+	if (node_policy_locked(node, stored->policy) || services_replica_creating(node, stored) != STATUS_OK ||
+		!takes_creation(node))
+		return;
+	const struct driver_options options = options_of(node, stored);
+
+	engine_protect(node->engines, stored->replica, stored->policy);
+	if (new_engine_prepare(&options, birth, &creation.files) == STATUS_OK)
+		node->replica_batch.creations[node->replica_batch.creation_count++] = creation;
 }
 
 /* The options are read again, since the node may have learned of a lost disk while the files were written. */
@@ -159,14 +162,20 @@ static enum status batch_run(void *arg)
 {
 	struct node *node = arg;
 	struct replica_batch *batch = &node->replica_batch;
+	/* Removals are recorded first, but go on without that, since they make room. A creation must not: the old file
+	 * may still ask for a purge of its ID. */
+	const enum status recorded = erasure_store_posted(node);
 
-	node->owner.persist_barrier(node->owner.arg); /* Records the removals before they begin. */
 	for (uint32_t i = 0; i < batch->removal_count; i++) {
 		close_engine(&batch->removals[i]);
 		batch->removals[i].status = engine_remove(node->engines, batch->removals[i].stored.replica);
 	}
-	for (uint32_t i = 0; i < batch->creation_count; i++)
-		new_engine_write(&batch->creations[i].files);
+	for (uint32_t i = 0; i < batch->creation_count; i++) {
+		if (recorded == STATUS_OK)
+			new_engine_write(&batch->creations[i].files);
+		else
+			batch->creations[i].files.status = recorded;
+	}
 	return STATUS_OK;
 }
 

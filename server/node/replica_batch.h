@@ -37,6 +37,9 @@ const struct stored_replica *replica_batch_at(const struct node *node, uint32_t 
 /* RB1: while this is true, the group gets no other replica here, and its files do not count as gone. */
 bool replica_batch_has(const struct node *node, uint64_t group);
 
+/* Adds the replica to the batch, unless it must wait. The mover asks until it is hosted. `birth` is its first
+ * membership, or NULL if it learns that from the leader. */
+void replica_batch_create(struct node *node, const struct stored_replica *stored, const struct membership *birth);
 bool replica_batch_takes_removal(const struct node *node);
 /* Takes over `engine`, which is NULL for a closed replica. */
 void replica_batch_remove(struct node *node, const struct stored_replica *stored, struct engine *engine);

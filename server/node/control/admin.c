@@ -326,7 +326,7 @@ static enum status begin_as_first_node(struct node *node, const struct change_in
 	if (status != STATUS_OK)
 		return status;
 	*why = "cannot create the first meta replica; see the node's log";
-	return node_host(node, META_GROUP, META_FIRST_REPLICA, false, 0, &birth);
+	return node_host_meta(node, META_FIRST_REPLICA, &birth);
 }
 
 void admin_set_joining(struct node *node, bool joins)

@@ -69,9 +69,14 @@ static void post(struct node *node)
 }
 
 /* Blocks. Any thread may call it. */
-static enum status store_posted(void *node)
+enum status erasure_store_posted(struct node *node)
 {
 	return erasures_store_posted(&erasure_state(node)->writer);
+}
+
+static enum status store_posted(void *node)
+{
+	return erasure_store_posted(node);
 }
 
 static void begin_store(struct node *node)

@@ -686,8 +686,13 @@ static bool host_shard(struct node *node, const struct map_shard *shard, uint64_
 	/* S2: without a membership a child can vote but not campaign, until it has the parent's state. */
 	if (split_is_child(node, shard->id))
 		founds = false;
-	return encryption_ready(node, shard->policy) &&
-	       node_host(node, shard->id, own->replica, witness, shard->policy, founds ? &birth : NULL) == STATUS_OK;
+	const struct stored_replica stored = {
+		.group = shard->id, .replica = own->replica, .policy = shard->policy, .witness = witness
+	};
+
+	if (encryption_ready(node, shard->policy))
+		replica_batch_create(node, &stored, founds ? &birth : NULL);
+	return false;
 }
 
 /* Shards that left the map, which is at least as new as any that this directory acted on. Nobody misses a leader. */

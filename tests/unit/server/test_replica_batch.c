@@ -199,6 +199,21 @@ static void test_a_creation_waits_for_a_purge_of_its_id(void **state)
 	WITHIN(5, node_hosted(node, stored.group) != NULL);
 }
 
+static void test_a_creation_waits_for_the_record_of_purges(void **state)
+{
+	const struct stored_replica stored = hold_creation();
+	struct erasures_writer *writer = &erasure_state(node)->writer;
+	const char *directory = writer->dir;
+
+	(void)state;
+	assert_int_equal(erasures_post(writer, &erasure_state(node)->owed), STATUS_OK);
+	writer->dir = "/dev/null";
+	end_batch(true);
+	writer->dir = directory;
+	assert_false(has_files(stored));
+	WITHIN(5, node_hosted(node, stored.group) != NULL);
+}
+
 static void test_a_lock_waits_for_the_job(void **state)
 {
 	const struct stored_replica stored = hold_creation();
@@ -209,6 +224,26 @@ static void test_a_lock_waits_for_the_job(void **state)
 	assert_false(locking_closed(node, policy_id("extra")));
 	WITHIN(5, locking_closed(node, policy_id("extra")));
 	assert_non_null(node_closed(node, stored.group));
+}
+
+static void test_a_job_that_outlasts_its_key(void **state)
+{
+	static const struct policy_key own = { "extra", "own" };
+
+	(void)state;
+	settings.policy_keys = &own;
+	const struct stored_replica stored = hold_creation();
+
+	held.run(held.arg);
+	OWN_KEY->mode = KEY_REVOKED;
+	pass(CHECK_S + 60);
+	assert_true(node_policy_locked(node, policy_id("extra")));
+	end_batch(false);
+	WITHIN(5, locking_closed(node, policy_id("extra")));
+	assert_null(node_hosted(node, stored.group));
+	OWN_KEY->mode = KEY_WORKS;
+	WITHIN(CHECK_S + 60, node_hosted(node, stored.group) != NULL);
+	WITHIN(10, driver_leads(node_hosted(node, stored.group)->driver));
 }
 
 static void test_files_count_as_used_until_they_are_deleted(void **state)
@@ -234,7 +269,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_restart_finishes_a_removal, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_restart_keeps_a_written_replica, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_creation_waits_for_a_purge_of_its_id, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_creation_waits_for_the_record_of_purges, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_lock_waits_for_the_job, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_job_that_outlasts_its_key, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_files_count_as_used_until_they_are_deleted, set_up, tear_down),
 	};
 
