@@ -5,7 +5,6 @@
 
 #include "base/log.h"
 #include "base/time_units.h"
-#include "server/node/erasure/erasure.h"
 #include "server/node/node_internal.h"
 #include "server/node/node_job.h"
 #include "storage/engine/engine_encryption.h"
@@ -164,7 +163,7 @@ static enum status batch_run(void *arg)
 	struct replica_batch *batch = &node->replica_batch;
 	/* Removals are recorded first, but go on without that, since they make room. A creation must not: the old file
 	 * may still ask for a purge of its ID. */
-	const enum status recorded = erasure_store_posted(node);
+	const enum status recorded = node->owner.persist_barrier(node->owner.arg);
 
 	for (uint32_t i = 0; i < batch->removal_count; i++) {
 		close_engine(&batch->removals[i]);

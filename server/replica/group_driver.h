@@ -77,8 +77,9 @@ struct driver_owner {
 	/* The engine is about to be flushed or replaced. After that, a restart no longer replays the applied entries.
 	 * May be NULL. */
 	void (*persisting)(void *arg, struct driver *driver);
-	/* Follows `persisting` on the thread that does the work, before it changes any file. May block. May be NULL. */
-	void (*persist_barrier)(void *arg);
+	/* Follows `persisting` on the thread that does the work, before it changes any file. May block. May be NULL.
+	 * The driver goes on after a failure, which the owner handles. */
+	enum status (*persist_barrier)(void *arg);
 	void (*flush_wanted)(void *arg);
 	void (*fatal)(void *arg, struct driver *driver, enum status status, const char *what);
 	void (*watch)(void *arg, uint64_t node, bool watch); /* liveness: a member came or went */

@@ -19,7 +19,7 @@ static enum status flush_run(void *arg)
 {
 	struct driver *driver = arg;
 	if (driver->owner->persist_barrier != NULL)
-		driver->owner->persist_barrier(driver->owner->arg);
+		(void)driver->owner->persist_barrier(driver->owner->arg);
 	const enum status status = engine_flush_run(driver->engine);
 	if (status == STATUS_OK && driver->flush.label)
 		driver->flush.label_ran = engine_label_write(

@@ -32,7 +32,7 @@ static enum status replacement_run(void *arg)
 	const struct replacement *replacement = arg;
 	struct engine_install *install = replacement->snapshot->install;
 	if (replacement->owner->persist_barrier != NULL)
-		replacement->owner->persist_barrier(replacement->owner->arg);
+		(void)replacement->owner->persist_barrier(replacement->owner->arg);
 	const enum status stored = install ? engine_install_swap(install) : engine_flush_run(replacement->job.engine);
 	if (stored != STATUS_OK || !replacement->label)
 		return stored;

@@ -69,14 +69,9 @@ static void post(struct node *node)
 }
 
 /* Blocks. Any thread may call it. */
-enum status erasure_store_posted(struct node *node)
-{
-	return erasures_store_posted(&erasure_state(node)->writer);
-}
-
 static enum status store_posted(void *node)
 {
-	return erasure_store_posted(node);
+	return erasures_store_posted(&erasure_state(node)->writer);
 }
 
 static void begin_store(struct node *node)
@@ -837,11 +832,10 @@ static void erasure_persisting(struct node *node, struct hosted *hosted)
 	erasure_wake(node);
 }
 
-static void erasure_persist_barrier(void *node)
+/* records_store() repeats a write that fails. */
+static enum status erasure_persist_barrier(void *node)
 {
-	const enum status status = store_posted(node);
-
-	(void)status; /* records_store() repeats the write, and handles its failure. */
+	return store_posted(node);
 }
 
 static void records_store(struct node *node)

@@ -75,8 +75,6 @@ void erasure_store(struct node *node);
 /* Before `child` gets hard links to the files of `parent`: it takes over the deadline for what was deleted in them.
  * Returns false, and must be called again, if that could not be stored. */
 bool erasure_inherit(struct node *node, struct hosted *child, struct hosted *parent) MUST;
-/* Writes the records that await a background write, if any. Blocks, and may run on any thread. */
-enum status erasure_store_posted(struct node *node) MUST;
 void erasure_take_gone(struct node *node);  /* the ledger has removals that did not come by node_unhost */
 bool erasure_owed(const struct node *node); /* replicas left, and are not known to be gone */
 /* Cleans the replica up to the applied `index` now, which covers everything deleted before `before_ns`. Has no effect

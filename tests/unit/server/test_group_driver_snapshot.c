@@ -393,11 +393,12 @@ static void expect_obsolete_data(void *arg, struct driver *driver)
 	announcements++;
 }
 
-static void expect_old_engine(void *arg)
+static enum status expect_old_engine(void *arg)
 {
 	(void)arg;
 	assert_true(has_incoming_files());
 	barriers++;
+	return STATUS_OK;
 }
 
 static void the_owner_can_store_a_debt_before_the_swap(void **state)
