@@ -63,6 +63,14 @@ void client_process_clear(struct client_process *client)
 	free(client->shared.router);
 }
 
+/* The library asks a node to which it is connected, and so never the same stopped node again and again. */
+static unsigned next_running(const struct world *world, unsigned slot)
+{
+	for (unsigned tried = 0; tried < world->node_count && world->nodes[slot].node == NULL; tried++)
+		slot = (slot + 1) % world->node_count;
+	return slot;
+}
+
 void client_process_ask_map(struct client_process *client)
 {
 	struct message message = { .kind = MESSAGE_MAP_REQUEST, .request = ++client->requests };
@@ -74,7 +82,7 @@ void client_process_ask_map(struct client_process *client)
 	const unsigned drawn =
 		draw(client, 2) == 0 ? client->region : (unsigned)draw(client, client->world->node_count);
 	world_request(client->world, client->number, client->region, &client->who,
-		standing_map_source(client->world, drawn), &message);
+		standing_map_source(client->world, next_running(client->world, drawn)), &message);
 }
 
 /* A late write meets recovery. A slow request of any kind lets other transactions pass between two pieces. */
