@@ -320,6 +320,23 @@ static void watch_a_cold_expiry(unsigned number)
 		world_fail(play.rig.world, "a watch of an expiry with a cold marker got %u rows", answer->rows);
 }
 
+/* The replica does not cache a marker that counts recoveries, and here the engine's cache misses too. */
+static void use_a_marker_that_stays_cold(unsigned number)
+{
+	const struct rig_leader leader = create_subject(number);
+	struct subject_marker marker = rig_marker(&play.rig, &play.subject, leader);
+
+	marker.recoveries = 1;
+	rig_propose_marker(&play.rig, &play.subject, &marker);
+	story_wait_ms(play.rig.world, 500);
+	if (rig_marker(&play.rig, &play.subject, leader).recoveries != 1)
+		world_fail(play.rig.world, "the marker was not rewritten: the run does not count");
+	engine_model_cold(1);
+	expect(send(leader.at, request(0, false)), STATUS_OK, "a read whose marker stays cold");
+	expect(send(leader.at, request(101, false)), STATUS_OK, "a write whose marker stays cold");
+	engine_model_cold(0);
+}
+
 static void play_requests(struct world *world)
 {
 	memset(&play, 0, sizeof(play));
@@ -341,7 +358,8 @@ static void play_requests(struct world *world)
 	cancel_an_erasure(4, false);
 	cancel_an_erasure(5, true);
 	watch_a_cold_expiry(6);
-	cold_watches_load_once(7);
+	use_a_marker_that_stays_cold(7);
+	cold_watches_load_once(8);
 	world->stats.faults++;
 }
 

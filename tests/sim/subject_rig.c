@@ -250,6 +250,15 @@ static void propose_part(const struct rig *rig, const struct rig_subject *subjec
 	rig_propose(leader, command);
 }
 
+void rig_propose_marker(const struct rig *rig, const struct rig_subject *subject, const struct subject_marker *marker)
+{
+	uint8_t value[SUBJECT_MARKER_SIZE];
+	struct txn_part part = { .kind = TXN_PUT, .key = rig_row_key(rig, subject, SUBJECT_ROW_MARKER) };
+
+	part.value = subject_marker_encode(marker, value);
+	propose_part(rig, subject, subject->home, &part, true);
+}
+
 void rig_propose_creation(const struct rig *rig, const struct rig_subject *subject)
 {
 	const struct subject_entry entry = { subject->id, 1, rig->policies[subject->home], false };

@@ -56,6 +56,7 @@ uint64_t rig_digest(const struct rig_subject *subject, struct rig_leader leader)
 void rig_propose(struct rig_leader leader, struct command command);
 /* These propose once, if the home has a leader, and do not wait. */
 void rig_propose_creation(const struct rig *rig, const struct rig_subject *subject);
+void rig_propose_marker(const struct rig *rig, const struct rig_subject *subject, const struct subject_marker *marker);
 /* Applied only if the marker is OPEN. A size of 0 deletes the key. */
 void rig_propose_write(const struct rig *rig, const struct rig_subject *subject, unsigned index, size_t size);
 void rig_propose_job(const struct rig *rig, const struct rig_subject *subject, bool erases);
