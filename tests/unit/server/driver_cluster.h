@@ -736,6 +736,23 @@ static inline void assert_converged(struct cluster *cluster, unsigned slot)
 	}
 }
 
+/* Copies on nodes 1 and 2, and a witness on node 3. */
+static inline void cluster_with_witness(struct cluster *cluster)
+{
+	struct membership membership = membership_of(SLOT_SHARD, (const uint64_t[]){ 1, 2, 3 }, 3);
+
+	membership.at[2].role_new = ROLE_WITNESS;
+	membership.rule_new = (struct quorum_rule){ .copies = 2, .degrade = DEGRADE_MAY };
+	for (uint64_t id = 1; id <= 3; id++) {
+		struct test_node *node = &cluster->nodes[id];
+		struct driver_options options = node_options_of(node, SHARD_GROUP, replica_of(id, SLOT_SHARD));
+
+		options.witness = id == 3;
+		assert_int_equal(
+			driver_create(&options, &membership, cluster->time, &node->drivers[SLOT_SHARD]), STATUS_OK);
+	}
+}
+
 /* Nodes 1..3 with a replica each. */
 static inline void cluster_of_three(struct cluster *cluster, unsigned slot)
 {

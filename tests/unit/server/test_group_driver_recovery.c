@@ -18,24 +18,13 @@ static int setup(void **state)
 	return 0;
 }
 
-enum { WITNESS = 3 };
-
 /* Two copies and a witness. The victim leads at first. */
 static int setup_witness(void **state)
 {
-	struct membership membership = membership_of(SLOT_SHARD, (const uint64_t[]){ 1, 2, WITNESS }, 3);
 	(void)state;
-	membership.at[2].role_new = ROLE_WITNESS;
-	membership.rule_new = (struct quorum_rule){ .copies = 2, .degrade = DEGRADE_MAY };
 	cluster_open(&cluster);
 	cluster.recovery_enabled = true;
-	for (uint64_t id = 1; id <= 3; id++) {
-		struct test_node *node = &cluster.nodes[id];
-		struct driver_options options = node_options_of(node, SHARD_GROUP, replica_of(id, SLOT_SHARD));
-		options.witness = id == WITNESS;
-		assert_int_equal(
-			driver_create(&options, &membership, cluster.time, &node->drivers[SLOT_SHARD]), STATUS_OK);
-	}
+	cluster_with_witness(&cluster);
 	victim = cluster_leader(&cluster, SLOT_SHARD);
 	laggard = 3 - victim;
 	return 0;

@@ -36,29 +36,13 @@ static void write_key(void)
 	assert_int_equal(commit(&cluster, &command).status, STATUS_OK);
 }
 
-static void create_replicas(void)
-{
-	struct membership membership = membership_of(SLOT_SHARD, (const uint64_t[]){ 1, 2, WITNESS }, 3);
-
-	membership.at[2].role_new = ROLE_WITNESS;
-	membership.rule_new = (struct quorum_rule){ .copies = 2, .degrade = DEGRADE_MAY };
-	for (uint64_t id = 1; id <= 3; id++) {
-		struct test_node *node = &cluster.nodes[id];
-		struct driver_options options = node_options_of(node, SHARD_GROUP, replica_of(id, SLOT_SHARD));
-
-		options.witness = id == WITNESS;
-		assert_int_equal(
-			driver_create(&options, &membership, cluster.time, &node->drivers[SLOT_SHARD]), STATUS_OK);
-	}
-}
-
 static int setup(void **state)
 {
 	(void)state;
 	log_init(LOG_LOGFMT, LOG_ERROR);
 	cluster_open(&cluster);
 	cluster.retained_min = 0;
-	create_replicas();
+	cluster_with_witness(&cluster);
 	struct driver *leader = driver_of(cluster_leader(&cluster, SLOT_SHARD));
 
 	write_key();
