@@ -161,8 +161,8 @@ static enum status batch_run(void *arg)
 {
 	struct node *node = arg;
 	struct replica_batch *batch = &node->replica_batch;
-	/* Removals are recorded first, but go on without that, since they make room. A creation must not: the old file
-	 * may still ask for a purge of its ID. */
+	/* Writes ERASURES. If that fails, removals still run, since they free space. Creations do not, because the old
+	 * ERASURES may ask for a purge of the new replica's ID. */
 	const enum status recorded = node->owner.persist_barrier(node->owner.arg);
 
 	for (uint32_t i = 0; i < batch->removal_count; i++) {

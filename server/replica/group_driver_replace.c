@@ -67,7 +67,7 @@ static bool position_write(struct driver *driver, const struct received_snapshot
 {
 	enum status status = engine_flush_begin(driver->engine);
 	if (status == STATUS_NO_SPACE && engine_health(driver->engine) == STATUS_OK)
-		return false; /* A trial, so that a disk that is known to be full costs no reopening. */
+		return false; /* This first flush only checks for space, before the engine is changed. */
 	if (status == STATUS_OK)
 		(void)position_flush_end(driver, STATUS_CANCELLED);
 	struct engine_batch *batch = engine_batch_new();
