@@ -70,7 +70,7 @@ static bool may_store(const struct shard_census *census, const struct feed_defin
 		return false;
 	if (subject != NULL)
 		return subject->homes >> census->policy % 64 & 1;
-	return census->in_eu || memmem(owner.data, owner.size, CANARY_EU, strlen(CANARY_EU)) == NULL;
+	return census->in_eu || owner.size == 0 || memmem(owner.data, owner.size, CANARY_EU, strlen(CANARY_EU)) == NULL;
 }
 
 static void count_row(void *arg, uint64_t id, struct bytes key, struct bytes value)
