@@ -189,7 +189,7 @@ struct stored_value rig_row(struct rig_leader leader, struct bytes key)
 
 	if (leader.at != NULL &&
 		engine_get(driver_engine(leader.hosted->driver), ENGINE_SPACE_KEYS, key, &row) == STATUS_OK &&
-		stored_value_decode(buffer_bytes(row), &stored) == STATUS_OK)
+		stored_value_decode(buffer_bytes(row), &stored) == STATUS_OK && stored.value.size > 0)
 		stored.value.data = memcpy(copy, stored.value.data, stored.value.size);
 	buffer_unref(row);
 	return stored;
