@@ -133,6 +133,18 @@ static void test_a_full_disk_refuses_the_snapshot(void **state)
 	assert_catches_up();
 }
 
+/* The flush reports a full disk after it has written the position, which is now beyond the end of the log. */
+static void test_a_refused_but_durable_snapshot_stops_the_node(void **state)
+{
+	(void)state;
+	job.run(job.arg);
+	refuse_snapshot();
+	assert_int_equal(cluster.nodes[WITNESS].fatal, STATUS_IO);
+	node_stop(&cluster.nodes[WITNESS], false);
+	node_start(&cluster.nodes[WITNESS]);
+	assert_catches_up();
+}
+
 static void test_a_snapshot_waits_for_a_compaction(void **state)
 {
 	struct engine *engine = refuse_snapshot();
@@ -159,6 +171,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_stop_before_the_flush, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_crash_between_the_flush_and_the_log_reset, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_full_disk_refuses_the_snapshot, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_refused_but_durable_snapshot_stops_the_node, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_snapshot_waits_for_a_compaction, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_engine_that_a_full_disk_stopped_is_reopened, setup, teardown),
 	};

@@ -259,6 +259,43 @@ static void test_files_count_as_used_until_they_are_deleted(void **state)
 	assert_true(usage->replicas[usage->replica_count - 1].bytes.all > 0);
 }
 
+static void test_no_key_is_retired_during_the_job(void **state)
+{
+	(void)state;
+	hold_creation();
+	const uint32_t key = oldest_data_key(node, policy_id("shared"))->id;
+
+	assert_int_equal(rotate(ROTATE_DATA, policy_id("shared")), STATUS_OK);
+	pass(2 * REWRITE_WITHIN_S);
+	assert_false(data_keys_retired(node_data_keys(node), key));
+	end_batch(true);
+	WITHIN(120, data_keys_retired(node_data_keys(node), key));
+}
+
+static uint64_t replica_limit;
+
+static uint64_t on_replicas_max(void *arg)
+{
+	(void)arg;
+	return replica_limit;
+}
+
+static void test_a_batch_stays_within_the_replica_limit(void **state)
+{
+	(void)state;
+	create_cluster();
+	replica_limit = node->hosted_count;
+	node->io.replicas_max = on_replicas_max;
+	add_policy("first", false);
+	add_policy("second", false);
+	pass(5);
+	assert_int_equal(node->postponed_count, 2);
+	replica_limit++;
+	pass(5);
+	assert_int_equal(node->hosted_count, replica_limit);
+	assert_int_equal(node->postponed_count, 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -273,6 +310,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_lock_waits_for_the_job, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_job_that_outlasts_its_key, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_files_count_as_used_until_they_are_deleted, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_no_key_is_retired_during_the_job, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_batch_stays_within_the_replica_limit, set_up, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
