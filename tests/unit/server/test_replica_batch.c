@@ -284,13 +284,13 @@ static void test_a_batch_stays_within_the_replica_limit(void **state)
 {
 	(void)state;
 	create_cluster();
-	replica_limit = node->hosted_count;
-	node->io.replicas_max = on_replicas_max;
+	node->replica_batch.retry_ns = UINT64_MAX; /* So that both replicas are ready for the same batch. */
 	add_policy("first", false);
 	add_policy("second", false);
 	pass(5);
-	assert_int_equal(node->postponed_count, 2);
-	replica_limit++;
+	replica_limit = node->hosted_count + 1;
+	node->io.replicas_max = on_replicas_max;
+	node->replica_batch.retry_ns = node->reconcile_ns = 0;
 	pass(5);
 	assert_int_equal(node->hosted_count, replica_limit);
 	assert_int_equal(node->postponed_count, 1);
