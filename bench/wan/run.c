@@ -27,7 +27,8 @@
 #include "bench/wan/state.h"
 #include "bench/wan/wanlab.h"
 
-enum { STEP_NS = 20000000, GRACE_NS = 1000000000, GRACES = 5, MTU = 1500 };
+/* The command gets GRACES seconds to clean up, which must exceed the 10 s that lib.sh gives a node to stop. */
+enum { STEP_NS = 20000000, GRACE_NS = 1000000000, GRACES = 15, MTU = 1500 };
 enum check { CHECK_REFUSE, CHECK_MARK, CHECK_OFF };
 
 struct run {
