@@ -9,15 +9,56 @@
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 
-static int prune_target(struct session *session, const struct availability *availability,
-	const struct backup_target *target, struct backup_task *task, json_t *results)
+static int fail_without_meta(const struct availability *availability, const char *what)
+{
+	char outage[AVAILABILITY_TEXT_MAX];
+
+	return fail(availability->session->invocation, "DOM-B010", what, NULL,
+		"cannot record the prune in meta, so no backup was deleted; %s",
+		availability_describe(availability, NULL, outage));
+}
+
+/* Deleting a backup needs meta, for which a node would wait once per target. Removing other objects does not, so a dry
+ * run decides. With --timeout, the caller wants to wait. */
+static int check_meta(struct session *session, const struct availability *availability,
+	const struct backup_target *target, struct backup_task task, const char *what)
+{
+	struct task_call call;
+
+	if (task.dry_run || !availability->meta_down || !map_feature(session->map, FEATURE_RESTORE_PLAN) ||
+		flag_given(session->invocation, "timeout"))
+		return EXIT_OK;
+	task.dry_run = true;
+	if (!task_try_with(session, availability, target, &task, &call))
+		return task_fail(&call, what);
+	const bool deletes = json_array_size(json_object_get(call.result, "deleted")) > 0;
+
+	json_decref(call.result);
+	return deletes ? fail_without_meta(availability, what) : EXIT_OK;
+}
+
+/* Meta may have failed since the survey. A new one names the regions, and spares the other targets the wait. */
+static int fail_prune(const struct task_call *call, struct availability *availability, const char *what)
+{
+	if (call->status != STATUS_QUORUM_UNAVAILABLE || call->node_silent)
+		return task_fail(call, what);
+	availability_survey(call->session, availability);
+	return availability->meta_down ? fail_without_meta(availability, what) : task_fail(call, what);
+}
+
+static int prune_target(struct session *session, struct availability *availability, const struct backup_target *target,
+	struct backup_task *task, json_t *results)
 {
 	struct task_call call;
 	char what[128];
 
 	snprintf(what, sizeof(what), "cannot prune target %s", target->name);
+	const int code = check_meta(session, availability, target, *task, what);
+
+	if (code != EXIT_OK)
+		return code;
 	if (!task_try_with(session, availability, target, task, &call))
-		return task_fail(&call, what);
+		return fail_prune(&call, availability, what);
 	set(call.result, "target", json_string(target->name));
 	set(call.result, "dry_run", json_boolean(task->dry_run));
 	json_array_append_new(results, call.result);
@@ -63,7 +104,7 @@ static int prune_by_age(struct session *session, uint64_t keep_us, json_t *resul
 	return code;
 }
 
-static int delete_from_targets(struct session *session, const struct availability *availability, const json_t *backups,
+static int delete_from_targets(struct session *session, struct availability *availability, const json_t *backups,
 	bool dry_run, json_t *results)
 {
 	int code = EXIT_OK;

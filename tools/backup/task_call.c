@@ -183,19 +183,3 @@ bool task_try_with(struct session *session, const struct availability *availabil
 			availability_describe(availability, down, outage));
 	return false;
 }
-
-bool task_try(struct session *session, const struct backup_target *target, struct backup_task *task,
-	struct task_call *outcome)
-{
-	return task_try_with(session, NULL, target, task, outcome);
-}
-
-int task_run(struct session *session, const struct backup_target *target, struct backup_task *task, const char *what,
-	json_t **result)
-{
-	struct task_call call;
-	const bool done = task_try(session, target, task, &call);
-
-	*result = done ? call.result : NULL;
-	return done ? EXIT_OK : task_fail(&call, what);
-}

@@ -26,15 +26,9 @@ void task_call_start(
 /* Waits while the node reports that it is working, but not beyond a --timeout that was given. */
 void task_call_finish(struct task_call *call);
 
-/* Runs the task on the nearest node that answers, may read the data and has the key. Returns an exit code, and has
- * printed the error under the heading `what` if that is not 0. */
-int task_run(struct session *session, const struct backup_target *target, struct backup_task *task, const char *what,
-	json_t **result);
-/* The same, but prints nothing. `outcome` has the result, or the failure to report. */
-bool task_try(struct session *session, const struct backup_target *target, struct backup_task *task,
-	struct task_call *outcome);
-/* The same during an outage. It asks no silent node, and names the region if the target is stranded. It then also
- * gives up on a listing after some seconds, unless --target asks for it. `availability` may be NULL. */
+/* Runs the task on the nearest node that answers, may read the data and has the key. `outcome` has the result, or the
+ * failure to report. With `availability`, it asks no silent node, and names the region if the target is stranded. It
+ * then also gives up on a listing after some seconds, unless --target asks for it. */
 bool task_try_with(struct session *session, const struct availability *availability, const struct backup_target *target,
 	struct backup_task *task, struct task_call *outcome);
 int task_fail(const struct task_call *call, const char *what);
