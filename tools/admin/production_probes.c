@@ -174,13 +174,14 @@ static bool is_listed(const struct cluster_map *map, const json_t *backups, uint
 	return false;
 }
 
-static void check_target(struct session *session, const struct backup_target *target, json_t *items)
+static void check_target(
+	struct session *session, struct availability *availability, const struct backup_target *target, json_t *items)
 {
 	const struct cluster_map *map = session->map;
 	json_t *backups = json_array();
 	struct task_call call;
 
-	if (!inventory_try_target(session, target, backups, &call))
+	if (!inventory_try_target(session, availability, target, backups, &call))
 		production_add(items, "backup", json_sprintf("backup target %s cannot be read", target->name),
 			json_string(call.error),
 			"check its URL, credentials and network path, then run `domctl backup list`");
@@ -202,12 +203,14 @@ static void check_target(struct session *session, const struct backup_target *ta
 void production_probe(struct session *session, uint64_t now_us, json_t *items)
 {
 	const struct backup_state *backup = &session->map->backup;
+	struct availability availability;
 
 	if (signed_rules_required(&session->map->signed_rules))
 		check_signature(session, now_us, items);
 	check_leaves(session->invocation->certs, now_us, items);
 	check_cas(session, now_us, items);
+	availability_survey(session, &availability);
 	for (uint32_t i = 0; i < backup->target_count; i++)
 		if (!backup->targets[i].read_only)
-			check_target(session, &backup->targets[i], items);
+			check_target(session, &availability, &backup->targets[i], items);
 }

@@ -95,6 +95,14 @@ bool availability_is_down(const struct availability *availability, const char *p
 	return found != NULL && availability->policy_down[found - map->policies];
 }
 
+bool target_may_hold(const struct cluster_map *map, const struct backup_target *target, const struct policy *policy)
+{
+	for (uint32_t i = 0; i < map->backup.stream_count; i++)
+		if (map->backup.streams[i].target == target->id)
+			return backup_stream_find(&map->backup, policy->id, target->id) != NULL;
+	return backup_place_complies(map, policy, &target->place);
+}
+
 const char *availability_strands(const struct availability *availability, const struct backup_target *target)
 {
 	const struct cluster_map *map = availability->session->map;
@@ -114,8 +122,7 @@ const char *availability_strands(const struct availability *availability, const 
 		uint32_t count;
 
 		(void)backup_streams_of(&map->backup, policy->id, &count);
-		if (availability->policy_down[i] && count < best_count &&
-			backup_stream_find(&map->backup, policy->id, target->id) != NULL) {
+		if (availability->policy_down[i] && count < best_count && target_may_hold(map, target, policy)) {
 			best = policy;
 			best_count = count;
 		}

@@ -6,14 +6,17 @@
 #include "policy/map/outage.h"
 #include "tools/cli/session.h"
 
-/* How long a command waits for a stranded target that it can do without. */
-enum { STRANDED_TARGET_TIMEOUT_MS = 3000, AVAILABILITY_TEXT_MAX = 400 };
+/* How long a command waits for a stranded target that it can do without. Once HUNG_TARGETS_MAX have taken that long,
+ * it asks no other, so that its duration does not grow with their number. */
+enum { STRANDED_TARGET_TIMEOUT_MS = 3000, HUNG_TARGETS_MAX = 2, AVAILABILITY_TEXT_MAX = 400 };
+#define STRANDED_TARGET_SKIPPED "it was skipped, because other targets did not answer; select it with --target"
 
 struct availability {
 	const struct session *session; /* Positions are those of its map. */
 	struct outage nodes;
 	bool policy_down[MAP_POLICIES_MAX]; /* By position: none of its shards can elect a leader. */
-	bool meta_down; /* Meta has no leader, and the other nodes do not hear its missing voters either. */
+	bool meta_down;	       /* Meta has no leader, and the other nodes do not hear its missing voters either. */
+	uint32_t hung_targets; /* Stranded targets that the command has waited for in vain. */
 };
 
 /* Asks every node, and waits up to 2.5 s for those that the others still hear. */
@@ -21,7 +24,10 @@ void availability_survey(struct session *session, struct availability *availabil
 bool availability_is_silent(const struct availability *availability, uint32_t position); /* Of a node. */
 /* False for a policy that the map does not have. */
 bool availability_is_down(const struct availability *availability, const char *policy);
-/* A target is stranded if a policy that it holds is down, and every node in its place is unreachable or locked. The
+/* Whether the cluster backs the policy up to the target. A target that the cluster has not used, such as a new or
+ * read-only one, may hold any policy that allows its place. */
+bool target_may_hold(const struct cluster_map *map, const struct backup_target *target, const struct policy *policy);
+/* A target is stranded if a policy that it may hold is down, and every node in its place is unreachable or locked. The
  * storage may be down with them. Returns the name of that policy, or NULL. */
 const char *availability_strands(const struct availability *availability, const struct backup_target *target);
 /* Writes and returns a phrase that names the policy (NULL: meta) and the regions that it waits for. */

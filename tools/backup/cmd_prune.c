@@ -20,8 +20,8 @@ static int fail_without_meta(const struct availability *availability, const char
 
 /* Deleting a backup needs meta, for which a node would wait once per target. Removing other objects does not, so a dry
  * run decides. With --timeout, the caller wants to wait. */
-static int check_meta(struct session *session, const struct availability *availability,
-	const struct backup_target *target, struct backup_task task, const char *what)
+static int check_meta(struct session *session, struct availability *availability, const struct backup_target *target,
+	struct backup_task task, const char *what)
 {
 	struct task_call call;
 
@@ -66,8 +66,7 @@ static int prune_target(struct session *session, struct availability *availabili
 }
 
 /* A prune cannot be taken back, so a target that may hang has to answer a listing first. */
-static int check_answers(
-	struct session *session, const struct availability *availability, const struct backup_target *target)
+static int check_answers(struct session *session, struct availability *availability, const struct backup_target *target)
 {
 	if (availability_strands(availability, target) == NULL)
 		return EXIT_OK;

@@ -57,7 +57,7 @@ bool inventory_selects_policy(const struct session *session, const char *policy)
 	return !flag_given(session->invocation, "policy") || selects_policy(session->invocation, policy);
 }
 
-static bool list_target(struct session *session, const struct availability *availability,
+bool inventory_try_target(struct session *session, struct availability *availability,
 	const struct backup_target *target, json_t *items, struct task_call *call)
 {
 	const struct backup_filter filter = { selects_policy, session->invocation };
@@ -71,20 +71,14 @@ static bool list_target(struct session *session, const struct availability *avai
 	return true;
 }
 
-bool inventory_try_target(
-	struct session *session, const struct backup_target *target, json_t *items, struct task_call *call)
-{
-	return list_target(session, NULL, target, items, call);
-}
-
-int inventory_load_target(struct session *session, const struct availability *availability,
-	const struct backup_target *target, json_t *items)
+int inventory_load_target(
+	struct session *session, struct availability *availability, const struct backup_target *target, json_t *items)
 {
 	struct task_call call;
 	char what[128];
 
 	snprintf(what, sizeof(what), "cannot list the backups in target %s", target->name);
-	return list_target(session, availability, target, items, &call) ? EXIT_OK : task_fail(&call, what);
+	return inventory_try_target(session, availability, target, items, &call) ? EXIT_OK : task_fail(&call, what);
 }
 
 int inventory_load(struct session *session, struct availability *availability, json_t **items)

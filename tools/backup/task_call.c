@@ -167,15 +167,22 @@ static bool try_nodes(struct session *session, const struct availability *availa
 	return false;
 }
 
-bool task_try_with(struct session *session, const struct availability *availability, const struct backup_target *target,
+bool task_try_with(struct session *session, struct availability *availability, const struct backup_target *target,
 	struct backup_task *task, struct task_call *outcome)
 {
 	const char *down = availability != NULL ? availability_strands(availability, target) : NULL;
 	const bool brief = down != NULL && task->kind == BACKUP_TASK_LIST && !flag_given(session->invocation, "target");
 	char outage[AVAILABILITY_TEXT_MAX];
 
-	if (try_nodes(session, availability, brief ? STRANDED_TARGET_TIMEOUT_MS : 0, target, task, outcome))
+	if (brief && availability->hung_targets >= HUNG_TARGETS_MAX)
+		*outcome = (struct task_call){ .session = session,
+			.node_silent = true,
+			.status = STATUS_TIMED_OUT,
+			.error = STRANDED_TARGET_SKIPPED };
+	else if (try_nodes(session, availability, brief ? STRANDED_TARGET_TIMEOUT_MS : 0, target, task, outcome))
 		return true;
+	else if (brief && outcome->status == STATUS_TIMED_OUT)
+		availability->hung_targets++;
 	const size_t size = strlen(outcome->error);
 
 	if (down != NULL)

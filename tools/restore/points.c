@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/clock.h"
+#include "base/time_units.h"
 #include "policy/backup/need.h"
 #include "policy/backup/users.h"
 #include "tools/backup/inventory.h"
@@ -45,7 +46,7 @@ bool restore_can_do_without(const struct restore_plan *plan, const struct backup
 	for (const struct policy *policy = map->policies; policy < map->policies + map->policy_count; policy++) {
 		uint32_t count;
 		const struct backup_stream *streams = backup_streams_of(&map->backup, policy->id, &count);
-		bool needed = backup_stream_find(&map->backup, policy->id, target->id) != NULL &&
+		bool needed = target_may_hold(map, target, policy) &&
 			      backup_need_of(map, policy->id) == BACKUP_NEED_KEYS &&
 			      !availability_is_down(&plan->availability, policy->name);
 
@@ -196,6 +197,22 @@ static int list_target(struct choice *choice, const char *target, char unread[RE
 			    : EXIT_OK;
 }
 
+static int list_stranded_target(struct choice *choice, const char *target, char unread[RESTORE_CAUSE_MAX])
+{
+	struct availability *availability = &choice->plan->availability;
+	const uint64_t deadline_ns = clock_boot_ns() + STRANDED_TARGET_TIMEOUT_MS * MS_NS;
+
+	if (availability->hung_targets >= HUNG_TARGETS_MAX) {
+		snprintf(unread, RESTORE_CAUSE_MAX, STRANDED_TARGET_SKIPPED);
+		return EXIT_OK;
+	}
+	const int code = list_target(choice, target, unread);
+
+	if (unread[0] != '\0' && clock_boot_ns() >= deadline_ns)
+		availability->hung_targets++;
+	return code;
+}
+
 static bool is_named(const struct choice *choice, const struct restore_point *point)
 {
 	char label[RESTORE_LABEL_MAX];
@@ -281,7 +298,7 @@ static bool is_not_worth_asking(const struct restore_plan *plan, const struct ba
 	if (plan->request.selection.scope == RESTORE_ALL || !restore_can_do_without(plan, target))
 		return false;
 	for (unsigned i = map_policies_under(map, owned(&plan->name), policies, MAP_POLICIES_MAX); i-- > 0;)
-		if (backup_stream_find(&map->backup, policies[i], target->id) != NULL &&
+		if (target_may_hold(map, target, map_policy_find(map, policies[i])) &&
 			!availability_is_down(&plan->availability, map_policy_find(map, policies[i])->name))
 			return false;
 	return true;
@@ -330,6 +347,8 @@ int choice_list_points(struct choice *choice)
 			continue;
 		if (is_not_worth_asking(choice->plan, target))
 			snprintf(choice->unread[i], RESTORE_CAUSE_MAX, "the nodes near it are unavailable");
+		else if (restore_can_do_without(choice->plan, target))
+			code = list_stranded_target(choice, target->name, choice->unread[i]);
 		else
 			code = list_target(choice, target->name, choice->unread[i]);
 		if (choice->unread[i][0] != '\0' && !selects && !restore_can_do_without(choice->plan, target))
