@@ -7,12 +7,21 @@
 #include "client/view/states.h"
 #include "wire/message.h"
 
+bool outage_lacks_key(const struct statuses *statuses, uint64_t node, uint64_t shard)
+{
+	const enum replica_health health = replica_health_of(statuses, node, shard, 0);
+
+	return health == REPLICA_HEALTH_LOCKED ||
+	       (health == REPLICA_HEALTH_MISSING &&
+		       condition_find(statuses_node(statuses, node)->json, "key_locked") != NULL);
+}
+
 static bool is_faulty(const struct statuses *statuses, uint64_t node, uint64_t group)
 {
 	const struct node_status *status = statuses_node(statuses, node);
 
 	return node_health_of(status) != NODE_HEALTH_ALIVE || condition_find(status->json, "disk_full") != NULL ||
-	       replica_health_of(statuses, node, group, 0) == REPLICA_HEALTH_LOCKED;
+	       outage_lacks_key(statuses, node, group);
 }
 
 bool outage_blame_shard(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard,
@@ -76,9 +85,12 @@ static struct outage unreachable_nodes(const struct cluster_map *map, const stru
 static void mark_locked(struct outage *outage, const struct cluster_map *map, const struct statuses *statuses,
 	const struct map_shard *shard)
 {
-	for (uint32_t i = 0; i < map->node_count; i++)
-		if (replica_health_of(statuses, map->nodes[i].id, shard->id, 0) == REPLICA_HEALTH_LOCKED)
-			outage->faults[i] = NODE_FAULT_LOCKED;
+	for (unsigned i = 0; i < shard->replica_count; i++)
+		if (outage_lacks_key(statuses, shard->replicas[i].node, shard->id))
+			outage_mark(outage, map, shard->replicas[i].node, NODE_FAULT_LOCKED);
+	for (unsigned i = 0; i < shard->wanted_count; i++)
+		if (outage_lacks_key(statuses, shard->wanted[i].node, shard->id))
+			outage_mark(outage, map, shard->wanted[i].node, NODE_FAULT_LOCKED);
 }
 
 bool outage_of_policy(
@@ -169,14 +181,6 @@ static bool outage_of_move(const struct cluster_map *map, const struct statuses 
 	struct outage outage = unreachable_nodes(map, statuses);
 
 	mark_locked(&outage, map, statuses, shard);
-	/* A node that lacks the key does not create its new replica. */
-	for (unsigned i = 0; i < shard->wanted_count; i++) {
-		const uint64_t node = shard->wanted[i].node;
-
-		if (replica_health_of(statuses, node, shard->id, 0) == REPLICA_HEALTH_MISSING &&
-			condition_find(statuses_node(statuses, node)->json, "key_locked") != NULL)
-			outage_mark(&outage, map, node, NODE_FAULT_LOCKED);
-	}
 	if (!outage_breaks_quorum(&outage, map, group))
 		return outage_describe_move(&outage, map, shard, text) ||
 		       outage_of_eviction(map, statuses, shard, text);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "client/view/outages.h"
 #include "client/view/states.h"
 #include "policy/placement/placement.h"
 #include "policy/quorum.h"
@@ -44,7 +45,7 @@ static bool shard_is_down(
 	for (unsigned i = 0; i < members.count; i++) {
 		const uint64_t node = members.at[i].node;
 
-		if (replica_health_of(statuses, node, shard->id, 0) == REPLICA_HEALTH_LOCKED)
+		if (outage_lacks_key(statuses, node, shard->id))
 			outage_mark(&availability->nodes, map, node, NODE_FAULT_LOCKED);
 		else if (statuses_node(statuses, node)->json != NULL)
 			usable |= (member_set)1 << i;
