@@ -40,20 +40,8 @@ scratch() {
 	fi
 }
 
-# Ports for servers that start later. They are below the ranges of demos and of the kernel, so neither takes one first.
-free_ports() { # count
-	/usr/bin/python3 -IS -c '
-import random, socket, sys
-found = []
-for port in random.sample(range(1100, 7000), 1000):
-    with socket.socket() as probe:
-        try:
-            probe.bind(("127.0.0.1", port))
-            found.append(port)
-        except OSError:
-            pass
-print(*found[:int(sys.argv[1])])' "$1"
-}
+# Ports for servers that start later.
+free_ports() { /usr/bin/python3 -IS "$HERE/../lib/free_ports.py" "$BUILD/last-port" "$1"; } # count
 
 # --- demo -----------------------------------------------------------------------------------------------------
 
