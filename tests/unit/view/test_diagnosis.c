@@ -182,6 +182,19 @@ static void a_locked_key_is_named_once_and_first(void **state)
 	assert_no_recovery_is_advised(items);
 }
 
+static void a_locked_key_explains_replicas_that_were_never_created(void **state)
+{
+	const char *const keyless =
+		"{\"replicas\":[],\"conditions\":[{\"name\":\"key_locked\",\"detail\":\"gone\"}]," WELL "}";
+	json_t *items = diagnose((const char *const[NODES]){
+		"{\"replicas\":[" META "," FOLLOW "]," WELL "}", keyless, keyless, "{" WELL "}" });
+
+	(void)state;
+	assert_string_equal(urgency(items, 0), "unavailable");
+	assert_says(items, 0, "what", "node near/a/n2 has a locked encryption key; also locked: far/a/n3");
+	assert_no_recovery_is_advised(items);
+}
+
 static void a_node_that_is_down_comes_before_the_election_that_it_causes(void **state)
 {
 	json_t *items = diagnose((const char *const[NODES]){ "{\"replicas\":[" META "," FOLLOW "]," WELL "}", NULL,
@@ -499,6 +512,7 @@ int main(void)
 		cmocka_unit_test_setup(a_suspended_directory_is_reported, set_up),
 		cmocka_unit_test_setup(the_most_urgent_comes_first, set_up),
 		cmocka_unit_test_setup(a_locked_key_is_named_once_and_first, set_up),
+		cmocka_unit_test_setup(a_locked_key_explains_replicas_that_were_never_created, set_up),
 		cmocka_unit_test_setup(a_node_that_is_down_comes_before_the_election_that_it_causes, set_up),
 		cmocka_unit_test_setup(a_decommissioned_node_is_no_fault, set_up),
 		cmocka_unit_test_setup(full_disks_come_before_their_symptoms, set_up),
