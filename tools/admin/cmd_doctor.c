@@ -64,7 +64,7 @@ static json_t *with_production_findings(struct session *session, struct statuses
 
 	production_measure(session, statuses);
 	production_advise(session->map, statuses, now_us, findings);
-	production_probe(session, now_us, findings);
+	production_probe(session, statuses, now_us, findings);
 	return production_merge(diagnosis, findings);
 }
 

@@ -200,7 +200,7 @@ static void check_target(
 	json_decref(backups);
 }
 
-void production_probe(struct session *session, uint64_t now_us, json_t *items)
+void production_probe(struct session *session, const struct statuses *statuses, uint64_t now_us, json_t *items)
 {
 	const struct backup_state *backup = &session->map->backup;
 	struct availability availability;
@@ -209,7 +209,7 @@ void production_probe(struct session *session, uint64_t now_us, json_t *items)
 		check_signature(session, now_us, items);
 	check_leaves(session->invocation->certs, now_us, items);
 	check_cas(session, now_us, items);
-	availability_survey(session, &availability);
+	availability_from_statuses(session, statuses, &availability);
 	for (uint32_t i = 0; i < backup->target_count; i++)
 		if (!backup->targets[i].read_only)
 			check_target(session, &availability, &backup->targets[i], items);

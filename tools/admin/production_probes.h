@@ -7,6 +7,6 @@
 /* Has the nodes measure their files, and puts the results into their statuses, which may have older ones. */
 void production_measure(struct session *session, struct statuses *statuses);
 /* Appends findings and prints nothing. Whatever cannot be asked or read is a finding. */
-void production_probe(struct session *session, uint64_t now_us, json_t *items);
+void production_probe(struct session *session, const struct statuses *statuses, uint64_t now_us, json_t *items);
 
 #endif

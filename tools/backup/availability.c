@@ -3,13 +3,15 @@
 
 #include <stdlib.h>
 
+#include "base/clock.h"
+#include "base/time_units.h"
 #include "client/view/outages.h"
 #include "client/view/states.h"
 #include "policy/placement/placement.h"
 #include "policy/quorum.h"
 #include "wire/message.h"
 
-enum { QUICK_TIMEOUT_MS = 500, SURVEY_TIMEOUT_MS = 2000 };
+enum { QUICK_TIMEOUT_MS = 500, SURVEY_TIMEOUT_MS = 2000, WASTED_MAX_MS = 5000 };
 
 /* Whether the nodes that answered do not hear the regions of the others either. */
 static bool silence_is_confirmed(const struct cluster_map *map, const struct statuses *statuses)
@@ -53,19 +55,12 @@ static bool shard_is_down(
 	return !quorum_elects(&members, usable) && statuses_leader(statuses, shard->id) == 0;
 }
 
-void availability_survey(struct session *session, struct availability *availability)
+void availability_from_statuses(
+	const struct session *session, const struct statuses *statuses, struct availability *availability)
 {
 	const struct cluster_map *map = session->map;
-	struct statuses *statuses = calloc(1, sizeof(*statuses));
 
-	if (statuses == NULL)
-		abort();
 	*availability = (struct availability){ .session = session };
-	session_statuses(session, QUICK_TIMEOUT_MS, statuses);
-	if (!silence_is_confirmed(map, statuses)) {
-		statuses_free(statuses);
-		session_statuses(session, SURVEY_TIMEOUT_MS, statuses);
-	}
 	for (uint32_t i = 0; i < map->node_count; i++)
 		if (statuses->at[i].json == NULL)
 			availability->nodes.faults[i] = NODE_FAULT_UNREACHABLE;
@@ -79,8 +74,30 @@ void availability_survey(struct session *session, struct availability *availabil
 			down += shard_is_down(availability, statuses, &shards[j]);
 		availability->policy_down[i] = count > 0 && down == count;
 	}
+}
+
+void availability_survey(struct session *session, struct availability *availability)
+{
+	struct statuses *statuses = calloc(1, sizeof(*statuses));
+
+	if (statuses == NULL)
+		abort();
+	session_statuses(session, QUICK_TIMEOUT_MS, statuses);
+	if (!silence_is_confirmed(session->map, statuses)) {
+		statuses_free(statuses);
+		session_statuses(session, SURVEY_TIMEOUT_MS, statuses);
+	}
+	availability_from_statuses(session, statuses, availability);
 	statuses_free(statuses);
 	free(statuses);
+}
+
+void availability_refresh(struct session *session, struct availability *availability)
+{
+	const uint64_t wasted_ns = availability->wasted_ns;
+
+	availability_survey(session, availability);
+	availability->wasted_ns = wasted_ns;
 }
 
 bool availability_is_silent(const struct availability *availability, uint32_t position)
@@ -129,6 +146,16 @@ const char *availability_strands(const struct availability *availability, const 
 		}
 	}
 	return best != NULL ? best->name : NULL;
+}
+
+void availability_note_target_failure(struct availability *availability, uint64_t asked_ns)
+{
+	availability->wasted_ns += clock_boot_ns() - asked_ns;
+}
+
+bool availability_skips_stranded_targets(const struct availability *availability)
+{
+	return availability->wasted_ns >= WASTED_MAX_MS * MS_NS;
 }
 
 const char *availability_describe(

@@ -42,7 +42,7 @@ static int fail_prune(const struct task_call *call, struct availability *availab
 {
 	if (call->status != STATUS_QUORUM_UNAVAILABLE || call->node_silent)
 		return task_fail(call, what);
-	availability_survey(call->session, availability);
+	availability_refresh(call->session, availability);
 	return availability->meta_down ? fail_without_meta(availability, what) : task_fail(call, what);
 }
 

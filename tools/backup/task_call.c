@@ -83,7 +83,7 @@ void task_call_finish(struct task_call *call)
 		if (clock_boot_ns() >= deadline_ns) {
 			call->status = STATUS_TIMED_OUT;
 			snprintf(call->error, sizeof(call->error),
-				call->limit_ms != 0 ? "the target did not answer; select one target with --target"
+				call->limit_ms != 0 ? "the target did not answer"
 						    : "it was still working on the target when --timeout passed");
 			break;
 		}
@@ -121,6 +121,9 @@ int task_fail(const struct task_call *call, const char *what)
 {
 	const struct invocation *invocation = call->session->invocation;
 
+	if (call->limit_ms != 0 && call->status == STATUS_TIMED_OUT)
+		return fail(invocation, error_code(call->status), what,
+			"to wait for this target, or to use only another, name one with --target", "%s", call->error);
 	if (call->node_silent && call->node != NULL) {
 		char why[sizeof(call->error) + PLACE_TEXT_MAX + sizeof("node : ")];
 
@@ -147,7 +150,7 @@ static bool try_nodes(struct session *session, const struct availability *availa
 	snprintf(task->target, sizeof(task->target), "%s", target->name);
 	nodes_by_nearness(session->map, &target->place, order);
 	for (uint32_t i = 0; i < session->map->node_count && keyless < KEYLESS_NODES_MAX; i++) {
-		if (availability != NULL && availability_is_silent(availability, order[i]))
+		if (availability_is_silent(availability, order[i]))
 			continue;
 		task_call_start(&call, session, &session->map->nodes[order[i]], task);
 		call.limit_ms = limit_ms;
@@ -170,19 +173,21 @@ static bool try_nodes(struct session *session, const struct availability *availa
 bool task_try_with(struct session *session, struct availability *availability, const struct backup_target *target,
 	struct backup_task *task, struct task_call *outcome)
 {
-	const char *down = availability != NULL ? availability_strands(availability, target) : NULL;
+	const char *down = availability_strands(availability, target);
 	const bool brief = down != NULL && task->kind == BACKUP_TASK_LIST && !flag_given(session->invocation, "target");
+	const uint64_t asked_ns = clock_boot_ns();
 	char outage[AVAILABILITY_TEXT_MAX];
 
-	if (brief && availability->hung_targets >= HUNG_TARGETS_MAX)
+	if (brief && availability_skips_stranded_targets(availability))
 		*outcome = (struct task_call){ .session = session,
+			.limit_ms = STRANDED_TARGET_TIMEOUT_MS,
 			.node_silent = true,
 			.status = STATUS_TIMED_OUT,
 			.error = STRANDED_TARGET_SKIPPED };
 	else if (try_nodes(session, availability, brief ? STRANDED_TARGET_TIMEOUT_MS : 0, target, task, outcome))
 		return true;
-	else if (brief && outcome->status == STATUS_TIMED_OUT)
-		availability->hung_targets++;
+	else if (brief)
+		availability_note_target_failure(availability, asked_ns);
 	const size_t size = strlen(outcome->error);
 
 	if (down != NULL)

@@ -27,7 +27,7 @@ void task_call_start(
 void task_call_finish(struct task_call *call);
 
 /* Runs the task on the nearest node that answers, may read the data and has the key. `outcome` has the result, or the
- * failure to report. With `availability`, it asks no silent node, and names the region if the target is stranded. It
+ * failure to report. It asks no silent node, and names the region if the target is stranded. It
  * then also gives up on a listing after some seconds, unless --target asks for it. */
 bool task_try_with(struct session *session, struct availability *availability, const struct backup_target *target,
 	struct backup_task *task, struct task_call *outcome);

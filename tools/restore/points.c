@@ -5,7 +5,6 @@
 
 #include "base/array.h"
 #include "base/clock.h"
-#include "base/time_units.h"
 #include "policy/backup/need.h"
 #include "policy/backup/users.h"
 #include "tools/backup/inventory.h"
@@ -200,16 +199,16 @@ static int list_target(struct choice *choice, const char *target, char unread[RE
 static int list_stranded_target(struct choice *choice, const char *target, char unread[RESTORE_CAUSE_MAX])
 {
 	struct availability *availability = &choice->plan->availability;
-	const uint64_t deadline_ns = clock_boot_ns() + STRANDED_TARGET_TIMEOUT_MS * MS_NS;
+	const uint64_t asked_ns = clock_boot_ns();
 
-	if (availability->hung_targets >= HUNG_TARGETS_MAX) {
+	if (availability_skips_stranded_targets(availability)) {
 		snprintf(unread, RESTORE_CAUSE_MAX, STRANDED_TARGET_SKIPPED);
 		return EXIT_OK;
 	}
 	const int code = list_target(choice, target, unread);
 
-	if (unread[0] != '\0' && clock_boot_ns() >= deadline_ns)
-		availability->hung_targets++;
+	if (unread[0] != '\0')
+		availability_note_target_failure(availability, asked_ns);
 	return code;
 }
 
