@@ -11,7 +11,7 @@
 #include "policy/quorum.h"
 #include "wire/message.h"
 
-enum { QUICK_TIMEOUT_MS = 500, SURVEY_TIMEOUT_MS = 2000, WASTED_MAX_MS = 5000 };
+enum { QUICK_TIMEOUT_MS = 500, SURVEY_TIMEOUT_MS = 2000, STRANDED_TIMEOUT_MS = 3000, WASTED_MAX_MS = 5000 };
 
 /* Whether the nodes that answered do not hear the regions of the others either. */
 static bool silence_is_confirmed(const struct cluster_map *map, const struct statuses *statuses)
@@ -113,11 +113,18 @@ bool availability_is_down(const struct availability *availability, const char *p
 	return found != NULL && availability->policy_down[found - map->policies];
 }
 
-bool target_may_hold(const struct cluster_map *map, const struct backup_target *target, const struct policy *policy)
+bool target_is_used(const struct cluster_map *map, const struct backup_target *target)
 {
 	for (uint32_t i = 0; i < map->backup.stream_count; i++)
 		if (map->backup.streams[i].target == target->id)
-			return backup_stream_find(&map->backup, policy->id, target->id) != NULL;
+			return true;
+	return false;
+}
+
+bool target_may_hold(const struct cluster_map *map, const struct backup_target *target, const struct policy *policy)
+{
+	if (target_is_used(map, target))
+		return backup_stream_find(&map->backup, policy->id, target->id) != NULL;
 	return backup_place_complies(map, policy, &target->place);
 }
 
@@ -148,6 +155,13 @@ const char *availability_strands(const struct availability *availability, const 
 	return best != NULL ? best->name : NULL;
 }
 
+uint32_t availability_stranded_timeout_ms(const struct availability *availability)
+{
+	const struct invocation *invocation = availability->session->invocation;
+
+	return flag_given(invocation, "timeout") ? invocation->timeout_ms : STRANDED_TIMEOUT_MS;
+}
+
 void availability_note_target_failure(struct availability *availability, uint64_t asked_ns)
 {
 	availability->wasted_ns += clock_boot_ns() - asked_ns;
@@ -155,7 +169,8 @@ void availability_note_target_failure(struct availability *availability, uint64_
 
 bool availability_skips_stranded_targets(const struct availability *availability)
 {
-	return availability->wasted_ns >= WASTED_MAX_MS * MS_NS;
+	return availability->wasted_ns >= WASTED_MAX_MS * MS_NS &&
+	       !flag_given(availability->session->invocation, "timeout");
 }
 
 const char *availability_describe(

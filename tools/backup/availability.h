@@ -6,7 +6,7 @@
 #include "policy/map/outage.h"
 #include "tools/cli/session.h"
 
-enum { STRANDED_TARGET_TIMEOUT_MS = 3000, AVAILABILITY_TEXT_MAX = 400 };
+enum { AVAILABILITY_TEXT_MAX = 400 };
 #define STRANDED_TARGET_SKIPPED "it was skipped, because other targets did not answer"
 
 struct availability {
@@ -27,14 +27,17 @@ void availability_from_statuses(
 bool availability_is_silent(const struct availability *availability, uint32_t position); /* Of a node. */
 /* False for a policy that the map does not have. */
 bool availability_is_down(const struct availability *availability, const char *policy);
+bool target_is_used(const struct cluster_map *map, const struct backup_target *target);
 /* Whether the cluster backs the policy up to the target. A target that the cluster has not used, such as a new or
  * read-only one, may hold any policy that allows its place. */
 bool target_may_hold(const struct cluster_map *map, const struct backup_target *target, const struct policy *policy);
 /* A target is stranded if a policy that it may hold is down, and every node in its place is unreachable or locked. The
  * storage may be down with them. Returns the name of that policy, or NULL. */
 const char *availability_strands(const struct availability *availability, const struct backup_target *target);
-/* A command waits STRANDED_TARGET_TIMEOUT_MS for a stranded target that it can do without, and notes each failure.
- * Once failures have taken 5 s it skips the others, so that its duration does not grow with their number. */
+/* A command waits briefly for a stranded target that it can do without, and notes each failure. Once failures have
+ * taken 5 s it skips the others, so that its duration does not grow with their number. With --timeout, each gets that
+ * long. */
+uint32_t availability_stranded_timeout_ms(const struct availability *availability);
 void availability_note_target_failure(struct availability *availability, uint64_t asked_ns);
 bool availability_skips_stranded_targets(const struct availability *availability);
 /* Writes and returns a phrase that names the policy (NULL: meta) and the regions that it waits for. */

@@ -123,7 +123,7 @@ int task_fail(const struct task_call *call, const char *what)
 
 	if (call->limit_ms != 0 && call->status == STATUS_TIMED_OUT)
 		return fail(invocation, error_code(call->status), what,
-			"to wait for this target, or to use only another, name one with --target", "%s", call->error);
+			"select one target with --target, or wait longer with --timeout", "%s", call->error);
 	if (call->node_silent && call->node != NULL) {
 		char why[sizeof(call->error) + PLACE_TEXT_MAX + sizeof("node : ")];
 
@@ -175,16 +175,17 @@ bool task_try_with(struct session *session, struct availability *availability, c
 {
 	const char *down = availability_strands(availability, target);
 	const bool brief = down != NULL && task->kind == BACKUP_TASK_LIST && !flag_given(session->invocation, "target");
+	const uint32_t limit_ms = brief ? availability_stranded_timeout_ms(availability) : 0;
 	const uint64_t asked_ns = clock_boot_ns();
 	char outage[AVAILABILITY_TEXT_MAX];
 
 	if (brief && availability_skips_stranded_targets(availability))
 		*outcome = (struct task_call){ .session = session,
-			.limit_ms = STRANDED_TARGET_TIMEOUT_MS,
+			.limit_ms = limit_ms,
 			.node_silent = true,
 			.status = STATUS_TIMED_OUT,
 			.error = STRANDED_TARGET_SKIPPED };
-	else if (try_nodes(session, availability, brief ? STRANDED_TARGET_TIMEOUT_MS : 0, target, task, outcome))
+	else if (try_nodes(session, availability, limit_ms, target, task, outcome))
 		return true;
 	else if (brief)
 		availability_note_target_failure(availability, asked_ns);

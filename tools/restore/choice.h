@@ -26,6 +26,8 @@ struct choice {
 bool choice_names_policy(const struct choice *choice, const char *policy); /* With --policy. */
 bool choice_wants_policy(const struct choice *choice, const char *policy); /* The same, or there is no --policy. */
 
+/* If so, today's map does not say which targets have the backups. */
+bool restore_reads_other_cluster(const struct restore_plan *plan);
 /* Whether the target is stranded, and every policy in it is down or has another target. */
 bool restore_can_do_without(const struct restore_plan *plan, const struct backup_target *target);
 

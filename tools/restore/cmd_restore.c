@@ -82,17 +82,35 @@ static int check_meta(const struct restore_plan *plan)
 		availability_describe(&plan->availability, NULL, outage));
 }
 
-static bool found_keys(const struct restore_reports *reports)
+/* With `target`, only the policies that it may have count. */
+static bool found_keys(const struct restore_reports *reports, const struct backup_target *target)
 {
 	for (size_t i = 0; i < reports->count; i++) {
 		const uint64_t *counts = reports->at[i].progress.counts;
+		const uint64_t found = counts[RESTORE_WRITTEN] + counts[RESTORE_REPLACED] + counts[RESTORE_UNCHANGED] +
+				       counts[RESTORE_DIFFERING];
+		const char *policy = reports->at[i].request.source.policy;
 
-		if (counts[RESTORE_WRITTEN] + counts[RESTORE_REPLACED] + counts[RESTORE_UNCHANGED] +
-				counts[RESTORE_DIFFERING] >
-			0)
+		if (found > 0 && (target == NULL || restore_target_may_have(reports->plan, target, policy)))
 			return true;
 	}
 	return false;
+}
+
+/* A subject that was found needs no other home. It still needs each target that may have a newer backup of its own. */
+static void waive_outage(struct restore_plan *plan, const struct restore_reports *reports)
+{
+	const struct backup_state *state = &plan->session.map->backup;
+
+	if (plan->request.selection.scope != RESTORE_SUBJECT || !found_keys(reports, NULL))
+		return;
+	bool waived = omissions_waive(plan->omissions, OMITTED_UNAVAILABLE, NULL);
+
+	for (uint32_t i = 0; i < state->target_count; i++)
+		if (!found_keys(reports, &state->targets[i]))
+			waived |= omissions_waive(plan->omissions, OMITTED_STRANDED_TARGET, state->targets[i].name);
+	if (waived && omissions_first_requested(plan->omissions) == NULL)
+		fputs("note: the subject was found in an available home, so it does not need that region\n", stderr);
 }
 
 static int run_jobs(struct restore_plan *plan, enum restore_mode mode, bool waits, struct restore_reports *reports)
@@ -106,9 +124,7 @@ static int run_jobs(struct restore_plan *plan, enum restore_mode mode, bool wait
 	plan->writing = mode == RESTORE_WRITE;
 	restore_expect_jobs(plan, mode, reports);
 	code = waits ? restore_wait(&plan->session, reports) : EXIT_OK;
-	if (plan->request.selection.scope == RESTORE_SUBJECT && found_keys(reports) &&
-		omissions_waive_outage(plan->omissions))
-		fputs("note: the subject was found in an available home, so it does not need that region\n", stderr);
+	waive_outage(plan, reports);
 	if (code == EXIT_OK && mode != RESTORE_CHECK)
 		restore_print(&plan->session, reports);
 	return code == EXIT_OK ? restore_verdict(&plan->session, reports) : code;

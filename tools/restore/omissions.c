@@ -150,14 +150,16 @@ void omissions_print(const json_t *omissions, const struct invocation *invocatio
 	}
 }
 
-bool omissions_waive_outage(json_t *omissions)
+bool omissions_waive(json_t *omissions, enum omission_cause cause, const char *name)
 {
 	bool waived = false;
 
 	for (size_t i = 0; i < json_array_size(omissions); i++) {
 		json_t *item = json_array_get(omissions, i);
 
-		if (strcmp(field_text(item, "cause"), causes[OMITTED_UNAVAILABLE].cause) != 0)
+		if (strcmp(field_text(item, "kind"), causes[cause].kind) != 0 ||
+			strcmp(field_text(item, "cause"), causes[cause].cause) != 0 ||
+			(name != NULL && strcmp(field_text(item, "name"), name) != 0))
 			continue;
 		waived |= json_is_true(json_object_get(item, "requested"));
 		set(item, "requested", json_false());

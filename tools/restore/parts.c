@@ -315,24 +315,30 @@ static void omit_for_outage(const struct choice *choice, struct omission omissio
 	omissions_add(choice->plan->omissions, choice->plan->rules, omission);
 }
 
+bool restore_target_may_have(const struct restore_plan *plan, const struct backup_target *target, const char *policy)
+{
+	const struct cluster_map *map = plan->session.map;
+	const struct policy *then = map_policy_by_name(plan->rules, policy), *now = map_policy_by_name(map, policy);
+
+	return (then != NULL && backup_place_complies(plan->rules, then, &target->place)) ||
+	       (now != NULL && backup_stream_find(&map->backup, now->id, target->id) != NULL);
+}
+
 /* A target that cannot be read may have newer backups of every policy that it may hold. */
 static int check_unread(const struct choice *choice, const struct backup_target *target, const char *why)
 {
-	const struct cluster_map *rules = choice->plan->rules, *map = choice->plan->session.map;
+	const struct cluster_map *rules = choice->plan->rules;
 	const char *down = availability_strands(&choice->plan->availability, target);
 	bool relevant = false;
 
 	for (const struct policy *then = rules->policies; then < rules->policies + rules->policy_count; then++) {
-		const struct policy *now = map_policy_by_name(map, then->name);
-
 		if (!is_selected(choice, then) || is_optional(choice, then) ||
-			!(backup_place_complies(rules, then, &target->place) ||
-				(now != NULL && backup_stream_find(&map->backup, now->id, target->id) != NULL)))
+			!restore_target_may_have(choice->plan, target, then->name))
 			continue;
 		relevant = true;
 		if (is_unavailable(choice->plan, then->name))
 			continue;
-		if (!restore_can_do_without(choice->plan, target))
+		if (restore_reads_other_cluster(choice->plan) || !restore_can_do_without(choice->plan, target))
 			return restore_fail_target(choice->plan, target->name, why);
 		omit_for_outage(choice, (struct omission){ OMITTED_STRANDED_TARGET, .name = target->name }, down);
 		break;

@@ -60,12 +60,17 @@ int restore_make_plan(struct restore_plan *plan);
 void restore_plan_clear(struct restore_plan *plan);
 uint64_t restore_node_of(const struct restore_plan *plan, uint32_t position); /* That meta would choose for the part. */
 
+/* Whether the backup's rules allow the policy in the target, or this cluster backs it up there. */
+bool restore_target_may_have(const struct restore_plan *plan, const struct backup_target *target, const char *policy);
 /* Sends a verb that reads the source's target to a node that uses it. */
 int restore_ask_target(
 	struct restore_plan *plan, const char *verb, const struct restore_source *source, dom_call **call);
 /* The same with `more` after the source. It prints nothing, and returns NULL and `why` on failure. */
 dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
 	struct bytes more, char *why);
+/* The same for a stranded target that the restore can do without. It waits briefly, or skips the target. */
+dom_call *restore_try_stranded_target(
+	struct restore_plan *plan, const char *verb, const struct restore_source *source, char *why);
 struct bytes restore_answer_of(const dom_call *call);
 
 /* `points` are those of all clusters. `named` is the cluster of the backup that the operator named, or NULL. */

@@ -36,6 +36,13 @@ bool choice_wants_policy(const struct choice *choice, const char *policy)
 
 /* --- reading targets ---------------------------------------------------------------------------------------- */
 
+bool restore_reads_other_cluster(const struct restore_plan *plan)
+{
+	if (!plan->history_chosen)
+		return flag_given(plan->session.invocation, "history");
+	return memcmp(plan->source_cluster, plan->session.map->cluster, sizeof(plan->source_cluster)) != 0;
+}
+
 bool restore_can_do_without(const struct restore_plan *plan, const struct backup_target *target)
 {
 	const struct cluster_map *map = plan->session.map;
@@ -83,14 +90,12 @@ static dom_call *ask_node(const struct restore_plan *plan, uint64_t node, const 
 	}
 }
 
-/* Asks up to two nodes, preferring those that answered and those inside the target's place. Returns as ask_node(). */
-dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
-	struct bytes more, char *why)
+/* Asks up to `nodes_max` nodes that answered, preferring those inside the target's place. Returns as ask_node(). */
+static dom_call *ask_users(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
+	struct bytes more, unsigned nodes_max, uint32_t timeout_ms, char *why)
 {
 	const struct cluster_map *map = plan->session.map;
 	const struct backup_target *target = backup_target_by_name(&map->backup, source->target);
-	const bool brief =
-		target != NULL && strcmp(verb, RESTORE_VERB_POINTS) == 0 && restore_can_do_without(plan, target);
 	dom_call *call = NULL;
 	uint8_t body[512];
 	struct packer packer;
@@ -104,18 +109,40 @@ dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, 
 	if (strcmp(verb, RESTORE_VERB_RULES) == 0 && map_feature(map, FEATURE_LINEAGE))
 		pack_u8(&packer, feature_range_own.newest);
 	snprintf(why, RESTORE_CAUSE_MAX, "no node is reachable");
-	for (uint32_t i = 0; target != NULL && call == NULL && asked < (brief ? 1U : 2U) && i < 2 * map->node_count;
-		i++) {
+	for (uint32_t i = 0; target != NULL && call == NULL && asked < nodes_max && i < 2 * map->node_count; i++) {
 		const uint32_t at = i % map->node_count;
 
 		if (!availability_is_silent(&plan->availability, at) &&
 			backup_target_used_by(map, target, &map->nodes[at]) &&
 			place_within(&map->nodes[at].place, target->place.text) == (i == at)) {
-			call = ask_node(plan, map->nodes[at].id, verb, pack_result(&packer),
-				brief ? STRANDED_TARGET_TIMEOUT_MS : TARGET_TIMEOUT_MS, why);
+			call = ask_node(plan, map->nodes[at].id, verb, pack_result(&packer), timeout_ms, why);
 			asked++;
 		}
 	}
+	return call;
+}
+
+dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
+	struct bytes more, char *why)
+{
+	return ask_users(plan, verb, source, more, 2, TARGET_TIMEOUT_MS, why);
+}
+
+dom_call *restore_try_stranded_target(
+	struct restore_plan *plan, const char *verb, const struct restore_source *source, char *why)
+{
+	struct availability *availability = &plan->availability;
+	const uint64_t asked_ns = clock_boot_ns();
+
+	if (availability_skips_stranded_targets(availability)) {
+		snprintf(why, RESTORE_CAUSE_MAX, STRANDED_TARGET_SKIPPED);
+		return NULL;
+	}
+	dom_call *call = ask_users(
+		plan, verb, source, bytes_of(NULL, 0), 1, availability_stranded_timeout_ms(availability), why);
+
+	if (call == NULL)
+		availability_note_target_failure(availability, asked_ns);
 	return call;
 }
 
@@ -174,14 +201,17 @@ static void take_record(struct choice *choice, uint8_t kind, struct unpacker *un
 }
 
 /* A target that cannot be read is no failure yet: `unread` gets the cause. */
-static int list_target(struct choice *choice, const char *target, char unread[RESTORE_CAUSE_MAX])
+static int list_target(struct choice *choice, const struct backup_target *target, char unread[RESTORE_CAUSE_MAX])
 {
 	struct restore_source source = { 0 };
 	struct unpacker unpacker;
 	char why[RESTORE_CAUSE_MAX];
 
-	snprintf(source.target, sizeof(source.target), "%s", target);
-	dom_call *call = restore_try_target(choice->plan, RESTORE_VERB_POINTS, &source, bytes_of(NULL, 0), why);
+	snprintf(source.target, sizeof(source.target), "%s", target->name);
+	dom_call *call =
+		restore_can_do_without(choice->plan, target)
+			? restore_try_stranded_target(choice->plan, RESTORE_VERB_POINTS, &source, why)
+			: restore_try_target(choice->plan, RESTORE_VERB_POINTS, &source, bytes_of(NULL, 0), why);
 	if (call == NULL) {
 		snprintf(unread, RESTORE_CAUSE_MAX, "%s", why[0] != '\0' ? why : "no cause was given");
 		return EXIT_OK;
@@ -194,22 +224,6 @@ static int list_target(struct choice *choice, const char *target, char unread[RE
 	return unpacker.bad ? fail(choice->invocation, "DOM-X001", "cannot decode the list of backups",
 				      "use a domctl of the cluster's version", NULL)
 			    : EXIT_OK;
-}
-
-static int list_stranded_target(struct choice *choice, const char *target, char unread[RESTORE_CAUSE_MAX])
-{
-	struct availability *availability = &choice->plan->availability;
-	const uint64_t asked_ns = clock_boot_ns();
-
-	if (availability_skips_stranded_targets(availability)) {
-		snprintf(unread, RESTORE_CAUSE_MAX, STRANDED_TARGET_SKIPPED);
-		return EXIT_OK;
-	}
-	const int code = list_target(choice, target, unread);
-
-	if (unread[0] != '\0')
-		availability_note_target_failure(availability, asked_ns);
-	return code;
 }
 
 static bool is_named(const struct choice *choice, const struct restore_point *point)
@@ -294,7 +308,8 @@ static bool is_not_worth_asking(const struct restore_plan *plan, const struct ba
 	const struct cluster_map *map = plan->session.map;
 	uint64_t policies[MAP_POLICIES_MAX];
 
-	if (plan->request.selection.scope == RESTORE_ALL || !restore_can_do_without(plan, target))
+	if (plan->request.selection.scope == RESTORE_ALL || restore_reads_other_cluster(plan) ||
+		!target_is_used(map, target) || !restore_can_do_without(plan, target))
 		return false;
 	for (unsigned i = map_policies_under(map, owned(&plan->name), policies, MAP_POLICIES_MAX); i-- > 0;)
 		if (target_may_hold(map, target, map_policy_find(map, policies[i])) &&
@@ -346,10 +361,8 @@ int choice_list_points(struct choice *choice)
 			continue;
 		if (is_not_worth_asking(choice->plan, target))
 			snprintf(choice->unread[i], RESTORE_CAUSE_MAX, "the nodes near it are unavailable");
-		else if (restore_can_do_without(choice->plan, target))
-			code = list_stranded_target(choice, target->name, choice->unread[i]);
 		else
-			code = list_target(choice, target->name, choice->unread[i]);
+			code = list_target(choice, target, choice->unread[i]);
 		if (choice->unread[i][0] != '\0' && !selects && !restore_can_do_without(choice->plan, target))
 			break;
 	}

@@ -84,11 +84,16 @@ static bool is_source(const struct restore_plan *plan, const char *target)
 
 static int read_target(struct reading *reading, const struct restore_source *source, struct cluster_map **newest)
 {
+	struct restore_plan *plan = reading->plan;
+	const struct backup_target *target = backup_target_by_name(&plan->session.map->backup, source->target);
+	const bool needed = is_source(plan, source->target);
 	struct settings_record record;
 	char why[RESTORE_CAUSE_MAX];
-	dom_call *call = restore_try_target(reading->plan, SETTINGS_VERB_READ, source, bytes_of(NULL, 0), why);
+	dom_call *call = !needed && availability_strands(&plan->availability, target) != NULL
+				 ? restore_try_stranded_target(plan, SETTINGS_VERB_READ, source, why)
+				 : restore_try_target(plan, SETTINGS_VERB_READ, source, bytes_of(NULL, 0), why);
 
-	if (call == NULL && !is_source(reading->plan, source->target)) {
+	if (call == NULL && !needed) {
 		fprintf(stderr, "warning: target %s may have later revocations, but cannot be read: %s\n",
 			source->target, why);
 		return EXIT_OK;
