@@ -174,8 +174,8 @@ static bool is_listed(const struct cluster_map *map, const json_t *backups, uint
 	return false;
 }
 
-static void check_target(
-	struct session *session, struct availability *availability, const struct backup_target *target, json_t *items)
+static void check_target(struct session *session, const struct availability *availability,
+	const struct backup_target *target, json_t *items)
 {
 	const struct cluster_map *map = session->map;
 	json_t *backups = json_array();

@@ -3,15 +3,13 @@
 
 #include <stdlib.h>
 
-#include "base/clock.h"
-#include "base/time_units.h"
 #include "client/view/outages.h"
 #include "client/view/states.h"
 #include "policy/placement/placement.h"
 #include "policy/quorum.h"
 #include "wire/message.h"
 
-enum { QUICK_TIMEOUT_MS = 500, SURVEY_TIMEOUT_MS = 2000, STRANDED_TIMEOUT_MS = 3000, WASTED_MAX_MS = 5000 };
+enum { QUICK_TIMEOUT_MS = 500, SURVEY_TIMEOUT_MS = 2000, STRANDED_TIMEOUT_MS = 3000 };
 
 /* Whether the nodes that answered do not hear the regions of the others either. */
 static bool silence_is_confirmed(const struct cluster_map *map, const struct statuses *statuses)
@@ -92,14 +90,6 @@ void availability_survey(struct session *session, struct availability *availabil
 	free(statuses);
 }
 
-void availability_refresh(struct session *session, struct availability *availability)
-{
-	const uint64_t wasted_ns = availability->wasted_ns;
-
-	availability_survey(session, availability);
-	availability->wasted_ns = wasted_ns;
-}
-
 bool availability_is_silent(const struct availability *availability, uint32_t position)
 {
 	return availability->nodes.faults[position] == NODE_FAULT_UNREACHABLE;
@@ -160,17 +150,6 @@ uint32_t availability_stranded_timeout_ms(const struct availability *availabilit
 	const struct invocation *invocation = availability->session->invocation;
 
 	return flag_given(invocation, "timeout") ? invocation->timeout_ms : STRANDED_TIMEOUT_MS;
-}
-
-void availability_note_target_failure(struct availability *availability, uint64_t asked_ns)
-{
-	availability->wasted_ns += clock_boot_ns() - asked_ns;
-}
-
-bool availability_skips_stranded_targets(const struct availability *availability)
-{
-	return availability->wasted_ns >= WASTED_MAX_MS * MS_NS &&
-	       !flag_given(availability->session->invocation, "timeout");
 }
 
 const char *availability_describe(

@@ -7,20 +7,16 @@
 #include "tools/cli/session.h"
 
 enum { AVAILABILITY_TEXT_MAX = 400 };
-#define STRANDED_TARGET_SKIPPED "it was skipped, because other targets did not answer"
 
 struct availability {
 	const struct session *session; /* Positions are those of its map. */
 	struct outage nodes;
 	bool policy_down[MAP_POLICIES_MAX]; /* By position: none of its shards can elect a leader. */
-	bool meta_down;	    /* Meta has no leader, and the other nodes do not hear its missing voters either. */
-	uint64_t wasted_ns; /* How long the command has waited for stranded targets that then failed. */
+	bool meta_down; /* Meta has no leader, and the other nodes do not hear its missing voters either. */
 };
 
 /* Asks every node, and waits up to 2.5 s for those that the others still hear. */
 void availability_survey(struct session *session, struct availability *availability);
-/* Surveys again, and keeps `wasted_ns`. */
-void availability_refresh(struct session *session, struct availability *availability);
 /* For a command that has the statuses already. */
 void availability_from_statuses(
 	const struct session *session, const struct statuses *statuses, struct availability *availability);
@@ -34,12 +30,8 @@ bool target_may_hold(const struct cluster_map *map, const struct backup_target *
 /* A target is stranded if a policy that it may hold is down, and every node in its place is unreachable or locked. The
  * storage may be down with them. Returns the name of that policy, or NULL. */
 const char *availability_strands(const struct availability *availability, const struct backup_target *target);
-/* A command waits briefly for a stranded target that it can do without, and notes each failure. Once failures have
- * taken 5 s it skips the others, so that its duration does not grow with their number. With --timeout, each gets that
- * long. */
+/* How long a command waits for a stranded target that it can do without: 3 s, unless --timeout is given. */
 uint32_t availability_stranded_timeout_ms(const struct availability *availability);
-void availability_note_target_failure(struct availability *availability, uint64_t asked_ns);
-bool availability_skips_stranded_targets(const struct availability *availability);
 /* Writes and returns a phrase that names the policy (NULL: meta) and the regions that it waits for. */
 const char *availability_describe(
 	const struct availability *availability, const char *policy, char out[AVAILABILITY_TEXT_MAX]);

@@ -20,8 +20,8 @@ static int fail_without_meta(const struct availability *availability, const char
 
 /* Deleting a backup needs meta, for which a node would wait once per target. Removing other objects does not, so a dry
  * run decides. With --timeout, the caller wants to wait. */
-static int check_meta(struct session *session, struct availability *availability, const struct backup_target *target,
-	struct backup_task task, const char *what)
+static int check_meta(struct session *session, const struct availability *availability,
+	const struct backup_target *target, struct backup_task task, const char *what)
 {
 	struct task_call call;
 
@@ -42,7 +42,7 @@ static int fail_prune(const struct task_call *call, struct availability *availab
 {
 	if (call->status != STATUS_QUORUM_UNAVAILABLE || call->node_silent)
 		return task_fail(call, what);
-	availability_refresh(call->session, availability);
+	availability_survey(call->session, availability);
 	return availability->meta_down ? fail_without_meta(availability, what) : task_fail(call, what);
 }
 
@@ -66,7 +66,8 @@ static int prune_target(struct session *session, struct availability *availabili
 }
 
 /* A prune cannot be taken back, so a target that may hang has to answer a listing first. */
-static int check_answers(struct session *session, struct availability *availability, const struct backup_target *target)
+static int check_answers(
+	struct session *session, const struct availability *availability, const struct backup_target *target)
 {
 	if (availability_strands(availability, target) == NULL)
 		return EXIT_OK;

@@ -36,7 +36,7 @@ static json_t *failed_result(const json_t *backup, json_t *policy, const char *p
 }
 
 /* Returns the exit code of a verification that could not be carried out. */
-static int verify_policy(struct session *session, struct availability *availability, const json_t *backup,
+static int verify_policy(struct session *session, const struct availability *availability, const json_t *backup,
 	json_t *policy, json_t *results)
 {
 	const char *name = json_string_value(policy);
@@ -61,7 +61,7 @@ static int verify_policy(struct session *session, struct availability *availabil
 }
 
 static int verify_all(
-	struct session *session, struct availability *availability, const json_t *backups, json_t *results)
+	struct session *session, const struct availability *availability, const json_t *backups, json_t *results)
 {
 	int code = EXIT_OK;
 

@@ -57,7 +57,7 @@ bool inventory_selects_policy(const struct session *session, const char *policy)
 	return !flag_given(session->invocation, "policy") || selects_policy(session->invocation, policy);
 }
 
-bool inventory_try_target(struct session *session, struct availability *availability,
+bool inventory_try_target(struct session *session, const struct availability *availability,
 	const struct backup_target *target, json_t *items, struct task_call *call)
 {
 	const struct backup_filter filter = { selects_policy, session->invocation };
@@ -71,8 +71,8 @@ bool inventory_try_target(struct session *session, struct availability *availabi
 	return true;
 }
 
-int inventory_load_target(
-	struct session *session, struct availability *availability, const struct backup_target *target, json_t *items)
+int inventory_load_target(struct session *session, const struct availability *availability,
+	const struct backup_target *target, json_t *items)
 {
 	struct task_call call;
 	char what[128];

@@ -15,12 +15,12 @@ bool inventory_is_irrelevant(const struct session *session, const struct backup_
  * the other targets. The caller releases it. Fills in `availability`. */
 int inventory_load(struct session *session, struct availability *availability, json_t **items);
 /* Adds the backups of one target to `items`. */
-int inventory_load_target(
-	struct session *session, struct availability *availability, const struct backup_target *target, json_t *items);
+int inventory_load_target(struct session *session, const struct availability *availability,
+	const struct backup_target *target, json_t *items);
 /* Keeps the items of one backup, given by its whole ID or its number. NULL selects the newest. */
 int inventory_select(const struct session *session, json_t *items, const char *id);
 /* Adds the backups of one target to `items` and prints nothing. If it fails, `call` says why. */
-bool inventory_try_target(struct session *session, struct availability *availability,
+bool inventory_try_target(struct session *session, const struct availability *availability,
 	const struct backup_target *target, json_t *items, struct task_call *call);
 
 #endif

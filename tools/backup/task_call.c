@@ -170,25 +170,16 @@ static bool try_nodes(struct session *session, const struct availability *availa
 	return false;
 }
 
-bool task_try_with(struct session *session, struct availability *availability, const struct backup_target *target,
+bool task_try_with(struct session *session, const struct availability *availability, const struct backup_target *target,
 	struct backup_task *task, struct task_call *outcome)
 {
 	const char *down = availability_strands(availability, target);
 	const bool brief = down != NULL && task->kind == BACKUP_TASK_LIST && !flag_given(session->invocation, "target");
 	const uint32_t limit_ms = brief ? availability_stranded_timeout_ms(availability) : 0;
-	const uint64_t asked_ns = clock_boot_ns();
 	char outage[AVAILABILITY_TEXT_MAX];
 
-	if (brief && availability_skips_stranded_targets(availability))
-		*outcome = (struct task_call){ .session = session,
-			.limit_ms = limit_ms,
-			.node_silent = true,
-			.status = STATUS_TIMED_OUT,
-			.error = STRANDED_TARGET_SKIPPED };
-	else if (try_nodes(session, availability, limit_ms, target, task, outcome))
+	if (try_nodes(session, availability, limit_ms, target, task, outcome))
 		return true;
-	else if (brief)
-		availability_note_target_failure(availability, asked_ns);
 	const size_t size = strlen(outcome->error);
 
 	if (down != NULL)

@@ -29,7 +29,7 @@ void task_call_finish(struct task_call *call);
 /* Runs the task on the nearest node that answers, may read the data and has the key. `outcome` has the result, or the
  * failure to report. It asks no silent node, and names the region if the target is stranded. It
  * then also gives up on a listing after some seconds, unless --target asks for it. */
-bool task_try_with(struct session *session, struct availability *availability, const struct backup_target *target,
+bool task_try_with(struct session *session, const struct availability *availability, const struct backup_target *target,
 	struct backup_task *task, struct task_call *outcome);
 int task_fail(const struct task_call *call, const char *what);
 

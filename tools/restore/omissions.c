@@ -35,7 +35,8 @@ static const struct {
 		"is not restored: ", "run the restore again when that region is back" },
 	[OMITTED_STRANDED_TARGET] = { "target", "unavailable",
 		"may have newer backups of the selected policies, but cannot be read: ",
-		"run the restore again when that region is back, or accept the other backups with --target" },
+		"run the restore again when that region is back, or accept what another target has with `--target "
+		"NAME --to latest`" },
 	[OMITTED_ABSENT_TARGET] = { "target", "not_attached", "of the backup's cluster is not attached: ",
 		"add it with `domctl backup target add`, so that erasures reach it" },
 	[OMITTED_SUBSTITUTE_TARGET] = { "target", "detached",

@@ -42,8 +42,7 @@ void omissions_add(json_t *omissions, const struct cluster_map *rules, struct om
 void omissions_print(const json_t *omissions, const struct invocation *invocation);
 /* The first one that the command asked for; NULL if there is none. */
 const json_t *omissions_first_requested(const json_t *omissions);
-/* The omissions with this cause and name (NULL: any name) no longer fail the restore. Returns whether one would have.
- */
+/* Omissions with this cause and name (NULL: any) no longer fail the restore. Returns whether one would have. */
 bool omissions_waive(json_t *omissions, enum omission_cause cause, const char *name);
 
 #endif

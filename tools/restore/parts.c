@@ -133,7 +133,13 @@ static int fail_elsewhere(const struct choice *choice, const struct restore_poin
 
 	snprintf(what, sizeof(what), "the part of backup %s with policy %s is missing",
 		restore_label(&point->source, label), point->source.policy);
-	if (backup_target_by_name(&choice->plan->session.map->backup, point->source.target) != NULL)
+	const bool attached = backup_target_by_name(&choice->plan->session.map->backup, point->source.target) != NULL;
+
+	if (attached && choice->target != NULL && strcmp(choice->target, point->source.target) != 0)
+		return fail(choice->invocation, "DOM-B021", what,
+			"leave out --target, or accept what that target has with `--to latest` or an earlier backup",
+			"it was written to target %s, but --target selects %s", point->source.target, choice->target);
+	if (attached)
 		return fail(choice->invocation, "DOM-B021", what,
 			"name a later backup from `domctl backup list`, or select other policies with --policy NAME "
 			"or --target NAME",
@@ -324,6 +330,17 @@ bool restore_target_may_have(const struct restore_plan *plan, const struct backu
 	       (now != NULL && backup_stream_find(&map->backup, now->id, target->id) != NULL);
 }
 
+/* Whether the command names a backup, and a readable target has the policy's part of it. */
+static bool has_named_part(const struct choice *choice, const char *policy)
+{
+	if (choice->backup == NULL || choice->to != NULL)
+		return false;
+	for (const struct restore_point *at = choice->points; at < choice->points + choice->count; at++)
+		if (at->kind == RESTORE_POINT_HERE && strcmp(at->source.policy, policy) == 0)
+			return true;
+	return false;
+}
+
 /* A target that cannot be read may have newer backups of every policy that it may hold. */
 static int check_unread(const struct choice *choice, const struct backup_target *target, const char *why)
 {
@@ -336,7 +353,7 @@ static int check_unread(const struct choice *choice, const struct backup_target 
 			!restore_target_may_have(choice->plan, target, then->name))
 			continue;
 		relevant = true;
-		if (is_unavailable(choice->plan, then->name))
+		if (is_unavailable(choice->plan, then->name) || (down != NULL && has_named_part(choice, then->name)))
 			continue;
 		if (restore_reads_other_cluster(choice->plan) || !restore_can_do_without(choice->plan, target))
 			return restore_fail_target(choice->plan, target->name, why);

@@ -68,9 +68,9 @@ int restore_ask_target(
 /* The same with `more` after the source. It prints nothing, and returns NULL and `why` on failure. */
 dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
 	struct bytes more, char *why);
-/* The same for a stranded target that the restore can do without. It waits briefly, or skips the target. */
+/* The same for a stranded target that the restore can do without. It waits only briefly. */
 dom_call *restore_try_stranded_target(
-	struct restore_plan *plan, const char *verb, const struct restore_source *source, char *why);
+	const struct restore_plan *plan, const char *verb, const struct restore_source *source, char *why);
 struct bytes restore_answer_of(const dom_call *call);
 
 /* `points` are those of all clusters. `named` is the cluster of the backup that the operator named, or NULL. */

@@ -81,6 +81,9 @@ static dom_call *ask_node(const struct restore_plan *plan, uint64_t node, const 
 			return call;
 		if (answer.size > 0)
 			snprintf(why, RESTORE_CAUSE_MAX, "%.*s", (int)answer.size - 1, (const char *)answer.data + 1);
+		else if (dom_call_wait(call) == DOM_UNKNOWN_OUTCOME) /* The client's text is meant for writes. */
+			snprintf(why, RESTORE_CAUSE_MAX, "node %s did not finish reading it",
+				map_node_name(plan->session.map, node));
 		else
 			snprintf(why, RESTORE_CAUSE_MAX, "%s", dom_call_message(call));
 		dom_call_free(call);
@@ -129,21 +132,10 @@ dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, 
 }
 
 dom_call *restore_try_stranded_target(
-	struct restore_plan *plan, const char *verb, const struct restore_source *source, char *why)
+	const struct restore_plan *plan, const char *verb, const struct restore_source *source, char *why)
 {
-	struct availability *availability = &plan->availability;
-	const uint64_t asked_ns = clock_boot_ns();
-
-	if (availability_skips_stranded_targets(availability)) {
-		snprintf(why, RESTORE_CAUSE_MAX, STRANDED_TARGET_SKIPPED);
-		return NULL;
-	}
-	dom_call *call = ask_users(
-		plan, verb, source, bytes_of(NULL, 0), 1, availability_stranded_timeout_ms(availability), why);
-
-	if (call == NULL)
-		availability_note_target_failure(availability, asked_ns);
-	return call;
+	return ask_users(
+		plan, verb, source, bytes_of(NULL, 0), 1, availability_stranded_timeout_ms(&plan->availability), why);
 }
 
 int restore_fail_target(const struct restore_plan *plan, const char *target, const char *why)
@@ -156,7 +148,8 @@ int restore_fail_target(const struct restore_plan *plan, const char *target, con
 	if (down != NULL)
 		return fail(plan->session.invocation, "DOM-B020", what,
 			flag_given(plan->session.invocation, "policy")
-				? "run the command again once that region is back"
+				? "run the command again once that region is back, wait longer with --timeout, "
+				  "or accept what another target has with `--target NAME --to latest`"
 				: "wait for that region, or select the policies of other regions with --policy",
 			"%s; %s", why, availability_describe(&plan->availability, down, outage));
 	return fail(plan->session.invocation, "DOM-B020", what,

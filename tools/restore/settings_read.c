@@ -84,7 +84,7 @@ static bool is_source(const struct restore_plan *plan, const char *target)
 
 static int read_target(struct reading *reading, const struct restore_source *source, struct cluster_map **newest)
 {
-	struct restore_plan *plan = reading->plan;
+	const struct restore_plan *plan = reading->plan;
 	const struct backup_target *target = backup_target_by_name(&plan->session.map->backup, source->target);
 	const bool needed = is_source(plan, source->target);
 	struct settings_record record;
