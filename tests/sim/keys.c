@@ -201,6 +201,23 @@ void keys_heal(void)
 		memset(nodes[i].access, 0, sizeof(nodes[i].access));
 }
 
+bool keys_missed(const struct world *world)
+{
+	for (const struct world_node *node = world->nodes; node < world->nodes + world->node_count; node++) {
+		if (node->node == NULL)
+			continue;
+		const struct encryption *state = encryption_state(node->node);
+		const uint64_t *locked;
+
+		if (node_locked_policies(node->node, &locked) > 0)
+			return true;
+		for (size_t i = 0; i < state->root_count; i++)
+			if (state->roots[i].state != ROOT_AVAILABLE || state->roots[i].refused)
+				return true;
+	}
+	return false;
+}
+
 /* --- checks --- */
 
 /* A missing key must never be taken for damage or loss. */

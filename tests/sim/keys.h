@@ -20,6 +20,8 @@ bool keys_withheld(const struct world_node *node); /* It lacks the key that it n
 
 void keys_start_faults(struct world *world); /* They end when the world heals. */
 void keys_heal(void);
+/* Whether a node has locked a policy, or may be about to. It learns of healing only at its next check of the key. */
+bool keys_missed(const struct world *world);
 
 void keys_observe(struct world *world, const struct world_node *node); /* After each event of the node. */
 bool keys_always_encrypted(const struct world_node *node);	       /* It has had keys since its first start. */

@@ -14,6 +14,7 @@
 #include "tests/sim/feed_rows.h"
 #include "tests/sim/feeds.h"
 #include "tests/sim/found.h"
+#include "tests/sim/keys.h"
 #include "tests/sim/ranges.h"
 #include "tests/sim/standing.h"
 #include "tests/sim/txns_internal.h"
@@ -203,6 +204,12 @@ static bool run_standing(struct txn_run *run)
 	return world->failure[0] == '\0';
 }
 
+/* A client waits out every other fault, but fails at once if all replicas are locked. */
+static const char *key_missed(struct txn_run *run)
+{
+	return keys_missed(run->world) ? "an encryption key stays unavailable" : NULL;
+}
+
 /* Both workloads must make progress again, and every key is read once more. */
 static bool use_healed_cluster(struct txn_run *run)
 {
@@ -223,7 +230,7 @@ bool txns_finish(struct txn_run *run)
 {
 	struct world *world = run->world;
 
-	if (!use_healed_cluster(run) || !await(run, unsettled, 200))
+	if (!await(run, key_missed, 20) || !use_healed_cluster(run) || !await(run, unsettled, 200))
 		return false;
 	const char *failure = workload_check(run->workload, world->verbose ? stderr : NULL);
 	if (failure != NULL)
