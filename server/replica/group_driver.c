@@ -163,6 +163,8 @@ static void carry_out(struct driver *driver, const struct group_effect *effect)
 		driver->leader = effect->role.leader;
 		if (!driver->leads)
 			HOOKS_RUN(on_source_lost, driver, false);
+		else
+			driver_refuse_former_proposals(driver);
 		driver->spurned = 0;
 		driver_forwards_again(driver);
 		driver_held_look_again(driver);

@@ -251,6 +251,7 @@ void driver_round_refused(struct driver *driver, uint64_t request, enum status s
 void driver_rounds_applied(struct driver *driver);
 void driver_rounds_look_again(struct driver *driver);
 void driver_waiters_lost(struct driver *driver, uint64_t first);
+void driver_refuse_former_proposals(struct driver *driver); /* When this replica is elected. */
 void driver_queues_end(struct driver *driver);
 /* Before a COMMIT is proposed: its entry must get a version above the commit version. */
 void driver_raise_for_commit(struct driver *driver, const struct command *command);

@@ -252,6 +252,29 @@ static void proposals_refused(struct driver *driver, uint32_t count, enum status
 	proposals_pop(&driver->proposals, count);
 }
 
+/* Proposals wait through a handover and an election, which the same replica may win. What it decided in its former
+ * term must not enter the log now: services start again from the state at the new term's first entry. */
+void driver_refuse_former_proposals(struct driver *driver)
+{
+	struct proposals *proposals = &driver->proposals;
+	size_t end = proposals->begin;
+
+	assert(driver->proposing == 0);
+	for (size_t i = proposals->begin; i < proposals->end; i++) {
+		const struct proposal proposal = proposals->about[i];
+
+		if (!proposal.leader_only) {
+			proposals->entries[end] = proposals->entries[i];
+			proposals->about[end++] = proposal;
+			continue;
+		}
+		refuse_later(driver, proposal.token, proposal.doubtful ? STATUS_UNKNOWN_OUTCOME : STATUS_NOT_LEADER);
+		proposals->size -= proposal.body->size;
+		buffer_unref(proposal.body);
+	}
+	proposals->end = end;
+}
+
 /* The entries have their index and term, and their bodies are in the tail: from here the waiters hold the tokens. */
 static void proposals_accepted(struct driver *driver, uint32_t count)
 {

@@ -245,6 +245,43 @@ static void test_progress_from_before_a_gap_is_ignored(void **state)
 	assert_null(driver_archive(replica()));
 }
 
+/* A new term's capture starts at the logged position, so no step of the former term may move that afterwards. */
+static void test_progress_queued_in_a_former_term_is_refused(void **state)
+{
+	(void)state;
+	const uint64_t position = start(EPOCH), changed = run(put("a", "1"));
+	const uint64_t leader = cluster_leader(&cluster, SLOT_SHARD), next = leader % 3 + 1;
+	struct driver *driver = cluster.nodes[leader].drivers[SLOT_SHARD];
+	const struct command write = by(put("b", "2"), 9, 1, false);
+	const struct archive_step step = { .kind = ARCHIVE_ADVANCE,
+		.stream = STREAM,
+		.started = stream()->started,
+		.index = changed,
+		.version = driver_version_max(driver),
+		.range = whole };
+	uint8_t bytes[ARCHIVE_STEP_SIZE];
+	struct packer packer;
+
+	pack_init(&packer, bytes, sizeof(bytes));
+	archive_step_encode(&step, &packer);
+	cluster.nodes[next % 3 + 1].cut = true;
+	run(put("a", "2")); /* The third replica misses this, so it cannot be elected. */
+	driver_transfer(driver, replica_of(next, SLOT_SHARD), cluster.time);
+	const uint64_t advance = propose(&cluster, leader,
+		&(struct command){ .kind = COMMAND_ARCHIVE, .map_epoch = EPOCH, .value = pack_result(&packer) });
+	const uint64_t written = propose(&cluster, leader, &write);
+
+	for (unsigned steps = 0; steps < STEPS_MAX && driver_leads(driver); steps++)
+		cluster_step(&cluster);
+	cluster.nodes[next].cut = true;
+	cluster.nodes[next % 3 + 1].cut = false;
+	packets_drop(&cluster);
+	assert_int_equal(cluster_leader(&cluster, SLOT_SHARD), leader);
+	assert_int_equal(await(&cluster, written)->outcome.status, STATUS_OK);
+	assert_int_equal(await(&cluster, advance)->outcome.status, STATUS_NOT_LEADER);
+	assert_int_equal(archive_stream_find(driver_archive(driver), STREAM)->position.index, position);
+}
+
 static void test_a_malformed_step_is_rejected(void **state)
 {
 	(void)state;
@@ -270,6 +307,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_an_overtaken_handoff_is_a_gap, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_merge_keeps_the_version_of_its_first_fence, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_progress_from_before_a_gap_is_ignored, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_progress_queued_in_a_former_term_is_refused, setup, teardown),
 		cmocka_unit_test(test_a_malformed_step_is_rejected),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
