@@ -100,7 +100,7 @@ def contend(world: World, text: bytes, subject: str, home: str) -> tuple[bool, b
 
 
 def race(world: World) -> None:
-    """All subjects claim one text at once. A loser is not created, and its home never stores the text."""
+    """All subjects claim one text at once. One that loses its first attempt is not created and stores no text."""
     model, text = world.model, Value.new("", CANARY_SIZE).canary
     rows = {subject: row for subject in SUBJECTS if (row := unused_row(model, subject))}
     if not rows or world.site.restore or not can_claim(world):
@@ -119,8 +119,9 @@ def race(world: World) -> None:
     for subject, (won, retried) in outcomes.items():
         if won:
             model.note_write(alias.key, alias, retried, "race")
-        elif retried:
+        elif retried or world.site.cluster.clocks_were_ahead:
             # An attempt may have locked the alias and failed later, so no receipt of the winner covers that home.
+            # A home whose versions are ahead logs the attempt and rejects it, and the library repeats it unseen.
             model.allow([alias], homes[subject])
             model.in_doubt[alias.key] |= {alias}
         elif subject in model.homes and subject not in before:

@@ -162,6 +162,7 @@ class Cluster:
         self.directory = home / name
         self.topology = self.directory / "cluster.yaml"
         self.clock_flag = self.directory / "clock-ahead"
+        self.clocks_were_ahead = False
         self.uses_shim = uses_shim
         self.nodes: list[Node] = []
         self.nodes_ever = 0

@@ -210,6 +210,7 @@ def step_clocks(world: World, key: str) -> None:
     """All clocks are ahead until a write has a version from that time, and then right again."""
     site = world.site
     site.cluster.clock_flag.touch()
+    site.cluster.clocks_were_ahead = True
     # Nodes may reject the step for longer than this. The run is then valid too, but tests less.
     for _ in attempts(10):
         put(world, key)

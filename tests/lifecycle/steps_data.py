@@ -184,9 +184,12 @@ def erase_without_receipt(world: World, keys: list[str], step: str, command: tup
     needs = to_read(world, *keys) | (reading(world.features.directory) if step == "erase_subject" else NOTHING)
     needs |= reading(*(policy for key in keys for policy in world.model.bound_for.get(key, ())))
     world.model.half_erased.update(world.model.values_of(keys))
+    # Exit 3: a creation that the outage left unfinished has given the subject a home that this client may not write.
+    home_is_unknown = world.model.policy_of(keys[0]) is None and not available(world, inherited(world, keys))
+    refusals = [3] if home_is_unknown and not world.features.write_anywhere else []
     with requires(world, needs, dict.fromkeys(keys)):
         # Exit 15: the keys are deleted, but a node has not started to erase them.
-        insist(world.site, *command, final=[15] if available(world, needs) else [])
+        insist(world.site, *command, final=[15] if available(world, needs) else refusals)
         if available(world, needs):
             world.model.erase(keys, False, step)
         else:
