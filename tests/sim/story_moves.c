@@ -165,6 +165,25 @@ static void losing(struct world_knobs *knobs)
 	knobs->bit_flips = knobs->damages = knobs->witness = false;
 }
 
+/* A move of keys blocks changes to its policies, and may itself wait for a shard that needs such a change. The refusal
+ * tells the operator to cancel it. */
+static void cancel_key_moves(struct world *world)
+{
+	static struct change change = { .kind = CHANGE_CANCEL };
+	const struct cluster_map *map = world_newest_map(world);
+
+	for (uint32_t i = 0; map != NULL && i < map->operation_count; i++) {
+		const struct map_operation *operation = &map->operations[i];
+
+		if (operation->state != OPERATION_RUNNING || !operation_moves_keys(operation->kind))
+			continue;
+		change.cancelled_operation = operation->id;
+		found_change_async(world, &change);
+		world_log(world, "operation %llu is cancelled before the rollback", (unsigned long long)operation->id);
+	}
+	story_wait_ms(world, 1000);
+}
+
 /* Drained and decommissioned, though whatever moves it may be undone, and it may be had back, meanwhile. A policy that
  * was tightened so far that its shards need the lost copy to get out of where they may not be any more is taken back.
  */
@@ -198,6 +217,8 @@ static bool bury(struct world *world, unsigned slot)
 		world_log(world, "node %u is not rid of yet: change %u: %s: %s", slot, change.kind, status_name(status),
 			found_detail());
 		if (i % 10 == 9) {
+			if (i > 9) /* The rollback alone was not enough. */
+				cancel_key_moves(world);
 			story_apply_world(world, false, world->knobs.copies);
 			drains_all_back(world); /* or there is no place for what was on the lost one */
 		}
