@@ -175,13 +175,13 @@ static bool is_listed(const struct cluster_map *map, const json_t *backups, uint
 }
 
 static void check_target(struct session *session, const struct availability *availability,
-	const struct backup_target *target, json_t *items)
+	struct stranded_listings *stranded, const struct backup_target *target, json_t *items)
 {
 	const struct cluster_map *map = session->map;
 	json_t *backups = json_array();
 	struct task_call call;
 
-	if (!inventory_try_target(session, availability, target, backups, &call))
+	if (!inventory_try_target(session, availability, stranded, target, backups, &call))
 		production_add(items, "backup", json_sprintf("backup target %s cannot be read", target->name),
 			json_string(call.error),
 			"check its URL, credentials and network path, then run `domctl backup list`");
@@ -200,17 +200,25 @@ static void check_target(struct session *session, const struct availability *ava
 	json_decref(backups);
 }
 
+static bool is_writable(const struct session *session, const struct backup_target *target)
+{
+	(void)session;
+	return !target->read_only;
+}
+
 void production_probe(struct session *session, const struct statuses *statuses, uint64_t now_us, json_t *items)
 {
 	const struct backup_state *backup = &session->map->backup;
 	struct availability availability;
+	struct stranded_listings stranded;
 
 	if (signed_rules_required(&session->map->signed_rules))
 		check_signature(session, now_us, items);
 	check_leaves(session->invocation->certs, now_us, items);
 	check_cas(session, now_us, items);
 	availability_from_statuses(session, statuses, &availability);
+	inventory_list_stranded(session, &availability, is_writable, &stranded);
 	for (uint32_t i = 0; i < backup->target_count; i++)
-		if (!backup->targets[i].read_only)
-			check_target(session, &availability, &backup->targets[i], items);
+		if (is_writable(session, &backup->targets[i]))
+			check_target(session, &availability, &stranded, &backup->targets[i], items);
 }

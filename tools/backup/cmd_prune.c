@@ -66,16 +66,23 @@ static int prune_target(struct session *session, struct availability *availabili
 }
 
 /* A prune cannot be taken back, so a target that may hang has to answer a listing first. */
-static int check_answers(
-	struct session *session, const struct availability *availability, const struct backup_target *target)
+static int check_answers(struct session *session, const struct availability *availability,
+	struct stranded_listings *stranded, const struct backup_target *target)
 {
-	if (availability_strands(availability, target) == NULL)
+	if (!stranded->ready[target - session->map->backup.targets] &&
+		availability_strands(availability, target) == NULL)
 		return EXIT_OK;
 	json_t *backups = json_array();
-	const int code = inventory_load_target(session, availability, target, backups);
+	const int code = inventory_load_target(session, availability, stranded, target, backups);
 
 	json_decref(backups);
 	return code;
+}
+
+static bool is_pruned(const struct session *session, const struct backup_target *target)
+{
+	return inventory_selects_target(session, target) &&
+	       (!target->read_only || flag_given(session->invocation, "target"));
 }
 
 /* `keep_us` 0: each target's own retention. */
@@ -83,9 +90,11 @@ static int prune_by_age(struct session *session, uint64_t keep_us, json_t *resul
 {
 	const struct backup_state *state = &session->map->backup;
 	struct availability availability;
+	struct stranded_listings stranded;
 	int code = inventory_check_targets(session);
 
 	availability_survey(session, &availability);
+	inventory_list_stranded(session, &availability, is_pruned, &stranded);
 	for (uint32_t i = 0; i < state->target_count; i++) {
 		const struct backup_target *target = &state->targets[i];
 		struct backup_task task = {
@@ -93,9 +102,8 @@ static int prune_by_age(struct session *session, uint64_t keep_us, json_t *resul
 			.dry_run = session->invocation->dry_run,
 			.keep_us = keep_us != 0 ? keep_us : (uint64_t)target->schedule.keep_s * 1000000,
 		};
-		const bool selected = inventory_selects_target(session, target) &&
-				      (!target->read_only || flag_given(session->invocation, "target"));
-		int pruned = selected ? check_answers(session, &availability, target) : EXIT_OK;
+		const bool selected = is_pruned(session, target);
+		int pruned = selected ? check_answers(session, &availability, &stranded, target) : EXIT_OK;
 
 		if (selected && pruned == EXIT_OK)
 			pruned = prune_target(session, &availability, target, &task, results);

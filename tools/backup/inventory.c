@@ -57,13 +57,31 @@ bool inventory_selects_policy(const struct session *session, const char *policy)
 	return !flag_given(session->invocation, "policy") || selects_policy(session->invocation, policy);
 }
 
+static const struct backup_task list_task = { .kind = BACKUP_TASK_LIST };
+
+void inventory_list_stranded(struct session *session, const struct availability *availability, target_filter_fn *wanted,
+	struct stranded_listings *stranded)
+{
+	const struct backup_state *state = &session->map->backup;
+
+	for (uint32_t i = 0; i < BACKUP_TARGETS_MAX; i++)
+		stranded->ready[i] = i < state->target_count && wanted(session, &state->targets[i]) &&
+				     availability_strands(availability, &state->targets[i]) != NULL;
+	task_try_each(session, availability, stranded->ready, &list_task, stranded->calls);
+}
+
 bool inventory_try_target(struct session *session, const struct availability *availability,
-	const struct backup_target *target, json_t *items, struct task_call *call)
+	struct stranded_listings *stranded, const struct backup_target *target, json_t *items, struct task_call *call)
 {
 	const struct backup_filter filter = { selects_policy, session->invocation };
-	struct backup_task task = { .kind = BACKUP_TASK_LIST };
+	const ptrdiff_t position = target - session->map->backup.targets;
 
-	if (!task_try_with(session, availability, target, &task, call))
+	if (stranded->ready[position])
+		*call = stranded->calls[position];
+	else
+		task_try_with(session, availability, target, &list_task, call);
+	stranded->ready[position] = false;
+	if (call->status != STATUS_OK)
 		return false;
 	backup_list_add(items, call->result, target->name, flag_given(session->invocation, "policy") ? &filter : NULL);
 	json_decref(call->result);
@@ -72,29 +90,37 @@ bool inventory_try_target(struct session *session, const struct availability *av
 }
 
 int inventory_load_target(struct session *session, const struct availability *availability,
-	const struct backup_target *target, json_t *items)
+	struct stranded_listings *stranded, const struct backup_target *target, json_t *items)
 {
 	struct task_call call;
 	char what[128];
 
 	snprintf(what, sizeof(what), "cannot list the backups in target %s", target->name);
-	return inventory_try_target(session, availability, target, items, &call) ? EXIT_OK : task_fail(&call, what);
+	return inventory_try_target(session, availability, stranded, target, items, &call) ? EXIT_OK
+											   : task_fail(&call, what);
+}
+
+static bool is_loaded(const struct session *session, const struct backup_target *target)
+{
+	return inventory_selects_target(session, target) &&
+	       (flag_given(session->invocation, "target") || !inventory_is_irrelevant(session, target));
 }
 
 int inventory_load(struct session *session, struct availability *availability, json_t **items)
 {
 	const struct backup_state *state = &session->map->backup;
+	struct stranded_listings stranded;
 	int code = inventory_check_targets(session);
 
 	*items = json_array();
 	availability_survey(session, availability);
+	inventory_list_stranded(session, availability, is_loaded, &stranded);
 	for (uint32_t i = 0; i < state->target_count; i++) {
 		const struct backup_target *target = &state->targets[i];
 
-		if (!inventory_selects_target(session, target) ||
-			(!flag_given(session->invocation, "target") && inventory_is_irrelevant(session, target)))
+		if (!is_loaded(session, target))
 			continue;
-		const int listed = inventory_load_target(session, availability, target, *items);
+		const int listed = inventory_load_target(session, availability, &stranded, target, *items);
 
 		code = listed != EXIT_OK ? listed : code;
 	}

@@ -12,7 +12,8 @@ struct task_call {
 	const struct map_node *node;
 	struct buffer *body;
 	dom_call *call;
-	uint32_t limit_ms; /* If not 0, it replaces --timeout. */
+	uint32_t limit_ms;   /* If not 0, it replaces --timeout. */
+	bool progress_shown; /* The terminal has a line that must be erased when the call ends. */
 
 	enum status status;
 	bool node_silent; /* The node did not answer, so the status says nothing about the target. */
@@ -30,7 +31,11 @@ void task_call_finish(struct task_call *call);
  * failure to report. It asks no silent node, and names the region if the target is stranded. It
  * then also gives up on a listing after some seconds, unless --target asks for it. */
 bool task_try_with(struct session *session, const struct availability *availability, const struct backup_target *target,
-	struct backup_task *task, struct task_call *outcome);
+	const struct backup_task *task, struct task_call *outcome);
+/* The same for several targets at once. Both arrays are indexed by the target's position in the map. */
+void task_try_each(struct session *session, const struct availability *availability,
+	const bool selected[BACKUP_TARGETS_MAX], const struct backup_task *task,
+	struct task_call outcomes[BACKUP_TARGETS_MAX]);
 int task_fail(const struct task_call *call, const char *what);
 
 #endif

@@ -137,7 +137,8 @@ static int fail_elsewhere(const struct choice *choice, const struct restore_poin
 
 	if (attached && choice->target != NULL && strcmp(choice->target, point->source.target) != 0)
 		return fail(choice->invocation, "DOM-B021", what,
-			"leave out --target, or accept what that target has with `--to latest` or an earlier backup",
+			"leave out --target, or accept what the selected target has with `--to latest` or an "
+			"earlier backup",
 			"it was written to target %s, but --target selects %s", point->source.target, choice->target);
 	if (attached)
 		return fail(choice->invocation, "DOM-B021", what,

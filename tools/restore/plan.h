@@ -36,6 +36,18 @@ struct restore_plan {
 	uint8_t source_cluster[LINEAGE_ID_SIZE]; /* That made the backups. */
 	struct lineage ancestors;		 /* What the restore adds to the map's lineage. */
 	struct availability availability;	 /* At the start. */
+	/* By position of the target: its ID if it answered the last inquiry. The ID guards against a change of the map.
+	 */
+	uint64_t answered[BACKUP_TARGETS_MAX];
+};
+
+/* One verb for several targets. The arrays are indexed by the target's position in the map. */
+struct restore_inquiry {
+	const char *verb;
+	struct restore_source source;	     /* Its target is ignored. */
+	bool brief[BACKUP_TARGETS_MAX];	     /* The target is stranded, and the restore can do without it. */
+	dom_call *calls[BACKUP_TARGETS_MAX]; /* Answers of such targets that have not been taken yet. */
+	char why[BACKUP_TARGETS_MAX][RESTORE_CAUSE_MAX]; /* Why a target gave no answer. */
 };
 
 struct restore_report { /* One job, as its node describes it. */
@@ -68,9 +80,13 @@ int restore_ask_target(
 /* The same with `more` after the source. It prints nothing, and returns NULL and `why` on failure. */
 dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
 	struct bytes more, char *why);
-/* The same for a stranded target that the restore can do without. It waits only briefly. */
-dom_call *restore_try_stranded_target(
-	const struct restore_plan *plan, const char *verb, const struct restore_source *source, char *why);
+/* Asks the `brief` targets at once, so that those that hang share one short wait. It first clears `brief` for those
+ * that answered the last inquiry: they get the usual time. */
+void restore_inquiry_begin(const struct restore_plan *plan, struct restore_inquiry *inquiry);
+/* Returns a target's answer, which the caller frees, or NULL with the cause in `why`. A target that is not `brief` is
+ * asked now. */
+dom_call *restore_inquiry_take(struct restore_plan *plan, struct restore_inquiry *inquiry, uint32_t position);
+void restore_inquiry_end(struct restore_inquiry *inquiry); /* Frees the answers that were not taken. */
 struct bytes restore_answer_of(const dom_call *call);
 
 /* `points` are those of all clusters. `named` is the cluster of the backup that the operator named, or NULL. */

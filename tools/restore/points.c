@@ -15,6 +15,7 @@
 enum {
 	RETRY_PAUSE_MS = 100,
 	BUSY_RETRIES = 100,
+	NODES_PER_TARGET = 2,
 	TARGET_TIMEOUT_MS = 120000, /* A node's own retries of an unreachable target end sooner. */
 	FLUSH_WAIT_MS = 30000,
 	FLUSH_TIMEOUT_MS = 1000,
@@ -64,78 +65,153 @@ bool restore_can_do_without(const struct restore_plan *plan, const struct backup
 	return true;
 }
 
-/* Returns the call, whose value starts with the status byte, or NULL with the node's failure in `why`. */
-static dom_call *ask_node(const struct restore_plan *plan, uint64_t node, const char *verb, struct bytes body,
-	uint32_t timeout_ms, char *why)
-{
-	struct wait wait = wait_begin_counted(plan->session.invocation, BUSY_RETRIES, RETRY_PAUSE_MS);
+/* A request to one node to read a target. */
+struct request {
+	uint64_t node; /* 0 once the request has ended, or if there is no node to ask. */
+	uint8_t body[512];
+	size_t size;	/* Bytes used in `body`. */
+	dom_call *call; /* After a success, its value starts with the status byte. NULL after a failure. */
+	char *why;	/* Gets the cause of a failure; RESTORE_CAUSE_MAX bytes. */
+};
 
-	for (;;) {
-		dom_call *call = restore_must(client_admin(plan->session.client, node, verb, body, timeout_ms));
-		const dom_bytes answer = dom_call_wait(call) == DOM_OK ? dom_call_value(call, 0) : (dom_bytes){ 0 };
-		const enum status status = answer.size > 0 ? *(const uint8_t *)answer.data : STATUS_CANNOT_CONNECT;
-
-		if (status != STATUS_BUSY || wait_expired(&wait))
-			wait_end(&wait);
-		if (status == STATUS_OK)
-			return call;
-		if (answer.size > 0)
-			snprintf(why, RESTORE_CAUSE_MAX, "%.*s", (int)answer.size - 1, (const char *)answer.data + 1);
-		else if (dom_call_wait(call) == DOM_UNKNOWN_OUTCOME) /* The client's text is meant for writes. */
-			snprintf(why, RESTORE_CAUSE_MAX, "node %s did not finish reading it",
-				map_node_name(plan->session.map, node));
-		else
-			snprintf(why, RESTORE_CAUSE_MAX, "%s", dom_call_message(call));
-		dom_call_free(call);
-		if (status != STATUS_BUSY || wait_expired(&wait))
-			return NULL;
-		wait_for(&wait, "node %s, which is busy", map_node_name(plan->session.map, node));
-	}
-}
-
-/* Asks up to `nodes_max` nodes that answered, preferring those inside the target's place. Returns as ask_node(). */
-static dom_call *ask_users(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
-	struct bytes more, unsigned nodes_max, uint32_t timeout_ms, char *why)
+/* Ranks the reachable nodes that use the target, those inside its place first. Returns 0 after the last. */
+static uint64_t node_for_target(const struct restore_plan *plan, const char *name, unsigned rank)
 {
 	const struct cluster_map *map = plan->session.map;
-	const struct backup_target *target = backup_target_by_name(&map->backup, source->target);
-	dom_call *call = NULL;
-	uint8_t body[512];
-	struct packer packer;
-	unsigned asked = 0;
+	const struct backup_target *target = backup_target_by_name(&map->backup, name);
 
-	pack_init(&packer, body, sizeof(body));
+	for (uint32_t i = 0; target != NULL && i < 2 * map->node_count; i++) {
+		const uint32_t at = i % map->node_count;
+
+		if (availability_is_silent(&plan->availability, at) ||
+			!backup_target_used_by(map, target, &map->nodes[at]) ||
+			place_within(&map->nodes[at].place, target->place.text) != (i == at))
+			continue;
+		if (rank-- == 0)
+			return map->nodes[at].id;
+	}
+	return 0;
+}
+
+static struct request make_request(const struct restore_plan *plan, const char *verb,
+	const struct restore_source *source, struct bytes more, char *why)
+{
+	struct request request = { .why = why };
+	struct packer packer;
+
+	pack_init(&packer, request.body, sizeof(request.body));
 	restore_source_encode(source, &packer);
 	pack_raw(&packer, more.data, more.size);
 	if (strcmp(verb, RESTORE_VERB_POINTS) == 0 && more.size == 0)
 		pack_u8(&packer, RESTORE_DETAIL_TIMELINE);
-	if (strcmp(verb, RESTORE_VERB_RULES) == 0 && map_feature(map, FEATURE_LINEAGE))
+	if (strcmp(verb, RESTORE_VERB_RULES) == 0 && map_feature(plan->session.map, FEATURE_LINEAGE))
 		pack_u8(&packer, feature_range_own.newest);
+	request.size = pack_result(&packer).size;
 	snprintf(why, RESTORE_CAUSE_MAX, "no node is reachable");
-	for (uint32_t i = 0; target != NULL && call == NULL && asked < nodes_max && i < 2 * map->node_count; i++) {
-		const uint32_t at = i % map->node_count;
+	return request;
+}
 
-		if (!availability_is_silent(&plan->availability, at) &&
-			backup_target_used_by(map, target, &map->nodes[at]) &&
-			place_within(&map->nodes[at].place, target->place.text) == (i == at)) {
-			call = ask_node(plan, map->nodes[at].id, verb, pack_result(&packer), timeout_ms, why);
-			asked++;
+static enum status await_answer(const struct restore_plan *plan, struct request *request)
+{
+	dom_call *call = request->call;
+	const dom_bytes answer = dom_call_wait(call) == DOM_OK ? dom_call_value(call, 0) : (dom_bytes){ 0 };
+	const enum status status = answer.size > 0 ? *(const uint8_t *)answer.data : STATUS_CANNOT_CONNECT;
+
+	if (status == STATUS_OK)
+		return status;
+	if (answer.size > 0)
+		snprintf(request->why, RESTORE_CAUSE_MAX, "%.*s", (int)answer.size - 1, (const char *)answer.data + 1);
+	else if (dom_call_wait(call) == DOM_UNKNOWN_OUTCOME) /* The client's text is meant for writes. */
+		snprintf(request->why, RESTORE_CAUSE_MAX, "node %s did not finish reading it",
+			map_node_name(plan->session.map, request->node));
+	else
+		snprintf(request->why, RESTORE_CAUSE_MAX, "%s", dom_call_message(call));
+	dom_call_free(call);
+	request->call = NULL;
+	return status;
+}
+
+/* Sends the requests at once, and repeats those whose node is busy. */
+static void ask_nodes(
+	const struct restore_plan *plan, const char *verb, struct request *requests, size_t count, uint32_t timeout_ms)
+{
+	struct wait wait = wait_begin_counted(plan->session.invocation, BUSY_RETRIES, RETRY_PAUSE_MS);
+	uint64_t busy;
+
+	do {
+		busy = 0;
+		for (struct request *at = requests; at < requests + count; at++)
+			if (at->node != 0)
+				at->call = restore_must(client_admin(plan->session.client, at->node, verb,
+					bytes_of(at->body, at->size), timeout_ms));
+		for (struct request *at = requests; at < requests + count; at++) {
+			if (at->node != 0 && await_answer(plan, at) == STATUS_BUSY)
+				busy = at->node;
+			else
+				at->node = 0;
 		}
-	}
-	return call;
+	} while (busy != 0 && wait_for(&wait, "node %s, which is busy", map_node_name(plan->session.map, busy)));
+	wait_end(&wait);
 }
 
 dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
 	struct bytes more, char *why)
 {
-	return ask_users(plan, verb, source, more, 2, TARGET_TIMEOUT_MS, why);
+	struct request request = make_request(plan, verb, source, more, why);
+
+	for (unsigned rank = 0; request.call == NULL && rank < NODES_PER_TARGET; rank++) {
+		request.node = node_for_target(plan, source->target, rank);
+		ask_nodes(plan, verb, &request, 1, TARGET_TIMEOUT_MS);
+	}
+	return request.call;
 }
 
-dom_call *restore_try_stranded_target(
-	const struct restore_plan *plan, const char *verb, const struct restore_source *source, char *why)
+static struct restore_source source_in(const struct restore_inquiry *inquiry, const struct backup_target *target)
 {
-	return ask_users(
-		plan, verb, source, bytes_of(NULL, 0), 1, availability_stranded_timeout_ms(&plan->availability), why);
+	struct restore_source source = inquiry->source;
+
+	snprintf(source.target, sizeof(source.target), "%s", target->name);
+	return source;
+}
+
+void restore_inquiry_begin(const struct restore_plan *plan, struct restore_inquiry *inquiry)
+{
+	const struct backup_state *state = &plan->session.map->backup;
+	struct request requests[BACKUP_TARGETS_MAX] = { 0 };
+
+	for (uint32_t i = 0; i < state->target_count; i++) {
+		inquiry->brief[i] &= plan->answered[i] != state->targets[i].id;
+		if (!inquiry->brief[i])
+			continue;
+		const struct restore_source source = source_in(inquiry, &state->targets[i]);
+
+		requests[i] = make_request(plan, inquiry->verb, &source, bytes_of(NULL, 0), inquiry->why[i]);
+		requests[i].node = node_for_target(plan, source.target, 0);
+	}
+	ask_nodes(plan, inquiry->verb, requests, state->target_count,
+		availability_stranded_timeout_ms(&plan->availability));
+	for (uint32_t i = 0; i < state->target_count; i++)
+		inquiry->calls[i] = requests[i].call;
+}
+
+dom_call *restore_inquiry_take(struct restore_plan *plan, struct restore_inquiry *inquiry, uint32_t position)
+{
+	const struct backup_target *target = &plan->session.map->backup.targets[position];
+	const struct restore_source source = source_in(inquiry, target);
+	dom_call *call = inquiry->calls[position];
+
+	inquiry->calls[position] = NULL;
+	if (!inquiry->brief[position])
+		call = restore_try_target(plan, inquiry->verb, &source, bytes_of(NULL, 0), inquiry->why[position]);
+	plan->answered[position] = call != NULL ? target->id : 0;
+	return call;
+}
+
+void restore_inquiry_end(struct restore_inquiry *inquiry)
+{
+	for (uint32_t i = 0; i < BACKUP_TARGETS_MAX; i++)
+		if (inquiry->calls[i] != NULL)
+			dom_call_free(inquiry->calls[i]);
 }
 
 int restore_fail_target(const struct restore_plan *plan, const char *target, const char *why)
@@ -194,19 +270,15 @@ static void take_record(struct choice *choice, uint8_t kind, struct unpacker *un
 }
 
 /* A target that cannot be read is no failure yet: `unread` gets the cause. */
-static int list_target(struct choice *choice, const struct backup_target *target, char unread[RESTORE_CAUSE_MAX])
+static int list_target(struct choice *choice, struct restore_inquiry *inquiry, uint32_t position)
 {
-	struct restore_source source = { 0 };
+	dom_call *call = restore_inquiry_take(choice->plan, inquiry, position);
+	const char *why = inquiry->why[position];
 	struct unpacker unpacker;
-	char why[RESTORE_CAUSE_MAX];
 
-	snprintf(source.target, sizeof(source.target), "%s", target->name);
-	dom_call *call =
-		restore_can_do_without(choice->plan, target)
-			? restore_try_stranded_target(choice->plan, RESTORE_VERB_POINTS, &source, why)
-			: restore_try_target(choice->plan, RESTORE_VERB_POINTS, &source, bytes_of(NULL, 0), why);
 	if (call == NULL) {
-		snprintf(unread, RESTORE_CAUSE_MAX, "%s", why[0] != '\0' ? why : "no cause was given");
+		snprintf(
+			choice->unread[position], RESTORE_CAUSE_MAX, "%s", why[0] != '\0' ? why : "no cause was given");
 		return EXIT_OK;
 	}
 	const struct bytes content = restore_answer_of(call);
@@ -332,12 +404,46 @@ static void drop_stranded_points(struct choice *choice)
 	choice->count = kept;
 }
 
+/* Whether the command selects the target, and no earlier listing has given up on it. */
+static bool wants_listing(const struct choice *choice, uint32_t position)
+{
+	const struct backup_target *target = &choice->plan->session.map->backup.targets[position];
+
+	return choice->unread[position][0] == '\0' &&
+	       (choice->target != NULL ? strcmp(choice->target, target->name) == 0
+				       : !inventory_is_irrelevant(&choice->plan->session, target));
+}
+
+/* Unless the command `selects` a part of the backups, it stops at the first needed target that cannot be read. */
+static int list_targets(struct choice *choice, bool selects)
+{
+	const struct restore_plan *plan = choice->plan;
+	const struct backup_state *state = &plan->session.map->backup;
+	struct restore_inquiry inquiry = { .verb = RESTORE_VERB_POINTS };
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; i < state->target_count; i++) {
+		if (wants_listing(choice, i) && is_not_worth_asking(plan, &state->targets[i]))
+			snprintf(choice->unread[i], RESTORE_CAUSE_MAX, "the nodes near it are unavailable");
+		inquiry.brief[i] = wants_listing(choice, i) && restore_can_do_without(plan, &state->targets[i]);
+	}
+	restore_inquiry_begin(plan, &inquiry);
+	for (uint32_t i = 0; code == EXIT_OK && i < state->target_count; i++) {
+		if (!wants_listing(choice, i))
+			continue;
+		code = list_target(choice, &inquiry, i);
+		if (choice->unread[i][0] != '\0' && !selects && !restore_can_do_without(plan, &state->targets[i]))
+			break;
+	}
+	restore_inquiry_end(&inquiry);
+	return code;
+}
+
 int choice_list_points(struct choice *choice)
 {
 	const struct backup_state *state = &choice->plan->session.map->backup;
 	const bool selects = choice->tolerant || flag_given(choice->invocation, "policy") ||
 			     choice->plan->request.selection.scope != RESTORE_ALL;
-	int code = EXIT_OK;
 
 	if (state->target_count == 0 ||
 		(choice->target != NULL && backup_target_by_name(state, choice->target) == NULL))
@@ -345,20 +451,8 @@ int choice_list_points(struct choice *choice)
 			"register it with `domctl backup target add`", "%s",
 			choice->target != NULL ? choice->target : "this cluster has no targets");
 	choice->count = choice->timeline.reach_count = choice->timeline.doubt_count = 0;
-	for (uint32_t i = 0; code == EXIT_OK && i < state->target_count; i++) {
-		const struct backup_target *target = &state->targets[i];
+	int code = list_targets(choice, selects);
 
-		if (choice->unread[i][0] != '\0' ||
-			(choice->target != NULL ? strcmp(choice->target, target->name) != 0
-						: inventory_is_irrelevant(&choice->plan->session, target)))
-			continue;
-		if (is_not_worth_asking(choice->plan, target))
-			snprintf(choice->unread[i], RESTORE_CAUSE_MAX, "the nodes near it are unavailable");
-		else
-			code = list_target(choice, target, choice->unread[i]);
-		if (choice->unread[i][0] != '\0' && !selects && !restore_can_do_without(choice->plan, target))
-			break;
-	}
 	drop_stranded_points(choice);
 	for (uint32_t i = 0; code == EXIT_OK && i < state->target_count; i++) {
 		if (choice->unread[i][0] != '\0' &&

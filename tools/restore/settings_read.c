@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "tools/restore/settings.h"
+#include "tools/backup/inventory.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/signing.h"
 
@@ -82,18 +83,13 @@ static bool is_source(const struct restore_plan *plan, const char *target)
 	return false;
 }
 
-static int read_target(struct reading *reading, const struct restore_source *source, struct cluster_map **newest)
+/* Frees `call`, the target's answer. If that is NULL, `why` has the cause. */
+static int read_target(struct reading *reading, const struct restore_source *source, dom_call *call, const char *why,
+	struct cluster_map **newest)
 {
-	const struct restore_plan *plan = reading->plan;
-	const struct backup_target *target = backup_target_by_name(&plan->session.map->backup, source->target);
-	const bool needed = is_source(plan, source->target);
 	struct settings_record record;
-	char why[RESTORE_CAUSE_MAX];
-	dom_call *call = !needed && availability_strands(&plan->availability, target) != NULL
-				 ? restore_try_stranded_target(plan, SETTINGS_VERB_READ, source, why)
-				 : restore_try_target(plan, SETTINGS_VERB_READ, source, bytes_of(NULL, 0), why);
 
-	if (call == NULL && !needed) {
+	if (call == NULL && !is_source(reading->plan, source->target)) {
 		fprintf(stderr, "warning: target %s may have later revocations, but cannot be read: %s\n",
 			source->target, why);
 		return EXIT_OK;
@@ -115,6 +111,31 @@ static int read_target(struct reading *reading, const struct restore_source *sou
 		free(map);
 	reading->found |= code == EXIT_OK && record.map.size > 0;
 	dom_call_free(call);
+	return code;
+}
+
+static int read_targets(struct reading *reading, const uint8_t cluster[16], struct cluster_map **newest)
+{
+	struct restore_plan *plan = reading->plan;
+	const struct backup_state *state = &plan->session.map->backup;
+	struct restore_inquiry inquiry = { .verb = SETTINGS_VERB_READ };
+	int code = EXIT_OK;
+
+	memcpy(inquiry.source.cluster, cluster, sizeof(inquiry.source.cluster));
+	for (uint32_t i = 0; i < state->target_count; i++)
+		inquiry.brief[i] = inventory_selects_target(&plan->session, &state->targets[i]) &&
+				   !is_source(plan, state->targets[i].name) &&
+				   availability_strands(&plan->availability, &state->targets[i]) != NULL;
+	restore_inquiry_begin(plan, &inquiry);
+	for (uint32_t i = 0; code == EXIT_OK && i < state->target_count; i++) {
+		struct restore_source source = inquiry.source;
+
+		memcpy(source.target, state->targets[i].name, sizeof(source.target));
+		if (inventory_selects_target(&plan->session, &state->targets[i]))
+			code = read_target(
+				reading, &source, restore_inquiry_take(plan, &inquiry, i), inquiry.why[i], newest);
+	}
+	restore_inquiry_end(&inquiry);
 	return code;
 }
 
@@ -149,28 +170,19 @@ static int check_signature(const struct reading *reading, const struct cluster_m
 static int read_cluster(struct reading *reading, const uint8_t cluster[16], struct cluster_map **newest)
 {
 	const struct restore_plan *plan = reading->plan;
-	const struct backup_state *state = &plan->session.map->backup;
-	const char *only = flag_text(plan->session.invocation, "target");
-	struct restore_source source = { 0 };
-	int code = EXIT_OK;
 
 	*newest = NULL;
 	reading->found = false;
 	reading->proven_sequence = 0;
-	memcpy(source.cluster, cluster, sizeof(source.cluster));
-	if (memcmp(cluster, plan->rules->cluster, sizeof(source.cluster)) == 0) {
+	if (memcmp(cluster, plan->rules->cluster, sizeof(plan->rules->cluster)) == 0) {
 		struct cluster_map *map = new_map();
 		const bool copied = cluster_map_copy(plan->rules, map);
 
 		assert(copied);
 		take_map(reading, map, newest);
 	}
-	for (uint32_t i = 0; code == EXIT_OK && nodes_read_settings(plan->session.map) && i < state->target_count;
-		i++) {
-		memcpy(source.target, state->targets[i].name, sizeof(source.target));
-		if (only == NULL || strcmp(only, source.target) == 0)
-			code = read_target(reading, &source, newest);
-	}
+	const int code = nodes_read_settings(plan->session.map) ? read_targets(reading, cluster, newest) : EXIT_OK;
+
 	return code == EXIT_OK && *newest != NULL ? check_signature(reading, *newest) : code;
 }
 

@@ -19,7 +19,8 @@ static void add_flag(struct invocation *invocation, const char *name, const char
 	invocation->given[invocation->given_count++].value = value;
 }
 
-/* `domctl NOUN VERB --wait`. The result is valid until the next call. */
+/* `domctl NOUN VERB --wait`. The result is valid until the next call. It has no --timeout: that of
+ * `cluster restore` limits the wait for the nodes, and would here apply to every request. */
 static struct invocation *command_line(const struct recovery *recovery, const char *noun, const char *verb)
 {
 	static struct invocation invocation;
