@@ -153,6 +153,9 @@ unsigned policy_lead_rank(const struct policy *policy, const struct site *site);
  * forbids. The flaw names the field. */
 bool policy_tightens(const struct policy *inner, const struct policy *outer, const struct site *sites,
 	unsigned site_count, struct flaw *flaw);
+/* The same, but only for the nodes that may store the data. */
+bool policy_stores_within(
+	const struct policy *inner, const struct policy *outer, const struct site *sites, unsigned site_count);
 
 /* The quorum rule of this policy and the area bits of a member there. */
 struct quorum_rule policy_quorum_rule(const struct policy *policy);

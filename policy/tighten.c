@@ -152,15 +152,28 @@ static bool fields_as_strict(const struct comparison *comparison)
 	return true;
 }
 
+static bool places_within(const struct comparison *comparison)
+{
+	return sites_allow_no_more(comparison, "store_in", policy_may_store) && never_kept(comparison) &&
+	       texts_within(comparison, "store_in", &comparison->inner->store_in, &comparison->outer->store_in,
+		       policy_may_store);
+}
+
+bool policy_stores_within(
+	const struct policy *inner, const struct policy *outer, const struct site *sites, unsigned site_count)
+{
+	const struct comparison comparison = { inner, outer, sites, site_count, &(struct flaw){ 0 } };
+
+	return places_within(&comparison) && (inner->encrypted || !outer->encrypted);
+}
+
 bool policy_tightens(const struct policy *inner, const struct policy *outer, const struct site *sites,
 	unsigned site_count, struct flaw *flaw)
 {
 	assert(sites || site_count == 0);
 	*flaw = (struct flaw){ 0 };
 	struct comparison comparison = { inner, outer, sites, site_count, flaw };
-	if (!sites_allow_no_more(&comparison, "store_in", policy_may_store) || !never_kept(&comparison))
-		return false;
-	if (!texts_within(&comparison, "store_in", &inner->store_in, &outer->store_in, policy_may_store))
+	if (!places_within(&comparison))
 		return false;
 	if (!witnesses_within(&comparison))
 		return false;

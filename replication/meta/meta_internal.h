@@ -156,7 +156,17 @@ struct placement meta_shard_placement(
 	const struct cluster_map *map, const struct policy *policy, const struct map_shard *current);
 /* What its first members are born with, whom `replicas` names. */
 void meta_shard_birth(const struct cluster_map *map, const struct policy *policy, struct map_shard *shard);
-uint64_t meta_policy_busy(const struct cluster_map *map, uint64_t policy); /* Blocking operation's id, or 0. */
+/* The policy of that name as the change would leave it, or NULL. */
+const struct policy *meta_policy_after(const struct cluster_map *map, const struct change *change, const char *name);
+
+/* meta_busy.c. An operation that moves the policy's keys, or moves a shard of it and cannot be redirected; or 0. */
+uint64_t meta_policy_busy(const struct cluster_map *map, uint64_t policy);
+/* Whether the running operations let `next`, which is part of the change, replace the policy of its name. */
+bool meta_policy_may_change(const struct cluster_map *map, const struct change *change, const struct policy *next,
+	struct meta_result *result);
+/* A suffix for the fix of a change that `operation` blocks. Empty unless the autopilot may start more of its kind. */
+const char *meta_autopilot_hint(const struct cluster_map *map, uint64_t operation);
+
 bool meta_policies_supported(const struct cluster_map *map, const struct change *change, struct meta_result *result);
 /* The operation's binding is no longer pending: it is what was to come, or (failed) what it was. */
 void meta_binding_settle(struct cluster_map *map, const struct map_operation *operation, bool failed);

@@ -52,12 +52,17 @@ static const struct change_binding *mark_of(const struct trial *trial, const str
 	return &trial->change->bindings[at];
 }
 
+const struct policy *meta_policy_after(const struct cluster_map *map, const struct change *change, const char *name)
+{
+	for (uint32_t i = 0; i < change->policy_count; i++)
+		if (strcmp(change->policies[i].name, name) == 0)
+			return &change->policies[i];
+	return map_policy_by_name(map, name);
+}
+
 static const struct policy *policy_then_by_name(const struct trial *trial, const char *name)
 {
-	for (uint32_t i = 0; i < trial->change->policy_count; i++)
-		if (strcmp(trial->change->policies[i].name, name) == 0)
-			return &trial->change->policies[i];
-	return map_policy_by_name(trial->map, name);
+	return meta_policy_after(trial->map, trial->change, name);
 }
 
 static const struct policy *policy_then(const struct trial *trial, uint64_t id)
@@ -127,30 +132,6 @@ static struct homes homes_then(const struct trial *trial, const struct map_bindi
 
 /* --- policies ------------------------------------------------------------------------------------------- */
 
-/* The operation that takes keys of the policy's elsewhere, or brings it some, or takes them from one of its shards to
- * another, or moves one that cannot go elsewhere now; 0: none. */
-uint64_t meta_policy_busy(const struct cluster_map *map, uint64_t policy)
-{
-	uint32_t count;
-	const struct map_shard *shards = meta_shards_of(map, policy, &count);
-	for (uint32_t i = 0; i < count; i++)
-		if (shards[i].operation != 0 && !meta_shard_turns(&shards[i]))
-			return shards[i].operation;
-	for (uint32_t i = 0; i < map->operation_count; i++) {
-		const struct map_operation *operation = &map->operations[i];
-		if (!operation_moves_keys(operation->kind) || operation->state != OPERATION_RUNNING)
-			continue;
-		bool concerned = operation->policy == policy || operation->binding_policy == policy;
-		for (unsigned j = 0; j < operation->source_count; j++)
-			concerned |= operation->sources[j] == policy;
-		for (unsigned j = 0; j < operation->target_count; j++)
-			concerned |= operation->targets[j] == policy;
-		if (concerned)
-			return operation->id;
-	}
-	return 0;
-}
-
 /* Whether the policy can be met by the nodes there are, whatever they carry already. */
 static bool place_anywhere(
 	const struct cluster_map *map, const struct policy *policy, struct placement *placement, struct flaw *flaw)
@@ -209,16 +190,6 @@ bool meta_policies_supported(const struct cluster_map *map, const struct change 
 			return meta_refuse_flaw(result, STATUS_UNSUPPORTED, policy->line);
 	}
 	return true;
-}
-
-/* A suffix for the fix of a change that `operation` blocks. Empty unless the autopilot may start more of its kind. */
-static const char *autopilot_hint(const struct cluster_map *map, uint64_t operation)
-{
-	const struct map_operation *blocking = map_operation_find(map, operation);
-	if (!map_feature(map, FEATURE_AUTOPILOT) || map->controller.paused || !blocking ||
-		!operation_of_range(blocking->kind))
-		return "";
-	return "; to keep the autopilot from starting more splits or merges: domctl autopilot pause";
 }
 
 /* What a change adds to the map. */
@@ -283,13 +254,8 @@ static bool judge_policy(const struct trial *trial, uint32_t at, struct growth *
 		!meta_policy_fits_beside_dead(trial->map, policy) &&
 		(!meta_policy_placeable(trial->map, policy, result) || !judge_witnesses(trial, policy)))
 		return false;
-	const uint64_t busy = now ? meta_policy_busy(trial->map, now->id) : 0;
-	if (busy != 0)
-		return meta_refuse(result, STATUS_CONFLICT, policy->line,
-			TEXTS("operation ", meta_number(busy).text, " on policy ", policy->name, " is still running"),
-			TEXTS("wait until it is done: domctl operation wait ", meta_number(busy).text,
-				"; or cancel it: domctl operation cancel ", meta_number(busy).text,
-				autopilot_hint(trial->map, busy)));
+	if (now && !meta_policy_may_change(trial->map, change, policy, result))
+		return false;
 	fresh->policies += now == NULL;
 	fresh->shards += now == NULL ? policy_shards(policy) : 0;
 	*moving += now != NULL;
@@ -1026,7 +992,7 @@ static bool judge_ranges(const struct trial *trial)
 					" is splitting or merging a shard that keys of ", name_of(binding).text,
 					" may be in"),
 				TEXTS("wait until it is done: domctl operation wait ", meta_number(operation->id).text,
-					autopilot_hint(trial->map, operation->id)));
+					meta_autopilot_hint(trial->map, operation->id)));
 	}
 	return true;
 }

@@ -136,10 +136,7 @@ bool meta_subjects_supported(const struct cluster_map *map, const struct change 
 
 static bool policy_exists(const struct cluster_map *map, const struct change *change, const char *name)
 {
-	for (uint32_t i = 0; i < change->policy_count; i++)
-		if (strcmp(change->policies[i].name, name) == 0)
-			return true;
-	return map_policy_by_name(map, name) != NULL;
+	return meta_policy_after(map, change, name) != NULL;
 }
 
 static bool validate_form(const struct cluster_map *map, const struct change *change, const struct change_binding *from,

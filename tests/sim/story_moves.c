@@ -12,6 +12,7 @@
 #include "tests/sim/drains.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"
+#include "tests/sim/load.h"
 
 static void five_quiet(struct world_knobs *knobs)
 {
@@ -396,6 +397,81 @@ static void play_overtaken(struct world *world)
 	story_whole_again(world);
 }
 
+static void evicting(struct world_knobs *knobs)
+{
+	overtaking(knobs);
+	knobs->bindings = true;
+}
+
+static void apply_other(struct world *world, bool eu_only)
+{
+	static struct policy policy;
+	static struct change change = { .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 };
+
+	found_policy_world(&policy, eu_only, 3, 0, world->knobs.local_reads);
+	strcpy(policy.name, "other");
+	if (found_change(world, &change, 20 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(world, "the policy is not changed: %s", found_detail());
+}
+
+static void bind_prefix(struct world *world, const char *prefix, const char *policy)
+{
+	static struct change_binding binding;
+	static struct change change = { .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 };
+
+	binding.prefix_size = (uint16_t)strlen(prefix);
+	memcpy(binding.prefix, prefix, binding.prefix_size);
+	strcpy(binding.policy, policy);
+	if (found_change(world, &change, 20 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(world, "%s is not bound to %s: %s", prefix, policy, found_detail());
+}
+
+static bool no_keys_move(const struct world *world, const struct overtaken *at)
+{
+	const struct cluster_map *map = node_map(world->nodes[at->meta].node);
+
+	for (uint32_t i = 0; i < map->operation_count; i++)
+		if (map->operations[i].state == OPERATION_RUNNING && operation_moves_keys(map->operations[i].kind))
+			return false;
+	return true;
+}
+
+/* A shard stalls because one voter is down and another is evicted. A cancelled move of keys then waits for that shard,
+ * and must not block the rollback that lets both continue. */
+static void play_evicted(struct world *world)
+{
+	unsigned slots[3]; /* In different regions, and none votes in meta. The last is outside the EU. */
+	struct overtaken at = { 0 };
+	char key[64];
+
+	story_wait_ms(world, 3000);
+	at.meta = (unsigned)story_leader_slot_of(world, META_GROUP);
+	const struct cluster_map *map = node_map(world->nodes[at.meta].node);
+
+	for (unsigned i = 0; i < 3; i++)
+		slots[i] = map_node_find(map, world->nodes[i].id)->meta_voter ? i + 4 : i;
+	load_key_text(world, 0, key);
+	at.shard = map_shard_of(map, map_policy_by_name(map, "other")->id, bytes_text(key))->id;
+	place_on(world, at.shard, slots[0], slots[1], slots[2]);
+	await(world, &at, "it is not placed", nothing_moves);
+	at.leader = slots[0];
+	story_name_leader(world, at.shard, world->nodes[at.leader].id);
+	await(world, &at, "the named node does not lead", leads_it);
+
+	story_kill(world, slots[1], false);
+	apply_other(world, true);
+	story_wait_ms(world, 2000);
+	bind_prefix(world, key, "other");
+	story_wait_ms(world, prng_below(&world->faults, 2000));
+	cancel_key_moves(world);
+	story_wait_ms(world, 3000);
+	if (no_keys_move(world, &at))
+		world_fail(world, "the cancelled move does not wait for the shard: the run does not count");
+	apply_other(world, false);
+	await(world, &at, "the cancelled move does not end after a rollback", no_keys_move);
+	story_start(world, slots[1]);
+}
+
 static void far_apart(struct world_knobs *knobs)
 {
 	story_calm(knobs);
@@ -461,6 +537,8 @@ static const struct scenario scenarios[] = {
 		play_cancelled },
 	{ "overtaken", "a move is cancelled, and who leads the shard then has heard of the move only", overtaking,
 		play_overtaken },
+	{ "evicted", "a cancelled move of keys waits for a shard that needs its evicted voter", evicting,
+		play_evicted },
 	{ "busy-move", "a replica and then leadership move while hundreds of entries are in flight", far_apart,
 		play_busy_move },
 };

@@ -211,6 +211,66 @@ static void test_a_new_feed_repeats_the_handover(void **state)
 	free(map);
 }
 
+static enum status set_places(struct cluster_map *map, const char *name, const char *store_in)
+{
+	struct policy policy = policy_of(name, store_in, 2, SPREAD_NODE);
+
+	return apply_rules(map, &policy, 1, NULL, 0).status;
+}
+
+/* A move of x/ that has left keys of "keeper", which allows the EU, in "holder", which allows only Germany. */
+static uint64_t leave_leftovers(struct cluster_map *map, enum operation_phase phase)
+{
+	const bool switches = phase == PHASE_PURGE;
+
+	assert_int_equal(set_places(map, "keeper", "eu"), STATUS_OK);
+	assert_int_equal(set_places(map, "holder", "eu/de"), STATUS_OK);
+	assert_int_equal(set_binding(map, binding_of("x/", switches ? "holder" : "keeper")).status, STATUS_OK);
+	const uint64_t id = set_binding(map, binding_of("x/", switches ? "keeper" : "holder")).id;
+
+	finish_stage(map, id, STAGE_STREAM, 1);
+	assert_int_equal(set_places(map, "holder", "eu"), STATUS_CONFLICT);
+	assert_int_equal(set_places(map, "keeper", "*"), STATUS_CONFLICT);
+	if (switches)
+		finish_stage(map, id, STAGE_HANDOVER, 1);
+	else
+		apply(map, &(struct change){ .kind = CHANGE_CANCEL, .cancelled_operation = id });
+	assert_int_equal(map_operation_find(map, id)->phase, phase);
+	return id;
+}
+
+static void test_leftovers_allow_only_a_widening_within_their_policy(void **state)
+{
+	(void)state;
+	for (enum operation_phase phase = PHASE_PURGE; phase <= PHASE_ABORT; phase++) {
+		struct cluster_map *map = cluster();
+		const uint64_t id = leave_leftovers(map, phase);
+		struct policy both[] = { policy_of("holder", "*", 2, SPREAD_NODE),
+			policy_of("keeper", "*", 2, SPREAD_NODE) };
+
+		assert_int_equal(set_places(map, "holder", "*"), STATUS_CONFLICT);
+		assert_int_equal(set_places(map, "holder", "eu"), STATUS_OK);
+		assert_int_equal(set_places(map, "holder", "eu/de"), STATUS_CONFLICT);
+		assert_int_equal(set_places(map, "keeper", "eu/se"), STATUS_CONFLICT);
+		assert_int_equal(apply_rules(map, both, 2, NULL, 0).status, STATUS_OK);
+		finish_phase(map, id, phase);
+		assert_int_equal(set_places(map, "holder", "us"), STATUS_OK);
+		free(map);
+	}
+}
+
+static void test_leftovers_block_every_change_at_level_3(void **state)
+{
+	(void)state;
+	struct cluster_map *map = cluster();
+
+	map->feature_level = FEATURE_CHANGE_IN_PURGE - 1;
+	leave_leftovers(map, PHASE_ABORT);
+	assert_int_equal(set_places(map, "holder", "eu"), STATUS_CONFLICT);
+	assert_int_equal(set_places(map, "keeper", "*"), STATUS_CONFLICT);
+	free(map);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -223,6 +283,8 @@ int main(void)
 		cmocka_unit_test(test_an_outer_prefix_waits_without_fences),
 		cmocka_unit_test(test_a_merge_switches_after_the_handover),
 		cmocka_unit_test(test_a_new_feed_repeats_the_handover),
+		cmocka_unit_test(test_leftovers_allow_only_a_widening_within_their_policy),
+		cmocka_unit_test(test_leftovers_block_every_change_at_level_3),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
