@@ -30,6 +30,14 @@ static void place_apart(struct policy *policy, unsigned number)
 	policy->survive = SURVIVE_NODE;
 }
 
+static bool has_pending_binding(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->binding_count; i++)
+		if (map->bindings[i].subject != SUBJECT_NONE && map->bindings[i].pending_operation != 0)
+			return true;
+	return false;
+}
+
 static bool init(struct rig *rig, struct world *world, bool apart)
 {
 	static const enum subject_kind kinds[] = { SUBJECT_BY_SEGMENT, SUBJECT_BY_TAG, SUBJECT_BY_KEY };
@@ -64,6 +72,10 @@ static bool init(struct rig *rig, struct world *world, bool apart)
 		return false;
 	}
 	story_wait_ms(world, 4000);
+	for (unsigned i = 0; i < 100 && has_pending_binding(world_newest_map(world)); i++)
+		story_wait_ms(world, 100);
+	if (has_pending_binding(world_newest_map(world)))
+		world_fail(world, "the subject bindings do not come into force");
 	for (unsigned i = 0; i < RIG_POLICIES; i++)
 		rig->policies[i] = map_policy_by_name(world_newest_map(world), policy_names[i])->id;
 	return world->failure[0] == '\0';
