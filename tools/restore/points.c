@@ -214,6 +214,17 @@ void restore_inquiry_end(struct restore_inquiry *inquiry)
 			dom_call_free(inquiry->calls[i]);
 }
 
+static const char *stranded_advice(const struct restore_plan *plan, const struct backup_target *target)
+{
+	if (!flag_given(plan->session.invocation, "policy"))
+		return "wait for that region, or select the policies of other regions with --policy";
+	if (!restore_can_do_without(plan, target)) /* It has had the full time already. */
+		return "run the command again once that region is back, or accept what another target has with "
+		       "`--target NAME --to latest`";
+	return "run the command again once that region is back, wait longer with --timeout, "
+	       "or accept what another target has with `--target NAME --to latest`";
+}
+
 int restore_fail_target(const struct restore_plan *plan, const char *target, const char *why)
 {
 	const struct backup_target *listed = backup_target_by_name(&plan->session.map->backup, target);
@@ -222,12 +233,8 @@ int restore_fail_target(const struct restore_plan *plan, const char *target, con
 
 	snprintf(what, sizeof(what), "cannot read backup target %s", target);
 	if (down != NULL)
-		return fail(plan->session.invocation, "DOM-B020", what,
-			flag_given(plan->session.invocation, "policy")
-				? "run the command again once that region is back, wait longer with --timeout, "
-				  "or accept what another target has with `--target NAME --to latest`"
-				: "wait for that region, or select the policies of other regions with --policy",
-			"%s; %s", why, availability_describe(&plan->availability, down, outage));
+		return fail(plan->session.invocation, "DOM-B020", what, stranded_advice(plan, listed), "%s; %s", why,
+			availability_describe(&plan->availability, down, outage));
 	return fail(plan->session.invocation, "DOM-B020", what,
 		flag_given(plan->session.invocation, "target") ? "repair the target, or name another one"
 							       : "repair the target, or choose another with --target",
