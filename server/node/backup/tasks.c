@@ -27,7 +27,11 @@
 /* How long a prune waits for its claim, and how long it uses the claim without contact with meta. */
 #define CLAIM_NS (RESTORE_SILENT_S / 2 * HOLD_NS)
 
-enum { TASKS_MAX = 32, RUNNING_PER_TARGET_MAX = TASKS_MAX / 2 };
+enum {
+	RUNNING_PER_TARGET_MAX = 16,
+	RUNNING_SHARED_MAX = 32, /* Beyond that, only a target without a running task gets one. */
+	TASKS_MAX = RUNNING_SHARED_MAX + BACKUP_TARGETS_MAX,
+};
 enum task_state { TASK_AWAITS_KEY, TASK_AWAITS_CLAIM, TASK_RUNNING, TASK_ENDED };
 
 struct task {
@@ -281,14 +285,17 @@ static void try_start(struct task *task, struct bytes encoded_secrets)
 /* A task keeps its slot for as long as its target hangs. */
 static bool target_has_room(const struct node *node, const char *target)
 {
-	unsigned running = 0;
+	unsigned running = 0, own = 0;
 
 	for (unsigned i = 0; i < TASKS_MAX; i++) {
 		const struct task *task = backup_tasks_state(node)->slots[i];
 
-		running += task && task->state == TASK_RUNNING && strcmp(task->work.request.target, target) == 0;
+		if (!task || task->state != TASK_RUNNING)
+			continue;
+		running++;
+		own += strcmp(task->work.request.target, target) == 0;
 	}
-	return running < RUNNING_PER_TARGET_MAX;
+	return own == 0 || (own < RUNNING_PER_TARGET_MAX && running < RUNNING_SHARED_MAX);
 }
 
 static struct task *task_new(struct node *node, const struct backup_task *request)
