@@ -253,7 +253,8 @@ static void proposals_refused(struct driver *driver, uint32_t count, enum status
 }
 
 /* Proposals wait through a handover and an election, which the same replica may win. What it decided in its former
- * term must not enter the log now: services start again from the state at the new term's first entry. */
+ * term must not enter the log now: services start again from the state at the new term's first entry.
+ * This refuses the queued proposals. Those parked on a lock are refused when they resume (txn/intents_wait.c). */
 void driver_refuse_former_proposals(struct driver *driver)
 {
 	struct proposals *proposals = &driver->proposals;

@@ -63,6 +63,7 @@ struct intent_table {
 
 struct lock_waiter {
 	struct proposal write; /* Without a body for a read. */
+	uint64_t term;	       /* Term of the entry that met the lock; 0 for a read or a held write. */
 	uint64_t key_hash, until_ns;
 	bool held; /* It has not been proposed, and waits for the owner's holds_write() instead of a lock. */
 	uint64_t held_since_ns;

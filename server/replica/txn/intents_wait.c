@@ -84,6 +84,7 @@ bool intents_park(struct driver *driver, const struct waiter *waiter, const stru
 						    .token = waiter->token,
 						    .doubtful = waiter->doubtful,
 						    .leader_only = change->entry.origin == 0 },
+		.term = change->entry.term,
 		.key_hash = change->entry.key_hash,
 		.until_ns = driver_now_ns(driver) + (uint64_t)LOCK_WAIT_MS * 1000000 };
 
@@ -122,6 +123,13 @@ static void refuse(struct driver *driver, const struct lock_waiter *waiter, enum
 	buffer_unref(waiter->write.body);
 }
 
+/* Whether the write was decided before this leader's election. See driver_refuse_former_proposals(). */
+static bool is_from_former_term(const struct driver *driver, const struct lock_waiter *waiter)
+{
+	return waiter->write.leader_only && driver_is_raft_leader(driver) &&
+	       waiter->term != group_status(driver_group(driver), driver_now_ns(driver)).term;
+}
+
 /* False: it has to go on waiting. A read checks for itself, and asks to wait again. */
 static bool resume(struct driver *driver, const struct lock_waiter *waiter)
 {
@@ -137,6 +145,10 @@ static bool resume(struct driver *driver, const struct lock_waiter *waiter)
 	if (driver_has_applied(driver, &command, &outcome)) {
 		driver_tell(driver, waiter->write.token, &outcome);
 		buffer_unref(waiter->write.body);
+		return true;
+	}
+	if (is_from_former_term(driver, waiter)) {
+		refuse(driver, waiter, STATUS_NOT_LEADER);
 		return true;
 	}
 	const struct entry entry = {

@@ -294,6 +294,32 @@ static void test_writes_wait_for_locks(void **state)
 	assert_true(version_of("a") > version);
 }
 
+static void transfer_to(uint64_t node)
+{
+	driver_transfer(driver_at(leader()), replica_of(node, SLOT_SHARD), cluster.time);
+	for (unsigned steps = 0; steps < STEPS_MAX && !driver_leads(driver_at(node)); steps++)
+		cluster_step(&cluster);
+	assert_int_equal(leader(), node);
+}
+
+static void test_a_proposal_parked_in_a_former_term_is_refused(void **state)
+{
+	(void)state;
+	const struct txn_step step = attempt(1);
+	const uint64_t version = prepare(step, TXN(putting("a", "1"), putting("b", "1")));
+	const uint64_t first = leader(), second = follower();
+	const uint64_t own = waiting(first, put("a", "2"));
+	const uint64_t forwarded = waiting(second, by(put("b", "2"), 2, 1, false));
+
+	transfer_to(second);
+	transfer_to(first);
+	assert_false(cluster.answers[own].done);
+	resolve(step, version);
+	assert_int_equal(await(&cluster, own)->outcome.status, STATUS_NOT_LEADER);
+	assert_int_equal(await(&cluster, forwarded)->outcome.status, STATUS_OK);
+	assert_int_equal(version_of("a"), version);
+}
+
 static bool holding;
 
 static bool holds_write(void *arg, const struct command *command, uint64_t since_ns)
@@ -961,6 +987,7 @@ int main(void)
 		TEST(test_a_piece_is_prepared_only_in_its_listed_shard),
 		TEST(test_a_refused_retry_stops_the_first_copy),
 		TEST(test_writes_wait_for_locks),
+		TEST(test_a_proposal_parked_in_a_former_term_is_refused),
 		TEST(test_waiting_writes_are_bounded),
 		TEST(test_released_writes_do_not_overflow_the_journal),
 		TEST(test_waits_end),
