@@ -376,9 +376,10 @@ DOM_MUST dom_call *dom_alias_delete(dom_client *client, dom_bytes alias, const d
 /* The rows' keys are all of the subject's aliases, sorted; an unknown subject has none. A read of the subject's name.
  */
 DOM_MUST dom_call *dom_alias_list(dom_client *client, dom_bytes subject, const dom_options *options);
-/* The same within a transaction. One that loses an alias ends as dom_alias_set does, and creates no subject. A delete
- * does nothing unless the alias is this subject's. A delete for one subject and a set for another hand the alias over.
- * The TTL of a transaction or policy does not apply to aliases. */
+/* The same within a transaction. One that loses an alias ends as dom_alias_set does, and creates no subject, unless an
+ * earlier attempt locked the alias and was aborted: a new subject may then keep its home. A delete does nothing unless
+ * the alias is this subject's. A delete for one subject and a set for another hand the alias over. The TTL of a
+ * transaction or policy does not apply to aliases. */
 DOM_API void dom_txn_alias_set(dom_txn *txn, dom_bytes alias, dom_bytes subject);
 /* The alias is released at that time, in ms since 1970, unless it is set again; 0: never. Needs feature level 4. */
 DOM_API void dom_txn_alias_set_expiring(dom_txn *txn, dom_bytes alias, dom_bytes subject, int64_t expires_at_ms);
