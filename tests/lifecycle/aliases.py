@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import domicile
 
-from invariants import read_homes
+from invariants import is_in_journals, read_homes
 from model import ABSENT, CANARY_SIZE, Model, Value
 from needs import available, inherited, is_worth_trying, leave_unfinished, requires, to_change_directory
 from outage import Needs
@@ -117,12 +117,16 @@ def race(world: World) -> None:
     read_homes(world)
     alias = Value(rows[winners[0]], text, CANARY_SIZE, "none")
     for subject, (won, retried) in outcomes.items():
+        regions = model.rules.store_in[homes[subject]]
         if won:
             model.note_write(alias.key, alias, retried, "race")
-        elif retried or world.site.cluster.clocks_were_ahead:
+        elif retried:
             # An attempt may have locked the alias and failed later, so no receipt of the winner covers that home.
-            # A home whose versions are ahead logs the attempt and rejects it, and the library repeats it unseen.
             model.allow([alias], homes[subject])
             model.in_doubt[alias.key] |= {alias}
+        elif world.site.cluster.clocks_were_ahead and is_in_journals(world, regions, text):
+            # The home logged an attempt and rejected its time, and the library repeated it unseen.
+            # That attempt had locked the alias, so it may have created the subject.
+            model.rejected_in[alias] = regions
         elif subject in model.homes and subject not in before:
             world.report(Invariant.WHOLE, "the loser of a race for an alias is created", subject)

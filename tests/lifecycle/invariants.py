@@ -42,6 +42,17 @@ def values_in(world: World, data: bytes) -> set[Value]:
     return {world.model.by_canary[canary] for canary in canaries_in(data) if canary in world.model.by_canary}
 
 
+def is_in_journals(world: World, regions: frozenset[str], text: bytes) -> bool:
+    decryptor = world.site.cluster.decryptor
+    for node in world.site.cluster.nodes:
+        if node.region in regions:
+            decryptor.learn_keys(node.directory / "data")
+            for _, data in files_under(node.directory / "data" / "journal"):
+                if text in data or any(text in plain for plain in decryptor.plain_texts(data)):
+                    return True
+    return False
+
+
 def check_file(world: World, node: Node, path: str, data: bytes) -> set[Value]:
     """Returns the values that the file has, in plain text or encrypted."""
     model, cluster = world.model, world.site.cluster
@@ -53,6 +64,8 @@ def check_file(world: World, node: Node, path: str, data: bytes) -> set[Value]:
     for value in values.union(*(values_in(world, text) for text in cluster.decryptor.plain_texts(data))):
         where = f"{value} is in {path} of {node.label}"
         values.add(value)
+        if area == "journal" and node.region in model.rejected_in.get(value, ()):
+            continue
         if value in model.erased:
             world.report(Invariant.ERASED, f"an erased value is in a file ({area})", where)
         elif node.region not in model.allowed[value]:

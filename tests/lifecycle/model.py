@@ -81,6 +81,8 @@ class Model:
 
     by_canary: dict[bytes, Value] = field(default_factory=dict)
     allowed: dict[Value, Regions] = field(default_factory=dict)
+    # Regions whose journals may have an alias from another subject's rejected claim, which its receipts do not cover.
+    rejected_in: dict[Value, Regions] = field(default_factory=dict)
     stored_under: dict[Value, set[str]] = field(default_factory=dict)
     # Each set of regions that an operator's rules have given a key.
     placements: dict[str, set[Regions]] = field(default_factory=lambda: {key: set() for key in ROWS})
