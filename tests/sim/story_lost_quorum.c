@@ -274,13 +274,14 @@ static void play_emptied(struct world *world)
 	if ((operator_plan(world, &meta) == STATUS_OK && !operator_recover(world, &meta)) ||
 		!operator_recover(world, &shards))
 		return;
-	story_wait_ms(world, 10000);
+	story_wait_ms(world, 20000); /* Leadership moves to the best region after 10 s. */
 	const int leader = story_leader_slot_of(world, cast.group);
 	const struct message_request get = {
 		.operation = OPERATION_GET, .level = READ_SESSION, .session_index = lost.index
 	};
-	if (leader < 0 || probe(world, (unsigned)leader, get).status != STATUS_NOT_FOUND) {
-		world_fail(world, "the emptied shard does not answer an old session");
+	const enum status status = leader < 0 ? STATUS_NOT_LEADER : probe(world, (unsigned)leader, get).status;
+	if (status != STATUS_NOT_FOUND) {
+		world_fail(world, "the emptied shard answers an old session with %s", status_name(status));
 		return;
 	}
 	const struct message_reply written = write_probe(world, (unsigned)leader, OPERATION_PUT);
