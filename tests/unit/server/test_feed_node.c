@@ -705,11 +705,23 @@ static void test_marks_are_limited_to_the_time_of_a_known_map(void **state)
 	assert_true(feed_mark_limit(server->node) > known);
 }
 
+/* The rows of earlier tests' feeds are dropped in the background, through the log. */
+static bool drops_rows(void)
+{
+	const struct feed_queues *queues = driver_feeds(replica()->driver);
+
+	for (const struct feed_queue *at = queues->at; at < queues->at + queues->count; at++)
+		if (!feed_queue_captures(at) && (at->deleted || !at->emptied))
+			return true;
+	return false;
+}
+
 static void test_an_overtaken_acknowledgement_stays_out_of_the_log(void **state)
 {
 	(void)state;
 	define("overtaken");
 	create();
+	UNTIL(!drops_rows());
 	put("overtaken/a");
 	const struct feed_page page = expect_page(ask(OPERATION_FEED_READ, none), "a");
 	const uint64_t applied = driver_applied(replica()->driver);
