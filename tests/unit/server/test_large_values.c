@@ -492,14 +492,18 @@ static void test_an_erasure_continues_after_a_page_of_uploads(void **state)
 	char key[16];
 
 	(void)state;
-	for (unsigned i = 0; i < 130; i++) { /* A page has 128 rows. */
-		snprintf(key, sizeof(key), "paged/%03u", i);
+	/* A page has 128 rows. They belong to few keys, because the erasure polls for each key. */
+	for (unsigned i = 0; i < 17 * 8; i++) {
+		snprintf(key, sizeof(key), "paged/%03u", i / 8);
 		(void)begin(key, 0);
 	}
 	assert_int_not_equal(internal_rows(key), 0);
 	assert_int_not_equal(outcome(dom_erase(client(), text("paged/"), DOM_ERASE_PREFIX | DOM_ERASE_NO_WAIT, NULL)),
 		DOM_TOO_LARGE);
-	assert_int_equal(internal_rows(key), 0);
+	for (unsigned i = 0; i < 17; i++) {
+		snprintf(key, sizeof(key), "paged/%03u", i);
+		assert_int_equal(internal_rows(key), 0);
+	}
 }
 
 /* Inspections end only when the event loop runs. */
