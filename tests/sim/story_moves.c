@@ -1,6 +1,7 @@
 /* tests/sim/story_moves.c: scenarios (tests/sim/scenarios.h): shards go to other nodes. */
 #include "tests/sim/story.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "policy/map/change.h"
@@ -409,7 +410,7 @@ static void apply_other(struct world *world, bool eu_only)
 	static struct change change = { .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 };
 
 	found_policy_world(&policy, eu_only, 3, 0, world->knobs.local_reads);
-	strcpy(policy.name, "other");
+	snprintf(policy.name, sizeof(policy.name), "other");
 	if (found_change(world, &change, 20 * (uint64_t)WORLD_SECOND) != STATUS_OK)
 		world_fail(world, "the policy is not changed: %s", found_detail());
 }
@@ -421,7 +422,7 @@ static void bind_prefix(struct world *world, const char *prefix, const char *pol
 
 	binding.prefix_size = (uint16_t)strlen(prefix);
 	memcpy(binding.prefix, prefix, binding.prefix_size);
-	strcpy(binding.policy, policy);
+	snprintf(binding.policy, sizeof(binding.policy), "%s", policy);
 	if (found_change(world, &change, 20 * (uint64_t)WORLD_SECOND) != STATUS_OK)
 		world_fail(world, "%s is not bound to %s: %s", prefix, policy, found_detail());
 }
