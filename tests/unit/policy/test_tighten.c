@@ -83,6 +83,23 @@ static void test_tags(void **state)
 	check(made("in", "eu/de", ""), made("out", "cloud=aws", ""), "store_in"); /* a place is in no tag */
 }
 
+static void test_stores_within_compares_places_and_encryption(void **state)
+{
+	(void)state;
+	const struct policy europe = made("europe", "eu", "");
+	struct policy germany = made("germany", "eu/de", ""), encrypted = europe;
+
+	germany.read_from = selectors("*"); /* Readers store nothing. */
+	assert_true(policy_stores_within(&germany, &europe, sites, SITES));
+	assert_false(policy_stores_within(&europe, &germany, sites, SITES));
+
+	/* A node without a key may store only unencrypted policies. */
+	encrypted.encrypted = true;
+	assert_true(policy_stores_within(&encrypted, &europe, sites, SITES));
+	assert_true(policy_stores_within(&encrypted, &encrypted, sites, SITES));
+	assert_false(policy_stores_within(&germany, &encrypted, sites, SITES));
+}
+
 static void test_readers_writers_transit(void **state)
 {
 	(void)state;
@@ -219,6 +236,7 @@ int main(void)
 		cmocka_unit_test(test_store_in),
 		cmocka_unit_test(test_never_in),
 		cmocka_unit_test(test_tags),
+		cmocka_unit_test(test_stores_within_compares_places_and_encryption),
 		cmocka_unit_test(test_readers_writers_transit),
 		cmocka_unit_test(test_witnesses),
 		cmocka_unit_test(test_erase_within),
