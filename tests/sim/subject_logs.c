@@ -191,8 +191,10 @@ static void entry_applied(struct subjects *run, const struct hosted *hosted, str
 	buffer_unref(body);
 }
 
-void subject_logs_observe(struct subjects *run)
+void subject_logs_observe(void *arg)
 {
+	struct subjects *run = arg;
+
 	for (unsigned slot = 0; slot < run->world->node_count; slot++) {
 		const struct world_node *node = &run->world->nodes[slot];
 

@@ -155,15 +155,7 @@ static bool found(struct subjects *run)
 
 static bool run_for(struct subjects *run, uint64_t ns)
 {
-	struct world *world = run->world;
-	const uint64_t end_ns = world->now_ns + ns;
-
-	for (const struct heap_node *next; (next = heap_min(&world->events)) != NULL && next->key <= end_ns;) {
-		if (!world_step(world))
-			return false;
-		subject_logs_observe(run);
-	}
-	return world_run_until(world, end_ns);
+	return world_run_until(run->world, run->world->now_ns + ns);
 }
 
 /* Claims and tombstones expire. */
@@ -272,13 +264,23 @@ static bool run_healthy(struct subjects *run)
 	return run_for(run, MS(HEALTHY_MS)) && settle(run);
 }
 
+/* A request with an unknown outcome can start a job in any of these phases, so the logs are followed through all. */
+static bool run_clients(struct subjects *run)
+{
+	run->world->observer = subject_logs_observe;
+	run->world->observer_arg = run;
+	const bool passed = run_faulty(run) && settle(run) && run_healthy(run) &&
+			    (run->txns == NULL || (txns_finish(run->txns) && settle(run)));
+
+	run->world->observer = NULL;
+	return passed;
+}
+
 static void play(struct subjects *run)
 {
 	struct world *world = run->world;
 
-	if (!found(run) || !run_faulty(run) || !settle(run) || !run_healthy(run))
-		return;
-	if (run->txns != NULL && (!txns_finish(run->txns) || !settle(run)))
+	if (!found(run) || !run_clients(run))
 		return;
 	subject_rows_check(run);
 	feeds_check(world);

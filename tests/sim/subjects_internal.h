@@ -126,7 +126,7 @@ void alias_rows_check(struct subjects *run, const struct stored_alias aliases[AL
 /* subject_logs.c */
 void subject_logs_new(struct subjects *run);
 void subject_logs_free(struct subjects *run);
-void subject_logs_observe(struct subjects *run); /* After every event. */
+void subject_logs_observe(void *arg); /* The world's observer; arg is the struct subjects. */
 struct followed_log *subject_log_of(struct subjects *run, uint64_t group);
 
 /* subject_probes.c */

@@ -116,6 +116,8 @@ bool world_step(struct world *world)
 	copy.fn(world, copy.arg, copy.value, copy.bytes);
 	if (copy.bytes != NULL)
 		buffer_unref(copy.bytes);
+	if (world->observer != NULL && world->failure[0] == '\0')
+		world->observer(world->observer_arg);
 	return world->failure[0] == '\0';
 }
 

@@ -164,6 +164,9 @@ struct world {
 	/* Sees every message that is sent, by nodes and clients. May be NULL. */
 	void (*tap)(void *arg, const struct message *message, struct bytes encoded);
 	void *tap_arg;
+	/* Runs after every event, whichever part of the workload advances the world. May be NULL. */
+	void (*observer)(void *arg);
+	void *observer_arg;
 	struct codec_scratch scratch;
 	struct world_stats stats;
 	uint64_t digest;	       /* folded over every event */
