@@ -18,6 +18,8 @@ COUNTS = ("written", "replaced", "unchanged", "differing", "excluded", "refused"
 ONLY_NEWER_CHANGES = ("after_backup", "incomplete_tail")
 # The archive reaches a moment some seconds later. Until then, and in a gap for ever, `--to` is refused.
 ARCHIVE_WAIT_S = 8
+# `--to latest` keeps policies at one common moment, unless an archive is further behind than this.
+ARCHIVE_LAG_MAX_S = 30
 SECONDS_PER_SLOW_KEY = 4
 
 
@@ -97,6 +99,18 @@ def newest_values(model: Model, key: str, first: int, end: int) -> Values:
     return model.values_between(key, covering[-1], end)
 
 
+def latest_values(model: Model, key: str, first: int, end: int) -> Values:
+    """For a cluster that cannot flush its archives, the common moment may precede a backup of only one policy."""
+    own = [taken for taken in model.backups if first <= taken.moment < end]
+    whole = max((taken.moment for taken in own if taken.policy is None), default=first)
+    values = newest_values(model, key, first, end)
+    if not own or own[-1].moment == whole:
+        return values
+    earliest = model.history[own[-1].moment].time - ARCHIVE_LAG_MAX_S
+    common = max((moment for moment in range(whole, end) if model.history[moment].time <= earliest), default=whole)
+    return values | model.values_between(key, common, end)
+
+
 def choose_source(world: World, source: str, back: int) -> tuple[list[str], dict[str, Values]]:
     """Returns the arguments that select the source, and what it may hold."""
     model = world.model
@@ -108,8 +122,8 @@ def choose_source(world: World, source: str, back: int) -> tuple[list[str], dict
         time = datetime.fromtimestamp(moment.time, timezone.utc).isoformat(timespec="milliseconds")
         return ["--to", time], moment.values
     if source in ("newest", "latest"):
-        return (["--to", "latest"] if source == "latest" else [],
-                {key: newest_values(model, key, first, end) for key in ROWS})
+        values = latest_values if source == "latest" and is_new else newest_values
+        return ["--to", "latest"] if source == "latest" else [], {key: values(model, key, first, end) for key in ROWS}
     choices = [taken for taken in model.backups if taken.policy is None or not is_new] or model.backups
     taken = choices[max(0, len(choices) - 1 - back)]
     return [taken.id], {key: values_in_backup(model, taken, key) for key in ROWS}

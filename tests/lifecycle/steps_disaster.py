@@ -14,7 +14,7 @@ from invariants import check_files, check_restored_bindings, check_whole_value, 
 from model import ABSENT, Source
 from processes import CLUSTER, PLACES, Result
 from rules import KEYS, ROWS, subject_of
-from steps_backup import allow_relocation, flags_asked_for, newest_values, resume_service
+from steps_backup import allow_relocation, flags_asked_for, latest_values, resume_service
 from steps_cluster import ensure_backup
 from steps_data import erase_key, erase_prefix, erase_subject
 from violation import Invariant
@@ -91,7 +91,7 @@ def inherit(world: World) -> Recovery:
         return Recovery({key: site.recovery.values[key] | written[key] for key in ROWS}, site.recovery.policies,
                         site.recovery.rules, site.recovery.consumers)
     own = [taken for taken in model.backups if taken.moment >= model.born]
-    return Recovery({key: newest_values(model, key, model.born, len(model.history)) for key in ROWS},
+    return Recovery({key: latest_values(model, key, model.born, len(model.history)) for key in ROWS},
                     {key: model.policy_of(key) for key in ROWS}, model.rules,
                     {name: consumer for name, consumer in site.consumers.items() if own and name in own[-1].feeds})
 
