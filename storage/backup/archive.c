@@ -7,53 +7,21 @@
 
 #include "base/array.h"
 #include "storage/backup/object_format.h"
+#include "storage/backup/watermark.h"
 
-enum { WATERMARK_VERSION = 1, LOAD_ATTEMPTS = 8 };
+enum { LOAD_ATTEMPTS = 8 };
 #define LOOK_BACK (UINT64_C(600000000) << BACKUP_VERSION_SHIFT) /* Ten minutes of versions. */
 
-enum status backup_watermark_put(struct backup_store *store, const struct backup_key *catalog,
-	const struct backup_salt *salt, const struct backup_stream_id *stream, uint64_t node, uint64_t epoch,
-	const struct backup_rect *idle, size_t count, struct backup_error *error)
-{
-	struct backup_name name = backup_name_watermark(stream, node);
-	struct buffer *content = buffer_new(sizeof(uint32_t) + sizeof(epoch) + count * BACKUP_RECT_SIZE);
-	struct packer packer;
-
-	if (!content)
-		return backup_no_memory(error);
-	pack_init(&packer, content->data, content->size);
-	pack_u32(&packer, WATERMARK_VERSION);
-	pack_u64(&packer, epoch);
-	for (size_t i = 0; i < count; i++) {
-		assert(backup_rect_valid(&idle[i]));
-		backup_rect_encode(&idle[i], &packer);
-	}
-	enum status status = backup_blob_put(store, name.text, catalog, salt, buffer_bytes(content), error);
-
-	buffer_unref(content);
-	return status;
-}
-
-static enum status decode_watermark(
+static enum status add_watermark(
 	struct backup_archive *archive, const char *name, struct bytes content, struct backup_error *error)
 {
-	struct unpacker unpacker;
+	uint64_t epoch;
+	const enum status status =
+		backup_watermark_decode(name, content, &epoch, &archive->idle, &archive->idle_count, error);
 
-	unpack_init(&unpacker, content);
-	if (unpack_u32(&unpacker) != WATERMARK_VERSION)
-		unpacker.bad = true;
-	const uint64_t epoch = unpack_u64(&unpacker);
-
-	if (!unpacker.bad && !ARRAY_APPEND(archive->idle_epochs, archive->idle_epoch_count, epoch))
+	if (status == STATUS_OK && !ARRAY_APPEND(archive->idle_epochs, archive->idle_epoch_count, epoch))
 		return backup_no_memory(error);
-	while (!unpacker.bad && !unpack_end(&unpacker)) {
-		struct backup_rect rect = backup_rect_decode(&unpacker);
-
-		if (!unpacker.bad && !ARRAY_APPEND(archive->idle, archive->idle_count, rect))
-			return backup_no_memory(error);
-	}
-	return unpacker.bad ? backup_fail(error, STATUS_CORRUPT, "object %s is not a valid watermark", name)
-			    : STATUS_OK;
+	return status;
 }
 
 /* Without a watermark, less can be restored, but nothing wrongly. So a damaged one is only noted. */
@@ -65,7 +33,7 @@ static enum status load_watermark(struct backup_store *store, const struct backu
 	enum status status = backup_blob_get(store, name.text, catalog, &content, error);
 
 	if (status == STATUS_OK)
-		status = decode_watermark(archive, name.text, buffer_bytes(content), error);
+		status = add_watermark(archive, name.text, buffer_bytes(content), error);
 	buffer_unref(content);
 	if (status != STATUS_CORRUPT && status != STATUS_DENIED)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status;

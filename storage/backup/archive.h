@@ -21,12 +21,6 @@ struct backup_archive {
 	struct backup_error damage; /* Why a watermark, bundle or index was ignored; empty if none was. */
 };
 
-/* Replaces a node's watermark: rectangles in which nothing changed. What the old one said is forgotten, so a shard's
- * next segment must begin where its last segment ended. `epoch` is as in a segment's name. Blocks. */
-enum status backup_watermark_put(struct backup_store *store, const struct backup_key *catalog,
-	const struct backup_salt *salt, const struct backup_stream_id *stream, uint64_t node, uint64_t epoch,
-	const struct backup_rect *idle, size_t count, struct backup_error *error) MUST;
-
 /* Blocks. Leaves the archive empty on failure. */
 enum status backup_archive_load(struct backup_store *store, const struct backup_key *catalog,
 	const struct backup_stream_id *id, struct backup_archive *archive, struct backup_error *error) MUST;

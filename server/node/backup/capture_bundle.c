@@ -34,6 +34,7 @@ struct stream_writer *capture_writer_of(struct node *node, const struct backup_s
 			writer = LIST_ENTRY(at, struct stream_writer, link);
 	if (writer == NULL && (writer = calloc(1, sizeof(*writer))) != NULL) {
 		writer->stream = stream->id;
+		writer->claimed.node = node_self(node);
 		writer->merged_ns = node_now_ns(node);
 		list_init(&writer->link);
 		list_push_back(writers, &writer->link);
@@ -199,6 +200,7 @@ static const struct backup_stream *led_stream(const struct node *node, uint64_t 
 static void free_writer(struct stream_writer *writer)
 {
 	list_remove(&writer->link);
+	free(writer->claimed.idle);
 	free(writer);
 }
 

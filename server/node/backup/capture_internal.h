@@ -17,6 +17,7 @@
 #include "server/node/core.h"
 #include "server/replica/backup/archive_log.h"
 #include "storage/backup/bundle.h"
+#include "storage/backup/watermark.h"
 
 enum { CAPTURE_RETRY_MS = 500 };
 
@@ -47,6 +48,8 @@ struct stream_writer {
 	uint64_t all_idle_ns; /* The same for the last stored watermark that had every shard. */
 	uint64_t all_idle_us; /* The wall clock then. */
 	uint32_t watermarks;  /* In progress. */
+	/* While a watermark is in progress, only its transfer thread may use this. */
+	struct backup_watermark claimed;
 
 	uint32_t unmerged; /* Small bundles stored since the last round of merging. */
 	unsigned fan_in;   /* The target's; 0 before the first bundle. */

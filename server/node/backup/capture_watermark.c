@@ -9,7 +9,6 @@
 #include "server/node/backup/capture_internal.h"
 #include "server/node/backup/rules_archive.h"
 #include "server/node/verbs.h"
-#include "storage/backup/archive.h"
 
 enum {
 	WATERMARK_PERIOD_MS = 5000,
@@ -19,7 +18,7 @@ enum {
 };
 
 struct claims {
-	struct backup_rect *idle;
+	struct backup_claim *at;
 	size_t count;
 	bool all_fresh; /* Every shard's claim was extended to the present. */
 };
@@ -27,7 +26,7 @@ struct claims {
 struct watermark {
 	struct stream_writer *writer;
 	uint32_t *uploads;
-	uint64_t node_id, rules_epoch;
+	uint64_t rules_epoch;
 	struct backup_access *access;
 	struct backup_stream_id stream;
 	struct backup_salt salt;
@@ -39,7 +38,7 @@ struct watermark {
 static void watermark_free(struct watermark *watermark)
 {
 	backup_access_close(watermark->access);
-	free(watermark->claims.idle);
+	free(watermark->claims.at);
 	free(watermark);
 }
 
@@ -47,11 +46,16 @@ static void watermark_free(struct watermark *watermark)
 static void put(void *arg)
 {
 	struct watermark *watermark = arg;
+	const struct backup_stream_access access = { watermark->access->store, &watermark->access->catalog, NULL,
+		&watermark->stream };
+	const struct backup_watermark_update update = { .claims = watermark->claims.at,
+		.count = watermark->claims.count,
+		.epoch = watermark->rules_epoch,
+		.now = watermark->time.wall_us << BACKUP_VERSION_SHIFT };
 	struct backup_error error;
 
-	watermark->status = backup_watermark_put(watermark->access->store, &watermark->access->catalog,
-		&watermark->salt, &watermark->stream, watermark->node_id, watermark->rules_epoch,
-		watermark->claims.idle, watermark->claims.count, &error);
+	watermark->status =
+		backup_watermark_put(&access, &watermark->salt, &watermark->writer->claimed, &update, &error);
 	if (watermark->status != STATUS_OK)
 		log_debug("cannot store a backup watermark", LOG_S("cause", error.text));
 }
@@ -102,10 +106,11 @@ static bool collect(struct node *node, const struct backup_stream *stream, bool 
 			if (own->id != stream->id)
 				continue;
 			const bool fresh = extend_idle(node, hosted->driver, &own->changes);
+			const struct backup_claim claim = { own->changes.idle, own->started };
 
 			claims->all_fresh &= fresh;
 			if ((only_fresh ? fresh : own->changes.idle.through != 0) &&
-				!ARRAY_APPEND(claims->idle, claims->count, own->changes.idle))
+				!ARRAY_APPEND(claims->at, claims->count, claim))
 				return false;
 		}
 	}
@@ -121,10 +126,10 @@ bool capture_idle_claims(
 	bool added = collect(node, stream, true, &found);
 
 	for (size_t i = 0; added && i < found.count; i++) {
-		claim.segment.rect = found.idle[i];
+		claim.segment.rect = found.at[i].idle;
 		added = ARRAY_APPEND(*claims, *count, claim);
 	}
-	free(found.idle);
+	free(found.at);
 	return added;
 }
 
@@ -173,7 +178,6 @@ void capture_watermark_run(struct node *node, const struct backup_stream *stream
 	watermark->writer = writer;
 	watermark->time = node_time(node);
 	watermark->uploads = &all->watermarks[capture_slot_of(all, stream->target)];
-	watermark->node_id = node_self(node);
 	watermark->rules_epoch = backup_rules_epoch(node, stream->target);
 	watermark->salt = backup_access_salt(node);
 	++*watermark->uploads;

@@ -22,6 +22,7 @@
 #include "storage/backup/store_memory.h"
 #include "storage/backup/verify.h"
 #include "storage/backup/windows.h"
+#include "storage/backup/watermark.h"
 #include "tests/unit/storage/versioned_store.h"
 
 #define US(seconds)	 ((uint64_t)(seconds)*1000000)
@@ -99,11 +100,22 @@ static struct backup_name segment(uint64_t first, uint64_t last, unsigned after,
 	return put_object(backup_name_segment(&stream, &rect, epoch), rect.through);
 }
 
+/* Each call is the first of a restarted node. */
+static enum status put_claim(struct backup_claim claim)
+{
+	const struct backup_stream_access access = { store, &catalog, NULL, &stream };
+	const struct backup_watermark_update update = { &claim, 1, epoch, claim.idle.through };
+	struct backup_watermark own = { .node = 1 };
+	const enum status status = backup_watermark_put(&access, &salt, &own, &update, &error);
+
+	free(own.idle);
+	return status;
+}
+
 static void watermark(uint64_t first, uint64_t last, unsigned after, unsigned through)
 {
-	const struct backup_rect rect = { first, last, VERSION(after), VERSION(through) };
-
-	assert_int_equal(backup_watermark_put(store, &catalog, &salt, &stream, 1, epoch, &rect, 1, &error), STATUS_OK);
+	assert_int_equal(put_claim((struct backup_claim){ .idle = { first, last, VERSION(after), VERSION(through) } }),
+		STATUS_OK);
 }
 
 static struct backup_name rules(unsigned at)
@@ -243,6 +255,7 @@ static void test_commit_needs_every_scan_and_change(void **state)
 	assert_false(has_backup(10));
 	segment(ALL, 1, 3);
 	assert_int_equal(commit(10, 0, 10), STATUS_OK);
+	erase(backup_name_watermark(&stream, 1));
 	watermark(LOWER, 10, 20); /* Replaces the one that the backup relied on. */
 	assert_int_equal(verify(), 0);
 	assert_int_equal(verified.objects, 5);
@@ -287,6 +300,7 @@ static enum status supersede_watermark_at_get(void *arg, enum backup_call call, 
 {
 	(void)arg;
 	if (call == BACKUP_CALL_GET && strstr(name, "watermarks/")) {
+		memory.fault = NULL;
 		segment(ALL, 5, 12);
 		watermark(ALL, 12, 20);
 	}
@@ -327,6 +341,88 @@ static void test_manifests_keep_idle_claims_until_segments_cover_them(void **sta
 	segment(ALL, 25, 40);
 	assert_int_equal(commit(40, 30, 40), STATUS_OK);
 	assert_int_equal(idle_count_of(40), 0);
+}
+
+static void assert_claims(size_t count, unsigned restorable_through)
+{
+	struct backup_manifest manifest;
+	struct backup_archive archive;
+	struct backup_rect hole;
+
+	assert_int_equal(backup_manifest_get(store, &catalog, stream.cluster, 10, &manifest, &error), STATUS_OK);
+	assert_int_equal(backup_archive_load(store, &catalog, &stream, &archive, &error), STATUS_OK);
+	assert_int_equal(backup_archive_hole(&archive, &manifest.policies[0], &hole), STATUS_OK);
+	assert_int_equal(archive.idle_count, count);
+	assert_int_equal(hole.after, VERSION(restorable_through));
+	backup_archive_clear(&archive);
+	backup_manifest_clear(&manifest);
+}
+
+static void test_a_watermark_keeps_claims_that_nothing_else_covers(void **state)
+{
+	const struct backup_claim after_gap = { { UPPER, VERSION(50), VERSION(60) }, .started = VERSION(50) };
+
+	(void)state;
+	back_up(10, 0);
+	watermark(UPPER, 10, 20); /* Then this shard loses its quorum. */
+	watermark(LOWER, 10, 30);
+	assert_claims(2, 20);
+	segment(LOWER, 10, 35);
+	watermark(LOWER, 35, 40);
+	assert_claims(2, 20);
+	for (unsigned round = 0; round < 2; round++) {
+		assert_int_equal(put_claim(after_gap), STATUS_OK);
+		assert_claims(3, 20);
+	}
+}
+
+static void test_a_watermark_drops_the_claims_of_a_fast_clock(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	watermark(UPPER, 10, 9000);
+	watermark(LOWER, 10, 30);
+	assert_claims(1, 10);
+}
+
+static enum status deny_gets(void *arg, enum backup_call call, const char *name)
+{
+	(void)arg, (void)name;
+	return call == BACKUP_CALL_GET ? STATUS_DENIED : STATUS_OK;
+}
+
+static void test_only_a_damaged_watermark_is_overwritten_unread(void **state)
+{
+	const struct backup_name name = backup_name_watermark(&stream, 1);
+
+	(void)state;
+	back_up(10, 0);
+	assert_int_equal(backup_store_put(store, name.text, bytes_text("damaged"), &error), STATUS_OK);
+	watermark(ALL, 10, 20);
+	memory.fault = deny_gets;
+	assert_int_equal(
+		put_claim((struct backup_claim){ .idle = { LOWER, VERSION(10), VERSION(30) } }), STATUS_DENIED);
+	memory.fault = NULL;
+	assert_claims(1, 20);
+}
+
+static void test_a_full_watermark_drops_its_oldest_claim(void **state)
+{
+	const struct backup_stream_access access = { store, &catalog, NULL, &stream };
+	static struct backup_claim claims[BACKUP_WATERMARK_KEPT_MAX];
+	const struct backup_watermark_update update = { claims, BACKUP_WATERMARK_KEPT_MAX, 0, VERSION(20) };
+	struct backup_watermark own = { .node = 1 };
+
+	(void)state;
+	back_up(10, 0);
+	watermark(ALL, 10, 20);
+	for (uint64_t i = 0; i < update.count; i++)
+		claims[i].idle = (struct backup_rect){ i, i, VERSION(10), VERSION(20) };
+	assert_int_equal(backup_watermark_put(&access, &salt, &own, &update, &error), STATUS_OK);
+	free(own.idle);
+	assert_claims(BACKUP_WATERMARK_KEPT_MAX + 1, 20);
+	watermark(UPPER, 10, 30);
+	assert_claims(BACKUP_WATERMARK_KEPT_MAX + 1, 10);
 }
 
 static void test_incremental_needs_its_base(void **state)
@@ -1065,6 +1161,10 @@ int main(void)
 		TEST(test_commit_needs_every_scan_and_change),
 		TEST(test_overlapping_pieces_count_once),
 		TEST(test_manifests_keep_idle_claims_until_segments_cover_them),
+		TEST(test_a_watermark_keeps_claims_that_nothing_else_covers),
+		TEST(test_a_watermark_drops_the_claims_of_a_fast_clock),
+		TEST(test_only_a_damaged_watermark_is_overwritten_unread),
+		TEST(test_a_full_watermark_drops_its_oldest_claim),
 		TEST(test_incremental_needs_its_base),
 		TEST(test_commit_notices_a_concurrent_prune),
 		TEST(test_windows_end_at_the_first_hole),
