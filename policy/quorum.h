@@ -33,12 +33,17 @@ bool membership_valid(const struct membership *membership);
 void membership_add_witness(struct membership *membership, uint64_t replica, uint64_t node);
 
 bool quorum_commits(const struct membership *membership, member_set durable);
+/* The same once a leader has let a witness stand in for a lost copy, where the rule allows that. */
+bool quorum_can_commit(const struct membership *membership, member_set present);
 /* The fewest voters with data in a commit set; of a joint membership, by its new configuration. By enumeration. */
 unsigned quorum_copies_min(const struct membership *membership);
 bool quorum_elects(const struct membership *membership, member_set granted);
 /* This set meets every election set of every configuration in force: while all of it has promised to elect nobody,
  * nobody is elected. */
 bool quorum_blocks_elections(const struct membership *membership, member_set promised);
+/* Without these nodes a leader keeps its lease, but can commit nothing. That happens with exactly half of the voters,
+ * and with a majority if the commit rule needs a lost copy. */
+bool quorum_stalls_without(const struct membership *membership, const uint64_t *nodes, unsigned node_count);
 
 /* The check made when a policy is applied, by enumeration over one plain configuration. `survive` names what may be
  * lost with writes going on and nothing acknowledged lost. */

@@ -10,6 +10,7 @@
 #define REBUILD_VERB_SURVEY "recover.survey"
 /* These answer with one byte, an enum rebuild_progress. They are idempotent. */
 #define REBUILD_VERB_FENCE   "recover.fence"   /* Body: a struct node_set. */
+#define REBUILD_VERB_RESIGN  "recover.resign"  /* Body: a group's ID. Releases before 0.4.0 lack it. */
 #define REBUILD_VERB_REPLAY  "recover.replay"  /* Body: a struct rebuild_order for meta. */
 #define REBUILD_VERB_REBUILD "recover.rebuild" /* Body: a struct rebuild_order. */
 

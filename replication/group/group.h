@@ -96,6 +96,7 @@ enum group_event_kind {
 	GROUP_CONFLICT,	     /* the driver found that the leader's history contradicts this log */
 	GROUP_SEEDED,	     /* a replica with an empty log got the group's first state locally; uses `installed` */
 	GROUP_COMMIT_HINTED, /* Commits what an earlier process knew to be committed, without a leader. */
+	GROUP_RESIGN,	     /* The leader can never commit again, and gives up its lease. */
 	GROUP_COMMIT_LOG,    /* the quorum is lost for good: the whole log counts as committed */
 	GROUP_REBUILT,	     /* the driver made this replica the only member; uses `installed` */
 	GROUP_CLOSING,	     /* The replica closes while its node runs. It is the last event. */

@@ -131,6 +131,7 @@ static const struct verb verbs[] = {
 	REQUEST("recover.fence",           ADMIN,              RECOVERY,   recover_fence_requested),
 	REQUEST("recover.rebuild",         ADMIN,              RECOVERY,   recover_rebuild_requested),
 	REQUEST("recover.replay",          ADMIN,              RECOVERY,   recover_replay_requested),
+	REQUEST("recover.resign",          ADMIN,              RECOVERY,   recover_resign_requested),
 	REQUEST("recover.survey",          READERS,            RECOVERY,   recover_survey_requested),
 	REQUEST("rules.status",  READERS | OPERATOR | GATEWAY, RULES,      rules_status_requested),
 	REQUEST("slow.read",               READERS | OPERATOR, SLOW_LOG,   slow_requested),

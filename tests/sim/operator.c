@@ -45,6 +45,24 @@ static void check_promises(const struct attempt *attempt)
 	}
 }
 
+/* Q13. The rebuilt replica itself may already lead again when the order is repeated. */
+static void check_leases(const struct attempt *attempt, struct bytes body)
+{
+	struct world *world = attempt->world;
+	struct rebuild_order order;
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, body);
+	rebuild_order_decode(&unpacker, &order);
+	for (unsigned i = 0; i < world->node_count; i++) {
+		const struct group *group = reaches(attempt, i) ? node_group(world->nodes[i].node, order.group) : NULL;
+
+		if (group != NULL && group_last_position(group).index < order.base.index &&
+			group_may_read(group, node_now(&world->nodes[i]).now_ns))
+			world_fail(world, "a group is rebuilt while node %u still has its lease", i);
+	}
+}
+
 /* The request is under way, or has just arrived, when its node loses power and the operator's terminal dies. */
 static void crash_during(struct attempt *attempt, unsigned slot, const struct message *request)
 {
@@ -61,8 +79,10 @@ static void ask(void *arg, const struct node_set *nodes, const char *verb, struc
 	struct attempt *attempt = arg;
 	struct world *world = attempt->world;
 	const struct message request = { .kind = MESSAGE_ADMIN, .admin = { bytes_text(verb), body, 1000 } };
-	if (strcmp(verb, REBUILD_VERB_REBUILD) == 0)
+	if (strcmp(verb, REBUILD_VERB_REBUILD) == 0) {
 		check_promises(attempt);
+		check_leases(attempt, body);
+	}
 	for (unsigned i = 0; i < nodes->count; i++) {
 		const unsigned slot = story_slot_of(world, nodes->ids[i]);
 		if (reaches(attempt, slot) && attempt->crash_verb != NULL && strcmp(verb, attempt->crash_verb) == 0 &&

@@ -256,6 +256,50 @@ static void play_shard(struct world *world)
 		epilogue(world, &cast);
 }
 
+/* Gives the policy `world` two or four copies, or three that must all acknowledge. */
+static unsigned apply_fragile_policy(struct world *world)
+{
+	struct policy policy;
+	struct change change = { .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 };
+	const unsigned copies = 2 + (unsigned)(world->seed % 3);
+
+	found_policy_world(&policy, false, copies, copies == 3, world->knobs.local_reads);
+	if (copies == 3) {
+		policy.ack_count = 3;
+		policy.survive = SURVIVE_NONE;
+	}
+	if (found_change(world, &change, 10 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(world, "the policy is refused: %s", found_detail());
+	story_wait_ms(world, 20000);
+	return copies;
+}
+
+/* The survivors keep the leader's lease alive, but are too few to commit. */
+static void play_stalled(struct world *world)
+{
+	story_wait_ms(world, 3000);
+	const unsigned copies = apply_fragile_policy(world);
+	const struct cluster_map *map = world_newest_map(world);
+	const struct map_shard *shard = map_shard_of(map, map_policy_by_name(map, "world")->id, bytes_text("w/"));
+	struct cast cast;
+
+	if (!cast_of(world, shard->id, &cast))
+		return;
+	cast.lost = copies == 2 ? UINT64_C(1) << cast.survivor : cast.lost & ~(UINT64_C(1) << cast.leader);
+	silence_clients(world); /* Other shards may lose their quorum too, and must lose no write. */
+	lose(world, &cast);
+	world->silent = 0;
+	story_wait_ms(world, 1000);
+	struct world_node *leader = &world->nodes[cast.leader];
+
+	if (!group_may_read(node_group(leader->node, cast.group), node_now(leader).now_ns))
+		world_fail(world, "the leader has lost its lease: the run does not count");
+	if (!recover_everything(world, &cast, world->seed % 2 * 3))
+		return;
+	old_members_return(world, &cast);
+	operator_replace_fenced(world);
+}
+
 /* All three copies are lost. The clients are silent until then, since their keys would be lost too. */
 static void play_emptied(struct world *world)
 {
@@ -602,6 +646,8 @@ static void play_outsider(struct world *world)
 static const struct scenario scenarios[] = {
 	{ "quorum-shard", "a shard loses two replicas; its recovery is interrupted by power cuts", erasing,
 		play_shard },
+	{ "quorum-stalled", "the leader keeps its lease, but cannot commit without the lost nodes", five_voters,
+		play_stalled },
 	{ "quorum-unannounced", "the survivor's last entry was acknowledged without its knowledge", unwatched,
 		play_unannounced },
 	{ "quorum-lagging", "the survivor lacks acknowledged writes", unwatched, play_lagging },

@@ -158,12 +158,12 @@ static void find_meta_members(const struct survey *survey, struct group_plan *pl
 		add_member(survey, all.ids[i], 0, plan);
 }
 
-/* Q1: there is no recovery while a survivor holds a lease, the survivors can elect a leader and commit, or one hears a
+/* Q1: there is no recovery while the survivors have or can elect a leader that can commit, or one of them hears a
  * lost node. It would lose writes for nothing, or leave two leaders. Returns whether this survivor can win an election
  * among the survivors, and then commit. */
 static bool can_lead(const struct group_plan *plan, const struct survey_replica *candidate)
 {
-	struct membership membership = candidate->membership;
+	const struct membership membership = candidate->membership;
 	member_set present = 0, granting = 0;
 	if (candidate->recovering || !membership_valid(&membership) ||
 		!membership_is_voter(&membership, candidate->replica) ||
@@ -180,19 +180,21 @@ static bool can_lead(const struct group_plan *plan, const struct survey_replica 
 		if (!log_position_before(candidate->last, other->last))
 			granting |= (member_set)1 << at;
 	}
-	/* A new leader lets the witness stand in for a lost copy. */
-	if (membership.rule_new.degrade == DEGRADE_MAY)
-		membership.rule_new.degrade = DEGRADED;
-	if (membership.rule_old.degrade == DEGRADE_MAY)
-		membership.rule_old.degrade = DEGRADED;
-	return quorum_elects(&membership, granting) && quorum_commits(&membership, present);
+	return quorum_elects(&membership, granting) && quorum_can_commit(&membership, present);
+}
+
+static bool shows_working_leader(const struct group_plan *plan, const struct survey_replica *replica)
+{
+	return replica->serving &&
+	       !(membership_valid(&replica->membership) &&
+		       quorum_stalls_without(&replica->membership, plan->lost.ids, plan->lost.count));
 }
 
 static enum group_verdict verdict_of(const struct group_plan *plan)
 {
 	bool has_quorum = false, locked = false;
 	for (unsigned i = 0; i < plan->survivor_count; i++) {
-		if (plan->survivors[i].replica->serving)
+		if (shows_working_leader(plan, plan->survivors[i].replica))
 			return GROUP_HAS_LEADER;
 		has_quorum = has_quorum || can_lead(plan, plan->survivors[i].replica);
 		locked = locked || plan->survivors[i].replica->condition == REPLICA_IS_LOCKED;

@@ -29,9 +29,9 @@ uint64_t survey_map_epoch(const struct survey *survey);	 /* Of the newest active
 uint64_t survey_epoch_seen(const struct survey *survey); /* The highest that any node or replica has acted on. */
 
 enum group_verdict {
-	GROUP_HAS_LEADER = 1,
-	GROUP_HAS_QUORUM, /* The survivors can elect a leader and commit, or no member is unreachable. */
-	GROUP_IS_LOCKED,  /* A locked survivor may hold the best copy, or complete a quorum. */
+	GROUP_HAS_LEADER = 1, /* A leader that can commit nothing without the lost nodes does not count. */
+	GROUP_HAS_QUORUM,     /* The survivors can elect a leader and commit, or no member is unreachable. */
+	GROUP_IS_LOCKED,      /* A locked survivor may hold the best copy, or complete a quorum. */
 	GROUP_RECOVERABLE,
 	GROUP_HAS_NO_COPY, /* No survivor is usable. */
 };

@@ -187,9 +187,7 @@ static bool check_recoverable(struct recovery *recovery, const struct group_plan
 	case GROUP_RECOVERABLE:
 		return true;
 	case GROUP_HAS_LEADER:
-		return fail_with(recovery, STATUS_CONFLICT,
-			"replace lost nodes with `domctl node drain`; if writes fail because `ack` needs a lost copy, "
-			"restart the leader's node and run the command again",
+		return fail_with(recovery, STATUS_CONFLICT, "replace lost nodes with `domctl node drain`",
 			"%s has a leader", name.text);
 	case GROUP_HAS_QUORUM:
 		return fail_with(recovery, STATUS_CONFLICT, "wait for the election, or see `domctl doctor`",
@@ -375,6 +373,57 @@ static bool fence_lost_nodes(struct recovery *recovery)
 	return true;
 }
 
+static bool is_served(const struct survey *survey, uint64_t group)
+{
+	for (unsigned i = 0; i < survey->count; i++) {
+		const struct survey_replica *replica = survey_replica_of(survey->nodes[i], group);
+		if (replica != NULL && replica->serving)
+			return true;
+	}
+	return false;
+}
+
+static void take_resignation(void *arg, uint64_t node, enum status status, struct bytes answer)
+{
+	struct recovery *recovery = arg;
+	if (status == STATUS_INVALID) /* Releases before 0.4.0 do not know the verb. */
+		fail_with(recovery, STATUS_CONFLICT, "restart the leader's node, and run the command again",
+			"%s still has a lease, and its release cannot give that up", node_name(recovery, node).text);
+	else if (status != STATUS_OK)
+		node_failed(recovery, node, status, answer);
+}
+
+/* Returns whether any survivor has a lease of the group. The survey does not say which of them leads. */
+static bool ask_leader_to_resign(struct recovery *recovery, uint64_t group)
+{
+	struct node_set holders = { 0 };
+	uint8_t body[sizeof(group)];
+	struct packer packer;
+	for (unsigned i = 0; i < recovery->survey.count; i++) {
+		const struct survey_replica *replica = survey_replica_of(recovery->survey.nodes[i], group);
+		if (replica != NULL && replica->serving)
+			(void)node_set_add(&holders, recovery->survey.nodes[i]->id);
+	}
+	if (holders.count == 0)
+		return false;
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, group);
+	recovery->io.ask(
+		recovery->io.arg, &holders, REBUILD_VERB_RESIGN, pack_result(&packer), take_resignation, recovery);
+	return true;
+}
+
+/* Q13: no survivor has a lease when its group is rebuilt, or it would go on serving reads of the old group. A leader
+ * that cannot commit therefore resigns first, and its node's fence waits again. No successor gets a lease, because that
+ * takes a committed entry of its term. */
+static bool end_leases(struct recovery *recovery)
+{
+	bool asked = false;
+	for (size_t i = 0; i < recovery->target_count && recovery->status == STATUS_OK; i++)
+		asked |= ask_leader_to_resign(recovery, recovery->targets[i].group);
+	return recovery->status == STATUS_OK && (!asked || (fence_lost_nodes(recovery) && survey_again(recovery)));
+}
+
 /* Logs may have grown until the fence. What the operator confirmed must still cover every lost node. */
 static bool plan_again(struct recovery *recovery, uint64_t group, struct group_plan *plan)
 {
@@ -385,7 +434,10 @@ static bool plan_again(struct recovery *recovery, uint64_t group, struct group_p
 				"%s is unreachable too, and is not in the plan",
 				node_name(recovery, plan->lost.ids[i]).text);
 	}
-	return check_recoverable(recovery, plan);
+	if (!check_recoverable(recovery, plan))
+		return false;
+	return !is_served(&recovery->survey, group) ||
+	       fail_with(recovery, STATUS_CONFLICT, RUN_AGAIN, "%s still has a leader", group_name(group).text);
 }
 
 /* The end of the best log may hold the newest map. */
@@ -491,16 +543,6 @@ static bool rebuild_targets(struct recovery *recovery)
 	return left == 0;
 }
 
-static bool is_served(const struct survey *survey, uint64_t group)
-{
-	for (unsigned i = 0; i < survey->count; i++) {
-		const struct survey_replica *replica = survey_replica_of(survey->nodes[i], group);
-		if (replica != NULL && replica->serving)
-			return true;
-	}
-	return false;
-}
-
 static bool await_leaders(struct recovery *recovery)
 {
 	size_t served = 0;
@@ -527,7 +569,8 @@ bool recovery_run(struct recovery *recovery)
 {
 	const bool meta = recovery->targets[0].group == META_GROUP;
 	return (meta ? fence_lost_nodes(recovery) : record_and_fence(recovery)) && survey_again(recovery) &&
-	       (!meta || replay_meta(recovery)) && rebuild_targets(recovery) && await_leaders(recovery);
+	       end_leases(recovery) && (!meta || replay_meta(recovery)) && rebuild_targets(recovery) &&
+	       await_leaders(recovery);
 }
 
 void recovery_free(struct recovery *recovery)

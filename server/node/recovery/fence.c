@@ -82,6 +82,11 @@ enum status fence_add(struct node *node, const struct node_set *lost)
 	return store(node);
 }
 
+void fence_wait_again(struct node *node)
+{
+	fence_state(node)->since_ns = node_now_ns(node);
+}
+
 /* Q3: a rebuild waits until every survivor's fence is a lease and two clock tolerances old. A lease ends at most
  * support_max_us after this node's last heartbeat reply. The clock tolerance is added so that new versions are above
  * those that a lost leader with a fast clock assigned. */

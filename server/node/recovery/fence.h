@@ -12,12 +12,14 @@ struct node;
 struct node_fence {
 	struct node_set nodes;
 	bool dirty;	   /* `nodes` has members that the file lacks. */
-	uint64_t since_ns; /* When the set last grew or was loaded. */
+	uint64_t since_ns; /* When the set last grew or was loaded, or fence_wait_again() was called. */
 };
 
 /* Takes effect at once, and is durable if the result is OK. */
 enum status fence_add(struct node *node, const struct node_set *lost) MUST;
 /* True if all of `lost` are durably fenced, and every lease that this node supported for them has expired. */
 bool fence_has_settled(const struct node *node, const struct node_set *lost);
+/* Makes the fence unsettled until the leases that this node has given so far have expired. */
+void fence_wait_again(struct node *node);
 
 #endif

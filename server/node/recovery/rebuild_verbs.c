@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "policy/quorum.h"
 #include "policy/subject/alias.h"
 #include "replication/meta/recovery/lost.h"
 #include "server/node/ledger/node_ledger.h"
@@ -45,6 +46,22 @@ static struct outcome fence(struct node *node, struct unpacker *body)
 	if (status != STATUS_OK)
 		return refusal(status, "cannot write FENCES in the data directory; check its disk");
 	return fence_has_settled(node, &lost) ? DONE : PENDING;
+}
+
+/* Q13. A leader that may still commit is left alone, and its lease then stops the recovery. */
+static struct outcome resign_stalled_leader(struct node *node, struct unpacker *body)
+{
+	const struct node_set *fenced = &fence_state(node)->nodes;
+	struct hosted *hosted = node_hosted(node, unpack_u64(body));
+	if (!unpack_end(body))
+		return malformed();
+	if (hosted == NULL || hosted->doomed ||
+		!quorum_stalls_without(group_membership(driver_group(hosted->driver)), fenced->ids, fenced->count))
+		return DONE;
+	driver_resign(hosted->driver, node_time(node));
+	fence_wait_again(node);
+	node_touch(node, hosted);
+	return DONE;
 }
 
 static struct buffer *rebuilt_map(struct node *node, const struct rebuild_order *order)
@@ -247,6 +264,15 @@ void recover_fence_requested(struct node *node, const struct verb_call *call)
 	unpack_init(&body, call->body);
 	if (can_recover(node, call))
 		reply_outcome(node, call, fence(node, &body));
+}
+
+void recover_resign_requested(struct node *node, const struct verb_call *call)
+{
+	struct unpacker body;
+
+	unpack_init(&body, call->body);
+	if (can_recover(node, call))
+		reply_outcome(node, call, resign_stalled_leader(node, &body));
 }
 
 void recover_replay_requested(struct node *node, const struct verb_call *call)

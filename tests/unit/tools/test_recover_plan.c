@@ -70,6 +70,33 @@ static void test_a_quorum_or_a_lease_refuses(void **state)
 	assert_int_equal(verdict(), GROUP_HAS_LEADER);
 }
 
+static void test_a_leader_that_cannot_commit_does_not_refuse(void **state)
+{
+	const struct survey_replica leader = { .last = { 5, 1 }, .serving = true };
+
+	(void)state;
+	begin(4);
+	survives(1, leader);
+	assert_int_equal(verdict(), GROUP_HAS_LEADER); /* An unreachable node must be supporting it. */
+	survives(2, log_to(5, 1, REPLICA_USABLE));
+	assert_int_equal(verdict(), GROUP_RECOVERABLE);
+	survives(3, log_to(5, 1, REPLICA_USABLE));
+	assert_int_equal(verdict(), GROUP_HAS_LEADER);
+
+	begin(3);
+	members.rule_new.copies = 3;
+	survives(1, leader);
+	survives(2, log_to(5, 1, REPLICA_USABLE));
+	assert_int_equal(verdict(), GROUP_RECOVERABLE);
+
+	begin(3);
+	members.at[1].role_new = ROLE_WITNESS;
+	members.rule_new = (struct quorum_rule){ .copies = 2, .degrade = DEGRADE_MAY };
+	survives(1, leader);
+	survives(2, log_to(5, 1, REPLICA_IS_WITNESS));
+	assert_int_equal(verdict(), GROUP_HAS_LEADER);
+}
+
 static void test_a_majority_is_not_always_a_quorum(void **state)
 {
 	(void)state;
@@ -235,6 +262,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_quorum_or_a_lease_refuses),
+		cmocka_unit_test(test_a_leader_that_cannot_commit_does_not_refuse),
 		cmocka_unit_test(test_a_majority_is_not_always_a_quorum),
 		cmocka_unit_test(test_no_log_is_replayed_over_a_map_from_a_peer),
 		cmocka_unit_test(test_the_latest_term_wins_over_the_longest_log),
