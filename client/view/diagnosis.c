@@ -44,6 +44,8 @@ struct diagnosis {
 	const struct map_shard *leaderless;
 	bool leaderless_explained;
 	uint32_t leaderless_count;
+	const struct map_shard *blocked;	   /* The first shard that has a leader but no write quorum; or NULL. */
+	struct voter_loss blocked_loss, meta_loss; /* Valid with `blocked` and health->meta_blocked respectively. */
 };
 
 /* Takes over what and why. */
@@ -66,6 +68,7 @@ static const char *plural(uint64_t count)
 /* --- what does not answer -------------------------------------------------------------------------------- */
 
 static const char FIX_CAUSE_ABOVE[] = "fix the cause above; a leader is then elected automatically";
+static const char FIX_LOST_VOTERS[] = "start the nodes that are down, or fix the cause above; writes then resume";
 
 static void find_causes(struct diagnosis *diagnosis)
 {
@@ -85,10 +88,32 @@ static void find_causes(struct diagnosis *diagnosis)
 	}
 }
 
+static void find_blocked_groups(struct diagnosis *diagnosis)
+{
+	const struct cluster_map *map = diagnosis->map;
+	struct voter_loss loss;
+
+	if (outage_blocks_commits(map, diagnosis->statuses, NULL, &loss)) {
+		diagnosis->meta_loss = loss;
+		for (unsigned i = 0; i < loss.lost; i++)
+			diagnosis->blame[loss.positions[i]].meta = true;
+	}
+	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
+		if (!outage_blocks_commits(map, diagnosis->statuses, shard, &loss))
+			continue;
+		for (unsigned i = 0; i < loss.lost; i++)
+			diagnosis->blame[loss.positions[i]].shards = true;
+		if (diagnosis->blocked == NULL) {
+			diagnosis->blocked = shard;
+			diagnosis->blocked_loss = loss;
+		}
+	}
+}
+
 /* A cause is as urgent as its symptoms, so that it is listed before them. */
 static enum verdict urgency_of(struct node_blame blame)
 {
-	return blame.meta || blame.election ? VERDICT_UNAVAILABLE : VERDICT_DEGRADED;
+	return blame.meta || blame.shards || blame.election ? VERDICT_UNAVAILABLE : VERDICT_DEGRADED;
 }
 
 static void meta(struct diagnosis *diagnosis)
@@ -107,6 +132,12 @@ static void meta(struct diagnosis *diagnosis)
 				  "`domctl region rtt`"
 				: "start the nodes that are down; if they are lost for good, run `domctl cluster "
 				  "recover`");
+	else if (health->meta_blocked)
+		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("meta has a leader but no write quorum"),
+			json_sprintf("%u of its %u voters are available and it needs a majority; policies, nodes and "
+				     "placement cannot be changed, but keys are still served",
+				diagnosis->meta_loss.voters - diagnosis->meta_loss.lost, diagnosis->meta_loss.voters),
+			FIX_LOST_VOTERS);
 	else if (health->meta_voters < health->meta_voters_wanted)
 		advise(diagnosis, VERDICT_DEGRADED,
 			json_sprintf(
@@ -143,6 +174,22 @@ static void shards(struct diagnosis *diagnosis)
 		: health->alive < health->nodes
 			? "start the nodes that are down; if they are lost for good, run `domctl shard recover --all`"
 			: "see what each replica waits for with `domctl shard show SHARD`");
+}
+
+static void blocked_shards(struct diagnosis *diagnosis)
+{
+	const struct map_shard *first = diagnosis->blocked;
+	const struct voter_loss *loss = &diagnosis->blocked_loss;
+
+	if (first != NULL)
+		advise(diagnosis, VERDICT_UNAVAILABLE,
+			json_sprintf("%u of %u shards have a leader but no write quorum: writes to their keys fail",
+				diagnosis->health->blocked, diagnosis->health->shards),
+			json_sprintf("shard %llu (policy %s) has %u of %u voters available, which does not satisfy "
+				     "its `ack` rule",
+				(unsigned long long)first->id, policy_name_of(diagnosis->map, first->policy),
+				loss->voters - loss->lost, loss->voters),
+			FIX_LOST_VOTERS);
 }
 
 static void evictions(struct diagnosis *diagnosis)
@@ -199,7 +246,7 @@ static void copies(struct diagnosis *diagnosis)
 
 	if (health->under_copied == 0)
 		return;
-	if (diagnosis->leaderless_explained) {
+	if (diagnosis->leaderless_explained || health->blocked > 0 || health->meta_blocked) {
 		why = "replicas on nodes that are not alive, or that are locked, do not count";
 		fix = "fix the cause above; the replicas then catch up";
 	} else if (health->alive < health->nodes) {
@@ -695,6 +742,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 		.items = { json_array(), json_array(), json_array() } };
 
 	find_causes(&diagnosis);
+	find_blocked_groups(&diagnosis);
 	residency(&diagnosis);
 	silent_nodes(&diagnosis);
 	locked_keys(&diagnosis);
@@ -703,6 +751,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	meta(&diagnosis);
 	evictions(&diagnosis);
 	shards(&diagnosis);
+	blocked_shards(&diagnosis);
 	suspended_directories(&diagnosis);
 	writability(&diagnosis);
 	for (uint32_t i = 0; i < statuses->count; i++)

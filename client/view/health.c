@@ -11,6 +11,7 @@
 #include "client/view/json.h"
 #include "client/view/names.h"
 #include "client/view/conditions.h"
+#include "client/view/outages.h"
 #include "client/view/states.h"
 #include "client/view/writable.h"
 #include "wire/message.h"
@@ -96,6 +97,7 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 	const struct map_node *leader = map_node_find(map, statuses_leader(statuses, shard->id));
 	bool counted[MAP_REGIONS_MAX] = { false }, under;
 	unsigned copies = shard_live_copies(statuses, shard, leader == NULL ? 0 : leader->id);
+	struct voter_loss loss;
 
 	/* Omitted replicas may be healthy. Their node's condition makes the verdict degraded. */
 	for (unsigned i = 0; i < shard->replica_count; i++)
@@ -118,6 +120,10 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 		health->regions[leader->region].leaders++;
 	else if (statuses_lack_leader(statuses, shard))
 		worse(health, VERDICT_UNAVAILABLE, "%s%llu has no reachable leader", "shard ", shard->id);
+	if (outage_blocks_commits(map, statuses, shard, &loss)) {
+		health->blocked++;
+		worse(health, VERDICT_UNAVAILABLE, "%s%llu has a leader but no write quorum", "shard ", shard->id);
+	}
 	if (leader != NULL &&
 		json_is_true(json_object_get(statuses_replica(statuses, leader->id, shard->id), "suspended"))) {
 		health->suspended++;
@@ -130,11 +136,16 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 
 void health_of(const struct cluster_map *map, const struct statuses *statuses, struct health *health)
 {
+	struct voter_loss loss;
+
 	memset(health, 0, sizeof(*health));
 	health->meta_leader = statuses_leader(statuses, META_GROUP);
 	nodes_health(map, statuses, health);
 	if (health->meta_leader == 0)
 		worse(health, VERDICT_UNAVAILABLE, "meta has no reachable leader%s", "", 0);
+	health->meta_blocked = outage_blocks_commits(map, statuses, NULL, &loss);
+	if (health->meta_blocked)
+		worse(health, VERDICT_UNAVAILABLE, "%s", "meta has a leader but no write quorum", 0);
 	for (uint32_t i = 0; i < map->shard_count; i++)
 		shard_health(map, statuses, &map->shards[i], health);
 	for (uint32_t i = 0; i < map->operation_count; i++)

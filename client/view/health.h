@@ -13,6 +13,8 @@ struct health {
 	uint32_t nodes, alive, shards, led, under_copied, operations;
 	uint32_t unreported; /* Nodes that encrypt or are about to, which placement does not know yet. */
 	uint32_t suspended;  /* Directory shards that have started empty and do not serve yet. */
+	uint32_t blocked;    /* Shards that have a leader but no write quorum. They also count as led. */
+	bool meta_blocked;   /* Meta has a leader but no write quorum. */
 	uint32_t meta_voters, meta_voters_alive, meta_voters_wanted;
 	uint64_t meta_leader; /* node; 0: none says so */
 	uint64_t refused_total, violation_total;

@@ -1,10 +1,14 @@
 /* See outages.h. */
 #include "client/view/outages.h"
 
+#include <string.h>
+
 #include "client/view/conditions.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
 #include "client/view/states.h"
+#include "policy/placement/placement.h"
+#include "policy/quorum.h"
 #include "wire/message.h"
 
 bool outage_lacks_key(const struct statuses *statuses, uint64_t node, uint64_t shard)
@@ -70,6 +74,72 @@ bool outage_blame_meta(
 	for (uint32_t i = 0; i < map->node_count; i++)
 		blame[i].meta = faulty[i];
 	return true;
+}
+
+/* The voters come from the leader, because the map lags behind a move or a recovery. A status has no commit rule, so
+ * that comes from the policy. */
+static bool reported_membership(
+	const struct cluster_map *map, const struct policy *policy, const json_t *leader, struct membership *membership)
+{
+	const json_t *members = json_object_get(leader, "members");
+	struct map_replica voters[REPLICAS_MAX] = { 0 };
+	uint8_t count = 0;
+
+	for (size_t i = 0; i < json_array_size(members) && count < REPLICAS_MAX; i++) {
+		const json_t *member = json_array_get(members, i);
+		const char *role = field_text(member, "role");
+
+		if (strcmp(role, "learner") == 0)
+			continue;
+		voters[count].node = field_u64(member, "node");
+		voters[count++].role = strcmp(role, "witness") == 0 ? ROLE_WITNESS : ROLE_VOTER;
+	}
+	if (!placement_membership(map, policy, voters, count, membership))
+		return false;
+	if (membership->rule_new.degrade == DEGRADE_MAY) /* The witness stands in once a copy is lost. */
+		membership->rule_new.degrade = DEGRADED;
+	if (!quorum_commits(membership, membership_voters(membership))) /* Not the active rule: assume a majority. */
+		membership->rule_new = (struct quorum_rule){ 0 };
+	return true;
+}
+
+/* Entries are waiting, and none was committed in the last 5 s. */
+static bool log_is_stalled(const json_t *leader)
+{
+	const uint64_t commit = field_u64(leader, "commit");
+
+	return field_u64(leader, "last") > commit && field_u64(leader, "due_index") >= commit;
+}
+
+bool outage_blocks_commits(const struct cluster_map *map, const struct statuses *statuses,
+	const struct map_shard *shard, struct voter_loss *loss)
+{
+	static const struct policy meta_policy = { .ack = ACK_MAJORITY };
+	const struct policy *policy = shard == NULL ? &meta_policy : map_policy_find(map, shard->policy);
+	const uint64_t group = shard == NULL ? META_GROUP : shard->id;
+	const uint64_t leader_node = statuses_leader(statuses, group);
+	const json_t *leader = statuses_replica(statuses, leader_node, group);
+	struct membership membership;
+	member_set available = 0;
+	unsigned copies = 0;
+
+	if (leader == NULL || policy == NULL || !reported_membership(map, policy, leader, &membership))
+		return false;
+	*loss = (struct voter_loss){ .voters = membership.count };
+	for (unsigned i = 0; i < membership.count; i++) {
+		const uint64_t node = membership.at[i].node;
+
+		copies += membership.at[i].role_new == ROLE_VOTER;
+		if (node_health_of(statuses_node(statuses, node)) != NODE_HEALTH_ALIVE &&
+			node_status_misses(statuses_node(statuses, leader_node), node))
+			loss->positions[loss->lost++] = (uint32_t)(map_node_find(map, node) - map->nodes);
+		else
+			available |= (member_set)1 << i;
+	}
+	if (loss->lost == 0 || quorum_commits(&membership, available))
+		return false;
+	/* A moving or recovered shard may use another rule than its policy's, so its log must confirm the outage. */
+	return shard == NULL || (shard->operation == 0 && copies == policy->copies) || log_is_stalled(leader);
 }
 
 static struct outage unreachable_nodes(const struct cluster_map *map, const struct statuses *statuses)

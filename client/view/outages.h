@@ -1,4 +1,4 @@
-/* Finds the nodes whose faults leave a Raft group without a leader, from the collected node statuses. */
+/* Finds the nodes whose faults leave a Raft group without a leader or a quorum, from the collected node statuses. */
 #ifndef DOMICILE_VIEW_OUTAGES_H
 #define DOMICILE_VIEW_OUTAGES_H
 
@@ -7,7 +7,7 @@
 
 /* What the faults of one node account for. */
 struct node_blame {
-	bool meta;     /* Meta has lost its majority, and this node is a faulty voter. */
+	bool meta;     /* Meta has lost its quorum, and this node is a faulty voter. */
 	bool shards;   /* The same for at least one shard. */
 	bool election; /* This node is a faulty or slow voter of a shard that has no leader, majority or not. */
 };
@@ -22,6 +22,16 @@ bool outage_blame_shard(const struct cluster_map *map, const struct statuses *st
 	struct node_blame blame[MAP_NODES_MAX]);
 bool outage_blame_meta(
 	const struct cluster_map *map, const struct statuses *statuses, struct node_blame blame[MAP_NODES_MAX]);
+
+/* A group's voters and witnesses, as its leader reports them. */
+struct voter_loss {
+	unsigned voters, lost;
+	uint32_t positions[REPLICAS_MAX]; /* Of the `lost` nodes in the map. */
+};
+/* Whether the shard (NULL: meta) has a leader that cannot commit without voters that are not alive and that it does not
+ * hear. Such a leader stays in office as long as its supporters block every election. `loss` is valid if so. */
+bool outage_blocks_commits(const struct cluster_map *map, const struct statuses *statuses,
+	const struct map_shard *shard, struct voter_loss *loss);
 
 /* If unreachable or locked nodes leave the policy (0: meta) without a quorum, appends the phrase of outage_describe()
  * and returns true. */

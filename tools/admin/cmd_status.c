@@ -126,10 +126,10 @@ static void suggest_recovery(const struct health *health)
 {
 	const char *const format = "%squorum%s      %s; if the nodes that are down are lost for good, run `%s`\n";
 
-	if (health->meta_leader == 0 && 2 * health->meta_voters_alive <= health->meta_voters)
+	if (health->meta_blocked || (health->meta_leader == 0 && 2 * health->meta_voters_alive <= health->meta_voters))
 		printf(format, paint(stdout, PAINT_BAD), paint(stdout, PAINT_OFF), "meta has none",
 			"domctl cluster recover");
-	if (health->led < health->shards && health->alive < health->nodes)
+	if (health->blocked > 0 || (health->led < health->shards && health->alive < health->nodes))
 		printf(format, paint(stdout, PAINT_BAD), paint(stdout, PAINT_OFF), "some shards may have none",
 			"domctl shard recover --all");
 }

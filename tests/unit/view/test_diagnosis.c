@@ -500,9 +500,115 @@ static void a_suspended_directory_is_reported(void **state)
 	json_decref(items);
 }
 
+#define MEMBER(node, role) ",{\"node\":\"" #node "\",\"role\":\"" #role "\"}"
+#define MEMBERS(others)	   "\"members\":[{\"node\":\"1\",\"role\":\"voter\"}" others "]"
+#define PAIR		   MEMBERS(MEMBER(3, voter))
+#define TRIO		   MEMBERS(MEMBER(2, voter) MEMBER(3, voter))
+#define STALLED		   "\"last\":9,\"commit\":8,\"due_index\":8,"
+
+/* n1 leads the shard and hears the nodes in `alive`. Only n3 does not answer. */
+static json_t *diagnose_leader(const char *fields, const char *alive)
+{
+	char first[512];
+
+	snprintf(first, sizeof(first),
+		"{\"alive\":[%s],\"replicas\":[" META ",{\"shard\":\"7\",\"role\":\"leader\",%s}]}", alive, fields);
+	return diagnose((const char *const[NODES]){ first, "{\"replicas\":[" FOLLOW "]}", NULL, "{}" });
+}
+
+static void assert_commits(const char *fields, const char *alive)
+{
+	assert_no_recovery_is_advised(diagnose_leader(fields, alive));
+	assert_int_equal(health.verdict, VERDICT_DEGRADED);
+}
+
+static void assert_cannot_commit(const char *fields, const char *why)
+{
+	json_t *items = diagnose_leader(fields, NOT_THIRD);
+
+	assert_int_equal(health.verdict, VERDICT_UNAVAILABLE);
+	assert_int_equal(health.led, 1);
+	assert_says(items, 0, "what", "n3 is unreachable");
+	assert_says(items, 0, "do", "lost for good, run `domctl shard recover --all`");
+	assert_string_equal(urgency(items, 1), "unavailable");
+	assert_says(items, 1, "what", "writes to their keys fail");
+	assert_says(items, 1, "why", why);
+	for (size_t i = 0; i < json_array_size(items); i++)
+		assert_null(strstr(field_text(json_array_get(items, i), "do"), "run `domctl node drain"));
+	json_decref(items);
+}
+
+static void a_leader_without_a_write_quorum_is_reported(void **state)
+{
+	(void)state;
+	policy.copies = shard.replica_count = 2;
+	shard.replicas[1].node = 3;
+	assert_cannot_commit(PAIR, "shard 7 (policy all) has 1 of 2 voters");
+}
+
+static void meta_without_a_write_quorum_is_reported(void **state)
+{
+	json_t *items = diagnose((const char *const[NODES]){ "{\"alive\":[" NOT_THIRD "],\"replicas\":[" LEAD
+							     ",{\"shard\":\"1\",\"role\":\"leader\"," PAIR "}]}",
+		"{\"replicas\":[" FOLLOW "]}", NULL, "{}" });
+
+	(void)state;
+	assert_int_equal(health.verdict, VERDICT_UNAVAILABLE);
+	assert_says(items, 0, "do", "lost for good, run `domctl cluster recover`");
+	assert_says(items, 1, "what", "meta has a leader but no write quorum");
+	assert_says(items, 2, "do", "fix the cause above");
+	json_decref(items);
+}
+
+static void the_ack_rule_decides_the_write_quorum(void **state)
+{
+	(void)state;
+	assert_commits(TRIO, NOT_THIRD);
+	policy.ack = ACK_REGIONS;
+	policy.ack_count = 2;
+	assert_cannot_commit(TRIO, "2 of 3 voters");
+	policy.ack = ACK_COPIES;
+	assert_commits(TRIO, NOT_THIRD);
+	policy.ack_count = 3;
+	assert_cannot_commit(TRIO, "2 of 3 voters");
+	assert_commits(STALLED MEMBERS(""), NOT_THIRD); /* Recovered: the map still lists the lost replicas. */
+	policy.copies = 2;
+	policy.ack_count = 1;
+	assert_commits(PAIR, NOT_THIRD);
+}
+
+static void a_group_that_can_commit_needs_no_recovery(void **state)
+{
+	(void)state;
+	assert_commits(STALLED TRIO, NOT_THIRD); /* n2 is behind. */
+	policy.copies = 2;
+	assert_commits(PAIR, ALL); /* Only this client cannot reach n3. */
+	assert_commits(MEMBERS(MEMBER(2, voter) MEMBER(3, learner)), NOT_THIRD);
+	policy.witness_in = policy.store_in;
+	assert_commits(MEMBERS(MEMBER(2, witness) MEMBER(3, voter)), NOT_THIRD);
+}
+
+static void a_moving_shard_is_reported_only_once_its_log_stalls(void **state)
+{
+	(void)state;
+	shard.operation = 1;
+	policy.ack = ACK_COPIES;
+	policy.ack_count = 3;
+	assert_commits(TRIO, NOT_THIRD);
+	assert_commits("\"last\":9,\"commit\":8,\"due_index\":2," TRIO, NOT_THIRD);
+	assert_cannot_commit(STALLED TRIO, "2 of 3 voters");
+	policy.copies = policy.ack_count = 5; /* Three voters cannot be using this rule yet. */
+	assert_commits(STALLED TRIO, NOT_THIRD);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup(a_leader_without_a_write_quorum_is_reported, set_up),
+		cmocka_unit_test_setup(meta_without_a_write_quorum_is_reported, set_up),
+		cmocka_unit_test_setup(the_ack_rule_decides_the_write_quorum, set_up),
+		cmocka_unit_test_setup(a_group_that_can_commit_needs_no_recovery, set_up),
+		cmocka_unit_test_setup(a_moving_shard_is_reported_only_once_its_log_stalls, set_up),
 		cmocka_unit_test_setup(only_healthy_replicas_count_as_copies, set_up),
 		cmocka_unit_test_setup(a_refused_certificate_is_named, set_up),
 		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
