@@ -12,13 +12,39 @@
 enum { LOAD_ATTEMPTS = 8 };
 #define LOOK_BACK (UINT64_C(600000000) << BACKUP_VERSION_SHIFT) /* Ten minutes of versions. */
 
+/* Whether the claim ends in a doubt that was over by the time `before_us`. */
+static bool ends_in_doubt(const struct backup_archive *archive, const struct backup_rect *claim, uint64_t before_us)
+{
+	for (size_t i = 0; i < archive->mark_count; i++)
+		if (archive->marks[i].through_us <= before_us &&
+			clock_doubt_has(&archive->marks[i], backup_version_us(claim->through)))
+			return true;
+	return false;
+}
+
+/* A node that stored no watermark during a doubt cannot tell afterwards which of its claims a fast clock made. */
+static void drop_doubtful_claims(struct backup_archive *archive, size_t first)
+{
+	uint64_t newest = 0;
+	size_t kept = first;
+
+	for (size_t i = first; i < archive->idle_count; i++)
+		newest = archive->idle[i].through > newest ? archive->idle[i].through : newest;
+	for (size_t i = first; i < archive->idle_count; i++)
+		if (!ends_in_doubt(archive, &archive->idle[i], backup_version_us(newest)))
+			archive->idle[kept++] = archive->idle[i];
+	archive->idle_count = kept;
+}
+
 static enum status add_watermark(
 	struct backup_archive *archive, const char *name, struct bytes content, struct backup_error *error)
 {
+	const size_t first = archive->idle_count;
 	uint64_t epoch;
 	const enum status status =
 		backup_watermark_decode(name, content, &epoch, &archive->idle, &archive->idle_count, error);
 
+	drop_doubtful_claims(archive, first);
 	if (status == STATUS_OK && !ARRAY_APPEND(archive->idle_epochs, archive->idle_epoch_count, epoch))
 		return backup_no_memory(error);
 	return status;
@@ -107,9 +133,8 @@ static bool add_idle(struct backup_archive *archive, const struct backup_segment
 {
 	const size_t epochs = archive->idle_epoch_count;
 
-	for (size_t i = 0; i < archive->mark_count; i++)
-		if (clock_doubt_has(&archive->marks[i], backup_version_us(claim->rect.through)))
-			return true;
+	if (ends_in_doubt(archive, &claim->rect, UINT64_MAX))
+		return true;
 	if ((epochs == 0 || archive->idle_epochs[epochs - 1] != claim->epoch) &&
 		!ARRAY_APPEND(archive->idle_epochs, archive->idle_epoch_count, claim->epoch))
 		return false;

@@ -1,6 +1,6 @@
 /* A watermark is the object in which a node claims, for one stream, the rectangles in which nothing changed. The node
- * overwrites it, but keeps each claim until a later claim or the shard's segments cover it. Nobody else may ever make
- * that claim again, because the shard can lose its quorum or start anew after a gap. */
+ * overwrites it, but keeps each claim until it claims the same hashes again with no gap in between. Nobody else may
+ * ever make that claim again, because the shard can lose its quorum or start anew after a gap. */
 #ifndef DOMICILE_STORAGE_BACKUP_WATERMARK_H
 #define DOMICILE_STORAGE_BACKUP_WATERMARK_H
 

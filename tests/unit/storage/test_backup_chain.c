@@ -383,6 +383,16 @@ static void test_a_watermark_drops_the_claims_of_a_fast_clock(void **state)
 	watermark(UPPER, 10, 9000);
 	watermark(LOWER, 10, 30);
 	assert_claims(1, 10);
+
+	/* The next watermark comes only after the corrected clock has passed the claim. */
+	const struct clock_doubt doubt = { .from_us = US(40), .through_us = US(9002) };
+
+	watermark(UPPER, 10, 9000);
+	assert_int_equal(backup_store_put(store, backup_name_clock_mark(&stream, doubt).text, bytes_text(""), &error),
+		STATUS_OK);
+	assert_claims(2, 30);
+	watermark(LOWER, 10, 9100);
+	assert_claims(1, 10);
 }
 
 static enum status deny_gets(void *arg, enum backup_call call, const char *name)
