@@ -96,9 +96,7 @@ static bool reported_membership(
 	}
 	if (!placement_membership(map, policy, voters, count, membership))
 		return false;
-	if (membership->rule_new.degrade == DEGRADE_MAY) /* The witness stands in once a copy is lost. */
-		membership->rule_new.degrade = DEGRADED;
-	if (!quorum_commits(membership, membership_voters(membership))) /* Not the active rule: assume a majority. */
+	if (!quorum_can_commit(membership, membership_voters(membership))) /* Not the active rule: assume a majority. */
 		membership->rule_new = (struct quorum_rule){ 0 };
 	return true;
 }
@@ -109,6 +107,23 @@ static bool log_is_stalled(const json_t *leader)
 	const uint64_t commit = field_u64(leader, "commit");
 
 	return field_u64(leader, "last") > commit && field_u64(leader, "due_index") >= commit;
+}
+
+/* Every voter that the leader hears has the next entry to commit. */
+static bool only_lost_copies_lag(const struct node_status *status, const json_t *leader)
+{
+	const json_t *members = json_object_get(leader, "members");
+
+	for (size_t i = 0; i < json_array_size(members); i++) {
+		const json_t *member = json_array_get(members, i);
+		const uint64_t node = field_u64(member, "node");
+
+		if (strcmp(field_text(member, "role"), "learner") != 0 &&
+			(node == status->node || !node_status_misses(status, node)) &&
+			field_u64(member, "match") <= field_u64(leader, "commit"))
+			return false;
+	}
+	return true;
 }
 
 bool outage_blocks_commits(const struct cluster_map *map, const struct statuses *statuses,
@@ -136,8 +151,10 @@ bool outage_blocks_commits(const struct cluster_map *map, const struct statuses 
 		else
 			available |= (member_set)1 << i;
 	}
-	if (loss->lost == 0 || quorum_commits(&membership, available))
+	if (loss->lost == 0)
 		return false;
+	if (quorum_can_commit(&membership, available)) /* An earlier, stricter rule may still be active. */
+		return log_is_stalled(leader) && only_lost_copies_lag(statuses_node(statuses, leader_node), leader);
 	/* A moving or recovered shard may use another rule than its policy's, so its log must confirm the outage. */
 	return shard == NULL || (shard->operation == 0 && copies == policy->copies) || log_is_stalled(leader);
 }

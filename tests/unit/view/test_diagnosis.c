@@ -601,6 +601,16 @@ static void a_moving_shard_is_reported_only_once_its_log_stalls(void **state)
 	assert_commits(STALLED TRIO, NOT_THIRD);
 }
 
+#define TWO_CAUGHT_UP "\"members\":[{\"node\":\"1\",\"match\":9},{\"node\":\"2\",\"match\":9}" MEMBER(3, voter) "]"
+
+static void a_lowered_ack_that_cannot_take_effect_is_reported(void **state)
+{
+	(void)state;
+	assert_commits(TWO_CAUGHT_UP, NOT_THIRD);
+	assert_commits(STALLED TWO_CAUGHT_UP, ALL);
+	assert_cannot_commit(STALLED TWO_CAUGHT_UP, "2 of 3 voters");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -609,6 +619,7 @@ int main(void)
 		cmocka_unit_test_setup(the_ack_rule_decides_the_write_quorum, set_up),
 		cmocka_unit_test_setup(a_group_that_can_commit_needs_no_recovery, set_up),
 		cmocka_unit_test_setup(a_moving_shard_is_reported_only_once_its_log_stalls, set_up),
+		cmocka_unit_test_setup(a_lowered_ack_that_cannot_take_effect_is_reported, set_up),
 		cmocka_unit_test_setup(only_healthy_replicas_count_as_copies, set_up),
 		cmocka_unit_test_setup(a_refused_certificate_is_named, set_up),
 		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
