@@ -450,11 +450,28 @@ void errors_divert(error_receiver *receiver, void *arg)
 	diversion.arg = arg;
 }
 
+/* Callers word a failure as a refusal, such as "the key was not written". An unknown outcome must not claim that. */
+static const char *as_uncertain(const char *what, char *text, size_t size)
+{
+	static const char *const denials[] = { " was not ", " were not " };
+
+	for (size_t i = 0; i < sizeof(denials) / sizeof(*denials); i++) {
+		const char *at = strstr(what, denials[i]);
+
+		if (at != NULL) {
+			snprintf(text, size, "%.*s may or may not have been %s", (int)(at - what), what,
+				at + strlen(denials[i]));
+			return text;
+		}
+	}
+	return what;
+}
+
 int fail(
 	const struct invocation *invocation, const char *code, const char *what, const char *cure, const char *why, ...)
 {
 	const struct error_code *error = error_code_find(code);
-	char reason[4096] = "", fix[4096];
+	char reason[4096] = "", fix[4096], headline[512];
 	va_list list;
 
 	assert(error != NULL);
@@ -466,6 +483,8 @@ int fail(
 	status_line_erase();
 	if (atomic_load(&silent))
 		return error->exit;
+	if (error->exit == EXIT_UNKNOWN)
+		what = as_uncertain(what, headline, sizeof(headline));
 	snprintf(fix, sizeof(fix), "%s", cure == NULL ? "" : cure);
 	advice_remove_circular(invocation, reason);
 	advice_remove_circular(invocation, fix);
