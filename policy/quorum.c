@@ -199,17 +199,6 @@ bool quorum_can_commit(const struct membership *membership, member_set present)
 	return quorum_commits(&degraded, present);
 }
 
-bool quorum_stalls_without(const struct membership *membership, const uint64_t *nodes, unsigned node_count)
-{
-	member_set left = membership_voters(membership);
-
-	for (unsigned i = 0; i < membership->count; i++)
-		for (unsigned j = 0; j < node_count; j++)
-			if (membership->at[i].node == nodes[j])
-				left &= ~((member_set)1 << i);
-	return quorum_blocks_elections(membership, left) && !quorum_can_commit(membership, left);
-}
-
 unsigned quorum_copies_min(const struct membership *membership)
 {
 	member_set data = data_of(membership, CONFIGURATION_NEW);

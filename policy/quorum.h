@@ -41,9 +41,6 @@ bool quorum_elects(const struct membership *membership, member_set granted);
 /* This set meets every election set of every configuration in force: while all of it has promised to elect nobody,
  * nobody is elected. */
 bool quorum_blocks_elections(const struct membership *membership, member_set promised);
-/* Without these nodes a leader keeps its lease, but can commit nothing. That happens with exactly half of the voters,
- * and with a majority if the commit rule needs a lost copy. */
-bool quorum_stalls_without(const struct membership *membership, const uint64_t *nodes, unsigned node_count);
 
 /* The check made when a policy is applied, by enumeration over one plain configuration. `survive` names what may be
  * lost with writes going on and nothing acknowledged lost. */

@@ -54,9 +54,11 @@ static struct check reconcile(struct cluster *cluster, const struct recovery *re
 	return check;
 }
 
-static bool has_unread_shards(const json_t *result)
+/* A leader that cannot commit answers the check, so only the plan shows that its shard is down. */
+static bool other_shards_are_down(const json_t *plan, const json_t *result)
 {
-	return json_array_size(json_object_get(result, "unread_shards")) > 0;
+	return json_array_size(json_object_get(result, "unread_shards")) > 0 ||
+	       json_array_size(json_object_get(plan, "other_shards_without_quorum")) > 0;
 }
 
 /* Other shards that are still down are no failure, since they may be recovered one at a time. */
@@ -82,7 +84,7 @@ static int report_reconciliation(
 		return fail(invocation, "DOM-S021", what,
 			"make every home available, decide the findings, and run `domctl cluster check --repair`",
 			"a directory that has started empty does not serve yet");
-	if (has_unread_shards(result) || (check_is_consistent(check) && check_is_complete(check)))
+	if (other_shards_are_down(view, result) || (check_is_consistent(check) && check_is_complete(check)))
 		return EXIT_OK;
 	return fail(invocation, "DOM-S021", what,
 		"run `domctl cluster check --repair`, and the commands that it names for undecided findings", "%s",
@@ -150,8 +152,21 @@ static int show_and_run(
 	return code;
 }
 
-static bool may_resume(const struct invocation *invocation, const struct recovery *recovery, const char *shard_name)
+static bool was_ever_rebuilt(const struct survey *survey, uint64_t shard)
 {
+	for (unsigned i = 0; i < survey->count; i++) {
+		const struct survey_replica *replica = survey_replica_of(survey->nodes[i], shard);
+		if (replica != NULL && replica->term >= REBUILD_TERM_JUMP)
+			return true;
+	}
+	return false;
+}
+
+static bool may_resume(
+	const struct invocation *invocation, const struct recovery *recovery, uint64_t scope, const char *shard_name)
+{
+	if (shard_name != NULL && !was_ever_rebuilt(&recovery->survey, scope))
+		return false;
 	return recovery->has_quorum && reconciles(invocation, recovery) && !invocation->dry_run &&
 	       invocation->confirm != NULL &&
 	       strcmp(invocation->confirm, shard_name != NULL ? shard_name : recovery->map->name) == 0;
@@ -167,11 +182,13 @@ static int recover(const struct invocation *invocation, uint64_t scope, const ch
 	if (code != EXIT_OK)
 		return code;
 	const struct map_shard *shard = shard_name == NULL ? NULL : session_shard(&cluster.session, shard_name);
+	scope = shard != NULL ? shard->id : scope;
 	if (shard_name != NULL && shard == NULL) {
 		code = EXIT_NOT_FOUND;
-	} else if (!recovery_plan(&recovery, shard != NULL ? shard->id : scope)) {
+	} else if (!recovery_plan(&recovery, scope)) {
 		cluster_start_clock(&cluster, invocation);
-		if (!may_resume(invocation, &recovery, shard_name) || !resume(invocation, &cluster, &recovery, &code))
+		if (!may_resume(invocation, &recovery, scope, shard_name) ||
+			!resume(invocation, &cluster, &recovery, &code))
 			code = report_failure(invocation, &recovery, "the recovery is refused");
 	} else {
 		cluster_start_clock(&cluster, invocation);

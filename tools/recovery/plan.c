@@ -158,6 +158,12 @@ static void find_meta_members(const struct survey *survey, struct group_plan *pl
 		add_member(survey, all.ids[i], 0, plan);
 }
 
+static bool can_acknowledge(const struct survey_replica *replica)
+{
+	return !replica->recovering && replica->condition != REPLICA_HAS_DIVERGED &&
+	       replica->condition != REPLICA_IS_LOCKED;
+}
+
 /* Q1: there is no recovery while the survivors have or can elect a leader that can commit, or one of them hears a
  * lost node. It would lose writes for nothing, or leave two leaders. Returns whether this survivor can win an election
  * among the survivors, and then commit. */
@@ -172,9 +178,7 @@ static bool can_lead(const struct group_plan *plan, const struct survey_replica 
 	for (unsigned i = 0; i < plan->survivor_count; i++) {
 		const struct survey_replica *other = plan->survivors[i].replica;
 		const int at = membership_find(&membership, other->replica);
-		if (at < 0 || other->recovering || other->condition == REPLICA_HAS_DIVERGED)
-			continue;
-		if (other->condition == REPLICA_IS_LOCKED)
+		if (at < 0 || !can_acknowledge(other))
 			continue;
 		present |= (member_set)1 << at;
 		if (!log_position_before(candidate->last, other->last))
@@ -183,11 +187,21 @@ static bool can_lead(const struct group_plan *plan, const struct survey_replica 
 	return quorum_elects(&membership, granting) && quorum_can_commit(&membership, present);
 }
 
+/* A lease needs only enough voters to block elections. Exactly half of them do that and yet cannot commit, and neither
+ * can a majority if `ack` needs a lost copy. A lease that those present cannot explain shows that others take part. */
 static bool shows_working_leader(const struct group_plan *plan, const struct survey_replica *replica)
 {
-	return replica->serving &&
-	       !(membership_valid(&replica->membership) &&
-		       quorum_stalls_without(&replica->membership, plan->lost.ids, plan->lost.count));
+	const struct membership *membership = &replica->membership;
+	member_set present = 0;
+	if (!replica->serving || !membership_valid(membership))
+		return replica->serving;
+	for (unsigned i = 0; i < plan->survivor_count; i++) {
+		const struct survey_replica *other = plan->survivors[i].replica;
+		const int at = membership_find(membership, other->replica);
+		if (at >= 0 && can_acknowledge(other))
+			present |= (member_set)1 << at;
+	}
+	return !quorum_blocks_elections(membership, present) || quorum_can_commit(membership, present);
 }
 
 static enum group_verdict verdict_of(const struct group_plan *plan)

@@ -383,34 +383,27 @@ static bool is_served(const struct survey *survey, uint64_t group)
 	return false;
 }
 
+/* Releases before 0.4.0 do not know the verb. That matters only if a lease remains. */
 static void take_resignation(void *arg, uint64_t node, enum status status, struct bytes answer)
 {
-	struct recovery *recovery = arg;
-	if (status == STATUS_INVALID) /* Releases before 0.4.0 do not know the verb. */
-		fail_with(recovery, STATUS_CONFLICT, "restart the leader's node, and run the command again",
-			"%s still has a lease, and its release cannot give that up", node_name(recovery, node).text);
-	else if (status != STATUS_OK)
-		node_failed(recovery, node, status, answer);
+	if (status != STATUS_OK && status != STATUS_INVALID)
+		node_failed(arg, node, status, answer);
 }
 
-/* Returns whether any survivor has a lease of the group. The survey does not say which of them leads. */
-static bool ask_leader_to_resign(struct recovery *recovery, uint64_t group)
+/* Every replica is asked, since a leader's lease may have lapsed only for the moment of the survey. */
+static void ask_leader_to_resign(struct recovery *recovery, uint64_t group)
 {
-	struct node_set holders = { 0 };
+	struct node_set members = { 0 };
 	uint8_t body[sizeof(group)];
 	struct packer packer;
 	for (unsigned i = 0; i < recovery->survey.count; i++) {
-		const struct survey_replica *replica = survey_replica_of(recovery->survey.nodes[i], group);
-		if (replica != NULL && replica->serving)
-			(void)node_set_add(&holders, recovery->survey.nodes[i]->id);
+		if (survey_replica_of(recovery->survey.nodes[i], group) != NULL)
+			(void)node_set_add(&members, recovery->survey.nodes[i]->id);
 	}
-	if (holders.count == 0)
-		return false;
 	pack_init(&packer, body, sizeof(body));
 	pack_u64(&packer, group);
 	recovery->io.ask(
-		recovery->io.arg, &holders, REBUILD_VERB_RESIGN, pack_result(&packer), take_resignation, recovery);
-	return true;
+		recovery->io.arg, &members, REBUILD_VERB_RESIGN, pack_result(&packer), take_resignation, recovery);
 }
 
 /* Q13: no survivor has a lease when its group is rebuilt, or it would go on serving reads of the old group. A leader
@@ -418,10 +411,9 @@ static bool ask_leader_to_resign(struct recovery *recovery, uint64_t group)
  * takes a committed entry of its term. */
 static bool end_leases(struct recovery *recovery)
 {
-	bool asked = false;
 	for (size_t i = 0; i < recovery->target_count && recovery->status == STATUS_OK; i++)
-		asked |= ask_leader_to_resign(recovery, recovery->targets[i].group);
-	return recovery->status == STATUS_OK && (!asked || (fence_lost_nodes(recovery) && survey_again(recovery)));
+		ask_leader_to_resign(recovery, recovery->targets[i].group);
+	return recovery->status == STATUS_OK && fence_lost_nodes(recovery) && survey_again(recovery);
 }
 
 /* Logs may have grown until the fence. What the operator confirmed must still cover every lost node. */
@@ -437,7 +429,9 @@ static bool plan_again(struct recovery *recovery, uint64_t group, struct group_p
 	if (!check_recoverable(recovery, plan))
 		return false;
 	return !is_served(&recovery->survey, group) ||
-	       fail_with(recovery, STATUS_CONFLICT, RUN_AGAIN, "%s still has a leader", group_name(group).text);
+	       fail_with(recovery, STATUS_CONFLICT,
+		       "run the command again; if the leader's node runs a release before 0.4.0, restart it first",
+		       "%s still has a leader", group_name(group).text);
 }
 
 /* The end of the best log may hold the newest map. */

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "policy/quorum.h"
 #include "policy/subject/alias.h"
 #include "replication/meta/recovery/lost.h"
 #include "server/node/ledger/node_ledger.h"
@@ -48,19 +47,18 @@ static struct outcome fence(struct node *node, struct unpacker *body)
 	return fence_has_settled(node, &lost) ? DONE : PENDING;
 }
 
-/* Q13. A leader that may still commit is left alone, and its lease then stops the recovery. */
-static struct outcome resign_stalled_leader(struct node *node, struct unpacker *body)
+/* Q13. If the group can commit after all, the next leader's lease stops the recovery. */
+static struct outcome end_leadership(struct node *node, struct unpacker *body)
 {
-	const struct node_set *fenced = &fence_state(node)->nodes;
 	struct hosted *hosted = node_hosted(node, unpack_u64(body));
 	if (!unpack_end(body))
 		return malformed();
-	if (hosted == NULL || hosted->doomed ||
-		!quorum_stalls_without(group_membership(driver_group(hosted->driver)), fenced->ids, fenced->count))
-		return DONE;
-	driver_resign(hosted->driver, node_time(node));
-	fence_wait_again(node);
-	node_touch(node, hosted);
+	if (fence_state(node)->nodes.count == 0)
+		return refusal(STATUS_CONFLICT, "no node is fenced here; run the command again");
+	if (hosted != NULL && !hosted->doomed && driver_resign(hosted->driver, node_time(node))) {
+		fence_wait_again(node);
+		node_touch(node, hosted);
+	}
 	return DONE;
 }
 
@@ -272,7 +270,7 @@ void recover_resign_requested(struct node *node, const struct verb_call *call)
 
 	unpack_init(&body, call->body);
 	if (can_recover(node, call))
-		reply_outcome(node, call, resign_stalled_leader(node, &body));
+		reply_outcome(node, call, end_leadership(node, &body));
 }
 
 void recover_replay_requested(struct node *node, const struct verb_call *call)

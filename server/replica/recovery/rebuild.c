@@ -21,11 +21,13 @@ bool driver_is_damaged(const struct driver *driver)
 	return driver_engine_damaged(driver) || driver_log_damaged(driver);
 }
 
-void driver_resign(struct driver *driver, struct node_time time)
+bool driver_resign(struct driver *driver, struct node_time time)
 {
 	struct group_event event = { .kind = GROUP_RESIGN };
-	if (!driver_failed(driver) && !driver_replacing_engine(driver))
-		driver_step(driver, &event, time);
+	if (driver_failed(driver) || !driver_is_raft_leader(driver))
+		return false;
+	driver_step(driver, &event, time);
+	return true;
 }
 
 bool driver_replay_log(struct driver *driver, struct node_time time)

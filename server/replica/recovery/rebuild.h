@@ -9,8 +9,8 @@
 
 /* The engine is corrupt or the log lacks entry bodies, so the replica cannot reach the end of its log by itself. */
 bool driver_is_damaged(const struct driver *driver);
-/* Ends this replica's leadership, if it has it. */
-void driver_resign(struct driver *driver, struct node_time time);
+/* Ends this replica's leadership. False if it did not lead. */
+bool driver_resign(struct driver *driver, struct node_time time);
 /* Declares the whole log committed. Returns true once it is applied. */
 bool driver_replay_log(struct driver *driver, struct node_time time);
 /* False while background work uses the engine. */

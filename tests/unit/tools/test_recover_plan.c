@@ -83,6 +83,13 @@ static void test_a_leader_that_cannot_commit_does_not_refuse(void **state)
 	survives(3, log_to(5, 1, REPLICA_USABLE));
 	assert_int_equal(verdict(), GROUP_HAS_LEADER);
 
+	begin(4);
+	survives(1, leader);
+	survives(2, (struct survey_replica){ .recovering = true });
+	assert_int_equal(verdict(), GROUP_HAS_LEADER);
+	survives(3, log_to(5, 1, REPLICA_USABLE));
+	assert_int_equal(verdict(), GROUP_RECOVERABLE); /* The poll of node 2 waits for the lost node. */
+
 	begin(3);
 	members.rule_new.copies = 3;
 	survives(1, leader);

@@ -18,23 +18,24 @@ static const struct cluster_map map = { .node_count = 3, .nodes = nodes, .shard_
 static struct recovery_target target = { .group = META_GROUP };
 static struct recovery subject;
 static char reason[RECOVERY_TEXT_MAX];
-static unsigned replays;
+static unsigned replays, resignations;
 
-static void count_replays(void *arg, const struct node_set *asked, const char *verb, struct bytes body,
+static void count_requests(void *arg, const struct node_set *asked, const char *verb, struct bytes body,
 	recovery_answer_fn *answered, void *answered_arg)
 {
-	(void)arg, (void)asked, (void)body, (void)answered, (void)answered_arg;
+	(void)arg, (void)body, (void)answered, (void)answered_arg;
 	replays += strcmp(verb, REBUILD_VERB_REPLAY) == 0;
+	resignations += strcmp(verb, REBUILD_VERB_RESIGN) == 0 ? asked->count : 0;
 }
 
 static void begin(void)
 {
 	survey_clear(&subject.survey);
-	subject = (struct recovery){ .io.ask = count_replays, .map = &map, .target_count = 1, .targets = &target };
+	subject = (struct recovery){ .io.ask = count_requests, .map = &map, .target_count = 1, .targets = &target };
 	shard = (struct map_shard){
 		.id = 7, .hash_last = UINT64_MAX, .replica_count = 1, .replicas = { { 13, 3, ROLE_VOTER } }
 	};
-	replays = 0;
+	replays = resignations = 0;
 	(void)node_set_add(&subject.lost, 3);
 }
 
@@ -103,6 +104,20 @@ static void test_a_node_that_refuses_is_not_lost(void **state)
 		take_survey_or_silence(&subject, 2, status_of_answer(refusals[i], "r/a/n2"), bytes_text("refused"));
 		assert_string_equal(subject.why, "r/a/n2: refused");
 	}
+}
+
+static void test_replicas_without_a_lease_are_asked_to_resign_too(void **state)
+{
+	(void)state;
+	begin();
+	answers(1, 5, 9, 3);
+	answers(2, 5, 9, 3);
+	assert_true(end_leases(&subject));
+	assert_int_equal(resignations, 2);
+	take_resignation(&subject, 1, STATUS_INVALID, bytes_text("unknown admin command"));
+	assert_int_equal(subject.status, STATUS_OK);
+	take_resignation(&subject, 2, STATUS_TIMED_OUT, bytes_text("no answer"));
+	assert_int_equal(subject.status, STATUS_TIMED_OUT);
 }
 
 static unsigned replays_with(uint64_t other_epoch, uint64_t other_index)
@@ -237,6 +252,7 @@ int main(void)
 		cmocka_unit_test(test_every_node_to_fence_is_named),
 		cmocka_unit_test(test_a_last_copy_needs_its_own_flag),
 		cmocka_unit_test(test_a_node_that_refuses_is_not_lost),
+		cmocka_unit_test(test_replicas_without_a_lease_are_asked_to_resign_too),
 		cmocka_unit_test(test_a_log_does_not_displace_a_newer_map_from_outside_meta),
 		cmocka_unit_test(test_a_shard_starts_empty_only_on_request),
 		cmocka_unit_test(test_subject_shards_start_empty_only_if_the_check_can_follow),
