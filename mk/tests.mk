@@ -47,7 +47,7 @@ FUZZ_LIBS_redis      := $(LIBS_base) $(call PKG,lua5.1) -lm
 FUZZ_FLAGS += $(CFLAGS_server_redis_script_worker)
 FUZZ_SOURCES_backup_store := tests/fuzz/fuzz_backup_store.c tools/backup/credentials.c $(call sources,policy) $(FUZZ_BASE) \
 	$(addprefix storage/backup/,archive.c bundle.c bundle_set.c cache.c cipher.c coverage.c error.c fetch.c manifest.c \
-	names.c object_reader.c object_writer.c record.c s3_keys.c s3_xml.c segment.c store.c store_memory.c)
+	names.c object_reader.c object_writer.c record.c s3_keys.c s3_xml.c segment.c store.c store_memory.c watermark.c)
 FUZZ_LIBS_backup_store := $(LIBS_base) $(call PKG,liblz4) $(call PKG,expat) $(call PKG,jansson) -lm
 FUZZ_SOURCES_table   := tests/fuzz/fuzz_table.c $(wildcard tools/keys/table_*.c) tools/keys/csv_row.c tools/keys/line_reader.c \
 	base/array.c base/text.c base/hash.c
