@@ -10,6 +10,7 @@
 #include "policy/quorum_internal.h"
 
 #include <assert.h>
+#include <limits.h>
 
 enum configuration { CONFIGURATION_OLD, CONFIGURATION_NEW };
 
@@ -178,6 +179,64 @@ void membership_add_witness(struct membership *membership, uint64_t replica, uin
 	membership->at[membership->count++] = (struct member){
 		.replica = replica, .node = node, .role_new = ROLE_WITNESS, .region = number, .zone = number
 	};
+}
+
+/* The members of `joint` that have the area's bit in `source`. */
+static member_set area_members(const struct membership *joint, const struct membership *source, unsigned area)
+{
+	member_set set = 0;
+
+	for (unsigned i = 0; i < joint->count; i++) {
+		const int at = membership_find(source, joint->at[i].replica);
+
+		if (at >= 0 && (source->at[at].areas >> area & 1))
+			set |= (member_set)1 << i;
+	}
+	return set;
+}
+
+/* A bit of the new rule can be shared if it is right for every copy that stays. Returns 0 if no bit is left. */
+static uint8_t bit_for_old_area(const struct membership *joint, member_set inside)
+{
+	const member_set staying = data_of(joint, CONFIGURATION_OLD) & votes_of(joint, CONFIGURATION_NEW);
+	uint8_t unused = 0;
+
+	for (unsigned area = CHAR_BIT; area-- > 0;) {
+		const uint8_t bit = (uint8_t)(1U << area);
+
+		if (joint->rule_old.areas & bit)
+			continue;
+		if (!(joint->rule_new.areas & bit))
+			unused = bit;
+		else if (((area_members(joint, joint, area) ^ inside) & staying) == 0)
+			return bit;
+	}
+	return unused;
+}
+
+bool membership_keep_old_areas(struct membership *joint, const struct membership *before)
+{
+	const member_set old_copies = data_of(joint, CONFIGURATION_OLD);
+	struct membership result = *joint;
+
+	assert(joint->joint && !before->joint);
+	result.rule_old.areas = 0;
+	for (unsigned area = 0; area < CHAR_BIT; area++) {
+		if (!(before->rule_new.areas >> area & 1))
+			continue;
+		const member_set inside = area_members(joint, before, area);
+		const uint8_t bit = bit_for_old_area(&result, inside);
+
+		if (bit == 0)
+			return false;
+		result.rule_old.areas |= bit;
+		for (unsigned i = 0; i < result.count; i++)
+			if (old_copies >> i & 1)
+				result.at[i].areas =
+					(uint8_t)((result.at[i].areas & ~bit) | (inside >> i & 1 ? bit : 0));
+	}
+	*joint = result;
+	return true;
 }
 
 bool quorum_commits(const struct membership *membership, member_set durable)

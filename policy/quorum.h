@@ -32,6 +32,10 @@ bool membership_valid(const struct membership *membership);
 /* A witness in a region and a zone of its own. */
 void membership_add_witness(struct membership *membership, uint64_t replica, uint64_t node);
 
+/* Both rules of a joint membership read the same `areas` bits of its members. Given the bits of the new rule, this
+ * finds one for each area of the old rule, which is that of `before`. False, with no change, if there are too few. */
+bool membership_keep_old_areas(struct membership *joint, const struct membership *before);
+
 bool quorum_commits(const struct membership *membership, member_set durable);
 /* The same once a leader has let a witness stand in for a lost copy, where the rule allows that. */
 bool quorum_can_commit(const struct membership *membership, member_set present);

@@ -82,6 +82,21 @@ static void number_leaver(struct membership *joint, const struct membership *now
 	member->zone = zone;
 }
 
+/* If the two rules have too many areas between them, the change leads to a rule that needs every copy, which satisfies
+ * any areas. The wanted rule then takes a second change. */
+static void keep_old_areas(struct membership *joint, const struct membership *now)
+{
+	if (membership_keep_old_areas(joint, now))
+		return;
+	joint->rule_new = (struct quorum_rule){ 0 };
+	for (unsigned i = 0; i < joint->count; i++)
+		if (joint->at[i].role_new == ROLE_VOTER)
+			joint->rule_new.copies++;
+	const bool kept = membership_keep_old_areas(joint, now);
+
+	assert(kept);
+}
+
 /* False: more members than fit. */
 static bool make_joint(const struct membership *now, const struct membership *wanted, struct membership *joint)
 {
@@ -99,6 +114,7 @@ static bool make_joint(const struct membership *now, const struct membership *wa
 			return false;
 		number_leaver(joint, now, &now->at[i]);
 	}
+	keep_old_areas(joint, now);
 	return membership_valid(joint);
 }
 
@@ -109,6 +125,7 @@ static void make_plain(struct membership *membership)
 		if (membership->at[i].role_new == ROLE_NONE)
 			continue;
 		membership->at[count] = membership->at[i];
+		membership->at[count].areas &= membership->rule_new.areas;
 		membership->at[count++].role_old = ROLE_NONE;
 	}
 	membership->count = (uint8_t)count;
@@ -166,6 +183,9 @@ void change_membership(struct group *group, const struct group_event *event, str
 			joint = wanted;
 		else if (!make_joint(now, &wanted, &joint))
 			status = STATUS_INVALID;
+		else if (!rule_same(&joint.rule_new, &wanted.rule_new) &&
+			 !group_can_commit(group, &joint, group->now_ns))
+			status = STATUS_BUSY; /* The intermediate rule of keep_old_areas() would stop writes. */
 	}
 	if (status != STATUS_OK) {
 		refuse(out, GROUP_CHANGE, event->change.request, status, group->leader);

@@ -551,6 +551,29 @@ bool group_member_closed(const struct group *group, uint64_t replica)
 	return group->role == GROUP_LEADER && at >= 0 && group->followers[at].closed;
 }
 
+bool group_member_unavailable(const struct group *group, const struct member *member, uint64_t now_ns)
+{
+	const struct membership *membership = membership_in_force(group);
+	const int at = membership_find(membership, member->replica);
+
+	if (group->role != GROUP_LEADER || member->replica == group->config.replica)
+		return false;
+	if (!liveness_alive(group->config.liveness, member->node, now_ns))
+		return at >= 0 || liveness_watches(group->config.liveness, member->node);
+	return at >= 0 && (group->followers[at].closed ||
+				  (group->followers[at].polling && membership_is_voter(membership, member->replica)));
+}
+
+bool group_can_commit(const struct group *group, const struct membership *membership, uint64_t now_ns)
+{
+	member_set available = 0;
+
+	for (unsigned i = 0; i < membership->count; i++)
+		if (!group_member_unavailable(group, &membership->at[i], now_ns))
+			available |= (member_set)1 << i;
+	return quorum_can_commit(membership, available);
+}
+
 void group_snapshot_sent(struct group *group, uint64_t to, uint64_t index, bool ok)
 {
 	struct follower *follower = group->role == GROUP_LEADER ? leader_follower(group, to) : NULL;

@@ -593,6 +593,38 @@ static void test_what_is_no_membership(void **state)
 	assert_true(membership_valid(&m));
 }
 
+static struct membership random_areas(struct prng *prng)
+{
+	struct membership m = { .count = 6, .rule_new.areas = (uint8_t)((1u << prng_below(prng, 9)) - 1) };
+	for (unsigned i = 0; i < m.count; i++)
+		m.at[i] = (struct member){ .replica = i + 1,
+			.role_new = prng_below(prng, 3) ? ROLE_VOTER : ROLE_LEARNER,
+			.areas = (uint8_t)(prng_below(prng, 256) & m.rule_new.areas) };
+	return m;
+}
+
+static void test_a_joint_membership_keeps_the_areas_of_both_rules(void **state)
+{
+	(void)state;
+	struct prng prng;
+	prng_seed(&prng, 1);
+	for (unsigned round = 0; round < 5000; round++) {
+		const struct membership before = random_areas(&prng), after = random_areas(&prng);
+		struct membership joint = after;
+		joint.joint = true;
+		joint.rule_old = before.rule_new;
+		for (unsigned i = 0; i < joint.count; i++)
+			joint.at[i].role_old = before.at[i].role_new;
+		if (!membership_keep_old_areas(&joint, &before)) {
+			assert_true(size_of(before.rule_new.areas) + size_of(after.rule_new.areas) > 8);
+			continue;
+		}
+		for (member_set set = 0; set < 1u << joint.count; set++)
+			assert_int_equal(quorum_commits(&joint, set),
+				quorum_commits(&before, set) && quorum_commits(&after, set));
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -605,6 +637,7 @@ int main(void)
 		cmocka_unit_test(test_fewest_copies),
 		cmocka_unit_test(test_a_witness_stands_in_for_a_lost_copy),
 		cmocka_unit_test(test_both_configurations_while_joint),
+		cmocka_unit_test(test_a_joint_membership_keeps_the_areas_of_both_rules),
 		cmocka_unit_test(test_each_kind_of_flaw),
 		cmocka_unit_test(test_sixteen_members_are_checked),
 		cmocka_unit_test(test_what_is_no_membership),
