@@ -85,6 +85,7 @@ enum feature {
 	FEATURE_LEADER_CLOCK = 4,	/* keys expire by the leader's clock while a shard's versions are ahead of it */
 	FEATURE_EMPTY_DIRECTORY = 4,	/* a directory shard can start empty, and is suspended until it is rebuilt */
 	FEATURE_CHANGE_IN_PURGE = 4,	/* a policy can be widened while a move of keys only removes its leftovers */
+	FEATURE_ACK_OPERATION = 4,	/* an operation tracks a change of `ack`, even if no copy moves */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_ALIAS_HINTS,

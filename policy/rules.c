@@ -90,6 +90,11 @@ struct quorum_rule policy_quorum_rule(const struct policy *policy)
 	return rule;
 }
 
+bool policy_same_ack(const struct policy *a, const struct policy *b)
+{
+	return a->ack == b->ack && a->ack_count == b->ack_count && selectors_equal(&a->ack_areas, &b->ack_areas);
+}
+
 uint8_t policy_areas(const struct policy *policy, const struct site *site)
 {
 	uint8_t areas = 0;

@@ -159,6 +159,7 @@ bool policy_stores_within(
 
 /* The quorum rule of this policy and the area bits of a member there. */
 struct quorum_rule policy_quorum_rule(const struct policy *policy);
+bool policy_same_ack(const struct policy *a, const struct policy *b);
 uint8_t policy_areas(const struct policy *policy, const struct site *site);
 
 void policy_encode(const struct policy *policy, struct packer *packer);

@@ -23,7 +23,7 @@
  *    learners. meta_voter is what is wanted; meta's leader moves the membership there.
  *  - APPLY: every policy is checked by itself and placed on the registered nodes, then all bindings on the map
  *    as it would be. A new policy gets policy_shards() shards with equal hash ranges, placed (replicas ==
- *    wanted, generation 0). A changed one: placement_choose per shard with `current`; shards whose wanted set
+ *    wanted, generation 0). A changed one: placement_choose per shard with `current`; shards whose ack or wanted set
  *    differs get an OPERATION_POLICY, and so do those that an earlier one of it, or a placement, moves, which has
  *    failed then; those that leave what is drained do so, to where the policy wants them. CONFLICT while a binding
  *    takes keys of it along. What it said before is

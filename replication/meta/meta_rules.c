@@ -768,7 +768,7 @@ static void operation_overtaken(struct cluster_map *map, uint64_t id, uint64_t b
 	text_add(&text, " took over these moves");
 }
 
-static void shards_move(struct trial *trial, const struct policy *policy)
+static void shards_move(struct trial *trial, const struct policy *policy, bool new_ack)
 {
 	struct cluster_map *map = trial->map;
 	struct map_operation *operation = NULL;
@@ -778,7 +778,11 @@ static void shards_move(struct trial *trial, const struct policy *policy)
 		struct placement placement = meta_policy_placement(map, trial->change, policy, &shards[i]);
 		const uint64_t before = shards[i].operation;
 		const bool differs = meta_shard_want(map, &shards[i], &placement);
-		if (before == 0 ? !differs : !operation_lists_shards(meta_operation(map, before)->kind))
+		if (new_ack) { /* No earlier report or membership shows that the rule is in force. */
+			shards[i].generation++;
+			shards[i].wanted_epoch = map->epoch + 1;
+		}
+		if (before == 0 ? !differs && !new_ack : !operation_lists_shards(meta_operation(map, before)->kind))
 			continue; /* it stays, or what it leaves it still leaves */
 		if (!operation)
 			operation = meta_operation_begin(map, OPERATION_POLICY, policy->id, 0, trial->change->now_us);
@@ -794,7 +798,7 @@ static void shards_move(struct trial *trial, const struct policy *policy)
 	text_add_u64(&text, operation->steps);
 	text_add(&text, operation->steps == 1 ? " shard of " : " shards of ");
 	text_add(&text, policy->name);
-	text_add(&text, " must move to satisfy the changed policy");
+	text_add(&text, new_ack ? " must adopt the changed policy" : " must move to satisfy the changed policy");
 	if (trial->result->id == 0)
 		trial->result->id = operation->id;
 }
@@ -816,6 +820,7 @@ static void commit_policies(struct trial *trial)
 		struct policy *policy = now ? &map->policies[now - map->policies] : &map->policies[map->policy_count++];
 		uint64_t id = now ? now->id : (*id_next)++;
 		const bool stays = meta_policy_stays_closed(map, from);
+		const bool new_ack = now && !policy_same_ack(now, from) && map_feature(map, FEATURE_ACK_OPERATION);
 		assert(map->policy_count <= map->policy_max);
 		if (now)
 			meta_history_keep(map, now, trial->change->now_us);
@@ -829,7 +834,7 @@ static void commit_policies(struct trial *trial)
 		if (placed || (!now && !unplaced && !policy_lacks_owner(map, policy)))
 			shards_create(map, trial->change, policy);
 		else if (now && !stays)
-			shards_move(trial, policy);
+			shards_move(trial, policy, new_ack);
 	}
 }
 

@@ -8,9 +8,9 @@
 #include "tests/sim/story_locking.h"
 
 static const struct stories *const themes[] = { &stories_faults, &stories_witness, &stories_moves, &stories_leads,
-	&stories_latency, &stories_drains, &stories_bindings, &stories_batches, &stories_ranges, &stories_erasure,
-	&stories_lives, &stories_txns, &stories_authorities, &stories_watches, &stories_outside, &stories_gone,
-	&stories_autopilot, &stories_accidents, &stories_lost_quorum, &stories_snapshots, &stories_split,
+	&stories_latency, &stories_drains, &stories_ack, &stories_bindings, &stories_batches, &stories_ranges,
+	&stories_erasure, &stories_lives, &stories_txns, &stories_authorities, &stories_watches, &stories_outside,
+	&stories_gone, &stories_autopilot, &stories_accidents, &stories_lost_quorum, &stories_snapshots, &stories_split,
 	&stories_online, &stories_pause, &stories_receipts, &stories_records, &stories_backups, &stories_backup_intents,
 	&stories_subjects, &stories_subject_requests, &stories_subject_outsiders, &stories_lost_subjects,
 	&stories_reconcile, &stories_signed, &stories_restore_fence, &stories_disk_space, &stories_feeds,

@@ -9,6 +9,7 @@ struct stories {
 	const struct scenario *at;
 	unsigned count;
 };
+extern const struct stories stories_ack;
 extern const struct stories stories_autopilot;
 extern const struct stories stories_disk_space;
 extern const struct stories stories_faults;

@@ -310,6 +310,8 @@ int run_policy_rollback(const struct invocation *invocation)
 	}
 	if (code == EXIT_OK)
 		code = session_report_change(&session, "policy rollback", &answer);
+	if (code == EXIT_OK)
+		code = policies_await(&session, rules.name);
 	session_close(&session);
 	return code;
 }

@@ -16,6 +16,7 @@
 #include "tools/admin/plan.h"
 #include "tools/admin/policies.h"
 #include "tools/cli/session.h"
+#include "tools/cli/wait.h"
 #include "client/view/items.h"
 #include "client/view/judge.h"
 #include "policy/field.h"
@@ -501,6 +502,45 @@ static uint64_t pending_operation(const struct cluster_map *map, const struct bi
 	return binding == NULL ? 0 : binding->pending_operation;
 }
 
+/* A drain or a rebalance that was moving the shard when its policy changed carries out that change too. */
+static bool brings_policy(
+	const struct map_operation *operation, const struct map_shard *shard, const struct policy *policy)
+{
+	return operation->kind == OPERATION_POLICY ||
+	       (operation->started_us <= policy->changed_us && shard->wanted_epoch >= policy->epoch);
+}
+
+/* Marks, by position in the map, the operations that must end before the policy is in force. */
+static void mark_unfinished(const struct cluster_map *map, const char *name, bool marks[MAP_OPERATIONS_MAX])
+{
+	const struct policy *policy = map_policy_by_name(map, name);
+	uint32_t count = 0;
+	const struct map_shard *shards = policy == NULL ? NULL : map_shards_of(map, policy->id, &count);
+
+	for (uint32_t i = 0; i < count; i++) {
+		const struct map_operation *operation = map_operation_find(map, shards[i].operation);
+
+		if (operation != NULL && brings_policy(operation, &shards[i], policy))
+			marks[operation - map->operations] = true;
+	}
+}
+
+int policies_await(struct session *session, const char *name)
+{
+	const struct invocation *invocation = session->invocation;
+	bool unfinished[MAP_OPERATIONS_MAX] = { false };
+	uint64_t ids[MAP_OPERATIONS_MAX];
+	size_t count = 0;
+
+	if (invocation->dry_run || !session_wants_wait(invocation))
+		return EXIT_OK;
+	mark_unfinished(session->map, name, unfinished);
+	for (uint32_t i = 0; i < session->map->operation_count; i++)
+		if (unfinished[i])
+			ids[count++] = session->map->operations[i].id;
+	return session_wait_operations(session, ids, count, (uint32_t)wait_timeout_ms(invocation, WAIT_DEFAULT_MS));
+}
+
 /* Operations that this change started, and those that an interrupted run of the same file left running. */
 static int started(struct session *session, const struct policy_file *file, uint64_t id_before, uint64_t epoch,
 	json_t *list, uint64_t ids[MAP_OPERATIONS_MAX], size_t *count)
@@ -516,6 +556,8 @@ static int started(struct session *session, const struct policy_file *file, uint
 		if (operation != NULL)
 			resumed[operation - map->operations] = true;
 	}
+	for (uint32_t i = 0; code == EXIT_OK && !session->invocation->dry_run && i < file->policy_count; i++)
+		mark_unfinished(map, file->policies[i].name, resumed);
 	*count = 0;
 	for (uint32_t i = 0; i < map->operation_count && code == EXIT_OK; i++) {
 		const struct map_operation *operation = &map->operations[i];
@@ -583,8 +625,7 @@ static int report_apply(struct session *session, const struct policy_file *file,
 	json_decref(items);
 	if (code == EXIT_OK && session->map->backup.target_count > 0)
 		backup_warn_of_setup(session, answer->epoch);
-	if (code != EXIT_OK || count == 0 || flag_given(invocation, "detach") ||
-		!(flag_given(invocation, "wait") || on_terminal(stdout)))
+	if (code != EXIT_OK || count == 0 || !session_wants_wait(invocation))
 		return code;
 	if (map_operation_find(session->map, ids[count - 1])->batch_size > 0)
 		return wait_with_progress(session, file, ids, count);

@@ -348,7 +348,7 @@ int session_change(struct session *session, struct change *change, const char *w
 	return code;
 }
 
-static bool wants_wait(const struct invocation *invocation)
+bool session_wants_wait(const struct invocation *invocation)
 {
 	if (flag_given(invocation, "detach"))
 		return false;
@@ -417,7 +417,7 @@ int session_report_change(struct session *session, const char *what, const struc
 		printf("\n");
 	}
 	json_decref(items);
-	if (code != EXIT_OK || operation == NULL || !wants_wait(invocation))
+	if (code != EXIT_OK || operation == NULL || !session_wants_wait(invocation))
 		return code;
 	return session_wait_operations(session, &answer->id, 1, (uint32_t)wait_timeout_ms(invocation, 60000));
 }

@@ -51,8 +51,9 @@ struct change_answer {
 int session_change(struct session *session, struct change *change, const char *what, struct change_answer *answer);
 /* Says what a change did: its epoch, and the operation it started, for which it waits when that is wanted. */
 int session_report_change(struct session *session, const char *what, const struct change_answer *answer);
-struct outage_watch {	     /* Starts as zeros. */
-	uint64_t check_ns;   /* When the nodes are next asked. */
+bool session_wants_wait(const struct invocation *invocation); /* By --wait and --detach, or on a terminal. */
+struct outage_watch {					      /* Starts as zeros. */
+	uint64_t check_ns;				      /* When the nodes are next asked. */
 	uint64_t blocked_ns; /* Every check since then has found an outage; 0 if the last one found none. */
 };
 /* Call it in every round of a wait. Without --timeout, it fails once unreachable or locked nodes have held up the

@@ -189,6 +189,16 @@ static bool next_membership(const struct node *node, const struct group *group, 
 	return !behind && !same_configuration(now, wanted);
 }
 
+/* A membership takes effect when it is appended, so one that cannot commit stops all writes and cannot be reverted.
+ * A shard waits only while an operation shows that. Otherwise it would silently keep a weaker `ack` than its policy. */
+static bool waits_for_quorum(const struct node *node, const struct hosted *hosted, const struct membership *next)
+{
+	const struct map_shard *shard = map_shard_find(node_map_in_force(node), hosted->group);
+
+	return (shard == NULL || shard->operation != 0) &&
+	       !group_can_commit(driver_group(hosted->driver), next, node->time.now_ns);
+}
+
 /* One step of one group that we lead. again: its membership is made anew even if it is the wanted one. True: settled.
  */
 static bool move_members(struct node *node, struct hosted *hosted, const struct membership *wanted, bool again)
@@ -205,7 +215,8 @@ static bool move_members(struct node *node, struct hosted *hosted, const struct 
 		return status.commit >= group_membership(group)->index;
 	if (status.changing || status.transferring || group_membership(group)->joint)
 		return false;
-	if (next_membership(node, group, wanted, status.last, &next) || there) {
+	if ((next_membership(node, group, wanted, status.last, &next) || there) &&
+		!waits_for_quorum(node, hosted, &next)) {
 		enum status started;
 
 		next.map_epoch = map->epoch;
@@ -383,12 +394,18 @@ static bool move_shard(struct node *node, struct hosted *hosted, const struct ma
 {
 	const struct group *group = driver_group(hosted->driver);
 	struct membership wanted;
-	bool settled = true, again = !may_leave_out(shard, group_membership(group));
+	/* An operation ends with a membership made from its map, which a successor with an older map leaves alone. */
+	const bool again = !may_leave_out(shard, group_membership(group)) ||
+			   (shard->operation != 0 && group_membership(group)->map_epoch < shard->wanted_epoch);
+	bool settled = true;
 	struct leading_choice lead;
 
 	if (wanted_membership(node, shard, &wanted) && !move_members(node, hosted, &wanted, again))
 		settled = false;
-	if (may_leave_out(shard, group_membership(group)) && !group_membership(group)->joint &&
+	/* A report of the wanted members ends the operation, so their `ack` rule must be committed first. */
+	const bool lacks_rule = !settled && has_come(shard, group_membership(group));
+
+	if (!lacks_rule && may_leave_out(shard, group_membership(group)) && !group_membership(group)->joint &&
 		group_status(group, node->time.now_ns).commit >= group_membership(group)->index &&
 		(has_come(shard, group_membership(group)) ||
 			!replicas_equal(shard->replicas, shard->replica_count, group_membership(group)))) {
