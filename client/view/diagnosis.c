@@ -2,6 +2,7 @@
  * for each node in question. */
 #include "client/view/diagnosis.h"
 
+#include <assert.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -68,7 +69,8 @@ static const char *plural(uint64_t count)
 /* --- what does not answer -------------------------------------------------------------------------------- */
 
 static const char FIX_CAUSE_ABOVE[] = "fix the cause above; a leader is then elected automatically";
-static const char FIX_LOST_VOTERS[] = "start the nodes that are down, or fix the cause above; writes then resume";
+static const char FIX_LOST_VOTERS[] =
+	"fix the cause above, or check the network between the voters with `domctl region rtt`; writes then resume";
 
 static void find_causes(struct diagnosis *diagnosis)
 {
@@ -119,12 +121,14 @@ static enum verdict urgency_of(struct node_blame blame)
 static void meta(struct diagnosis *diagnosis)
 {
 	const struct health *health = diagnosis->health;
+	const bool lacks_new = health_lacks_new_voters(health);
 
 	if (health->meta_leader == 0)
 		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("meta has no reachable leader"),
-			json_sprintf("%u of its %u voters are available and it needs a majority; policies, nodes and "
+			json_sprintf("%u of its %u %svoters are available and it needs a majority; policies, nodes and "
 				     "placement cannot be changed, but keys are still served",
-				health->meta_voters_alive, health->meta_voters),
+				lacks_new ? health->meta_wanted_alive : health->meta_voters_alive,
+				lacks_new ? health->meta_voters_wanted : health->meta_voters, lacks_new ? "new " : ""),
 			diagnosis->meta_explained ? FIX_CAUSE_ABOVE
 			: health->meta_voters_alive * 2 > health->meta_voters
 				? "start the nodes that are down; if a majority is up, check the network between them "
@@ -298,18 +302,49 @@ static const char *const node_fixes[] = {
 };
 
 /* Draining and fencing need a quorum, so they are no way out for nodes whose loss has cost one. */
-static const char *lost_quorum_fix(
-	struct node_blame blame, enum node_health state, const char *otherwise, char fix[FIX_MAX])
+static const char *lost_quorum_fix(struct node_blame blame, const char *first, const char *otherwise, char fix[FIX_MAX])
 {
 	if (!blame.meta && !blame.shards)
 		return otherwise;
-	snprintf(fix, FIX_MAX, "%s; only if the data there is lost for good, run %s%s%s",
+	snprintf(fix, FIX_MAX, "%s run %s%s%s", first, blame.meta ? "`domctl cluster recover`" : "",
+		blame.meta && blame.shards ? " and then " : "", blame.shards ? "`domctl shard recover --all`" : "");
+	return fix;
+}
+
+/* `otherwise` is for a node that is not fenced, and whose loss has cost no quorum. */
+static const char *silent_node_fix(const struct cluster_map *map, const struct map_node *node, struct node_blame blame,
+	enum node_health state, const char *otherwise, char fix[FIX_MAX])
+{
+	char first[FIX_MAX / 4 * 3];
+
+	if (node->lost)
+		return lost_quorum_fix(blame, "a recovery has fenced it for good, so",
+			"a recovery has fenced it for good: run `domctl node drain NODE`, then `domctl node "
+			"decommission NODE`",
+			fix);
+	if (map_node_fenced(map, node->id))
+		return lost_quorum_fix(blame,
+			"the region is fenced; if it is back, run `domctl region readmit REGION`; otherwise",
+			"the region is fenced; if it is back, run `domctl region readmit REGION`; otherwise drain and "
+			"decommission its nodes",
+			fix);
+	snprintf(first, sizeof(first), "%s; only if the data there is lost for good,",
 		state == NODE_HEALTH_DOWN    ? "check the network, and that domiciled is running there"
 		: state == NODE_HEALTH_WIPED ? "if its data volume is not mounted, mount it and restart the node"
-					     : otherwise,
-		blame.meta ? "`domctl cluster recover`" : "", blame.meta && blame.shards ? " and then " : "",
-		blame.shards ? "`domctl shard recover --all`" : "");
-	return fix;
+					     : otherwise);
+	return lost_quorum_fix(blame, first, otherwise, fix);
+}
+
+/* A node of the region that may still return, or else any of its nodes. */
+static const struct map_node *region_representative(const struct cluster_map *map, uint32_t region)
+{
+	const struct map_node *found = NULL;
+
+	for (const struct map_node *node = map->nodes; node < map->nodes + map->node_count; node++)
+		if (node->region == region && (found == NULL || found->lost))
+			found = node;
+	assert(found != NULL);
+	return found;
 }
 
 static struct node_blame region_blame(const struct diagnosis *diagnosis, uint32_t region)
@@ -341,7 +376,7 @@ static void silent_node(struct diagnosis *diagnosis, const struct map_node *node
 		advise(diagnosis, urgency_of(blame), json_sprintf("node %s %s", label, node_health_phrase(state)),
 			json_sprintf("%s%s", is_stalled ? "its slow disk can stall it: " : "", status->why),
 			is_stalled ? condition_lookup("disk_slow")->fix
-				   : lost_quorum_fix(blame, state, node_fixes[state], fix));
+				   : silent_node_fix(diagnosis->map, node, blame, state, node_fixes[state], fix));
 }
 
 /* A region of which nothing answers is one thing that is wrong, whatever it has of nodes. */
@@ -360,7 +395,7 @@ static void silent_nodes(struct diagnosis *diagnosis)
 				json_sprintf("none of its %u nodes responds: the region is down or partitioned from "
 					     "this client",
 					region->nodes),
-				lost_quorum_fix(blame, NODE_HEALTH_DOWN,
+				silent_node_fix(map, region_representative(map, i), blame, NODE_HEALTH_DOWN,
 					"check its network; if the region is permanently lost, run `domctl region "
 					"fence "
 					"REGION`",

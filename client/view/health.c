@@ -72,10 +72,13 @@ static void nodes_health(const struct cluster_map *map, const struct statuses *s
 		health->alive += state == NODE_HEALTH_ALIVE;
 		region->alive += state == NODE_HEALTH_ALIVE;
 		region->down += state == NODE_HEALTH_DOWN;
+		const bool can_vote =
+			replica_health_of(statuses, node->id, META_GROUP, health->meta_leader) == REPLICA_HEALTH_OK;
+
 		health->meta_voters_wanted += node->meta_voter;
+		health->meta_wanted_alive += node->meta_voter && can_vote;
 		health->meta_voters += node->meta_voting;
-		health->meta_voters_alive += node->meta_voting && replica_health_of(statuses, node->id, META_GROUP,
-									  health->meta_leader) == REPLICA_HEALTH_OK;
+		health->meta_voters_alive += node->meta_voting && can_vote;
 		health->refused_total += field_u64(status->json, "residency.refused_total");
 		health->violation_total += field_u64(status->json, "residency.violation_total");
 		health->deletions_pending += field_u64(status->json, "erasure.deletions_pending");
@@ -132,6 +135,12 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 	if (under)
 		worse(health, VERDICT_DEGRADED, "%s%llu has fewer live copies than its policy requires", "shard ",
 			shard->id);
+}
+
+bool health_lacks_new_voters(const struct health *health)
+{
+	return 2 * health->meta_voters_alive > health->meta_voters && health->meta_voters_wanted > 0 &&
+	       2 * health->meta_wanted_alive <= health->meta_voters_wanted;
 }
 
 void health_of(const struct cluster_map *map, const struct statuses *statuses, struct health *health)

@@ -15,7 +15,7 @@ struct health {
 	uint32_t suspended;  /* Directory shards that have started empty and do not serve yet. */
 	uint32_t blocked;    /* Shards that have a leader but no write quorum. They also count as led. */
 	bool meta_blocked;   /* Meta has a leader but no write quorum. */
-	uint32_t meta_voters, meta_voters_alive, meta_voters_wanted;
+	uint32_t meta_voters, meta_voters_alive, meta_voters_wanted, meta_wanted_alive;
 	uint64_t meta_leader; /* node; 0: none says so */
 	uint64_t refused_total, violation_total;
 	uint64_t deletions_pending, erase_requests_pending; /* Replicas. */
@@ -29,5 +29,7 @@ json_t *health_item(
 const char *verdict_word(enum verdict verdict);							      /* "well" */
 /* For human-readable output: "healthy". */
 const char *verdict_text(enum verdict verdict);
+/* Meta's voters are changing, and a majority of the old ones is available, but not of the new ones. */
+bool health_lacks_new_voters(const struct health *health);
 
 #endif

@@ -58,105 +58,59 @@ bool outage_blame_shard(const struct cluster_map *map, const struct statuses *st
 	return lacks_majority;
 }
 
-bool outage_blame_meta(
-	const struct cluster_map *map, const struct statuses *statuses, struct node_blame blame[MAP_NODES_MAX])
+static bool blame_meta_voters(const struct cluster_map *map, const struct statuses *statuses, bool wanted,
+	struct node_blame blame[MAP_NODES_MAX])
 {
 	bool faulty[MAP_NODES_MAX];
 	unsigned voters = 0, count = 0;
 
 	for (uint32_t i = 0; i < map->node_count; i++) {
-		faulty[i] = map->nodes[i].meta_voting && is_faulty(statuses, map->nodes[i].id, META_GROUP);
-		voters += map->nodes[i].meta_voting;
+		const bool votes = wanted ? map->nodes[i].meta_voter : map->nodes[i].meta_voting;
+
+		faulty[i] = votes && is_faulty(statuses, map->nodes[i].id, META_GROUP);
+		voters += votes;
 		count += faulty[i];
 	}
-	if (count == 0 || 2 * count < voters || statuses_leader(statuses, META_GROUP) != 0)
+	if (count == 0 || 2 * count < voters)
 		return false;
 	for (uint32_t i = 0; i < map->node_count; i++)
 		blame[i].meta = faulty[i];
 	return true;
 }
 
-/* The voters come from the leader, because the map lags behind a move or a recovery. A status has no commit rule, so
- * that comes from the policy. */
-static bool reported_membership(
-	const struct cluster_map *map, const struct policy *policy, const json_t *leader, struct membership *membership)
+/* A change of voters needs a majority of both the reported and the wanted ones. */
+bool outage_blame_meta(
+	const struct cluster_map *map, const struct statuses *statuses, struct node_blame blame[MAP_NODES_MAX])
 {
-	const json_t *members = json_object_get(leader, "members");
-	struct map_replica voters[REPLICAS_MAX] = { 0 };
-	uint8_t count = 0;
-
-	for (size_t i = 0; i < json_array_size(members) && count < REPLICAS_MAX; i++) {
-		const json_t *member = json_array_get(members, i);
-		const char *role = field_text(member, "role");
-
-		if (strcmp(role, "learner") == 0)
-			continue;
-		voters[count].node = field_u64(member, "node");
-		voters[count++].role = strcmp(role, "witness") == 0 ? ROLE_WITNESS : ROLE_VOTER;
-	}
-	if (!placement_membership(map, policy, voters, count, membership))
-		return false;
-	if (!quorum_can_commit(membership, membership_voters(membership))) /* Not the active rule: assume a majority. */
-		membership->rule_new = (struct quorum_rule){ 0 };
-	return true;
+	return statuses_leader(statuses, META_GROUP) == 0 &&
+	       (blame_meta_voters(map, statuses, false, blame) || blame_meta_voters(map, statuses, true, blame));
 }
 
-/* Entries are waiting, and none was committed in the last 5 s. */
-static bool log_is_stalled(const json_t *leader)
-{
-	const uint64_t commit = field_u64(leader, "commit");
-
-	return field_u64(leader, "last") > commit && field_u64(leader, "due_index") >= commit;
-}
-
-/* Every voter that the leader hears has the next entry to commit. */
-static bool only_lost_copies_lag(const struct node_status *status, const json_t *leader)
+static unsigned count_voters(const json_t *leader)
 {
 	const json_t *members = json_object_get(leader, "members");
+	unsigned count = 0;
 
-	for (size_t i = 0; i < json_array_size(members); i++) {
-		const json_t *member = json_array_get(members, i);
-		const uint64_t node = field_u64(member, "node");
-
-		if (strcmp(field_text(member, "role"), "learner") != 0 &&
-			(node == status->node || !node_status_misses(status, node)) &&
-			field_u64(member, "match") <= field_u64(leader, "commit"))
-			return false;
-	}
-	return true;
+	for (size_t i = 0; i < json_array_size(members); i++)
+		count += strcmp(field_text(json_array_get(members, i), "role"), "learner") != 0;
+	return count;
 }
 
 bool outage_blocks_commits(const struct cluster_map *map, const struct statuses *statuses,
 	const struct map_shard *shard, struct voter_loss *loss)
 {
-	static const struct policy meta_policy = { .ack = ACK_MAJORITY };
-	const struct policy *policy = shard == NULL ? &meta_policy : map_policy_find(map, shard->policy);
 	const uint64_t group = shard == NULL ? META_GROUP : shard->id;
-	const uint64_t leader_node = statuses_leader(statuses, group);
-	const json_t *leader = statuses_replica(statuses, leader_node, group);
-	struct membership membership;
-	member_set available = 0;
-	unsigned copies = 0;
+	const json_t *leader = statuses_replica(statuses, statuses_leader(statuses, group), group);
+	const json_t *blockers = json_object_get(leader, "blocked_by");
 
-	if (leader == NULL || policy == NULL || !reported_membership(map, policy, leader, &membership))
-		return false;
-	*loss = (struct voter_loss){ .voters = membership.count };
-	for (unsigned i = 0; i < membership.count; i++) {
-		const uint64_t node = membership.at[i].node;
+	*loss = (struct voter_loss){ .voters = count_voters(leader) };
+	for (size_t i = 0; i < json_array_size(blockers) && i < REPLICAS_MAX; i++) {
+		const struct map_node *node = map_node_find(map, field_u64(json_array_get(blockers, i), ""));
 
-		copies += membership.at[i].role_new == ROLE_VOTER;
-		if (node_health_of(statuses_node(statuses, node)) != NODE_HEALTH_ALIVE &&
-			node_status_misses(statuses_node(statuses, leader_node), node))
-			loss->positions[loss->lost++] = (uint32_t)(map_node_find(map, node) - map->nodes);
-		else
-			available |= (member_set)1 << i;
+		if (node != NULL)
+			loss->positions[loss->lost++] = (uint32_t)(node - map->nodes);
 	}
-	if (loss->lost == 0)
-		return false;
-	if (quorum_can_commit(&membership, available)) /* An earlier, stricter rule may still be active. */
-		return log_is_stalled(leader) && only_lost_copies_lag(statuses_node(statuses, leader_node), leader);
-	/* A moving or recovered shard may use another rule than its policy's, so its log must confirm the outage. */
-	return shard == NULL || (shard->operation == 0 && copies == policy->copies) || log_is_stalled(leader);
+	return blockers != NULL;
 }
 
 static struct outage unreachable_nodes(const struct cluster_map *map, const struct statuses *statuses)
@@ -180,17 +134,34 @@ static void mark_locked(struct outage *outage, const struct cluster_map *map, co
 			outage_mark(outage, map, shard->wanted[i].node, NODE_FAULT_LOCKED);
 }
 
+/* False if the leader also waits for a voter without a fault, which may be back in a moment. */
+static bool faults_block_commits(const struct outage *outage, const struct cluster_map *map,
+	const struct statuses *statuses, const struct map_shard *shard)
+{
+	struct voter_loss loss;
+
+	if (!outage_blocks_commits(map, statuses, shard, &loss))
+		return false;
+	for (unsigned i = 0; i < loss.lost; i++)
+		if (outage->faults[loss.positions[i]] == NODE_FAULT_NONE)
+			return false;
+	return loss.lost > 0;
+}
+
 bool outage_of_policy(
 	const struct cluster_map *map, const struct statuses *statuses, uint64_t policy, struct text *text)
 {
 	const struct outage_group group = { .policy = policy };
 	struct outage outage = unreachable_nodes(map, statuses);
+	bool blocked = false;
 	uint32_t count;
 	const struct map_shard *shards = map_shards_of(map, policy, &count);
 
-	for (uint32_t i = 0; i < count; i++)
+	for (uint32_t i = 0; i < count; i++) {
 		mark_locked(&outage, map, statuses, &shards[i]);
-	if (!outage_breaks_quorum(&outage, map, group))
+		blocked |= faults_block_commits(&outage, map, statuses, &shards[i]);
+	}
+	if (!blocked && !outage_breaks_quorum(&outage, map, group))
 		return false;
 	outage_describe(&outage, map, group, text);
 	return true;
@@ -261,6 +232,26 @@ bool outage_of_eviction(const struct cluster_map *map, const struct statuses *st
 	return true;
 }
 
+/* The leader does not change to a membership that could not commit. */
+static bool outage_of_new_quorum(
+	const struct outage *outage, const struct cluster_map *map, const struct map_shard *shard, struct text *text)
+{
+	const struct policy *policy = map_policy_find(map, shard->policy);
+	struct membership wanted;
+	member_set faulty = 0;
+
+	if (policy == NULL || !placement_membership(map, policy, shard->wanted, shard->wanted_count, &wanted))
+		return false;
+	for (unsigned i = 0; i < wanted.count; i++)
+		if (outage->faults[map_node_find(map, wanted.at[i].node) - map->nodes] != NODE_FAULT_NONE)
+			faulty |= (member_set)1 << i;
+	if (faulty == 0 || quorum_can_commit(&wanted, membership_voters(&wanted) & ~faulty))
+		return false;
+	text_add(text, "the previous copies and `ack` rule still apply, because ");
+	outage_describe(outage, map, (struct outage_group){ shard->policy, shard->id }, text);
+	return true;
+}
+
 static bool outage_of_move(const struct cluster_map *map, const struct statuses *statuses,
 	const struct map_shard *shard, struct text *text)
 {
@@ -270,7 +261,8 @@ static bool outage_of_move(const struct cluster_map *map, const struct statuses 
 	mark_locked(&outage, map, statuses, shard);
 	if (!outage_breaks_quorum(&outage, map, group))
 		return outage_describe_move(&outage, map, shard, text) ||
-		       outage_of_eviction(map, statuses, shard, text);
+		       outage_of_eviction(map, statuses, shard, text) ||
+		       outage_of_new_quorum(&outage, map, shard, text);
 	outage_describe(&outage, map, group, text);
 	return true;
 }

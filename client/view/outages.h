@@ -28,8 +28,8 @@ struct voter_loss {
 	unsigned voters, lost;
 	uint32_t positions[REPLICAS_MAX]; /* Of the `lost` nodes in the map. */
 };
-/* Whether the shard (NULL: meta) has a leader that cannot commit without voters that are not alive and that it does not
- * hear. Such a leader stays in office as long as its supporters block every election. `loss` is valid if so. */
+/* Whether the leader of the shard (NULL: meta) reports that it cannot commit. `loss` is valid if so. Such a leader
+ * stays in office as long as its supporters block every election. */
 bool outage_blocks_commits(const struct cluster_map *map, const struct statuses *statuses,
 	const struct map_shard *shard, struct voter_loss *loss);
 

@@ -92,13 +92,6 @@ bool statuses_peers_miss(const struct statuses *statuses, const struct cluster_m
 	return false;
 }
 
-bool node_status_misses(const struct node_status *status, uint64_t peer)
-{
-	const json_t *alive = json_object_get(status->json, "alive");
-
-	return alive != NULL && !contains_id(alive, peer);
-}
-
 enum node_health node_health_of(const struct node_status *status)
 {
 	static const enum node_health unanswered[] = {

@@ -36,9 +36,6 @@ void statuses_mark_isolated(struct statuses *statuses);
 /* Whether a node that shares a shard with this one has answered, and no node that answered hears it. */
 bool statuses_peers_miss(const struct statuses *statuses, const struct cluster_map *map, uint64_t node);
 
-/* Whether the node has reported which peers it hears, and `peer` is not among them. */
-bool node_status_misses(const struct node_status *status, uint64_t peer);
-
 enum node_health node_health_of(const struct node_status *status); /* NULL counts as down. */
 const char *node_health_phrase(enum node_health health);	   /* Completes "node NAME ...". */
 /* Sets the "alive", "state", "why" and "conditions" members of a node's item. */

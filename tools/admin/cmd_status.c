@@ -125,8 +125,10 @@ static void print_problems(const json_t *item)
 static void suggest_recovery(const struct health *health)
 {
 	const char *const format = "%squorum%s      %s; if the nodes that are down are lost for good, run `%s`\n";
+	const bool lacks_voters =
+		2 * health->meta_voters_alive <= health->meta_voters || health_lacks_new_voters(health);
 
-	if (health->meta_blocked || (health->meta_leader == 0 && 2 * health->meta_voters_alive <= health->meta_voters))
+	if (health->meta_blocked || (health->meta_leader == 0 && lacks_voters))
 		printf(format, paint(stdout, PAINT_BAD), paint(stdout, PAINT_OFF), "meta has none",
 			"domctl cluster recover");
 	if (health->blocked > 0 || (health->led < health->shards && health->alive < health->nodes))

@@ -54,7 +54,7 @@ static struct check reconcile(struct cluster *cluster, const struct recovery *re
 	return check;
 }
 
-/* A leader that cannot commit answers the check, so only the plan shows that its shard is down. */
+/* A leader that cannot commit may answer the check, so only the plan shows that its shard is down. */
 static bool other_shards_are_down(const json_t *plan, const json_t *result)
 {
 	return json_array_size(json_object_get(result, "unread_shards")) > 0 ||

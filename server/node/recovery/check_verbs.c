@@ -247,6 +247,15 @@ static bool take_step(struct check_session *session, const struct check_request 
 	return true;
 }
 
+/* A pass waits for the whole log to be applied, so such a shard is as unavailable as one without a leader. */
+static bool log_is_stalled(const struct hosted *hosted, uint64_t now_ns)
+{
+	const struct group *group = driver_group(hosted->driver);
+
+	return group_committed_position(group).index < group_last_position(group).index &&
+	       !group_can_commit(group, group_membership(group), now_ns);
+}
+
 /* Returns the session if the request can be served now, and otherwise fills in the answer. */
 static struct check_session *admit(struct node *node, const struct check_request *request, struct check_answer *answer)
 {
@@ -260,7 +269,8 @@ static struct check_session *admit(struct node *node, const struct check_request
 	if (hosted == NULL)
 		return NULL;
 	answer->leader = driver_leader_node(hosted->driver);
-	if (!subject_shard_is_usable(hosted) || !driver_may_read(hosted->driver, node_now_ns(node)))
+	if (!subject_shard_is_usable(hosted) || !driver_may_read(hosted->driver, node_now_ns(node)) ||
+		log_is_stalled(hosted, node_now_ns(node)))
 		return NULL;
 	answer->state = CHECK_WAIT;
 	struct check_session *session = open_session(node, hosted, request->ticket);

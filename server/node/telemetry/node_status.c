@@ -89,6 +89,19 @@ static void status_members(const struct hosted *hosted, uint64_t durable, struct
 	json_end(json);
 }
 
+static void status_write_quorum(const struct group *group, uint64_t now_ns, struct json_writer *json)
+{
+	const struct membership *membership = group_membership(group);
+
+	if (group_can_commit(group, membership, now_ns))
+		return;
+	json_begin_array(json, "blocked_by");
+	for (const struct member *member = membership->at; member < membership->at + membership->count; member++)
+		if (membership_is_voter(membership, member->replica) && group_member_unavailable(group, member, now_ns))
+			json_write_id(json, NULL, member->node);
+	json_end(json);
+}
+
 /* Without the transactions' IDs, since knowing one is the right to resolve it. */
 static void status_locks(const struct node *node, const struct hosted *hosted, struct json_writer *json)
 {
@@ -151,6 +164,7 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 			json_write_bool(json, "suspended", true);
 		json_write_u64(json, "due_index", lag_due_index(node, hosted));
 		status_members(hosted, status.durable, json);
+		status_write_quorum(group, node->time.now_ns, json);
 	}
 	json_end(json);
 }

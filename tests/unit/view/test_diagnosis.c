@@ -504,27 +504,21 @@ static void a_suspended_directory_is_reported(void **state)
 #define MEMBERS(others)	   "\"members\":[{\"node\":\"1\",\"role\":\"voter\"}" others "]"
 #define PAIR		   MEMBERS(MEMBER(3, voter))
 #define TRIO		   MEMBERS(MEMBER(2, voter) MEMBER(3, voter))
-#define STALLED		   "\"last\":9,\"commit\":8,\"due_index\":8,"
+#define BLOCKED		   "\"blocked_by\":[\"3\"],"
 
-/* n1 leads the shard and hears the nodes in `alive`. Only n3 does not answer. */
-static json_t *diagnose_leader(const char *fields, const char *alive)
+/* n1 leads the shard. Only n3 does not answer. */
+static json_t *diagnose_leader(const char *fields)
 {
 	char first[512];
 
 	snprintf(first, sizeof(first),
-		"{\"alive\":[%s],\"replicas\":[" META ",{\"shard\":\"7\",\"role\":\"leader\",%s}]}", alive, fields);
+		"{\"alive\":[" NOT_THIRD "],\"replicas\":[" META ",{\"shard\":\"7\",\"role\":\"leader\",%s}]}", fields);
 	return diagnose((const char *const[NODES]){ first, "{\"replicas\":[" FOLLOW "]}", NULL, "{}" });
-}
-
-static void assert_commits(const char *fields, const char *alive)
-{
-	assert_no_recovery_is_advised(diagnose_leader(fields, alive));
-	assert_int_equal(health.verdict, VERDICT_DEGRADED);
 }
 
 static void assert_cannot_commit(const char *fields, const char *why)
 {
-	json_t *items = diagnose_leader(fields, NOT_THIRD);
+	json_t *items = diagnose_leader(fields);
 
 	assert_int_equal(health.verdict, VERDICT_UNAVAILABLE);
 	assert_int_equal(health.led, 1);
@@ -543,14 +537,15 @@ static void a_leader_without_a_write_quorum_is_reported(void **state)
 	(void)state;
 	policy.copies = shard.replica_count = 2;
 	shard.replicas[1].node = 3;
-	assert_cannot_commit(PAIR, "shard 7 (policy all) has 1 of 2 voters");
+	assert_cannot_commit(BLOCKED PAIR, "shard 7 (policy all) has 1 of 2 voters");
 }
 
 static void meta_without_a_write_quorum_is_reported(void **state)
 {
-	json_t *items = diagnose((const char *const[NODES]){ "{\"alive\":[" NOT_THIRD "],\"replicas\":[" LEAD
-							     ",{\"shard\":\"1\",\"role\":\"leader\"," PAIR "}]}",
-		"{\"replicas\":[" FOLLOW "]}", NULL, "{}" });
+	json_t *items =
+		diagnose((const char *const[NODES]){ "{\"alive\":[" NOT_THIRD "],\"replicas\":[" LEAD
+						     ",{\"shard\":\"1\",\"role\":\"leader\"," BLOCKED PAIR "}]}",
+			"{\"replicas\":[" FOLLOW "]}", NULL, "{}" });
 
 	(void)state;
 	assert_int_equal(health.verdict, VERDICT_UNAVAILABLE);
@@ -560,55 +555,48 @@ static void meta_without_a_write_quorum_is_reported(void **state)
 	json_decref(items);
 }
 
-static void the_ack_rule_decides_the_write_quorum(void **state)
+/* The policy does not tell which rule is active. */
+static void the_leader_decides_whether_there_is_a_write_quorum(void **state)
 {
 	(void)state;
-	assert_commits(TRIO, NOT_THIRD);
-	policy.ack = ACK_REGIONS;
-	policy.ack_count = 2;
-	assert_cannot_commit(TRIO, "2 of 3 voters");
-	policy.ack = ACK_COPIES;
-	assert_commits(TRIO, NOT_THIRD);
-	policy.ack_count = 3;
-	assert_cannot_commit(TRIO, "2 of 3 voters");
-	assert_commits(STALLED MEMBERS(""), NOT_THIRD); /* Recovered: the map still lists the lost replicas. */
-	policy.copies = 2;
-	policy.ack_count = 1;
-	assert_commits(PAIR, NOT_THIRD);
-}
-
-static void a_group_that_can_commit_needs_no_recovery(void **state)
-{
-	(void)state;
-	assert_commits(STALLED TRIO, NOT_THIRD); /* n2 is behind. */
-	policy.copies = 2;
-	assert_commits(PAIR, ALL); /* Only this client cannot reach n3. */
-	assert_commits(MEMBERS(MEMBER(2, voter) MEMBER(3, learner)), NOT_THIRD);
-	policy.witness_in = policy.store_in;
-	assert_commits(MEMBERS(MEMBER(2, witness) MEMBER(3, voter)), NOT_THIRD);
-}
-
-static void a_moving_shard_is_reported_only_once_its_log_stalls(void **state)
-{
-	(void)state;
-	shard.operation = 1;
+	assert_cannot_commit(BLOCKED TRIO, "2 of 3 voters");
 	policy.ack = ACK_COPIES;
 	policy.ack_count = 3;
-	assert_commits(TRIO, NOT_THIRD);
-	assert_commits("\"last\":9,\"commit\":8,\"due_index\":2," TRIO, NOT_THIRD);
-	assert_cannot_commit(STALLED TRIO, "2 of 3 voters");
-	policy.copies = policy.ack_count = 5; /* Three voters cannot be using this rule yet. */
-	assert_commits(STALLED TRIO, NOT_THIRD);
+	assert_no_recovery_is_advised(diagnose_leader(TRIO));
+	assert_int_equal(health.verdict, VERDICT_DEGRADED);
 }
 
-#define TWO_CAUGHT_UP "\"members\":[{\"node\":\"1\",\"match\":9},{\"node\":\"2\",\"match\":9}" MEMBER(3, voter) "]"
+static void assert_first_fix(const char *fields, const char *fix)
+{
+	json_t *items = diagnose_leader(fields);
 
-static void a_lowered_ack_that_cannot_take_effect_is_reported(void **state)
+	assert_says(items, 0, "do", fix);
+	json_decref(items);
+}
+
+static void starting_a_fenced_node_is_not_advised(void **state)
 {
 	(void)state;
-	assert_commits(TWO_CAUGHT_UP, NOT_THIRD);
-	assert_commits(STALLED TWO_CAUGHT_UP, ALL);
-	assert_cannot_commit(STALLED TWO_CAUGHT_UP, "2 of 3 voters");
+	regions[1].state = REGION_FENCED;
+	assert_first_fix(TRIO, "region readmit REGION`; otherwise drain");
+	assert_first_fix(BLOCKED TRIO, "region readmit REGION`; otherwise run `domctl shard recover --all`");
+	regions[1].state = REGION_ACTIVE;
+	nodes[2].lost = true;
+	assert_first_fix(TRIO, "fenced it for good: run `domctl node drain");
+	assert_first_fix(BLOCKED TRIO, "fenced it for good, so run `domctl shard recover --all`");
+}
+
+static void lost_new_voters_of_meta_are_blamed(void **state)
+{
+	(void)state;
+	nodes[0].meta_voting = nodes[2].meta_voter = true;
+	json_t *items = diagnose(
+		(const char *const[NODES]){ "{\"replicas\":[" LEAD ",{\"shard\":\"1\",\"role\":\"follower\"}]}",
+			"{\"replicas\":[" FOLLOW "]}", NULL, "{}" });
+
+	assert_says(items, 0, "do", "lost for good, run `domctl cluster recover`");
+	assert_says(items, 1, "why", "0 of its 1 new voters");
+	json_decref(items);
 }
 
 int main(void)
@@ -616,10 +604,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(a_leader_without_a_write_quorum_is_reported, set_up),
 		cmocka_unit_test_setup(meta_without_a_write_quorum_is_reported, set_up),
-		cmocka_unit_test_setup(the_ack_rule_decides_the_write_quorum, set_up),
-		cmocka_unit_test_setup(a_group_that_can_commit_needs_no_recovery, set_up),
-		cmocka_unit_test_setup(a_moving_shard_is_reported_only_once_its_log_stalls, set_up),
-		cmocka_unit_test_setup(a_lowered_ack_that_cannot_take_effect_is_reported, set_up),
+		cmocka_unit_test_setup(the_leader_decides_whether_there_is_a_write_quorum, set_up),
+		cmocka_unit_test_setup(starting_a_fenced_node_is_not_advised, set_up),
+		cmocka_unit_test_setup(lost_new_voters_of_meta_are_blamed, set_up),
 		cmocka_unit_test_setup(only_healthy_replicas_count_as_copies, set_up),
 		cmocka_unit_test_setup(a_refused_certificate_is_named, set_up),
 		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
