@@ -373,14 +373,27 @@ static bool fence_lost_nodes(struct recovery *recovery)
 	return true;
 }
 
-static bool is_served(const struct survey *survey, uint64_t group)
+/* The node of the group's leader, if it has a lease; otherwise 0. */
+static uint64_t serving_node(const struct survey *survey, uint64_t group)
 {
 	for (unsigned i = 0; i < survey->count; i++) {
 		const struct survey_replica *replica = survey_replica_of(survey->nodes[i], group);
 		if (replica != NULL && replica->serving)
-			return true;
+			return survey->nodes[i]->id;
 	}
-	return false;
+	return 0;
+}
+
+static bool is_served(const struct survey *survey, uint64_t group)
+{
+	return serving_node(survey, group) != 0;
+}
+
+static bool fail_still_led(struct recovery *recovery, uint64_t group, uint64_t node)
+{
+	return fail_with(recovery, STATUS_CONFLICT,
+		"run the command again; if that node runs a release before 0.4.0, restart it first",
+		"%s still has a leader on %s", group_name(group).text, node_name(recovery, node).text);
 }
 
 /* Releases before 0.4.0 do not know the verb. That matters only if a lease remains. */
@@ -428,10 +441,8 @@ static bool plan_again(struct recovery *recovery, uint64_t group, struct group_p
 	}
 	if (!check_recoverable(recovery, plan))
 		return false;
-	return !is_served(&recovery->survey, group) ||
-	       fail_with(recovery, STATUS_CONFLICT,
-		       "run the command again; if the leader's node runs a release before 0.4.0, restart it first",
-		       "%s still has a leader", group_name(group).text);
+	const uint64_t leader = serving_node(&recovery->survey, group);
+	return leader == 0 || fail_still_led(recovery, group, leader);
 }
 
 /* The end of the best log may hold the newest map. */
@@ -514,15 +525,22 @@ static bool await_recorded(struct recovery *recovery, const struct recovery_targ
 	return false;
 }
 
+/* A leader that has not resigned fails the recovery, but only after the other groups are rebuilt. */
 static bool rebuild_targets(struct recovery *recovery)
 {
 	const uint64_t recorded_epoch = survey_map_epoch(&recovery->survey);
+	const struct recovery_target *still_led = NULL;
+	size_t left = 0;
 	for (size_t i = 0; i < recovery->target_count; i++) {
-		if (!prepare_order(recovery, &recovery->targets[i]) ||
-			!await_recorded(recovery, &recovery->targets[i], recorded_epoch))
+		struct recovery_target *target = &recovery->targets[i];
+		target->node = serving_node(&recovery->survey, target->group);
+		if (target->node != 0)
+			still_led = target;
+		else if (prepare_order(recovery, target) && await_recorded(recovery, target, recorded_epoch))
+			left++;
+		else
 			return false;
 	}
-	size_t left = recovery->target_count;
 	do {
 		for (size_t i = 0; i < recovery->target_count && recovery->status == STATUS_OK; i++) {
 			struct recovery_target *target = &recovery->targets[i];
@@ -534,7 +552,7 @@ static bool rebuild_targets(struct recovery *recovery)
 			left--;
 		}
 	} while (left > 0 && wait_for(recovery, "the survivors to apply their logs"));
-	return left == 0;
+	return left == 0 && (still_led == NULL || fail_still_led(recovery, still_led->group, still_led->node));
 }
 
 static bool await_leaders(struct recovery *recovery)
