@@ -214,6 +214,7 @@ static bool lacks_nodes(const struct policy *policy, const struct placement_sear
 	char copies[NUMBER_TEXT_MAX];
 	char there[NUMBER_TEXT_MAX];
 	number_text(copies, policy->copies);
+	const bool by_node = policy->spread == SPREAD_NODE;
 	unsigned count = domains(search, 0, 0);
 	number_text(there, count);
 	if (search->count == 0)
@@ -225,9 +226,11 @@ static bool lacks_nodes(const struct policy *policy, const struct placement_sear
 		return !flaw_set(flaw, policy,
 			REASON(policy->name, " needs ", copies, " copies, at most one per ",
 				spread_name(policy->spread), ", but only ", there, " ",
-				domain_name(policy->spread, count), " with nodes can store its data"),
-			CURE("start nodes in ", copies, " ", domain_name(policy->spread, policy->copies),
-				" of store_in, widen store_in, or lower copies or spread"));
+				domain_name(policy->spread, count), by_node ? "" : " with nodes",
+				" can store its data"),
+			CURE(by_node ? "run " : "start nodes in ", copies, " ",
+				domain_name(policy->spread, policy->copies), by_node ? " in" : " of",
+				" store_in, widen store_in, or lower copies or spread"));
 	return false;
 }
 

@@ -73,7 +73,7 @@ int erase_report(const struct invocation *invocation, dom_call *call)
 	const enum dom_status status = dom_call_wait(call);
 	const dom_bytes text = dom_call_receipt(call);
 	if (text.size == 0)
-		return fail(invocation, error_code_of(status, false), "the erasure failed", NULL, "%s",
+		return fail(invocation, error_code_of(status, false), "the erasure was not completed", NULL, "%s",
 			dom_call_message(call));
 	json_t *receipt = json_loadb(text.data, text.size, 0, NULL);
 	if (receipt == NULL)

@@ -197,7 +197,7 @@ static void print_loss_details(const json_t *loss)
 	const char *shard = field_text(loss, "shard");
 
 	if (field_u64(loss, "partial_transactions") > 0) {
-		printf("Shard %s may lack its part of %llu transactions, with versions ", shard,
+		printf("Shard %s may lack its part of %llu transaction(s), with versions ", shard,
 			(unsigned long long)field_u64(loss, "partial_transactions"));
 		print_ids(json_object_get(loss, "partial_versions"));
 		printf("%s\n", field_u64(loss, "partial_transactions") > CHECK_PARTIAL_MAX
@@ -256,7 +256,7 @@ void check_view_print(const json_t *view)
 		       "then `domctl cluster check --repair` finishes.\n");
 	}
 	if (field_u64(view, "unsettled") > 0)
-		printf("Jobs or transactions were still running in %llu cases; run `domctl cluster check --repair` "
+		printf("Jobs or transactions were still running in %llu case(s); run `domctl cluster check --repair` "
 		       "later.\n",
 			(unsigned long long)field_u64(view, "unsettled"));
 	printf("Checked %llu of %llu shards and %llu subjects: %s.\n",
