@@ -159,7 +159,7 @@ struct map_shard {
 	uint64_t range_epoch;	   /* of the map since which it has this range */
 	uint64_t generation;	   /* +1 with each reported change of membership, and when a move goes elsewhere */
 	uint64_t membership_index; /* log index of the membership that `replicas` reports; 0: as born */
-	uint64_t wanted_epoch;	   /* of the map since which `wanted` is what it is */
+	uint64_t wanted_epoch;	   /* The last change of `wanted` or, from level 4, of its ack rule. */
 	uint8_t replica_count, wanted_count;
 	/* The first member_count: in force as last reported. Behind them, as learners or witnesses, who were wanted
 	 * since and are not any more: they may have become members, so they are named until a report is without them.

@@ -274,7 +274,7 @@ bool group_hands_over(const struct group *group); /* leads, and takes nothing mo
 bool group_progress(const struct group *group, uint64_t replica, struct group_progress *progress);
 bool group_member_closed(const struct group *group, uint64_t replica); /* As far as this leader was told. */
 uint64_t group_term_of(const struct group *group, uint64_t index);     /* 0: not in the log, or compacted */
-/* Whether this leader does not hear the member, or was told that it is closed or is a voter that is still polling.
+/* Whether this leader does not hear the member, or was told that it is closed or polling.
  * False for a future member whose node this one does not watch yet. */
 bool group_member_unavailable(const struct group *group, const struct member *member, uint64_t now_ns);
 /* Whether this leader could commit under `membership` without the unavailable members. No safety rule depends on it. */

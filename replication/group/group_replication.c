@@ -560,8 +560,7 @@ bool group_member_unavailable(const struct group *group, const struct member *me
 		return false;
 	if (!liveness_alive(group->config.liveness, member->node, now_ns))
 		return at >= 0 || liveness_watches(group->config.liveness, member->node);
-	return at >= 0 && (group->followers[at].closed ||
-				  (group->followers[at].polling && membership_is_voter(membership, member->replica)));
+	return at >= 0 && (group->followers[at].closed || group->followers[at].polling);
 }
 
 bool group_can_commit(const struct group *group, const struct membership *membership, uint64_t now_ns)

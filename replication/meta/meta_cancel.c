@@ -149,7 +149,7 @@ static bool refuse_policy(
 			before = map->versions[i].rules.epoch;
 	assert(policy);
 	return meta_refuse(result, STATUS_CONFLICT, 0,
-		TEXTS("policy ", policy->name, " has already changed, and its replicas must move to satisfy it"),
+		TEXTS("policy ", policy->name, " has already changed, and its shards must adopt it"),
 		TEXTS("revert the policy instead: domctl policy rollback ", policy->name, " --to ",
 			before != 0 ? meta_number(before).text : "EPOCH"));
 }

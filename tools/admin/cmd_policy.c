@@ -504,10 +504,13 @@ static uint64_t pending_operation(const struct cluster_map *map, const struct bi
 
 /* A drain or a rebalance that was moving the shard when its policy changed carries out that change too. */
 static bool brings_policy(
-	const struct map_operation *operation, const struct map_shard *shard, const struct policy *policy)
+	const struct cluster_map *map, const struct map_operation *operation, const struct map_shard *shard)
 {
-	return operation->kind == OPERATION_POLICY ||
-	       (operation->started_us <= policy->changed_us && shard->wanted_epoch >= policy->epoch);
+	uint64_t changed_us, until_us;
+
+	if (map_policy_as_of(map, shard->policy, shard->wanted_epoch, &changed_us, &until_us) == NULL)
+		return true; /* Too many changes ago to tell. */
+	return operation->kind == OPERATION_POLICY || operation->started_us <= changed_us;
 }
 
 /* Marks, by position in the map, the operations that must end before the policy is in force. */
@@ -520,7 +523,7 @@ static void mark_unfinished(const struct cluster_map *map, const char *name, boo
 	for (uint32_t i = 0; i < count; i++) {
 		const struct map_operation *operation = map_operation_find(map, shards[i].operation);
 
-		if (operation != NULL && brings_policy(operation, &shards[i], policy))
+		if (operation != NULL && brings_policy(map, operation, &shards[i]))
 			marks[operation - map->operations] = true;
 	}
 }

@@ -389,11 +389,12 @@ static bool is_served(const struct survey *survey, uint64_t group)
 	return serving_node(survey, group) != 0;
 }
 
-static bool fail_still_led(struct recovery *recovery, uint64_t group, uint64_t node)
+static bool fail_still_led(struct recovery *recovery, uint64_t group, uint64_t node, bool others_rebuilt)
 {
 	return fail_with(recovery, STATUS_CONFLICT,
 		"run the command again; if that node runs a release before 0.4.0, restart it first",
-		"%s still has a leader on %s", group_name(group).text, node_name(recovery, node).text);
+		"%s still has a leader on %s%s", group_name(group).text, node_name(recovery, node).text,
+		others_rebuilt ? "; the shards without a leader are recovered, but not yet reconciled" : "");
 }
 
 /* Releases before 0.4.0 do not know the verb. That matters only if a lease remains. */
@@ -442,7 +443,7 @@ static bool plan_again(struct recovery *recovery, uint64_t group, struct group_p
 	if (!check_recoverable(recovery, plan))
 		return false;
 	const uint64_t leader = serving_node(&recovery->survey, group);
-	return leader == 0 || fail_still_led(recovery, group, leader);
+	return leader == 0 || fail_still_led(recovery, group, leader, false);
 }
 
 /* The end of the best log may hold the newest map. */
@@ -541,6 +542,7 @@ static bool rebuild_targets(struct recovery *recovery)
 		else
 			return false;
 	}
+	const bool rebuilds = left > 0;
 	do {
 		for (size_t i = 0; i < recovery->target_count && recovery->status == STATUS_OK; i++) {
 			struct recovery_target *target = &recovery->targets[i];
@@ -552,7 +554,8 @@ static bool rebuild_targets(struct recovery *recovery)
 			left--;
 		}
 	} while (left > 0 && wait_for(recovery, "the survivors to apply their logs"));
-	return left == 0 && (still_led == NULL || fail_still_led(recovery, still_led->group, still_led->node));
+	return left == 0 &&
+	       (still_led == NULL || fail_still_led(recovery, still_led->group, still_led->node, rebuilds));
 }
 
 static bool await_leaders(struct recovery *recovery)
