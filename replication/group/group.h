@@ -279,6 +279,9 @@ uint64_t group_term_of(const struct group *group, uint64_t index);     /* 0: not
 bool group_member_unavailable(const struct group *group, const struct member *member, uint64_t now_ns);
 /* Whether this leader could commit under `membership` without the unavailable members. No safety rule depends on it. */
 bool group_can_commit(const struct group *group, const struct membership *membership, uint64_t now_ns);
+bool group_can_elect(const struct group *group, const struct membership *membership, uint64_t now_ns); /* Likewise. */
+/* The last membership that is known to be committed, and those after it. */
+const struct membership *group_recent_memberships(const struct group *group, uint32_t *count);
 void group_snapshot_sent(
 	struct group *group, uint64_t to, uint64_t index, bool ok); /* the stream of GROUP_SNAPSHOT ended */
 /* The applied state is lost, the log is not: until it is replaced the replica does not campaign. Not from within a

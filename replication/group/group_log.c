@@ -152,6 +152,13 @@ uint32_t memberships_oldest(const struct group *group)
 	return i;
 }
 
+const struct membership *group_recent_memberships(const struct group *group, uint32_t *count)
+{
+	const uint32_t oldest = memberships_oldest(group);
+	*count = group->membership_count - oldest;
+	return &group->memberships[oldest];
+}
+
 void log_fold_memberships(struct group *group)
 {
 	while (group->membership_count > 1 && group->memberships[1].index <= group->commit)

@@ -563,14 +563,24 @@ bool group_member_unavailable(const struct group *group, const struct member *me
 	return at >= 0 && (group->followers[at].closed || group->followers[at].polling);
 }
 
-bool group_can_commit(const struct group *group, const struct membership *membership, uint64_t now_ns)
+static member_set available_members(const struct group *group, const struct membership *membership, uint64_t now_ns)
 {
 	member_set available = 0;
 
 	for (unsigned i = 0; i < membership->count; i++)
 		if (!group_member_unavailable(group, &membership->at[i], now_ns))
 			available |= (member_set)1 << i;
-	return quorum_can_commit(membership, available);
+	return available;
+}
+
+bool group_can_commit(const struct group *group, const struct membership *membership, uint64_t now_ns)
+{
+	return quorum_can_commit(membership, available_members(group, membership, now_ns));
+}
+
+bool group_can_elect(const struct group *group, const struct membership *membership, uint64_t now_ns)
+{
+	return quorum_elects(membership, available_members(group, membership, now_ns));
 }
 
 void group_snapshot_sent(struct group *group, uint64_t to, uint64_t index, bool ok)

@@ -145,6 +145,7 @@ bool leading_able(const struct node *node, const struct hosted *hosted, const st
 	       (node_resigning(node) || !liveness_impaired(node_liveness(node), member->node)) &&
 	       !locking_peer_holds(node, member->node, hosted->policy) &&
 	       !driver_peer_damaged(hosted->driver, member->replica, node_now_ns(node)) &&
+	       group_can_elect(group, group_membership(group), node_now_ns(node)) &&
 	       group_progress(group, member->replica, &progress) &&
 	       (progress.keeps_up ||
 		       progress.match + LEADER_LAG_ENTRIES >= group_status(group, node_now_ns(node)).last);

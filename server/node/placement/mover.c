@@ -194,9 +194,13 @@ static bool next_membership(const struct node *node, const struct group *group, 
 static bool waits_for_quorum(const struct node *node, const struct hosted *hosted, const struct membership *next)
 {
 	const struct map_shard *shard = map_shard_find(node_map_in_force(node), hosted->group);
+	const struct group *group = driver_group(hosted->driver);
+	const bool leader_leaves = !membership_is_voter(next, driver_replica_id(hosted->driver));
 
-	return (shard == NULL || shard->operation != 0) &&
-	       !group_can_commit(driver_group(hosted->driver), next, node->time.now_ns);
+	if (shard != NULL && shard->operation == 0)
+		return false;
+	return !group_can_commit(group, next, node->time.now_ns) ||
+	       (leader_leaves && !group_can_elect(group, next, node->time.now_ns));
 }
 
 /* One step of one group that we lead. again: its membership is made anew even if it is the wanted one. True: settled.
