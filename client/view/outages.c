@@ -28,6 +28,23 @@ static bool is_faulty(const struct statuses *statuses, uint64_t node, uint64_t g
 	       outage_lacks_key(statuses, node, group);
 }
 
+/* With an `ack` of less than a majority, an election needs more than one. */
+static bool lacks_election_quorum(
+	const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard)
+{
+	const struct policy *policy = map_policy_find(map, shard->policy);
+	struct membership members;
+	member_set available = 0;
+
+	if (policy == NULL || policy->ack != ACK_COPIES ||
+		!placement_membership(map, policy, shard->replicas, shard->replica_count, &members))
+		return false;
+	for (unsigned i = 0; i < members.count; i++)
+		if (!is_faulty(statuses, members.at[i].node, shard->id))
+			available |= (member_set)1 << i;
+	return !quorum_elects(&members, available);
+}
+
 bool outage_blame_shard(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard,
 	struct node_blame blame[MAP_NODES_MAX])
 {
@@ -49,13 +66,13 @@ bool outage_blame_shard(const struct cluster_map *map, const struct statuses *st
 	}
 	if (count == 0)
 		return false;
-	const bool lacks_majority = 2 * count >= voters;
+	const bool lacks_quorum = 2 * count >= voters || lacks_election_quorum(map, statuses, shard);
 
 	for (unsigned i = 0; i < count; i++) {
-		blame[faulty[i] - map->nodes].shards |= lacks_majority;
+		blame[faulty[i] - map->nodes].shards |= lacks_quorum;
 		blame[faulty[i] - map->nodes].election = true;
 	}
-	return lacks_majority;
+	return lacks_quorum;
 }
 
 static bool blame_meta_voters(const struct cluster_map *map, const struct statuses *statuses, bool wanted,
@@ -192,17 +209,33 @@ static uint64_t index_to_take_part(
 	return field_u64(longest, map_shard_is_evacuating(map, shard) ? "trimmed" : "last");
 }
 
+/* The leader hears a quorum but has committed nothing for 5 s, and this member lacks the next entry. */
+static bool stalls_log(const json_t *leader, uint64_t node)
+{
+	const json_t *members = json_object_get(leader, "members");
+	const uint64_t commit = field_u64(leader, "commit");
+
+	if (field_u64(leader, "last") <= commit || field_u64(leader, "due_index") < commit ||
+		json_object_get(leader, "blocked_by") != NULL)
+		return false;
+	for (size_t i = 0; i < json_array_size(members); i++)
+		if (field_u64(json_array_get(members, i), "node") == node)
+			return field_u64(json_array_get(members, i), "match") <= commit;
+	return false;
+}
+
 bool outage_of_eviction(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard,
 	struct text *text)
 {
 	const struct policy *policy = map_policy_find(map, shard->policy);
-	const struct map_node *stranded = NULL;
+	const struct map_node *stranded = NULL, *stalling = NULL;
 	unsigned voters = 0, alive = 0, usable = 0;
 	char label[PLACE_TEXT_MAX];
 
 	if (shard->operation == 0 || policy == NULL)
 		return false;
 	const uint64_t needed = index_to_take_part(map, statuses, shard);
+	const json_t *leader = statuses_replica(statuses, statuses_leader(statuses, shard->id), shard->id);
 
 	for (unsigned i = 0; i < shard->member_count; i++) {
 		const struct map_replica *member = &shard->replicas[i];
@@ -213,13 +246,19 @@ bool outage_of_eviction(const struct cluster_map *map, const struct statuses *st
 		if (member->role == ROLE_LEARNER || node == NULL || is_faulty(statuses, node->id, shard->id))
 			continue;
 		alive++;
-		if (replica != NULL && field_u64(replica, "last") < needed &&
-			!map_node_may_hold(map, policy, node, member->role == ROLE_WITNESS))
+		const bool evicted =
+			replica != NULL && member->role == ROLE_VOTER && !map_node_may_hold(map, policy, node, false);
+
+		if (evicted && stalls_log(leader, node->id))
+			stalling = node;
+		if (evicted && field_u64(replica, "last") < needed)
 			stranded = node;
 		else
 			usable++;
 	}
-	if (stranded == NULL || 2 * usable > voters || 2 * alive <= voters)
+	if (2 * usable > voters || 2 * alive <= voters)
+		stranded = stalling; /* The active `ack` may need more than a majority. */
+	if (stranded == NULL)
 		return false;
 	node_label(map, stranded->id, label);
 	text_add(text, "shard ");
@@ -232,9 +271,9 @@ bool outage_of_eviction(const struct cluster_map *map, const struct statuses *st
 	return true;
 }
 
-/* The leader does not change to a membership that could not commit. */
-static bool outage_of_new_quorum(
-	const struct outage *outage, const struct cluster_map *map, const struct map_shard *shard, struct text *text)
+/* The leader does not change to a membership that could not commit, or could not elect its successor. */
+static bool outage_of_new_quorum(const struct outage *outage, const struct cluster_map *map,
+	const struct map_shard *shard, uint64_t leader, struct text *text)
 {
 	const struct policy *policy = map_policy_find(map, shard->policy);
 	struct membership wanted;
@@ -245,7 +284,11 @@ static bool outage_of_new_quorum(
 	for (unsigned i = 0; i < wanted.count; i++)
 		if (outage->faults[map_node_find(map, wanted.at[i].node) - map->nodes] != NODE_FAULT_NONE)
 			faulty |= (member_set)1 << i;
-	if (faulty == 0 || quorum_can_commit(&wanted, membership_voters(&wanted) & ~faulty))
+	const member_set available = membership_voters(&wanted) & ~faulty;
+	const bool leader_stays = map_replica_on(shard->wanted, shard->wanted_count, leader) != NULL;
+
+	if (faulty == 0 ||
+		(quorum_can_commit(&wanted, available) && (leader_stays || quorum_elects(&wanted, available))))
 		return false;
 	text_add(text, "the previous copies and `ack` rule still apply, because ");
 	outage_describe(outage, map, (struct outage_group){ shard->policy, shard->id }, text);
@@ -262,7 +305,7 @@ static bool outage_of_move(const struct cluster_map *map, const struct statuses 
 	if (!outage_breaks_quorum(&outage, map, group))
 		return outage_describe_move(&outage, map, shard, text) ||
 		       outage_of_eviction(map, statuses, shard, text) ||
-		       outage_of_new_quorum(&outage, map, shard, text);
+		       outage_of_new_quorum(&outage, map, shard, statuses_leader(statuses, shard->id), text);
 	outage_describe(&outage, map, group, text);
 	return true;
 }

@@ -16,7 +16,7 @@ struct node_blame {
  * key. A node that lacks a policy's key creates none of its replicas. */
 bool outage_lacks_key(const struct statuses *statuses, uint64_t node, uint64_t shard);
 
-/* Whether the shard has no leader because half of its voters or more are not alive, locked or on a full disk. If so,
+/* Whether the shard has no leader because too many of its voters are not alive, locked or on a full disk. If so,
  * marks those in `blame`, which is in the map's order. If they are fewer, it sets only their `election`. */
 bool outage_blame_shard(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard,
 	struct node_blame blame[MAP_NODES_MAX]);

@@ -157,7 +157,7 @@ struct map_shard {
 	uint64_t hash_first,
 		hash_last;	   /* inclusive; UINT64_MAX, 0: none yet (map_shard_empty), it is being split off */
 	uint64_t range_epoch;	   /* of the map since which it has this range */
-	uint64_t generation;	   /* +1 with each reported change of membership, and when a move goes elsewhere */
+	uint64_t generation;	   /* +1 with each report, new destination and, from level 4, new ack rule. */
 	uint64_t membership_index; /* log index of the membership that `replicas` reports; 0: as born */
 	uint64_t wanted_epoch;	   /* The last change of `wanted` or, from level 4, of its ack rule. */
 	uint8_t replica_count, wanted_count;

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "server/node/map_gate.h"
 #include "server/node/core.h"
+#include "wire/codec.h"
 
 /* Whom residency_reader said yes to: what the same asks again by the same map needs no second judgement. */
 struct let_in {
@@ -155,6 +156,19 @@ static bool is_witness(const struct membership *membership, uint64_t peer)
 	return false;
 }
 
+static bool needs_evicted_voters(const struct node *node, uint64_t policy, const struct membership *membership)
+{
+	member_set allowed = 0;
+
+	for (unsigned i = 0; i < membership->count; i++) {
+		const struct member *member = &membership->at[i];
+
+		if (node_may_hold(node, policy, member->node, member_is_witness(member)))
+			allowed |= (member_set)1 << i;
+	}
+	return membership->count > 0 && !quorum_commits(membership, allowed);
+}
+
 /* The policy was tightened so far that the voters in allowed places commit nothing by themselves: without those outside
  * the group could never be led out of there. Then the leader takes no more writes (write.c), and members outside get
  * the log as it was accepted before, and the memberships that relieve them; never a snapshot. */
@@ -163,24 +177,50 @@ bool residency_evacuates(const struct node *node, struct hosted *hosted)
 	const struct membership *membership = group_membership(driver_group(hosted->driver));
 	uint64_t epoch = node_map_in_force(node)->epoch;
 	uint64_t term = group_term_of(driver_group(hosted->driver), membership->index); /* another may take its index */
-	member_set allowed = 0;
 
 	if (hosted->group == META_GROUP)
 		return false;
 	if (hosted->evacuation->epoch == epoch && hosted->evacuation->index == membership->index + 1 &&
 		hosted->evacuation->term == term)
 		return hosted->evacuation->needed;
-	for (unsigned i = 0; i < membership->count; i++) {
-		const struct member *member = &membership->at[i];
-
-		if (node_may_hold(node, hosted->policy, member->node, member_is_witness(member)))
-			allowed |= (member_set)1 << i;
-	}
-	hosted->evacuation->needed = membership->count > 0 && !quorum_commits(membership, allowed);
+	hosted->evacuation->needed = needs_evicted_voters(node, hosted->policy, membership);
 	hosted->evacuation->epoch = epoch;
 	hosted->evacuation->index = membership->index + 1; /* 0: never judged */
 	hosted->evacuation->term = term;
 	return hosted->evacuation->needed;
+}
+
+/* The leader's membership need not be this replica's latest. A new leader may lack an uncommitted one, and the append
+ * may bring a later one. */
+static bool leader_may_evacuate(
+	const struct node *node, const struct hosted *hosted, const struct message_append *append)
+{
+	uint32_t count;
+	const struct membership *recent = group_recent_memberships(driver_group(hosted->driver), &count);
+
+	for (uint32_t i = 0; i < count; i++)
+		if (needs_evicted_voters(node, hosted->policy, &recent[i]))
+			return true;
+	for (uint64_t i = 0; i <= append->last - append->first; i++) {
+		struct membership later;
+		struct unpacker body;
+
+		unpack_init(&body, append->bodies[i]);
+		if (append->entries[i].kind == ENTRY_MEMBERSHIP && membership_decode(&body, &later) == STATUS_OK &&
+			needs_evicted_voters(node, hosted->policy, &later))
+			return true;
+	}
+	return false;
+}
+
+/* A witness holds no data, so it keeps voting in a place that witness_in has dropped until it is replaced. */
+static bool is_listed_witness(const struct node *node, const struct hosted *hosted, uint64_t id)
+{
+	const struct map_shard *shard = map_shard_find(node_map_in_force(node), hosted->group);
+	const struct map_replica *replica =
+		shard == NULL ? NULL : map_replica_on(shard->replicas, shard->replica_count, id);
+
+	return replica != NULL && replica->role == ROLE_WITNESS;
 }
 
 bool residency_send(struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message)
@@ -194,7 +234,7 @@ bool residency_send(struct node *node, struct hosted *hosted, uint64_t peer, con
 		node_count_violation(node, RESIDENCY_REPLICATION_SEND);
 		return false;
 	}
-	if (node_may_hold(node, hosted->policy, peer, witness))
+	if (node_may_hold(node, hosted->policy, peer, witness) || (witness && is_listed_witness(node, hosted, peer)))
 		return true;
 	if (message->kind == MESSAGE_APPEND && residency_evacuates(node, hosted) &&
 		(witness || map_gate_may_evacuate(node, hosted, peer)))
@@ -215,8 +255,9 @@ bool residency_receive(struct node *node, struct hosted *hosted, uint64_t peer, 
 		node_count_violation(node, RESIDENCY_REPLICATION_RECEIVE);
 		return false;
 	}
-	if (!residency_hold(node, hosted->policy, witness)) {
-		if (message->kind == MESSAGE_APPEND && residency_evacuates(node, hosted))
+	if (!residency_hold(node, hosted->policy, witness) &&
+		!(witness && is_listed_witness(node, hosted, node_id(node)))) {
+		if (message->kind == MESSAGE_APPEND && leader_may_evacuate(node, hosted, &message->append))
 			return true;
 		node_count_refusal(node, RESIDENCY_REPLICATION_RECEIVE);
 		return false;

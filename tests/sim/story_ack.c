@@ -1,9 +1,12 @@
 /* Scenarios: a policy's `ack` rule changes under load. */
+#include <stdlib.h>
+
 #include "policy/placement/placement.h"
+#include "tests/sim/checkers.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
 
-enum { CHANGES = 8, SETTLE_SECONDS = 60 };
+enum { CHANGES = 8, EU_REGIONS = 3, SETTLE_SECONDS = 60 };
 
 static void apply(struct world *world, struct policy *policy)
 {
@@ -61,25 +64,57 @@ static void play_ack_unreachable(struct world *world)
 	check_ack(world, apply_ack(world, 2), 2, false);
 }
 
+static void add_place(struct selectors *places, const char *text)
+{
+	if (!selector_parse(text, &places->at[places->count++], NULL))
+		abort();
+}
+
+static void set_eu_regions(struct selectors *places, unsigned first, unsigned count)
+{
+	static const char *const regions[EU_REGIONS] = { "eu/ie", "eu/de", "eu/se" };
+
+	*places = (struct selectors){ 0 };
+	for (unsigned i = 0; i < count; i++)
+		add_place(places, regions[(first + i) % EU_REGIONS]);
+}
+
+/* The inner policy, since only that can be narrowed freely. `witness_in` may be NULL. */
+static void inner_policy(struct policy *policy, unsigned first, unsigned regions, const char *witness_in)
+{
+	*policy = (struct policy){ .name = "eu-only", .copies = (uint8_t)regions, .spread = SPREAD_REGION };
+	set_eu_regions(&policy->store_in, first, regions);
+	add_place(&policy->read_from, "eu");
+	add_place(&policy->write_from, "eu");
+	if (witness_in != NULL)
+		add_place(&policy->witness_in, witness_in);
+	policy_complete(policy, FIELD_STORE_IN | FIELD_READ_FROM | FIELD_WRITE_FROM | FIELD_COPIES | FIELD_SPREAD |
+					FIELD_SURVIVE | FIELD_WITNESS_IN);
+}
+
+static unsigned draw(struct world *world, unsigned bound)
+{
+	return (unsigned)prng_below(&world->faults, bound);
+}
+
 static void draw_policy(struct world *world, struct policy *policy)
 {
-	const unsigned copies = 2 + (unsigned)prng_below(&world->faults, 3);
-	const unsigned first = (unsigned)prng_below(&world->faults, world->knobs.regions);
-	const unsigned count = 1 + (unsigned)prng_below(&world->faults, copies);
+	static const char *const witnesses[] = { NULL, "us", "ap" };
+	static const uint8_t acks[] = { ACK_MAJORITY, ACK_COPIES, ACK_REGIONS, ACK_ALL_OF, ACK_ALL_OF };
+	const unsigned first = draw(world, EU_REGIONS), copies = 1 + draw(world, EU_REGIONS);
+	const unsigned count = 1 + draw(world, copies);
 
-	found_policy_world(
-		policy, false, copies, (unsigned)prng_below(&world->faults, 3), prng_below(&world->faults, 2));
-	policy->survive = SURVIVE_NONE;
-	if (policy->ack != ACK_MAJORITY)
-		policy->ack_count = (uint8_t)count;
-	if (prng_below(&world->faults, 2) == 0)
+	inner_policy(policy, first, copies, copies == 2 ? witnesses[draw(world, 3)] : NULL);
+	if (draw(world, 3) == 0)
+		set_eu_regions(&policy->store_in, 0, EU_REGIONS);
+	if (policy->witness_in.count > 0)
 		return;
-	policy->ack = ACK_ALL_OF;
-	policy->ack_count = 0;
-	policy->ack_areas.count = (uint8_t)count;
-	for (unsigned i = 0; i < count; i++)
-		if (!selector_parse(world_places[(first + i) % world->knobs.regions], &policy->ack_areas.at[i], NULL))
-			world_fail(world, "a region's place is no selector");
+	policy->reads = draw(world, 2) == 0 ? READS_LOCAL : READS_LEADER;
+	policy->ack = acks[draw(world, sizeof(acks))];
+	if (policy->ack == ACK_ALL_OF)
+		set_eu_regions(&policy->ack_areas, first, count);
+	else if (policy->ack != ACK_MAJORITY)
+		policy->ack_count = (uint8_t)count;
 }
 
 /* Whether the same sets of members commit in the leader's membership as under the policy. */
@@ -94,7 +129,7 @@ static bool follows_policy(const struct world *world, const struct cluster_map *
 	const struct membership *actual = group_membership(node_group(world->nodes[leader].node, shard->id));
 
 	for (unsigned i = 0; i < actual->count; i++)
-		members[i] = (struct map_replica){ .node = actual->at[i].node, .role = ROLE_VOTER };
+		members[i] = (struct map_replica){ .node = actual->at[i].node, .role = actual->at[i].role_new };
 	if (actual->joint ||
 		!placement_membership(map, map_policy_find(map, shard->policy), members, actual->count, &wanted))
 		return false;
@@ -116,6 +151,7 @@ static void await_rules(struct world *world)
 		if (settled)
 			return;
 	}
+	checkers_describe(world);
 	world_fail(world, "a shard has not adopted its policy's ack rule");
 }
 
@@ -135,10 +171,90 @@ static void play_ack_rules(struct world *world)
 	}
 }
 
+static const struct map_shard *inner_shard(const struct world *world)
+{
+	const struct cluster_map *map = world_newest_map(world);
+	uint32_t count;
+
+	return map_shards_of(map, map_policy_by_name(map, "eu-only")->id, &count);
+}
+
+/* The slot of a running copy that does not lead the shard. */
+static unsigned follower_slot(struct world *world, const struct map_shard *shard)
+{
+	for (unsigned i = 0; i < shard->replica_count; i++) {
+		const unsigned slot = story_slot_of(world, shard->replicas[i].node);
+
+		if (shard->replicas[i].role == ROLE_VOTER && world->nodes[slot].node != NULL &&
+			(int)slot != story_leader_slot_of(world, shard->id))
+			return slot;
+	}
+	world_fail(world, "the shard has no follower");
+	return 0;
+}
+
+static unsigned apply_and_lose_follower(struct world *world, struct policy *policy)
+{
+	story_wait_ms(world, 3000);
+	apply(world, policy);
+	await_rules(world);
+	story_name_leader(world, inner_shard(world)->id, inner_shard(world)->wanted[0].node);
+	story_wait_ms(world, 8000);
+	const unsigned slot = follower_slot(world, inner_shard(world));
+
+	story_kill(world, slot, false);
+	story_wait_ms(world, 8000);
+	return slot;
+}
+
+static void play_witness_replaced(struct world *world)
+{
+	static struct policy policy;
+
+	inner_policy(&policy, 0, 2, "us");
+	const unsigned lost = apply_and_lose_follower(world, &policy);
+
+	inner_policy(&policy, 0, 2, "ap");
+	apply(world, &policy);
+	story_wait_ms(world, 20000);
+	if (inner_shard(world)->operation != 0)
+		world_fail(world, "the witness was not replaced while a copy was down");
+	story_start(world, lost);
+	await_rules(world);
+}
+
+static void play_no_successor(struct world *world)
+{
+	static struct policy policy;
+
+	inner_policy(&policy, 0, EU_REGIONS, NULL);
+	policy.ack = ACK_COPIES;
+	policy.ack_count = 1;
+	const unsigned lost = apply_and_lose_follower(world, &policy);
+	const uint64_t shard = inner_shard(world)->id;
+
+	story_name_leader(world, shard, world->nodes[follower_slot(world, inner_shard(world))].id);
+	story_wait_ms(world, 10000);
+	if (story_leader_slot_of(world, shard) < 0)
+		world_fail(world, "the leader handed over although nobody could be elected");
+	story_start(world, lost);
+	await_rules(world);
+}
+
+static void two_witness_regions(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->regions = 5;
+}
+
 static const struct scenario scenarios[] = {
+	{ "ack-witness-replaced", "witness_in changes while the witness stands in for a copy", two_witness_regions,
+		play_witness_replaced },
+	{ "ack-no-successor", "another leader is named while an election would need a node that is down", story_calm,
+		play_no_successor },
 	{ "ack-unreachable", "a stricter ack needs a node that is down; it is reverted, and applied again", story_calm,
 		play_ack_unreachable },
-	{ "ack-rules", "every form of ack changes into every other, with the number of copies, amid faults", story_calm,
-		play_ack_rules },
+	{ "ack-rules", "every form of ack changes into every other, with the copies and their places, amid faults",
+		two_witness_regions, play_ack_rules },
 };
 const struct stories stories_ack = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

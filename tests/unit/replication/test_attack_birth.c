@@ -61,7 +61,7 @@ static void test_who_is_born_late_is_born_alike(void **state)
 	assert_int_equal(early.rule_new.copies, 2);
 	apply_policy(map, 0);
 	const struct map_shard *shard = &map->shards[0];
-	assert_int_equal(shard->generation, 0);
+	assert_int_equal(shard->membership_index, 0);
 	const struct policy *policy = map_policy_find(map, shard->policy);
 	assert_true(placement_membership(map, policy, shard->replicas, shard->replica_count, &by_policy));
 	assert_true(quorum_commits(&early, 0x3));
