@@ -35,6 +35,35 @@ static int check_region(const struct invocation *invocation, const struct map_re
 	return EXIT_OK;
 }
 
+static bool leaves_drained_node(
+	const struct cluster_map *map, const struct change *drain, const struct map_shard *shard)
+{
+	for (unsigned i = 0; i < shard->replica_count; i++) {
+		const struct map_node *node = map_node_find(map, shard->replicas[i].node);
+
+		if (node != NULL && !map_node_takes_replicas(map, node) &&
+			(node->id == drain->drain.node ||
+				strcmp(map->regions[node->region].name, drain->drain.region) == 0))
+			return true;
+	}
+	return false;
+}
+
+/* A shard that was already moving leaves the node as part of its earlier operation. */
+static int await_earlier_moves(struct session *session, const struct change *drain)
+{
+	const struct cluster_map *map = session->map;
+	bool awaited[MAP_OPERATIONS_MAX] = { false };
+
+	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
+		const struct map_operation *operation = map_operation_find(map, shard->operation);
+
+		if (operation != NULL && leaves_drained_node(map, drain, shard))
+			awaited[operation - map->operations] = true;
+	}
+	return session_await_marked(session, awaited);
+}
+
 static int change_state(const struct invocation *invocation, uint8_t kind, uint8_t state, const char *what)
 {
 	static struct change change;
@@ -67,6 +96,8 @@ static int change_state(const struct invocation *invocation, uint8_t kind, uint8
 	}
 	if (code == EXIT_OK)
 		code = session_report_change(&session, what, &answer);
+	if (code == EXIT_OK)
+		code = await_earlier_moves(&session, &change);
 	session_close(&session);
 	return code;
 }

@@ -16,7 +16,6 @@
 #include "tools/admin/plan.h"
 #include "tools/admin/policies.h"
 #include "tools/cli/session.h"
-#include "tools/cli/wait.h"
 #include "client/view/items.h"
 #include "client/view/judge.h"
 #include "policy/field.h"
@@ -530,18 +529,10 @@ static void mark_unfinished(const struct cluster_map *map, const char *name, boo
 
 int policies_await(struct session *session, const char *name)
 {
-	const struct invocation *invocation = session->invocation;
 	bool unfinished[MAP_OPERATIONS_MAX] = { false };
-	uint64_t ids[MAP_OPERATIONS_MAX];
-	size_t count = 0;
 
-	if (invocation->dry_run || !session_wants_wait(invocation))
-		return EXIT_OK;
 	mark_unfinished(session->map, name, unfinished);
-	for (uint32_t i = 0; i < session->map->operation_count; i++)
-		if (unfinished[i])
-			ids[count++] = session->map->operations[i].id;
-	return session_wait_operations(session, ids, count, (uint32_t)wait_timeout_ms(invocation, WAIT_DEFAULT_MS));
+	return session_await_marked(session, unfinished);
 }
 
 /* Operations that this change started, and those that an interrupted run of the same file left running. */

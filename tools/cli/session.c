@@ -422,6 +422,20 @@ int session_report_change(struct session *session, const char *what, const struc
 	return session_wait_operations(session, &answer->id, 1, (uint32_t)wait_timeout_ms(invocation, 60000));
 }
 
+int session_await_marked(struct session *session, const bool marked[MAP_OPERATIONS_MAX])
+{
+	const struct invocation *invocation = session->invocation;
+	uint64_t ids[MAP_OPERATIONS_MAX];
+	size_t count = 0;
+
+	for (uint32_t i = 0; i < session->map->operation_count; i++)
+		if (marked[i])
+			ids[count++] = session->map->operations[i].id;
+	if (count == 0 || invocation->dry_run || !session_wants_wait(invocation))
+		return EXIT_OK;
+	return session_wait_operations(session, ids, count, (uint32_t)wait_timeout_ms(invocation, 60000));
+}
+
 static void show_progress(struct wait *wait, const struct map_operation *operation)
 {
 	const size_t done = operation->steps == 0 ? 0 : BAR_WIDTH * operation->steps_done / operation->steps;

@@ -51,6 +51,8 @@ struct change_answer {
 int session_change(struct session *session, struct change *change, const char *what, struct change_answer *answer);
 /* Says what a change did: its epoch, and the operation it started, for which it waits when that is wanted. */
 int session_report_change(struct session *session, const char *what, const struct change_answer *answer);
+/* If the command is to wait, waits for the operations that are marked by their position in the session's map. */
+int session_await_marked(struct session *session, const bool marked[MAP_OPERATIONS_MAX]);
 bool session_wants_wait(const struct invocation *invocation); /* By --wait and --detach, or on a terminal. */
 struct outage_watch {					      /* Starts as zeros. */
 	uint64_t check_ns;				      /* When the nodes are next asked. */
