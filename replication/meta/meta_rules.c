@@ -155,7 +155,11 @@ static bool judge_witnesses(const struct trial *trial, const struct policy *poli
 		return true;
 	for (uint32_t i = 0; i < count; i++)
 		if (!placement_choose(trial->map, policy, &shards[i], &placement, &result->flaw))
-			return meta_refuse_flaw(result, STATUS_RESIDENCY_REFUSED, policy->line);
+			return meta_refuse(result, STATUS_RESIDENCY_REFUSED, policy->line,
+				TEXTS("a node of shard ", meta_number(shards[i].id).text, " of ", policy->name,
+					" would have to change between copy and witness in one step"),
+				TEXTS("add a node in that region, or first apply the policy with two copies and no "
+				      "witness, in the places that keep their copies"));
 	return true;
 }
 
