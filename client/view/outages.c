@@ -28,7 +28,7 @@ static bool is_faulty(const struct statuses *statuses, uint64_t node, uint64_t g
 	       outage_lacks_key(statuses, node, group);
 }
 
-/* With an `ack` of less than a majority, an election needs more than one. */
+/* With an `ack` of less than a majority, an election needs more than a majority. */
 static bool lacks_election_quorum(
 	const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard)
 {
@@ -215,8 +215,7 @@ static bool stalls_log(const json_t *leader, uint64_t node)
 	const json_t *members = json_object_get(leader, "members");
 	const uint64_t commit = field_u64(leader, "commit");
 
-	if (field_u64(leader, "last") <= commit || field_u64(leader, "due_index") < commit ||
-		json_object_get(leader, "blocked_by") != NULL)
+	if (!json_is_true(json_object_get(leader, "stalled")) || json_object_get(leader, "blocked_by") != NULL)
 		return false;
 	for (size_t i = 0; i < json_array_size(members); i++)
 		if (field_u64(json_array_get(members, i), "node") == node)
@@ -230,6 +229,7 @@ bool outage_of_eviction(const struct cluster_map *map, const struct statuses *st
 	const struct policy *policy = map_policy_find(map, shard->policy);
 	const struct map_node *stranded = NULL, *stalling = NULL;
 	unsigned voters = 0, alive = 0, usable = 0;
+	bool others_lag = false;
 	char label[PLACE_TEXT_MAX];
 
 	if (shard->operation == 0 || policy == NULL)
@@ -251,13 +251,14 @@ bool outage_of_eviction(const struct cluster_map *map, const struct statuses *st
 
 		if (evicted && stalls_log(leader, node->id))
 			stalling = node;
+		others_lag |= !evicted && member->role == ROLE_VOTER && stalls_log(leader, node->id);
 		if (evicted && field_u64(replica, "last") < needed)
 			stranded = node;
 		else
 			usable++;
 	}
 	if (2 * usable > voters || 2 * alive <= voters)
-		stranded = stalling; /* The active `ack` may need more than a majority. */
+		stranded = others_lag ? NULL : stalling; /* The active `ack` may need more than a majority. */
 	if (stranded == NULL)
 		return false;
 	node_label(map, stranded->id, label);

@@ -191,7 +191,7 @@ bool residency_evacuates(const struct node *node, struct hosted *hosted)
 }
 
 /* The leader's membership need not be this replica's latest. A new leader may lack an uncommitted one, and the append
- * may bring a later one. */
+ * may bring a later one. Trusting that gives nothing away, since the sender has the data anyway. */
 static bool leader_may_evacuate(
 	const struct node *node, const struct hosted *hosted, const struct message_append *append)
 {
@@ -205,8 +205,10 @@ static bool leader_may_evacuate(
 		struct membership later;
 		struct unpacker body;
 
+		if (append->entries[i].kind != ENTRY_MEMBERSHIP || append->first + i <= recent->index)
+			continue;
 		unpack_init(&body, append->bodies[i]);
-		if (append->entries[i].kind == ENTRY_MEMBERSHIP && membership_decode(&body, &later) == STATUS_OK &&
+		if (membership_decode(&body, &later) == STATUS_OK && membership_valid(&later) &&
 			needs_evicted_voters(node, hosted->policy, &later))
 			return true;
 	}
@@ -255,17 +257,17 @@ bool residency_receive(struct node *node, struct hosted *hosted, uint64_t peer, 
 		node_count_violation(node, RESIDENCY_REPLICATION_RECEIVE);
 		return false;
 	}
-	if (!residency_hold(node, hosted->policy, witness) &&
-		!(witness && is_listed_witness(node, hosted, node_id(node)))) {
-		if (message->kind == MESSAGE_APPEND && leader_may_evacuate(node, hosted, &message->append))
-			return true;
-		node_count_refusal(node, RESIDENCY_REPLICATION_RECEIVE);
-		return false;
-	}
 	/* A witness never leads. If it could pose as the leader, it could log a job that moves a subject abroad. */
 	if (is_witness(group_membership(driver_group(hosted->driver)), peer) &&
 		!(message->kind == MESSAGE_REPAIR_REPLY && bare(message)) &&
 		!node_may_hold(node, hosted->policy, peer, false)) {
+		node_count_refusal(node, RESIDENCY_REPLICATION_RECEIVE);
+		return false;
+	}
+	if (!residency_hold(node, hosted->policy, witness) &&
+		!(witness && is_listed_witness(node, hosted, node_id(node)))) {
+		if (message->kind == MESSAGE_APPEND && leader_may_evacuate(node, hosted, &message->append))
+			return true;
 		node_count_refusal(node, RESIDENCY_REPLICATION_RECEIVE);
 		return false;
 	}

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "policy/placement/placement.h"
+#include "server/node/residency.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
@@ -139,7 +140,7 @@ static bool follows_policy(const struct world *world, const struct cluster_map *
 	return true;
 }
 
-static void await_rules(struct world *world)
+static bool settles(struct world *world)
 {
 	for (unsigned second = 0; second < SETTLE_SECONDS; second++) {
 		story_wait_ms(world, 1000);
@@ -149,8 +150,53 @@ static void await_rules(struct world *world)
 		for (uint32_t i = 0; i < map->shard_count; i++)
 			settled = settled && follows_policy(world, map, &map->shards[i]);
 		if (settled)
-			return;
+			return true;
 	}
+	return false;
+}
+
+/* Whether the shard's commit rule needs a copy that is in a forbidden place and can only catch up from a snapshot. */
+static bool needs_forbidden_snapshot(
+	const struct world *world, const struct cluster_map *map, const struct map_shard *shard)
+{
+	const int leader = story_leader_slot_of(world, shard->id);
+	member_set usable = 0;
+
+	if (leader < 0)
+		return false;
+	const struct group *group = node_group(world->nodes[leader].node, shard->id);
+	const struct membership *members = group_membership(group);
+
+	for (unsigned i = 0; i < members->count; i++) {
+		struct group_progress progress;
+
+		if (!group_progress(group, members->at[i].replica, &progress) || !progress.snapshotting ||
+			member_is_witness(&members->at[i]) ||
+			residency_allows_peer(map, shard->policy, members->at[i].node))
+			usable |= (member_set)1 << i;
+	}
+	return quorum_commits(members, membership_voters(members)) && !quorum_commits(members, usable);
+}
+
+/* Residency forbids that snapshot, so the operator allows the place again, as doctor advises. */
+static bool settles_after_widening(struct world *world)
+{
+	static struct policy policy;
+	const struct cluster_map *map = world_newest_map(world);
+
+	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++)
+		if (!follows_policy(world, map, shard) && !needs_forbidden_snapshot(world, map, shard))
+			return false;
+	world_log(world, "the policy is widened for a copy that needs a snapshot");
+	inner_policy(&policy, 0, EU_REGIONS, NULL);
+	apply(world, &policy);
+	return settles(world);
+}
+
+static void await_rules(struct world *world)
+{
+	if (settles(world) || settles_after_widening(world))
+		return;
 	checkers_describe(world);
 	world_fail(world, "a shard has not adopted its policy's ack rule");
 }

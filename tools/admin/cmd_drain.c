@@ -72,6 +72,7 @@ static int change_state(const struct invocation *invocation, uint8_t kind, uint8
 	const struct map_region *region;
 	struct session session;
 	char refused[64];
+	const bool drains = kind == CHANGE_NODE_STATE ? state == NODE_DRAINING : state == REGION_DRAINING;
 	int code = session_open_with_map(&session, invocation, AS_ADMIN);
 
 	memset(&change, 0, sizeof(change));
@@ -96,7 +97,7 @@ static int change_state(const struct invocation *invocation, uint8_t kind, uint8
 	}
 	if (code == EXIT_OK)
 		code = session_report_change(&session, what, &answer);
-	if (code == EXIT_OK)
+	if (code == EXIT_OK && drains)
 		code = await_earlier_moves(&session, &change);
 	session_close(&session);
 	return code;

@@ -400,6 +400,7 @@ int session_report_change(struct session *session, const char *what, const struc
 	json_t *items = json_array(), *item = json_object();
 	int code;
 
+	session->reported_ns = clock_boot_ns();
 	/* The id made may be a node's or a policy's too: only the map knows whether it is an operation. */
 	code = session_refresh_upto(session, answer->epoch);
 	operation = code == EXIT_OK && answer->id != 0 ? map_operation_find(session->map, answer->id) : NULL;
@@ -433,7 +434,10 @@ int session_await_marked(struct session *session, const bool marked[MAP_OPERATIO
 			ids[count++] = session->map->operations[i].id;
 	if (count == 0 || invocation->dry_run || !session_wants_wait(invocation))
 		return EXIT_OK;
-	return session_wait_operations(session, ids, count, (uint32_t)wait_timeout_ms(invocation, 60000));
+	const uint64_t spent_ms = (clock_boot_ns() - session->reported_ns) / 1000000,
+		       limit_ms = wait_timeout_ms(invocation, 60000);
+
+	return session_wait_operations(session, ids, count, spent_ms < limit_ms ? (uint32_t)(limit_ms - spent_ms) : 1);
 }
 
 static void show_progress(struct wait *wait, const struct map_operation *operation)

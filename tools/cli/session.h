@@ -25,6 +25,7 @@ struct session {
 	void *map_memory;
 	struct place place;	   /* of the client; "" for an administrator */
 	bool is_operator;	   /* It uses operator.crt. */
+	uint64_t reported_ns;	   /* When session_report_change() began. */
 	bool expects_cancellation; /* A cancelled operation counts as success when waiting. */
 	bool signs_new_cluster;	   /* It will sign the rules right after it has initialized the cluster. */
 	/* If set, session_change() calls it when meta keeps a change as a proposal, and returns its exit code. */
@@ -51,7 +52,8 @@ struct change_answer {
 int session_change(struct session *session, struct change *change, const char *what, struct change_answer *answer);
 /* Says what a change did: its epoch, and the operation it started, for which it waits when that is wanted. */
 int session_report_change(struct session *session, const char *what, const struct change_answer *answer);
-/* If the command is to wait, waits for the operations that are marked by their position in the session's map. */
+/* Extends the wait of session_report_change() to the operations that are marked by their position in the session's map.
+ */
 int session_await_marked(struct session *session, const bool marked[MAP_OPERATIONS_MAX]);
 bool session_wants_wait(const struct invocation *invocation); /* By --wait and --detach, or on a terminal. */
 struct outage_watch {					      /* Starts as zeros. */

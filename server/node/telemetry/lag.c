@@ -7,6 +7,8 @@ struct lag_samples {
 	uint64_t term;	   /* Term in which this replica took the samples as leader. */
 	uint64_t latest;   /* Commit index at the last tick. */
 	uint64_t previous; /* Commit index at the tick before; 0 if that was in another term. */
+	uint64_t pending;  /* The first uncommitted index at the last tick; 0 if there was none. */
+	bool stalled;	   /* The tick before had the same. */
 };
 
 static void lag_tick(struct node *node)
@@ -18,6 +20,11 @@ static void lag_tick(struct node *node)
 		if (hosted == NULL || !driver_leads(hosted->driver))
 			continue;
 		status = group_status(driver_group(hosted->driver), node_now_ns(node));
+		const uint64_t pending = status.last > status.commit ? status.commit + 1 : 0;
+
+		hosted->lag->stalled =
+			pending != 0 && pending == hosted->lag->pending && hosted->lag->term == status.term;
+		hosted->lag->pending = pending;
 		hosted->lag->previous = hosted->lag->term == status.term ? hosted->lag->latest : 0;
 		hosted->lag->latest = status.commit;
 		hosted->lag->term = status.term;
@@ -30,6 +37,13 @@ uint64_t lag_due_index(const struct node *node, const struct hosted *hosted)
 	uint64_t term = group_status(driver_group(hosted->driver), node_now_ns(node)).term;
 
 	return term == hosted->lag->term ? hosted->lag->previous : 0;
+}
+
+bool lag_is_stalled(const struct node *node, const struct hosted *hosted)
+{
+	const struct group_status status = group_status(driver_group(hosted->driver), node_now_ns(node));
+
+	return hosted->lag->stalled && status.term == hosted->lag->term && status.commit < hosted->lag->pending;
 }
 
 bool lag_is_behind(const struct node *node, const struct hosted *hosted, uint64_t replica)

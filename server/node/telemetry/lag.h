@@ -15,5 +15,7 @@ struct node;
 uint64_t lag_due_index(const struct node *node, const struct hosted *hosted);
 /* For a leader: whether `replica` has yet to acknowledge the due index. */
 bool lag_is_behind(const struct node *node, const struct hosted *hosted, uint64_t replica);
+/* For a leader: whether an entry has been uncommitted for a whole tick. */
+bool lag_is_stalled(const struct node *node, const struct hosted *hosted);
 
 #endif

@@ -162,6 +162,8 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 			json_write_bool(json, "degraded", true);
 		if (driver_is_suspended(hosted->driver))
 			json_write_bool(json, "suspended", true);
+		if (lag_is_stalled(node, hosted))
+			json_write_bool(json, "stalled", true);
 		json_write_u64(json, "due_index", lag_due_index(node, hosted));
 		status_members(hosted, status.durable, json);
 		status_write_quorum(group, node->time.now_ns, json);

@@ -599,6 +599,27 @@ static void lost_new_voters_of_meta_are_blamed(void **state)
 	json_decref(items);
 }
 
+#define THIRD_LAGS "\"last\":9,\"commit\":8,\"members\":[{\"node\":\"2\",\"match\":9},{\"node\":\"3\",\"match\":5}]}]}"
+#define LEADING	   "{\"replicas\":[" META ",{\"shard\":\"7\",\"role\":\"leader\","
+
+static void an_evicted_copy_is_blamed_only_for_a_stalled_log(void **state)
+{
+	static const char follower[] = "{\"replicas\":[" FOLLOW "]}";
+
+	(void)state;
+	assert_true(selector_parse("eu/near", &policy.store_in.at[0], NULL));
+	shard.operation = 1;
+	shard.member_count = 3;
+	json_t *items = diagnose((const char *const[NODES]){ LEADING THIRD_LAGS, follower, follower, "{}" });
+
+	assert_string_not_equal(urgency(items, 0), "unavailable");
+	json_decref(items);
+	items = diagnose(
+		(const char *const[NODES]){ LEADING "\"stalled\":true," THIRD_LAGS, follower, follower, "{}" });
+	assert_says(items, 0, "why", "n3, which is behind and cannot catch up");
+	json_decref(items);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -607,6 +628,7 @@ int main(void)
 		cmocka_unit_test_setup(the_leader_decides_whether_there_is_a_write_quorum, set_up),
 		cmocka_unit_test_setup(starting_a_fenced_node_is_not_advised, set_up),
 		cmocka_unit_test_setup(lost_new_voters_of_meta_are_blamed, set_up),
+		cmocka_unit_test_setup(an_evicted_copy_is_blamed_only_for_a_stalled_log, set_up),
 		cmocka_unit_test_setup(only_healthy_replicas_count_as_copies, set_up),
 		cmocka_unit_test_setup(a_refused_certificate_is_named, set_up),
 		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
