@@ -1,4 +1,5 @@
 /* tools/cmd_drain.c: domctl node drain, undrain, decommission; domctl region drain, undrain, fence, readmit, remove. */
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -7,6 +8,8 @@
 #include "tools/cli/errors.h"
 #include "tools/cli/session.h"
 #include "tools/cli/wait.h"
+
+enum { LEADS_WAIT_MS = 60000, LEADS_STATUS_TIMEOUT_MS = 3000 };
 
 /* What is not to be done by mistake is confirmed by its name: as it was given, or its whole place. */
 static int confirm(const struct invocation *invocation, const char *place)
@@ -64,6 +67,62 @@ static int await_earlier_moves(struct session *session, const struct change *dra
 	return session_await_marked(session, awaited);
 }
 
+static bool another_copy_may_lead(const struct cluster_map *map, const struct map_shard *shard)
+{
+	for (unsigned i = 0; i < shard->member_count; i++) {
+		const struct map_node *node = map_node_find(map, shard->replicas[i].node);
+		struct site site;
+
+		if (shard->replicas[i].role == ROLE_VOTER && node != NULL && map_node_takes_leads(map, node) &&
+			map_site(map, &node->place, &site) &&
+			policy_lead_rank(map_policy_find(map, shard->policy), &site) != UINT_MAX)
+			return true;
+	}
+	return false;
+}
+
+/* Returns a shard whose leadership has yet to leave the node, or 0. `kept` counts those that have nowhere to go. */
+static uint64_t shard_to_hand_over(struct session *session, uint64_t node, unsigned *kept)
+{
+	static struct statuses statuses;
+	const struct cluster_map *map = session->map;
+	uint64_t found = 0;
+
+	*kept = 0;
+	session_statuses(session, LEADS_STATUS_TIMEOUT_MS, &statuses);
+	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
+		if (statuses_leader(&statuses, shard->id) != node)
+			continue;
+		if (another_copy_may_lead(map, shard))
+			found = shard->id;
+		else
+			++*kept;
+	}
+	statuses_free(&statuses);
+	return found;
+}
+
+/* No operation tracks leadership. */
+static int await_handover(struct session *session, uint64_t node)
+{
+	const struct invocation *invocation = session->invocation;
+	struct wait wait = wait_begin(invocation, wait_timeout_ms(invocation, LEADS_WAIT_MS), 200);
+	uint64_t shard;
+	unsigned kept;
+
+	do
+		shard = shard_to_hand_over(session, node, &kept);
+	while (shard != 0 && wait_for(&wait, "leadership to move"));
+	wait_end(&wait);
+	if (shard != 0)
+		return fail(invocation, "DOM-Q003", "the node still leads shards",
+			"do not restart it yet; `domctl doctor` shows which other voters are down or behind",
+			"shard %llu has found no other leader", (unsigned long long)shard);
+	if (kept > 0 && !invocation->quiet)
+		fprintf(stderr, "warning: the node still leads %u shard(s) that no other copy may lead\n", kept);
+	return EXIT_OK;
+}
+
 static int change_state(const struct invocation *invocation, uint8_t kind, uint8_t state, const char *what)
 {
 	static struct change change;
@@ -99,6 +158,9 @@ static int change_state(const struct invocation *invocation, uint8_t kind, uint8
 		code = session_report_change(&session, what, &answer);
 	if (code == EXIT_OK && drains)
 		code = await_earlier_moves(&session, &change);
+	if (code == EXIT_OK && kind == CHANGE_NODE_STATE && state == NODE_LEADLESS && flag_given(invocation, "wait") &&
+		!invocation->dry_run)
+		code = await_handover(&session, change.drain.node);
 	session_close(&session);
 	return code;
 }

@@ -527,6 +527,17 @@ static void mark_unfinished(const struct cluster_map *map, const char *name, boo
 	}
 }
 
+bool policies_in_force(const struct cluster_map *map, const char *name)
+{
+	bool unfinished[MAP_OPERATIONS_MAX] = { false };
+
+	mark_unfinished(map, name, unfinished);
+	for (uint32_t i = 0; i < map->operation_count; i++)
+		if (unfinished[i])
+			return false;
+	return true;
+}
+
 int policies_await(struct session *session, const char *name)
 {
 	bool unfinished[MAP_OPERATIONS_MAX] = { false };

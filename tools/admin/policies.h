@@ -8,6 +8,7 @@
 /* Prints what is wrong with the file; the exit code. */
 int policies_load(const struct invocation *invocation, const char *path, struct policy_file *file);
 int policies_apply(struct session *session, const struct policy_file *file, struct change_answer *answer);
+bool policies_in_force(const struct cluster_map *map, const char *name); /* No shard has yet to adopt a change. */
 /* If the command is to wait, waits until every shard has adopted the current version of the policy. */
 int policies_await(struct session *session, const char *name);
 /* Asks meta whether it would accept a file that has passed rules_check_file(). Prints only a refusal. */

@@ -104,6 +104,7 @@ int up_access_compare(struct up *up);
 int up_access_apply(struct up *up);
 
 void up_policies_compare(struct up *up);
+void up_policies_compare_shards(struct up *up); /* Finds differences that only need time, and no step. */
 int up_policies_apply(struct up *up);
 
 /* The key of a file's target that differs and that no change can set, or NULL. */

@@ -225,6 +225,7 @@ int up_check(struct up *up)
 	if (code != EXIT_OK)
 		return code;
 	compare_members(up);
+	up_policies_compare_shards(up);
 	up_report_drift(up);
 	if (up->difference_count > 0)
 		return fail(&up->admin, "DOM-P006", what, "correct the file, or apply it without --check", "%s",

@@ -74,8 +74,9 @@ int up_report_outcome(struct up *up)
 {
 	const struct kept_error *failure = &up->failure;
 
-	if (!last_error_is(up, "DOM-A001"))
-		(void)up_compare(up, "Not applied:"); /* A failure is collected like any other. */
+	/* A failure of the comparison is collected like any other. */
+	if (!last_error_is(up, "DOM-A001") && up_compare(up, "Not applied:") == EXIT_OK)
+		up_policies_compare_shards(up);
 	if (failure->error == NULL && (up->unsettled[0] != '\0' || up->difference_count > 0))
 		fail_as_unfinished(up);
 	errors_divert(NULL, NULL);

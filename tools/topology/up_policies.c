@@ -66,6 +66,16 @@ void up_policies_compare(struct up *up)
 	up->policies_differ = up->difference_count > before;
 }
 
+void up_policies_compare_shards(struct up *up)
+{
+	const struct policy_file *file = &up->file->policies;
+
+	for (uint32_t i = 0; i < file->policy_count; i++)
+		if (!policies_in_force(up->session.map, file->policies[i].name))
+			up_difference(up, "the shards of policy %s have yet to adopt its last change",
+				file->policies[i].name);
+}
+
 int up_policies_apply(struct up *up)
 {
 	struct change_answer answer;

@@ -166,7 +166,10 @@ static bool ready_to_fence(struct node *node, const struct map_operation *operat
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_shard *shard = map_shard_find(map, operation->shard_to);
 	struct hosted *child = local_copy(node, operation->shard_to);
+	const struct group *group = driver_group(parent->driver);
 
+	if (!group_can_elect(group, group_membership(group), node_now_ns(node))) /* Then neither can the child. */
+		return false;
 	if (map_replica_on(shard->wanted, shard->wanted_count, node_self(node)) != NULL && child == NULL)
 		return false;
 	if (child != NULL && !record_transfer(node, operation->id, parent, child))
