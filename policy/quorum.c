@@ -58,6 +58,21 @@ static const struct quorum_rule *rule_of(const struct membership *membership, en
 	return configuration == CONFIGURATION_NEW ? &membership->rule_new : &membership->rule_old;
 }
 
+/* Releases before 0.4.0 logged joint memberships whose old rule has areas without a member. Those areas are ignored, or
+ * the group would never commit again. Quorums still intersect, because a rule with areas also needs a majority. */
+static uint8_t areas_needed(
+	const struct membership *membership, enum configuration configuration, const struct quorum_rule *rule)
+{
+	uint8_t occupied = 0;
+
+	if (configuration == CONFIGURATION_NEW)
+		return rule->areas;
+	for (unsigned i = 0; i < membership->count; i++)
+		if (membership->at[i].role_old == ROLE_VOTER)
+			occupied |= membership->at[i].areas;
+	return rule->areas & occupied;
+}
+
 static bool commits_by(const struct membership *membership, enum configuration configuration,
 	const struct quorum_rule *rule, member_set durable)
 {
@@ -82,7 +97,7 @@ static bool commits_by(const struct membership *membership, enum configuration c
 		regions[member->region / 64] |= bit;
 		areas |= member->areas;
 	}
-	return region_count >= rule->regions && (rule->areas & ~areas) == 0;
+	return region_count >= rule->regions && (areas_needed(membership, configuration, rule) & ~areas) == 0;
 }
 
 static const struct quorum_rule degraded_rule = { .copies = 1, .degrade = DEGRADED };

@@ -287,6 +287,24 @@ static void play_no_successor(struct world *world)
 	await_rules(world);
 }
 
+static void play_old_rule(struct world *world)
+{
+	static struct policy policy;
+
+	inner_policy(&policy, 0, EU_REGIONS, NULL);
+	policy.ack = ACK_ALL_OF;
+	policy.ack_areas = policy.store_in;
+	const unsigned lost = apply_and_lose_follower(world, &policy);
+
+	inner_policy(&policy, 0, EU_REGIONS, NULL);
+	apply(world, &policy);
+	story_wait_ms(world, 8000);
+	if (follows_policy(world, world_newest_map(world), inner_shard(world)))
+		world_fail(world, "the change was committed without a copy that the old rule needs");
+	story_start(world, lost);
+	await_rules(world);
+}
+
 static void two_witness_regions(struct world_knobs *knobs)
 {
 	story_calm(knobs);
@@ -296,6 +314,7 @@ static void two_witness_regions(struct world_knobs *knobs)
 static const struct scenario scenarios[] = {
 	{ "ack-witness-replaced", "witness_in changes while the witness stands in for a copy", two_witness_regions,
 		play_witness_replaced },
+	{ "ack-old-rule", "all_of is dropped while one of its copies is down", story_calm, play_old_rule },
 	{ "ack-no-successor", "another leader is named while an election would need a node that is down", story_calm,
 		play_no_successor },
 	{ "ack-unreachable", "a stricter ack needs a node that is down; it is reverted, and applied again", story_calm,

@@ -44,6 +44,7 @@ static bool plain_commits_by(const struct membership *m, bool old, const struct 
 	unsigned copies = 0;
 	unsigned regions = 0;
 	unsigned areas = 0;
+	unsigned occupied = 0;
 	for (unsigned i = 0; i < m->count; i++) {
 		bool in = set >> i & 1;
 		switch (role(m, i, old)) {
@@ -56,11 +57,14 @@ static bool plain_commits_by(const struct membership *m, bool old, const struct 
 			voters += in;
 			copies += in;
 			areas |= in ? m->at[i].areas : 0u;
+			occupied |= m->at[i].areas;
 			break;
 		default:
 			break;
 		}
 	}
+	if (old)
+		areas |= ~occupied;
 	for (unsigned i = 0; i < m->count; i++) {
 		bool first = (set >> i & 1) && role(m, i, old) == ROLE_VOTER;
 		for (unsigned j = 0; j < i; j++)
@@ -611,6 +615,8 @@ static void test_a_joint_membership_keeps_the_areas_of_both_rules(void **state)
 	for (unsigned round = 0; round < 5000; round++) {
 		const struct membership before = random_areas(&prng), after = random_areas(&prng);
 		struct membership joint = after;
+		if (!quorum_commits(&before, membership_voters(&before)))
+			continue;
 		joint.joint = true;
 		joint.rule_old = before.rule_new;
 		for (unsigned i = 0; i < joint.count; i++)
