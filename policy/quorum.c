@@ -121,6 +121,19 @@ static bool elects_in(const struct membership *membership, enum configuration co
 	return !commits_by(membership, configuration, rule, votes & ~granted);
 }
 
+static bool commits_at_weakest(
+	const struct membership *membership, enum configuration configuration, member_set members)
+{
+	const struct quorum_rule *rule = rule_of(membership, configuration);
+	return commits_by(membership, configuration, rule->degrade == DEGRADE_NEVER ? rule : &degraded_rule, members);
+}
+
+bool quorum_in_either(const struct membership *membership, member_set members)
+{
+	return commits_at_weakest(membership, CONFIGURATION_NEW, members) ||
+	       (membership->joint && commits_at_weakest(membership, CONFIGURATION_OLD, members));
+}
+
 int membership_find(const struct membership *membership, uint64_t replica)
 {
 	assert(membership->count <= REPLICAS_MAX);

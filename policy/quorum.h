@@ -39,6 +39,8 @@ bool membership_keep_old_areas(struct membership *joint, const struct membership
 bool quorum_commits(const struct membership *membership, member_set durable);
 /* The same once a leader has let a witness stand in for a lost copy, where the rule allows that. */
 bool quorum_can_commit(const struct membership *membership, member_set present);
+/* Whether `members` alone could commit under one configuration, old or new, with its rule at the weakest. */
+bool quorum_in_either(const struct membership *membership, member_set members);
 /* The fewest voters with data in a commit set; of a joint membership, by its new configuration. By enumeration. */
 unsigned quorum_copies_min(const struct membership *membership);
 bool quorum_elects(const struct membership *membership, member_set granted);

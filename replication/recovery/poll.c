@@ -59,26 +59,6 @@ void poll_add(struct recovery_poll *poll, uint64_t replica, uint64_t term, const
 	poll->floor = best_voter_log(poll);
 }
 
-/* Whether `members` alone could commit under one configuration of the roster, with its rule at the weakest. */
-static bool could_commit_in(const struct membership *roster, bool old, member_set members)
-{
-	struct membership plain = *roster;
-	plain.joint = false;
-	if (old) {
-		plain.rule_new = roster->rule_old;
-		for (unsigned i = 0; i < plain.count; i++)
-			plain.at[i].role_new = roster->at[i].role_old;
-	}
-	if (plain.rule_new.degrade == DEGRADE_MAY)
-		plain.rule_new.degrade = DEGRADED;
-	return quorum_commits(&plain, members);
-}
-
-static bool could_commit(const struct membership *roster, member_set members)
-{
-	return could_commit_in(roster, false, members) || (roster->joint && could_commit_in(roster, true, members));
-}
-
 struct log_position poll_best_copy(const struct recovery_poll *poll)
 {
 	struct log_position best = { 0 };
@@ -124,7 +104,7 @@ enum poll_result poll_result(const struct recovery_poll *poll)
 		return POLL_WAITING;
 	if ((voters & ~answered) != 0)
 		return POLL_PARTIAL;
-	if (could_commit(roster, recovering) || floor_has_no_copy(poll))
+	if (quorum_in_either(roster, recovering) || floor_has_no_copy(poll))
 		return POLL_QUORUM_LOST;
-	return could_commit(roster, recovering | unchecked) ? POLL_PARTIAL : POLL_COMPLETE; /* R7 */
+	return quorum_in_either(roster, recovering | unchecked) ? POLL_PARTIAL : POLL_COMPLETE; /* R7 */
 }

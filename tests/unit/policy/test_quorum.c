@@ -31,10 +31,7 @@ static unsigned plain_voters(const struct membership *m, bool old)
 
 static unsigned size_of(unsigned set)
 {
-	unsigned size = 0;
-	for (unsigned i = 0; i < 32; i++)
-		size += set >> i & 1;
-	return size;
+	return (unsigned)__builtin_popcount(set);
 }
 
 static bool plain_commits_by(const struct membership *m, bool old, const struct quorum_rule *rule, unsigned set)
@@ -94,13 +91,19 @@ static bool plain_may_commit(const struct membership *m, bool old, unsigned set)
 	       (rule->degrade != DEGRADE_NEVER && plain_commits_by(m, old, &fallback, set));
 }
 
+static bool commits_at_weakest(const struct membership *m, bool old, unsigned set)
+{
+	const struct quorum_rule *rule = old ? &m->rule_old : &m->rule_new;
+	return plain_commits_by(m, old, rule->degrade == DEGRADE_NEVER ? rule : &fallback, set);
+}
+
 static bool plain_elects(const struct membership *m, bool old, unsigned granted)
 {
 	unsigned voters = plain_voters(m, old);
 	if (2 * size_of(granted & voters) <= size_of(voters))
 		return false;
 	for (unsigned set = 0; set < 1u << m->count; set++)
-		if ((set & ~voters) == 0 && plain_may_commit(m, old, set) && (set & granted) == 0)
+		if ((set & ~voters) == 0 && (set & granted) == 0 && plain_may_commit(m, old, set))
 			return false;
 	return true;
 }
@@ -119,7 +122,7 @@ static bool slow_blocks(const struct membership *m, unsigned promised)
 {
 	for (unsigned old = 0; old <= (m->joint ? 1u : 0u); old++)
 		for (unsigned set = 0; set < 1u << m->count; set++)
-			if (plain_elects(m, old, set) && (set & promised & plain_voters(m, old)) == 0)
+			if ((set & promised & plain_voters(m, old)) == 0 && plain_elects(m, old, set))
 				return false;
 	return true;
 }
@@ -231,6 +234,8 @@ static void compare(const struct membership *m)
 		assert_int_equal(commits[set], slow_commits(m, set));
 		assert_int_equal(elects[set], slow_elects(m, set));
 		assert_int_equal(quorum_blocks_elections(m, set), slow_blocks(m, set));
+		assert_int_equal(quorum_in_either(m, set),
+			commits_at_weakest(m, false, set) || (m->joint && commits_at_weakest(m, true, set)));
 		/* bits beyond the members mean nothing */
 		assert_int_equal(commits[set], quorum_commits(m, set | ~(sets - 1)));
 	}

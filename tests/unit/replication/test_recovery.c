@@ -103,6 +103,24 @@ static void test_poll_knows_when_only_a_witness_is_ahead(void **state)
 	assert_int_equal(poll_best_copy(&poll).index, 35);
 }
 
+/* Voters 1, 2 and 3 are giving way to 3, 4 and 5. Earlier releases left the old rule's areas without members. */
+static void test_poll_sees_a_lost_old_quorum_with_empty_areas(void **state)
+{
+	struct membership joint = voters("12345");
+	(void)state;
+	joint.joint = true;
+	joint.rule_old = (struct quorum_rule){ .copies = 1, .areas = 3 };
+	for (unsigned i = 0; i < joint.count; i++) {
+		joint.at[i].role_old = i < 3 ? ROLE_VOTER : ROLE_LEARNER;
+		joint.at[i].role_new = i < 2 ? ROLE_LEARNER : ROLE_VOTER;
+	}
+	poll_begin(&poll, 7);
+	for (uint64_t replica = 1; replica <= joint.count; replica++)
+		answer(replica, 10, replica == 1, joint);
+	assert_int_equal(poll_result(&poll), POLL_COMPLETE);
+	assert_int_equal(answer(2, 10, true, joint), POLL_QUORUM_LOST);
+}
+
 static void answer_unchecked(uint64_t replica, struct membership membership)
 {
 	const struct message_recover_reply reply = { 7, { 10, 1 }, false, membership, { 0 }, true };
@@ -183,6 +201,7 @@ int main(void)
 		cmocka_unit_test(test_poll_ignores_another_round),
 		cmocka_unit_test(test_poll_knows_when_a_quorum_is_lost),
 		cmocka_unit_test(test_poll_knows_when_only_a_witness_is_ahead),
+		cmocka_unit_test(test_poll_sees_a_lost_old_quorum_with_empty_areas),
 		cmocka_unit_test(test_poll_waits_for_an_unchecked_quorum),
 		cmocka_unit_test(test_history_agrees_with_the_log),
 		cmocka_unit_test(test_history_keeps_the_latest_terms),
