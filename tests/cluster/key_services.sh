@@ -17,7 +17,7 @@ find_vault() { # or skips the test
 	[ -x "$VAULT" ] && return
 	command -v micromamba >/dev/null || skip "no Vault: install micromamba, or set VAULT to the program"
 	mkdir -p "$BUILD/tools"
-	said=$(timeout 180 micromamba create -q -y -p "$prefix" --override-channels -c conda-forge vault 2>&1) ||
+	said=$("$HERE/../lib/download" 180 micromamba create -q -y -p "$prefix" --override-channels -c conda-forge vault 2>&1) ||
 		skip "no Vault: micromamba cannot install it: $(tail -n 1 <<<"$said")"
 }
 

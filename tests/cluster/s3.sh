@@ -9,7 +9,7 @@ find_weed() {
 	[ -x "$WEED" ] && return
 	command -v micromamba >/dev/null || skip "no SeaweedFS: put weed on PATH, or install micromamba to get it"
 	mkdir -p "$BUILD/tools"
-	flock "$prefix.lock" timeout 120 micromamba create -q -y -p "$prefix.new" -c conda-forge seaweedfs \
+	flock "$prefix.lock" "$HERE/../lib/download" 120 micromamba create -q -y -p "$prefix.new" -c conda-forge seaweedfs \
 		>"$SCRATCH/micromamba.log" 2>&1 || skip "cannot install SeaweedFS: $(tail -n 1 "$SCRATCH/micromamba.log")"
 	mv -T "$prefix.new" "$prefix" || [ -x "$WEED" ] || skip "cannot install SeaweedFS in $prefix"
 }
