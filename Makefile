@@ -186,6 +186,12 @@ ONE_THREAD := $(shell grep -l driver_cluster.h tests/unit/server/test_*.c) tests
 UNIT_SOURCES := $(filter-out tests/unit/server/test_group_driver% $(ONE_THREAD),$(UNIT_SOURCES))
 endif
 UNIT_BINS := $(patsubst tests/%.c,$(OUT)/tests/%,$(UNIT_SOURCES))
+ifeq ($(VARIANT),asan)
+$(UNIT_BINS): LDFLAGS_ALL += -no-pie # Relocations of the sanitizers' tables would be a large part of each program.
+else ifeq ($(VARIANT),tsan)
+$(UNIT_BINS): $(call objects,tests/lib/sparse_calloc.c)
+$(UNIT_BINS): LDFLAGS_ALL += -Wl,--wrap=calloc
+endif
 define UNIT_RULE
 $(OUT)/tests/unit/$(1)/%: $(OUT)/obj/tests/unit/$(1)/%.o $(call objects,tests/lib/one_test.c) $(call archives,$(USES_$(1)))
 	$$(link) $(FAST_LINK) $$^ -lcmocka $(LIBS_$(1)) $(call libs,$(USES_$(1)))
@@ -193,7 +199,16 @@ endef
 $(foreach f,$(FOLDERS) tools bench,$(eval $(call UNIT_RULE,$(f))))
 .PRECIOUS: $(OUT)/obj/%.o
 # To optimise a test takes longer than to run it, but for the one that tries all quorums. What they test is built as ever.
-$(call objects,$(filter-out %/test_quorum.c,$(UNIT_SOURCES))): CFLAGS_ALL += -Og
+# The tests of policy and replication contain models, which do enough work to repay -Og.
+MODEL_TESTS := $(filter tests/unit/policy/% tests/unit/replication/%,$(UNIT_SOURCES))
+$(call objects,$(filter-out %/test_quorum.c,$(MODEL_TESTS))): CFLAGS_ALL += -Og
+$(call objects,$(filter-out $(MODEL_TESTS),$(UNIT_SOURCES))): CFLAGS_ALL += -O0 -U_FORTIFY_SOURCE
+# Under a sanitizer, the tests spend most of their time in these few files.
+ifneq ($(filter asan tsan,$(VARIANT)),)
+HOT_SOURCES := $(addprefix base/,hash.c heap.c pack.c sha256.c) tests/unit/policy/test_quorum.c \
+	$(addprefix policy/,quorum.c map/codec.c placement/level.c autopilot/balance.c autopilot/replace.c autopilot/room.c)
+$(call objects,$(HOT_SOURCES)): CFLAGS_ALL += -O2 -UXXH_NO_INLINE_HINTS
+endif
 
 .PHONY: unit
 # Under a sanitizer the randomised tests make fewer runs; the seeds that they do make are the same.

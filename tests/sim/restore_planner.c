@@ -54,6 +54,7 @@ static void run_world(const struct sim_call *call, uint64_t until_ns)
 
 /* --- what the linker substitutes --- */
 
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier): the linker chooses these names. */
 #define WRAP(name) __typeof__(name) __wrap_##name, __real_##name
 WRAP(clock_boot_ns);
 WRAP(clock_wall_us);
@@ -68,6 +69,7 @@ WRAP(dom_call_message);
 WRAP(dom_call_rows);
 WRAP(dom_call_value);
 WRAP(dom_call_free);
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 uint64_t __wrap_clock_boot_ns(void)
 {

@@ -468,14 +468,14 @@ static inline void encode_map(void)
 
 static uint64_t paused_ns;
 
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses these names. */
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier): the linker chooses these names. */
 uint64_t __real_clock_boot_ns(void);
 uint64_t __wrap_clock_boot_ns(void);
 uint64_t __wrap_clock_boot_ns(void)
 {
 	return __real_clock_boot_ns() + paused_ns;
 }
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 /* Makes the job's pauses free. */
 int usleep(useconds_t us) /* NOLINT(readability-inconsistent-declaration-parameter-name): libc's is reserved. */

@@ -73,14 +73,14 @@ static void small_files_follow_the_nodes_key(void **state)
 
 static const char *unsyncable; /* The directory whose sync fails, or NULL. */
 
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses these names. */
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier): the linker chooses these names. */
 enum status __real_disk_sync_dir(const char *path);
 enum status __wrap_disk_sync_dir(const char *path);
 enum status __wrap_disk_sync_dir(const char *path)
 {
 	return unsyncable != NULL && strcmp(path, unsyncable) == 0 ? STATUS_IO : __real_disk_sync_dir(path);
 }
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 /* After the rename the old file is out of sight, but a power cut would bring it back. */
 static void a_key_is_needed_until_its_replacement_is_durable(void **state)

@@ -856,7 +856,7 @@ static void test_reencryption_waits_for_readers_and_can_be_cancelled(void **stat
 
 static bool disk_is_full;
 
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses these names. */
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier): the linker chooses these names. */
 enum status __real_disk_free_bytes(const char *dir, uint64_t *bytes);
 enum status __wrap_disk_free_bytes(const char *dir, uint64_t *bytes);
 enum status __wrap_disk_free_bytes(const char *dir, uint64_t *bytes)
@@ -864,7 +864,7 @@ enum status __wrap_disk_free_bytes(const char *dir, uint64_t *bytes)
 	*bytes = 0;
 	return disk_is_full ? STATUS_OK : __real_disk_free_bytes(dir, bytes);
 }
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 static void test_reencryption_needs_space(void **state)
 {

@@ -21,7 +21,7 @@ static struct prng prng;
 static bool live[KEYS];
 static uint64_t tombstones; /* That iterators have stepped over. */
 
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses the names. */
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier): the linker chooses the names. */
 uint64_t __real_rocksdb_perfcontext_metric(rocksdb_perfcontext_t *context, int metric);
 uint64_t __wrap_rocksdb_perfcontext_metric(rocksdb_perfcontext_t *context, int metric);
 uint64_t __wrap_rocksdb_perfcontext_metric(rocksdb_perfcontext_t *context, int metric)
@@ -31,7 +31,7 @@ uint64_t __wrap_rocksdb_perfcontext_metric(rocksdb_perfcontext_t *context, int m
 	tombstones += metric == rocksdb_internal_delete_skipped_count ? count : 0;
 	return count;
 }
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 static int set_up(void **state)
 {

@@ -35,7 +35,7 @@ static unsigned cached_reads; /* So many more reads find their bytes in the page
 
 static _Thread_local void (*during_read)(void); /* Runs once, in the next blocking read. */
 
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses the name. */
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier): the linker chooses the name. */
 ssize_t __wrap_preadv2(int fd, const struct iovec *to, int count, off_t offset, int flags);
 ssize_t __wrap_preadv2(int fd, const struct iovec *to, int count, off_t offset, int flags)
 {
@@ -57,7 +57,7 @@ ssize_t __wrap_pread(int fd, void *to, size_t size, off_t offset)
 		hook();
 	return preadv(fd, &(struct iovec){ to, size }, 1, offset);
 }
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 static void set_option(const char *name, const char *value)
 {

@@ -8,7 +8,7 @@
 
 static uint32_t round_trip_us;
 
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses the names. */
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier): the linker chooses the names. */
 int __real_getsockopt(int fd, int level, int name, void *value, socklen_t *size);
 int __wrap_getsockopt(int fd, int level, int name, void *value, socklen_t *size);
 int __wrap_getsockopt(int fd, int level, int name, void *value, socklen_t *size)
@@ -18,6 +18,6 @@ int __wrap_getsockopt(int fd, int level, int name, void *value, socklen_t *size)
 	*(struct tcp_info *)value = (struct tcp_info){ .tcpi_rtt = round_trip_us };
 	return 0;
 }
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 #endif
