@@ -339,7 +339,8 @@ static void group_received(struct node *node, uint64_t from, const struct messag
 	if (!residency_receive(node, hosted, from, message) || services_drop(node, INBOUND, hosted, from, message))
 		return;
 	if (message->kind == MESSAGE_FORWARD)
-		driver_received_forward(hosted->driver, from, message, residency_evacuates(node, hosted), node->time);
+		driver_received_forward(
+			hosted->driver, from, message, residency_pauses_writes(node, hosted), node->time);
 	else
 		driver_received(hosted->driver, from, message, node->time);
 	node_touch(node, hosted);

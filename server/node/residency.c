@@ -184,10 +184,21 @@ bool residency_evacuates(const struct node *node, struct hosted *hosted)
 		hosted->evacuation->term == term)
 		return hosted->evacuation->needed;
 	hosted->evacuation->needed = needs_evicted_voters(node, hosted->policy, membership);
+	hosted->evacuation->evicted = !residency_allows_peer(node_map_in_force(node), hosted->policy, node_id(node));
 	hosted->evacuation->epoch = epoch;
 	hosted->evacuation->index = membership->index + 1; /* 0: never judged */
 	hosted->evacuation->term = term;
 	return hosted->evacuation->needed;
+}
+
+bool residency_pauses_writes(const struct node *node, struct hosted *hosted)
+{
+	const struct group *group = driver_group(hosted->driver);
+
+	/* The first call brings `evicted` up to date. */
+	return residency_evacuates(node, hosted) ||
+	       (hosted->evacuation->evicted && driver_leads(hosted->driver) &&
+		       !group_can_elect(group, group_membership(group), node_now_ns(node)));
 }
 
 /* The leader's membership need not be this replica's latest. A new leader may lack an uncommitted one, and the append
@@ -225,6 +236,21 @@ static bool is_listed_witness(const struct node *node, const struct hosted *host
 	return replica != NULL && replica->role == ROLE_WITNESS;
 }
 
+/* The map names a new witness before the replica's membership does, and its messages are admitted from then on. */
+static bool sender_is_witness(const struct node *node, const struct hosted *hosted, uint64_t peer)
+{
+	const struct membership *membership = group_membership(driver_group(hosted->driver));
+
+	for (unsigned i = 0; i < membership->count; i++)
+		if (membership->at[i].node == peer)
+			return member_is_witness(&membership->at[i]);
+	const struct map_shard *shard = map_shard_find(node_map_in_force(node), hosted->group);
+	const struct map_replica *wanted =
+		shard == NULL ? NULL : map_replica_on(shard->wanted, shard->wanted_count, peer);
+
+	return (wanted != NULL && wanted->role == ROLE_WITNESS) || is_listed_witness(node, hosted, peer);
+}
+
 bool residency_send(struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message)
 {
 	bool witness;
@@ -258,8 +284,7 @@ bool residency_receive(struct node *node, struct hosted *hosted, uint64_t peer, 
 		return false;
 	}
 	/* A witness never leads. If it could pose as the leader, it could log a job that moves a subject abroad. */
-	if (is_witness(group_membership(driver_group(hosted->driver)), peer) &&
-		!(message->kind == MESSAGE_REPAIR_REPLY && bare(message)) &&
+	if (sender_is_witness(node, hosted, peer) && !(message->kind == MESSAGE_REPAIR_REPLY && bare(message)) &&
 		!node_may_hold(node, hosted->policy, peer, false)) {
 		node_count_refusal(node, RESIDENCY_REPLICATION_RECEIVE);
 		return false;

@@ -17,6 +17,7 @@ struct node;
 struct evacuation {
 	uint64_t epoch, index, term;
 	bool needed;
+	bool evicted; /* This node may not store the policy. */
 };
 
 /* Uses can be combined; the policy must then allow all of them. */
@@ -48,6 +49,9 @@ bool residency_send(struct node *node, struct hosted *hosted, uint64_t peer, con
 bool residency_receive(struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message);
 /* Whether the policy's permitted voters are too few to commit, so that the group must be led out of its places. */
 bool residency_evacuates(const struct node *node, struct hosted *hosted);
+/* Whether new data must wait, because it would reach a forbidden place: the group evacuates, or this node leads from
+ * such a place and no successor could be elected. */
+bool residency_pauses_writes(const struct node *node, struct hosted *hosted);
 /* Whether rows may move to a shard of `policy` on the node `peer`. */
 bool residency_adopt_send(struct node *node, uint64_t policy, uint64_t peer);
 /* Whether rows may move to a shard of `policy` on this node. `checked` is the result of the caller's own checks. */

@@ -2,12 +2,15 @@
 #include <stdlib.h>
 
 #include "policy/placement/placement.h"
+#include "server/node/core.h"
 #include "server/node/residency.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
 
-enum { CHANGES = 8, EU_REGIONS = 3, SETTLE_SECONDS = 60 };
+enum { CHANGES = 8, EU_REGIONS = 3, SETTLE_SECONDS = 60, POLL_MS = 5 };
+
+static const char *const eu_regions[EU_REGIONS] = { "eu/ie", "eu/de", "eu/se" };
 
 static void apply(struct world *world, struct policy *policy)
 {
@@ -73,11 +76,9 @@ static void add_place(struct selectors *places, const char *text)
 
 static void set_eu_regions(struct selectors *places, unsigned first, unsigned count)
 {
-	static const char *const regions[EU_REGIONS] = { "eu/ie", "eu/de", "eu/se" };
-
 	*places = (struct selectors){ 0 };
 	for (unsigned i = 0; i < count; i++)
-		add_place(places, regions[(first + i) % EU_REGIONS]);
+		add_place(places, eu_regions[(first + i) % EU_REGIONS]);
 }
 
 /* The inner policy, since only that can be narrowed freely. `witness_in` may be NULL. */
@@ -287,6 +288,85 @@ static void play_no_successor(struct world *world)
 	await_rules(world);
 }
 
+static void play_evicted_leader(struct world *world)
+{
+	static struct policy policy;
+
+	inner_policy(&policy, 0, EU_REGIONS, NULL);
+	policy.ack = ACK_COPIES;
+	policy.ack_count = 1;
+	const unsigned lost = apply_and_lose_follower(world, &policy);
+	const uint64_t shard = inner_shard(world)->id;
+	const int leader = story_leader_slot_of(world, shard);
+	const struct place *heir = &world->nodes[follower_slot(world, inner_shard(world))].who.place;
+	unsigned region = 0;
+
+	if (leader < 0) {
+		world_fail(world, "the shard has no leader");
+		return;
+	}
+	while (region + 1 < EU_REGIONS && !place_within(heir, eu_regions[region]))
+		region++;
+	inner_policy(&policy, region, 1, NULL);
+	policy.copies = 2; /* The new copy must catch up first, which leaves time for a handover. */
+	policy.spread = SPREAD_NODE;
+	apply(world, &policy);
+	for (unsigned ms = 0; ms < 20000; ms += POLL_MS) {
+		struct node *node = world->nodes[leader].node;
+		struct hosted *hosted = node_hosted(node, shard);
+
+		if (hosted != NULL && driver_leads(hosted->driver) && !residency_hold(node, hosted->policy, false) &&
+			membership_is_voter(
+				group_membership(driver_group(hosted->driver)), driver_replica_id(hosted->driver)) &&
+			!residency_pauses_writes(node, hosted))
+			world_fail(world, "a leader in a forbidden place takes writes");
+		story_wait_ms(world, POLL_MS);
+	}
+	if (!follows_policy(world, world_newest_map(world), inner_shard(world)))
+		world_fail(world, "the shard did not move while a copy was down");
+	story_start(world, lost);
+	await_rules(world);
+}
+
+/* Returns the node that the map wants as a witness and that the replica's membership still lacks, or 0. */
+static uint64_t joining_witness(const struct node *node, const struct hosted *hosted)
+{
+	const struct map_shard *shard = map_shard_find(node_map_in_force(node), hosted->group);
+
+	for (const struct map_replica *wanted = shard->wanted; wanted < shard->wanted + shard->wanted_count; wanted++)
+		if (wanted->role == ROLE_WITNESS &&
+			membership_find(group_membership(driver_group(hosted->driver)), wanted->replica) < 0)
+			return wanted->node;
+	return 0;
+}
+
+static void play_witness_joining(struct world *world)
+{
+	static struct policy policy;
+
+	story_wait_ms(world, 3000);
+	inner_policy(&policy, 0, 1, NULL);
+	apply(world, &policy);
+	await_rules(world);
+	struct node *node = world->nodes[story_slot_of(world, inner_shard(world)->wanted[0].node)].node;
+	struct hosted *hosted = node_hosted(node, inner_shard(world)->id);
+	const struct entry entry = { .kind = ENTRY_COMMAND };
+	const struct bytes body = bytes_text("forged");
+	const struct message append = { .kind = MESSAGE_APPEND,
+		.append = { .first = 1, .last = 1, .entries = &entry, .bodies = &body } };
+
+	inner_policy(&policy, 0, 2, "us");
+	apply(world, &policy);
+	for (unsigned ms = 0; ms < 5000 && joining_witness(node, hosted) == 0; ms += POLL_MS)
+		story_wait_ms(world, POLL_MS);
+	if (joining_witness(node, hosted) == 0)
+		world_fail(world, "the witness was not seen joining");
+	else if (residency_receive(node, hosted, joining_witness(node, hosted), &append))
+		world_fail(world, "a copy accepts entries from a witness that is joining");
+	world->stats.faults++;
+	await_rules(world);
+}
+
 static void play_old_rule(struct world *world)
 {
 	static struct policy policy;
@@ -311,9 +391,19 @@ static void two_witness_regions(struct world_knobs *knobs)
 	knobs->regions = 5;
 }
 
+static void two_nodes_per_region(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->nodes_per_region = 2;
+}
+
 static const struct scenario scenarios[] = {
 	{ "ack-witness-replaced", "witness_in changes while the witness stands in for a copy", two_witness_regions,
 		play_witness_replaced },
+	{ "ack-witness-joining", "a witness poses as the leader before it is a member", two_witness_regions,
+		play_witness_joining },
+	{ "ack-evicted-leader", "the leader's place is forbidden while an election would need a node that is down",
+		two_nodes_per_region, play_evicted_leader },
 	{ "ack-old-rule", "all_of is dropped while one of its copies is down", story_calm, play_old_rule },
 	{ "ack-no-successor", "another leader is named while an election would need a node that is down", story_calm,
 		play_no_successor },

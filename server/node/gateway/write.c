@@ -20,7 +20,7 @@ bool gateway_check_origin(struct node *node, struct client_write *write)
 
 bool gateway_check_evacuation(struct node *node, struct client_write *write)
 {
-	if (!residency_evacuates(node, write->hosted))
+	if (!residency_pauses_writes(node, write->hosted))
 		return true;
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_shard *shard = write->request->shard;

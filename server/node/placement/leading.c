@@ -6,7 +6,6 @@
  * that replica's. A strong read counts for the region of the replica that receives it, which tells the leader at the
  * next tick. */
 #include "server/node/core.h"
-#include "server/node/residency.h"
 
 #include <assert.h>
 #include <limits.h>
@@ -136,16 +135,7 @@ static void report_reads(struct node *node, struct hosted *hosted)
 	verb_send(node, leader, "leading.reads", pack_result(&packer));
 }
 
-/* Without an election quorum, a transfer only ends the service. A leader in a forbidden place must go all the same. */
-static bool may_hand_over(const struct node *node, const struct hosted *hosted)
-{
-	const struct group *group = driver_group(hosted->driver);
-
-	return group_can_elect(group, group_membership(group), node_now_ns(node)) ||
-	       (hosted->group != META_GROUP &&
-		       !residency_allows_peer(node_map_in_force(node), hosted->policy, node_id(node)));
-}
-
+/* Without an election quorum nobody is able: a transfer would only end the service. */
 bool leading_able(const struct node *node, const struct hosted *hosted, const struct member *member)
 {
 	const struct group *group = driver_group(hosted->driver);
@@ -156,7 +146,8 @@ bool leading_able(const struct node *node, const struct hosted *hosted, const st
 	       (node_resigning(node) || !liveness_impaired(node_liveness(node), member->node)) &&
 	       !locking_peer_holds(node, member->node, hosted->policy) &&
 	       !driver_peer_damaged(hosted->driver, member->replica, node_now_ns(node)) &&
-	       may_hand_over(node, hosted) && group_progress(group, member->replica, &progress) &&
+	       group_can_elect(group, group_membership(group), node_now_ns(node)) &&
+	       group_progress(group, member->replica, &progress) &&
 	       (progress.keeps_up ||
 		       progress.match + LEADER_LAG_ENTRIES >= group_status(group, node_now_ns(node)).last);
 }

@@ -555,7 +555,7 @@ static void rebind_adopt(struct node *node, uint64_t from, const struct message 
 	const bool empty = adopt->online && import.rows.size == 0;
 	if (!residency_adopt_receive(node, shard->policy, status))
 		status = STATUS_RESIDENCY_REFUSED;
-	if (status == STATUS_OK && residency_evacuates(node, hosted))
+	if (status == STATUS_OK && residency_pauses_writes(node, hosted))
 		status = STATUS_BUSY;
 	if (status == STATUS_OK && driver_is_suspended(hosted->driver)) /* Its fence would cover the new keys too. */
 		status = STATUS_BUSY;

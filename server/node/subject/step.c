@@ -241,7 +241,7 @@ static enum status check_step(
 	if (status != STATUS_OK)
 		return status;
 	const struct map_shard *source = map_shard_find(node_map_in_force(node), step->source);
-	if (residency_evacuates(node, hosted))
+	if (residency_pauses_writes(node, hosted))
 		return STATUS_BUSY;
 	if (step->kind == SUBJECT_STEP_COPY && move_room_lacking_node(node, hosted, step->data.size > 0) != 0)
 		return STATUS_NO_SPACE;
