@@ -100,12 +100,14 @@ refused() { # CODE, EXIT, command
 
 # seconds, then a command that succeeds once it is true.
 wait_until() {
-	local end=$((SECONDS + $1)) look_us pause_us
+	local end=$((SECONDS + $1)) begin_us=${EPOCHREALTIME/[.,]/} look_us pause_us
 	shift
 	while look_us=${EPOCHREALTIME/[.,]/} && ! "$@" >/dev/null 2>&1; do
 		[ "$SECONDS" -ge "$end" ] && return 1
 		# As long as the look took, from 50 ms to half a second: who waits leaves the processor to what it waits for.
 		pause_us=$((${EPOCHREALTIME/[.,]/} - look_us))
+		# Each poll by domctl costs several TLS handshakes, so a long wait polls less often.
+		((look_us - begin_us < 1500000)) || pause_us=$((pause_us * 4))
 		printf -v pause_us %06d $((pause_us < 50000 ? 50000 : pause_us > 500000 ? 500000 : pause_us))
 		sleep "0.$pause_us"
 	done
