@@ -188,9 +188,11 @@ endif
 UNIT_BINS := $(patsubst tests/%.c,$(OUT)/tests/%,$(UNIT_SOURCES))
 ifeq ($(VARIANT),asan)
 $(UNIT_BINS): LDFLAGS_ALL += -no-pie # Relocations of the sanitizers' tables would be a large part of each program.
-else ifeq ($(VARIANT),tsan)
-$(UNIT_BINS): $(call objects,tests/lib/sparse_calloc.c)
-$(UNIT_BINS): LDFLAGS_ALL += -Wl,--wrap=calloc
+endif
+ifneq ($(filter asan tsan,$(VARIANT)),)
+NODE_TESTS := $(filter $(OUT)/tests/unit/server/%,$(UNIT_BINS)) $(OUT)/tests/sim/sim
+$(NODE_TESTS): $(call objects,tests/lib/large_blocks.c)
+$(NODE_TESTS): LDFLAGS_ALL += -Wl,--wrap=calloc,--wrap=free
 endif
 define UNIT_RULE
 $(OUT)/tests/unit/$(1)/%: $(OUT)/obj/tests/unit/$(1)/%.o $(call objects,tests/lib/one_test.c) $(call archives,$(USES_$(1)))
