@@ -6,6 +6,7 @@
  *
  *   POWERCUT_DIR=dir            what is covered; required
  *   POWERCUT_FAIL_SYNC=k        the k-th sync of a file (from 1) fails with EIO, the next ones succeed
+ *   POWERCUT_FAIL_IN=pattern    only syncs of matching paths count towards k
  *   POWERCUT_KILL=1             the cut undoes nothing, like SIGKILL
  *   dir/.full exists            writes that make a file longer, and allocations, fail with ENOSPC
  *   dir/.cut exists             the cut
@@ -578,7 +579,9 @@ static int sync_noted(int fd, int (*real)(int))
 	pthread_mutex_lock(&lock);
 	count_sync(fd);
 	bool file = fstat(fd, &st) == 0 && S_ISREG(st.st_mode);
-	if (file && fail_sync > 0 && ++syncs == fail_sync) {
+	const char *pattern = getenv("POWERCUT_FAIL_IN");
+	bool counts = file && (!pattern || fnmatch(pattern, names[fd] + root_size, 0) == 0);
+	if (counts && fail_sync > 0 && ++syncs == fail_sync) {
 		pthread_mutex_unlock(&lock);
 		errno = EIO;
 		return -1;
