@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <unistd.h>
 
 #include "tests/unit/server/impostor.h"
 
@@ -67,6 +68,7 @@ static void who_says_hello_late_is_judged_by_the_map_of_then(void **state)
 	if (!impostors[0].closed)
 		assert_int_equal(connection_send(impostors[0].connection, &hello), STATUS_OK);
 	UNTIL(impostors[0].closed);
+	usleep(100 * 1000); /* After a refusal, a client fetches a map only if its last fetch is this old. */
 	assert_int_equal(outcome(dom_get(client, text("unbound"), NULL)), DOM_RESIDENCY_REFUSED); /* asks for a map */
 	UNTIL(impostors[1].closed); /* nothing that it could wait for comes any more */
 	assert_int_not_equal(outcome(asked), DOM_OK);
