@@ -138,6 +138,18 @@ bool statuses_lack_leader(const struct statuses *statuses, const struct map_shar
 	return true;
 }
 
+bool statuses_may_lead(const struct statuses *statuses, const struct map_shard *shard, uint64_t node)
+{
+	const struct node_status *status = statuses_node(statuses, node);
+	const struct map_replica *replica = map_replica_on(shard->replicas, shard->member_count, node);
+	const uint64_t leader = statuses_leader(statuses, shard->id);
+	const bool unknown = status == NULL || status->json == NULL || statuses_omit(statuses, node, shard->id);
+
+	if (leader != 0)
+		return leader == node;
+	return unknown && replica != NULL && replica->role == ROLE_VOTER;
+}
+
 void statuses_rtt(const struct statuses *statuses, const struct cluster_map *map, struct rtt_matrix *matrix)
 {
 	rtt_matrix_init(matrix, map->region_count);

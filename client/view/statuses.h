@@ -42,6 +42,8 @@ bool statuses_omit(const struct statuses *statuses, uint64_t node, uint64_t shar
 uint64_t statuses_leader(const struct statuses *statuses, uint64_t shard);
 /* No node says that it leads the shard, and no omitted replica could. */
 bool statuses_lack_leader(const struct statuses *statuses, const struct map_shard *shard);
+/* The node leads the shard, or no leader is known and the node is a voter that has not reported its role. */
+bool statuses_may_lead(const struct statuses *statuses, const struct map_shard *shard, uint64_t node);
 /* How many of the policy's shards that have keys have no leader. Sets *total to the number of those that have keys. */
 uint32_t statuses_leaderless(
 	const struct statuses *statuses, const struct cluster_map *map, uint64_t policy, uint32_t *total);

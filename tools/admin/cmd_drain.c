@@ -81,17 +81,6 @@ static bool another_copy_may_lead(const struct cluster_map *map, const struct ma
 	return false;
 }
 
-/* A voter that does not answer may still lead, unless another node says that it does. */
-static bool may_still_lead(const struct statuses *statuses, const struct map_shard *shard, uint64_t node)
-{
-	const struct node_status *status = statuses_node(statuses, node);
-	const struct map_replica *replica = map_replica_on(shard->replicas, shard->member_count, node);
-
-	if (status != NULL && status->json != NULL)
-		return statuses_leader(statuses, shard->id) == node;
-	return replica != NULL && replica->role == ROLE_VOTER && statuses_lack_leader(statuses, shard);
-}
-
 /* Returns a shard whose leadership has yet to leave the node, or 0. `kept` counts those that have nowhere to go. */
 static uint64_t shard_to_hand_over(struct session *session, uint64_t node, unsigned *kept)
 {
@@ -102,7 +91,7 @@ static uint64_t shard_to_hand_over(struct session *session, uint64_t node, unsig
 	*kept = 0;
 	session_statuses(session, LEADS_STATUS_TIMEOUT_MS, &statuses);
 	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
-		if (!may_still_lead(&statuses, shard, node))
+		if (!statuses_may_lead(&statuses, shard, node))
 			continue;
 		if (another_copy_may_lead(map, shard))
 			found = shard->id;

@@ -44,6 +44,39 @@ static void leaders_are_found_by_the_highest_term(void **state)
 	statuses_free(&statuses);
 }
 
+static void a_voter_may_lead_until_a_status_says_otherwise(void **state)
+{
+	static const char leads[] = "{\"replicas\":[{\"shard\":\"10\",\"role\":\"leader\"}]}",
+			  follows[] = "{\"replicas\":[{\"shard\":\"10\",\"role\":\"follower\"}]}",
+			  truncated[] = "{\"replicas\":[],\"replicas_omitted\":1}", silent[] = "";
+	static const struct {
+		const char *node, *other;
+		bool may_lead;
+	} cases[] = {
+		{ leads, follows, true },
+		{ follows, silent, false },
+		{ silent, leads, false },
+		{ silent, follows, true },
+		{ silent, truncated, true },
+		{ truncated, follows, true },
+		{ truncated, leads, false },
+	};
+	const struct map_shard shard = { .id = 10,
+		.replicas = { { .node = 1, .role = ROLE_VOTER }, { .node = 2, .role = ROLE_VOTER } },
+		.replica_count = 2,
+		.member_count = 2 };
+
+	(void)state;
+	statuses.count = 2;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		say(0, cases[i].node);
+		say(1, cases[i].other);
+		assert_int_equal(statuses_may_lead(&statuses, &shard, 1), cases[i].may_lead);
+		assert_false(statuses_may_lead(&statuses, &shard, 3));
+	}
+	statuses_free(&statuses);
+}
+
 /* Regions 0, 1 and 2 with a node each, 1, 2 and 3. */
 static void a_cut_between_two_regions_is_seen_from_the_third(void **state)
 {
@@ -172,6 +205,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(leaders_are_found_by_the_highest_term),
+		cmocka_unit_test(a_voter_may_lead_until_a_status_says_otherwise),
 		cmocka_unit_test(a_cut_between_two_regions_is_seen_from_the_third),
 		cmocka_unit_test(an_even_split_isolates_the_side_without_meta),
 		cmocka_unit_test(a_node_that_encrypts_counts_until_the_map_says_so),
