@@ -193,12 +193,8 @@ bool residency_evacuates(const struct node *node, struct hosted *hosted)
 
 bool residency_pauses_writes(const struct node *node, struct hosted *hosted)
 {
-	const struct group *group = driver_group(hosted->driver);
-
 	/* The first call brings `evicted` up to date. */
-	return residency_evacuates(node, hosted) ||
-	       (hosted->evacuation->evicted && driver_leads(hosted->driver) &&
-		       !group_can_elect(group, group_membership(group), node_now_ns(node)));
+	return residency_evacuates(node, hosted) || (hosted->evacuation->evicted && driver_leads(hosted->driver));
 }
 
 /* The leader's membership need not be this replica's latest. A new leader may lack an uncommitted one, and the append

@@ -50,7 +50,7 @@ bool residency_receive(struct node *node, struct hosted *hosted, uint64_t peer, 
 /* Whether the policy's permitted voters are too few to commit, so that the group must be led out of its places. */
 bool residency_evacuates(const struct node *node, struct hosted *hosted);
 /* Whether new data must wait, because it would reach a forbidden place: the group evacuates, or this node leads from
- * such a place and no successor could be elected. */
+ * such a place. */
 bool residency_pauses_writes(const struct node *node, struct hosted *hosted);
 /* Whether rows may move to a shard of `policy` on the node `peer`. */
 bool residency_adopt_send(struct node *node, uint64_t policy, uint64_t peer);

@@ -1,4 +1,4 @@
-/* Scenarios: a policy's `ack` rule changes under load. */
+/* Scenarios: a policy's `ack` rule, places or leader change under load. */
 #include <stdlib.h>
 
 #include "policy/placement/placement.h"
@@ -240,13 +240,19 @@ static unsigned follower_slot(struct world *world, const struct map_shard *shard
 	return 0;
 }
 
-static unsigned apply_and_lose_follower(struct world *world, struct policy *policy)
+static unsigned apply_and_name_leader(struct world *world, struct policy *policy)
 {
 	story_wait_ms(world, 3000);
 	apply(world, policy);
 	await_rules(world);
 	story_name_leader(world, inner_shard(world)->id, inner_shard(world)->wanted[0].node);
 	story_wait_ms(world, 8000);
+	return story_slot_of(world, inner_shard(world)->wanted[0].node);
+}
+
+static unsigned apply_and_lose_follower(struct world *world, struct policy *policy)
+{
+	apply_and_name_leader(world, policy);
 	const unsigned slot = follower_slot(world, inner_shard(world));
 
 	story_kill(world, slot, false);
@@ -288,6 +294,72 @@ static void play_no_successor(struct world *world)
 	await_rules(world);
 }
 
+/* The index in eu_regions. */
+static unsigned region_of(const struct world *world, unsigned slot)
+{
+	unsigned region = 0;
+
+	while (region + 1 < EU_REGIONS && !place_within(&world->nodes[slot].who.place, eu_regions[region]))
+		region++;
+	return region;
+}
+
+static void check_lead_in_moves_leader(struct world *world, struct policy *policy)
+{
+	const unsigned heir = follower_slot(world, inner_shard(world));
+
+	set_eu_regions(&policy->lead_in, region_of(world, heir), 1);
+	apply(world, policy);
+	story_wait_ms(world, 10000);
+	if (story_leader_slot_of(world, inner_shard(world)->id) != (int)heir)
+		world_fail(world, "the leader is outside lead_in");
+}
+
+static void play_named_outside(struct world *world)
+{
+	static struct policy policy;
+
+	inner_policy(&policy, 0, EU_REGIONS, NULL);
+	apply_and_name_leader(world, &policy);
+	check_lead_in_moves_leader(world, &policy);
+}
+
+static void set_node_state(struct world *world, int slot, uint8_t state)
+{
+	static struct change change;
+
+	change = (struct change){ .kind = CHANGE_NODE_STATE };
+	change.drain.node = world->nodes[slot].id;
+	change.drain.state = state;
+	if (found_change(world, &change, 30 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(world, "the node's state was not changed: %s", found_detail());
+}
+
+static void play_named_down(struct world *world)
+{
+	static struct policy policy;
+
+	inner_policy(&policy, 0, EU_REGIONS, NULL);
+	const unsigned named = apply_and_name_leader(world, &policy);
+
+	story_kill(world, named, false);
+	story_wait_ms(world, 10000);
+	const int leader = story_leader_slot_of(world, inner_shard(world)->id);
+	const unsigned heir = follower_slot(world, inner_shard(world));
+
+	if (leader < 0) {
+		world_fail(world, "the shard has no leader");
+		return;
+	}
+	set_node_state(world, leader, NODE_LEADLESS);
+	story_wait_ms(world, 10000);
+	if (story_leader_slot_of(world, inner_shard(world)->id) != (int)heir)
+		world_fail(world, "the drained leader has not handed over");
+	set_node_state(world, leader, NODE_ACTIVE);
+	story_start(world, named);
+	await_rules(world);
+}
+
 static void play_evicted_leader(struct world *world)
 {
 	static struct policy policy;
@@ -298,15 +370,12 @@ static void play_evicted_leader(struct world *world)
 	const unsigned lost = apply_and_lose_follower(world, &policy);
 	const uint64_t shard = inner_shard(world)->id;
 	const int leader = story_leader_slot_of(world, shard);
-	const struct place *heir = &world->nodes[follower_slot(world, inner_shard(world))].who.place;
-	unsigned region = 0;
+	const unsigned region = region_of(world, follower_slot(world, inner_shard(world)));
 
 	if (leader < 0) {
 		world_fail(world, "the shard has no leader");
 		return;
 	}
-	while (region + 1 < EU_REGIONS && !place_within(heir, eu_regions[region]))
-		region++;
 	inner_policy(&policy, region, 1, NULL);
 	policy.copies = 2; /* The new copy must catch up first, which leaves time for a handover. */
 	policy.spread = SPREAD_NODE;
@@ -316,8 +385,6 @@ static void play_evicted_leader(struct world *world)
 		struct hosted *hosted = node_hosted(node, shard);
 
 		if (hosted != NULL && driver_leads(hosted->driver) && !residency_hold(node, hosted->policy, false) &&
-			membership_is_voter(
-				group_membership(driver_group(hosted->driver)), driver_replica_id(hosted->driver)) &&
 			!residency_pauses_writes(node, hosted))
 			world_fail(world, "a leader in a forbidden place takes writes");
 		story_wait_ms(world, POLL_MS);
@@ -404,6 +471,8 @@ static const struct scenario scenarios[] = {
 		play_witness_joining },
 	{ "ack-evicted-leader", "the leader's place is forbidden while an election would need a node that is down",
 		two_nodes_per_region, play_evicted_leader },
+	{ "named-leader-outside", "lead_in drops the region of a named leader", story_calm, play_named_outside },
+	{ "named-leader-down", "the leader is drained while the named one is down", story_calm, play_named_down },
 	{ "ack-old-rule", "all_of is dropped while one of its copies is down", story_calm, play_old_rule },
 	{ "ack-no-successor", "another leader is named while an election would need a node that is down", story_calm,
 		play_no_successor },

@@ -152,10 +152,10 @@ bool leading_able(const struct node *node, const struct hosted *hosted, const st
 		       progress.match + LEADER_LAG_ENTRIES >= group_status(group, node_now_ns(node)).last);
 }
 
-static unsigned rank_of(const struct node *node, const struct policy *policy, const struct member *member)
+static unsigned rank_of(const struct node *node, const struct policy *policy, uint64_t id)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct map_node *there = map_node_find(map, member->node);
+	const struct map_node *there = map_node_find(map, id);
 	struct site site;
 
 	return there != NULL && map_node_takes_leads(map, there) && (there->encrypts || !policy->encrypted) &&
@@ -263,13 +263,14 @@ static uint64_t named(
 	return 0;
 }
 
-/* Whom an administrator named, as long as that node leads anything; 0: nobody. */
+/* Whom an administrator named, as long as that node may lead the shard; 0: nobody. */
 static uint64_t node_named(const struct node *node, const struct map_shard *shard)
 {
-	const struct cluster_map *map = node_map_in_force(node);
-	const struct map_node *there = shard->lead_wanted == 0 ? NULL : map_node_find(map, shard->lead_wanted);
+	if (shard->lead_wanted == 0)
+		return 0;
+	const struct policy *policy = map_policy_find(node_map_in_force(node), shard->policy);
 
-	return there != NULL && map_node_takes_leads(map, there) ? there->id : 0;
+	return rank_of(node, policy, shard->lead_wanted) == UINT_MAX ? 0 : shard->lead_wanted;
 }
 
 /* Somebody better is there and cannot lead now: lags, or its engine is being mended. That it can again is told by
@@ -300,6 +301,14 @@ static bool snapshot_under_way(const struct hosted *hosted, const struct members
 	return false;
 }
 
+/* The able replica of the best rank, or 0 if none outranks this one. */
+static uint64_t best_other(const struct leading_candidate candidates[], unsigned count, unsigned own)
+{
+	const unsigned best = leading_best_rank(candidates, count, own);
+
+	return best == own ? 0 : candidates[best].replica;
+}
+
 struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, const struct map_shard *shard)
 {
 	const struct policy *policy = map_policy_find(node_map_in_force(node), shard->policy);
@@ -309,7 +318,6 @@ struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, c
 	struct leading_choice choice;
 	member_set there = 0;
 	bool central_later = false;
-	unsigned to;
 
 	if (policy == NULL || own < 0 || !driver_leads(hosted->driver))
 		return (struct leading_choice){ .to = 0 };
@@ -318,20 +326,21 @@ struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, c
 		const bool is_own = (int)i == own;
 
 		candidates[i] = (struct leading_candidate){ .replica = member->replica,
-			.rank = rank_of(node, policy, member),
+			.rank = rank_of(node, policy, member->node),
 			.able = is_own || leading_able(node, hosted, member) };
 		if (is_own || liveness_alive(node_liveness(node), member->node, node_now_ns(node)))
 			there |= (member_set)1 << i;
 	}
 	if (node_resigning(node) || fitness_impaired(node)) { /* whoever else may, and at once */
 		candidates[own].rank = UINT_MAX;
-		to = leading_best_rank(candidates, membership->count, (unsigned)own);
-		return (struct leading_choice){ .to = (int)to == own ? 0 : candidates[to].replica };
+		return (struct leading_choice){ .to = best_other(candidates, membership->count, (unsigned)own) };
 	}
 	if (node_named(node, shard) == node_self(node))
 		return (struct leading_choice){ .to = 0 };
 	if (node_named(node, shard) != 0) { /* not taken back while that node is only slow */
 		choice = (struct leading_choice){ .to = named(shard, membership, candidates) };
+		if (choice.to == 0 && candidates[own].rank == UINT_MAX)
+			choice.to = best_other(candidates, membership->count, (unsigned)own);
 		choice.waits = choice.to == 0;
 		return choice;
 	}
