@@ -360,6 +360,48 @@ static void play_named_down(struct world *world)
 	await_rules(world);
 }
 
+static void three_copies_in_two_regions(struct policy *policy, unsigned first, unsigned lead_in)
+{
+	inner_policy(policy, first, 2, NULL);
+	policy->copies = 3;
+	policy->spread = SPREAD_NODE;
+	set_eu_regions(&policy->lead_in, lead_in, 1);
+}
+
+static void play_evicted_lead_in(struct world *world)
+{
+	enum { NEW_REGION = 2 };
+	static struct policy policy;
+	unsigned in_first = 0, stopped[2], stopped_count = 0;
+
+	three_copies_in_two_regions(&policy, 0, 0);
+	policy.lead_in.count = 0;
+	apply_and_name_leader(world, &policy);
+	for (unsigned i = 0; i < policy.copies; i++)
+		in_first += region_of(world, story_slot_of(world, inner_shard(world)->replicas[i].node)) == 0;
+	const unsigned evicted = in_first == 1 ? 0 : 1; /* The other region has a quorum. */
+
+	three_copies_in_two_regions(&policy, 0, evicted);
+	apply(world, &policy);
+	story_wait_ms(world, 8000);
+	three_copies_in_two_regions(&policy, evicted + 1, NEW_REGION);
+	apply(world, &policy);
+	for (unsigned slot = 0; stopped_count < 2; slot++) {
+		if (place_within(&world->nodes[slot].who.place, eu_regions[NEW_REGION])) {
+			story_kill(world, slot, false);
+			stopped[stopped_count++] = slot;
+		}
+	}
+	story_wait_ms(world, 10000);
+	const int leader = story_leader_slot_of(world, inner_shard(world)->id);
+
+	if (leader < 0 || region_of(world, (unsigned)leader) == evicted)
+		world_fail(world, "no permitted voter leads while the region of lead_in is down");
+	for (unsigned i = 0; i < stopped_count; i++)
+		story_start(world, stopped[i]);
+	await_rules(world);
+}
+
 static void play_evicted_leader(struct world *world)
 {
 	static struct policy policy;
@@ -471,6 +513,8 @@ static const struct scenario scenarios[] = {
 		play_witness_joining },
 	{ "ack-evicted-leader", "the leader's place is forbidden while an election would need a node that is down",
 		two_nodes_per_region, play_evicted_leader },
+	{ "evicted-lead-in", "the leader's region is replaced, in lead_in too, by one that goes down",
+		two_nodes_per_region, play_evicted_lead_in },
 	{ "named-leader-outside", "lead_in drops the region of a named leader", story_calm, play_named_outside },
 	{ "named-leader-down", "the leader is drained while the named one is down", story_calm, play_named_down },
 	{ "ack-old-rule", "all_of is dropped while one of its copies is down", story_calm, play_old_rule },

@@ -6,6 +6,7 @@
  * that replica's. A strong read counts for the region of the replica that receives it, which tells the leader at the
  * next tick. */
 #include "server/node/core.h"
+#include "server/node/residency.h"
 
 #include <assert.h>
 #include <limits.h>
@@ -162,6 +163,19 @@ static unsigned rank_of(const struct node *node, const struct policy *policy, ui
 			       map_site(map, &there->place, &site)
 		       ? policy_lead_rank(policy, &site)
 		       : UINT_MAX;
+}
+
+/* A leader in a forbidden place takes no writes, so any permitted voter outranks it, even outside lead_in. */
+static unsigned rank_as_successor(const struct node *node, const struct policy *policy, uint64_t id)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const unsigned rank = rank_of(node, policy, id);
+	const unsigned outside_lead_in = UINT_MAX - 2, drained = UINT_MAX - 1;
+
+	if (rank != UINT_MAX || residency_allows_peer(map, policy->id, node_self(node)) ||
+		!residency_allows_peer(map, policy->id, id))
+		return rank;
+	return map_node_takes_leads(map, map_node_find(map, id)) ? outside_lead_in : drained;
 }
 
 /* What writes from each writing region take, whoever of the candidates leads. */
@@ -326,7 +340,7 @@ struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, c
 		const bool is_own = (int)i == own;
 
 		candidates[i] = (struct leading_candidate){ .replica = member->replica,
-			.rank = rank_of(node, policy, member->node),
+			.rank = rank_as_successor(node, policy, member->node),
 			.able = is_own || leading_able(node, hosted, member) };
 		if (is_own || liveness_alive(node_liveness(node), member->node, node_now_ns(node)))
 			there |= (member_set)1 << i;
