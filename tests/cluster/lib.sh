@@ -63,9 +63,10 @@ fail() {
 }
 finish() {
 	[ "$failed" -eq 0 ] && [ -n "$BLOCKS" ] && all_blocks_ran
-	if [ "$failed" -ne 0 ] && inside_demo; then
-		for log in "$DEMO_DIR"/*-n[0-9]*/log; do
-			echo "  -- ${log#"$DEMO_DIR"/}"
+	local root=${DEMO_DIR:-${PRODUCTION_DIR:+$PRODUCTION_DIR/nodes}}
+	if [ "$failed" -ne 0 ] && [ -d "$root" ]; then
+		for log in "$root"/*n[0-9]*/log; do
+			echo "  -- ${log#"$root"/}"
 			{ grep -E 'level=(warn|error)|^domiciled:|DOM-|ssert' "$log" | tail -n 6; tail -n 2 "$log"; } | cut -c 1-240
 		done
 		printf '  FAILED: %s\n' "${failures[@]}"
