@@ -97,6 +97,7 @@ struct feed_job {
 	void (*done)(const struct feed_job *job, enum status status);
 	uint64_t token;	       /* Of a feed_call, which may be gone by the end. */
 	uint64_t idle_version; /* For a read: what driver_idle_version() gave at the start. */
+	uint64_t started_ns;   /* What the reader finds existed at this time or later. */
 	bool incomplete;       /* Committed changes were still to be applied when the read began. */
 	struct feed_reader *reader;
 };

@@ -32,6 +32,7 @@ void feed_job_start(const struct feed_job *job)
 
 	if (copy != NULL) {
 		*copy = *job;
+		copy->started_ns = node_now_ns(job->node);
 		status = feed_reader_open(job->hosted->driver, &job->query, &copy->reader);
 	}
 	if (status == STATUS_OK) {

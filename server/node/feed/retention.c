@@ -154,6 +154,15 @@ static void end_probe(struct node *node, struct hosted *hosted)
 	feed_retention_decided(node, hosted, hosted->feeds->probes_due > 0 ? STATUS_OK : STATUS_NOT_FOUND);
 }
 
+/* The row may have been acknowledged during a slow read, so only its age at the start counts. */
+static bool was_too_old(const struct feed_job *job, uint64_t version)
+{
+	const uint64_t age = age_ms(job->node, job->hosted, version);
+	const uint64_t read_ms = (node_now_ns(job->node) - job->started_ns) / MS_NS;
+
+	return age > read_ms && age - read_ms > age_max_ms(job->node, job->hosted);
+}
+
 /* A queue's oldest_version is only a hint, which moves and erasures can leave too old or too young. */
 static void check_first_row(const struct feed_job *job, enum status status)
 {
@@ -163,10 +172,10 @@ static void check_first_row(const struct feed_job *job, enum status status)
 	if (status == STATUS_OK && owner.shard != NULL)
 		feed_reader_deliver(
 			job->reader, (struct feed_filter){ feed_row_is_owned, &owner }, ignore_event, &result);
-	if (age_ms(job->node, job->hosted, result.oldest_version) > age_max_ms(job->node, job->hosted))
+	if (was_too_old(job, result.oldest_version))
 		lose(job->node, job->hosted, job->query.feed, FEED_LOSS_AGE);
 	else if (result.oldest_version == 0 && result.more && !job->hosted->doomed &&
-		 age_ms(job->node, job->hosted, result.passed_version) > age_max_ms(job->node, job->hosted))
+		 was_too_old(job, result.passed_version))
 		read_further(job, result.cursor);
 	else
 		end_probe(job->node, job->hosted);
