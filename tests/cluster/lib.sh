@@ -133,7 +133,10 @@ running() { local pid; pid=$(node_pid "$1") && [ -n "$pid" ] && ! ended "$pid"; 
 kill_node() { # node, signal (KILL)
 	local pid
 	pid=$(node_pid "$1") || return 1
-	kill "-${2:-KILL}" "$pid" && { [ "${2:-KILL}" = STOP ] || [ "${2:-KILL}" = CONT ] || gone "$pid"; }
+	kill "-${2:-KILL}" "$pid" || return 1
+	case ${2:-} in STOP | CONT) return 0 ;; esac
+	# Within minutes the pid can belong to a process or thread of another test.
+	gone "$pid" && : >"$DEMO_DIR/$1/pid"
 }
 
 # As the demo starts it; variables before the name are the node's: start_node [NAME=VALUE...] NODE [flag...].

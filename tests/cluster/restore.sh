@@ -14,9 +14,7 @@ add_target() { # NAME PLACE [KEY FILE]
 	domctl backup target add "$1" "$(target_url "$1")" --place "$2" --key-file "${3:-$KEPT/$1.key}"
 }
 
-# A killed process shows as a zombie while its other threads still hold its port and its files.
-threads_ended() { [ "$(find "/proc/$1/task" -mindepth 1 -maxdepth 1 | wc -l)" -le 1 ]; }
-crash_node() { { kill_node "$1" && wait_until 30 threads_ended "$(node_pid "$1")"; } || fail "$1 did not end"; }
+crash_node() { kill_node "$1" || fail "$1 did not end"; }
 
 # Restores and waits. The report stays in $output, and standard error in $SCRATCH/stderr.
 restore() {
