@@ -178,6 +178,27 @@ static unsigned rank_as_successor(const struct node *node, const struct policy *
 	return map_node_takes_leads(map, map_node_find(map, id)) ? outside_lead_in : drained;
 }
 
+/* Whether this leader is in a forbidden place, and the available members cannot commit without it. A successor could
+ * send it no entries, so only this leader can commit its own replacement. */
+static bool must_replace_itself(const struct node *node, struct hosted *hosted)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct group *group = driver_group(hosted->driver);
+	const struct membership *membership = group_membership(group);
+	member_set usable = 0;
+
+	if (residency_allows_peer(map, hosted->policy, node_self(node)) || residency_evacuates(node, hosted))
+		return false;
+	for (unsigned i = 0; i < membership->count; i++) {
+		const struct member *member = &membership->at[i];
+
+		if ((member_is_witness(member) || residency_allows_peer(map, hosted->policy, member->node)) &&
+			!group_member_unavailable(group, member, node_now_ns(node)))
+			usable |= (member_set)1 << i;
+	}
+	return !quorum_can_commit(membership, usable);
+}
+
 /* What writes from each writing region take, whoever of the candidates leads. */
 static void expect(struct node *node, const struct hosted *hosted, const struct policy *policy,
 	const struct membership *membership, member_set there, struct leading_candidate candidates[])
@@ -349,6 +370,8 @@ struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, c
 		candidates[own].rank = UINT_MAX;
 		return (struct leading_choice){ .to = best_other(candidates, membership->count, (unsigned)own) };
 	}
+	if (must_replace_itself(node, hosted))
+		return (struct leading_choice){ .waits = true };
 	if (node_named(node, shard) == node_self(node))
 		return (struct leading_choice){ .to = 0 };
 	if (node_named(node, shard) != 0) { /* not taken back while that node is only slow */
@@ -385,9 +408,12 @@ void leading_offer(
 	static const char *const reasons[] = {
 		[LEADING_BY_RANK] = "rank", [LEADING_FOLLOWS] = "follow", [LEADING_CENTRAL] = "latency"
 	};
-	const bool asked = node_named(node, shard) != 0;
+	const struct membership *membership = group_membership(driver_group(hosted->driver));
+	const int successor = membership_find(membership, choice.to);
 
-	assert(driver_leads(hosted->driver));
+	assert(driver_leads(hosted->driver) && successor >= 0);
+	const bool asked = membership->at[successor].node == node_named(node, shard);
+
 	log_info("transferring leadership", LOG_H("group", hosted->group), LOG_U("replica", choice.to),
 		LOG_S("why", node_resigning(node)     ? "resigning"
 			     : fitness_impaired(node) ? "impaired"
