@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 enum { SPARSE_SIZE_MIN = 256 << 10, KEPT_SIZE_MIN = 8 << 20, KEPT_MAX = 128 };
+enum { QUARANTINED = 4 }; /* The newest kept blocks are not reused, since that would hide a use after free. */
 
 void *real_calloc(size_t count, size_t size) __asm__("__real_calloc");
 void *large_calloc(size_t count, size_t size) __asm__("__wrap_calloc");
@@ -72,7 +73,7 @@ void *large_calloc(size_t count, size_t size)
 		return real_calloc(count, size);
 	if (block.size >= KEPT_SIZE_MIN) {
 		pthread_mutex_lock(&lock);
-		for (unsigned i = 0; i < kept_count && block.data == NULL; i++)
+		for (unsigned i = 0; i + QUARANTINED < kept_count && block.data == NULL; i++)
 			if (kept[i].size == block.size)
 				block.data = take(i);
 		pthread_mutex_unlock(&lock);
