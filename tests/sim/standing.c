@@ -35,7 +35,8 @@ enum {
 	ABANDON_MS = 7000,
 	CHECKED_MIN = 30,
 	SLOW_PERCENT_MAX = 5,
-	RESTARTS_MAX = 3, /* That get time of their own. More would hide a lock that the fault has left behind. */
+	/* That get time of their own, besides one per rival. More would hide a lock that the fault has left behind. */
+	RESTARTS_MAX = 3,
 	DISK_BYTES = 1 << 30,
 	NEARLY_FULL_BYTES = 40 << 20, /* Less than the disk's margin, and more than half of it. */
 };
@@ -271,8 +272,9 @@ void standing_check(struct world *world, const struct standing_request *request)
 	if (request->invoked_ns < checked_ns || request->invoked_ns >= checked_ns + CHECKED_MS * MS_NS)
 		return;
 	run.checked++;
+	const unsigned restarts_max = RESTARTS_MAX + request->rivals;
 	const uint64_t restarts_ns =
-		(request->restarts < RESTARTS_MAX ? request->restarts : RESTARTS_MAX) * run.usual_ns;
+		(request->restarts < restarts_max ? request->restarts : restarts_max) * run.usual_ns;
 	const bool slow = took_ns > usual_limit_ns(world) + restarts_ns && !had_turn_within(world, took_ns);
 	run.slow += slow;
 	if (slow)

@@ -29,6 +29,7 @@ struct standing_request {
 	unsigned region, kind; /* For the message: the client's region, and the workload's number for the operation. */
 	uint64_t invoked_ns;
 	unsigned restarts; /* How often a transaction began again, as it must when it meets another. */
+	unsigned rivals;   /* Older transactions that committed on its keys meanwhile. It had to yield to them. */
 	bool needs_eu;	   /* It uses a policy that is stored in the EU only. */
 	bool answered;	   /* With success, "not found" or a conflict. */
 	enum status status;

@@ -25,6 +25,7 @@ struct call {
 	bool busy, open;   /* `open`: the workload has no outcome for it yet. */
 	bool must_succeed; /* Unless its client dies. */
 	bool driving;	   /* Guards against an operation that finishes as it starts. */
+	unsigned rivals;   /* As in struct standing_request. */
 	uint64_t deadline_ns, timer_ns;
 	struct coordinator *coordinator; /* NULL for a plain call. */
 	struct workload_call work;
@@ -73,6 +74,26 @@ static unsigned restarts_of(const struct call *call)
 	return attempts > 0 ? attempts - 1 : 0;
 }
 
+static bool share_a_key(const struct workload_call *a, const struct workload_call *b)
+{
+	for (unsigned i = 0; i < a->key_count; i++)
+		for (unsigned j = 0; j < b->key_count; j++)
+			if (strcmp(a->keys[i].name, b->keys[j].name) == 0)
+				return true;
+	return false;
+}
+
+static void count_as_rival(const struct call *winner)
+{
+	for (unsigned i = 0; i < TXN_CLIENTS * CALLS; i++) {
+		struct call *other = &run->clients->calls[i / CALLS][i % CALLS];
+
+		if (other->open && other->work.invoked > winner->work.invoked &&
+			share_a_key(&other->work, &winner->work))
+			other->rivals++;
+	}
+}
+
 static void end_call(struct call *call, enum status status, struct workload_result result, const char *text)
 {
 	struct world *world = run->world;
@@ -91,9 +112,12 @@ static void end_call(struct call *call, enum status status, struct workload_resu
 					      .kind = operation,
 					      .invoked_ns = call->work.invoked,
 					      .restarts = restarts_of(call),
+					      .rivals = call->rivals,
 					      .answered = result.outcome < WORKLOAD_FAILED,
 					      .status = status,
 					      .text = text });
+	if (status == STATUS_OK && operation == WORKLOAD_COMMIT)
+		count_as_rival(call);
 	workload_end(run->workload, &call->work, result, world->now_ns);
 	call->open = false;
 	world->stats.acknowledged += result.outcome < WORKLOAD_FAILED;
@@ -358,6 +382,7 @@ static struct call *new_call(unsigned number, uint64_t deadline_ns, bool must_su
 static void start_call(struct call *call)
 {
 	call->busy = call->open = true;
+	call->rivals = 0;
 	call->work.client = call->client->region;
 	run->world->stats.operations++;
 	for (const struct workload_key *key = call->work.keys; key < call->work.keys + call->work.key_count; key++)
