@@ -15,10 +15,10 @@ void inner_policy(struct policy *policy, unsigned first, unsigned regions, const
 bool story_follows_policy(const struct world *world, const struct cluster_map *map, const struct map_shard *shard);
 /* Waits until every shard follows its policy. */
 void story_await_rules(struct world *world);
-const struct map_shard *inner_shard(const struct world *world);
+const struct map_shard *inner_shard(const struct world *world); /* The first of several. */
 /* The slot of a running copy that does not lead the shard. */
 unsigned story_follower_slot(struct world *world, const struct map_shard *shard);
-/* Both return that node's slot. */
+/* They return the slot of the named leader, or of the killed follower. */
 unsigned inner_apply_and_name_leader(struct world *world, struct policy *policy);
 unsigned inner_apply_and_lose_follower(struct world *world, struct policy *policy);
 

@@ -35,7 +35,7 @@ enum {
 	ABANDON_MS = 7000,
 	CHECKED_MIN = 30,
 	SLOW_PERCENT_MAX = 5,
-	/* That get time of their own, besides one per rival. More would hide a lock that the fault has left behind. */
+	/* Restarts that extend the time limit, plus one per rival. More would hide a lock left by the fault. */
 	RESTARTS_MAX = 3,
 	DISK_BYTES = 1 << 30,
 	NEARLY_FULL_BYTES = 40 << 20, /* Less than the disk's margin, and more than half of it. */
