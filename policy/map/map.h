@@ -456,6 +456,8 @@ bool map_fence_moved(const struct cluster_map *map, uint64_t operation, uint64_t
 bool map_operation_fences(const struct map_operation *operation);
 /* The operation is an online move that has started and has neither switched nor aborted. */
 bool map_operation_copies_online(const struct map_operation *operation);
+/* The operation's keys now live where it has moved them. It may still be purging the sources. */
+bool map_operation_has_switched(const struct map_operation *operation);
 /* The operation may take keys out of this shard. */
 bool map_operation_has_source(const struct map_operation *operation, const struct map_shard *shard);
 /* The operation may bring keys into this shard. */

@@ -76,6 +76,12 @@ bool map_operation_copies_online(const struct map_operation *operation)
 	       operation->stage != STAGE_OFFLINE;
 }
 
+bool map_operation_has_switched(const struct map_operation *operation)
+{
+	return operation->phase == PHASE_PURGE ||
+	       (operation->phase == PHASE_SEAL && operation->state == OPERATION_DONE);
+}
+
 bool map_operation_has_source(const struct map_operation *operation, const struct map_shard *shard)
 {
 	return operation_of_range(operation->kind) ? operation->shard_from == shard->id
@@ -211,8 +217,7 @@ uint64_t map_switches(const struct cluster_map *map)
 	uint64_t sum = 0; /* of ids, which are never given twice */
 	for (uint32_t i = 0; i < map->operation_count; i++) {
 		const struct map_operation *operation = &map->operations[i];
-		if (operation->phase == PHASE_PURGE ||
-			(operation->phase == PHASE_SEAL && operation->state == OPERATION_DONE))
+		if (map_operation_has_switched(operation))
 			sum += operation->id;
 	}
 	return sum;

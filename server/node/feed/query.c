@@ -43,17 +43,11 @@ void feed_job_start(const struct feed_job *job)
 	job->done(job, status);
 }
 
-static bool has_switched(const struct map_operation *operation)
-{
-	return operation->phase == PHASE_PURGE ||
-	       (operation->phase == PHASE_SEAL && operation->state == OPERATION_DONE);
-}
-
 /* The purge after an abort leaves an imported FILL. It is then delivered, which only repeats current values. */
 static bool was_aborted(const struct map_operation *operation)
 {
 	return operation_moves_keys(operation->kind) && operation->state != OPERATION_RUNNING &&
-	       !has_switched(operation);
+	       !map_operation_has_switched(operation);
 }
 
 /* A full map forgets operations. The point from which it has all keeps an earlier sum from coming back. */
@@ -63,7 +57,7 @@ uint64_t feed_ownership(struct feed_owner owner)
 	uint64_t rebinds = 0;
 
 	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++) {
-		if (at->kind == OPERATION_BINDING && has_switched(at) &&
+		if (at->kind == OPERATION_BINDING && map_operation_has_switched(at) &&
 			(map_operation_has_source(at, owner.shard) || map_operation_has_target(at, owner.shard)))
 			rebinds += at->id;
 		if (was_aborted(at) && map_operation_has_target(at, owner.shard))
@@ -88,7 +82,7 @@ bool feed_row_is_owned(void *arg, struct bytes key, const struct feed_row *row)
 		row->operation != 0 ? map_operation_find(owner->map, row->operation) : NULL;
 	const struct feed_definition *feed = map_feed_by_id(owner->map, row->feed);
 
-	if (import != NULL && !has_switched(import) && !was_aborted(import))
+	if (import != NULL && !map_operation_has_switched(import) && !was_aborted(import))
 		return false;
 	return map_keeps_feed_row(owner->map, owner->shard, feed != NULL && feed->home != 0, key);
 }

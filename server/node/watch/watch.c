@@ -59,6 +59,30 @@ static bool is_imported(const struct cluster_map *map, const struct map_shard *s
 	return false;
 }
 
+/* The change may have been logged before a move brought its key here, so the source may have reported newer ones.
+ * Either a copy expired during the move, or the key lived here once before.
+ *
+ * The operation's version is that of all its sources, so this shard can stay below it for as long as clocks differ. The
+ * epoch keeps writes after the switch from causing gaps meanwhile. An expiry has no epoch, and may cause one. */
+static bool predates_arrival(const struct cluster_map *map, const struct map_shard *shard,
+	const struct driver_changes *changes, struct bytes key)
+{
+	for (uint32_t i = 0; i < map->operation_count; i++) {
+		const struct map_operation *operation = &map->operations[i];
+
+		if (changes->version > operation->version || changes->map_epoch >= operation->phase_epoch)
+			continue;
+		if (!map_operation_has_switched(operation) || map_splits_in_place(operation))
+			continue;
+		/* An offline move that found no keys has forgotten its targets. */
+		const bool is_target = map_operation_has_target(operation, shard) ||
+				       (operation->kind == OPERATION_BINDING && operation->target_count == 0);
+		if (is_target && map_operation_has(map, operation, key))
+			return true;
+	}
+	return false;
+}
+
 /* The entry may have deleted watched keys that have since come back to this shard. */
 static bool swept_watched_keys(
 	const struct cluster_map *map, const struct map_shard *shard, struct bytes sweep, struct bytes prefix)
@@ -97,7 +121,7 @@ static void take(struct node *node, struct hosted *hosted, const struct pending 
 		lives = map_lives_in(map, shard, change->key);
 		if (!lives && change->gone && is_imported(map, shard, change->key))
 			continue;
-		told->gap = lives == changes->moved;
+		told->gap = lives == changes->moved || (lives && predates_arrival(map, shard, changes, change->key));
 		size += change->key.size + change->value.size;
 		told->full = count == SCAN_ROWS_MAX || (told->count > 0 && size > SCAN_BYTES_MAX);
 		if (!lives || told->gap || told->full)

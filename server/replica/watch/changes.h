@@ -16,6 +16,7 @@ struct driver_changes {
 	struct buffer *body; /* what they borrow from; the caller's to drop */
 	uint32_t size;	     /* bytes of the entry */
 	uint64_t version;
+	uint64_t map_epoch; /* Of the map by which the entry was proposed; 0 for an expiry. */
 	bool moved; /* rows came from another shard or went to one, or it cannot be told: these keys may have changed */
 	struct command_guard guard; /* Of the command. A job's step lists no changes. */
 	struct bytes sweep; /* The encoded step of a SWEEP that deleted rows, which are not listed; otherwise empty. */

@@ -141,32 +141,105 @@ static void test_a_watch_gets_a_gap_for_keys_that_were_swept_and_came_back(void 
 	assert_int_equal(watch_from(shard_of("a", "away/k"), "other/", index), NO_ANSWER);
 }
 
+/* Starts to move the prefix to policy b, and returns once the key has been copied there. */
+static void import_key(const char *prefix, const char *key)
+{
+	server->node->moves->paced_ns = UINT64_MAX / 2; /* No scan runs, so the move stays in its stream stage. */
+	bind_prefix(prefix, "b");
+	const uint64_t operation = moves_operation_floor(map());
+	UNTIL(driver_copy_checkpoint(replica_of("a", key)->driver, operation) != NULL);
+	put(key, 0);
+	UNTIL(holds("b", key));
+}
+
+/* The source's own expiry must not arrive first, so the destination alone gets one. */
+static void expire_copy(const char *key)
+{
+	const struct command expiring = {
+		.kind = COMMAND_PUT, .map_epoch = map()->epoch, .key = bytes_text(key), .life_us = 1
+	};
+
+	moves_propose_unread(server->node, replica_of("b", key), &expiring, 0);
+	node_touch(server->node, replica_of("b", key));
+	UNTIL(!holds("b", key));
+}
+
 static void test_a_watch_ignores_the_expiry_of_an_imported_row(void **state)
 {
 	(void)state;
 	bind_prefix("in/resident/", "b"); /* So that the prefix can be watched there. */
 	UNTIL(is_idle());
-	server->node->moves->paced_ns = UINT64_MAX / 2; /* No scan runs, so the move stays in its stream stage. */
-	bind_prefix("in/", "b");
-	const uint64_t operation = moves_operation_floor(map());
-	UNTIL(driver_copy_checkpoint(replica_of("a", "in/k")->driver, operation) != NULL);
-	put("in/k", 0);
-	UNTIL(holds("b", "in/k"));
+	import_key("in/", "in/k");
 	const uint64_t index = driver_applied(replica_of("b", "in/k")->driver);
 
-	/* The source's own expiry must not arrive first, so the destination alone gets one. */
-	const struct command expiring = {
-		.kind = COMMAND_PUT, .map_epoch = map()->epoch, .key = bytes_text("in/k"), .life_us = 1
-	};
-	moves_propose_unread(server->node, replica_of("b", "in/k"), &expiring, 0);
-	node_touch(server->node, replica_of("b", "in/k"));
-	UNTIL(!holds("b", "in/k"));
+	expire_copy("in/k");
 	assert_true(driver_applied(replica_of("b", "in/k")->driver) >= index + 2);
 	assert_int_equal(watch_from(shard_of("b", "in/k"), "in/", index), STATUS_END);
 	assert_int_equal(watch_from(shard_of("b", "in/k"), "in/", driver_applied(replica_of("b", "in/k")->driver) - 1),
 		NO_ANSWER);
 	server->node->moves->paced_ns = 0;
 	UNTIL(is_idle());
+}
+
+static void test_a_watch_gets_a_gap_for_a_copy_that_expired_before_the_switch(void **state)
+{
+	(void)state;
+	import_key("late/", "late/k");
+	expire_copy("late/k");
+	const uint64_t before_expiry = driver_applied(replica_of("b", "late/k")->driver) - 1;
+	put("late/k", 0); /* The source reports this newer version. */
+	server->node->moves->paced_ns = 0;
+	UNTIL(is_idle());
+	assert_int_equal(watch_from(shard_of("b", "late/k"), "late/", before_expiry), STATUS_END);
+}
+
+static struct map_operation *newest_operation(void)
+{
+	const struct map_operation *newest = map()->operations;
+
+	for (uint32_t i = 1; i < map()->operation_count; i++)
+		if (map()->operations[i].id > newest->id)
+			newest = &map()->operations[i];
+	return (struct map_operation *)newest;
+}
+
+static void test_a_write_after_the_switch_is_no_gap_though_a_source_is_ahead(void **state)
+{
+	(void)state;
+	put("ahead/k", 0);
+	bind_prefix("ahead/", "b");
+	UNTIL(is_idle());
+	const uint64_t index = driver_applied(replica_of("b", "ahead/k")->driver);
+	put("ahead/k", 0);
+
+	struct map_operation *operation = newest_operation();
+	const uint64_t version = operation->version;
+	operation->version = UINT64_MAX;
+	const int status = watch_from(shard_of("b", "ahead/k"), "ahead/", index);
+	operation->version = version;
+	assert_int_equal(status, STATUS_OK);
+}
+
+static void test_a_watch_gets_a_gap_for_a_write_from_before_its_key_left_and_came_back(void **state)
+{
+	(void)state;
+	const uint64_t index = driver_applied(replica_of("a", "back/k")->driver);
+
+	put("back/k", 0);
+	bind_prefix("back/", "b");
+	UNTIL(is_idle());
+	put("back/k", 0); /* The other shard reports this newer version. */
+	bind_prefix("back/", "a");
+	UNTIL(is_idle());
+	assert_int_equal(watch_from(shard_of("a", "back/k"), "back/", index), STATUS_END);
+
+	/* An offline move without keys ends in this state. */
+	struct map_operation *operation = newest_operation();
+	const uint8_t target_count = operation->target_count;
+	operation->target_count = 0;
+	const int without_targets = watch_from(shard_of("a", "back/k"), "back/", index);
+	operation->target_count = target_count;
+	assert_int_equal(without_targets, STATUS_END);
 }
 
 static void test_the_answer_to_a_prepare_moves_with_its_keys(void **state)
@@ -311,6 +384,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_watch_gets_a_gap_for_keys_that_were_swept_and_came_back),
 		cmocka_unit_test(test_a_watch_ignores_the_expiry_of_an_imported_row),
+		cmocka_unit_test(test_a_watch_gets_a_gap_for_a_copy_that_expired_before_the_switch),
+		cmocka_unit_test(test_a_write_after_the_switch_is_no_gap_though_a_source_is_ahead),
+		cmocka_unit_test(test_a_watch_gets_a_gap_for_a_write_from_before_its_key_left_and_came_back),
 		cmocka_unit_test(test_the_answer_to_a_prepare_moves_with_its_keys),
 		cmocka_unit_test(test_a_write_that_its_move_would_miss_is_refused),
 		cmocka_unit_test(test_a_scan_must_know_the_range_of_its_shard),
