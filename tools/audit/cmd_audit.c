@@ -464,7 +464,7 @@ int auditing_report_gaps(const struct invocation *invocation, const struct audit
 	if (count == 0)
 		return EXIT_OK;
 	return fail(invocation, "DOM-L002", "the ledgers do not cover the whole time",
-		"add the backup targets that have their archives, or pass --since with a time after the gaps",
+		"pass --since with a time after the gaps; if a backup target with their archives is missing, add it",
 		"%zu gap%s; `domctl audit verify -o json` has each node's", count, count == 1 ? "" : "s");
 }
 
