@@ -206,6 +206,11 @@ static bool on_is_incoming(void *arg, struct driver *driver, struct bytes key)
 	       is_handed_over(map, shard, key);
 }
 
+static uint64_t on_map_epoch(void *arg)
+{
+	return node_map_in_force(arg)->epoch;
+}
+
 static bool on_has_copied(void *arg, uint64_t id)
 {
 	const struct cluster_map *map = node_map_in_force(arg);
@@ -307,6 +312,7 @@ const struct driver_owner hosted_callbacks = {
 	.fenced = on_fenced,
 	.decided = on_decided,
 	.is_incoming = on_is_incoming,
+	.map_epoch = on_map_epoch,
 	.has_copied = on_has_copied,
 	.has_feature = has_feature,
 	.persisting = on_persisting,

@@ -59,18 +59,28 @@ static bool is_imported(const struct cluster_map *map, const struct map_shard *s
 	return false;
 }
 
-/* The change may have been logged before a move brought its key here, so the source may have reported newer ones.
- * Either a copy expired during the move, or the key lived here once before.
+/* Whether the entry may have been logged before the operation's switch.
  *
- * The operation's version is that of all its sources, so this shard can stay below it for as long as clocks differ. The
- * epoch keeps writes after the switch from causing gaps meanwhile. An expiry has no epoch, and may cause one. */
+ * An entry that was proposed by the map of the switch, or a later one, follows it. (A move without keys keeps an
+ * earlier epoch, but has no copies.) A client's map can be much older than its write, so a write also follows the
+ * switch if its version is above those of the sources at their fences. A copy can still expire after the fences, so an
+ * expiry is judged by its version only if an older leader gave it no epoch. */
+static bool may_precede_switch(const struct driver_changes *changes, const struct map_operation *operation)
+{
+	if (changes->map_epoch >= operation->phase_epoch)
+		return false;
+	return (changes->is_expire && changes->map_epoch != 0) || changes->version <= operation->version;
+}
+
+/* The change may have been logged before a move brought its key here, so the source may have reported newer ones.
+ * Either a copy expired during the move, or the key lived here once before. */
 static bool predates_arrival(const struct cluster_map *map, const struct map_shard *shard,
 	const struct driver_changes *changes, struct bytes key)
 {
 	for (uint32_t i = 0; i < map->operation_count; i++) {
 		const struct map_operation *operation = &map->operations[i];
 
-		if (changes->version > operation->version || changes->map_epoch >= operation->phase_epoch)
+		if (!may_precede_switch(changes, operation))
 			continue;
 		if (!map_operation_has_switched(operation) || map_splits_in_place(operation))
 			continue;

@@ -209,7 +209,10 @@ static bool is_own(struct bytes key, struct key_state state, uint64_t when_us)
 
 static void propose(struct driver *driver, struct look *look, struct bytes key, struct node_time time)
 {
-	const struct command command = { .kind = COMMAND_EXPIRE, .key = key };
+	const struct driver_owner *owner = driver_owner(driver);
+	const struct command command = { .kind = COMMAND_EXPIRE,
+		.map_epoch = owner->map_epoch != NULL ? owner->map_epoch(owner->arg) : 0,
+		.key = key };
 	if (!driver_is_raft_leader(driver) || look->proposed == EXPIRES_MAX || look->proposed_bytes >= EXPIRES_BYTES ||
 		driver_room_for_proposal(driver) != STATUS_OK) {
 		look->waits = true;

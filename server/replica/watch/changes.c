@@ -168,6 +168,7 @@ enum status driver_changes(struct driver *driver, uint64_t index, struct driver_
 		return STATUS_NOT_FOUND;
 	changes->version = command_row_version(&command, entry.version);
 	changes->map_epoch = command.map_epoch;
+	changes->is_expire = command.kind == COMMAND_EXPIRE;
 	changes->size = entry.size;
 	of_command(changes, &command, effect);
 	return STATUS_OK;

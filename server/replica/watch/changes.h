@@ -16,7 +16,8 @@ struct driver_changes {
 	struct buffer *body; /* what they borrow from; the caller's to drop */
 	uint32_t size;	     /* bytes of the entry */
 	uint64_t version;
-	uint64_t map_epoch; /* Of the map by which the entry was proposed; 0 for an expiry. */
+	uint64_t map_epoch; /* Of the client's map, or the leader's for an EXPIRE. Before 0.4.0, an EXPIRE has 0. */
+	bool is_expire;
 	bool moved; /* rows came from another shard or went to one, or it cannot be told: these keys may have changed */
 	struct command_guard guard; /* Of the command. A job's step lists no changes. */
 	struct bytes sweep; /* The encoded step of a SWEEP that deleted rows, which are not listed; otherwise empty. */

@@ -203,6 +203,62 @@ static struct map_operation *newest_operation(void)
 	return (struct map_operation *)newest;
 }
 
+/* Watches as if the sources of the last move had been at `version` when they fenced. */
+static int watch_with_sources_at(uint64_t version, const struct map_shard *shard, const char *prefix, uint64_t index)
+{
+	struct map_operation *operation = newest_operation();
+	const uint64_t real_version = operation->version;
+
+	operation->version = version;
+	const int status = watch_from(shard, prefix, index);
+	operation->version = real_version;
+	return status;
+}
+
+static void test_a_copy_that_expired_after_the_fence_is_not_reported_as_deleted(void **state)
+{
+	(void)state;
+	import_key("renewed/", "renewed/k");
+	expire_copy("renewed/k");
+	const uint64_t before_expiry = driver_applied(replica_of("b", "renewed/k")->driver) - 1;
+	put("renewed/k", 0);
+	server->node->moves->paced_ns = 0;
+	UNTIL(is_idle());
+	assert_int_equal(watch_with_sources_at(1, shard_of("b", "renewed/k"), "renewed/", before_expiry), STATUS_END);
+}
+
+static void test_an_expiry_after_the_switch_is_no_gap_though_a_source_is_ahead(void **state)
+{
+	(void)state;
+	put("brief/k", 0);
+	bind_prefix("brief/", "b");
+	UNTIL(is_idle());
+	put("brief/k", 1);
+	UNTIL(!holds("b", "brief/k"));
+	const uint64_t before_expiry = driver_applied(replica_of("b", "brief/k")->driver) - 1;
+
+	assert_int_equal(
+		watch_with_sources_at(UINT64_MAX, shard_of("b", "brief/k"), "brief/", before_expiry), STATUS_OK);
+}
+
+static void test_a_write_by_an_old_map_is_no_gap_after_the_switch(void **state)
+{
+	(void)state;
+	put("stale/moved", 0);
+	bind_prefix("stale/", "b");
+	UNTIL(is_idle());
+	struct hosted *replica = replica_of("b", "stale/k");
+	const uint64_t index = driver_applied(replica->driver);
+	const struct command write = {
+		.kind = COMMAND_PUT, .map_epoch = newest_operation()->phase_epoch - 1, .key = bytes_text("stale/k")
+	};
+
+	moves_propose_unread(server->node, replica, &write, 0);
+	node_touch(server->node, replica);
+	UNTIL(holds("b", "stale/k"));
+	assert_int_equal(watch_from(shard_of("b", "stale/k"), "stale/", index), STATUS_OK);
+}
+
 static void test_a_write_after_the_switch_is_no_gap_though_a_source_is_ahead(void **state)
 {
 	(void)state;
@@ -211,13 +267,7 @@ static void test_a_write_after_the_switch_is_no_gap_though_a_source_is_ahead(voi
 	UNTIL(is_idle());
 	const uint64_t index = driver_applied(replica_of("b", "ahead/k")->driver);
 	put("ahead/k", 0);
-
-	struct map_operation *operation = newest_operation();
-	const uint64_t version = operation->version;
-	operation->version = UINT64_MAX;
-	const int status = watch_from(shard_of("b", "ahead/k"), "ahead/", index);
-	operation->version = version;
-	assert_int_equal(status, STATUS_OK);
+	assert_int_equal(watch_with_sources_at(UINT64_MAX, shard_of("b", "ahead/k"), "ahead/", index), STATUS_OK);
 }
 
 static void test_a_watch_gets_a_gap_for_a_write_from_before_its_key_left_and_came_back(void **state)
@@ -385,6 +435,9 @@ int main(void)
 		cmocka_unit_test(test_a_watch_gets_a_gap_for_keys_that_were_swept_and_came_back),
 		cmocka_unit_test(test_a_watch_ignores_the_expiry_of_an_imported_row),
 		cmocka_unit_test(test_a_watch_gets_a_gap_for_a_copy_that_expired_before_the_switch),
+		cmocka_unit_test(test_a_copy_that_expired_after_the_fence_is_not_reported_as_deleted),
+		cmocka_unit_test(test_an_expiry_after_the_switch_is_no_gap_though_a_source_is_ahead),
+		cmocka_unit_test(test_a_write_by_an_old_map_is_no_gap_after_the_switch),
 		cmocka_unit_test(test_a_write_after_the_switch_is_no_gap_though_a_source_is_ahead),
 		cmocka_unit_test(test_a_watch_gets_a_gap_for_a_write_from_before_its_key_left_and_came_back),
 		cmocka_unit_test(test_the_answer_to_a_prepare_moves_with_its_keys),
