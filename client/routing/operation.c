@@ -402,7 +402,10 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 		return until(operation, STATE_FETCHING, OPERATION_FETCH_MAP, now_ns + (uint64_t)MAP_WAIT_MS * 1000000);
 	if (operation->step != STEP_NONE && subject_interrupts(operation, now_ns, &step))
 		return take_step(operation, step, now_ns);
+	const uint64_t former_shard = operation->target.shard;
 	enum status status = settle(operation);
+	if (operation->target.shard != former_shard)
+		operation->unknowns = 0;
 	if (status == STATUS_QUORUM_UNAVAILABLE && !map_has_unplaced_policy(router_map(operation->router))) {
 		remember(operation, status,
 			bytes_text(router_epoch(operation->router) == 0 ? "no cluster map is known yet"
@@ -719,8 +722,18 @@ static struct operation_action unknown(
 	if (reply->leader_node == 0)
 		router_forget_leader(operation->router, operation->target.shard, node);
 	operation->unknowns++;
+	if (reply->map_epoch > operation->unknowns_epoch)
+		operation->unknowns_epoch = reply->map_epoch;
 	if (operation->unknowns < UNKNOWNS_MAX)
 		return go_on(operation, now_ns);
+	/* A merge may have removed each replica while it held the write. The shard that has the key now can tell. The
+	 * map is not demanded earlier, because after a move to another policy only the old shard knows the outcome. */
+	if (operation->unknowns_epoch > operation->target.map_epoch) {
+		if (operation->unknowns_epoch > operation->map_wanted)
+			operation->map_wanted = operation->unknowns_epoch;
+		operation->unknowns = 0;
+		return go_on(operation, now_ns);
+	}
 	set_text(operation, reply->detail.size > 0 ? reply->detail
 						   : bytes_text("the leader changed during the write: it may have been "
 								"applied; read the key before you retry"));

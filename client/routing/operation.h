@@ -14,11 +14,11 @@
  * What it keeps:
  *   - a write has one (client, sequence) for its life, so whatever is sent again is applied at most once; `retry` is
  * set from the moment that an earlier send may have been proposed, and never before;
- *   - a write that may have been proposed is never sent to another shard than that one: its outcome is then unknown;
+ *   - a write that may have been proposed is never sent to a shard of another policy: its outcome is then unknown;
  *   - only an answer ends a write that may have been proposed with anything but UNKNOWN_OUTCOME;
  *   - a separable transaction ends as INVALID only if it was not applied and never will be;
  *   - an origin that lost track of a write says UNKNOWN_OUTCOME: the same write then goes to the leader, whose table
- * knows. Only the third such answer is the outcome;
+ * knows. Only the third such answer from one shard is the outcome, unless one of them names a newer map;
  *   - a slow answer is awaited beside a second question (client/patience.h), and the first answer wins. A refusal or
  * loss of the second leaves the first as it was;
  *   - the key is resolved again under each newer map before it is sent again;
@@ -184,6 +184,7 @@ struct operation_machine {
 	uint64_t until_ns;
 	uint64_t second_ns;	  /* SENT: then another is asked too; 0: none is */
 	uint64_t map_wanted;	  /* do not send before the router has this epoch */
+	uint64_t unknowns_epoch;  /* The newest map epoch in a reply with an unknown outcome. */
 	uint64_t hint;		  /* leader that a reply named; 0: none */
 	uint32_t attempt_last;	  /* numbers given */
 	uint32_t attempt_current; /* that we wait for; 0: none */

@@ -243,6 +243,73 @@ static void test_whose_answer_it_is(void **state)
 	bench_end(&bench);
 }
 
+/* Answers the next send, which must go to `shard`, with an unknown outcome from a node that has the map `epoch`. */
+static void answer_unknown(struct bench *bench, uint64_t shard, uint64_t epoch)
+{
+	if (bench->action.kind == OPERATION_WAIT)
+		expire(bench);
+	assert_int_equal(sent(bench).shard, shard);
+	reply(bench, bench->action.attempt, STATUS_UNKNOWN_OUTCOME, 0, epoch);
+}
+
+/* Gives the router a map of epoch 8 in which the key has left `shard`. Returns the key's new shard. */
+static uint64_t learn_merge(struct bench *bench, uint64_t shard)
+{
+	const uint64_t hash = hash_key(bench->spec.key);
+	struct cluster_map *map = world_map();
+	const bool was_lower = map->shards[0].id == shard;
+	const uint64_t heir = map->shards[was_lower ? 1 : 0].id;
+
+	map->epoch = 8;
+	map->shards[0].hash_last = was_lower ? hash - 1 : hash;
+	map->shards[1].hash_first = map->shards[0].hash_last + 1;
+	assert_int_equal(world_learn(bench->router, map), STATUS_OK);
+	free(map);
+	return heir;
+}
+
+static void test_a_write_outlives_the_replicas_of_a_merged_shard(void **state)
+{
+	(void)state;
+	for (unsigned informed = 0; informed < 3; informed++) {
+		struct bench bench;
+		bench_start(&bench, OPERATION_PUT, "else");
+		const struct message_request first = sent(&bench);
+		for (unsigned i = 0; i < 3; i++)
+			answer_unknown(&bench, first.shard, i == informed ? 8 : 7);
+		assert_int_equal(bench.action.kind, OPERATION_FETCH_MAP);
+
+		const uint64_t heir = learn_merge(&bench, first.shard);
+		bench.action = operation_map_arrived(&bench.operation, bench.now_ns);
+		if (bench.action.kind == OPERATION_WAIT)
+			expire(&bench);
+		assert_int_equal(sent(&bench).sequence, first.sequence);
+		assert_true(sent(&bench).retry);
+		for (unsigned i = 0; i < 3; i++)
+			answer_unknown(&bench, heir, 8);
+		expect_finished(&bench, STATUS_UNKNOWN_OUTCOME);
+		bench_end(&bench);
+	}
+}
+
+static void test_unknown_outcomes_are_counted_for_each_shard(void **state)
+{
+	(void)state;
+	struct bench bench;
+	bench_start(&bench, OPERATION_PUT, "else");
+	const uint64_t shard = sent(&bench).shard;
+
+	answer_unknown(&bench, shard, 8);
+	if (bench.action.kind == OPERATION_WAIT)
+		expire(&bench);
+	const uint64_t heir = learn_merge(&bench, shard);
+	answer_unknown(&bench, shard, 8);
+	for (unsigned i = 0; i < 3; i++)
+		answer_unknown(&bench, heir, 8);
+	expect_finished(&bench, STATUS_UNKNOWN_OUTCOME);
+	bench_end(&bench);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -255,6 +322,8 @@ int main(void)
 		cmocka_unit_test(test_never_to_another_shard),
 		cmocka_unit_test(test_to_a_shard_that_inherits),
 		cmocka_unit_test(test_whose_answer_it_is),
+		cmocka_unit_test(test_a_write_outlives_the_replicas_of_a_merged_shard),
+		cmocka_unit_test(test_unknown_outcomes_are_counted_for_each_shard),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
