@@ -97,9 +97,9 @@ static enum status read_identity(struct backup_store *store, const struct backup
 	if (status != STATUS_DENIED || backup_object_salt(store, BACKUP_IDENTITY_NAME, &salt, error) != STATUS_OK)
 		return status;
 	return backup_fail(error, STATUS_CONFLICT,
-		"the target has another key than this node; check the mount or, if another cluster rotated it, run "
-		"`domctl backup "
-		"rotate-key` here with the new key file");
+		"the target has another key than this node; check the mount, and if it was wrong when the target was "
+		"added, repeat `domctl backup target add`; if another cluster rotated the key, run "
+		"`domctl backup rotate-key` here with the new key file");
 }
 
 /* The salt stays, because it holds the target's. With another key it selects another object key. */

@@ -151,6 +151,8 @@ def add_by_hand(world: World, recovery: Recovery, name: str) -> None:
     result = follow_advice(world, recovery, *command, target=name)
     if result.code == "DOM-B012" and world.volumes[name].is_mounted:
         # The cluster has taken a stand-in for this target.
+        if world.has_level_4 and "backup target remove" not in result.error["do"]:
+            raise no_way_out(result)
         insist(world.site, "backup", "target", "remove", name, "--confirm", name, "--yes")
         recovery.stand_ins.discard(name)
         result = follow_advice(world, recovery, *command, target=name)
@@ -232,12 +234,22 @@ def conclude_stage(world: World, recovery: Recovery, result: Result, step: str) 
             volume.stand_in = volume.files()
 
 
+def check_advice_for_stand_ins(world: World, recovery: Recovery, result: Result) -> None:
+    """Once the right volume is mounted over a stand-in that the cluster has taken, only adding it again helps."""
+    for item in result.items:
+        is_covered = (item["kind"] == "target" and item["name"] in recovery.stand_ins
+                      and world.volumes[item["name"]].is_mounted)
+        if is_covered and "another key" in str(item["detail"]) and "backup target add" not in item["detail"]:
+            world.report(Invariant.WAY_OUT, "cluster restore does not say how to replace a stand-in", str(item))
+
+
 def restore_cluster(world: World, recovery: Recovery) -> None:
     """Exit 0 means that nothing is missing, and a jurisdiction's restore needs no other."""
     result = follow_advice(world, recovery, "cluster", "restore", *write_file(world, list(world.volumes), {}))
     were_added = {item["name"] for item in result.items if item["kind"] == "target" and item["state"] == "present"}
     has_all_mounted = all(name in were_added for name, volume in world.volumes.items() if volume.is_mounted)
     has_stand_ins, recovery.awaits_homes = bool(recovery.stand_ins), True
+    check_advice_for_stand_ins(world, recovery, result)
     note_attached(world, recovery)
     conclude_stage(world, recovery, result, "cluster restore")
     lacking = lacking_targets(world) + sorted(set(recovery.rules.store_in) - recovery.restored)
@@ -331,7 +343,10 @@ def finish_recovery(world: World, way: str = "cluster_restore") -> None:
         return
     check_stand_ins(world)
     mount(world)
+    had_stand_ins = bool(recovery.stand_ins)
     restore_stage(world, way)
+    if had_stand_ins and way == "cluster_restore":  # They were replaced only after the command had named them.
+        restore_stage(world, way)
     # This cluster's own backups, or its predecessor's, can hide an earlier cluster's.
     for ancestor in reversed(model.lineage[:-1]):
         if waiting := sorted(set(recovery.rules.store_in) - recovery.restored):

@@ -361,7 +361,8 @@ static bool has_key_of(const struct distribution *distribution, const struct bac
 static int fail_other_key(const struct distribution *distribution)
 {
 	return fail(distribution->session->invocation, "DOM-B012", distribution->failure,
-		"use its current key file, and check the mount; `domctl backup rotate-key` changes the key",
+		"use its current key file, and check the mount; if it was added with the wrong directory mounted, "
+		"first run `domctl backup target remove`; `domctl backup rotate-key` changes the key",
 		"target %s exists and has a different key", distribution->target->name);
 }
 
