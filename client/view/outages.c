@@ -223,6 +223,27 @@ static bool stalls_log(const json_t *leader, uint64_t node)
 	return false;
 }
 
+/* An evicted voter is running, so these are the nodes that the operator can bring back. */
+static void add_unavailable_voters(const struct cluster_map *map, const struct statuses *statuses,
+	const struct map_shard *shard, struct text *text)
+{
+	char label[PLACE_TEXT_MAX];
+
+	for (const struct map_replica *at = shard->replicas; at < shard->replicas + shard->member_count; at++) {
+		if (at->role == ROLE_LEARNER || map_node_find(map, at->node) == NULL ||
+			!is_faulty(statuses, at->node, shard->id))
+			continue;
+		node_label(map, at->node, label);
+		text_add(text, "; its voter on node ");
+		text_add(text, label);
+		if (node_health_of(statuses_node(statuses, at->node)) != NODE_HEALTH_ALIVE)
+			text_add(text, " is unreachable");
+		else
+			text_add(text,
+				outage_lacks_key(statuses, at->node, shard->id) ? " is locked" : " has a full disk");
+	}
+}
+
 bool outage_of_eviction(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard,
 	struct text *text)
 {
@@ -269,6 +290,7 @@ bool outage_of_eviction(const struct cluster_map *map, const struct statuses *st
 	text_add(text, ", which is behind and cannot catch up, because policy ");
 	text_add(text, policy->name);
 	text_add(text, " no longer allows that node");
+	add_unavailable_voters(map, statuses, shard, text);
 	return true;
 }
 

@@ -620,6 +620,20 @@ static void an_evicted_copy_is_blamed_only_for_a_stalled_log(void **state)
 	json_decref(items);
 }
 
+static void a_stranded_move_names_the_voter_that_is_down(void **state)
+{
+	(void)state;
+	assert_true(selector_parse("eu/near", &policy.store_in.at[0], NULL));
+	shard.operation = 1;
+	shard.member_count = 3;
+	json_t *items =
+		diagnose((const char *const[NODES]){ LEADING THIRD_LAGS, NULL, "{\"replicas\":[" FOLLOW "]}", "{}" });
+
+	assert_says(items, 0, "why", "n3, which is behind and cannot catch up");
+	assert_says(items, 0, "why", "n2 is unreachable");
+	json_decref(items);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -629,6 +643,7 @@ int main(void)
 		cmocka_unit_test_setup(starting_a_fenced_node_is_not_advised, set_up),
 		cmocka_unit_test_setup(lost_new_voters_of_meta_are_blamed, set_up),
 		cmocka_unit_test_setup(an_evicted_copy_is_blamed_only_for_a_stalled_log, set_up),
+		cmocka_unit_test_setup(a_stranded_move_names_the_voter_that_is_down, set_up),
 		cmocka_unit_test_setup(only_healthy_replicas_count_as_copies, set_up),
 		cmocka_unit_test_setup(a_refused_certificate_is_named, set_up),
 		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
