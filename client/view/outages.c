@@ -20,12 +20,21 @@ bool outage_lacks_key(const struct statuses *statuses, uint64_t node, uint64_t s
 		       condition_find(statuses_node(statuses, node)->json, "key_locked") != NULL);
 }
 
-static bool is_faulty(const struct statuses *statuses, uint64_t node, uint64_t group)
+/* Why the node cannot vote in the group, as words that follow its name. NULL if it can. */
+static const char *fault_of(const struct statuses *statuses, uint64_t node, uint64_t group)
 {
 	const struct node_status *status = statuses_node(statuses, node);
 
-	return node_health_of(status) != NODE_HEALTH_ALIVE || condition_find(status->json, "disk_full") != NULL ||
-	       outage_lacks_key(statuses, node, group);
+	if (node_health_of(status) != NODE_HEALTH_ALIVE)
+		return "is unreachable";
+	if (outage_lacks_key(statuses, node, group))
+		return "has a locked encryption key";
+	return condition_find(status->json, "disk_full") != NULL ? "has a full disk" : NULL;
+}
+
+static bool is_faulty(const struct statuses *statuses, uint64_t node, uint64_t group)
+{
+	return fault_of(statuses, node, group) != NULL;
 }
 
 /* With an `ack` of less than a majority, an election needs more than a majority. */
@@ -223,24 +232,24 @@ static bool stalls_log(const json_t *leader, uint64_t node)
 	return false;
 }
 
-/* An evicted voter is running, so these are the nodes that the operator can bring back. */
+/* Names the voters that the operator has to repair. The evicted one is healthy, and no repair lets it catch up. */
 static void add_unavailable_voters(const struct cluster_map *map, const struct statuses *statuses,
 	const struct map_shard *shard, struct text *text)
 {
 	char label[PLACE_TEXT_MAX];
 
 	for (const struct map_replica *at = shard->replicas; at < shard->replicas + shard->member_count; at++) {
-		if (at->role == ROLE_LEARNER || map_node_find(map, at->node) == NULL ||
-			!is_faulty(statuses, at->node, shard->id))
+		if (at->role == ROLE_LEARNER || map_node_find(map, at->node) == NULL)
+			continue;
+		const char *fault = fault_of(statuses, at->node, shard->id);
+
+		if (fault == NULL)
 			continue;
 		node_label(map, at->node, label);
 		text_add(text, "; its voter on node ");
 		text_add(text, label);
-		if (node_health_of(statuses_node(statuses, at->node)) != NODE_HEALTH_ALIVE)
-			text_add(text, " is unreachable");
-		else
-			text_add(text,
-				outage_lacks_key(statuses, at->node, shard->id) ? " is locked" : " has a full disk");
+		text_add(text, " ");
+		text_add(text, fault);
 	}
 }
 

@@ -17,7 +17,7 @@ struct driver_changes {
 	uint32_t size;	     /* bytes of the entry */
 	uint64_t version;
 	uint64_t map_epoch; /* Of the client's map, or the leader's for an EXPIRE. Before 0.4.0, an EXPIRE has 0. */
-	bool is_expire;
+	bool is_expire;	    /* The leader proposed the entry, to delete keys whose TTL has passed. */
 	bool moved; /* rows came from another shard or went to one, or it cannot be told: these keys may have changed */
 	struct command_guard guard; /* Of the command. A job's step lists no changes. */
 	struct bytes sweep; /* The encoded step of a SWEEP that deleted rows, which are not listed; otherwise empty. */

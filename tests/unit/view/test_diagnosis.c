@@ -620,18 +620,32 @@ static void an_evicted_copy_is_blamed_only_for_a_stalled_log(void **state)
 	json_decref(items);
 }
 
-static void a_stranded_move_names_the_voter_that_is_down(void **state)
+static void a_stranded_move_names_the_voter_to_repair(void **state)
 {
+	static const struct {
+		const char *status, *fault;
+	} cases[] = {
+		{ NULL, "n2 is unreachable" },
+		{ "{\"replicas\":[" LOCKED WELL "}", "n2 has a locked encryption key" },
+		{ "{\"replicas\":[" FULL "}", "n2 has a full disk" },
+	};
+
 	(void)state;
 	assert_true(selector_parse("eu/near", &policy.store_in.at[0], NULL));
 	shard.operation = 1;
 	shard.member_count = 3;
-	json_t *items =
-		diagnose((const char *const[NODES]){ LEADING THIRD_LAGS, NULL, "{\"replicas\":[" FOLLOW "]}", "{}" });
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		json_t *items = diagnose((const char *const[NODES]){
+			LEADING THIRD_LAGS, cases[i].status, "{\"replicas\":[" FOLLOW "]}", "{}" });
+		size_t at = 0;
 
-	assert_says(items, 0, "why", "n3, which is behind and cannot catch up");
-	assert_says(items, 0, "why", "n2 is unreachable");
-	json_decref(items);
+		while (at < json_array_size(items) &&
+			strstr(field_text(json_array_get(items, at), "why"), "n3, which is behind") == NULL)
+			at++;
+		assert_true(at < json_array_size(items));
+		assert_says(items, at, "why", cases[i].fault);
+		json_decref(items);
+	}
 }
 
 int main(void)
@@ -643,7 +657,7 @@ int main(void)
 		cmocka_unit_test_setup(starting_a_fenced_node_is_not_advised, set_up),
 		cmocka_unit_test_setup(lost_new_voters_of_meta_are_blamed, set_up),
 		cmocka_unit_test_setup(an_evicted_copy_is_blamed_only_for_a_stalled_log, set_up),
-		cmocka_unit_test_setup(a_stranded_move_names_the_voter_that_is_down, set_up),
+		cmocka_unit_test_setup(a_stranded_move_names_the_voter_to_repair, set_up),
 		cmocka_unit_test_setup(only_healthy_replicas_count_as_copies, set_up),
 		cmocka_unit_test_setup(a_refused_certificate_is_named, set_up),
 		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
