@@ -241,6 +241,24 @@ static void test_an_expiry_after_the_switch_is_no_gap_though_a_source_is_ahead(v
 		watch_with_sources_at(UINT64_MAX, shard_of("b", "brief/k"), "brief/", before_expiry), STATUS_OK);
 }
 
+/* A leader from before 0.4.0 gives an expiry no map epoch. */
+static void test_an_older_leaders_expiry_is_judged_by_its_version(void **state)
+{
+	(void)state;
+	put("older/k", 0);
+	bind_prefix("older/", "b");
+	UNTIL(is_idle());
+	server->node->owner.map_epoch = NULL;
+	put("older/k", 1);
+	UNTIL(!holds("b", "older/k"));
+	server->node->owner.map_epoch = hosted_callbacks.map_epoch;
+	const uint64_t before_expiry = driver_applied(replica_of("b", "older/k")->driver) - 1;
+
+	assert_int_equal(watch_from(shard_of("b", "older/k"), "older/", before_expiry), STATUS_OK);
+	assert_int_equal(
+		watch_with_sources_at(UINT64_MAX, shard_of("b", "older/k"), "older/", before_expiry), STATUS_END);
+}
+
 static void test_a_write_by_an_old_map_is_no_gap_after_the_switch(void **state)
 {
 	(void)state;
@@ -437,6 +455,7 @@ int main(void)
 		cmocka_unit_test(test_a_watch_gets_a_gap_for_a_copy_that_expired_before_the_switch),
 		cmocka_unit_test(test_a_copy_that_expired_after_the_fence_is_not_reported_as_deleted),
 		cmocka_unit_test(test_an_expiry_after_the_switch_is_no_gap_though_a_source_is_ahead),
+		cmocka_unit_test(test_an_older_leaders_expiry_is_judged_by_its_version),
 		cmocka_unit_test(test_a_write_by_an_old_map_is_no_gap_after_the_switch),
 		cmocka_unit_test(test_a_write_after_the_switch_is_no_gap_though_a_source_is_ahead),
 		cmocka_unit_test(test_a_watch_gets_a_gap_for_a_write_from_before_its_key_left_and_came_back),
