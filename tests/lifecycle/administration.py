@@ -90,6 +90,14 @@ def read_rules(site: Site) -> Rules:
     return Rules.parse(insist(site, "policy", "list").items, insist(site, "binding", "list").items)
 
 
+def read_placement(world: World) -> dict[str, list[set[str]]]:
+    nodes = insist(world.site, "node", "list").items
+    placement = {"meta": [{node["place"].split("/")[-1] for node in nodes if node["meta"] == "voter"}]}
+    for shard in insist(world.site, "shard", "list").items:
+        placement.setdefault(shard["policy"], []).append({label.split("/")[-1] for label in shard["labels"]})
+    return placement
+
+
 def apply_rules(site: Site, change: dict[str, Any]) -> None:
     path = site.cluster.directory / "policies.yaml"
     path.write_text(json.dumps(change))

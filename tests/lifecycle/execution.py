@@ -3,7 +3,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from absences import check_stand_ins, check_status, lacking_targets
-from administration import start_serving
+from administration import read_placement, start_serving
 from buckets import Bucket
 from diagnosis import await_diagnosis, check_diagnosis
 from expectations import Unavailable
@@ -16,7 +16,6 @@ from rules import Features
 from steps import BETWEEN_STAGES, DISASTER_KINDS, FEATURES, KINDS, WAY_BACK, WITHOUT_SCAN, WITHOUT_TARGETS, Step
 from steps_cluster import reshard
 from steps_encryption import change_keys
-from steps_outage import read_placement
 from traffic import check_traffic, keep_crowd_waiting
 from violation import Violation
 from world import State, World

@@ -3,7 +3,18 @@ import time
 from dataclasses import replace as replace_fields
 from typing import Any
 
-from administration import apply_rules, form_cluster, insist, no_way_out, persist, read_rules, settle, start_serving
+from administration import (
+    apply_rules,
+    form_cluster,
+    insist,
+    no_way_out,
+    persist,
+    read_placement,
+    read_rules,
+    settle,
+    start_serving,
+)
+from expectations import FAILURE_S
 from feeds import allow_pending_values, delete_feed
 from invariants import check_all
 from model import ABSENT
@@ -22,10 +33,25 @@ def can_change_shards(world: World) -> bool:
     return world.outage is None or not world.outage.has_pending_change
 
 
+def await_first_election(world: World, policy: str) -> None:
+    """`policy apply` does not wait for it, and until it ends, `doctor` rightly reports it ahead of an outage."""
+    assert world.outage is not None
+    world.outage.placement = read_placement(world)
+    if not available(world, writing(policy)):
+        return
+    for _ in attempts(FAILURE_S):
+        if all(shard["leader"] for shard in insist(world.site, "shard", "list").items if shard["policy"] == policy):
+            return
+    world.site.expectations.complain("a new policy elects no leader", policy)
+
+
 def change_rules(world: World, change: dict[str, Any], needs: Needs) -> bool:
     """Returns whether the change is complete. Otherwise the cluster may have refused it, or may finish it later."""
+    created = change.get("policies", {}).keys() - world.model.rules.store_in.keys()
     with requires(world, needs):
         apply_rules(world.site, change)
+        for policy in created if world.outage is not None else ():
+            await_first_election(world, policy)
         return True
     assert world.outage is not None
     world.outage.has_pending_change = True

@@ -3,7 +3,7 @@ import json
 import signal
 import time
 
-from administration import ACCESS, GUEST, insist, read_rules, settle
+from administration import ACCESS, GUEST, insist, read_placement, read_rules, settle
 from diagnosis import await_diagnosis
 from expectations import REQUEST_S
 from invariants import check_all
@@ -22,14 +22,6 @@ from world import State, World
 
 # Until then, a replica that has lost its quorum still serves reads under its lease.
 LEASES_END_S = 2
-
-
-def read_placement(world: World) -> dict[str, list[set[str]]]:
-    nodes = insist(world.site, "node", "list").items
-    placement = {"meta": [{node["place"].split("/")[-1] for node in nodes if node["meta"] == "voter"}]}
-    for shard in insist(world.site, "shard", "list").items:
-        placement.setdefault(shard["policy"], []).append({label.split("/")[-1] for label in shard["labels"]})
-    return placement
 
 
 def set_fault(world: World, node: Node, fault: str, is_on: bool) -> None:
