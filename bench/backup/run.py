@@ -31,7 +31,8 @@ UNIQUE_EVERY = 1000  # As in age.c.
 HISTORY_MARGIN_S = 180  # age.c extends the period by up to 128 s, and it must not end in the future.
 SETUP_MAX_S = 300  # From the start of the first cluster to the cut of its backup.
 ANNOUNCED_S = 30  # Nodes keep writing watermarks for this long after the last change.
-WARM_UP_S = 150  # The first merge after a restart also fetches what the previous process left unmerged.
+MERGE_PERIOD_MAX_S = 150
+SERIES_QUIET_S = 600  # As in storage/backup/merge.h.
 KINDS = {"PutObject": "PUT", "GetObject": "GET", "ListObjectsV2": "LIST", "DeleteObjects": "DELETE",
          "DeleteObject": "DELETE"}
 
@@ -206,9 +207,8 @@ class Benchmark:
                            s3 <= SLOWDOWN_MAX * directory)
 
     @contextmanager
-    def writing(self) -> Iterator[None]:
-        """The load runs at least as long as the block, and must keep its rate."""
-        seconds = WARM_UP_S + self.options.busy_seconds + 5
+    def writing(self, seconds: int) -> Iterator[None]:
+        """Starts a load of this duration, which must keep its rate. The block ends with the load."""
         with subprocess.Popen(["dombench", "throughput", "--quiet", "--rate", str(self.options.rate), "--warmup", "0",
                                "--seconds", str(seconds), "--connections", "8", "--depth", "8", "--value-size", "16",
                                "--keys", str(self.options.keys)], stdout=subprocess.PIPE, text=True) as load:
@@ -217,9 +217,12 @@ class Benchmark:
         if load.returncode != 0:
             raise cluster.Failure(f"dombench throughput exited with {load.returncode}: {summary}")
 
-    def count_busy(self) -> Daily:
-        with self.writing():
-            time.sleep(WARM_UP_S)
+    def count_busy(self, history: History) -> Daily:
+        """What a node left unmerged before a restart is fetched and merged once, when it has been quiet for long enough.
+        Counting starts after that, because those requests do not recur."""
+        warm_up_s = max(0, history.end_s + SERIES_QUIET_S - int(time.time())) + MERGE_PERIOD_MAX_S
+        with self.writing(warm_up_s + self.options.busy_seconds + 5):
+            time.sleep(warm_up_s)
             before = self.bucket.requests()
             with timed("counting requests under load") as window:
                 time.sleep(self.options.busy_seconds)
@@ -233,9 +236,9 @@ class Benchmark:
     def report_daily(self, name: str, kinds: collections.Counter[str]) -> None:
         self.report.figure(name, f"{kinds.total():,}", ", ".join(f"{kind} {n:,}" for kind, n in kinds.most_common()))
 
-    def measure_busy_day(self) -> None:
+    def measure_busy_day(self, history: History) -> None:
         self.report.heading(f"requests a day for one policy at {self.options.rate} writes/s")
-        busy = self.count_busy()
+        busy = self.count_busy(history)
         for position, kinds in enumerate(busy.values(), 1):
             self.report_daily(f"archiving, node {position}", kinds)
         time.sleep(ANNOUNCED_S)
@@ -267,7 +270,7 @@ class Benchmark:
         self.measure_command("incremental backup", "backup", "create", "--wait")
         with self.running("source"):
             self.check_listing(history)
-            self.measure_busy_day()
+            self.measure_busy_day(history)
             with self.measuring_idle_day():
                 self.measure_restores(history)
         self.report.figure("load average over 15 minutes", f"{os.getloadavg()[2]:.1f}")
