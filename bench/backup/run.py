@@ -218,7 +218,7 @@ class Benchmark:
             raise cluster.Failure(f"dombench throughput exited with {load.returncode}: {summary}")
 
     def count_busy(self, history: History) -> Daily:
-        """What a node left unmerged before a restart is fetched and merged once, when it has been quiet for long enough.
+        """A node fetches and merges the bundles that it left before a restart once, after SERIES_QUIET_S.
         Counting starts after that, because those requests do not recur."""
         warm_up_s = max(0, history.end_s + SERIES_QUIET_S - int(time.time())) + MERGE_PERIOD_MAX_S
         with self.writing(warm_up_s + self.options.busy_seconds + 5):
