@@ -16,6 +16,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "client/admin.h"
 #include "client/domicile.h"
 #include "tests/unit/policy/policies.h"
 #include "tests/unit/wire/authority.h"
@@ -373,6 +374,20 @@ static void expect_served(dom_call *call, uint64_t node)
 	dom_call_free(call);
 }
 
+/* For tests that name the node that must answer. The nodes share one thread, so on a slow machine a handshake with one
+ * delays a nearby node's answers by more than OCEAN_MS. This finishes every handshake, and then pings the nearby node
+ * until a sample taken during one no longer counts in the client's moving average. */
+static dom_client *client_with_distances(void)
+{
+	enum { PING_TIMEOUT_MS = 30000, NEAR_PINGS = 40 };
+	dom_client *client = client_of(EU1);
+	expect_served(client_ping(client, EU2, PING_TIMEOUT_MS), EU2);
+	expect_served(client_ping(client, US1, PING_TIMEOUT_MS), US1);
+	for (unsigned i = 0; i < NEAR_PINGS; i++)
+		expect_served(client_ping(client, EU1, PING_TIMEOUT_MS), EU1);
+	return client;
+}
+
 /* Reads and writes under this prefix until the library has looked after its nodes so often: a node at home is pinged
  * each second. */
 static unsigned work_through_pings(dom_client *client, const char *prefix, unsigned pings)
@@ -440,7 +455,7 @@ static void test_spread_keys_are_served_at_home(void **state)
 static void test_a_held_read(void **state)
 {
 	(void)state;
-	dom_client *client = client_of(EU1);
+	dom_client *client = client_with_distances();
 	expect_served(dom_get(client, text("spread/1"), NULL), EU1);
 	pthread_mutex_lock(&wan.lock);
 	wan.nodes[0].answer_nothing = 1;
@@ -454,7 +469,7 @@ static void test_a_held_read(void **state)
 static void test_writes_through_the_nearest(void **state)
 {
 	(void)state;
-	dom_client *client = client_of(EU1);
+	dom_client *client = client_with_distances();
 	expect_served(dom_put(client, text("spread/1"), text("v"), NULL), EU1); /* US1 leads */
 	struct heard before = heard_by(US1);
 	pthread_mutex_lock(&wan.lock);
