@@ -86,9 +86,12 @@ enum feature {
 	FEATURE_EMPTY_DIRECTORY = 4,	/* a directory shard can start empty, and is suspended until it is rebuilt */
 	FEATURE_CHANGE_IN_PURGE = 4,	/* a policy can be widened while a move of keys only removes its leftovers */
 	FEATURE_ACK_OPERATION = 4,	/* an operation tracks a change of `ack`, even if no copy moves */
+	FEATURE_COPY_CHECK = 5,		/* the copies of a shard are compared through its log */
+	FEATURE_DAMAGE_RECORDS = 5,	/* a node keeps a file of the damage that it has found */
+	FEATURE_FILE_REPAIR = 5,	/* a node's files carry what it needs to recover from damage to them */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
-	FEATURE_NEWEST = FEATURE_ALIAS_HINTS,
+	FEATURE_NEWEST = FEATURE_COPY_CHECK,
 };
 struct feature_range {
 	uint8_t oldest, newest; /* levels, inclusive; from 1 */

@@ -21,11 +21,12 @@ enum node_event {
 	NODE_DISK_MEASURED,
 	NODE_RECLAIM_WANTED, /* The disk is short of space, and has deleted data. */
 	NODE_CERTIFICATE_RENEWED,
-	NODE_MAP_REJECTED,  /* map_gate_state() has the reason. */
-	NODE_LOCKS_CHANGED, /* A policy was locked or unlocked (closed.h). */
-	NODE_PRUNE_ENDED,   /* A prune of backups no longer needs its claim in meta. */
-	NODE_RESIGNING,	    /* It is about to stop. Repeated until NODE_RESIGNED. */
-	NODE_RESIGNED,	    /* It leads nothing that another node could take. May be repeated. */
+	NODE_MAP_REJECTED,	  /* map_gate_state() has the reason. */
+	NODE_LOCKS_CHANGED,	  /* A policy was locked or unlocked (closed.h). */
+	NODE_PRUNE_ENDED,	  /* A prune of backups no longer needs its claim in meta. */
+	NODE_RESIGNING,		  /* It is about to stop. Repeated until NODE_RESIGNED. */
+	NODE_RESIGNED,		  /* It leads nothing that another node could take. May be repeated. */
+	NODE_DAMAGE_ACKNOWLEDGED, /* An operator has acknowledged damage records (health/damage.h). */
 	NODE_EVENTS,
 };
 

@@ -57,7 +57,8 @@
 	SERVICE(feeds, struct node_feeds)                                                                              \
 	SERVICE(encryption, struct encryption)                                                                         \
 	SERVICE(locking, struct locking)                                                                               \
-	SERVICE(move_room, struct move_room)
+	SERVICE(move_room, struct move_room)                                                                           \
+	SERVICE(damage, struct damage_records)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \
