@@ -6,7 +6,7 @@
 # Searching the built-in rules for every source and header would take most of make's own time.
 MAKEFLAGS += --no-builtin-rules
 
-VERSION   := 0.4.0
+VERSION   := 0.5.0
 VARIANT   ?= release
 BUILD     ?= build
 OUT       := $(BUILD)/$(VARIANT)

@@ -24,7 +24,7 @@
 extern "C" {
 #endif
 
-#define DOM_VERSION 0x000400 /* 0.4.0; dom_version() tells the library's */
+#define DOM_VERSION 0x000500 /* 0.5.0; dom_version() tells the library's */
 #define DOM_API	    __attribute__((visibility("default")))
 #define DOM_MUST    __attribute__((warn_unused_result)) DOM_API
 

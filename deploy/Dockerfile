@@ -1,5 +1,5 @@
 # Image with the node and its tools, installed from the Debian packages. In the source tree, after `make deb`:
-#   docker build -f deploy/Dockerfile -t domicile:0.4.0 build/deb
+#   docker build -f deploy/Dockerfile -t domicile:0.5.0 build/deb
 FROM debian:bookworm-slim
 COPY domicile-server_*.deb domicile-tools_*.deb /packages/
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates systemd-standalone-sysusers /packages/*.deb && rm -rf /packages /var/lib/apt/lists/*
