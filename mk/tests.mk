@@ -195,6 +195,9 @@ $(OUT)/tests/cluster/txn_churn: $(call objects,tests/cluster/txn_churn.c $(TXN_W
 cluster: $(OUT)/tests/cluster/backup_dump
 $(OUT)/tests/cluster/backup_dump: $(call objects,tests/cluster/backup_dump.c) $(call archives,$(USES_storage))
 	$(link) $^ $(call libs,$(USES_storage))
+cluster: $(OUT)/tests/cluster/edit_row
+$(OUT)/tests/cluster/edit_row: $(call objects,tests/cluster/edit_row.c) $(call archives,$(USES_storage))
+	$(link) $^ $(call libs,$(USES_storage))
 cluster: $(OUT)/tests/cluster/subject_api $(OUT)/tests/unit/storage/test_backup_store
 cluster: $(OUT)/tests/cluster/large_api
 $(OUT)/tests/cluster/large_api: $(call objects,tests/cluster/large_api.c) $(call archives,$(USES_client))
