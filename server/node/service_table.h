@@ -58,7 +58,8 @@
 	SERVICE(encryption, struct encryption)                                                                         \
 	SERVICE(locking, struct locking)                                                                               \
 	SERVICE(move_room, struct move_room)                                                                           \
-	SERVICE(damage, struct damage_records)
+	SERVICE(damage, struct damage_records)                                                                         \
+	SERVICE(engine_damage, void)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \

@@ -82,6 +82,9 @@ struct driver_owner {
 	/* Follows `persisting` on the thread that does the work, before it changes any file. May block. May be NULL.
 	 * The driver goes on after a failure, which the owner handles. */
 	enum status (*persist_barrier)(void *arg);
+	/* The engine has turned out to be damaged; `found` says by what. May precede driver_started(). May be NULL. */
+	void (*engine_damaged)(void *arg, struct driver *driver, const char *found);
+	void (*engine_repaired)(void *arg, struct driver *driver); /* The damaged engine is replaced. May be NULL. */
 	void (*flush_wanted)(void *arg);
 	void (*fatal)(void *arg, struct driver *driver, enum status status, const char *what);
 	void (*watch)(void *arg, uint64_t node, bool watch); /* liveness: a member came or went */

@@ -31,14 +31,21 @@ static const struct membership *members_of(const struct driver *driver)
 	return group_membership(driver->group);
 }
 
+static void report_damage(struct driver *driver, const char *found)
+{
+	log_warn("a replica's engine is damaged; fetching a snapshot from the leader",
+		LOG_H("group", driver->options.group), LOG_S("found", found));
+	if (driver->owner->engine_damaged != NULL)
+		driver->owner->engine_damaged(driver->owner->arg, driver, found);
+}
+
 static void begin(struct driver *driver, const char *what)
 {
 	if (driver->options.witness) {
 		driver_fail(driver, STATUS_CORRUPT, what);
 		return;
 	}
-	log_warn("a replica's engine is damaged; fetching a snapshot from the leader",
-		LOG_H("group", driver->options.group), LOG_S("found", what));
+	report_damage(driver, what);
 	driver->reseed = (struct reseeding){ .running = true, .ask_ns = driver->now_ns };
 	driver->flush.restore_due = driver->flush_due = false;
 	group_set_damaged(driver->group, true);
@@ -87,11 +94,11 @@ enum status reseed_open(struct driver *driver, bool behind)
 	int own = membership_find(&driver->membership, driver->options.replica); /* its own word is lost */
 	if (driver->options.witness || (own >= 0 && member_is_witness(&driver->membership.at[own])))
 		return STATUS_CORRUPT;
-	log_warn("a replica's engine is damaged; fetching a snapshot from the leader",
-		LOG_H("group", driver->options.group),
-		LOG_S("found", behind ? "the engine is older than the first journal entry" : "at startup"));
 	driver->reseed.running = true;
-	return engine_open_damaged(driver->options.engines, driver->options.replica, &driver->engine);
+	status = engine_open_damaged(driver->options.engines, driver->options.replica, &driver->engine);
+	if (status == STATUS_OK)
+		report_damage(driver, behind ? "the engine is older than the first journal entry" : "at startup");
+	return status;
 }
 
 /* Another state is in the damaged one's place. The group hears of it once no step is being made. */
@@ -102,6 +109,8 @@ void reseed_ended(struct driver *driver)
 	driver->reseed = (struct reseeding){ .mended = true };
 	log_info("replaced a damaged engine with the leader's snapshot", LOG_H("group", driver->options.group),
 		LOG_U("index", driver->applied));
+	if (driver->owner->engine_repaired != NULL)
+		driver->owner->engine_repaired(driver->owner->arg, driver);
 }
 
 void reseed_settle(struct driver *driver)
