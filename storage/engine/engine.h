@@ -205,7 +205,6 @@ void engine_install_abort(struct engine_install *install);
 /* An install is waiting for the engine, and a long-lived iterator or a compaction would delay it. */
 bool engine_install_pending(const struct engine *engine);
 
-enum status engine_verify(struct engine *engine) MUST; /* reads everything against its checksums: OK or CORRUPT or IO */
 /* Of keys and sessions, in order: equal on replicas that applied the same. */
 enum status engine_digest(struct engine *engine, uint64_t *digest) MUST;
 

@@ -11,7 +11,8 @@
  *   engine_obsolete.c  finds and compacts the ranges that hold deleted or overwritten rows
  *   engine_deletions.c remembers where rows were deleted, and decides when that is worth a compaction
  *   engine_levels.c    moves narrow ranges to the last level cheaply, with engine_tables.cc
- *   engine_iter.c      iterators, scan, digest, verify
+ *   engine_iter.c      iterators, scan, digest
+ *   engine_scrub.c     verifies the files on the disk, with live_files.cc and file_checksums.c
  *   engine_release.c   frees a removed engine's disk space in the background
  *   engine_threads.c   RocksDB's background threads
  *   engine_label.c     what an engine is, outside of it
@@ -150,6 +151,7 @@ struct engine {
 	struct engine_blobs blobs;
 	struct engine_tombstones tombstones;
 	struct engine_levels levels;
+	_Atomic bool condemned; /* See engine_condemn(). */
 };
 
 struct engine_batch {

@@ -416,38 +416,3 @@ enum status engine_digest(struct engine *engine, uint64_t *digest)
 	enum status status = digest_space(engine, ENGINE_SPACE_KEYS, digest);
 	return status == STATUS_OK ? digest_space(engine, ENGINE_SPACE_SESSIONS, digest) : status;
 }
-
-/* Through a handle of its own without a cache, so that every block of every table file comes from the disk. All files
- * are opened at once: compactions may unlink them meanwhile. */
-enum status engine_verify(struct engine *engine)
-{
-	char path[ENGINE_PATH_MAX];
-	char *message = NULL;
-	engine_path(engine->shared, engine->id, "", path);
-	pthread_rwlock_rdlock(&engine->swap);
-	enum status status = engine_usable(engine);
-	rocksdb_options_t *options = rocksdb_options_create_copy(engine->shared->options);
-	rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
-	rocksdb_readoptions_t *read = engine_iter_options();
-	rocksdb_block_based_options_set_no_block_cache(table, 1);
-	rocksdb_options_set_block_based_table_factory(options, table);
-	rocksdb_options_set_max_open_files(options, -1);
-	rocksdb_readoptions_set_verify_checksums(read, 1);
-	rocksdb_t *db = status == STATUS_OK ? rocksdb_open_for_read_only(options, path, 0, &message) : NULL;
-	if (db && !message) {
-		rocksdb_iterator_t *rocks = rocksdb_create_iterator(db, read);
-		for (rocksdb_iter_seek_to_first(rocks); rocksdb_iter_valid(rocks);)
-			rocksdb_iter_next(rocks);
-		rocksdb_iter_get_error(rocks, &message);
-		rocksdb_iter_destroy(rocks);
-	}
-	if (db)
-		rocksdb_close(db);
-	rocksdb_readoptions_destroy(read);
-	rocksdb_block_based_options_destroy(table);
-	rocksdb_options_destroy(options);
-	if (message)
-		status = engine_failed(engine, message);
-	pthread_rwlock_unlock(&engine->swap);
-	return status == STATUS_OK ? engine_health(engine) : status;
-}

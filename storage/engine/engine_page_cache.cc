@@ -2,10 +2,13 @@
  * is returned to the caller; RocksDB neither caches it nor stops the instance. */
 #include "storage/engine/engine_page_cache.h"
 
+#include <algorithm>
 #include <atomic>
 #include <cerrno>
+#include <cstring>
 #include <fcntl.h>
 #include <string>
+#include <sys/stat.h>
 #include <sys/uio.h>
 #include <system_error>
 #include <unistd.h>
@@ -164,6 +167,94 @@ class readable_file final : public rocksdb::FSRandomAccessFile
 	mutable std::atomic<unsigned> reads_{ 0 }; /* Counted up to READS_TO_OPEN. */
 };
 
+/* Reads from the disk, whatever the page cache holds. RocksDB's own direct reads would need aligned offsets, which the
+ * encryption header rules out. One thread at a time may use it. */
+class direct_file final : public rocksdb::FSRandomAccessFile
+{
+      public:
+	static IOStatus create(const std::string &path, std::unique_ptr<FSRandomAccessFile> *file)
+	{
+		int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC | O_DIRECT);
+
+		/* Without direct I/O, the best substitute is to evict the file. */
+		if (fd < 0 && errno == EINVAL && (fd = open(path.c_str(), O_RDONLY | O_CLOEXEC)) >= 0)
+			(void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+		if (fd < 0)
+			return system_error(path);
+		*file = std::make_unique<direct_file>(fd, path);
+		return IOStatus::OK();
+	}
+
+	direct_file(int fd, std::string path) : fd_(fd), path_(std::move(path))
+	{
+	}
+
+	~direct_file() override
+	{
+		close(fd_);
+	}
+
+	IOStatus Read(uint64_t offset, size_t size, const IOOptions &, rocksdb::Slice *result, char *scratch,
+		IODebugContext *) const override
+	{
+		size_t done = 0;
+
+		*result = rocksdb::Slice();
+		while (done < size) {
+			const size_t skipped = (offset + done) % WINDOW_SIZE;
+			IOStatus status = load(offset + done - skipped);
+
+			if (!status.ok())
+				return status;
+			if (skipped >= filled_)
+				break;
+			const size_t part = std::min(size - done, filled_ - skipped);
+			memcpy(scratch + done, window_->bytes + skipped, part);
+			done += part;
+		}
+		*result = rocksdb::Slice(scratch, done);
+		return IOStatus::OK();
+	}
+
+      private:
+	static constexpr size_t WINDOW_SIZE = size_t{ 512 } << 10, ALIGNMENT = size_t{ 64 } << 10; /* Bytes. */
+	static constexpr uint64_t NOTHING = UINT64_MAX;
+	struct alignas(ALIGNMENT) window {
+		char bytes[WINDOW_SIZE];
+	};
+
+	/* A file that has been deleted is not read on, since its descriptor would keep erased bytes on the disk. */
+	IOStatus load(uint64_t start) const
+	{
+		struct stat file;
+		ssize_t got;
+
+		if (start == start_)
+			return IOStatus::OK();
+		if (fstat(fd_, &file) != 0)
+			return system_error(path_);
+		if (start_ != NOTHING && file.st_nlink == 0)
+			return IOStatus::PathNotFound(path_, "deleted");
+		start_ = NOTHING;
+		filled_ = 0;
+		do { /* A read that stops before a bad sector is followed by one that fails. */
+			got = pread(fd_, window_->bytes + filled_, WINDOW_SIZE - filled_,
+				static_cast<off_t>(start + filled_));
+			if (got < 0 && errno != EINTR)
+				return system_error(path_);
+			filled_ += static_cast<size_t>(std::max<ssize_t>(got, 0));
+		} while (got != 0 && filled_ < WINDOW_SIZE && start + filled_ < static_cast<uint64_t>(file.st_size));
+		start_ = start;
+		return IOStatus::OK();
+	}
+
+	const int fd_;
+	const std::string path_;
+	const std::unique_ptr<window> window_{ new window };
+	mutable uint64_t start_ = NOTHING; /* The offset of the window in the file. */
+	mutable size_t filled_ = 0;	   /* Bytes of the window that were read. */
+};
+
 class file_system final : public rocksdb::FileSystemWrapper
 {
       public:
@@ -176,12 +267,14 @@ class file_system final : public rocksdb::FileSystemWrapper
 		return "DomicilePageCacheFileSystem";
 	}
 
-	IOStatus NewRandomAccessFile(const std::string &path, const rocksdb::FileOptions &,
+	IOStatus NewRandomAccessFile(const std::string &path, const rocksdb::FileOptions &options,
 		std::unique_ptr<rocksdb::FSRandomAccessFile> *file, IODebugContext *) override
 	{
 		file->reset();
 		if (must_not_block)
 			return refuse();
+		if (options.use_direct_reads)
+			return direct_file::create(path, file);
 		const opening_call call(true);
 		cached_file *opened = cached_file_open(path.c_str());
 

@@ -9,7 +9,7 @@
 #include <memory>
 #include <rocksdb/file_system.h>
 
-/* The default file system, except that it obeys the calls below. */
+/* The default file system, except that it obeys the calls below, and that direct reads need no alignment. */
 std::shared_ptr<rocksdb::FileSystem> page_cache_file_system();
 extern "C" {
 #endif

@@ -432,6 +432,7 @@ void engine_install_attach(struct engine_install *install)
 	engine->applied_index = engine->flushed = engine->handed_over = install->index;
 	engine->applied_term = install->term;
 	engine->behind = 0;
+	engine->condemned = false;
 	engine->failure = STATUS_OK; /* the old instance's troubles are gone with it */
 	pthread_rwlock_unlock(&engine->swap);
 	install->db = NULL;

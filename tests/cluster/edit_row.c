@@ -1,6 +1,7 @@
 /* Makes one copy of a shard differ from the others, as a bit flip in memory would: it changes a row in the engines of a
  * stopped, unencrypted node, and leaves valid checksums. The row keeps its version and its expiry time. Without VALUE,
- * the row is deleted. Fails if no engine has flushed the key; `domctl key erase --wait` of any key flushes its shard. */
+ * the row is deleted. Fails if no engine has flushed the key; `domctl key erase --wait` of any key flushes its shard.
+ */
 #include <stdio.h>
 
 #include "storage/engine/engine.h"

@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "storage/engine/engine_feed.h"
+#include "storage/engine/engine_scrub.h"
 #include "tests/sim/engine_store.h"
 
 struct engine_iter {
@@ -231,10 +232,32 @@ uint64_t engine_size_after(struct engine *engine, struct bytes prefix, struct by
 	return size;
 }
 
-enum status engine_verify(struct engine *engine)
+/* The model has one file, and its damage is always found. */
+enum status engine_scrub_next(struct engine *engine, struct engine_scrub *cursor, uint64_t *bytes)
 {
-	(void)engine;
-	return STATUS_OK;
+	if (shared_is_dead(engine->shared) || engine->detached)
+		return STATUS_BUSY;
+	const struct stored *stored = stored_find(engine->shared->shelf, engine->id);
+
+	if (engine->damaged)
+		return STATUS_CORRUPT;
+	if (cursor->begun)
+		return STATUS_END;
+	for (size_t i = 0; stored->flushed != NULL && i < stored->flushed->count; i++)
+		*bytes += row_key(stored->flushed->rows[i]).size + row_value(stored->flushed->rows[i]).size;
+	cursor->begun = true;
+	engine->damaged = stored->damaged;
+	return engine->damaged ? STATUS_CORRUPT : STATUS_OK;
+}
+
+void engine_condemn(struct engine *engine)
+{
+	engine->damaged = engine->condemned = true;
+}
+
+bool engine_condemned(const struct engine *engine)
+{
+	return engine->condemned;
 }
 
 enum status engine_digest(struct engine *engine, uint64_t *digest)

@@ -268,5 +268,5 @@ void engine_install_attach(struct engine_install *install)
 	engine->table = table_ref(install->table);
 	engine->flushed = install->table->index;
 	engine->dirty = 0;
-	engine->damaged = engine->stuck = engine->detached = false;
+	engine->damaged = engine->condemned = engine->stuck = engine->detached = false;
 }

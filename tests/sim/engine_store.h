@@ -46,6 +46,7 @@ struct engine {
 	bool compacting;
 	bool detached; /* An install is replacing it. */
 	bool damaged;  /* something has met the damage */
+	bool condemned;
 	uint64_t calls;
 	struct table *begun; /* the state when the flush began */
 	uint64_t begun_dirty;

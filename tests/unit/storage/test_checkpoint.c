@@ -11,6 +11,7 @@
 
 #include "storage/disk.h"
 #include "storage/engine/engine_checkpoint.h"
+#include "tests/unit/storage/scrub_fixture.h"
 
 enum { SOURCE = 1, TARGET = 2 };
 
@@ -117,7 +118,7 @@ static void test_it_becomes_another_engine(void **state)
 	assert_true(index == 1 && term == 1);
 	assert_true(has_key(target, "flushed") && has_key(target, "edit"));
 	assert_false(has_key(target, "unflushed") || has_key(target, "later"));
-	assert_int_equal(engine_verify(target), STATUS_OK);
+	assert_int_equal(scrub_all(target), STATUS_OK);
 	engine_close(target);
 }
 

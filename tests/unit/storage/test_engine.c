@@ -15,6 +15,7 @@
 #include "base/prng.h"
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
+#include "tests/unit/storage/scrub_fixture.h"
 
 static char dir[128], shards[160];
 static struct engine_shared *shared;
@@ -334,7 +335,7 @@ static void snapshot_round_trip(void **state)
 	check_applied(copy, ROWS, 1);
 	assert_int_equal(engine_digest(copy, &digest), STATUS_OK);
 	assert_int_equal(digest, source_digest);
-	assert_int_equal(engine_verify(copy), STATUS_OK);
+	assert_int_equal(scrub_all(copy), STATUS_OK);
 	engine_close(copy);
 	engine_close(engine);
 	assert_false(exists("0000000000000002.incoming"));
@@ -546,14 +547,14 @@ static void corruption_is_found(void **state)
 	unsigned damaged = 0;
 	char path[512];
 	assert_int_equal(engine_flush(engine, &flushed), STATUS_OK);
-	assert_int_equal(engine_verify(engine), STATUS_OK);
+	assert_int_equal(scrub_all(engine), STATUS_OK);
 	engine_close(engine);
 	snprintf(path, sizeof(path), "%s/0000000000000001", shards);
 	assert_int_equal(disk_list(path, damage_table, &damaged), STATUS_OK);
 	assert_true(damaged > 0);
 	engine = open_engine(1, false);
 	struct buffer *row;
-	assert_int_equal(engine_verify(engine), STATUS_CORRUPT);
+	assert_int_equal(scrub_all(engine), STATUS_CORRUPT);
 	assert_int_equal(
 		engine_get(engine, ENGINE_SPACE_KEYS, bytes_text("key-000000"), &row), STATUS_CORRUPT); /* for ever */
 	assert_true(engine_damaged(engine));

@@ -17,6 +17,7 @@
 #include "storage/engine/engine_feed.h"
 #include "storage/engine/engine_internal.h"
 #include "storage/engine/engine_pacer.h"
+#include "tests/unit/storage/scrub_fixture.h"
 
 enum { KEYS = 100, ID = 1, TEXT_SIZE = 32 };
 
@@ -290,7 +291,7 @@ static void test_only_a_flush_of_many_chunks_writes_a_blob_file(void **state)
 	assert_int_equal(engine_blobs_size(engine), size);
 	assert_int_equal(engine_get_cached(engine, ENGINE_SPACE_KEYS, chunk_key(1), &row), STATUS_BUSY);
 	check_chunk(1);
-	assert_int_equal(engine_verify(engine), STATUS_OK);
+	assert_int_equal(scrub_all(engine), STATUS_OK);
 }
 
 static void test_the_size_of_a_range_includes_blobs(void **state)

@@ -13,6 +13,7 @@
 #include "storage/engine/engine_checkpoint.h"
 #include "storage/engine/engine_internal.h"
 #include "storage/engine/engine_snapshot.h"
+#include "tests/unit/storage/scrub_fixture.h"
 
 enum { ID = 1, OTHER = 2, POLICY = 7, OTHER_POLICY = 8, ROWS = 50, CHUNKS = 40, CHUNK_SIZE = 64 << 10, NEEDLE = 12 };
 static const char LABEL[] = "the label of a replica";
@@ -156,7 +157,7 @@ static void check_rows(uint64_t rows, uint32_t chunks)
 		assert_true(has_row(key_of(row), value_of(row)));
 	for (uint32_t i = 0; i < chunks; i++)
 		assert_true(has_row(chunk_key(i), chunk_value(i)));
-	assert_int_equal(engine_verify(engine), STATUS_OK);
+	assert_int_equal(scrub_all(engine), STATUS_OK);
 }
 
 static void check_label(void)
@@ -585,7 +586,7 @@ static void test_damage_is_corrupt(void **state)
 			flip_byte(name, offsets[i]);
 			enum status status = engine_open(shared, ID, false, &engine);
 			if (status == STATUS_OK)
-				status = engine_verify(engine);
+				status = scrub_all(engine);
 			assert_int_equal(status, STATUS_CORRUPT);
 			close_engine();
 			flip_byte(name, offsets[i]);

@@ -16,6 +16,7 @@
 
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
+#include "tests/unit/storage/scrub_fixture.h"
 
 enum { DISK_MIB = 192, VALUE_SIZE = 16 << 10 };
 
@@ -225,7 +226,7 @@ static void full_in_a_flush(void **state)
 	reopen(301);
 	for (unsigned i = 0; i <= 300; i++)
 		check_there(i);
-	assert_int_equal(engine_verify(engine), STATUS_OK);
+	assert_int_equal(scrub_all(engine), STATUS_OK);
 }
 
 /* What it takes to go on after NO_SPACE from a flush that found room when it looked. */

@@ -22,6 +22,7 @@
 #include "storage/engine/engine_internal.h"
 #include "storage/engine/engine_page_cache.h"
 #include "storage/engine/table_files.h"
+#include "tests/unit/storage/scrub_fixture.h"
 
 enum { VALUE_SIZE = 1000, DESCRIPTOR_LIMIT = 4096, SECRET_SIZE = 24 };
 
@@ -555,7 +556,7 @@ static void verification_reports_a_damaged_first_block(void **state)
 	(void)state;
 	write_sorted_tables();
 	damage_start_of_a_middle_table();
-	assert_int_equal(engine_verify(engine), STATUS_CORRUPT);
+	assert_int_equal(scrub_all(engine), STATUS_CORRUPT);
 }
 
 int main(void)
