@@ -12,7 +12,7 @@
  *   engine_deletions.c remembers where rows were deleted, and decides when that is worth a compaction
  *   engine_levels.c    moves narrow ranges to the last level cheaply, with engine_tables.cc
  *   engine_iter.c      iterators, scan, digest
- *   engine_scrub.c     verifies the files on the disk, with live_files.cc and file_checksums.c
+ *   engine_scrub.c     verifies the files on the disk, with engine_live_files.cc and file_checksums.c
  *   engine_release.c   frees a removed engine's disk space in the background
  *   engine_threads.c   RocksDB's background threads
  *   engine_label.c     what an engine is, outside of it

@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "storage/engine/engine_internal.h"
 #include "storage/engine/file_checksums.h"
-#include "storage/engine/live_files.h"
+#include "storage/engine/engine_live_files.h"
 
 enum { NAME_SIZE = 40, IDENTITY_SIZE_MAX = 64 };
 

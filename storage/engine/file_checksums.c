@@ -6,7 +6,7 @@
 
 #include "base/pack.h"
 #include "storage/engine/engine.h"
-#include "storage/engine/live_files.h"
+#include "storage/engine/engine_live_files.h"
 
 enum {
 	CRC_SIZE = 4,

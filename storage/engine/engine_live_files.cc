@@ -1,8 +1,7 @@
-/* See live_files.h. The C API's handles are unwrapped as in engine_tables.cc. A file that is opened with
+/* See engine_live_files.h. The C API's handles are unwrapped as in engine_tables.cc. A file that is opened with
  * use_direct_reads is a direct_file. */
 #include <algorithm>
 #include <cstring>
-#include <functional>
 #include <memory>
 #include <rocksdb/c.h>
 #include <rocksdb/convenience.h>
@@ -14,7 +13,7 @@
 #include <vector>
 
 extern "C" {
-#include "storage/engine/live_files.h"
+#include "storage/engine/engine_live_files.h"
 }
 
 namespace
