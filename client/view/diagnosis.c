@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/view/backup_findings.h"
+#include "client/view/damage.h"
 #include "client/view/feed.h"
 #include "client/view/host_findings.h"
 #include "client/view/items.h"
@@ -793,6 +794,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 		replicas_behind(&diagnosis, &statuses->at[i]);
 	copies(&diagnosis);
 	erasure(&diagnosis);
+	damage_advise(map, statuses, diagnosis.items[VERDICT_WELL]);
 	for (uint32_t i = 0; i < statuses->count; i++) {
 		if (statuses->at[i].json != NULL)
 			node_itself(&diagnosis, &statuses->at[i]);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/view/conditions.h"
+#include "client/view/damage.h"
 #include "client/view/json.h"
 #include "wire/certificate_fault.h"
 #include "wire/message.h"
@@ -136,6 +137,7 @@ void node_health_describe(json_t *item, const struct node_status *status)
 	set(item, "health", json_string(node_healths[health].name));
 	set(item, "why", health == NODE_HEALTH_ALIVE ? json_null() : json_string(status == NULL ? "" : status->why));
 	set(item, "conditions", condition_items(status == NULL ? NULL : status->json));
+	set(item, "damage", damage_items(status == NULL ? NULL : status->json));
 }
 
 /* Both views matter: the leader's match index overstates a follower whose disk was rolled back, and the follower's last

@@ -156,6 +156,13 @@ groups:
           summary: "{{ $labels.instance }} reports the condition {{ $labels.condition }}"
           action: "Run `domctl doctor` for details and a suggested fix."
 
+      - alert: DomicileDiskDamage
+        expr: domicile_damage_unacknowledged > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has found damage on its disk ({{ $value }} unacknowledged records)"
+          action: "Run `domctl doctor` and check the disk, then run `domctl node acknowledge NODE`."
+
       - alert: DomicileReplicasBehind
         expr: domicile_group_replicas_behind > 0
         for: 5m

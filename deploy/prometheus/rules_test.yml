@@ -103,6 +103,10 @@ tests:
         values: "1x240"
       - series: 'domicile_node_condition{instance="n1", condition="trace_export"}'
         values: "1x240"
+      - series: 'domicile_damage_unacknowledged{instance="n1"}'
+        values: "1x240"
+      - series: 'domicile_damage_unacknowledged{instance="n2"}'
+        values: "1x20 0x220"
       - series: 'domicile_group_replicas_behind{instance="n1"}'
         values: "2x240"
     promql_expr_test:
@@ -113,6 +117,7 @@ tests:
           - { labels: '{alertname="DomicileNodeRecovering"}', value: 1 }
           - { labels: '{alertname="DomicileClockSkew"}', value: 1 }
           - { labels: '{alertname="DomicileNodeCondition"}', value: 5 }
+          - { labels: '{alertname="DomicileDiskDamage"}', value: 1 }
           - { labels: '{alertname="DomicileReplicasBehind"}', value: 1 }
           - { labels: '{alertname="DomicileResidencyViolated"}', value: 1 }
           - { labels: '{alertname="DomicileNodeDown"}', value: 1 }

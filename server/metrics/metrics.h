@@ -42,6 +42,11 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"1 while the condition is active. condition: recovering, diverged, clock_skew, disk_full, "            \
 		"disk_slow, log_blocked, connection_limit, trace_export, backup_target, map_rejected, "                \
 		"key_locked, key_unreachable, key_unused, rewrite_overdue, bbr_unavailable")                           \
+	X(DAMAGE_FOUND, "damage_found", COUNTER, "", "part, cause",                                                    \
+		"Damage that this node has found in its data directory. part: replica, journal, ledger, access_log, "  \
+		"file. cause: corrupt, unreadable, write_failed, mismatch (the rows differ from the other copies)")    \
+	X(DAMAGE_UNACKNOWLEDGED, "damage_unacknowledged", GAUGE, "", "",                                               \
+		"Records of damage, repaired or not, that await `domctl node acknowledge`")                            \
 	X(OP, "op_duration_seconds", HISTOGRAM, "seconds", "op, read, path, result",                                   \
 		"Request latency at this node. path: local (leader or lease holder), held (local, after waiting for "  \
 		"a write to the key), origin (forwarded to the leader), readindex (confirmed with the leader)")        \

@@ -39,6 +39,7 @@ struct guard {
 #define KEY_ROTATION   GUARD(ADMINS, ONLY("an administrator", "can rotate encryption keys"), false)
 #define LEDGER	       GUARD(ADMINS_AND_OWN_OPERATORS, ONLY("an administrator", "can read the ledger"), false)
 #define SLOW_LOG       GUARD(ADMINS_AND_OWN_OPERATORS, ONLY("an administrator", "can read the slow log"), false)
+#define DAMAGE	       GUARD(ADMINS_AND_OWN_OPERATORS, ONLY("an administrator", "can acknowledge damage"), false)
 #define METRICS                                                                                                        \
 	GUARD(ADMINS_AND_OWN_OPERATORS,                                                                                \
 		ONLY("an administrator", "can read metrics on this port") ", or /metrics over HTTP", false)
@@ -82,6 +83,7 @@ struct verb {
  *                          followed by 32 bytes hash, u64 time and bytes signature
  *   crl.publish            a CRL in DER form -> empty, once it is enforced and durable
  *   crl.list               -> for each CRL, its CA's key hash and a summary (wire/crl.h)
+ *   damage.acknowledge     u64 boot ID and u64 last record ID, both from the node's status -> empty
  *   accesslog.heads        -> for each node and former node, u64 node and its head
  *   accesslog.list         -> for each log, u64 policy and u8 1 if records wait to be written or forwarded
  *   accesslog.read         u64 policy, u64 sequence, u64 earliest time in us -> u64 first sequence of the next
@@ -122,6 +124,7 @@ static const struct verb verbs[] = {
 	REQUEST("check.repair",            ADMIN,              CHECK,      check_repair_requested),
 	REQUEST("cluster.init",            ADMIN,              INIT,       cluster_init_requested),
 	REQUEST("cluster.init.signed",     ADMIN,              INIT,       cluster_init_signed_requested),
+	REQUEST("damage.acknowledge",      ADMIN | OPERATOR,   DAMAGE,     damage_acknowledge_requested),
 	REQUEST("encryption.rotate",       ADMIN,              KEY_ROTATION, encryption_rotate_requested),
 	REQUEST("encryption.status",       READERS | OPERATOR, KEY_STATUS, encryption_status_requested),
 	REQUEST("ledger.heads",            READERS | OPERATOR, LEDGER,     ledger_heads_requested),

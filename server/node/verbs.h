@@ -70,7 +70,7 @@ verb_request_fn erase_confirm_requested, erase_state_requested, search_requested
 verb_request_fn feed_create_requested, feed_delete_requested;
 verb_peer_fn feed_limit_asked, feed_limit_told, feed_loss_told;
 /* health/ */
-verb_request_fn disk_space_requested;
+verb_request_fn damage_acknowledge_requested, disk_space_requested;
 /* ledger/ */
 verb_request_fn ledger_heads_requested, ledger_read_requested;
 /* placement/ */

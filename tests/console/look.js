@@ -113,18 +113,21 @@ async function look_at_life(page) {
 	console.log(`| a cut is seen after ${cut} ms, its end after ${healed} ms; a silent node's stream is back after ${back} ms`);
 }
 
-// Replays the live cluster's events with a condition and a diverged replica added.
+// Replays the live cluster's events with a condition, damage and a diverged replica added.
 async function look_at_faults(view) {
 	const { page } = view;
 	const load = async (name) => (await fetch(`${base}/v1/${name}`)).json();
 	const events = { status: await load('status'), map: await load('map') };
 	const detail = '<b>index 7</b>';
 	events.status.items[0].nodes[1].conditions = [{ name: 'diverged', severity: 'degraded', detail, effect: 'stopped', fix: 'drain' }];
+	const mismatch = { id: '2', found_at: '2027-01-04T10:00:00.123456Z', cause: 'mismatch', summary: 'differing rows', repaired: true };
+	events.status.items[0].nodes[3].damage = [{ ...mismatch, detail: 'suspect backups: 17', acknowledged: false }];
 	Object.assign(events.status.items[0].nodes[2], { alive: false, state: 'DOWN', health: 'WIPED' });
 	Object.assign(events.map.items[0].shards[0], { copies_live: 2, problems: ['diverged'] }).replicas[0].health = 'diverged';
 	const body = Object.entries(events).map(([name, data]) => `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`);
 	await page.route('**/v1/watch', (route) => route.fulfill({ contentType: 'text/event-stream', body: body.join('') }));
-	for (const [name, texts] of Object.entries({ nodes: [detail, 'wiped'], shards: ['2 of 3', '(diverged)'] })) {
+	const nodes = [detail, 'wiped', 'disk damage', 'suspect backups: 17', 'old files are kept', 'domctl node acknowledge'];
+	for (const [name, texts] of Object.entries({ nodes, shards: ['2 of 3', '(diverged)'] })) {
 		await view.open(name);
 		await view.shows(...texts.map((text) => `td:has-text("${text}")`));
 		await view.picture('faults');

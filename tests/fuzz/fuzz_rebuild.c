@@ -1,8 +1,9 @@
-/* The bodies of the recovery and check verbs, and FENCES: whatever decodes must encode to the same bytes. A survey that
- * decodes must also be safe to plan with. */
+/* The bodies of the recovery and check verbs, FENCES and DAMAGE: whatever decodes must encode to the same bytes. A
+ * survey that decodes must also be safe to plan with. */
 #include <assert.h>
 #include <stdlib.h>
 
+#include "server/node/health/damage_list.h"
 #include "tools/recovery/plan.h"
 #include "wire/check.h"
 
@@ -21,6 +22,23 @@ static void check_order(struct bytes input)
 	pack_init(&packer, encoded, sizeof(encoded));
 	rebuild_order_encode(&order, &packer);
 	assert(bytes_equal(pack_result(&packer), input));
+}
+
+static void check_damage_list(struct bytes input)
+{
+	static struct damage_list list;
+	uint8_t encoded[sizeof(list)];
+	struct unpacker unpacker;
+	struct packer packer;
+	unpack_init(&unpacker, input);
+	damage_list_decode(&unpacker, &list);
+	if (!unpack_end(&unpacker))
+		return;
+	pack_init(&packer, encoded, sizeof(encoded));
+	damage_list_encode(&list, &packer);
+	assert(bytes_equal(pack_result(&packer), input));
+	damage_list_acknowledge(&list, list.last_id);
+	assert(damage_list_unacknowledged_count(&list) == 0);
 }
 
 static void check_survey(struct bytes input)
@@ -73,6 +91,7 @@ static void check_check_bodies(struct bytes input)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	check_check_bodies(bytes_of(data, size));
+	check_damage_list(bytes_of(data, size));
 	check_order(bytes_of(data, size));
 	check_survey(bytes_of(data, size));
 	return 0;

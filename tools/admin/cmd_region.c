@@ -7,6 +7,7 @@
 #include "base/units.h"
 #include "policy/placement/latency.h"
 #include "tools/admin/change_region.h"
+#include "tools/admin/damage_table.h"
 #include "tools/admin/rule_checks.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
@@ -253,6 +254,10 @@ static void print_node(const json_t *item)
 			(unsigned long long)field_u64(status, "residency.violation_total"),
 			(unsigned long long)field_u64(status, "residency.refused_total"));
 		output_table(stdout, json_object_get(status, "replicas"), replicas, false);
+	}
+	if (field_of(status, "damage") != NULL) {
+		printf("\n");
+		damage_table_print(json_object_get(item, "damage"), field_u64(status, "damage.omitted"));
 	}
 }
 

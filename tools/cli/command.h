@@ -148,6 +148,7 @@ int run_region_list(const struct invocation *invocation);
 int run_region_rtt(const struct invocation *invocation);
 int run_node_list(const struct invocation *invocation);
 int run_node_show(const struct invocation *invocation);
+int run_node_acknowledge(const struct invocation *invocation);
 int run_node_drain(const struct invocation *invocation);
 int run_node_undrain(const struct invocation *invocation);
 int run_node_decommission(const struct invocation *invocation);

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct json_writer;
 struct node;
 
 /* The numbers of both enums are stored. */
@@ -22,6 +23,10 @@ enum damage_cause {
 	DAMAGE_WRITE_FAILED, /* A write or a sync has failed. */
 	DAMAGE_MISMATCH,     /* The files are intact, but the rows differ from those of most other copies. */
 };
+#define DAMAGE_PART_LAST  DAMAGE_SMALL_FILE
+#define DAMAGE_CAUSE_LAST DAMAGE_MISMATCH
+
+enum { DAMAGE_DETAIL_MAX = 400 }; /* Bytes, including the NUL. Longer details are truncated. */
 
 struct damage {
 	enum damage_part part;
@@ -31,11 +36,16 @@ struct damage {
 	const char *detail; /* Copied. It leaves the region, so it must not contain keys or values. */
 };
 
-/* Both may be called from SERVICE_KEYS on. Damage that is found again before its repair is counted once. */
+/* Both may be called from SERVICE_KEYS on. Damage that is found again before its repair is counted once, and
+ * keeps its first detail. From level 5, a new record is normally on disk when damage_found() returns. */
 void damage_found(struct node *node, const struct damage *damage);
 void damage_repaired(struct node *node, enum damage_part part, uint64_t shard);
 
-/* Whether the shard has a record with this cause that nobody has acknowledged. */
+/* Whether the shard has a record with this cause that nobody has acknowledged. Also true if it may have had one
+ * that was lost. */
 bool damage_unacknowledged(const struct node *node, enum damage_cause cause, uint64_t shard);
+
+/* Appends the "damage" member of the node status, if there are records. */
+void damage_json(const struct node *node, struct json_writer *json);
 
 #endif

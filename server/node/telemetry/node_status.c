@@ -17,6 +17,7 @@
 #include "server/node/outside.h"
 #include "server/node/encryption/encryption.h"
 #include "server/node/feed/feed.h"
+#include "server/node/health/damage.h"
 #include "server/node/placement/move_room.h"
 #include "server/node/placement/moves.h"
 #include "server/node/telemetry/lag.h"
@@ -407,6 +408,7 @@ static struct buffer *status_make(const struct node *node, enum status_reader re
 	if (slow)
 		status_signer(node, json);
 	status_disk(node, json);
+	damage_json(node, json);
 	json_write_u64(json, "old_clients", node->io.old_clients == NULL ? 0 : node->io.old_clients(node->io.arg));
 	json_write_u64(json, "wall_us", node_wall_us(node, node->clock.system_offset_us));
 	slow_json(node, slow ? SLOW_TOLD : 0, json);

@@ -143,6 +143,7 @@ static const struct {
 	{ "change", "AO" },
 	{ "crl.list", "AUOgen" },
 	{ "crl.publish", "AO" },
+	{ "damage.acknowledge", "AO" },
 	{ "encryption.status", "AUO" },
 	{ "erase.purge", EVERYBODY },
 	{ "erase.state", EVERYBODY },
