@@ -168,6 +168,110 @@ enum status disk_sync(struct disk_file *file)
 	return fdatasync(file->fd) == 0 ? STATUS_OK : status_of(errno);
 }
 
+/* A direct write evicts whole folios of up to 2 MiB, so a chunk is read completely before any of it is written. */
+enum { DIRECT_BLOCK = 4096, DIRECT_CHUNK = 2 << 20 };
+
+/* Some file systems accept O_DIRECT and still use the cache, such as ext4 with data=journal. */
+static bool direct_io_is_refused(const struct disk_file *file)
+{
+#ifdef STATX_DIOALIGN
+	struct statx st;
+	if (statx(file->fd, "", AT_EMPTY_PATH, STATX_DIOALIGN, &st) == 0 && (st.stx_mask & STATX_DIOALIGN))
+		return st.stx_dio_offset_align == 0 || st.stx_dio_offset_align > DIRECT_BLOCK;
+#endif
+	return file->fd < 0;
+}
+
+static enum status set_direct(const struct disk_file *file, bool direct)
+{
+	const int flags = fcntl(file->fd, F_GETFL);
+	if (flags >= 0 && fcntl(file->fd, F_SETFL, direct ? flags | O_DIRECT : flags & ~O_DIRECT) == 0)
+		return STATUS_OK;
+	return errno == EINVAL ? STATUS_UNSUPPORTED : status_of(errno);
+}
+
+/* Whole blocks, with zeroes behind the end of the file. UNSUPPORTED: direct I/O needs another alignment. */
+static enum status read_blocks(const struct disk_file *file, uint64_t offset, uint8_t *data, size_t size, size_t wanted)
+{
+	ssize_t got;
+	do
+		got = pread(file->fd, data, size, (off_t)offset);
+	while (got < 0 && errno == EINTR);
+	if (got < 0)
+		return errno == EINVAL ? STATUS_UNSUPPORTED : status_of(errno);
+	memset(data + got, 0, size - (size_t)got);
+	return (size_t)got >= wanted ? STATUS_OK : STATUS_IO;
+}
+
+struct write_back {
+	struct disk_file *file;
+	uint64_t size, rewritten; /* Bytes. */
+	uint8_t *cached, *stored; /* DIRECT_CHUNK bytes each, aligned for direct I/O. */
+};
+
+/* Sets readable[] for each block of the chunk. */
+static enum status read_chunk(const struct write_back *job, uint64_t offset, size_t size, uint8_t *data, bool *readable)
+{
+	const size_t padded = (size + DIRECT_BLOCK - 1) / DIRECT_BLOCK * DIRECT_BLOCK;
+	const enum status whole = read_blocks(job->file, offset, data, padded, size);
+	if (whole != STATUS_OK && whole != STATUS_IO)
+		return whole;
+	for (size_t at = 0; at < size; at += DIRECT_BLOCK) {
+		const size_t wanted = size - at < DIRECT_BLOCK ? size - at : DIRECT_BLOCK;
+		readable[at / DIRECT_BLOCK] = whole == STATUS_OK || read_blocks(job->file, offset + at, data + at,
+									    DIRECT_BLOCK, wanted) == STATUS_OK;
+	}
+	return STATUS_OK;
+}
+
+static enum status write_back_chunk(struct write_back *job, uint64_t offset)
+{
+	bool in_cache[DIRECT_CHUNK / DIRECT_BLOCK], on_device[DIRECT_CHUNK / DIRECT_BLOCK];
+	const size_t size = job->size - offset < DIRECT_CHUNK ? (size_t)(job->size - offset) : DIRECT_CHUNK;
+	enum status status = read_chunk(job, offset, size, job->cached, in_cache);
+	if (status == STATUS_OK)
+		status = set_direct(job->file, true);
+	if (status != STATUS_OK)
+		return status;
+	status = read_chunk(job, offset, size, job->stored, on_device);
+	for (size_t at = 0; at < size && status == STATUS_OK; at += DIRECT_BLOCK) {
+		const struct bytes block = bytes_of(job->cached + at, DIRECT_BLOCK);
+		const bool same = on_device[at / DIRECT_BLOCK] && memcmp(block.data, job->stored + at, block.size) == 0;
+		if (same || !in_cache[at / DIRECT_BLOCK])
+			continue;
+		status = disk_write(job->file, offset + at, &block, 1);
+		job->rewritten += DIRECT_BLOCK;
+	}
+	const enum status buffered = set_direct(job->file, false);
+	return status != STATUS_OK ? status : buffered;
+}
+
+enum status disk_write_back(struct disk_file *file, uint64_t *rewritten)
+{
+	struct write_back job = { .file = file };
+	*rewritten = 0;
+	enum status status = disk_sync(file);
+	if (status == STATUS_OK && direct_io_is_refused(file))
+		return STATUS_UNSUPPORTED;
+	if (status == STATUS_OK)
+		status = disk_size(file, &job.size);
+	if (status != STATUS_OK)
+		return status;
+	job.cached = aligned_alloc(DIRECT_BLOCK, 2 * (size_t)DIRECT_CHUNK);
+	if (!job.cached)
+		return STATUS_NO_MEMORY;
+	job.stored = job.cached + DIRECT_CHUNK;
+	for (uint64_t offset = 0; offset < job.size && status == STATUS_OK; offset += DIRECT_CHUNK)
+		status = write_back_chunk(&job, offset);
+	free(job.cached);
+	*rewritten = job.rewritten;
+	if (status != STATUS_OK || job.rewritten == 0)
+		return status;
+	if (job.size % DIRECT_BLOCK != 0)
+		status = disk_truncate(file, job.size); /* The last block may have been written whole. */
+	return status == STATUS_OK ? disk_sync(file) : status;
+}
+
 enum status disk_allocate(struct disk_file *file, uint64_t size)
 {
 	static const uint8_t zeroes[ZEROES_SIZE];

@@ -38,6 +38,12 @@ enum status disk_write(struct disk_file *file, uint64_t offset, const struct byt
 /* fdatasync: what was written before is durable, size included. Never retry one that failed: the kernel may have
  * dropped the pages and would say OK. */
 enum status disk_sync(struct disk_file *file) MUST;
+/* After a failed sync, Linux keeps the unwritten pages readable, and no later sync writes them, even in another
+ * process. This makes all that can be read from the file durable: it compares the page cache with the device, writes
+ * the blocks that differ, and syncs. *rewritten: their bytes. Nobody else may use the file meanwhile. UNSUPPORTED: the
+ * file is synced, but the file system has no direct I/O, so the caller must write again what it cannot prove durable.
+ */
+enum status disk_write_back(struct disk_file *file, uint64_t *rewritten) MUST;
 /* Grows the file to at least size with real zeroes, so that writing there later changes no metadata and finds its
  * space reserved. Never shrinks. After NO_SPACE the file may have grown in part. */
 enum status disk_allocate(struct disk_file *file, uint64_t size) MUST;

@@ -177,7 +177,8 @@ struct journal_stats {
 	uint64_t pending_size, index_size;	  /* bytes in memory */
 	uint64_t copied;			  /* records written again so that old segments could go */
 	uint64_t damaged;			  /* checksums that failed, at open and since */
-	uint64_t cut_size;			  /* bytes of the torn tail cut at open */
+	uint64_t rewritten; /* Bytes that the open found in the page cache but not on the device. */
+	uint64_t cut_size;  /* bytes of the torn tail cut at open */
 };
 void journal_stats(const struct journal *journal, struct journal_stats *stats);
 void journal_check(const struct journal *journal); /* asserts every invariant */

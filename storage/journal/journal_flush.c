@@ -106,6 +106,14 @@ static uint64_t erase_upto(const struct journal *journal)
 	return upto;
 }
 
+/* Free segments up to this one are unlinked instead of recycled. That includes the files of earlier processes: after a
+ * failed write of zeroes, the kernel may take their blocks for initialized while the device's metadata does not. */
+static uint64_t unlink_upto(const struct journal *journal)
+{
+	const uint64_t erase = erase_upto(journal);
+	return erase > journal->inherited ? erase : journal->inherited;
+}
+
 static struct segment *active_of(const struct journal *journal)
 {
 	return journal->active ? &journal->segments[journal->segment_count - 1] : NULL;
@@ -225,7 +233,7 @@ static void plan_roll(struct journal *journal, struct journal_flush *flush)
 	flush->roll = true;
 	flush->target = journal->prepared;
 	if (!flush->target.file) {
-		uint64_t erase = erase_upto(journal);
+		uint64_t erase = unlink_upto(journal);
 		const struct segment *first = journal->segment_count > 0 ? &journal->segments[0] : NULL;
 		flush->target = (struct segment){ .sequence = journal->sequence_next++, .no_plain_text = true };
 		if (first && first->sequence < journal->needed && first->sequence > erase) {
@@ -254,7 +262,7 @@ static void plan_roll(struct journal *journal, struct journal_flush *flush)
 /* Segments that the MARK of this flush declares free, or that were free before, less those that are kept. */
 static enum status plan_removals(const struct journal *journal, struct journal_flush *flush)
 {
-	uint64_t erase = erase_upto(journal);
+	uint64_t erase = unlink_upto(journal);
 	size_t free_count = 0;
 	for (size_t i = 0; i < journal->segment_count; i++)
 		free_count +=

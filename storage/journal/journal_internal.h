@@ -76,6 +76,7 @@ struct journal {
 	size_t segment_count, segment_capacity;
 	bool active;
 	uint64_t sequence_next;			  /* above every name in the directory */
+	uint64_t inherited;			  /* The highest name that the open found; 0: none. */
 	uint64_t needed;			  /* segments below it are free, and a durable MARK says so */
 	uint64_t flush_next;			  /* number of the next MARK */
 	uint64_t previous_sequence, previous_end; /* what the next segment's header says of the one before */

@@ -9,6 +9,9 @@
  * Bytes of a segment's former life never pass, for the checksums know its sequence. What is past the cut is never
  * looked at again, for every open begins a segment whose header records where the one before ends.
  *
+ * That bytes can be read proves nothing: after a failed sync they may be in the page cache only. So every segment that
+ * may be needed is made durable as it reads, before it is looked at.
+ *
  * First the newest segment is read once without effect, to learn where proof ends and which segments are needed at all;
  * then all that are needed are read in order into the index; then what survived is handed out. */
 #include <assert.h>
@@ -23,8 +26,9 @@ struct found { /* a segment file */
 	uint64_t sequence, size;
 	struct disk_file *file;
 	struct segment_header header;
-	bool headed; /* the header is good and says that this segment was begun under this name */
-	bool begun;  /* headed, or there is a batch in it */
+	bool headed;	      /* the header is good and says that this segment was begun under this name */
+	bool begun;	      /* headed, or there is a batch in it */
+	bool cache_unchecked; /* The file system cannot compare the page cache with the device. */
 	bool has_encrypted, has_plain, has_unknown_key; /* As in struct recover, if the segment is needed. */
 };
 
@@ -527,11 +531,23 @@ static bool acted_upon(struct recover *recover, uint64_t size)
 	return at != UINT64_MAX && next_proof(recover, at + JOURNAL_BLOCK, size, &record) != UINT64_MAX;
 }
 
-static enum status open_found(struct recover *recover, struct found *found)
+static enum status write_back(struct recover *recover, struct found *found)
+{
+	uint64_t rewritten;
+	const enum status status = disk_write_back(found->file, &rewritten);
+	recover->journal->stats.rewritten += rewritten;
+	found->cache_unchecked = status == STATUS_UNSUPPORTED;
+	return found->cache_unchecked ? STATUS_OK : status;
+}
+
+/* needed: no segment below it is. */
+static enum status open_found(struct recover *recover, struct found *found, uint64_t needed)
 {
 	char path[DISK_PATH_MAX];
 	journal_path(recover->journal->dir, found->sequence, path);
 	enum status status = disk_open(path, 0, &found->file);
+	if (status == STATUS_OK && found->sequence >= needed)
+		status = write_back(recover, found);
 	if (status == STATUS_OK)
 		status = disk_size(found->file, &found->size);
 	if (status == STATUS_OK)
@@ -624,6 +640,27 @@ static void walk_chain(struct recover *recover, struct found **chain, size_t cou
 	}
 }
 
+/* Without direct I/O: writes the last batch again unless it is proven, and with the first batch the header. */
+static void rewrite_unproven(struct recover *recover, const struct found *last)
+{
+	struct record record;
+	uint64_t from = 0, end = JOURNAL_DATA_BEGIN;
+	for (uint64_t at = JOURNAL_DATA_BEGIN; (at = next_proof(recover, at, last->size, &record)) != UINT64_MAX;
+		at += JOURNAL_BLOCK) {
+		from = at == JOURNAL_DATA_BEGIN ? 0 : at;
+		end = record.type == RECORD_MARK ? at + (uint32_t)record.key_hash : 0;
+	}
+	if (end > last->size)
+		end = last->size;
+	for (uint64_t at = from; at < end && recover->status == STATUS_OK; at += JOURNAL_BLOCK) {
+		const size_t size = end - at < JOURNAL_BLOCK ? (size_t)(end - at) : JOURNAL_BLOCK;
+		const struct bytes block = bytes_of(window_get(recover, at, size), size);
+		fail(recover, block.data ? disk_write(last->file, at, &block, 1) : STATUS_IO);
+	}
+	fail(recover, disk_sync(last->file));
+	window_turn(recover, last);
+}
+
 /* Learns from the newest segment which ones are needed, and where proof ends. */
 static void look_at_newest(struct recover *recover)
 {
@@ -635,6 +672,8 @@ static void look_at_newest(struct recover *recover)
 	recover->needed = last->headed ? last->header.needed : recover->found[0].sequence;
 	recover->flush = last->headed && last->header.first_flush > 0 ? last->header.first_flush - 1 : 0;
 	window_turn(recover, last);
+	if (last->cache_unchecked)
+		rewrite_unproven(recover, last);
 	walk_segment(recover, last->size, true, last->headed ? last->header.first_flush : 0);
 	recover->dry = false;
 	journal->needed = recover->needed <= last->sequence ? recover->needed : last->sequence;
@@ -643,8 +682,7 @@ static void look_at_newest(struct recover *recover)
 	journal->previous_end = recover->end;
 	if (recover->cut && last->size > recover->end)
 		journal->stats.cut_size = last->size - recover->end;
-	/* What is kept may be in the page cache only, of a process that was killed: it will be acted upon. */
-	fail(recover, disk_sync(last->file));
+	fail(recover, disk_sync_dir(journal->dir)); /* The process may have ended before it synced the name. */
 	recover->flush = 0;
 }
 
@@ -732,10 +770,16 @@ static void hand_out(struct recover *recover, const struct journal_recovery *to)
 static void recover_all(struct recover *recover, const struct journal_recovery *to)
 {
 	struct journal *journal = recover->journal;
-	for (size_t i = 0; i < recover->count && recover->status == STATUS_OK; i++)
-		fail(recover, open_found(recover, &recover->found[i]));
+	uint64_t needed = 0;
+	for (size_t i = recover->count; i-- > 0 && recover->status == STATUS_OK;) {
+		struct found *found = &recover->found[i];
+		fail(recover, open_found(recover, found, needed));
+		if (needed == 0 && found->headed)
+			needed = found->header.needed;
+	}
 	if (recover->count > 0)
-		journal->sequence_next = recover->found[recover->count - 1].sequence + 1;
+		journal->inherited = recover->found[recover->count - 1].sequence;
+	journal->sequence_next = journal->inherited + 1;
 	if (recover->status == STATUS_OK)
 		look_at_newest(recover);
 	if (recover->status != STATUS_OK)
@@ -756,7 +800,6 @@ static void recover_all(struct recover *recover, const struct journal_recovery *
 enum status journal_recover(struct journal *journal, const struct journal_recovery *to)
 {
 	struct recover recover = { .journal = journal, .status = STATUS_OK };
-	journal->sequence_next = 1;
 	recover.window.data = malloc(WINDOW_SIZE);
 	recover.window.capacity = WINDOW_SIZE;
 	if (!recover.window.data)

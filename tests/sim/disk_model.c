@@ -9,7 +9,7 @@
 
 #include "storage/disk.h"
 
-enum { SECTOR = 512, PAGE = 16 << 10 };
+enum { SECTOR = 512, BLOCK = 4096, PAGE = 16 << 10 };
 static const uint64_t UNLIMITED_SIZE = UINT64_C(1) << 40;
 
 struct undo {
@@ -19,7 +19,15 @@ struct undo {
 	uint8_t old[]; /* what stood there; beyond the end: zeroes */
 };
 
+/* A block that a failed sync left clean in the page cache, with other bytes on the device. */
+struct dropped {
+	struct dropped *next;
+	uint64_t offset;
+	uint8_t stored[BLOCK];
+};
+
 struct inode {
+	struct dropped *dropped;
 	uint32_t refs;			/* names (current and durable) and open handles */
 	uint64_t number, size, written; /* written: the highest byte ever written */
 	uint64_t reserved;		/* Bytes held by disk_reserve. */
@@ -49,7 +57,9 @@ struct root { /* what belongs to one node: everything under its dir */
 	char dir[256];
 	uint64_t generation, quota, used;
 	uint64_t size, foreign; /* Bytes of the disk (0: unlimited), and those that other programs occupy. */
-	bool skip_sync, fail_sync, locked;
+	bool skip_sync, fail_sync, locked, no_direct_io;
+	const char *drop_part; /* The next sync of a file with this in its name drops its writes; NULL: none does. */
+	uint64_t drop_choices; /* Bit n % 64: block n reaches the device all the same. */
 };
 
 struct disk_file {
@@ -57,6 +67,7 @@ struct disk_file {
 	struct root *root;
 	uint64_t generation;
 	bool read_only;
+	char name[128]; /* At the open. */
 };
 struct disk_lock {
 	struct root *root;
@@ -87,11 +98,29 @@ static void undo_clear(struct inode *inode)
 	}
 }
 
+/* Forgets the dropped blocks that overlap from..to. Returns how many there were. */
+static uint64_t dropped_clear(struct inode *inode, uint64_t from, uint64_t to)
+{
+	uint64_t count = 0;
+
+	for (struct dropped **link = &inode->dropped, *block; (block = *link) != NULL;) {
+		if (block->offset >= to || block->offset + BLOCK <= from) {
+			link = &block->next;
+			continue;
+		}
+		*link = block->next;
+		free(block);
+		count++;
+	}
+	return count;
+}
+
 static void inode_unref(struct inode *inode)
 {
 	if (inode == NULL || --inode->refs > 0)
 		return;
 	undo_clear(inode);
+	dropped_clear(inode, 0, UINT64_MAX);
 	for (uint64_t i = 0; i < inode->page_count; i++)
 		free(inode->pages[i]);
 	free(inode->pages);
@@ -167,6 +196,49 @@ static void inode_write(struct inode *inode, uint64_t offset, struct bytes data)
 		inode->size = offset + data.size;
 }
 
+/* A block that was written to is dirty again, and goes to the device whole. */
+static void inode_sync(struct inode *inode)
+{
+	for (const struct undo *undo = inode->undo; undo != NULL; undo = undo->before)
+		dropped_clear(inode, undo->offset, undo->offset + undo->size);
+	undo_clear(inode);
+}
+
+static void drop_block(struct inode *inode, uint64_t offset)
+{
+	struct dropped *block;
+
+	for (block = inode->dropped; block != NULL; block = block->next)
+		if (block->offset == offset)
+			return;
+	block = must(malloc(sizeof(*block)));
+	block->offset = offset;
+	block->next = inode->dropped;
+	inode->dropped = block;
+	bytes_get(inode, offset, block->stored, BLOCK);
+	for (const struct undo *undo = inode->undo; undo != NULL; undo = undo->before) {
+		const uint64_t from = undo->offset > offset ? undo->offset : offset;
+		const uint64_t to =
+			undo->offset + undo->size < offset + BLOCK ? undo->offset + undo->size : offset + BLOCK;
+
+		if (from < to)
+			memcpy(block->stored + (from - offset), undo->old + (from - undo->offset), to - from);
+	}
+}
+
+static void inode_fail_sync(struct inode *inode, uint64_t choices)
+{
+	for (const struct undo *undo = inode->undo; undo != NULL; undo = undo->before) {
+		for (uint64_t at = undo->offset / BLOCK * BLOCK; at < undo->offset + undo->size; at += BLOCK) {
+			if (choices >> (at / BLOCK % 64) & 1)
+				dropped_clear(inode, at, at + BLOCK);
+			else
+				drop_block(inode, at);
+		}
+	}
+	undo_clear(inode);
+}
+
 /* Un-synced writes, newest first: each is undone, kept, or undone from some sector on. */
 static void inode_power_cut(struct inode *inode, struct prng *prng)
 {
@@ -183,6 +255,9 @@ static void inode_power_cut(struct inode *inode, struct prng *prng)
 			bytes_set(inode, undo->offset + from, undo->old + from, undo->size - from);
 		free(undo);
 	}
+	for (const struct dropped *block = inode->dropped; block != NULL; block = block->next)
+		bytes_set(inode, block->offset, block->stored, BLOCK);
+	dropped_clear(inode, 0, UINT64_MAX);
 }
 
 /* --- names ----------------------------------------------------------------------------------------------------------
@@ -322,6 +397,17 @@ void disk_model_skip_sync(const char *dir, bool skip)
 void disk_model_fail_sync(const char *dir, bool fail)
 {
 	root_of(dir)->fail_sync = fail;
+}
+
+void disk_model_drop_next_sync(const char *dir, const char *part, uint64_t choices)
+{
+	root_of(dir)->drop_part = part;
+	root_of(dir)->drop_choices = choices;
+}
+
+void disk_model_no_direct_io(const char *dir, bool none)
+{
+	root_of(dir)->no_direct_io = none;
 }
 
 void disk_model_quota(const char *dir, uint64_t free_bytes)
@@ -533,6 +619,7 @@ enum status disk_open(const char *path, unsigned flags, struct disk_file **out)
 	file->root = root_of(path);
 	file->generation = file->root->generation;
 	file->read_only = (flags & DISK_READ_ONLY) != 0;
+	snprintf(file->name, sizeof(file->name), "%s", name);
 	*out = file;
 	return STATUS_OK;
 }
@@ -621,8 +708,26 @@ enum status disk_sync(struct disk_file *file)
 		return STATUS_OK;
 	if (file->root->fail_sync)
 		return STATUS_IO;
+	if (file->root->drop_part != NULL && file->inode->undo != NULL && strstr(file->name, file->root->drop_part)) {
+		file->root->drop_part = NULL;
+		inode_fail_sync(file->inode, file->root->drop_choices);
+		return STATUS_IO;
+	}
 	syncs++;
-	undo_clear(file->inode);
+	inode_sync(file->inode);
+	return STATUS_OK;
+}
+
+enum status disk_write_back(struct disk_file *file, uint64_t *rewritten)
+{
+	const enum status status = disk_sync(file);
+
+	*rewritten = 0;
+	if (status != STATUS_OK || dead(file))
+		return status;
+	if (file->root->no_direct_io)
+		return STATUS_UNSUPPORTED;
+	*rewritten = BLOCK * dropped_clear(file->inode, 0, UINT64_MAX);
 	return STATUS_OK;
 }
 
@@ -650,7 +755,8 @@ enum status disk_truncate(struct disk_file *file, uint64_t size)
 	assert(size <= inode->size);
 	if (dead(file))
 		return STATUS_OK;
-	undo_clear(inode);
+	inode_sync(inode);
+	dropped_clear(inode, size, UINT64_MAX);
 	pressed_forget(inode);
 	for (; inode->page_count * PAGE >= size + PAGE; inode->page_count--)
 		free(inode->pages[inode->page_count - 1]);

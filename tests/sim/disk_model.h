@@ -17,7 +17,12 @@ void disk_model_crash(const char *dir);
 void disk_model_power_cut(const char *dir, struct prng *prng);
 /* While set, disk_sync says OK and syncs nothing: used to leave a flush half done before a crash. */
 void disk_model_skip_sync(const char *dir, bool skip);
-void disk_model_fail_sync(const char *dir, bool fail);	     /* disk_sync fails with IO */
+void disk_model_fail_sync(const char *dir, bool fail); /* disk_sync fails with IO */
+/* As on Linux: the next sync of a written file whose name contains `part` (a literal; NULL: none) fails, and leaves its
+ * blocks readable and clean but not durable, until they are written again or power fails. Block n of the file does
+ * reach the device if bit n % 64 of `choices` is set. */
+void disk_model_drop_next_sync(const char *dir, const char *part, uint64_t choices);
+void disk_model_no_direct_io(const char *dir, bool none);    /* disk_write_back says UNSUPPORTED. */
 void disk_model_quota(const char *dir, uint64_t free_bytes); /* UINT64_MAX: none; below: growth says NO_SPACE */
 /* A quota does not give back what disk_reserve held, as if another program took it at once. A size does. */
 void disk_model_size(const char *dir, uint64_t bytes);	 /* 0: unlimited, reported as 1 TiB. Engines take no space. */
