@@ -267,6 +267,8 @@ const struct setting setting_table[] = {
 		PATH(encryption.vault.ca_file) },
 	{ "encryption.vault_namespace", "", "Vault namespace of the transit keys",
 		OWN("name", encryption_read_namespace) },
+	{ "check.interval", "7d", "longest time between background checks of a shard's copies, or off",
+		DURATION(services.check_interval_us, "10s", "365 days"), .or_off = true },
 	{ "slow.above", "100ms", "minimum duration of an operation in the slow log, or off",
 		DURATION(services.slow_us, "1ms", "60s"), .or_off = true },
 	{ "slow.factor", "2", "minimum ratio of actual to expected latency in the slow log",

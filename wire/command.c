@@ -14,6 +14,7 @@
 #include "wire/command_keys.h"
 #include "wire/command_records.h"
 #include "wire/command_sweep.h"
+#include "wire/copy_check_step.h"
 #include "wire/txn.h"
 
 enum { COMMAND_VERSION = 3, COMMAND_VERSION_WITH_START = 4 }; /* The second needs FEATURE_SESSION_FLOOR. */
@@ -182,6 +183,13 @@ static bool add_is_valid(const struct command *command)
 	struct addition addition;
 
 	return addition_decode(command->value, &addition);
+}
+
+static bool copy_check_is_valid(const struct command *command)
+{
+	struct copy_check_step step;
+
+	return copy_check_step_parse(command->value, &step);
 }
 
 static bool records_step_is_valid(const struct command *command)

@@ -149,7 +149,10 @@ struct command_info {
 		.body = BODY_OF_STORE | BODY_KEY, .value_max = ADDITION_SIZE, .is_valid = add_is_valid) \
 	/* Level 4. Adds or removes erasure records, or notes their delivery (wire/command_records.h). */ \
 	X(COMMAND_RECORDS, 18, .scope = COMMAND_ON_NO_KEY, \
-		.body = BODY_VALUE, .value_max = RECORDS_STEP_SIZE_MAX, .is_valid = records_step_is_valid)
+		.body = BODY_VALUE, .value_max = RECORDS_STEP_SIZE_MAX, .is_valid = records_step_is_valid) \
+	/* Level 5. A step in comparing the shard's copies (wire/copy_check_step.h). */ \
+	X(COMMAND_COPY_CHECK, 19, .scope = COMMAND_ON_NO_KEY, \
+		.body = BODY_VALUE, .value_max = COPY_CHECK_STEP_SIZE_MAX, .is_valid = copy_check_is_valid)
 /* clang-format on */
 
 enum command_kind {

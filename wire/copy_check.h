@@ -9,7 +9,7 @@
 #include "base/status.h"
 
 /* Both go to the shard's leader, take a struct copy_check_request and answer at once with a struct copy_check_answer.
- * Another node refuses them as it refuses CHECK_VERB_READ. */
+ * Another node replies NOT_LEADER, with the leader if it knows one. After BUSY, ask again. */
 #define COPY_CHECK_VERB_RUN  "check.copies"	 /* Starts a check at full speed, unless one began after `after`. */
 #define COPY_CHECK_VERB_KEEP "check.copies.keep" /* Replaces the copies that differ from the one on `node`. */
 

@@ -114,6 +114,12 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"backpressure), contention (another node's turn on a hot key)")                                        \
 	X(REFUSED, "residency_refused", COUNTER, "", "layer", "Actions refused by a residency rule")                   \
 	X(VIOLATION, "residency_violation", COUNTER, "", "layer", "Residency violations detected. Must stay 0")        \
+	X(COPY_CHECKS, "copy_checks", COUNTER, "", "result",                                                           \
+		"Checks of a shard's copies that this node has led. result: clean, incomplete, replaced, undecided")   \
+	X(COPY_CHECK_OVERDUE, "copy_check_overdue_shards", GAUGE, "", "",                                              \
+		"Shards led by this node whose copies have not all been checked within `check.interval`")              \
+	X(COPY_CHECK_UNDECIDED, "copy_check_undecided_shards", GAUGE, "", "",                                          \
+		"Shards led by this node whose copies differ and have no majority")                                    \
 	X(ERASE_PENDING, "erase_pending", GAUGE, "", "policy",                                                         \
 		"Removed replicas whose data may still be on this node's disk")                                        \
 	X(ERASE_DELETIONS, "erase_deletions_pending", GAUGE, "", "",                                                   \

@@ -59,7 +59,8 @@
 	SERVICE(locking, struct locking)                                                                               \
 	SERVICE(move_room, struct move_room)                                                                           \
 	SERVICE(damage, struct damage_records)                                                                         \
-	SERVICE(engine_damage, void)
+	SERVICE(engine_damage, void)                                                                                   \
+	SERVICE(copy_checks, struct copy_checks)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \
@@ -82,6 +83,7 @@
 	STATE(erasure, struct cleanliness, clean)                                                                      \
 	STATE(erase_demand, struct erase_demand, demand)                                                               \
 	STATE(cluster_check, struct check_session, checks)                                                             \
-	STATE(feeds, struct shard_feeds, feeds)
+	STATE(feeds, struct shard_feeds, feeds)                                                                        \
+	STATE(copy_checks, struct check_replica, copy_check)
 
 #endif

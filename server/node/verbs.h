@@ -57,6 +57,9 @@ verb_peer_fn backup_reports_received, backup_commit_received, backup_committed_r
 verb_peer_fn backup_identity_received;
 verb_peer_fn backup_release_received;
 verb_peer_fn backup_search_received;
+/* check/ */
+verb_request_fn copy_check_run_requested, copy_check_keep_requested;
+verb_peer_fn copy_check_asked, copy_check_reported;
 /* control/ */
 verb_request_fn admin_change_requested, cluster_init_requested, cluster_init_signed_requested, metrics_requested,
 	plan_requested;

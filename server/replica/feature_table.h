@@ -29,7 +29,8 @@
 	FEATURE(poller, struct poller)                                                                                 \
 	FEATURE(prefetch, struct prefetch)                                                                             \
 	FEATURE(sums, struct sums)                                                                                     \
-	FEATURE(records, struct shard_records)
+	FEATURE(records, struct shard_records)                                                                         \
+	FEATURE(copy_check, struct copy_check)
 
 /* HANDLER(kind, function) for the commands that the core does not apply itself. See change_fn in apply.h. */
 #define FEATURE_COMMANDS(HANDLER)                                                                                      \
@@ -46,10 +47,17 @@
 	HANDLER(COMMAND_ARCHIVE, archive_apply)                                                                        \
 	HANDLER(COMMAND_FEED, feed_apply)                                                                              \
 	HANDLER(COMMAND_ADD, add_apply)                                                                                \
-	HANDLER(COMMAND_RECORDS, records_apply)
+	HANDLER(COMMAND_RECORDS, records_apply)                                                                        \
+	HANDLER(COMMAND_COPY_CHECK, copy_check_apply)
 
 #define FEATURE_COMMAND_DECLARE(kind, function) change_fn function;
 FEATURE_COMMANDS(FEATURE_COMMAND_DECLARE)
+
+/* Meta has neither commands nor batches. It applies a step of the copy check on its own, and stores the check's mark
+ * with its next checkpoint. */
+enum status copy_check_apply_to_meta(struct driver *driver, struct bytes encoded) MUST;
+enum status copy_check_load(struct driver *driver) MUST;
+void copy_check_store(const struct driver *driver, struct engine_batch *batch);
 
 /* The tokens of features' own proposals. Their outcomes go to on_decided, and not to the owner. */
 #define TOKEN_EXPIRE	   UINT64_MAX
@@ -99,7 +107,8 @@ HOOKS(batch_limits, uint64_t, (const struct driver *),
 	prefetch_batch_limit);
 /* Whether an encoded command must be the first or the last of its batch: bits of enum batch_bound. */
 HOOKS(batch_bounds, unsigned, (struct bytes body),
-	sweep_batch_bounds, feed_batch_bounds, split_point_batch_bounds, records_batch_bounds);
+	sweep_batch_bounds, feed_batch_bounds, split_point_batch_bounds, records_batch_bounds,
+	copy_check_batch_bounds);
 /* True: a job is reading rows for the batch, which is gathered again afterwards. */
 HOOKS(delays_batch, bool, (struct driver *, const struct apply *),
 	feed_pacing_delays, sweep_read_ahead, prefetch_batch);
@@ -147,7 +156,7 @@ HOOKS(parks_waiter, bool, (struct driver *, const struct waiter *, const struct 
 	intents_park);
 /* A command that is not about keys has succeeded. */
 HOOKS(on_shard_command, void, (struct driver *, const struct command *),
-	split_point_reached);
+	split_point_reached, copy_check_applied);
 /* The replica is closing. Refuses the requests that the feature holds. */
 HOOKS(on_waiters_end, void, (struct driver *),
 	intents_end);

@@ -85,6 +85,12 @@ struct driver_owner {
 	/* The engine has turned out to be damaged; `found` says by what. May precede driver_started(). May be NULL. */
 	void (*engine_damaged)(void *arg, struct driver *driver, const char *found);
 	void (*engine_repaired)(void *arg, struct driver *driver); /* The damaged engine is replaced. May be NULL. */
+	/* The copy check (check/copy_check.h). This copy has read, or given up, the slice at the log index `entry`,
+	 * which it opened at `started_ns`. May be NULL. */
+	void (*slice_ended)(void *arg, struct driver *driver, uint64_t entry, uint64_t started_ns);
+	/* This copy differs from the others, and is about to be replaced. It last passed a check at the cluster time
+	 * `clean_us`, or never if that is 0. May be NULL. */
+	void (*condemned)(void *arg, struct driver *driver, uint64_t clean_us);
 	void (*flush_wanted)(void *arg);
 	void (*fatal)(void *arg, struct driver *driver, enum status status, const char *what);
 	void (*watch)(void *arg, uint64_t node, bool watch); /* liveness: a member came or went */
@@ -196,6 +202,9 @@ void driver_raise_versions(struct driver *driver, uint64_t floor);
 /* False while a slow flush would let further chunks of large values pile up in memory. */
 bool driver_takes_chunks(const struct driver *driver);
 void driver_propose_change(struct driver *driver, const struct change *change, uint64_t token, struct node_time time);
+/* Proposes an encoded step of the copy check (wire/copy_check_step.h) to a shard or to meta. */
+void driver_propose_check(
+	struct driver *driver, struct bytes step, uint64_t map_epoch, uint64_t token, struct node_time time);
 /* Readable when all that was acknowledged before now is applied here. Reads of one turn share one round. */
 void driver_read(struct driver *driver, uint64_t token, struct node_time time);
 /* Whether a write may be handed to this replica: it leads, or knows who does and is its clients' origin. */

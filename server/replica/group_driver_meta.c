@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "replication/meta/meta_consent.h"
+#include "wire/copy_check_step.h"
 
 struct meta_memory {
 	struct change_scratch scratch;
@@ -40,6 +41,8 @@ enum status meta_load(struct driver *driver)
 {
 	struct cluster_map *map = driver->options.map;
 	enum status status = memory_of(driver);
+	if (status == STATUS_OK)
+		status = copy_check_load(driver);
 	if (status != STATUS_OK)
 		return status;
 	struct buffer *row = NULL;
@@ -83,6 +86,7 @@ enum status meta_checkpoint(struct driver *driver)
 		if (driver->membership.count > 0)
 			state_put_membership(batch, &driver->membership);
 		state_put_mark(driver, batch);
+		copy_check_store(driver, batch);
 		divergence_put_terms(driver, batch, driver->applied);
 		status = engine_apply(driver->engine, batch, driver->applied, driver->applied_term);
 	}
@@ -155,6 +159,16 @@ static enum status change_apply(struct driver *driver, const struct entry *entry
 	return STATUS_OK;
 }
 
+static enum status check_step_apply(struct driver *driver, const struct entry *entry, struct bytes body)
+{
+	driver->applied = entry->index; /* A slice is opened at the applied index. */
+	const enum status status =
+		copy_check_apply_to_meta(driver, bytes_of((const uint8_t *)body.data + 1, body.size - 1));
+	if (status == STATUS_OK)
+		driver_answer(driver, entry->index, entry->term, &(struct driver_outcome){ .index = entry->index });
+	return status;
+}
+
 static enum status meta_entry(struct driver *driver, const struct entry *entry, struct bytes body)
 {
 	enum status status = STATUS_OK;
@@ -163,6 +177,8 @@ static enum status meta_entry(struct driver *driver, const struct entry *entry, 
 		driver->version_max = entry->version;
 	if (entry->kind == ENTRY_MEMBERSHIP)
 		status = driver_apply_membership(driver, entry, body);
+	else if (entry->kind == ENTRY_COMMAND && entry->size > 0 && *(const uint8_t *)body.data == COPY_CHECK_META_TAG)
+		status = check_step_apply(driver, entry, body);
 	else if (entry->kind == ENTRY_COMMAND && entry->size > 0)
 		status = change_apply(driver, entry, body);
 	driver->applied = entry->index;

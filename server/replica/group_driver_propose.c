@@ -10,6 +10,7 @@
 #include "replication/group/hlc.h"
 #include "server/replica/disk_pressure.h"
 #include "wire/command_keys.h"
+#include "wire/copy_check_step.h"
 
 enum {
 	ROUNDS_UNPACED = 8,	   /* ReadIndex rounds that may start back to back. */
@@ -199,6 +200,25 @@ void driver_propose_change(struct driver *driver, const struct change *change, u
 	change_encode(change, &packer);
 	assert(!packer.overflow);
 	assert(packer.size == body->size);
+	gather(driver, body, 0, token, true);
+}
+
+void driver_propose_check(
+	struct driver *driver, struct bytes step, uint64_t map_epoch, uint64_t token, struct node_time time)
+{
+	if (!driver_is_meta(driver)) {
+		const struct command command = { .kind = COMMAND_COPY_CHECK, .map_epoch = map_epoch, .value = step };
+		driver_propose(driver, &command, 0, token, time);
+		return;
+	}
+	const enum status status = driver_room_for_proposal(driver);
+	struct buffer *body = status == STATUS_OK ? buffer_new(1 + step.size) : NULL;
+	if (!body) {
+		refuse_later(driver, token, status == STATUS_OK ? STATUS_NO_MEMORY : status);
+		return;
+	}
+	body->data[0] = COPY_CHECK_META_TAG;
+	memcpy(body->data + 1, step.data, step.size);
 	gather(driver, body, 0, token, true);
 }
 

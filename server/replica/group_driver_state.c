@@ -17,10 +17,11 @@
  *   marks   "changes"                    for watches, as of the last clean stop (watch/changes.c)
  *   marks   "txn/" ...                   transactions across shards (intents_table.c); feature level 2
  *   marks   "terms"                      the term history (divergence.c); feature level 2
+ *   marks   "check"                      the results of copy checks (check/copy_check.c); feature level 5
  *   marks   "fence/" operation           the FENCE command
  *   sessions client, slot                deduplication records (session_rows.h)
  *
- * A witness has the first five only. */
+ * A witness has the first five only. Copies are compared, so check/slice.c must list a mark that may differ. */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>

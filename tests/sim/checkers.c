@@ -9,6 +9,7 @@
 #include "replication/group/group_internal.h" /* read on every event: group_status would cost more than the run */
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_check.h"
+#include "server/node/check/internal.h"
 #include "server/node/outside.h"
 #include "server/node/subject/job_check.h"
 #include "server/node/health/disk_loss.h"
@@ -277,6 +278,9 @@ void checkers_observe(struct world *world, struct world_node *node)
 	}
 	if (node->node->running && disk_loss_unbounded(node->node) && !node->lost_state && !node->flipped)
 		world_fail(world, "node %u reports a loss of state that did not happen", node->slot);
+	if (!world->copies_differ &&
+		(engine_model_condemnations() != 0 || copy_checks_state(node->node)->results[COPIES_NO_MAJORITY] != 0))
+		world_fail(world, "the copy check has found copies that differ");
 	keys_observe(world, node);
 	ledgers_observe(world, world->checkers->ledgers, node);
 	if (world->checkers->observed % CHECK_EVERY == 0)

@@ -250,8 +250,16 @@ enum status engine_scrub_next(struct engine *engine, struct engine_scrub *cursor
 	return engine->damaged ? STATUS_CORRUPT : STATUS_OK;
 }
 
+uint64_t engine_condemnations;
+
+uint64_t engine_model_condemnations(void)
+{
+	return engine_condemnations;
+}
+
 void engine_condemn(struct engine *engine)
 {
+	engine_condemnations++;
 	engine->damaged = engine->condemned = true;
 }
 

@@ -256,6 +256,7 @@ bool engine_meets_damage(struct engine *engine)
 
 void engine_model_reset(void)
 {
+	engine_condemnations = 0;
 	engine_model_chunk_size(0);
 	if (shelves.next == NULL)
 		return;

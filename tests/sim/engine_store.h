@@ -64,6 +64,8 @@ struct engine_batch {
 	size_t reported; /* Operations that engine_model_new_writes() has passed. */
 };
 
+extern uint64_t engine_condemnations;
+
 struct shelf *shelf_of(const char *dir);
 struct stored *stored_find(const struct shelf *shelf, uint64_t id);
 struct stored *stored_add(struct shelf *shelf, uint64_t id);

@@ -10,12 +10,12 @@
 static const struct stories *const themes[] = { &stories_faults, &stories_witness, &stories_moves, &stories_leads,
 	&stories_latency, &stories_drains, &stories_ack, &stories_bindings, &stories_batches, &stories_ranges,
 	&stories_erasure, &stories_lives, &stories_txns, &stories_authorities, &stories_watches, &stories_outside,
-	&stories_gone, &stories_autopilot, &stories_accidents, &stories_lost_quorum, &stories_snapshots, &stories_split,
-	&stories_online, &stories_pause, &stories_receipts, &stories_records, &stories_backups, &stories_backup_intents,
-	&stories_subjects, &stories_subject_requests, &stories_subject_outsiders, &stories_lost_subjects,
-	&stories_reconcile, &stories_signed, &stories_restore_fence, &stories_disk_space, &stories_feeds,
-	&stories_locking, &stories_central, &stories_directory_outage, &stories_move_room, &stories_churn,
-	&stories_restore_homes, &stories_counters, &stories_succession };
+	&stories_gone, &stories_autopilot, &stories_accidents, &stories_copy_check, &stories_lost_quorum,
+	&stories_snapshots, &stories_split, &stories_online, &stories_pause, &stories_receipts, &stories_records,
+	&stories_backups, &stories_backup_intents, &stories_subjects, &stories_subject_requests,
+	&stories_subject_outsiders, &stories_lost_subjects, &stories_reconcile, &stories_signed, &stories_restore_fence,
+	&stories_disk_space, &stories_feeds, &stories_locking, &stories_central, &stories_directory_outage,
+	&stories_move_room, &stories_churn, &stories_restore_homes, &stories_counters, &stories_succession };
 
 const struct scenario *scenario_at(unsigned index)
 {

@@ -40,6 +40,7 @@ extern const struct stories stories_watches;
 extern const struct stories stories_outside;
 extern const struct stories stories_gone;
 extern const struct stories stories_accidents;
+extern const struct stories stories_copy_check;
 extern const struct stories stories_lost_quorum;
 extern const struct stories stories_lost_subjects;
 extern const struct stories stories_reconcile;

@@ -755,7 +755,10 @@ void node_start(struct world *world, unsigned slot)
 		.heartbeat_us = world->knobs.heartbeat_us,
 		.drift_ppm = world->knobs.drift_ppm,
 		.autopilot = world->knobs.autopilot,
-		.settings = { .slow_us = 1000, .slow_factor = 1 },
+		.settings = { .slow_us = 1000,
+			.slow_factor = 1,
+			.check_interval_us = world->knobs.check_interval_us,
+			.check_slice_size = world->knobs.check_slice_size },
 		.join = slot != 0 || node->former_count > 0,
 		.meta_voters_only = world->knobs.outside,
 		.accept_data_loss = node->accept_data_loss,
@@ -1043,6 +1046,8 @@ void world_knobs_from_seed(struct world *world)
 	knobs->clock_steps = prng_below(&prng, 2) == 0 && !knobs->clock_jumps;
 	/* A region that local_in names cannot be removed. */
 	knobs->local_in = prng_below(&prng, 2) == 0 && !knobs->drains;
+	knobs->check_interval_us = prng_below(&prng, 2) == 0 ? (8 + prng_below(&prng, 24)) * 1000000 : 0;
+	knobs->check_slice_size = UINT32_C(4096) << prng_below(&prng, 8);
 	if (!knobs->crashes && !knobs->power_cuts && !knobs->partitions && !knobs->pauses)
 		knobs->crashes = true;
 }

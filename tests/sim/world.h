@@ -67,6 +67,8 @@ struct world_knobs {
 	uint32_t session_clients; /* If not 0, the size of deduplication tables, and clients are short-lived (churn.h).
 				   */
 	bool unruly_clients;	  /* With that, some writes arrive very late, and some clients' clocks are wrong. */
+	uint64_t check_interval_us; /* Of the background check of copies; 0: off. */
+	uint32_t check_slice_size;  /* Bytes. */
 	/* fault classes in force in this run */
 	bool init_interrupted; /* The first `cluster init` fails, and is repeated. */
 	bool crashes, power_cuts, all_power_cut, partitions, one_way, pauses, clock_jumps, disk_slow, disk_full, moves,
@@ -178,6 +180,7 @@ struct world {
 	unsigned congested;	       /* messages take so many times longer; 0: as ever */
 	bool verbose, healing, ruined; /* ruined: a region is lost for good; no more faults */
 	bool forging;		       /* A node is compromised, so the others may reject maps. */
+	bool copies_differ;	       /* A scenario has edited a copy, so a check may find a difference. */
 	struct checkers *checkers;
 	struct load *load_state;
 	struct sim_backups *backups; /* NULL without knobs.backups. */

@@ -1,5 +1,6 @@
 /* server/node_status.c: what a node says of itself: its replicas, how far the others are, its residency counters. JSON,
  * for administrators and clients (domctl), and for other nodes, whose API shows the whole cluster. Never a key. */
+#include "server/node/check/check.h"
 #include "server/node/node_internal.h"
 #include "server/node/telemetry/slow.h"
 #include "server/node/verbs.h"
@@ -159,6 +160,7 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 	if (status.role == GROUP_LEADER) {
 		status_copies(node, hosted, json);
 		status_locks(node, hosted, json);
+		copy_check_json(node, hosted, json);
 		if (status.degraded)
 			json_write_bool(json, "degraded", true);
 		if (driver_is_suspended(hosted->driver))

@@ -9,6 +9,7 @@
 #include <assert.h>
 
 #include "server/replica/backup/archive_log.h"
+#include "server/replica/check/copy_check.h"
 #include "server/replica/erasure/internal.h"
 #include "server/replica/expiry/expire.h"
 #include "server/replica/feature.h"
@@ -115,6 +116,7 @@ static void job_begin(struct driver *driver)
 		return;
 	}
 	driver_options(driver)->snapshots.totals->compactions++;
+	copy_check_yield(driver);
 	driver_job_start(&replica_erasure(driver)->job, driver, &compact_type, driver);
 }
 

@@ -1,0 +1,132 @@
+/* See verdict.h. */
+#include "replication/check/verdict.h"
+
+#include <assert.h>
+
+#include "policy/quorum.h"
+
+/* Gives equal copies equal numbers, from 1 in the order of the members. */
+static uint8_t variant_of(const struct copy_report *report, const struct copy_report *variants[], uint8_t *count)
+{
+	for (uint8_t i = 0; i < *count; i++)
+		if (variants[i]->digest == report->digest && variants[i]->rows == report->rows)
+			return i + 1;
+	variants[*count] = report;
+	return ++*count;
+}
+
+/* A copy is replaced only if more than half of the copies agree against it. A voter that was not read counts towards
+ * the total. A learner that was not read does not, since it may still be empty. */
+void copy_check_compare(
+	const struct membership *members, const struct copy_report reports[], struct copy_check_result *result)
+{
+	const struct copy_report *variants[REPLICAS_MAX];
+	unsigned votes[1 + REPLICAS_MAX] = { 0 }, total = 0;
+	uint8_t variant_count = 0, majority = 0;
+
+	result->count = 0;
+	for (unsigned i = 0; i < members->count; i++) {
+		const struct member *member = &members->at[i];
+
+		if (member_is_witness(member))
+			continue;
+		struct copy_result *copy = &result->copies[result->count++];
+
+		*copy = (struct copy_result){ .node = member->node,
+			.replica = member->replica,
+			.rows = reports[i].rows,
+			.state = reports[i].state == SLICE_DAMAGED ? COPY_DAMAGED : COPY_ABSENT };
+		if (reports[i].state == SLICE_LAST) {
+			assert(reports[i].replica == member->replica);
+			copy->variant = variant_of(&reports[i], variants, &variant_count);
+			votes[copy->variant]++;
+		}
+		total += copy->variant != 0 || membership_is_voter(members, member->replica);
+	}
+	for (uint8_t variant = 1; variant <= variant_count; variant++)
+		if (2 * votes[variant] > total)
+			majority = variant;
+	for (struct copy_result *copy = result->copies; copy < result->copies + result->count; copy++)
+		if (copy->variant != 0)
+			copy->state = majority == 0		  ? COPY_UNDECIDED
+				      : copy->variant == majority ? COPY_AGREES
+								  : COPY_DIFFERS;
+}
+
+const struct copy_result *copy_check_find(const struct copy_check_result *result, uint64_t replica)
+{
+	for (unsigned i = 0; i < result->count; i++)
+		if (result->copies[i].replica == replica)
+			return &result->copies[i];
+	return NULL;
+}
+
+/* A member that was not compared is replaced too, or it could lead and spread the rows that the operator rejected. */
+bool copy_check_choose(const struct membership *members, const struct copy_check_result *undecided, uint64_t node,
+	struct copy_check_result *choice)
+{
+	uint8_t kept = 0;
+
+	*choice = (struct copy_check_result){ .index = undecided->index, .began_us = undecided->began_us };
+	for (const struct member *member = members->at; member < members->at + members->count; member++) {
+		const struct copy_result *known = copy_check_find(undecided, member->replica);
+
+		if (member_is_witness(member))
+			continue;
+		choice->copies[choice->count++] =
+			known != NULL ? *known
+				      : (struct copy_result){ .node = member->node, .replica = member->replica };
+		if (known != NULL && member->node == node)
+			kept = known->variant;
+	}
+	for (struct copy_result *copy = choice->copies; copy < choice->copies + choice->count; copy++)
+		copy->state = copy->variant == kept ? COPY_AGREES : COPY_DIFFERS;
+	return kept != 0;
+}
+
+bool copy_check_record(struct copy_check_history *history, const struct copy_check_step *step)
+{
+	const struct copy_check_result *result = &step->result;
+	bool has_majority = false, read_all = true;
+
+	assert(step->kind == COPY_CHECK_END || step->kind == COPY_CHECK_CHOOSE);
+	if (step->kind == COPY_CHECK_END ? result->index <= history->latest.index
+					 : result->index != history->undecided.index)
+		return false;
+	for (const struct copy_result *copy = result->copies; copy < result->copies + result->count; copy++) {
+		has_majority |= copy->state == COPY_AGREES;
+		read_all &= copy->variant != 0;
+	}
+	const uint64_t index = result->index > history->latest.index ? result->index : history->latest.index;
+
+	history->latest = *result;
+	history->latest.index = index; /* A choice may concern an older check than the latest. */
+	if (has_majority)
+		history->undecided = (struct copy_check_result){ 0 };
+	else if (copy_check_verdict(result) == COPIES_NO_MAJORITY)
+		history->undecided = *result;
+	if (has_majority && read_all)
+		history->checked_us = result->began_us;
+	return true;
+}
+
+/* Starting after half of the interval leaves the other half for a slow check, and for a copy that is down. */
+bool copy_check_due(const struct copy_check_history *history, uint64_t now_us, uint64_t interval_us)
+{
+	const uint64_t began_us = history->latest.began_us;
+	const bool clean = copy_check_verdict(&history->latest) == COPIES_CLEAN;
+	const uint64_t pause_us = clean ? interval_us / 2 : copy_check_retry_us(interval_us);
+
+	assert(interval_us != 0);
+	if (began_us > now_us) /* By more than a little: the clock was wrong then, and must not postpone this check. */
+		return began_us - now_us >= copy_check_retry_us(interval_us);
+	return history->latest.index == 0 || now_us - began_us >= pause_us;
+}
+
+bool copy_check_overdue(const struct copy_check_history *history, uint64_t now_us, uint64_t interval_us)
+{
+	const uint64_t since_us = history->checked_us != 0 ? history->checked_us : history->first_us;
+
+	assert(interval_us != 0);
+	return since_us != 0 && now_us > since_us && now_us - since_us > interval_us;
+}
