@@ -19,10 +19,26 @@ struct identity_lock {
 	struct disk_lock *lock;
 };
 
+/* Also syncs the name of a directory that exists, since its creator may not have. That may fail, because the parent of
+ * a mount point can be on any kind of file system. */
+static enum status make_data_dir(const char *dir)
+{
+	char parent[DISK_PATH_MAX];
+	enum disk_kind kind;
+	const bool is_new = disk_kind(dir, &kind) == STATUS_NOT_FOUND;
+	enum status status = small_file_path(dir, "..", parent);
+	if (status == STATUS_OK)
+		status = disk_make_dir(dir);
+	if (status != STATUS_OK)
+		return status;
+	status = disk_sync_dir(parent);
+	return is_new && status != STATUS_DENIED ? status : STATUS_OK;
+}
+
 enum status identity_lock(const char *dir, struct identity_lock **lock)
 {
 	*lock = NULL;
-	enum status status = disk_make_dir(dir);
+	enum status status = make_data_dir(dir);
 	if (status != STATUS_OK)
 		return status;
 	struct identity_lock *held = malloc(sizeof(*held));

@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "tools/cli/command.h"
 #include "tools/cli/errors.h"
@@ -34,6 +35,9 @@ int main(int argc, char **argv, char **environment)
 				strerror(errno));
 		else if (code == EXIT_OK)
 			code = EXIT_CLOSED;
+	} else if (code == EXIT_OK && ferror(stdout) && lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0) { /* Not a pipe. */
+		code = fail(
+			&invocation, "DOM-D003", "cannot write to standard output", NULL, "a part of it is missing");
 	}
 	return code;
 }

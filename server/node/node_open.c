@@ -13,6 +13,7 @@
 #include "replication/group/hlc.h"
 #include "server/node/map_gate.h"
 #include "server/node/outside.h"
+#include "storage/disk.h"
 #include "storage/engine/engine_checkpoint.h"
 #include "storage/engine/engine_encryption.h"
 #include "storage/engine/engine_writer.h"
@@ -342,6 +343,8 @@ enum status node_begin(struct node *node, const char **why)
 		*why = recovery.refusal;
 		return recovery.status;
 	}
+	if (status == STATUS_OK)
+		status = disk_sync_dir(node->data); /* The journal's directory may be new. */
 	if (status != STATUS_OK) {
 		*why = status == STATUS_CONFLICT ? "the journal belongs to another node or cluster"
 						 : "the journal could not be opened";

@@ -69,7 +69,7 @@ enum status backup_store_list(struct backup_store *store, const char *prefix, ba
 /* The same for the names that sort after `after`, which may be empty. The others cost no requests. */
 enum status backup_store_list_after(struct backup_store *store, const char *prefix, const char *after,
 	backup_entry_fn *visit, void *arg, struct backup_error *error) MUST;
-/* Also OK if there is no such object. */
+/* Also OK if there is no such object. The removal is durable on return. */
 enum status backup_store_remove(struct backup_store *store, const char *name, struct backup_error *error) MUST;
 /* Removes any number of objects, in no particular order and with few requests. After a failure any of them may remain.
  */

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "base/random.h"
 #include "storage/backup/names.h"
 
@@ -200,7 +201,8 @@ static int sync_ancestors(const struct backup_store *store, struct path path)
 
 static enum status file_put(struct backup_store *store, const char *name, struct bytes data, struct backup_error *error)
 {
-	enum status status = strcmp(name, BACKUP_IDENTITY_NAME) == 0 ? STATUS_OK : check_mounted(store, error);
+	const bool is_identity = strcmp(name, BACKUP_IDENTITY_NAME) == 0;
+	enum status status = is_identity ? STATUS_OK : check_mounted(store, error);
 	uint64_t unique[2];
 	char upload_name[64];
 
@@ -210,8 +212,10 @@ static enum status file_put(struct backup_store *store, const char *name, struct
 		return backup_fail(error, STATUS_IO, "cannot get random bytes from the kernel");
 	snprintf(upload_name, sizeof(upload_name), UPLOADS "%016" PRIx64 "%016" PRIx64, unique[0], unique[1]);
 	struct path upload = path_of(store, upload_name), path = path_of(store, name);
-	int number = write_upload(store, &upload, data);
+	int number = is_identity ? durable_make_directory(((const struct file_store *)store)->root, 0770) : 0;
 
+	if (number == 0)
+		number = write_upload(store, &upload, data);
 	if (number == 0)
 		number = move_into_place(&upload, &path);
 	if (number == 0)
@@ -326,26 +330,62 @@ static enum status file_list(struct backup_store *store, const char *prefix, con
 	return status != STATUS_OK ? status : walk_directory(&(struct walk){ store, after, visit, arg, error }, prefix);
 }
 
-static enum status file_remove(struct backup_store *store, const char *name, struct backup_error *error)
+/* Syncs the nearest directory above `path` that still exists. */
+static int sync_removal(const struct backup_store *store, struct path path)
 {
-	struct path path = path_of(store, name);
+	const size_t root_size = strlen(((const struct file_store *)store)->root);
+	int number = ENOENT;
 
-	if (unlink(path.text) != 0)
-		return errno == ENOENT ? check_mounted(store, error) : fail(error, errno, "remove", &path);
-	/* A manifest must not come back after a power cut, when its objects are gone. */
-	if (bytes_starts_with(bytes_text(name), bytes_text(BACKUP_MANIFESTS_PREFIX))) {
-		int number = sync_parent(&path);
+	for (; number == ENOENT && strlen(path.text) > root_size + 1; path = parent_of(&path))
+		number = sync_parent(&path);
+	return number == ENOENT ? 0 : number;
+}
 
-		return number == 0 ? STATUS_OK : fail(error, number, "remove", &path);
+static void remove_empty_parents(const char *name, struct path path)
+{
+	for (const char *slash = strchr(name, '/'); slash; slash = strchr(slash + 1, '/')) {
+		path = parent_of(&path);
+		if (rmdir(path.text) != 0)
+			break;
 	}
-	if (bytes_starts_with(bytes_text(name), bytes_text(BACKUP_DATA_PREFIX))) {
-		for (const char *slash = strchr(name, '/'); slash; slash = strchr(slash + 1, '/')) {
-			path = parent_of(&path);
-			if (rmdir(path.text) != 0)
-				break;
-		}
+}
+
+static bool share_directory(const char *a, const char *b)
+{
+	const char *slash = strrchr(a, '/');
+	const size_t size = slash == NULL ? 0 : (size_t)(slash + 1 - a);
+
+	return strncmp(a, b, size) == 0 && strchr(b + size, '/') == NULL;
+}
+
+/* No object may come back after a power cut: a manifest would lack its data, and data may hold erased keys. An object
+ * that is missing needs the sync too, since the attempt that removed it may have failed there. */
+static enum status file_remove_many(
+	struct backup_store *store, const char *const *names, size_t count, struct backup_error *error)
+{
+	for (size_t i = 0; i < count; i++) {
+		const struct path path = path_of(store, names[i]);
+		int number = unlink(path.text) == 0 ? 0 : errno;
+		const enum status status = number == ENOENT ? check_mounted(store, error) : STATUS_OK;
+
+		if (status != STATUS_OK)
+			return status;
+		if (number == 0 && bytes_starts_with(bytes_text(names[i]), bytes_text(BACKUP_DATA_PREFIX)))
+			remove_empty_parents(names[i], path);
+		if (number == 0 || number == ENOENT)
+			number = i + 1 < count && share_directory(names[i], names[i + 1]) ? 0
+											  : sync_removal(store, path);
+		if (number != 0)
+			return fail(error, number, "remove", &path);
+		if (i + 1 < count && store->cancelled)
+			return backup_fail(error, STATUS_CANCELLED, "the removal was cancelled");
 	}
 	return STATUS_OK;
+}
+
+static enum status file_remove(struct backup_store *store, const char *name, struct backup_error *error)
+{
+	return file_remove_many(store, &name, 1, error);
 }
 
 struct cleaning {
@@ -373,7 +413,7 @@ static void file_close(struct backup_store *store)
 struct backup_store *backup_file_open(const char *root)
 {
 	static const struct backup_store_ops ops = { file_put, file_get, file_list, file_remove, file_clean, file_close,
-		NULL };
+		file_remove_many };
 	struct file_store *opened = calloc(1, sizeof(*opened));
 
 	if (!opened)

@@ -2,8 +2,13 @@
 #include "tools/admin/tar.h"
 
 #include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <unistd.h>
 #include <zlib.h>
+
+#include "base/durable.h"
 
 enum { BLOCK_SIZE = 512 };
 
@@ -29,8 +34,21 @@ static void put(struct tar *tar, const void *data, size_t size)
 
 bool tar_open(struct tar *tar, const char *path, uint64_t at_s)
 {
-	*tar = (struct tar){ .out = gzopen(path, "wbe"), .at_s = at_s };
-	return tar->out != NULL;
+	*tar = (struct tar){ .file = fopen(path, "we"), .path = path, .at_s = at_s };
+	if (tar->file == NULL)
+		return false;
+	const int copy = fcntl(fileno(tar->file), F_DUPFD_CLOEXEC, 0); /* zlib closes its descriptor. */
+
+	tar->out = copy < 0 ? NULL : gzdopen(copy, "wb");
+	if (tar->out != NULL)
+		return true;
+	const int error = errno;
+
+	if (copy >= 0)
+		(void)close(copy);
+	(void)fclose(tar->file);
+	errno = error;
+	return false;
 }
 
 void tar_add(struct tar *tar, const char *name, struct bytes bytes)
@@ -61,5 +79,6 @@ bool tar_close(struct tar *tar)
 	static const char end[2 * BLOCK_SIZE];
 
 	put(tar, end, sizeof(end));
-	return gzclose(tar->out) == Z_OK && !tar->failed;
+	tar->failed |= gzclose(tar->out) != Z_OK;
+	return durable_close(tar->file, tar->path) == 0 && !tar->failed;
 }

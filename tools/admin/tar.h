@@ -4,12 +4,15 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include "base/bytes.h"
 
 struct tar {
-	void *out;     /* gzFile */
-	uint64_t at_s; /* that its files were made, since 1970 */
+	FILE *file;
+	const char *path; /* Borrowed. */
+	void *out;	  /* gzFile */
+	uint64_t at_s;	  /* that its files were made, since 1970 */
 	bool failed;
 };
 bool tar_open(struct tar *tar, const char *path, uint64_t at_s);     /* false: errno says why */

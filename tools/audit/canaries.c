@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "base/random.h"
 #include "policy/map/reach.h"
 #include "tools/cli/errors.h"
@@ -481,14 +482,18 @@ int canaries_store(const struct canaries *canaries, const char *path)
 	}
 	set(list, "items", items);
 	written = file != NULL && json_dumpf(list, file, JSON_INDENT(1)) == 0 && fputc('\n', file) != EOF;
-	written = file != NULL && fclose(file) == 0 && written;
+	const int error = file != NULL ? durable_close(file, path) : errno;
+
+	written = written && error == 0;
+	if (fd >= 0 && !written)
+		unlink(path);
 	if (file == NULL && fd >= 0)
 		close(fd);
 	json_decref(list);
 	if (written)
 		return EXIT_OK;
 	return fail(invocation, "DOM-D003", "cannot save the canary list",
-		"pass --keep a writable path that does not exist yet", "%s: %s", path, strerror(errno));
+		"pass --keep a writable path that does not exist yet", "%s: %s", path, strerror(error));
 }
 
 static bool load_item(struct canaries *canaries, const json_t *item, struct canary *canary)

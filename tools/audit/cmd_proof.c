@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "policy/access/ledger_access.h"
 #include "policy/ledger/backup.h"
 #include "policy/ledger/encryption.h"
@@ -116,7 +117,7 @@ static int write_proof(const struct invocation *invocation, json_t *proof)
 	FILE *file = path == NULL ? stdout : fopen(path, "we");
 	bool written = file != NULL && json_dumpf(proof, file, JSON_COMPACT) == 0 && fputc('\n', file) != EOF;
 
-	if (file != NULL && path != NULL && fclose(file) != 0)
+	if (file != NULL && (path == NULL ? durable_flush(file, DURABLE_STDOUT) : durable_close(file, path)) != 0)
 		written = false;
 	if (written)
 		return EXIT_OK;

@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/clock.h"
+#include "base/durable.h"
 #include "base/units.h"
 #include "tools/audit/archive.h"
 #include "tools/audit/cmd_audit.h"
@@ -313,8 +314,7 @@ static bool write_page(const char *path, const struct auditing *auditing, const 
 	for (const struct auditing *each = auditing; each != NULL; each = each->next)
 		page_nodes(out, each);
 	json_decref(now);
-	bool written = !ferror(out);
-	return fclose(out) == 0 && written;
+	return durable_close(out, path) == 0;
 }
 
 int run_report_residency(const struct invocation *invocation)

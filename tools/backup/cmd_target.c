@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/backup_key.h"
+#include "base/durable.h"
 #include "base/time_units.h"
 #include "base/units.h"
 #include "client/view/backup.h"
@@ -201,35 +202,41 @@ int run_backup_target(const struct invocation *invocation)
 		"`backup target` has no '%s'", invocation->arguments[0]);
 }
 
-static bool write_key(int fd)
+/* Returns 0 or an errno value. The stream is unbuffered, so that it keeps no copy of the key. */
+static int write_key(FILE *file)
 {
 	uint8_t key[BACKUP_KEY_SIZE];
 	char line[2 * BACKUP_KEY_SIZE + 2];
 
 	if (getrandom(key, sizeof(key), 0) != (ssize_t)sizeof(key))
-		return false;
+		return errno;
 	size_t size = hex_encode(line, sizeof(line), bytes_of(key, sizeof(key)));
 
 	line[size++] = '\n';
-	const bool written = write(fd, line, size) == (ssize_t)size && fsync(fd) == 0;
+	const int error = setvbuf(file, NULL, _IONBF, 0) == 0 && fwrite(line, 1, size, file) == size ? 0 : errno;
 
 	backup_wipe(key, sizeof(key));
 	backup_wipe(line, sizeof(line));
-	return written;
+	return error;
 }
 
 int run_backup_keygen(const struct invocation *invocation)
 {
 	const char *path = invocation->arguments[0];
 	const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	const bool written = fd >= 0 && write_key(fd);
-	const int error = errno;
+	FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
+	int error = file == NULL ? errno : write_key(file);
 
-	if (fd >= 0)
+	if (file != NULL) {
+		const int closed = durable_close(file, path);
+
+		error = error != 0 ? error : closed;
+	} else if (fd >= 0) {
 		close(fd);
-	if (fd >= 0 && !written)
+	}
+	if (fd >= 0 && error != 0)
 		unlink(path);
-	if (!written)
+	if (error != 0)
 		return fail(invocation, "DOM-D003", "the key was not written",
 			"name a new file in a writable directory; an existing key is never overwritten", "%s: %s", path,
 			strerror(error));

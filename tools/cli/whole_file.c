@@ -1,14 +1,13 @@
 /* See tools/cli/whole_file.h. */
 #include "tools/cli/whole_file.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "base/durable.h"
 
 static char final_path[PATH_MAX], partial_path[PATH_MAX + 32]; /* partial_path is empty if there is no such file. */
 
@@ -56,30 +55,14 @@ FILE *whole_file_open(const char *path)
 	return file;
 }
 
-/* Some file systems cannot sync a directory, and the file is whole either way. */
-static void sync_directory(void)
-{
-	const int fd = open(dirname(final_path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-	if (fd < 0)
-		return;
-	(void)fsync(fd);
-	(void)close(fd);
-}
-
 int whole_file_commit(FILE *file)
 {
-	const int named_later = partial_path[0] != '\0';
-	int error = fflush(file) != 0 || (named_later && fsync(fileno(file)) != 0) ? errno : 0;
+	int error = durable_close(file, NULL);
 
-	if (fclose(file) != 0 && error == 0)
-		error = errno;
-	if (error == 0 && named_later && rename(partial_path, final_path) != 0)
-		error = errno;
+	if (error == 0 && partial_path[0] != '\0')
+		error = durable_rename(partial_path, final_path);
 	if (error != 0)
 		remove_partial();
-	else if (named_later)
-		sync_directory();
 	partial_path[0] = '\0';
 	return error;
 }

@@ -11,11 +11,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "base/random.h"
 #include "config/yaml_write.h"
 #include "tools/pki/provision.h"
 
-enum { DEPTH_MAX = 16, SEARCH_CHUNK = 1 << 20, KEY_SIZE = 32 };
+enum { DEPTH_MAX = 16, SEARCH_CHUNK = 1 << 20 };
 
 static int trouble(const struct demo *demo, const char *path)
 {
@@ -61,7 +62,8 @@ int demo_make_root(struct demo *demo)
 		text_add(&dir, demo->root);
 		text_add(&dir, "/");
 		text_add(&dir, node->name);
-		if (mkdir(node->dir, 0700) != 0 && errno != EEXIST)
+		errno = durable_make_directory(node->dir, 0700);
+		if (errno != 0)
 			return trouble(demo, node->dir);
 	}
 	return EXIT_OK;
@@ -120,26 +122,16 @@ static bool has_key(const struct demo_node *node, char path[PKI_PATH_MAX])
 /* The key is durable before a node can encrypt with it. */
 int demo_make_key(const struct demo *demo, const struct demo_node *node)
 {
-	char path[PKI_PATH_MAX], text[2 * KEY_SIZE + 1];
-	uint8_t key[KEY_SIZE];
+	char path[PKI_PATH_MAX], reason[2 * PKI_PATH_MAX];
+	struct text why;
+	bool created;
 
-	if (has_key(node, path) || !flag_given(demo->invocation, "encrypt"))
+	if (!has_key(node, path) && !flag_given(demo->invocation, "encrypt"))
 		return EXIT_OK;
-	if (random_bytes(key, sizeof(key)) != STATUS_OK)
-		return trouble(demo, path);
-	hex_encode(text, sizeof(text), bytes_of(key, sizeof(key)));
-	const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	const int dir = open(node->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	const bool written = fd >= 0 && dir >= 0 && dprintf(fd, "%s\n", text) > 0 && fsync(fd) == 0 && fsync(dir) == 0;
-	const int code = written ? EXIT_OK : trouble(demo, path);
-
-	if (fd >= 0 && !written)
-		unlink(path);
-	if (fd >= 0)
-		close(fd);
-	if (dir >= 0)
-		close(dir);
-	return code;
+	text_init(&why, reason, sizeof(reason));
+	if (provision_secret(node->dir, strrchr(path, '/') + 1, &created, &why))
+		return EXIT_OK;
+	return fail(demo->invocation, "DOM-D003", "cannot write the node's encryption key", NULL, "%s", reason);
 }
 
 /* A directory that was once started with --encrypt stays encrypted. */
@@ -190,9 +182,10 @@ int demo_write_configuration(const struct demo *demo, const struct demo_node *no
 		fprintf(file, "redis: { listen: \"%s\", databases: { 0: \"\" } }\n", demo->redis[node->region]);
 	if (demo->node_count > 3)
 		fprintf(file, "cache: 32MiB\njournal: { segment: 16MiB }\n");
-	if (fclose(file) != 0 || rename(temporary, path) != 0)
-		return trouble(demo, path);
-	return EXIT_OK;
+	errno = durable_close(file, NULL);
+	if (errno == 0)
+		errno = durable_rename(temporary, path);
+	return errno == 0 ? EXIT_OK : trouble(demo, path);
 }
 
 /* Whoever shows it reaches keys by HTTP, as a client of the node's region. */
@@ -213,7 +206,8 @@ int demo_make_token(struct demo *demo)
 		hex_encode(demo->http_token, sizeof(demo->http_token), bytes_of(random, sizeof(random))) == 0 ||
 		dprintf(fd, "%s\n", demo->http_token) < 0 || close(fd) != 0)
 		return trouble(demo, path);
-	return EXIT_OK;
+	errno = durable_adopt(path);
+	return errno == 0 ? EXIT_OK : trouble(demo, path);
 }
 
 int demo_write_listening(const struct demo *demo, const char *path)

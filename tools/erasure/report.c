@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/receipt_view.h"
 
@@ -57,13 +58,9 @@ static int write_receipt(const struct invocation *invocation, dom_bytes receipt)
 	FILE *file = fopen(path, "we");
 	if (file == NULL)
 		return cannot_write(invocation, path, errno);
-	/* A pipe or a terminal cannot be synced. */
-	const bool written = fwrite(receipt.data, 1, receipt.size, file) == receipt.size && fflush(file) == 0 &&
-			     (fsync(fileno(file)) == 0 || errno == EINVAL);
-	const int error = errno;
-	if (fclose(file) != 0)
-		return cannot_write(invocation, path, errno);
-	return written ? EXIT_OK : cannot_write(invocation, path, error);
+	const int unwritten = fwrite(receipt.data, 1, receipt.size, file) == receipt.size ? 0 : errno;
+	const int error = durable_close(file, path);
+	return error == 0 ? EXIT_OK : cannot_write(invocation, path, unwritten != 0 ? unwritten : error);
 }
 
 int erase_report(const struct invocation *invocation, dom_call *call)

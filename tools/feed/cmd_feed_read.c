@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "client/view/feed.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
@@ -23,10 +24,13 @@ struct reading {
 	/* Unlike stdio, this writes only whole lines, so a kill does not leave half of one in the buffer. */
 	char lines[PIPE_BUF];
 	size_t used;
+	size_t batch_size; /* Bytes written of the current batch. */
+	bool name_synced;
 };
 
-static bool write_out(const char *data, size_t size)
+static bool write_out(struct reading *reading, const char *data, size_t size)
 {
+	reading->batch_size += size;
 	for (size_t done = 0; done < size;) {
 		const ssize_t written = write(STDOUT_FILENO, data + done, size - done);
 
@@ -42,7 +46,7 @@ static bool flush_lines(struct reading *reading)
 	const size_t used = reading->used;
 
 	reading->used = 0;
-	return write_out(reading->lines, used);
+	return write_out(reading, reading->lines, used);
 }
 
 /* Takes over the item. */
@@ -58,13 +62,25 @@ static bool add_line(struct reading *reading, json_t *item)
 
 	line[size - 1] = '\n';
 	if (size > sizeof(reading->lines)) {
-		written = written && write_out(line, size);
+		written = written && write_out(reading, line, size);
 	} else {
 		memcpy(reading->lines + reading->used, line, size);
 		reading->used += size;
 	}
 	free(line);
 	return written;
+}
+
+/* A failed sync leaves lines that can be read but may not be on the disk, and later batches must not follow those. */
+static bool sync_batch(struct reading *reading, off_t begin)
+{
+	const int error = durable_flush(stdout, reading->name_synced ? NULL : DURABLE_STDOUT);
+
+	reading->name_synced = error == 0;
+	if (error != 0)
+		torn_line_undo(reading->output, begin, reading->batch_size);
+	errno = error;
+	return error == 0;
 }
 
 static bool print_batch(struct reading *reading, const dom_call *call)
@@ -74,6 +90,9 @@ static bool print_batch(struct reading *reading, const dom_call *call)
 
 	if (!torn_line_repair(reading->output))
 		return false;
+	const off_t begin = reading->output < 0 ? 0 : lseek(reading->output, 0, SEEK_END);
+
+	reading->batch_size = 0;
 	for (size_t i = 0; i < dom_call_rows(call); i++) {
 		const dom_bytes subject = dom_call_subject(call, i);
 		const struct view_feed_event event = { change_of_row(call, i), dom_event_name(dom_call_event(call, i)),
@@ -83,7 +102,7 @@ static bool print_batch(struct reading *reading, const dom_call *call)
 		if (!add_line(reading, view_feed_event(&event, key, value)))
 			return false;
 	}
-	return flush_lines(reading) && (fdatasync(STDOUT_FILENO) == 0 || errno == EINVAL); /* EINVAL: not a file. */
+	return flush_lines(reading) && sync_batch(reading, begin);
 }
 
 static int fail_feed(const struct reading *reading, const dom_call *call, const char *what)

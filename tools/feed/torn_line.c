@@ -17,8 +17,13 @@ int torn_line_open(void)
 		return -1;
 	const int file = open("/proc/self/fd/1", O_RDONLY | O_CLOEXEC);
 
-	if (file >= 0)
-		(void)flock(file, LOCK_SH | LOCK_NB);
+	if (file < 0)
+		return -1;
+	(void)flock(file, LOCK_SH | LOCK_NB);
+	/* After an earlier run's failed write, the page cache may show lines that the disk lacks. If the disk still
+	 * fails, so does the sync of the first batch. */
+	(void)fdatasync(file);
+	(void)posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED);
 	return file;
 }
 
@@ -65,4 +70,14 @@ bool torn_line_repair(int file)
 		whole = write(STDOUT_FILENO, "\n", 1) == 1;
 	(void)flock(file, LOCK_SH | LOCK_NB);
 	return whole;
+}
+
+void torn_line_undo(int file, off_t begin, size_t size)
+{
+	if (file < 0)
+		return;
+	if (flock(file, LOCK_EX | LOCK_NB) == 0 && begin >= 0 && lseek(file, 0, SEEK_END) == begin + (off_t)size &&
+		ftruncate(STDOUT_FILENO, begin) == 0)
+		(void)lseek(STDOUT_FILENO, begin, SEEK_SET);
+	(void)flock(file, LOCK_SH | LOCK_NB);
 }

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/durable.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/keys/freshness.h"
@@ -81,7 +82,8 @@ static int show(struct watching *watching, const dom_watch *watch, const dom_cal
 		show_change(watching->invocation, call, row);
 		watching->left -= watching->left > 0;
 	}
-	if (fflush(stdout) != 0)
+	/* After a power cut, the stored position must not be ahead of the output. */
+	if ((watching->file != NULL ? durable_flush(stdout, DURABLE_STDOUT) : fflush(stdout)) != 0)
 		return fail(watching->invocation, "DOM-X001", "the output cannot be written", NULL, NULL);
 	return watching->file == NULL ? EXIT_OK
 				      : token_store(watching->invocation, watching->file, dom_watch_token(watch));

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "base/units.h"
 #include "tools/cli/errors.h"
 
@@ -132,24 +133,21 @@ static int open_locked(const char *path)
 	return -1;
 }
 
-static bool write_whole(const char *path, dom_bytes bytes)
+/* Returns 0 or an errno value. */
+static int write_whole(const char *path, dom_bytes bytes)
 {
-	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	size_t done = 0;
+	const int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 
 	if (fd < 0)
-		return false;
-	while (done < bytes.size) {
-		ssize_t wrote = write(fd, (const char *)bytes.data + done, bytes.size - done);
+		return errno;
+	FILE *file = fdopen(fd, "w");
 
-		if (wrote < 0 && errno == EINTR)
-			continue;
-		if (wrote <= 0)
-			break;
-		done += (size_t)wrote;
-	}
-	bool synced = fsync(fd) == 0;
-	return close(fd) == 0 && synced && done == bytes.size;
+	if (file == NULL)
+		abort();
+	const int unwritten = fwrite(bytes.data, 1, bytes.size, file) == bytes.size ? 0 : errno;
+	const int error = durable_close(file, NULL);
+
+	return unwritten != 0 ? unwritten : error;
 }
 
 /* In the place of the file. NULL: it is there; else why not. */
@@ -161,7 +159,11 @@ static const char *replace(const char *path, dom_bytes token)
 		return "the file name is too long";
 	if (token.size == 0)
 		return "out of memory";
-	return write_whole(fresh, token) && rename(fresh, path) == 0 ? NULL : strerror(errno);
+	int error = write_whole(fresh, token);
+
+	if (error == 0)
+		error = durable_rename(fresh, path);
+	return error == 0 ? NULL : strerror(error);
 }
 
 int token_store(const struct invocation *invocation, const char *path, dom_bytes token)

@@ -18,6 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "base/operator_name.h"
 #include "base/secret.h"
 #include "policy/place.h"
@@ -54,25 +55,16 @@ bool pki_path_of(char path[PKI_PATH_MAX], const char *dir, const char *name, con
 /* With what is missing above it. */
 enum status pki_make_directory(const char *dir, struct text *why)
 {
-	char path[PKI_PATH_MAX];
-	size_t size = strlen(dir);
-
-	if (size >= sizeof(path)) {
+	if (strlen(dir) >= PKI_PATH_MAX) {
 		pki_explain(why, "the directory's path is too long", "", "");
 		return STATUS_INVALID;
 	}
-	memcpy(path, dir, size + 1);
-	for (size_t i = 1; i <= size; i++) {
-		if (path[i] != '/' && path[i] != '\0')
-			continue;
-		path[i] = '\0';
-		if (mkdir(path, 0700) != 0 && errno != EEXIST && errno != EISDIR) {
-			pki_explain(why, path, " cannot be created: ", strerror(errno));
-			return STATUS_IO;
-		}
-		path[i] = dir[i];
-	}
-	return STATUS_OK;
+	const int error = dir[0] == '\0' ? 0 : durable_make_directory(dir, 0700);
+
+	if (error == 0)
+		return STATUS_OK;
+	pki_explain(why, dir, " cannot be created: ", strerror(error));
+	return STATUS_IO;
 }
 
 FILE *pki_create_file(const char *path, mode_t mode, enum status *status, struct text *why)
@@ -95,18 +87,20 @@ FILE *pki_create_file(const char *path, mode_t mode, enum status *status, struct
 /* Closes the file; what could not be written whole is removed again. */
 enum status pki_finish(FILE *file, const char *path, bool written, struct text *why)
 {
-	bool whole = written && fflush(file) == 0 && fsync(fileno(file)) == 0;
-	if (fclose(file) == 0 && whole)
+	const int error = durable_close(file, path);
+	if (written && error == 0)
 		return STATUS_OK;
 	unlink(path);
-	pki_explain(why, path, " cannot be written", "");
+	pki_explain(why, path,
+		error == 0 ? " cannot be written" : " cannot be written: ", error == 0 ? "" : strerror(error));
 	return STATUS_IO;
 }
 
 enum status pki_put(const char *fresh, const char *path, enum status status, struct text *why)
 {
-	if (status == STATUS_OK && rename(fresh, path) != 0) {
-		pki_explain(why, path, " cannot be written: ", strerror(errno));
+	const int error = status == STATUS_OK ? durable_rename(fresh, path) : 0;
+	if (error != 0) {
+		pki_explain(why, path, " cannot be written: ", strerror(error));
 		status = STATUS_IO;
 	}
 	if (status != STATUS_OK)

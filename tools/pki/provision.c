@@ -9,6 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "base/operator_name.h"
 #include "base/password.h"
 #include "base/random.h"
@@ -50,13 +51,24 @@ bool provision_read_ca(const struct provision_ca *ca, struct pki_info *info, str
 	return check_subject(info, ca->cluster, ca->region ? ca->region->text : "", why);
 }
 
+/* An earlier run may have been interrupted before it synced the file. */
+static bool reuse(const char *path, struct text *why)
+{
+	const int error = durable_adopt(path);
+
+	if (error != 0)
+		pki_explain(why, path, " cannot be synced: ", strerror(error));
+	return error == 0;
+}
+
 bool provision_ca(const struct provision_ca *ca, struct text *why)
 {
 	char path[PKI_PATH_MAX];
 	struct pki_info info;
 
 	if (access(provision_ca_path(ca, "crt", path), F_OK) == 0)
-		return provision_read_ca(ca, &info, why);
+		return provision_read_ca(ca, &info, why) && reuse(path, why) &&
+		       reuse(provision_ca_path(ca, "key", path), why);
 	if (ca->region == NULL)
 		return pki_create_admin_ca(ca->dir, ca->cluster, 0, why) == STATUS_OK;
 	return pki_create_region_ca(ca->dir, ca->cluster, ca->region->text, 0, why) == STATUS_OK;
@@ -69,9 +81,11 @@ static bool archive_certificate(const struct pki_info *info, struct text *why)
 
 	hex_encode(serial, sizeof(serial), bytes_of(info->serial, info->serial_size));
 	snprintf(path, sizeof(path), "%s.%s", info->file, serial);
-	if (rename(info->file, path) == 0)
+	const int error = durable_rename(info->file, path);
+
+	if (error == 0)
 		return true;
-	pki_explain(why, info->file, " cannot be renamed: ", strerror(errno));
+	pki_explain(why, info->file, " cannot be renamed: ", strerror(error));
 	return false;
 }
 
@@ -91,7 +105,8 @@ static bool provision_leaf(const struct provision_ca *ca, const char *out, const
 			return false;
 		if (info.not_after_s - time(NULL) >= RENEW_BEFORE_S &&
 			pki_verify(certificate, key, provision_ca_path(ca, "crt", issuer), &ignored) == STATUS_OK)
-			return pki_write_cas(ca->dir, out, why) == STATUS_OK;
+			return reuse(key, why) && reuse(certificate, why) &&
+			       pki_write_cas(ca->dir, out, why) == STATUS_OK;
 		if (!archive_certificate(&info, why))
 			return false;
 	}
@@ -175,7 +190,7 @@ bool provision_secret(const char *dir, const char *name, bool *created, struct t
 	if (!pki_path_of(path, dir, name, "", why))
 		return false;
 	if (lstat(path, &about) == 0)
-		return true;
+		return reuse(path, why);
 	if (errno != ENOENT) {
 		pki_explain(why, path, " cannot be read: ", strerror(errno));
 		return false;

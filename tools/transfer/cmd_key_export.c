@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "base/durable.h"
 #include "policy/map/subject.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
@@ -274,7 +275,7 @@ static int write_file(struct key_export *export)
 			whole_file_discard(export->file);
 		return code;
 	}
-	const int error = export->path ? whole_file_commit(export->file) : fflush(stdout) != 0 ? errno : 0;
+	const int error = export->path ? whole_file_commit(export->file) : durable_flush(stdout, DURABLE_STDOUT);
 	return error == 0 ? EXIT_OK : cannot_write(export, error);
 }
 
