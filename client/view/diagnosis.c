@@ -780,6 +780,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	find_causes(&diagnosis);
 	find_blocked_groups(&diagnosis);
 	residency(&diagnosis);
+	copy_checks_advise(map, statuses, diagnosis.items[VERDICT_DEGRADED], diagnosis.items[VERDICT_WELL]);
 	silent_nodes(&diagnosis);
 	locked_keys(&diagnosis);
 	for (uint32_t i = 0; i < statuses->count; i++)

@@ -149,6 +149,10 @@ void health_of(const struct cluster_map *map, const struct statuses *statuses, s
 
 	memset(health, 0, sizeof(*health));
 	health->meta_leader = statuses_leader(statuses, META_GROUP);
+	health->copy_checks = copy_checks_of(map, statuses);
+	if (health->copy_checks.undecided > 0)
+		worse(health, VERDICT_DEGRADED, "the copies of %s differ, and no majority agrees",
+			copy_group_name(health->copy_checks.first_undecided).text, 0);
 	nodes_health(map, statuses, health);
 	if (health->meta_leader == 0)
 		worse(health, VERDICT_UNAVAILABLE, "meta has no reachable leader%s", "", 0);
@@ -317,6 +321,7 @@ json_t *health_item(const struct cluster_map *map, const struct statuses *status
 	set(item, "meta_voters_wanted", json_integer(health->meta_voters_wanted));
 	set(item, "residency", residency);
 	set(item, "erasure", erasure);
+	set(item, "copy_check", copy_checks_json(&health->copy_checks));
 	set(item, "proposals", proposals_json(map));
 	set(item, "missing", backup_inventory_json(map));
 	set(item, "regions", regions);

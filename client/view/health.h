@@ -2,6 +2,7 @@
 #ifndef DOMICILE_VIEW_HEALTH_H
 #define DOMICILE_VIEW_HEALTH_H
 
+#include "client/view/copy_checks.h"
 #include "client/view/statuses.h"
 
 enum verdict { VERDICT_WELL = 0, VERDICT_DEGRADED = 1, VERDICT_UNAVAILABLE = 2 };
@@ -20,6 +21,7 @@ struct health {
 	uint64_t refused_total, violation_total;
 	uint64_t deletions_pending, erase_requests_pending; /* Replicas. */
 	uint64_t purges_pending, purges_total, erasures_late, erasures_late_total;
+	struct copy_checks copy_checks;
 	struct region_health regions[MAP_REGIONS_MAX];
 	char problem[400]; /* the worst one; "" when well */
 };

@@ -64,11 +64,13 @@ function Verdict({ status }) {
 	const old = silent(),
 		cut = links_of(live, regions_of(live)).filter((link) => link.cut && !link.a.lost && !link.b.lost);
 	const conditions = status.nodes.flatMap((node) => node.conditions).length;
+	const overdue = status.copy_check?.overdue ?? 0;
 	const well = `${status.nodes_alive} of ${status.nodes_total} nodes, ${status.shards_led} of ${status.shards} shards led`;
 	return html`<p class=${`verdict ${old ? 'waiting' : status.verdict}`} role="status">
 		<b>${old ? 'Last known: ' : ''}${verdicts[status.verdict]}</b>
 		<span>${status.problem ?? well}${cut.length > 0 && html`, <b class="cut">${plural(cut.length, 'link')} cut</b>`}</span>
 		${conditions > 0 && html`<a class="warn" href="#/nodes">${plural(conditions, 'condition')}</a>`}
+		${overdue > 0 && html`<a class="warn" href="#/shards">${plural(overdue, 'check')} overdue</a>`}
 	</p>`;
 }
 

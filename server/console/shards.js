@@ -1,6 +1,6 @@
 // server/console/shards.js: each policy's shards over the range of hashes, which are in trouble, and the long work under way.
 import { html } from 'htm/preact';
-import { duration, plural, size } from './cluster.js';
+import { ago, duration, plural, size } from './cluster.js';
 import { useLive } from './live.js';
 import { Command, outcome, Table, Toned } from './parts.js';
 
@@ -69,8 +69,18 @@ const operation_columns = [
 	['Description', (one) => one.text, 'prose'],
 ];
 
+// The background comparison of each shard's copies. `check` is the member `copy_check` of Status.
+function CopyCheck({ check }) {
+	const { oldest_at, unchecked, overdue, undecided } = check;
+	return html`<section><h2>Copy check${' '}
+			<span class="faint">${oldest_at ? `oldest ${ago(oldest_at)}` : 'none is complete yet'}${oldest_at && unchecked > 0 && `, ${unchecked} not checked yet`}</span></h2>
+		${undecided > 0 && html`<p><${Toned} tone="bad">The copies of ${plural(undecided, 'shard')} differ, and no majority agrees.<//> <code>domctl doctor</code> gives the commands to compare them and choose.</p>`}
+		${overdue > 0 && html`<p><${Toned} tone="warn">The check of ${plural(overdue, 'shard')} is overdue.<//> <code>domctl cluster check</code> runs it now.</p>`}
+	</section>`;
+}
+
 export function Shards() {
-	const { map, operations } = useLive();
+	const { map, operations, status } = useLive();
 	const regions = map.regions.map((region) => region.name);
 	const leading = regions.filter((region) => map.shards.some((shard) => shard.leader?.startsWith(region + '/')));
 	const troubled = map.shards.filter(trouble);
@@ -86,6 +96,7 @@ export function Shards() {
 			<div class="ranges">
 				${map.policies.map((policy) => html`<${Range} key=${policy.name} policy=${policy} map=${map} regions=${regions} />`)}</div>
 		</section>
+		${status?.copy_check && html`<${CopyCheck} check=${status.copy_check} />`}
 		<${Table} caption=${troubled.length > 0 ? `${plural(troubled.length, 'shard')} needing attention` : 'Shards needing attention'}
 			rows=${troubled.slice(0, LISTED_MAX)} columns=${shard_columns} empty="None: every shard has its copies and a leader." />
 		<${Table} caption=${running.length > 0 ? `${plural(running.length, 'operation')} running` : 'Running operations'}

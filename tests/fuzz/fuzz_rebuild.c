@@ -6,6 +6,7 @@
 #include "server/node/health/damage_list.h"
 #include "tools/recovery/plan.h"
 #include "wire/check.h"
+#include "wire/copy_check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -88,8 +89,28 @@ static void check_check_bodies(struct bytes input)
 	free(encoded);
 }
 
+static void check_copy_bodies(struct bytes input)
+{
+	uint8_t encoded[COPY_CHECK_ANSWER_SIZE_MAX];
+	struct copy_check_request request;
+	struct copy_check_answer answer;
+	struct packer packer;
+	if (copy_check_request_parse(input, &request)) {
+		pack_init(&packer, encoded, COPY_CHECK_REQUEST_SIZE);
+		copy_check_request_encode(&request, &packer);
+		assert(bytes_equal(pack_result(&packer), input));
+	}
+	if (copy_check_answer_parse(input, &answer)) {
+		pack_init(&packer, encoded, sizeof(encoded));
+		copy_check_answer_encode(&answer, &packer);
+		assert(bytes_equal(pack_result(&packer), input));
+		assert((copy_check_verdict(&answer.result) == COPIES_UNCHECKED) == (answer.result.index == 0));
+	}
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+	check_copy_bodies(bytes_of(data, size));
 	check_check_bodies(bytes_of(data, size));
 	check_damage_list(bytes_of(data, size));
 	check_order(bytes_of(data, size));

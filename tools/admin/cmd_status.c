@@ -95,6 +95,23 @@ static void show_proposals(const json_t *proposals)
 			paint(stdout, PAINT_WARN), paint(stdout, PAINT_OFF), count, field_text(proposals, "oldest_at"));
 }
 
+static void show_copy_checks(const struct copy_checks *checks, const json_t *item)
+{
+	if (checks->reported == 0)
+		return;
+	if (checks->oldest_us == 0)
+		printf("copy check  none is complete yet");
+	else
+		printf("copy check  oldest %.19sZ (%s)", field_text(item, "oldest_at"),
+			copy_group_name(checks->oldest_group).text);
+	if (checks->oldest_us != 0 && checks->unchecked > 0)
+		printf(", %u not checked yet", checks->unchecked);
+	if (checks->overdue > 0 || checks->undecided > 0)
+		printf(", %s%u overdue, %u undecided%s; see `domctl doctor`", paint(stdout, PAINT_WARN),
+			checks->overdue, checks->undecided, paint(stdout, PAINT_OFF));
+	printf("\n");
+}
+
 static void print_node_problems(const json_t *node)
 {
 	const json_t *condition;
@@ -186,6 +203,7 @@ static void print_status(const struct session *session, const struct statuses *s
 		printf("erasure     %llu replica%s to be purged, %llu overdue\n",
 			(unsigned long long)health->purges_pending, health->purges_pending == 1 ? "" : "s",
 			(unsigned long long)health->erasures_late);
+	show_copy_checks(&health->copy_checks, json_object_get(item, "copy_check"));
 	print_problems(item);
 	suggest_recovery(health);
 	warn_of_certificates(item);

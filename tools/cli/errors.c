@@ -322,6 +322,13 @@ const struct error_code error_codes[] = {
 		"A shard has no leader, a backup target cannot be read, a job from before a recovery is still\n"
 		"running, or a finding needs a decision. What was repaired stays so. Remove the cause, and run\n"
 		"`domctl cluster check --repair`." },
+	{ "DOM-S025", EXIT_CHECK, "a copy differs or is damaged",
+		"A copy that cannot read its files, or differs from the majority, is replaced automatically.\n"
+		"Without a majority, compare the copies with `domctl shard check SHARD --diff`, and choose one\n"
+		"with --keep. See docs/operations/cluster-check.md." },
+	{ "DOM-S026", EXIT_PARTIAL, "not every copy was compared",
+		"The shard has no leader, or a copy is unreachable, locked or behind. `domctl doctor` names the\n"
+		"cause. Remove it, and run the command again." },
 	{ "DOM-S030", EXIT_CHECK, "data is not confirmed to be encrypted under current keys",
 		"`domctl encryption status` gives each node a verdict. off: set encryption.key and restart it.\n"
 		"unsupported: upgrade it. waiting: make its key available, or finalize the upgrade. locked and\n"

@@ -150,11 +150,13 @@ static const struct command cluster_commands[] = {
 		.run = run_cluster_recover },
 	{ .noun = "cluster",
 		.verb = "check",
-		.summary = "find and repair inconsistencies between shards",
-		.detail = "Compares the subjects' directory with their homes, and looks for misplaced rows, undone\n"
-			  "erasures and stuck transactions, while the cluster serves. Only counts and hashes\n"
-			  "leave the nodes. --erase needs --confirm CLUSTER. Exit 14 if a finding is left, and\n"
-			  "otherwise 15 if something could not be checked. See docs/operations/cluster-check.md.",
+		.summary = "find and repair inconsistencies between copies and between shards",
+		.detail = "Compares the copies of every shard and of meta, as `shard check` does, except with\n"
+			  "--dry-run. Then compares the subjects' directory with their homes, and looks for\n"
+			  "misplaced rows, undone erasures and stuck transactions. The cluster keeps serving, and\n"
+			  "only counts and hashes leave the nodes. --erase needs --confirm CLUSTER. Exit 14 if\n"
+			  "there is a finding, and otherwise 15 if a shard could not be checked. An unreachable\n"
+			  "copy is only mentioned. See docs/operations/cluster-check.md.",
 		.example = "domctl cluster check --repair",
 		.flags = FLAGS(&flag_repair, &flag_keep_findings, &flag_erase_findings),
 		.kind = "ClusterCheck",

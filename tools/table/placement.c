@@ -14,6 +14,8 @@ FLAG(exact, "exact", 0, FLAG_SWITCH, NULL,
 	"bind one key instead of a prefix; the cluster map stores only its keyed hash");
 FLAG(in, "in", 0, FLAG_TEXT, "NODE|REGION|auto", "preferred leader; auto follows the policy");
 FLAG(nodes, "nodes", 0, FLAG_TEXT, "NODE,...", "nodes to hold the replicas, by ID or place");
+FLAG(diff_copies, "diff", 0, FLAG_SWITCH, NULL, "without a majority: list the keys in which the copies differ");
+FLAG(keep_copy, "keep", 0, FLAG_TEXT, "NODE", "without a majority: replace the copies that differ from this node's");
 
 static const struct command placement_commands[] = {
 	{ .noun = "policy",
@@ -328,6 +330,23 @@ static const struct command placement_commands[] = {
 		.kind = "ChangeResult",
 		.mutates = true,
 		.run = run_shard_rebalance },
+	{ .noun = "shard",
+		.verb = "check",
+		.arguments = "SHARD|meta",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = COMPLETE_SHARD,
+		.summary = "compare the copies of one shard, and choose one if no majority agrees",
+		.detail = "Every copy reads all its rows from disk. One that is damaged, or differs from the\n"
+			  "majority, is replaced. Exit 14 if a copy differs or is damaged, and otherwise 15 if one\n"
+			  "could not be read. --diff reads keys as a client of --as-region. --keep needs\n"
+			  "--confirm SHARD. --dry-run shows the latest result. See\n"
+			  "docs/operations/cluster-check.md.",
+		.example = "domctl shard check 12 --diff",
+		.flags = FLAGS(&flag_diff_copies, &flag_keep_copy),
+		.kind = "ShardCheck",
+		.mutates = true,
+		.run = run_shard_check },
 	{ .noun = "shard",
 		.verb = "recover",
 		.arguments = "[SHARD]",

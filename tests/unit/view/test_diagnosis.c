@@ -500,6 +500,61 @@ static void a_suspended_directory_is_reported(void **state)
 	json_decref(items);
 }
 
+static json_t *diagnose_checks(const char *of_meta, const char *of_shard)
+{
+	char leader[1024];
+
+	snprintf(leader, sizeof(leader),
+		"{\"replicas\":[{\"shard\":\"1\",\"role\":\"leader\",\"term\":2,%s},"
+		"{\"shard\":\"7\",\"role\":\"leader\",\"term\":2,%s}]," WELL "}",
+		of_meta, of_shard);
+	return diagnose((const char *const[NODES]){
+		leader, "{\"replicas\":[" FOLLOW "]," WELL "}", "{\"replicas\":[" FOLLOW "]," WELL "}", "{" WELL "}" });
+}
+
+static void the_oldest_copy_check_is_found(void **state)
+{
+	json_t *items = diagnose_checks("\"checked_us\":900", "\"checked_us\":800");
+
+	(void)state;
+	assert_int_equal(json_array_size(items), 0);
+	assert_int_equal(health.copy_checks.oldest_us, 800);
+	assert_int_equal(health.copy_checks.oldest_group, 7);
+	json_decref(items);
+	json_decref(diagnose_checks("\"checked_us\":900", "\"checked_us\":0"));
+	assert_int_equal(health.copy_checks.oldest_us, 900);
+	assert_int_equal(health.copy_checks.unchecked, 1);
+}
+
+static void an_overdue_copy_check_leaves_the_verdict(void **state)
+{
+	json_t *items =
+		diagnose_checks("\"checked_us\":0,\"check_overdue\":true", "\"checked_us\":8,\"check_overdue\":true");
+
+	(void)state;
+	assert_int_equal(health.verdict, VERDICT_WELL);
+	assert_int_equal(json_array_size(items), 1);
+	assert_string_equal(urgency(items, 0), "soon");
+	assert_says(items, 0, "what", "the copy check of meta and 1 more is overdue");
+	assert_says(items, 0, "do", "domctl shard check meta");
+	json_decref(items);
+}
+
+static void copies_without_a_majority_degrade_the_cluster(void **state)
+{
+	json_t *items = diagnose_checks("\"checked_us\":9",
+		"\"checked_us\":8,\"check_undecided\":[{\"node\":\"1\",\"variant\":1,\"rows\":40},"
+		"{\"node\":\"3\",\"variant\":2,\"rows\":39}]");
+
+	(void)state;
+	assert_int_equal(health.verdict, VERDICT_DEGRADED);
+	assert_int_equal(json_array_size(items), 1);
+	assert_says(items, 0, "what", "the copies of shard 7 differ");
+	assert_says(items, 0, "why", "far/a/n3 has variant 2 with 39 rows");
+	assert_says(items, 0, "do", "domctl shard check 7 --keep NODE --confirm 7");
+	json_decref(items);
+}
+
 #define MEMBER(node, role) ",{\"node\":\"" #node "\",\"role\":\"" #role "\"}"
 #define MEMBERS(others)	   "\"members\":[{\"node\":\"1\",\"role\":\"voter\"}" others "]"
 #define PAIR		   MEMBERS(MEMBER(3, voter))
@@ -665,6 +720,9 @@ int main(void)
 		cmocka_unit_test_setup(of_a_sound_cluster_there_is_nothing_to_say, set_up),
 		cmocka_unit_test_setup(an_omitted_replica_is_unknown, set_up),
 		cmocka_unit_test_setup(a_suspended_directory_is_reported, set_up),
+		cmocka_unit_test_setup(the_oldest_copy_check_is_found, set_up),
+		cmocka_unit_test_setup(an_overdue_copy_check_leaves_the_verdict, set_up),
+		cmocka_unit_test_setup(copies_without_a_majority_degrade_the_cluster, set_up),
 		cmocka_unit_test_setup(the_most_urgent_comes_first, set_up),
 		cmocka_unit_test_setup(a_locked_key_is_named_once_and_first, set_up),
 		cmocka_unit_test_setup(a_locked_key_explains_replicas_that_were_never_created, set_up),

@@ -13,6 +13,7 @@
 #include "wire/crl.h"
 #include "wire/feed_page.h"
 #include "wire/large.h"
+#include "wire/copy_check.h"
 #include "wire/rebuild.h"
 #include "wire/subject.h"
 
@@ -157,6 +158,10 @@ GOLDEN_PAIR(check_answer);
 GOLDEN_FORMAT(check_row, check_row, check_row_encode(value, out), !check_row_next(in, value));
 GOLDEN_FORMAT(check_write, check_write, check_write_encode(value, out), !check_write_next(in, value));
 GOLDEN_FORMAT(check_alias, check_alias, check_alias_encode(value, out), !check_alias_next(in, value));
+GOLDEN_FORMAT(copy_check_request, copy_check_request, copy_check_request_encode(value, out),
+	!copy_check_request_parse(bytes, value));
+GOLDEN_FORMAT(copy_check_answer, copy_check_answer, copy_check_answer_encode(value, out),
+	!copy_check_answer_parse(bytes, value));
 GOLDEN_PAIR(survey_node);
 GOLDEN_PAIR(survey_replica);
 GOLDEN_PAIR(rebuild_order);
@@ -173,6 +178,9 @@ static void test_recovery_records(void **state)
 	GOLDEN("check-row", check_row, { 2, 3 }, 1, true, SLICE("value"));
 	GOLDEN("check-alias", check_alias, { 2, 3 }, 4, 5, 6, 7, 8, SLICE("entry"));
 	GOLDEN("check-write", check_write, SLICE("key"), SLICE("value"), 2, 3, true);
+	GOLDEN("copy-check-request", copy_check_request, 11, 12, 13);
+	GOLDEN("copy-check-answer", copy_check_answer, 11, 12,
+		{ 13, 14, 2, { { 15, 16, 17, COPY_AGREES, REPLICAS_MAX }, { 18, 19, 20, COPY_ABSENT, 0 } } });
 	GOLDEN("survey-node", survey_node, UINT64_C(1) << 60, 12, 13, { 2, { 1, 2 } }, { 1, { 3 } }, { 1, { 4 } });
 	GOLDEN("survey-replica", survey_replica, 11, 12, 13, { 14, 15 }, 16, REPLICA_HAS_DIVERGED, true, false,
 		MEMBERSHIP);
