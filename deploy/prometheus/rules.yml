@@ -236,3 +236,18 @@ groups:
         annotations:
           summary: "A change of the rules has waited {{ $value | humanizeDuration }} for an owner's approval"
           action: "Run `domctl policy proposals` to see who must approve it, or drop it with `domctl policy withdraw`."
+
+      - alert: DomicileCopiesUndecided
+        expr: domicile_copy_check_undecided_shards > 0
+        labels: { severity: page }
+        annotations:
+          summary: "The copies of {{ $value }} shards that {{ $labels.instance }} leads differ, and no majority agrees"
+          action: "Reads can return different values. `domctl doctor` gives the commands to compare the copies and choose one."
+
+      - alert: DomicileCopyCheckOverdue
+        expr: domicile_copy_check_overdue_shards > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} shards that {{ $labels.instance }} leads have had no complete copy check within check.interval"
+          action: "Run `domctl cluster check`, which lists the shards with a copy that cannot be read."

@@ -238,3 +238,20 @@ tests:
         eval_time: 10m
         exp_samples:
           - { labels: '{alertname="DomicileProposalWaiting", job="forgotten"}', value: 1 }
+
+  - interval: 1m
+    input_series:
+      - series: 'domicile_copy_check_undecided_shards{instance="split"}'
+        values: "0x69 1"
+      - series: 'domicile_copy_check_undecided_shards{instance="chosen"}'
+        values: "1x60 0x9"
+      - series: 'domicile_copy_check_overdue_shards{instance="late"}'
+        values: "2x70"
+      - series: 'domicile_copy_check_overdue_shards{instance="restarted"}'
+        values: "0x50 1x19"
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{alertname="DomicileCopiesUndecided", instance="split"}', value: 1 }
+          - { labels: '{alertname="DomicileCopyCheckOverdue", instance="late"}', value: 1 }
