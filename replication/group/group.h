@@ -288,6 +288,8 @@ void group_snapshot_sent(
  * step. */
 void group_set_damaged(struct group *group, bool damaged);
 void group_repaired(struct group *group);	  /* what restored.corrupt_below named is whole again */
+/* A lost entry has turned out to be a membership. The next step announces it, if it is the one in force. */
+void group_membership_repaired(struct group *group, const struct membership *membership, uint64_t index);
 void group_check(const struct group *group);	  /* asserts every invariant */
 uint64_t group_digest(const struct group *group); /* same seed and events: same digest */
 size_t group_describe(const struct group *group, char *text, size_t size);

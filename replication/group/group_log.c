@@ -143,6 +143,26 @@ const struct membership *log_push_membership(struct group *group, const struct m
 	return to;
 }
 
+void group_membership_repaired(struct group *group, const struct membership *membership, uint64_t index)
+{
+	uint32_t at = group->membership_count;
+	while (at > 0 && group->memberships[at - 1].index > index)
+		at--;
+	if (at == 0 || group->memberships[at - 1].index == index)
+		return; /* It is superseded for good, or was lost only after the start. */
+	assert(group->role == GROUP_FOLLOWER);
+	assert(index <= group->last);
+	if (group->membership_count == GROUP_MEMBERSHIPS_MAX) {
+		memberships_drop_oldest(group);
+		at--;
+	}
+	memmove(group->memberships + at + 1, group->memberships + at,
+		(group->membership_count++ - at) * sizeof(group->memberships[0]));
+	group->memberships[at] = *membership;
+	group->memberships[at].index = index;
+	group->membership_changed = true;
+}
+
 /* The last that is committed: it and all above it are in force for somebody. */
 uint32_t memberships_oldest(const struct group *group)
 {

@@ -63,12 +63,14 @@ enum start_step {
 	START_STEPS,
 };
 
+struct journal_findings;
+
 struct start {
 	const char **why;
 	uint8_t feature_level; /* START_ADMITTED: the cluster's. */
 	uint64_t first_flush;  /* START_JOURNAL_OPENING: a hook may set the number of an empty journal's first flush. */
 	/* START_JOURNAL_READ: */
-	uint64_t flushes;
+	const struct journal_findings *journal;
 	const uint64_t *orphans; /* The groups that have a log but no engine. */
 	uint32_t orphan_count;
 };

@@ -236,7 +236,7 @@ static void replay_reset(void *driver, uint64_t group, uint64_t index, uint64_t 
 
 static void replay_corrupt(void *driver, uint64_t group, uint64_t index, uint64_t term)
 {
-	log_warn("a journal record failed its checksum", LOG_H("group", group), LOG_U("index", index));
+	(void)group;
 	driver_recovered_corrupt(driver, index, term);
 }
 

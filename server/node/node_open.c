@@ -30,7 +30,6 @@ static const char NODE_KEY_MISSING[] =
 struct recovery {
 	struct node *node;
 	enum status status;
-	bool distrusted;  /* something durable was lost and even its group with it */
 	uint32_t orphans; /* groups with records and no engine: a removal was cut short */
 	uint64_t orphan[ORPHANS_MAX];
 	const char *refusal; /* Why recover_finished failed, if it did. */
@@ -88,15 +87,8 @@ static void recover_reset(void *arg, uint64_t group, uint64_t index, uint64_t te
 
 static void recover_corrupt(void *arg, uint64_t group, uint64_t index, uint64_t term)
 {
-	struct recovery *recovery = arg;
-	struct driver *driver;
+	struct driver *driver = group == 0 ? NULL : recovered(arg, group); /* For group 0, see recover_finished. */
 
-	log_warn("a journal record failed its checksum", LOG_H("group", group), LOG_U("index", index));
-	if (group == 0) {
-		recovery->distrusted = true;
-		return;
-	}
-	driver = recovered(arg, group);
 	if (driver != NULL)
 		driver_recovered_corrupt(driver, index, term);
 }
@@ -116,14 +108,14 @@ static void recover_locked(void *arg, uint64_t group)
 	recovery->status = group == META_GROUP ? STATUS_KEY_UNAVAILABLE : closed_add_unstarted(node, hosted);
 }
 
-static enum status recover_finished(void *arg, uint64_t flushes)
+static enum status recover_finished(void *arg, const struct journal_findings *findings)
 {
 	struct recovery *recovery = arg;
 
 	if (recovery->status != STATUS_OK)
 		return recovery->status;
 	struct start start = { .why = &recovery->refusal,
-		.flushes = flushes,
+		.journal = findings,
 		.orphans = recovery->orphan,
 		.orphan_count = recovery->orphans };
 
@@ -349,13 +341,6 @@ enum status node_begin(struct node *node, const char **why)
 		*why = status == STATUS_CONFLICT ? "the journal belongs to another node or cluster"
 						 : "the journal could not be opened";
 		return status;
-	}
-	if (recovery.distrusted) {
-		/* Votes and log ends may be missing: whoever took part with those could elect a leader without what was
-		 * acknowledged. */
-		*why = "the journal lost synced records of unknown shards; replace this node "
-		       "(docs/operations/recovery.md)";
-		return STATUS_CORRUPT;
 	}
 	for (uint32_t i = 0; i < recovery.orphans; i++) {
 		status = journal_append_remove(node->journal, recovery.orphan[i]);

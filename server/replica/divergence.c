@@ -51,6 +51,15 @@ void divergence_restore(struct driver *driver, struct group_event *restored)
 			driver, &entries[i], i > 0 ? entries[i - 1].term : restored->restored.snapshot_term);
 }
 
+enum status divergence_limit_hint(struct driver *driver, uint64_t index)
+{
+	struct journal_state state;
+	if (journal_read_state(driver->options.journal, driver->options.group, &state) != STATUS_OK ||
+		state.commit_hint <= index || state.commit_hint == HINT_DIVERGED)
+		return STATUS_OK;
+	return journal_append_commit_hint(driver->options.journal, driver->options.group, index);
+}
+
 void divergence_put_terms(const struct driver *driver, struct engine_batch *batch, uint64_t last_index)
 {
 	const struct term_history *terms = &driver->divergence.terms;

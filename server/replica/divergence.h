@@ -17,6 +17,8 @@ struct divergence {
 	bool reported;		   /* The divergence has been logged. */
 };
 
+/* Before divergence_restore: the entries above `index` are dropped, and uncommitted ones may take their place. */
+enum status divergence_limit_hint(struct driver *driver, uint64_t index) MUST;
 /* Fills in what the journal says about commits and divergence, and notes the terms of the restored entries. */
 void divergence_restore(struct driver *driver, struct group_event *restored);
 void divergence_note_entry(struct driver *driver, const struct entry *entry, uint64_t previous_term);

@@ -244,6 +244,11 @@ void driver_enable_recovery(struct driver *driver);
 /* The disk lacks votes or entries that were durable. May be called before driver_started. */
 void driver_state_lost(struct driver *driver, struct node_time time);
 bool driver_recovering(const struct driver *driver);
+/* The journal has lost entries that are not applied yet. May be called before driver_started. */
+bool driver_needs_lost_entries(const struct driver *driver);
+bool driver_repair_is_stuck(const struct driver *driver); /* The same, and the peers have been asked in vain. */
+/* Repairs the entries that the journal has found lost by itself. Returns whether there were any. */
+bool driver_find_lost_entries(struct driver *driver, struct node_time time);
 bool driver_engine_damaged(const struct driver *driver); /* It awaits a snapshot, and applies and reads nothing. */
 bool driver_diverged(const struct driver *driver);
 /* After a restart, applies the log up to the journal's commit hint, for a replica that has no leader to say so. Must

@@ -213,7 +213,6 @@ struct driver {
 	struct missing *missing; /* sorted by index */
 	uint32_t missing_count, repair_tries;
 	bool repairing; /* the group waits for group_repaired */
-	bool repaired_membership;
 	uint64_t repair_deadline_ns;
 
 	struct divergence divergence;

@@ -2,15 +2,18 @@
  * are known, so the log check still holds; their bodies are asked of the leader, or of the members in turn while none
  * is known. What comes back is believed only under the same index and term, by which it is the same entry. Until the
  * last of them is back, or cut off by a leader, the replica does not campaign (the group) and does not apply past the
- * first (the driver). A membership among them stops the node once it is on disk: the group learns of memberships in the
- * log's order only, and a start from a whole journal is that. */
+ * first (the driver). The group hears of a membership among them when it is back. */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/array.h"
+#include "base/log.h"
 #include "policy/quorum.h"
+
+enum { STUCK_AFTER_TRIES = 2 * REPLICAS_MAX }; /* Each member has been asked by then. */
 
 enum status repair_add(struct driver *driver, uint64_t index, uint64_t term)
 {
@@ -30,12 +33,16 @@ enum status repair_add(struct driver *driver, uint64_t index, uint64_t term)
 	return STATUS_OK;
 }
 
+static int compare_missing(const void *index, const void *missing)
+{
+	return ARRAY_ORDER(*(const uint64_t *)index, ((const struct missing *)missing)->index);
+}
+
 static uint32_t missing_find(const struct driver *driver, uint64_t index)
 {
-	uint32_t at = 0;
-	while (at < driver->missing_count && driver->missing[at].index != index)
-		at++;
-	return at;
+	const struct missing *found = driver->missing_count == 0 ? NULL :
+		bsearch(&index, driver->missing, driver->missing_count, sizeof(*found), compare_missing);
+	return found ? (uint32_t)(found - driver->missing) : driver->missing_count;
 }
 
 bool repair_awaits(const struct driver *driver, uint64_t index)
@@ -54,17 +61,27 @@ bool driver_log_damaged(const struct driver *driver)
 	return repair_awaits_upto(driver, group_last_position(driver->group).index);
 }
 
-static void missing_remove(struct driver *driver, uint32_t at)
+bool driver_needs_lost_entries(const struct driver *driver)
 {
-	assert(at < driver->missing_count);
-	for (uint32_t i = at; i + 1 < driver->missing_count; i++)
-		driver->missing[i] = driver->missing[i + 1];
-	driver->missing_count--;
+	return driver->missing_count > 0 && driver->missing[driver->missing_count - 1].index > driver->applied;
+}
+
+bool driver_repair_is_stuck(const struct driver *driver)
+{
+	return driver_needs_lost_entries(driver) && driver->repair_tries >= STUCK_AFTER_TRIES;
+}
+
+static void missing_remove(struct driver *driver, uint32_t at, uint32_t count)
+{
+	assert(at + count <= driver->missing_count);
+	driver->missing_count -= count;
+	memmove(driver->missing + at, driver->missing + at + count, (driver->missing_count - at) * sizeof(*driver->missing));
 	driver->apply_stalled = false; /* looked at again */
 	if (driver->missing_count > 0)
 		return;
 	free(driver->missing);
 	driver->missing = NULL;
+	driver->repair_tries = 0;
 	driver->repair_deadline_ns = UINT64_MAX;
 }
 
@@ -72,14 +89,17 @@ static void missing_remove(struct driver *driver, uint32_t at)
 void repair_cut(struct driver *driver, uint64_t from)
 {
 	while (driver->missing_count > 0 && driver->missing[driver->missing_count - 1].index >= from)
-		missing_remove(driver, driver->missing_count - 1);
+		missing_remove(driver, driver->missing_count - 1, 1);
 }
 
 /* What is applied, or below the log's start, is not needed any more. */
 void repair_release(struct driver *driver, uint64_t upto)
 {
-	while (driver->missing_count > 0 && driver->missing[0].index <= upto)
-		missing_remove(driver, 0);
+	uint32_t count = 0;
+	while (count < driver->missing_count && driver->missing[count].index <= upto)
+		count++;
+	if (count > 0)
+		missing_remove(driver, 0, count);
 }
 
 /* After anything that may have ended it. Not from within a step. */
@@ -106,13 +126,21 @@ static uint64_t whom_to_ask(struct driver *driver)
 	return 0;
 }
 
+static void bypass_lost_entry(struct driver *driver, uint64_t peer, struct node_time time);
+
 static void ask(struct driver *driver, struct node_time time)
 {
 	assert(driver->missing_count > 0);
 	driver->repair_deadline_ns = time.now_ns + group_retransmit_ns(driver->group);
 	uint64_t to = whom_to_ask(driver);
 	driver->repair_tries++;
-	if (to == 0)
+	if (driver->repair_tries == STUCK_AFTER_TRIES && driver_needs_lost_entries(driver))
+		log_warn("no peer has sent a log entry that the journal lost; if none can, restart with --accept-data-loss",
+			LOG_H("group", driver->options.group), LOG_U("index", driver->missing[0].index));
+	/* Until the engine has flushed an applied entry, a crash would lose the only copy that is within reach. */
+	if (driver->missing[0].index <= driver->applied && (to == 0 || driver->repair_tries > STUCK_AFTER_TRIES))
+		bypass_lost_entry(driver, 0, time);
+	if (to == 0 || driver->missing_count == 0 || driver->failed)
 		return;
 	uint32_t last = 0;
 	while (last + 1 < driver->missing_count && driver->missing[last + 1].index == driver->missing[last].index + 1 &&
@@ -153,15 +181,50 @@ void driver_repair_asked(struct driver *driver, const struct message *message, s
 	driver_log_send_entries(driver, &reply, &reply.repair_reply);
 }
 
+/* At the start, the group took a lost entry for a command. */
+static enum status restore_membership(struct driver *driver, uint64_t index, struct bytes body)
+{
+	struct membership membership;
+	struct unpacker unpacker;
+	unpack_init(&unpacker, body);
+	if (membership_decode(&unpacker, &membership) != STATUS_OK || !unpack_end(&unpacker) ||
+		!membership_valid(&membership))
+		return STATUS_CORRUPT;
+	group_membership_repaired(driver->group, &membership, index);
+	return STATUS_OK;
+}
+
 static enum status take(struct driver *driver, const struct entry *entry, struct bytes body)
 {
 	uint32_t at = missing_find(driver, entry->index);
 	if (at == driver->missing_count || driver->missing[at].term != entry->term || entry->size != body.size)
 		return STATUS_OK;
+	if (entry->kind == ENTRY_MEMBERSHIP && restore_membership(driver, entry->index, body) != STATUS_OK)
+		return STATUS_OK; /* Another peer may have a valid one. */
 	enum status status = driver_log_repair(driver, entry, body);
-	if (status == STATUS_OK)
-		missing_remove(driver, at);
-	return status;
+	if (status != STATUS_OK)
+		return status;
+	driver->repair_tries = 0;
+	missing_remove(driver, at, 1);
+	return STATUS_OK;
+}
+
+bool driver_find_lost_entries(struct driver *driver, struct node_time time)
+{
+	const uint32_t before = driver->missing_count;
+	uint64_t index = driver->trimmed, term;
+	while (driver->started && !driver->failed &&
+		(index = journal_next_lost(driver->options.journal, driver->options.group, index, &term)) != 0) {
+		const struct tail_entry *cached = tail_find(&driver->tail, index);
+		if (cached && driver_log_repair(driver, &cached->entry, buffer_bytes(cached->body)) == STATUS_OK)
+			continue;
+		if (repair_add(driver, index, term != 0 ? term : group_term_of(driver->group, index)) != STATUS_OK)
+			driver_fail(driver, STATUS_NO_MEMORY, "out of memory while repairing the log");
+	}
+	if (driver->missing_count == before)
+		return false;
+	driver->repair_deadline_ns = time.now_ns;
+	return true;
 }
 
 /* The peer does not have the first missing entry, usually because it has applied and trimmed it. Waiting cannot help,
@@ -205,17 +268,13 @@ void driver_repair_received(struct driver *driver, const struct message *message
 		size_t at = (size_t)(index - reply->first);
 		if (at >= APPEND_ENTRIES_MAX || reply->entries[at].index != index)
 			return;
-		bool membership = reply->entries[at].kind == ENTRY_MEMBERSHIP && repair_awaits(driver, index);
 		enum status status = take(driver, &reply->entries[at], reply->bodies[at]);
 		if (status != STATUS_OK)
 			driver_fail(driver, status, "a repaired entry could not be written");
-		driver->repaired_membership = driver->repaired_membership || membership;
 	}
 	if (driver->failed)
 		return;
 	if (driver->missing_count > 0 && driver->missing_count < before)
 		ask(driver, time); /* without progress only at the deadline */
-	else if (driver->missing_count == 0 && driver->repaired_membership)
-		driver_fail(driver, STATUS_CORRUPT, "a membership entry was repaired in the journal; restart the node");
 	repair_settle(driver);
 }

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/log.h"
 #include "policy/quorum.h"
 
 static uint64_t recovered_last(const struct recovered *recovered)
@@ -110,14 +111,12 @@ void driver_recovered_reset(struct driver *driver, uint64_t index, uint64_t term
 	recovered->first = index + 1;
 }
 
-/* Index 0: something durable was lost and even its name with it; no promise of this replica can be told. */
 void driver_recovered_corrupt(struct driver *driver, uint64_t index, uint64_t term)
 {
 	assert(driver->recovered);
-	if (index == 0) {
-		driver->recovered->status = STATUS_CORRUPT;
-		return;
-	}
+	assert(index > 0);
+	if (!repair_awaits(driver, index - 1)) /* Once for each range, since a lost segment has very many. */
+		log_warn("a journal record failed its checksum", LOG_H("group", driver->options.group), LOG_U("index", index));
 	struct entry entry = { .index = index, .term = term, .kind = ENTRY_COMMAND };
 	recovered_push(driver, &entry);
 	if (driver->recovered->status == STATUS_OK)
@@ -125,27 +124,58 @@ void driver_recovered_corrupt(struct driver *driver, uint64_t index, uint64_t te
 }
 
 /* A lost record's term may be lost with it. It lies between its neighbours' (the last entry's lies below the group's
- * own term): when these agree it is theirs. False: it cannot be told, and it is needed. */
-static bool missing_terms(struct driver *driver)
+ * own term, unless that may be outdated): when these agree it is theirs. */
+static void infer_missing_terms(struct driver *driver)
 {
 	struct recovered *recovered = driver->recovered;
+	uint64_t next = 0; /* The first entry from `at` on whose term is known. */
 	for (uint32_t i = 0; i < driver->missing_count; i++) {
 		struct missing *missing = &driver->missing[i];
-		uint64_t at = missing->index - recovered->first;
+		const uint64_t at = missing->index - recovered->first;
 		uint64_t before = at > 0 ? recovered->entries[at - 1].term : recovered->base_term;
-		uint64_t after = recovered->term;
-		for (uint64_t next = at + 1; next < recovered->count; next++) {
-			if (recovered->entries[next].term == 0)
-				continue;
-			after = recovered->entries[next].term;
-			break;
-		}
+		while (next < recovered->count && (next < at || recovered->entries[next].term == 0))
+			next++;
+		const uint64_t last_term = driver->options.state_lost ? 0 : recovered->term;
+		const uint64_t after = next < recovered->count ? recovered->entries[next].term : last_term;
+		if (missing->index == driver->applied && before != after)
+			before = driver->applied_term;
 		if (missing->term == 0 && before != 0 && before == after)
 			missing->term = recovered->entries[at].term = before;
-		if (missing->term == 0 && missing->index > driver->applied)
-			return false;
 	}
-	return true;
+}
+
+/* The first index from which the log is of no use; 0 if there is none. Without its term an entry cannot be fetched, and
+ * nothing shows that the later ones continue this log. */
+static uint64_t first_unusable(const struct driver *driver)
+{
+	const bool gives_up = driver->options.state_lost && driver->options.accept_data_loss;
+	for (uint32_t i = 0; i < driver->missing_count; i++) {
+		const struct missing *missing = &driver->missing[i];
+		if (missing->index > driver->applied && (missing->term == 0 || gives_up))
+			return missing->index;
+		if (missing->index == driver->applied && missing->term == 0 && driver->options.state_lost)
+			return missing->index + 1;
+	}
+	return 0;
+}
+
+/* The replica forgets entries that it may have acknowledged, so it must poll. The journal leaves such a log only after
+ * a loss of state, which the node has on record by now. */
+static enum status drop_unusable(struct driver *driver)
+{
+	const uint64_t from = first_unusable(driver);
+	if (from == 0)
+		return STATUS_OK;
+	if (!driver->options.recovery_enabled)
+		return STATUS_CORRUPT;
+	log_warn("dropping the log behind a lost entry", LOG_H("group", driver->options.group), LOG_U("index", from));
+	driver->options.state_lost = true;
+	driver_recovered_cut(driver, from);
+	enum status status = divergence_limit_hint(driver, from - 1);
+	if (status == STATUS_OK)
+		status = journal_append_cut(driver->options.journal, driver->options.group, from);
+	driver->owner->flush_wanted(driver->owner->arg);
+	return status;
 }
 
 /* --- joining journal and engine ------------------------------------------------------------------- */
@@ -331,8 +361,10 @@ enum status driver_started(struct driver *driver, struct node_time time)
 	assert(driver->options.journal);
 	enum status status = driver->recovered->status;
 	struct log_start start;
-	if (status == STATUS_OK && !missing_terms(driver))
-		status = STATUS_CORRUPT;
+	if (status == STATUS_OK) {
+		infer_missing_terms(driver);
+		status = drop_unusable(driver);
+	}
 	if (status == STATUS_OK)
 		status = log_start(driver, &start);
 	if (status == STATUS_OK)

@@ -61,8 +61,6 @@ enum status journal_open(
 		status = disk_make_dir(journal->dir);
 	if (status == STATUS_OK)
 		status = journal_recover(journal, recovery ? recovery : &nobody);
-	if (status == STATUS_OK && recovery && recovery->finished)
-		status = recovery->finished(recovery->arg, journal_flushes(journal));
 	if (status == STATUS_OK)
 		status = journal_release_tails(journal);
 	/* A segment of our own from here on: what was cut can never be taken for something again. */
@@ -477,14 +475,14 @@ struct journal_entry journal_entry_of_record(const struct record *record, const 
 		.body = buffer_bytes(body) };
 }
 
-enum status journal_read_record(const struct journal *journal, struct disk_file *file, uint64_t sequence,
-	uint64_t offset, struct record *record, struct buffer **body)
+static enum status read_record(const struct journal *journal, struct disk_file *file, uint64_t sequence,
+	uint64_t offset, struct record *record, struct buffer **body, uint64_t *unreadable_end)
 {
 	uint8_t head[READ_GUESS];
 	size_t got;
 	uint64_t seed = record_seed(journal->incarnation, sequence, offset);
 	*body = NULL;
-	enum status status = disk_read(file, offset, head, sizeof(head), &got);
+	enum status status = journal_read_around(file, offset, head, sizeof(head), &got, unreadable_end);
 	if (status != STATUS_OK)
 		return status;
 	if (got < RECORD_HEADER_SIZE || !record_parse(head, seed, record))
@@ -501,7 +499,7 @@ enum status journal_read_record(const struct journal *journal, struct disk_file 
 	size_t have = got - RECORD_HEADER_SIZE < size ? got - RECORD_HEADER_SIZE : size;
 	memcpy(stored->data, head + RECORD_HEADER_SIZE, have);
 	if (have < size) {
-		status = disk_read(file, offset + RECORD_HEADER_SIZE + have, stored->data + have, size - have, &got);
+		status = journal_read_around(file, offset + RECORD_HEADER_SIZE + have, stored->data + have, size - have, &got, unreadable_end);
 		if (status == STATUS_OK && got < size - have)
 			status = STATUS_CORRUPT;
 	}
@@ -522,6 +520,16 @@ enum status journal_read_record(const struct journal *journal, struct disk_file 
 	return STATUS_OK;
 }
 
+enum status journal_read_record(struct journal *journal, struct disk_file *file, uint64_t sequence, uint64_t offset,
+	struct record *record, struct buffer **body)
+{
+	uint64_t unreadable_end = 0;
+	const enum status status = read_record(journal, file, sequence, offset, record, body, &unreadable_end);
+	if (status == STATUS_CORRUPT || unreadable_end != 0)
+		journal_note_damage(journal, sequence, unreadable_end != 0);
+	return status;
+}
+
 static enum status read_durable(struct journal *journal, const struct run *run, uint64_t group, uint64_t index,
 	struct journal_entry *entry, struct buffer **body)
 {
@@ -534,9 +542,8 @@ static enum status read_durable(struct journal *journal, const struct run *run, 
 		buffer_unref(*body);
 		*body = NULL;
 		status = STATUS_CORRUPT;
+		journal_note_damage(journal, run->segment, false);
 	}
-	if (status == STATUS_CORRUPT)
-		journal->stats.damaged++;
 	if (status == STATUS_OK)
 		*entry = journal_entry_of_record(&record, *body);
 	return status;

@@ -55,6 +55,24 @@ struct journal_options {
 	struct data_keys *keys;	   /* Must outlive the journal. NULL: entries are plain text. */
 };
 
+struct journal_stats {
+	uint64_t flushes, records, bytes_written; /* since open; records / flushes is the width of a group commit */
+	uint64_t segments, segments_free;	  /* on disk; of them waiting to be written again */
+	uint64_t pending_size, index_size;	  /* bytes in memory */
+	uint64_t copied;			  /* records written again so that old segments could go */
+	uint64_t damaged;			  /* checksums that failed, at open and since */
+	uint64_t unreadable; /* Of those, the ones that were due to a read error. */
+	uint64_t rewritten; /* Bytes that the open found in the page cache but not on the device. */
+	uint64_t cut_size;  /* bytes of the torn tail cut at open */
+};
+
+struct journal_findings {
+	uint64_t flushes;  /* As journal_flushes() would say. */
+	bool last_is_torn; /* Flush number `flushes` is incomplete. */
+	bool unknown_loss; /* Durable records are gone, and it is not known which. */
+	struct journal_stats stats;
+};
+
 /* What journal_open found, group by group in rising order of their ids, each group as it ended: removed, if a REMOVE of
  * it is still there; reset, if its log begins behind a position; state; then its entries above that position in rising
  * order, with corrupt in the place of each that was durable and is lost (term 0: not known); then cut(last + 1).
@@ -73,8 +91,9 @@ struct journal_recovery {
 	 * can be removed or replayed later. A caller that sets `entry` but not this gets KEY_UNAVAILABLE from the open.
 	 */
 	void (*locked)(void *arg, uint64_t group);
-	/* Called last, before the journal writes anything, with journal_flushes as found. A failure ends the open. */
-	enum status (*finished)(void *arg, uint64_t flushes);
+	/* Called last, before the journal changes anything. A failure ends the open. Success says that the caller has a
+	 * durable record of any unknown loss, which the journal then forgets as it replaces the damaged files. */
+	enum status (*finished)(void *arg, const struct journal_findings *findings);
 }; /* NULL: not wanted */
 
 /* CONFLICT: another cluster's or node's directory. UNSUPPORTED: written by a newer version. INVALID: options. What is
@@ -130,6 +149,10 @@ enum status journal_flush_end(
 enum status journal_read_entry(struct journal *journal, uint64_t group, uint64_t index, struct journal_entry *entry,
 	struct buffer **body) MUST;
 enum status journal_read_state(const struct journal *journal, uint64_t group, struct journal_state *state) MUST;
+/* The lowest index above `after` whose loss is on record, with its term (0: unknown); 0 if there is none. */
+uint64_t journal_next_lost(const struct journal *journal, uint64_t group, uint64_t after, uint64_t *term);
+/* A segment in which damage was found is still there. The flushes that follow empty and unlink it. */
+bool journal_has_damaged_files(const struct journal *journal);
 /* After journal_append_remove: it is not durable yet, so a restart may find the group's log again. */
 bool journal_removing(const struct journal *journal, uint64_t group);
 
@@ -171,15 +194,6 @@ enum status journal_replay(struct journal *journal, uint64_t group, const struct
  * are estimates, but never 0. A file that may have plain text counts in full for DATA_KEY_NONE. */
 void journal_key_usage(const struct journal *journal, key_usage_fn *fn, void *arg);
 
-struct journal_stats {
-	uint64_t flushes, records, bytes_written; /* since open; records / flushes is the width of a group commit */
-	uint64_t segments, segments_free;	  /* on disk; of them waiting to be written again */
-	uint64_t pending_size, index_size;	  /* bytes in memory */
-	uint64_t copied;			  /* records written again so that old segments could go */
-	uint64_t damaged;			  /* checksums that failed, at open and since */
-	uint64_t rewritten; /* Bytes that the open found in the page cache but not on the device. */
-	uint64_t cut_size;  /* bytes of the torn tail cut at open */
-};
 void journal_stats(const struct journal *journal, struct journal_stats *stats);
 void journal_check(const struct journal *journal); /* asserts every invariant */
 

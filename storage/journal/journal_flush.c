@@ -43,6 +43,7 @@ struct copy {			/* a record of the oldest segment, to be written again */
 	uint64_t group, index, segment, offset;
 	uint64_t offset_new; /* out; 0: not taken */
 	bool bad;	     /* out: it failed its checksum */
+	uint64_t unreadable_end; /* Out: not 0 if a read failed. */
 	struct record record;
 	uint8_t *stored;      /* padded */
 	struct held_key *key; /* A reference to the key that it should have; NULL: it stays as it is. */
@@ -94,12 +95,12 @@ static bool erasing(const struct journal *journal)
 	for (size_t i = 0; i < journal->tombstone_count; i++)
 		if (journal->tombstones[i].segment != 0)
 			return true;
-	return false;
+	return journal_has_damaged_files(journal);
 }
 
 static uint64_t erase_upto(const struct journal *journal)
 {
-	uint64_t upto = 0;
+	uint64_t upto = journal->damaged_segment;
 	for (size_t i = 0; i < journal->tombstone_count; i++)
 		if (journal->tombstones[i].segment > upto)
 			upto = journal->tombstones[i].segment;
@@ -425,7 +426,7 @@ static enum status copies_read(struct journal_flush *flush, uint64_t room)
 		uint8_t head[RECORD_HEADER_SIZE];
 		size_t got;
 		uint64_t seed = record_seed(flush->incarnation, copy->segment, copy->offset);
-		enum status status = disk_read(copy->file, copy->offset, head, sizeof(head), &got);
+		enum status status = journal_read_around(copy->file, copy->offset, head, sizeof(head), &got, &copy->unreadable_end);
 		if (status != STATUS_OK)
 			return status;
 		copy->bad = got < sizeof(head) || !record_parse(head, seed, &copy->record) ||
@@ -442,7 +443,7 @@ static enum status copies_read(struct journal_flush *flush, uint64_t room)
 		copy->stored = malloc(padded ? padded : 1);
 		if (!copy->stored)
 			break;
-		status = disk_read(copy->file, copy->offset + RECORD_HEADER_SIZE, copy->stored, padded, &got);
+		status = journal_read_around(copy->file, copy->offset + RECORD_HEADER_SIZE, copy->stored, padded, &got, &copy->unreadable_end);
 		if (status != STATUS_OK)
 			return status;
 		copy->bad = got < padded || !record_body_good(copy->stored, &copy->record, seed) ||
@@ -869,7 +870,7 @@ static enum status take_copy(struct journal *journal, const struct copy *copy, u
 	}
 	/* The bytes are gone: what is moved is the knowledge of that. */
 	struct record record = { .type = RECORD_LOST, .group = copy->group, .index = copy->index, .term = run->term };
-	journal->stats.damaged++;
+	journal_note_damage(journal, copy->segment, copy->unreadable_end != 0);
 	index_drop(&journal->index, log, copy->index);
 	return journal_push(journal, log, &record, NULL);
 }

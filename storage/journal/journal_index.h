@@ -26,6 +26,7 @@ struct group_log {
 	uint64_t base_index, base_term; /* the log begins behind it */
 	uint64_t last;			/* >= base_index */
 	uint64_t commit_hint;		/* Carried in the `request` field of STATE and RESET records. */
+	uint64_t committed_before_hole; /* Only for the open; see journal_damage.c. */
 	uint64_t state_segment;		/* of the newest durable STATE or RESET; 0: none */
 	/* the journal's own, above what is durable (tickets) */
 	uint64_t pending_newest; /* the newest record of this group; 0: none */

@@ -1,6 +1,7 @@
 /* storage/journal_internal.h: the journal's parts, by duty:
  *
  *   journal.c          appends, tickets, reading back, trimming
+ *   journal_damage.c   read errors, damaged segments, and logs with holes
  *   journal_erase.c    what must leave the disk, and a look whether it did
  *   journal_flush.c    a flush: begun and ended on the journal's thread, run on any
  *   journal_limit.c    keeps the files within a size
@@ -86,6 +87,7 @@ struct journal {
 
 	struct tombstone *tombstones;
 	size_t tombstone_count, tombstone_capacity;
+	uint64_t damaged_segment; /* The newest one in which damage was found; 0: none. */
 	uint64_t erased; /* see journal_erased_segment */
 
 	uint64_t close_ticket;	     /* From disk_close_later, for the last unlinked segment; 0: none. */
@@ -116,7 +118,7 @@ void journal_segment_drop(struct journal *journal, uint64_t sequence, bool keep_
 enum status tombstone_push(struct journal *journal, struct tombstone tombstone) MUST;
 /* The record at offset, with a reference to its unpacked body (NULL: empty). CORRUPT. KEY_UNAVAILABLE, with *record
  * as its header has it. */
-enum status journal_read_record(const struct journal *journal, struct disk_file *file, uint64_t sequence,
+enum status journal_read_record(struct journal *journal, struct disk_file *file, uint64_t sequence,
 	uint64_t offset, struct record *record, struct buffer **body) MUST;
 struct journal_entry journal_entry_of_record(const struct record *record, const struct buffer *body);
 bool journal_has_all_keys(const struct journal *journal); /* Every key that any file names is available. */
@@ -128,5 +130,24 @@ void journal_bury(struct journal *journal);
 /* At open, on a disk that is short of space: gives back what is allocated behind the last batches. */
 enum status journal_release_tails(struct journal *journal) MUST;
 enum status journal_recover(struct journal *journal, const struct journal_recovery *recovery) MUST;
+
+/* disk_read(), with zeroes in place of blocks that cannot be read. Raises *unreadable_end (may be NULL) to the end of
+ * the last such block. Any thread. */
+enum status journal_read_around(
+	struct disk_file *file, uint64_t offset, void *data, size_t size, size_t *got, uint64_t *unreadable_end) MUST;
+void journal_note_damage(struct journal *journal, uint64_t sequence, bool unreadable);
+
+struct journal_position {
+	uint64_t segment, offset;
+};
+/* Where recovery has found that unknown records are missing. first.segment 0: nowhere. */
+struct journal_holes {
+	struct journal_position first, last;
+};
+/* The index must have exactly the records before `at`. */
+void journal_note_hole(struct journal *journal, struct journal_holes *holes, struct journal_position at);
+/* Once the index has all records: declares lost each entry that may not belong to the log before it. */
+enum status journal_separate_at_holes(
+	struct journal *journal, const struct journal_holes *holes, struct group_log *log) MUST;
 
 #endif

@@ -28,6 +28,8 @@ struct found { /* a segment file */
 	struct segment_header header;
 	bool headed;	      /* the header is good and says that this segment was begun under this name */
 	bool begun;	      /* headed, or there is a batch in it */
+	bool header_damaged; /* One of its two copies is bad, though both were synced. */
+	uint64_t unreadable_end; /* Behind the last block that could not be read; 0: none. */
 	bool cache_unchecked; /* The file system cannot compare the page cache with the device. */
 	bool has_encrypted, has_plain, has_unknown_key; /* As in struct recover, if the segment is needed. */
 };
@@ -47,13 +49,18 @@ struct recover {
 	bool dry;	    /* look, do not touch the index */
 	enum status status; /* sticks: IO, NO_MEMORY */
 	/* of the walk under way */
-	const struct found *at;
+	struct found *at;
+	uint64_t position; /* Behind the offset of the last record that was applied. */
 	uint64_t records;
 	bool has_encrypted, has_plain, has_unknown_key; /* Entries of that kind were found. */
 	uint64_t flush;					/* number of the last batch that was walked; 0: none */
 	uint64_t needed;				/* of the last MARK of a batch that is whole or proven */
 	uint64_t end;					/* behind the last good byte */
 	bool cut;
+	bool acked; /* The walk has ended at an ACKED record, so no batch followed. */
+	uint64_t cut_flush; /* With `cut`: the number of that batch. */
+	bool last_is_torn;  /* See struct journal_findings. */
+	struct journal_holes holes;
 };
 
 /* --- bytes --------------------------------------------------------------------------------------- */
@@ -77,7 +84,7 @@ static const uint8_t *window_get(struct recover *recover, uint64_t offset, uint6
 	}
 	window->offset = offset;
 	window->size = 0;
-	recover->status = disk_read(window->file, offset, window->data, window->capacity, &window->size);
+	recover->status = journal_read_around(window->file, offset, window->data, window->capacity, &window->size, &recover->at->unreadable_end);
 	if (recover->status != STATUS_OK) {
 		window->size = 0;
 		return NULL;
@@ -85,11 +92,12 @@ static const uint8_t *window_get(struct recover *recover, uint64_t offset, uint6
 	return size <= window->size ? window->data : NULL;
 }
 
-static void window_turn(struct recover *recover, const struct found *found)
+static void window_turn(struct recover *recover, struct found *found)
 {
 	recover->window.file = found->file;
 	recover->window.offset = recover->window.size = 0;
 	recover->at = found;
+	recover->position = 0;
 }
 
 static uint64_t seed_at(const struct recover *recover, uint64_t offset)
@@ -136,14 +144,18 @@ static void fail(struct recover *recover, enum status status)
 static void damaged(struct recover *recover)
 {
 	if (!recover->dry)
-		recover->journal->stats.damaged++;
+		journal_note_damage(recover->journal, recover->at->sequence, recover->at->unreadable_end != 0);
 }
 
+/* Records are missing behind those that were applied so far. */
 static void unknown_loss(struct recover *recover)
 {
+	if (recover->dry)
+		return;
 	damaged(recover);
-	if (!recover->dry)
-		recover->journal->unknown_loss = true;
+	recover->journal->unknown_loss = true;
+	journal_note_hole(recover->journal, &recover->holes,
+		(struct journal_position){ recover->at->sequence, recover->position });
 }
 
 /* An entry, or word of a lost one (offset of its LOST record; 0: there is none, the journal will write one). */
@@ -161,9 +173,9 @@ static void apply_entry(struct recover *recover, struct group_log *log, const st
 	if (record->index <= log->last) {
 		uint64_t term = index_term_of(log, record->index);
 		const struct run *run = run_find(log, record->index);
-		if (term != 0 && term != record->term)
+		if (term != 0 && record->term != 0 && term != record->term)
 			index_cut(index, log, record->index); /* the log went another way here */
-		else if (lost && run && !run->lost)
+		else if (lost && record->term != 0 && run && !run->lost)
 			return; /* another copy is there */
 	}
 	fail(recover, index_put(index, log, record->index, record->term, recover->at->sequence, offset, lost));
@@ -179,8 +191,7 @@ static void apply_state(struct recover *recover, struct group_log *log, const st
 	log->base_term = record->key_hash;
 	log->term = record->term;
 	log->vote = record->version;
-	if (record->request != 0)
-		log->commit_hint = record->request;
+	log->commit_hint = record->request;
 	index_state_at(index, log, recover->at->sequence);
 }
 
@@ -191,6 +202,8 @@ static void apply(struct recover *recover, const struct record *record, uint64_t
 	if (recover->dry || recover->status != STATUS_OK)
 		return;
 	recover->records++;
+	if (offset != 0)
+		recover->position = offset + 1;
 	if (record->group == 0) {
 		damaged(recover);
 		return;
@@ -350,28 +363,37 @@ static bool walk_batch(
 	return whole;
 }
 
+/* Whether the records at offset..end are one batch, of which only the MARK is missing. */
+static bool lacks_only_mark(struct recover *recover, uint64_t offset, uint64_t end)
+{
+	struct record record;
+	uint32_t ordinal = 0;
+	uint64_t expected = 0;
+	for (uint64_t at = offset; (at = next_record(recover, at, end, 1, &record)) != UINT64_MAX; at = expected) {
+		if (record.ordinal != ++ordinal || (expected != 0 && at != expected))
+			return false;
+		expected = at + record_size(record.stored_size);
+	}
+	return expected != 0 && align_up(expected, JOURNAL_BLOCK) == align_up(end, JOURNAL_BLOCK);
+}
+
 /* Between two proofs, without a MARK of its own: what still has a good header counts; was there more? */
 static void walk_headless(struct recover *recover, uint64_t offset, uint64_t end, bool one_batch)
 {
 	struct record record;
-	uint32_t ordinal = 0;
-	uint64_t at = offset, expected = UINT64_MAX;
-	bool whole = one_batch;
-	damaged(recover);
-	while (recover->status == STATUS_OK) {
-		at = next_record(recover, at, end, 1, &record);
-		if (at == UINT64_MAX)
-			break;
-		whole = whole && record.ordinal == ordinal + 1 && (expected == UINT64_MAX || at == expected);
-		ordinal = record.ordinal;
+	const bool whole = one_batch && lacks_only_mark(recover, offset, end);
+	if (whole)
+		damaged(recover);
+	else
+		unknown_loss(recover);
+	for (uint64_t at = offset; (at = next_record(recover, at, end, 1, &record)) != UINT64_MAX;
+		at += record_size(record.stored_size)) {
 		if (body_at(recover, at, &record))
 			apply(recover, &record, at);
 		else
 			lose(recover, &record);
-		at += record_size(record.stored_size);
-		expected = at;
 	}
-	if (!whole || expected == UINT64_MAX || align_up(expected, JOURNAL_BLOCK) != align_up(end, JOURNAL_BLOCK))
+	if (!whole)
 		unknown_loss(recover);
 }
 
@@ -406,6 +428,7 @@ static uint64_t take_batch(
 	if (!whole && !certain) {
 		recover->flush = recover->end > offset ? mark->index : mark->index - 1;
 		recover->cut = true;
+		recover->cut_flush = mark->index;
 		return recover->end;
 	}
 	recover->flush = mark->index;
@@ -422,11 +445,13 @@ static void walk_segment(struct recover *recover, uint64_t limit, bool tail, uin
 	uint64_t proven = tail ? proven_upto(recover, limit) : UINT64_MAX;
 	uint64_t offset = JOURNAL_DATA_BEGIN, expected = first;
 	recover->end = offset;
-	recover->cut = false;
+	recover->cut = recover->acked = false;
 	while (!recover->cut && offset + RECORD_HEADER_SIZE <= limit && recover->status == STATUS_OK) {
 		struct record record;
 		bool good = header_at(recover, offset, &record) && is_proof(&record);
-		if (good && record.type == RECORD_ACKED && (tail || record.index + 1 == expected))
+		recover->acked = good && record.type == RECORD_ACKED &&
+				 (tail ? record.index >= proven : record.index + 1 == expected);
+		if (recover->acked)
 			return; /* nothing was written behind it, or what was, counts for nothing */
 		if (good && record.type == RECORD_MARK && record.index >= expected) {
 			if (expected != 0 && record.index > expected)
@@ -492,15 +517,17 @@ static int by_sequence(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-static enum status judge_header(struct recover *recover, struct found *found)
+static enum status judge_header(struct recover *recover, struct found *found, unsigned *good_copies)
 {
 	const struct journal *journal = recover->journal;
 	uint8_t block[JOURNAL_BLOCK];
 	bool newer = false;
+	*good_copies = 0;
 	for (unsigned copy = 0; copy < 2; copy++) {
 		size_t got;
 		struct segment_header header;
-		enum status status = disk_read(found->file, copy * JOURNAL_BLOCK, block, sizeof(block), &got);
+		enum status status = journal_read_around(
+			found->file, copy * JOURNAL_BLOCK, block, sizeof(block), &got, &found->unreadable_end);
 		if (status != STATUS_OK)
 			return status;
 		status = got == sizeof(block) ? segment_header_decode(block, copy, &header) : STATUS_CORRUPT;
@@ -515,11 +542,9 @@ static enum status judge_header(struct recover *recover, struct found *found)
 			found->header = header;
 			found->headed = header.sequence == found->sequence;
 		}
-		newer = false;
-		if (copy == 0) /* the second is for when the first is bad */
-			return STATUS_OK;
+		++*good_copies;
 	}
-	return newer ? STATUS_UNSUPPORTED : STATUS_OK;
+	return newer && *good_copies == 0 ? STATUS_UNSUPPORTED : STATUS_OK;
 }
 
 /* Without a header: was a batch in it acknowledged? The header is synced with the first one, so one MARK alone says
@@ -550,12 +575,14 @@ static enum status open_found(struct recover *recover, struct found *found, uint
 		status = write_back(recover, found);
 	if (status == STATUS_OK)
 		status = disk_size(found->file, &found->size);
+	unsigned good_copies;
 	if (status == STATUS_OK)
-		status = judge_header(recover, found);
+		status = judge_header(recover, found, &good_copies);
 	if (status != STATUS_OK)
 		return status;
 	window_turn(recover, found);
-	found->begun = found->headed || acted_upon(recover, found->size);
+	found->header_damaged = (!found->headed || good_copies < 2) && acted_upon(recover, found->size);
+	found->begun = found->headed || found->header_damaged;
 	return recover->status;
 }
 
@@ -575,17 +602,18 @@ static struct found *newest(const struct recover *recover)
 	return NULL;
 }
 
-/* The one that came before: as the header says, or, when that is lost, the next lower. */
+static bool follows_needed_segment(const struct recover *recover, const struct found *found)
+{
+	const uint64_t needed = recover->journal->needed, previous = found->header.previous_sequence;
+	return found->headed ? previous != 0 && previous >= needed : found->sequence > needed;
+}
+
+/* The one that came before: as the header says, or, when either is lost, the next lower. */
 static struct found *predecessor(struct recover *recover, const struct found *found)
 {
-	if (found->headed) {
-		struct found *named = find(recover, found->header.previous_sequence);
-		uint64_t previous = found->header.previous_sequence;
-		if (!named && previous != 0 && previous >= recover->journal->needed)
-			unknown_loss(recover); /* a whole segment is gone */
+	struct found *named = found->headed ? find(recover, found->header.previous_sequence) : NULL;
+	if (named || !follows_needed_segment(recover, found))
 		return named;
-	}
-	damaged(recover);
 	for (const struct found *at = found; at-- > recover->found;)
 		if (at->begun)
 			return find(recover, at->sequence);
@@ -608,27 +636,34 @@ static size_t chain_of(struct recover *recover, struct found **chain)
 	return count;
 }
 
+/* After the walk of the newest segment: a later batch, or the proof for a cut one, may be in an unreadable block. */
+static bool end_is_unreadable(const struct recover *recover)
+{
+	return !recover->acked && recover->at->unreadable_end > recover->end;
+}
+
 static void walk_chain(struct recover *recover, struct found **chain, size_t count)
 {
 	struct journal *journal = recover->journal;
 	for (size_t i = count; i-- > 0 && recover->status == STATUS_OK;) {
 		struct found *found = chain[i], *next = i > 0 ? chain[i - 1] : NULL;
-		bool known = next && next->headed;
-		uint64_t limit = known ? next->header.previous_end : found->size;
-		if (limit > found->size) {
-			unknown_loss(recover); /* shorter than it was */
-			limit = found->size;
-		}
+		bool known = next && next->headed && next->header.previous_sequence == found->sequence;
+		const bool shortened = known && next->header.previous_end > found->size;
+		const uint64_t limit = known && !shortened ? next->header.previous_end : found->size;
 		fail(recover, index_segment_add(&journal->index, found->sequence));
 		recover->records = 0;
 		recover->has_encrypted = recover->has_plain = recover->has_unknown_key = false;
 		window_turn(recover, found);
 		journal->unknown_loss = journal->unknown_loss || (found->headed && found->header.unknown_loss);
+		if (i + 1 == count && follows_needed_segment(recover, found))
+			unknown_loss(recover); /* The oldest ones are gone. */
 		walk_segment(recover, limit, !known, found->headed ? found->header.first_flush : 0);
+		if (found->header_damaged || found->unreadable_end != 0)
+			damaged(recover);
 		found->has_encrypted = recover->has_encrypted;
 		found->has_plain = recover->has_plain;
 		found->has_unknown_key = recover->has_unknown_key;
-		if (next && (!known || recover->flush + 1 != next->header.first_flush))
+		if (next ? !known || shortened || recover->flush + 1 != next->header.first_flush : end_is_unreadable(recover))
 			unknown_loss(recover);
 		fail(recover, journal_segment_push(journal, (struct segment){ .sequence = found->sequence,
 								    .file = found->file,
@@ -641,7 +676,7 @@ static void walk_chain(struct recover *recover, struct found **chain, size_t cou
 }
 
 /* Without direct I/O: writes the last batch again unless it is proven, and with the first batch the header. */
-static void rewrite_unproven(struct recover *recover, const struct found *last)
+static void rewrite_unproven(struct recover *recover, struct found *last)
 {
 	struct record record;
 	uint64_t from = 0, end = JOURNAL_DATA_BEGIN;
@@ -680,20 +715,41 @@ static void look_at_newest(struct recover *recover)
 	journal->flush_next = recover->flush + 1;
 	journal->previous_sequence = last->sequence;
 	journal->previous_end = recover->end;
+	recover->last_is_torn = recover->cut && recover->flush == recover->cut_flush;
 	if (recover->cut && last->size > recover->end)
 		journal->stats.cut_size = last->size - recover->end;
 	fail(recover, disk_sync_dir(journal->dir)); /* The process may have ended before it synced the name. */
 	recover->flush = 0;
 }
 
-/* Files that are not needed wait to be used again; those that no header claims have no name to keep. */
+/* A file that cannot be read may be a newer segment than all others. */
+static void check_unreadable_files(struct recover *recover)
+{
+	for (size_t i = recover->count; i-- > 0 && !recover->found[i].begun;) {
+		window_turn(recover, &recover->found[i]);
+		if (recover->found[i].unreadable_end != 0)
+			unknown_loss(recover);
+	}
+}
+
+/* Files that the journal has not taken: named for a batch that never came, or damaged beyond recognition. */
+static void remove_unused(struct recover *recover)
+{
+	for (size_t i = 0; i < recover->count && recover->status == STATUS_OK; i++) {
+		char path[DISK_PATH_MAX];
+		journal_path(recover->journal->dir, recover->found[i].sequence, path);
+		if (recover->found[i].file)
+			fail(recover, disk_remove(path));
+	}
+}
+
+/* Files that are not needed wait for the first flush to unlink them. */
 static void keep_free(struct recover *recover)
 {
 	struct journal *journal = recover->journal;
 	size_t needed = journal->segment_count;
 	for (size_t i = 0; i < recover->count && recover->status == STATUS_OK; i++) {
 		struct found *found = &recover->found[i];
-		char path[DISK_PATH_MAX];
 		if (found->file && (found->sequence < journal->needed)) {
 			struct segment segment = {
 				.sequence = found->sequence, .file = found->file, .allocated = found->size
@@ -701,9 +757,6 @@ static void keep_free(struct recover *recover)
 			fail(recover, journal_segment_push(journal, segment));
 			if (recover->status == STATUS_OK)
 				found->file = NULL;
-		} else if (found->file && !found->begun) { /* named for a batch that never came */
-			journal_path(journal->dir, found->sequence, path);
-			fail(recover, disk_remove(path));
 		}
 	}
 	/* free ones come first: rotate them there */
@@ -736,14 +789,29 @@ static void note_encryption(struct recover *recover)
 
 /* --- handing out --------------------------------------------------------------------------------- */
 
-/* A log whose beginning is far away has lost the record that says where it begins. */
+/* A log with a vast gap has lost the record that says where it begins. */
 static void bound_gap(struct recover *recover, struct group_log *log)
 {
-	if (log->run_count == 0 || log->runs[0].first - log->base_index <= GAP_MAX)
+	for (uint32_t i = log->run_count; i-- > 0;) {
+		const uint64_t previous = i > 0 ? log->runs[i - 1].first + log->runs[i - 1].count - 1 : log->base_index;
+		if (log->runs[i].first - previous <= GAP_MAX)
+			continue;
+		recover->journal->unknown_loss = true;
+		index_trim(&recover->journal->index, log, log->runs[i].first - 1);
+		log->base_term = 0;
 		return;
-	unknown_loss(recover);
-	index_trim(&recover->journal->index, log, log->runs[0].first - 1);
-	log->base_term = 0;
+	}
+}
+
+/* After an unknown loss all files are replaced, so what the logs have become is written first. */
+static void settle_unknown_loss(struct recover *recover, struct group_log **logs)
+{
+	struct journal *journal = recover->journal;
+	journal_note_damage(journal, journal->inherited, false);
+	for (size_t i = 0; i < journal->index.group_count && recover->status == STATUS_OK; i++) {
+		fail(recover, journal_separate_at_holes(journal, &recover->holes, logs[i]));
+		fail(recover, journal_push_state(journal, logs[i], RECORD_STATE));
+	}
 }
 
 static void hand_out(struct recover *recover, const struct journal_recovery *to)
@@ -756,6 +824,8 @@ static void hand_out(struct recover *recover, const struct journal_recovery *to)
 	}
 	for (size_t i = 0; i < journal->index.group_count; i++)
 		bound_gap(recover, logs[i]);
+	if (journal->unknown_loss)
+		settle_unknown_loss(recover, logs);
 	const bool has_all_keys = journal_has_all_keys(journal);
 	if (journal->unknown_loss && to->corrupt)
 		to->corrupt(to->arg, 0, 0, 0);
@@ -765,6 +835,17 @@ static void hand_out(struct recover *recover, const struct journal_recovery *to)
 	for (size_t i = 0; i < journal->index.group_count && recover->status == STATUS_OK; i++)
 		fail(recover, journal_hand_out(journal, logs[i], to, has_all_keys));
 	free(logs);
+}
+
+static void finish(struct recover *recover, const struct journal_recovery *to)
+{
+	struct journal *journal = recover->journal;
+	struct journal_findings findings = { .flushes = journal_flushes(journal),
+		.last_is_torn = recover->last_is_torn,
+		.unknown_loss = journal->unknown_loss };
+	journal_stats(journal, &findings.stats);
+	fail(recover, to->finished(to->arg, &findings));
+	journal->unknown_loss = false;
 }
 
 static void recover_all(struct recover *recover, const struct journal_recovery *to)
@@ -791,10 +872,14 @@ static void recover_all(struct recover *recover, const struct journal_recovery *
 	}
 	walk_chain(recover, chain, chain_of(recover, chain));
 	free(chain);
+	check_unreadable_files(recover);
 	keep_free(recover);
 	note_encryption(recover);
 	if (recover->status == STATUS_OK)
 		hand_out(recover, to);
+	if (recover->status == STATUS_OK && to->finished)
+		finish(recover, to);
+	remove_unused(recover);
 }
 
 enum status journal_recover(struct journal *journal, const struct journal_recovery *to)

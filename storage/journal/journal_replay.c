@@ -33,7 +33,7 @@ static enum status check_run(const struct journal *journal, const struct run *ru
 		uint8_t head[RECORD_HEADER_SIZE];
 		struct record record;
 		size_t got;
-		const enum status status = disk_read(segment->file, offset, head, sizeof(head), &got);
+		const enum status status = journal_read_around(segment->file, offset, head, sizeof(head), &got, NULL);
 
 		if (status != STATUS_OK)
 			return status;

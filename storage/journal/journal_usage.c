@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "storage/journal/journal_record.h"
+#include "storage/journal/journal_internal.h"
 
 enum { SCAN_STEP = 1 << 20, ENVELOPE_ALIGNMENT = 8 };
 
@@ -99,7 +99,7 @@ enum status journal_usage_scan(
 	size_t got = capacity;
 
 	for (uint64_t offset = 0; status == STATUS_OK && got == capacity; offset += SCAN_STEP) {
-		status = disk_read(file, offset, window, capacity, &got);
+		status = journal_read_around(file, offset, window, capacity, &got, NULL);
 		if (status == STATUS_OK && !scan_window(&scan, window, got))
 			status = STATUS_NO_MEMORY;
 	}

@@ -8,6 +8,7 @@
 #include "server/node/outside.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
+#include "server/replica/replace.h"
 #include "storage/disk.h"
 #include "storage/journal/journal_record.h"
 #include "storage/progress.h"
@@ -87,6 +88,45 @@ static bool remove_newest_segment(const char *dir, uint64_t flush)
 	return true;
 }
 
+struct segment_choice {
+	struct prng *prng;
+	char path[DISK_PATH_MAX];
+	uint64_t count;
+};
+
+static void choose_segment(void *arg, const char *path, struct bytes content)
+{
+	struct segment_choice *choice = arg;
+	(void)content;
+	if (prng_below(choice->prng, ++choice->count) == 0)
+		snprintf(choice->path, sizeof(choice->path), "%s", path);
+}
+
+void accidents_damage_journal(struct world *world, unsigned slot, enum lost_files what)
+{
+	struct world_node *node = &world->nodes[slot];
+	struct segment_choice choice = { .prng = &world->accidents };
+	struct newest_segment newest = { 0 };
+	disk_model_files(node->dir, ".seg", choose_segment, &choice);
+	disk_model_files(node->dir, ".seg", note_segment, &newest);
+	node->lost_state = true;
+	if (what == LOST_OLD_SEGMENT && strcmp(choice.path, newest.path) != 0)
+		disk_model_delete(choice.path);
+	else if (!disk_model_lose_block(choice.path, 0, what == UNREADABLE_JOURNAL_BLOCK, &world->accidents))
+		return;
+	world_log(world, "node %u: %s is damaged (kind %d)", slot, choice.path, what);
+}
+
+void accidents_fail_sync(struct world *world, unsigned slot)
+{
+	struct world_node *node = &world->nodes[slot];
+	const uint64_t choices = prng_below(&world->accidents, 2) == 0 ? 0 : prng_next(&world->accidents);
+	disk_model_drop_next_sync(node->dir, ".seg", choices);
+	node->sync_fails = true;
+	world_log(world, "node %u: a sync will fail", slot);
+	world->stats.faults++;
+}
+
 void accidents_lose_files(struct world *world, unsigned slot, enum lost_files what)
 {
 	struct world_node *node = &world->nodes[slot];
@@ -103,7 +143,11 @@ void accidents_lose_files(struct world *world, unsigned slot, enum lost_files wh
 		/* A segment that is younger than PROGRESS leaves no local trace. */
 		if (!read_progress(node->dir, &progress) || !remove_newest_segment(node->dir, progress.flushes))
 			return;
-		node->flipped = true; /* What is left may be unusable. The node must then refuse to start. */
+		break;
+	case LOST_OLD_SEGMENT:
+	case ZEROED_JOURNAL_BLOCK:
+	case UNREADABLE_JOURNAL_BLOCK:
+		accidents_damage_journal(world, slot, what);
 		break;
 	case LOST_ENGINES:
 		engine_model_delete_except(node->dir, meta_replica);
@@ -158,13 +202,21 @@ static bool is_running(const struct world_node *node)
 	return node != NULL && node->node != NULL && node->node->running && node->node->meta != NULL;
 }
 
+bool accidents_journal_is_whole(const struct node *node)
+{
+	for (size_t i = 0; i < node->table_size; i++)
+		if (node->table[i] != NULL && driver_log_damaged(node->table[i]->driver))
+			return false;
+	return !journal_has_damaged_files(node->journal);
+}
+
 static bool last_accident_is_over(struct world *world)
 {
 	const struct world_node *victim = last_victim == 0 ? NULL : world_node_by_id(world, last_victim);
 	struct progress progress;
 	if (victim == NULL)
 		return true;
-	if (!is_running(victim) || !read_progress(victim->dir, &progress))
+	if (!is_running(victim) || !accidents_journal_is_whole(victim->node) || !read_progress(victim->dir, &progress))
 		return false;
 	progress.flushes = journal_flushes(victim->node->journal);
 	return accidents_recovered(world) && peers_find(world, victim, &progress, false);
@@ -212,6 +264,19 @@ static void on_disk_accident(struct world *world, void *arg, uint64_t value, str
 	world_at(world, within_ms(world, 3000), on_restart, node, 0, NULL);
 }
 
+/* On one node, or on all at once as on shared storage. It does harm only if a power cut follows. */
+static void on_failed_sync(struct world *world, void *arg, uint64_t value, struct buffer *bytes)
+{
+	const uint64_t victim = prng_below(&world->accidents, 2 * (uint64_t)world->node_count);
+	(void)bytes;
+	if (world->healing || world->ruined)
+		return;
+	for (unsigned i = 0; i < world->node_count; i++)
+		if ((victim == i || victim >= world->node_count + world->node_count / 2) && is_running(&world->nodes[i]))
+			accidents_fail_sync(world, i);
+	world_at(world, within_ms(world, 15000), on_failed_sync, arg, value, NULL);
+}
+
 /* Always the same node, so that the wrong clocks never form a majority, not even through old samples. */
 static void on_clock_step(struct world *world, void *arg, uint64_t value, struct buffer *bytes)
 {
@@ -232,6 +297,8 @@ void accidents_start(struct world *world)
 	image.node = last_victim = 0;
 	if (world->knobs.disk_accidents)
 		world_at(world, within_ms(world, 3000), on_disk_accident, NULL, 0, NULL);
+	if (world->knobs.failed_syncs && (world->knobs.power_cuts || world->knobs.all_power_cut))
+		world_at(world, within_ms(world, 3000), on_failed_sync, NULL, 0, NULL);
 	if (world->knobs.clock_steps) {
 		struct world_node *node = &world->nodes[prng_below(&world->accidents, world->node_count)];
 		world_at(world, within_ms(world, 3000), on_clock_step, node, 0, NULL);

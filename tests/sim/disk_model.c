@@ -28,6 +28,7 @@ struct dropped {
 
 struct inode {
 	struct dropped *dropped;
+	uint64_t bad_end; /* The block before this offset cannot be read until it is written; 0: all can. */
 	uint32_t refs;			/* names (current and durable) and open handles */
 	uint64_t number, size, written; /* written: the highest byte ever written */
 	uint64_t reserved;		/* Bytes held by disk_reserve. */
@@ -187,6 +188,8 @@ static void inode_write(struct inode *inode, uint64_t offset, struct bytes data)
 	undo->offset = offset;
 	undo->size = data.size;
 	bytes_get(inode, offset, undo->old, data.size);
+	if (offset + BLOCK <= inode->bad_end && offset + data.size >= inode->bad_end)
+		inode->bad_end = 0;
 	undo->before = inode->undo;
 	inode->undo = undo;
 	bytes_set(inode, offset, data.data, data.size);
@@ -474,6 +477,27 @@ bool disk_model_flip(const char *dir, const char *part, struct prng *prng)
 	return false;
 }
 
+bool disk_model_lose_block(const char *path, uint64_t from, bool unreadable, struct prng *prng)
+{
+	static const uint8_t zeroes[BLOCK];
+	char parent[DISK_PATH_MAX];
+	const char *name = split(path, parent);
+	const struct names *names = &directory_of(parent)->current;
+	const size_t at = names_find(names, name);
+	struct inode *inode = at == SIZE_MAX ? NULL : names->at[at].inode;
+
+	if (inode == NULL || inode->written <= from)
+		return false;
+	const uint64_t offset = (from + prng_below(prng, inode->written - from)) / BLOCK * BLOCK;
+
+	inode_sync(inode);
+	if (unreadable)
+		inode->bad_end = offset + BLOCK;
+	else
+		bytes_set(inode, offset, zeroes, BLOCK);
+	return true;
+}
+
 /* Without the holes, of which journals mostly consist. */
 static struct bytes press(struct inode *inode)
 {
@@ -673,6 +697,8 @@ enum status disk_read(struct disk_file *file, uint64_t offset, void *data, size_
 	uint64_t there = offset >= file->inode->size ? 0 : file->inode->size - offset;
 
 	*got = there < size ? (size_t)there : size;
+	if (*got > 0 && offset < file->inode->bad_end && offset + *got + BLOCK > file->inode->bad_end)
+		return STATUS_IO;
 	bytes_get(file->inode, offset, data, *got);
 	return STATUS_OK;
 }

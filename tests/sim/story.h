@@ -10,7 +10,7 @@ struct stories {
 	unsigned count;
 };
 extern const struct stories stories_ack;
-extern const struct stories stories_succession;
+extern const struct stories stories_succession, stories_journal;
 extern const struct stories stories_autopilot;
 extern const struct stories stories_disk_space;
 extern const struct stories stories_faults;

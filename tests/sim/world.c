@@ -800,9 +800,8 @@ void node_start(struct world *world, unsigned slot)
 	node->timer_ns = UINT64_MAX;
 	node->paused_until_ns = 0;
 	status = node_open(&options, &io, &node->node, &why);
-	if (status == STATUS_CORRUPT && node->flipped) {
-		/* A flipped bit took more than can be mended: the node says so and stays away. Its region is lost, no
-		 * other may be. */
+	if (status == STATUS_CORRUPT && node->flipped && strstr(why, "feature level 2") != NULL) {
+		/* It cannot poll its peers yet, so it stays away. Its region is lost, no other may be. */
 		world_log(world, "node %u cannot start: %s", slot, why);
 		node->node = NULL;
 		node->ruined = true;
@@ -814,7 +813,7 @@ void node_start(struct world *world, unsigned slot)
 		node->node = NULL;
 		return;
 	}
-	if ((status == STATUS_NO_SPACE && !world->healing) ||
+	if (((status == STATUS_NO_SPACE || (status == STATUS_IO && node->sync_fails)) && !world->healing) ||
 		(status == STATUS_KEY_UNAVAILABLE && keys_withheld(node))) {
 		world_log(world, "node %u does not start yet: %s", slot, why);
 		node->node = NULL;
@@ -958,6 +957,7 @@ void world_heal(struct world *world)
 		if (world->knobs.disk_full)
 			disk_model_size(world->nodes[i].dir, 0);
 		disk_model_fail_sync(world->nodes[i].dir, false);
+		disk_model_drop_next_sync(world->nodes[i].dir, NULL, 0);
 		engine_model_fail(world->nodes[i].dir, 0);
 	}
 	for (unsigned i = 0; i < world->node_count; i++) {
@@ -1048,6 +1048,7 @@ void world_knobs_from_seed(struct world *world)
 	knobs->local_in = prng_below(&prng, 2) == 0 && !knobs->drains;
 	knobs->check_interval_us = prng_below(&prng, 2) == 0 ? (8 + prng_below(&prng, 24)) * 1000000 : 0;
 	knobs->check_slice_size = UINT32_C(4096) << prng_below(&prng, 8);
+	knobs->failed_syncs = prng_below(&prng, 2) == 0;
 	if (!knobs->crashes && !knobs->power_cuts && !knobs->partitions && !knobs->pauses)
 		knobs->crashes = true;
 }

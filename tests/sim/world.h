@@ -86,6 +86,7 @@ struct world_knobs {
 	bool signed_rules;   /* Signatures are required (signing.h). */
 	bool everything;     /* The subjects run has all other features too (everything.h). */
 	bool disk_accidents; /* Files are deleted and disks rolled back (accidents.h). */
+	bool failed_syncs;   /* Only together with power cuts. */
 	bool clock_steps;    /* One node's wall clock is wrong; with clock_jumps, any number are. */
 };
 
@@ -121,6 +122,7 @@ struct world_node {
 	uint64_t sync_delay_us; /* Added to every sync. */
 	bool abandoned;		/* Clients have closed their connections to it, and new ones get no answer. */
 	bool lost_state;	/* Its disk has had an accident. No other node may report a loss. */
+	bool sync_fails; /* A sync was made to fail, which may also end a start. */
 	bool accept_data_loss;	/* It starts with --accept-data-loss. */
 };
 

@@ -158,24 +158,64 @@ static enum status disk_loss_open(struct node *node, const char **why)
 	return STATUS_OK;
 }
 
+/* A start also counts a torn flush, so only the later ones are known to have been synced. */
+static bool was_synced(const struct progress *progress, uint64_t flush)
+{
+	return progress->start_count > 0 && flush > progress->starts[progress->start_count - 1].flushes &&
+	       flush <= progress->flushes;
+}
+
 /* What in the data directory itself shows a loss; NULL if nothing does. */
-static const char *local_evidence(const struct node *node, uint64_t flushes)
+static const char *local_evidence(const struct node *node, const struct journal_findings *journal)
 {
 	const struct disk_loss *loss = disk_loss_state(node);
+	const uint64_t flushes = journal->flushes;
+	if (journal->unknown_loss)
+		return "the journal has lost synced records of unknown shards";
 	if (flushes == 0 && node_hosted_count(node) + node_closed_count(node) > 0)
 		return "there are replicas but no journal";
-	if (flushes < loss->progress.flushes)
+	if (flushes < loss->progress.flushes || (journal->last_is_torn && was_synced(&loss->progress, flushes)))
 		return "the journal ends before the point recorded in PROGRESS";
 	return node_recovery_enabled(node) && !loss->on_disk ? "PROGRESS is missing or damaged" : NULL;
+}
+
+/* With --accept-data-loss, a replica does not wait for lost entries. It drops them, and so has lost state. Returns
+ * whether any replica needs such entries. */
+static bool give_up_lost_entries(struct node *node)
+{
+	bool any = false;
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+		if (hosted == NULL || !driver_needs_lost_entries(hosted->driver))
+			continue;
+		any = true;
+		if (node_options(node)->accept_data_loss && node_recovery_enabled(node))
+			suspects_add(&disk_loss_state(node)->progress.suspects, hosted->group);
+	}
+	return any;
+}
+
+static bool has_no_peers(const struct node *node)
+{
+	return disk_loss_state(node)->progress.peer_count == 0 && node_meta(node) != NULL &&
+	       node_meta_map(node)->node_count <= 1;
 }
 
 static enum status disk_loss_check(struct node *node, struct start *start)
 {
 	struct disk_loss *loss = disk_loss_state(node);
-	const char *evidence = local_evidence(node, start->flushes);
-	progress_add_start(&loss->progress, node_boot(node), start->flushes);
+	const char *evidence = local_evidence(node, start->journal);
+	const bool entries_unreadable = give_up_lost_entries(node) && start->journal->stats.unreadable > 0;
+	/* A start replaces the damaged files. They are the only copy, and the operator may be able to read them again. */
+	if ((start->journal->unknown_loss || entries_unreadable) && has_no_peers(node) && node_recovery_enabled(node) &&
+		!node_options(node)->accept_data_loss) {
+		*start->why = "the journal has lost synced records, and no other node has them; restore journal/, or start "
+			      "once with --accept-data-loss to continue without them";
+		return STATUS_CORRUPT;
+	}
+	progress_add_start(&loss->progress, node_boot(node), start->journal->flushes);
 	if (!node_recovery_enabled(node)) {
-		*start->why = "the journal is missing, and recovery from peers needs feature level 2; mount or restore "
+		*start->why = "the journal is missing or damaged, and recovery from peers needs feature level 2; mount or restore "
 			      "journal/, or replace this node";
 		return evidence == NULL ? STATUS_OK : STATUS_CORRUPT;
 	}

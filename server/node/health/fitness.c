@@ -61,7 +61,7 @@ static void notice_stuck_flush(struct fitness *fitness, uint64_t now_ns)
 }
 
 struct replica_counts {
-	unsigned recovering, quorum_lost, diverged, full;
+	unsigned recovering, quorum_lost, entries_lost, diverged, full;
 };
 
 static struct replica_counts count_replicas(const struct node *node)
@@ -73,6 +73,7 @@ static struct replica_counts count_replicas(const struct node *node)
 			continue;
 		counts.recovering += hosted_recovering(node, hosted);
 		counts.quorum_lost += hosted_recovering(node, hosted) && driver_quorum_lost(hosted->driver);
+		counts.entries_lost += driver_repair_is_stuck(hosted->driver);
 		counts.diverged += driver_diverged(hosted->driver);
 		counts.full += engine_full(driver_engine(hosted->driver));
 	}
@@ -84,12 +85,17 @@ static struct replica_counts count_replicas(const struct node *node)
 static bool check_recovery(struct node *node, struct replica_counts counts)
 {
 	char detail[CONDITION_DETAIL_MAX] = "waiting for the current cluster map";
-	const bool active = counts.recovering > 0 || disk_loss_unbounded(node);
+	const bool active = counts.recovering > 0 || counts.entries_lost > 0 || disk_loss_unbounded(node);
 	if (counts.quorum_lost > 0)
 		snprintf(detail, sizeof(detail),
 			"a whole write quorum lost state in %u of this node's groups; to continue from the best "
 			"surviving copy, restart the recovering nodes with --accept-data-loss",
 			counts.quorum_lost);
+	else if (counts.entries_lost > 0)
+		snprintf(detail, sizeof(detail),
+			"no peer has sent the log entries that %u of this node's groups lost; if none can, restart the "
+			"recovering nodes with --accept-data-loss",
+			counts.entries_lost);
 	else if (counts.recovering > 0)
 		snprintf(detail, sizeof(detail), "replicas waiting for their peers: %u", counts.recovering);
 	node_condition_set(node, CONDITION_RECOVERING, active ? detail : NULL);

@@ -9,6 +9,7 @@
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/health/fitness.h"
+#include "server/node/health/journal_damage.h"
 #include "server/node/node_internal.h"
 
 enum { PERIOD_MAX_US = 500000 };
@@ -291,6 +292,7 @@ static void probes_expired(struct node *node)
 	node->probes->next_ns = node->time.now_ns + period_ns(node);
 	extend_short_lease(node);
 	disk_loss_tick(node);
+	journal_damage_tick(node);
 	fitness_update(node, compare_clocks(node));
 	const struct cluster_map *map = node_directory(node);
 	for (uint32_t i = 0; i < map->node_count; i++) {
