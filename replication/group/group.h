@@ -287,7 +287,7 @@ void group_snapshot_sent(
 /* The applied state is lost, the log is not: until it is replaced the replica does not campaign. Not from within a
  * step. */
 void group_set_damaged(struct group *group, bool damaged);
-void group_repaired(struct group *group);	  /* what restored.corrupt_below named is whole again */
+void group_repaired(struct group *group); /* what restored.corrupt_below named is whole again */
 /* A lost entry has turned out to be a membership. The next step announces it, if it is the one in force. */
 void group_membership_repaired(struct group *group, const struct membership *membership, uint64_t index);
 void group_check(const struct group *group);	  /* asserts every invariant */

@@ -60,7 +60,7 @@
 	SERVICE(move_room, struct move_room)                                                                           \
 	SERVICE(damage, struct damage_records)                                                                         \
 	SERVICE(engine_damage, void)                                                                                   \
-	SERVICE(copy_checks, struct copy_checks) \
+	SERVICE(copy_checks, struct copy_checks)                                                                       \
 	SERVICE(journal_damage, struct journal_damage)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */

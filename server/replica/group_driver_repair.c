@@ -40,8 +40,10 @@ static int compare_missing(const void *index, const void *missing)
 
 static uint32_t missing_find(const struct driver *driver, uint64_t index)
 {
-	const struct missing *found = driver->missing_count == 0 ? NULL :
-		bsearch(&index, driver->missing, driver->missing_count, sizeof(*found), compare_missing);
+	const struct missing *found =
+		driver->missing_count == 0
+			? NULL
+			: bsearch(&index, driver->missing, driver->missing_count, sizeof(*found), compare_missing);
 	return found ? (uint32_t)(found - driver->missing) : driver->missing_count;
 }
 
@@ -75,7 +77,8 @@ static void missing_remove(struct driver *driver, uint32_t at, uint32_t count)
 {
 	assert(at + count <= driver->missing_count);
 	driver->missing_count -= count;
-	memmove(driver->missing + at, driver->missing + at + count, (driver->missing_count - at) * sizeof(*driver->missing));
+	memmove(driver->missing + at, driver->missing + at + count,
+		(driver->missing_count - at) * sizeof(*driver->missing));
 	driver->apply_stalled = false; /* looked at again */
 	if (driver->missing_count > 0)
 		return;
@@ -135,7 +138,8 @@ static void ask(struct driver *driver, struct node_time time)
 	uint64_t to = whom_to_ask(driver);
 	driver->repair_tries++;
 	if (driver->repair_tries == STUCK_AFTER_TRIES && driver_needs_lost_entries(driver))
-		log_warn("no peer has sent a log entry that the journal lost; if none can, restart with --accept-data-loss",
+		log_warn("no peer has sent a log entry that the journal lost; if none can, restart with "
+			 "--accept-data-loss",
 			LOG_H("group", driver->options.group), LOG_U("index", driver->missing[0].index));
 	/* Until the engine has flushed an applied entry, a crash would lose the only copy that is within reach. */
 	if (driver->missing[0].index <= driver->applied && (to == 0 || driver->repair_tries > STUCK_AFTER_TRIES))

@@ -116,7 +116,8 @@ void driver_recovered_corrupt(struct driver *driver, uint64_t index, uint64_t te
 	assert(driver->recovered);
 	assert(index > 0);
 	if (!repair_awaits(driver, index - 1)) /* Once for each range, since a lost segment has very many. */
-		log_warn("a journal record failed its checksum", LOG_H("group", driver->options.group), LOG_U("index", index));
+		log_warn("a journal record failed its checksum", LOG_H("group", driver->options.group),
+			LOG_U("index", index));
 	struct entry entry = { .index = index, .term = term, .kind = ENTRY_COMMAND };
 	recovered_push(driver, &entry);
 	if (driver->recovered->status == STATUS_OK)

@@ -499,7 +499,8 @@ static enum status read_record(const struct journal *journal, struct disk_file *
 	size_t have = got - RECORD_HEADER_SIZE < size ? got - RECORD_HEADER_SIZE : size;
 	memcpy(stored->data, head + RECORD_HEADER_SIZE, have);
 	if (have < size) {
-		status = journal_read_around(file, offset + RECORD_HEADER_SIZE + have, stored->data + have, size - have, &got, unreadable_end);
+		status = journal_read_around(file, offset + RECORD_HEADER_SIZE + have, stored->data + have, size - have,
+			&got, unreadable_end);
 		if (status == STATUS_OK && got < size - have)
 			status = STATUS_CORRUPT;
 	}

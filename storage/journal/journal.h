@@ -61,7 +61,7 @@ struct journal_stats {
 	uint64_t pending_size, index_size;	  /* bytes in memory */
 	uint64_t copied;			  /* records written again so that old segments could go */
 	uint64_t damaged;			  /* checksums that failed, at open and since */
-	uint64_t unreadable; /* Of those, the ones that were due to a read error. */
+	uint64_t unreadable;			  /* Of those, the ones that were due to a read error. */
 	uint64_t rewritten; /* Bytes that the open found in the page cache but not on the device. */
 	uint64_t cut_size;  /* bytes of the torn tail cut at open */
 };

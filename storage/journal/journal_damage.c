@@ -63,12 +63,13 @@ uint64_t journal_next_lost(const struct journal *journal, uint64_t group, uint64
 
 /* --- holes -------------------------------------------------------------------------------------------------------
  *
- * A hole may have held a CUT or a RESET, so entries from its two sides may never have been in one log. Joining them would
- * break Raft's Log Matching property. Two neighbours are known to belong together if
+ * A hole may have held a CUT or a RESET, so entries from its two sides may never have been in one log. Joining them
+ * would break Raft's Log Matching property. Two neighbours are known to belong together if
  *   - they have the same term, since one leader then wrote both;
  *   - both were written before the first hole, or both after the last; or
  *   - the lower one was committed before the first hole, so that nothing has replaced it.
- * Otherwise the upper one is declared lost with an unknown term, and the replica cannot use its log across that index. */
+ * Otherwise the upper one is declared lost with an unknown term, and the replica cannot use its log across that index.
+ */
 
 void journal_note_hole(struct journal *journal, struct journal_holes *holes, struct journal_position at)
 {

@@ -41,8 +41,8 @@ struct flush_record {
 struct copy {			/* a record of the oldest segment, to be written again */
 	struct disk_file *file; /* borrowed: the segment cannot go while the flush is under way */
 	uint64_t group, index, segment, offset;
-	uint64_t offset_new; /* out; 0: not taken */
-	bool bad;	     /* out: it failed its checksum */
+	uint64_t offset_new;	 /* out; 0: not taken */
+	bool bad;		 /* out: it failed its checksum */
 	uint64_t unreadable_end; /* Out: not 0 if a read failed. */
 	struct record record;
 	uint8_t *stored;      /* padded */
@@ -426,7 +426,8 @@ static enum status copies_read(struct journal_flush *flush, uint64_t room)
 		uint8_t head[RECORD_HEADER_SIZE];
 		size_t got;
 		uint64_t seed = record_seed(flush->incarnation, copy->segment, copy->offset);
-		enum status status = journal_read_around(copy->file, copy->offset, head, sizeof(head), &got, &copy->unreadable_end);
+		enum status status =
+			journal_read_around(copy->file, copy->offset, head, sizeof(head), &got, &copy->unreadable_end);
 		if (status != STATUS_OK)
 			return status;
 		copy->bad = got < sizeof(head) || !record_parse(head, seed, &copy->record) ||
@@ -443,7 +444,8 @@ static enum status copies_read(struct journal_flush *flush, uint64_t room)
 		copy->stored = malloc(padded ? padded : 1);
 		if (!copy->stored)
 			break;
-		status = journal_read_around(copy->file, copy->offset + RECORD_HEADER_SIZE, copy->stored, padded, &got, &copy->unreadable_end);
+		status = journal_read_around(copy->file, copy->offset + RECORD_HEADER_SIZE, copy->stored, padded, &got,
+			&copy->unreadable_end);
 		if (status != STATUS_OK)
 			return status;
 		copy->bad = got < padded || !record_body_good(copy->stored, &copy->record, seed) ||

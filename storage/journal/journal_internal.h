@@ -88,7 +88,7 @@ struct journal {
 	struct tombstone *tombstones;
 	size_t tombstone_count, tombstone_capacity;
 	uint64_t damaged_segment; /* The newest one in which damage was found; 0: none. */
-	uint64_t erased; /* see journal_erased_segment */
+	uint64_t erased;	  /* see journal_erased_segment */
 
 	uint64_t close_ticket;	     /* From disk_close_later, for the last unlinked segment; 0: none. */
 	uint64_t erase_close_ticket; /* Its value when a tombstone's last segment was unlinked. */
@@ -118,8 +118,8 @@ void journal_segment_drop(struct journal *journal, uint64_t sequence, bool keep_
 enum status tombstone_push(struct journal *journal, struct tombstone tombstone) MUST;
 /* The record at offset, with a reference to its unpacked body (NULL: empty). CORRUPT. KEY_UNAVAILABLE, with *record
  * as its header has it. */
-enum status journal_read_record(struct journal *journal, struct disk_file *file, uint64_t sequence,
-	uint64_t offset, struct record *record, struct buffer **body) MUST;
+enum status journal_read_record(struct journal *journal, struct disk_file *file, uint64_t sequence, uint64_t offset,
+	struct record *record, struct buffer **body) MUST;
 struct journal_entry journal_entry_of_record(const struct record *record, const struct buffer *body);
 bool journal_has_all_keys(const struct journal *journal); /* Every key that any file names is available. */
 /* One group's calls at open. It also appends a LOST record for each loss that has none. */

@@ -26,11 +26,11 @@ struct found { /* a segment file */
 	uint64_t sequence, size;
 	struct disk_file *file;
 	struct segment_header header;
-	bool headed;	      /* the header is good and says that this segment was begun under this name */
-	bool begun;	      /* headed, or there is a batch in it */
-	bool header_damaged; /* One of its two copies is bad, though both were synced. */
+	bool headed;		 /* the header is good and says that this segment was begun under this name */
+	bool begun;		 /* headed, or there is a batch in it */
+	bool header_damaged;	 /* One of its two copies is bad, though both were synced. */
 	uint64_t unreadable_end; /* Behind the last block that could not be read; 0: none. */
-	bool cache_unchecked; /* The file system cannot compare the page cache with the device. */
+	bool cache_unchecked;	 /* The file system cannot compare the page cache with the device. */
 	bool has_encrypted, has_plain, has_unknown_key; /* As in struct recover, if the segment is needed. */
 };
 
@@ -57,7 +57,7 @@ struct recover {
 	uint64_t needed;				/* of the last MARK of a batch that is whole or proven */
 	uint64_t end;					/* behind the last good byte */
 	bool cut;
-	bool acked; /* The walk has ended at an ACKED record, so no batch followed. */
+	bool acked;	    /* The walk has ended at an ACKED record, so no batch followed. */
 	uint64_t cut_flush; /* With `cut`: the number of that batch. */
 	bool last_is_torn;  /* See struct journal_findings. */
 	struct journal_holes holes;
@@ -84,7 +84,8 @@ static const uint8_t *window_get(struct recover *recover, uint64_t offset, uint6
 	}
 	window->offset = offset;
 	window->size = 0;
-	recover->status = journal_read_around(window->file, offset, window->data, window->capacity, &window->size, &recover->at->unreadable_end);
+	recover->status = journal_read_around(
+		window->file, offset, window->data, window->capacity, &window->size, &recover->at->unreadable_end);
 	if (recover->status != STATUS_OK) {
 		window->size = 0;
 		return NULL;
@@ -663,7 +664,8 @@ static void walk_chain(struct recover *recover, struct found **chain, size_t cou
 		found->has_encrypted = recover->has_encrypted;
 		found->has_plain = recover->has_plain;
 		found->has_unknown_key = recover->has_unknown_key;
-		if (next ? !known || shortened || recover->flush + 1 != next->header.first_flush : end_is_unreadable(recover))
+		if (next ? !known || shortened || recover->flush + 1 != next->header.first_flush
+			 : end_is_unreadable(recover))
 			unknown_loss(recover);
 		fail(recover, journal_segment_push(journal, (struct segment){ .sequence = found->sequence,
 								    .file = found->file,

@@ -272,7 +272,8 @@ static void on_failed_sync(struct world *world, void *arg, uint64_t value, struc
 	if (world->healing || world->ruined)
 		return;
 	for (unsigned i = 0; i < world->node_count; i++)
-		if ((victim == i || victim >= world->node_count + world->node_count / 2) && is_running(&world->nodes[i]))
+		if ((victim == i || victim >= world->node_count + world->node_count / 2) &&
+			is_running(&world->nodes[i]))
 			accidents_fail_sync(world, i);
 	world_at(world, within_ms(world, 15000), on_failed_sync, arg, value, NULL);
 }

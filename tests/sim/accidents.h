@@ -5,7 +5,16 @@
 
 #include "tests/sim/world.h"
 
-enum lost_files { LOST_JOURNAL, LOST_NEWEST_SEGMENT, LOST_ENGINES, LOST_PROGRESS, LOST_OLD_SEGMENT, ZEROED_JOURNAL_BLOCK, UNREADABLE_JOURNAL_BLOCK, LOST_FILES_KINDS };
+enum lost_files {
+	LOST_JOURNAL,
+	LOST_NEWEST_SEGMENT,
+	LOST_ENGINES,
+	LOST_PROGRESS,
+	LOST_OLD_SEGMENT,
+	ZEROED_JOURNAL_BLOCK,
+	UNREADABLE_JOURNAL_BLOCK,
+	LOST_FILES_KINDS
+};
 
 /* Starts the random accidents that the knobs ask for. They end when the world heals. */
 void accidents_start(struct world *world);

@@ -281,7 +281,8 @@ void checkers_observe(struct world *world, struct world_node *node)
 	if (!world->copies_differ &&
 		(engine_model_condemnations() != 0 || copy_checks_state(node->node)->results[COPIES_NO_MAJORITY] != 0))
 		world_fail(world, "the copy check has found copies that differ");
-	if (node->node->running && journal_has_damaged_files(node->node->journal) && !node->lost_state && !node->flipped)
+	if (node->node->running && journal_has_damaged_files(node->node->journal) && !node->lost_state &&
+		!node->flipped)
 		world_fail(world, "node %u reports damage of its journal that did not happen", node->slot);
 	keys_observe(world, node);
 	ledgers_observe(world, world->checkers->ledgers, node);

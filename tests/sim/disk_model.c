@@ -29,7 +29,7 @@ struct dropped {
 struct inode {
 	struct dropped *dropped;
 	uint64_t bad_end; /* The block before this offset cannot be read until it is written; 0: all can. */
-	uint32_t refs;			/* names (current and durable) and open handles */
+	uint32_t refs;	  /* names (current and durable) and open handles */
 	uint64_t number, size, written; /* written: the highest byte ever written */
 	uint64_t reserved;		/* Bytes held by disk_reserve. */
 	uint8_t **pages;		/* NULL, as those behind page_count: nothing but zeroes */

@@ -30,7 +30,8 @@ void disk_model_occupy(const char *dir, uint64_t bytes); /* Other programs use s
 uint64_t disk_model_used(const char *dir);		 /* Bytes of the files under dir. */
 /* Flips one bit of one synced, written byte of a file under dir whose name contains `part`. False: there is none. */
 bool disk_model_flip(const char *dir, const char *part, struct prng *prng);
-/* One written block of the file, at or behind offset `from`, turns into zeroes or fails all reads. False: there is none. */
+/* One written block of the file, at or behind offset `from`, turns into zeroes or fails all reads. False: there is
+ * none. */
 bool disk_model_lose_block(const char *path, uint64_t from, bool unreadable, struct prng *prng);
 /* Of the files under dir whose name contains `part`. The content lasts until the file is written; pages that never were
  * are left out. */

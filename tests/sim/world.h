@@ -122,7 +122,7 @@ struct world_node {
 	uint64_t sync_delay_us; /* Added to every sync. */
 	bool abandoned;		/* Clients have closed their connections to it, and new ones get no answer. */
 	bool lost_state;	/* Its disk has had an accident. No other node may report a loss. */
-	bool sync_fails; /* A sync was made to fail, which may also end a start. */
+	bool sync_fails;	/* A sync was made to fail, which may also end a start. */
 	bool accept_data_loss;	/* It starts with --accept-data-loss. */
 };
 

@@ -206,16 +206,19 @@ static enum status disk_loss_check(struct node *node, struct start *start)
 	struct disk_loss *loss = disk_loss_state(node);
 	const char *evidence = local_evidence(node, start->journal);
 	const bool entries_unreadable = give_up_lost_entries(node) && start->journal->stats.unreadable > 0;
-	/* A start replaces the damaged files. They are the only copy, and the operator may be able to read them again. */
+	/* A start replaces the damaged files. They are the only copy, and the operator may be able to read them again.
+	 */
 	if ((start->journal->unknown_loss || entries_unreadable) && has_no_peers(node) && node_recovery_enabled(node) &&
 		!node_options(node)->accept_data_loss) {
-		*start->why = "the journal has lost synced records, and no other node has them; restore journal/, or start "
-			      "once with --accept-data-loss to continue without them";
+		*start->why =
+			"the journal has lost synced records, and no other node has them; restore journal/, or start "
+			"once with --accept-data-loss to continue without them";
 		return STATUS_CORRUPT;
 	}
 	progress_add_start(&loss->progress, node_boot(node), start->journal->flushes);
 	if (!node_recovery_enabled(node)) {
-		*start->why = "the journal is missing or damaged, and recovery from peers needs feature level 2; mount or restore "
+		*start->why = "the journal is missing or damaged, and recovery from peers needs feature level 2; mount "
+			      "or restore "
 			      "journal/, or replace this node";
 		return evidence == NULL ? STATUS_OK : STATUS_CORRUPT;
 	}

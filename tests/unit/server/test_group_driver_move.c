@@ -86,6 +86,28 @@ static struct membership with_learner(unsigned slot)
 	return membership;
 }
 
+/* A replica that restarts without the entry of the newest membership learns of it from the repair. */
+static void test_lost_membership_entry(void **state)
+{
+	(void)state;
+	node_create(&cluster.nodes[4], SLOT_SHARD, NULL);
+	const struct membership wanted = with_learner(SLOT_SHARD);
+	change_to(SLOT_SHARD, &wanted);
+	cluster_run(&cluster, 1000);
+	struct test_node *node = &cluster.nodes[cluster_leader(&cluster, SLOT_SHARD) % 3 + 1];
+	const uint64_t index = group_membership(driver_group(node->drivers[SLOT_SHARD]))->index;
+	node_stop(node, false);
+	node->corrupt_index = index;
+	node->corrupt_term_known = true;
+	node_start(node);
+	assert_int_equal(group_membership(driver_group(node->drivers[SLOT_SHARD]))->count, 3);
+	cluster_run(&cluster, 3000);
+	assert_int_equal(node->fatal, STATUS_OK);
+	assert_int_equal(group_membership(driver_group(node->drivers[SLOT_SHARD]))->index, index);
+	assert_int_equal(group_membership(driver_group(node->drivers[SLOT_SHARD]))->count, 4);
+	assert_true(driver_applied(node->drivers[SLOT_SHARD]) >= index);
+}
+
 /* A fourth replica learns everything by a snapshot, becomes a voter, and another leaves. */
 static void test_membership(void **state)
 {
@@ -415,6 +437,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		SHARD(test_membership),
+		SHARD(test_lost_membership_entry),
 		SHARD(test_snapshot_over_restarts),
 		SHARD(test_crash_short_log),
 		SHARD(test_crash_other_log),

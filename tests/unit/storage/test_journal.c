@@ -942,6 +942,112 @@ static void damaged_headers(void **state)
 	images_free();
 }
 
+static struct journal_findings findings;
+
+static enum status on_finished(void *arg, const struct journal_findings *found)
+{
+	(void)arg;
+	findings = *found;
+	return STATUS_OK;
+}
+
+/* As a caller that keeps its own record of an unknown loss. */
+static struct journal *open_with_findings(void)
+{
+	const struct journal_options options = options_of();
+	struct journal_recovery to = recovery;
+	struct journal *journal;
+
+	to.finished = on_finished;
+	memset(&seen, 0, sizeof(seen));
+	assert_int_equal(journal_open(&options, &to, &journal), STATUS_OK);
+	return journal;
+}
+
+/* Zeroes the first block of a batch of the newest segment. The last batch is 0. */
+static void zero_batch(size_t from_last)
+{
+	uint64_t offset[8], size[8];
+
+	images_take();
+	struct image *image = newest_image();
+	const size_t count = batches_of(image, strtoull(image->name, NULL, 16), offset, size, 8);
+
+	assert_true(from_last < count);
+	memset(image->data + offset[count - 1 - from_last], 0, JOURNAL_BLOCK);
+	images_put();
+	images_free();
+}
+
+/* The lost batch replaced entry 2 of group 1. Without it, the old entry 2 and the new entry 3 look like one log. Group
+ * 2 has the same shape, but its entry 2 was committed. Group 3 stays in one term. */
+static void a_hole_joins_no_foreign_entries(void **state)
+{
+	struct journal *journal = open_journal();
+	struct journal_state found;
+
+	(void)state;
+	for (uint64_t group = 1; group <= 3; group++) {
+		append(journal, group, 1, 1);
+		append(journal, group, 2, 1);
+		assert_int_equal(journal_append_commit_hint(journal, group, group == 2 ? 2 : 1), STATUS_OK);
+	}
+	flush(journal);
+	assert_int_equal(journal_append_cut(journal, 1, 2), STATUS_OK);
+	append(journal, 1, 2, 2);
+	append(journal, 3, 3, 1);
+	flush(journal);
+	append(journal, 1, 3, 2);
+	append(journal, 2, 3, 2);
+	append(journal, 3, 4, 1);
+	assert_int_equal(journal_append_commit_hint(journal, 1, 3), STATUS_OK);
+	flush(journal);
+	journal_close(journal);
+	zero_batch(1);
+	for (unsigned opens = 0; opens < 2; opens++) { /* The second finds the same without the damaged file. */
+		journal = open_with_findings();
+		assert_int_equal(findings.unknown_loss, opens == 0);
+		assert_int_equal(findings.stats.damaged > 0, opens == 0);
+		assert_true(was_corrupt(1, 3));
+		assert_int_equal(seen.corrupt[opens == 0].term, 0);
+		assert_int_equal(journal_read_state(journal, 1, &found), STATUS_OK);
+		assert_int_equal(found.commit_hint, 1);
+		assert_int_equal(seen.group[2].terms[3], 2);
+		assert_true(was_corrupt(3, 3));
+		assert_int_equal(seen.group[3].terms[4], 1);
+		flush_all(journal);
+		assert_false(journal_has_damaged_files(journal));
+		journal_close(journal);
+	}
+}
+
+/* The segments before a missing one still count, and do not stay behind as files that nothing erases. */
+static void a_missing_segment_costs_only_itself(void **state)
+{
+	char path[2048];
+	struct journal *journal;
+
+	(void)state;
+	for (uint64_t group = 1; group <= 3; group++) {
+		journal = open_journal();
+		append(journal, group, 1, 1);
+		append(journal, 4, group, 1);
+		flush_all(journal);
+		journal_close(journal);
+	}
+	snprintf(path, sizeof(path), "%s/%016x.seg", dir, 2);
+	assert_int_equal(disk_remove(path), STATUS_OK);
+	journal = open_with_findings();
+	assert_true(findings.unknown_loss);
+	assert_int_equal(seen.group[1].terms[1], 1);
+	assert_int_equal(seen.group[3].terms[1], 1);
+	assert_true(was_corrupt(4, 2));
+	flush_all(journal);
+	journal_close(journal);
+	snprintf(path, sizeof(path), "%s/%016x.seg", dir, 1);
+	assert_int_equal(disk_remove(path), STATUS_NOT_FOUND);
+}
+
 /* A failed flush is final, whatever the next one would say. */
 static void failure_is_final(void **state)
 {
@@ -1048,6 +1154,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(torn_at_each_byte, setup_in_memory, teardown),
 		cmocka_unit_test_setup_teardown(flipped_byte, setup_in_memory, teardown),
 		cmocka_unit_test_setup_teardown(damaged_headers, setup_in_memory, teardown),
+		cmocka_unit_test_setup_teardown(a_hole_joins_no_foreign_entries, setup_in_memory, teardown),
+		cmocka_unit_test_setup_teardown(a_missing_segment_costs_only_itself, setup_in_memory, teardown),
 		cmocka_unit_test_setup_teardown(failure_is_final, setup, teardown),
 		cmocka_unit_test_setup_teardown(full_disk_waits, setup, teardown),
 		cmocka_unit_test_setup_teardown(limit_bounds_the_files, setup_in_memory, teardown),
@@ -1056,6 +1164,7 @@ int main(void)
 		WITH_KEYS(cut_reset_remove, encrypted),
 		WITH_KEYS(narrow_flushes, encrypted),
 		WITH_KEYS(damaged_headers, encrypted),
+		WITH_KEYS(a_hole_joins_no_foreign_entries, encrypted),
 		WITH_KEYS(full_disk_waits, encrypted),
 		WITH_KEYS(recycling, mixed),
 		WITH_KEYS(torn_at_each_byte, mixed),
