@@ -14,7 +14,7 @@ FUZZ_OUT := $(BUILD)/fuzz
 FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
 FUZZERS := backup_store table autopilot backup_state map frame rebuild recovery policy topology journal ledger receipt http redis
-FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c wire/command*.c wire/feed*.c) wire/alias.c \
+FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c wire/command*.c wire/copy_check*.c wire/feed*.c) wire/alias.c \
 	wire/encryption.c wire/large.c wire/request_kind.c wire/subject.c wire/txn.c wire/frame.c wire/compact.c $(FUZZ_BASE)
 FUZZ_LIBS_frame      := $(LIBS_wire) $(LIBS_base)
 FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call sources,policy) $(FUZZ_BASE)
@@ -25,7 +25,7 @@ FUZZ_SOURCES_journal := tests/fuzz/fuzz_journal.c $(filter-out storage/engine/en
 FUZZ_LIBS_journal    := $(LIBS_storage) $(LIBS_base)
 FUZZ_SOURCES_recovery := tests/fuzz/fuzz_recovery.c storage/progress.c replication/recovery/term_history.c replication/txn/admission.c $(FUZZ_BASE)
 FUZZ_LIBS_recovery   := $(LIBS_base)
-FUZZ_SOURCES_rebuild := tests/fuzz/fuzz_rebuild.c server/node/health/damage_list.c tools/recovery/plan.c wire/rebuild.c wire/check.c wire/copy_check.c $(call sources,policy) $(filter-out tests/%,$(FUZZ_SOURCES_frame))
+FUZZ_SOURCES_rebuild := tests/fuzz/fuzz_rebuild.c server/node/health/damage_list.c tools/recovery/plan.c wire/rebuild.c wire/check.c $(call sources,policy) $(filter-out tests/%,$(FUZZ_SOURCES_frame))
 FUZZ_LIBS_rebuild    := $(FUZZ_LIBS_frame) -lm
 FUZZ_SOURCES_ledger  := tests/fuzz/fuzz_ledger.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_ledger     := $(LIBS_base) -lm
@@ -303,6 +303,10 @@ bench-erasure: all
 	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH DOMICILED_AUTOPILOT_SPLIT_SIZE=16TiB DOMICILED_AUTOPILOT_SPLIT_RATE=1000000 \
 	  domctl demo -q lan3 --policies bench/$(if $(ALIASES),aliases,erasure).yaml -- bench/bench-erasure \
 	  $(if $(MEGABYTES),--megabytes $(MEGABYTES)) $(if $(SHARDS),--shards $(SHARDS)) $(if $(ALIASES),--aliases $(ALIASES) --erasures 7)
+.PHONY: bench-check
+bench-check: all
+	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH DOMICILED_AUTOPILOT_SPLIT_SIZE=16TiB DOMICILED_AUTOPILOT_SPLIT_RATE=1000000 \
+	  domctl demo -q lan3 --policies bench/check.yaml -- bench/bench-check $(if $(MEGABYTES),--megabytes $(MEGABYTES))
 .PHONY: bench-feed
 bench-feed: all
 	$(Q)BUILD=$(BUILD) bench/bench-feed $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(OUTAGE),--outage $(OUTAGE))

@@ -6,7 +6,7 @@
 #include "server/node/health/damage_list.h"
 #include "tools/recovery/plan.h"
 #include "wire/check.h"
-#include "wire/copy_check.h"
+#include "wire/copy_check_step.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -108,9 +108,28 @@ static void check_copy_bodies(struct bytes input)
 	}
 }
 
+static void check_copy_steps(struct bytes input)
+{
+	uint8_t encoded[COPY_CHECK_HISTORY_SIZE_MAX];
+	struct packer packer = { .data = encoded, .capacity = sizeof(encoded) };
+	struct copy_check_step step;
+	struct copy_check_history history;
+	struct copy_report report;
+	if (copy_check_step_parse(input, &step))
+		copy_check_step_encode(&step, &packer);
+	else if (copy_check_history_parse(input, &history))
+		copy_check_history_encode(&history, &packer);
+	else if (copy_report_parse(input, &report))
+		copy_report_encode(&report, &packer);
+	else
+		return;
+	assert(bytes_equal(pack_result(&packer), input));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	check_copy_bodies(bytes_of(data, size));
+	check_copy_steps(bytes_of(data, size));
 	check_check_bodies(bytes_of(data, size));
 	check_damage_list(bytes_of(data, size));
 	check_order(bytes_of(data, size));

@@ -98,34 +98,45 @@ static bool can_reseed(
 	return has_voter;
 }
 
+/* On failure it sets *why. */
+static enum status propose_choice(struct node *node, struct hosted *hosted, const struct copy_check_request *request,
+	const struct copy_check_result *undecided, const char **why)
+{
+	const struct membership *members = group_membership(driver_group(hosted->driver));
+	struct copy_check_step step = { .kind = COPY_CHECK_CHOOSE };
+
+	*why = "the shard's copies have been checked again; compare them again";
+	if (request->after == 0 || request->after != undecided->index)
+		return STATUS_CONFLICT;
+	*why = "that node has no copy of the shard that the check read in full";
+	if (!copy_check_choose(members, undecided, request->node, &step.result))
+		return STATUS_INVALID;
+	*why = "the chosen copy is unreachable, damaged or not a voter, so it cannot replace the others";
+	if (!can_reseed(node, hosted, &step.result, request->node))
+		return STATUS_INVALID;
+	*why = "this node has too many requests";
+	return check_propose_step(node, hosted, &step, &pending_unobserved) ? STATUS_OK : STATUS_BUSY;
+}
+
 void copy_check_keep_requested(struct node *node, const struct verb_call *call)
 {
-	struct copy_check_step step = { .kind = COPY_CHECK_CHOOSE };
 	struct copy_check_request request;
 	struct copy_check_history history;
 	struct hosted *hosted = admit(node, call, &request);
+	const char *why = NULL;
 
 	if (hosted == NULL)
 		return;
-	const struct membership *members = group_membership(driver_group(hosted->driver));
-
 	driver_check_history(hosted->driver, &history);
-	const struct copy_check_answer answer = { .after = request.after, .result = history.latest };
+	/* Perhaps by an earlier copy of this request. The answer shows which copy was kept. */
+	const bool decided =
+		request.after != 0 && history.undecided.index == 0 && history.latest.index >= request.after;
+	const enum status status =
+		decided ? STATUS_OK : propose_choice(node, hosted, &request, &history.undecided, &why);
 
-	if (request.after != 0 && history.undecided.index == 0 && history.latest.index >= request.after) {
-		send_answer(node, call, &answer); /* It has been decided, perhaps by this very request. */
-	} else if (request.after == 0 || request.after != history.undecided.index) {
-		verb_reply(
-			node, call, STATUS_CONFLICT, "the shard's copies have been checked again; compare them again");
-	} else if (!copy_check_choose(members, &history.undecided, request.node, &step.result)) {
-		verb_reply(
-			node, call, STATUS_INVALID, "that node has no copy of the shard that the check read in full");
-	} else if (!can_reseed(node, hosted, &step.result, request.node)) {
-		verb_reply(node, call, STATUS_INVALID,
-			"the chosen copy is unreachable, damaged or not a voter, so it cannot replace the others");
-	} else if (!check_propose_step(node, hosted, &step, &pending_unobserved)) {
-		verb_reply(node, call, STATUS_BUSY, "this node has too many requests");
-	} else {
-		send_answer(node, call, &answer);
-	}
+	if (status == STATUS_OK)
+		send_answer(
+			node, call, &(struct copy_check_answer){ .after = request.after, .result = history.latest });
+	else
+		verb_reply(node, call, status, why);
 }

@@ -13,7 +13,7 @@
 #include "wire/crl.h"
 #include "wire/feed_page.h"
 #include "wire/large.h"
-#include "wire/copy_check.h"
+#include "wire/copy_check_step.h"
 #include "wire/rebuild.h"
 #include "wire/subject.h"
 
@@ -158,6 +158,11 @@ GOLDEN_PAIR(check_answer);
 GOLDEN_FORMAT(check_row, check_row, check_row_encode(value, out), !check_row_next(in, value));
 GOLDEN_FORMAT(check_write, check_write, check_write_encode(value, out), !check_write_next(in, value));
 GOLDEN_FORMAT(check_alias, check_alias, check_alias_encode(value, out), !check_alias_next(in, value));
+GOLDEN_FORMAT(
+	copy_check_step, copy_check_step, copy_check_step_encode(value, out), !copy_check_step_parse(bytes, value));
+GOLDEN_FORMAT(copy_check_history, copy_check_history, copy_check_history_encode(value, out),
+	!copy_check_history_parse(bytes, value));
+GOLDEN_FORMAT(copy_report, copy_report, copy_report_encode(value, out), !copy_report_parse(bytes, value));
 GOLDEN_FORMAT(copy_check_request, copy_check_request, copy_check_request_encode(value, out),
 	!copy_check_request_parse(bytes, value));
 GOLDEN_FORMAT(copy_check_answer, copy_check_answer, copy_check_answer_encode(value, out),
@@ -178,6 +183,13 @@ static void test_recovery_records(void **state)
 	GOLDEN("check-row", check_row, { 2, 3 }, 1, true, SLICE("value"));
 	GOLDEN("check-alias", check_alias, { 2, 3 }, 4, 5, 6, 7, 8, SLICE("entry"));
 	GOLDEN("check-write", check_write, SLICE("key"), SLICE("value"), 2, 3, true);
+	GOLDEN("copy-check-begin", copy_check_step, COPY_CHECK_BEGIN, 11, .time_us = 12);
+	GOLDEN("copy-check-repeat", copy_check_step, COPY_CHECK_REPEAT, 11, .previous = 12);
+	GOLDEN("copy-check-end", copy_check_step, COPY_CHECK_END,
+		.result = { 11, 12, 1, { { 13, 14, 15, COPY_DIFFERS, 2 } } });
+	GOLDEN("copy-check-history", copy_check_history, 11, 12, 13, { 14, 15, 1, { { 16, 17, 18, COPY_ABSENT, 0 } } },
+		{ .index = 19 });
+	GOLDEN("copy-report", copy_report, 11, 12, 13, 14, 15, 16, SLICE_LAST);
 	GOLDEN("copy-check-request", copy_check_request, 11, 12, 13);
 	GOLDEN("copy-check-answer", copy_check_answer, 11, 12,
 		{ 13, 14, 2, { { 15, 16, 17, COPY_AGREES, REPLICAS_MAX }, { 18, 19, 20, COPY_ABSENT, 0 } } });
