@@ -12,7 +12,7 @@ import { age_ms, listen, live, silent, useLive } from './live.js';
 import { Key } from './key.js';
 import { Latency } from './latency.js';
 import { Locks } from './locks.js';
-import { Nodes } from './nodes.js';
+import { Nodes, unacknowledged } from './nodes.js';
 import { Residency } from './residency.js';
 import { Restores } from './restores.js';
 import { Security } from './security.js';
@@ -65,12 +65,14 @@ function Verdict({ status }) {
 		cut = links_of(live, regions_of(live)).filter((link) => link.cut && !link.a.lost && !link.b.lost);
 	const conditions = status.nodes.flatMap((node) => node.conditions).length;
 	const overdue = status.copy_check?.overdue ?? 0;
+	const damage = status.nodes.flatMap((node) => unacknowledged(node.damage)).length;
 	const well = `${status.nodes_alive} of ${status.nodes_total} nodes, ${status.shards_led} of ${status.shards} shards led`;
 	return html`<p class=${`verdict ${old ? 'waiting' : status.verdict}`} role="status">
 		<b>${old ? 'Last known: ' : ''}${verdicts[status.verdict]}</b>
 		<span>${status.problem ?? well}${cut.length > 0 && html`, <b class="cut">${plural(cut.length, 'link')} cut</b>`}</span>
 		${conditions > 0 && html`<a class="warn" href="#/nodes">${plural(conditions, 'condition')}</a>`}
 		${overdue > 0 && html`<a class="warn" href="#/shards">${plural(overdue, 'check')} overdue</a>`}
+		${damage > 0 && html`<a class="warn" href="#/nodes">${plural(damage, 'damage record')}</a>`}
 	</p>`;
 }
 

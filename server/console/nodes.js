@@ -6,7 +6,7 @@ import { Bad, Command, Good, Table, Toned } from './parts.js';
 
 const SOON_DAYS = 21;
 
-const unacknowledged = (damage) => (damage ?? []).filter(({ acknowledged }) => !acknowledged);
+export const unacknowledged = (damage) => (damage ?? []).filter(({ acknowledged }) => !acknowledged);
 
 function Load({ node, most }) {
 	if (!node.alive) return '–';

@@ -129,7 +129,7 @@ async function look_at_faults(view) {
 	const nodes = [detail, 'wiped', 'disk damage', 'suspect backups: 17', 'old files are kept', 'domctl node acknowledge'];
 	for (const [name, texts] of Object.entries({ nodes, shards: ['2 of 3', '(diverged)'] })) {
 		await view.open(name);
-		await view.shows(...texts.map((text) => `td:has-text("${text}")`));
+		await view.shows('a:has-text("1 damage record")', ...texts.map((text) => `td:has-text("${text}")`));
 		await view.picture('faults');
 	}
 	await page.close();
