@@ -102,7 +102,7 @@ static json_t *undecided_reason(const struct cluster_map *map, const struct stat
 		if (field_u64(copy, "variant") == 0)
 			continue;
 		node_label(map, field_u64(copy, "node"), label);
-		snprintf(part, sizeof(part), "; %s has variant %" PRIu64 " with %" PRIu64 " rows", label,
+		snprintf(part, sizeof(part), "; %s has variant %" PRIu64 " (row count %" PRIu64 ")", label,
 			field_u64(copy, "variant"), field_u64(copy, "rows"));
 		text_add(&text, part);
 	}

@@ -5,7 +5,7 @@ export async function demo(view) {
 }
 
 export async function healthy(view) {
-	await view.shows('.range .led >> nth=2', 'text=every shard has its copies and a leader');
+	await view.shows('.range .led >> nth=2', 'text=every shard has its copies and a leader', 'h2:has-text("Copy check")');
 }
 
 export async function lost(view) {

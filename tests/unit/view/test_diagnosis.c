@@ -550,7 +550,7 @@ static void copies_without_a_majority_degrade_the_cluster(void **state)
 	assert_int_equal(health.verdict, VERDICT_DEGRADED);
 	assert_int_equal(json_array_size(items), 1);
 	assert_says(items, 0, "what", "the copies of shard 7 differ");
-	assert_says(items, 0, "why", "far/a/n3 has variant 2 with 39 rows");
+	assert_says(items, 0, "why", "far/a/n3 has variant 2 (row count 39)");
 	assert_says(items, 0, "do", "domctl shard check 7 --keep NODE --confirm 7");
 	json_decref(items);
 }
