@@ -164,17 +164,6 @@ enum status engine_position_read(
 
 /* --- life ---------------------------------------------------------------------------------------- */
 
-/* What is no fault of the files: an open that says something else has not found what was written. */
-static bool environment_failed(const char *message)
-{
-	static const char *const reasons[] = { "Too many open files", "Input/output error", "Permission denied",
-		"Cannot allocate memory", "Resource temporarily unavailable", "lock " };
-	for (unsigned i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++)
-		if (strstr(message, reasons[i]))
-			return true;
-	return false;
-}
-
 static bool count_table(void *arg, const char *name)
 {
 	*(uint64_t *)arg += strstr(name, ".sst") != NULL || strstr(name, ".blob") != NULL;
@@ -223,11 +212,10 @@ enum status engine_db_open(
 	rocksdb_options_destroy(options);
 	if (!message)
 		return STATUS_OK;
-	bool lost = !create && !environment_failed(message);
-	enum status status = engine_failed(NULL, message);
+	enum status status = create ? engine_failed(NULL, message) : engine_open_failed(owner, message);
 	if (engine_keys_check(shared, path) == STATUS_KEY_UNAVAILABLE) /* It was locked meanwhile. */
 		return STATUS_KEY_UNAVAILABLE;
-	return status == STATUS_IO && lost ? STATUS_CORRUPT : status;
+	return status;
 }
 
 /* Waiting in the cancellation would also wait for a queued job to get a thread, behind other engines' compactions. */
@@ -291,6 +279,13 @@ static enum status db_of(struct engine *engine, bool create)
 	return STATUS_OK;
 }
 
+/* For the engine_open_damaged() that follows. */
+static void remember_read_error(const struct engine *engine)
+{
+	if (engine->disk_error == ENGINE_READ_ERROR)
+		engine->shared->unreadable_id = engine->id;
+}
+
 enum status engine_open(struct engine_shared *shared, uint64_t id, bool create, struct engine **out)
 {
 	*out = NULL;
@@ -302,6 +297,7 @@ enum status engine_open(struct engine_shared *shared, uint64_t id, bool create, 
 	engine->id = id;
 	enum status status = create && engine_disk_short(shared, 0) ? STATUS_NO_SPACE : db_of(engine, create);
 	if (status != STATUS_OK) {
+		remember_read_error(engine);
 		return_files(engine);
 		free(engine);
 		return status;
@@ -324,6 +320,8 @@ enum status engine_open_damaged(struct engine_shared *shared, uint64_t id, struc
 	(*out)->shared = shared;
 	(*out)->id = id;
 	(*out)->failure = STATUS_CORRUPT;
+	if (atomic_exchange(&shared->unreadable_id, 0) == id)
+		(*out)->disk_error = ENGINE_READ_ERROR;
 	join_shared(*out);
 	return STATUS_OK;
 }
@@ -338,6 +336,7 @@ void engine_close(struct engine *engine)
 	if (!engine)
 		return;
 	assert(engine->users == 0);
+	remember_read_error(engine);
 	pthread_mutex_lock(&engine->shared->lock);
 	list_remove(&engine->link);
 	engine->shared->memtables -= engine->memtable;

@@ -16,6 +16,9 @@ struct file_cipher;
 
 /* Part of RocksDB's message for a missing key, whatever kind of error it wraps that in. */
 #define ENGINE_KEY_MESSAGE "the encryption key is not available"
+/* The same for a file that the disk cannot read, and for a table or blob file that has disappeared. */
+#define ENGINE_UNREADABLE_MESSAGE "the disk cannot read the file"
+#define ENGINE_MISSING_MESSAGE	  "a file with rows is missing"
 enum { ENGINE_HEADER_SIZE = 96 };
 
 /* --- engine_env.cc --- */
@@ -24,6 +27,10 @@ enum { ENGINE_HEADER_SIZE = 96 };
  * an unknown layout. */
 struct engine_env *engine_env_attach(rocksdb_env_t *handle, struct engine_shared *shared);
 void engine_env_free(struct engine_env *env); /* After the last use of the handle. Accepts NULL. */
+
+/* --- engine_damage.c --- */
+
+bool engine_errno_is_damage(int error); /* For a call that only reads. */
 
 /* --- engine_keys.c --- */
 

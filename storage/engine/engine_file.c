@@ -3,6 +3,7 @@
 #include "storage/engine/engine_internal.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -81,6 +82,12 @@ void file_cipher_free(struct file_cipher *cipher)
 
 /* --- headers -------------------------------------------------------------------------------------------------- */
 
+/* Must directly follow the failed call of disk.h, which leaves errno. */
+static bool is_read_error(enum status status)
+{
+	return status == STATUS_IO && engine_errno_is_damage(errno);
+}
+
 enum status engine_file_inspect(const char *path, struct engine_file *found)
 {
 	uint8_t header[ENGINE_HEADER_SIZE];
@@ -93,10 +100,11 @@ enum status engine_file_inspect(const char *path, struct engine_file *found)
 		status = disk_size(file, &found->stored_size);
 	if (status == STATUS_OK && found->stored_size > 0)
 		status = disk_read(file, 0, header, sizeof(header), &got);
+	found->unreadable = is_read_error(status);
 	disk_close(file);
-	if (status != STATUS_OK)
+	if (status != STATUS_OK && !found->unreadable)
 		return status;
-	found->damaged = encrypted_file_key(bytes_of(header, got), &found->key) != STATUS_OK;
+	found->damaged = found->unreadable || encrypted_file_key(bytes_of(header, got), &found->key) != STATUS_OK;
 	found->size = found->stored_size;
 	if (found->damaged || found->key != DATA_KEY_NONE)
 		found->size -= found->size < sizeof(header) ? found->size : sizeof(header);
@@ -156,6 +164,8 @@ enum status engine_file_read_stored(const char *path, size_t size_max, struct bu
 		status = STATUS_NO_MEMORY;
 	if (status == STATUS_OK)
 		status = disk_read(file, 0, (*stored)->data, (size_t)size, &(*stored)->size);
+	if (is_read_error(status))
+		status = STATUS_CORRUPT;
 	disk_close(file);
 	if (status != STATUS_OK) {
 		buffer_unref(*stored);

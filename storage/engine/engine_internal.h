@@ -2,6 +2,7 @@
  *
  *   engine_shared.c    the cache, Env and budget of all engines; their directories: list, remove, leftovers
  *   engine.c           one engine: open, apply, get, health
+ *   engine_damage.c    tells damage from other failures, and discards a damaged engine
  *   rows.c             rows in memory, in front of RocksDB
  *   engine_writer.c    moves those rows to RocksDB, on a thread
  *   engine_bulk.c      batches that bypass those rows
@@ -35,6 +36,7 @@
 #include "base/list.h"
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
+#include "storage/engine/engine_damage.h"
 #include "storage/engine/engine_encryption.h"
 #include "storage/engine/engine_env.h"
 #include "storage/engine/key_ranges.h"
@@ -75,6 +77,8 @@ struct engine_shared {
 	pthread_cond_t released;
 	int flush_threads;	/* As configured. */
 	unsigned paced_threads; /* Added to them for paced flushes; under the lock. */
+
+	_Atomic uint64_t unreadable_id; /* The engine that a read error last kept from opening, or closed; or 0. */
 
 	struct engine_writer *writer; /* NULL unless engine_writer_start() was called. */
 
@@ -125,6 +129,7 @@ struct engine {
 	_Atomic uint64_t flushed;
 	_Atomic uint32_t users;	      /* iterators and snapshots open */
 	_Atomic int failure;	      /* enum status; OK: none; sticks */
+	_Atomic int disk_error;	      /* enum engine_disk_error; the cause of `failure` or of a failed open. */
 	uint64_t memtable;	      /* bytes not flushed, about; under shared->lock */
 	uint64_t memtable_wanted;     /* of it, as of when the flush was wanted; under shared->lock */
 	_Atomic bool flush_wanted;    /* written under shared->lock */
@@ -172,6 +177,13 @@ void engine_path(const struct engine_shared *shared, uint64_t id, const char *su
 bool engine_name_parse(const char *name, uint64_t *id, const char **suffix);
 /* Frees the message. With an engine, it sticks. */
 enum status engine_failed(struct engine *engine, char *message) MUST;
+bool engine_message_spares_files(const char *message); /* It names a missing key, a shortage or a permission. */
+enum engine_disk_error engine_message_disk_error(const char *message);
+/* Like engine_failed(), for a failed open of existing files, which are CORRUPT unless the message names another cause.
+ * The failure does not stick. */
+enum status engine_open_failed(struct engine *engine, char *message) MUST;
+/* The engine has no instance, and gets this one, which is durable at the given position. Ends any failure. */
+void engine_attach_instance(struct engine *engine, rocksdb_t *db, uint64_t index, uint64_t term);
 /* ENGINE_INSTALLS flushes by itself: it is not in service. ENGINE_EDITS exists, and starts no compaction. */
 enum engine_use { ENGINE_NEW, ENGINE_EXISTS, ENGINE_INSTALLS, ENGINE_EDITS };
 /* `owner` borrows descriptors for the instance; NULL for an install. */
@@ -252,6 +264,7 @@ enum status engine_hand_over_locked(struct engine *engine, bool wait) MUST;
 void engine_writer_stop(struct engine_writer *writer); /* Accepts NULL. */
 /* Another instance, or none: what was known of rows is gone. Afterwards the writer thread does not use the instance. */
 void engine_rows_forget(struct engine *engine);
+enum status engine_empty_dir(const char *path) MUST; /* Durably unlinks its files. */
 /* Every file in it, then itself; its parent is synced. */
 enum status engine_erase_dir(struct engine_shared *shared, const char *path) MUST;
 /* Holds the directory's table files open, as far as spare descriptors allow. NULL: out of memory. */
@@ -271,6 +284,7 @@ struct engine_file {
 	uint64_t stored_size, size; /* Bytes with and without the header. */
 	uint32_t key;		    /* DATA_KEY_NONE if it is plain or damaged. */
 	bool damaged;		    /* Its header is damaged or cut short. */
+	bool unreadable;	    /* It counts as damaged because the disk cannot read its header. */
 };
 enum status engine_file_inspect(const char *path, struct engine_file *found) MUST;
 typedef enum status engine_file_fn(void *arg, const struct engine_file *file);

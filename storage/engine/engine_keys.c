@@ -248,7 +248,7 @@ static enum status report_usage(void *arg, const struct engine_file *file)
 
 	if (!file->damaged)
 		fn(usage->arg, file->key, file->stored_size);
-	return STATUS_OK;
+	return file->unreadable ? STATUS_IO : STATUS_OK; /* The error may pass, so its key must not be retired. */
 }
 
 enum status engine_key_usage_by_kind(

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <cstring>
 #include <fcntl.h>
+#include <rocksdb/c.h>
 #include <string>
 #include <sys/stat.h>
 #include <sys/uio.h>
@@ -14,6 +15,10 @@
 #include <unistd.h>
 
 #include "storage/engine/descriptor_cache.h"
+
+extern "C" {
+#include "storage/engine/engine_env.h"
+}
 
 namespace
 {
@@ -57,13 +62,23 @@ IOStatus refuse()
 	return IOStatus::IOError("the read would block");
 }
 
+bool holds_rows(const std::string &path)
+{
+	const std::string suffix = path.substr(path.rfind('.') + 1);
+
+	return suffix == "sst" || suffix == "blob";
+}
+
+/* Only for calls that read. */
 IOStatus system_error(const std::string &path)
 {
 	const int error = errno;
 	const std::string text = std::generic_category().message(error);
 
 	if (error == ENOENT)
-		return IOStatus::PathNotFound(path, text);
+		return IOStatus::PathNotFound(path, holds_rows(path) ? ENGINE_MISSING_MESSAGE : text);
+	if (engine_errno_is_damage(error))
+		return IOStatus::IOError(path, ENGINE_UNREADABLE_MESSAGE ": " + text);
 	return IOStatus::IOError(path, text);
 }
 
@@ -290,7 +305,9 @@ class file_system final : public rocksdb::FileSystemWrapper
 	{
 		if (must_not_block)
 			return refuse();
-		return target()->GetFileSize(path, options, size, debug);
+		errno = 0;
+		IOStatus status = target()->GetFileSize(path, options, size, debug);
+		return status.ok() || errno == 0 ? status : system_error(path);
 	}
 };
 

@@ -123,13 +123,6 @@ static enum status verify_data_file(struct scrub_step *step)
 	return step->message == NULL ? STATUS_OK : STATUS_CORRUPT;
 }
 
-/* Whether the error says nothing about the file. */
-static bool lacks_resources(const char *message)
-{
-	return message != NULL && (strstr(message, ENGINE_KEY_MESSAGE) || strstr(message, "Too many open files") ||
-					  strstr(message, "Cannot allocate memory"));
-}
-
 /* Damage overrides a full disk, which a reopen would clear. */
 static void mark_damaged(struct engine *engine)
 {
@@ -150,6 +143,8 @@ static enum status confirm_damage(const struct scrub_step *step, bool data_file)
 	if (status == STATUS_OK && (data_file ? now.next == step->live.next : now.manifest == step->live.manifest)) {
 		log_warn("an engine's file failed verification", LOG_H("replica", engine->id),
 			LOG_S("file", step->name));
+		if (step->message != NULL && engine_message_disk_error(step->message) != ENGINE_NO_DISK_ERROR)
+			engine->disk_error = ENGINE_READ_ERROR;
 		mark_damaged(engine);
 		status = STATUS_CORRUPT;
 	}
@@ -170,7 +165,7 @@ enum status engine_scrub_next(struct engine *engine, struct engine_scrub *cursor
 		return STATUS_END;
 
 	status = cursor->begun ? verify_data_file(&step) : verify_small_files(&step);
-	if (status == STATUS_NO_MEMORY || lacks_resources(step.message))
+	if (status == STATUS_NO_MEMORY || (step.message != NULL && engine_message_spares_files(step.message)))
 		status = STATUS_BUSY;
 	else if (status != STATUS_OK)
 		status = confirm_damage(&step, cursor->begun);

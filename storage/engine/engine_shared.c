@@ -5,7 +5,6 @@
 #include "storage/engine/engine_internal.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +12,6 @@
 #include <unistd.h>
 
 #include "base/array.h"
-#include "base/io_error.h"
 #include "base/random.h"
 #include "storage/engine/engine_tables.h"
 #include "storage/engine/table_files.h"
@@ -45,29 +43,6 @@ void engine_path(const struct engine_shared *shared, uint64_t id, const char *su
 	int length = snprintf(path, ENGINE_PATH_MAX, "%s/%016llx%s", shared->dir, (unsigned long long)id, suffix);
 	assert(length > 0);
 	assert(length < ENGINE_PATH_MAX);
-}
-
-/* RocksDB's answers begin with their kind. Busy and TryAgain have no place in how it is used here. */
-enum status engine_failed(struct engine *engine, char *message)
-{
-	assert(message);
-	enum status status;
-	if (strstr(message, ENGINE_KEY_MESSAGE))
-		status = STATUS_KEY_UNAVAILABLE;
-	else if (strstr(message, "Too many open files")) /* First, because RocksDB may wrap it in a Corruption. */
-		status = io_error_record(strstr(message, "open files in system") ? ENFILE : EMFILE);
-	else if (strncmp(message, "Corruption", 10) == 0 || strstr(message, "Corruption:"))
-		status = STATUS_CORRUPT;
-	else if (strstr(message, "No space left") || strstr(message, "quota exceeded"))
-		status = STATUS_NO_SPACE;
-	else
-		status = io_error_record(EIO);
-	rocksdb_free(message);
-	int none = STATUS_OK;
-	if (engine)
-		__atomic_compare_exchange_n(
-			(int *)&engine->failure, &none, (int)status, false, __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST);
-	return status;
 }
 
 /* What has no function in the C API. Without the first a close would flush, whatever room the disk has. With the second
@@ -185,16 +160,21 @@ static bool unlink_name(void *arg, const char *name)
 	return unlinking->status == STATUS_OK;
 }
 
-enum status engine_erase_dir(struct engine_shared *shared, const char *path)
+enum status engine_empty_dir(const char *path)
 {
 	struct unlinking unlinking = { path, STATUS_OK };
 	enum status status = disk_list(path, unlink_name, &unlinking);
-	if (status == STATUS_NOT_FOUND)
-		return STATUS_OK;
 	if (status == STATUS_OK)
 		status = unlinking.status;
-	if (status == STATUS_OK)
-		status = disk_sync_dir(path);
+	return status == STATUS_OK ? disk_sync_dir(path) : status;
+}
+
+enum status engine_erase_dir(struct engine_shared *shared, const char *path)
+{
+	enum disk_kind kind;
+	if (disk_kind(path, &kind) == STATUS_NOT_FOUND)
+		return STATUS_OK;
+	enum status status = engine_empty_dir(path);
 	if (status == STATUS_OK && rmdir(path) != 0)
 		status = STATUS_IO;
 	return status == STATUS_OK ? disk_sync_dir(shared->dir) : status;

@@ -415,26 +415,31 @@ enum status engine_install_swap(struct engine_install *install)
 	return engine_db_open(install->shared, install->engine, path, ENGINE_EXISTS, &install->db);
 }
 
-void engine_install_attach(struct engine_install *install)
+void engine_attach_instance(struct engine *engine, rocksdb_t *db, uint64_t index, uint64_t term)
 {
-	struct engine *engine = install->engine;
-	if (!engine)
-		return;
-	assert(install->db);
+	assert(db);
 	pthread_rwlock_wrlock(&engine->swap);
-	pthread_mutex_lock(&install->shared->lock);
+	pthread_mutex_lock(&engine->shared->lock);
 	engine_memtable_gone(engine);
 	engine_rows_forget(engine);
 	engine->tombstones = (struct engine_tombstones){ .complete = true };
 	engine->errors_seen = 0;
-	engine->db = install->db;
-	pthread_mutex_unlock(&install->shared->lock);
-	engine->applied_index = engine->flushed = engine->handed_over = install->index;
-	engine->applied_term = install->term;
+	engine->db = db;
+	pthread_mutex_unlock(&engine->shared->lock);
+	engine->applied_index = engine->flushed = engine->handed_over = index;
+	engine->applied_term = term;
 	engine->behind = 0;
+	engine->disk_error = 0;
 	engine->condemned = false;
 	engine->failure = STATUS_OK; /* the old instance's troubles are gone with it */
 	pthread_rwlock_unlock(&engine->swap);
+}
+
+void engine_install_attach(struct engine_install *install)
+{
+	if (!install->engine)
+		return;
+	engine_attach_instance(install->engine, install->db, install->index, install->term);
 	install->db = NULL;
 }
 
