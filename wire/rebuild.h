@@ -12,6 +12,7 @@
 #define REBUILD_VERB_FENCE   "recover.fence"   /* Body: a struct node_set. */
 #define REBUILD_VERB_RESIGN  "recover.resign"  /* Body: a group's ID. Releases before 0.4.0 lack it. */
 #define REBUILD_VERB_REPLAY  "recover.replay"  /* Body: a struct rebuild_order for meta. */
+#define REBUILD_VERB_DISCARD "recover.discard" /* Body: a group's ID. Releases before 0.5.0 lack it. */
 #define REBUILD_VERB_REBUILD "recover.rebuild" /* Body: a struct rebuild_order. */
 
 /* A rebuild adds a multiple of this to the term, so term / REBUILD_TERM_JUMP changes with every recovery. */

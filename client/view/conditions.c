@@ -22,6 +22,11 @@ static const struct condition_info known[] = {
 	{ "disk_slow", true, "has a slow disk", "its journal syncs are slow, so it transfers leadership away",
 		"check the disk for errors and competing I/O; to move the replicas away, run `domctl node drain "
 		"NODE`" },
+	{ "disk_failing", false, "has a failing disk",
+		"it transfers leadership away and delays repairs, and the autopilot drains it if other nodes can take "
+		"all its replicas",
+		"add a node if none has room, and replace this one; to keep it, fix the disk, then run `domctl node "
+		"acknowledge NODE` and `domctl node undrain NODE`" },
 	{ "log_blocked", false, "is dropping log lines", "its standard error is not being read fast enough",
 		"check the process that reads the node's log, such as journald or the container runtime" },
 	{ "connection_limit", false, "is at its connection limit",

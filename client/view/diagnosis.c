@@ -79,7 +79,8 @@ static void find_causes(struct diagnosis *diagnosis)
 
 	diagnosis->meta_explained = outage_blame_meta(map, diagnosis->statuses, diagnosis->blame);
 	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
-		if (!statuses_lack_leader(diagnosis->statuses, shard))
+		if (!statuses_lack_leader(diagnosis->statuses, shard) ||
+			group_is_damaged_everywhere(map, diagnosis->statuses, shard))
 			continue;
 		diagnosis->leaderless_count++;
 		const bool explained = outage_blame_shard(map, diagnosis->statuses, shard, diagnosis->blame);
@@ -124,7 +125,12 @@ static void meta(struct diagnosis *diagnosis)
 	const struct health *health = diagnosis->health;
 	const bool lacks_new = health_lacks_new_voters(health);
 
-	if (health->meta_leader == 0)
+	if (group_is_damaged_everywhere(diagnosis->map, diagnosis->statuses, NULL))
+		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("meta has stopped, because every copy is damaged"),
+			json_string("policies, nodes and placement cannot be changed, but keys are still served"),
+			"if a disk error has passed, restart that node; otherwise move the data to a new cluster: see "
+			"docs/operations/lost-shard.md");
+	else if (health->meta_leader == 0)
 		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("meta has no reachable leader"),
 			json_sprintf("%u of its %u %svoters are available and it needs a majority; policies, nodes and "
 				     "placement cannot be changed, but keys are still served",
@@ -179,6 +185,37 @@ static void shards(struct diagnosis *diagnosis)
 		: health->alive < health->nodes
 			? "start the nodes that are down; if they are lost for good, run `domctl shard recover --all`"
 			: "see what each replica waits for with `domctl shard show SHARD`");
+}
+
+static void damaged_shards(struct diagnosis *diagnosis)
+{
+	const struct cluster_map *map = diagnosis->map;
+	const struct map_shard *first = NULL;
+	char fix[FIX_MAX];
+	unsigned count = 0;
+
+	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++)
+		if (group_is_damaged_everywhere(map, diagnosis->statuses, shard) && count++ == 0)
+			first = shard;
+	if (first == NULL)
+		return;
+	const unsigned long long id = first->id;
+	char scope[32] = "--all";
+
+	if (count == 1)
+		snprintf(scope, sizeof(scope), "%llu", id);
+	snprintf(fix, sizeof(fix),
+		"if a disk error has passed, restart that node; otherwise run `domctl shard recover %s --start-empty` "
+		"and the command that it prints, then `domctl backup restore BACKUP --wait` with a backup from before "
+		"the damage; see docs/operations/lost-shard.md",
+		scope);
+	advise(diagnosis, VERDICT_UNAVAILABLE,
+		count == 1 ? json_sprintf("shard %llu has stopped, because every copy is damaged", id)
+			   : json_sprintf("shard %llu and %u more have stopped, because every copy is damaged", id,
+				     count - 1),
+		json_sprintf("no copy can repair the others, so reads and writes of its keys (policy %s) fail",
+			policy_name_of(map, first->policy)),
+		fix);
 }
 
 static void blocked_shards(struct diagnosis *diagnosis)
@@ -787,6 +824,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 		node_conditions(&diagnosis, &statuses->at[i], diagnosis.blame[i]);
 	meta(&diagnosis);
 	evictions(&diagnosis);
+	damaged_shards(&diagnosis);
 	shards(&diagnosis);
 	blocked_shards(&diagnosis);
 	suspended_directories(&diagnosis);

@@ -121,6 +121,9 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 	}
 	if (leader != NULL)
 		health->regions[leader->region].leaders++;
+	else if (group_is_damaged_everywhere(map, statuses, shard))
+		worse(health, VERDICT_UNAVAILABLE, "%s%llu has stopped, because every copy is damaged", "shard ",
+			shard->id);
 	else if (statuses_lack_leader(statuses, shard))
 		worse(health, VERDICT_UNAVAILABLE, "%s%llu has no reachable leader", "shard ", shard->id);
 	if (outage_blocks_commits(map, statuses, shard, &loss)) {
@@ -154,7 +157,9 @@ void health_of(const struct cluster_map *map, const struct statuses *statuses, s
 		worse(health, VERDICT_DEGRADED, "the copies of %s differ, and no majority agrees",
 			copy_group_name(health->copy_checks.first_undecided).text, 0);
 	nodes_health(map, statuses, health);
-	if (health->meta_leader == 0)
+	if (group_is_damaged_everywhere(map, statuses, NULL))
+		worse(health, VERDICT_UNAVAILABLE, "%s", "meta has stopped, because every copy is damaged", 0);
+	else if (health->meta_leader == 0)
 		worse(health, VERDICT_UNAVAILABLE, "meta has no reachable leader%s", "", 0);
 	health->meta_blocked = outage_blocks_commits(map, statuses, NULL, &loss);
 	if (health->meta_blocked)

@@ -194,6 +194,29 @@ const char *replica_health_name(enum replica_health health)
 	return names[health];
 }
 
+static bool is_damaged(const struct statuses *statuses, uint64_t node, uint64_t group)
+{
+	return json_is_true(json_object_get(statuses_replica(statuses, node, group), "damaged"));
+}
+
+bool group_is_damaged_everywhere(
+	const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard)
+{
+	unsigned voters = 0, damaged = 0;
+
+	for (uint32_t i = 0; shard == NULL && i < map->node_count; i++) {
+		voters += map->nodes[i].meta_voting;
+		damaged += map->nodes[i].meta_voting && is_damaged(statuses, map->nodes[i].id, META_GROUP);
+	}
+	for (unsigned i = 0; shard != NULL && i < shard->replica_count; i++) {
+		const bool votes = shard->replicas[i].role == ROLE_VOTER;
+
+		voters += votes;
+		damaged += votes && is_damaged(statuses, shard->replicas[i].node, shard->id);
+	}
+	return voters > 0 && damaged == voters;
+}
+
 unsigned shard_live_copies(const struct statuses *statuses, const struct map_shard *shard, uint64_t leader)
 {
 	unsigned copies = 0;

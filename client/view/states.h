@@ -44,6 +44,10 @@ void node_health_describe(json_t *item, const struct node_status *status);
 /* `leader` is the result of statuses_leader() for the shard. */
 enum replica_health replica_health_of(const struct statuses *statuses, uint64_t node, uint64_t shard, uint64_t leader);
 const char *replica_health_name(enum replica_health health);
+/* Whether every voter with data reports a damaged engine, so that nothing can repair the group. NULL stands for meta.
+ */
+bool group_is_damaged_everywhere(
+	const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard);
 /* Voters with data whose health is REPLICA_HEALTH_OK. */
 unsigned shard_live_copies(const struct statuses *statuses, const struct map_shard *shard, uint64_t leader);
 

@@ -51,4 +51,9 @@ bool controller_observe(struct controller *controller, const struct cluster_map 
 void controller_decide(
 	struct controller *controller, const struct cluster_map *map, uint64_t wall_us, struct decision_batch *batch);
 
+bool controller_disk_is_failing(const struct controller *controller, uint64_t node);
+/* After controller_decide(): a node with a failing disk that should be drained now, or 0. The same node is not chosen
+ * again within the cooldown. */
+uint64_t controller_choose_drain(struct controller *controller, const struct cluster_map *map);
+
 #endif

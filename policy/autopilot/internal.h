@@ -21,6 +21,7 @@ struct node_record {
 	uint64_t short_us;	 /* Since when arriving copies lack room and make no progress; 0: they do not. */
 	uint64_t least_free;	 /* The lowest free_bytes reported during that shortage. */
 	uint64_t abandoned_us;	 /* When a move to it was last abandoned; 0: never. */
+	uint64_t drain_tried_us; /* When it was last chosen to be drained for a failing disk; 0: never. */
 };
 
 /* What a node will carry once the running moves end. Recomputed by every controller_decide(). */

@@ -4,7 +4,7 @@
 enum { FORMAT_PLAIN = 1, FORMAT_DISK = 2 };
 enum { HEADER_SIZE = 4, DISK_SIZE = 24, HEARD_SIZE = 8, SHARD_SIZE = 17 };
 enum { FLAG_LEADER = 1, FLAG_BLOATED = 2, FLAG_INDIVISIBLE = 4 };
-enum { NODE_FLAG_DISK_FULL = 1 };
+enum { NODE_FLAG_DISK_FULL = 1, NODE_FLAG_DISK_FAILING = 2 };
 #define DISK_BYTES_MAX (UINT64_C(1) << 60) /* Larger sizes are read as this, so that their sums cannot overflow. */
 
 size_t load_report_size(bool disk_measured, size_t heard_count, size_t shard_count)
@@ -17,7 +17,8 @@ void load_report_begin(
 	struct packer *packer, const struct disk_report *disk, const uint64_t heard[], uint16_t heard_count)
 {
 	pack_u8(packer, disk->measured ? FORMAT_DISK : FORMAT_PLAIN);
-	pack_u8(packer, disk->full ? NODE_FLAG_DISK_FULL : 0);
+	pack_u8(packer,
+		(uint8_t)((disk->full ? NODE_FLAG_DISK_FULL : 0) | (disk->failing ? NODE_FLAG_DISK_FAILING : 0)));
 	if (disk->measured) {
 		pack_u64(packer, disk->free_bytes);
 		pack_u64(packer, disk->data_bytes);
@@ -48,7 +49,9 @@ bool load_report_open(struct bytes bytes, struct load_report *report)
 	struct unpacker *rest = &report->shards;
 	unpack_init(rest, bytes);
 	const uint8_t format = unpack_u8(rest);
-	report->disk = (struct disk_report){ .full = (unpack_u8(rest) & NODE_FLAG_DISK_FULL) != 0,
+	const uint8_t flags = unpack_u8(rest);
+	report->disk = (struct disk_report){ .full = (flags & NODE_FLAG_DISK_FULL) != 0,
+		.failing = (flags & NODE_FLAG_DISK_FAILING) != 0,
 		.measured = format == FORMAT_DISK };
 	if (report->disk.measured) {
 		report->disk.free_bytes = unpack_disk_bytes(rest);

@@ -17,6 +17,7 @@ struct shard_load {
 
 struct disk_report {
 	bool full;		/* The sender has no room for writes. */
+	bool failing;		/* Its disk keeps being damaged. Releases before 0.5.0 ignore this. */
 	bool measured;		/* The sizes below are present; needs FEATURE_CAPACITY. */
 	uint64_t free_bytes;	/* In the data directory's file system. */
 	uint64_t data_bytes;	/* Of all its replicas. */

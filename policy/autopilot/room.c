@@ -133,6 +133,8 @@ bool controller_has_room(const struct controller *controller, uint16_t node, uin
 	const uint64_t backoff_us = controller->settings.cooldown_us * (optional ? BALANCE_BACKOFF_COOLDOWNS : 1);
 	if (record->abandoned_us != 0 && controller->now_us - record->abandoned_us < backoff_us)
 		return false;
+	if (optional && record->disk.failing)
+		return false;
 	const uint64_t needed = bytes + compaction_growth(record, bytes);
 	return room_beside(record, 0) > needed + (optional ? headroom_of(&record->disk) : 0);
 }

@@ -119,6 +119,17 @@ void group_repaired(struct group *group)
 
 /* --- events ------------------------------------------------------------------------------------------------ */
 
+/* A replica that has lost its engine and its label knows only the memberships in its log. If none of those is
+ * committed, the membership of a committed snapshot is the one that preceded them. */
+static void adopt_membership(struct group *group, const struct membership *of_snapshot)
+{
+	if (of_snapshot == NULL || group->memberships[0].count > 0)
+		return;
+	assert(of_snapshot->index <= group->commit);
+	group->memberships[0] = *of_snapshot;
+	group->membership_changed = true;
+}
+
 static void received(struct group *group, const struct group_event *event, struct group_effects *out)
 {
 	const struct message *message = event->received.message;
@@ -297,6 +308,7 @@ static void dispatch(struct group *group, const struct group_event *event, struc
 	case GROUP_APPLIED:
 		assert(event->applied.index <= group->released);
 		group->applied = max_u64(group->applied, event->applied.index);
+		adopt_membership(group, event->applied.membership);
 		break;
 	case GROUP_COMPACTED:
 		assert(event->compacted.index <= group->applied);

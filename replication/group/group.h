@@ -148,6 +148,7 @@ struct group_event {
 		} durable;
 		struct {
 			uint64_t index;
+			const struct membership *membership; /* APPLIED by a snapshot: as of index; else NULL */
 		} applied, compacted;
 		struct {
 			uint64_t index, term, version_max;

@@ -25,6 +25,7 @@ enum node_condition {
 	CONDITION_KEY_UNUSED,	   /* `encryption.policies` names a policy that the cluster lacks. */
 	CONDITION_REWRITE_OVERDUE, /* Files are plain or under an older key after `encryption.rewrite_within`. */
 	CONDITION_BBR_UNAVAILABLE, /* A long link loses packets, and the kernel refuses BBR. */
+	CONDITION_DISK_FAILING,	   /* The disk has been damaged repeatedly. */
 	CONDITION_COUNT,
 };
 

@@ -114,6 +114,7 @@ struct node_options {
 	uint64_t now_ns, wall_us;
 	bool join;	       /* configured with nodes to join: never waits for init */
 	bool meta_voters_only; /* meta has no other members, as if the cluster were large; the same at all nodes */
+	uint32_t failing_disk_incidents; /* From this many incidents of damage on, the disk is failing. 0 means 3. */
 	bool accept_data_loss; /* Finish recovery after a write quorum lost state, and let diverged replicas be removed.
 				*/
 };

@@ -165,6 +165,7 @@ static bool found_engine(void *arg, uint64_t replica)
 	/* Which group it is of is in the engine itself. */
 	hosted_options(node, 0, replica, &options);
 	options.map = node->map;
+	options.recorded_group = found.group;
 	if (found.policy != 0)
 		engine_protect(node->engines, replica, found.policy);
 	recovery->status = is_locked(node, found.policy) ? STATUS_KEY_UNAVAILABLE : driver_open(&options, &driver);

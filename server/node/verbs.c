@@ -133,6 +133,7 @@ static const struct verb verbs[] = {
 	REQUEST("ledger.read",             READERS | OPERATOR, LEDGER,     ledger_read_requested),
 	REQUEST("metrics.read",            READERS | OPERATOR, METRICS,    metrics_requested),
 	REQUEST("plan",                    ADMIN,              PLAN,       plan_requested),
+	REQUEST("recover.discard",         ADMIN,              RECOVERY,   recover_discard_requested),
 	REQUEST("recover.fence",           ADMIN,              RECOVERY,   recover_fence_requested),
 	REQUEST("recover.rebuild",         ADMIN,              RECOVERY,   recover_rebuild_requested),
 	REQUEST("recover.replay",          ADMIN,              RECOVERY,   recover_replay_requested),

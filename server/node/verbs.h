@@ -80,7 +80,7 @@ verb_request_fn ledger_heads_requested, ledger_read_requested;
 verb_peer_fn leading_chosen_received, leading_reads_received, rtt_received, rtt_lost_links_received;
 /* recovery/ */
 verb_request_fn check_read_requested, check_repair_requested, recover_survey_requested, recover_fence_requested,
-	recover_resign_requested, recover_replay_requested, recover_rebuild_requested;
+	recover_discard_requested, recover_resign_requested, recover_replay_requested, recover_rebuild_requested;
 /* signed/ */
 verb_request_fn rules_status_requested;
 /* telemetry/ */

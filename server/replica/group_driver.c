@@ -454,6 +454,7 @@ static void driver_free(struct driver *driver)
 	free(driver->hold_slots);
 	FEATURES_RUN(free, driver);
 	free(driver->missing);
+	free(driver->reseed.mapped);
 	if (driver->group)
 		group_end(driver->group);
 	free(driver->group);
@@ -590,6 +591,8 @@ enum status driver_open(const struct driver_options *options, struct driver **ou
 	enum status status = engine_open(options->engines, options->replica, false, &driver->engine);
 	if (status == STATUS_OK)
 		status = state_load_birth(driver);
+	if (status == STATUS_NOT_FOUND && driver->engine && label_exists(driver))
+		status = STATUS_CORRUPT; /* The label is written after the first flush. */
 	if (status == STATUS_OK && driver->options.group != META_GROUP)
 		driver->options.map = NULL; /* offered before the group was known */
 	if (status == STATUS_OK)

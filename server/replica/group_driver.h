@@ -82,7 +82,8 @@ struct driver_owner {
 	/* Follows `persisting` on the thread that does the work, before it changes any file. May block. May be NULL.
 	 * The driver goes on after a failure, which the owner handles. */
 	enum status (*persist_barrier)(void *arg);
-	/* The engine has turned out to be damaged; `found` says by what. May precede driver_started(). May be NULL. */
+	/* The engine or its label has turned out to be damaged, or the disk has failed a write of the engine. `found`
+	 * says by what. May precede driver_started(). May be NULL. */
 	void (*engine_damaged)(void *arg, struct driver *driver, const char *found);
 	void (*engine_repaired)(void *arg, struct driver *driver); /* The damaged engine is replaced. May be NULL. */
 	/* The copy check (check/copy_check.h). This copy has read, or given up, the slice at the log index `entry`,
@@ -91,6 +92,8 @@ struct driver_owner {
 	/* This copy differs from the others, and is about to be replaced. It last passed a check at the cluster time
 	 * `clean_us`, or never if that is 0. May be NULL. */
 	void (*condemned)(void *arg, struct driver *driver, uint64_t clean_us);
+	/* Whether an engine that has been damaged for `waited_ns` should not ask for a snapshot yet. NULL: never. */
+	bool (*delays_repair)(void *arg, struct driver *driver, uint64_t waited_ns);
 	void (*flush_wanted)(void *arg);
 	void (*fatal)(void *arg, struct driver *driver, enum status status, const char *what);
 	void (*watch)(void *arg, uint64_t node, bool watch); /* liveness: a member came or went */
@@ -133,6 +136,7 @@ struct driver_options {
 	/* When this process opened the replica again; 0 the first time. It sets the replica's message numbers apart
 	 * from those of before, as a new boot does after a restart. */
 	uint64_t reopened_ns;
+	uint64_t recorded_group; /* With group 0: the group to assume if engine and label are both damaged; or 0. */
 };
 
 struct node_time;
@@ -265,6 +269,15 @@ bool driver_leads(const struct driver *driver);
 bool driver_is_witness(const struct driver *driver);
 /* It said so of late: it cannot lead until it is mended, whatever of the log it has. */
 bool driver_peer_damaged(const struct driver *driver, uint64_t replica, uint64_t now_ns);
+/* Every voter with data has a damaged engine, by their latest messages. The group cannot repair that by itself. */
+bool driver_lacks_intact_voter(const struct driver *driver, uint64_t now_ns);
+bool driver_stopped_by_damage(const struct driver *driver); /* The same for a few seconds, and it is damaged too. */
+/* For a group without an intact copy. Durably deletes the damaged engine's files, so that no restart can bring the copy
+ * back. BUSY or NO_SPACE: try again later. */
+enum status driver_discard_damaged(struct driver *driver) MUST;
+void driver_hurry_repair(struct driver *driver); /* The damaged engine's repair ignores the owner's `delays_repair`. */
+/* Tells a damaged replica that knows no membership what the map says of its role and its peers. It sends nothing. */
+void driver_reseed_from_map(struct driver *driver, const struct cluster_map *map);
 /* For a replica of meta that is not a member, and so hears of no leader: asks for a snapshot if its engine is damaged.
  */
 void driver_reseed_spare(struct driver *driver, const struct map_node *leader, struct node_time time);

@@ -107,9 +107,11 @@ struct reseeding {
 		all_damaged;	     /* made so far; the last ones in a row in which every other copy was damaged too */
 	uint64_t candidate_until_ns; /* An intact copy that this log can bring up to date has asked for a vote. */
 	uint32_t leaderless_rounds;
-	uint32_t stranded_rounds; /* Rounds in a row in which it led and had no successor. */
-	member_set probed;	  /* In this round, by reseed_probes_instead(). */
-	bool caretaker;		  /* It was allowed to campaign. If it leads, its owner sees no leader. */
+	uint32_t stranded_rounds;  /* Rounds in a row in which it led and had no successor. */
+	member_set probed;	   /* In this round, by reseed_probes_instead(). */
+	bool caretaker;		   /* It was allowed to campaign. If it leads, its owner sees no leader. */
+	bool hurried;		   /* See driver_hurry_repair(). */
+	struct membership *mapped; /* The map's replicas, if the group knows no membership; otherwise NULL. Owned. */
 };
 
 struct recovered {
@@ -340,6 +342,12 @@ void driver_repair_received(struct driver *driver, const struct message *message
 /* group_driver_reseed.c */
 void reseed_notice(struct driver *driver);
 enum status reseed_open(struct driver *driver, bool behind) MUST;
+/* Durably deletes the damaged engine's files. BUSY or NO_SPACE: try again later. */
+enum status reseed_discard_engine(struct driver *driver) MUST;
+/* The same, and then starts an empty engine. `batch` gets its first rows. Until they are flushed, a restart finds the
+ * engine damaged. */
+enum status reseed_recreate_engine(struct driver *driver, struct engine_batch *batch) MUST;
+void reseed_report_label(struct driver *driver); /* The label alone was damaged, and is being rewritten. */
 void reseed_ended(struct driver *driver);
 void reseed_settle(struct driver *driver);
 uint64_t driver_reseed_deadline(const struct driver *driver);
@@ -350,6 +358,7 @@ void driver_reseed_asked(struct driver *driver, uint64_t replica, struct node_ti
 struct buffer *label_of(const struct driver *driver) MUST;
 struct buffer *label_with_membership(const struct driver *driver, const struct membership *members) MUST;
 void label_write(struct driver *driver);
+bool label_exists(const struct driver *driver); /* Even if it is damaged. */
 void label_check(struct driver *driver);
 enum status label_load(struct driver *driver) MUST;
 

@@ -67,11 +67,21 @@ void label_write(struct driver *driver)
 	buffer_unref(label);
 }
 
+bool label_exists(const struct driver *driver)
+{
+	struct buffer *label = NULL;
+	const enum status status = engine_label_read(driver->options.engines, driver->options.replica, &label);
+	buffer_unref(label);
+	return status != STATUS_NOT_FOUND;
+}
+
 /* At the start, when it is not what it should be: of an older version, or of before a crash. */
 void label_check(struct driver *driver)
 {
 	struct buffer *found = NULL, *label = label_of(driver);
 	enum status status = engine_label_read(driver->options.engines, driver->options.replica, &found);
+	if (status == STATUS_CORRUPT && !driver->reseed.running)
+		reseed_report_label(driver);
 	if (!label || status != STATUS_OK || !bytes_equal(buffer_bytes(found), buffer_bytes(label)))
 		label_write(driver);
 	buffer_unref(found);

@@ -48,7 +48,7 @@ static const struct pool_job_type replacement_type = { .run = replacement_run };
 static void position_failed(struct driver *driver, enum status status, struct node_time time)
 {
 	if (status != STATUS_NO_SPACE) {
-		driver_fail(driver, status, "cannot install a snapshot");
+		driver_engine_failed(driver, status, "cannot install a snapshot");
 		return;
 	}
 	driver_reopen_engine(driver);
@@ -61,20 +61,29 @@ static enum status position_flush_end(struct driver *driver, enum status ran)
 	return engine_flush_end(driver->engine, ran, &flushed);
 }
 
+/* False: the witness cannot take a position now. */
+static bool position_prepare(struct driver *driver, struct engine_batch *batch)
+{
+	if (driver->reseed.running)
+		return reseed_recreate_engine(driver, batch) == STATUS_OK;
+	/* This first flush only checks for space, before the engine is changed. */
+	const enum status status = engine_flush_begin(driver->engine);
+	if (status == STATUS_OK)
+		(void)position_flush_end(driver, STATUS_CANCELLED);
+	return status != STATUS_NO_SPACE || engine_health(driver->engine) != STATUS_OK;
+}
+
 /* A witness has no rows. It writes the snapshot's position and membership as if it had applied them, and begins a
  * flush. */
 static bool position_write(struct driver *driver, const struct received_snapshot *snapshot, struct node_time time)
 {
-	enum status status = engine_flush_begin(driver->engine);
-	if (status == STATUS_NO_SPACE && engine_health(driver->engine) == STATUS_OK)
-		return false; /* This first flush only checks for space, before the engine is changed. */
-	if (status == STATUS_OK)
-		(void)position_flush_end(driver, STATUS_CANCELLED);
 	struct engine_batch *batch = engine_batch_new();
-	if (!batch)
+	if (!batch || !position_prepare(driver, batch)) {
+		engine_batch_free(batch);
 		return false;
+	}
 	state_put_membership(batch, &snapshot->membership);
-	status = engine_apply(driver->engine, batch, snapshot->index, snapshot->term);
+	enum status status = engine_apply(driver->engine, batch, snapshot->index, snapshot->term);
 	engine_batch_free(batch);
 	if (status == STATUS_OK)
 		status = engine_flush_begin(driver->engine);
@@ -158,6 +167,7 @@ static enum replace_outcome report_applied(struct driver *driver, uint64_t index
 	repair_release(driver, index);
 	struct group_event event = { .kind = GROUP_APPLIED };
 	event.applied.index = index;
+	event.applied.membership = &driver->membership;
 	driver_step(driver, &event, time);
 	driver_rounds_applied(driver);
 	driver_answer_duplicates(driver);
@@ -322,6 +332,32 @@ void driver_seed(struct driver *child, const struct driver *parent, struct log_p
 	HOOKS_RUN(on_rearm, child, time);
 }
 
+enum status driver_discard_damaged(struct driver *driver)
+{
+	if (driver->failed || driver_blocked(driver) || driver_flushing(driver) || driver_replacing_engine(driver) ||
+		HOOKS_ANY(blocks_replacement, driver))
+		return STATUS_BUSY;
+	return reseed_discard_engine(driver);
+}
+
+enum status driver_empty_damaged(struct driver *driver)
+{
+	struct engine_batch *batch = engine_batch_new();
+	driver->version_max = group_version_max(driver->group);
+	enum status status = batch ? reseed_recreate_engine(driver, batch) : STATUS_NO_MEMORY;
+	if (status != STATUS_OK) {
+		engine_batch_free(batch);
+		return status;
+	}
+	status = engine_apply(driver->engine, batch, 0, 0);
+	engine_batch_free(batch);
+	if (status == STATUS_OK)
+		status = state_load(driver);
+	if (status != STATUS_OK)
+		driver_fail(driver, status, "cannot create an empty engine for a recovered shard");
+	return status;
+}
+
 void driver_restart_log(struct driver *driver, struct log_position base, struct node_time time)
 {
 	struct group_event event = { .kind = GROUP_REBUILT,
@@ -330,6 +366,8 @@ void driver_restart_log(struct driver *driver, struct log_position base, struct 
 			.version_max = driver->version_max,
 			.membership = driver->membership } };
 	HOOKS_RUN(on_log_replaced, driver, base.index);
+	driver_engine_suspend(driver, false);
+	reseed_ended(driver);
 	label_write(driver);
 	driver->commit = base.index;
 	driver_waiters_lost(driver, 0);

@@ -10,16 +10,20 @@
  *
  * Asking is a MESSAGE_REPAIR for entry 0, to every other member with data, again and again. It says by itself that the
  * asker is damaged: nobody offers it the lead, which it would not take, and its log is as long as anybody's. When all
- * of them say so for ROUNDS_MAX rounds there is no whole copy: the node stops with that reason, since nobody can know
- * what was in them. A witness has no data to be seeded with: it stops. */
+ * voters with data say so for STOPPED_ROUNDS rounds, the group has no intact copy. It stops serving, and keeps its
+ * files and keeps asking until a copy returns or an operator recovers it. The node's other groups go on.
+ *
+ * A witness asks like any replica, and makes a new engine from the position that it is sent. */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>
+#include <stdlib.h>
 
 #include "base/log.h"
 #include "policy/quorum.h"
+#include "storage/engine/engine_damage.h"
 
-enum { ROUNDS_MAX = 10, HEARD_ROUNDS = 4, TRANSFER_ROUNDS = 4, CARETAKER_ROUNDS = ROUNDS_MAX + 2 };
+enum { STOPPED_ROUNDS = 5, HEARD_ROUNDS = 4, TRANSFER_ROUNDS = 4, CARETAKER_ROUNDS = 12 };
 
 static uint64_t round_ns(const struct driver *driver)
 {
@@ -28,23 +32,38 @@ static uint64_t round_ns(const struct driver *driver)
 
 static const struct membership *members_of(const struct driver *driver)
 {
-	return group_membership(driver->group);
+	const struct membership *known = group_membership(driver->group);
+	return known->count == 0 && driver->reseed.mapped ? driver->reseed.mapped : known;
+}
+
+static void tell_damaged(struct driver *driver, const char *found)
+{
+	if (driver->owner->engine_damaged != NULL)
+		driver->owner->engine_damaged(driver->owner->arg, driver, found);
+}
+
+static void tell_repaired(struct driver *driver)
+{
+	if (driver->owner->engine_repaired != NULL)
+		driver->owner->engine_repaired(driver->owner->arg, driver);
 }
 
 static void report_damage(struct driver *driver, const char *found)
 {
 	log_warn("a replica's engine is damaged; fetching a snapshot from the leader",
 		LOG_H("group", driver->options.group), LOG_S("found", found));
-	if (driver->owner->engine_damaged != NULL)
-		driver->owner->engine_damaged(driver->owner->arg, driver, found);
+	tell_damaged(driver, found);
+}
+
+void reseed_report_label(struct driver *driver)
+{
+	log_warn("a replica's label is damaged; rewriting it", LOG_H("group", driver->options.group));
+	tell_damaged(driver, "in the replica's label");
+	tell_repaired(driver);
 }
 
 static void begin(struct driver *driver, const char *what)
 {
-	if (driver->options.witness) {
-		driver_fail(driver, STATUS_CORRUPT, what);
-		return;
-	}
 	report_damage(driver, what);
 	driver->reseed = (struct reseeding){ .running = true, .ask_ns = driver->now_ns };
 	driver->flush.restore_due = driver->flush_due = false;
@@ -59,6 +78,8 @@ static void begin(struct driver *driver, const char *what)
 void driver_engine_failed(struct driver *driver, enum status status, const char *what)
 {
 	assert(status != STATUS_OK);
+	if (status == STATUS_IO && !driver->failed && engine_disk_error(driver->engine) == ENGINE_WRITE_ERROR)
+		tell_damaged(driver, what);
 	if (status != STATUS_CORRUPT || !engine_damaged(driver->engine))
 		driver_fail(driver, status, what);
 	else if (!driver->reseed.running && !driver->failed)
@@ -78,22 +99,32 @@ void reseed_notice(struct driver *driver)
 		driver_engine_failed(driver, STATUS_CORRUPT, "a read");
 }
 
+/* Without a label the replica knows only its group. The map and the leader's snapshot supply the rest. */
+static enum status assume_recorded_group(struct driver *driver)
+{
+	if (driver->options.group == 0)
+		driver->options.group = driver->options.recorded_group;
+	if (driver->options.group != META_GROUP)
+		driver->options.map = NULL;
+	driver->membership = (struct membership){ 0 };
+	return driver->options.group != 0 ? STATUS_OK : STATUS_CORRUPT;
+}
+
 /* The replica is opened without its engine: as the label says. behind: the engine can be read, but what the journal was
  * cut for is not in it. */
 enum status reseed_open(struct driver *driver, bool behind)
 {
-	if (driver->engine && !behind && !engine_damaged(driver->engine))
-		return STATUS_CORRUPT; /* whole, and yet not what it should be */
 	if (driver->engine)
 		engine_close(driver->engine);
 	driver->engine = NULL;
 	state_forget(driver);
 	enum status status = label_load(driver);
+	if (status == STATUS_CORRUPT)
+		status = assume_recorded_group(driver);
 	if (status != STATUS_OK)
 		return status;
 	int own = membership_find(&driver->membership, driver->options.replica); /* its own word is lost */
-	if (driver->options.witness || (own >= 0 && member_is_witness(&driver->membership.at[own])))
-		return STATUS_CORRUPT;
+	driver->options.witness |= own >= 0 && member_is_witness(&driver->membership.at[own]);
 	driver->reseed.running = true;
 	status = engine_open_damaged(driver->options.engines, driver->options.replica, &driver->engine);
 	if (status == STATUS_OK)
@@ -101,16 +132,59 @@ enum status reseed_open(struct driver *driver, bool behind)
 	return status;
 }
 
+void driver_reseed_from_map(struct driver *driver, const struct cluster_map *map)
+{
+	const struct map_shard *shard = map_shard_find(map, driver->options.group);
+	if (!driver->reseed.running || driver->membership.count > 0 || shard == NULL)
+		return;
+	const struct map_replica *own = map_replica_on(shard->replicas, shard->replica_count, driver->options.node);
+	if (own == NULL)
+		own = map_replica_on(shard->wanted, shard->wanted_count, driver->options.node);
+	if (own == NULL || own->replica != driver->options.replica)
+		return;
+	driver->options.witness = own->role == ROLE_WITNESS; /* A replica keeps its role for life. */
+	memcpy(driver->options.hash_secret, map->hash_secret, sizeof(driver->options.hash_secret));
+	struct membership *mapped = driver->reseed.mapped ? driver->reseed.mapped : malloc(sizeof(*mapped));
+	driver->reseed.mapped = mapped;
+	if (mapped == NULL)
+		return; /* It still asks a leader that it hears. */
+	*mapped = (struct membership){ .count = shard->replica_count };
+	for (unsigned i = 0; i < shard->replica_count; i++)
+		mapped->at[i] = (struct member){ .replica = shard->replicas[i].replica,
+			.node = shard->replicas[i].node,
+			.role_new = shard->replicas[i].role };
+}
+
+enum status reseed_discard_engine(struct driver *driver)
+{
+	assert(driver->reseed.running);
+	label_write(driver); /* Without a label, an empty directory would pass for an interrupted creation. */
+	return driver->label_due ? STATUS_NO_SPACE : engine_discard(driver->engine);
+}
+
+enum status reseed_recreate_engine(struct driver *driver, struct engine_batch *batch)
+{
+	enum status status = reseed_discard_engine(driver);
+	if (status == STATUS_OK)
+		status = engine_recreate(driver->engine);
+	if (status != STATUS_OK)
+		return status;
+	state_forget(driver);
+	state_put_birth(driver, batch);
+	state_put_secret(driver, batch);
+	state_put_mark(driver, batch);
+	return STATUS_OK;
+}
+
 /* Another state is in the damaged one's place. The group hears of it once no step is being made. */
 void reseed_ended(struct driver *driver)
 {
 	if (!driver->reseed.running)
 		return;
+	free(driver->reseed.mapped);
 	driver->reseed = (struct reseeding){ .mended = true };
-	log_info("replaced a damaged engine with the leader's snapshot", LOG_H("group", driver->options.group),
-		LOG_U("index", driver->applied));
-	if (driver->owner->engine_repaired != NULL)
-		driver->owner->engine_repaired(driver->owner->arg, driver);
+	log_info("replaced a damaged engine", LOG_H("group", driver->options.group), LOG_U("index", driver->applied));
+	tell_repaired(driver);
 }
 
 void reseed_settle(struct driver *driver)
@@ -134,17 +208,23 @@ bool driver_peer_damaged(const struct driver *driver, uint64_t replica, uint64_t
 	return false;
 }
 
-static bool all_damaged(const struct driver *driver, uint64_t now_ns)
+bool driver_lacks_intact_voter(const struct driver *driver, uint64_t now_ns)
 {
 	const struct membership *membership = members_of(driver);
 	for (unsigned i = 0; i < membership->count; i++) {
 		uint64_t replica = membership->at[i].replica;
-		if (replica == driver->options.replica || member_is_witness(&membership->at[i]))
+		if (!membership_is_voter(membership, replica) || member_is_witness(&membership->at[i]))
 			continue;
-		if (!driver_peer_damaged(driver, replica, now_ns))
+		if (replica == driver->options.replica ? !driver->reseed.running
+						       : !driver_peer_damaged(driver, replica, now_ns))
 			return false;
 	}
 	return membership->count > 0;
+}
+
+bool driver_stopped_by_damage(const struct driver *driver)
+{
+	return driver->reseed.all_damaged >= STOPPED_ROUNDS;
 }
 
 /* 0 if no intact copy can take over now. */
@@ -196,17 +276,35 @@ void driver_reseed_spare(struct driver *driver, const struct map_node *leader, s
 	driver->owner->send(driver->owner->arg, driver, leader->id, &message);
 }
 
+void driver_hurry_repair(struct driver *driver)
+{
+	assert(driver->reseed.running);
+	driver->reseed.hurried = true;
+}
+
+/* The others are still told of the damage, since only an intact leader answers with a snapshot. */
+static uint64_t leader_to_spare(struct driver *driver, struct node_time time)
+{
+	const struct driver_owner *owner = driver->owner;
+	if (driver->reseed.hurried || driver->leader == 0 || driver_peer_damaged(driver, driver->leader, time.now_ns))
+		return 0;
+	const uint64_t waited_ns = driver->reseed.rounds * round_ns(driver);
+	return owner->delays_repair != NULL && owner->delays_repair(owner->arg, driver, waited_ns) ? driver->leader : 0;
+}
+
 static void ask(struct driver *driver, struct node_time time)
 {
 	const struct membership *membership = members_of(driver);
+	const uint64_t spared = leader_to_spare(driver, time);
 	struct message message = reseed_request(driver, time);
 	for (unsigned i = 0; i < membership->count; i++) {
-		if (membership->at[i].replica == driver->options.replica || member_is_witness(&membership->at[i]))
+		const struct member *member = &membership->at[i];
+		if (member->node == driver->options.node || member->replica == spared || member_is_witness(member))
 			continue;
-		message.to = membership->at[i].replica;
-		driver_send(driver, message.to, &message);
+		message.to = member->replica;
+		driver->owner->send(driver->owner->arg, driver, member->node, &message);
 	}
-	if (driver->leader == 0 || driver->leader == driver->options.replica ||
+	if (driver->leader == 0 || spared != 0 || driver->leader == driver->options.replica ||
 		membership_find(membership, driver->leader) >= 0)
 		return;
 	message.to = driver->leader; /* of a membership that this replica has not heard of yet */
@@ -259,11 +357,11 @@ void driver_reseed_expired(struct driver *driver, struct node_time time)
 	struct reseeding *reseed = &driver->reseed;
 	if (driver->failed || !reseed->running || reseed->ask_ns > time.now_ns)
 		return;
-	reseed->all_damaged = all_damaged(driver, time.now_ns) ? reseed->all_damaged + 1 : 0;
-	if (reseed->all_damaged == ROUNDS_MAX) {
-		driver_fail(driver, STATUS_CORRUPT, "every copy of a shard is damaged, so it cannot be repaired");
-		return;
-	}
+	if (!driver_lacks_intact_voter(driver, time.now_ns))
+		reseed->all_damaged = 0;
+	else if (reseed->all_damaged < STOPPED_ROUNDS && ++reseed->all_damaged == STOPPED_ROUNDS)
+		log_error("every copy of a shard is damaged, so it has stopped; run domctl doctor",
+			LOG_H("group", driver->options.group));
 	reseed->ask_ns = time.now_ns + round_ns(driver);
 	ask(driver, time);
 	campaign_if_needed(driver);

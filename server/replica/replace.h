@@ -11,6 +11,9 @@ bool driver_log_damaged(const struct driver *driver); /* Some entries' bodies ar
 /* Sending a snapshot. */
 bool driver_may_reseed(const struct driver *driver, uint64_t replica); /* It may ask for one, even as a non-member. */
 /* True if this leader has none to send, and has told the group to try its oldest entry. */
+/* Gives a damaged replica the state of a new one, in memory. The caller must flush a new position and then call
+ * driver_restart_log(), or fail the driver. */
+enum status driver_empty_damaged(struct driver *driver) MUST;
 bool reseed_probes_instead(struct driver *driver, uint64_t replica);
 enum status meta_checkpoint(struct driver *driver) MUST; /* Brings meta's engine to the applied index. */
 void driver_snapshot_sent(struct driver *driver, uint64_t replica, uint64_t index, bool ok);

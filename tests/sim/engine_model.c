@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "storage/engine/engine_damage.h"
 #include "storage/engine/engine_writer.h"
 #include "tests/sim/engine_store.h"
 
@@ -144,6 +145,7 @@ enum status engine_label_write(struct engine_shared *shared, uint64_t id, struct
 		return STATUS_OK;
 	buffer_unref(stored->label);
 	stored->label = must(buffer_copy(label));
+	stored->label_damaged = false;
 	model_keys_label_written(shared, id);
 	return STATUS_OK;
 }
@@ -157,6 +159,8 @@ enum status engine_label_read(struct engine_shared *shared, uint64_t id, struct 
 		return STATUS_NOT_FOUND;
 	if (model_keys_label_locked(shared, id))
 		return STATUS_KEY_UNAVAILABLE;
+	if (stored->label_damaged)
+		return STATUS_CORRUPT;
 	*label = buffer_ref(stored->label);
 	return STATUS_OK;
 }
@@ -185,4 +189,40 @@ uint64_t engine_id(const struct engine *engine)
 enum status engine_health(struct engine *engine)
 {
 	return engine->shared->shelf->failing == STATUS_IO ? STATUS_IO : STATUS_OK;
+}
+
+enum engine_disk_error engine_disk_error(const struct engine *engine)
+{
+	(void)engine;
+	return ENGINE_NO_DISK_ERROR;
+}
+
+enum status engine_discard(struct engine *engine)
+{
+	struct stored *stored = shared_is_dead(engine->shared) ? NULL : stored_find(engine->shared->shelf, engine->id);
+
+	if (engine->flushing || engine->compacting)
+		return STATUS_BUSY;
+	table_unref(engine->table);
+	engine->table = table_new();
+	engine->damaged = true;
+	if (stored == NULL)
+		return STATUS_OK;
+	table_unref(stored->flushed);
+	stored->flushed = table_new();
+	stored_forget_stale(stored);
+	return STATUS_OK;
+}
+
+enum status engine_recreate(struct engine *engine)
+{
+	if (!shared_is_dead(engine->shared)) {
+		if (model_keys_locked(engine->shared, engine->id))
+			return STATUS_KEY_UNAVAILABLE;
+		model_keys_use(engine->shared, engine->id);
+		stored_find(engine->shared->shelf, engine->id)->damaged = false;
+	}
+	engine->flushed = engine->dirty = 0;
+	engine->damaged = engine->condemned = engine->stuck = false;
+	return STATUS_OK;
 }

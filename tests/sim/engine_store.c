@@ -206,6 +206,16 @@ void engine_model_damage_one(const char *dir, uint64_t id)
 	stored_find(shelf_of(dir), id)->damaged = true;
 }
 
+void engine_model_damage_label(const char *dir, uint64_t id)
+{
+	stored_find(shelf_of(dir), id)->label_damaged = true;
+}
+
+void engine_model_meet_damage(struct engine *engine)
+{
+	engine->damaged |= stored_find(engine->shared->shelf, engine->id)->damaged;
+}
+
 bool engine_model_is_damaged(const char *dir, uint64_t id)
 {
 	const struct stored *stored = stored_find(shelf_of(dir), id);

@@ -15,6 +15,7 @@ struct stored {
 	struct row **stale;		  /* rows of tables before it: on the disk until a compaction */
 	size_t stale_count, stale_marked; /* the first so many */
 	struct buffer *label;
+	bool label_damaged;
 	struct engine *open;
 	bool damaged;		   /* until another state is installed */
 	struct stored *checkpoint; /* NULL if there is none. It is on no shelf. */

@@ -213,6 +213,10 @@ bool operator_recover(struct world *world, const struct operator_orders *orders)
 		if (i < orders->crashes) {
 			attempt.crash_verb = i % 2 == 0 ? REBUILD_VERB_FENCE : REBUILD_VERB_REBUILD;
 			attempt.crash_skips = (unsigned)prng_below(&world->faults, i % 2 == 0 ? 6 : 3);
+			if (i % 2 == 0 && orders->lost == 0) {
+				attempt.crash_verb = REBUILD_VERB_DISCARD;
+				attempt.crash_skips /= 2;
+			}
 		}
 		const enum status status = run_attempt(&attempt, true, &planned);
 		/* An interrupted attempt may have got far enough. */

@@ -12,6 +12,7 @@ struct stories {
 extern const struct stories stories_ack;
 extern const struct stories stories_succession, stories_journal;
 extern const struct stories stories_autopilot;
+extern const struct stories stories_damage;
 extern const struct stories stories_disk_space;
 extern const struct stories stories_faults;
 extern const struct stories stories_feeds;

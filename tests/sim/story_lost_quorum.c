@@ -12,6 +12,7 @@
 #include "tests/sim/ledgers.h"
 #include "tests/sim/operator.h"
 #include "tests/sim/story.h"
+#include "tests/sim/story_damage.h"
 #include "tools/recovery/procedure.h"
 
 static const char PROBE_KEY[] = "eu/probe";
@@ -335,6 +336,77 @@ static void play_emptied(struct world *world)
 	epilogue(world, &cast);
 }
 
+static bool is_rebuilt(const struct world *world, uint64_t group)
+{
+	for (unsigned i = 0; i < world->node_count; i++) {
+		const struct group *replica = node_group(world->nodes[i].node, group);
+		if (replica != NULL && group_last_position(replica).term >= REBUILD_TERM_JUMP)
+			return true;
+	}
+	return false;
+}
+
+/* No restart may bring an old copy back once the shard has started empty. */
+static void expect_no_old_copy(struct world *world, uint64_t group, uint64_t old_index)
+{
+	for (unsigned i = 0; i < world->node_count; i++) {
+		story_kill(world, i, true);
+		story_start(world, i);
+		const struct hosted *hosted = node_hosted(world->nodes[i].node, group);
+		if (hosted != NULL && !driver_is_witness(hosted->driver) && !driver_engine_damaged(hosted->driver) &&
+			driver_applied(hosted->driver) <= old_index)
+			world_fail(world, "node %u has its old copy of an emptied shard again", i);
+	}
+}
+
+/* Every copy is damaged, and every node keeps running. */
+static void play_all_damaged(struct world *world)
+{
+	struct cast cast;
+	world->silent = ~0U;
+	story_wait_ms(world, 8000);
+	if (!cast_of(world, probe_shard(world)->id, &cast))
+		return;
+	const struct message_reply lost = write_probe(world, cast.leader, OPERATION_PUT);
+	const uint64_t copies = cast.lost | UINT64_C(1) << cast.survivor;
+	const struct operator_orders orders = {
+		.scope = cast.group, .crashes = world->seed % 2 * 2, .starts_empty = true, .skips_repair = true
+	};
+	for (unsigned i = 0; i < world->node_count; i++) {
+		if (!(copies >> i & 1))
+			continue;
+		if (operator_plan(world, &orders) != STATUS_CONFLICT)
+			world_fail(world, "a shard would start empty before every copy is known to be damaged");
+		story_damage_engine(world, i, cast.group, i == cast.survivor);
+	}
+	story_kill(world, cast.survivor, true);
+	story_start(world, cast.survivor);
+	for (unsigned i = 0; i < world->node_count; i++)
+		story_read_damage(world, i, cast.group);
+	story_wait_ms(world, 15000);
+	const struct message_reply refused = probe(
+		world, cast.survivor, (struct message_request){ .operation = OPERATION_GET, .level = READ_STRONG });
+	if (!bytes_starts_with(refused.detail, bytes_text("every copy of the shard is damaged")))
+		world_fail(world, "a shard without an intact copy answers %s", status_name(refused.status));
+	for (unsigned i = 0; i < 5 && !is_rebuilt(world, cast.group); i++) {
+		(void)operator_recover(world, &orders);
+		for (unsigned j = 0; j < world->node_count; j++) /* A power cut may have hidden the damage. */
+			story_read_damage(world, j, cast.group);
+		if (!is_rebuilt(world, cast.group))
+			story_wait_ms(world, 15000);
+	}
+	expect_no_old_copy(world, cast.group, lost.index + 100);
+	story_wait_ms(world, 25000);
+	const int leader = story_leader_slot_of(world, cast.group);
+	if (leader < 0 || write_probe(world, (unsigned)leader, OPERATION_PUT).version <= lost.version) {
+		world_fail(world, "the emptied shard has no leader, or reuses versions");
+		return;
+	}
+	write_probe(world, (unsigned)leader, OPERATION_DELETE);
+	expect_three_voters(world, cast.group);
+	world->silent = 0;
+}
+
 static struct cast doomed;
 static uint64_t doomed_index;
 
@@ -653,6 +725,8 @@ static const struct scenario scenarios[] = {
 	{ "quorum-lagging", "the survivor lacks acknowledged writes", unwatched, play_lagging },
 	{ "quorum-witness", "the same, and the witness has the longer log", witnessed, play_lagging },
 	{ "quorum-emptied", "a shard loses every copy and starts empty, between power cuts", unwatched, play_emptied },
+	{ "quorum-damaged", "every copy of a shard is damaged, and it starts empty", unwatched, play_all_damaged },
+	{ "quorum-damaged-pair", "the same with two copies and a witness", witnessed, play_all_damaged },
 	{ "quorum-archived", "the survivor lacks writes that were archived", backed_up, play_archived },
 	{ "quorum-moving", "a shard loses its quorum while its keys are being moved", rebinding, play_moving },
 	{ "quorum-meta", "meta loses two voters; its recovery is interrupted by power cuts", three_voters, play_meta },

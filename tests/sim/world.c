@@ -762,6 +762,7 @@ void node_start(struct world *world, unsigned slot)
 		.join = slot != 0 || node->former_count > 0,
 		.meta_voters_only = world->knobs.outside,
 		.accept_data_loss = node->accept_data_loss,
+		.failing_disk_incidents = world->knobs.failing_disks ? 0 : UINT32_MAX,
 	};
 	struct node_io io = {
 		.arg = node,

@@ -73,6 +73,7 @@ struct world_knobs {
 	bool init_interrupted; /* The first `cluster init` fails, and is repeated. */
 	bool crashes, power_cuts, all_power_cut, partitions, one_way, pauses, clock_jumps, disk_slow, disk_full, moves,
 		transfers, bindings, bit_flips, splits, compactions, overlap, congestion, damages;
+	bool failing_disks;  /* Repeated damage gets a node drained. Otherwise each repair is expected at once. */
 	bool witness;	     /* the EU's policy: two copies, and a witness outside */
 	bool drains;	     /* nodes and regions are drained, had back, decommissioned, and started anew */
 	bool loses;	     /* nodes are lost for ever; then no region is declared lost beside */

@@ -29,7 +29,9 @@ static int check_confirmation(const struct invocation *invocation, const struct 
 	if (consent_covers(&given, recovery, name, why))
 		return EXIT_OK;
 	return fail(invocation, "DOM-A001", "recovery can lose acknowledged writes and cannot be undone",
-		"make sure that the nodes to fence are lost and stopped, then run the command that ends the plan",
+		recovery->lost.count == 0 ? "run the command that ends the plan; it deletes the damaged copies"
+					  : "make sure that the nodes to fence are lost and stopped, then run the "
+					    "command that ends the plan",
 		"nothing was changed: %s", why);
 }
 

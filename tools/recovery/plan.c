@@ -213,7 +213,7 @@ static enum group_verdict verdict_of(const struct group_plan *plan)
 		has_quorum = has_quorum || can_lead(plan, plan->survivors[i].replica);
 		locked = locked || plan->survivors[i].replica->condition == REPLICA_IS_LOCKED;
 	}
-	if (has_quorum || (plan->lost.count == 0 && !locked))
+	if (has_quorum || (plan->lost.count == 0 && !locked && !plan->all_damaged))
 		return GROUP_HAS_QUORUM;
 	if (locked)
 		return GROUP_IS_LOCKED;
@@ -233,6 +233,37 @@ static const struct survivor *find_blank(const struct map_shard *shard, const st
 	return NULL;
 }
 
+/* A replica without a label may know no membership. */
+static bool is_data_voter(const struct map_shard *shard, const struct survivor *survivor)
+{
+	const struct survey_replica *replica = survivor->replica;
+	const struct map_replica *mapped = map_replica_on(shard->replicas, shard->replica_count, survivor->node->id);
+	if (replica->condition == REPLICA_IS_WITNESS)
+		return false;
+	if (replica->membership.count > 0)
+		return membership_is_voter(&replica->membership, replica->replica);
+	return mapped != NULL && mapped->role == ROLE_VOTER;
+}
+
+/* A damaged voter, if all voters with data are running and damaged. It is on a node that may hold the shard, if any
+ * is. */
+static const struct survivor *find_among_all_damaged(
+	const struct cluster_map *map, const struct map_shard *shard, const struct group_plan *plan)
+{
+	const struct policy *policy = map_policy_find(map, shard->policy);
+	const struct survivor *found = NULL;
+	for (unsigned i = 0; plan->lost.count == 0 && i < plan->survivor_count; i++) {
+		const struct survivor *survivor = &plan->survivors[i];
+		if (!is_data_voter(shard, survivor))
+			continue;
+		if (survivor->replica->condition != REPLICA_IS_DAMAGED)
+			return NULL;
+		if (found == NULL || !map_node_may_hold(map, policy, map_node_find(map, found->node->id), false))
+			found = survivor;
+	}
+	return found;
+}
+
 void plan_group(const struct survey *survey, const struct cluster_map *map, uint64_t group, struct group_plan *plan)
 {
 	plan->group = group;
@@ -249,7 +280,10 @@ void plan_group(const struct survey *survey, const struct cluster_map *map, uint
 		if (plan->chosen == NULL || log_position_before(plan->chosen->replica->last, survivor->replica->last))
 			plan->chosen = survivor;
 	}
-	plan->blank = group == META_GROUP ? NULL : find_blank(map_shard_find(map, group), plan);
+	plan->blank = group == META_GROUP ? NULL : find_among_all_damaged(map, map_shard_find(map, group), plan);
+	plan->all_damaged = plan->blank != NULL;
+	if (group != META_GROUP && !plan->all_damaged)
+		plan->blank = find_blank(map_shard_find(map, group), plan);
 	plan->verdict = verdict_of(plan);
 }
 
@@ -296,7 +330,7 @@ static uint64_t jump_count(const struct survey *survey, const struct node_set *l
 		for (unsigned j = 0; j < own->count; j++)
 			(void)node_set_add(&fenced, own->ids[j]);
 	}
-	return fenced.count;
+	return larger(fenced.count, 1); /* A shard whose copies are all damaged loses no node. */
 }
 
 /* Q12: the survivors know nothing of the shard, so it jumps over all earlier recoveries together. Its versions were

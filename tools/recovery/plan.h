@@ -30,8 +30,9 @@ uint64_t survey_epoch_seen(const struct survey *survey); /* The highest that any
 
 enum group_verdict {
 	GROUP_HAS_LEADER = 1, /* A leader that can commit nothing without the lost nodes does not count. */
-	GROUP_HAS_QUORUM,     /* The survivors can elect a leader and commit, or no member is unreachable. */
-	GROUP_IS_LOCKED,      /* A locked survivor may hold the best copy, or complete a quorum. */
+	GROUP_HAS_QUORUM, /* The survivors can elect a leader and commit, or every member is running and one is intact.
+			   */
+	GROUP_IS_LOCKED,  /* A locked survivor may hold the best copy, or complete a quorum. */
 	GROUP_RECOVERABLE,
 	GROUP_HAS_NO_COPY, /* No survivor is usable. */
 };
@@ -48,8 +49,11 @@ struct group_plan {
 	unsigned survivor_count;
 	struct survivor survivors[MAP_NODES_MAX];
 	const struct survivor *chosen; /* The usable survivor with the best log; NULL if there is none. */
-	const struct survivor *blank;  /* An empty replica that the map wants as a voter; NULL if there is none. */
-	struct node_set lost;	       /* The unreachable nodes that have, or may have, a replica. */
+	/* The replica from which the shard would start empty: an empty one that the map wants as a voter, or with
+	 * `all_damaged` a damaged one. NULL if there is none. */
+	const struct survivor *blank;
+	bool all_damaged;     /* Of a shard: every member is running, and every voter with data is damaged. */
+	struct node_set lost; /* The unreachable nodes that have, or may have, a replica. */
 };
 /* `group` is META_GROUP or a shard of the map. */
 void plan_group(const struct survey *survey, const struct cluster_map *map, uint64_t group, struct group_plan *plan);

@@ -176,7 +176,8 @@ void plan_view_print_result(const json_t *view)
 		printf("\nRecovered meta from %s.", field_text(json_array_get(groups, 0), "chosen"));
 	else
 		printf("\nRecovered %zu shard%s.", count, count == 1 ? "" : "s");
-	printf(" One copy acknowledges writes alone until others are added.\nNext, replace the fenced nodes: see "
-	       "docs/operations/lost-quorum.md.\n");
+	printf(" One copy acknowledges writes alone until others are added.\n");
+	if (json_array_size(json_object_get(view, "fenced")) > 0)
+		printf("Next, replace the fenced nodes: see docs/operations/lost-quorum.md.\n");
 	print_emptied("Then restore a backup from BEFORE the loss, since later ones lack the keys of shards", view);
 }

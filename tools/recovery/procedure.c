@@ -202,7 +202,8 @@ static bool check_recoverable(struct recovery *recovery, const struct group_plan
 	}
 	return may_start_empty(recovery, plan) ||
 	       fail_with(recovery, STATUS_QUORUM_UNAVAILABLE, no_copy_fix(recovery, plan->group),
-		       "no running node has a usable copy of %s", name.text);
+		       plan->all_damaged ? "every copy of %s is damaged" : "no running node has a usable copy of %s",
+		       name.text);
 }
 
 static bool plan_all_shards(struct recovery *recovery)
@@ -363,6 +364,8 @@ static bool fence_lost_nodes(struct recovery *recovery)
 	uint8_t body[sizeof(struct node_set)];
 	struct node_set survivors;
 	struct packer packer;
+	if (recovery->lost.count == 0)
+		return true;
 	list_survivors(recovery, &survivors);
 	pack_init(&packer, body, sizeof(body));
 	node_set_encode(&recovery->lost, &packer);
@@ -425,6 +428,8 @@ static void ask_leader_to_resign(struct recovery *recovery, uint64_t group)
  * takes a committed entry of its term. */
 static bool end_leases(struct recovery *recovery)
 {
+	if (recovery->lost.count == 0)
+		return true; /* Damaged copies serve nothing. */
 	for (size_t i = 0; i < recovery->target_count && recovery->status == STATUS_OK; i++)
 		ask_leader_to_resign(recovery, recovery->targets[i].group);
 	return recovery->status == STATUS_OK && fence_lost_nodes(recovery) && survey_again(recovery);
@@ -494,6 +499,25 @@ static bool await_blank(struct recovery *recovery, uint64_t group)
 	return false;
 }
 
+/* Takes the place of the fence if no node is lost: the damaged copies can never serve again. */
+static bool discard_damaged_copies(struct recovery *recovery, const struct group_plan *plan)
+{
+	struct node_set nodes = { 0 };
+	uint8_t body[sizeof(plan->group)];
+	struct packer packer;
+	for (unsigned i = 0; i < plan->survivor_count; i++) {
+		if (plan->survivors[i].replica->condition == REPLICA_IS_DAMAGED)
+			(void)node_set_add(&nodes, plan->survivors[i].node->id);
+	}
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, plan->group);
+	while (!ask_all(recovery, &nodes, REBUILD_VERB_DISCARD, pack_result(&packer))) {
+		if (!wait_for(recovery, "the damaged copies to be deleted"))
+			return false;
+	}
+	return true;
+}
+
 static bool prepare_order(struct recovery *recovery, struct recovery_target *target)
 {
 	struct group_plan plan;
@@ -502,6 +526,8 @@ static bool prepare_order(struct recovery *recovery, struct recovery_target *tar
 	if (target->empty != (plan.chosen == NULL))
 		return fail_with(recovery, STATUS_CONFLICT, RUN_AGAIN, "the copies of %s have changed since the plan",
 			group_name(target->group).text);
+	if (plan.all_damaged && !discard_damaged_copies(recovery, &plan))
+		return false;
 	const struct survivor *from = target->group == META_GROUP ? plan_newest_map(&plan) : plan.chosen;
 	from = target->empty ? plan.blank : from;
 	target->node = from->node->id;

@@ -9,6 +9,7 @@
 #include "policy/autopilot/describe.h"
 #include "policy/autopilot/replace.h"
 #include "policy/autopilot/room.h"
+#include "policy/map/outage.h"
 #include "replication/meta/autopilot/room.h"
 #include "server/metrics/metrics.h"
 #include "server/node/gateway/gateway.h"
@@ -88,7 +89,8 @@ static struct disk_report measure_disk(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	struct disk_report disk = { .full = move_room_reports_refusal(node) ||
-					    node_condition_active(node, CONDITION_DISK_FULL) };
+					    node_condition_active(node, CONDITION_DISK_FULL),
+		.failing = node_condition_active(node, CONDITION_DISK_FAILING) };
 
 	disk.measured = map_feature(map, FEATURE_CAPACITY) &&
 			disk_free_bytes(node_options(node)->data, &disk.free_bytes) == STATUS_OK;
@@ -219,6 +221,37 @@ static void propose(struct node *node, const struct decision *decision)
 	autopilot_state(node)->proposed = true;
 }
 
+/* Does what `domctl node drain` would, and avoids silent nodes and failing disks if there is a choice. */
+static void drain_failing_node(struct node *node, uint64_t id)
+{
+	struct cluster_map *map = node_meta_map(node);
+	struct change change = { .kind = CHANGE_NODE_STATE,
+		.now_us = node_time(node).wall_us,
+		.drain = { .node = id, .state = NODE_DRAINING } };
+	struct meta_result result = { .status = STATUS_OK };
+
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const uint64_t other = map->nodes[i].id;
+
+		if (other != id && (autopilot_is_silent(node, other) ||
+					   controller_disk_is_failing(autopilot_state(node)->controller, other)))
+			change.away[change.away_count++] = other;
+	}
+	if (autopilot_check_room(node, &change, &result)) {
+		change.dry_run = true;
+		meta_apply(map, &change, &result);
+		change.dry_run = false;
+	}
+	if (result.status != STATUS_OK) {
+		log_warn("cannot drain a node with a failing disk", LOG_S("node", map_node_name(map, id)),
+			LOG_S("reason", result.flaw.reason));
+		return;
+	}
+	log_warn("draining a node with a failing disk", LOG_S("node", map_node_name(map, id)));
+	meta_send_change(node, &change);
+	autopilot_state(node)->proposed = true;
+}
+
 static void tick(struct node *node, uint64_t last_index)
 {
 	struct autopilot *autopilot = autopilot_state(node);
@@ -242,6 +275,10 @@ static void tick(struct node *node, uint64_t last_index)
 	controller_decide(autopilot->controller, map, node_time(node).wall_us, &batch);
 	for (unsigned i = 0; i < batch.count; i++)
 		propose(node, &batch.at[i]);
+	const uint64_t failing = batch.count == 0 ? controller_choose_drain(autopilot->controller, map) : 0;
+
+	if (failing != 0)
+		drain_failing_node(node, failing);
 }
 
 /* Evidence from an earlier term has a gap of unknown length, so each term gets a new controller. */

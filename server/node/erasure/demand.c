@@ -145,7 +145,7 @@ static bool has_deletions(const struct hosted *hosted)
 {
 	const uint64_t deleted = driver_last_deletion(hosted->driver);
 
-	return deleted != 0 && !cleaned_through(hosted, deleted);
+	return driver_engine_damaged(hosted->driver) || (deleted != 0 && !cleaned_through(hosted, deleted));
 }
 
 uint64_t erase_pending_since_us(const struct node *node, const struct hosted *hosted)

@@ -552,6 +552,8 @@ static bool clean_engine(struct node *node, struct hosted *hosted, int64_t patie
 	struct cleanliness *clean = hosted->clean;
 	uint64_t applied = driver_applied(hosted->driver), last = last_of(node, hosted);
 
+	if (driver_engine_damaged(hosted->driver))
+		return false; /* The pass follows the repair. */
 	if (clean->marked_index > last)
 		clean->marked_index = last; /* it was cut since */
 	clean->doubtful = in_doubt(node, hosted);
@@ -616,6 +618,21 @@ void erasure_hurry(struct node *node, struct hosted *hosted, uint64_t index, uin
 	clean->hurry = true;
 }
 
+/* A damaged engine cannot tell what it still holds, or what the entries that it no longer applies have deleted. So it
+ * owes an erasure, unless nothing has been logged since its last pass. Only its repair can delete its files. */
+static void note_damaged(struct node *node, struct hosted *hosted)
+{
+	struct cleanliness *clean = hosted->clean;
+
+	if (clean->state != CLEANING_IDLE || hosted->demand->erased_ns < hosted->demand->wanted_ns)
+		driver_hurry_repair(hosted->driver);
+	if (clean->debt.owed || last_of(node, hosted) == clean->clean_index)
+		return;
+	clean->debt.owed = true;
+	clean->debt.since_ns = now_of(node);
+	erasure_state(node)->dirty = true;
+}
+
 /* The checkpoint of a split keeps the files that a compaction has replaced. */
 static bool engine_clean(const struct hosted *hosted)
 {
@@ -674,6 +691,8 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 	if (!clean->known)
 		clean_begin(node, hosted);
 	erasure_state(node)->dirty |= erase_debt_update(hosted, now_of(node));
+	if (driver_engine_damaged(hosted->driver))
+		note_damaged(node, hosted);
 	if (erasure_goes_on(hosted))
 		clean->asking = false;
 	if (within_s(node, hosted->policy) != clean->within_s)
@@ -685,7 +704,8 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 	if (clean->state == CLEANING_IDLE && clean->newcomer)
 		newcomer_look(node, hosted);
 	if (clean->state == CLEANING_IDLE && now_of(node) >= due_ns - within_ns / 2) {
-		if (driver_applied(hosted->driver) == clean->clean_index && !in_doubt(node, hosted)) {
+		if (driver_applied(hosted->driver) == clean->clean_index && !in_doubt(node, hosted) &&
+			!(driver_engine_damaged(hosted->driver) && clean->debt.owed)) {
 			clean->since_ns = now_of(node); /* nothing was written: nothing was deleted */
 			/* A snapshot that is being installed has already been noted. */
 			clean->debt.owed = driver_obsolete(hosted->driver)->last > driver_applied(hosted->driver);
@@ -785,7 +805,7 @@ static void look_at_hosted(struct node *node)
 		}
 		if (engine_clean(hosted))
 			hosted->clean->state = CLEANING_LOG_DONE;
-		else if (!driver_erase_deferred(hosted->driver))
+		else if (!driver_erase_deferred(hosted->driver) && !driver_engine_damaged(hosted->driver))
 			compacting++;
 	}
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {

@@ -199,6 +199,9 @@ bool gateway_check_replica(const struct node *node, struct client_request *reque
 	if (driver_diverged(hosted->driver))
 		return request_refuse(request, STATUS_QUORUM_UNAVAILABLE,
 			"this node's replica of the shard has diverged; run domctl doctor");
+	if (driver_stopped_by_damage(hosted->driver))
+		return request_refuse(
+			request, STATUS_QUORUM_UNAVAILABLE, "every copy of the shard is damaged; run domctl doctor");
 	if (driver_is_suspended(hosted->driver))
 		return request_refuse(request, STATUS_QUORUM_UNAVAILABLE,
 			"the directory's shard has started empty and is not rebuilt yet; run domctl cluster check "

@@ -144,6 +144,11 @@ void damage_repaired(struct node *node, enum damage_part part, uint64_t shard)
 	damage_list_prune(list);
 }
 
+unsigned damage_incidents(const struct node *node)
+{
+	return damage_list_incidents(&damage_state(node)->list);
+}
+
 bool damage_unacknowledged(const struct node *node, enum damage_cause cause, uint64_t shard)
 {
 	return damage_list_is_unacknowledged(&damage_state(node)->list, cause, shard);

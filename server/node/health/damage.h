@@ -45,6 +45,9 @@ void damage_repaired(struct node *node, enum damage_part part, uint64_t shard);
  * that was lost. */
 bool damage_unacknowledged(const struct node *node, enum damage_cause cause, uint64_t shard);
 
+/* The highest number of separate incidents within one day, among the unacknowledged records that blame the disk. */
+unsigned damage_incidents(const struct node *node);
+
 /* Appends the "damage" member of the node status, if there are records. */
 void damage_json(const struct node *node, struct json_writer *json);
 

@@ -130,6 +130,48 @@ uint64_t damage_list_unacknowledged_count(const struct damage_list *list)
 	return count;
 }
 
+/* A copy that differs has intact files, so its cause is in memory or in software. */
+static bool blames_disk(const struct damage_record *record)
+{
+	return !record->acknowledged && record->cause != DAMAGE_MISMATCH;
+}
+
+/* Whether the same replica was damaged since `first`, or the same write failed. One event may leave several records
+ * of any other kind. */
+static bool repeats(const struct damage_record *first, const struct damage_record *record)
+{
+	if (record->part != DAMAGE_ENGINE && record->cause != DAMAGE_WRITE_FAILED)
+		return false;
+	for (const struct damage_record *earlier = first; earlier < record; earlier++) {
+		if (blames_disk(earlier) && earlier->repaired && earlier->part == record->part &&
+			earlier->shard == record->shard &&
+			(record->part == DAMAGE_ENGINE || earlier->cause == record->cause))
+			return true;
+	}
+	return false;
+}
+
+unsigned damage_list_incidents(const struct damage_list *list)
+{
+	const uint64_t hour_us = UINT64_C(3600) * 1000000;
+	const struct damage_record *firsts[DAMAGE_RECORDS_MAX]; /* The first record of each incident. */
+	unsigned count = 0, oldest = 0, most = 0;
+
+	for (const struct damage_record *record = list->at; record < list->at + list->count; record++) {
+		if (!blames_disk(record))
+			continue;
+		if (count > 0 && record->found_us <= firsts[count - 1]->found_us + hour_us &&
+			!repeats(firsts[count - 1], record))
+			continue;
+		firsts[count++] = record;
+		while (oldest + 1 < count && record->found_us > firsts[oldest]->found_us + 24 * hour_us)
+			oldest++;
+		if (most < count - oldest)
+			most = count - oldest;
+	}
+	return most;
+}
+
 static bool is_printable(const char *text)
 {
 	while (*text >= ' ' && *text <= '~')

@@ -41,6 +41,9 @@ bool damage_list_acknowledge(struct damage_list *list, uint64_t last_id);
 /* Also true if an omitted record had this cause, since its shard is unknown. */
 bool damage_list_is_unacknowledged(const struct damage_list *list, enum damage_cause cause, uint64_t shard);
 uint64_t damage_list_unacknowledged_count(const struct damage_list *list); /* Including the omitted records. */
+/* See damage_incidents(). What is found within an hour of an incident's first record belongs to that incident, unless
+ * it shows that a repair did not last. */
+unsigned damage_list_incidents(const struct damage_list *list);
 
 /* The encoding is never larger than the struct. */
 void damage_list_encode(const struct damage_list *list, struct packer *packer);

@@ -152,15 +152,23 @@ static void shed_logs(struct node *node, const struct disk_budget *budget)
 		disk_space_state(node)->probe_ns = node_now_ns(node) + BUSY_PERIOD_NS;
 }
 
-/* The log of a closed replica cannot be trimmed, and would keep all later segments too. Erasing copies it forward. That
- * is repeated only when the journal has grown again, since those logs alone may exceed the limit. */
+/* The log of a closed or damaged replica cannot be trimmed, and would keep all later segments too. Erasing copies it
+ * forward. That is repeated only when the journal has grown again, since those logs alone may exceed the limit. */
 static void move_closed_logs(struct node *node, const struct disk_budget *budget)
 {
 	struct disk_space *space = disk_space_state(node);
 	struct journal *journal = node_journal(node);
-	bool in_the_way = false;
+	bool in_the_way = false, any_damaged = false;
 
-	if (node_closed_count(node) == 0)
+	for (size_t i = 0; i < node_hosted_slots(node) && !in_the_way; i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+
+		if (hosted == NULL || !driver_engine_damaged(hosted->driver))
+			continue;
+		any_damaged = true;
+		in_the_way = journal_last_beyond(journal, hosted->group, budget->journal_limit) != 0;
+	}
+	if (node_closed_count(node) == 0 && !any_damaged)
 		space->closed_size = 0;
 	for (size_t i = 0; i < node_closed_count(node) && !in_the_way; i++)
 		in_the_way = journal_last_beyond(journal, node_closed_at(node, i)->group, budget->journal_limit) != 0;

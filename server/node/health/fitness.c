@@ -7,6 +7,7 @@
 #include "base/time_units.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
+#include "server/node/health/failing_disk.h"
 #include "server/node/node_internal.h"
 #include "server/replica/recovery/polling.h"
 
@@ -143,6 +144,7 @@ void fitness_update(struct node *node, bool rate_differs)
 	bool impaired = check_recovery(node, counts);
 	impaired |= check_divergence(node, counts);
 	impaired |= check_disk(node, counts);
+	impaired |= failing_disk_update(node);
 	impaired |= check_clock(node, rate_differs);
 	/* Below level 2 peers cannot be told, and would transfer leadership straight back. */
 	impaired &= node_recovery_enabled(node);

@@ -62,6 +62,25 @@ static struct outcome end_leadership(struct node *node, struct unpacker *body)
 	return DONE;
 }
 
+/* A restart would hide the damage until the next read of it. No node is fenced in this kind of recovery, so the damaged
+ * voters could then elect a leader next to the rebuilt group. They therefore delete their files first. */
+static struct outcome discard_copy(struct node *node, struct unpacker *body)
+{
+	struct hosted *hosted = node_hosted(node, unpack_u64(body));
+	if (!unpack_end(body))
+		return malformed();
+	if (hosted == NULL || hosted->doomed || hosted == node_meta(node) || !driver_engine_damaged(hosted->driver) ||
+		!driver_lacks_intact_voter(hosted->driver, node_now_ns(node)))
+		return refusal(STATUS_CONFLICT, "a copy of the shard may be intact; see `domctl doctor`");
+	const enum status status = driver_discard_damaged(hosted->driver);
+	if (status == STATUS_BUSY)
+		return PENDING;
+	if (status != STATUS_OK)
+		return refusal(status, "cannot delete the damaged copy; check the disk and its free space");
+	log_warn("deleted a damaged copy for a recovery", LOG_H("group", hosted->group));
+	return DONE;
+}
+
 static struct buffer *rebuilt_map(struct node *node, const struct rebuild_order *order)
 {
 	const struct meta_rebuild rebuild = { .survivor = node_self(node),
@@ -87,7 +106,7 @@ static bool is_empty_directory(const struct node *node, const struct hosted *hos
 	const struct cluster_map *map = node_map_in_force(node);
 	for (const struct map_binding *binding = NULL; (binding = alias_next_binding(map, binding)) != NULL;) {
 		if (binding->directory == hosted->policy)
-			return driver_version_max(hosted->driver) == 0;
+			return driver_version_max(hosted->driver) == 0 || driver_engine_damaged(hosted->driver);
 	}
 	return false;
 }
@@ -140,6 +159,10 @@ static struct outcome rebuild_shard(struct node *node, struct hosted *hosted, co
 		if (lost != NULL && !lost->lost)
 			return PENDING; /* With this older map, the mover would invite the lost nodes back. */
 	}
+	if (driver_engine_damaged(hosted->driver)) {
+		(void)driver_resign(hosted->driver, node_time(node));
+		return record_and_rebuild(node, hosted, order);
+	}
 	return driver_replay_log(hosted->driver, node_time(node)) ? record_and_rebuild(node, hosted, order) : PENDING;
 }
 
@@ -156,9 +179,13 @@ static struct outcome rebuild_meta(struct node *node, const struct rebuild_order
 
 static bool is_blank(struct node *node, const struct hosted *hosted)
 {
-	return hosted != node_meta(node) && survey_condition(node, hosted) == REPLICA_IS_EMPTY &&
-	       group_last_position(driver_group(hosted->driver)).index == 0 &&
-	       residency_hold(node, hosted->policy, false);
+	if (hosted == node_meta(node) || !residency_hold(node, hosted->policy, false))
+		return false;
+	if (survey_condition(node, hosted) == REPLICA_IS_DAMAGED)
+		return driver_engine_damaged(hosted->driver) &&
+		       driver_lacks_intact_voter(hosted->driver, node_now_ns(node));
+	return survey_condition(node, hosted) == REPLICA_IS_EMPTY &&
+	       group_last_position(driver_group(hosted->driver)).index == 0;
 }
 
 /* DONE if the order may be carried out now. */
@@ -170,13 +197,14 @@ static struct outcome check_order(struct node *node, const struct hosted *hosted
 		return refusal(STATUS_UNSUPPORTED, "a subject directory can start empty only at feature level 4");
 	if (!order->empty && survey_condition(node, hosted) != REPLICA_USABLE)
 		return refusal(STATUS_CONFLICT, "this replica is not a usable copy; run the command again");
-	if (order->lost.count == 0 || driver_may_read(hosted->driver, node_now_ns(node)))
+	if ((order->lost.count == 0 && !driver_lacks_intact_voter(hosted->driver, node_now_ns(node))) ||
+		driver_may_read(hosted->driver, node_now_ns(node)))
 		return refusal(STATUS_CONFLICT, "the group has a leader or has lost no member, and needs no recovery");
 	for (unsigned i = 0; i < order->lost.count; i++) {
 		if (!node_set_has(&fence_state(node)->nodes, order->lost.ids[i]))
 			return refusal(STATUS_CONFLICT, "a lost node is not fenced here; run the command again");
 	}
-	return fence_has_settled(node, &order->lost) ? DONE : PENDING;
+	return order->lost.count == 0 || fence_has_settled(node, &order->lost) ? DONE : PENDING;
 }
 
 static struct outcome carry_out(
@@ -262,6 +290,15 @@ void recover_fence_requested(struct node *node, const struct verb_call *call)
 	unpack_init(&body, call->body);
 	if (can_recover(node, call))
 		reply_outcome(node, call, fence(node, &body));
+}
+
+void recover_discard_requested(struct node *node, const struct verb_call *call)
+{
+	struct unpacker body;
+
+	unpack_init(&body, call->body);
+	if (can_recover(node, call))
+		reply_outcome(node, call, discard_copy(node, &body));
 }
 
 void recover_resign_requested(struct node *node, const struct verb_call *call)

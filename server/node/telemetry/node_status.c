@@ -157,6 +157,8 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 		json_write_string(json, "state", "locked");
 	else if (damaged || hosted_recovering(node, hosted))
 		json_write_string(json, "state", "recovering");
+	if (damaged)
+		json_write_bool(json, "damaged", true);
 	if (status.role == GROUP_LEADER) {
 		status_copies(node, hosted, json);
 		status_locks(node, hosted, json);

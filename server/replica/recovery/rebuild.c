@@ -42,8 +42,9 @@ bool driver_replay_log(struct driver *driver, struct node_time time)
 bool driver_can_rebuild(const struct driver *driver)
 {
 	return !driver_failed(driver) && !driver_is_raft_leader(driver) && !driver_blocked(driver) &&
-	       !driver_flushing(driver) && !HOOKS_ANY(blocks_replacement, driver) && driver_rows_whole(driver) &&
-	       !driver_replacing_engine(driver) && driver_split_stage(driver, 0) == SPLIT_NONE;
+	       !driver_flushing(driver) && !HOOKS_ANY(blocks_replacement, driver) &&
+	       (driver_rows_whole(driver) || driver_engine_damaged(driver)) && !driver_replacing_engine(driver) &&
+	       driver_split_stage(driver, 0) == SPLIT_NONE;
 }
 
 static void put_lost_versions(const struct driver *driver, const struct driver_rebuild *rebuild, struct node_time time,
@@ -99,13 +100,16 @@ enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *r
 	uint64_t flushed;
 	assert(driver_can_rebuild(driver));
 	assert(!driver_is_witness(driver));
-	/* Flushes the bulk first, while a full disk is still harmless. */
-	enum status status = driver_flush(driver, UINT64_MAX, time);
-	if (status != STATUS_OK)
-		return status;
 	struct engine_batch *batch = engine_batch_new();
 	if (batch == NULL)
 		return STATUS_NO_MEMORY;
+	/* Flushes the bulk first, while a full disk is still harmless. */
+	enum status status =
+		driver_engine_damaged(driver) ? driver_empty_damaged(driver) : driver_flush(driver, UINT64_MAX, time);
+	if (status != STATUS_OK) {
+		engine_batch_free(batch);
+		return status;
+	}
 	put_lost_versions(driver, rebuild, time, batch);
 	put_state(driver, rebuild, batch);
 	status = lose_feeds(driver, rebuild, batch);

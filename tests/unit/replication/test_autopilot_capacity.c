@@ -492,10 +492,37 @@ static void test_a_drain_is_not_steered_to_an_unreachable_node(void **state)
 	model_free(model);
 }
 
+static void report_failing(struct model *model, unsigned node)
+{
+	controller_disk_reported(model->controller, id_of(model, node), &(struct disk_report){ .failing = true });
+}
+
+static void test_a_failing_disk_is_drained_unless_many_fail(void **state)
+{
+	struct model *model = three_nodes();
+
+	(void)state;
+	assert_int_equal(controller_choose_drain(model->controller, model->map), 0);
+	report_failing(model, 0);
+	report_failing(model, 1);
+	assert_int_equal(controller_choose_drain(model->controller, model->map), 0);
+	model_run(model, 60);
+	report_failing(model, 1);
+	model->map->controller.paused = true;
+	assert_int_equal(controller_choose_drain(model->controller, model->map), 0);
+	model->map->controller.paused = false;
+	assert_int_equal(controller_choose_drain(model->controller, model->map), id_of(model, 1));
+	assert_int_equal(controller_choose_drain(model->controller, model->map), 0);
+	model_run(model, COOLDOWN);
+	report_failing(model, 1);
+	assert_int_equal(controller_choose_drain(model->controller, model->map), id_of(model, 1));
+	model_free(model);
+}
+
 static void test_a_report_carries_the_disk_state(void **state)
 {
 	(void)state;
-	const struct disk_report disks[] = { { .full = false }, { .full = true },
+	const struct disk_report disks[] = { { .failing = true }, { .full = true },
 		{ .measured = true, .free_bytes = 5 * GIB, .data_bytes = 3, .learner_bytes = 2 } };
 	for (unsigned i = 0; i < 3; i++) {
 		const uint64_t heard = 7;
@@ -508,6 +535,7 @@ static void test_a_report_carries_the_disk_state(void **state)
 		assert_int_equal(data[0], disks[i].measured ? 2 : 1); /* A level 2 node reads only format 1. */
 		assert_true(load_report_open(bytes_of(data, packer.size), &report));
 		assert_int_equal(report.disk.full, disks[i].full);
+		assert_int_equal(report.disk.failing, disks[i].failing);
 		assert_int_equal(report.disk.measured, disks[i].measured);
 		assert_int_equal(report.disk.free_bytes, disks[i].free_bytes);
 		assert_int_equal(report.disk.data_bytes, disks[i].data_bytes);
@@ -539,6 +567,7 @@ int main(void)
 		cmocka_unit_test(test_a_policy_is_not_emptied_into_a_small_disk),
 		cmocka_unit_test(test_a_drain_avoids_a_small_disk),
 		cmocka_unit_test(test_a_drain_is_not_steered_to_an_unreachable_node),
+		cmocka_unit_test(test_a_failing_disk_is_drained_unless_many_fail),
 		cmocka_unit_test(test_a_report_carries_the_disk_state),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

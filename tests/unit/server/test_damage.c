@@ -233,6 +233,33 @@ static void test_doctor_has_a_finding_for_each_mismatch(void **state)
 
 GOLDEN_PAIR(damage_list);
 
+static void test_incidents(void **state)
+{
+	static struct damage_list list;
+	const uint64_t hour_us = UINT64_C(3600) * 1000000;
+	struct damage damage = { .part = DAMAGE_ENGINE, .cause = DAMAGE_UNREADABLE, .repaired = true };
+
+	(void)state;
+	for (damage.shard = 2; damage.shard < 20; damage.shard++)
+		damage_list_add(&list, &damage, damage.shard);
+	assert_int_equal(damage_list_incidents(&list), 1);
+	damage = (struct damage){ .part = DAMAGE_ENGINE, .cause = DAMAGE_MISMATCH, .shard = 2, .repaired = true };
+	damage_list_add(&list, &damage, 30);
+	assert_int_equal(damage_list_incidents(&list), 1);
+	damage.cause = DAMAGE_CORRUPT; /* The repair has not lasted. */
+	damage_list_add(&list, &damage, 40);
+	assert_int_equal(damage_list_incidents(&list), 2);
+	damage = (struct damage){ .part = DAMAGE_JOURNAL, .cause = DAMAGE_CORRUPT, .repaired = true };
+	damage_list_add(&list, &damage, 25 * hour_us);
+	damage_list_add(&list, &damage, 25 * hour_us + 1);
+	damage_list_add(&list, &damage, 27 * hour_us);
+	assert_int_equal(damage_list_incidents(&list), 2);
+	damage_list_add(&list, &damage, 29 * hour_us);
+	assert_int_equal(damage_list_incidents(&list), 3);
+	assert_true(damage_list_acknowledge(&list, list.last_id));
+	assert_int_equal(damage_list_incidents(&list), 0);
+}
+
 static void test_format(void **state)
 {
 	(void)state;
@@ -253,6 +280,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_there_is_no_file_before_the_upgrade_is_finalized, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_doctor_has_a_finding_for_each_mismatch, set_up, tear_down),
+		cmocka_unit_test(test_incidents),
 		cmocka_unit_test(test_format),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL) != 0 || golden_unrecorded > 0;

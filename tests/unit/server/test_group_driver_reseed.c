@@ -349,10 +349,11 @@ static void test_every_copy(void **state)
 	for (uint64_t id = 1; id <= 3; id++)
 		node_start(&cluster.nodes[id]);
 	cluster_run(&cluster, 20000);
-	unsigned stopped = 0;
-	for (uint64_t id = 1; id <= 3; id++)
-		stopped += cluster.nodes[id].fatal == STATUS_CORRUPT;
-	assert_true(stopped > 0);
+	for (uint64_t id = 1; id <= 3; id++) {
+		assert_int_equal(cluster.nodes[id].fatal, STATUS_OK);
+		assert_true(driver_stopped_by_damage(cluster.nodes[id].drivers[SLOT_SHARD]));
+	}
+	assert_converged(&cluster, SLOT_META);
 }
 
 /* Gives the leader. */
