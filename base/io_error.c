@@ -11,6 +11,13 @@ enum status io_error_record(int error)
 	return STATUS_IO;
 }
 
+bool io_error_is_descriptor_limit(void)
+{
+	const int error = last_error;
+
+	return error == EMFILE || error == ENFILE;
+}
+
 const char *io_error_text(enum status status)
 {
 	if (status == STATUS_IO && last_error == EMFILE)

@@ -4,10 +4,13 @@
 #ifndef DOMICILE_BASE_IO_ERROR_H
 #define DOMICILE_BASE_IO_ERROR_H
 
+#include <stdbool.h>
+
 #include "base/status.h"
 
 /* Records an errno value as the cause of the latest I/O failure and returns STATUS_IO. */
 enum status io_error_record(int error);
+bool io_error_is_descriptor_limit(void); /* Of the latest I/O failure. */
 /* Like status_text(), but names the cause and the fix if STATUS_IO came from a descriptor limit. */
 const char *io_error_text(enum status status);
 

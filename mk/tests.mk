@@ -57,7 +57,7 @@ FUZZ_SOURCES_access_log := tests/fuzz/fuzz_access_log.c $(call sources,policy/ac
 FUZZ_LIBS_access_log    := $(FUZZ_LIBS_ledger)
 FUZZERS += encryption
 FUZZ_SOURCES_encryption := tests/fuzz/fuzz_encryption.c $(call sources,storage/encryption) storage/access_log/segment.c \
-	storage/small_file.c storage/disk.c $(filter-out tests/%,$(FUZZ_SOURCES_access_log))
+	storage/small_file.c storage/salvage.c storage/disk.c $(filter-out tests/%,$(FUZZ_SOURCES_access_log))
 FUZZ_LIBS_encryption    := $(FUZZ_LIBS_ledger)
 FUZZERS += crl
 FUZZ_SOURCES_crl := tests/fuzz/fuzz_crl.c wire/crl.c wire/revocations.c wire/certificate.c wire/pem.c $(FUZZ_BASE)
@@ -129,6 +129,7 @@ $(OUT)/tests/unit/storage/test_engine_read_errors: LDFLAGS_ALL += -Wl,--wrap=pre
 $(OUT)/tests/unit/storage/test_engine_scale: LDFLAGS_ALL += -Wl,--wrap=preadv2,--wrap=pread
 $(addprefix $(OUT)/tests/unit/wire/,test_coalescer test_connection): LDFLAGS_ALL += -Wl,--wrap=getsockopt
 $(OUT)/tests/unit/storage/test_encrypted_files: LDFLAGS_ALL += -Wl,--wrap=disk_sync_dir
+$(OUT)/tests/unit/storage/test_file_damage: LDFLAGS_ALL += -Wl,--wrap=pread,--wrap=fdatasync,--wrap=fsync
 $(addprefix $(OUT)/tests/unit/server/test_restore_,run outage subjects): LDFLAGS_ALL += -Wl,--wrap=clock_boot_ns
 
 # --- the power-cut shim: LD_PRELOAD, no sanitizers ---------------------------------------------------
@@ -169,7 +170,7 @@ $(EXAMPLES): example-%: all
 NEXT := $(OUT)/tests/next
 CLUSTER_TESTS := $(sort $(wildcard tests/cluster/test_*))
 # These take half a minute or more each, and what they cover others meet too: by name (FILTER=follow) and by night.
-CLUSTER_SLOW := bench follow plan restore_s3 scale shard_counts upgrade wanlab_clusters
+CLUSTER_SLOW := bench file_check follow plan restore_s3 scale shard_counts upgrade wanlab_clusters
 ifeq ($(FILTER)$(NIGHTLY),)
 CLUSTER_TESTS := $(filter-out $(addprefix tests/cluster/test_,$(CLUSTER_SLOW)),$(CLUSTER_TESTS))
 endif

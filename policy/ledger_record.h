@@ -39,7 +39,7 @@ enum ledger_kind {
 	LEDGER_KEYS_SENT = 12, /* shard, replica: ours; to shard `first` of policy, its epoch; node, place: to whom */
 	LEDGER_KEYS_TAKEN =
 		13,	 /* shard, replica: ours; from shard `first` of policy, its epoch; node, place: from whom */
-	LEDGER_GAP = 14, /* Level 2: the data directory was rolled back, so records may be missing before this one. */
+	LEDGER_GAP = 14, /* Level 2: after a rollback or damage, records may be missing here or earlier. */
 	LEDGER_KINDS = 15,
 };
 enum ledger_flag {

@@ -294,6 +294,15 @@ enum status disk_allocate_unwritten(struct disk_file *file, uint64_t size)
 	return errno == EOPNOTSUPP || errno == EINTR ? disk_allocate(file, size) : status_of(errno);
 }
 
+void disk_evict(const char *path)
+{
+	const int fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return;
+	(void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+	(void)close(fd);
+}
+
 enum status disk_truncate(struct disk_file *file, uint64_t size)
 {
 	return ftruncate(file->fd, (off_t)size) == 0 ? STATUS_OK : status_of(errno);

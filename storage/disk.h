@@ -49,6 +49,8 @@ enum status disk_write_back(struct disk_file *file, uint64_t *rewritten) MUST;
 enum status disk_allocate(struct disk_file *file, uint64_t size) MUST;
 /* The same without writing the zeroes, where the file system can. The first write to each block changes metadata. */
 enum status disk_allocate_unwritten(struct disk_file *file, uint64_t size) MUST;
+/* Drops the file's clean pages from the page cache, so that the next read tests the device. Never fails. */
+void disk_evict(const char *path);
 enum status disk_truncate(struct disk_file *file, uint64_t size) MUST; /* To at most its present size. */
 
 enum status disk_rename(const char *from, const char *to) MUST; /* replaces `to` atomically */

@@ -1,5 +1,6 @@
 /* storage/identity.c: one block, packed little-endian, with a checksum over all of it. It is written to IDENTITY.new,
- * which learns its own inode and birth before it is filled, synced, renamed, and its directory synced. */
+ * which learns its own inode and birth before it is filled, synced, renamed, and its directory synced. The
+ * spare (storage/small_file.h) is bound to its own inode, so a copied directory is refused whichever is read. */
 #include "storage/identity.h"
 
 #include <assert.h>
@@ -14,6 +15,8 @@
 
 enum { IDENTITY_VERSION = 1, IDENTITY_SIZE = 512, IDENTITY_CHECK_AT = IDENTITY_SIZE - 8 };
 static const char magic[8] = { 'D', 'O', 'M', 'I', 'D', 'E', 'N', '\n' };
+
+const struct small_file identity_file = { "IDENTITY", "IDENTITY.new", magic, IDENTITY_VERSION };
 
 struct identity_lock {
 	struct disk_lock *lock;
@@ -45,7 +48,11 @@ enum status identity_lock(const char *dir, struct identity_lock **lock)
 	if (!held)
 		return STATUS_NO_MEMORY;
 	status = disk_lock(dir, &held->lock);
+	/* An earlier process may have died, or met an error, between a rename and its sync. */
+	if (status == STATUS_OK)
+		status = disk_sync_dir(dir);
 	if (status != STATUS_OK) {
+		disk_unlock(held->lock);
 		free(held);
 		return status;
 	}
@@ -120,58 +127,35 @@ static enum status decode(
 
 enum status identity_load(const char *dir, struct identity *identity)
 {
-	char path[DISK_PATH_MAX];
-	uint8_t block[IDENTITY_SIZE + 1];
-	struct disk_file *file;
-	size_t got;
-	uint64_t inode, birth_ns, inode_bound, birth_bound_ns;
-	enum status status = small_file_path(dir, "IDENTITY", path);
+	struct small_file_image image;
+	uint64_t inode, birth_ns;
+	enum status status = small_file_read(&identity_file, dir, &image);
 	if (status == STATUS_OK)
-		status = disk_open(path, DISK_READ_ONLY, &file);
+		status = decode(image.bytes->data, image.bytes->size, identity, &inode, &birth_ns);
+	buffer_unref(image.bytes);
 	if (status != STATUS_OK)
 		return status;
-	status = disk_read(file, 0, block, sizeof(block), &got);
-	if (status == STATUS_OK)
-		status = disk_file_birth(file, &inode, &birth_ns);
-	disk_close(file);
-	if (status == STATUS_OK)
-		status = decode(block, got, identity, &inode_bound, &birth_bound_ns);
-	if (status != STATUS_OK)
-		return status;
-	if (inode != inode_bound)
-		return STATUS_CONFLICT;
-	return birth_ns == birth_bound_ns ? STATUS_OK : STATUS_CONFLICT;
+	return inode == image.inode && birth_ns == image.birth_ns ? STATUS_OK : STATUS_CONFLICT;
 }
 
-/* Leaves a placeholder that the next store removes first. A node must store its identity before it deletes a replica,
- * so without this a full disk could never be emptied. */
-static void reserve_space(const char *path)
+enum status identity_bind(struct disk_file *file, struct buffer *whole)
 {
-	static const uint8_t zeroes[IDENTITY_SIZE];
-	const struct bytes slice = bytes_of(zeroes, sizeof(zeroes));
-	struct disk_file *file;
-	if (disk_open(path, DISK_CREATE | DISK_EXCLUSIVE, &file) != STATUS_OK)
-		return;
-	(void)!disk_write(file, 0, &slice, 1);
-	disk_close(file);
+	struct identity identity;
+	uint64_t inode, birth_ns;
+	enum status status = decode(whole->data, whole->size, &identity, &inode, &birth_ns);
+	if (status == STATUS_OK)
+		status = disk_file_birth(file, &inode, &birth_ns);
+	return status == STATUS_OK ? encode(&identity, inode, birth_ns, whole->data) : status;
 }
 
 enum status identity_store(const char *dir, const struct identity *identity)
 {
 	assert(memchr(identity->name, 0, sizeof(identity->name)));
 	assert(memchr(identity->place, 0, sizeof(identity->place)));
-	struct replacement replacement = { 0 };
-	uint8_t block[IDENTITY_SIZE];
-	uint64_t inode = 0, birth_ns = 0;
-	enum status status = replacement_begin(&replacement, dir, "IDENTITY", "IDENTITY.new");
+	struct buffer *whole = buffer_new(IDENTITY_SIZE);
+	enum status status = whole ? encode(identity, 0, 0, whole->data) : STATUS_NO_MEMORY;
 	if (status == STATUS_OK)
-		status = disk_file_birth(replacement.file, &inode, &birth_ns);
-	if (status == STATUS_OK)
-		status = encode(identity, inode, birth_ns, block);
-	if (status == STATUS_OK)
-		status = replacement_commit(&replacement, &(struct bytes){ block, sizeof(block) }, 1);
-	disk_close(replacement.file);
-	if (status == STATUS_OK)
-		reserve_space(replacement.temporary_path);
+		status = small_file_write(&identity_file, dir, whole, identity_bind);
+	buffer_unref(whole);
 	return status;
 }

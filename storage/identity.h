@@ -26,9 +26,13 @@ struct identity {
 /* As map_epoch: the node was decommissioned, and no map is acted on any more. */
 #define IDENTITY_WITHDRAWN UINT64_MAX
 
+struct buffer;
+struct disk_file;
 struct identity_lock;
+struct small_file;
 
-/* One process a directory: CONFLICT while another has it. Makes the directory (not its parents). */
+/* One process a directory: CONFLICT while another has it. Makes the directory (not its parents), and
+ * syncs it. */
 enum status identity_lock(const char *dir, struct identity_lock **lock) MUST;
 void identity_unlock(struct identity_lock *lock);
 
@@ -36,5 +40,9 @@ void identity_unlock(struct identity_lock *lock);
 enum status identity_load(const char *dir, struct identity *identity) MUST;
 /* Atomic: after a crash the old one or this one is there. Durable when it returns. */
 enum status identity_store(const char *dir, const struct identity *identity) MUST;
+
+/* For small_file_repair(), which would adopt a copy: call that only after identity_load() has succeeded. */
+extern const struct small_file identity_file;
+enum status identity_bind(struct disk_file *file, struct buffer *whole) MUST;
 
 #endif

@@ -406,7 +406,7 @@ static void take_encryption(struct audit *audit, const struct ledger_record *rec
 void audit_record(struct audit *audit, const struct ledger_record *record)
 {
 	audit->last_us = record->time_us;
-	if (audit->node == 0 && record->kind != LEDGER_STARTED)
+	if (audit->node == 0 && record->kind != LEDGER_STARTED && record->kind != LEDGER_GAP && audit->gap_end == 0)
 		find(audit, AUDIT_IDENTITY, record, "the ledger does not begin with a start record");
 	switch ((enum ledger_kind)record->kind) {
 	case LEDGER_STARTED:
@@ -451,9 +451,8 @@ void audit_record(struct audit *audit, const struct ledger_record *record)
 				"the CA that signed this certificate was not pinned for the region at the time");
 		return;
 	case LEDGER_GAP:
-		if (record->sequence != audit->gap_end + 1)
-			find(audit, AUDIT_GAP, record,
-				"the data directory was rolled back; earlier records may be missing");
+		if (audit->gap_end == 0 || record->sequence != audit->gap_end + 1)
+			find(audit, AUDIT_GAP, record, "the ledger was damaged or rolled back; records may be missing");
 		audit->gap_end = record->sequence;
 		return;
 	case LEDGER_KINDS:

@@ -20,7 +20,7 @@ enum audit_kind {
 	AUDIT_TOO_MANY,	     /* more than a node can hold: not judged */
 	AUDIT_LATE,	     /* bytes that were no copy any more stayed longer than erase_within */
 	AUDIT_AUTHORITY,     /* a certificate signed by whom nothing had pinned for the region then */
-	AUDIT_GAP,	     /* the data directory was rolled back */
+	AUDIT_GAP,	     /* the data directory was rolled back, or the ledger was damaged */
 };
 struct audit_finding {
 	enum audit_kind kind;

@@ -65,10 +65,10 @@ enum status ledger_segment_decode(struct bytes file, struct ledger_segment *segm
 	uint32_t version = unpack_u32(&unpacker);
 	if (unpacker.bad || memcmp(magic.data, segment_magic, sizeof(segment_magic)) != 0)
 		return STATUS_INVALID;
-	if (version != SEGMENT_VERSION && version != 0)
-		return STATUS_UNSUPPORTED;
 	if (version == 0 || file.size < LEDGER_BLOCK || !check_holds(file.data, LEDGER_BLOCK))
 		return STATUS_INVALID;
+	if (version != SEGMENT_VERSION)
+		return STATUS_UNSUPPORTED;
 	segment_codec(codec_reader(&unpacker), segment);
 	return unpacker.bad ? STATUS_INVALID : STATUS_OK;
 }
@@ -138,6 +138,7 @@ static enum status batch_records(struct bytes records, const struct head *head, 
 {
 	struct ledger_position position = head->before;
 	struct unpacker unpacker;
+	enum status known = STATUS_OK; /* A record is of a newer version only if its hash is right. */
 	unpack_init(&unpacker, records);
 	for (uint32_t i = 0; i < head->count; i++) {
 		struct ledger_record record;
@@ -146,16 +147,16 @@ static enum status batch_records(struct bytes records, const struct head *head, 
 		if (unpacker.bad)
 			return STATUS_INVALID;
 		enum status status = ledger_record_decode(encoded, &record);
-		if (status != STATUS_OK)
-			return status;
-		if (record.sequence != position.sequence + 1)
+		if (status == STATUS_UNSUPPORTED)
+			known = status;
+		else if (status != STATUS_OK || record.sequence != position.sequence + 1)
 			return STATUS_INVALID;
 		sha256_of(encoded, digest);
 		ledger_advance(&position, digest);
 		if (fn && !fn(arg, &record, encoded, &position))
 			return STATUS_CANCELLED;
 	}
-	return unpack_end(&unpacker) && positions_equal(&position, &head->behind) ? STATUS_OK : STATUS_INVALID;
+	return unpack_end(&unpacker) && positions_equal(&position, &head->behind) ? known : STATUS_INVALID;
 }
 
 /* Something behind `at` was written after what should stand there was synced. */
@@ -226,4 +227,23 @@ enum status ledger_segment_scan(
 		scan->at = head.behind;
 		scan->end = next;
 	}
+}
+
+enum status ledger_segment_salvage(struct bytes file, struct ledger_position *at, ledger_record_fn *fn, void *arg)
+{
+	struct head head;
+	for (size_t block = LEDGER_BLOCK; block < file.size; block += LEDGER_BLOCK) {
+		if (!head_decode(file, block, &head) ||
+			(head.before.sequence <= at->sequence && !positions_equal(&head.before, at)) ||
+			head.before.sequence - at->sequence > LEDGER_GAP_MAX)
+			continue;
+		*at = head.before;
+		struct bytes records = bytes_of((const uint8_t *)file.data + block + HEAD_SIZE, head.size);
+		if (head.size > file.size - block - HEAD_SIZE || batch_records(records, &head, NULL, NULL) != STATUS_OK)
+			continue;
+		if (batch_records(records, &head, fn, arg) != STATUS_OK)
+			return STATUS_CANCELLED;
+		*at = head.behind;
+	}
+	return STATUS_OK;
 }

@@ -19,6 +19,7 @@ enum {
 	LEDGER_BATCH_MAX = 256 << 10, /* bytes of a batch's records */
 	LEDGER_SEGMENT_MAX = 1 << 20, /* a batch that would begin behind it begins the next segment */
 	LEDGER_FILE_MAX = LEDGER_SEGMENT_MAX + LEDGER_BATCH_MAX + 2 * LEDGER_BLOCK,
+	LEDGER_GAP_MAX = 1 << 20, /* Records. A repair ignores a position that is further ahead. */
 };
 static_assert((int)LEDGER_BATCH_MAX > (int)LEDGER_RECORD_MAX, "every record fits into a batch");
 
@@ -50,5 +51,8 @@ typedef bool ledger_record_fn(void *arg, const struct ledger_record *record, str
  * its end may be torn. INVALID: something in it is not what was written. */
 enum status ledger_segment_scan(
 	struct bytes file, bool newest, ledger_record_fn *fn, void *arg, struct ledger_scan *scan) MUST;
+/* Calls `fn` for the records of each intact batch of a damaged file, in rising order of sequence. *at is where the
+ * chain stood before the file. It becomes the last position that the file shows, which can be after the last record. */
+enum status ledger_segment_salvage(struct bytes file, struct ledger_position *at, ledger_record_fn *fn, void *arg) MUST;
 
 #endif

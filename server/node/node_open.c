@@ -538,6 +538,11 @@ enum status node_open(const struct node_options *options, const struct node_io *
 		return STATUS_NO_MEMORY;
 	}
 	status = take_identity(node, why);
+	/* Before any other service, whose first store would hide the damage of a file. */
+	if (status == STATUS_OK)
+		status = service_open(node, SERVICE_ID(damage), why);
+	if (status == STATUS_OK)
+		status = service_open(node, SERVICE_ID(file_check), why);
 	if (status == STATUS_OK)
 		status = open_data_keys(node, why);
 	if (status == STATUS_OK)

@@ -27,6 +27,7 @@
 #include "server/node/outside.h"
 #include "server/node/node_job.h"
 #include "storage/map/last_map.h"
+#include "storage/salvage.h"
 
 enum {
 	ASK_PERIOD_MS = 1000,
@@ -407,9 +408,9 @@ enum status outside_begin(struct node *node, const char **why)
 	}
 	free(map);
 	buffer_unref(bytes);
-	if (status == STATUS_CORRUPT) /* members have it anew; until then IDENTITY keeps us from acting by older ones */
+	if (status_is_damage(status)) /* members have it anew; until then IDENTITY keeps us from acting by older ones */
 		log_warn("cannot read the saved cluster map (file MAP); requesting it from a peer");
-	if (status == STATUS_OK || status == STATUS_NOT_FOUND || status == STATUS_CORRUPT)
+	if (status == STATUS_OK || status == STATUS_NOT_FOUND || status_is_damage(status))
 		return STATUS_OK;
 	*why = "cannot read the saved cluster map (file MAP)";
 	return status;

@@ -61,7 +61,8 @@
 	SERVICE(damage, struct damage_records)                                                                         \
 	SERVICE(engine_damage, void)                                                                                   \
 	SERVICE(copy_checks, struct copy_checks)                                                                       \
-	SERVICE(journal_damage, struct journal_damage)
+	SERVICE(journal_damage, struct journal_damage)                                                                 \
+	SERVICE(file_check, struct file_check)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \

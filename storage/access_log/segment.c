@@ -38,6 +38,43 @@ enum status log_segment_decrypt(struct data_keys *keys, struct buffer *bytes)
 	return STATUS_OK;
 }
 
+/* Returns the stored size of the block that `rest` begins with, or 0. */
+static size_t decode_stored(struct data_keys *keys, struct bytes rest, struct log_block *block)
+{
+	struct envelope envelope;
+	size_t size = 0;
+
+	if (!envelope_parse(rest, &envelope))
+		return log_block_next(rest, &size, block) ? size : 0;
+	if (envelope.size > rest.size - ENVELOPE_HEADER_SIZE)
+		return 0;
+	struct buffer *copy = buffer_copy(bytes_of(rest.data, ENVELOPE_HEADER_SIZE + envelope.size));
+	const bool valid = copy != NULL && log_segment_decrypt(keys, copy) == STATUS_OK &&
+			   log_block_next(buffer_bytes(copy), &size, block);
+
+	buffer_unref(copy);
+	return valid ? ENVELOPE_HEADER_SIZE + size : 0;
+}
+
+/* The blocks of one write are a microsecond apart. */
+bool log_segment_find_later(struct data_keys *keys, struct bytes stored, uint64_t policy, struct log_block *last)
+{
+	struct log_block newest = *last, block;
+	bool proven = false;
+
+	for (size_t offset = 0, size; offset<stored.size; offset += size> 0 ? size : 1) {
+		size = decode_stored(keys, bytes_of(stored.data + offset, stored.size - offset), &block);
+		if (size == 0 || block.header.policy != policy || block.after.sequence <= newest.after.sequence)
+			continue;
+		proven |= block.header.time_us > block.header.previous_us + 1;
+		newest = block;
+		newest.body = bytes_of(NULL, 0);
+	}
+	if (proven)
+		*last = newest;
+	return proven;
+}
+
 /* The block at `offset`, or all the rest if there is no whole one. */
 static struct bytes piece_at(struct bytes blocks, size_t offset)
 {

@@ -1,5 +1,5 @@
-/* See storage/access_log/store.h. After a failed write or sync, the next append writes the same range of the file
- * again, so it does not rely on pages that the kernel may have dropped. */
+/* See storage/access_log/store.h. The kernel may have dropped the pages of a failed write, of this process or of an
+ * earlier one. So an open writes the newest segment again, and so does the append that follows a failure. */
 #include "storage/access_log/store.h"
 
 #include <inttypes.h>
@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "storage/salvage.h"
 #include "storage/small_file.h"
 
 enum {
@@ -23,6 +24,7 @@ struct segment_file {
 	uint64_t previous_us, time_us; /* From that block's header; 0 if it is unreadable. */
 	uint64_t size;
 	uint32_t key;
+	bool damaged; /* This process has found and noted that. */
 };
 
 struct log_store {
@@ -33,8 +35,11 @@ struct log_store {
 	size_t count, capacity;
 	uint64_t size; /* Of all files. */
 	struct log_block last;
-	bool appendable; /* The newest file ends with `last`. */
-	bool failed;	 /* A write to it failed, and must be overwritten before another file begins. */
+	bool appendable;    /* The newest file ends with `last`. */
+	bool failed;	    /* A write to it failed, and must be overwritten before another file begins. */
+	bool unsynced;	    /* That failure was not a lack of space. */
+	uint64_t checked;   /* The first sequence of the last segment that this round has checked; 0 if none. */
+	enum status damage; /* See log_store_take_damage(). */
 };
 
 static void directory_path(const struct log_store *store, char path[DISK_PATH_MAX])
@@ -100,28 +105,18 @@ static bool reserve_file(struct log_store *store)
 	return ARRAY_RESERVE(store->files, store->capacity, store->count, 1);
 }
 
-/* Reads at most `max` bytes from the start of a segment's file. */
+/* Reads at most `max` bytes from the start of a segment's file. Unreadable parts are zeros, which verification finds.
+ */
 static enum status read_file(
 	const struct log_store *store, uint64_t first, uint64_t max, struct buffer **bytes, uint64_t *file_size)
 {
 	char path[DISK_PATH_MAX];
-	struct disk_file *file;
+	struct salvaged file;
 
-	*bytes = NULL;
 	segment_path(store, first, path);
-	enum status status = disk_open(path, DISK_READ_ONLY, &file);
-	if (status != STATUS_OK)
-		return status;
-	status = disk_size(file, file_size);
-	if (status == STATUS_OK && (*bytes = buffer_new(*file_size < max ? *file_size : max)) == NULL)
-		status = STATUS_NO_MEMORY;
-	if (status == STATUS_OK)
-		status = disk_read(file, 0, (*bytes)->data, (*bytes)->size, &(*bytes)->size);
-	disk_close(file);
-	if (status != STATUS_OK) {
-		buffer_unref(*bytes);
-		*bytes = NULL;
-	}
+	const enum status status = salvage_read(path, max, &file);
+	*bytes = file.bytes;
+	*file_size = file.file_size;
 	return status;
 }
 
@@ -181,17 +176,28 @@ static int compare_files(const void *a, const void *b)
 	return (left->first > right->first) - (left->first < right->first);
 }
 
-/* The process may have died before it synced what can be read now. */
-static enum status sync_segment(const char *path)
+static enum status rewrite_segment(const struct log_store *store, uint64_t first, struct bytes stored)
 {
-	struct disk_file *file;
-	enum status status = disk_open(path, 0, &file);
+	char directory[DISK_PATH_MAX], name[HEX_DIGITS + sizeof(".alog")];
 
-	if (status != STATUS_OK)
-		return status;
-	status = disk_sync(file);
-	disk_close(file);
-	return status;
+	directory_path(store, directory);
+	snprintf(name, sizeof(name), "%016" PRIx64 ".alog", first);
+	return salvage_rewrite(directory, name, REWRITE_NAME, stored);
+}
+
+static void note_damage(struct log_store *store, struct segment_file *file, enum status damage)
+{
+	if (!file->damaged)
+		store->damage = damage;
+	file->damaged = true;
+}
+
+enum status log_store_take_damage(struct log_store *store)
+{
+	const enum status damage = store->damage;
+
+	store->damage = STATUS_OK;
+	return damage;
 }
 
 /* What encryption adds to a block, in bytes. */
@@ -200,28 +206,91 @@ static size_t block_overhead(uint32_t key)
 	return key == DATA_KEY_NONE ? 0 : ENVELOPE_HEADER_SIZE;
 }
 
+/* Follows the blocks from the start of a file. *size is what the valid ones take in it. */
+static enum status follow_blocks(
+	const struct log_store *store, struct bytes stored, struct log_block *last, size_t *size)
+{
+	struct buffer *blocks = buffer_copy(stored);
+	const enum status status = blocks != NULL ? log_segment_decrypt(store->keys, blocks) : STATUS_NO_MEMORY;
+	size_t end = 0, overhead = 0;
+
+	while (status == STATUS_OK && log_block_next(buffer_bytes(blocks), &end, last)) {
+		last->body = bytes_of(NULL, 0);
+		overhead += block_overhead(log_segment_key(stored));
+	}
+	buffer_unref(blocks);
+	*size = end + overhead;
+	return status;
+}
+
 /* Finds the last block in the newest segment. A segment without one is deleted, because its name is needed again. */
 static enum status recover_newest(struct log_store *store)
 {
-	struct segment_file newest = store->files[store->count - 1];
+	struct segment_file *newest = &store->files[store->count - 1];
 	char path[DISK_PATH_MAX];
-	struct buffer *bytes;
-	size_t end = 0, overhead = 0;
+	struct salvaged file;
+	size_t valid_size;
 
-	const enum status status = read_segment(store, &newest, LOG_STORED_MAX, &bytes);
+	segment_path(store, newest->first, path);
+	enum status status = salvage_read(path, LOG_STORED_MAX, &file);
 	if (status != STATUS_OK)
 		return status;
-	for (; log_block_next(buffer_bytes(bytes), &end, &store->last); overhead += block_overhead(newest.key))
-		store->last.body = bytes_of(NULL, 0);
-	buffer_unref(bytes);
-	segment_path(store, newest.first, path);
-	if (end > 0) {
-		store->appendable = end + overhead == newest.size;
-		return sync_segment(path);
+	const struct bytes stored = buffer_bytes(file.bytes);
+	status = follow_blocks(store, stored, &store->last, &valid_size);
+	if (file.unreadable)
+		note_damage(store, newest, STATUS_IO);
+	if (valid_size < stored.size && log_segment_find_later(store->keys, stored, store->policy, &store->last))
+		note_damage(store, newest, STATUS_CORRUPT);
+	if (status == STATUS_OK && store->last.after.sequence != 0) {
+		store->appendable = valid_size == newest->size;
+		status = rewrite_segment(store, newest->first, stored);
+	} else if (status == STATUS_OK) {
+		store->size -= newest->size;
+		store->count--;
+		status = disk_remove(path);
 	}
-	store->size -= newest.size;
-	store->count--;
-	return disk_remove(path);
+	buffer_unref(file.bytes);
+	return status;
+}
+
+/* A crash leaves a torn end, but the next segment then continues the blocks before it. */
+static void check_segment(struct log_store *store, size_t index)
+{
+	struct segment_file *segment = &store->files[index];
+	const uint64_t wanted = index + 1 < store->count ? segment[1].first - 1 : store->last.after.sequence;
+	struct log_block last = { 0 };
+	char path[DISK_PATH_MAX];
+	struct salvaged file;
+	size_t valid_size;
+
+	segment_path(store, segment->first, path);
+	disk_evict(path);
+	enum status status = salvage_read(path, LOG_STORED_MAX, &file);
+	if (status == STATUS_OK)
+		status = follow_blocks(store, buffer_bytes(file.bytes), &last, &valid_size);
+	if (file.unreadable || status_is_damage(status))
+		note_damage(store, segment, STATUS_IO);
+	else if (status == STATUS_NOT_FOUND || (status == STATUS_OK && last.after.sequence < wanted))
+		note_damage(store, segment, STATUS_CORRUPT);
+	/* Searches for erased data and for uses of a key must be able to read every file. The next round tries again.
+	 */
+	if (file.unreadable)
+		(void)!rewrite_segment(store, segment->first, buffer_bytes(file.bytes));
+	if (segment->damaged && index + 1 == store->count && !store->failed)
+		store->appendable = false; /* Readers stop at the damage. */
+	buffer_unref(file.bytes);
+}
+
+bool log_store_check_next(struct log_store *store)
+{
+	size_t index = 0;
+
+	while (index < store->count && store->files[index].first <= store->checked)
+		index++;
+	store->checked = index < store->count ? store->files[index].first : 0;
+	if (index < store->count)
+		check_segment(store, index);
+	return index < store->count;
 }
 
 static enum status remove_rewrite(const char *directory)
@@ -421,6 +490,20 @@ static enum status write_encrypted(const struct log_store *store, const struct b
 	return status;
 }
 
+/* Replaces the file that a failed sync has touched by what was durable before. */
+static enum status discard_failed_write(const struct log_store *store, const struct batch *batch, const char *path)
+{
+	struct salvaged file = { 0 };
+	enum status status = batch->new_file ? disk_remove(path) : salvage_read(path, batch->offset, &file);
+
+	if (batch->new_file)
+		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+	if (status == STATUS_OK)
+		status = rewrite_segment(store, store->files[store->count - 1].first, buffer_bytes(file.bytes));
+	buffer_unref(file.bytes);
+	return status;
+}
+
 static enum status write_batch(const struct log_store *store, const struct batch *batch)
 {
 	char path[DISK_PATH_MAX];
@@ -430,6 +513,8 @@ static enum status write_batch(const struct log_store *store, const struct batch
 
 	segment_path(
 		store, batch->new_file ? store->last.after.sequence + 1 : store->files[store->count - 1].first, path);
+	if (status == STATUS_OK && store->unsynced)
+		status = discard_failed_write(store, batch, path);
 	if (status == STATUS_OK)
 		status = disk_open(path, batch->new_file ? DISK_CREATE : 0, &file);
 	if (status == STATUS_OK)
@@ -512,6 +597,7 @@ enum status log_store_append(struct log_store *store, const struct log_append *a
 		seal_batch(store, &rest, &batch);
 		enum status status = write_batch(store, &batch);
 		store->failed = status != STATUS_OK;
+		store->unsynced = store->failed && (store->unsynced || status != STATUS_NO_SPACE);
 		if (store->failed && (batch.new_file || status == STATUS_NOT_FOUND))
 			store->appendable = false; /* NOT_FOUND: the file was deleted, which verification reports. */
 		if (status != STATUS_OK)

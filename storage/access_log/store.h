@@ -15,8 +15,13 @@ enum status log_store_list(const char *data, bool (*fn)(void *arg, uint64_t poli
 enum status log_store_key_usage(const char *data, key_usage_fn *fn, void *arg) MUST;
 /* An empty log, without I/O. NULL if out of memory. `data` and `keys` must outlive it. */
 struct log_store *log_store_new(const char *data, struct data_keys *keys, uint64_t policy);
-/* Loads an existing log. Damage is not an error: appends continue after the last valid block, in a new segment. */
+/* Loads an existing log. Damage is not an error: the segment stays until it is trimmed, and appends continue after
+ * the last valid block, in a new one. */
 enum status log_store_open(struct log_store *store) MUST;
+/* Reads the next segment of a round over all of them. Returns false, without reading, when the round is over. */
+bool log_store_check_next(struct log_store *store);
+/* Returns CORRUPT or IO, once, for a damaged or unreadable segment that an open or a check has found; otherwise OK. */
+enum status log_store_take_damage(struct log_store *store) MUST;
 void log_store_free(struct log_store *store);
 
 /* The last durable block, without its body. after.sequence is 0 if there is none. */

@@ -49,6 +49,15 @@ struct backup_name log_name_ledger(const struct log_archive *archive, uint64_t n
 	return make_name(archive, "ledger", (const uint64_t[]){ node, first }, 2, "-");
 }
 
+struct backup_name log_name_replaced_ledger(
+	const struct log_archive *archive, uint64_t node, uint64_t first, const struct ledger_position *end)
+{
+	struct unpacker hash;
+
+	unpack_init(&hash, bytes_of(end->hash, SHA256_SIZE));
+	return make_name(archive, "replaced-ledger", (const uint64_t[]){ node, first, unpack_u64(&hash) }, 3, "--");
+}
+
 struct backup_name log_name_access(
 	const struct log_archive *archive, uint64_t node, uint64_t policy, const struct log_object *object)
 {

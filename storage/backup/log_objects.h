@@ -26,6 +26,9 @@ struct log_object {
 struct backup_name log_name_index(const struct log_archive *archive, uint64_t node);
 struct backup_name log_name_map(const struct log_archive *archive, uint64_t node);
 struct backup_name log_name_ledger(const struct log_archive *archive, uint64_t node, uint64_t first);
+/* For a ledger object whose records the node no longer has. `end` is the chain's position after them. */
+struct backup_name log_name_replaced_ledger(
+	const struct log_archive *archive, uint64_t node, uint64_t first, const struct ledger_position *end);
 struct backup_name log_name_access(
 	const struct log_archive *archive, uint64_t node, uint64_t policy, const struct log_object *object);
 

@@ -212,6 +212,63 @@ enum status log_upload_access(struct log_uploader *uploader, const struct log_ex
 	return status;
 }
 
+struct position_search {
+	const struct ledger_position *wanted;
+	bool found;
+};
+
+static bool compare_position(
+	void *arg, const struct ledger_record *record, struct bytes encoded, const struct ledger_position *behind)
+{
+	struct position_search *search = arg;
+
+	(void)record, (void)encoded;
+	search->found = behind->sequence == search->wanted->sequence &&
+			memcmp(behind->hash, search->wanted->hash, SHA256_SIZE) == 0;
+	return !search->found;
+}
+
+static enum status ledger_has(const struct log_uploader *uploader, const struct ledger_position *position, bool *has)
+{
+	struct local_file file = { .suffix = ".led", .size_max = LEDGER_FILE_MAX };
+	struct position_search search = { .wanted = position };
+	struct ledger_scan scan;
+	struct buffer *content;
+
+	snprintf(file.directory, sizeof(file.directory), "%s/ledger", uploader->data);
+	const enum status status = read_local(uploader, &file, position->sequence, &content);
+	*has = status == STATUS_OK &&
+	       ledger_segment_scan(buffer_bytes(content), true, compare_position, &search, &scan) == STATUS_CANCELLED;
+	buffer_unref(content);
+	return status;
+}
+
+enum status log_upload_compare_ledger(struct log_uploader *uploader, uint64_t *sequence)
+{
+	const struct log_archive *archive = &uploader->archive;
+	const struct log_index *index = uploader->index;
+	struct ledger_position end = { 0 };
+	bool has = true;
+	enum status status = index->ledger.at.sequence == 0 ? STATUS_OK : ledger_has(uploader, &index->ledger.at, &has);
+
+	*sequence = has ? index->ledger.at.sequence : 0;
+	while (status == STATUS_OK && *sequence == 0 && end.sequence < index->ledger.at.sequence) {
+		const uint64_t first = end.sequence + 1;
+		struct buffer *object = NULL;
+
+		status = log_ledger_get(archive, index->node, first, &object, &end);
+		if (status == STATUS_NOT_FOUND || status == STATUS_CORRUPT) /* No reader gets further either. */
+			return STATUS_OK;
+		if (status == STATUS_OK)
+			status = ledger_has(uploader, &end, &has);
+		if (status == STATUS_OK && !has)
+			status = put(uploader, log_name_replaced_ledger(archive, index->node, first, &end),
+				archive->catalog, buffer_bytes(object));
+		buffer_unref(object);
+	}
+	return status;
+}
+
 /* The end of the newest file may be in the middle of a write, so only whole batches are stored. */
 static enum status put_ledger(struct log_uploader *uploader, uint64_t first)
 {

@@ -30,6 +30,10 @@ struct log_extent {
 /* Replaces the index with the target's, if that has a valid one. Otherwise stores it as it is, with nothing archived,
  * so that objects without an index are a sign that it was removed. */
 enum status log_upload_begin(struct log_uploader *uploader) MUST;
+/* Follows log_upload_begin(), and sets *sequence to the last record that the archive has of the ledger. After damage or
+ * a rollback the two differ, and *sequence is 0. The objects whose records the node lacks are then copied to other
+ * names, because the next upload replaces them. */
+enum status log_upload_compare_ledger(struct log_uploader *uploader, uint64_t *sequence) MUST;
 /* Stores the blocks that the index lacks, and adds them to it. After a failure it has those that were stored. */
 enum status log_upload_access(struct log_uploader *uploader, const struct log_extent *extent, const char *policy,
 	const struct backup_key *key) MUST;

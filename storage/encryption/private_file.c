@@ -20,13 +20,28 @@ struct head {
 	uint64_t file_size;
 };
 
+static void parse_head(struct bytes file, struct head *head)
+{
+	uint8_t start[SMALL_FILE_HEAD_SIZE + ENVELOPE_HEADER_SIZE] = { 0 };
+	struct envelope envelope;
+	struct unpacker unpacker;
+
+	if (file.size > 0)
+		memcpy(start, file.data, file.size < sizeof(start) ? file.size : sizeof(start));
+	memcpy(head->magic, start, sizeof(head->magic));
+	unpack_init(&unpacker, bytes_of(start + SMALL_FILE_MAGIC_SIZE, sizeof(head->version)));
+	const uint32_t version = unpack_u32(&unpacker);
+	head->version = version & ~ENCRYPTED;
+	head->encrypted = (version & ENCRYPTED) != 0;
+	if (head->encrypted && envelope_parse(bytes_of(start + SMALL_FILE_HEAD_SIZE, ENVELOPE_HEADER_SIZE), &envelope))
+		head->key = envelope.key;
+}
+
 static enum status read_head(const char *dir, const char *name, struct head *head)
 {
 	uint8_t start[SMALL_FILE_HEAD_SIZE + ENVELOPE_HEADER_SIZE] = { 0 };
 	char path[DISK_PATH_MAX];
 	struct disk_file *file = NULL;
-	struct envelope envelope;
-	struct unpacker unpacker;
 	size_t got;
 	enum status status = small_file_path(dir, name, path);
 
@@ -39,29 +54,33 @@ static enum status read_head(const char *dir, const char *name, struct head *hea
 	if (status == STATUS_OK)
 		status = disk_read(file, 0, start, sizeof(start), &got);
 	disk_close(file);
-	memcpy(head->magic, start, sizeof(head->magic));
-	unpack_init(&unpacker, bytes_of(start + SMALL_FILE_MAGIC_SIZE, sizeof(head->version)));
-	const uint32_t version = unpack_u32(&unpacker);
-	head->version = version & ~ENCRYPTED;
-	head->encrypted = (version & ENCRYPTED) != 0;
-	if (head->encrypted && envelope_parse(bytes_of(start + SMALL_FILE_HEAD_SIZE, ENVELOPE_HEADER_SIZE), &envelope))
-		head->key = envelope.key;
+	parse_head(bytes_of(start, sizeof(start)), head);
 	return status;
 }
 
-static enum status load(const struct small_file *format, const char *dir, struct data_keys *keys, bool encrypted,
+/* Accepts any magic and version if the format has no magic. */
+static enum status load(const struct small_file *format, const char *dir, struct data_keys *keys, struct head *head,
 	struct buffer **content)
 {
+	struct small_file_image image;
 	struct small_file flagged = *format;
-	struct buffer *sealed;
+	struct buffer *stored = NULL;
+	enum status status = small_file_read(format, dir, &image);
 
-	if (!encrypted)
-		return small_file_load(format, dir, content);
-	flagged.version |= ENCRYPTED;
-	enum status status = small_file_load(&flagged, dir, &sealed);
+	*content = NULL;
+	*head = (struct head){ 0 };
+	parse_head(buffer_bytes(image.bytes), head);
+	if (format->magic == NULL) {
+		flagged.magic = head->magic;
+		flagged.version = head->version;
+	}
+	flagged.version |= head->encrypted ? ENCRYPTED : 0;
 	if (status == STATUS_OK)
-		status = envelope_open(keys, buffer_bytes(sealed), content);
-	buffer_unref(sealed);
+		status = small_file_unwrap(&flagged, buffer_bytes(image.bytes), head->encrypted ? &stored : content);
+	if (stored != NULL)
+		status = envelope_open(keys, buffer_bytes(stored), content);
+	buffer_unref(stored);
+	buffer_unref(image.bytes);
 	return status;
 }
 
@@ -86,11 +105,8 @@ enum status private_file_load(
 {
 	struct head head;
 
-	*content = NULL;
 	pthread_mutex_lock(&files_lock);
-	enum status status = read_head(dir, format->name, &head);
-	if (status == STATUS_OK)
-		status = load(format, dir, keys, head.encrypted, content);
+	const enum status status = load(format, dir, keys, &head, content);
 	pthread_mutex_unlock(&files_lock);
 	return status;
 }
@@ -104,18 +120,10 @@ enum status private_file_store(
 	return status;
 }
 
-static enum status remove_file(const char *dir, const char *name)
-{
-	char path[DISK_PATH_MAX];
-	const enum status status = small_file_path(dir, name, path);
-
-	return status == STATUS_OK ? disk_remove(path) : status;
-}
-
-enum status private_file_remove(const char *dir, const char *name)
+enum status private_file_remove(const struct small_file *format, const char *dir)
 {
 	pthread_mutex_lock(&files_lock);
-	const enum status status = remove_file(dir, name);
+	const enum status status = small_file_remove(format, dir);
 	pthread_mutex_unlock(&files_lock);
 	return status;
 }
@@ -134,20 +142,24 @@ enum status private_file_usage(const char *dir, const char *name, key_usage_fn *
 
 static enum status reencrypt(const char *dir, const char *name, const char *temporary_name, struct data_keys *keys)
 {
+	const uint32_t key = data_keys_for_writing(keys, NODE_POLICY);
+	struct small_file format = { .name = name, .temporary_name = temporary_name };
 	struct buffer *content = NULL;
-	struct head head;
-	enum status status = remove_file(dir, temporary_name);
+	struct head head, spare;
+	enum status status = read_head(dir, name, &head);
+	const enum status spare_status = read_head(dir, temporary_name, &spare);
 
-	if (status == STATUS_OK)
-		status = disk_sync_dir(dir);
-	if (status == STATUS_OK || status == STATUS_NOT_FOUND)
-		status = read_head(dir, name, &head);
-	if (status != STATUS_OK || head.key == data_keys_for_writing(keys, NODE_POLICY))
-		return status;
-	const struct small_file format = { name, temporary_name, head.magic, head.version };
-	status = load(&format, dir, keys, head.encrypted, &content);
+	if (status == STATUS_NOT_FOUND && spare_status != STATUS_NOT_FOUND) {
+		status = small_file_remove(&format, dir);
+		return status == STATUS_NOT_FOUND ? disk_sync_dir(dir) : status;
+	}
+	if (status == STATUS_OK && head.key == key && (spare_status == STATUS_NOT_FOUND || spare.key == key))
+		return STATUS_OK;
+	status = load(&format, dir, keys, &head, &content);
 	if (status != STATUS_OK)
 		return status;
+	format.magic = head.magic;
+	format.version = head.version;
 	status = store(&format, dir, keys, buffer_bytes(content));
 	cipher_wipe(content->data, content->size);
 	buffer_unref(content);

@@ -11,11 +11,11 @@ enum status private_file_load(
 	const struct small_file *format, const char *dir, struct data_keys *keys, struct buffer **content) MUST;
 enum status private_file_store(
 	const struct small_file *format, const char *dir, struct data_keys *keys, struct bytes content) MUST;
-enum status private_file_remove(const char *dir, const char *name) MUST;
+enum status private_file_remove(const struct small_file *format, const char *dir) MUST;
 
 /* These two take files of any format by name. A file that does not exist is no error. */
 enum status private_file_usage(const char *dir, const char *name, key_usage_fn *fn, void *arg) MUST;
-/* Rewrites the file unless it has the active key, and deletes what a crash left under the temporary name. */
+/* Rewrites the file and its spare unless both have the active key. Deletes a spare that has no file. */
 enum status private_file_reencrypt(
 	const char *dir, const char *name, const char *temporary_name, struct data_keys *keys) MUST;
 

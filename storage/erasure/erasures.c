@@ -14,6 +14,7 @@
 enum { VERSION = 1, HEAD_SIZE = 16, ITEM_SIZE = 37, CHECK_SIZE = 8 };
 enum { STATE_STAYS = 0, STATE_LEFT = 1, STATE_OWES_NOTHING = 2 }; /* Level 1 reads 2 as 0. */
 static const char magic[8] = { 'D', 'O', 'M', 'E', 'R', 'A', 'S', '\n' };
+static const struct small_file erasures_file = { "ERASURES", "ERASURES.new", magic, VERSION };
 
 static size_t size_of(uint32_t count)
 {
@@ -135,21 +136,13 @@ static enum status decode(const uint8_t *data, size_t size, struct erasures *era
 
 enum status erasures_load(const char *dir, struct erasures *erasures)
 {
-	char path[DISK_PATH_MAX];
-	struct disk_file *file;
-	size_t got = 0;
+	struct small_file_image image;
 	*erasures = (struct erasures){ 0 };
-	enum status status = small_file_path(dir, "ERASURES", path);
-	if (status == STATUS_OK)
-		status = disk_open(path, DISK_READ_ONLY, &file);
+	enum status status = small_file_read(&erasures_file, dir, &image);
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
-	uint8_t *data = malloc(size_of(ERASURES_MAX) + 1);
-	status = data ? disk_read(file, 0, data, size_of(ERASURES_MAX) + 1, &got) : STATUS_NO_MEMORY;
-	disk_close(file);
-	if (status == STATUS_OK)
-		status = decode(data, got, erasures);
-	free(data);
+	status = image.intact ? decode(image.bytes->data, image.bytes->size, erasures) : STATUS_CORRUPT;
+	buffer_unref(image.bytes);
 	if (status != STATUS_OK)
 		erasures_deinit(erasures);
 	return status;
@@ -157,17 +150,12 @@ enum status erasures_load(const char *dir, struct erasures *erasures)
 
 enum status erasures_store(const char *dir, const struct erasures *erasures)
 {
-	struct replacement replacement = { 0 };
-	size_t size = size_of(erasures->count);
-	uint8_t *data = malloc(size);
-	if (!data)
+	struct buffer *whole = buffer_new(size_of(erasures->count));
+	if (!whole)
 		return STATUS_NO_MEMORY;
-	encode(erasures, data, size);
-	enum status status = replacement_begin(&replacement, dir, "ERASURES", "ERASURES.new");
-	if (status == STATUS_OK)
-		status = replacement_commit(&replacement, &(struct bytes){ data, size }, 1);
-	disk_close(replacement.file);
-	free(data);
+	encode(erasures, whole->data, whole->size);
+	const enum status status = small_file_write(&erasures_file, dir, whole, NULL);
+	buffer_unref(whole);
 	return status;
 }
 

@@ -1,8 +1,12 @@
 /* storage/ledger/ledger.c: see storage/ledger/ledger.h. Files are ledger/<first sequence, 16 hex digits>.led; a new one
  * is made beside, synced and renamed, so that whatever has such a name has a whole header.
  *
- * At the open everything is read and judged. The end of the newest file may be torn: it is filled with zeroes before
- * anything is written there, so that behind the end there is never anything but a seal. */
+ * At the open everything is read and judged. The newest file is then written again without its torn end, since what can
+ * be read of it may not be on the disk.
+ *
+ * A repair moves the first damaged file and all later ones into a directory, and writes their intact records again.
+ * Each record keeps its sequence and each file its first record, and gap records stand in for the lost ones. The
+ * directory's name says how far the repair has come, so a crash anywhere is harmless. */
 #include "storage/ledger/ledger.h"
 
 #include <assert.h>
@@ -12,6 +16,7 @@
 
 #include "base/array.h"
 #include "storage/disk.h"
+#include "storage/salvage.h"
 #include "storage/small_file.h"
 
 enum { NAME_SIZE = 16 + 4 };
@@ -33,6 +38,7 @@ struct ledger {
 	uint8_t *pending;
 	size_t pending_size, pending_capacity;
 	bool flushing, failed;
+	struct ledger_repair repair;
 };
 
 struct ledger_flush { /* everything that run touches */
@@ -45,9 +51,9 @@ struct ledger_flush { /* everything that run touches */
 	uint8_t data[];
 };
 
-static enum status path_of(const struct ledger *ledger, uint64_t first, char path[DISK_PATH_MAX])
+static enum status path_of(const char *dir, uint64_t first, char path[DISK_PATH_MAX])
 {
-	int length = snprintf(path, DISK_PATH_MAX, "%s/%016llx.led", ledger->dir, (unsigned long long)first);
+	int length = snprintf(path, DISK_PATH_MAX, "%s/%016llx.led", dir, (unsigned long long)first);
 	return length > 0 && length < DISK_PATH_MAX ? STATUS_OK : STATUS_TOO_LARGE;
 }
 
@@ -221,25 +227,48 @@ enum status ledger_flush_end(struct ledger *ledger, struct ledger_flush *flush, 
 
 /* --- opening ----------------------------------------------------------------------------------------- */
 
+/* Of a repair. Its directory is named PHASE-FIRST. */
+enum phase { PHASE_NONE, PHASE_MOVING, PHASE_REWRITING, PHASE_DONE };
+static const char *const phase_prefixes[] = { NULL, "moving-", "rewriting-", "damaged-" };
+
 struct listing {
-	struct ledger *ledger;
+	struct file_of *files; /* Rising. */
+	size_t count;
+	enum phase phase; /* Of an unfinished repair, which began at the file `first`. */
+	uint64_t first;
+	unsigned repairs; /* The highest number of a finished one. */
 	enum status status;
 };
+
+/* Returns what follows the prefix and 16 hex digits, or NULL. */
+static const char *parse_name(const char *name, const char *prefix, uint64_t *number)
+{
+	const size_t skip = strlen(prefix);
+	if (strncmp(name, prefix, skip) != 0 || strspn(name + skip, "0123456789abcdef") != 16)
+		return NULL;
+	*number = strtoull(name + skip, NULL, 16);
+	return name + skip + 16;
+}
 
 static bool listed(void *arg, const char *name)
 {
 	struct listing *listing = arg;
-	uint64_t first = 0;
-	if (strlen(name) != NAME_SIZE)
-		return true;
-	for (unsigned i = 0; i < 16; i++) {
-		const char *digits = "0123456789abcdef", *digit = strchr(digits, name[i]);
-		if (!digit || !name[i])
-			return true;
-		first = first << 4 | (uint64_t)(digit - digits);
+	uint64_t first;
+	const char *rest = parse_name(name, "", &first);
+	if (rest && strcmp(rest, ".led") == 0 &&
+		!ARRAY_APPEND(listing->files, listing->count, (struct file_of){ first, 0 }))
+		listing->status = STATUS_NO_MEMORY;
+	for (enum phase phase = PHASE_MOVING; phase < PHASE_DONE; phase++) {
+		rest = parse_name(name, phase_prefixes[phase], &first);
+		if (rest && !*rest) {
+			listing->phase = phase;
+			listing->first = first;
+		}
 	}
-	if (strcmp(name + 16, ".led") == 0)
-		listing->status = files_add(listing->ledger, first, 0);
+	rest = parse_name(name, phase_prefixes[PHASE_DONE], &first);
+	const unsigned number = rest && *rest == '-' ? (unsigned)strtoul(rest + 1, NULL, 10) : 0;
+	if (number > listing->repairs)
+		listing->repairs = number;
 	return listing->status == STATUS_OK;
 }
 
@@ -249,90 +278,303 @@ static int by_first(const void *a, const void *b)
 	return left < right ? -1 : left > right;
 }
 
-static enum status file_load(const struct ledger *ledger, uint64_t first, uint8_t *out, size_t *size)
+/* The caller frees listing->files, also after a failure. */
+static enum status list_files(const char *dir, struct listing *listing)
+{
+	*listing = (struct listing){ .status = STATUS_OK };
+	const enum status status = disk_list(dir, listed, listing);
+	if (listing->count > 1)
+		qsort(listing->files, listing->count, sizeof(*listing->files), by_first);
+	return status == STATUS_OK ? listing->status : status;
+}
+
+static enum status file_load(const char *dir, uint64_t first, struct salvaged *file)
 {
 	char path[DISK_PATH_MAX];
-	struct disk_file *file;
-	enum status status = path_of(ledger, first, path);
-	if (status == STATUS_OK)
-		status = disk_open(path, DISK_READ_ONLY, &file);
-	if (status != STATUS_OK)
-		return status;
-	uint64_t whole = 0;
-	status = disk_size(file, &whole);
-	if (status == STATUS_OK && whole > LEDGER_FILE_MAX)
-		status = STATUS_CORRUPT; /* none is written so large */
-	if (status == STATUS_OK)
-		status = disk_read(file, 0, out, LEDGER_FILE_MAX, size);
-	disk_close(file);
-	return status;
+	*file = (struct salvaged){ 0 };
+	const enum status status = path_of(dir, first, path);
+	return status == STATUS_OK ? salvage_read(path, LEDGER_FILE_MAX, file) : status;
 }
 
-/* Whatever is there behind the last whole batch goes. The seal too: nothing is lost with it, what it proves was read.
- */
-static enum status tail_clear(struct ledger *ledger, const struct ledger_scan *scan, uint64_t size)
+static enum status file_rewrite(const char *dir, uint64_t first, struct bytes content)
 {
-	static const uint8_t zeroes[LEDGER_BLOCK];
-	for (uint64_t at = scan->end; scan->torn && at < size; at += LEDGER_BLOCK) {
-		struct bytes slice = bytes_of(zeroes, (size_t)(size - at < LEDGER_BLOCK ? size - at : LEDGER_BLOCK));
-		enum status status = disk_write(ledger->file, at, &slice, 1);
-		if (status != STATUS_OK)
-			return status;
-	}
-	return scan->torn ? disk_sync(ledger->file) : STATUS_OK;
+	char name[NAME_SIZE + 1];
+	snprintf(name, sizeof(name), "%016llx.led", (unsigned long long)first);
+	return salvage_rewrite(dir, name, "rewrite.new", content);
 }
 
-static enum status file_judge(struct ledger *ledger, size_t at, struct bytes file, ledger_record_fn *found, void *arg,
-	struct ledger_scan *scan, const char **why)
+struct opening {
+	struct ledger *ledger;
+	const struct ledger_options *options;
+	ledger_record_fn *found;
+	void *arg;
+	uint64_t reported; /* The last record that `found` has seen. A repair writes some of those again. */
+	const char *why;
+	struct listing listing;
+	enum status status; /* Why a repair has cancelled the reading of a file. */
+};
+
+static bool report_record(
+	void *arg, const struct ledger_record *record, struct bytes encoded, const struct ledger_position *behind)
 {
+	struct opening *opening = arg;
+	if (record->sequence <= opening->reported || !opening->found)
+		return true;
+	opening->reported = record->sequence;
+	return opening->found(opening->arg, record, encoded, behind);
+}
+
+static enum status file_judge(
+	struct opening *opening, uint64_t first, bool newest, const struct salvaged *file, struct ledger_scan *scan)
+{
+	const struct ledger *ledger = opening->ledger;
 	struct ledger_segment segment;
-	enum status status = ledger_segment_decode(file, &segment);
+	enum status status = ledger_segment_decode(buffer_bytes(file->bytes), &segment);
 	if (status == STATUS_OK &&
 		(segment.incarnation != ledger->incarnation || !place_equal(&segment.place, &ledger->place))) {
-		*why = "the ledger belongs to another node; check the `data` setting";
+		opening->why = "the ledger belongs to another node; check the `data` setting";
 		return STATUS_CONFLICT;
 	}
-	if (status == STATUS_OK && (segment.before.sequence + 1 != ledger->files[at].first ||
-					   segment.before.sequence != ledger->durable.sequence ||
-					   memcmp(segment.before.hash, ledger->durable.hash, SHA256_SIZE) != 0)) {
-		*why = "ledger files are missing or out of order";
+	if (status == STATUS_OK &&
+		(segment.before.sequence + 1 != first || segment.before.sequence != ledger->durable.sequence ||
+			memcmp(segment.before.hash, ledger->durable.hash, SHA256_SIZE) != 0)) {
+		opening->why = "ledger files are missing or out of order";
 		return STATUS_CORRUPT;
 	}
-	status = ledger_segment_scan(file, at + 1 == ledger->file_count, found, arg, scan);
+	if (file->unreadable || file->file_size > LEDGER_FILE_MAX) {
+		opening->why = "a ledger file is unreadable or too large";
+		return STATUS_CORRUPT;
+	}
+	status = ledger_segment_scan(buffer_bytes(file->bytes), newest, report_record, opening, scan);
 	if (status == STATUS_INVALID || status == STATUS_UNSUPPORTED)
-		*why = scan->damage;
+		opening->why = scan->damage;
 	return status == STATUS_INVALID ? STATUS_CORRUPT : status;
 }
 
-static enum status read_all(struct ledger *ledger, ledger_record_fn *found, void *arg, const char **why)
+/* Whatever follows the last whole batch goes. The seal returns once the batches are durable. */
+static enum status newest_take(
+	struct ledger *ledger, uint64_t first, struct buffer *file, const struct ledger_scan *scan)
 {
-	uint8_t *file = malloc(LEDGER_FILE_MAX);
-	enum status status = file ? STATUS_OK : STATUS_NO_MEMORY;
-	struct ledger_scan scan = { .end = 0 };
-	size_t size = 0;
-	for (size_t i = 0; i < ledger->file_count && status == STATUS_OK; i++) {
-		status = file_load(ledger, ledger->files[i].first, file, &size);
-		if (status == STATUS_OK)
-			status = file_judge(ledger, i, bytes_of(file, size), found, arg, &scan, why);
-		ledger->durable = ledger->appended = scan.at;
-		ledger->end = scan.end;
-		ledger->files[i].size = size;
-	}
-	free(file);
-	if (status != STATUS_OK || ledger->file_count == 0)
-		return status;
 	char path[DISK_PATH_MAX];
-	status = path_of(ledger, ledger->files[ledger->file_count - 1].first, path);
+	memset(file->data + scan->end, 0, file->size - scan->end);
+	enum status status = file_rewrite(ledger->dir, first, buffer_bytes(file));
+	if (status == STATUS_OK)
+		status = path_of(ledger->dir, first, path);
 	if (status == STATUS_OK)
 		status = disk_open(path, 0, &ledger->file);
-	if (status == STATUS_OK)
-		status = tail_clear(ledger, &scan, size);
-	/* What was read may stand in the page cache only: a process that died before its sync. */
-	if (status == STATUS_OK)
-		status = disk_sync(ledger->file);
-	if (status == STATUS_OK && size >= scan.end + LEDGER_BLOCK)
-		status = seal_write(ledger->file, scan.end, &scan.at);
+	if (status == STATUS_OK && file->size >= scan->end + LEDGER_BLOCK)
+		status = seal_write(ledger->file, scan->end, &scan->at);
 	return status;
+}
+
+/* CORRUPT: the ledger stands at the end of the last intact file. */
+static enum status read_all(struct opening *opening)
+{
+	struct ledger *ledger = opening->ledger;
+	const struct listing *listing = &opening->listing;
+	enum status status = STATUS_OK;
+	for (size_t i = 0; i < listing->count && status == STATUS_OK; i++) {
+		const uint64_t first = listing->files[i].first;
+		const bool newest = i + 1 == listing->count && listing->phase == PHASE_NONE;
+		struct ledger_scan scan;
+		struct salvaged file;
+		status = file_load(ledger->dir, first, &file);
+		if (status == STATUS_OK)
+			status = file_judge(opening, first, newest, &file, &scan);
+		else if (status_is_damage(status))
+			status = STATUS_CORRUPT;
+		if (status == STATUS_OK) {
+			ledger->durable = ledger->appended = scan.at;
+			ledger->end = scan.end;
+			status = files_add(ledger, first, file.file_size);
+		}
+		if (status == STATUS_OK && newest)
+			status = newest_take(ledger, first, file.bytes, &scan);
+		buffer_unref(file.bytes);
+	}
+	return status;
+}
+
+/* --- repairing --------------------------------------------------------------------------------------- */
+
+static enum status phase_path(const struct opening *opening, enum phase phase, char path[DISK_PATH_MAX])
+{
+	char *name = opening->ledger->repair.evidence;
+	snprintf(name, LEDGER_EVIDENCE_NAME_SIZE, "%s%016llx", phase_prefixes[phase],
+		(unsigned long long)opening->listing.first);
+	if (phase == PHASE_DONE)
+		snprintf(name + strlen(name), LEDGER_EVIDENCE_NAME_SIZE - strlen(name), "-%u",
+			opening->listing.repairs + 1);
+	return small_file_path(opening->ledger->dir, name, path);
+}
+
+static enum status phase_enter(struct opening *opening, enum phase phase)
+{
+	char from[DISK_PATH_MAX], to[DISK_PATH_MAX];
+	struct listing *listing = &opening->listing;
+	enum status status = phase == PHASE_MOVING ? STATUS_OK : phase_path(opening, listing->phase, from);
+	if (status == STATUS_OK)
+		status = phase_path(opening, phase, to);
+	if (status == STATUS_OK)
+		status = phase == PHASE_MOVING ? disk_make_dir(to) : disk_rename(from, to);
+	listing->phase = phase;
+	listing->repairs += phase == PHASE_DONE;
+	return status == STATUS_OK ? disk_sync_dir(opening->ledger->dir) : status;
+}
+
+/* Takes the files from the repair's first on out of the ledger: the originals, or what an interrupted repair wrote. */
+static enum status files_withdraw(struct opening *opening)
+{
+	char evidence[DISK_PATH_MAX], from[DISK_PATH_MAX], to[DISK_PATH_MAX];
+	struct listing *listing = &opening->listing;
+	enum status status = phase_path(opening, listing->phase, evidence);
+	while (status == STATUS_OK && listing->count > 0 &&
+		listing->files[listing->count - 1].first >= listing->first) {
+		const uint64_t first = listing->files[--listing->count].first;
+		status = path_of(opening->ledger->dir, first, from);
+		if (status == STATUS_OK)
+			status = path_of(evidence, first, to);
+		if (status == STATUS_OK)
+			status = listing->phase == PHASE_MOVING ? disk_rename(from, to) : disk_remove(from);
+	}
+	if (status == STATUS_OK)
+		status = disk_sync_dir(evidence);
+	if (status == STATUS_OK)
+		status = disk_sync_dir(opening->ledger->dir);
+	return status == STATUS_OK && listing->phase == PHASE_MOVING ? phase_enter(opening, PHASE_REWRITING) : status;
+}
+
+static enum status flush_all(struct ledger *ledger)
+{
+	enum status status = STATUS_OK;
+	while (status == STATUS_OK && ledger->pending_size > 0) {
+		struct ledger_flush *flush;
+		if (!ledger_flush_begin(ledger, &flush))
+			return STATUS_NO_MEMORY;
+		status = ledger_flush_end(ledger, flush, ledger_flush_run(flush));
+	}
+	return status;
+}
+
+static enum status append_now(struct ledger *ledger, struct ledger_record record)
+{
+	const enum status status =
+		ledger->pending_size > LEDGER_BATCH_MAX - 4 - LEDGER_RECORD_MAX ? flush_all(ledger) : STATUS_OK;
+	return status == STATUS_OK ? ledger_append(ledger, &record) : status;
+}
+
+static enum status append_gap(const struct opening *opening)
+{
+	return append_now(
+		opening->ledger, (struct ledger_record){ .kind = LEDGER_GAP, .time_us = opening->options->time_us });
+}
+
+static enum status fill_gap(const struct opening *opening, uint64_t last)
+{
+	struct ledger *ledger = opening->ledger;
+	enum status status = STATUS_OK;
+	for (; status == STATUS_OK && ledger->appended.sequence < last; ledger->repair.lost++)
+		status = append_gap(opening);
+	return status;
+}
+
+static bool rewrite_record(
+	void *arg, const struct ledger_record *record, struct bytes encoded, const struct ledger_position *behind)
+{
+	struct opening *opening = arg;
+	(void)behind;
+	if (record->sequence <= opening->ledger->appended.sequence)
+		return true;
+	opening->status = fill_gap(opening, record->sequence - 1);
+	if (opening->status == STATUS_OK)
+		opening->status = append_now(opening->ledger, *record);
+	if (opening->status == STATUS_OK && !report_record(opening, record, encoded, &opening->ledger->appended))
+		opening->status = STATUS_CANCELLED;
+	return opening->status == STATUS_OK;
+}
+
+/* An archive names each file by its first record, and keeps the earlier ones. */
+static enum status file_end(struct ledger *ledger)
+{
+	const enum status status = flush_all(ledger);
+	disk_close(ledger->file);
+	ledger->file = NULL;
+	return status;
+}
+
+/* *original follows the chain as it was before the damage. */
+static enum status file_salvage(
+	struct opening *opening, const char *evidence, uint64_t first, struct ledger_position *original)
+{
+	struct ledger *ledger = opening->ledger;
+	struct salvaged file;
+	enum status status = file_load(evidence, first, &file);
+	if (file.unreadable || status_is_damage(status)) {
+		/* Searches for erased data and for uses of a key must be able to read every file. */
+		ledger->repair.unreadable = true;
+		status = file_rewrite(evidence, first, buffer_bytes(file.bytes));
+	}
+	if (status == STATUS_OK && first > ledger->appended.sequence &&
+		first - ledger->appended.sequence <= LEDGER_GAP_MAX) {
+		status = fill_gap(opening, first - 1);
+		if (status == STATUS_OK)
+			status = file_end(ledger);
+		if (original->sequence < first - 1) /* The hash is unknown, so any batch from `first` on may follow. */
+			original->sequence = first - 2;
+	}
+	if (status == STATUS_OK &&
+		ledger_segment_salvage(buffer_bytes(file.bytes), original, rewrite_record, opening) != STATUS_OK)
+		status = opening->status;
+	buffer_unref(file.bytes);
+	return status == STATUS_OK ? fill_gap(opening, original->sequence) : status;
+}
+
+static enum status rewrite_all(struct opening *opening)
+{
+	struct ledger *ledger = opening->ledger;
+	struct ledger_position original = ledger->durable;
+	struct listing moved = { 0 };
+	char evidence[DISK_PATH_MAX];
+	ledger->repair.first = opening->listing.first;
+	enum status status = phase_path(opening, PHASE_REWRITING, evidence);
+	if (status == STATUS_OK)
+		status = list_files(evidence, &moved);
+	for (size_t i = 0; i < moved.count && status == STATUS_OK; i++)
+		status = file_salvage(opening, evidence, moved.files[i].first, &original);
+	free(moved.files);
+	if (status == STATUS_OK &&
+		ledger->repair.lost == 0) /* The end may be lost, and an audit must see the repair. */
+		status = append_gap(opening);
+	if (status == STATUS_OK)
+		status = flush_all(ledger);
+	return status == STATUS_OK ? phase_enter(opening, PHASE_DONE) : status;
+}
+
+static enum status repair_begin(struct opening *opening)
+{
+	struct ledger *ledger = opening->ledger;
+	struct listing *listing = &opening->listing;
+	const uint64_t damaged = listing->files[ledger->file_count].first, next = ledger->durable.sequence + 1;
+	/* If damage has struck again during a repair, the files of that one stay as evidence only. */
+	enum status status = listing->phase == PHASE_NONE ? STATUS_OK : phase_enter(opening, PHASE_DONE);
+	listing->first = damaged < next ? damaged : next;
+	while (ledger->file_count > 0 && ledger->files[ledger->file_count - 1].first >= listing->first)
+		ledger->file_count--; /* It has no record. */
+	if (status == STATUS_OK)
+		status = phase_enter(opening, PHASE_MOVING);
+	return status == STATUS_OK ? files_withdraw(opening) : status;
+}
+
+static enum status load(struct opening *opening)
+{
+	enum status status = list_files(opening->ledger->dir, &opening->listing);
+	if (status == STATUS_OK && opening->listing.phase != PHASE_NONE)
+		status = files_withdraw(opening);
+	if (status == STATUS_OK)
+		status = read_all(opening);
+	if (status == STATUS_CORRUPT && opening->options->repairs)
+		status = repair_begin(opening);
+	return status == STATUS_OK && opening->listing.phase != PHASE_NONE ? rewrite_all(opening) : status;
 }
 
 enum status ledger_open(
@@ -349,26 +591,27 @@ enum status ledger_open(
 	assert(ledger->segment_size > LEDGER_BLOCK);
 	assert(ledger->segment_size <= LEDGER_SEGMENT_MAX);
 	ledger->durable = ledger->appended = ledger_origin(options->incarnation, &options->place);
-	struct listing listing = { .ledger = ledger, .status = STATUS_OK };
-	int length = snprintf(ledger->dir, sizeof(ledger->dir), "%s/ledger", options->dir);
-	enum status status =
-		length > 0 && (size_t)length < sizeof(ledger->dir) ? disk_make_dir(ledger->dir) : STATUS_TOO_LARGE;
+	struct opening opening = { .ledger = ledger, .options = options, .found = found, .arg = arg, .why = *why };
+	enum status status = small_file_path(options->dir, "ledger", ledger->dir);
+	if (status == STATUS_OK)
+		status = disk_make_dir(ledger->dir);
 	if (status == STATUS_OK)
 		status = disk_sync_dir(options->dir);
 	if (status == STATUS_OK)
-		status = disk_list(ledger->dir, listed, &listing);
-	if (status == STATUS_OK)
-		status = listing.status;
-	if (status == STATUS_OK && ledger->file_count > 1)
-		qsort(ledger->files, ledger->file_count, sizeof(*ledger->files), by_first);
-	if (status == STATUS_OK)
-		status = read_all(ledger, found, arg, why);
+		status = load(&opening);
+	free(opening.listing.files);
+	*why = opening.why;
 	if (status != STATUS_OK) {
 		ledger_close(ledger);
 		return status;
 	}
 	*out = ledger;
 	return STATUS_OK;
+}
+
+const struct ledger_repair *ledger_repaired(const struct ledger *ledger)
+{
+	return &ledger->repair;
 }
 
 void ledger_close(struct ledger *ledger)
@@ -394,6 +637,38 @@ uint64_t ledger_appended(const struct ledger *ledger)
 
 /* --- reading ----------------------------------------------------------------------------------------- */
 
+bool ledger_extent_at(const struct ledger *ledger, size_t index, struct ledger_extent *extent)
+{
+	if (index >= ledger->file_count)
+		return false;
+	extent->first = ledger->files[index].first;
+	extent->newest = index + 1 == ledger->file_count;
+	extent->last = extent->newest ? ledger->durable.sequence : ledger->files[index + 1].first - 1;
+	return true;
+}
+
+/* The end of the newest file may be in the middle of a write. */
+enum status ledger_check_extent(const char *data, const struct ledger_extent *extent)
+{
+	char dir[DISK_PATH_MAX], path[DISK_PATH_MAX];
+	struct ledger_scan scan;
+	struct salvaged file;
+	enum status status = small_file_path(data, "ledger", dir);
+	if (status == STATUS_OK)
+		status = path_of(dir, extent->first, path);
+	if (status != STATUS_OK)
+		return status;
+	disk_evict(path);
+	status = salvage_read(path, LEDGER_FILE_MAX, &file);
+	if (status != STATUS_OK)
+		return status == STATUS_NOT_FOUND ? STATUS_CORRUPT : status;
+	status = ledger_segment_scan(buffer_bytes(file.bytes), extent->newest, NULL, NULL, &scan);
+	buffer_unref(file.bytes);
+	if (file.unreadable)
+		return STATUS_IO;
+	return scan.at.sequence >= extent->last && (status == STATUS_OK || extent->newest) ? STATUS_OK : STATUS_CORRUPT;
+}
+
 enum status ledger_read(
 	struct ledger *ledger, uint64_t sequence, uint64_t offset, void *out, size_t size, struct ledger_part *part)
 {
@@ -411,7 +686,7 @@ enum status ledger_read(
 		return STATUS_OK;
 	char path[DISK_PATH_MAX];
 	struct disk_file *file;
-	enum status status = path_of(ledger, part->first, path);
+	enum status status = path_of(ledger->dir, part->first, path);
 	if (status == STATUS_OK)
 		status = disk_open(path, DISK_READ_ONLY, &file);
 	if (status != STATUS_OK)

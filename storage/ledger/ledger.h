@@ -21,11 +21,33 @@ struct ledger_options {
 	uint64_t incarnation; /* the identity's: a ledger belongs to one */
 	struct place place;
 	uint64_t segment_size; /* 0: LEDGER_SEGMENT_MAX; smaller only for tests */
+	bool repairs;	       /* Damage is repaired, and no error. Gap records need FEATURE_RECOVERY. */
+	uint64_t time_us;      /* Since 1970, for gap records. */
 };
 /* found: every record that is there, in order. CONFLICT: another node's ledger. CORRUPT: it was changed, or records
- * that were durable are gone; *why says what. What a crash tore off is cut. */
+ * that were durable are gone; *why says what. What a crash tore off is cut, and the rest is durable on return. */
 enum status ledger_open(const struct ledger_options *options, ledger_record_fn *found, void *arg,
 	struct ledger **ledger, const char **why) MUST;
+
+enum { LEDGER_EVIDENCE_NAME_SIZE = 48 };
+struct ledger_repair {
+	uint64_t first; /* The first record of the first damaged file; 0 if the open has repaired nothing. */
+	uint64_t lost;	/* Records known to be lost. Gap records have taken their sequences. */
+	bool unreadable;
+	char evidence[LEDGER_EVIDENCE_NAME_SIZE]; /* The directory in ledger/ that has the files as they were found. */
+};
+const struct ledger_repair *ledger_repaired(const struct ledger *ledger);
+
+/* A file and the last durable record in it, for a check on another thread. */
+struct ledger_extent {
+	uint64_t first, last;
+	bool newest;
+};
+bool ledger_extent_at(
+	const struct ledger *ledger, size_t index, struct ledger_extent *extent); /* False: no such file. */
+/* Reads the file. CORRUPT, or IO for an unreadable block, if a durable record is not there. Any thread. */
+enum status ledger_check_extent(const char *data, const struct ledger_extent *extent) MUST;
+
 void ledger_close(struct ledger *ledger); /* what is pending is lost; no flush runs */
 
 /* Gives the record its sequence. BUSY: too much waits for the disk; nothing was taken. */

@@ -25,6 +25,8 @@ static struct data_keys *node_keys(void)
 		abort();
 	snprintf(path, sizeof(path), "%s/DATA_KEYS", dir);
 	unlink(path);
+	snprintf(path, sizeof(path), "%s/DATA_KEYS.new", dir);
+	unlink(path);
 	rmdir(dir);
 	return keys;
 }
@@ -55,6 +57,10 @@ static void check_segment(struct bytes input, size_t cut)
 
 	unpack_init(&script, input);
 	apply_edits(&script, edited->data, edited->size);
+	struct log_block last = { 0 };
+	const bool found = log_segment_find_later(keys, buffer_bytes(edited), CHECKPOINT_LOG, &last);
+
+	assert(found == (last.after.sequence > 0));
 	if (log_segment_decrypt(keys, edited) == STATUS_OK)
 		assert(edited->size <= stored->size);
 	buffer_unref(edited);

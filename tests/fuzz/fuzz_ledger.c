@@ -66,6 +66,11 @@ static void one_file(struct bytes input)
 	assert(scan.end <= input.size || status != STATUS_OK);
 	if (status == STATUS_INVALID || status == STATUS_UNSUPPORTED)
 		assert(scan.damage);
+	struct ledger_position at = { 0 };
+	uint64_t salvaged = 0;
+	status = ledger_segment_salvage(input, &at, count, &salvaged);
+	assert(status == STATUS_OK);
+	assert(salvaged <= at.sequence);
 }
 
 /* Small numbers, so that records refer to each other. False if the result is malformed. */

@@ -795,6 +795,11 @@ enum status disk_truncate(struct disk_file *file, uint64_t size)
 	return STATUS_OK;
 }
 
+void disk_evict(const char *path)
+{
+	(void)path; /* As if the kernel had ignored the advice. */
+}
+
 enum status disk_rename(const char *from, const char *to)
 {
 	char parent[DISK_PATH_MAX];

@@ -312,7 +312,8 @@ static void play_old_map(struct world *world)
 	if (world->seed % 4 == 0) /* or still is outside */
 		heir = story_first(world, true, false);
 	story_kill(world, heir, false);
-	disk_model_flip(world->nodes[heir].dir, "MAP", &world->faults);
+	for (unsigned i = 0; i < 16; i++) /* Enough to hit the file more than once, and its spare. */
+		disk_model_flip(world->nodes[heir].dir, "MAP", &world->faults);
 	story_start(world, heir);
 	for (unsigned i = 0; i < 20; i++) {
 		found_maps(world); /* As the daemon does: without any map, a node knows only its join addresses. */

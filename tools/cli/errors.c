@@ -283,7 +283,8 @@ const struct error_code error_codes[] = {
 		"rules-differ: the recorded policies are missing, inconsistent or differ between nodes.\n"
 		"unrecorded: a replica on disk has no record. order, identity, too-many: the events are\n"
 		"inconsistent. late: removed data stayed on disk longer than erase_within; see\n"
-		"docs/concepts/erasure.md." },
+		"docs/concepts/erasure.md. gap: the node continued after its ledger was damaged or rolled\n"
+		"back; DATA/ledger/damaged-* has the damaged files." },
 	{ "DOM-L002", EXIT_PARTIAL, "not every node's ledger was read",
 		"The ledgers that were read are valid. For an unreachable node, copy its DATA/ledger/*.led\n"
 		"and pass the files to `domctl audit verify` with --cas and --heads, or the data directory with\n"

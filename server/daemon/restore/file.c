@@ -57,13 +57,16 @@ enum status restore_file_store(const struct restore_job *job, const struct resto
 enum status restore_file_load(const char *dir, const char *name, struct restore_job *job)
 {
 	const char *suffix = strrchr(name, '.');
+	char temporary_name[NAME_SIZE];
 	struct small_file format = job_format;
 	struct buffer *content = NULL;
 	struct unpacker unpacker;
 
 	if (suffix == NULL || strcmp(suffix, SUFFIX) != 0)
 		return STATUS_NOT_FOUND;
+	snprintf(temporary_name, sizeof(temporary_name), "%.*s.new", (int)(suffix - name), name);
 	format.name = name;
+	format.temporary_name = temporary_name;
 	const enum status status = private_file_load(&format, dir, job->data_keys, &content);
 	if (status != STATUS_OK)
 		return status;
@@ -85,10 +88,11 @@ enum status restore_file_load(const char *dir, const char *name, struct restore_
 
 enum status restore_file_remove(const struct restore_job *job)
 {
-	char name[NAME_SIZE];
+	char name[NAME_SIZE], temporary_name[NAME_SIZE];
 
 	if (job->request.mode != RESTORE_WRITE)
 		return STATUS_OK;
 	name_file(&job->request, SUFFIX, name);
-	return private_file_remove(job->dir, name);
+	name_file(&job->request, ".new", temporary_name);
+	return private_file_remove(&(struct small_file){ .name = name, .temporary_name = temporary_name }, job->dir);
 }

@@ -8,6 +8,7 @@
 #include "base/time_units.h"
 #include "policy/access_log/verify.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/health/damage.h"
 #include "server/node/meta_change.h"
 #include "server/node/outside.h"
 #include "server/node/verbs.h"
@@ -232,6 +233,10 @@ void anchor_finish(struct node *node, const struct anchor_work *work)
 	if (work->status == STATUS_CORRUPT) {
 		log_error("the access logs differ from their signed head in meta",
 			LOG_S("cure", "run `domctl audit access`, and find out who changed the data directory"));
+		damage_found(node, &(struct damage){ .part = DAMAGE_ACCESS_LOG,
+					   .cause = DAMAGE_CORRUPT,
+					   .repaired = true,
+					   .detail = "the access logs differ from their signed head" });
 		anchoring->altered_us = node_time(node).wall_us;
 		anchoring->stage = ANCHOR_CHECKED;
 	} else if (work->status != STATUS_OK) {

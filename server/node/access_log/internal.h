@@ -117,6 +117,8 @@ struct access_logs {
 	uint64_t map_epoch; /* Of the map that the logs follow. */
 	uint64_t wake_ns;
 	uint64_t reencrypt_ns; /* Earliest time to rewrite segments with the active data key. */
+	uint64_t check_ns;     /* Earliest time to check the next segment for damage. */
+	uint32_t check_at;     /* Index of the log that is being checked; `count` for the checkpoint log. */
 	bool busy;
 	bool unforwarded_failing; /* The last write of UNFORWARDED failed. */
 	struct list fetches;
@@ -128,6 +130,7 @@ struct access_logs {
 };
 
 /* logs.c */
+void logs_report_damage(struct node *node, struct log_store *store, uint64_t policy); /* If the store has found any. */
 struct policy_log *logs_find(const struct access_logs *logs, uint64_t policy);
 struct policy_log *logs_find_or_add(struct node *node, uint64_t policy); /* NULL if out of memory. */
 bool logs_follow_map(struct node *node) MUST;				 /* False if out of memory. */

@@ -1,4 +1,6 @@
 /* The set of a node's access logs, their states according to the map, and their buffers. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -6,6 +8,8 @@
 #include "base/time_units.h"
 #include "server/metrics/metrics.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/health/damage.h"
+#include "server/node/health/file_check.h"
 #include "server/node/residency.h"
 
 static uint32_t position_of(const struct access_logs *logs, uint64_t policy)
@@ -271,6 +275,26 @@ void policy_log_release_chunk(struct policy_log *log)
 	log->chunk_count--;
 }
 
+void logs_report_damage(struct node *node, struct log_store *store, uint64_t policy)
+{
+	const enum status damage = log_store_take_damage(store);
+	char detail[96];
+
+	if (damage == STATUS_OK)
+		return;
+	snprintf(detail, sizeof(detail), "a segment in access/%016" PRIx64 " has lost records", policy);
+	damage_found(node, &(struct damage){ .part = DAMAGE_ACCESS_LOG,
+				   .cause = damage == STATUS_IO ? DAMAGE_UNREADABLE : DAMAGE_CORRUPT,
+				   .repaired = true,
+				   .detail = detail });
+}
+
+static void wake_for_check(struct node *node)
+{
+	if (access_logs_state(node)->count > 0 && node_now_ns(node) >= access_logs_state(node)->check_ns)
+		logs_wake(node, node_now_ns(node));
+}
+
 struct opening {
 	struct node *node;
 	enum status status;
@@ -283,12 +307,14 @@ static bool open_log(void *arg, uint64_t policy)
 
 	if (policy == CHECKPOINT_LOG) {
 		opening->status = log_store_open(access_logs_state(node)->anchoring.store);
+		logs_report_damage(node, access_logs_state(node)->anchoring.store, policy);
 		return opening->status == STATUS_OK;
 	}
 	struct policy_log *log = add_log(node, policy);
 	opening->status = log == NULL ? STATUS_NO_MEMORY : log_store_open(log->store);
 	if (opening->status != STATUS_OK)
 		return false;
+	logs_report_damage(node, log->store, policy);
 	log->stored = log_store_last(log->store)->header;
 	log->stored_size = log_store_size(log->store);
 	log->has_records = !log_store_is_empty(log->store);
@@ -313,6 +339,7 @@ static enum status access_log_open(struct node *node, const char **why)
 	*why = "out of memory";
 	list_init(&logs->fetches);
 	logs->message_number = node_boot(node) >> 1;
+	logs->check_ns = node_now_ns(node) + FILE_CHECK_FIRST_NS;
 	logs->anchoring.stale = true;
 	logs->anchoring.store = log_store_new(node_data_path(node), node_data_keys(node), CHECKPOINT_LOG);
 	logs->current = request_scratch_new();
@@ -396,6 +423,7 @@ const struct service access_logs_service = {
 	.state_size = sizeof(struct access_logs),
 	.open = access_log_open,
 	.close = access_log_close,
+	.tick = wake_for_check,
 	.run = access_log_run,
 	.deadline = access_log_deadline,
 	.metrics = access_log_metrics,

@@ -77,13 +77,9 @@ struct buffer *unforwarded_plan(const struct node *node)
 
 enum status unforwarded_run(const char *data, const struct buffer *content)
 {
-	char path[DISK_PATH_MAX];
-
 	if (content->size > 0)
 		return small_file_store(&unforwarded_file, data, buffer_bytes(content));
-	enum status status = small_file_path(data, unforwarded_file.name, path);
-	if (status == STATUS_OK)
-		status = disk_remove(path);
+	const enum status status = small_file_remove(&unforwarded_file, data);
 	return status == STATUS_OK || status == STATUS_NOT_FOUND ? disk_sync_dir(data) : status;
 }
 

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/health/file_check.h"
 #include "server/node/node_job.h"
 
 static const uint64_t REENCRYPT_RETRY_NS = UINT64_C(30000000000);
@@ -31,6 +32,9 @@ struct writer_job {
 	uint32_t store_count;
 	struct log_store *outdated; /* Has segments that lack the active data key; may be NULL. */
 	enum status reencrypted;
+	struct log_store *checked; /* One of its segments is checked for damage; may be NULL. */
+	uint64_t checked_policy;
+	bool check_ended; /* It had no segment left. */
 	uint32_t count;
 	struct log_work work[];
 };
@@ -172,7 +176,30 @@ static enum status job_run(void *arg)
 	}
 	if (job->outdated != NULL)
 		job->reencrypted = log_store_reencrypt(job->outdated);
+	if (job->checked != NULL)
+		job->check_ended = !log_store_check_next(job->checked);
 	return STATUS_OK; /* Each part has its own status. */
+}
+
+static void plan_check(const struct node *node, struct writer_job *job)
+{
+	const struct access_logs *logs = access_logs_state(node);
+	const struct policy_log *log = logs->check_at < logs->count ? logs->logs[logs->check_at] : NULL;
+
+	if (node_now_ns(node) < logs->check_ns)
+		return;
+	job->checked = log != NULL ? log->store : logs->anchoring.store;
+	job->checked_policy = log != NULL ? log->policy : CHECKPOINT_LOG;
+}
+
+static void finish_check(struct node *node, const struct writer_job *job)
+{
+	struct access_logs *logs = access_logs_state(node);
+	const bool round_ended = job->check_ended && job->checked_policy == CHECKPOINT_LOG;
+
+	logs_report_damage(node, job->checked, job->checked_policy);
+	logs->check_at = round_ended ? 0 : logs->check_at + job->check_ended;
+	logs->check_ns = node_now_ns(node) + (round_ended ? FILE_CHECK_PAUSE_NS : SECOND_NS);
 }
 
 static void job_done(void *arg)
@@ -185,6 +212,8 @@ static void job_done(void *arg)
 	for (uint32_t i = 0; i < job->count; i++)
 		finish_log(node, &job->work[i]);
 	anchor_finish(node, &job->anchor);
+	if (job->checked != NULL)
+		finish_check(node, job);
 	if (job->reencrypted != STATUS_OK)
 		log_warn("cannot encrypt an access log with the active key",
 			LOG_S("status", status_name(job->reencrypted)));
@@ -226,6 +255,8 @@ void writer_start(struct node *node)
 			log_update_expiry(node, logs->logs[i]);
 		job->outdated = find_outdated(node);
 		needed = anchor_plan(node, &job->anchor) || !list_empty(&logs->fetches) || job->outdated != NULL;
+		plan_check(node, job);
+		needed |= job->checked != NULL;
 		job->data = node_data_path(node);
 		job->unforwarded = unforwarded_plan(node);
 		needed |= job->unforwarded != NULL;

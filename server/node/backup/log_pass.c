@@ -167,10 +167,10 @@ static void store_logs(void *arg)
 	struct log_pass *pass = arg;
 
 	pass->status = pass->loaded ? STATUS_OK : log_upload_begin(&pass->uploader);
+	if (pass->status == STATUS_OK && !pass->loaded)
+		pass->status = log_upload_compare_ledger(&pass->uploader, &pass->ledger_sequence);
 	if (pass->status != STATUS_OK)
 		return;
-	if (!pass->loaded)
-		pass->ledger_sequence = pass->index.ledger.at.sequence;
 	pass->loaded = true;
 	for (const struct planned_log *log = pass->logs; log < pass->logs + pass->log_count; log++) {
 		const enum status status = log_upload_access(&pass->uploader, &log->extent, log->policy, &log->key);
@@ -185,10 +185,8 @@ static void store_index(void *arg)
 {
 	struct log_pass *pass = arg;
 	const uint64_t head = pass->index.ledger.at.sequence;
-	/* A ledger that was rolled back can be shorter than its archive. */
-	const uint64_t first = head < pass->ledger_sequence ? head : pass->ledger_sequence + 1;
 
-	pass->status = log_upload_finish(&pass->uploader, buffer_bytes(pass->map), first);
+	pass->status = log_upload_finish(&pass->uploader, buffer_bytes(pass->map), pass->ledger_sequence + 1);
 	if (pass->status != STATUS_OK)
 		return;
 	pass->ledger_sequence = head;

@@ -25,6 +25,7 @@
 #include "storage/disk.h"
 #include "storage/engine/engine_deletions.h"
 #include "storage/journal/journal.h"
+#include "storage/salvage.h"
 
 enum { LOOK_MS = 500, FLUSH_POLL_MS = 10, STORE_MS = 1000, COMPACTING_MAX = 2, PERIODIC_SOON_S = 600 };
 
@@ -917,7 +918,7 @@ static enum status erasure_begin(struct node *node, const char **why)
 
 	erasure_end(node); /* This may be the second attempt at admission. */
 	enum status status = erasures_load(node_data_path(node), owed);
-	bool unknown = status == STATUS_CORRUPT;
+	bool unknown = status_is_damage(status);
 	uint64_t mark;
 
 	if (unknown) {

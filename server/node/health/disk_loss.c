@@ -7,10 +7,12 @@
 #include "base/io_error.h"
 #include "base/log.h"
 #include "server/node/closed.h"
+#include "server/node/health/damage.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
 #include "storage/progress.h"
+#include "storage/salvage.h"
 
 static const uint64_t STORE_PERIOD_NS = 1000000000;
 /* A journal that replaces a lost one counts its flushes from a multiple of 2^40, so that the lost one is recognised as
@@ -148,7 +150,7 @@ static enum status disk_loss_open(struct node *node, const char **why)
 	if (status == STATUS_OK)
 		status = progress_decode(buffer_bytes(bytes), &loss->progress);
 	buffer_unref(bytes);
-	if (status != STATUS_OK && status != STATUS_NOT_FOUND && status != STATUS_CORRUPT)
+	if (status != STATUS_OK && status != STATUS_NOT_FOUND && !status_is_damage(status))
 		return status;
 	loss->on_disk = status == STATUS_OK;
 	if (status != STATUS_NOT_FOUND || node_identity(node)->feature_level >= FEATURE_RECOVERY) {
@@ -374,7 +376,11 @@ void disk_loss_tick(struct node *node)
 		return;
 	note_flushes(node);
 	if (node_ledger_behind_head(node)) {
-		if (!loss->detected) {
+		if (!loss->detected && !node_ledger_was_repaired(node)) {
+			damage_found(node, &(struct damage){ .part = DAMAGE_LEDGER,
+						   .cause = DAMAGE_CORRUPT,
+						   .repaired = true,
+						   .detail = "the ledger has lost its last records" });
 			record_loss(loss, 0, "the ledger lacks records that this node had reported to meta");
 			recover_suspects(node);
 			store_soon(node);

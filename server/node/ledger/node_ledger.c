@@ -8,6 +8,7 @@
 #include "server/node/ledger/node_ledger.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,6 +19,7 @@
 #include "policy/access/ledger_access.h"
 #include "policy/ledger/encryption.h"
 #include "policy/signed/ledger_rejection.h"
+#include "server/node/health/damage.h"
 #include "server/node/ledger/head.h"
 #include "server/node/map_gate.h"
 #include "server/node/residency.h"
@@ -425,12 +427,40 @@ static void node_ledger_certificate(struct node *node)
 
 /* --- the beginning and the end ----------------------------------------------------------------------- */
 
+static void report_repair(struct node *node)
+{
+	const struct ledger_repair *repair = ledger_repaired(node->ledger->ledger);
+	char detail[160];
+
+	damage_repaired(node, DAMAGE_LEDGER, 0); /* What a check has found before the restart. */
+	if (repair->first == 0)
+		return;
+	snprintf(detail, sizeof(detail), "the damaged files are kept in ledger/%s", repair->evidence);
+	log_warn("the ledger was damaged, and continues with a gap", LOG_U("lost_records", repair->lost));
+	damage_found(node, &(struct damage){ .part = DAMAGE_LEDGER,
+				   .cause = repair->unreadable ? DAMAGE_UNREADABLE : DAMAGE_CORRUPT,
+				   .repaired = true,
+				   .detail = detail });
+}
+
+bool node_ledger_was_repaired(const struct node *node)
+{
+	return ledger_repaired(node->ledger->ledger)->first != 0;
+}
+
+bool node_ledger_extent(const struct node *node, size_t index, struct ledger_extent *extent)
+{
+	return ledger_extent_at(node->ledger->ledger, index, extent);
+}
+
 /* Opens the ledger and durably records the start. */
 static enum status node_ledger_begin(struct node *node, const char **why)
 {
-	struct ledger_options options = {
-		.dir = node->data, .incarnation = node->identity.incarnation, .place = node->options.place
-	};
+	struct ledger_options options = { .dir = node->data,
+		.incarnation = node->identity.incarnation,
+		.place = node->options.place,
+		.repairs = node->identity.feature_level >= FEATURE_RECOVERY,
+		.time_us = node->time.wall_us };
 	struct ledger_record record = { .kind = LEDGER_STARTED,
 		.node = node->identity.node,
 		.place = node->options.place,
@@ -449,8 +479,10 @@ static enum status node_ledger_begin(struct node *node, const char **why)
 		*why = "the ledger is corrupt (run `domctl audit verify` on its files to see where); keep it for the "
 		       "audit and rejoin with an empty data directory";
 	}
-	if (status == STATUS_OK)
+	if (status == STATUS_OK) {
 		node->ledger->head_max = ledger_appended(node->ledger->ledger);
+		report_repair(node);
+	}
 	if (status == STATUS_OK && append(node, &record) != STATUS_OK)
 		status = STATUS_IO;
 	if (status == STATUS_OK) {

@@ -166,6 +166,7 @@ static void test_a_damaged_file_is_itself_a_record(void **state)
 	report(DAMAGE_ENGINE, DAMAGE_MISMATCH, ABSENT_SHARD, true, "");
 	stop();
 	assert_int_equal(truncate(in_data("DAMAGE"), 30), 0);
+	assert_int_equal(truncate(in_data("DAMAGE.new"), 30), 0);
 	start();
 	restart();
 	assert_int_equal(json_array_size(records()), 1);

@@ -104,6 +104,8 @@ static int tear_down(void **state)
 
 	(void)state;
 	keyring_clear(&targets.keyring);
+	snprintf(path, sizeof(path), "%s/BACKUP_KEYS.new", directory);
+	unlink(path);
 	snprintf(path, sizeof(path), "%s/BACKUP_KEYS", directory);
 	return unlink(path) | rmdir(directory);
 }

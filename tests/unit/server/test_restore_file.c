@@ -13,13 +13,15 @@
 #include "storage/small_file.h"
 
 static struct restore_job job, loaded;
-static char name[DISK_PATH_MAX];
-static struct small_file level_2 = { name, "new", "DOMRESTO", 1 };
+static char name[DISK_PATH_MAX], spare_name[DISK_PATH_MAX];
+static struct small_file level_2 = { name, spare_name, "DOMRESTO", 1 };
 
 static bool note_name(void *arg, const char *found)
 {
 	(void)arg;
-	snprintf(name, sizeof(name), "%s", found);
+	char *into = strstr(found, ".job") != NULL ? name : spare_name;
+
+	snprintf(into, DISK_PATH_MAX, "%s", found);
 	return true;
 }
 
@@ -56,6 +58,11 @@ static void test_only_an_assigned_job_has_the_new_format(void **state)
 	assert_int_equal(small_file_load(&level_2, job.dir, &content), STATUS_UNSUPPORTED);
 	assert_int_equal(restore_file_load(job.dir, name, &loaded), STATUS_OK);
 	assert_true(loaded.epoch == 5 && loaded.progress.position == 42);
+	char path[DISK_PATH_MAX];
+
+	assert_int_equal(small_file_path(job.dir, name, path), STATUS_OK);
+	assert_int_equal(truncate(path, 0), 0);
+	assert_int_equal(restore_file_load(job.dir, name, &loaded), STATUS_OK); /* From the spare. */
 }
 
 static void test_a_checkpoint_of_level_2_is_not_used(void **state)

@@ -149,6 +149,7 @@ static void a_key_that_is_not_durable_is_not_used(void **state)
 {
 	(void)state;
 	const uint32_t key = new_key(POLICY, root_id);
+	assert_int_equal(disk_remove(path_in_data("DATA_KEYS.new")), STATUS_OK);
 	assert_int_equal(mkdir(path_in_data("DATA_KEYS.new"), 0700), 0);
 	assert_int_not_equal(data_keys_generate(keys, &(struct key_request){ POLICY, root_id }, 1, 7), STATUS_OK);
 	assert_int_equal(data_keys_for_writing(keys, POLICY), key);

@@ -59,15 +59,18 @@ static void small_files_follow_the_nodes_key(void **state)
 
 		assert_int_equal(private_file_reencrypt(data_dir, "NOTE", "NOTE.new", keys), STATUS_OK);
 		assert_false(data_file_has("NOTE", bytes_text(CANARY)));
-		assert_int_equal(access(path_in_data("NOTE.new"), F_OK), -1);
+		assert_false(data_file_has("NOTE.new", bytes_text(CANARY)));
+		assert_int_equal(private_file_usage(data_dir, "NOTE.new", add_usage, &usage), STATUS_OK);
 		assert_int_equal(private_file_usage(data_dir, "NOTE", add_usage, &usage), STATUS_OK);
 		assert_true(usage.under_key > 0 && usage.other == 0);
 		assert_int_equal(load_note(), STATUS_OK);
 	}
 	assert_int_equal(small_file_load(&format, data_dir, &content), STATUS_UNSUPPORTED);
+	write_data_file("NOTE", 0, bytes_text("damaged, with its version"));
+	assert_int_equal(load_note(), STATUS_OK);
 	reopen_keys();
 	assert_int_equal(load_note(), STATUS_KEY_UNAVAILABLE);
-	write_data_file("NOTE", SMALL_FILE_HEAD_SIZE + ENVELOPE_HEADER_SIZE, bytes_text("damaged"));
+	write_data_file("NOTE.new", SMALL_FILE_HEAD_SIZE + ENVELOPE_HEADER_SIZE, bytes_text("damaged"));
 	assert_int_equal(load_note(), STATUS_CORRUPT);
 }
 

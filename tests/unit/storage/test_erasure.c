@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
+#include "base/hash.h"
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
 #include "storage/erasure/erasures.h"
@@ -510,7 +511,9 @@ static void remembered(void **state)
 	erasures_deinit(&again);
 	assert_int_equal(erasures_store(dir, &erasures), STATUS_OK); /* in the place of the old one */
 	erasures_deinit(&erasures);
-	/* a flipped bit anywhere, a newer version */
+	/* Without the spare: two flipped bits anywhere, and a newer version. */
+	snprintf(path, sizeof(path), "%s/ERASURES.new", dir);
+	assert_int_equal(disk_remove(path), STATUS_OK);
 	snprintf(path, sizeof(path), "%s/ERASURES", dir);
 	assert_int_equal(disk_open(path, 0, &file), STATUS_OK);
 	uint64_t size;
@@ -520,16 +523,19 @@ static void remembered(void **state)
 		size_t got;
 		struct bytes slice = bytes_of(&byte, 1);
 		assert_int_equal(disk_read(file, at, &byte, 1, &got), STATUS_OK);
-		byte ^= 4;
+		byte ^= 6;
 		assert_int_equal(disk_write(file, at, &slice, 1), STATUS_OK);
 		assert_int_not_equal(erasures_load(dir, &again), STATUS_OK);
 		assert_int_equal(again.count, 0);
-		byte ^= 4;
+		byte ^= 6;
 		assert_int_equal(disk_write(file, at, &slice, 1), STATUS_OK);
 	}
-	uint8_t version = 9;
-	struct bytes newer = bytes_of(&version, 1);
-	assert_int_equal(disk_write(file, 8, &newer, 1), STATUS_OK);
+	uint8_t newer[24] = "DOMERAS\n\x09";
+	const uint64_t check = hash64(bytes_of(newer, 16));
+	for (unsigned i = 0; i < 8; i++)
+		newer[16 + i] = (uint8_t)(check >> 8 * i);
+	assert_int_equal(disk_truncate(file, 0), STATUS_OK);
+	assert_int_equal(disk_write(file, 0, &(struct bytes){ newer, sizeof(newer) }, 1), STATUS_OK);
 	assert_int_equal(erasures_load(dir, &again), STATUS_UNSUPPORTED);
 	disk_close(file);
 }

@@ -192,6 +192,7 @@ static void pack_erasures(const struct erasures *value, struct packer *out)
 	uint8_t content[FILE_SIZE_MAX];
 
 	assert_int_equal(erasures_store(dir, value), STATUS_OK);
+	assert_int_equal(unlink(path_of("ERASURES.new")), 0); /* The spare would stand in for a damaged sample. */
 	pack_raw(out, content, read_content("ERASURES", content));
 }
 

@@ -12,6 +12,7 @@
 
 #include "storage/disk.h"
 #include "storage/identity.h"
+#include "storage/small_file.h"
 
 static char dir[128];
 
@@ -97,6 +98,60 @@ static void moved_and_copied(void **state)
 	remove_in(other);
 }
 
+static void overwrite(const char *where, const char *name)
+{
+	char path[256];
+	struct disk_file *file;
+	const struct bytes slice = bytes_text("overwritten");
+	snprintf(path, sizeof(path), "%s/%s", where, name);
+	assert_int_equal(disk_open(path, 0, &file), STATUS_OK);
+	assert_int_equal(disk_write(file, 0, &slice, 1), STATUS_OK);
+	disk_close(file);
+}
+
+static void damage_does_not_hide_a_copy(void **state)
+{
+	(void)state;
+	static const char *const names[] = { "IDENTITY", "IDENTITY.new" };
+	struct identity identity;
+	char other[160], from[256], to[256];
+	assert_int_equal(identity_store(dir, &given), STATUS_OK);
+	snprintf(other, sizeof(other), "%s.copied", dir);
+	assert_int_equal(disk_make_dir(other), STATUS_OK);
+	for (unsigned i = 0; i < 2; i++) {
+		snprintf(from, sizeof(from), "%s/%s", dir, names[i]);
+		snprintf(to, sizeof(to), "%s/%s", other, names[i]);
+		copy_file(from, to);
+	}
+	overwrite(other, "IDENTITY");
+	assert_int_equal(identity_load(other, &identity), STATUS_CONFLICT);
+	remove_in(other);
+}
+
+static void a_repair_keeps_the_latest_marks(void **state)
+{
+	(void)state;
+	struct identity identity, withdrawn = given;
+	struct small_file_repair repair;
+	withdrawn.map_epoch = IDENTITY_WITHDRAWN;
+	withdrawn.feature_level++;
+	assert_int_equal(identity_store(dir, &given), STATUS_OK);
+	assert_int_equal(identity_store(dir, &withdrawn), STATUS_OK);
+	for (unsigned round = 0; round < 2; round++) {
+		overwrite(dir, "IDENTITY");
+		assert_int_equal(identity_load(dir, &identity), STATUS_OK);
+		assert_int_equal(small_file_repair(&identity_file, dir, identity_bind, false, &repair), STATUS_OK);
+		assert_int_equal(repair.damage, STATUS_CORRUPT);
+		assert_int_equal(identity_load(dir, &identity), STATUS_OK);
+		assert_true(identity.map_epoch == IDENTITY_WITHDRAWN);
+		assert_int_equal(identity.feature_level, withdrawn.feature_level);
+	}
+	overwrite(dir, "IDENTITY");
+	overwrite(dir, "IDENTITY.new");
+	assert_int_equal(identity_load(dir, &identity), STATUS_CORRUPT);
+}
+
+/* Without a spare, as after an earlier release: one bit is corrected, and two are refused. */
 static void every_byte_counts(void **state)
 {
 	(void)state;
@@ -105,6 +160,7 @@ static void every_byte_counts(void **state)
 	struct identity identity;
 	uint64_t size;
 	assert_int_equal(identity_store(dir, &given), STATUS_OK);
+	overwrite(dir, "IDENTITY.new");
 	snprintf(path, sizeof(path), "%s/IDENTITY", dir);
 	assert_int_equal(disk_open(path, 0, &file), STATUS_OK);
 	assert_int_equal(disk_size(file, &size), STATUS_OK);
@@ -115,12 +171,16 @@ static void every_byte_counts(void **state)
 		assert_int_equal(disk_read(file, at, &byte, 1, &got), STATUS_OK);
 		byte ^= 0x10;
 		assert_int_equal(disk_write(file, at, &slice, 1), STATUS_OK);
+		assert_int_equal(identity_load(dir, &identity), STATUS_OK);
+		assert_memory_equal(&identity, &given, sizeof(given));
+		byte ^= 0x20;
+		assert_int_equal(disk_write(file, at, &slice, 1), STATUS_OK);
 		enum status status = identity_load(dir, &identity);
 		if (at >= 8 && at < 12)
 			assert_int_equal(status, STATUS_UNSUPPORTED); /* the version */
 		else
 			assert_int_equal(status, STATUS_CORRUPT);
-		byte ^= 0x10;
+		byte ^= 0x30;
 		assert_int_equal(disk_write(file, at, &slice, 1), STATUS_OK);
 	}
 	assert_int_equal(identity_load(dir, &identity), STATUS_OK);
@@ -144,6 +204,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(kept, setup, teardown),
 		cmocka_unit_test_setup_teardown(moved_and_copied, setup, teardown),
+		cmocka_unit_test_setup_teardown(damage_does_not_hide_a_copy, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_repair_keeps_the_latest_marks, setup, teardown),
 		cmocka_unit_test_setup_teardown(every_byte_counts, setup, teardown),
 		cmocka_unit_test_setup_teardown(one_process, setup, teardown),
 	};

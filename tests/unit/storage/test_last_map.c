@@ -13,7 +13,7 @@
 #include "storage/disk.h"
 #include "storage/map/last_map.h"
 
-static char dir[128], path[160];
+static char dir[128], path[160], spare[160];
 
 static int setup(void **state)
 {
@@ -22,6 +22,7 @@ static int setup(void **state)
 	if (!mkdtemp(dir))
 		return -1;
 	snprintf(path, sizeof(path), "%s/MAP", dir);
+	snprintf(spare, sizeof(spare), "%s/MAP.new", dir);
 	return 0;
 }
 
@@ -29,6 +30,7 @@ static int teardown(void **state)
 {
 	(void)state;
 	unlink(path);
+	unlink(spare);
 	return rmdir(dir); /* nothing else was left */
 }
 
@@ -67,12 +69,16 @@ static void damaged(void **state)
 	for (unsigned at = 0; at < 12 + 5 + 8; at++) {
 		assert_int_equal(last_map_store(dir, NULL, bytes_text("rules")), STATUS_OK);
 		change_byte(at, 0xee);
+		change_byte((at + 1) % (12 + 5 + 8), 0xee); /* One flipped bit would be corrected. */
+		assert_kept("rules");
+		assert_int_equal(unlink(spare), 0);
 		enum status status = last_map_load(dir, NULL, &map);
-		assert_true(status == STATUS_CORRUPT || (status == STATUS_UNSUPPORTED && at >= 8 && at < 12));
+		assert_int_equal(status, STATUS_CORRUPT);
 		assert_null(map);
 	}
 	assert_int_equal(last_map_store(dir, NULL, bytes_text("rules")), STATUS_OK);
 	assert_int_equal(truncate(path, 19), 0);
+	assert_int_equal(truncate(spare, 19), 0);
 	assert_int_equal(last_map_load(dir, NULL, &map), STATUS_CORRUPT);
 }
 

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <ftw.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "storage/backup/log_upkeep.h"
 #include "storage/backup/log_upload.h"
@@ -76,7 +77,10 @@ static int set_up(void **state)
 	f.retention.now_us = 1000000 * SECOND_US;
 	f.log = log_store_new(f.data, NULL, POLICY);
 	start_process();
-	const struct ledger_options options = { f.data, f.index.incarnation, f.index.place, 3 * LEDGER_BLOCK };
+	const struct ledger_options options = { .dir = f.data,
+		.incarnation = f.index.incarnation,
+		.place = f.index.place,
+		.segment_size = 3 * LEDGER_BLOCK };
 
 	assert_int_equal(ledger_open(&options, NULL, NULL, &f.ledger, &why), STATUS_OK);
 	add_ledger_record();
@@ -312,6 +316,72 @@ static void test_records_past_keep_are_hidden_and_pruned(void **state)
 	assert_int_equal(objects_in("/ledger/"), 1);
 }
 
+static bool count_gap(
+	void *arg, const struct ledger_record *record, struct bytes encoded, const struct ledger_position *behind)
+{
+	(void)encoded, (void)behind;
+	*(unsigned *)arg += record->kind == LEDGER_GAP;
+	return true;
+}
+
+/* Returns the number of gap records in the archive, which must be the node's chain from its start to its end. */
+static unsigned archived_gaps(void)
+{
+	struct ledger_position at = ledger_origin(f.index.incarnation, &f.index.place);
+	unsigned gaps = 0;
+
+	while (at.sequence < f.index.ledger.at.sequence) {
+		const struct ledger_position before = at;
+		struct ledger_segment segment;
+		struct ledger_scan scan;
+		struct buffer *file;
+
+		assert_int_equal(log_ledger_get(&f.uploader.archive, NODE, before.sequence + 1, &file, &at), STATUS_OK);
+		assert_int_equal(ledger_segment_decode(buffer_bytes(file), &segment), STATUS_OK);
+		assert_memory_equal(segment.before.hash, before.hash, SHA256_SIZE);
+		assert_int_equal(ledger_segment_scan(buffer_bytes(file), false, count_gap, &gaps, &scan), STATUS_OK);
+		buffer_unref(file);
+	}
+	assert_memory_equal(at.hash, ledger_durable(f.ledger).hash, SHA256_SIZE);
+	return gaps;
+}
+
+static void test_a_repaired_ledger_replaces_no_archived_record(void **state)
+{
+	const struct ledger_options options = {
+		.dir = f.data, .incarnation = f.index.incarnation, .place = f.index.place, .repairs = true
+	};
+	struct ledger_position end;
+	struct buffer *original, *kept;
+	uint64_t archived;
+	const char *why;
+	char path[128];
+
+	(void)state;
+	for (unsigned i = 0; i < 5; i++)
+		add_ledger_record();
+	upload_large_blocks(1);
+	assert_int_equal(log_upload_compare_ledger(&f.uploader, &archived), STATUS_OK);
+	assert_int_equal(archived, 6);
+	assert_int_equal(log_ledger_get(&f.uploader.archive, NODE, 3, &original, &end), STATUS_OK);
+	ledger_close(f.ledger);
+	snprintf(path, sizeof(path), "%s/ledger/0000000000000003.led", f.data);
+	assert_int_equal(truncate(path, LEDGER_BLOCK + 1), 0);
+	assert_int_equal(ledger_open(&options, NULL, NULL, &f.ledger, &why), STATUS_OK);
+	start_process();
+	assert_int_equal(log_upload_compare_ledger(&f.uploader, &archived), STATUS_OK);
+	f.index.ledger.at = ledger_durable(f.ledger);
+	assert_int_equal(log_upload_finish(&f.uploader, bytes_text(""), archived + 1), STATUS_OK);
+	assert_int_equal(archived_gaps(), 2);
+	assert_int_equal(problems(), 0);
+	const struct backup_name name = log_name_replaced_ledger(&f.uploader.archive, NODE, 3, &end);
+
+	assert_int_equal(backup_blob_get(f.uploader.archive.store, name.text, &f.catalog, &kept, &f.error), STATUS_OK);
+	assert_true(bytes_equal(buffer_bytes(kept), buffer_bytes(original)));
+	buffer_unref(kept);
+	buffer_unref(original);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -320,6 +390,7 @@ int main(void)
 		TEST(test_a_quiet_log_extends_one_object),
 		TEST(test_blocks_have_the_policys_key),
 		TEST(test_every_removed_or_altered_object_shows),
+		TEST(test_a_repaired_ledger_replaces_no_archived_record),
 		TEST(test_a_crash_before_the_index_loses_nothing),
 		TEST(test_blocks_trimmed_before_their_upload_are_a_gap),
 		TEST(test_records_past_keep_are_hidden_and_pruned),
