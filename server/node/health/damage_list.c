@@ -145,7 +145,7 @@ static bool repeats(const struct damage_record *first, const struct damage_recor
 	for (const struct damage_record *earlier = first; earlier < record; earlier++) {
 		if (blames_disk(earlier) && earlier->repaired && earlier->part == record->part &&
 			earlier->shard == record->shard &&
-			(record->part == DAMAGE_ENGINE || earlier->cause == record->cause))
+			(record->part == DAMAGE_ENGINE || strcmp(earlier->detail, record->detail) == 0))
 			return true;
 	}
 	return false;

@@ -259,6 +259,15 @@ static void test_incidents(void **state)
 	assert_int_equal(damage_list_incidents(&list), 3);
 	assert_true(damage_list_acknowledge(&list, list.last_id));
 	assert_int_equal(damage_list_incidents(&list), 0);
+
+	damage.cause = DAMAGE_WRITE_FAILED;
+	for (unsigned failures = 1; failures <= 3; failures++) { /* Each is reported again by the next start. */
+		damage.detail = "stopped";
+		damage_list_add(&list, &damage, 30 * hour_us);
+		damage.detail = "written again";
+		damage_list_add(&list, &damage, 30 * hour_us);
+		assert_int_equal(damage_list_incidents(&list), failures);
+	}
 }
 
 static void test_format(void **state)
