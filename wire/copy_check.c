@@ -30,6 +30,7 @@ void copy_check_result_codec(struct codec codec, struct copy_check_result *resul
 		codec_u64(codec, &copy->rows);
 		codec_enum(codec, &copy->state, COPY_AGREES, COPY_ABSENT);
 		codec_enum(codec, &copy->variant, 0, REPLICAS_MAX);
+		codec_bool(codec, &copy->recopied);
 	}
 }
 

@@ -34,6 +34,7 @@ struct copy_result {
 	uint64_t rows;	 /* How many it read. */
 	uint8_t state;	 /* enum copy_state */
 	uint8_t variant; /* From 1, and equal for copies with equal rows. 0 if it was not read in full. */
+	bool recopied;	 /* It has come from another copy while the shard was undecided, so it has no vote. */
 };
 struct copy_check_result {
 	uint64_t index;	   /* Of the log entry that began the check; 0 if none has ended. */
@@ -57,7 +58,7 @@ struct copy_check_answer {
 
 enum {
 	COPY_CHECK_REQUEST_SIZE = 24, /* Bytes, as are the next two. */
-	COPY_CHECK_RESULT_SIZE_MAX = 17 + 26 * REPLICAS_MAX,
+	COPY_CHECK_RESULT_SIZE_MAX = 17 + 27 * REPLICAS_MAX,
 	COPY_CHECK_ANSWER_SIZE_MAX = 16 + COPY_CHECK_RESULT_SIZE_MAX,
 };
 

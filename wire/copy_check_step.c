@@ -25,6 +25,7 @@ static void history_codec(struct codec codec, struct copy_check_history *history
 	codec_u64(codec, &history->group);
 	codec_u64(codec, &history->first_us);
 	codec_u64(codec, &history->checked_us);
+	codec_u64(codec, &history->result_index);
 	copy_check_result_codec(codec, &history->latest);
 	copy_check_result_codec(codec, &history->undecided);
 }

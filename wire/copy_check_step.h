@@ -29,9 +29,10 @@ struct copy_check_step {
 
 /* A group's replicated state. Times are cluster times. */
 struct copy_check_history {
-	uint64_t group;	     /* Tells a split's child that the row is its parent's. */
-	uint64_t first_us;   /* When the first check began; 0 if none has. */
-	uint64_t checked_us; /* When the last check began that read every copy and had a majority; 0 if none has. */
+	uint64_t group;	       /* Tells a split's child that the row is its parent's. */
+	uint64_t first_us;     /* When the first check began; 0 if none has. */
+	uint64_t checked_us;   /* When the last check began that read every copy and had a majority; 0 if none has. */
+	uint64_t result_index; /* The log index of the last END or CHOOSE that took effect; 0 if none has. */
 	struct copy_check_result latest;
 	struct copy_check_result
 		undecided; /* The last result without a majority, until one has or the operator chooses. */
@@ -58,7 +59,7 @@ struct copy_report {
 
 enum { /* Bytes. */
 	COPY_CHECK_STEP_SIZE_MAX = 1 + COPY_CHECK_RESULT_SIZE_MAX,
-	COPY_CHECK_HISTORY_SIZE_MAX = 25 + 2 * COPY_CHECK_RESULT_SIZE_MAX,
+	COPY_CHECK_HISTORY_SIZE_MAX = 33 + 2 * COPY_CHECK_RESULT_SIZE_MAX,
 	COPY_REPORT_SIZE = 45,
 };
 

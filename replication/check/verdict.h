@@ -5,17 +5,17 @@
 
 #include "wire/copy_check_step.h"
 
-/* Fills in the copies of `result`. reports[i] is the last report of members->at[i]. */
-void copy_check_compare(
-	const struct membership *members, const struct copy_report reports[], struct copy_check_result *result);
+/* Fills in the copies of `result`. reports[i] is the last report of members->at[i]. `undecided` is the history's. */
+void copy_check_compare(const struct membership *members, const struct copy_report reports[],
+	const struct copy_check_result *undecided, struct copy_check_result *result);
 
 /* The result in which the copy on `node` and its equals win, and all other members differ. False if `undecided` has no
  * complete reading of a current member on that node. */
 bool copy_check_choose(const struct membership *members, const struct copy_check_result *undecided, uint64_t node,
 	struct copy_check_result *choice) MUST;
 
-/* Applies an END or a CHOOSE. False: the step is a duplicate or is out of date, and has no effect. */
-bool copy_check_record(struct copy_check_history *history, const struct copy_check_step *step) MUST;
+/* Applies the END or CHOOSE at that log index. False: the step is a duplicate or is out of date, and has no effect. */
+bool copy_check_record(struct copy_check_history *history, const struct copy_check_step *step, uint64_t index) MUST;
 
 const struct copy_result *copy_check_find(const struct copy_check_result *result, uint64_t replica); /* Or NULL. */
 

@@ -179,6 +179,18 @@ enum status engine_scrub_next(struct engine *engine, struct engine_scrub *cursor
 	return status;
 }
 
+void engine_forget_cached_rows(struct engine *engine)
+{
+	struct rows *rows = &engine->shared->rows;
+
+	pthread_rwlock_rdlock(&engine->swap);
+	pthread_mutex_lock(&rows->lock);
+	if (engine_usable(engine) == STATUS_OK && engine_hand_over_locked(engine, true) == STATUS_OK)
+		rows_forget_idle(rows, &engine->ahead);
+	pthread_mutex_unlock(&rows->lock);
+	pthread_rwlock_unlock(&engine->swap);
+}
+
 void engine_condemn(struct engine *engine)
 {
 	mark_damaged(engine);

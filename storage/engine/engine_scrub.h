@@ -20,6 +20,10 @@ struct engine_scrub {
  * BUSY: it cannot run now, as without the key or a free descriptor; the cursor has not moved. */
 enum status engine_scrub_next(struct engine *engine, struct engine_scrub *cursor, uint64_t *bytes) MUST;
 
+/* Drops the engine's rows from the row cache. Iterators do not see that cache, so a bit that has flipped there would
+ * otherwise be served for as long as the row is in use. Only the writer may call it. */
+void engine_forget_cached_rows(struct engine *engine);
+
 /* Makes the engine damaged, as a bad checksum does, until an install replaces it. Only the writer may call it. */
 void engine_condemn(struct engine *engine);
 bool engine_condemned(const struct engine *engine);

@@ -133,6 +133,13 @@ void rows_begin(struct rows *rows, struct rows_ahead *ahead)
 	list_init(&ahead->sealed);
 }
 
+void rows_forget_idle(struct rows *rows, struct rows_ahead *ahead)
+{
+	assert(ahead->count == 0);
+	assert(ahead->sealed_count == 0);
+	ahead->owner = ++rows->owners; /* Nothing finds the old rows any more, so they are evicted first. */
+}
+
 static bool is_of_feed(const struct row *row)
 {
 	return row->key[0] == ENGINE_SPACE_KEYS && key_is_feed_row(bytes_of(row->key + 1, row->key_size - 1U));

@@ -78,6 +78,8 @@ bool rows_copy_feed(
 	const struct rows_ahead *ahead, struct bytes first, struct bytes end, struct row_copies *copies) MUST;
 /* Nothing is known of the engine from here on. What it had ahead is lost. */
 void rows_begin(struct rows *rows, struct rows_ahead *ahead);
+/* Forgets the rows that RocksDB has too, which must be all of the engine's. */
+void rows_forget_idle(struct rows *rows, struct rows_ahead *ahead);
 /* Takes all rows of the list over, in its order; each is the newest word on its key. */
 void rows_put(struct rows *rows, struct rows_ahead *ahead, struct list *batch);
 /* Seals all rows that are ahead. None may be sealed already. */

@@ -250,6 +250,11 @@ enum status engine_scrub_next(struct engine *engine, struct engine_scrub *cursor
 	return engine->damaged ? STATUS_CORRUPT : STATUS_OK;
 }
 
+void engine_forget_cached_rows(struct engine *engine)
+{
+	(void)engine; /* The model has no row cache. */
+}
+
 uint64_t engine_condemnations;
 
 uint64_t engine_model_condemnations(void)

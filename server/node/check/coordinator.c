@@ -16,7 +16,8 @@ enum {
 	ASK_MS = 500,		       /* Copies report by themselves, so asking only makes up for lost reports. */
 	RETRY_MS = 250,		       /* After a refused proposal or an interrupted slice. */
 	SILENT_MS = 5000,	       /* A copy is given up if it does not answer for this long, */
-	SLOW_MS = 60000,	       /* or needs this long for one slice. */
+	SLOW_MS = 60000,	       /* needs this long for one slice, */
+	INTERRUPTIONS_MAX = 40,	       /* or gives up so many slices in a row. */
 };
 
 static const struct membership *members_of(const struct hosted *hosted)
@@ -40,6 +41,7 @@ struct coordinator *coordinator_start(struct node *node, struct hosted *hosted, 
 		if (coordinator == NULL)
 			return NULL;
 		coordinator->hosted = hosted;
+		coordinator->advanced_ns = node_now_ns(node);
 		list_init(&coordinator->link);
 		list_push_back(&copy_checks_state(node)->coordinators, &coordinator->link);
 		hosted->copy_check->coordinator = coordinator;
@@ -149,14 +151,14 @@ static void follow_position(struct node *node, struct coordinator *coordinator)
 		const bool holds_data = i < members->count && !member_is_witness(&members->at[i]);
 
 		if (position.index != coordinator->index)
-			member->report = (struct copy_report){ .replica = holds_data ? members->at[i].replica : 0 };
+			*member = (struct check_member){ .report.replica = holds_data ? members->at[i].replica : 0 };
 		if (!has_left(&member->report))
 			member->report.state = SLICE_PENDING;
 		member->heard_ns = member->waited_ns = now_ns;
 	}
 	coordinator->index = position.index;
 	coordinator->entry = position.entry;
-	coordinator->ask_ns = now_ns;
+	coordinator->ask_ns = coordinator->advanced_ns = now_ns;
 }
 
 void coordinator_take_report(struct node *node, uint64_t from, const struct copy_report *report)
@@ -183,6 +185,10 @@ void coordinator_take_report(struct node *node, uint64_t from, const struct copy
 		member->heard_ns = now_ns;
 		if (report->state == SLICE_ERASING)
 			member->waited_ns = now_ns;
+		if (report->state == SLICE_READ || report->state == SLICE_LAST)
+			member->interruptions = 0;
+		if (report->state == SLICE_INTERRUPTED && ++member->interruptions == INTERRUPTIONS_MAX)
+			member->report.state = SLICE_ABSENT;
 		if (report->state == SLICE_INTERRUPTED)
 			coordinator->retry_ns = now_ns + RETRY_MS * MS_NS;
 		if (now_ns + report->rest_ms * MS_NS > coordinator->rested_ns)
@@ -233,12 +239,16 @@ static void propose_result(struct node *node, struct coordinator *coordinator, c
 	const struct copy_check_position position = driver_check_position(coordinator->hosted->driver);
 	struct copy_check_step step = { .kind = COPY_CHECK_END,
 		.result = { .index = position.index, .began_us = position.began_us } };
+	struct copy_check_history history;
 
-	copy_check_compare(members_of(coordinator->hosted), reports, &step.result);
+	driver_check_history(coordinator->hosted->driver, &history);
+	copy_check_compare(members_of(coordinator->hosted), reports, &history.undecided, &step.result);
 	const enum copy_verdict verdict = copy_check_verdict(&step.result);
+	const bool repeated = coordinator->counted == position.index; /* The proposal was refused. */
 
-	copy_checks_state(node)->results[verdict]++;
-	if (verdict == COPIES_NO_MAJORITY)
+	coordinator->counted = position.index;
+	copy_checks_state(node)->results[verdict] += !repeated;
+	if (verdict == COPIES_NO_MAJORITY && !repeated)
 		log_warn("the copies of a shard differ and have no majority; see `domctl doctor`",
 			LOG_H("group", coordinator->hosted->group));
 	coordinator_propose(node, coordinator, &step);

@@ -22,6 +22,7 @@ struct check_member {
 	struct copy_report report; /* The latest; `replica` is 0 in an unused slot. */
 	uint64_t heard_ns;	   /* When that report came, or the slice began. */
 	uint64_t waited_ns;	   /* Since when the slice has been awaited, not counting an erasure. */
+	unsigned interruptions;	   /* Of slices in a row. */
 };
 
 /* Exists only at the leader, and holds nothing that a new leader could not ask for again. */
@@ -34,6 +35,8 @@ struct coordinator {
 	uint64_t ask_ns;	  /* When to ask the members again. */
 	uint64_t rested_ns;	  /* The end of the longest pause that a member has asked for. */
 	uint64_t retry_ns;	  /* No step is proposed before this. */
+	uint64_t advanced_ns;	  /* When it last saw a new slice, or was started. */
+	uint64_t counted;	  /* The last check whose result is in the metrics. */
 	bool proposing;
 	struct check_member members[REPLICAS_MAX];
 };

@@ -11,6 +11,7 @@
 /* A replica that was never checked is left alone for this long after it opens, so that a new cluster, an upgrade or a
  * restore settles first. */
 enum { SETTLE_S = 600 };
+enum { STALLED_S = 300 }; /* A check that has not advanced for this long does not keep others from starting. */
 
 static uint64_t interval_us(const struct node *node)
 {
@@ -28,6 +29,16 @@ static bool is_due(const struct node *node, const struct hosted *hosted, const s
 	return copy_check_due(history, node_time(node).wall_us, interval_us(node));
 }
 
+static bool has_active_check(const struct node *node)
+{
+	LIST_EACH_SAFE(link, &copy_checks_state(node)->coordinators)
+	{
+		if (node_now_ns(node) - LIST_ENTRY(link, struct coordinator, link)->advanced_ns < STALLED_S * SECOND_NS)
+			return true;
+	}
+	return false;
+}
+
 /* Of the groups that are due, it takes the one whose last check is oldest. */
 static void start_next(struct node *node)
 {
@@ -35,7 +46,7 @@ static void start_next(struct node *node)
 	struct hosted *next = NULL;
 	uint64_t next_began_us = UINT64_MAX, next_index = 0;
 
-	if (interval_us(node) == 0 || !node_running(node) || !list_empty(&copy_checks_state(node)->coordinators))
+	if (interval_us(node) == 0 || !node_running(node) || has_active_check(node))
 		return;
 	if (node_now_ns(node) < copy_checks_state(node)->rested_ns) {
 		node_wake(node, SERVICE_ID(copy_checks), copy_checks_state(node)->rested_ns);
@@ -44,7 +55,7 @@ static void start_next(struct node *node)
 	for (size_t slot = 0; slot < node_hosted_slots(node); slot++) {
 		struct hosted *hosted = node_hosted_at(node, slot);
 
-		if (hosted == NULL || !driver_leads(hosted->driver))
+		if (hosted == NULL || !driver_leads(hosted->driver) || hosted->copy_check->coordinator != NULL)
 			continue;
 		driver_check_history(hosted->driver, &history);
 		if (history.latest.began_us >= next_began_us || !is_due(node, hosted, &history) ||

@@ -5,6 +5,7 @@
 #include "server/node/core.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/node_job.h"
+#include "server/replica/check/copy_check.h"
 #include "server/replica/erasure/erase.h"
 #include "server/replica/placement/sweep.h"
 #include "storage/engine/engine_deletions.h"
@@ -63,6 +64,7 @@ static bool start_next_job(struct node *node)
 				node_touch(node, hosted);
 			continue;
 		}
+		copy_check_yield(hosted->driver);
 		reclaim->start_ns = node_now_ns(node);
 		/* One that keeps failing must not keep the replica from its compaction. */
 		reclaim->reencrypts = hosted->clean->reencrypt_queued &&

@@ -12,6 +12,7 @@
 struct copy_check {
 	struct buffer *history; /* Encoded, which is a fraction of the struct's size. NULL before the first check. */
 	struct copy_reading *reading;
+	uint64_t damaged_entry; /* The slice that last found damage. A new leader may ask about it after the repair. */
 };
 
 /* --- the history -------------------------------------------------------------------------------------------- */
@@ -72,6 +73,8 @@ static void copy_check_forget(struct driver *driver)
 {
 	struct copy_check *check = replica_copy_check(driver);
 
+	if (check->reading != NULL && reading_found_damage(check->reading))
+		check->damaged_entry = check->reading->entry;
 	reading_drop(&check->reading);
 	buffer_unref(check->history);
 	check->history = NULL;
@@ -95,7 +98,7 @@ static bool is_result(const struct copy_check_step *step)
 }
 
 /* The step's effect on the replicated state. */
-static enum status record_step(struct driver *driver, const struct copy_check_step *step)
+static enum status record_step(struct driver *driver, const struct copy_check_step *step, uint64_t index)
 {
 	struct copy_check_history history;
 
@@ -106,7 +109,7 @@ static enum status record_step(struct driver *driver, const struct copy_check_st
 		history.first_us = step->time_us;
 		return set_history(driver, &history);
 	}
-	if (!is_result(step) || !copy_check_record(&history, step))
+	if (!is_result(step) || !copy_check_record(&history, step, index))
 		return STATUS_OK;
 	const struct copy_result *own = copy_check_find(&step->result, driver_replica_id(driver));
 
@@ -125,6 +128,7 @@ static void follow_step(struct driver *driver, const struct copy_check_step *ste
 	/* A choice replaces copies, so digests from before it say nothing about them. */
 	if (*reading != NULL && (step->kind == COPY_CHECK_CHOOSE || (*reading)->index <= step->result.index))
 		reading_drop(reading);
+	engine_forget_cached_rows(driver_engine(driver)); /* The slices have read past them. */
 	driver_flush_soon(driver); /* Or a restart would replay the check, and read its first slice again. */
 }
 
@@ -145,7 +149,7 @@ unsigned copy_check_batch_bounds(struct bytes body)
 enum status copy_check_apply(struct driver *driver, struct change_record *change)
 {
 	const struct copy_check_step step = step_of(&change->command);
-	const enum status status = record_step(driver, &step);
+	const enum status status = record_step(driver, &step, change->entry.index);
 
 	if (step.kind == COPY_CHECK_BEGIN || is_result(&step))
 		copy_check_store(driver, change->batch);
@@ -168,7 +172,7 @@ enum status copy_check_apply_to_meta(struct driver *driver, struct bytes encoded
 	assert(driver_is_meta(driver));
 	if (!copy_check_step_parse(encoded, &step))
 		return STATUS_OK; /* All copies ignore it alike. */
-	const enum status status = record_step(driver, &step);
+	const enum status status = record_step(driver, &step, driver_applied(driver));
 
 	if (status == STATUS_OK)
 		follow_step(driver, &step);
@@ -194,7 +198,8 @@ struct copy_report driver_check_report(const struct driver *driver, uint64_t ent
 		.entry = entry,
 		.state = SLICE_ABSENT };
 
-	if (driver_engine_damaged(driver) || engine_damaged(driver_engine(driver)))
+	if (driver_engine_damaged(driver) || engine_damaged(driver_engine(driver)) ||
+		(entry != 0 && entry == replica_copy_check(driver)->damaged_entry))
 		report.state = SLICE_DAMAGED;
 	else if (reading != NULL && reading->entry == entry)
 		reading_report(driver, reading, &report);
@@ -210,6 +215,13 @@ void copy_check_yield(struct driver *driver)
 
 	if (reading != NULL)
 		atomic_store(&reading->stop, true);
+}
+
+bool copy_check_is_yielding(const struct driver *driver)
+{
+	const struct copy_reading *reading = replica_copy_check(driver)->reading;
+
+	return reading != NULL && pool_job_running(&reading->job) && atomic_load(&reading->stop);
 }
 
 const struct replica_feature copy_check_feature = {

@@ -19,5 +19,6 @@ struct copy_report driver_check_report(const struct driver *driver, uint64_t ent
 
 /* An erasure is about to compact the engine, so a slice that is being read is given up. */
 void copy_check_yield(struct driver *driver);
+bool copy_check_is_yielding(const struct driver *driver); /* That slice may still have one file open. */
 
 #endif

@@ -4,7 +4,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/hash.h"
 #include "server/replica/core.h"
 
 static void cursor_copy(struct slice_cursor *to, const struct slice_cursor *from)
@@ -36,7 +35,9 @@ void reading_drop(struct copy_reading **reading)
 static enum status slice_run(void *arg)
 {
 	struct copy_reading *reading = arg;
-	enum status status = slice_read(&reading->slice, &reading->cursor, reading->slice_size, &reading->stop);
+	enum status status = reading->map != NULL ? slice_read_map(buffer_bytes(reading->map), &reading->cursor)
+						  : slice_read(&reading->slice, &reading->cursor, reading->slice_size,
+							    &reading->stop);
 
 	slice_close(&reading->slice);
 	for (uint64_t bytes = 0; status == STATUS_OK && !reading->files_verified && bytes < reading->slice_size;) {
@@ -61,6 +62,8 @@ static void slice_done(void *arg)
 	struct copy_reading *reading = arg;
 
 	slice_close(&reading->slice); /* Still open if the job never ran. */
+	buffer_unref(reading->map);
+	reading->map = NULL;
 	if (!pool_job_released(&reading->job))
 		notify_owner(reading->job.driver, reading);
 }
@@ -68,17 +71,12 @@ static void slice_done(void *arg)
 static const struct pool_job_type slice_type = { .run = slice_run, .done = slice_done };
 
 /* Meta's state is the map in memory. Its engine has only a checkpoint, whose index differs between copies. */
-static enum status digest_map(const struct driver *driver, struct slice_cursor *cursor)
+static enum status open_map(const struct driver *driver, struct copy_reading *reading)
 {
-	if (cursor->space == SLICE_SPACES)
+	if (reading->cursor.space == SLICE_SPACES)
 		return STATUS_OK;
-	struct buffer *map = map_packed(driver_options(driver)->map);
-
-	if (map == NULL)
-		return STATUS_NO_MEMORY;
-	*cursor = (struct slice_cursor){ .space = SLICE_SPACES, .rows = 1, .digest = hash64(buffer_bytes(map)) };
-	buffer_unref(map);
-	return STATUS_OK;
+	reading->map = map_packed(driver_options(driver)->map);
+	return reading->map != NULL ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
 /* An open slice would keep the files that an erasure's compaction replaces, or keep a snapshot from being installed. */
@@ -97,7 +95,7 @@ static void start_slice(struct driver *driver, struct copy_reading *reading, uin
 	reading->slice_size = size;
 	atomic_store(&reading->stop, false);
 	if (!must_yield(driver))
-		status = driver_is_meta(driver) ? digest_map(driver, &reading->cursor)
+		status = driver_is_meta(driver) ? open_map(driver, reading)
 						: slice_open(&reading->slice, driver_engine(driver), &reading->cursor);
 	if (status == STATUS_OK) {
 		driver_job_start(&reading->job, driver, &slice_type, reading);
@@ -134,6 +132,11 @@ void reading_advance(struct driver *driver, struct copy_reading **slot, const st
 		cursor_copy(&reading->cursor, &reading->before);
 	}
 	start_slice(driver, reading, step->slice_size);
+}
+
+bool reading_found_damage(const struct copy_reading *reading)
+{
+	return !pool_job_running(&reading->job) && reading->job.status == STATUS_CORRUPT;
 }
 
 void reading_report(const struct driver *driver, const struct copy_reading *reading, struct copy_report *report)

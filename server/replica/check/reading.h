@@ -18,6 +18,7 @@ struct copy_reading {
 	atomic_bool stop;	    /* Ends the job early. */
 	struct pool_job job;	    /* While it runs, the members below are the pool thread's. */
 	struct slice slice;
+	struct buffer *map; /* For meta, in place of `slice`: the encoded map at `entry`, or NULL. */
 	struct slice_cursor cursor;
 	struct engine_scrub files;
 	bool files_verified;
@@ -27,6 +28,7 @@ struct copy_reading {
  * part in no check. */
 void reading_advance(struct driver *driver, struct copy_reading **reading, const struct copy_check_step *step);
 void reading_drop(struct copy_reading **reading);
+bool reading_found_damage(const struct copy_reading *reading);
 /* Sets the state, rows and digest of the report from the current slice. */
 void reading_report(const struct driver *driver, const struct copy_reading *reading, struct copy_report *report);
 

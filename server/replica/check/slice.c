@@ -1,15 +1,21 @@
 /* See slice.h. */
 #include "server/replica/check/slice.h"
 
+#include <stdlib.h>
+
 #include "base/hash.h"
+#include "server/replica/group_driver.h"
 
 enum { ROW_COST = 128 }; /* Bytes that a row counts for besides its key and value, to bound the time of a slice. */
 
 static const enum engine_space spaces[SLICE_SPACES] = { ENGINE_SPACE_MARKS, ENGINE_SPACE_SESSIONS, ENGINE_SPACE_KEYS };
 
-/* The prefixes of the marks that do not follow from the log alone (group_driver_state.c). A replica writes the first
- * three when it is created, and the others according to its own restarts and journal. */
-static const char *const local_marks[] = { "birth", "secret", "membership", "changes", "sums/", "terms", "applied" };
+/* The prefixes of the marks that do not follow from the log alone (group_driver_state.c). */
+static const char *const local_marks[] = {
+	"birth", "secret", "membership",	/* A replica writes these when it is created. */
+	"applied", "changes", "sums/", "terms", /* These depend on its restarts and its journal. */
+	"feed/", /* A queue's counts are estimates, which depend on how entries were batched. */
+};
 
 static bool is_replicated(enum engine_space space, struct bytes key)
 {
@@ -65,6 +71,32 @@ enum status slice_read(struct slice *slice, struct slice_cursor *cursor, uint64_
 			return cursor->after != NULL ? STATUS_OK : STATUS_NO_MEMORY;
 		}
 	}
+	return STATUS_OK;
+}
+
+/* Each node words the descriptions of operations itself, so they differ after a rolling upgrade. */
+static struct buffer *pack_without_texts(struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->operation_count; i++)
+		map->operations[i].text[0] = '\0';
+	return map_packed(map);
+}
+
+enum status slice_read_map(struct bytes encoded, struct slice_cursor *cursor)
+{
+	void *memory = calloc(1, cluster_map_size(&map_limits_default));
+
+	if (memory == NULL)
+		return STATUS_NO_MEMORY;
+	struct cluster_map *map = cluster_map_init(memory, &map_limits_default);
+	const bool valid = cluster_map_decode(encoded, map) == STATUS_OK; /* If not, it differs from the others. */
+	struct buffer *plain = valid ? pack_without_texts(map) : buffer_copy(encoded);
+
+	free(memory);
+	if (plain == NULL)
+		return STATUS_NO_MEMORY;
+	*cursor = (struct slice_cursor){ .space = SLICE_SPACES, .rows = 1, .digest = hash64(buffer_bytes(plain)) };
+	buffer_unref(plain);
 	return STATUS_OK;
 }
 

@@ -25,6 +25,8 @@ struct slice {
 enum status slice_open(struct slice *slice, struct engine *engine, const struct slice_cursor *cursor) MUST;
 /* Advances the cursor by about `size` bytes. CANCELLED once *stop is set. After a failure the cursor is unusable. */
 enum status slice_read(struct slice *slice, struct slice_cursor *cursor, uint64_t size, const atomic_bool *stop) MUST;
+/* The same for meta, whose only row is the encoded cluster map. */
+enum status slice_read_map(struct bytes encoded, struct slice_cursor *cursor) MUST;
 void slice_close(struct slice *slice); /* Also after a failed open, and more than once. */
 
 #endif

@@ -150,7 +150,7 @@ static void cut(struct driver *driver, struct node_time time)
 	uint64_t flushed = engine_flushed(driver_engine(driver));
 	if (erase->urgent)
 		driver_snapshots_yield(driver, erase->index);
-	if (driver_install_below(driver, erase->index))
+	if (driver_install_below(driver, erase->index) || copy_check_is_yielding(driver))
 		return;
 	if (!erase->urgent && move_marks_hold_log(driver, erase->index, time.now_ns))
 		return;

@@ -28,7 +28,8 @@ static struct membership members_of(const char *roles)
 }
 
 /* One character for each member: a letter is its digest, - is absent, ! is damaged and + has not read everything. */
-static struct copy_check_result compare(const char *roles, const char *digests, uint64_t index)
+static struct copy_check_result compare_after(
+	const struct copy_check_result *undecided, const char *roles, const char *digests, uint64_t index)
 {
 	const struct membership members = members_of(roles);
 	struct copy_check_result result = { .index = index, .began_us = index * 1000 };
@@ -41,8 +42,13 @@ static struct copy_check_result compare(const char *roles, const char *digests, 
 				 : digests[i] == '!' ? SLICE_DAMAGED
 				 : digests[i] == '+' ? SLICE_READ
 						     : SLICE_LAST };
-	copy_check_compare(&members, reports, &result);
+	copy_check_compare(&members, reports, undecided, &result);
 	return result;
+}
+
+static struct copy_check_result compare(const char *roles, const char *digests, uint64_t index)
+{
+	return compare_after(&(struct copy_check_result){ 0 }, roles, digests, index);
 }
 
 /* = agrees, X differs, ? undecided, ! damaged, - absent. */
@@ -105,9 +111,42 @@ static void test_a_choice_replaces_all_that_are_not_known_to_be_equal(void **sta
 	assert_false(copy_check_choose(&shrunk, &undecided, 12, &choice));
 }
 
+static void test_a_snapshot_does_not_break_a_tie(void **state)
+{
+	const struct copy_check_result damaged = compare("vvv", "a!b", 1), absent = compare("vvv", "a-b", 1);
+	struct copy_check_result result = compare_after(&damaged, "vvv", "aab", 2);
+
+	(void)state;
+	expect_states(&result, "???");
+	result = compare_after(&result, "vvvv", "aaba", 3);
+	expect_states(&result, "????");
+	result = compare_after(&result, "vvvv", "aaaa", 4);
+	expect_states(&result, "====");
+	result = compare_after(&absent, "vvv", "aab", 2);
+	expect_states(&result, "==X");
+}
+
+/* The entry follows the check's BEGIN and all earlier results. */
 static bool record(struct copy_check_history *history, uint8_t kind, struct copy_check_result result)
 {
-	return copy_check_record(history, &(struct copy_check_step){ .kind = kind, .result = result });
+	const uint64_t index = 1 + (result.index > history->result_index ? result.index : history->result_index);
+
+	return copy_check_record(history, &(struct copy_check_step){ .kind = kind, .result = result }, index);
+}
+
+/* The choice condemns the first and the third copy, and the check that was under way would condemn the second. */
+static void test_a_choice_voids_the_check_under_way(void **state)
+{
+	const struct membership members = members_of("vvv");
+	struct copy_check_step choice = { .kind = COPY_CHECK_CHOOSE };
+	struct copy_check_history history = { 0 };
+
+	(void)state;
+	assert_true(record(&history, COPY_CHECK_END, compare("vvv", "ab-", 10)));
+	assert_true(copy_check_choose(&members, &history.undecided, 12, &choice.result));
+	assert_true(copy_check_record(&history, &choice, 21));
+	assert_false(record(&history, COPY_CHECK_END, compare("vvv", "aba", 20)));
+	assert_true(record(&history, COPY_CHECK_END, compare("vvv", "bbb", 22)));
 }
 
 static void test_an_undecided_shard_stays_so_until_it_is_decided(void **state)
@@ -143,11 +182,13 @@ static void test_the_schedule(void **state)
 	assert_true(copy_check_due(&history, began_us + WEEK_US / 2, WEEK_US));
 	assert_false(copy_check_due(&history, began_us - 1000000, WEEK_US));
 	assert_true(copy_check_due(&history, began_us - WEEK_US, WEEK_US)); /* The clock was ahead. */
-	assert_true(record(&history, COPY_CHECK_END, compare("vvv", "aa-", WEEK_US + 1)));
+	assert_true(record(&history, COPY_CHECK_END, compare("vvv", "aa-", WEEK_US + 2)));
 	assert_false(copy_check_due(&history, began_us + WEEK_US / 17, WEEK_US));
 	assert_true(copy_check_due(&history, began_us + WEEK_US / 15, WEEK_US));
 	assert_false(copy_check_overdue(&history, began_us + WEEK_US, WEEK_US));
 	assert_true(copy_check_overdue(&history, began_us + WEEK_US + 1, WEEK_US)); /* One copy was not read. */
+	assert_true(record(&history, COPY_CHECK_END, compare("vvv", "aab", WEEK_US + 4)));
+	assert_true(copy_check_due(&history, began_us + WEEK_US / 1000, WEEK_US));
 }
 
 int main(void)
@@ -156,6 +197,8 @@ int main(void)
 		cmocka_unit_test(test_only_a_majority_replaces_a_copy),
 		cmocka_unit_test(test_a_choice_replaces_all_that_are_not_known_to_be_equal),
 		cmocka_unit_test(test_an_undecided_shard_stays_so_until_it_is_decided),
+		cmocka_unit_test(test_a_snapshot_does_not_break_a_tie),
+		cmocka_unit_test(test_a_choice_voids_the_check_under_way),
 		cmocka_unit_test(test_the_schedule),
 	};
 

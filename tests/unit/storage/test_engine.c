@@ -15,6 +15,7 @@
 #include "base/prng.h"
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
+#include "storage/engine/engine_internal.h"
 #include "tests/unit/storage/scrub_fixture.h"
 
 static char dir[128], shards[160];
@@ -539,6 +540,24 @@ static bool damage_table(void *arg, const char *name)
 	return true;
 }
 
+static void cached_rows_are_forgotten(void **state)
+{
+	(void)state;
+	struct engine *engine = open_engine(1, true);
+	struct buffer *row;
+	put(engine, "account", "1000", 1);
+	assert_int_equal(engine_hand_over(engine), STATUS_OK);
+	assert_int_equal(engine_get(engine, ENGINE_SPACE_KEYS, bytes_text("account"), &row), STATUS_OK);
+	row->data[0] = '9'; /* The buffer is the cache's own. */
+	buffer_unref(row);
+	check_value(engine, "account", "9000");
+	put(engine, "unwritten", "x", 2);
+	engine_forget_cached_rows(engine);
+	check_value(engine, "account", "1000");
+	check_value(engine, "unwritten", "x");
+	engine_close(engine);
+}
+
 static void corruption_is_found(void **state)
 {
 	(void)state;
@@ -669,6 +688,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(list_and_remove, setup, teardown),
 		cmocka_unit_test_setup_teardown(flush_in_steps, setup, teardown),
 		cmocka_unit_test_setup_teardown(budget, setup, teardown),
+		cmocka_unit_test_setup_teardown(cached_rows_are_forgotten, setup, teardown),
 		cmocka_unit_test_setup_teardown(corruption_is_found, setup, teardown),
 		cmocka_unit_test_setup_teardown(interrupted_creation_is_not_damage, setup, teardown),
 		cmocka_unit_test_setup_teardown(opened_though_damaged, setup, teardown),

@@ -186,13 +186,14 @@ static void test_recovery_records(void **state)
 	GOLDEN("copy-check-begin", copy_check_step, COPY_CHECK_BEGIN, 11, .time_us = 12);
 	GOLDEN("copy-check-repeat", copy_check_step, COPY_CHECK_REPEAT, 11, .previous = 12);
 	GOLDEN("copy-check-end", copy_check_step, COPY_CHECK_END,
-		.result = { 11, 12, 1, { { 13, 14, 15, COPY_DIFFERS, 2 } } });
-	GOLDEN("copy-check-history", copy_check_history, 11, 12, 13, { 14, 15, 1, { { 16, 17, 18, COPY_ABSENT, 0 } } },
-		{ .index = 19 });
+		.result = { 11, 12, 1, { { 13, 14, 15, COPY_DIFFERS, 2, true } } });
+	GOLDEN("copy-check-history", copy_check_history, 11, 12, 13, 20,
+		{ 14, 15, 1, { { 16, 17, 18, COPY_ABSENT, 0, false } } }, { .index = 19 });
 	GOLDEN("copy-report", copy_report, 11, 12, 13, 14, 15, 16, SLICE_LAST);
 	GOLDEN("copy-check-request", copy_check_request, 11, 12, 13);
 	GOLDEN("copy-check-answer", copy_check_answer, 11, 12,
-		{ 13, 14, 2, { { 15, 16, 17, COPY_AGREES, REPLICAS_MAX }, { 18, 19, 20, COPY_ABSENT, 0 } } });
+		{ 13, 14, 2,
+			{ { 15, 16, 17, COPY_AGREES, REPLICAS_MAX, true }, { 18, 19, 20, COPY_ABSENT, 0, false } } });
 	GOLDEN("survey-node", survey_node, UINT64_C(1) << 60, 12, 13, { 2, { 1, 2 } }, { 1, { 3 } }, { 1, { 4 } });
 	GOLDEN("survey-replica", survey_replica, 11, 12, 13, { 14, 15 }, 16, REPLICA_HAS_DIVERGED, true, false,
 		MEMBERSHIP);
