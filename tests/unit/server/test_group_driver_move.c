@@ -92,10 +92,20 @@ static void test_lost_membership_entry(void **state)
 	(void)state;
 	node_create(&cluster.nodes[4], SLOT_SHARD, NULL);
 	const struct membership wanted = with_learner(SLOT_SHARD);
-	change_to(SLOT_SHARD, &wanted);
-	cluster_run(&cluster, 1000);
-	struct test_node *node = &cluster.nodes[cluster_leader(&cluster, SLOT_SHARD) % 3 + 1];
-	const uint64_t index = group_membership(driver_group(node->drivers[SLOT_SHARD]))->index;
+	write_some("x", 1, 10);
+	const uint64_t leader = cluster_leader(&cluster, SLOT_SHARD);
+	struct test_node *node = &cluster.nodes[leader % 3 + 1];
+	const struct driver *follower = node->drivers[SLOT_SHARD];
+	assert_int_equal(
+		driver_change_membership(cluster.nodes[leader].drivers[SLOT_SHARD], &wanted, cluster.time), STATUS_OK);
+	/* It stops before its engine has the membership. */
+	for (unsigned steps = 0; group_membership(driver_group(follower))->count < 4 || driver_awaits_durable(follower);
+		steps++) {
+		assert_true(steps < STEPS_MAX);
+		cluster_step(&cluster);
+	}
+	const uint64_t index = group_membership(driver_group(follower))->index;
+	assert_true(driver_applied(follower) < index);
 	node_stop(node, false);
 	node->corrupt_index = index;
 	node->corrupt_term_known = true;
