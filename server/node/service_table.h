@@ -62,7 +62,9 @@
 	SERVICE(engine_damage, void)                                                                                   \
 	SERVICE(copy_checks, struct copy_checks)                                                                       \
 	SERVICE(journal_damage, struct journal_damage)                                                                 \
-	SERVICE(file_check, struct file_check)
+	SERVICE(file_check, struct file_check)                                                                         \
+	SERVICE(kept_copies, struct kept_copies)                                                                       \
+	SERVICE(capture_history, struct capture_histories)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \
@@ -82,6 +84,7 @@
 	STATE(subject_jobs, struct subject_runner, subject_runner)                                                     \
 	STATE(collectors, struct collector, collector)                                                                 \
 	STATE(backup_capture, struct shard_capture, capture)                                                           \
+	STATE(capture_history, struct capture_history, captured)                                                       \
 	STATE(erasure, struct cleanliness, clean)                                                                      \
 	STATE(erase_demand, struct erase_demand, demand)                                                               \
 	STATE(cluster_check, struct check_session, checks)                                                             \

@@ -20,8 +20,9 @@ void engine_protect(struct engine_shared *shared, uint64_t id, uint64_t policy);
  * NOT_FOUND: there is no such engine. KEY_UNAVAILABLE: only an unknown key could tell. Blocks. */
 enum status engine_stored_policy(struct engine_shared *shared, uint64_t id, uint64_t *policy) MUST;
 
-/* Reports each file that is not empty: those of the engine, its label, its checkpoint and an incoming snapshot. A file
- * whose header is damaged has no key, and is left out. The engine need not be open. Blocks; any thread. */
+/* Reports each file that is not empty: those of the engine, its label, its checkpoint, its kept copy and an incoming
+ * snapshot. A file whose header is damaged has no key, and is left out. The engine need not be open. Blocks; any
+ * thread. */
 enum status engine_key_usage(struct engine_shared *shared, uint64_t id, key_usage_fn *fn, void *arg) MUST;
 /* The same, but the label is reported to `label_fn`. */
 enum status engine_key_usage_by_kind(

@@ -14,6 +14,7 @@
  *   engine_levels.c    moves narrow ranges to the last level cheaply, with engine_tables.cc
  *   engine_iter.c      iterators, scan, digest
  *   engine_scrub.c     verifies the files on the disk, with engine_live_files.cc and file_checksums.c
+ *   engine_kept.c      keeps a condemned engine's files as evidence
  *   engine_release.c   frees a removed engine's disk space in the background
  *   engine_threads.c   RocksDB's background threads
  *   engine_label.c     what an engine is, outside of it
@@ -49,6 +50,14 @@ struct engine_keys {
 	struct hash_table policies; /* By engine ID. */
 	bool incomplete;	    /* An entry found no memory, so only engines with a declared policy may encrypt. */
 	pthread_rwlock_t headers;   /* Held for reading from the choice of a file's key until its header is written. */
+};
+
+#define ENGINE_KEPT_SUFFIX	    ".differing"
+#define ENGINE_KEPT_REMOVING_SUFFIX ".differing.removing"
+struct engine_kept {
+	uint64_t *ids; /* Of the engines with a kept copy, in no order; under shared->lock. */
+	size_t count;
+	pthread_mutex_t files; /* Held while a copy is made or deleted. It is taken before shared->lock. */
 };
 
 struct engine_shared {
@@ -88,6 +97,7 @@ struct engine_shared {
 	pthread_cond_t label_written;
 	pthread_mutex_t canary_lock; /* Held during the self-test. */
 	_Atomic bool canary_due;     /* The self-test was asked for, and has not passed yet. */
+	struct engine_kept kept;
 };
 
 struct engine_blobs {
@@ -271,7 +281,10 @@ enum status engine_erase_dir(struct engine_shared *shared, const char *path) MUS
 struct engine_release *engine_release_hold(struct engine_shared *shared, const char *dir) MUST;
 void engine_release_start(struct engine_release *release); /* Closes them in the background. Accepts NULL. */
 void engine_release_wait(struct engine_shared *shared);
-/* <id>.ready takes the place of <id>; the old one is unlinked. Neither is open. */
+void engine_kept_mark(const struct engine *engine); /* Its directory is to be kept when it is replaced. */
+void engine_kept_flush(const struct engine *engine, rocksdb_t *db); /* Before its detached instance is closed. */
+void engine_kept_take(struct engine_shared *shared, uint64_t id);   /* Moves <id> aside, if it is to be kept. */
+/* <id>.ready takes the place of <id>; the old one is unlinked or kept. Neither is open. */
 enum status engine_dir_replace(struct engine_shared *shared, uint64_t id) MUST;
 enum status engine_label_remove(struct engine_shared *shared, uint64_t id) MUST;
 struct engine *engine_find(struct engine_shared *shared, uint64_t id); /* NULL: not open */

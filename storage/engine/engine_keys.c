@@ -209,7 +209,8 @@ enum status engine_keys_check_id(struct engine_shared *shared, uint64_t id)
 enum status engine_files_of(struct engine_shared *shared, uint64_t id, engine_file_fn *fn, void *arg)
 {
 	/* In the order of their renames, so that a rename meanwhile does not hide a file. */
-	static const char *const dirs[] = { ".checkpoint.tmp", ".checkpoint", ".incoming", ".ready", "", ".removing" };
+	static const char *const dirs[] = { ".checkpoint.tmp", ".checkpoint", ".incoming", ".ready", "", ".removing",
+		ENGINE_KEPT_SUFFIX, ENGINE_KEPT_REMOVING_SUFFIX };
 	static const char *const labels[] = { ".label.new", ".label" };
 	char path[ENGINE_PATH_MAX];
 	struct engine_file file;

@@ -40,6 +40,24 @@ void report(const rocksdb::Status &status, char **message)
 		*message = strdup(status.ToString().c_str());
 }
 
+/* No checksum covers the format version in a table's footer, and RocksDB would misread the blocks under another. */
+rocksdb::Status verify_format_version(const rocksdb::Options &options, const char *path, uint64_t size)
+{
+	constexpr size_t FROM_END = 12; /* Bytes of the version and the magic number. */
+	constexpr char expected[4] = { ENGINE_TABLE_FORMAT };
+	std::unique_ptr<rocksdb::FSRandomAccessFile> file;
+	char buffer[sizeof(expected)];
+	rocksdb::Slice version;
+	rocksdb::Status status =
+		options.env->GetFileSystem()->NewRandomAccessFile(path, direct_reads(), &file, nullptr);
+
+	if (status.ok())
+		status = file->Read(size - FROM_END, sizeof(buffer), {}, &version, buffer, nullptr);
+	if (status.ok() && version != rocksdb::Slice(expected, sizeof(expected)))
+		return rocksdb::Status::Corruption("wrong format version", path);
+	return status;
+}
+
 void note_file(live_files *live, uint64_t after, uint64_t number, uint64_t size, bool is_blob)
 {
 	live->newest = std::max(live->newest, number);
@@ -92,6 +110,8 @@ void uncached_verify_table(const rocksdb_options_t *options, const char *path, u
 		status = rocksdb::Status::Corruption("wrong file size", path);
 	if (status.ok())
 		status = rocksdb::VerifySstFileChecksum(uncached, direct_reads(), read, path);
+	if (status.ok())
+		status = verify_format_version(uncached, path, size);
 	report(status, message);
 }
 

@@ -10,6 +10,8 @@
 
 struct uncached_reader;
 
+enum { ENGINE_TABLE_FORMAT = 5 }; /* RocksDB's format_version. Every release has written this one. */
+
 /* Files are given by number, and sizes in bytes without the encryption header. */
 struct live_files {
 	uint64_t instance; /* Differs after each open. */

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "storage/engine/engine_kept.h"
 #include "storage/small_file.h"
 
 enum {
@@ -227,6 +228,17 @@ static enum status replace_stale_files(struct round *round)
 	return status == STATUS_OK ? engine_label_reencrypt(engine->shared, engine->id) : status;
 }
 
+/* A kept copy is never rewritten, and must not keep an old key in use. */
+static enum status remove_stale_kept_copy(struct engine *engine)
+{
+	struct round round = { .engine = engine };
+
+	engine_path(engine->shared, engine->id, ENGINE_KEPT_SUFFIX, round.dir);
+	if (find_stale(&round, false) == STATUS_OK && round.stale_files == 0)
+		return STATUS_OK;
+	return engine_kept_remove(engine->shared, engine->id, "the replica is being re-encrypted");
+}
+
 enum status engine_reencrypt_run(struct engine *engine)
 {
 	struct round round = { .engine = engine };
@@ -234,6 +246,8 @@ enum status engine_reencrypt_run(struct engine *engine)
 	assert(engine->compacting);
 	engine_path(engine->shared, engine->id, "", round.dir);
 	enum status status = engine_keys_check(engine->shared, round.dir);
+	if (status == STATUS_OK)
+		status = remove_stale_kept_copy(engine);
 	if (status == STATUS_OK)
 		status = find_stale(&round, true);
 	for (unsigned i = 0; status == STATUS_OK && round.stale_files > 0; i++) {

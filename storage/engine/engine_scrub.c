@@ -193,8 +193,12 @@ void engine_forget_cached_rows(struct engine *engine)
 
 void engine_condemn(struct engine *engine)
 {
+	if (engine_writable(engine) == STATUS_OK)
+		(void)!engine_hand_over(engine); /* So that the kept copy has the rows that are still in memory. */
 	mark_damaged(engine);
 	engine->condemned = engine_damaged(engine);
+	if (engine->condemned)
+		engine_kept_mark(engine);
 }
 
 bool engine_condemned(const struct engine *engine)

@@ -24,7 +24,8 @@ enum status engine_scrub_next(struct engine *engine, struct engine_scrub *cursor
  * otherwise be served for as long as the row is in use. Only the writer may call it. */
 void engine_forget_cached_rows(struct engine *engine);
 
-/* Makes the engine damaged, as a bad checksum does, until an install replaces it. Only the writer may call it. */
+/* Makes the engine damaged, as a bad checksum does, until an install replaces it, and has its files kept then
+ * (engine_kept.h). Only the writer may call it. */
 void engine_condemn(struct engine *engine);
 bool engine_condemned(const struct engine *engine);
 

@@ -1,7 +1,8 @@
 /* storage/engine_shared.c: what all engines of a node share, and their directories. A directory's name says what it is:
  * <id> is an engine, <id>.incoming one that is being received, <id>.ready one that was received whole and is to take
  * the place of <id>, <id>.removing one that is being unlinked. The last three are what a crash can leave: at the next
- * start ready is put in its place, the others are unlinked. A file <id>.label says what <id> is (engine_label.c). */
+ * start ready is put in its place, the others are unlinked. A file <id>.label says what <id> is (engine_label.c).
+ * <id>.differing is an earlier state that is kept as evidence (engine_kept.c). */
 #include "storage/engine/engine_internal.h"
 
 #include <assert.h>
@@ -13,6 +14,8 @@
 
 #include "base/array.h"
 #include "base/random.h"
+#include "storage/engine/engine_kept.h"
+#include "storage/engine/engine_live_files.h"
 #include "storage/engine/engine_tables.h"
 #include "storage/engine/table_files.h"
 
@@ -122,7 +125,7 @@ static void set_options(struct engine_shared *shared)
 	rocksdb_block_based_options_set_cache_index_and_filter_blocks(shared->table, 1);
 	rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(shared->table, 0);
 	rocksdb_block_based_options_set_filter_policy(shared->table, rocksdb_filterpolicy_create_bloom_full(10));
-	rocksdb_block_based_options_set_format_version(shared->table, 5);
+	rocksdb_block_based_options_set_format_version(shared->table, ENGINE_TABLE_FORMAT);
 	rocksdb_options_set_block_based_table_factory(options, shared->table);
 
 	rocksdb_readoptions_set_verify_checksums(shared->read, 1);
@@ -246,9 +249,10 @@ enum status engine_dir_replace(struct engine_shared *shared, uint64_t id)
 	engine_path(shared, id, ".removing", removing);
 	enum status status = engine_erase_dir(shared, removing);
 	if (status == STATUS_OK) {
+		engine_kept_take(shared, id);
 		status = disk_rename(path, removing);
 		if (status == STATUS_NOT_FOUND)
-			status = STATUS_OK; /* there was none, or a crash came between the two */
+			status = STATUS_OK; /* there was none, it is kept, or a crash came between the two */
 	}
 	if (status == STATUS_OK)
 		status = disk_rename(ready, path);
@@ -279,9 +283,14 @@ static enum status tidy_labels(struct engine_shared *shared)
 /* What crashes left: an install that was decided is completed, all else goes. */
 static enum status tidy(struct engine_shared *shared)
 {
-	static const char *const leftovers[] = { ".ready", ".incoming", ".removing" };
-	enum status status = engine_canary_remove(shared);
-	for (unsigned kind = 0; kind < 3 && status == STATUS_OK; kind++) {
+	static const char *const leftovers[] = { ".ready", ".incoming", ".removing", ENGINE_KEPT_REMOVING_SUFFIX };
+	struct listing kept;
+	enum status status = list_ids(shared, ENGINE_KEPT_SUFFIX, &kept);
+	shared->kept.ids = kept.ids;
+	shared->kept.count = kept.count;
+	if (status == STATUS_OK)
+		status = engine_canary_remove(shared);
+	for (unsigned kind = 0; kind < sizeof(leftovers) / sizeof(leftovers[0]) && status == STATUS_OK; kind++) {
 		struct listing listing;
 		status = list_ids(shared, leftovers[kind], &listing);
 		for (size_t i = 0; i < listing.count && status == STATUS_OK; i++) {
@@ -304,12 +313,22 @@ static uint64_t memtable_limit(uint64_t budget)
 	return share < MEMTABLE_LIMIT_MAX ? share : MEMTABLE_LIMIT_MAX;
 }
 
+static void shared_free(struct engine_shared *shared)
+{
+	free(shared->kept.ids);
+	pthread_mutex_destroy(&shared->kept.files);
+	pthread_mutex_destroy(&shared->lock);
+	free(shared);
+}
+
 enum status engine_shared_open(const struct engine_options *options, struct engine_shared **out)
 {
 	*out = NULL;
 	struct engine_shared *shared = calloc(1, sizeof(*shared));
 	if (!shared)
 		return STATUS_NO_MEMORY;
+	pthread_mutex_init(&shared->lock, NULL);
+	pthread_mutex_init(&shared->kept.files, NULL);
 	int length = snprintf(shared->dir, sizeof(shared->dir), "%s/" ENGINES_DIR, options->dir);
 	enum status status =
 		length > 0 && (size_t)length < sizeof(shared->dir) ? disk_make_dir(shared->dir) : STATUS_TOO_LARGE;
@@ -318,11 +337,10 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	if (status == STATUS_OK)
 		status = tidy(shared);
 	if (status != STATUS_OK) {
-		free(shared);
+		shared_free(shared);
 		return status;
 	}
 	list_init(&shared->engines);
-	pthread_mutex_init(&shared->lock, NULL);
 	pthread_cond_init(&shared->released, NULL);
 	shared->write_buffer_budget = options->write_buffer_budget ? options->write_buffer_budget : 64 << 20;
 	shared->write_buffer_size =
@@ -391,8 +409,7 @@ void engine_shared_close(struct engine_shared *shared)
 	pthread_mutex_destroy(&shared->canary_lock);
 	pthread_cond_destroy(&shared->label_written);
 	rows_deinit(&shared->rows);
-	pthread_mutex_destroy(&shared->lock);
-	free(shared);
+	shared_free(shared);
 }
 
 struct engine *engine_find(struct engine_shared *shared, uint64_t id)
@@ -429,6 +446,8 @@ enum status engine_remove(struct engine_shared *shared, uint64_t id)
 	engine_path(shared, id, "", path);
 	engine_path(shared, id, ".removing", removing);
 	enum status status = engine_erase_dir(shared, removing); /* of a removal that failed half way */
+	if (status == STATUS_OK)
+		status = engine_kept_remove(shared, id, "the replica is being removed");
 	if (status == STATUS_OK)
 		status = disk_rename(path, removing);
 	if (status == STATUS_OK)

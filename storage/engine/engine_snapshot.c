@@ -403,6 +403,8 @@ static void close_instance(struct engine_install *install)
 enum status engine_install_swap(struct engine_install *install)
 {
 	char path[ENGINE_PATH_MAX];
+	if (install->db && install->engine->condemned)
+		engine_kept_flush(install->engine, install->db);
 	close_instance(install);
 	enum status status = decide(install);
 	if (status != STATUS_OK)

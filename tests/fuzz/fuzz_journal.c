@@ -12,9 +12,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/codec.h"
 #include "base/hash.h"
 #include "base/pack.h"
 #include "storage/disk.h"
+#include "storage/engine/engine_live_files.h"
+#include "storage/engine/file_checksums.h"
 #include "storage/journal/journal.h"
 #include "storage/journal/journal_record.h"
 
@@ -215,8 +218,34 @@ static void try_bytes(const uint8_t *data, size_t size)
 	assert(first.locked == second.locked);
 }
 
+/* The engine's file checksums get the input too. With this CRC, which RocksDB stores as 0, it can get past them. */
+uint32_t engine_crc32c(const void *data, size_t size)
+{
+	const uint32_t unmasked = 0U - 0xa282ead8;
+
+	(void)hash64(bytes_of(data, size)); /* For the sanitizer. */
+	return unmasked << 15 | unmasked >> 17;
+}
+
+static bool read_input(void *unpacker, void *to, size_t size)
+{
+	codec_raw(codec_reader(unpacker), to, size);
+	return !((struct unpacker *)unpacker)->bad;
+}
+
+static void try_engine_file(file_verify_fn *verify, struct bytes input)
+{
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, input);
+	if (verify(read_input, &unpacker, input.size) == STATUS_OK)
+		assert(unpacker.at == input.size);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+	try_engine_file(blob_file_verify, bytes_of(data, size));
+	try_engine_file(manifest_file_verify, bytes_of(data, size));
 	make_dir();
 	if (size > INPUT_MAX)
 		return 0;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "storage/engine/engine_kept.h"
 
 enum { BYTES_PER_KEY = 4096, LABEL_BYTES = 128 }; /* What engine_key_usage() reports. */
 
@@ -179,7 +180,7 @@ enum status engine_reencrypt_run(struct engine *engine)
 		return status;
 	model_keys_replace(shared, id, id);
 	model_keys_label_written(shared, id);
-	return STATUS_OK;
+	return engine_kept_remove(shared, id, "re-encryption");
 }
 
 enum status engine_encryption_self_test(struct engine_shared *shared)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "storage/engine/engine_damage.h"
+#include "storage/engine/engine_kept.h"
 #include "storage/engine/engine_writer.h"
 #include "tests/sim/engine_store.h"
 
@@ -81,6 +82,41 @@ enum status engine_remove(struct engine_shared *shared, uint64_t id)
 enum status engine_leftovers(struct engine_shared *shared, uint64_t id, uint64_t *left)
 {
 	*left = !shared_is_dead(shared) && stored_find(shared->shelf, id) != NULL;
+	return STATUS_OK;
+}
+
+bool engine_kept_exists(struct engine_shared *shared, uint64_t id)
+{
+	const struct stored *stored = shared_is_dead(shared) ? NULL : stored_find(shared->shelf, id);
+
+	return stored != NULL && stored->kept != NULL;
+}
+
+bool engine_has_kept_copy(const struct engine *engine)
+{
+	return engine_kept_exists(engine->shared, engine->id);
+}
+
+uint64_t engine_kept_next(struct engine_shared *shared, uint64_t after)
+{
+	for (struct list *at = shared->shelf->engines.next; at != &shared->shelf->engines; at = at->next) {
+		const struct stored *stored = LIST_ENTRY(at, struct stored, link);
+
+		if (stored->id > after && stored->kept != NULL && !shared_is_dead(shared))
+			return stored->id;
+	}
+	return 0;
+}
+
+enum status engine_kept_remove(struct engine_shared *shared, uint64_t id, const char *reason)
+{
+	(void)reason;
+	if (engine_kept_exists(shared, id)) {
+		struct stored *stored = stored_find(shared->shelf, id);
+
+		table_unref(stored->kept);
+		stored->kept = NULL;
+	}
 	return STATUS_OK;
 }
 

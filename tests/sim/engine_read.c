@@ -266,6 +266,8 @@ void engine_condemn(struct engine *engine)
 {
 	engine_condemnations++;
 	engine->damaged = engine->condemned = true;
+	if (!shared_is_dead(engine->shared))
+		stored_find(engine->shared->shelf, engine->id)->condemned = true;
 }
 
 bool engine_condemned(const struct engine *engine)

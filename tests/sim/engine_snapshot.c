@@ -250,6 +250,9 @@ enum status engine_install_swap(struct engine_install *install)
 	if (stored == NULL)
 		stored = stored_add(install->shared->shelf, install->id);
 	model_keys_replace(install->shared, install->id, install->id);
+	if (stored->condemned && stored->kept == NULL && install->engine != NULL)
+		stored->kept = table_ref(install->engine->table);
+	stored->condemned = false;
 	table_unref(stored->flushed);
 	stored->flushed = table_ref(install->table);
 	stored_forget_stale(stored); /* the old directory is unlinked */

@@ -98,6 +98,7 @@ void stored_free(struct stored *stored)
 	list_remove(&stored->link);
 	stored_forget_stale(stored);
 	table_unref(stored->flushed);
+	table_unref(stored->kept);
 	buffer_unref(stored->label);
 	free(stored);
 }
@@ -174,9 +175,10 @@ void engine_model_rows(const char *dir, engine_model_row_fn *fn, void *arg)
 
 	for (struct list *at = shelf->engines.next; at != &shelf->engines; at = at->next) {
 		struct stored *stored = LIST_ENTRY(at, struct stored, link);
-		struct table *tables[2] = { stored->flushed, stored->open == NULL ? NULL : stored->open->table };
+		struct table *tables[3] = { stored->flushed, stored->open == NULL ? NULL : stored->open->table,
+			stored->kept };
 
-		for (unsigned t = 0; t < 2; t++) {
+		for (unsigned t = 0; t < 3; t++) {
 			for (size_t i = 0; tables[t] != NULL && i < tables[t]->count; i++)
 				fn(arg, stored->id, row_key(tables[t]->rows[i]), row_value(tables[t]->rows[i]));
 		}

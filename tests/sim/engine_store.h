@@ -20,6 +20,8 @@ struct stored {
 	bool damaged;		   /* until another state is installed */
 	struct stored *checkpoint; /* NULL if there is none. It is on no shelf. */
 	struct file_keys keys;
+	bool condemned;	    /* Its rows are to be kept when another state is installed. */
+	struct table *kept; /* NULL if there is no kept copy. */
 };
 
 struct shelf { /* one data directory */

@@ -6,6 +6,7 @@
 #include "base/time_units.h"
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture.h"
+#include "server/node/backup/capture_history.h"
 #include "server/node/backup/capture_internal.h"
 #include "server/node/placement/moves.h"
 #include "server/node/verbs.h"
@@ -303,6 +304,7 @@ static void run_shard(struct node *node, struct hosted *hosted)
 	capture_cut_hold(&context);
 	if (map_shard_empty(context.shard) || !driver_archive_is_current(hosted->driver))
 		return;
+	capture_history_note(node, hosted);
 	if (hosted->capture->reported_count != driver_archive_commands(hosted->driver) && map->backup.run.id != 0)
 		backup_report_soon(node);
 	hosted->capture->reported_count = driver_archive_commands(hosted->driver);

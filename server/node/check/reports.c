@@ -6,7 +6,7 @@
 #include "base/time_units.h"
 #include "replication/check/verdict.h"
 #include "server/node/check/internal.h"
-#include "server/node/health/differing_copy.h"
+#include "server/node/check/differing_copy.h"
 #include "server/node/residency.h"
 #include "server/node/verbs.h"
 #include "server/replica/check/copy_check.h"

@@ -92,7 +92,7 @@ static void advance(struct node *node, struct hosted *hosted)
 		ask_leader_for_commit(node, hosted);
 }
 
-static bool is_pending(const struct hosted *hosted)
+bool erase_demand_is_pending(const struct hosted *hosted)
 {
 	return hosted->demand->erased_ns < hosted->demand->wanted_ns;
 }
@@ -103,7 +103,7 @@ enum erase_progress erase_demand(struct node *node, struct hosted *hosted, uint6
 
 	if (demand->erased_ns >= before_ns)
 		return ERASE_DONE;
-	if (!is_pending(hosted))
+	if (!erase_demand_is_pending(hosted))
 		demand->needed_ns = before_ns;
 	if (demand->wanted_ns < before_ns) {
 		demand->wanted_ns = before_ns;
@@ -130,7 +130,7 @@ uint64_t erase_demand_run(struct node *node)
 		const uint64_t search_ns = erase_search_run(node, hosted);
 		if (search_ns < next_ns)
 			next_ns = search_ns;
-		if (!is_pending(hosted))
+		if (!erase_demand_is_pending(hosted))
 			continue;
 		advance(node, hosted);
 		const bool recent = node_now_ns(node) < hosted->demand->wanted_ns + (uint64_t)FAST_FOR_MS * MS_NS;
@@ -178,7 +178,7 @@ struct erase_backlog erase_backlog(const struct node *node)
 		if (hosted == NULL || hosted == node_meta(node) || hosted->closing || driver_is_witness(hosted->driver))
 			continue;
 		backlog.deletions += has_deletions(hosted);
-		backlog.demands += is_pending(hosted) || erase_search_is_pending(hosted);
+		backlog.demands += erase_demand_is_pending(hosted) || erase_search_is_pending(hosted);
 	}
 	node_each_closed_copy(node, count_locked, &backlog);
 	return backlog;

@@ -31,6 +31,7 @@ enum erase_progress {
 };
 /* Asks that everything deleted before `before_ns` be erased, and reports how far that has come. */
 enum erase_progress erase_demand(struct node *node, struct hosted *hosted, uint64_t before_ns);
+bool erase_demand_is_pending(const struct hosted *hosted);
 uint64_t erase_demand_run(struct node *node); /* Returns when to call it again, or UINT64_MAX. */
 
 /* The replica's files may have what the shard deleted from this Unix time on; UINT64_MAX if they have nothing deleted.

@@ -14,6 +14,7 @@
 #include "server/node/closed.h"
 #include "server/node/erasure/demand.h"
 #include "server/node/erasure/journal.h"
+#include "server/node/erasure/kept_copy.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
@@ -625,7 +626,7 @@ static void note_damaged(struct node *node, struct hosted *hosted)
 {
 	struct cleanliness *clean = hosted->clean;
 
-	if (clean->state != CLEANING_IDLE || hosted->demand->erased_ns < hosted->demand->wanted_ns)
+	if (clean->state != CLEANING_IDLE || erase_demand_is_pending(hosted))
 		driver_hurry_repair(hosted->driver);
 	if (clean->debt.owed || last_of(node, hosted) == clean->clean_index)
 		return;
@@ -635,9 +636,15 @@ static void note_damaged(struct node *node, struct hosted *hosted)
 }
 
 /* The checkpoint of a split keeps the files that a compaction has replaced. */
-static bool engine_clean(const struct hosted *hosted)
+static bool live_files_clean(const struct hosted *hosted)
 {
 	return driver_erased(hosted->driver) && driver_split_stage(hosted->driver, 0) == SPLIT_NONE;
+}
+
+/* Nobody knows what a differing copy holds, so no pass ends while its files are kept. */
+static bool engine_clean(const struct hosted *hosted)
+{
+	return live_files_clean(hosted) && !kept_copy_exists(hosted);
 }
 
 /* Whether something that the replica waited for has happened. */
@@ -744,11 +751,28 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 	return begun;
 }
 
-static bool pressed(const struct node *node, const struct hosted *hosted)
+static int64_t pressed_ns(const struct node *node, const struct hosted *hosted)
 {
 	int64_t within_ns = schedule_ns(node, hosted);
 
-	return now_of(node) >= hosted->clean->since_ns + within_ns - within_ns / 8;
+	return hosted->clean->since_ns + within_ns - within_ns / 8;
+}
+
+static bool pressed(const struct node *node, const struct hosted *hosted)
+{
+	return now_of(node) >= pressed_ns(node, hosted);
+}
+
+/* A scheduled pass leaves the kept copy for as long as it can. */
+static void discard_kept_copy_when_due(struct node *node, const struct hosted *hosted)
+{
+	if ((hosted->clean->state != CLEANING_MARKED && hosted->clean->state != CLEANING_ENGINE) ||
+		!kept_copy_exists(hosted))
+		return;
+	if (pressed(node, hosted) || hosted->clean->hurry || erase_demand_is_pending(hosted))
+		kept_copy_discard(node, hosted, "an erasure is due");
+	else
+		look_by(node, pressed_ns(node, hosted));
 }
 
 /* Once for all whose engines and logs are clean, when no other is being compacted, or one of them has no more time:
@@ -796,6 +820,8 @@ static void look_at_hosted(struct node *node)
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		struct hosted *hosted = node_hosted_at(node, i);
 
+		if (hosted != NULL)
+			discard_kept_copy_when_due(node, hosted);
 		if (hosted == NULL || hosted->clean->state != CLEANING_ENGINE)
 			continue;
 		if (pressed(node, hosted))
@@ -806,7 +832,8 @@ static void look_at_hosted(struct node *node)
 		}
 		if (engine_clean(hosted))
 			hosted->clean->state = CLEANING_LOG_DONE;
-		else if (!driver_erase_deferred(hosted->driver) && !driver_engine_damaged(hosted->driver))
+		else if (!live_files_clean(hosted) && !driver_erase_deferred(hosted->driver) &&
+			 !driver_engine_damaged(hosted->driver))
 			compacting++;
 	}
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {

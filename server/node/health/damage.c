@@ -136,12 +136,17 @@ void damage_repaired(struct node *node, enum damage_part part, uint64_t shard)
 {
 	struct damage_records *records = damage_state(node);
 	struct damage_list *list = &records->list;
+	bool mismatch = false;
 
 	for (struct damage_record *record = list->at; record < list->at + list->count; record++) {
-		if (!record->repaired && record->part == part && record->shard == shard)
-			records->dirty = record->repaired = true;
+		if (record->repaired || record->part != part || record->shard != shard)
+			continue;
+		records->dirty = record->repaired = true;
+		mismatch |= record->cause == DAMAGE_MISMATCH;
 	}
 	damage_list_prune(list);
+	if (mismatch) /* Otherwise a restart could take the next one for this one, which may be acknowledged by then. */
+		(void)store(node);
 }
 
 unsigned damage_incidents(const struct node *node)
