@@ -4,7 +4,6 @@
 #include "server/node/backup/capture_history.h"
 
 #include "server/node/core.h"
-#include "server/node/health/damage.h"
 #include "server/node/node_job.h"
 #include "storage/small_file.h"
 
@@ -76,20 +75,13 @@ static void adopt(struct node *node, const struct capture_record *record)
 	}
 }
 
+/* health/file_check.c reports and repairs damage. */
 static void load(struct node *node)
 {
 	struct buffer *content;
 	struct unpacker unpacker;
-	const enum status status = small_file_load(&captures_file, node_data_path(node), &content);
 
-	if (status == STATUS_CORRUPT || status == STATUS_IO) {
-		damage_found(node, &(struct damage){ .part = DAMAGE_SMALL_FILE,
-					   .cause = status == STATUS_IO ? DAMAGE_UNREADABLE : DAMAGE_CORRUPT,
-					   .repaired = true,
-					   .detail = "CAPTURES" });
-		capture_history_state(node)->dirty = true;
-	}
-	if (status != STATUS_OK)
+	if (small_file_load(&captures_file, node_data_path(node), &content) != STATUS_OK)
 		return;
 	for (unpack_init(&unpacker, buffer_bytes(content)); !unpacker.bad && !unpack_end(&unpacker);) {
 		struct capture_record record = { 0 };

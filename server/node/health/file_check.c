@@ -35,6 +35,7 @@ static const struct {
 	{ "EXCLUSIONS", false },
 	{ "BACKUP_KEYS", false },
 	{ "UNFORWARDED", false },
+	{ "CAPTURES", true },
 };
 
 enum pass_kind {
