@@ -376,7 +376,7 @@ void disk_loss_tick(struct node *node)
 		return;
 	note_flushes(node);
 	if (node_ledger_behind_head(node)) {
-		if (!loss->detected && !node_ledger_was_repaired(node)) {
+		if (!loss->detected && node_ledger_repair(node) == NULL) {
 			damage_found(node, &(struct damage){ .part = DAMAGE_LEDGER,
 						   .cause = DAMAGE_CORRUPT,
 						   .repaired = true,

@@ -191,6 +191,24 @@ static void file_check_started(struct node *node)
 	check_now(node, PASS_STARTED);
 }
 
+static enum status report_ledger_repair(struct node *node, struct start *start)
+{
+	const struct ledger_repair *repair = node_ledger_repair(node);
+	char detail[DAMAGE_DETAIL_MAX];
+
+	(void)start;
+	damage_repaired(node, DAMAGE_LEDGER, 0); /* What a round has found before the restart. */
+	if (repair == NULL)
+		return STATUS_OK;
+	snprintf(detail, sizeof(detail), "the damaged files are kept in ledger/%s; records known to be lost: %" PRIu64,
+		repair->evidence, repair->lost);
+	damage_found(node, &(struct damage){ .part = DAMAGE_LEDGER,
+				   .cause = repair->unreadable ? DAMAGE_UNREADABLE : DAMAGE_CORRUPT,
+				   .repaired = true,
+				   .detail = detail });
+	return STATUS_OK;
+}
+
 /* --- rounds --------------------------------------------------------------------------------------------------- */
 
 static enum status step_run(void *arg)
@@ -248,6 +266,7 @@ const struct service file_check_service = {
 	.stage = SERVICE_KEYS,
 	.state_size = sizeof(struct file_check),
 	.open = file_check_open,
+	.start[START_ENGINES] = report_ledger_repair,
 	.on[NODE_STARTED] = file_check_started,
 	.tick = file_check_tick,
 };

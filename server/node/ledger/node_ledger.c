@@ -8,7 +8,6 @@
 #include "server/node/ledger/node_ledger.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,7 +18,6 @@
 #include "policy/access/ledger_access.h"
 #include "policy/ledger/encryption.h"
 #include "policy/signed/ledger_rejection.h"
-#include "server/node/health/damage.h"
 #include "server/node/ledger/head.h"
 #include "server/node/map_gate.h"
 #include "server/node/residency.h"
@@ -427,25 +425,11 @@ static void node_ledger_certificate(struct node *node)
 
 /* --- the beginning and the end ----------------------------------------------------------------------- */
 
-static void report_repair(struct node *node)
+const struct ledger_repair *node_ledger_repair(const struct node *node)
 {
 	const struct ledger_repair *repair = ledger_repaired(node->ledger->ledger);
-	char detail[160];
 
-	damage_repaired(node, DAMAGE_LEDGER, 0); /* What a check has found before the restart. */
-	if (repair->first == 0)
-		return;
-	snprintf(detail, sizeof(detail), "the damaged files are kept in ledger/%s", repair->evidence);
-	log_warn("the ledger was damaged, and continues with a gap", LOG_U("lost_records", repair->lost));
-	damage_found(node, &(struct damage){ .part = DAMAGE_LEDGER,
-				   .cause = repair->unreadable ? DAMAGE_UNREADABLE : DAMAGE_CORRUPT,
-				   .repaired = true,
-				   .detail = detail });
-}
-
-bool node_ledger_was_repaired(const struct node *node)
-{
-	return ledger_repaired(node->ledger->ledger)->first != 0;
+	return repair->first != 0 ? repair : NULL;
 }
 
 bool node_ledger_extent(const struct node *node, size_t index, struct ledger_extent *extent)
@@ -479,10 +463,8 @@ static enum status node_ledger_begin(struct node *node, const char **why)
 		*why = "the ledger is corrupt (run `domctl audit verify` on its files to see where); keep it for the "
 		       "audit and rejoin with an empty data directory";
 	}
-	if (status == STATUS_OK) {
+	if (status == STATUS_OK)
 		node->ledger->head_max = ledger_appended(node->ledger->ledger);
-		report_repair(node);
-	}
 	if (status == STATUS_OK && append(node, &record) != STATUS_OK)
 		status = STATUS_IO;
 	if (status == STATUS_OK) {

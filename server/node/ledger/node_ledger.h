@@ -14,6 +14,7 @@ struct hosted;
 struct ledger_encryption;
 struct ledger_extent;
 struct ledger_record;
+struct ledger_repair;
 struct node_ledger;
 struct policy;
 
@@ -26,9 +27,10 @@ struct keys_moved {
 uint64_t node_ledger_durable(const struct node *node); /* sequence of the last record that is; 0: none */
 /* Of the head that meta keeps, as far as it is known here; 0: it keeps none. *time_us: when that was signed. */
 uint64_t node_ledger_kept(const struct node *node, uint64_t *time_us);
-bool node_ledger_behind_head(const struct node *node);	/* That head covers records that are not in this ledger. */
-void node_ledger_rolled_back(struct node *node);	/* Records that the ledger may have a gap; feature level 2. */
-bool node_ledger_was_repaired(const struct node *node); /* At this start, so its last records may be lost. */
+bool node_ledger_behind_head(const struct node *node); /* That head covers records that are not in this ledger. */
+void node_ledger_rolled_back(struct node *node);       /* Records that the ledger may have a gap; feature level 2. */
+/* The repair at this start, which may have cost the last records; NULL if there was none. */
+const struct ledger_repair *node_ledger_repair(const struct node *node);
 bool node_ledger_extent(const struct node *node, size_t index, struct ledger_extent *extent); /* ledger_extent_at() */
 
 /* BUSY: its record is on its way to the disk, ask again. Meta's is waited for: that is once, when the node begins. */
