@@ -117,11 +117,11 @@ void accidents_damage_journal(struct world *world, unsigned slot, enum lost_file
 	world_log(world, "node %u: %s is damaged (kind %d)", slot, choice.path, what);
 }
 
-void accidents_fail_sync(struct world *world, unsigned slot)
+void accidents_fail_sync(struct world *world, unsigned slot, const char *part)
 {
 	struct world_node *node = &world->nodes[slot];
 	const uint64_t choices = prng_below(&world->accidents, 2) == 0 ? 0 : prng_next(&world->accidents);
-	disk_model_drop_next_sync(node->dir, ".seg", choices);
+	disk_model_drop_next_sync(node->dir, part, choices);
 	node->sync_fails = true;
 	world_log(world, "node %u: a sync will fail", slot);
 	world->stats.faults++;
@@ -267,6 +267,8 @@ static void on_disk_accident(struct world *world, void *arg, uint64_t value, str
 /* On one node, or on all at once as on shared storage. It does harm only if a power cut follows. */
 static void on_failed_sync(struct world *world, void *arg, uint64_t value, struct buffer *bytes)
 {
+	static const char *const parts[] = { ".seg", ".seg", ".led", ".new", "" };
+	const char *part = parts[prng_below(&world->accidents, sizeof(parts) / sizeof(parts[0]))];
 	const uint64_t victim = prng_below(&world->accidents, 2 * (uint64_t)world->node_count);
 	(void)bytes;
 	if (world->healing || world->ruined)
@@ -274,7 +276,7 @@ static void on_failed_sync(struct world *world, void *arg, uint64_t value, struc
 	for (unsigned i = 0; i < world->node_count; i++)
 		if ((victim == i || victim >= world->node_count + world->node_count / 2) &&
 			is_running(&world->nodes[i]))
-			accidents_fail_sync(world, i);
+			accidents_fail_sync(world, i, part);
 	world_at(world, within_ms(world, 15000), on_failed_sync, arg, value, NULL);
 }
 

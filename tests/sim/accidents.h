@@ -26,7 +26,7 @@ void accidents_lose_files(struct world *world, unsigned slot, enum lost_files wh
 bool accidents_recovered(const struct world *world);
 /* One of the last three kinds, to a random segment. The node is not stopped. */
 void accidents_damage_journal(struct world *world, unsigned slot, enum lost_files what);
-void accidents_fail_sync(struct world *world, unsigned slot); /* The journal's next one. */
+void accidents_fail_sync(struct world *world, unsigned slot, const char *part); /* See disk_model_drop_next_sync. */
 bool accidents_journal_is_whole(const struct node *node);
 
 #endif

@@ -22,7 +22,7 @@ static void fail_all_syncs_then_cut_power(struct world *world, unsigned failures
 		const uint64_t before = world->nodes[VICTIM].incarnation;
 
 		for (unsigned i = 0; i < world->node_count; i++)
-			accidents_fail_sync(world, i);
+			accidents_fail_sync(world, i, ".seg");
 		story_wait_ms(world, round + 1 < failures ? 400 : 6000); /* The next one hits the start. */
 		if (round + 1 == failures && world->nodes[VICTIM].incarnation == before)
 			world_fail(world, "node %u did not stop after a failed sync", VICTIM);
@@ -72,6 +72,14 @@ static void play_damaged_journal(struct world *world)
 	}
 }
 
+static void expect_clean_restart(struct world *world)
+{
+	story_kill(world, VICTIM, true);
+	story_start(world, VICTIM);
+	if (world->nodes[VICTIM].node == NULL || !accidents_journal_is_whole(world->nodes[VICTIM].node))
+		world_fail(world, "node %u still has a damaged journal", VICTIM);
+}
+
 /* An erasure makes the journal read all that it holds. Afterwards a restart must find no damage. */
 static void play_damage_while_running(struct world *world)
 {
@@ -93,10 +101,31 @@ static void play_damage_while_running(struct world *world)
 	journal_stats(world->nodes[VICTIM].node->journal, &stats);
 	if (stats.damaged == 0)
 		world_fail(world, "node %u found no damage", VICTIM);
-	story_kill(world, VICTIM, true);
-	story_start(world, VICTIM);
-	if (world->nodes[VICTIM].node == NULL || !accidents_journal_is_whole(world->nodes[VICTIM].node))
-		world_fail(world, "node %u still has a damaged journal", VICTIM);
+	expect_clean_restart(world);
+}
+
+static void checked(struct world_knobs *knobs)
+{
+	plain(knobs);
+	knobs->check_interval_us = 200000000;
+	knobs->erase_within_s = 0;
+	knobs->clients_per_region = 1;
+}
+
+static void play_renewal(struct world *world)
+{
+	story_wait_ms(world, 5000);
+	const uint64_t before = journal_erased_segment(world->nodes[VICTIM].node->journal);
+
+	story_wait_ms(world, 280000);
+	if (journal_erased_segment(world->nodes[VICTIM].node->journal) != before)
+		world_fail(world, "node %u replaced its segments early", VICTIM);
+	for (unsigned i = 0; i < 20; i++)
+		accidents_damage_journal(world, VICTIM, ZEROED_JOURNAL_BLOCK);
+	story_wait_ms(world, 30000);
+	if (journal_erased_segment(world->nodes[VICTIM].node->journal) == before)
+		world_fail(world, "node %u keeps its segments beyond the check's interval", VICTIM);
+	expect_clean_restart(world);
 }
 
 static const struct scenario scenarios[] = {
@@ -104,5 +133,6 @@ static const struct scenario scenarios[] = {
 	{ "failed-sync-buffered", "the same without direct I/O", plain, play_failed_sync_buffered },
 	{ "damaged-journal", "a stopped node loses a segment and blocks of its journal", plain, play_damaged_journal },
 	{ "rotting-journal", "a running node loses blocks of its journal", plain, play_damage_while_running },
+	{ "renewed-journal", "a node replaces its segments periodically", checked, play_renewal },
 };
 const struct stories stories_journal = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

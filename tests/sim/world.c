@@ -1087,7 +1087,7 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 	world_knobs_from_seed(world);
 	if (adjust != NULL) {
 		world->knobs.txns = false; /* scenarios name their keys */
-		world->knobs.disk_accidents = world->knobs.clock_steps = false;
+		world->knobs.disk_accidents = world->knobs.clock_steps = world->knobs.failed_syncs = false;
 		world->knobs.local_in = false;
 		adjust(&world->knobs);
 	}

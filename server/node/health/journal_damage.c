@@ -2,12 +2,16 @@
 #include "server/node/health/journal_damage.h"
 
 #include "base/log.h"
+#include "base/time_units.h"
 #include "server/node/core.h"
 #include "server/node/health/damage.h"
 #include "server/node/health/disk_loss.h"
 #include "server/replica/replace.h"
 
+static const uint64_t RENEW_PERIOD_MIN_NS = 300 * SECOND_NS;
+
 struct journal_damage {
+	uint64_t renewed_ns;	      /* The start, or when the segments were last told to be replaced. */
 	uint64_t damaged, unreadable; /* The journal's counts at the last report. */
 	bool replacing_files;	      /* The journal had damaged files at the last tick, or has had since. */
 	bool repairing;		      /* damage_repaired() is due. Also after a start, for the previous process. */
@@ -48,6 +52,7 @@ static enum status journal_damage_read(struct node *node, struct start *start)
 		report(node, DAMAGE_WRITE_FAILED, true, "blocks that were only in the page cache were written again");
 	}
 	report_new_damage(node, &found->stats, found->unknown_loss);
+	journal_damage_state(node)->renewed_ns = node_now_ns(node);
 	journal_damage_state(node)->repairing = true;
 	journal_damage_state(node)->state_lost = found->unknown_loss || disk_loss_unbounded(node);
 	return STATUS_OK;
@@ -82,11 +87,28 @@ static bool replicas_are_whole(const struct node *node)
 	return true;
 }
 
+/* Damage in an idle segment would otherwise wait for the next start, when its records are no longer in memory and other
+ * nodes may have damage too. Replacing the segments reads every live entry, and writes terms and votes afresh. */
+static void renew_when_due(struct node *node)
+{
+	struct journal_damage *state = journal_damage_state(node);
+	const uint64_t period_ns = node_options(node)->settings.check_interval_us * 1000;
+	const uint64_t age_ns = node_now_ns(node) - state->renewed_ns;
+	uint64_t mark;
+
+	if (period_ns == 0 || age_ns < period_ns || age_ns < RENEW_PERIOD_MIN_NS || journal_full(node_journal(node)) ||
+		journal_erase(node_journal(node), &mark) != STATUS_OK)
+		return;
+	state->renewed_ns = node_now_ns(node);
+	node_flush_wanted(node);
+}
+
 void journal_damage_tick(struct node *node)
 {
 	struct journal_damage *state = journal_damage_state(node);
 	struct journal_stats stats;
 
+	renew_when_due(node);
 	journal_stats(node_journal(node), &stats);
 	report_new_damage(node, &stats, false);
 	if (journal_has_damaged_files(node_journal(node))) {
