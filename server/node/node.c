@@ -8,7 +8,6 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
-#include "server/node/health/journal_damage.h"
 #include "server/node/map_feed.h"
 #include "server/node/residency.h"
 #include "server/node/map_gate.h"
@@ -555,8 +554,6 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 		return;
 	}
 	if (ended != STATUS_OK) {
-		if (status == STATUS_IO)
-			journal_damage_write_failed(node);
 		node_fail(node, ended, "the journal could not be synced");
 		return;
 	}

@@ -248,6 +248,7 @@ void driver_enable_recovery(struct driver *driver);
 /* The disk lacks votes or entries that were durable. May be called before driver_started. */
 void driver_state_lost(struct driver *driver, struct node_time time);
 bool driver_recovering(const struct driver *driver);
+bool driver_log_damaged(const struct driver *driver); /* Some entries' bodies are lost. */
 /* The journal has lost entries that are not applied yet. May be called before driver_started. */
 bool driver_needs_lost_entries(const struct driver *driver);
 bool driver_repair_is_stuck(const struct driver *driver); /* The same, and the peers have been asked in vain. */

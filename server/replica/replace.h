@@ -6,7 +6,6 @@
 #include "server/replica/core.h"
 
 bool driver_replacing_engine(const struct driver *driver);
-bool driver_log_damaged(const struct driver *driver); /* Some entries' bodies are lost. */
 
 /* Sending a snapshot. */
 bool driver_may_reseed(const struct driver *driver, uint64_t replica); /* It may ask for one, even as a non-member. */

@@ -151,6 +151,7 @@ enum status journal_read_entry(struct journal *journal, uint64_t group, uint64_t
 enum status journal_read_state(const struct journal *journal, uint64_t group, struct journal_state *state) MUST;
 /* The lowest index above `after` whose loss is on record, with its term (0: unknown); 0 if there is none. */
 uint64_t journal_next_lost(const struct journal *journal, uint64_t group, uint64_t after, uint64_t *term);
+bool journal_write_failed(const struct journal *journal); /* The disk has failed a flush. */
 /* A segment in which damage was found is still there. The flushes that follow empty and unlink it. */
 bool journal_has_damaged_files(const struct journal *journal);
 /* After journal_append_remove: it is not durable yet, so a restart may find the group's log again. */

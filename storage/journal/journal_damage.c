@@ -46,6 +46,11 @@ bool journal_has_damaged_files(const struct journal *journal)
 	return journal->segment_count > 0 && journal->segments[0].sequence <= journal->damaged_segment;
 }
 
+bool journal_write_failed(const struct journal *journal)
+{
+	return journal->write_failed;
+}
+
 uint64_t journal_next_lost(const struct journal *journal, uint64_t group, uint64_t after, uint64_t *term)
 {
 	const struct group_log *log = index_find(&journal->index, group);
@@ -103,15 +108,15 @@ static enum side side_of(const struct journal_holes *holes, const struct run *ru
 /* Whether run i may not continue the entry, or the base, that directly precedes it. A gap speaks for itself. */
 static bool may_not_follow(const struct journal_holes *holes, const struct group_log *log, uint32_t i)
 {
-	const struct run *run = &log->runs[i], *before = i > 0 ? run - 1 : NULL;
-	const uint64_t previous = before ? before->first + before->count - 1 : log->base_index;
+	const struct run *run = &log->runs[i], *before = &log->runs[i > 0 ? i - 1 : 0];
+	const uint64_t previous = i > 0 ? before->first + before->count - 1 : log->base_index;
 	const enum side side = side_of(holes, run, run->first);
 
 	if (previous + 1 != run->first || previous <= log->committed_before_hole)
 		return false;
-	if (run->term == (before ? before->term : log->base_term))
+	if (run->term == (i > 0 ? before->term : log->base_term))
 		return false;
-	if (!before)
+	if (i == 0)
 		return side != AFTER_HOLES;
 	return side == AMONG_HOLES || side != side_of(holes, before, previous);
 }

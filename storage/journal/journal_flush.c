@@ -944,6 +944,7 @@ enum status journal_flush_end(
 	journal->full = status == STATUS_NO_SPACE || (status == STATUS_OK && flush->full);
 	if (status != STATUS_OK && status != STATUS_NO_SPACE) {
 		journal->failed = true;
+		journal->write_failed = status == STATUS_IO || status == STATUS_DENIED;
 		status = STATUS_IO;
 	}
 	if (status == STATUS_OK)

@@ -97,6 +97,7 @@ struct journal {
 	uint8_t *encode;	     /* lent to the flush */
 	size_t encode_capacity;
 	bool failed, full, probe_wanted; /* full: what was written last is in the reserve, or was not */
+	bool write_failed;		 /* With `failed`: the disk was the cause. */
 	struct journal_stats stats;
 };
 

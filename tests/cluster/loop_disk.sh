@@ -1,9 +1,7 @@
+# shellcheck shell=bash
 # tests/cluster/loop_disk.sh: real file systems on loop devices, with real write errors and power cuts. Sourced after lib.sh.
 #
 # A disk is an image in an outer ext4 file system. While the image is immutable, the loop device fails every write.
-
-DISK_OPTIONS_ext4=loop,commit=300 # No periodic commit, which a write error would abort.
-DISK_OPTIONS_xfs=loop
 
 # Runs the test again in a private mount namespace, with an outer file system for disks in $DISKS. Skips without root.
 with_loop_disks() {
@@ -35,9 +33,9 @@ disk_new() { # NAME, ext4 or xfs. It is mounted at $DISKS/NAME.
 	disk_mount "$1"
 }
 disk_mount() {
-	local options
-	options=DISK_OPTIONS_$(<"$DISKS/$1.type")
-	mount -o "${!options}" "$DISKS/$1.img" "$DISKS/$1" || setup_failed "cannot mount the disk $1"
+	local options=loop
+	[ "$(<"$DISKS/$1.type")" != ext4 ] || options+=,commit=300 # No periodic commit, which a write error would abort.
+	mount -o "$options" "$DISKS/$1.img" "$DISKS/$1" || setup_failed "cannot mount the disk $1"
 }
 disk_unmount() { wait_until 10 umount "$DISKS/$1" || setup_failed "the disk $1 is busy"; }
 disk_sync() { sync -f "$DISKS/$1"; }

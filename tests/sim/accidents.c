@@ -8,7 +8,6 @@
 #include "server/node/outside.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
-#include "server/replica/replace.h"
 #include "storage/disk.h"
 #include "storage/journal/journal_record.h"
 #include "storage/progress.h"

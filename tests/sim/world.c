@@ -891,7 +891,7 @@ void node_crash(struct world *world, unsigned slot, bool power_cut)
 			disk_model_crash(node->dir);
 		engine_model_crash(node->dir);
 		(void)ticket;
-		node_flush_end(dead, flush, STATUS_IO,
+		node_flush_end(dead, flush, STATUS_CANCELLED,
 			node_now(node)); /* hands the job back so that the journal may be freed */
 	} else {
 		if (power_cut)

@@ -6,7 +6,6 @@
 #include "server/node/core.h"
 #include "server/node/health/damage.h"
 #include "server/node/health/disk_loss.h"
-#include "server/replica/replace.h"
 
 static const uint64_t RENEW_PERIOD_MIN_NS = 300 * SECOND_NS;
 
@@ -58,9 +57,10 @@ static enum status journal_damage_read(struct node *node, struct start *start)
 	return STATUS_OK;
 }
 
-void journal_damage_write_failed(struct node *node)
+static void journal_damage_flush_ended(struct node *node)
 {
-	report(node, DAMAGE_WRITE_FAILED, false, "a write or sync failed, and the node stopped");
+	if (journal_write_failed(node_journal(node)))
+		report(node, DAMAGE_WRITE_FAILED, false, "a write or sync failed, and the node stopped");
 }
 
 static void fetch_lost_entries(struct node *node)
@@ -128,4 +128,5 @@ const struct service journal_damage_service = {
 	.stage = SERVICE_ENGINES_OPEN,
 	.state_size = sizeof(struct journal_damage),
 	.start[START_JOURNAL_READ] = journal_damage_read,
+	.on[NODE_FLUSH_ENDED] = journal_damage_flush_ended,
 };

@@ -6,6 +6,5 @@
 struct node;
 
 void journal_damage_tick(struct node *node);
-void journal_damage_write_failed(struct node *node); /* The node is about to stop. */
 
 #endif
