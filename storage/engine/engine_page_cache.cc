@@ -308,7 +308,7 @@ class file_system final : public rocksdb::FileSystemWrapper
 		errno = 0;
 		IOStatus status = target()->GetFileSize(path, options, size, debug);
 		return status.ok() || errno == 0 ? status : system_error(path);
-	}
+	} // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): the returned status owns its message.
 };
 
 } // namespace

@@ -16,6 +16,7 @@ static struct engine *engine;
 static const char *_Atomic failing_files; /* A pattern of paths; NULL for none. */
 static _Atomic int failing_errno;
 
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier): the linker prescribes these names. */
 ssize_t __real_pread(int fd, void *to, size_t size, off_t offset);
 ssize_t __wrap_pread(int fd, void *to, size_t size, off_t offset);
 ssize_t __wrap_pread(int fd, void *to, size_t size, off_t offset)
@@ -29,6 +30,7 @@ ssize_t __wrap_pread(int fd, void *to, size_t size, off_t offset)
 	errno = failing_errno;
 	return -1;
 }
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 static void fail_reads(const char *pattern, int error)
 {
