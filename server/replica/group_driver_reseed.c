@@ -106,6 +106,9 @@ static enum status assume_recorded_group(struct driver *driver)
 		driver->options.group = driver->options.recorded_group;
 	if (driver->options.group != META_GROUP)
 		driver->options.map = NULL;
+	else
+		log_warn("meta's engine and label are damaged; if the cluster map does not arrive, set `join` and "
+			 "restart");
 	driver->membership = (struct membership){ 0 };
 	return driver->options.group != 0 ? STATUS_OK : STATUS_CORRUPT;
 }

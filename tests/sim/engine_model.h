@@ -37,6 +37,7 @@ void engine_model_damage_one(const char *dir, uint64_t id);
 uint64_t engine_model_condemnations(void);		      /* Calls of engine_condemn() in this run. */
 void engine_model_damage_label(const char *dir, uint64_t id); /* Until it is written again. */
 void engine_model_meet_damage(struct engine *engine);	      /* As if all its files were read. */
+bool engine_model_is_blank(const char *dir, uint64_t id);     /* No row of it is on the disk. */
 bool engine_model_is_damaged(const char *dir, uint64_t id);
 /* The engine's next flush runs out of space after it has begun. */
 void engine_model_exhaust_flush(struct engine *engine);

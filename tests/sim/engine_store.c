@@ -218,6 +218,13 @@ void engine_model_meet_damage(struct engine *engine)
 	engine->damaged |= stored_find(engine->shared->shelf, engine->id)->damaged;
 }
 
+bool engine_model_is_blank(const char *dir, uint64_t id)
+{
+	const struct stored *stored = stored_find(shelf_of(dir), id);
+
+	return stored->flushed == NULL || stored->flushed->count == 0;
+}
+
 bool engine_model_is_damaged(const char *dir, uint64_t id)
 {
 	const struct stored *stored = stored_find(shelf_of(dir), id);

@@ -9,6 +9,7 @@
 #include "server/node/node_internal.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/drains.h"
+#include "tests/sim/engine_model.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
 #include "tools/recovery/procedure.h"
@@ -60,6 +61,12 @@ static void check_leases(const struct attempt *attempt, struct bytes body)
 		if (group != NULL && group_last_position(group).index < order.base.index &&
 			group_may_read(group, node_now(&world->nodes[i]).now_ns))
 			world_fail(world, "a group is rebuilt while node %u still has its lease", i);
+		const struct hosted *hosted = group != NULL ? node_hosted(world->nodes[i].node, order.group) : NULL;
+
+		/* Without a fence, damaged copies could elect a leader after a restart. */
+		if (hosted != NULL && order.lost.count == 0 && driver_engine_damaged(hosted->driver) &&
+			!engine_model_is_blank(world->nodes[i].dir, driver_replica_id(hosted->driver)))
+			world_fail(world, "a group is rebuilt while node %u keeps its damaged copy", i);
 	}
 }
 

@@ -6,6 +6,7 @@
 #include "server/node/node_internal.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/engine_model.h"
+#include "tests/sim/found.h"
 #include "tests/sim/story.h"
 
 void story_damage_engine(struct world *world, unsigned slot, uint64_t group, bool and_label)
@@ -78,7 +79,10 @@ static void play_repairs(struct world *world)
 		}
 		if (world->nodes[slot].node != NULL)
 			story_read_damage(world, slot, group);
-		story_wait_ms(world, 10000);
+		for (unsigned second = 0; second < 10; second++) {
+			found_maps(world); /* Meta's label has the only map. */
+			story_wait_ms(world, 1000);
+		}
 		expect_repaired(world, slot, group);
 	}
 	if (witnesses == 0)
