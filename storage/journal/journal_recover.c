@@ -310,6 +310,9 @@ static void lose_some(struct recover *recover, struct mark_list *list, bool list
 			unknown_loss(recover);
 			return;
 		}
+		/* The list has no commit hints, so the group keeps the one that it has. */
+		const struct group_log *log = index_find(&recover->journal->index, record.group);
+		record.request = log ? log->commit_hint : 0;
 		lose(recover, &record);
 		list_advance(list);
 	}

@@ -1021,6 +1021,35 @@ static void a_hole_joins_no_foreign_entries(void **state)
 	}
 }
 
+/* The MARK's list has a STATE record's term and vote, but not its commit hint. */
+static void a_damaged_state_keeps_the_commit_hint(void **state)
+{
+	struct journal *journal = open_journal();
+	struct journal_state found;
+	uint64_t offset[8], size[8];
+
+	(void)state;
+	append(journal, 1, 1, 1);
+	assert_int_equal(journal_append_commit_hint(journal, 1, UINT64_MAX), STATUS_OK);
+	flush(journal);
+	assert_int_equal(journal_append_state(journal, 1, 5, 6), STATUS_OK);
+	flush(journal);
+	journal_close(journal);
+	images_take();
+	struct image *image = newest_image();
+	const size_t last = batches_of(image, strtoull(image->name, NULL, 16), offset, size, 8) - 1;
+
+	image->data[offset[last] + size[last] - RECORD_HEADER_SIZE] ^= 1;
+	images_put();
+	images_free();
+	journal = open_with_findings();
+	assert_int_equal(findings.stats.damaged, 1);
+	assert_int_equal(journal_read_state(journal, 1, &found), STATUS_OK);
+	assert_int_equal(found.term, 5);
+	assert_int_equal(found.commit_hint, UINT64_MAX);
+	journal_close(journal);
+}
+
 /* The segments before a missing one still count, and do not stay behind as files that nothing erases. */
 static void a_missing_segment_costs_only_itself(void **state)
 {
@@ -1155,6 +1184,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(flipped_byte, setup_in_memory, teardown),
 		cmocka_unit_test_setup_teardown(damaged_headers, setup_in_memory, teardown),
 		cmocka_unit_test_setup_teardown(a_hole_joins_no_foreign_entries, setup_in_memory, teardown),
+		cmocka_unit_test_setup_teardown(a_damaged_state_keeps_the_commit_hint, setup_in_memory, teardown),
 		cmocka_unit_test_setup_teardown(a_missing_segment_costs_only_itself, setup_in_memory, teardown),
 		cmocka_unit_test_setup_teardown(failure_is_final, setup, teardown),
 		cmocka_unit_test_setup_teardown(full_disk_waits, setup, teardown),
