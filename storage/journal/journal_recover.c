@@ -693,9 +693,12 @@ static void rewrite_unproven(struct recover *recover, struct found *last)
 	if (end > last->size)
 		end = last->size;
 	for (uint64_t at = from; at < end && recover->status == STATUS_OK; at += JOURNAL_BLOCK) {
-		const size_t size = end - at < JOURNAL_BLOCK ? (size_t)(end - at) : JOURNAL_BLOCK;
-		const struct bytes block = bytes_of(window_get(recover, at, size), size);
-		fail(recover, block.data ? disk_write(last->file, at, &block, 1) : STATUS_IO);
+		uint8_t data[JOURNAL_BLOCK];
+		struct bytes block = bytes_of(data, end - at < JOURNAL_BLOCK ? (size_t)(end - at) : JOURNAL_BLOCK);
+		const enum status status = disk_read(last->file, at, data, block.size, &block.size);
+		if (status == STATUS_IO) /* The device may still have the block, so it must not be overwritten. */
+			continue;
+		fail(recover, status == STATUS_OK ? disk_write(last->file, at, &block, 1) : status);
 	}
 	fail(recover, disk_sync(last->file));
 	window_turn(recover, last);

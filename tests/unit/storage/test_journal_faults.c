@@ -1,0 +1,140 @@
+/* A journal's start on a device that fails: the start must not make the damage worse. */
+#define _GNU_SOURCE /* O_DIRECT */
+#include "tests/unit/storage/journal_fixture.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/uio.h>
+
+static struct {
+	bool no_direct_io;
+	off_t unreadable; /* Reads of the block at this offset fail; 0: none. */
+	bool stale;	  /* The device has zeroes where the page cache has data. */
+	bool dirty;	  /* A buffered write waits for a sync. */
+	bool fails_writes, needs_direct_write;
+} device;
+
+static bool is_direct(int fd)
+{
+	return fcntl(fd, F_GETFL) & O_DIRECT;
+}
+
+ssize_t __real_pread(int fd, void *to, size_t size, off_t offset);
+ssize_t __wrap_pread(int fd, void *to, size_t size, off_t offset);
+ssize_t __wrap_pread(int fd, void *to, size_t size, off_t offset)
+{
+	if (device.unreadable != 0 && offset < device.unreadable + JOURNAL_BLOCK &&
+		offset + (off_t)size > device.unreadable) {
+		errno = EIO;
+		return -1;
+	}
+	const ssize_t got = __real_pread(fd, to, size, offset);
+
+	if (got > 0 && device.stale && is_direct(fd))
+		memset(to, 0, (size_t)got);
+	return got;
+}
+
+/* As on Linux, a direct write evicts the cached page even if it fails. */
+ssize_t __real_pwritev(int fd, const struct iovec *slices, int count, off_t offset);
+ssize_t __wrap_pwritev(int fd, const struct iovec *slices, int count, off_t offset);
+ssize_t __wrap_pwritev(int fd, const struct iovec *slices, int count, off_t offset)
+{
+	static _Alignas(JOURNAL_BLOCK) uint8_t zeroes[JOURNAL_BLOCK];
+
+	if (is_direct(fd) && device.fails_writes) {
+		assert_int_equal(pwrite(fd, zeroes, sizeof(zeroes), offset), sizeof(zeroes));
+		errno = EIO;
+		return -1;
+	}
+	if (is_direct(fd))
+		device.stale = false;
+	else
+		device.dirty = true;
+	return __real_pwritev(fd, slices, count, offset);
+}
+
+int __wrap_fdatasync(int fd);
+int __wrap_fdatasync(int fd)
+{
+	const bool writes = device.dirty;
+
+	(void)fd;
+	device.dirty = false;
+	if (writes && device.fails_writes) {
+		errno = EIO;
+		return -1;
+	}
+	if (writes && !device.needs_direct_write)
+		device.stale = false;
+	return 0;
+}
+
+enum status __real_disk_write_back(struct disk_file *file, uint64_t *rewritten);
+enum status __wrap_disk_write_back(struct disk_file *file, uint64_t *rewritten);
+enum status __wrap_disk_write_back(struct disk_file *file, uint64_t *rewritten)
+{
+	*rewritten = 0;
+	return device.no_direct_io ? STATUS_UNSUPPORTED : __real_disk_write_back(file, rewritten);
+}
+
+static int setup(void **state)
+{
+	memset(&device, 0, sizeof(device));
+	return keys_setup(state);
+}
+
+static struct disk_file *open_segment(void)
+{
+	struct disk_file *file;
+
+	assert_int_equal(disk_open(path_in_data("journal/0000000000000001.seg"), 0, &file), STATUS_OK);
+	return file;
+}
+
+static enum status refuse_start(void *arg, const struct journal_findings *findings)
+{
+	(void)arg, (void)findings;
+	return STATUS_CORRUPT;
+}
+
+/* Without its ACKED record, the last batch is written again. */
+static void test_unreadable_block_is_not_overwritten(void **state)
+{
+	const struct journal_recovery refusing = { .finished = refuse_start };
+	enum { COUNT = 100 };
+	struct journal *journal = open_with_keys();
+	struct disk_file *file = open_segment();
+	static const uint8_t zeroes[JOURNAL_BLOCK];
+	const struct bytes block = bytes_of(zeroes, sizeof(zeroes));
+	const uint64_t batch = JOURNAL_DATA_BEGIN + JOURNAL_BLOCK; /* Behind the batch of the open. */
+	uint8_t head[RECORD_HEADER_SIZE];
+	struct record mark;
+	size_t got;
+
+	(void)state;
+	for (unsigned i = 0; i < COUNT; i++)
+		append_canary(journal, SHARD);
+	assert_true(flush_once(journal));
+	journal_close(journal);
+	assert_int_equal(disk_read(file, batch, head, sizeof(head), &got), STATUS_OK);
+	assert_true(record_parse(head, record_seed(INCARNATION, 1, batch), &mark));
+	assert_true(mark.key_hash > 2 * JOURNAL_BLOCK);
+	assert_int_equal(disk_write(file, align_up(batch + mark.key_hash, JOURNAL_BLOCK), &block, 1), STATUS_OK);
+	disk_close(file);
+
+	device.no_direct_io = true;
+	device.unreadable = (off_t)batch + JOURNAL_BLOCK;
+	assert_int_equal(try_open(keys, &refusing, &journal), STATUS_CORRUPT);
+	device.unreadable = 0;
+	journal_close(open_with_keys());
+	assert_int_equal(replayed[SHARD].entries, COUNT);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_unreadable_block_is_not_overwritten, setup, keys_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
