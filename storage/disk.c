@@ -224,26 +224,48 @@ static enum status read_chunk(const struct write_back *job, uint64_t offset, siz
 	return STATUS_OK;
 }
 
-static enum status write_back_chunk(struct write_back *job, uint64_t offset)
+/* Writes the blocks of job->cached that the device does not have, syncs them, and adds their bytes to *written. */
+static enum status write_differing(
+	struct write_back *job, uint64_t offset, size_t size, const bool *in_cache, bool direct, uint64_t *written)
 {
-	bool in_cache[DIRECT_CHUNK / DIRECT_BLOCK], on_device[DIRECT_CHUNK / DIRECT_BLOCK];
-	const size_t size = job->size - offset < DIRECT_CHUNK ? (size_t)(job->size - offset) : DIRECT_CHUNK;
-	enum status status = read_chunk(job, offset, size, job->cached, in_cache);
+	bool on_device[DIRECT_CHUNK / DIRECT_BLOCK], any = false;
+	enum status status = set_direct(job->file, true);
 	if (status == STATUS_OK)
-		status = set_direct(job->file, true);
-	if (status != STATUS_OK)
-		return status;
-	status = read_chunk(job, offset, size, job->stored, on_device);
+		status = read_chunk(job, offset, size, job->stored, on_device);
+	if (status == STATUS_OK)
+		status = set_direct(job->file, direct);
 	for (size_t at = 0; at < size && status == STATUS_OK; at += DIRECT_BLOCK) {
-		const struct bytes block = bytes_of(job->cached + at, DIRECT_BLOCK);
-		const bool same = on_device[at / DIRECT_BLOCK] && memcmp(block.data, job->stored + at, block.size) == 0;
+		const size_t length = size - at < DIRECT_BLOCK ? size - at : DIRECT_BLOCK;
+		const struct bytes block = bytes_of(job->cached + at, direct ? DIRECT_BLOCK : length);
+		const bool same = on_device[at / DIRECT_BLOCK] && memcmp(block.data, job->stored + at, length) == 0;
 		if (same || !in_cache[at / DIRECT_BLOCK])
 			continue;
 		status = disk_write(job->file, offset + at, &block, 1);
-		job->rewritten += DIRECT_BLOCK;
+		if (status == STATUS_OK && block.size > length)
+			status = disk_truncate(job->file, job->size);
+		*written += DIRECT_BLOCK;
+		any = true;
 	}
 	const enum status buffered = set_direct(job->file, false);
-	return status != STATUS_OK ? status : buffered;
+	if (status == STATUS_OK)
+		status = buffered;
+	return status == STATUS_OK && any ? disk_sync(job->file) : status;
+}
+
+/* The cache may have the only copy, and a direct write evicts it even if it fails. So the first write is buffered.
+ * After a failed sync that may not be enough, as when ext4 leaves the extent marked as unwritten. */
+static enum status write_back_chunk(struct write_back *job, uint64_t offset)
+{
+	bool in_cache[DIRECT_CHUNK / DIRECT_BLOCK];
+	const size_t size = job->size - offset < DIRECT_CHUNK ? (size_t)(job->size - offset) : DIRECT_CHUNK;
+	uint64_t buffered = 0, direct = 0;
+	enum status status = read_chunk(job, offset, size, job->cached, in_cache);
+	if (status == STATUS_OK)
+		status = write_differing(job, offset, size, in_cache, false, &buffered);
+	if (status == STATUS_OK && buffered > 0)
+		status = write_differing(job, offset, size, in_cache, true, &direct);
+	job->rewritten += buffered;
+	return status;
 }
 
 enum status disk_write_back(struct disk_file *file, uint64_t *rewritten)
@@ -265,11 +287,7 @@ enum status disk_write_back(struct disk_file *file, uint64_t *rewritten)
 		status = write_back_chunk(&job, offset);
 	free(job.cached);
 	*rewritten = job.rewritten;
-	if (status != STATUS_OK || job.rewritten == 0)
-		return status;
-	if (job.size % DIRECT_BLOCK != 0)
-		status = disk_truncate(file, job.size); /* The last block may have been written whole. */
-	return status == STATUS_OK ? disk_sync(file) : status;
+	return status;
 }
 
 enum status disk_allocate(struct disk_file *file, uint64_t size)

@@ -131,10 +131,64 @@ static void test_unreadable_block_is_not_overwritten(void **state)
 	assert_int_equal(replayed[SHARD].entries, COUNT);
 }
 
+/* A file whose content is only in the page cache. It ends inside its block. */
+static struct disk_file *cached_file(void)
+{
+	const struct bytes content = bytes_text(BODY_CANARY);
+	struct disk_file *file;
+	uint64_t rewritten;
+
+	assert_int_equal(disk_open(path_in_data("cached"), DISK_CREATE, &file), STATUS_OK);
+	assert_int_equal(disk_write(file, 0, &content, 1), STATUS_OK);
+	if (disk_write_back(file, &rewritten) == STATUS_UNSUPPORTED) {
+		disk_close(file);
+		skip();
+	}
+	device.stale = true;
+	return file;
+}
+
+static void assert_written_back(struct disk_file *file)
+{
+	uint8_t data[JOURNAL_BLOCK];
+	uint64_t rewritten;
+	size_t got;
+
+	assert_int_equal(disk_write_back(file, &rewritten), STATUS_OK);
+	assert_int_equal(rewritten, JOURNAL_BLOCK);
+	assert_false(device.stale);
+	assert_int_equal(disk_read(file, 0, data, sizeof(data), &got), STATUS_OK);
+	assert_true(bytes_equal(bytes_of(data, got), bytes_text(BODY_CANARY)));
+	disk_close(file);
+}
+
+static void test_failed_write_back_keeps_the_cache(void **state)
+{
+	struct disk_file *file = cached_file();
+	uint64_t rewritten;
+
+	(void)state;
+	device.fails_writes = true;
+	assert_int_equal(disk_write_back(file, &rewritten), STATUS_IO);
+	device.fails_writes = false;
+	assert_written_back(file);
+}
+
+static void test_write_back_checks_the_device_again(void **state)
+{
+	struct disk_file *file = cached_file();
+
+	(void)state;
+	device.needs_direct_write = true;
+	assert_written_back(file);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_unreadable_block_is_not_overwritten, setup, keys_teardown),
+		cmocka_unit_test_setup_teardown(test_failed_write_back_keeps_the_cache, setup, keys_teardown),
+		cmocka_unit_test_setup_teardown(test_write_back_checks_the_device_again, setup, keys_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
