@@ -16,6 +16,7 @@
 
 #include "base/array.h"
 #include "base/log.h"
+#include "server/node/health/disk_loss.h"
 #include "storage/engine/engine_encryption.h"
 
 /* --- the table ---------------------------------------------------------------------------------------------- */
@@ -264,6 +265,8 @@ static enum status open_driver(struct node *node, const struct closed_replica *c
 		.reset = replay_reset,
 		.corrupt = replay_corrupt };
 	status = journal_replay(node->journal, closed->group, &callbacks);
+	if (status == STATUS_OK && !disk_loss_admits(node, *driver))
+		status = STATUS_BUSY;
 	if (status != STATUS_OK)
 		driver_abandon(*driver);
 	return status;

@@ -160,8 +160,17 @@ static uint64_t first_unusable(const struct driver *driver)
 	return 0;
 }
 
-/* The replica forgets entries that it may have acknowledged, so it must poll. The journal leaves such a log only after
- * a loss of state, which the node has on record by now. */
+bool driver_will_drop_entries(struct driver *driver)
+{
+	assert(driver->recovered);
+	if (driver->recovered->status != STATUS_OK)
+		return false; /* The start fails. */
+	infer_missing_terms(driver);
+	return first_unusable(driver) != 0;
+}
+
+/* The replica forgets entries that it may have acknowledged, so it must poll. The node has asked
+ * driver_will_drop_entries(), and has the loss on record by now. */
 static enum status drop_unusable(struct driver *driver)
 {
 	const uint64_t from = first_unusable(driver);
@@ -177,6 +186,22 @@ static enum status drop_unusable(struct driver *driver)
 		status = journal_append_cut(driver->options.journal, driver->options.group, from);
 	driver->owner->flush_wanted(driver->owner->arg);
 	return status;
+}
+
+/* An applied entry without a term does no harm now. If the engine were lost later, it would cost the whole log behind
+ * it. The journal is trimmed one entry further, so that it knows the term of its base. */
+static enum status trim_unusable(struct driver *driver)
+{
+	uint64_t lost = 0;
+	for (uint32_t i = 0; i < driver->missing_count && driver->missing[i].index <= driver->applied; i++)
+		if (driver->missing[i].term == 0)
+			lost = driver->missing[i].index;
+	if (lost == 0)
+		return STATUS_OK;
+	const enum status status =
+		journal_trim(driver->options.journal, driver->options.group, lost < driver->applied ? lost + 1 : lost);
+	driver->owner->flush_wanted(driver->owner->arg);
+	return status == STATUS_BUSY ? STATUS_OK : status; /* A regular trim or the next start does it then. */
 }
 
 /* --- joining journal and engine ------------------------------------------------------------------- */
@@ -237,7 +262,7 @@ static enum status log_start_joined(const struct driver *driver, struct log_star
 	if (recovered->first == applied + 1)
 		return STATUS_OK;
 	uint64_t term = recovered_last(recovered) < applied ? 0 : recovered_term(recovered, applied);
-	if (term != driver->applied_term && !(term == 0 && recovered_last(recovered) >= applied)) {
+	if (term != driver->applied_term && !(term == 0 && recovered_last(recovered) > applied)) {
 		start->reset = true;
 		return STATUS_OK;
 	}
@@ -265,6 +290,11 @@ static enum status log_start(struct driver *driver, struct log_start *start)
 		if (status != STATUS_OK || !driver->reseed.running)
 			return status;
 	}
+	const struct recovered *recovered = driver->recovered;
+	const uint64_t last = recovered->count > 0 ? recovered_last(recovered) : recovered->base_index;
+	if (driver->options.state_lost && driver->membership.index > last)
+		driver->membership =
+			(struct membership){ 0 }; /* Ahead of what is left of the log: as without a label. */
 	enum status status = log_start_alone(driver, start);
 	if (status != STATUS_OK)
 		return status;
@@ -368,6 +398,8 @@ enum status driver_started(struct driver *driver, struct node_time time)
 	}
 	if (status == STATUS_OK)
 		status = log_start(driver, &start);
+	if (status == STATUS_OK && !start.reset)
+		status = trim_unusable(driver);
 	if (status == STATUS_OK)
 		status = restore(driver, &start, time);
 	recovered_free(driver);

@@ -1,9 +1,11 @@
 /* Scenarios: failed syncs and damaged blocks of the journal. */
 #include "tests/sim/story.h"
 
+#include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/accidents.h"
 #include "tests/sim/disk_model.h"
+#include "tests/sim/journal_hole.h"
 
 enum { VICTIM = 3 };
 
@@ -104,6 +106,63 @@ static void play_damage_while_running(struct world *world)
 	expect_clean_restart(world);
 }
 
+/* The first entry of the replica's last term, if its engine has not flushed that; else 0. */
+static uint64_t unflushed_term_change(const struct driver *driver)
+{
+	const struct log_position last = group_last_position(driver_group(driver));
+
+	for (uint64_t index = last.index; index > engine_flushed(driver_engine(driver)); index--)
+		if (group_term_of(driver_group(driver), index - 1) != last.term)
+			return index;
+	return 0;
+}
+
+/* The engine may have flushed the entry just before the power cut. */
+static bool is_trimmed(const struct node *node, uint64_t group, uint64_t index)
+{
+	struct journal_state state;
+
+	return journal_read_state(node->journal, group, &state) == STATUS_OK && state.base_index >= index;
+}
+
+/* An earlier hole has left a lost entry without a term, and the node's recovery from that hole is over. */
+static void play_old_hole(struct world *world)
+{
+	uint64_t group = 0, index = 0;
+
+	story_wait_ms(world, 3000);
+	for (unsigned i = 0; i < world->node_count; i++) { /* Every group begins a new term. */
+		story_kill(world, i, false);
+		story_start(world, i);
+	}
+	story_wait_ms(world, 5000);
+	struct node *node = world->nodes[VICTIM].node;
+
+	for (size_t i = 0; i < node_hosted_slots(node) && index == 0; i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+
+		if (hosted == NULL)
+			continue;
+		group = hosted->group;
+		index = unflushed_term_change(hosted->driver);
+	}
+	if (index == 0 || journal_hole_forge(node->journal, group, index) != STATUS_OK) {
+		world_fail(world, "node %u has no entry to lose", VICTIM);
+		return;
+	}
+	node_flush_wanted(node);
+	story_wait_ms(world, 200);
+	world->nodes[VICTIM].lost_state = true;
+	for (unsigned starts = 0; starts < 2; starts++) { /* The second start interrupts the poll. */
+		story_kill(world, VICTIM, true);
+		story_start(world, VICTIM);
+		node = world->nodes[VICTIM].node;
+		if (node == NULL || !(disk_loss_suspects(node, group) || is_trimmed(node, group, index)))
+			world_fail(world, "node %u drops entries without a record of the loss", VICTIM);
+	}
+	expect_repair(world);
+}
+
 static void checked(struct world_knobs *knobs)
 {
 	plain(knobs);
@@ -133,6 +192,7 @@ static const struct scenario scenarios[] = {
 	{ "failed-sync-buffered", "the same without direct I/O", plain, play_failed_sync_buffered },
 	{ "damaged-journal", "a stopped node loses a segment and blocks of its journal", plain, play_damaged_journal },
 	{ "rotting-journal", "a running node loses blocks of its journal", plain, play_damage_while_running },
+	{ "old-journal-hole", "a start drops the log behind an entry that was lost earlier", plain, play_old_hole },
 	{ "renewed-journal", "a node replaces its segments periodically", checked, play_renewal },
 };
 const struct stories stories_journal = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

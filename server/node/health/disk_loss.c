@@ -197,6 +197,20 @@ static bool give_up_lost_entries(struct node *node)
 	return any;
 }
 
+/* Once the entries are dropped, the journal looks intact. Returns whether the replica will drop any. */
+static bool suspect_if_dropping(struct node *node, struct driver *driver)
+{
+	if (!node_recovery_enabled(node) || !driver_will_drop_entries(driver))
+		return false;
+	suspects_add(&disk_loss_state(node)->progress.suspects, driver_group_id(driver));
+	return true;
+}
+
+bool disk_loss_admits(struct node *node, struct driver *driver)
+{
+	return !suspect_if_dropping(node, driver) || store_now(node) == STATUS_OK;
+}
+
 static bool has_no_peers(const struct node *node)
 {
 	return disk_loss_state(node)->progress.peer_count == 0 && node_meta(node) != NULL &&
@@ -231,7 +245,10 @@ static enum status disk_loss_check(struct node *node, struct start *start)
 		suspects_add(&loss->progress.suspects, start->orphans[i]);
 	if (start->orphan_count >= PROGRESS_SUSPECTS_MAX)
 		loss->progress.suspects.all = true;
-	recover_suspects(node);
+	recover_suspects(node); /* First, because a suspect infers fewer terms and so may drop more. */
+	for (size_t i = 0; i < node_hosted_slots(node); i++)
+		if (node_hosted_at(node, i) != NULL)
+			(void)suspect_if_dropping(node, node_hosted_at(node, i)->driver);
 	*start->why = "cannot write PROGRESS in the data directory";
 	enum status status = store_now(node);
 	loss->store_ns = 0; /* The journal is about to begin a segment, which should be on record soon. */

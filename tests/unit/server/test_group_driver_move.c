@@ -118,6 +118,29 @@ static void test_lost_membership_entry(void **state)
 	assert_true(driver_applied(node->drivers[SLOT_SHARD]) >= index);
 }
 
+/* The engine is damaged, and the log is dropped from below the membership that the label has. */
+static void test_log_dropped_below_label(void **state)
+{
+	(void)state;
+	node_create(&cluster.nodes[4], SLOT_SHARD, NULL);
+	const struct membership wanted = with_learner(SLOT_SHARD);
+	change_to(SLOT_SHARD, &wanted);
+	cluster_run(&cluster, 1000);
+	struct test_node *node = &cluster.nodes[cluster_leader(&cluster, SLOT_SHARD) % 3 + 1];
+	node_stop(node, true);
+	shell("for file in '%s'/shards/*/CURRENT; do echo damaged >\"$file\"; done", node);
+	cluster.recovery_enabled = true;
+	node->corrupt_index = 1;
+	node_start(node);
+	assert_true(driver_engine_damaged(node->drivers[SLOT_SHARD]));
+	assert_true(driver_recovering(node->drivers[SLOT_SHARD]));
+	cluster_run(&cluster, 10000);
+	assert_int_equal(node->fatal, STATUS_OK);
+	assert_false(driver_engine_damaged(node->drivers[SLOT_SHARD]));
+	assert_false(driver_recovering(node->drivers[SLOT_SHARD]));
+	assert_int_equal(group_membership(driver_group(node->drivers[SLOT_SHARD]))->count, 4);
+}
+
 /* A fourth replica learns everything by a snapshot, becomes a voter, and another leaves. */
 static void test_membership(void **state)
 {
@@ -448,6 +471,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		SHARD(test_membership),
 		SHARD(test_lost_membership_entry),
+		SHARD(test_log_dropped_below_label),
 		SHARD(test_snapshot_over_restarts),
 		SHARD(test_crash_short_log),
 		SHARD(test_crash_other_log),

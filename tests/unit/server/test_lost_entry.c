@@ -106,12 +106,71 @@ static void test_applied_entry_is_trimmed(void **state)
 	assert_true(shard_of(victim->id)->trimmed >= lost);
 }
 
+static void restart_in_new_term(void)
+{
+	for (uint64_t node = 1; node <= 3; node++)
+		node_stop(&cluster.nodes[node], true);
+	for (uint64_t node = 1; node <= 3; node++)
+		node_start(&cluster.nodes[node]);
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
+/* Stops the victim, and has its next start find that the first entry of a term is lost together with that term. */
+static void lose_term_change(bool last)
+{
+	cluster.recovery_enabled = true;
+	lost = driver_applied(shard_of(victim->id)) + 1;
+	restart_in_new_term();
+	if (!last)
+		write_keys("later");
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_true(group_term_of(shard_of(victim->id)->group, lost) >
+		    group_term_of(shard_of(victim->id)->group, lost - 1));
+	node_stop(victim, true);
+	victim->corrupt_index = lost;
+	victim->corrupt_term_known = false;
+}
+
+/* If the engine were damaged later, the replica would have to drop all that it has acknowledged behind the entry. */
+static void test_applied_entry_without_term_leaves_the_journal(void **state)
+{
+	struct journal_state stored;
+
+	(void)state;
+	lose_term_change(false);
+	node_start(victim);
+	assert_int_equal(journal_read_state(victim->journal, SHARD_GROUP, &stored), STATUS_OK);
+	assert_true(stored.base_index >= lost);
+	assert_int_not_equal(stored.base_term, 0);
+	write_keys("after");
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
+static void test_last_entry_without_term_leaves_the_journal(void **state)
+{
+	struct journal_state stored;
+
+	(void)state;
+	lose_term_change(true);
+	node_open_storage(victim);
+	driver_set_journal(shard_of(victim->id), victim->journal);
+	driver_state_lost(shard_of(victim->id), cluster.time);
+	assert_int_equal(driver_started(shard_of(victim->id), cluster.time), STATUS_OK);
+	assert_int_equal(journal_read_state(victim->journal, SHARD_GROUP, &stored), STATUS_OK);
+	assert_int_equal(stored.base_index, lost);
+	assert_int_equal(stored.base_term, shard_of(victim->id)->applied_term);
+	write_keys("after");
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_follower_gets_a_snapshot, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_leader_transfers_leadership, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_applied_entry_is_trimmed, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_applied_entry_without_term_leaves_the_journal, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_last_entry_without_term_leaves_the_journal, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
