@@ -245,6 +245,7 @@ static enum status recover_newest(struct log_store *store)
 		store->appendable = valid_size == newest->size;
 		status = rewrite_segment(store, newest->first, stored);
 	} else if (status == STATUS_OK) {
+		note_damage(store, newest, STATUS_CORRUPT);
 		store->size -= newest->size;
 		store->count--;
 		status = disk_remove(path);
@@ -493,38 +494,62 @@ static enum status write_encrypted(const struct log_store *store, const struct b
 /* Replaces the file that a failed sync has touched by what was durable before. */
 static enum status discard_failed_write(const struct log_store *store, const struct batch *batch, const char *path)
 {
-	struct salvaged file = { 0 };
-	enum status status = batch->new_file ? disk_remove(path) : salvage_read(path, batch->offset, &file);
+	struct salvaged file;
+	enum status status = salvage_read(path, batch->offset, &file);
 
-	if (batch->new_file)
-		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 	if (status == STATUS_OK)
 		status = rewrite_segment(store, store->files[store->count - 1].first, buffer_bytes(file.bytes));
 	buffer_unref(file.bytes);
 	return status;
 }
 
-static enum status write_batch(const struct log_store *store, const struct batch *batch)
+static enum status write_blocks(
+	const struct log_store *store, const struct batch *batch, const char *path, unsigned flags)
 {
-	char path[DISK_PATH_MAX];
-	struct disk_file *file = NULL;
-	enum status status =
-		batch->new_file && (store->count == 0 || !store->appendable) ? make_directories(store) : STATUS_OK;
+	struct disk_file *file;
+	enum status status = disk_open(path, flags, &file);
 
-	segment_path(
-		store, batch->new_file ? store->last.after.sequence + 1 : store->files[store->count - 1].first, path);
-	if (status == STATUS_OK && store->unsynced)
-		status = discard_failed_write(store, batch, path);
-	if (status == STATUS_OK)
-		status = disk_open(path, batch->new_file ? DISK_CREATE : 0, &file);
 	if (status == STATUS_OK)
 		status = batch->key == DATA_KEY_NONE ? disk_write(file, batch->offset, batch->slices, 3 * batch->count)
 						     : write_encrypted(store, batch, file);
 	if (status == STATUS_OK)
 		status = disk_sync(file);
 	disk_close(file);
-	directory_path(store, path);
-	return status == STATUS_OK && batch->new_file ? disk_sync_dir(path) : status;
+	return status;
+}
+
+/* A segment gets its name once it is durable, so one without a valid block is damaged, and not torn. */
+static enum status create_segment(const struct log_store *store, const struct batch *batch)
+{
+	char directory[DISK_PATH_MAX], temporary[DISK_PATH_MAX], path[DISK_PATH_MAX];
+	enum status status = store->count == 0 || !store->appendable ? make_directories(store) : STATUS_OK;
+
+	directory_path(store, directory);
+	segment_path(store, store->last.after.sequence + 1, path);
+	if (status == STATUS_OK)
+		status = small_file_path(directory, REWRITE_NAME, temporary);
+	if (status == STATUS_OK)
+		status = remove_rewrite(directory);
+	if (status == STATUS_OK)
+		status = write_blocks(store, batch, temporary, DISK_CREATE);
+	if (status == STATUS_OK)
+		status = disk_rename(temporary, path);
+	if (status == STATUS_OK)
+		return disk_sync_dir(directory);
+	(void)!remove_rewrite(directory);
+	return status;
+}
+
+static enum status write_batch(const struct log_store *store, const struct batch *batch)
+{
+	char path[DISK_PATH_MAX];
+
+	if (batch->new_file)
+		return create_segment(store, batch);
+	segment_path(store, store->files[store->count - 1].first, path);
+	const enum status status = store->unsynced ? discard_failed_write(store, batch, path) : STATUS_OK;
+
+	return status == STATUS_OK ? write_blocks(store, batch, path, 0) : status;
 }
 
 static void commit_batch(struct log_store *store, const struct batch *batch)

@@ -130,7 +130,8 @@ struct access_logs {
 };
 
 /* logs.c */
-void logs_report_damage(struct node *node, struct log_store *store, uint64_t policy); /* If the store has found any. */
+/* Reports the damage that the store has found, and returns whether there was any. */
+bool logs_report_damage(struct node *node, struct log_store *store, uint64_t policy);
 struct policy_log *logs_find(const struct access_logs *logs, uint64_t policy);
 struct policy_log *logs_find_or_add(struct node *node, uint64_t policy); /* NULL if out of memory. */
 bool logs_follow_map(struct node *node) MUST;				 /* False if out of memory. */

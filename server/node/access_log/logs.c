@@ -275,18 +275,19 @@ void policy_log_release_chunk(struct policy_log *log)
 	log->chunk_count--;
 }
 
-void logs_report_damage(struct node *node, struct log_store *store, uint64_t policy)
+bool logs_report_damage(struct node *node, struct log_store *store, uint64_t policy)
 {
 	const enum status damage = log_store_take_damage(store);
 	char detail[96];
 
 	if (damage == STATUS_OK)
-		return;
+		return false;
 	snprintf(detail, sizeof(detail), "a segment in access/%016" PRIx64 " has lost records", policy);
 	damage_found(node, &(struct damage){ .part = DAMAGE_ACCESS_LOG,
 				   .cause = damage == STATUS_IO ? DAMAGE_UNREADABLE : DAMAGE_CORRUPT,
 				   .repaired = true,
 				   .detail = detail });
+	return true;
 }
 
 static void wake_for_check(struct node *node)
@@ -314,7 +315,7 @@ static bool open_log(void *arg, uint64_t policy)
 	opening->status = log == NULL ? STATUS_NO_MEMORY : log_store_open(log->store);
 	if (opening->status != STATUS_OK)
 		return false;
-	logs_report_damage(node, log->store, policy);
+	const bool damaged = logs_report_damage(node, log->store, policy);
 	log->stored = log_store_last(log->store)->header;
 	log->stored_size = log_store_size(log->store);
 	log->has_records = !log_store_is_empty(log->store);
@@ -325,8 +326,8 @@ static bool open_log(void *arg, uint64_t policy)
 	log->state = log->stored.state == LOG_CLOSED ? LOG_OPEN : log->stored.state;
 	log->enabled = log->state != LOG_OFF;
 	log->forwarding.evict_at_us = UINT64_MAX;
-	/* A buffer spans at most a flush, but the time of the crash is not known. */
-	if (log->stored.state == LOG_OPEN)
+	/* A buffer spans at most a flush, but the time of the crash is not known. Damage may hide a later start. */
+	if (log->stored.state == LOG_OPEN || (damaged && log->stored.state == LOG_CLOSED))
 		policy_log_append_gap(node, log, GAP_CRASH, log->stored.time_us, node_time(node).wall_us);
 	return true;
 }

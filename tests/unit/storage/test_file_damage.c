@@ -463,11 +463,13 @@ static void a_check_finds_a_damaged_segment_once(void **state)
 			assert_int_equal(log_store_take_damage(store), round == 0 ? STATUS_CORRUPT : STATUS_OK);
 		}
 	}
-	new_log();
-	damage(SEGMENT, 0, UNREADABLE);
-	reopen_log();
-	assert_int_equal(log_store_take_damage(store), STATUS_IO);
-	assert_int_equal(add_block(), STATUS_OK);
+	for (enum way way = ZERO; way < WAYS; way++) {
+		new_log();
+		damage(SEGMENT, 1, way);
+		reopen_log();
+		assert_int_equal(log_store_take_damage(store), way == UNREADABLE ? STATUS_IO : STATUS_CORRUPT);
+		assert_int_equal(add_block(), STATUS_OK);
+	}
 	log_store_free(store);
 	store = NULL;
 }
