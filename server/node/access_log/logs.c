@@ -9,7 +9,6 @@
 #include "server/metrics/metrics.h"
 #include "server/node/access_log/internal.h"
 #include "server/node/health/damage.h"
-#include "server/node/health/file_check.h"
 #include "server/node/residency.h"
 
 static uint32_t position_of(const struct access_logs *logs, uint64_t policy)
@@ -340,7 +339,7 @@ static enum status access_log_open(struct node *node, const char **why)
 	*why = "out of memory";
 	list_init(&logs->fetches);
 	logs->message_number = node_boot(node) >> 1;
-	logs->check_ns = node_now_ns(node) + FILE_CHECK_FIRST_NS;
+	logs->check_ns = node_now_ns(node) + SECOND_NS; /* The open reads only the newest segments. */
 	logs->anchoring.stale = true;
 	logs->anchoring.store = log_store_new(node_data_path(node), node_data_keys(node), CHECKPOINT_LOG);
 	logs->current = request_scratch_new();

@@ -8,6 +8,7 @@
 #include "server/node/node_job.h"
 
 static const uint64_t REENCRYPT_RETRY_NS = UINT64_C(30000000000);
+static const uint64_t CHECK_STEP_NS = 250 * MS_NS; /* Between two segments, so a check reads about 4 MiB/s. */
 
 struct log_work {
 	struct policy_log *log;
@@ -199,7 +200,9 @@ static void finish_check(struct node *node, const struct writer_job *job)
 
 	logs_report_damage(node, job->checked, job->checked_policy);
 	logs->check_at = round_ended ? 0 : logs->check_at + job->check_ended;
-	logs->check_ns = node_now_ns(node) + (round_ended ? FILE_CHECK_PAUSE_NS : SECOND_NS);
+	logs->check_ns = node_now_ns(node) + (round_ended ? FILE_CHECK_PAUSE_NS : CHECK_STEP_NS);
+	if (!round_ended)
+		logs_wake(node, logs->check_ns);
 }
 
 static void job_done(void *arg)
