@@ -107,25 +107,35 @@ static bool reserve_file(struct log_store *store)
 
 /* Reads at most `max` bytes from the start of a segment's file. Unreadable parts are zeros, which verification finds.
  */
-static enum status read_file(
-	const struct log_store *store, uint64_t first, uint64_t max, struct buffer **bytes, uint64_t *file_size)
+static enum status read_file(const struct log_store *store, uint64_t first, uint64_t max, struct salvaged *file)
 {
 	char path[DISK_PATH_MAX];
-	struct salvaged file;
 
 	segment_path(store, first, path);
-	const enum status status = salvage_read(path, max, &file);
-	*bytes = file.bytes;
-	*file_size = file.file_size;
-	return status;
+	return salvage_read(path, max, file);
 }
 
-/* The same, decrypted. Sets file->size and file->key. */
+/* A header that cannot be read is an error, because zeros would pass for plain text. */
+static enum status read_key(const struct log_store *store, uint64_t first, uint32_t *key, uint64_t *file_size)
+{
+	struct salvaged start;
+	const enum status status = read_file(store, first, ENVELOPE_HEADER_SIZE, &start);
+
+	*key = log_segment_key(buffer_bytes(start.bytes));
+	*file_size = start.file_size;
+	buffer_unref(start.bytes);
+	return start.unreadable ? STATUS_IO : status;
+}
+
+/* Like read_file(), but decrypted. Sets file->size and file->key. */
 static enum status read_segment(
 	const struct log_store *store, struct segment_file *file, uint64_t max, struct buffer **bytes)
 {
-	enum status status = read_file(store, file->first, max, bytes, &file->size);
+	struct salvaged stored;
+	enum status status = read_file(store, file->first, max, &stored);
 
+	*bytes = stored.bytes;
+	file->size = stored.file_size;
 	if (status != STATUS_OK)
 		return status;
 	file->key = log_segment_key(buffer_bytes(*bytes));
@@ -694,13 +704,11 @@ static void note_rewritten(struct log_store *store, struct segment_file *file, u
 /* A failure can come after the rename, so the record of the file then follows what is on disk. */
 static void refresh_file(struct log_store *store, struct segment_file *file)
 {
-	struct buffer *start;
 	uint64_t size;
+	uint32_t key;
 
-	if (read_file(store, file->first, ENVELOPE_HEADER_SIZE, &start, &size) == STATUS_OK &&
-		log_segment_key(buffer_bytes(start)) != file->key)
+	if (read_key(store, file->first, &key, &size) == STATUS_OK && key != file->key)
 		note_rewritten(store, file, size, file->key); /* The old key makes the next call repeat the rewrite. */
-	buffer_unref(start);
 }
 
 static enum status reencrypt_file(struct log_store *store, size_t index, uint32_t key)
@@ -763,15 +771,14 @@ struct usage_listing {
 static bool measure_file(void *arg, const char *name)
 {
 	struct usage_listing *listing = arg;
-	struct buffer *start;
 	uint64_t first, size;
+	uint32_t key;
 
 	if (!parse_name(name, ".alog", &first))
 		return true;
-	const enum status status = read_file(&listing->store, first, ENVELOPE_HEADER_SIZE, &start, &size);
+	const enum status status = read_key(&listing->store, first, &key, &size);
 	if (status == STATUS_OK)
-		listing->fn(listing->arg, log_segment_key(buffer_bytes(start)), size);
-	buffer_unref(start);
+		listing->fn(listing->arg, key, size);
 	listing->status = status == STATUS_NOT_FOUND ? STATUS_OK : status;
 	return listing->status == STATUS_OK;
 }

@@ -474,6 +474,29 @@ static void a_check_finds_a_damaged_segment_once(void **state)
 	store = NULL;
 }
 
+static void ignore_usage(void *arg, uint32_t key, uint64_t size)
+{
+	(void)arg, (void)key, (void)size;
+}
+
+static void close_log(void)
+{
+	heal();
+	log_store_free(store);
+	store = NULL;
+}
+
+static void an_unreadable_segment_does_not_count_as_plain_text(void **state)
+{
+	(void)state;
+	new_key(NODE_POLICY, root_id);
+	new_log();
+	assert_int_equal(log_store_key_usage(data_dir, ignore_usage, NULL), STATUS_OK);
+	damage(SEGMENT, 0, UNREADABLE);
+	assert_int_equal(log_store_key_usage(data_dir, ignore_usage, NULL), STATUS_IO);
+	close_log();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -487,6 +510,7 @@ int main(void)
 		KEYS_TEST(an_access_log_survives_a_reboot_after_a_failed_sync),
 		KEYS_TEST(a_damaged_segment_stays_and_its_log_continues),
 		KEYS_TEST(a_check_finds_a_damaged_segment_once),
+		KEYS_TEST(an_unreadable_segment_does_not_count_as_plain_text),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
