@@ -371,9 +371,13 @@ bool log_store_has_only_empty_blocks(const struct log_store *store)
 	return true;
 }
 
+/* The time of the segment's last block, or a later one if the next segment's first header is damaged. */
 static uint64_t file_end_us(const struct log_store *store, size_t index)
 {
-	return index + 1 < store->count ? store->files[index + 1].previous_us : store->last.header.time_us;
+	while (++index < store->count)
+		if (store->files[index].time_us != 0)
+			return store->files[index].previous_us;
+	return store->last.header.time_us;
 }
 
 uint64_t log_store_expiry_us(const struct log_store *store, uint32_t keep_s)

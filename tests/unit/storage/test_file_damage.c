@@ -349,6 +349,7 @@ static void an_interrupted_ledger_repair_resumes(void **state)
 
 static const char SEGMENT[] = "access/0000000000000007/0000000000000001.alog";
 static struct log_store *store;
+static uint64_t now_us = UINT64_C(1) << 50;
 
 static void reopen_log(void)
 {
@@ -360,7 +361,6 @@ static void reopen_log(void)
 static enum status add_block(void)
 {
 	static const uint8_t body[BODY_SIZE];
-	static uint64_t now_us;
 	const struct log_append append = {
 		.header = { .time_us = now_us += 1000, .keep_s = 1000, .size_mib = 1, .state = LOG_OPEN },
 		.bodies = &(struct bytes){ body, sizeof(body) },
@@ -497,6 +497,25 @@ static void an_unreadable_segment_does_not_count_as_plain_text(void **state)
 	close_log();
 }
 
+static void a_damaged_segment_does_not_expire_its_predecessor(void **state)
+{
+	(void)state;
+	const off_t block_size = new_log();
+
+	for (unsigned i = 0; i < 2; i++) {
+		now_us += 200 * 1000000; /* Long enough for a new segment. */
+		assert_int_equal(add_block(), STATUS_OK);
+	}
+	damage("access/0000000000000007/0000000000000004.alog", 0, ZERO);
+	reopen_log();
+	assert_int_equal(add_block(), STATUS_OK);
+	assert_int_equal(size_of(SEGMENT), BLOCKS * block_size);
+	now_us += 900 * 1000000;
+	assert_int_equal(add_block(), STATUS_OK);
+	assert_int_equal(access(path_in_data(SEGMENT), F_OK), -1);
+	close_log();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -511,6 +530,7 @@ int main(void)
 		KEYS_TEST(a_damaged_segment_stays_and_its_log_continues),
 		KEYS_TEST(a_check_finds_a_damaged_segment_once),
 		KEYS_TEST(an_unreadable_segment_does_not_count_as_plain_text),
+		KEYS_TEST(a_damaged_segment_does_not_expire_its_predecessor),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
