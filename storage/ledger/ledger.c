@@ -422,7 +422,23 @@ static enum status phase_enter(struct opening *opening, enum phase phase)
 	return status == STATUS_OK ? disk_sync_dir(opening->ledger->dir) : status;
 }
 
-/* Takes the files from the repair's first on out of the ledger: the originals, or what an interrupted repair wrote. */
+/* A free name in the repair's directory: FIRST.led for an original, otherwise FIRST.led.N, which no repair reads. */
+static enum status evidence_path(const char *evidence, uint64_t first, bool original, char path[DISK_PATH_MAX])
+{
+	enum status status = STATUS_OK;
+	for (unsigned number = original ? 0 : 1; status == STATUS_OK; number++) {
+		char name[NAME_SIZE + sizeof(".4294967295")];
+		enum disk_kind kind;
+		snprintf(name, sizeof(name), "%016llx.led.%u", (unsigned long long)first, number);
+		status = number == 0 ? path_of(evidence, first, path) : small_file_path(evidence, name, path);
+		if (status == STATUS_OK)
+			status = disk_kind(path, &kind);
+	}
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+/* Takes the files from the repair's first on out of the ledger: the originals, or what an interrupted repair wrote.
+ * The latter are kept too, because an earlier release may have appended to them since. */
 static enum status files_withdraw(struct opening *opening)
 {
 	char evidence[DISK_PATH_MAX], from[DISK_PATH_MAX], to[DISK_PATH_MAX];
@@ -433,9 +449,9 @@ static enum status files_withdraw(struct opening *opening)
 		const uint64_t first = listing->files[--listing->count].first;
 		status = path_of(opening->ledger->dir, first, from);
 		if (status == STATUS_OK)
-			status = path_of(evidence, first, to);
+			status = evidence_path(evidence, first, listing->phase == PHASE_MOVING, to);
 		if (status == STATUS_OK)
-			status = listing->phase == PHASE_MOVING ? disk_rename(from, to) : disk_remove(from);
+			status = disk_rename(from, to);
 	}
 	if (status == STATUS_OK)
 		status = disk_sync_dir(evidence);
@@ -529,6 +545,17 @@ static enum status file_salvage(
 	return status == STATUS_OK ? fill_gap(opening, original->sequence) : status;
 }
 
+/* Otherwise each start of a node whose repair keeps failing would add a copy to the evidence. */
+static void discard_rewritten(const struct opening *opening)
+{
+	const struct ledger *ledger = opening->ledger;
+	char path[DISK_PATH_MAX];
+	for (size_t i = ledger->file_count; i > 0 && ledger->files[i - 1].first >= opening->listing.first; i--)
+		if (path_of(ledger->dir, ledger->files[i - 1].first, path) != STATUS_OK ||
+			disk_remove(path) != STATUS_OK)
+			return;
+}
+
 static enum status rewrite_all(struct opening *opening)
 {
 	struct ledger *ledger = opening->ledger;
@@ -547,6 +574,8 @@ static enum status rewrite_all(struct opening *opening)
 		status = append_gap(opening);
 	if (status == STATUS_OK)
 		status = flush_all(ledger);
+	if (status != STATUS_OK)
+		discard_rewritten(opening);
 	return status == STATUS_OK ? phase_enter(opening, PHASE_DONE) : status;
 }
 

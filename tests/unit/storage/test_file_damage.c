@@ -345,6 +345,26 @@ static void an_interrupted_ledger_repair_resumes(void **state)
 	ledger = NULL;
 }
 
+static void a_resumed_ledger_repair_keeps_what_an_earlier_release_wrote(void **state)
+{
+	static const char *const phases[] = { "ledger/moving-0000000000000001", "ledger/rewriting-0000000000000001" };
+	char aside[DISK_PATH_MAX];
+
+	(void)state;
+	for (unsigned i = 0; i < 2; i++) {
+		new_ledger(RECORDS);
+		snprintf(aside, sizeof(aside), "%s", path_in_data("aside"));
+		assert_int_equal(rename(path_in_data("ledger"), aside), 0);
+		new_ledger(1); /* An earlier release ignores the repair's directory. */
+		assert_int_equal(rename(aside, path_in_data(phases[i])), 0);
+		assert_int_equal(reopen_ledger(true), STATUS_OK);
+		assert_int_equal(tally.kept, RECORDS);
+		assert_int_equal(size_of("ledger/damaged-0000000000000001-1/0000000000000001.led.1"), 3 * BLOCK);
+	}
+	ledger_close(ledger);
+	ledger = NULL;
+}
+
 /* --- access logs ---------------------------------------------------------------------------------------------- */
 
 static const char SEGMENT[] = "access/0000000000000007/0000000000000001.alog";
@@ -531,6 +551,7 @@ int main(void)
 		KEYS_TEST(a_check_finds_a_damaged_segment_once),
 		KEYS_TEST(an_unreadable_segment_does_not_count_as_plain_text),
 		KEYS_TEST(a_damaged_segment_does_not_expire_its_predecessor),
+		KEYS_TEST(a_resumed_ledger_repair_keeps_what_an_earlier_release_wrote),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
