@@ -18,6 +18,14 @@ bool io_error_is_descriptor_limit(void)
 	return error == EMFILE || error == ENFILE;
 }
 
+bool io_error_spares_file(void)
+{
+	const int error = last_error;
+
+	return io_error_is_descriptor_limit() || error == ESTALE || error == ETIMEDOUT || error == EINTR ||
+	       error == ENOTCONN;
+}
+
 const char *io_error_text(enum status status)
 {
 	if (status == STATUS_IO && last_error == EMFILE)

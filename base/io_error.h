@@ -11,6 +11,8 @@
 /* Records an errno value as the cause of the latest I/O failure and returns STATUS_IO. */
 enum status io_error_record(int error);
 bool io_error_is_descriptor_limit(void); /* Of the latest I/O failure. */
+/* Whether the latest I/O failure came from a descriptor limit or from the way to the storage, and not from a file. */
+bool io_error_spares_file(void);
 /* Like status_text(), but names the cause and the fix if STATUS_IO came from a descriptor limit. */
 const char *io_error_text(enum status status);
 

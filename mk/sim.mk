@@ -3,7 +3,7 @@ SIM_SERVER := $(filter-out %/attest.c,$(foreach d,node replica metrics,$(call so
 SIM_SERVER += $(filter-out $(addprefix %/,file.c follow.c jobs.c outage.c run.c verbs.c),$(call sources,server/daemon/restore))
 SIM_MAINS := $(addprefix tests/sim/,main.c idle.c pipelined.c)
 SIM_SOURCES := $(filter-out $(SIM_MAINS),$(call sources,tests/sim)) $(TXN_WORKLOAD) $(SIM_SERVER) \
-	storage/disk_budget.c storage/identity.c storage/map/last_map.c storage/small_file.c storage/salvage.c storage/progress.c storage/ledger/ledger.c storage/access_log/store.c storage/access_log/segment.c storage/erasure/erasures.c storage/erasure/search.c storage/erasure/search_decrypt.c $(wildcard storage/journal/journal*.c storage/encryption/*.c) \
+	storage/disk_budget.c storage/identity.c storage/map/last_map.c storage/small_file.c storage/salvage.c storage/progress.c storage/ledger/ledger.c storage/ledger/evidence.c storage/access_log/store.c storage/access_log/segment.c storage/erasure/erasures.c storage/erasure/search.c storage/erasure/search_decrypt.c $(wildcard storage/journal/journal*.c storage/encryption/*.c) \
 	$(filter-out storage/backup/store_file.c storage/backup/store_open.c storage/backup/s3%,$(wildcard storage/backup/*.c))
 # domctl's planner gets the simulator's clocks and calls (tests/sim/restore_planner.c).
 SIM_WRAPS := archive_consume session_table_init session_record clock_boot_ns clock_wall_us usleep client_admin client_map \

@@ -10,7 +10,7 @@ enum { BLOCK_BYTES = 4096 };
 
 bool status_is_damage(enum status status)
 {
-	return status == STATUS_CORRUPT || (status == STATUS_IO && !io_error_is_descriptor_limit());
+	return status == STATUS_CORRUPT || (status == STATUS_IO && !io_error_spares_file());
 }
 
 static enum status read_blocks(struct disk_file *file, struct salvaged *salvaged)
@@ -22,7 +22,7 @@ static enum status read_blocks(struct disk_file *file, struct salvaged *salvaged
 
 		memset(bytes->data + at, 0, size);
 		const enum status status = disk_read(file, at, bytes->data + at, size, &got);
-		if (status != STATUS_OK && status != STATUS_IO)
+		if (status != STATUS_OK && !status_is_damage(status))
 			return status;
 		salvaged->unreadable |= status == STATUS_IO;
 	}

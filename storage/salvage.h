@@ -8,6 +8,10 @@
 /* Whether the status of a read says that the file is damaged, and not that the process lacks a right or a resource. */
 bool status_is_damage(enum status status);
 
+/* A read error may pass. Only a file that this many hourly checks in a row could not read is replaced by its readable
+ * blocks, so that searches for erased data and for uses of a key can finish. */
+enum { SALVAGE_UNREADABLE_ROUNDS = 3 };
+
 struct salvaged {
 	struct buffer *bytes; /* The caller's reference. NULL after a failure. */
 	uint64_t file_size;

@@ -24,7 +24,8 @@ struct segment_file {
 	uint64_t previous_us, time_us; /* From that block's header; 0 if it is unreadable. */
 	uint64_t size;
 	uint32_t key;
-	bool damaged; /* This process has found and noted that. */
+	unsigned unreadable_rounds; /* Checks in a row that met a read error. */
+	bool damaged;		    /* This process has found and noted that. */
 };
 
 struct log_store {
@@ -35,6 +36,7 @@ struct log_store {
 	size_t count, capacity;
 	uint64_t size; /* Of all files. */
 	struct log_block last;
+	uint64_t skip_to;   /* If unreadable blocks may follow `last`: a sequence above all of theirs. Otherwise 0. */
 	bool appendable;    /* The newest file ends with `last`. */
 	bool failed;	    /* A write to it failed, and must be overwritten before another file begins. */
 	bool unsynced;	    /* That failure was not a lack of space. */
@@ -127,9 +129,9 @@ static enum status read_key(const struct log_store *store, uint64_t first, uint3
 	return start.unreadable ? STATUS_IO : status;
 }
 
-/* Like read_file(), but decrypted. Sets file->size and file->key. */
+/* Like read_file(), but decrypted. Sets file->size and file->key. With `whole`, an unreadable part is an error. */
 static enum status read_segment(
-	const struct log_store *store, struct segment_file *file, uint64_t max, struct buffer **bytes)
+	const struct log_store *store, struct segment_file *file, uint64_t max, bool whole, struct buffer **bytes)
 {
 	struct salvaged stored;
 	enum status status = read_file(store, file->first, max, &stored);
@@ -139,7 +141,7 @@ static enum status read_segment(
 	if (status != STATUS_OK)
 		return status;
 	file->key = log_segment_key(buffer_bytes(*bytes));
-	status = log_segment_decrypt(store->keys, *bytes);
+	status = whole && stored.unreadable ? STATUS_IO : log_segment_decrypt(store->keys, *bytes);
 	if (status != STATUS_OK) {
 		buffer_unref(*bytes);
 		*bytes = NULL;
@@ -164,7 +166,7 @@ static bool on_file(void *arg, const char *name)
 	if (!parse_name(name, ".alog", &file.first))
 		return true;
 	listing->status = reserve_file(store)
-				  ? read_segment(store, &file, ENVELOPE_HEADER_SIZE + LOG_HEADER_SIZE, &bytes)
+				  ? read_segment(store, &file, ENVELOPE_HEADER_SIZE + LOG_HEADER_SIZE, false, &bytes)
 				  : STATUS_NO_MEMORY;
 	if (listing->status != STATUS_OK)
 		return false;
@@ -233,10 +235,11 @@ static enum status follow_blocks(
 	return status;
 }
 
-/* Finds the last block in the newest segment. A segment without one is deleted, because its name is needed again. */
-static enum status recover_newest(struct log_store *store)
+/* Finds the last block in a segment whose successors have none. A segment without one is deleted, because its name is
+ * needed again. After a read error nothing is changed, and the log skips the sequences that the segment may hold. */
+static enum status recover_newest(struct log_store *store, size_t index)
 {
-	struct segment_file *newest = &store->files[store->count - 1];
+	struct segment_file *newest = &store->files[index];
 	char path[DISK_PATH_MAX];
 	struct salvaged file;
 	size_t valid_size;
@@ -251,10 +254,13 @@ static enum status recover_newest(struct log_store *store)
 		note_damage(store, newest, STATUS_IO);
 	if (valid_size < stored.size && log_segment_find_later(store->keys, stored, store->policy, &store->last))
 		note_damage(store, newest, STATUS_CORRUPT);
-	if (status == STATUS_OK && store->last.after.sequence != 0) {
-		store->appendable = valid_size == newest->size;
+	if (file.unreadable) {
+		if (store->skip_to == 0)
+			store->skip_to = newest->first + newest->size / LOG_BLOCK_OVERHEAD;
+	} else if (status == STATUS_OK && store->last.after.sequence != 0) {
+		store->appendable = store->skip_to == 0 && valid_size == newest->size;
 		status = rewrite_segment(store, newest->first, stored);
-	} else if (status == STATUS_OK) {
+	} else if (status == STATUS_OK && store->skip_to == 0) {
 		note_damage(store, newest, STATUS_CORRUPT);
 		store->size -= newest->size;
 		store->count--;
@@ -283,9 +289,9 @@ static void check_segment(struct log_store *store, size_t index)
 		note_damage(store, segment, STATUS_IO);
 	else if (status == STATUS_NOT_FOUND || (status == STATUS_OK && last.after.sequence < wanted))
 		note_damage(store, segment, STATUS_CORRUPT);
-	/* Searches for erased data and for uses of a key must be able to read every file. The next round tries again.
-	 */
-	if (file.unreadable)
+	segment->unreadable_rounds = file.unreadable ? segment->unreadable_rounds + 1 : 0;
+	if (status == STATUS_OK &&
+		segment->unreadable_rounds >= SALVAGE_UNREADABLE_ROUNDS) /* The next round retries. */
 		(void)!rewrite_segment(store, segment->first, buffer_bytes(file.bytes));
 	if (segment->damaged && index + 1 == store->count && !store->failed)
 		store->appendable = false; /* Readers stop at the damage. */
@@ -330,8 +336,8 @@ enum status log_store_open(struct log_store *store)
 		status = listing.status;
 	if (store->count > 1)
 		qsort(store->files, store->count, sizeof(*store->files), compare_files);
-	while (status == STATUS_OK && store->count > 0 && store->last.after.sequence == 0)
-		status = recover_newest(store);
+	for (size_t i = store->count; status == STATUS_OK && i > 0 && store->last.after.sequence == 0; i--)
+		status = recover_newest(store, i - 1);
 	return status == STATUS_OK ? disk_sync_dir(path) : status;
 }
 
@@ -372,17 +378,18 @@ bool log_store_has_only_empty_blocks(const struct log_store *store)
 }
 
 /* The time of the segment's last block, or a later one if the next segment's first header is damaged. */
-static uint64_t file_end_us(const struct log_store *store, size_t index)
+static uint64_t file_end_us(const struct log_store *store, size_t index, uint64_t log_end_us)
 {
 	while (++index < store->count)
 		if (store->files[index].time_us != 0)
 			return store->files[index].previous_us;
-	return store->last.header.time_us;
+	return log_end_us;
 }
 
 uint64_t log_store_expiry_us(const struct log_store *store, uint32_t keep_s)
 {
-	return store->count == 0 ? UINT64_MAX : file_end_us(store, 0) + (uint64_t)keep_s * 1000000;
+	return store->count == 0 ? UINT64_MAX
+				 : file_end_us(store, 0, store->last.header.time_us) + (uint64_t)keep_s * 1000000;
 }
 
 static uint64_t segment_limit(const struct log_header *header)
@@ -413,16 +420,32 @@ struct batch {
 	struct bytes slices[3 * BATCH_MAX];
 };
 
+/* What the next block continues: the last one, or a stand-in for unreadable ones, which may be as recent as `now_us`.
+ */
+static struct log_block predecessor(const struct log_store *store, uint64_t now_us)
+{
+	struct log_block block = store->last;
+
+	if (store->skip_to != 0) {
+		block.after.sequence = store->skip_to;
+		if (block.header.time_us < now_us)
+			block.header.time_us = now_us;
+	}
+	return block;
+}
+
 static size_t files_to_trim(const struct log_store *store, const struct log_append *append, const struct batch *batch)
 {
 	const struct log_header *header = &append->header;
 	const size_t closed = batch->new_file ? store->count : store->count - 1;
+	const uint64_t log_end_us = predecessor(store, header->time_us).header.time_us;
 	uint64_t size = store->size + batch->size;
 	size_t trimmed = 0;
 
 	while (trimmed < closed &&
 		(append->trim_all || size > (uint64_t)header->size_mib << 20 ||
-			file_end_us(store, trimmed) + (uint64_t)header->keep_s * 1000000 <= header->time_us))
+			file_end_us(store, trimmed, log_end_us) + (uint64_t)header->keep_s * 1000000 <=
+				header->time_us))
 		size -= store->files[trimmed++].size;
 	return trimmed;
 }
@@ -447,7 +470,8 @@ static void plan_batch(const struct log_store *store, const struct log_append *a
 /* The base follows from what is trimmed here, never from which files exist: those may have been deleted by hand. */
 static void seal_batch(const struct log_store *store, const struct log_append *append, struct batch *batch)
 {
-	const struct log_block *previous = &store->last;
+	const struct log_block before = predecessor(store, append->header.time_us);
+	const struct log_block *previous = &before;
 	uint64_t base = previous->header.base > 0 ? previous->header.base : 1;
 
 	if (batch->trimmed == store->count && batch->trimmed > 0)
@@ -505,13 +529,28 @@ static enum status write_encrypted(const struct log_store *store, const struct b
 	return status;
 }
 
-/* Replaces the file that a failed sync has touched by what was durable before. */
-static enum status discard_failed_write(const struct log_store *store, const struct batch *batch, const char *path)
+/* Cuts the newest file back to `size` and ends it. Always fails, so that the append is repeated with a new file. */
+static enum status abandon_newest(struct log_store *store, const char *path, uint64_t size)
+{
+	struct disk_file *file = NULL;
+
+	note_damage(store, &store->files[store->count - 1], STATUS_IO);
+	if (disk_open(path, 0, &file) == STATUS_OK && disk_truncate(file, size) == STATUS_OK &&
+		disk_sync(file) == STATUS_OK)
+		store->appendable = false;
+	disk_close(file);
+	return STATUS_IO;
+}
+
+/* Replaces the file that a failed sync has touched by what was durable before, if all of that can be read. */
+static enum status discard_failed_write(struct log_store *store, const struct batch *batch, const char *path)
 {
 	struct salvaged file;
 	enum status status = salvage_read(path, batch->offset, &file);
 
-	if (status == STATUS_OK)
+	if (file.unreadable)
+		status = abandon_newest(store, path, batch->offset);
+	else if (status == STATUS_OK)
 		status = rewrite_segment(store, store->files[store->count - 1].first, buffer_bytes(file.bytes));
 	buffer_unref(file.bytes);
 	return status;
@@ -539,7 +578,7 @@ static enum status create_segment(const struct log_store *store, const struct ba
 	enum status status = store->count == 0 || !store->appendable ? make_directories(store) : STATUS_OK;
 
 	directory_path(store, directory);
-	segment_path(store, store->last.after.sequence + 1, path);
+	segment_path(store, batch->blocks[0].after.sequence, path);
 	if (status == STATUS_OK)
 		status = small_file_path(directory, REWRITE_NAME, temporary);
 	if (status == STATUS_OK)
@@ -554,7 +593,7 @@ static enum status create_segment(const struct log_store *store, const struct ba
 	return status;
 }
 
-static enum status write_batch(const struct log_store *store, const struct batch *batch)
+static enum status write_batch(struct log_store *store, const struct batch *batch)
 {
 	char path[DISK_PATH_MAX];
 
@@ -579,6 +618,7 @@ static void commit_batch(struct log_store *store, const struct batch *batch)
 	store->size += batch->size;
 	store->last = batch->blocks[batch->count - 1];
 	store->last.body = bytes_of(NULL, 0);
+	store->skip_to = 0;
 	store->appendable = true;
 }
 
@@ -617,6 +657,7 @@ enum status log_store_remove(struct log_store *store)
 		store->size -= store->files[--store->count].size;
 	}
 	store->last = (struct log_block){ 0 };
+	store->skip_to = 0;
 	directory_path(store, path);
 	status = disk_remove_dir(path);
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
@@ -654,11 +695,11 @@ enum status log_store_append(struct log_store *store, const struct log_append *a
 }
 
 /* A failed write may have left bytes after the newest file's last block. */
-static enum status read_committed(const struct log_store *store, size_t index, struct buffer **bytes)
+static enum status read_committed(const struct log_store *store, size_t index, bool whole, struct buffer **bytes)
 {
 	struct segment_file file = store->files[index];
 
-	return read_segment(store, &file, file.size < LOG_STORED_MAX ? file.size : LOG_STORED_MAX, bytes);
+	return read_segment(store, &file, file.size < LOG_STORED_MAX ? file.size : LOG_STORED_MAX, whole, bytes);
 }
 
 enum status log_store_load(
@@ -676,7 +717,7 @@ enum status log_store_load(
 			break;
 	}
 	segment->next = index + 1 < store->count ? store->files[index + 1].first : 0;
-	const enum status status = read_committed(store, index, &segment->bytes);
+	const enum status status = read_committed(store, index, false, &segment->bytes);
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
@@ -721,7 +762,7 @@ static enum status reencrypt_file(struct log_store *store, size_t index, uint32_
 	struct replacement replacement = { .remove_on_failure = true };
 	char directory[DISK_PATH_MAX], name[HEX_DIGITS + sizeof(".alog")];
 	struct buffer *blocks, *stored = NULL;
-	enum status status = read_committed(store, index, &blocks);
+	enum status status = read_committed(store, index, true, &blocks);
 
 	if (status == STATUS_NOT_FOUND) { /* Verification reports it. */
 		file->key = key;

@@ -526,9 +526,8 @@ static enum status file_salvage(
 	struct salvaged file;
 	enum status status = file_load(evidence, first, &file);
 	if (file.unreadable || status_is_damage(status)) {
-		/* Searches for erased data and for uses of a key must be able to read every file. */
 		ledger->repair.unreadable = true;
-		status = file_rewrite(evidence, first, buffer_bytes(file.bytes));
+		status = status_is_damage(status) ? STATUS_OK : status;
 	}
 	if (status == STATUS_OK && first > ledger->appended.sequence &&
 		first - ledger->appended.sequence <= LEDGER_GAP_MAX) {

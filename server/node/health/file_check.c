@@ -13,6 +13,7 @@
 #include "server/node/node_job.h"
 #include "storage/identity.h"
 #include "storage/ledger/ledger.h"
+#include "storage/ledger/evidence.h"
 #include "storage/salvage.h"
 #include "storage/small_file.h"
 
@@ -60,6 +61,7 @@ struct pass {
 };
 
 struct file_check {
+	struct evidence_check evidence;
 	struct pool_job job;
 	struct pass pass;
 	struct ledger_extent extent;
@@ -218,6 +220,7 @@ static enum status step_run(void *arg)
 	if (check->step > 0)
 		return ledger_check_extent(check->pass.data, &check->extent);
 	check_small_files(&check->pass);
+	ledger_check_evidence(check->pass.data, &check->evidence);
 	return STATUS_OK;
 }
 

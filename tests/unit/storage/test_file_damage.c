@@ -12,7 +12,9 @@
 
 #include "policy/access_log/verify.h"
 #include "storage/access_log/store.h"
+#include "storage/ledger/evidence.h"
 #include "storage/ledger/ledger.h"
+#include "storage/salvage.h"
 #include "storage/small_file.h"
 #include "tests/unit/storage/keys_fixture.h"
 
@@ -24,6 +26,7 @@ enum { BLOCK = 4096, RECORDS = 8, POLICY = 7, BODY_SIZE = 40, BLOCKS = 3 };
 static struct faults {
 	int unreadable, unsynced; /* Descriptors, or 0. */
 	off_t bad_block;
+	int read_error;	 /* EIO if 0. */
 	int syncs_left;	 /* The sync that makes this 0 fails, and its file becomes `unsynced`. */
 	bool stays_down; /* So do all later ones. */
 } faults;
@@ -46,7 +49,7 @@ ssize_t __wrap_pread(int fd, void *data, size_t size, off_t offset)
 	if (!is_same_file(fd, faults.unreadable) || offset >= faults.bad_block + BLOCK ||
 		offset + (off_t)size <= faults.bad_block)
 		return __real_pread(fd, data, size, offset);
-	errno = EIO;
+	errno = faults.read_error != 0 ? faults.read_error : EIO;
 	return -1;
 }
 
@@ -113,6 +116,16 @@ static void damage(const char *name, off_t at, enum way way)
 	if (way == UNREADABLE)
 		faults = (struct faults){ .unreadable = dup(fd), .bad_block = start };
 	close(fd);
+}
+
+/* Whether the file is still the one that damage() made unreadable. */
+static bool is_unreadable(const char *name)
+{
+	const int fd = open(path_in_data(name), O_RDONLY | O_CLOEXEC);
+	const bool same = is_same_file(fd, faults.unreadable);
+
+	assert_int_equal(close(fd), 0);
+	return same;
 }
 
 static void remove_tree(const char *name)
@@ -286,10 +299,8 @@ static void check_repair(unsigned first, unsigned block, off_t offset, enum way 
 	assert_int_equal(reopen_ledger(true), STATUS_OK);
 	assert_int_equal(tally.kept, RECORDS - lost);
 	const struct ledger_repair repair = *ledger_repaired(ledger);
-	struct buffer *evidence = read_data_file(ledger_file(repair.evidence, first));
 
-	assert_int_equal(evidence->size == (size_t)(block * BLOCK + offset), way == TRUNCATE);
-	buffer_unref(evidence);
+	assert_int_equal(size_of(ledger_file(repair.evidence, first)) == block * BLOCK + offset, way == TRUNCATE);
 	assert_int_equal(repair.lost, lost);
 	assert_int_equal(repair.unreadable, way == UNREADABLE);
 	assert_int_equal(add_record(), STATUS_OK);
@@ -365,6 +376,30 @@ static void a_resumed_ledger_repair_keeps_what_an_earlier_release_wrote(void **s
 	ledger = NULL;
 }
 
+static void only_a_lasting_read_error_changes_ledger_evidence(void **state)
+{
+	struct evidence_check check = { 0 };
+
+	(void)state;
+	new_ledger(RECORDS);
+	damage(ledger_file(".", 4), BLOCK, UNREADABLE);
+	faults.read_error = ESTALE;
+	assert_int_equal(reopen_ledger(true), STATUS_IO);
+	faults.read_error = EIO;
+	assert_int_equal(reopen_ledger(true), STATUS_OK);
+	const char *evidence = ledger_file(ledger_repaired(ledger)->evidence, 4);
+
+	for (unsigned round = 0; round < SALVAGE_UNREADABLE_ROUNDS; round++) {
+		assert_true(is_unreadable(evidence));
+		ledger_check_evidence(data_dir, &check);
+	}
+	assert_false(is_unreadable(evidence));
+	assert_int_equal(size_of(evidence), 5 * BLOCK);
+	heal();
+	ledger_close(ledger);
+	ledger = NULL;
+}
+
 /* --- access logs ---------------------------------------------------------------------------------------------- */
 
 static const char SEGMENT[] = "access/0000000000000007/0000000000000001.alog";
@@ -402,9 +437,12 @@ static off_t new_log(void)
 	return size_of(SEGMENT) / BLOCKS;
 }
 
-static void ignore_block(void *arg, const struct log_block *block)
+static unsigned verified_blocks;
+
+static void count_block(void *arg, const struct log_block *block)
 {
 	(void)arg, (void)block;
+	verified_blocks++;
 }
 
 static enum log_verdict verify_log(const struct log_block *anchored)
@@ -414,7 +452,7 @@ static enum log_verdict verify_log(const struct log_block *anchored)
 
 	log_verifier_init(&verifier, &(struct log_anchor){ POLICY, anchored->after, anchored->header.time_us }, 0);
 	while (segment.next != 0 && log_store_load(store, segment.next, 0, &segment) == STATUS_OK) {
-		log_verifier_add(&verifier, buffer_bytes(segment.bytes), ignore_block, NULL);
+		log_verifier_add(&verifier, buffer_bytes(segment.bytes), count_block, NULL);
 		buffer_unref(segment.bytes);
 	}
 	return log_verifier_verdict(&verifier);
@@ -480,7 +518,9 @@ static void a_check_finds_a_damaged_segment_once(void **state)
 		for (unsigned round = 0; round < 2; round++) {
 			while (log_store_check_next(store))
 				continue;
-			assert_int_equal(log_store_take_damage(store), round == 0 ? STATUS_CORRUPT : STATUS_OK);
+			assert_int_equal(log_store_take_damage(store), round > 0	   ? STATUS_OK
+								       : way == UNREADABLE ? STATUS_IO
+											   : STATUS_CORRUPT);
 		}
 	}
 	for (enum way way = ZERO; way < WAYS; way++) {
@@ -492,6 +532,12 @@ static void a_check_finds_a_damaged_segment_once(void **state)
 	}
 	log_store_free(store);
 	store = NULL;
+}
+
+static void check_log(unsigned rounds)
+{
+	while (rounds > 0)
+		rounds -= !log_store_check_next(store);
 }
 
 static void ignore_usage(void *arg, uint32_t key, uint64_t size)
@@ -536,6 +582,64 @@ static void a_damaged_segment_does_not_expire_its_predecessor(void **state)
 	close_log();
 }
 
+static void only_a_lasting_read_error_changes_a_segment(void **state)
+{
+	(void)state;
+	new_log();
+	const struct log_block last = *log_store_last(store);
+
+	new_key(NODE_POLICY, root_id);
+	for (unsigned outage = 0; outage < 2; outage++) {
+		damage(SEGMENT, 0, UNREADABLE);
+		check_log(SALVAGE_UNREADABLE_ROUNDS - 1);
+		assert_int_equal(log_store_reencrypt(store), STATUS_IO);
+		heal();
+		check_log(1);
+		assert_int_equal(verify_log(&last), LOG_INTACT);
+	}
+	damage(SEGMENT, 0, UNREADABLE);
+	check_log(SALVAGE_UNREADABLE_ROUNDS);
+	assert_false(is_unreadable(SEGMENT));
+	assert_int_equal(log_store_reencrypt(store), STATUS_OK);
+	close_log();
+}
+
+static void a_read_error_after_a_failed_sync_loses_no_block(void **state)
+{
+	(void)state;
+	new_log();
+	damage(SEGMENT, 0, UNREADABLE);
+	faults.syncs_left = 1;
+	assert_int_equal(add_block(), STATUS_IO);
+	assert_int_equal(add_block(), STATUS_IO);
+	assert_int_equal(add_block(), STATUS_OK);
+	heal();
+	assert_int_equal(verify_log(log_store_last(store)), LOG_INTACT);
+	close_log();
+}
+
+static void a_read_error_at_a_start_loses_no_block(void **state)
+{
+	(void)state;
+	for (unsigned older = 0; older < 2; older++) {
+		new_log();
+		now_us += older * 200 * 1000000; /* Long enough for a new segment. */
+		assert_int_equal(add_block(), STATUS_OK);
+		const struct log_block last = *log_store_last(store);
+
+		damage(older ? "access/0000000000000007/0000000000000004.alog" : SEGMENT, 0, UNREADABLE);
+		for (unsigned start = 0; start < 2; start++) {
+			reopen_log();
+			assert_int_equal(add_block(), STATUS_OK);
+		}
+		heal();
+		verified_blocks = 0;
+		assert_int_equal(verify_log(&last), LOG_MISSING); /* The skipped sequences. */
+		assert_int_equal(verified_blocks, BLOCKS + 3);
+	}
+	close_log();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -552,6 +656,10 @@ int main(void)
 		KEYS_TEST(an_unreadable_segment_does_not_count_as_plain_text),
 		KEYS_TEST(a_damaged_segment_does_not_expire_its_predecessor),
 		KEYS_TEST(a_resumed_ledger_repair_keeps_what_an_earlier_release_wrote),
+		KEYS_TEST(only_a_lasting_read_error_changes_ledger_evidence),
+		KEYS_TEST(only_a_lasting_read_error_changes_a_segment),
+		KEYS_TEST(a_read_error_after_a_failed_sync_loses_no_block),
+		KEYS_TEST(a_read_error_at_a_start_loses_no_block),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
