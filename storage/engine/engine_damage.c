@@ -113,6 +113,8 @@ static bool close_instance(struct engine *engine)
 		engine->failure = STATUS_CORRUPT;
 	}
 	pthread_rwlock_unlock(&engine->swap);
+	if (db != NULL && engine->condemned)
+		engine_kept_flush(engine, db);
 	if (db != NULL)
 		engine_db_close(db);
 	return !in_use;
@@ -124,8 +126,17 @@ enum status engine_discard(struct engine *engine)
 
 	if (engine->flushing || engine->compacting || !close_instance(engine))
 		return STATUS_BUSY;
-	engine_path(engine->shared, engine->id, "", path);
-	return engine_empty_dir(path);
+	if (!engine_kept_is_due(engine->shared, engine->id)) {
+		engine_path(engine->shared, engine->id, "", path);
+		return engine_empty_dir(path);
+	}
+	/* Installs an empty directory, so that no crash leaves the label without one. */
+	engine_path(engine->shared, engine->id, ".ready", path);
+	enum status status = disk_make_dir(path);
+
+	if (status == STATUS_OK)
+		status = disk_sync_dir(engine->shared->dir);
+	return status == STATUS_OK ? engine_dir_replace(engine->shared, engine->id) : status;
 }
 
 enum status engine_recreate(struct engine *engine)
@@ -139,7 +150,9 @@ enum status engine_recreate(struct engine *engine)
 		return STATUS_NO_SPACE;
 	const enum status status = engine_db_open(engine->shared, engine, path, ENGINE_NEW, &db);
 
-	if (status == STATUS_OK)
+	if (status == STATUS_OK) {
+		engine->condemned = false;
 		engine_attach_instance(engine, db, 0, 0);
+	}
 	return status;
 }

@@ -12,7 +12,8 @@ enum engine_disk_error {
 enum engine_disk_error engine_disk_error(const struct engine *engine);
 
 /* Durably deletes the engine's files, but not its directory or label. The engine is damaged from then on, also after a
- * restart if it has a label. BUSY: an iterator, a flush or a compaction still uses it. */
+ * restart if it has a label. BUSY: an iterator, a flush or a compaction still uses it. The files of a
+ * condemned engine are kept instead (engine_kept.h). */
 enum status engine_discard(struct engine *engine) MUST;
 /* Makes a discarded engine usable again: empty, and at position 0. */
 enum status engine_recreate(struct engine *engine) MUST;

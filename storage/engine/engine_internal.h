@@ -282,6 +282,7 @@ struct engine_release *engine_release_hold(struct engine_shared *shared, const c
 void engine_release_start(struct engine_release *release); /* Closes them in the background. Accepts NULL. */
 void engine_release_wait(struct engine_shared *shared);
 void engine_kept_mark(const struct engine *engine); /* Its directory is to be kept when it is replaced. */
+bool engine_kept_is_due(struct engine_shared *shared, uint64_t id); /* <id> has that mark. */
 void engine_kept_flush(const struct engine *engine, rocksdb_t *db); /* Before its detached instance is closed. */
 void engine_kept_take(struct engine_shared *shared, uint64_t id);   /* Moves <id> aside, if it is to be kept. */
 /* <id>.ready takes the place of <id>; the old one is unlinked or kept. Neither is open. */

@@ -87,13 +87,20 @@ void engine_kept_flush(const struct engine *engine, rocksdb_t *db)
 	rocksdb_free(message);
 }
 
-void engine_kept_take(struct engine_shared *shared, uint64_t id)
+bool engine_kept_is_due(struct engine_shared *shared, uint64_t id)
 {
-	char path[ENGINE_PATH_MAX], kept[ENGINE_PATH_MAX];
+	char path[ENGINE_PATH_MAX];
 	enum disk_kind kind;
 
 	engine_path(shared, id, MARKER, path);
-	if (disk_kind(path, &kind) != STATUS_OK)
+	return disk_kind(path, &kind) == STATUS_OK;
+}
+
+void engine_kept_take(struct engine_shared *shared, uint64_t id)
+{
+	char path[ENGINE_PATH_MAX], kept[ENGINE_PATH_MAX];
+
+	if (!engine_kept_is_due(shared, id))
 		return;
 	engine_path(shared, id, "", path);
 	engine_path(shared, id, ENGINE_KEPT_SUFFIX, kept);

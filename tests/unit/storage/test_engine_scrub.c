@@ -11,6 +11,7 @@
 #include "base/large_key.h"
 #include "base/log.h"
 #include "base/prng.h"
+#include "storage/engine/engine_damage.h"
 #include "storage/engine/engine_internal.h"
 #include "storage/engine/engine_kept.h"
 #include "storage/engine/engine_snapshot.h"
@@ -452,6 +453,19 @@ static void test_only_the_first_condemned_state_is_kept(void **state)
 	check_nothing_is_kept();
 }
 
+static void test_a_discarded_condemned_state_is_kept(void **state)
+{
+	(void)state;
+	put(engine, "unflushed");
+	engine_condemn(engine);
+	for (unsigned i = 0; i < 2; i++)
+		assert_int_equal(engine_discard(engine), STATUS_OK);
+	assert_int_equal(engine_recreate(engine), STATUS_OK);
+	assert_false(engine_damaged(engine) || engine_condemned(engine));
+	assert_true(engine_has_kept_copy(engine));
+	assert_true(kept_copy_has("kunflushed"));
+}
+
 static void rename_in_data(const char *from, const char *to)
 {
 	char path[512];
@@ -531,6 +545,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_an_erasure_does_not_wait_and_is_no_damage, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_concurrent_changes_raise_no_alarm, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_only_the_first_condemned_state_is_kept, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_discarded_condemned_state_is_kept, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_start_finishes_keeping_and_deleting, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_removing_the_engine_deletes_its_kept_copy, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_new_key_ends_a_kept_copy, setup, teardown),
