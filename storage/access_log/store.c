@@ -25,7 +25,8 @@ struct segment_file {
 	uint64_t size;
 	uint32_t key;
 	unsigned unreadable_rounds; /* Checks in a row that met a read error. */
-	bool damaged;		    /* This process has found and noted that. */
+	enum status damage;	    /* What this process has found first, or OK. */
+	bool damage_taken;
 };
 
 struct log_store {
@@ -36,12 +37,12 @@ struct log_store {
 	size_t count, capacity;
 	uint64_t size; /* Of all files. */
 	struct log_block last;
-	uint64_t skip_to;   /* If unreadable blocks may follow `last`: a sequence above all of theirs. Otherwise 0. */
-	bool appendable;    /* The newest file ends with `last`. */
-	bool failed;	    /* A write to it failed, and must be overwritten before another file begins. */
-	bool unsynced;	    /* That failure was not a lack of space. */
-	uint64_t checked;   /* The first sequence of the last segment that this round has checked; 0 if none. */
-	enum status damage; /* See log_store_take_damage(). */
+	uint64_t skip_to;     /* If unreadable blocks may follow `last`: a sequence above all of theirs. Otherwise 0. */
+	bool appendable;      /* The newest file ends with `last`. */
+	bool failed;	      /* A write to it failed, and must be overwritten before another file begins. */
+	bool unsynced;	      /* That failure was not a lack of space. */
+	uint64_t checked;     /* The first sequence of the last segment that this round has checked; 0 if none. */
+	bool deleted_damaged; /* The open has deleted a segment, and log_store_take_damage() has not said so. */
 };
 
 static void directory_path(const struct log_store *store, char path[DISK_PATH_MAX])
@@ -197,19 +198,29 @@ static enum status rewrite_segment(const struct log_store *store, uint64_t first
 	return salvage_rewrite(directory, name, REWRITE_NAME, stored);
 }
 
-static void note_damage(struct log_store *store, struct segment_file *file, enum status damage)
+static void note_damage(struct segment_file *file, enum status damage)
 {
-	if (!file->damaged)
-		store->damage = damage;
-	file->damaged = true;
+	if (file->damage == STATUS_OK)
+		file->damage = damage;
 }
 
-enum status log_store_take_damage(struct log_store *store)
+enum status log_store_take_damage(struct log_store *store, uint64_t *first)
 {
-	const enum status damage = store->damage;
+	*first = 0;
+	if (store->deleted_damaged) {
+		store->deleted_damaged = false;
+		return STATUS_CORRUPT;
+	}
+	for (size_t i = 0; i < store->count; i++) {
+		struct segment_file *file = &store->files[i];
 
-	store->damage = STATUS_OK;
-	return damage;
+		if (file->damage != STATUS_OK && !file->damage_taken) {
+			file->damage_taken = true;
+			*first = file->first;
+			return file->damage;
+		}
+	}
+	return STATUS_OK;
 }
 
 /* What encryption adds to a block, in bytes. */
@@ -251,9 +262,9 @@ static enum status recover_newest(struct log_store *store, size_t index)
 	const struct bytes stored = buffer_bytes(file.bytes);
 	status = follow_blocks(store, stored, &store->last, &valid_size);
 	if (file.unreadable)
-		note_damage(store, newest, STATUS_IO);
+		note_damage(newest, STATUS_IO);
 	if (valid_size < stored.size && log_segment_find_later(store->keys, stored, store->policy, &store->last))
-		note_damage(store, newest, STATUS_CORRUPT);
+		note_damage(newest, STATUS_CORRUPT);
 	if (file.unreadable) {
 		if (store->skip_to == 0)
 			store->skip_to = newest->first + newest->size / LOG_BLOCK_OVERHEAD;
@@ -261,7 +272,7 @@ static enum status recover_newest(struct log_store *store, size_t index)
 		store->appendable = store->skip_to == 0 && valid_size == newest->size;
 		status = rewrite_segment(store, newest->first, stored);
 	} else if (status == STATUS_OK && store->skip_to == 0) {
-		note_damage(store, newest, STATUS_CORRUPT);
+		store->deleted_damaged = true;
 		store->size -= newest->size;
 		store->count--;
 		status = disk_remove(path);
@@ -286,14 +297,14 @@ static void check_segment(struct log_store *store, size_t index)
 	if (status == STATUS_OK)
 		status = follow_blocks(store, buffer_bytes(file.bytes), &last, &valid_size);
 	if (file.unreadable || status_is_damage(status))
-		note_damage(store, segment, STATUS_IO);
+		note_damage(segment, STATUS_IO);
 	else if (status == STATUS_NOT_FOUND || (status == STATUS_OK && last.after.sequence < wanted))
-		note_damage(store, segment, STATUS_CORRUPT);
+		note_damage(segment, STATUS_CORRUPT);
 	segment->unreadable_rounds = file.unreadable ? segment->unreadable_rounds + 1 : 0;
 	if (status == STATUS_OK &&
 		segment->unreadable_rounds >= SALVAGE_UNREADABLE_ROUNDS) /* The next round retries. */
 		(void)!rewrite_segment(store, segment->first, buffer_bytes(file.bytes));
-	if (segment->damaged && index + 1 == store->count && !store->failed)
+	if (segment->damage != STATUS_OK && index + 1 == store->count && !store->failed)
 		store->appendable = false; /* Readers stop at the damage. */
 	buffer_unref(file.bytes);
 }
@@ -534,7 +545,7 @@ static enum status abandon_newest(struct log_store *store, const char *path, uin
 {
 	struct disk_file *file = NULL;
 
-	note_damage(store, &store->files[store->count - 1], STATUS_IO);
+	note_damage(&store->files[store->count - 1], STATUS_IO);
 	if (disk_open(path, 0, &file) == STATUS_OK && disk_truncate(file, size) == STATUS_OK &&
 		disk_sync(file) == STATUS_OK)
 		store->appendable = false;

@@ -20,8 +20,9 @@ struct log_store *log_store_new(const char *data, struct data_keys *keys, uint64
 enum status log_store_open(struct log_store *store) MUST;
 /* Reads the next segment of a round over all of them. Returns false, without reading, when the round is over. */
 bool log_store_check_next(struct log_store *store);
-/* Returns CORRUPT or IO, once, for a damaged or unreadable segment that an open or a check has found; otherwise OK. */
-enum status log_store_take_damage(struct log_store *store) MUST;
+/* Returns CORRUPT or IO, once, for a damaged or unreadable segment that an open or a check has found, and the
+ * sequence that names it, or 0 if the open has deleted it; otherwise OK. */
+enum status log_store_take_damage(struct log_store *store, uint64_t *first) MUST;
 void log_store_free(struct log_store *store);
 
 /* The last durable block, without its body. after.sequence is 0 if there is none. */

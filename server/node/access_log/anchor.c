@@ -1,6 +1,8 @@
 /* Anchors a node's access logs in meta: it writes a checkpoint of their ends, signs it, and repeats that until meta has
  * it. A new head replaces the evidence of the old one. So after a start, the node first checks its logs against meta's
  * head, and if they differ, every later checkpoint says so. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -170,21 +172,22 @@ static enum status check_log(const struct log_anchor *anchor, const struct log_s
 	return status;
 }
 
-static enum status check_logs(struct log_anchoring *state, const struct log_store *const *stores, uint32_t count)
+static enum status check_logs(struct anchor_work *work, const struct log_store *const *stores, uint32_t count)
 {
+	struct log_anchoring *state = &work->state;
 	struct log_segment segment;
 	struct unpacker anchors;
-	struct log_anchor anchor;
 	struct bytes checkpoint = { 0 };
 
 	if (state->kept.at.sequence == 0)
 		return STATUS_OK;
+	work->checked = state->kept;
 	enum status status = find_anchor(state->store, &state->kept, &segment, &checkpoint);
 	state->altered_us = log_checkpoint_open(checkpoint, &anchors);
 	if (status == STATUS_OK && anchors.bad)
 		status = STATUS_CORRUPT;
-	while (status == STATUS_OK && log_checkpoint_next(&anchors, &anchor))
-		status = check_log(&anchor, stores, count);
+	while (status == STATUS_OK && log_checkpoint_next(&anchors, &work->checked))
+		status = check_log(&work->checked, stores, count);
 	buffer_unref(segment.bytes);
 	return status;
 }
@@ -219,9 +222,19 @@ static enum status write_checkpoint(struct anchor_work *work, const struct log_s
 void anchor_run(struct anchor_work *work, const struct log_store *const *stores, uint32_t count)
 {
 	if (work->check)
-		work->status = check_logs(&work->state, stores, count);
+		work->status = check_logs(work, stores, count);
 	else if (work->checkpoint)
 		work->status = write_checkpoint(work, stores, count);
+}
+
+static void report_difference(struct node *node, const struct log_anchor *anchor)
+{
+	char detail[DAMAGE_DETAIL_MAX];
+
+	snprintf(detail, sizeof(detail),
+		"the access logs differ from their signed head at block %" PRIu64 " of access/%016" PRIx64,
+		anchor->at.sequence, anchor->policy);
+	damage_found_lasting(node, DAMAGE_ACCESS_LOG, DAMAGE_CORRUPT, detail);
 }
 
 void anchor_finish(struct node *node, const struct anchor_work *work)
@@ -233,10 +246,7 @@ void anchor_finish(struct node *node, const struct anchor_work *work)
 	if (work->status == STATUS_CORRUPT) {
 		log_error("the access logs differ from their signed head in meta",
 			LOG_S("cure", "run `domctl audit access`, and find out who changed the data directory"));
-		damage_found(node, &(struct damage){ .part = DAMAGE_ACCESS_LOG,
-					   .cause = DAMAGE_CORRUPT,
-					   .repaired = true,
-					   .detail = "the access logs differ from their signed head" });
+		report_difference(node, &work->checked);
 		anchoring->altered_us = node_time(node).wall_us;
 		anchoring->stage = ANCHOR_CHECKED;
 	} else if (work->status != STATUS_OK) {

@@ -169,6 +169,7 @@ struct anchor_work {
 	struct log_header header;
 	struct log_anchoring state; /* A copy, which the job updates. */
 	enum status status;
+	struct log_anchor checked; /* The last one that a check has looked for. */
 };
 void anchor_tick(struct node *node);
 bool anchor_plan(const struct node *node, struct anchor_work *work);

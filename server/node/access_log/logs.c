@@ -276,17 +276,28 @@ void policy_log_release_chunk(struct policy_log *log)
 
 bool logs_report_damage(struct node *node, struct log_store *store, uint64_t policy)
 {
-	const enum status damage = log_store_take_damage(store);
-	char detail[96];
+	char detail[DAMAGE_DETAIL_MAX];
+	enum status damage;
+	uint64_t first;
+	bool found = false;
 
-	if (damage == STATUS_OK)
-		return false;
-	snprintf(detail, sizeof(detail), "a segment in access/%016" PRIx64 " has lost records", policy);
-	damage_found(node, &(struct damage){ .part = DAMAGE_ACCESS_LOG,
-				   .cause = damage == STATUS_IO ? DAMAGE_UNREADABLE : DAMAGE_CORRUPT,
-				   .repaired = true,
-				   .detail = detail });
-	return true;
+	for (; (damage = log_store_take_damage(store, &first)) != STATUS_OK; found = true) {
+		const enum damage_cause cause = damage == STATUS_IO ? DAMAGE_UNREADABLE : DAMAGE_CORRUPT;
+
+		if (first == 0) {
+			snprintf(detail, sizeof(detail), "a segment in access/%016" PRIx64 " has lost records", policy);
+			damage_found(node, &(struct damage){ .part = DAMAGE_ACCESS_LOG,
+						   .cause = cause,
+						   .repaired = true,
+						   .detail = detail });
+		} else {
+			snprintf(detail, sizeof(detail),
+				"access/%016" PRIx64 "/%016" PRIx64 ".alog has lost records, or cannot be read", policy,
+				first);
+			damage_found_lasting(node, DAMAGE_ACCESS_LOG, cause, detail);
+		}
+	}
+	return found;
 }
 
 static void wake_for_check(struct node *node)

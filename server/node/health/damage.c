@@ -132,6 +132,18 @@ void damage_found(struct node *node, const struct damage *damage)
 		(void)store(node);
 }
 
+void damage_found_lasting(struct node *node, enum damage_part part, enum damage_cause cause, const char *detail)
+{
+	struct damage_records *records = damage_state(node);
+	const struct damage damage = { .part = part, .cause = cause, .repaired = true, .detail = detail };
+
+	if (damage_list_has_lasting(&records->list, &damage))
+		return;
+	add(node, &damage);
+	/* The next tick stores the record, or else the next start finds the damage. */
+	records->list.at[records->list.count - 1].lasting = true;
+}
+
 void damage_repaired(struct node *node, enum damage_part part, uint64_t shard)
 {
 	struct damage_records *records = damage_state(node);
@@ -201,8 +213,11 @@ static void tick(struct node *node)
 void damage_json(const struct node *node, struct json_writer *json)
 {
 	const struct damage_list *list = &damage_state(node)->list;
+	unsigned shown = 0;
 
-	if (list->count == 0 && list->omitted == 0)
+	for (unsigned i = 0; i < list->count; i++)
+		shown += !damage_record_is_closed(&list->at[i]);
+	if (shown == 0 && list->omitted == 0)
 		return;
 	json_begin_object(json, "damage");
 	json_write_id(json, "boot", node_boot(node));
@@ -210,6 +225,8 @@ void damage_json(const struct node *node, struct json_writer *json)
 	json_write_u64(json, "omitted", list->omitted);
 	json_begin_array(json, "records");
 	for (const struct damage_record *record = list->at; record < list->at + list->count; record++) {
+		if (damage_record_is_closed(record))
+			continue;
 		json_begin_object(json, NULL);
 		json_write_id(json, "id", record->id);
 		json_write_u64(json, "found_us", record->found_us);

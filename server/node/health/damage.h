@@ -40,6 +40,9 @@ struct damage {
  * keeps its first detail. From level 5, a new record is normally on disk when damage_found() returns. */
 void damage_found(struct node *node, const struct damage *damage);
 void damage_repaired(struct node *node, enum damage_part part, uint64_t shard);
+/* For damage that nothing repairs, and that each start finds again. The detail identifies it. It is counted once, also
+ * after its acknowledgement, unless newer records have displaced it. */
+void damage_found_lasting(struct node *node, enum damage_part part, enum damage_cause cause, const char *detail);
 
 /* Whether the shard has a record with this cause that nobody has acknowledged. Also true if it may have had one
  * that was lost. */

@@ -28,6 +28,23 @@ struct damage_record *damage_list_find(struct damage_list *list, const struct da
 	return NULL;
 }
 
+bool damage_list_has_lasting(const struct damage_list *list, const struct damage *damage)
+{
+	char detail[DAMAGE_DETAIL_MAX];
+
+	copy_detail(detail, damage);
+	for (const struct damage_record *record = list->at; record < list->at + list->count; record++) {
+		if (record->lasting && record->part == damage->part && strcmp(record->detail, detail) == 0)
+			return true;
+	}
+	return false;
+}
+
+bool damage_record_is_closed(const struct damage_record *record)
+{
+	return record->repaired && record->acknowledged;
+}
+
 static void remove_at(struct damage_list *list, unsigned position)
 {
 	assert(position < list->count);
@@ -39,10 +56,10 @@ static void remove_at(struct damage_list *list, unsigned position)
 static unsigned importance(const struct damage_record *record)
 {
 	if (record->acknowledged)
-		return 0;
+		return record->repaired ? 0 : 1;
 	if (record->cause == DAMAGE_MISMATCH)
-		return 3;
-	return record->repaired ? 1 : 2;
+		return 4;
+	return record->repaired ? 2 : 3;
 }
 
 /* Removes the oldest of the least important records. */
@@ -90,7 +107,7 @@ void damage_list_note_loss(struct damage_list *list)
 void damage_list_prune(struct damage_list *list)
 {
 	for (unsigned i = list->count; i-- > 0;) {
-		if (list->at[i].repaired && list->at[i].acknowledged)
+		if (damage_record_is_closed(&list->at[i]) && !list->at[i].lasting)
 			remove_at(list, i);
 	}
 }
@@ -195,7 +212,7 @@ static void list_codec(struct codec codec, struct damage_list *list)
 		codec_u64(codec, &record->shard);
 		codec_enum(codec, &record->part, DAMAGE_ENGINE, DAMAGE_PART_LAST);
 		codec_enum(codec, &record->cause, DAMAGE_CORRUPT, DAMAGE_CAUSE_LAST);
-		CODEC_FLAGS(codec, &record->repaired, &record->acknowledged);
+		CODEC_FLAGS(codec, &record->repaired, &record->acknowledged, &record->lasting);
 		CODEC_TEXT(codec, record->detail);
 		CODEC_CHECK(
 			codec, record->id > (record == list->at ? 0 : record[-1].id) && record->id <= list->last_id);

@@ -1,5 +1,6 @@
 /* The bounded list behind damage.h, and its stored form. A record leaves the list once it is both repaired and
- * acknowledged. If one has to make room earlier, the list remembers its cause until the next acknowledgement. Pure. */
+ * acknowledged, unless it is lasting. If one has to make room earlier, the list remembers its cause until the next
+ * acknowledgement. Pure. */
 #ifndef DOMICILE_SERVER_NODE_HEALTH_DAMAGE_LIST_H
 #define DOMICILE_SERVER_NODE_HEALTH_DAMAGE_LIST_H
 
@@ -14,6 +15,7 @@ struct damage_record {
 	uint64_t shard;
 	uint8_t part, cause;
 	bool repaired, acknowledged;
+	bool lasting;			/* See damage_found_lasting(). */
 	bool inherited;			/* Not stored. An earlier process found the damage, and this one has not. */
 	char detail[DAMAGE_DETAIL_MAX]; /* Printable ASCII. */
 };
@@ -30,10 +32,12 @@ struct damage_list {
 
 /* The unrepaired record of the same damage, or NULL. */
 struct damage_record *damage_list_find(struct damage_list *list, const struct damage *damage);
+bool damage_list_has_lasting(const struct damage_list *list, const struct damage *damage);
+bool damage_record_is_closed(const struct damage_record *record); /* Repaired and acknowledged. */
 void damage_list_add(struct damage_list *list, const struct damage *damage, uint64_t wall_us);
 /* Notes that records of any cause may have been lost. The newest record must say so. */
 void damage_list_note_loss(struct damage_list *list);
-/* Removes the records that are repaired and acknowledged. */
+/* Removes the closed records that are not lasting. */
 void damage_list_prune(struct damage_list *list);
 /* Acknowledges the records up to that ID. Returns false if they all were acknowledged before. */
 bool damage_list_acknowledge(struct damage_list *list, uint64_t last_id);

@@ -8,6 +8,8 @@
 #include "client/view/json.h"
 #include "server/node/health/damage_list.h"
 #include "server/node/node_internal.h"
+#include "storage/access_log/store.h"
+#include "storage/disk.h"
 #include "tests/unit/server/encrypting_node.h"
 
 const struct golden_recording golden_recordings[] = {
@@ -110,6 +112,55 @@ static void test_only_the_shown_records_are_acknowledged(void **state)
 	assert_int_equal(acknowledge_all(), STATUS_OK);
 	restart();
 	assert_null(records());
+}
+
+static bool remove_segment(void *arg, const char *name)
+{
+	char path[DISK_PATH_MAX];
+
+	(void)arg;
+	snprintf(path, sizeof(path), "%s/access/00000000000003e7/%s", data, name);
+	assert_int_equal(disk_remove(path), STATUS_OK);
+	return true;
+}
+
+/* Replaces the log, so that the damage is in the newest segment, which a start reads. */
+static void restart_with_a_damaged_segment(void)
+{
+	static const uint8_t body[40];
+	struct log_append append = { .header = { .keep_s = 100000, .size_mib = 1, .state = LOG_OPEN },
+		.bodies = &(struct bytes){ body, sizeof(body) },
+		.count = 1 };
+	struct disk_file *file;
+	size_t written;
+
+	append.header.time_us = node_time(node).wall_us;
+	stop();
+	struct log_store *store = log_store_new(data, NULL, 999);
+	const enum status emptied = disk_list(in_data("access/00000000000003e7"), remove_segment, NULL);
+
+	assert_true(emptied == STATUS_OK || emptied == STATUS_NOT_FOUND);
+	for (unsigned i = 0; i < 2; i++, append.header.time_us += 1000)
+		assert_int_equal(log_store_append(store, &append, &written), STATUS_OK);
+	log_store_free(store);
+	assert_int_equal(disk_open(in_data("access/00000000000003e7/0000000000000001.alog"), 0, &file), STATUS_OK);
+	assert_int_equal(disk_write(file, 20, &(struct bytes){ "spoiled", 7 }, 1), STATUS_OK);
+	disk_close(file);
+	start();
+}
+
+static void test_a_damaged_segment_is_counted_once(void **state)
+{
+	(void)state;
+	create_cluster();
+	restart_with_a_damaged_segment();
+	restart_with_a_damaged_segment();
+	assert_int_equal(json_array_size(records()), 1);
+	assert_int_equal(acknowledge_all(), STATUS_OK);
+	restart_with_a_damaged_segment();
+	assert_null(records());
+	damage_found_lasting(node, DAMAGE_ACCESS_LOG, DAMAGE_CORRUPT, "another segment");
+	assert_int_equal(json_array_size(records()), 1);
 }
 
 static void test_no_record_stays_unrepaired_after_its_damage_is_gone(void **state)
@@ -274,8 +325,8 @@ static void test_format(void **state)
 {
 	(void)state;
 	GOLDEN("damage-list", damage_list, 9, 3, 4, 1 << DAMAGE_CORRUPT, 2,
-		{ { 7, 11, 12, DAMAGE_ENGINE, DAMAGE_MISMATCH, false, true, false, "backups" },
-			{ 9, 13, 0, DAMAGE_SMALL_FILE, DAMAGE_CORRUPT, true, false, false, "MAP" } });
+		{ { 7, 11, 12, DAMAGE_ENGINE, DAMAGE_MISMATCH, false, true, false, false, "backups" },
+			{ 9, 13, 0, DAMAGE_SMALL_FILE, DAMAGE_CORRUPT, true, false, false, false, "MAP" } });
 }
 
 int main(void)
@@ -290,6 +341,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_there_is_no_file_before_the_upgrade_is_finalized, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_doctor_has_a_finding_for_each_mismatch, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_damaged_segment_is_counted_once, set_up, tear_down),
 		cmocka_unit_test(test_incidents),
 		cmocka_unit_test(test_format),
 	};

@@ -413,6 +413,15 @@ static void reopen_log(void)
 	assert_int_equal(log_store_open(store), STATUS_OK);
 }
 
+static enum status take_damage(void)
+{
+	uint64_t first = 0;
+	const enum status status = log_store_take_damage(store, &first);
+
+	assert_int_equal(first, status != STATUS_OK);
+	return status;
+}
+
 static enum status add_block(void)
 {
 	static const uint8_t body[BODY_SIZE];
@@ -489,7 +498,7 @@ static void a_damaged_segment_stays_and_its_log_continues(void **state)
 
 			damage(SEGMENT, at, FLIP);
 			reopen_log();
-			assert_int_equal(log_store_take_damage(store), STATUS_CORRUPT);
+			assert_int_equal(take_damage(), STATUS_CORRUPT);
 			assert_int_equal(add_block(), STATUS_OK);
 			assert_memory_equal(&log_store_last(store)->header.before, &last.after, sizeof(last.after));
 			assert_int_equal(size_of(SEGMENT), BLOCKS * block_size);
@@ -507,10 +516,10 @@ static void a_check_finds_a_damaged_segment_once(void **state)
 
 		assert_true(log_store_check_next(store));
 		assert_false(log_store_check_next(store));
-		assert_int_equal(log_store_take_damage(store), STATUS_OK);
+		assert_int_equal(take_damage(), STATUS_OK);
 		damage(SEGMENT, block_size + 1, way);
 		assert_true(log_store_check_next(store));
-		assert_int_equal(log_store_take_damage(store), way == UNREADABLE ? STATUS_IO : STATUS_CORRUPT);
+		assert_int_equal(take_damage(), way == UNREADABLE ? STATUS_IO : STATUS_CORRUPT);
 		assert_int_equal(add_block(), STATUS_OK);
 		reopen_log();
 		assert_int_equal(log_store_last(store)->after.sequence, BLOCKS + 1);
@@ -518,16 +527,19 @@ static void a_check_finds_a_damaged_segment_once(void **state)
 		for (unsigned round = 0; round < 2; round++) {
 			while (log_store_check_next(store))
 				continue;
-			assert_int_equal(log_store_take_damage(store), round > 0	   ? STATUS_OK
-								       : way == UNREADABLE ? STATUS_IO
-											   : STATUS_CORRUPT);
+			assert_int_equal(take_damage(), round > 0	    ? STATUS_OK
+							: way == UNREADABLE ? STATUS_IO
+									    : STATUS_CORRUPT);
 		}
 	}
 	for (enum way way = ZERO; way < WAYS; way++) {
+		uint64_t first;
+
 		new_log();
 		damage(SEGMENT, 1, way);
 		reopen_log();
-		assert_int_equal(log_store_take_damage(store), way == UNREADABLE ? STATUS_IO : STATUS_CORRUPT);
+		assert_int_equal(log_store_take_damage(store, &first), way == UNREADABLE ? STATUS_IO : STATUS_CORRUPT);
+		assert_int_equal(first, way == UNREADABLE); /* Otherwise the segment is deleted. */
 		assert_int_equal(add_block(), STATUS_OK);
 	}
 	log_store_free(store);
