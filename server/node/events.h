@@ -27,6 +27,7 @@ enum node_event {
 	NODE_RESIGNING,		  /* It is about to stop. Repeated until NODE_RESIGNED. */
 	NODE_RESIGNED,		  /* It leads nothing that another node could take. May be repeated. */
 	NODE_DAMAGE_ACKNOWLEDGED, /* An operator has acknowledged damage records (health/damage.h). */
+	NODE_LEDGER_WRITE_FAILED, /* With an I/O error. The node is about to stop. */
 	NODE_EVENTS,
 };
 

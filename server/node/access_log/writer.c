@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/health/damage.h"
 #include "server/node/health/file_check.h"
 #include "server/node/node_job.h"
 
@@ -130,10 +131,22 @@ static void report_status(struct policy_log *log, enum status status)
 	log->failing = status != STATUS_OK;
 }
 
+static void report_write(struct node *node, enum status status)
+{
+	if (status == STATUS_OK)
+		damage_repaired(node, DAMAGE_ACCESS_LOG, 0);
+	else if (status == STATUS_IO)
+		damage_found(node, &(struct damage){ .part = DAMAGE_ACCESS_LOG,
+					   .cause = DAMAGE_WRITE_FAILED,
+					   .detail = "a write or sync failed; the records are written again" });
+}
+
 static void finish_log(struct node *node, struct log_work *work)
 {
 	struct policy_log *log = work->log;
 
+	if (work->append.count > 0 && (work->status != STATUS_OK || log->failing))
+		report_write(node, work->status);
 	if (work->append.count > 0 || work->copies || work->removes)
 		report_status(log, work->status);
 	for (size_t i = 0; i < work->chunks && i < work->written; i++) {
@@ -214,6 +227,8 @@ static void job_done(void *arg)
 		unforwarded_finish(node, job->unforwarded, job->unforwarded_status);
 	for (uint32_t i = 0; i < job->count; i++)
 		finish_log(node, &job->work[i]);
+	if (job->anchor.checkpoint)
+		report_write(node, job->anchor.status);
 	anchor_finish(node, &job->anchor);
 	if (job->checked != NULL)
 		finish_check(node, job);

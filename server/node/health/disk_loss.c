@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "server/node/closed.h"
 #include "server/node/health/damage.h"
+#include "server/node/health/journal_damage.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/core.h"
 #include "server/node/node_job.h"
@@ -167,18 +168,27 @@ static bool was_synced(const struct progress *progress, uint64_t flush)
 	       flush <= progress->flushes;
 }
 
-/* What in the data directory itself shows a loss; NULL if nothing does. */
-static const char *local_evidence(const struct node *node, const struct journal_findings *journal)
+/* What shows that the journal has lost its end; NULL if nothing does. */
+static const char *short_journal_evidence(const struct node *node, const struct journal_findings *journal)
 {
 	const struct disk_loss *loss = disk_loss_state(node);
 	const uint64_t flushes = journal->flushes;
-	if (journal->unknown_loss)
-		return "the journal has lost synced records of unknown shards";
 	if (flushes == 0 && node_hosted_count(node) + node_closed_count(node) > 0)
 		return "there are replicas but no journal";
 	if (flushes < loss->progress.flushes || (journal->last_is_torn && was_synced(&loss->progress, flushes)))
 		return "the journal ends before the point recorded in PROGRESS";
-	return node_recovery_enabled(node) && !loss->on_disk ? "PROGRESS is missing or damaged" : NULL;
+	return NULL;
+}
+
+/* What in the data directory itself shows a loss; NULL if nothing does. */
+static const char *local_evidence(const struct node *node, const struct journal_findings *journal)
+{
+	const char *evidence = short_journal_evidence(node, journal);
+	if (journal->unknown_loss)
+		return "the journal has lost synced records of unknown shards";
+	if (evidence == NULL && node_recovery_enabled(node) && !disk_loss_state(node)->on_disk)
+		return "PROGRESS is missing or damaged";
+	return evidence;
 }
 
 /* With --accept-data-loss, a replica does not wait for lost entries. It drops them, and so has lost state. Returns
@@ -221,6 +231,7 @@ static enum status disk_loss_check(struct node *node, struct start *start)
 {
 	struct disk_loss *loss = disk_loss_state(node);
 	const char *evidence = local_evidence(node, start->journal);
+	const bool journal_is_short = short_journal_evidence(node, start->journal) != NULL;
 	const bool entries_unreadable = give_up_lost_entries(node) && start->journal->stats.unreadable > 0;
 	/* A start replaces the damaged files. They are the only copy, and the operator may be able to read them again.
 	 */
@@ -240,6 +251,8 @@ static enum status disk_loss_check(struct node *node, struct start *start)
 	}
 	if (evidence != NULL)
 		record_loss(loss, 0, evidence);
+	if (journal_is_short)
+		journal_damage_end_lost(node, evidence);
 	/* Either a removal was interrupted or the engine's files are lost. The current map will tell which. */
 	for (uint32_t i = 0; i < start->orphan_count; i++)
 		suspects_add(&loss->progress.suspects, start->orphans[i]);
@@ -317,10 +330,12 @@ struct disk_mark disk_loss_peer_mark(const struct node *node, uint64_t peer)
 
 void disk_loss_compare(struct node *node, struct disk_mark held_by_peer)
 {
+	static const char evidence[] = "a peer has seen a later state of this disk";
 	note_flushes(node);
 	if (progress_covers(&disk_loss_state(node)->progress, held_by_peer))
 		return;
-	record_loss(disk_loss_state(node), held_by_peer.generation, "a peer has seen a later state of this disk");
+	record_loss(disk_loss_state(node), held_by_peer.generation, evidence);
+	journal_damage_end_lost(node, evidence);
 	node_ledger_rolled_back(node);
 	recover_suspects(node);
 	store_soon(node);

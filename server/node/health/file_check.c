@@ -211,6 +211,13 @@ static enum status report_ledger_repair(struct node *node, struct start *start)
 	return STATUS_OK;
 }
 
+static void report_ledger_write(struct node *node)
+{
+	damage_found(node, &(struct damage){ .part = DAMAGE_LEDGER,
+				   .cause = DAMAGE_WRITE_FAILED,
+				   .detail = "a write or sync failed, and the node stopped" });
+}
+
 /* --- rounds --------------------------------------------------------------------------------------------------- */
 
 static enum status step_run(void *arg)
@@ -271,5 +278,6 @@ const struct service file_check_service = {
 	.open = file_check_open,
 	.start[START_ENGINES] = report_ledger_repair,
 	.on[NODE_STARTED] = file_check_started,
+	.on[NODE_LEDGER_WRITE_FAILED] = report_ledger_write,
 	.tick = file_check_tick,
 };

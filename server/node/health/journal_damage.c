@@ -63,6 +63,12 @@ static void journal_damage_flush_ended(struct node *node)
 		report(node, DAMAGE_WRITE_FAILED, false, "a write or sync failed, and the node stopped");
 }
 
+void journal_damage_end_lost(struct node *node, const char *evidence)
+{
+	report(node, DAMAGE_CORRUPT, false, evidence);
+	journal_damage_state(node)->repairing = journal_damage_state(node)->state_lost = true;
+}
+
 static void fetch_lost_entries(struct node *node)
 {
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {

@@ -6,5 +6,7 @@
 struct node;
 
 void journal_damage_tick(struct node *node);
+/* The journal ends too early, as `evidence` shows. The replicas recover from their peers. */
+void journal_damage_end_lost(struct node *node, const char *evidence);
 
 #endif

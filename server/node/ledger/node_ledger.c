@@ -26,6 +26,7 @@
 #include "server/node/node_internal.h"
 #include "server/node/node_job.h"
 #include "server/node/reply.h"
+#include "server/node/services.h"
 #include "server/node/verbs.h"
 #include "storage/ledger/ledger.h"
 
@@ -287,6 +288,8 @@ static void fail(struct node *node, enum status status)
 {
 	if (node->failed)
 		return;
+	if (status == STATUS_IO)
+		services_notify(node, NODE_LEDGER_WRITE_FAILED);
 	node_fail(node, status, "the ledger could not be written");
 }
 
