@@ -486,7 +486,9 @@ int auditing_verdict(const struct invocation *invocation, const struct auditing 
 	}
 	if (findings > 0)
 		return fail(invocation, "DOM-L001", "the audit found problems",
-			"list them with `domctl audit verify`; `domctl help DOM-L001` explains each kind",
+			invocation->command->run == run_audit_verify
+				? "`domctl help DOM-L001` explains each kind"
+				: "list them with `domctl audit verify`; `domctl help DOM-L001` explains each kind",
 			"%zu finding%s", findings, findings == 1 ? "" : "s");
 	if (unread > 0)
 		return fail(invocation, "DOM-L002", "some ledgers could not be read",
