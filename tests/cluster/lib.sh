@@ -121,6 +121,16 @@ ends_with() { # exit code, command; for wait_until
 	[ $? -eq "$1" ]
 }
 well() { domctl status -q; }
+# Whether the check succeeds and has read every copy. Its result stays in $output.
+copies_are_clean() {
+	output=$(domctl cluster check -o json 2>&1) &&
+		json 'exit(not (lambda c: c and c["clean"] and not c["incomplete"])(d["items"][0]["copies"]))' <<<"$output"
+}
+# For nodes with sound disks. Their logs also show a copy that an earlier check has replaced.
+check_copies() {
+	wait_until 60 copies_are_clean || fail "the copy check is not clean: $output"
+	! grep 'found damage' "${DEMO_DIR:-$PRODUCTION_DIR/nodes}"/*n[0-9]*/log || fail "a node reports damage"
+}
 
 # --- nodes ----------------------------------------------------------------------------------------------------
 

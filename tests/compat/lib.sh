@@ -10,6 +10,7 @@ cli_is_rebound() { domctl binding which cli/a | grep -q home && ! domctl operati
 level_is() { [ "$(domctl cluster version -o json | json 'd["items"][0]["feature_level"]')" = "$1" ]; }
 newest_level() { domctl cluster version -o json | json 'max(n["newest_level"] for n in d["items"][0]["nodes"])'; }
 finalized() { domctl cluster upgrade finalize && level_is "$(newest_level)" && ! level_is "$RELEASED_LEVEL"; }
+finalize() { wait_until 30 finalized || fail "the upgrade is not finalized: $(domctl cluster upgrade status 2>&1)"; }
 first_shard() { old shard list --policy "$1" -o name | head -n 1; }
 
 restart_all() { # BUILD_DIRECTORY. Nodes in lan-a crash and replay their journals; the others shut down cleanly.
