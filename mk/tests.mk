@@ -138,7 +138,7 @@ $(addprefix $(OUT)/tests/unit/server/test_restore_,run outage subjects): LDFLAGS
 $(BUILD)/powercut.so $(BUILD)/sick.so: $(BUILD)/%.so: tests/lib/%.c
 	@mkdir -p $(@D)
 	@$(if $(filter 1,$(V)),,echo "  SHIM    $@")
-	$(Q)$(CC) -std=gnu11 -O2 -g $(WARNINGS) -I. -shared -fPIC -o $@ $< -ldl -lpthread
+	$(Q)$(CC) -std=gnu11 -O2 -g -U_FORTIFY_SOURCE $(WARNINGS) -I. -shared -fPIC -o $@ $< -ldl -lpthread
 
 # --- the shim that writes TLS keys for a test, likewise -------------------------------------------------
 $(BUILD)/keylog.so: tests/lib/keylog.c
