@@ -190,7 +190,8 @@ lifecycle: $(LIFECYCLE_NEEDS)
 	$(Q)$(LIFECYCLE) --keep $(BUILD)/lifecycle $(if $(SEED),--seed $(SEED)) \
 	  $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(STEPS),--steps $(STEPS)) $(if $(SHRINK),--shrink $(SHRINK)) \
 	  $(if $(KEEP_GOING),--keep-going) $(if $(TARGETS),--targets $(TARGETS)) $(if $(ENCRYPTION),--encryption $(ENCRYPTION)) \
-	  $(if $(OUTAGE),--outage $(OUTAGE)) $(if $(DISASTER),--disaster $(DISASTER)) $(if $(REPLAY),--replay '$(REPLAY)')
+	  $(if $(OUTAGE),--outage $(OUTAGE)) $(if $(DISASTER),--disaster $(DISASTER)) $(if $(DAMAGE),--damage $(DAMAGE)) \
+	  $(if $(REPLAY),--replay '$(REPLAY)')
 	$(Q)$(if $(if $(CUSTOMERS),,$(SEED)$(REPLAY)$(BIN)),,PATH=$(abspath $(OUT)/bin):$$PATH PYTHONPATH=$(abspath $(PYTHON_SITE)) tests/lifecycle/customers.py)
 
 # --- installation ----------------------------------------------------------------------------------

@@ -5,6 +5,7 @@ from pathlib import Path
 from absences import check_stand_ins, check_status, lacking_targets
 from administration import read_placement, start_serving
 from buckets import Bucket
+from copies import check_damage_logs, compare_copies
 from diagnosis import await_diagnosis, check_diagnosis
 from expectations import Unavailable
 from feeds import run_consumers
@@ -48,6 +49,7 @@ def perform(world: World, step: Step) -> None:
     if world.site.state is State.SERVING:
         change_keys(world)
     check_all(world, scans=step.name not in WITHOUT_SCAN)
+    check_damage_logs(world)
     check_stand_ins(world)
     check_status(world)
     for check in (check_listings, run_consumers):
@@ -80,9 +82,11 @@ def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool
     if any(fault.endswith("locked") for fault in faults):
         encryption = "yes"
     features = Features(encryption=encryption, six_nodes=bool(faults),
+                        checks_often=steps[0].arguments.get("checks") == "often",
                         **{name: steps[0].arguments.get(name, "yes") == "yes" for name in FEATURES})
     world = World(programs, home, features, any(step.name == "step_clocks" for step in steps), keeps_going)
-    world.changes_disks = any(step.name == "fill_disks" for step in steps) or bool({"full", "slow"} & set(faults))
+    world.changes_disks = (any(step.name in ("fill_disks", "fail_sync") for step in steps)
+                           or bool({"full", "slow"} & set(faults)))
     found: list[tuple[int, Violation]] = []
     index = 0
     try:
@@ -98,6 +102,7 @@ def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool
                 perform(world, step)
             if index == len(steps) - 1:
                 run_consumers(world, drain=True)
+                compare_copies(world)
                 if encryption == "yes" and world.model.by_canary and not world.has_decrypted_values:
                     raise RuntimeError("the model never decrypted a value, so its searches of files proved nothing")
             found += [(index, violation) for violation in world.violations[len(found):]]

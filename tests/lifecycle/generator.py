@@ -7,8 +7,8 @@ import random
 
 from outage import FAULTS, JURISDICTIONS, SCOPES
 from rules import PREFIXES, SUBJECTS
-from steps import (BETWEEN_STAGES, DISASTER_KINDS, ERASURES, FEATURES, KINDS, OUTAGE, OUTAGE_KINDS, SERVING, WAY_BACK,
-                   Step)
+from steps import (BETWEEN_STAGES, DAMAGE_KINDS, DISASTER_KINDS, ERASURES, FEATURES, KINDS, OUTAGE, OUTAGE_KINDS,
+                   SERVING, WAY_BACK, Step)
 from volumes import SIGHTS
 
 ALWAYS_DRAWN = ("put", "backup", "restore", "lose_quorum", *WAY_BACK.values())
@@ -28,19 +28,26 @@ AFTER_ERASURE = ("drain", "drain", "kill", "stop_node", "put")
 CHANCE_OF_ABSENCE, CHANCE_OF_SECOND_DISASTER = 0.5, 0.4
 # In these seeds' disasters, a region's nodes return only after the first stage.
 LATE_REGION_EVERY = 3
+DAMAGE_STEPS, CHANCE_OF_FREQUENT_CHECKS = (0, 1, 1, 2), 0.4
 
 
 class Generator:
     def __init__(self, seed: int) -> None:
         self.chance = random.Random(seed)
         self.names = [name for name in KINDS
-                      if name not in OUTAGE_KINDS | DISASTER_KINDS
+                      if name not in OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS
                       and (self.chance.random() < 0.5 or name in ALWAYS_DRAWN)]
         self.favourites = (self.chance.choice(PREFIXES), self.chance.choice(SUBJECTS))
         self.has_late_region = seed % LATE_REGION_EVERY == 0
         self.steps: list[Step] = []
         self.state, self.steps_in_state = SERVING, 0
         self.steps_left_in_second_cluster = 0
+        # The positions in `steps` at which only production runs, with all of its nodes.
+        self.calm_positions: list[int] = []
+
+    def note_calm(self) -> None:
+        if self.state is SERVING and self.steps_left_in_second_cluster == 0:
+            self.calm_positions.append(len(self.steps))
 
     def draw(self, name: str, choices: dict[str, tuple[str, ...]]) -> None:
         arguments = {}
@@ -62,6 +69,7 @@ class Generator:
         return self.chance.choices(names, [KINDS[name].weight for name in names])[0]
 
     def add_step(self) -> None:
+        self.note_calm()
         name = self.choose_kind()
         kind = KINDS[name]
         if name in OPENS_SECOND_CLUSTER:
@@ -144,10 +152,19 @@ class Generator:
 
     def add_ending(self) -> None:
         """Whatever the steps did, erasures must still complete, and the oldest backup must bring back the rest."""
+        self.note_calm()
         self.draw("erase_subject", {"subject": SUBJECTS})
         self.draw("erase_key", {"key": ("a/1", "b/1")})
         self.draw("delete", {"prefix": ("",)})
         self.draw("restore", {"source": ("backup",), "back": ("99",)})
+
+    def insert_damage(self) -> None:
+        """Draws last, so that the seed has the same other steps with and without it."""
+        if self.chance.random() < CHANCE_OF_FREQUENT_CHECKS:
+            self.steps[0].arguments["checks"] = "often"
+        for position in sorted(self.chance.choices(self.calm_positions, k=self.chance.choice(DAMAGE_STEPS)))[::-1]:
+            self.add_step_of(list(DAMAGE_KINDS))
+            self.steps.insert(position, self.steps.pop())
 
 
 def has_outage(seed: int) -> bool:
@@ -155,12 +172,13 @@ def has_outage(seed: int) -> bool:
     return seed % 13 % 2 == 0
 
 
-def generate(seed: int, count: int, outage: list[str] | None, has_disaster: bool) -> list[Step]:
+def generate(seed: int, count: int, outage: list[str] | None, has_disaster: bool, has_damage: bool) -> list[Step]:
     """`outage` is None for a seed without a standing fault."""
     generator = Generator(seed)
     generator.draw("features", FEATURES)
     generator.draw("fill", {"size": ("small", "medium", "medium")})
     generator.draw("backup", {})
+    generator.note_calm()
     if outage is not None:
         generator.add_outage(count, outage)
     if has_disaster:
@@ -168,4 +186,6 @@ def generate(seed: int, count: int, outage: list[str] | None, has_disaster: bool
     while len(generator.steps) < count or generator.state is not SERVING or generator.steps_left_in_second_cluster > 0:
         generator.add_step()
     generator.add_ending()
+    if has_damage:
+        generator.insert_damage()
     return generator.steps

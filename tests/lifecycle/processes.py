@@ -129,10 +129,18 @@ class Node:
     # Whether it has the standing fault, and whether that has stopped its process.
     is_sick: bool = False
     is_silent: bool = False
+    had_disk_fault: bool = False
+    # How much of its log has been searched for damage.
+    log_checked: int = 0
 
     @property
     def slow_flag(self) -> Path:
         return self.directory / "slow"
+
+    @property
+    def sync_fault(self) -> Path:
+        """Outside the node's directory, because it holds copies of pages that an erasure must not count."""
+        return self.directory.resolve().parent / f"{self.name}-sync"
 
     @property
     def label(self) -> str:
@@ -154,7 +162,7 @@ def reserve_network() -> tuple[str, socket.socket]:
 class Cluster:
     """The processes and files of one cluster. All clusters of a run share the CAs and certificates in `home`."""
 
-    def __init__(self, programs: Programs, home: Path, name: str, uses_shim: bool, encrypts: bool,
+    def __init__(self, programs: Programs, home: Path, name: str, uses_shim: bool, encrypts: bool, checks_often: bool,
                  check_result: Callable[[Result], None]) -> None:
         self.check_result = check_result
         self.programs = programs
@@ -164,6 +172,9 @@ class Cluster:
         self.clock_flag = self.directory / "clock-ahead"
         self.clocks_were_ahead = False
         self.uses_shim = uses_shim
+        self.checks_often = checks_often
+        # Those that a supervisor restarts if they stop after a failed sync.
+        self.supervised: list[Node] = []
         self.nodes: list[Node] = []
         self.nodes_ever = 0
         self.directory.mkdir()
@@ -235,9 +246,10 @@ class Cluster:
         shim = {"LD_PRELOAD": str(self.programs.clock_shim), "SICK_CLOCK": str(self.clock_flag),
                 "SICK_CLOCK_S": str(CLOCK_STEP_S), "SICK_DATA": str(node.directory.resolve() / "data"),
                 "SICK_DISK_BYTES": str(DISK_BYTES), "SICK_OCCUPIED": str(node.directory.resolve() / "occupied"),
-                "SICK_DISK": str(node.slow_flag.resolve())}
+                "SICK_DISK": str(node.slow_flag.resolve()), "SICK_SYNC": str(node.sync_fault)}
         command = [str(self.programs.directory / "domiciled"), "--config", "domiciled.yaml", "--certs", "certs",
-                   "--data", "data", *self.encryption_flags(node)]
+                   "--data", "data", *self.encryption_flags(node),
+                   *(["--check.interval=10s"] if self.checks_often else [])]
         with open(node.directory / "log", "ab") as log:
             node.process = spawn(command, cwd=node.directory, stdout=log, stderr=log,
                                  env=shim if self.uses_shim else {})
@@ -265,9 +277,31 @@ class Cluster:
         finally:
             self.clock_flag.unlink(missing_ok=True)
 
+    @contextmanager
+    def supervising(self, nodes: list[Node]) -> Iterator[None]:
+        """Restarts each node once if it stops after a failed sync, but not if it crashes."""
+        def supervise() -> None:
+            while not done.wait(0.05):
+                for node in list(self.supervised):
+                    if node.process is not None and node.process.poll() is not None:
+                        if node.process.returncode > 0 and (node.sync_fault / "failed").exists():
+                            reap(node.process)
+                            self.start(node)
+                        self.supervised.remove(node)
+
+        done, thread = threading.Event(), threading.Thread(target=supervise)
+        self.supervised = list(nodes)
+        thread.start()
+        try:
+            yield
+        finally:
+            done.set()
+            thread.join()
+            self.supervised = []
+
     def check_alive(self) -> None:
         for node in self.nodes:
-            if node.process is not None and node.process.poll() is not None:
+            if node not in self.supervised and node.process is not None and node.process.poll() is not None:
                 last = (node.directory / "log").read_text(errors="replace").splitlines()[-3:]
                 raise Violation(Invariant.WAY_OUT, "a node ended by itself",
                                 f"{node.label} ended with {node.process.returncode}: {last}")

@@ -57,6 +57,8 @@ class Features:
     encryption: str
     # The shape of deploy/production.yaml: three nodes in each jurisdiction, and a directory in both.
     six_nodes: bool
+    # Whether background checks compare the copies all the time, and so meet every step.
+    checks_often: bool = False
 
     @property
     def regions_of_nodes(self) -> list[str]:

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 import steps_backup as backups
 import steps_cluster as clusters
+import steps_damage as damages
 import steps_data as data
 import steps_disaster as disasters
 import steps_disk as disks
@@ -111,7 +112,13 @@ DISASTER_KINDS = {
     "back_up_stage": Kind(disasters.back_up_stage, 2, {}, (EMPTY,)),
     "finish_recovery": Kind(disasters.finish_recovery, 0, {"way": WAYS}, (EMPTY,), SERVING),
 }
-KINDS |= OUTAGE_KINDS | DISASTER_KINDS
+# These are inserted into a seed's other steps.
+DAMAGE_KINDS = {
+    "damage_file": Kind(damages.damage_file, 3, {"node": NODES, "area": tuple(damages.AREAS),
+                                                 "way": damages.DAMAGE_WAYS}),
+    "fail_sync": Kind(damages.fail_sync, 2, {"nodes": ("one", "all"), "area": damages.SYNCED_AREAS}),
+}
+KINDS |= OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS
 ERASURES = ("erase_key", "erase_prefix", "erase_subject")
 # The other steps that run between the stages of a recovery, and those that run while a volume is away.
 BETWEEN_STAGES = ("put", *ERASURES)

@@ -1,4 +1,4 @@
-"""The six invariants, and the record of a broken one."""
+"""The seven invariants, and the record of a broken one."""
 from enum import Enum
 
 
@@ -9,6 +9,7 @@ class Invariant(Enum):
     WAY_OUT = "4: every state has a way out that the error message names"
     ENCRYPTED = "5: a node that encrypts has no key or value in plain text"
     CONTAINED = "6: in an outage, only what needs the missing part fails, and it does so quickly and names the region"
+    COPIES = "7: the copies of a shard are equal, and damage is reported until it is acknowledged"
 
 
 class Violation(Exception):

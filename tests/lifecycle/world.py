@@ -88,6 +88,8 @@ class World:
     key_files: dict[str, str] = field(default_factory=dict)
     clusters_ever: int = 0
     changes_disks: bool = False
+    # By node name. A restored cluster also audits the archived ledgers of its predecessors.
+    ledgers_with_gaps: set[str] = field(default_factory=set)
     has_decrypted_values: bool = False
     violations: list[Violation] = field(default_factory=list)
     # For choices within a step. It is seeded from the steps so far, so that a replay makes the same ones.
@@ -102,6 +104,10 @@ class World:
     @property
     def has_level_4(self) -> bool:
         return self.programs.help_has("key", "add")
+
+    @property
+    def has_level_5(self) -> bool:
+        return self.programs.help_has("node", "acknowledge")
 
     @property
     def site(self) -> Site:
@@ -130,7 +136,7 @@ class World:
         expectations = Expectations(self.report)
         cluster = Cluster(self.programs, self.home, f"cluster-{self.clusters_ever}",
                           self.shifts_clocks or self.changes_disks, self.features.encryption == "yes",
-                          expectations.check_command)
+                          self.features.checks_often and self.has_level_5, expectations.check_command)
         application = Application(cluster, expectations, parent.application.password if parent else "none")
         self.sites.append(Site(cluster, copy.deepcopy(parent.model) if parent else Model(), application, expectations))
         if parent:
