@@ -252,6 +252,8 @@ bool driver_log_damaged(const struct driver *driver); /* Some entries' bodies ar
 /* The journal has lost entries that are not applied yet. May be called before driver_started. */
 bool driver_needs_lost_entries(const struct driver *driver);
 bool driver_repair_is_stuck(const struct driver *driver); /* The same, and the peers have been asked in vain. */
+/* Only before driver_started: the newest membership that it has found has no other member. */
+bool driver_is_only_copy(const struct driver *driver);
 /* Only before driver_started: it will drop entries, so the caller must first make a durable record of the loss. */
 bool driver_will_drop_entries(struct driver *driver);
 /* Repairs the entries that the journal has found lost by itself. Returns whether there were any. */

@@ -160,6 +160,17 @@ static uint64_t first_unusable(const struct driver *driver)
 	return 0;
 }
 
+bool driver_is_only_copy(const struct driver *driver)
+{
+	const struct recovered *recovered = driver->recovered;
+	const struct membership *newest = &driver->membership;
+	assert(recovered);
+	if (recovered->membership_count > 0 &&
+		recovered->memberships[recovered->membership_count - 1].index > newest->index)
+		newest = &recovered->memberships[recovered->membership_count - 1];
+	return newest->count == 1 && newest->at[0].replica == driver->options.replica;
+}
+
 bool driver_will_drop_entries(struct driver *driver)
 {
 	assert(driver->recovered);

@@ -227,16 +227,30 @@ static bool has_no_peers(const struct node *node)
 	       node_meta_map(node)->node_count <= 1;
 }
 
+/* A read error may pass, so what it hides of a shard without other copies is not lost until the files are replaced.
+ * Meta begins as a group of one, and is left to has_no_peers(). */
+static bool only_copy_is_unreadable(const struct node *node, const struct journal_findings *journal)
+{
+	for (size_t i = 0; i < node_hosted_slots(node) && journal->stats.unreadable > 0; i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+		if (hosted != NULL && hosted->group != META_GROUP && driver_is_only_copy(hosted->driver) &&
+			(journal->unknown_loss || driver_needs_lost_entries(hosted->driver)))
+			return true;
+	}
+	return false;
+}
+
 static enum status disk_loss_check(struct node *node, struct start *start)
 {
 	struct disk_loss *loss = disk_loss_state(node);
 	const char *evidence = local_evidence(node, start->journal);
 	const bool journal_is_short = short_journal_evidence(node, start->journal) != NULL;
 	const bool entries_unreadable = give_up_lost_entries(node) && start->journal->stats.unreadable > 0;
+	const bool irreplaceable = ((start->journal->unknown_loss || entries_unreadable) && has_no_peers(node)) ||
+				   only_copy_is_unreadable(node, start->journal);
 	/* A start replaces the damaged files. They are the only copy, and the operator may be able to read them again.
 	 */
-	if ((start->journal->unknown_loss || entries_unreadable) && has_no_peers(node) && node_recovery_enabled(node) &&
-		!node_options(node)->accept_data_loss) {
+	if (irreplaceable && node_recovery_enabled(node) && !node_options(node)->accept_data_loss) {
 		*start->why =
 			"the journal has lost synced records, and no other node has them; restore journal/, or start "
 			"once with --accept-data-loss to continue without them";
