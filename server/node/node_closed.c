@@ -16,7 +16,6 @@
 
 #include "base/array.h"
 #include "base/log.h"
-#include "server/node/health/disk_loss.h"
 #include "storage/engine/engine_encryption.h"
 
 /* --- the table ---------------------------------------------------------------------------------------------- */
@@ -265,7 +264,7 @@ static enum status open_driver(struct node *node, const struct closed_replica *c
 		.reset = replay_reset,
 		.corrupt = replay_corrupt };
 	status = journal_replay(node->journal, closed->group, &callbacks);
-	if (status == STATUS_OK && !disk_loss_admits(node, *driver))
+	if (status == STATUS_OK && services_delay_unlock(node, *driver))
 		status = STATUS_BUSY;
 	if (status != STATUS_OK)
 		driver_abandon(*driver);

@@ -20,6 +20,7 @@
 #include "server/node/service_table.h"
 
 struct command;
+struct driver;
 struct driver_options;
 struct driver_outcome;
 struct driver_owner;
@@ -101,6 +102,7 @@ struct service {
 	bool (*needs_log)(struct node *node, const struct hosted *hosted); /* The shard may not be merged yet. */
 	/* The shard has left the map, but its replica may not be removed yet. */
 	bool (*keeps_replica)(struct node *node, const struct hosted *hosted);
+	bool (*delays_unlock)(struct node *node, struct driver *driver); /* It has its log, but must not start yet. */
 
 	/* The replicas' drivers (server/replica/group_driver.h). A callback that concerns one service is set by its
 	 * `attach`, with the node as `arg`. The core passes on the two that concern several. */

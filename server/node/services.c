@@ -403,6 +403,15 @@ void services_decided(struct node *node, const struct command *command, const st
 		services[first_of(left)]->decided(node, command, outcome);
 }
 
+bool services_delay_unlock(struct node *node, struct driver *driver)
+{
+	for (unsigned id = 0; id < SERVICE_COUNT; id++)
+		if (services[id]->delays_unlock != NULL && is_open(node, id) &&
+			services[id]->delays_unlock(node, driver))
+			return true;
+	return false;
+}
+
 void services_configure(const struct node *node, struct driver_options *options)
 {
 	for (unsigned id = 0; id < SERVICE_COUNT; id++)

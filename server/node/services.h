@@ -58,6 +58,7 @@ bool services_drop(struct node *node, enum direction direction, struct hosted *h
 	const struct message *message);
 bool services_need_log(struct node *node, const struct hosted *hosted);
 bool services_keep_replica(struct node *node, const struct hosted *hosted);
+bool services_delay_unlock(struct node *node, struct driver *driver);
 
 void services_fenced(struct node *node, struct hosted *hosted, const struct command *fence);
 void services_decided(struct node *node, const struct command *command, const struct driver_outcome *outcome);

@@ -216,9 +216,9 @@ static bool suspect_if_dropping(struct node *node, struct driver *driver)
 	return true;
 }
 
-bool disk_loss_admits(struct node *node, struct driver *driver)
+static bool disk_loss_delays_unlock(struct node *node, struct driver *driver)
 {
-	return !suspect_if_dropping(node, driver) || store_now(node) == STATUS_OK;
+	return suspect_if_dropping(node, driver) && store_now(node) != STATUS_OK;
 }
 
 static bool has_no_peers(const struct node *node)
@@ -457,5 +457,6 @@ const struct service disk_loss_service = {
 	.start[START_JOURNAL_OPENING] = disk_loss_first_flush,
 	.start[START_JOURNAL_READ] = disk_loss_check,
 	.on[NODE_RESIGNED] = disk_loss_stopping,
+	.delays_unlock = disk_loss_delays_unlock,
 	.configure = disk_loss_configure,
 };

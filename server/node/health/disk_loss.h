@@ -5,7 +5,6 @@
 
 #include "wire/message.h"
 
-struct driver;
 struct node;
 struct disk_loss;
 
@@ -14,8 +13,6 @@ struct disk_loss;
 bool disk_loss_enable(struct node *node);
 bool disk_loss_suspects(const struct node *node, uint64_t group); /* A new replica of it must start out recovering. */
 bool disk_loss_unbounded(const struct node *node);		  /* It is not known yet which replicas are affected. */
-/* Before an unlocked replica starts. False: it would drop entries, and PROGRESS cannot record that yet. May block. */
-bool disk_loss_admits(struct node *node, struct driver *driver);
 
 struct disk_mark disk_loss_own_mark(const struct node *node);
 struct disk_mark disk_loss_peer_mark(const struct node *node, uint64_t peer);

@@ -19,6 +19,7 @@ static bool is_direct(int fd)
 	return fcntl(fd, F_GETFL) & O_DIRECT;
 }
 
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier): the linker chooses these names. */
 ssize_t __real_pread(int fd, void *to, size_t size, off_t offset);
 ssize_t __wrap_pread(int fd, void *to, size_t size, off_t offset);
 ssize_t __wrap_pread(int fd, void *to, size_t size, off_t offset)
@@ -77,6 +78,7 @@ enum status __wrap_disk_write_back(struct disk_file *file, uint64_t *rewritten)
 	*rewritten = 0;
 	return device.no_direct_io ? STATUS_UNSUPPORTED : __real_disk_write_back(file, rewritten);
 }
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 static int setup(void **state)
 {
