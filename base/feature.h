@@ -88,7 +88,6 @@ enum feature {
 	FEATURE_ACK_OPERATION = 4,	/* an operation tracks a change of `ack`, even if no copy moves */
 	FEATURE_COPY_CHECK = 5,		/* the copies of a shard are compared through its log */
 	FEATURE_DAMAGE_RECORDS = 5,	/* a node keeps a file of the damage that it has found */
-	FEATURE_FILE_REPAIR = 5,	/* a node's files carry what it needs to recover from damage to them */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_COPY_CHECK,
