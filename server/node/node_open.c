@@ -340,7 +340,9 @@ enum status node_begin(struct node *node, const char **why)
 		status = disk_sync_dir(node->data); /* The journal's directory may be new. */
 	if (status != STATUS_OK) {
 		*why = status == STATUS_CONFLICT ? "the journal belongs to another node or cluster"
-						 : "the journal could not be opened";
+		       : status == STATUS_IO
+			       ? "the journal could not be read or written; start again once the disk works"
+			       : "the journal could not be opened";
 		return status;
 	}
 	for (uint32_t i = 0; i < recovery.orphans; i++) {

@@ -1,5 +1,6 @@
 /* Damage in the journal's files: unreadable blocks, segments that must be replaced, and what is left of the logs after
  * records were lost whose names are unknown. A damaged segment is emptied and unlinked like an erased one. */
+#include <stdio.h>
 #include <string.h>
 
 #include "storage/journal/journal_internal.h"
@@ -31,6 +32,34 @@ enum status journal_read_around(
 		*got += part;
 	}
 	return STATUS_OK;
+}
+
+bool journal_read_error_passed(struct disk_file *file, uint64_t unreadable_end)
+{
+	uint8_t byte;
+	size_t got;
+
+	return unreadable_end != 0 && disk_read(file, unreadable_end - JOURNAL_BLOCK, &byte, 1, &got) == STATUS_OK;
+}
+
+enum status journal_probe_device(const char *dir)
+{
+	const struct bytes content = bytes_text("probe");
+	char path[DISK_PATH_MAX];
+	struct disk_file *file = NULL;
+
+	if (snprintf(path, sizeof(path), "%s/PROBE", dir) >= (int)sizeof(path))
+		return STATUS_TOO_LARGE;
+	enum status status = disk_open(path, DISK_CREATE, &file);
+
+	if (status == STATUS_OK)
+		status = disk_write(file, 0, &content, 1);
+	if (status == STATUS_OK)
+		status = disk_sync(file);
+	disk_close(file);
+	if (file != NULL && status != STATUS_IO)
+		status = disk_remove(path);
+	return status == STATUS_NO_SPACE ? STATUS_OK : status; /* A full disk has answered too. */
 }
 
 void journal_note_damage(struct journal *journal, uint64_t sequence, bool unreadable)

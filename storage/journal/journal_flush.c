@@ -712,6 +712,14 @@ static enum status remove_free(struct journal_flush *flush)
 	return flush->removal_count > 0 ? disk_sync_dir(flush->dir) : STATUS_OK;
 }
 
+/* After the batch's sync. A record that can be read again stays where it is, and a later flush copies it. */
+static void confirm_read_errors(struct journal_flush *flush)
+{
+	for (struct copy *copy = flush->copies; copy < flush->copies + flush->copy_count; copy++)
+		if (copy->bad && journal_read_error_passed(copy->file, copy->unreadable_end))
+			copy->bad = false;
+}
+
 enum status journal_flush_run(struct journal_flush *flush)
 {
 	uint64_t size = 0;
@@ -747,6 +755,7 @@ enum status journal_flush_run(struct journal_flush *flush)
 		flush->target.end = end;
 		flush->written = size;
 		write_acked(flush, end);
+		confirm_read_errors(flush);
 		status = remove_free(flush);
 	}
 	return status == STATUS_NO_SPACE ? STATUS_IO : status; /* a sync was tried: there is no second time */

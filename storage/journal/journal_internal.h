@@ -136,6 +136,11 @@ enum status journal_recover(struct journal *journal, const struct journal_recove
  * the last such block. Any thread. */
 enum status journal_read_around(
 	struct disk_file *file, uint64_t offset, void *data, size_t size, size_t *got, uint64_t *unreadable_end) MUST;
+/* An outage of shared storage fails the same reads on every node, so giving those blocks up could lose all copies. A
+ * block is therefore bad only if it is still unreadable after the device has completed a sync. The first function makes
+ * such a sync, and the second then reads the block before `unreadable_end` again. */
+enum status journal_probe_device(const char *dir) MUST;
+bool journal_read_error_passed(struct disk_file *file, uint64_t unreadable_end);
 void journal_note_damage(struct journal *journal, uint64_t sequence, bool unreadable);
 
 struct journal_position {

@@ -740,6 +740,21 @@ static void check_unreadable_files(struct recover *recover)
 	}
 }
 
+/* Fails the start, which has changed nothing yet, unless every read error is a bad block. */
+static void confirm_read_errors(struct recover *recover)
+{
+	for (size_t i = 0; i < recover->count && recover->status == STATUS_OK; i++) {
+		const struct found *found = &recover->found[i];
+		if (found->unreadable_end == 0)
+			continue;
+		struct disk_file *file =
+			found->file ? found->file : journal_segment(recover->journal, found->sequence)->file;
+		fail(recover, journal_probe_device(recover->journal->dir));
+		if (recover->status == STATUS_OK && journal_read_error_passed(file, found->unreadable_end))
+			fail(recover, STATUS_IO);
+	}
+}
+
 /* Files that the journal has not taken: named for a batch that never came, or damaged beyond recognition. */
 static void remove_unused(struct recover *recover)
 {
@@ -881,6 +896,7 @@ static void recover_all(struct recover *recover, const struct journal_recovery *
 	walk_chain(recover, chain, chain_of(recover, chain));
 	free(chain);
 	check_unreadable_files(recover);
+	confirm_read_errors(recover);
 	keep_free(recover);
 	note_encryption(recover);
 	if (recover->status == STATUS_OK)

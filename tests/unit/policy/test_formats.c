@@ -794,7 +794,7 @@ GOLDEN_FORMAT(loads, loads, pack_loads(value, out), !decode_loads(bytes, value))
 static void test_load_reports(void **state)
 {
 	const struct loads plain = { { .full = true }, 1, 1, { 11 }, { { 12, false, true, false, 13, 14 } } };
-	const struct loads measured = { { false, true, 11, 12, 13 }, 2, 1, { 14, 15 },
+	const struct loads measured = { { false, false, true, 11, 12, 13 }, 2, 1, { 14, 15 },
 		{ { 16, true, false, false, 17, 18 } } };
 
 	(void)state;

@@ -9,6 +9,7 @@
 static struct {
 	bool no_direct_io;
 	off_t unreadable; /* Reads of the block at this offset fail; 0: none. */
+	bool outage;	  /* The block is readable again after the next sync. */
 	bool stale;	  /* The device has zeroes where the page cache has data. */
 	bool dirty;	  /* A buffered write waits for a sync. */
 	bool fails_writes, needs_direct_write;
@@ -62,6 +63,8 @@ int __wrap_fdatasync(int fd)
 
 	(void)fd;
 	device.dirty = false;
+	if (writes && device.outage)
+		device.unreadable = 0;
 	if (writes && device.fails_writes) {
 		errno = EIO;
 		return -1;
@@ -133,6 +136,51 @@ static void test_unreadable_block_is_not_overwritten(void **state)
 	assert_int_equal(replayed[SHARD].entries, COUNT);
 }
 
+enum { ENTRIES = 100, IN_SECOND_BATCH = JOURNAL_DATA_BEGIN + 2 * JOURNAL_BLOCK };
+
+static struct journal *open_with_entries(void)
+{
+	struct journal *journal = open_with_keys();
+
+	for (unsigned i = 0; i < ENTRIES; i++)
+		append_canary(journal, SHARD);
+	assert_true(flush_once(journal));
+	return journal;
+}
+
+static void test_an_outage_at_the_start_loses_nothing(void **state)
+{
+	struct journal *journal = open_with_entries();
+
+	(void)state;
+	journal_close(journal);
+	device.dirty = false;
+	device.unreadable = IN_SECOND_BATCH;
+	device.outage = true;
+	assert_int_equal(try_open(keys, &COUNTING, &journal), STATUS_IO);
+	journal_close(open_with_keys());
+	assert_int_equal(replayed[SHARD].entries, ENTRIES);
+}
+
+static void test_an_outage_while_copying_loses_nothing(void **state)
+{
+	struct journal *journal = open_with_entries();
+	struct journal_stats stats;
+	uint64_t mark;
+
+	(void)state;
+	assert_int_equal(journal_erase(journal, &mark), STATUS_OK);
+	device.outage = true;
+	for (int flushes = 0; !journal_erased(journal, mark); flushes++) {
+		journal_stats(journal, &stats);
+		device.unreadable = stats.copied == 0 ? IN_SECOND_BATCH : 0;
+		assert_true(flush_once(journal) && flushes < 100);
+	}
+	journal_close(journal);
+	journal_close(open_with_keys());
+	assert_int_equal(replayed[SHARD].entries, ENTRIES);
+}
+
 /* A file whose content is only in the page cache. It ends inside its block. */
 static struct disk_file *cached_file(void)
 {
@@ -188,6 +236,8 @@ static void test_write_back_checks_the_device_again(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_an_outage_at_the_start_loses_nothing, setup, keys_teardown),
+		cmocka_unit_test_setup_teardown(test_an_outage_while_copying_loses_nothing, setup, keys_teardown),
 		cmocka_unit_test_setup_teardown(test_unreadable_block_is_not_overwritten, setup, keys_teardown),
 		cmocka_unit_test_setup_teardown(test_failed_write_back_keeps_the_cache, setup, keys_teardown),
 		cmocka_unit_test_setup_teardown(test_write_back_checks_the_device_again, setup, keys_teardown),
