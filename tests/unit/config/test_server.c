@@ -230,7 +230,7 @@ static void test_every_key_has_flag_and_variable(void **state)
 	(void)state;
 	const struct setting *keys = setting_table;
 	const size_t count = setting_count;
-	assert_int_equal(count, 62);
+	assert_int_equal(count, 63);
 	for (uint32_t i = 0; i < count; i++) {
 		char flag[128], variable[128] = "DOMICILED_";
 		assert_true(keys[i].help[0] != 0);

@@ -99,6 +99,7 @@ static int set_up(void **state)
 	node.time.wall_us = UINT64_C(1700000000) * 1000000;
 	assert_true(place_parse("us/us-east-1/a/n1", &node.options.place, NULL));
 	node.site.place = node.options.place;
+	assert_int_equal(service_open(&node, SERVICE_ID(damage), &why), STATUS_OK);
 	assert_int_equal(service_open(&node, SERVICE_ID(access_logs), &why), STATUS_OK);
 	map_changed();
 	return 0;
@@ -113,7 +114,7 @@ static int remove_entry(const char *path, const struct stat *about, int kind, st
 static int tear_down(void **state)
 {
 	(void)state;
-	services_close(&node, SERVICE_LOCKED);
+	services_close(&node, SERVICE_KEYS);
 	return nftw(data, remove_entry, 4, FTW_DEPTH | FTW_PHYS);
 }
 
@@ -357,7 +358,7 @@ static void restart(bool crashes)
 	const char *why;
 
 	node.failed = crashes; /* A failed node writes nothing when it closes. */
-	services_close(&node, SERVICE_LOCKED);
+	services_close(&node, SERVICE_KEYS);
 	node.failed = false;
 	node.time.wall_us += 60 * SECOND_US;
 	assert_int_equal(service_open(&node, SERVICE_ID(access_logs), &why), STATUS_OK);
