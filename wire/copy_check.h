@@ -30,11 +30,11 @@ enum copy_verdict {
 };
 
 struct copy_result {
-	uint64_t node, replica;
-	uint64_t rows;	 /* How many it read. */
-	uint8_t state;	 /* enum copy_state */
-	uint8_t variant; /* From 1, and equal for copies with equal rows. 0 if it was not read in full. */
-	bool recopied;	 /* It has come from another copy while the shard was undecided, so it has no vote. */
+	uint64_t node, replica; /* The replica is 0 in a result that a split's child has inherited. */
+	uint64_t rows;		/* How many it read. */
+	uint8_t state;		/* enum copy_state */
+	uint8_t variant;	/* From 1, and equal for copies with equal rows. 0 if it was not read in full. */
+	bool recopied;		/* It has come from another copy while the shard was undecided, so it has no vote. */
 };
 struct copy_check_result {
 	uint64_t index;	   /* Of the log entry that began the check; 0 if none has ended. */

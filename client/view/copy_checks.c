@@ -20,12 +20,16 @@ struct copy_group_name copy_group_name(uint64_t group)
 	return name;
 }
 
-json_t *copy_choice_advice(uint64_t group)
+json_t *copy_choice_advice(uint64_t group, bool has_absent_copy)
 {
 	const struct copy_group_name name = copy_group_name(group);
 
-	return json_sprintf("compare them with `domctl shard check %s --diff`, and choose one with `domctl shard check "
-			    "%s --keep NODE --confirm %s`",
+	return json_sprintf(
+		"%scompare them with `domctl shard check %s --diff`, and choose one with `domctl shard check "
+		"%s --keep NODE --confirm %s`",
+		has_absent_copy
+			? "bring the absent copy back and check again, since it may complete a majority; otherwise "
+			: "",
 		name.argument, name.argument, name.argument);
 }
 
@@ -88,6 +92,16 @@ static void name_groups(char out[64], uint64_t first, uint32_t count)
 	snprintf(out, 64, count == 1 ? "%s" : "%s and %u more", copy_group_name(first).text, count - 1);
 }
 
+static bool lacks_a_copy(const struct statuses *statuses, uint64_t group)
+{
+	const json_t *copies = json_object_get(leader_status(statuses, group), "check_undecided");
+
+	for (size_t i = 0; i < json_array_size(copies); i++)
+		if (field_u64(json_array_get(copies, i), "variant") == 0)
+			return true;
+	return false;
+}
+
 static json_t *undecided_reason(const struct cluster_map *map, const struct statuses *statuses, uint64_t group)
 {
 	const json_t *copies = json_object_get(leader_status(statuses, group), "check_undecided");
@@ -95,7 +109,8 @@ static json_t *undecided_reason(const struct cluster_map *map, const struct stat
 	struct text text;
 
 	text_init(&text, why, sizeof(why));
-	text_add(&text, "no majority agrees, so no copy is replaced, and a read may depend on the copy that serves it");
+	text_add(&text, "no majority agrees, so no copy is replaced or moved, and a read may depend on the copy that "
+			"serves it");
 	for (size_t i = 0; i < json_array_size(copies); i++) {
 		const json_t *copy = json_array_get(copies, i);
 
@@ -120,7 +135,8 @@ void copy_checks_advise(
 		json_array_append_new(damaged, json_pack("{sssososo}", "urgency", "degraded", "what",
 						       json_sprintf("the copies of %s differ", groups), "why",
 						       undecided_reason(map, statuses, checks.first_undecided), "do",
-						       copy_choice_advice(checks.first_undecided)));
+						       copy_choice_advice(checks.first_undecided,
+							       lacks_a_copy(statuses, checks.first_undecided))));
 	}
 	if (checks.overdue > 0) {
 		name_groups(groups, checks.first_overdue, checks.overdue);

@@ -23,6 +23,7 @@ struct copy_group_name {
 	char argument[24]; /* For `domctl shard check`: "12" or "meta". */
 };
 struct copy_group_name copy_group_name(uint64_t group);
-json_t *copy_choice_advice(uint64_t group); /* The commands that decide an undecided group, as text. */
+json_t *copy_choice_advice(
+	uint64_t group, bool has_absent_copy); /* The commands that decide an undecided group, as text. */
 
 #endif

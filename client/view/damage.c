@@ -87,11 +87,12 @@ static void add_finding(json_t *what, json_t *why, json_t *fix, json_t *items)
 
 static void advise_mismatch(const char *label, const json_t *item, json_t *items)
 {
-	add_finding(json_sprintf("the copy of shard %s on node %s differed from the others, and %s",
+	add_finding(json_sprintf("the copy of shard %s on node %s was outvoted or not chosen, and %s",
 			    field_text(item, "shard"), label,
 			    is_set(item, "repaired") ? "was replaced" : "is being replaced"),
 		json_sprintf("at %s: %s; %s", field_text(item, "found_at"), field_text(item, "detail"), KEPT_FILES),
-		json_sprintf("test the node's memory and disk, read the old files if the other copies may be wrong "
+		json_sprintf("if it differed, test the node's memory and disk; read the old files if the other copies "
+			     "may be wrong "
 			     "(docs/operations/cluster-check.md), then run `domctl node acknowledge %s`",
 			label),
 		items);

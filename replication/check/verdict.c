@@ -16,10 +16,18 @@ static uint8_t variant_of(const struct copy_report *report, const struct copy_re
 	return ++*count;
 }
 
-/* A snapshot only repeats its source, so a copy that was added or repaired since the tie must not break it. */
-static bool was_recopied(const struct copy_check_result *undecided, uint64_t replica)
+static const struct copy_result *find_member(const struct copy_check_result *result, const struct member *member)
 {
-	const struct copy_result *before = copy_check_find(undecided, replica);
+	for (const struct copy_result *copy = result->copies; copy < result->copies + result->count; copy++)
+		if (copy->node == member->node && (copy->replica == member->replica || copy->replica == 0))
+			return copy;
+	return NULL;
+}
+
+/* A snapshot only repeats its source, so a copy that was added or repaired since the tie must not break it. */
+static bool was_recopied(const struct copy_check_result *undecided, const struct member *member)
+{
+	const struct copy_result *before = find_member(undecided, member);
 
 	return undecided->index != 0 && (before == NULL || before->recopied || before->state == COPY_DAMAGED);
 }
@@ -44,7 +52,7 @@ void copy_check_compare(const struct membership *members, const struct copy_repo
 		*copy = (struct copy_result){ .node = member->node,
 			.replica = member->replica,
 			.rows = reports[i].rows,
-			.recopied = was_recopied(undecided, member->replica),
+			.recopied = was_recopied(undecided, member),
 			.state = reports[i].state == SLICE_DAMAGED ? COPY_DAMAGED : COPY_ABSENT };
 		if (reports[i].state == SLICE_LAST) {
 			assert(reports[i].replica == member->replica);
@@ -80,13 +88,14 @@ bool copy_check_choose(const struct membership *members, const struct copy_check
 
 	*choice = (struct copy_check_result){ .index = undecided->index, .began_us = undecided->began_us };
 	for (const struct member *member = members->at; member < members->at + members->count; member++) {
-		const struct copy_result *known = copy_check_find(undecided, member->replica);
+		const struct copy_result *known = find_member(undecided, member);
 
 		if (member_is_witness(member))
 			continue;
-		choice->copies[choice->count++] =
-			known != NULL ? *known
-				      : (struct copy_result){ .node = member->node, .replica = member->replica };
+		struct copy_result *copy = &choice->copies[choice->count++];
+
+		*copy = known != NULL ? *known : (struct copy_result){ .node = member->node };
+		copy->replica = member->replica;
 		if (known != NULL && member->node == node)
 			kept = known->variant;
 	}
@@ -123,6 +132,16 @@ bool copy_check_record(struct copy_check_history *history, const struct copy_che
 	if (has_majority && read_all)
 		history->checked_us = result->began_us;
 	return true;
+}
+
+/* The child's replicas are new, but each has the rows of the parent's on its node. */
+void copy_check_inherit(struct copy_check_history *history, uint64_t child)
+{
+	history->group = child;
+	history->result_index = 0;
+	history->latest = (struct copy_check_result){ 0 };
+	for (unsigned i = 0; i < history->undecided.count; i++)
+		history->undecided.copies[i].replica = 0;
 }
 
 /* Starting after half of the interval leaves the other half for a slow check, and for a copy that is down. A differing

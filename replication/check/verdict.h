@@ -17,6 +17,9 @@ bool copy_check_choose(const struct membership *members, const struct copy_check
 /* Applies the END or CHOOSE at that log index. False: the step is a duplicate or is out of date, and has no effect. */
 bool copy_check_record(struct copy_check_history *history, const struct copy_check_step *step, uint64_t index) MUST;
 
+/* Turns the history of a shard into that of the shard which is split off it. */
+void copy_check_inherit(struct copy_check_history *history, uint64_t child);
+
 const struct copy_result *copy_check_find(const struct copy_check_result *result, uint64_t replica); /* Or NULL. */
 
 /* `interval_us` is the longest time that may pass between complete checks, and is not 0. */

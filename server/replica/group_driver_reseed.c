@@ -22,6 +22,7 @@
 #include "base/log.h"
 #include "policy/quorum.h"
 #include "storage/engine/engine_damage.h"
+#include "storage/engine/engine_scrub.h"
 
 enum { STOPPED_ROUNDS = 5, HEARD_ROUNDS = 4, TRANSFER_ROUNDS = 4, CARETAKER_ROUNDS = 12 };
 
@@ -50,6 +51,8 @@ static void tell_repaired(struct driver *driver)
 
 static void report_damage(struct driver *driver, const char *found)
 {
+	if (driver->engine && engine_condemned(driver->engine))
+		found = "the copy check";
 	log_warn("a replica's engine is damaged; fetching a snapshot from the leader",
 		LOG_H("group", driver->options.group), LOG_S("found", found));
 	tell_damaged(driver, found);

@@ -95,7 +95,8 @@ static int check_choice(const struct session *session, const struct copy_task *t
 			"choose a node that the command lists as undecided without --keep",
 			"the latest check has read no copy on %s", flag_text(invocation, "keep"));
 	if (!invocation->dry_run && (invocation->confirm == NULL || strcmp(invocation->confirm, name) != 0))
-		return fail(invocation, "DOM-A001", "--keep replaces every copy that differs from the chosen one", NULL,
+		return fail(invocation, "DOM-A001",
+			"--keep replaces every copy that differs from the chosen one or was absent", NULL,
 			"nothing was changed: pass --confirm %s", name);
 	return EXIT_OK;
 }

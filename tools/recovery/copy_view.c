@@ -38,6 +38,14 @@ static json_t *copy_item(const struct cluster_map *map, const struct copy_result
 	return item;
 }
 
+static bool has_absent_copy(const struct copy_check_result *result)
+{
+	for (unsigned i = 0; i < result->count; i++)
+		if (result->copies[i].state == COPY_ABSENT)
+			return true;
+	return false;
+}
+
 static bool has_intact_copy(const struct copy_check_result *result)
 {
 	for (unsigned i = 0; i < result->count; i++)
@@ -72,7 +80,7 @@ static void set_advice(json_t *view, const struct copy_task *task)
 		break;
 	case COPIES_NO_MAJORITY:
 		problem = json_string("the copies differ and no majority agrees, so all of them still serve");
-		fix = copy_choice_advice(task->group);
+		fix = copy_choice_advice(task->group, has_absent_copy(&task->result));
 		break;
 	}
 	set(view, "problem", problem);

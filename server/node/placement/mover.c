@@ -41,6 +41,7 @@
 #include "server/node/placement/moves.h"
 #include "server/node/placement/rebind.h"
 #include "server/node/placement/split.h"
+#include "server/replica/check/copy_check.h"
 #include "wire/check.h"
 
 struct mover_replica {
@@ -203,6 +204,25 @@ static bool waits_for_quorum(const struct node *node, const struct hosted *hoste
 	       (leader_leaves && !group_can_elect(group, next, node->time.now_ns));
 }
 
+/* While the copies differ without a majority, one that is removed may be the only right one. Residency and the
+ * replacement of a dead voter do not wait. */
+static bool waits_for_choice(const struct node *node, const struct hosted *hosted, const struct membership *next)
+{
+	const struct group *group = driver_group(hosted->driver);
+	const struct membership *now = group_membership(group);
+	bool removes_copy = false;
+
+	for (const struct member *member = now->at; member < now->at + now->count; member++) {
+		if (member->role_new != ROLE_VOTER || membership_find(next, member->replica) >= 0)
+			continue;
+		if (hosted->group != META_GROUP &&
+			!residency_allows_peer(node_map_in_force(node), hosted->policy, member->node))
+			return false;
+		removes_copy = true;
+	}
+	return removes_copy && driver_copies_undecided(hosted->driver) && !replaces_dead_voter(node, group, next);
+}
+
 /* One step of one group that we lead. again: its membership is made anew even if it is the wanted one. True: settled.
  */
 static bool move_members(struct node *node, struct hosted *hosted, const struct membership *wanted, bool again)
@@ -220,7 +240,7 @@ static bool move_members(struct node *node, struct hosted *hosted, const struct 
 	if (status.changing || status.transferring || group_membership(group)->joint)
 		return false;
 	if ((next_membership(node, group, wanted, status.last, &next) || there) &&
-		!waits_for_quorum(node, hosted, &next)) {
+		!waits_for_quorum(node, hosted, &next) && !waits_for_choice(node, hosted, &next)) {
 		enum status started;
 
 		next.map_epoch = map->epoch;

@@ -4,6 +4,7 @@
 #include "server/node/meta_change.h"
 #include "server/node/core.h"
 #include "server/node/placement/mover.h"
+#include "server/replica/check/copy_check.h"
 
 enum {
 	SCANS_MAX = 2, /* Leaves the rest of the block pool to clients' reads and to flushes. */
@@ -63,6 +64,12 @@ void moves_add_task(struct node *node, struct hosted *hosted, uint64_t operation
 	list_push_back(&moves_state(node)->tasks, &task->link);
 }
 
+/* The move would keep only the leader's rows. A handover must go on, since its keys are fenced. */
+static bool awaits_choice(const struct hosted *hosted, const struct map_operation *operation)
+{
+	return operation->stage != STAGE_HANDOVER && driver_copies_undecided(hosted->driver);
+}
+
 bool moves_plan(struct node *node, struct hosted *hosted, const struct map_shard *shard)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -77,7 +84,8 @@ bool moves_plan(struct node *node, struct hosted *hosted, const struct map_shard
 		wanted = wanted || purges || copies;
 		if (purges && moves_find_task(hosted, operation->id, &purge_task_type) == NULL)
 			moves_add_task(node, hosted, operation->id, purge_task_new(operation));
-		if (copies && moves_find_task(hosted, operation->id, &copy_task_type) == NULL)
+		if (copies && moves_find_task(hosted, operation->id, &copy_task_type) == NULL &&
+			!awaits_choice(hosted, operation))
 			moves_add_task(node, hosted, operation->id, copy_task_new(node, operation, shard));
 	}
 	if (hosted->move_tasks != NULL)

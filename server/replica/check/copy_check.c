@@ -17,7 +17,6 @@ struct copy_check {
 
 /* --- the history -------------------------------------------------------------------------------------------- */
 
-/* A split's child has been checked as part of its parent, but the parent's results name other replicas. */
 void driver_check_history(const struct driver *driver, struct copy_check_history *history)
 {
 	const struct buffer *row = replica_copy_check(driver)->history;
@@ -27,9 +26,15 @@ void driver_check_history(const struct driver *driver, struct copy_check_history
 
 	assert(valid);
 	if (history->group != driver_group_id(driver))
-		*history = (struct copy_check_history){ .group = driver_group_id(driver),
-			.first_us = history->first_us,
-			.checked_us = history->checked_us };
+		copy_check_inherit(history, driver_group_id(driver));
+}
+
+bool driver_copies_undecided(const struct driver *driver)
+{
+	struct copy_check_history history;
+
+	driver_check_history(driver, &history);
+	return history.undecided.index != 0;
 }
 
 static enum status set_history(struct driver *driver, const struct copy_check_history *history)

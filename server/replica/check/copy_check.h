@@ -14,6 +14,8 @@ struct copy_check_position {
 };
 struct copy_check_position driver_check_position(const struct driver *driver);
 void driver_check_history(const struct driver *driver, struct copy_check_history *history);
+/* The copies differ without a majority, so none may be taken for the right one. */
+bool driver_copies_undecided(const struct driver *driver);
 /* This copy's answer about the slice at that log index, without `rest_ms`. */
 struct copy_report driver_check_report(const struct driver *driver, uint64_t entry);
 

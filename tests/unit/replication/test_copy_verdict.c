@@ -126,6 +126,24 @@ static void test_a_snapshot_does_not_break_a_tie(void **state)
 	expect_states(&result, "==X");
 }
 
+static void test_a_split_does_not_break_a_tie(void **state)
+{
+	struct copy_check_history history = { .undecided = compare("vvv", "a!b", 1) };
+	struct membership members = members_of("vvv");
+	struct copy_check_result choice;
+
+	(void)state;
+	for (unsigned i = 0; i < members.count; i++)
+		history.undecided.copies[i].replica += 100;
+	copy_check_inherit(&history, 9);
+	const struct copy_check_result result = compare_after(&history.undecided, "vvv", "aab", 2);
+
+	expect_states(&result, "???");
+	assert_true(copy_check_choose(&members, &history.undecided, 13, &choice));
+	expect_states(&choice, "XX=");
+	assert_int_equal(choice.copies[0].replica, 1);
+}
+
 /* The entry follows the check's BEGIN and all earlier results. */
 static bool record(struct copy_check_history *history, uint8_t kind, struct copy_check_result result)
 {
@@ -199,6 +217,7 @@ int main(void)
 		cmocka_unit_test(test_an_undecided_shard_stays_so_until_it_is_decided),
 		cmocka_unit_test(test_a_snapshot_does_not_break_a_tie),
 		cmocka_unit_test(test_a_choice_voids_the_check_under_way),
+		cmocka_unit_test(test_a_split_does_not_break_a_tie),
 		cmocka_unit_test(test_the_schedule),
 	};
 
