@@ -91,9 +91,9 @@ static void advise_mismatch(const char *label, const json_t *item, json_t *items
 			    field_text(item, "shard"), label,
 			    is_set(item, "repaired") ? "was replaced" : "is being replaced"),
 		json_sprintf("at %s: %s; %s", field_text(item, "found_at"), field_text(item, "detail"), KEPT_FILES),
-		json_sprintf("if it differed, test the node's memory and disk; read the old files if the other copies "
-			     "may be wrong "
-			     "(docs/operations/cluster-check.md), then run `domctl node acknowledge %s`",
+		json_sprintf("if a backup is suspect, take a new one with `domctl backup create --full`; if the copy "
+			     "differed, test the node's memory and disk; read the old files if the other copies may be "
+			     "wrong (docs/operations/cluster-check.md); then run `domctl node acknowledge %s`",
 			label),
 		items);
 }

@@ -37,7 +37,7 @@ static uint64_t operation_of(const struct cluster_map *map, const struct map_sha
 	return shard->operation;
 }
 
-/* The distinct health values of the replicas that are not ok. */
+/* The distinct health values of the replicas that are not ok, and whether they differ without a majority. */
 static json_t *replica_problems(const struct statuses *statuses, const struct map_shard *shard, uint64_t leader)
 {
 	json_t *problems = json_array();
@@ -48,6 +48,8 @@ static json_t *replica_problems(const struct statuses *statuses, const struct ma
 		if (health != REPLICA_HEALTH_OK && !listed(problems, replica_health_name(health)))
 			json_array_append_new(problems, json_string(replica_health_name(health)));
 	}
+	if (json_object_get(statuses_replica(statuses, leader, shard->id), "check_undecided") != NULL)
+		json_array_append_new(problems, json_string("undecided"));
 	return problems;
 }
 

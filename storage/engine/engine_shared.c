@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "base/log.h"
 #include "base/random.h"
 #include "storage/engine/engine_kept.h"
 #include "storage/engine/engine_live_files.h"
@@ -160,6 +161,8 @@ static bool unlink_name(void *arg, const char *name)
 	char path[ENGINE_PATH_MAX];
 	int length = snprintf(path, sizeof(path), "%s/%s", unlinking->dir, name);
 	unlinking->status = length > 0 && (size_t)length < sizeof(path) ? disk_remove(path) : STATUS_TOO_LARGE;
+	if (unlinking->status != STATUS_OK && unlinking->status != STATUS_NOT_FOUND)
+		log_warn("cannot delete an engine's file; check the file system", LOG_S("path", path));
 	return unlinking->status == STATUS_OK;
 }
 

@@ -14,6 +14,8 @@ static inline enum status status_of(enum dom_status status)
 		return STATUS_INVALID;
 	case DOM_CONFLICT:
 		return STATUS_CONFLICT;
+	case DOM_ACCESS_DENIED:
+		return STATUS_DENIED;
 	case DOM_BUSY:
 		return STATUS_BUSY;
 	default:
