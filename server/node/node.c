@@ -20,7 +20,7 @@
 
 const struct cluster_map *node_map_in_force(const struct node *node)
 {
-	if (node->map_gate->active)
+	if (node->map_gate != NULL && node->map_gate->active) /* Damage is reported before the gate opens. */
 		return node->map_gate->verified;
 	return node->bootstrap ? node->bootstrap_map : node->map;
 }
