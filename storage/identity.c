@@ -125,11 +125,49 @@ static enum status decode(
 	return unpacker.bad ? STATUS_CORRUPT : STATUS_OK;
 }
 
+static bool note_entry(void *arg, const char *name)
+{
+	bool *found = arg;
+	*found |= strcmp(name, "lost+found") != 0;
+	return !*found;
+}
+
+/* OK if the directory has a journal or a replica, which are created only after IDENTITY is durable; else NOT_FOUND. */
+static enum status find_data(const char *dir)
+{
+	static const char *const names[] = { "journal", "shards" };
+	bool found = false;
+	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]) && !found; i++) {
+		char path[DISK_PATH_MAX];
+		enum status status = small_file_path(dir, names[i], path);
+		if (status == STATUS_OK)
+			status = disk_list(path, note_entry, &found);
+		if (!found && status != STATUS_OK && status != STATUS_NOT_FOUND)
+			return status;
+	}
+	return found ? STATUS_OK : STATUS_NOT_FOUND;
+}
+
+/* Only a directory without data is new. In any other, a missing IDENTITY is damage. */
+static enum status read_file_or_spare(const char *dir, struct small_file_image *image)
+{
+	const char *spare = identity_file.temporary_name;
+	enum status status = small_file_read(&identity_file, dir, image);
+	if (status != STATUS_NOT_FOUND)
+		return status;
+	status = find_data(dir);
+	if (status != STATUS_OK)
+		return status;
+	status = small_file_read(&(struct small_file){ .name = spare, .temporary_name = spare }, dir, image);
+	return status == STATUS_NOT_FOUND || (status == STATUS_OK && image->damage != STATUS_OK) ? STATUS_CORRUPT
+												 : status;
+}
+
 enum status identity_load(const char *dir, struct identity *identity)
 {
 	struct small_file_image image;
 	uint64_t inode, birth_ns;
-	enum status status = small_file_read(&identity_file, dir, &image);
+	enum status status = read_file_or_spare(dir, &image);
 	if (status == STATUS_OK)
 		status = decode(image.bytes->data, image.bytes->size, identity, &inode, &birth_ns);
 	buffer_unref(image.bytes);

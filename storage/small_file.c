@@ -305,9 +305,14 @@ enum status small_file_repair(const struct small_file *format, const char *dir, 
 	struct small_file_image image;
 	pthread_mutex_t *lock = lock_file(format);
 	enum status status = small_file_read(format, dir, &image);
+	if (status == STATUS_NOT_FOUND && bind) { /* A bound file is never deleted on purpose. */
+		status = read_image(dir, format->temporary_name, &image);
+		image.from_spare = image.intact;
+		image.damage = STATUS_CORRUPT;
+	}
 	*repair = (struct small_file_repair){ .damage = image.damage,
 		.lost = image.damage != STATUS_OK && !image.intact };
-	if (status == STATUS_NOT_FOUND && renew_spare)
+	if (status == STATUS_NOT_FOUND && renew_spare && !bind)
 		status = remove_name(dir, format->temporary_name);
 	if (image.from_spare)
 		status = promote_spare(format, dir);

@@ -55,7 +55,8 @@ struct small_file_repair {
 	bool lost;		  /* The content cannot be recovered. The files stay as they are. */
 };
 /* Rewrites a damaged file from what small_file_read() finds. With `renew_spare`, it also replaces a spare that is
- * missing or differs from the file, and removes one without a file. Needs only the names in `format`. */
+ * missing or differs from the file, and removes one without a file. With `bind`, a missing file counts as damaged.
+ * Needs only the names in `format`. */
 enum status small_file_repair(const struct small_file *format, const char *dir, small_file_bind_fn *bind,
 	bool renew_spare, struct small_file_repair *repair) MUST;
 

@@ -408,7 +408,8 @@ static enum status take_identity(struct node *node, const char **why)
 	if (status != STATUS_NOT_FOUND) {
 		*why = status == STATUS_CONFLICT ? "this data directory is a copy; use the original, or join as a new "
 						   "node with an empty directory and a new place"
-						 : "the data directory's identity could not be read";
+						 : "the data directory's identity could not be read from IDENTITY or "
+						   "its spare; if the disk works, replace the node";
 		return status;
 	}
 	memset(&node->identity, 0, sizeof(node->identity));

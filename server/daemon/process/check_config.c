@@ -101,7 +101,7 @@ static bool check_identity(const struct server_config *config)
 	if (status != STATUS_OK)
 		return reject("data", config->data,
 			status == STATUS_CONFLICT ? "it is a copy of a data directory"
-						  : "its IDENTITY file is unreadable",
+						  : "its IDENTITY file is unreadable or missing",
 			fix);
 	if (strcmp(identity.place, config->place.text) != 0 || strcmp(identity.name, config->cluster) != 0)
 		return reject("data", config->data, "it belongs to another node", fix);
