@@ -120,16 +120,35 @@ static enum verdict urgency_of(struct node_blame blame)
 	return blame.meta || blame.shards || blame.election ? VERDICT_UNAVAILABLE : VERDICT_DEGRADED;
 }
 
+json_t *diagnosis_stopped_fix(const char *scope)
+{
+	if (strcmp(scope, "meta") == 0)
+		return json_string("if a disk error has passed, restart that node; otherwise move the data to a new "
+				   "cluster: see docs/operations/lost-shard.md");
+	return json_sprintf(
+		"if a disk error has passed, restart that node; otherwise run `domctl shard recover %s --start-empty` "
+		"and the command that it prints, then `domctl backup restore BACKUP --wait` with a backup from before "
+		"the damage; see docs/operations/lost-shard.md",
+		scope);
+}
+
+static void advise_stopped(struct diagnosis *diagnosis, json_t *what, json_t *why, const char *scope)
+{
+	json_t *fix = diagnosis_stopped_fix(scope);
+
+	advise(diagnosis, VERDICT_UNAVAILABLE, what, why, json_string_value(fix));
+	json_decref(fix);
+}
+
 static void meta(struct diagnosis *diagnosis)
 {
 	const struct health *health = diagnosis->health;
 	const bool lacks_new = health_lacks_new_voters(health);
 
 	if (group_is_damaged_everywhere(diagnosis->map, diagnosis->statuses, NULL))
-		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("meta has stopped, because every copy is damaged"),
+		advise_stopped(diagnosis, json_string("meta has stopped, because every copy is damaged"),
 			json_string("policies, nodes and placement cannot be changed, but keys are still served"),
-			"if a disk error has passed, restart that node; otherwise move the data to a new cluster: see "
-			"docs/operations/lost-shard.md");
+			"meta");
 	else if (health->meta_leader == 0)
 		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("meta has no reachable leader"),
 			json_sprintf("%u of its %u %svoters are available and it needs a majority; policies, nodes and "
@@ -191,7 +210,6 @@ static void damaged_shards(struct diagnosis *diagnosis)
 {
 	const struct cluster_map *map = diagnosis->map;
 	const struct map_shard *first = NULL;
-	char fix[FIX_MAX];
 	unsigned count = 0;
 
 	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++)
@@ -204,18 +222,13 @@ static void damaged_shards(struct diagnosis *diagnosis)
 
 	if (count == 1)
 		snprintf(scope, sizeof(scope), "%llu", id);
-	snprintf(fix, sizeof(fix),
-		"if a disk error has passed, restart that node; otherwise run `domctl shard recover %s --start-empty` "
-		"and the command that it prints, then `domctl backup restore BACKUP --wait` with a backup from before "
-		"the damage; see docs/operations/lost-shard.md",
-		scope);
-	advise(diagnosis, VERDICT_UNAVAILABLE,
+	advise_stopped(diagnosis,
 		count == 1 ? json_sprintf("shard %llu has stopped, because every copy is damaged", id)
 			   : json_sprintf("shard %llu and %u more have stopped, because every copy is damaged", id,
 				     count - 1),
 		json_sprintf("no copy can repair the others, so reads and writes of its keys (policy %s) fail",
 			policy_name_of(map, first->policy)),
-		fix);
+		scope);
 }
 
 static void blocked_shards(struct diagnosis *diagnosis)
@@ -399,6 +412,17 @@ static struct node_blame region_blame(const struct diagnosis *diagnosis, uint32_
 	return blame;
 }
 
+static const char FIX_NO_MAP[] =
+	"its replica of meta is damaged, and it has no cluster map to recognize its peers by; add another node's "
+	"address to its `join` setting and restart it, and it repairs itself";
+
+/* Without meta's engine and label, a node has no map until it fetches one through its `join` setting. */
+static bool lacks_map(const struct statuses *statuses, const struct node_status *status)
+{
+	return field_u64(status->json, "map_epoch") == 0 &&
+	       json_is_true(json_object_get(statuses_replica(statuses, status->node, META_GROUP), "damaged"));
+}
+
 static void silent_node(struct diagnosis *diagnosis, const struct map_node *node, const struct node_status *status,
 	struct node_blame blame)
 {
@@ -410,6 +434,9 @@ static void silent_node(struct diagnosis *diagnosis, const struct map_node *node
 	if (node->state == NODE_GONE && !blame.meta)
 		advise(diagnosis, VERDICT_WELL, json_sprintf("node %s was decommissioned", label),
 			json_string("it counts as unreachable until meta has forgotten it"), "wait a few seconds");
+	else if (lacks_map(diagnosis->statuses, status) && !map_node_fenced(diagnosis->map, node->id))
+		advise(diagnosis, urgency_of(blame), json_sprintf("node %s %s", label, node_health_phrase(state)),
+			json_string(status->why), FIX_NO_MAP);
 	else
 		advise(diagnosis, urgency_of(blame), json_sprintf("node %s %s", label, node_health_phrase(state)),
 			json_sprintf("%s%s", is_stalled ? "its slow disk can stall it: " : "", status->why),

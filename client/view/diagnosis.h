@@ -11,5 +11,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	uint64_t now_us, uint32_t took_ms);
 /* Appends one of those items if the node's certificate expires soon. */
 void diagnosis_certificate(const struct cluster_map *map, const struct node_status *status, json_t *items);
+/* What to do when every copy is damaged, as text. `scope` is a shard's ID, "--all" or "meta". */
+json_t *diagnosis_stopped_fix(const char *scope);
 
 #endif

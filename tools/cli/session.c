@@ -582,7 +582,8 @@ static void deliver(dom_call *call, uint32_t at, session_told_fn *told, void *ar
 	dom_call_free(call);
 }
 
-void session_ask_each(struct session *session, const char *verb, uint32_t timeout_ms, session_told_fn *told, void *arg)
+void session_ask_each(
+	const struct session *session, const char *verb, uint32_t timeout_ms, session_told_fn *told, void *arg)
 {
 	dom_call *calls[MAP_NODES_MAX];
 
@@ -608,7 +609,7 @@ static void take_answer(void *arg, uint32_t at, struct bytes answer, const char 
 		snprintf(status->why, sizeof(status->why), "%s", why);
 }
 
-void session_ask_all(struct session *session, const char *verb, uint32_t timeout_ms, struct statuses *statuses)
+void session_ask_all(const struct session *session, const char *verb, uint32_t timeout_ms, struct statuses *statuses)
 {
 	struct answers answers = { session->map, statuses };
 
@@ -621,7 +622,7 @@ int verdict_exit(enum verdict verdict)
 	return verdict == VERDICT_WELL ? EXIT_OK : verdict == VERDICT_DEGRADED ? EXIT_CHECK : EXIT_QUORUM;
 }
 
-void session_statuses(struct session *session, uint32_t timeout_ms, struct statuses *statuses)
+void session_statuses(const struct session *session, uint32_t timeout_ms, struct statuses *statuses)
 {
 	const struct cluster_map *map = session->map;
 	const uint64_t early_end_ns = clock_boot_ns() + MISSED_NODE_WAIT_MS * MS_NS;

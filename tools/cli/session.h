@@ -68,7 +68,7 @@ int session_watch_operations(
 int session_wait_operations(struct session *session, const uint64_t ids[], size_t count, uint32_t timeout_ms);
 
 /* --- what the nodes say ----------------------------------------------------------------------------- */
-void session_statuses(struct session *session, uint32_t timeout_ms, struct statuses *statuses);
+void session_statuses(const struct session *session, uint32_t timeout_ms, struct statuses *statuses);
 /* Asks the nodes whether unreachable or locked ones leave one of these policies without a quorum, and if so names them
  * in `phrase`. Policy 0 is meta; NULL stands for meta and every policy. */
 bool session_find_outage(
@@ -80,9 +80,10 @@ void session_send_each(const struct session *session, const char *verb, struct b
 	const bool *skipped, dom_call *calls[MAP_NODES_MAX]);
 /* Every node's answer to a verb, in the map's order. `why`, if it gave none; else NULL. */
 typedef void session_told_fn(void *arg, uint32_t at, struct bytes answer, const char *why);
-void session_ask_each(struct session *session, const char *verb, uint32_t timeout_ms, session_told_fn *told, void *arg);
+void session_ask_each(
+	const struct session *session, const char *verb, uint32_t timeout_ms, session_told_fn *told, void *arg);
 /* The same, in the place of the nodes' statuses. */
-void session_ask_all(struct session *session, const char *verb, uint32_t timeout_ms, struct statuses *statuses);
+void session_ask_all(const struct session *session, const char *verb, uint32_t timeout_ms, struct statuses *statuses);
 /* Says on stderr who did not tell; EXIT_PARTIAL if there is one. */
 int session_silent_nodes(const struct session *session, const struct statuses *statuses);
 

@@ -237,6 +237,19 @@ static void print_losses(const json_t *losses)
 	printf("\n");
 }
 
+/* Whether the comparison of the copies has a finding, with its own advice, for each of the shards. */
+static bool copies_explain(const json_t *view, const json_t *shards)
+{
+	const json_t *findings = json_object_get(json_object_get(view, "copies"), "findings");
+	size_t explained = 0;
+
+	for (size_t i = 0; i < json_array_size(findings); i++)
+		for (size_t j = 0; j < json_array_size(shards); j++)
+			explained += json_equal(json_object_get(json_array_get(findings, i), "shard"),
+					     json_array_get(shards, j)) != 0;
+	return explained == json_array_size(shards);
+}
+
 void check_view_print(const json_t *view)
 {
 	const json_t *unread = json_object_get(view, "unread_shards");
@@ -251,9 +264,10 @@ void check_view_print(const json_t *view)
 	if (json_array_size(unread) > 0) {
 		printf("Not checked, with the subjects that depend on them: shards ");
 		print_ids(unread);
-		printf(".\nStart or unlock their nodes, or run `domctl shard recover --all` if those are lost for "
-		       "good; "
-		       "then `domctl cluster check --repair` finishes.\n");
+		printf(".\n%s; then `domctl cluster check --repair` finishes.\n",
+			copies_explain(view, unread) ? "Follow the advice above"
+						     : "Start or unlock their nodes, or run `domctl shard recover "
+						       "--all` if those are lost for good");
 	}
 	if (field_u64(view, "unsettled") > 0)
 		printf("Jobs or transactions were still running in %llu case(s); run `domctl cluster check --repair` "

@@ -24,7 +24,7 @@ static int reach_goal(const struct session *session, struct copy_task *task, enu
 {
 	task->goal = goal;
 	copy_tasks_run(session, task, 1);
-	if (task->done)
+	if (task->done || (task->all_damaged && goal != COPY_GOAL_KEEP))
 		return EXIT_OK;
 	if (task->refusal != STATUS_OK)
 		return fail(session->invocation, task->refusal == STATUS_DENIED ? "DOM-G001" : "DOM-P005",

@@ -6,8 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "client/view/states.h"
 #include "tools/cli/wait.h"
 #include "tools/recovery/call_status.h"
+#include "wire/message.h"
 
 enum {
 	SLOTS = 8, /* Groups that are checked at a time. */
@@ -221,6 +223,22 @@ static void run_pass(struct copy_run *run, struct copy_task tasks[], uint64_t le
 	}
 }
 
+/* Such a group has no leader that could report it, so the nodes' statuses must tell. */
+static void find_all_damaged(const struct session *session, struct copy_task tasks[], size_t count)
+{
+	static struct statuses statuses;
+
+	session_statuses(session, CALL_TIMEOUT_MS, &statuses);
+	for (struct copy_task *task = tasks; task < tasks + count; task++) {
+		const struct map_shard *shard = map_shard_find(session->map, task->group);
+
+		task->all_damaged = !task->done && task->refusal == STATUS_OK &&
+				    (shard != NULL || task->group == META_GROUP) &&
+				    group_is_damaged_everywhere(session->map, &statuses, shard);
+	}
+	statuses_free(&statuses);
+}
+
 void copy_tasks_run(const struct session *session, struct copy_task tasks[], size_t count)
 {
 	struct copy_run run = {
@@ -228,11 +246,13 @@ void copy_tasks_run(const struct session *session, struct copy_task tasks[], siz
 	};
 
 	for (struct copy_task *task = tasks; task < tasks + count; task++) {
-		task->done = false;
+		task->done = task->all_damaged = false;
 		task->refusal = STATUS_OK;
 		snprintf(task->why, sizeof(task->why), "the comparison had stopped before its turn");
 	}
 	run_pass(&run, tasks, 0);
 	run_pass(&run, tasks, run.now_ms + ELECTION_MS);
 	wait_end(&run.wait);
+	if (run.done < count)
+		find_all_damaged(session, tasks, count);
 }

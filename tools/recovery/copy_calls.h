@@ -18,6 +18,7 @@ struct copy_task {
 	uint64_t keep_node;		 /* COPY_GOAL_KEEP only. */
 	struct copy_check_result result; /* For COPY_GOAL_KEEP, it starts as the result that the choice is about. */
 	bool done;			 /* `result` is what the goal asks for. */
+	bool all_damaged;		 /* It is not done, because every copy of the group is damaged. */
 	enum status refusal;		 /* DENIED or INVALID if a node has refused the request; otherwise OK. */
 	char why[160];			 /* Why it is not done. */
 };

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/view/copy_checks.h"
+#include "client/view/diagnosis.h"
 #include "tools/cli/output.h"
 
 enum { MENTIONS_MAX = 5 }; /* Lines about groups that were not compared in full. One node may be in thousands. */
@@ -16,6 +17,8 @@ static const char *const verdict_names[] = { [COPIES_UNCHECKED] = "unchecked",
 
 enum copy_verdict copy_task_verdict(const struct copy_task *task)
 {
+	if (task->all_damaged)
+		return COPIES_REPLACED;
 	return task->done ? copy_check_verdict(&task->result) : COPIES_UNCHECKED;
 }
 
@@ -71,6 +74,11 @@ static void set_advice(json_t *view, const struct copy_task *task)
 		fix = json_sprintf("run `domctl shard check %s` when every copy is back", name.argument);
 		break;
 	case COPIES_REPLACED:
+		if (task->all_damaged) {
+			problem = json_string("it has stopped, because every copy is damaged");
+			fix = diagnosis_stopped_fix(name.argument);
+			break;
+		}
 		problem = json_string("a copy differs or is damaged");
 		fix = has_intact_copy(&task->result)
 			      ? json_sprintf("that copy stops serving and is replaced automatically; confirm it with "
