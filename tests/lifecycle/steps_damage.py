@@ -8,6 +8,7 @@ from pathlib import Path
 
 from administration import read_placement, settle
 from copies import acknowledge_damage, compare_copies
+from invariants import check_all
 from processes import Node, attempts
 from rules import KEYS
 from steps_cluster import reshard, start_nodes
@@ -71,8 +72,11 @@ def damage_file(world: World, node: str, area: str, way: str) -> None:
     start_nodes(world)
     compare_copies(world, damaged=victim)
     is_unread = area == "old_journal" or any(fnmatch(str(path), pattern) for pattern in UNREAD)
+    # Until a signed head covers an access log's last records, their loss looks like that in a crash.
+    may_look_torn = area == "access"
     is_obsolete = path.suffix in TABLES and not path.exists()
-    acknowledge_damage(world, victim, f"{way} of {path.name}", must_be_reported=not is_unread and not is_obsolete)
+    acknowledge_damage(world, victim, f"{way} of {path.name}",
+                       must_be_reported=not (is_unread or may_look_torn or is_obsolete))
 
 
 def drop_unwritten_pages(node: Node) -> None:
@@ -108,6 +112,7 @@ def fail_sync(world: World, nodes: str, area: str) -> None:
         for node in victims:
             (node.sync_fault / "armed").unlink(missing_ok=True)
         settle(world.site)
+        check_all(world, scans=False)
         fill(world)
     failed = [node for node in victims if (node.sync_fault / "failed").exists()]
     for node in victims:
