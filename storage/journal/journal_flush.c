@@ -715,9 +715,11 @@ static enum status remove_free(struct journal_flush *flush)
 /* After the batch's sync. A record that can be read again stays where it is, and a later flush copies it. */
 static void confirm_read_errors(struct journal_flush *flush)
 {
-	for (struct copy *copy = flush->copies; copy < flush->copies + flush->copy_count; copy++)
+	for (size_t i = 0; i < flush->copy_count; i++) {
+		struct copy *copy = &flush->copies[i];
 		if (copy->bad && journal_read_error_passed(copy->file, copy->unreadable_end))
 			copy->bad = false;
+	}
 }
 
 enum status journal_flush_run(struct journal_flush *flush)
