@@ -11,6 +11,7 @@
 #include "base/large_key.h"
 #include "base/log.h"
 #include "base/prng.h"
+#include "storage/encryption/cipher.h"
 #include "storage/engine/engine_damage.h"
 #include "storage/engine/engine_internal.h"
 #include "storage/engine/engine_kept.h"
@@ -551,6 +552,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_new_key_ends_a_kept_copy, setup, teardown),
 	};
 
+	/* OpenSSL keeps state on the thread that first uses it, and RocksDB's threads never end. */
+	cipher_free(cipher_new(&(struct cipher_secret){ 0 }));
 	log_init(LOG_LOGFMT, LOG_ERROR);
 	const int failed = cmocka_run_group_tests_name("plain", tests, NULL, NULL);
 	encrypts = true;
