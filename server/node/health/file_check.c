@@ -191,6 +191,13 @@ static enum status file_check_open(struct node *node, const char **why)
 static void file_check_started(struct node *node)
 {
 	check_now(node, PASS_STARTED);
+	/* A lost end looks like a torn write, and no signed head need cover it yet. */
+	if (node_ledger_lost_creations(node) && node_ledger_repair(node) == NULL)
+		damage_found(node, &(struct damage){ .part = DAMAGE_LEDGER,
+					   .cause = DAMAGE_CORRUPT,
+					   .repaired = true,
+					   .detail = "the ledger had lost the records of some replicas, which were "
+						     "recorded again" });
 }
 
 static enum status report_ledger_repair(struct node *node, struct start *start)

@@ -96,6 +96,7 @@ struct node_ledger {
 	uint64_t map_epoch;		  /* recorded */
 	uint64_t access_epoch;		  /* Of the latest recorded change of the access table. */
 	bool map_due;			  /* the map in force was not recorded as a whole: too much waits */
+	bool lost_creations;		  /* The start has found a replica whose creation is not recorded. */
 	uint64_t head_ns;		  /* when a head was last told */
 	uint64_t head_max;		  /* No head of this chain with a higher sequence was ever reported to meta. */
 	uint8_t body[LEDGER_BODY_MAX];
@@ -494,7 +495,13 @@ static void record_if_missing(struct node *node, uint64_t group, uint64_t replic
 		return;
 	log_error(
 		"a replica on this node is missing from the ledger", LOG_H("group", group), LOG_U("replica", replica));
+	node->ledger->lost_creations |= recorded == NULL;
 	append_fact(node, &record);
+}
+
+bool node_ledger_lost_creations(const struct node *node)
+{
+	return node->ledger->lost_creations;
 }
 
 /* A crash came between a replica's files and its record: what is on the disk is true, and the record says that it was

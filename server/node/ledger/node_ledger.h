@@ -31,6 +31,8 @@ bool node_ledger_behind_head(const struct node *node); /* That head covers recor
 void node_ledger_rolled_back(struct node *node);       /* Records that the ledger may have a gap; feature level 2. */
 /* The repair at this start, which may have cost the last records; NULL if there was none. */
 const struct ledger_repair *node_ledger_repair(const struct node *node);
+/* Whether this start has found a replica whose creation is not recorded, although that record comes first. */
+bool node_ledger_lost_creations(const struct node *node);
 bool node_ledger_extent(const struct node *node, size_t index, struct ledger_extent *extent); /* ledger_extent_at() */
 
 /* BUSY: its record is on its way to the disk, ask again. Meta's is waited for: that is once, when the node begins. */
