@@ -69,6 +69,7 @@ def damage_file(world: World, node: str, area: str, way: str) -> None:
     victim.had_disk_fault = True
     if area == "ledger" or ("journal" in area and way != "flip"):
         world.ledgers_with_gaps.add(victim.name)
+    world.has_damaged_access_log |= area == "access"
     start_nodes(world)
     compare_copies(world, damaged=victim)
     is_unread = area == "old_journal" or any(fnmatch(str(path), pattern) for pattern in UNREAD)

@@ -277,7 +277,10 @@ def erase_subject(world: World, subject: str) -> None:
 def audit_access(world: World, key: str) -> None:
     """An answer that is called complete has every acknowledged write, also those of lost nodes and clusters."""
     began = time.monotonic()
-    result = insist(world.site, "audit", "access", key, "--only", "writes", final=[15])
+    result = insist(world.site, "audit", "access", key, "--only", "writes",
+                    final=[14, 15] if world.has_damaged_access_log else [15])
+    if result.exit == 14:
+        return
     # An earlier crash or the loss of a node leaves a gap whatever is out now.
     reasons = {gap["reason"] for item in result.items for gap in item["gaps"]}
     only_earlier_gaps = bool(reasons) and reasons <= {"crash", "decommissioned"}

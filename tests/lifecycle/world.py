@@ -90,6 +90,7 @@ class World:
     changes_disks: bool = False
     # By node name. A restored cluster also audits the archived ledgers of its predecessors.
     ledgers_with_gaps: set[str] = field(default_factory=set)
+    has_damaged_access_log: bool = False
     has_decrypted_values: bool = False
     violations: list[Violation] = field(default_factory=list)
     # For choices within a step. It is seeded from the steps so far, so that a replay makes the same ones.
