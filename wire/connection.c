@@ -1,7 +1,7 @@
 /* wire/connection.c: see wire/connection.h.
  *
- *	RESOLVING -> CONNECTING -> HANDSHAKE -> OPEN -> CLOSED (then freed)
- *	accepted connections start in HANDSHAKE; every state may go to CLOSED
+ *	DIALLING (wire/dial.h) -> OPEN -> CLOSED (then freed)
+ *	accepted connections start in HANDSHAKE instead; every state may go to CLOSED
  *
  * Plain events and the pump of wire/tls.h. The hot path copies and allocates as little as it can: a message is encoded
  * straight into the output array; what one turn of the loop sent is encrypted and written once, by an event that is
@@ -34,8 +34,8 @@
 #include "wire/coalescer.h"
 #include "wire/compact.h"
 #include "wire/congestion.h"
+#include "wire/dial.h"
 #include "wire/frame.h"
-#include "wire/resolve.h"
 
 enum {
 	ARRAY_SIZE_FIRST = 4 << 10,
@@ -50,7 +50,7 @@ enum {
 	WHY_SIZE = 256,
 };
 
-enum state { RESOLVING, CONNECTING, HANDSHAKE, OPEN, CLOSED };
+enum state { DIALLING, HANDSHAKE, OPEN, CLOSED };
 
 struct array { /* begin..end waits; both 0 when empty */
 	uint8_t *data;
@@ -70,8 +70,7 @@ struct connection {
 	struct handshake_step *step; /* While it is set, it has the TLS state, `tls` is NULL and there is no I/O. */
 	struct array in, out;	     /* plain: frames */
 	struct event *event_read, *event_write, *event_turn, *event_timer;
-	struct resolve *resolve;
-	const struct addrinfo *next_address;			    /* to try, of the resolve's */
+	struct dial *dial;					    /* NULL if the connection was accepted. */
 	struct connection_budget *budget;			    /* NULL: none */
 	size_t charged;						    /* to it */
 	struct connection_gauges *gauges;			    /* NULL unless it was attached. */
@@ -236,6 +235,7 @@ static void fail(struct connection *connection, enum status status, const char *
 	connection->state = CLOSED;
 	connection->close_status = status;
 	snprintf(connection->why, sizeof(connection->why), "%s", why);
+	dial_cancel(connection->dial);
 	drop_socket(connection);
 	want_turn(connection);
 }
@@ -247,7 +247,7 @@ static void connection_destroy(struct connection *connection)
 		event_free(connection->event_turn);
 	if (connection->event_timer)
 		event_free(connection->event_timer);
-	resolve_release(connection->resolve);
+	dial_free(connection->dial);
 	handshake_step_cancel(connection->step);
 	if (connection->budget) {
 		assert(connection->budget->used >= connection->charged);
@@ -564,29 +564,27 @@ static void arm_idle_timer(struct connection *connection)
 		event_add(connection->event_timer, &idle);
 }
 
-static void establish(struct connection *connection)
+/* After the handshake. Not OK: the other side is refused, and the caller closes the socket. */
+static enum status establish(struct connection *connection, const char **why)
 {
-	const char *why = "cannot determine the certificate's issuer";
 	uint8_t issuer[32];
 	struct x509_st *signer = tls_peer_issuer(connection->tls);
+	*why = "cannot determine the certificate's issuer";
 	enum status status = signer ? certificate_spki_sha256(signer, issuer) : STATUS_DENIED;
 	if (status == STATUS_OK)
-		status = certificate_name_of(tls_peer_certificate(connection->tls), &connection->who, &why);
+		status = certificate_name_of(tls_peer_certificate(connection->tls), &connection->who, why);
 	if (status == STATUS_OK) {
 		connection->state = OPEN;
 		connection->expires_s = tls_peer_expires_s(connection->tls);
-		why = "refused";
+		*why = "refused";
 		status = connection->options.events->established(
-			connection, connection->options.arg, &connection->who, issuer, &why);
+			connection, connection->options.arg, &connection->who, issuer, why);
 	}
-	if (status != STATUS_OK) {
-		fail(connection, status, why);
-		return;
-	}
-	if (connection->state != OPEN)
-		return;
+	if (status != STATUS_OK || connection->state != OPEN)
+		return status;
 	arm_idle_timer(connection);
 	want_turn(connection); /* what was queued before goes out, after TLS's last flight */
+	return STATUS_OK;
 }
 
 /* Plain bytes out of TLS and messages out of those, until there are no more or reading is to stop. */
@@ -632,7 +630,9 @@ static void after_feed(struct connection *connection, enum status status, const 
 		return;
 	}
 	if (connection->state == HANDSHAKE && tls_established(connection->tls))
-		establish(connection);
+		status = establish(connection, &why);
+	if (status != STATUS_OK)
+		fail(connection, status, why);
 	if (connection->state == OPEN)
 		drain(connection);
 	account(connection);
@@ -724,11 +724,6 @@ static enum status connection_new(const struct connection_options *options, stru
 		connection_destroy(connection);
 		return STATUS_NO_MEMORY;
 	}
-	if (options->connect_timeout_ms > 0) {
-		struct timeval timeout = { options->connect_timeout_ms / 1000,
-			(options->connect_timeout_ms % 1000) * 1000 };
-		event_add(connection->event_timer, &timeout);
-	}
 	*out = connection;
 	return STATUS_OK;
 }
@@ -754,76 +749,52 @@ static enum status adopt(struct connection *connection, int fd)
 	return connection->event_read && connection->event_write ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
-static enum status begin_tls(struct connection *connection)
+static enum status accept_tls(struct connection *connection)
 {
-	connection->tls = tls_new(connection->options.tls, !connection->dialled, connection->options.alpn);
+	const uint32_t timeout_ms = connection->options.connect_timeout_ms;
+	connection->tls = tls_new(connection->options.tls, true, connection->options.alpn);
 	if (!connection->tls)
 		return STATUS_NO_MEMORY;
+	if (timeout_ms > 0)
+		event_add(connection->event_timer, &(struct timeval){ timeout_ms / 1000, (timeout_ms % 1000) * 1000 });
 	connection->state = HANDSHAKE;
 	watch_reading(connection);
 	flush(connection);
 	return STATUS_OK;
 }
 
-/* The next address, or the reason why there is none. */
-static void connect_next(struct connection *connection, const char *why)
+static enum status on_dial_connected(void *arg, int fd, struct tls *tls, const char **why)
 {
-	while (connection->next_address) {
-		const struct addrinfo *to = connection->next_address;
-		connection->next_address = to->ai_next;
+	struct connection *connection = arg;
+	assert(connection->state == DIALLING);
+	connection->tls = tls;
+	connection->active = true;
+	*why = "out of memory";
+	enum status status = adopt(connection, fd);
+	if (status == STATUS_OK)
+		status = establish(connection, why);
+	if (status == STATUS_OK) {
+		connection->input_left = true; /* Data may have come with the handshake. */
+		watch_reading(connection);
+	} else if (connection->state != CLOSED) {
 		drop_socket(connection);
-		int fd = socket(to->ai_family, to->ai_socktype | SOCK_NONBLOCK | SOCK_CLOEXEC, to->ai_protocol);
-		if (fd < 0) {
-			why = strerror(errno);
-			continue;
-		}
-		if (adopt(connection, fd) != STATUS_OK) {
-			fail(connection, STATUS_NO_MEMORY, "out of memory");
-			return;
-		}
-		if (connect(fd, to->ai_addr, to->ai_addrlen) == 0 || errno == EINPROGRESS) {
-			connection->state = CONNECTING;
-			watch_writing(connection, true);
-			return;
-		}
-		why = strerror(errno);
+		tls_free(connection->tls);
+		connection->tls = NULL;
+		connection->state = DIALLING;
 	}
-	fail(connection, STATUS_CANNOT_CONNECT, why);
+	return status;
 }
 
-static void on_resolved(struct connection *connection)
+static void on_dial_failed(void *arg, enum status status, const char *why)
 {
-	const char *why;
-	connection->next_address = resolve_answer(connection->resolve, &why);
-	drop_socket(connection);
-	connect_next(connection, why);
-}
-
-static void on_resolve_readable(evutil_socket_t fd, short what, void *arg)
-{
-	(void)fd;
-	(void)what;
-	on_resolved(arg);
+	fail(arg, status, why);
 }
 
 static void on_writable(evutil_socket_t fd, short what, void *arg)
 {
-	struct connection *connection = arg;
+	(void)fd;
 	(void)what;
-	if (connection->state != CONNECTING) {
-		flush(connection);
-		return;
-	}
-	int error = 0;
-	socklen_t size = sizeof(error);
-	getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &size);
-	if (error) {
-		connect_next(connection, strerror(error));
-		return;
-	}
-	watch_writing(connection, false);
-	if (begin_tls(connection) != STATUS_OK)
-		fail(connection, STATUS_NO_MEMORY, "out of memory");
+	flush(arg);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
@@ -832,9 +803,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	(void)fd;
 	(void)what;
 	if (connection->state != OPEN)
-		fail(connection, STATUS_TIMED_OUT,
-			connection->state == HANDSHAKE ? "the TLS handshake timed out"
-						       : "the connection attempt timed out");
+		fail(connection, STATUS_TIMED_OUT, "the TLS handshake timed out");
 	else if (!connection->active)
 		fail(connection, STATUS_TIMED_OUT, "the connection was idle for too long");
 	connection->active = false;
@@ -862,8 +831,6 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
 	(void)fd;
 	(void)what;
 	connection->turn_wanted = false;
-	if (connection->state == RESOLVING && resolve_done(connection->resolve) && resolve_fd(connection->resolve) < 0)
-		on_resolved(connection);
 	if (connection->state == HANDSHAKE && connection->step)
 		collect_step(connection);
 	if (connection->state == OPEN && connection->input_left && !blocked(connection))
@@ -886,23 +853,22 @@ enum status connection_dial(const struct connection_options *options, const char
 	if (status != STATUS_OK)
 		return status;
 	struct connection *connection = *out;
+	const struct dial_options dial = { .base = options->base,
+		.tls = options->tls,
+		.alpn = options->alpn,
+		.attempt_timeout_ms = options->connect_timeout_ms,
+		.lookup_timeout_ms =
+			options->lookup_timeout_ms ? options->lookup_timeout_ms : options->connect_timeout_ms,
+		.await_lookup = options->await_lookup,
+		.connected = on_dial_connected,
+		.failed = on_dial_failed,
+		.arg = connection };
 	connection->dialled = true;
-	connection->state = RESOLVING;
+	connection->state = DIALLING;
 	snprintf(connection->address, sizeof(connection->address), "%s", address);
-	status = resolve_start(address, false, &connection->resolve);
-	if (status != STATUS_OK)
-		goto undo;
-	if (resolve_done(connection->resolve) && resolve_fd(connection->resolve) < 0) {
-		want_turn(connection); /* connects from the loop, so that no callback comes from in here */
+	status = dial_start(&dial, connection->address, &connection->dial);
+	if (status == STATUS_OK)
 		return STATUS_OK;
-	}
-	connection->event_read =
-		event_new(options->base, resolve_fd(connection->resolve), EV_READ, on_resolve_readable, connection);
-	status = STATUS_NO_MEMORY;
-	if (!connection->event_read || event_add(connection->event_read, NULL) != 0)
-		goto undo;
-	return STATUS_OK;
-undo:
 	connection_destroy(connection);
 	*out = NULL;
 	return status;
@@ -934,7 +900,7 @@ enum status connection_accept(const struct connection_options *options, int fd, 
 	status = adopt(connection, fd);
 	name_other_side(connection);
 	if (status == STATUS_OK)
-		status = begin_tls(connection);
+		status = accept_tls(connection);
 	if (status == STATUS_OK)
 		return status;
 	connection->fd = -1; /* stays the caller's */
@@ -1042,6 +1008,11 @@ enum tls_alpn connection_alpn(const struct connection *connection)
 const char *connection_address(const struct connection *connection)
 {
 	return connection->address;
+}
+
+const char *connection_awaited_lookup(const struct connection *connection)
+{
+	return connection->dial ? dial_awaited_lookup(connection->dial) : NULL;
 }
 
 bool connection_revoked(const struct connection *connection, const struct revocations *revocations)

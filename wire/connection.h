@@ -45,7 +45,9 @@ struct connection_options {
 	enum tls_alpn alpn;
 	uint32_t frame_size_max;     /* once established */
 	uint32_t output_size_max;    /* bytes queued */
-	uint32_t connect_timeout_ms; /* dial and handshake */
+	uint32_t connect_timeout_ms; /* TCP and the handshake, for each address. */
+	uint32_t lookup_timeout_ms;  /* How long a dial waits for DNS, besides. 0: as long as connect_timeout_ms. */
+	bool await_lookup;	     /* See struct dial_options. */
 	uint32_t idle_timeout_ms;    /* 0: none; closes after one to two times of it without a byte */
 	uint32_t
 		unacked_timeout_ms; /* what the other side's kernel has not acknowledged for so long closes; 0: never */
@@ -55,8 +57,8 @@ struct connection_options {
 	const struct connection_events *events;
 	void *arg;
 };
-/* Dials host:port or [v6]:port; every address of the name is tried in turn. A name is looked up by getaddrinfo in a
- * thread of its own (wire/resolve.h). INVALID: not such an address; all else is told by `closed`. */
+/* Dials host:port or [v6]:port (wire/dial.h). If `established` refuses one address of a name, it may be called again
+ * for another. INVALID: not such an address; all else is told by `closed`. */
 enum status connection_dial(
 	const struct connection_options *options, const char *address, struct connection **out) MUST;
 /* Takes over the descriptor; on failure it stays the caller's. options.alpn: TLS_ALPN_ANY takes either. */
@@ -88,8 +90,9 @@ struct connection_traffic { /* bytes of frames, since it was made */
 struct connection_traffic connection_traffic(const struct connection *connection);
 struct revocations;
 bool connection_revoked(const struct connection *connection, const struct revocations *revocations);
-bool connection_certificate_rejected(const struct connection *connection); /* See tls_certificate_rejected(). */
-const char *connection_address(const struct connection *connection);	   /* of the other side, for logs */
+bool connection_certificate_rejected(const struct connection *connection);  /* See tls_certificate_rejected(). */
+const char *connection_address(const struct connection *connection);	    /* of the other side, for logs */
+const char *connection_awaited_lookup(const struct connection *connection); /* See dial_awaited_lookup(). */
 struct tls *connection_tls(struct connection *connection);
 struct bytes connection_payload(const struct connection *connection); /* Within `received`: the encoded message. */
 

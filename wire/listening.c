@@ -2,26 +2,24 @@
 #include "wire/listening.h"
 
 #include <errno.h>
-#include <netdb.h>
 #include <netinet/in.h>
-#include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "wire/resolve.h"
 
-enum { LISTEN_BACKLOG = 1024, RESOLVE_TIMEOUT_MS = 10000 };
+enum { LISTEN_BACKLOG = 1024, RESOLVE_TIMEOUT_MS = 30000 };
 
-static int bind_to(const struct addrinfo *address, const char **why)
+static int bind_to(const union socket_address *address, const char **why)
 {
-	int on = 1, fd = socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	int on = 1, fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd < 0) {
 		*why = strerror(errno);
 		return -1;
 	}
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-	if (bind(fd, address->ai_addr, address->ai_addrlen) == 0 && listen(fd, LISTEN_BACKLOG) == 0)
+	if (bind(fd, &address->any, socket_address_size(address)) == 0 && listen(fd, LISTEN_BACKLOG) == 0)
 		return fd;
 	*why = strerror(errno);
 	close(fd);
@@ -30,19 +28,15 @@ static int bind_to(const struct addrinfo *address, const char **why)
 
 int listening_open(const char *address, const char **why)
 {
-	struct resolve *resolve;
+	static _Thread_local char failure[RESOLVE_WHY_SIZE];
+	struct resolve_answer answer;
 	int fd = -1;
-	*why = "the address must be host:port";
-	if (resolve_start(address, true, &resolve) != STATUS_OK)
+	if (!resolve_wait(address, RESOLVE_TIMEOUT_MS, &answer)) {
+		*why = memcpy(failure, answer.why, sizeof(failure));
 		return -1;
-	struct pollfd wait = { .fd = resolve_fd(resolve), .events = POLLIN };
-	while (!resolve_done(resolve) && poll(&wait, 1, RESOLVE_TIMEOUT_MS) < 0 && errno == EINTR)
-		;
-	*why = "DNS resolution timed out";
-	const struct addrinfo *at = resolve_done(resolve) ? resolve_answer(resolve, why) : NULL;
-	for (; at && fd < 0; at = at->ai_next)
-		fd = bind_to(at, why);
-	resolve_release(resolve);
+	}
+	for (unsigned i = 0; i < answer.count && fd < 0; i++)
+		fd = bind_to(&answer.addresses[i], why);
 	return fd;
 }
 

@@ -1,33 +1,82 @@
-/* wire/resolve.c: see wire/resolve.h. The thread writes `addresses` and `error`, then `done` (release) and the eventfd;
- * the asker reads them only after `done` (acquire). */
+/* See wire/resolve.h. One mutex guards the table of names and every request's `state`. No other lock is taken under it,
+ * and it is not held during a lookup. A name is never forgotten while it has a lookup or a request. */
 #include "wire/resolve.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <netdb.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
-#include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
-enum { RESOLVE_THREADS_MAX = 64, RESOLVE_HOST_MAX = 256, RESOLVE_PORT_MAX = 8 };
+#include "base/clock.h"
+#include "base/list.h"
+#include "base/time_units.h"
 
-struct resolve {
-	_Atomic unsigned refs;
-	_Atomic bool done;
-	int fd;
-	int error; /* of getaddrinfo */
-	bool passive;
-	struct addrinfo *addresses;
-	char host[RESOLVE_HOST_MAX], port[RESOLVE_PORT_MAX];
+enum { HOST_SIZE = 256, ERROR_SIZE = 48 };
+
+struct known_address {
+	union socket_address address; /* With port 0. */
+	uint64_t demoted;	      /* Value of table.demotions when it last failed; 0 if it never did. */
 };
 
-static _Atomic unsigned threads;
+struct name {
+	struct list link;	/* In table.names. */
+	struct list queue_link; /* In table.queue while its lookup waits for a thread. */
+	struct list requests;
+	bool pending;		/* A lookup is queued or running. */
+	uint64_t started_ns;	/* Of the latest lookup. */
+	char error[ERROR_SIZE]; /* Why the last finished lookup failed; empty if it succeeded. */
+	struct known_address known[RESOLVE_ADDRESSES_MAX]; /* The last good answer, least recently demoted first. */
+	unsigned known_count;
+	union socket_address hint; /* AF_UNSPEC if there is none. */
+	char host[HOST_SIZE];
+};
 
-static bool split(const char *address, struct resolve *resolve)
+struct resolve {
+	struct name *name; /* NULL for a numeric host. */
+	struct list link;  /* In name->requests. */
+	enum resolve_state state;
+	int fd;
+	uint16_t port;
+	union socket_address numeric;
+};
+
+static struct {
+	pthread_mutex_t lock;
+	struct list names; /* Least recently used first. */
+	struct list queue;
+	unsigned name_count, threads;
+	uint64_t demotions;
+} table;
+
+/* --- Addresses --- */
+
+socklen_t socket_address_size(const union socket_address *address)
+{
+	return address->any.sa_family == AF_INET6 ? sizeof(address->v6) : sizeof(address->v4);
+}
+
+bool socket_address_equal(const union socket_address *a, const union socket_address *b)
+{
+	return memcmp(a, b, socket_address_size(a)) == 0;
+}
+
+static union socket_address with_port(union socket_address address, uint16_t port)
+{
+	if (address.any.sa_family == AF_INET6)
+		address.v6.sin6_port = htons(port);
+	else
+		address.v4.sin_port = htons(port);
+	return address;
+}
+
+static bool split(const char *address, char host_out[HOST_SIZE], uint16_t *port)
 {
 	const char *host = address, *colon = strrchr(address, ':');
 	if (!colon)
@@ -41,45 +90,225 @@ static bool split(const char *address, struct resolve *resolve)
 	} else if (memchr(address, ':', host_size)) {
 		return false; /* an IPv6 address without brackets: which colon is it? */
 	}
-	if (host_size == 0 || host_size >= sizeof(resolve->host))
+	if (host_size == 0 || host_size >= HOST_SIZE)
 		return false;
 	if (port_size == 0 || port_size > 5 || strspn(colon + 1, "0123456789") != port_size || atoi(colon + 1) > 65535)
 		return false;
-	memcpy(resolve->host, host, host_size);
-	memcpy(resolve->port, colon + 1, port_size);
+	memcpy(host_out, host, host_size);
+	host_out[host_size] = '\0';
+	*port = (uint16_t)atoi(colon + 1);
 	return true;
 }
 
 bool resolve_well_formed(const char *address)
 {
-	return split(address, &(struct resolve){ 0 });
+	char host[HOST_SIZE];
+	uint16_t port;
+
+	return split(address, host, &port);
 }
 
-static int look_up(struct resolve *resolve, int flags)
+static const struct addrinfo *next_in_family(const struct addrinfo *at, int family, bool same)
 {
-	struct addrinfo hints = {
-		.ai_family = AF_UNSPEC,
-		.ai_socktype = SOCK_STREAM,
-		.ai_flags = AI_NUMERICSERV | flags | (resolve->passive ? AI_PASSIVE : 0),
-	};
-	return getaddrinfo(resolve->host, resolve->port, &hints, &resolve->addresses);
+	while (at && (at->ai_family == family) != same)
+		at = at->ai_next;
+	return at;
 }
 
-static void *run(void *arg)
+/* Returns getaddrinfo()'s result. The address families alternate (RFC 8305, section 4). */
+static int look_up(const char *host, int flags, union socket_address *addresses, unsigned capacity, unsigned *count)
 {
-	struct resolve *resolve = arg;
-	resolve->error = look_up(resolve, AI_ADDRCONFIG);
-	atomic_store_explicit(&resolve->done, true, memory_order_release);
-	uint64_t one = 1;
-	ssize_t written = write(resolve->fd, &one, sizeof(one));
-	assert(written == sizeof(one)); /* the counter is far from full */
-	resolve_release(resolve);
-	atomic_fetch_sub(&threads, 1);
+	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV | flags };
+	struct addrinfo *found;
+	const int error = getaddrinfo(host, "0", &hints, &found);
+
+	*count = 0;
+	if (error != 0)
+		return error;
+	const struct addrinfo *next[2] = { found, next_in_family(found, found->ai_family, false) };
+
+	for (unsigned side = 0; (next[0] || next[1]) && *count < capacity; side ^= 1) {
+		if (!next[side])
+			continue;
+		assert(next[side]->ai_addrlen <= sizeof(*addresses));
+		memset(&addresses[*count], 0, sizeof(*addresses));
+		memcpy(&addresses[(*count)++], next[side]->ai_addr, next[side]->ai_addrlen);
+		next[side] = next_in_family(next[side]->ai_next, found->ai_family, side == 0);
+	}
+	freeaddrinfo(found);
+	return 0;
+}
+
+static bool parse_numeric(const char *host, union socket_address *address)
+{
+	unsigned count;
+
+	return look_up(host, AI_NUMERICHOST, address, 1, &count) == 0;
+}
+
+/* --- The table of names --- */
+
+/* A child of fork() has none of the lookup threads, and one of them may have been changing the table. */
+static void reset_table(void)
+{
+	pthread_mutex_init(&table.lock, NULL);
+	list_init(&table.names);
+	list_init(&table.queue);
+	table.name_count = table.threads = 0;
+}
+
+static void install_table(void)
+{
+	reset_table();
+	pthread_atfork(NULL, NULL, reset_table);
+}
+
+static void lock_table(void)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+	pthread_once(&once, install_table);
+	pthread_mutex_lock(&table.lock);
+}
+
+static void unlock_table(void)
+{
+	pthread_mutex_unlock(&table.lock);
+}
+
+static struct name *name_find(const char *host)
+{
+	LIST_EACH_SAFE(link, &table.names)
+	{
+		struct name *name = LIST_ENTRY(link, struct name, link);
+
+		if (strcmp(name->host, host) == 0)
+			return name;
+	}
 	return NULL;
 }
 
+static void forget_idle_names(void)
+{
+	LIST_EACH_SAFE(link, &table.names)
+	{
+		struct name *name = LIST_ENTRY(link, struct name, link);
+
+		if (table.name_count < RESOLVE_NAMES_MAX)
+			return;
+		if (name->pending || !list_empty(&name->requests))
+			continue;
+		list_remove(&name->link);
+		table.name_count--;
+		free(name);
+	}
+}
+
+/* Finds or adds the name, and marks it as the most recently used. NULL: out of memory. */
+static struct name *name_use(const char *host)
+{
+	struct name *name = name_find(host);
+
+	if (!name) {
+		forget_idle_names();
+		name = calloc(1, sizeof(*name));
+		if (!name)
+			return NULL;
+		list_init(&name->link);
+		list_init(&name->queue_link);
+		list_init(&name->requests);
+		snprintf(name->host, sizeof(name->host), "%s", host);
+		table.name_count++;
+	}
+	list_remove(&name->link);
+	list_push_back(&table.names, &name->link);
+	return name;
+}
+
+static struct known_address *known_find(struct name *name, const union socket_address *address)
+{
+	for (unsigned i = 0; i < name->known_count; i++)
+		if (socket_address_equal(&name->known[i].address, address))
+			return &name->known[i];
+	return NULL;
+}
+
+/* Stable, so that addresses that never failed keep the resolver's order. */
+static void known_sort(struct name *name)
+{
+	for (unsigned i = 1; i < name->known_count; i++) {
+		const struct known_address moving = name->known[i];
+		unsigned at = i;
+
+		for (; at > 0 && name->known[at - 1].demoted > moving.demoted; at--)
+			name->known[at] = name->known[at - 1];
+		name->known[at] = moving;
+	}
+}
+
+static void known_replace(struct name *name, const union socket_address *addresses, unsigned count)
+{
+	struct known_address fresh[RESOLVE_ADDRESSES_MAX];
+
+	for (unsigned i = 0; i < count; i++) {
+		const struct known_address *before = known_find(name, &addresses[i]);
+
+		fresh[i] = (struct known_address){ .address = addresses[i], .demoted = before ? before->demoted : 0 };
+	}
+	memcpy(name->known, fresh, count * sizeof(*fresh));
+	name->known_count = count;
+	known_sort(name);
+}
+
+/* Gives the waiting requests their new state, and wakes them. */
+static void notify(struct name *name, enum resolve_state state)
+{
+	LIST_EACH_SAFE(link, &name->requests)
+	{
+		struct resolve *resolve = LIST_ENTRY(link, struct resolve, link);
+
+		if (resolve->state != RESOLVE_PENDING)
+			continue;
+		resolve->state = state;
+		eventfd_write(resolve->fd, 1);
+	}
+}
+
+/* --- Lookups --- */
+
+/* `error` is empty after a success. A failure keeps the last good addresses, even if DNS denies that the name exists:
+ * a broken resolver says so too, and the certificate decides who is at an address. */
+static void lookup_finish(struct name *name, const char *error)
+{
+	assert(name->pending);
+	name->pending = false;
+	snprintf(name->error, sizeof(name->error), "%s", error);
+	notify(name, error[0] ? RESOLVE_FAILED : RESOLVE_ANSWERED);
+}
+
+static void *run_lookups(void *arg)
+{
+	lock_table();
+	for (struct list *link; (link = list_pop_front(&table.queue));) {
+		struct name *name = LIST_ENTRY(link, struct name, queue_link);
+		union socket_address addresses[RESOLVE_ADDRESSES_MAX];
+		unsigned count;
+
+		unlock_table();
+		const int error = look_up(name->host, AI_ADDRCONFIG, addresses, RESOLVE_ADDRESSES_MAX, &count);
+
+		lock_table();
+		if (error == 0)
+			known_replace(name, addresses, count);
+		lookup_finish(name, error == 0 ? "" : gai_strerror(error));
+	}
+	table.threads--;
+	unlock_table();
+	return arg;
+}
+
 /* Signals belong to the main thread. */
-static bool start_thread(struct resolve *resolve)
+static bool start_thread(void)
 {
 	pthread_t thread;
 	pthread_attr_t attributes;
@@ -89,45 +318,62 @@ static bool start_thread(struct resolve *resolve)
 	pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &before);
-	atomic_fetch_add(&resolve->refs, 1);
-	bool started = pthread_create(&thread, &attributes, run, resolve) == 0;
-	if (!started)
-		atomic_fetch_sub(&resolve->refs, 1);
+	bool started = pthread_create(&thread, &attributes, run_lookups, NULL) == 0;
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	pthread_attr_destroy(&attributes);
 	return started;
 }
 
-enum status resolve_start(const char *address, bool passive, struct resolve **out)
+static void lookup_start(struct name *name)
 {
+	name->pending = true;
+	name->started_ns = clock_boot_ns();
+	if (table.threads < RESOLVE_THREADS_MAX && start_thread())
+		table.threads++;
+	if (table.threads > 0)
+		list_push_back(&table.queue, &name->queue_link);
+	else
+		lookup_finish(name, "cannot start a thread");
+}
+
+/* --- Requests --- */
+
+static enum status join_lookup(struct resolve *resolve, const char *host)
+{
+	resolve->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	if (resolve->fd < 0)
+		return STATUS_CANNOT_CONNECT;
+	lock_table();
+	resolve->name = name_use(host);
+	if (resolve->name) {
+		list_push_back(&resolve->name->requests, &resolve->link);
+		if (!resolve->name->pending)
+			lookup_start(resolve->name);
+	}
+	unlock_table();
+	return resolve->name ? STATUS_OK : STATUS_NO_MEMORY;
+}
+
+enum status resolve_start(const char *address, struct resolve **out)
+{
+	char host[HOST_SIZE];
+	uint16_t port;
+
 	*out = NULL;
-	struct resolve *resolve = calloc(1, sizeof(*resolve));
+	if (!split(address, host, &port))
+		return STATUS_INVALID;
+	struct resolve *resolve = malloc(sizeof(*resolve));
+
 	if (!resolve)
 		return STATUS_NO_MEMORY;
-	enum status status = STATUS_INVALID;
-	resolve->refs = 1;
-	resolve->fd = -1;
-	resolve->passive = passive;
-	if (!split(address, resolve))
-		goto undo;
-	if (look_up(resolve, AI_NUMERICHOST) == 0) {
-		resolve->done = true;
+	*resolve = (struct resolve){ .state = RESOLVE_PENDING, .fd = -1, .port = port };
+	list_init(&resolve->link);
+	const enum status status = parse_numeric(host, &resolve->numeric) ? STATUS_OK : join_lookup(resolve, host);
+
+	if (status == STATUS_OK)
 		*out = resolve;
-		return STATUS_OK;
-	}
-	status = STATUS_BUSY;
-	if (atomic_fetch_add(&threads, 1) >= RESOLVE_THREADS_MAX)
-		goto undo_count;
-	status = STATUS_CANNOT_CONNECT;
-	resolve->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	if (resolve->fd < 0 || !start_thread(resolve))
-		goto undo_count;
-	*out = resolve;
-	return STATUS_OK;
-undo_count:
-	atomic_fetch_sub(&threads, 1);
-undo:
-	resolve_release(resolve);
+	else
+		resolve_release(resolve);
 	return status;
 }
 
@@ -136,25 +382,112 @@ int resolve_fd(const struct resolve *resolve)
 	return resolve->fd;
 }
 
-bool resolve_done(const struct resolve *resolve)
+static void read_name(const struct resolve *resolve, struct resolve_answer *answer)
 {
-	return atomic_load_explicit(&resolve->done, memory_order_acquire);
+	struct name *name = resolve->name;
+
+	answer->state = resolve->state;
+	answer->started_ns = name->started_ns;
+	for (unsigned i = 0; i < name->known_count; i++)
+		answer->addresses[answer->count++] = with_port(name->known[i].address, resolve->port);
+	if (resolve->state == RESOLVE_ANSWERED)
+		return;
+	answer->faulty = resolve->state == RESOLVE_FAILED || name->error[0] ||
+			 clock_boot_ns() - name->started_ns >= RESOLVE_SLOW_MS * MS_NS;
+	if (name->hint.any.sa_family != AF_UNSPEC && (answer->faulty || answer->count == 0) &&
+		!known_find(name, &name->hint))
+		answer->addresses[answer->count++] = with_port(name->hint, resolve->port);
+	if (resolve->state == RESOLVE_FAILED)
+		snprintf(answer->why, sizeof(answer->why), RESOLVE_FAULT "%.80s failed: %s", name->host, name->error);
+	else
+		snprintf(answer->why, sizeof(answer->why), RESOLVE_FAULT "%.80s got no answer in time", name->host);
 }
 
-const struct addrinfo *resolve_answer(struct resolve *resolve, const char **why)
+void resolve_read(struct resolve *resolve, struct resolve_answer *answer)
 {
-	assert(resolve_done(resolve));
-	*why = resolve->error ? gai_strerror(resolve->error) : "";
-	return resolve->error ? NULL : resolve->addresses;
+	eventfd_t wakeups;
+
+	*answer = (struct resolve_answer){ .state = RESOLVE_ANSWERED };
+	if (!resolve->name) {
+		answer->addresses[answer->count++] = with_port(resolve->numeric, resolve->port);
+		return;
+	}
+	eventfd_read(resolve->fd, &wakeups);
+	lock_table();
+	read_name(resolve, answer);
+	unlock_table();
 }
 
 void resolve_release(struct resolve *resolve)
 {
-	if (!resolve || atomic_fetch_sub(&resolve->refs, 1) != 1)
+	if (!resolve)
 		return;
-	if (resolve->addresses)
-		freeaddrinfo(resolve->addresses);
+	if (resolve->name) {
+		lock_table();
+		list_remove(&resolve->link);
+		unlock_table();
+	}
 	if (resolve->fd >= 0)
 		close(resolve->fd);
 	free(resolve);
+}
+
+bool resolve_wait(const char *address, uint32_t timeout_ms, struct resolve_answer *answer)
+{
+	const uint64_t deadline_ns = clock_boot_ns() + timeout_ms * MS_NS;
+	struct resolve *resolve;
+	const enum status status = resolve_start(address, &resolve);
+
+	if (status != STATUS_OK) {
+		*answer = (struct resolve_answer){ .state = RESOLVE_FAILED };
+		snprintf(answer->why, sizeof(answer->why), "%s",
+			status == STATUS_INVALID ? "the address must be host:port" : strerror(errno));
+		return false;
+	}
+	resolve_read(resolve, answer);
+	for (uint64_t now_ns; answer->state == RESOLVE_PENDING && (now_ns = clock_boot_ns()) < deadline_ns;) {
+		poll(&(struct pollfd){ .fd = resolve->fd, .events = POLLIN }, 1,
+			(int)((deadline_ns - now_ns) / MS_NS) + 1);
+		resolve_read(resolve, answer);
+	}
+	resolve_release(resolve);
+	return answer->state == RESOLVE_ANSWERED;
+}
+
+void resolve_demote(const char *address, const union socket_address *failed)
+{
+	const union socket_address portless = with_port(*failed, 0);
+	char host[HOST_SIZE];
+	uint16_t port;
+
+	if (!split(address, host, &port))
+		return;
+	lock_table();
+	struct name *name = name_find(host);
+	struct known_address *known = name ? known_find(name, &portless) : NULL;
+
+	if (known) {
+		known->demoted = ++table.demotions;
+		known_sort(name);
+	}
+	unlock_table();
+}
+
+void resolve_hint(const char *address, const char *source)
+{
+	char host[HOST_SIZE], source_host[HOST_SIZE];
+	union socket_address hint;
+	uint16_t port;
+
+	if (!split(address, host, &port) || parse_numeric(host, &hint) || !split(source, source_host, &port) ||
+		!parse_numeric(source_host, &hint))
+		return;
+	lock_table();
+	struct name *name = name_use(host);
+
+	if (name) {
+		name->hint = hint;
+		notify(name, RESOLVE_PENDING);
+	}
+	unlock_table();
 }
