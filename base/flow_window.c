@@ -1,0 +1,91 @@
+/* in_flight / delay is the delivery rate. The window is what that rate moves in the base delay plus the target. While
+ * nothing queues, this exceeds in_flight and the window grows. Once the hop is saturated, the window settles where the
+ * queue equals the target.
+ *
+ * The window grows at once. It shrinks only after a period in which most samples were late, and only to the best
+ * estimate of that period, so a pause or a lost packet costs nothing. */
+#include "base/flow_window.h"
+
+#include <assert.h>
+
+#include "base/time_units.h"
+
+#define PERIOD_MIN_NS (250 * MS_NS)
+
+enum { SHRINKS_TO_REBASE = 3 };
+
+static void begin_period(struct flow_window *window, uint64_t now_ns)
+{
+	window->period.start_ns = now_ns;
+	window->period.estimate = window->limits.min;
+	window->period.delay_min_ns = UINT64_MAX;
+	window->period.late = window->period.timely = 0;
+}
+
+void flow_window_init(struct flow_window *window, struct flow_limits limits)
+{
+	assert(limits.min > 0 && limits.min <= limits.initial && limits.initial <= limits.max);
+	*window = (struct flow_window){ .limits = limits, .bytes = limits.initial };
+	begin_period(window, 0);
+}
+
+/* A delay that a smaller window does not cure is a longer route, or somebody else's queue. It becomes the base, or the
+ * window would give way to such a queue until nothing is left. */
+static void end_period(struct flow_window *window)
+{
+	const bool is_congested = window->period.late > window->period.timely;
+	const bool was_unloaded = window->period.late == 0 && window->period.timely == 0;
+	const uint64_t before = window->bytes;
+
+	if (is_congested) {
+		window->was_congested = true;
+		window->bytes = window->period.estimate;
+	}
+	window->shrinks = window->bytes < before - before / 10 ? window->shrinks + 1 : 0;
+	if (was_unloaded || window->shrinks == SHRINKS_TO_REBASE) {
+		window->base_ns = window->period.delay_min_ns;
+		window->shrinks = 0;
+	}
+}
+
+static uint64_t estimate_of(const struct flow_window *window, struct flow_sample sample, uint64_t allowed_ns)
+{
+	const bool has_no_queue = sample.delay_ns + window->limits.target_ns / 2 <= allowed_ns;
+	const double gain = has_no_queue && !window->was_congested ? 2 : (double)allowed_ns / (double)sample.delay_ns;
+	const double estimate = (double)sample.in_flight * (gain < 2 ? gain : 2);
+
+	return estimate < (double)window->limits.max ? (uint64_t)estimate : window->limits.max;
+}
+
+void flow_window_sample(struct flow_window *window, struct flow_sample sample, uint64_t now_ns)
+{
+	const uint64_t period_ns = 2 * window->base_ns > PERIOD_MIN_NS ? 2 * window->base_ns : PERIOD_MIN_NS;
+
+	if (sample.delay_ns == 0)
+		sample.delay_ns = 1;
+	if (now_ns - window->period.start_ns >= period_ns) {
+		if (window->period.delay_min_ns != UINT64_MAX)
+			end_period(window);
+		begin_period(window, now_ns);
+	}
+	window->delay_ns = sample.delay_ns;
+	if (window->base_ns == 0 || sample.delay_ns < window->base_ns)
+		window->base_ns = sample.delay_ns;
+	if (sample.delay_ns < window->period.delay_min_ns)
+		window->period.delay_min_ns = sample.delay_ns;
+
+	const uint64_t queued_ns = sample.delay_ns - window->base_ns;
+	const uint64_t foreign_ns = sample.foreign_ns < queued_ns ? sample.foreign_ns : queued_ns;
+	const uint64_t allowed_ns = window->base_ns + foreign_ns + window->limits.target_ns;
+	const uint64_t estimate = estimate_of(window, sample, allowed_ns);
+
+	if (sample.in_flight > window->limits.min) {
+		window->period.late += sample.delay_ns > allowed_ns;
+		window->period.timely += sample.delay_ns <= allowed_ns;
+	}
+	if (estimate > window->period.estimate)
+		window->period.estimate = estimate;
+	if (estimate > window->bytes)
+		window->bytes = estimate;
+	assert(window->bytes >= window->limits.min && window->bytes <= window->limits.max);
+}

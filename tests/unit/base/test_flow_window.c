@@ -1,0 +1,137 @@
+/* The window against a model hop with a fixed rate, a fixed delay and an unbounded queue. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/flow_window.h"
+#include "base/time_units.h"
+
+enum { KB = 1000, MB = 1000 * KB };
+
+struct hop {
+	struct flow_window window;
+	uint64_t now_ns, bytes_per_s, delay_ns, foreign_ns;
+};
+
+static struct hop hop_of(uint64_t bytes_per_s, uint64_t delay_ms)
+{
+	struct hop hop = { .now_ns = SECOND_NS, .bytes_per_s = bytes_per_s, .delay_ns = delay_ms * MS_NS };
+
+	flow_window_init(&hop.window,
+		(struct flow_limits){ .min = 32 * KB, .initial = 128 * KB, .max = 64 * MB, .target_ns = 40 * MS_NS });
+	return hop;
+}
+
+/* Sends one full window per round trip. Returns the last round trip in ms. */
+static uint64_t saturate(struct hop *hop, uint64_t ms)
+{
+	uint64_t rtt_ns = 0;
+
+	for (const uint64_t end_ns = hop->now_ns + ms * MS_NS; hop->now_ns < end_ns;) {
+		const uint64_t drain_ns = hop->window.bytes * SECOND_NS / hop->bytes_per_s;
+
+		rtt_ns = (drain_ns > hop->delay_ns ? drain_ns : hop->delay_ns) + hop->foreign_ns;
+		hop->now_ns += rtt_ns;
+		flow_window_sample(
+			&hop->window, (struct flow_sample){ hop->window.bytes, rtt_ns, hop->foreign_ns }, hop->now_ns);
+	}
+	return rtt_ns / MS_NS;
+}
+
+static void fills_a_long_link_with_a_short_queue(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(25 * MB, 200);
+
+	assert_in_range(saturate(&hop, 4000), 230, 241);
+	assert_in_range(saturate(&hop, 600000), 230, 241);
+}
+
+static void shrinks_when_the_hop_slows_down(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(25 * MB, 70);
+
+	saturate(&hop, 3000);
+	hop.bytes_per_s = 1250 * KB;
+	assert_in_range(saturate(&hop, 8000), 100, 111);
+}
+
+static void ignores_one_pause(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(25 * MB, 20);
+
+	saturate(&hop, 3000);
+	const uint64_t before = hop.window.bytes;
+
+	flow_window_sample(&hop.window, (struct flow_sample){ before, 500 * MS_NS, 0 }, hop.now_ns);
+	for (unsigned i = 0; i < 10; i++) {
+		saturate(&hop, 50);
+		assert_true(hop.window.bytes >= before - before / 100);
+	}
+}
+
+static void does_not_give_way_to_a_longer_delay(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(25 * MB, 70);
+
+	saturate(&hop, 3000);
+	hop.delay_ns = 300 * MS_NS;
+	saturate(&hop, 20000);
+	assert_true(hop.window.bytes >= 25 * MB / 10 * 3);
+}
+
+static void grows_beside_a_known_foreign_queue(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(25 * MB, 70);
+
+	saturate(&hop, 100);
+	hop.foreign_ns = 100 * MS_NS;
+	saturate(&hop, 3000);
+	assert_true(hop.window.bytes >= 25 * MB / 100 * 7);
+}
+
+static void keeps_its_size_under_light_load(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(25 * MB, 70);
+
+	saturate(&hop, 3000);
+	const uint64_t before = hop.window.bytes;
+
+	for (uint64_t i = 1; i < 100; i++)
+		flow_window_sample(&hop.window, (struct flow_sample){ KB, (70 + i % 2 * 200) * MS_NS, 0 },
+			hop.now_ns + i * SECOND_NS);
+	assert_true(hop.window.bytes >= before - before / 100);
+}
+
+static void stays_within_its_limits(void **state)
+{
+	(void)state;
+	struct hop fast = hop_of((uint64_t)10000 * MB, 200), slow = hop_of(KB, 1);
+
+	saturate(&fast, 10000);
+	assert_int_equal(fast.window.bytes, 64 * MB);
+	saturate(&slow, 1000000);
+	assert_in_range(slow.window.bytes, 32 * KB, 130 * KB);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(fills_a_long_link_with_a_short_queue),
+		cmocka_unit_test(shrinks_when_the_hop_slows_down),
+		cmocka_unit_test(ignores_one_pause),
+		cmocka_unit_test(does_not_give_way_to_a_longer_delay),
+		cmocka_unit_test(grows_beside_a_known_foreign_queue),
+		cmocka_unit_test(keeps_its_size_under_light_load),
+		cmocka_unit_test(stays_within_its_limits),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
