@@ -67,6 +67,7 @@ help:
 	  'make bench-latency      latency under load and failover on wan3; PART=targets|leaders|sweep|loss; root' \
 	  'make bench-outage       one jurisdiction under load while the other is stopped, silenced or locked; SCENARIOS=eu-locked; root' \
 	  'make bench-traffic      bytes that nodes send on wan3, idle and for each put; root' \
+	  'make bench-narrow       bulk work and small requests on narrow links, compared with etcd 3.5; RATES=50 LOADS=import; root' \
 	  'make bench-scale        moves, repair and storage at real data sizes; PARTS=moves KEYS=200000' \
 	  'make bench-backup       backups, restores and requests on S3 with weeks of history; DAYS=30 RATE=40 SHARDS=64' \
 	  'make bench-deps         install the benchmark dependencies' \

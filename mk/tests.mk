@@ -260,9 +260,15 @@ bench-throughput: all
 	$(Q)BUILD=$(BUILD) bench/bench-throughput $(if $(SECONDS_EACH),--seconds $(SECONDS_EACH))
 # Cross-shard commits on wan3, and transfers compared with etcd's; PARTS=latency needs no etcd.
 .PHONY: bench-peak
-bench-peak: all
-	$(Q)test -x $(BUILD)/etcd-3.5/usr/bin/etcd || bench/peer/etcd/fetch $(BUILD)/etcd-3.5
-	$(Q)PATH=$(abspath $(BUILD))/etcd-3.5/usr/bin:$$PATH BUILD=$(BUILD) bench/bench-peak $(if $(ROUNDS),--rounds $(ROUNDS))
+ETCD_3_5 := $(BUILD)/etcd-3.5/usr/bin/etcd
+WITH_ETCD_3_5 = PATH=$(abspath $(dir $(ETCD_3_5))):$$PATH
+$(ETCD_3_5):
+	$(Q)bench/peer/etcd/fetch $(BUILD)/etcd-3.5
+bench-peak: all $(ETCD_3_5)
+	$(Q)$(WITH_ETCD_3_5) BUILD=$(BUILD) bench/bench-peak $(if $(ROUNDS),--rounds $(ROUNDS))
+.PHONY: bench-narrow
+bench-narrow: all $(ETCD_3_5)
+	$(Q)$(WITH_ETCD_3_5) bench/bench-narrow --bin $(OUT)/bin $(if $(RATES),--rates $(RATES)) $(if $(LOADS),--loads $(LOADS))
 
 .PHONY: bench-txn
 bench-txn: all

@@ -34,6 +34,7 @@ type Settings struct {
 	Connections, Keys                     int
 	seconds, warmup, keyBytes, valueBytes int
 	jsonPath                              string
+	drain                                 bool
 }
 
 // Operation returns nil only when the store has acknowledged the write as durable on a majority.
@@ -82,6 +83,7 @@ func ParseFlags() *Settings {
 	flag.IntVar(&s.keyBytes, "key-size", 24, "key size in bytes")
 	flag.IntVar(&s.valueBytes, "value-size", 128, "value size in bytes")
 	flag.StringVar(&s.jsonPath, "json", "", "write the result here")
+	flag.BoolVar(&s.drain, "drain", false, "also count the operations that are in flight at the end")
 	flag.Parse()
 	if s.Connections < 1 || s.seconds < 1 || s.Keys < 1 || s.warmup < 0 || s.valueBytes < 0 {
 		Check(fmt.Errorf("-connections, -seconds and -keys must be positive, and -warmup and -value-size not negative"))
@@ -113,7 +115,7 @@ func (s *Settings) drive(operate Operation, seed int64, begin, end time.Time) (l
 		ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 		Check(operate(ctx, key, value))
 		cancel()
-		if done := time.Now(); done.After(begin) && done.Before(end) {
+		if done := time.Now(); done.After(begin) && (s.drain || done.Before(end)) {
 			latencies = append(latencies, done.Sub(start))
 		}
 	}
