@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "base/time_units.h"
 #include "client/client_internal.h"
+#include "client/dns_fault.h"
 #include "client/unavailable.h"
 
 enum { ASK_MAP = 1, ASK_ADMIN, ASK_CHANGE, ASK_PING };
@@ -38,6 +39,14 @@ static void note(struct ask *ask, enum status status, struct bytes text)
 	text_add_bytes(&why, text);
 }
 
+static const char *dns_fault_or(struct dom_call *call, const char *general)
+{
+	const struct ask *ask = call->state;
+	const bool one_node = ask->kind != ASK_CHANGE && ask->node != ADMIN_ANY_NODE;
+	const char *fault = one_node ? dns_fault_of_node(call->client, ask->node) : NULL;
+	return fault ? fault : general;
+}
+
 /* If one node was asked and its certificate was refused, that says more than `general`. */
 static void note_unreachable(struct dom_call *call, const char *general)
 {
@@ -45,7 +54,7 @@ static void note_unreachable(struct dom_call *call, const char *general)
 	const char *refusal = ask->kind != ASK_CHANGE ? endpoint_bad_certificate(call->client, ask->node) : NULL;
 	if (!refusal)
 		refusal = endpoint_rejection(call->client, ask->node);
-	note(ask, STATUS_CANNOT_CONNECT, bytes_text(refusal ? refusal : general));
+	note(ask, STATUS_CANNOT_CONNECT, bytes_text(refusal ? refusal : dns_fault_or(call, general)));
 }
 
 static void end_unanswered(struct dom_call *call, enum status status)
@@ -57,7 +66,7 @@ static void end_unanswered(struct dom_call *call, enum status status)
 			bytes_text("the request was sent but not answered; check whether it took effect before you "
 				   "retry"));
 	} else if (ask->why[0] == '\0' && status == STATUS_TIMED_OUT) {
-		note(ask, status, bytes_text("the request timed out"));
+		note(ask, status, bytes_text(dns_fault_or(call, "the request timed out")));
 	}
 	if (ask->kind == ASK_CHANGE && unavailable_status(status) && !endpoint_rejection(call->client, 0)) {
 		struct text why = { .data = ask->why, .size = strlen(ask->why), .capacity = sizeof(ask->why) };
@@ -170,7 +179,7 @@ static void ask_again(struct dom_call *call)
 	ask->hedges += hedges;
 	/* Otherwise a command that asks the nodes in turn would wait for a silent one again with each question. */
 	if (endpoint && ask->kind != ASK_CHANGE && ask->node != ADMIN_ANY_NODE && endpoint_is_silent(endpoint)) {
-		note(ask, STATUS_CANNOT_CONNECT, bytes_text("the node does not answer"));
+		note(ask, STATUS_CANNOT_CONNECT, bytes_text(dns_fault_or(call, "the node does not answer")));
 		end_unanswered(call, STATUS_CANNOT_CONNECT);
 		return;
 	}

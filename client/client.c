@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "base/time_units.h"
+#include "client/dns_fault.h"
 #include "wire/signature.h"
 #include "base/text.h"
 #include "client/client_internal.h"
@@ -229,6 +230,15 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	client_leave(client);
 }
 
+static void discount_lookup(struct dom_client *client)
+{
+	const uint32_t waited_ms =
+		client->connect_lookup_ms < BOOTSTRAP_STAGGER_MS ? client->connect_lookup_ms : BOOTSTRAP_STAGGER_MS;
+
+	client->connect_lookup_ms -= waited_ms;
+	client->connect_deadline_ns += waited_ms * MS_NS;
+}
+
 static void on_tick(evutil_socket_t fd, short what, void *arg)
 {
 	struct dom_client *client = arg;
@@ -237,6 +247,8 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 	(void)what;
 	client_enter(client);
 	if (!client->closing && !client->resolved) {
+		if (dns_seed_is_waiting(client))
+			discount_lookup(client);
 		if (now_ns >= client->connect_deadline_ns)
 			fetch_end_bootstrap(client);
 		else
@@ -346,6 +358,9 @@ struct dom_client *client_new(const dom_connect_options *options)
 	client->connect_timeout_ms = options->connect_timeout_ms ? options->connect_timeout_ms : CONNECT_TIMEOUT_MS;
 	client->in_flight_max = options->in_flight_max ? options->in_flight_max : IN_FLIGHT_MAX;
 	client->timeout_ms = options->timeout_ms ? options->timeout_ms : TIMEOUT_MS;
+	/* A timeout that the caller chose covers DNS too. */
+	if (options->connect_timeout_ms == 0 && client->timeout_ms > CONNECT_TIMEOUT_MS)
+		client->connect_lookup_ms = client->timeout_ms - CONNECT_TIMEOUT_MS;
 	client->connect_flags = options->flags;
 	client->observer.log = options->log;
 	client->observer.log_arg = options->log_arg;

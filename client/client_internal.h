@@ -103,6 +103,7 @@ struct endpoint {
 	uint8_t issuer_spki_sha256[32];
 	char refusal[160];	       /* what the node said as it refused us at the door; "": nothing */
 	char bad_certificate[128];     /* Why the last connection's certificate was refused; "" if it was not. */
+	char dns_fault[192];	       /* Why the last connection failed, if that blames DNS; otherwise "". */
 	struct connection *connection; /* NULL when DOWN, and of our own node */
 	uint8_t state;
 	bool own; /* the node that this client lives in: READY always */
@@ -500,6 +501,7 @@ struct dom_client {
 	struct dom_call *connecting; /* The open call that waits for `resolved`, or NULL. */
 	bool resolved, connected;
 	uint64_t connect_deadline_ns;
+	uint32_t connect_lookup_ms; /* How much further waiting for DNS may still put off that deadline. */
 	char why[MESSAGE_SIZE];
 };
 

@@ -96,7 +96,7 @@ typedef struct {
 			       must agree */
 	const char *ca_file, *cert_file, *key_file; /* PEM; the CAs of all regions this client may meet */
 	struct event_base *base;		    /* NULL: the library runs a thread of its own */
-	uint32_t connect_timeout_ms;		    /* 0: 3000 */
+	uint32_t connect_timeout_ms;		    /* 0: 3000, besides waiting for DNS; at most timeout_ms in all */
 	uint32_t in_flight_max;			    /* calls; 0: 4096; above it: DOM_BUSY */
 	uint32_t timeout_ms;			    /* default of an operation; 0: 10000 */
 	/* PEM text, each instead of its file. Files are read again when they change; for text, see dom_client_renew. */

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/resolve.h"
 #include "base/text.h"
 #include "base/time_units.h"
 #include "client/endpoint_report.h"
@@ -151,6 +152,9 @@ static bool dial(struct endpoint *endpoint)
 		.frame_size_max = FRAME_SIZE_MAX_GREETING,
 		.output_size_max = OUTPUT_SIZE_MAX,
 		.connect_timeout_ms = dial_timeout_ms(client),
+		.lookup_timeout_ms = client->timeout_ms > client->connect_timeout_ms ? client->timeout_ms
+										     : client->connect_timeout_ms,
+		.await_lookup = !client->resolved && !(client->connect_flags & DOM_CONNECT_WAIT),
 		.events = &events,
 		.arg = endpoint,
 	};
@@ -491,7 +495,7 @@ static enum status on_established(struct connection *connection, void *arg, cons
 	memcpy(theirs.text, who->place, strlen(who->place) + 1);
 	connection_set_compress(connection, ours && !place_within(&theirs, ours->site.place.text));
 	endpoint->established = true;
-	endpoint->bad_certificate[0] = '\0';
+	endpoint->bad_certificate[0] = endpoint->dns_fault[0] = '\0';
 	*why = "out of memory";
 	return connection_accept_compact(connection);
 }
@@ -703,6 +707,8 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 		struct text reason;
 		text_init(&reason, endpoint->bad_certificate, sizeof(endpoint->bad_certificate));
 		text_add(&reason, refused ? why : "");
+		text_init(&reason, endpoint->dns_fault, sizeof(endpoint->dns_fault));
+		text_add(&reason, why && strstr(why, RESOLVE_FAULT) ? why : "");
 		lost(endpoint, why ? why : "closed");
 		if (!client->resolved)
 			fetch_next_bootstrap(client);

@@ -6,7 +6,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/resolve.h"
 #include "base/time_units.h"
+#include "client/dns_fault.h"
 #include "client/seeds.h"
 #include "policy/map/delta.h"
 
@@ -139,6 +141,8 @@ void fetch_answered(struct dom_client *client, struct endpoint *from, const stru
 		endpoints_map_changed(client);
 	}
 	if (!client->resolved) {
+		if (from->unmapped)
+			seeds_dial_other_addresses(client, from->address);
 		if (router_epoch(client->router) != 0 && from->state == ENDPOINT_READY && !from->unmapped)
 			client_resolved(client, true, "");
 		else
@@ -191,7 +195,14 @@ bool fetch_explain_no_map(struct dom_client *client, char why[MESSAGE_SIZE])
 			failed = client->bootstraps[i];
 	}
 	if (!unmapped) {
-		snprintf(why, MESSAGE_SIZE, "%s", client->why[0] != '\0' ? client->why : "no endpoint answered");
+		const char *dns = dns_fault_of_node(client, 0);
+		if (dns && client->why[0] != '\0' && !strstr(client->why, RESOLVE_FAULT))
+			snprintf(why, MESSAGE_SIZE, "%.180s; %.136s", client->why, dns);
+		else
+			snprintf(why, MESSAGE_SIZE, "%s",
+				client->why[0] != '\0' ? client->why
+				: dns		       ? dns
+						       : "no endpoint answered");
 		return false;
 	}
 	if (!failed && router_epoch(client->router) == 0) {

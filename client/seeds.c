@@ -1,8 +1,8 @@
 /* See seeds.h. */
 #include "client/seeds.h"
 
+#include "base/resolve.h"
 #include "base/time_units.h"
-#include "wire/resolve.h"
 
 enum { ROUND_PAUSE_MS = 250, SEEDS_PER_TICK = 4 };
 
@@ -55,6 +55,34 @@ void seeds_retry(struct dom_client *client)
 
 		if (endpoint->unmapped)
 			endpoint_ping(endpoint); /* The reply shows whether it has a map by now. */
+	}
+}
+
+static unsigned count_in_family(const struct resolve_answer *answer, sa_family_t family)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < answer->count; i++)
+		count += answer->addresses[i].any.sa_family == family;
+	return count;
+}
+
+void seeds_dial_other_addresses(struct dom_client *client, const char *seed)
+{
+	char address[SOCKET_ADDRESS_TEXT_SIZE];
+	struct resolve_answer answer;
+	struct resolve *resolve;
+
+	if (resolve_start(seed, &resolve) != STATUS_OK)
+		return;
+	resolve_read(resolve, &answer);
+	resolve_release(resolve);
+	/* One address of each family is one machine. */
+	if (count_in_family(&answer, AF_INET) < 2 && count_in_family(&answer, AF_INET6) < 2)
+		return;
+	for (unsigned i = 0; i < answer.count; i++) {
+		socket_address_format(&answer.addresses[i], address);
+		(void)endpoint_of_address(client, address);
 	}
 }
 

@@ -2,6 +2,7 @@
 #include "client/unavailable.h"
 
 #include "base/time_units.h"
+#include "client/dns_fault.h"
 #include "client/routing/subject_flow.h"
 #include "policy/map/awaited.h"
 #include "policy/map/reach.h"
@@ -49,10 +50,19 @@ static void append_outage(char message[MESSAGE_SIZE], const struct outage *outag
 	append(message, phrase);
 }
 
+static void append_dns_fault(char message[MESSAGE_SIZE], struct dom_client *client, struct outage_group group)
+{
+	const char *fault = dns_fault_of_group(client, group);
+
+	if (fault && !strstr(message, fault))
+		append(message, fault);
+}
+
 void unavailable_explain(struct dom_client *client, struct outage_group group, char message[MESSAGE_SIZE])
 {
 	const struct outage outage = observed_outage(client);
 
+	append_dns_fault(message, client, group);
 	append_outage(message, &outage, router_map(client->router), group);
 }
 
@@ -222,6 +232,7 @@ void unavailable_explain_run(struct run *run, enum status status)
 		return;
 	const struct outage outage = outage_at(run, shard);
 
+	append_dns_fault(operation->text, run->call->client, group_of(shard));
 	append_outage(operation->text, &outage, router_map(operation->router), group_of(shard));
 }
 

@@ -11,8 +11,8 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "base/resolve.h"
 #include "base/time_units.h"
-#include "wire/resolve.h"
 
 enum {
 	READ_SIZE = 16 << 10,
@@ -252,9 +252,7 @@ static uint64_t next_attempt_due_ns(const struct dial *dial)
 {
 	if (!untried_address(dial))
 		return NEVER;
-	if (dial->answer->state == RESOLVE_PENDING && !dial->answer->faulty && list_empty(&dial->attempts))
-		return dial->answer->started_ns + DIAL_LOOKUP_HEAD_START_MS * MS_NS;
-	return dial->next_attempt_ns;
+	return list_empty(&dial->attempts) ? dial->answer->usable_ns : dial->next_attempt_ns;
 }
 
 static bool start_due_attempts(struct dial *dial, uint64_t now_ns)
@@ -412,12 +410,14 @@ void dial_cancel(struct dial *dial)
 	if (!dial || dial->ended)
 		return;
 	dial->ended = true;
-	for (struct list *link; (link = list_pop_front(&dial->attempts));) {
+	LIST_EACH_SAFE(link, &dial->attempts)
+	{
 		struct attempt *attempt = LIST_ENTRY(link, struct attempt, link);
 
 		attempt_close(attempt);
 		free(attempt);
 	}
+	list_init(&dial->attempts);
 	if (dial->lookup_event)
 		event_free(dial->lookup_event);
 	if (dial->timer)

@@ -10,11 +10,7 @@
 
 #include "wire/tls.h"
 
-enum {
-	DIAL_STAGGER_MS = 250,
-	/* A healthy resolver answers within this time, so that an outdated address is not tried at all. */
-	DIAL_LOOKUP_HEAD_START_MS = 50,
-};
+enum { DIAL_STAGGER_MS = 250 };
 
 struct event_base;
 struct dial;

@@ -7,7 +7,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "wire/resolve.h"
+#include "base/resolve.h"
 
 enum { LISTEN_BACKLOG = 1024, RESOLVE_TIMEOUT_MS = 30000 };
 
@@ -31,7 +31,7 @@ int listening_open(const char *address, const char **why)
 	static _Thread_local char failure[RESOLVE_WHY_SIZE];
 	struct resolve_answer answer;
 	int fd = -1;
-	if (!resolve_wait(address, RESOLVE_TIMEOUT_MS, &answer)) {
+	if (!resolve_wait(address, &(struct resolve_wait){ .timeout_ms = RESOLVE_TIMEOUT_MS }, &answer)) {
 		*why = memcpy(failure, answer.why, sizeof(failure));
 		return -1;
 	}

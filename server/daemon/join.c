@@ -226,6 +226,7 @@ static void dial(struct join *join)
 		.frame_size_max = FRAME_SIZE_MAX_GREETING,
 		.output_size_max = server->limits.client_output,
 		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
+		.lookup_timeout_ms = LOOKUP_TIMEOUT_MS,
 		.unacked_timeout_ms = PEER_UNACKED_MS,
 		.events = &join_events,
 		.arg = join,

@@ -460,7 +460,7 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 		attribute(incoming);
 		supersede(incoming);
 		if (incoming->node != 0)
-			peers_heard(server->peers, incoming->node);
+			peers_heard(server->peers, incoming->node, connection_address(incoming->link.connection));
 	} else {
 		connection_set_frame_size_max(incoming->link.connection, FRAME_SIZE_MAX_CLIENT);
 		connection_set_budget(incoming->link.connection, &incoming->listener->budget);

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/resolve.h"
 #include "server/daemon/bulk_link.h"
 #include "server/daemon/crl_exchange.h"
 #include "server/daemon/link.h"
@@ -35,6 +36,7 @@ struct peer {
 	char dialled[ADDRESS_TEXT_MAX]; /* The address of `link`. */
 	struct peer_identity who;
 	bool up, kept, down_logged;
+	bool dns_logged;   /* A fault of DNS was logged since it was last up. */
 	uint32_t attempts; /* since it was last up */
 	uint32_t backoff_ms;
 	uint64_t wiped_until_ns;   /* Its last HELLO had no node id; reported until this time. */
@@ -129,6 +131,7 @@ static struct connection_options dial_options(struct peer *peer, const struct co
 		.frame_size_max = FRAME_SIZE_MAX_GREETING,
 		.output_size_max = server->limits.peer_output,
 		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
+		.lookup_timeout_ms = LOOKUP_TIMEOUT_MS,
 		.unacked_timeout_ms = PEER_UNACKED_MS,
 		.compress = !server_same_region(server, peer->place.text),
 		.coalesce = !server_same_region(server, peer->place.text),
@@ -223,7 +226,7 @@ static enum status on_received(struct connection *connection, void *arg, const s
 	peer->bulk.dial_after_ns = 0;
 	peer->up = true;
 	peer->attempts = 0;
-	peer->down_logged = false;
+	peer->down_logged = peer->dns_logged = false;
 	peer->backoff_ms = BACKOFF_FIRST_MS;
 	log_info("peer connected", LOG_U("node", peer->id), LOG_S("place", peer->place.text));
 	crl_exchange_peer_connected(server->own.crls, peer->id);
@@ -236,7 +239,9 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 {
 	struct peer *peer = arg;
 	assert(connection == peer->link.connection);
-	if (peer->up || !peer->down_logged)
+	const bool dns_news = !peer->dns_logged && strstr(why, RESOLVE_FAULT);
+	peer->dns_logged |= dns_news;
+	if (peer->up || !peer->down_logged || dns_news)
 		log_warn("peer not connected", LOG_U("node", peer->id), LOG_S("place", peer->place.text),
 			LOG_S("address", peer->dialled), LOG_S("status", status_text(status)), LOG_S("why", why));
 	traffic_add(&peer->peers->server->traffic, &peer->place, link_traffic(peer->link));
@@ -417,9 +422,11 @@ void peers_map_changed(struct peers *peers, const struct cluster_map *map)
 		at[i]->kept = false;
 }
 
-void peers_heard(struct peers *peers, uint64_t node)
+void peers_heard(struct peers *peers, uint64_t node, const char *source)
 {
 	struct peer *peer = peer_find(peers, node);
+	if (peer)
+		resolve_hint(peer->address, source);
 	if (!peer || peer->up)
 		return;
 	peer->backoff_ms = BACKOFF_FIRST_MS;

@@ -19,6 +19,7 @@
 
 enum {
 	CONNECT_TIMEOUT_MS = 3000,
+	LOOKUP_TIMEOUT_MS = 1000, /* Then another address has its turn. The lookup goes on, and serves a later dial. */
 	GREETING_TIMEOUT_MS = 5000, /* from accept to HELLO */
 	IDLE_TIMEOUT_MS = 60000,    /* of clients */
 	PEER_UNACKED_MS = 4000,	    /* then a peer's connection is dialled anew */

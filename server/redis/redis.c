@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/resolve.h"
 #include "base/random.h"
 #include "base/text.h"
 #include "server/redis/redis_internal.h"
@@ -330,7 +331,9 @@ static enum status listen_at(struct redis *redis, const char *listen, const char
 	socklen_t size = sizeof(bound);
 	struct addrinfo *address = look_up(listen);
 	if (!address) {
-		*why = "redis.listen must be host:port, such as 127.0.0.1:7479";
+		*why = resolve_well_formed(listen)
+			       ? "redis.listen: the DNS lookup of its host failed; use an IP address"
+			       : "redis.listen must be host:port, such as 127.0.0.1:7479";
 		return STATUS_INVALID;
 	}
 	redis->listener = evconnlistener_new_bind(redis->base, on_accept, redis,

@@ -13,6 +13,7 @@
 #include "base/random.h"
 #include "storage/backup/s3_renewal.h"
 #include "storage/backup/s3_sign.h"
+#include "storage/curl_dial.h"
 
 enum {
 	CURL_OLDEST = 0x075700,	 /* 7.87.0; no older version is tested. */
@@ -23,6 +24,7 @@ enum {
 	PAUSE_MAX_MS = 4000,
 	PAUSE_SLICE_MS = 50,
 	CONNECT_TIMEOUT_S = 10,
+	LOOKUP_TIMEOUT_MS = 15000,
 	STALL_TIMEOUT_S = 20,
 	STALL_BYTES_PER_S = 100,
 	REPLY_SIZE_MAX = 16 << 20,
@@ -414,6 +416,19 @@ static bool is_success(const struct s3_request *request, const struct s3_reply *
 	return status / 100 == 2 && (!request->root || (parsed && strcmp(reply->document.root, request->root) == 0));
 }
 
+static CURLcode send_from_start(CURL *curl, void *arg)
+{
+	struct transfer *transfer = arg;
+
+	transfer->sent = 0;
+	return curl_easy_perform(curl);
+}
+
+static bool is_transfer_cancelled(void *arg)
+{
+	return is_cancelled(((struct transfer *)arg)->client);
+}
+
 static struct verdict exchange(struct transfer *transfer, struct backup_error *error)
 {
 	const struct s3_request *request = transfer->request;
@@ -422,14 +437,19 @@ static struct verdict exchange(struct transfer *transfer, struct backup_error *e
 
 	free(reply->body);
 	memset(reply, 0, sizeof(*reply));
-	transfer->sent = 0;
 	if (request->range)
 		request->range->size = 0;
 	if (!sign_headers(transfer) || !SET(HTTPHEADER, transfer->headers)) {
 		backup_fail(error, STATUS_IO, "the request could not be signed");
 		return (struct verdict){ STATUS_IO, false, "; check the node's memory and its OpenSSL configuration" };
 	}
-	CURLcode code = curl_easy_perform(transfer->curl);
+	CURLcode code = curl_dial_perform(&(struct curl_dial){ .curl = transfer->curl,
+		.url = transfer->url,
+		.failure = transfer->failure,
+		.lookup_timeout_ms = LOOKUP_TIMEOUT_MS,
+		.perform = send_from_start,
+		.is_cancelled = is_transfer_cancelled,
+		.arg = transfer });
 
 	transfer->timed_out = code == CURLE_OPERATION_TIMEDOUT;
 	if (code != CURLE_OK) {

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "storage/backup/s3_fetch.h"
 #include "storage/backup/s3_request.h"
+#include "storage/curl_dial.h"
 #include "storage/curl_trust.h"
 
 enum {
@@ -86,6 +87,13 @@ static int on_progress(void *arg, curl_off_t down_total, curl_off_t down, curl_o
 	return stop->is_wanted(stop->arg);
 }
 
+static bool is_stopped(void *arg)
+{
+	const struct s3_stop *stop = arg;
+
+	return stop->is_wanted(stop->arg);
+}
+
 #define SET(option, value) (curl_easy_setopt(curl, CURLOPT_##option, value) == CURLE_OK)
 
 static enum status post(const struct s3_source *source, struct exchange *exchange, struct backup_error *error)
@@ -98,7 +106,13 @@ static enum status post(const struct s3_source *source, struct exchange *exchang
 			   SET(WRITEDATA, exchange) && SET(XFERINFOFUNCTION, on_progress) &&
 			   SET(XFERINFODATA, &exchange->stop) && SET(NOPROGRESS, 0L) &&
 			   (source->sts_ca[0] == '\0' || curl_trust_only(curl, source->sts_ca));
-	const CURLcode code = ready ? curl_easy_perform(curl) : CURLE_FAILED_INIT;
+	const struct curl_dial dial = { .curl = curl,
+		.url = source->sts_endpoint,
+		.failure = exchange->failure,
+		.lookup_timeout_ms = S3_FETCH_TIMEOUT_S * 1000,
+		.is_cancelled = is_stopped,
+		.arg = &exchange->stop };
+	const CURLcode code = ready ? curl_dial_perform(&dial) : CURLE_FAILED_INIT;
 	const char *why = exchange->failure[0] != '\0' ? exchange->failure : curl_easy_strerror(code);
 
 	if (code == CURLE_OK)

@@ -14,7 +14,7 @@
 #include "server/redis/glob.h"
 #include "tests/fuzz/edits.h"
 #include "wire/certificate.h"
-#include "wire/resolve.h"
+#include "base/resolve.h"
 #include "wire/subject.h"
 #include "wire/trace.h"
 

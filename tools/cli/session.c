@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/resolve.h"
 #include "base/time_units.h"
 #include "base/units.h"
 #include "client/view/outages.h"
@@ -158,6 +159,8 @@ static const char *connect_fix(const char *why)
 	if (certificate_fault_of(why) == CERTIFICATE_FAULT_NOT_YET_VALID)
 		return "the node's certificate is not yet valid; check the clocks of this machine and of the one that "
 		       "issued it";
+	if (strstr(why, RESOLVE_FAULT) != NULL)
+		return "check the host name and this machine's name servers, or use an IP address";
 	return "check the address, that the node is running, and that cas.pem has its region's CA";
 }
 

@@ -12,6 +12,7 @@
 
 #include "base/text.h"
 #include "server/daemon/encryption/call.h"
+#include "storage/curl_dial.h"
 #include "storage/curl_trust.h"
 
 #define TOKEN_HEADER "X-Vault-Token: "
@@ -20,6 +21,7 @@ enum {
 	TOKEN_MAX = 8192,
 	REPLY_MAX = 64 << 10,
 	CONNECT_TIMEOUT_S = 5,
+	LOOKUP_TIMEOUT_MS = 8000, /* Less than a key call may take, so that its error names DNS. */
 	POLL_MS = 50,
 	QUOTE_MIN = 12, /* A message that shares this many consecutive bytes with a secret quotes it. */
 };
@@ -107,8 +109,9 @@ static size_t on_receive(char *data, size_t size, size_t count, void *arg)
 }
 
 /* curl_easy_perform() would notice a cancellation only once a second. */
-static CURLcode transfer(CURL *curl, const struct key_call *call)
+static CURLcode transfer(CURL *curl, void *arg)
 {
+	const struct key_call *call = arg;
 	CURLM *multi = curl_multi_init();
 	CURLcode code = CURLE_FAILED_INIT;
 	int running, queued;
@@ -123,6 +126,11 @@ static CURLcode transfer(CURL *curl, const struct key_call *call)
 	}
 	curl_multi_cleanup(multi);
 	return code;
+}
+
+static bool is_cancelled(void *arg)
+{
+	return ((const struct key_call *)arg)->cancelled;
 }
 
 #define SET(option, value) (curl_easy_setopt(curl, CURLOPT_##option, value) == CURLE_OK)
@@ -147,7 +155,14 @@ static enum status send_request(struct exchange *exchange, const char *body)
 			   SET(HTTPHEADER, headers) && (!body || SET(POSTFIELDS, body)) &&
 			   SET(WRITEFUNCTION, on_receive) && SET(WRITEDATA, exchange) &&
 			   (ca_file[0] == '\0' || curl_trust_only(curl, ca_file));
-	const CURLcode code = ready ? transfer(curl, call) : CURLE_FAILED_INIT;
+	const struct curl_dial dial = { .curl = curl,
+		.url = exchange->url,
+		.failure = exchange->failure,
+		.lookup_timeout_ms = LOOKUP_TIMEOUT_MS,
+		.perform = transfer,
+		.is_cancelled = is_cancelled,
+		.arg = call };
+	const CURLcode code = ready ? curl_dial_perform(&dial) : CURLE_FAILED_INIT;
 	const char *why = own_or(exchange->failure, curl_easy_strerror(code));
 	enum status status = STATUS_OK;
 

@@ -10,24 +10,24 @@
 #include <time.h>
 #include <sys/stat.h>
 
-#include "base/clock.h"
 #include "base/units.h"
 #include "server/daemon/telemetry/otlp_settings.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/thread/worker_thread.h"
+#include "storage/curl_dial.h"
 #include "wire/pem.h"
 
-enum { REQUEST_TIMEOUT_S = 10, CANCEL_TIMEOUT_S = 2, RESPONSE_MAX = 4096 };
+enum { REQUEST_TIMEOUT_S = 10, RESPONSE_MAX = 4096 };
 
 struct otlp_client {
 	struct otlp_settings settings;
 	CURL *curl; /* Keeps the connection open between requests. */
 	pthread_t thread;
 	bool running;
-	uint64_t started_ns; /* Boot time at which the latest request started. */
 	atomic_bool cancelled;
 	CURLcode code;
-	struct text response; /* The start of the response body, stored in response_memory. */
+	char dns_fault[CURL_ERROR_SIZE]; /* Empty unless DNS failed the latest request. */
+	struct text response;		 /* The start of the response body, stored in response_memory. */
 	char response_memory[RESPONSE_MAX];
 };
 
@@ -117,18 +117,28 @@ const char *otlp_client_url(const struct otlp_client *client)
 	return client->settings.url;
 }
 
+static bool is_cancelled(void *arg)
+{
+	return ((const struct otlp_client *)arg)->cancelled;
+}
+
 static void *run_request(void *arg)
 {
 	struct otlp_client *client = arg;
 
-	client->code = curl_easy_perform(client->curl);
+	client->dns_fault[0] = '\0';
+	client->code = curl_dial_perform(&(struct curl_dial){ .curl = client->curl,
+		.url = client->settings.url,
+		.failure = client->dns_fault,
+		.lookup_timeout_ms = REQUEST_TIMEOUT_S * 1000,
+		.is_cancelled = is_cancelled,
+		.arg = client });
 	return NULL;
 }
 
 bool otlp_client_post(struct otlp_client *client, struct bytes body)
 {
 	assert(!client->running);
-	client->started_ns = clock_boot_ns();
 	text_init(&client->response, client->response_memory, sizeof(client->response_memory));
 	curl_easy_setopt(client->curl, CURLOPT_POSTFIELDSIZE, (long)body.size);
 	client->running = curl_easy_setopt(client->curl, CURLOPT_COPYPOSTFIELDS, body.data) == CURLE_OK &&
@@ -169,6 +179,8 @@ bool otlp_client_poll(struct otlp_client *client, struct otlp_result *result)
 	client->running = false;
 	if (client->code != CURLE_OK) {
 		*result = transport_failure(client->code);
+		if (client->dns_fault[0] != '\0')
+			result->error = client->dns_fault;
 		return true;
 	}
 	curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &status);
@@ -182,25 +194,13 @@ bool otlp_client_poll(struct otlp_client *client, struct otlp_result *result)
 	return true;
 }
 
-bool otlp_client_overdue(const struct otlp_client *client)
-{
-	return (clock_boot_ns() - client->started_ns) / 1000000000 > REQUEST_TIMEOUT_S;
-}
-
 void otlp_client_free(struct otlp_client *client)
 {
-	struct timespec deadline;
-
 	if (!client)
 		return;
 	client->cancelled = true;
-	clock_gettime(CLOCK_REALTIME, &deadline);
-	deadline.tv_sec += CANCEL_TIMEOUT_S;
-	if (client->running && pthread_timedjoin_np(client->thread, NULL, &deadline) != 0) {
-		/* getaddrinfo() cannot be interrupted. The process is exiting, so the thread keeps the client. */
-		pthread_detach(client->thread);
-		return;
-	}
+	if (client->running)
+		pthread_join(client->thread, NULL);
 	curl_easy_cleanup(client->curl);
 	otlp_settings_free(&client->settings);
 	free(client);

@@ -1,5 +1,5 @@
-/* Posts OTLP/HTTP requests with libcurl, one at a time. Each request runs on its own thread, because even libcurl's
- * multi interface waits for a slow DNS lookup when a transfer times out. Call all functions from one thread. */
+/* Posts OTLP/HTTP requests with libcurl, one at a time. Each request blocks a thread of its own.
+ * Call all functions from one thread. */
 #ifndef DOMICILE_SERVER_DAEMON_OTLP_CLIENT_H
 #define DOMICILE_SERVER_DAEMON_OTLP_CLIENT_H
 
@@ -10,7 +10,7 @@ struct otlp_client;
 
 struct otlp_result {
 	long http_status;	 /* 0 if no complete response arrived. */
-	const char *error;	 /* Static text if there was no complete response, otherwise NULL. */
+	const char *error;	 /* NULL if there was a complete response. Valid until the next request. */
 	bool retryable;		 /* The same request may succeed later. */
 	uint64_t retry_after_s;	 /* From the Retry-After header; 0 if absent. */
 	uint64_t rejected_spans; /* From a partial-success response. */
@@ -23,9 +23,7 @@ const char *otlp_client_url(const struct otlp_client *client); /* Without creden
 bool otlp_client_post(struct otlp_client *client, struct bytes body) MUST;
 /* Returns true, once, when the request has finished. Never waits. */
 bool otlp_client_poll(struct otlp_client *client, struct otlp_result *result) MUST;
-/* True if the running request has outlived its timeout, which only a DNS lookup can do. */
-bool otlp_client_overdue(const struct otlp_client *client);
-/* Cancels a running request and waits up to 2 s for it. Accepts NULL. */
+/* Cancels a running request and waits for it, about 1 s at most. Accepts NULL. */
 void otlp_client_free(struct otlp_client *client);
 
 #endif

@@ -108,15 +108,12 @@ static void send_batch(struct trace_sender *sender)
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
-	static const struct otlp_result overdue = { .error = "the DNS lookup has not returned" };
 	struct trace_sender *sender = arg;
 	struct otlp_result result;
 
 	(void)fd, (void)what;
 	if (sender->in_flight && otlp_client_poll(sender->client, &result))
 		handle_result(sender, &result);
-	if (sender->in_flight && otlp_client_overdue(sender->client))
-		report_failure(sender, &overdue);
 	if (!sender->in_flight && clock_boot_ns() >= sender->next_request_ns)
 		send_batch(sender);
 }

@@ -6,8 +6,6 @@
 
 #include <cmocka.h>
 #include <curl/curl.h>
-#include <netdb.h>
-#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -16,38 +14,27 @@
 #include "base/prng.h"
 #include "server/daemon/telemetry/otlp_settings.h"
 #include "server/daemon/telemetry/trace_sender.h"
+#include "tests/unit/base/fake_dns.h"
 
 static struct server_config config;
 static struct server_failure failure;
 static struct otlp_settings settings;
-static sem_t lookup_started, lookup_may_return;
-
-/* Replaces the C library's resolver, also for libcurl. */
-int getaddrinfo(const char *name, const char *service, const struct addrinfo *req, struct addrinfo **pai)
-{
-	(void)name, (void)service, (void)req, (void)pai;
-	sem_post(&lookup_started);
-	sem_wait(&lookup_may_return);
-	return EAI_AGAIN;
-}
 
 static void a_hung_dns_lookup_does_not_block_the_caller(void **state)
 {
 	struct otlp_result result;
 
 	(void)state;
-	sem_init(&lookup_started, 0, 0);
-	sem_init(&lookup_may_return, 0, 0);
+	fake_dns_hold(true);
 	config = (struct server_config){ .trace_collector = "http://collector.invalid" };
 	struct otlp_client *client = otlp_client_new(&config, &failure);
 	assert_true(otlp_client_post(client, bytes_text("{}")));
-	sem_wait(&lookup_started);
+	fake_dns_await_running(1);
 	assert_false(otlp_client_poll(client, &result));
-	for (unsigned family = 0; family < 2; family++)
-		sem_post(&lookup_may_return);
+	fake_dns_hold(false);
 	while (!otlp_client_poll(client, &result))
 		usleep(1000);
-	assert_non_null(result.error);
+	assert_non_null(strstr(result.error, "DNS lookup of collector.invalid failed"));
 	assert_true(result.retryable);
 	otlp_client_free(client);
 }

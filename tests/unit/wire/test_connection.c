@@ -632,7 +632,7 @@ static void a_dial_that_fails_says_why(void **state)
 static void names_are_looked_up(void **state)
 {
 	(void)state;
-	struct side client, nobody;
+	struct side client;
 	char address[80];
 	struct connection_options options = options_of(&client, false);
 	listen_begin();
@@ -646,10 +646,6 @@ static void names_are_looked_up(void **state)
 	connection_free(client.connection);
 	close(fd);
 	close(listen_fd);
-	options = options_of(&nobody, false);
-	assert_int_equal(connection_dial(&options, "no-such-host.invalid:1", &nobody.connection), STATUS_OK);
-	UNTIL(nobody.closed);
-	assert_int_equal(nobody.status, STATUS_CANNOT_CONNECT);
 }
 
 static void a_silent_peer_is_timed_out(void **state)

@@ -5,8 +5,8 @@
  * meanwhile shares that lookup, and its answer is remembered even if nobody waits for it any more.
  *
  * Any thread may call these functions, but one `struct resolve` belongs to one thread. */
-#ifndef DOMICILE_WIRE_RESOLVE_H
-#define DOMICILE_WIRE_RESOLVE_H
+#ifndef DOMICILE_BASE_RESOLVE_H
+#define DOMICILE_BASE_RESOLVE_H
 
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -20,7 +20,10 @@ enum {
 	RESOLVE_THREADS_MAX = 64,   /* Further lookups wait in a queue. */
 	RESOLVE_NAMES_MAX = 4096,   /* Above this, the least recently used idle name is forgotten. */
 	RESOLVE_SLOW_MS = 1000,	    /* A lookup that takes longer counts as a fault of DNS. */
+	/* A healthy resolver answers within this time. Waiting for it means that an outdated address is never tried. */
+	RESOLVE_HEAD_START_MS = 50,
 	RESOLVE_WHY_SIZE = 160,
+	SOCKET_ADDRESS_TEXT_SIZE = 72,
 };
 
 struct resolve;
@@ -32,13 +35,14 @@ union socket_address {
 };
 socklen_t socket_address_size(const union socket_address *address);
 bool socket_address_equal(const union socket_address *a, const union socket_address *b);
+void socket_address_format(const union socket_address *address, char text[SOCKET_ADDRESS_TEXT_SIZE]); /* host:port */
 
 enum resolve_state { RESOLVE_PENDING, RESOLVE_ANSWERED, RESOLVE_FAILED };
 
 struct resolve_answer {
 	enum resolve_state state;
-	uint64_t started_ns; /* When the lookup started, by clock_boot_ns(). It may be older than this request. */
-	bool faulty;	     /* Not answered, and this lookup failed or is slow, or the previous one failed. */
+	uint64_t usable_ns; /* Try no address before this time, by clock_boot_ns(). See RESOLVE_HEAD_START_MS. */
+	bool faulty;	    /* Not answered, and this lookup failed or is slow, or the previous one failed. */
 	/* In the order to try. Unless `state` is ANSWERED, these are the last good addresses and then the hint. */
 	union socket_address addresses[RESOLVE_ADDRESSES_MAX + 1];
 	unsigned count;
@@ -52,9 +56,15 @@ bool resolve_well_formed(const char *address); /* resolve_start() would not answ
 int resolve_fd(const struct resolve *resolve);
 void resolve_read(struct resolve *resolve, struct resolve_answer *answer); /* What is known now. Never waits. */
 void resolve_release(struct resolve *resolve);				   /* At any time. NULL is fine. */
-/* Blocks until the lookup ends, so it is only for start-up. False: there is no fresh answer, and answer->why says why.
- */
-bool resolve_wait(const char *address, uint32_t timeout_ms, struct resolve_answer *answer) MUST;
+
+struct resolve_wait {
+	uint32_t timeout_ms;
+	bool accept_last_good;
+	bool (*is_cancelled)(void *arg); /* May be NULL. */
+	void *arg;
+};
+/* Blocks until there are addresses to try. False: there are none, and answer->why says why. */
+bool resolve_wait(const char *address, const struct resolve_wait *wait, struct resolve_answer *answer) MUST;
 
 /* Puts one address of the name in `address` behind its others, also in later answers. */
 void resolve_demote(const char *address, const union socket_address *failed);

@@ -1,6 +1,6 @@
-/* See wire/resolve.h. One mutex guards the table of names and every request's `state`. No other lock is taken under it,
+/* See base/resolve.h. One mutex guards the table of names and every request's `state`. No other lock is taken under it,
  * and it is not held during a lookup. A name is never forgotten while it has a lookup or a request. */
-#include "wire/resolve.h"
+#include "base/resolve.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -18,7 +18,7 @@
 #include "base/list.h"
 #include "base/time_units.h"
 
-enum { HOST_SIZE = 256, ERROR_SIZE = 48 };
+enum { HOST_SIZE = 256, ERROR_SIZE = 48, WAIT_SLICE_MS = 25 };
 
 struct known_address {
 	union socket_address address; /* With port 0. */
@@ -67,6 +67,15 @@ bool socket_address_equal(const union socket_address *a, const union socket_addr
 	return memcmp(a, b, socket_address_size(a)) == 0;
 }
 
+void socket_address_format(const union socket_address *address, char text[SOCKET_ADDRESS_TEXT_SIZE])
+{
+	char host[SOCKET_ADDRESS_TEXT_SIZE - 8] = "", port[6] = "";
+
+	getnameinfo(&address->any, socket_address_size(address), host, sizeof(host), port, sizeof(port),
+		NI_NUMERICHOST | NI_NUMERICSERV);
+	snprintf(text, SOCKET_ADDRESS_TEXT_SIZE, address->any.sa_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host, port);
+}
+
 static union socket_address with_port(union socket_address address, uint16_t port)
 {
 	if (address.any.sa_family == AF_INET6)
@@ -92,11 +101,14 @@ static bool split(const char *address, char host_out[HOST_SIZE], uint16_t *port)
 	}
 	if (host_size == 0 || host_size >= HOST_SIZE)
 		return false;
-	if (port_size == 0 || port_size > 5 || strspn(colon + 1, "0123456789") != port_size || atoi(colon + 1) > 65535)
+	if (port_size == 0 || port_size > 5 || strspn(colon + 1, "0123456789") != port_size)
+		return false;
+	const unsigned long number = strtoul(colon + 1, NULL, 10);
+	if (number > UINT16_MAX)
 		return false;
 	memcpy(host_out, host, host_size);
 	host_out[host_size] = '\0';
-	*port = (uint16_t)atoi(colon + 1);
+	*port = (uint16_t)number;
 	return true;
 }
 
@@ -387,13 +399,14 @@ static void read_name(const struct resolve *resolve, struct resolve_answer *answ
 	struct name *name = resolve->name;
 
 	answer->state = resolve->state;
-	answer->started_ns = name->started_ns;
 	for (unsigned i = 0; i < name->known_count; i++)
 		answer->addresses[answer->count++] = with_port(name->known[i].address, resolve->port);
 	if (resolve->state == RESOLVE_ANSWERED)
 		return;
 	answer->faulty = resolve->state == RESOLVE_FAILED || name->error[0] ||
 			 clock_boot_ns() - name->started_ns >= RESOLVE_SLOW_MS * MS_NS;
+	if (!answer->faulty)
+		answer->usable_ns = name->started_ns + RESOLVE_HEAD_START_MS * MS_NS;
 	if (name->hint.any.sa_family != AF_UNSPEC && (answer->faulty || answer->count == 0) &&
 		!known_find(name, &name->hint))
 		answer->addresses[answer->count++] = with_port(name->hint, resolve->port);
@@ -432,9 +445,15 @@ void resolve_release(struct resolve *resolve)
 	free(resolve);
 }
 
-bool resolve_wait(const char *address, uint32_t timeout_ms, struct resolve_answer *answer)
+static bool satisfies(const struct resolve_answer *answer, const struct resolve_wait *wait)
 {
-	const uint64_t deadline_ns = clock_boot_ns() + timeout_ms * MS_NS;
+	return answer->state == RESOLVE_ANSWERED ||
+	       (wait->accept_last_good && answer->count > 0 && clock_boot_ns() >= answer->usable_ns);
+}
+
+bool resolve_wait(const char *address, const struct resolve_wait *wait, struct resolve_answer *answer)
+{
+	const uint64_t deadline_ns = clock_boot_ns() + wait->timeout_ms * MS_NS;
 	struct resolve *resolve;
 	const enum status status = resolve_start(address, &resolve);
 
@@ -445,13 +464,13 @@ bool resolve_wait(const char *address, uint32_t timeout_ms, struct resolve_answe
 		return false;
 	}
 	resolve_read(resolve, answer);
-	for (uint64_t now_ns; answer->state == RESOLVE_PENDING && (now_ns = clock_boot_ns()) < deadline_ns;) {
-		poll(&(struct pollfd){ .fd = resolve->fd, .events = POLLIN }, 1,
-			(int)((deadline_ns - now_ns) / MS_NS) + 1);
+	while (answer->state == RESOLVE_PENDING && !satisfies(answer, wait) && clock_boot_ns() < deadline_ns &&
+		!(wait->is_cancelled && wait->is_cancelled(wait->arg))) {
+		poll(&(struct pollfd){ .fd = resolve->fd, .events = POLLIN }, 1, WAIT_SLICE_MS);
 		resolve_read(resolve, answer);
 	}
 	resolve_release(resolve);
-	return answer->state == RESOLVE_ANSWERED;
+	return satisfies(answer, wait);
 }
 
 void resolve_demote(const char *address, const union socket_address *failed)
