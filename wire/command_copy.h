@@ -14,8 +14,8 @@ struct import_batch {
 	bool closes;	      /* The source is fenced and has nothing more for this destination. */
 	struct bytes rows;    /* As in COMMAND_ADOPT, except that version 0 deletes the key. */
 	struct bytes records; /* As in COMMAND_INHERIT. */
-	/* Level 4; 0 before. No write of the source started after newest_us, and each that started after floor_us has
-	 * a record that is sent. See replication/session.h. */
+	/* Level 4; 0 before, and in a binding change. No write of the source started after newest_us, and each that
+	 * started after floor_us has a record that is sent. See replication/session.h. */
 	uint64_t floor_us, newest_us;
 };
 

@@ -260,13 +260,14 @@ static bool send_batches(struct node *node, struct copy_source *source)
 {
 	struct copy_stream *stream = &source->stream;
 	const struct driver *driver = source->task.hosted->driver;
-	const struct session_bounds bounds = driver_session_bounds(driver);
+	const struct session_bounds bounds =
+		stream->sends_records ? driver_session_bounds(driver) : (struct session_bounds){ 0 };
 	const struct copy_sender sender = { .task = &source->task,
 		.stage_epoch = source->stage_epoch,
 		.urgent = source->stage == STAGE_HANDOVER,
 		.drained = is_drained(source),
-		.records_lost = driver_evicted_ever(driver) || copy_stream_skips_records(stream),
-		.floor_us = copy_stream_skips_records(stream) ? bounds.newest_us : bounds.floor_us,
+		.records_lost = stream->sends_records && driver_evicted_ever(driver),
+		.floor_us = bounds.floor_us,
 		.newest_us = bounds.newest_us };
 	bool all = true;
 

@@ -15,7 +15,6 @@ enum {
 	LOG_ENTRIES_MAX = 4096, /* Per round. */
 	LOG_BYTES_MAX = 4 << 20,
 	NAMED_KEYS_MAX = MOVE_READ_MAX / 2, /* A transaction may add COMMAND_ROWS_MAX to it. */
-	RECORD_LINKS_MAX = 16,		    /* The deduplication table, up to 2 MiB, goes to each destination. */
 };
 
 struct copy_round {
@@ -55,7 +54,7 @@ bool copy_stream_init(struct copy_stream *stream, const struct cluster_map *map,
 {
 	uint32_t count = 0;
 
-	*stream = (struct copy_stream){ 0 };
+	*stream = (struct copy_stream){ .sends_records = operation_of_range(operation->kind) };
 	list_init(&stream->rounds);
 	for (uint32_t i = 0; i < map->shard_count; i++)
 		count += may_receive(operation, source, &map->shards[i]);
@@ -105,9 +104,11 @@ void copy_stream_free(struct copy_stream *stream, struct moves *moves)
 
 void copy_stream_resume(struct copy_stream *stream, const struct copy_checkpoint *checkpoint)
 {
-	const struct copy_progress progress = { .at = *checkpoint, .seeking = checkpoint->has_cursor };
+	struct copy_progress progress = { .at = *checkpoint, .seeking = checkpoint->has_cursor };
 
 	assert(list_empty(&stream->rounds));
+	if (progress.at.part == COPY_RECORDS && !stream->sends_records) /* From a leader of an earlier release. */
+		progress.at.part = COPY_SCANNED;
 	progress_set(&stream->delivered, &progress);
 	progress_set(&stream->queued, &progress);
 }
@@ -152,11 +153,6 @@ void copy_stream_settle(struct copy_stream *stream)
 		progress_set(&stream->delivered, &round->end);
 		drop_round(round);
 	}
-}
-
-bool copy_stream_skips_records(const struct copy_stream *stream)
-{
-	return stream->link_count > RECORD_LINKS_MAX;
 }
 
 /* --- reading ------------------------------------------------------------------------------------------------ */
@@ -273,7 +269,8 @@ static enum copy_result queue_row(const struct queueing *queueing, const struct 
 	if (!add(queueing, link,
 		    &(struct command_row){ stored.version, key, stored.value, stored.expires_us, stored.large }, NULL))
 		return COPY_RETRY;
-	if (driver_session_record(queueing->driver, &record) && !add(queueing, link, NULL, &record))
+	if (stream->sends_records && driver_session_record(queueing->driver, &record) &&
+		!add(queueing, link, NULL, &record))
 		return COPY_RETRY;
 	stream->queued.at.sent_rows = true;
 	if (read->index == 0) {
@@ -292,6 +289,7 @@ static enum copy_result queue_record(const struct queueing *queueing, const stru
 		return COPY_RETRY;
 	const struct command_record record = { result.client, result.sequence, result.version, result.status,
 		result.part, result.masked_sum };
+	assert(queueing->stream->sends_records);
 	for (uint32_t i = 0; i < queueing->stream->link_count; i++)
 		if (!add(queueing, &queueing->stream->links[i], NULL, &record))
 			return COPY_RETRY;
@@ -316,7 +314,7 @@ static void advance_scan(struct copy_stream *stream)
 		progress->at.keys = progress->at.bytes = 0;
 		return;
 	}
-	bool records = progress->at.part == COPY_KEYS && !copy_stream_skips_records(stream);
+	bool records = progress->at.part == COPY_KEYS && stream->sends_records;
 	progress->at.part = records ? COPY_RECORDS : COPY_SCANNED;
 }
 

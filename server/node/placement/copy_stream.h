@@ -20,6 +20,9 @@ struct copy_progress {
 struct copy_stream {
 	struct copy_link *links; /* Sorted by shard ID. */
 	uint32_t link_count;
+	/* The keys stay in their policy, so deduplication records and their floor go with them. No retry follows a key
+	 * to another policy (docs/internals/replication.md). */
+	bool sends_records;
 	struct copy_progress queued, delivered;
 	struct list rounds; /* Queued and not delivered, oldest first. */
 	uint64_t last_round;
@@ -58,7 +61,5 @@ enum copy_result copy_stream_queue(struct copy_stream *stream, struct node *node
 /* Advances `delivered` past the rounds that are fully acknowledged. */
 void copy_stream_settle(struct copy_stream *stream);
 struct copy_checkpoint copy_stream_checkpoint(const struct copy_stream *stream, const struct cluster_map *map);
-/* There are too many destinations to send the deduplication table to each. */
-bool copy_stream_skips_records(const struct copy_stream *stream);
 
 #endif

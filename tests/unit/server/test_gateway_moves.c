@@ -12,6 +12,7 @@
 #include "server/node/node_internal.h"
 #include "server/node/placement/moves.h"
 #include "server/node/placement/old_fences.h"
+#include "server/replica/core.h"
 #include "server/replica/duplicates.h"
 #include "server/replica/placement/move_marks.h"
 #include "tests/unit/server/direct_requests.h"
@@ -310,11 +311,68 @@ static void test_a_watch_gets_a_gap_for_a_write_from_before_its_key_left_and_cam
 	assert_int_equal(without_targets, STATUS_END);
 }
 
+static unsigned count_records(const char *policy)
+{
+	unsigned count = 0;
+
+	for (const struct map_shard *shard = map()->shards; shard < map()->shards + map()->shard_count; shard++) {
+		struct engine_iter *iter;
+		struct bytes key, row;
+
+		if (shard->policy != map_policy_by_name(map(), policy)->id)
+			continue;
+		assert_int_equal(engine_iter_open(driver_engine(node_hosted(server->node, shard->id)->driver),
+					 ENGINE_SPACE_SESSIONS, bytes_of(NULL, 0), bytes_of(NULL, 0), &iter),
+			STATUS_OK);
+		while (engine_iter_next(iter, &key, &row) == STATUS_OK)
+			count++;
+		engine_iter_close(iter);
+	}
+	return count;
+}
+
+/* The deletion leaves a record but no row. The source has evicted records, which must not end the retries of older
+ * libraries at the destination. */
+static void test_records_stay_in_their_policy_and_answer_when_the_keys_return(void **state)
+{
+	(void)state;
+	struct message_request write = {
+		.operation = OPERATION_DELETE, .client = 20, .sequence = 1, .key = bytes_text("trip/k")
+	};
+	struct driver *source = replica_of("a", "trip/k")->driver, *destination = replica_of("b", "trip/k")->driver;
+	const unsigned records = count_records("b");
+
+	put("trip/k", 0);
+	const struct direct_reply deleted = *direct_call(shard_of("a", "trip/k"), write);
+	assert_int_equal(deleted.status, STATUS_OK);
+	put("trip/k", 0);
+	session_raise_bounds(driver_sessions(source), (struct session_bounds){ 1, 1 });
+	session_set_evicted_ever(driver_sessions(source));
+	bind_prefix("trip/", "b");
+	UNTIL(is_idle());
+	assert_true(holds("b", "trip/k"));
+	assert_int_equal(count_records("b"), records);
+	assert_int_equal(driver_session_bounds(destination).floor_us, 0);
+	assert_false(driver_evicted_ever(destination));
+
+	bind_prefix("trip/", "a");
+	UNTIL(is_idle());
+	write.retry = true;
+	const struct direct_reply *retried = direct_call(shard_of("a", "trip/k"), write);
+	assert_int_equal(retried->status, STATUS_OK);
+	assert_int_equal(retried->version, deleted.version);
+	assert_true(holds("a", "trip/k"));
+}
+
 static void test_the_answer_to_a_prepare_moves_with_its_keys(void **state)
 {
 	(void)state;
+	const struct map_shard *from = shard_of("a", "checked/k");
+	const uint64_t to = from->hash_first == 0 ? from[1].id : from[-1].id;
+	const struct change merge = { .kind = CHANGE_SHARD_MERGE, .range.shard = to, .range.merged = from->id };
+
 	server->node->moves->paced_ns = UINT64_MAX / 2; /* No scan runs, so only the log can bring the record. */
-	bind_prefix("checked/", "b");
+	assert_int_equal(outcome(client_change(admin, &merge, 5000)), DOM_OK);
 	struct hosted *source = replica_of("a", "checked/k");
 	const uint64_t operation = moves_operation_floor(map());
 	UNTIL(driver_copy_checkpoint(source->driver, operation) != NULL);
@@ -328,7 +386,7 @@ static void test_the_answer_to_a_prepare_moves_with_its_keys(void **state)
 	prepare.sequence = 1;
 	driver_propose(source->driver, &prepare, 0, 0, server->node->time);
 	node_touch(server->node, source);
-	UNTIL(driver_recorded_outcome(replica_of("b", "checked/k")->driver, &prepare, &recorded));
+	UNTIL(driver_recorded_outcome(node_hosted(server->node, to)->driver, &prepare, &recorded));
 	assert_int_equal(recorded.status, STATUS_CONFLICT);
 	server->node->moves->paced_ns = 0;
 	UNTIL(is_idle());
@@ -459,12 +517,13 @@ int main(void)
 		cmocka_unit_test(test_a_write_by_an_old_map_is_no_gap_after_the_switch),
 		cmocka_unit_test(test_a_write_after_the_switch_is_no_gap_though_a_source_is_ahead),
 		cmocka_unit_test(test_a_watch_gets_a_gap_for_a_write_from_before_its_key_left_and_came_back),
-		cmocka_unit_test(test_the_answer_to_a_prepare_moves_with_its_keys),
+		cmocka_unit_test(test_records_stay_in_their_policy_and_answer_when_the_keys_return),
 		cmocka_unit_test(test_a_write_that_its_move_would_miss_is_refused),
 		cmocka_unit_test(test_a_scan_must_know_the_range_of_its_shard),
 		cmocka_unit_test(test_finished_binding_changes_leave_few_fences),
 		cmocka_unit_test(test_a_fenced_key_is_not_read),
 		cmocka_unit_test(test_a_fenced_write_is_refused_at_once_unless_it_is_a_retry),
+		cmocka_unit_test(test_the_answer_to_a_prepare_moves_with_its_keys),
 	};
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
 }
