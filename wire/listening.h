@@ -12,5 +12,8 @@ struct port_usage {
 /* Non-blocking; looks a name up, which may take seconds: for the start only. -1: *why, static or per-thread text. */
 int listening_open(const char *address, const char **why);
 uint16_t listening_port(int fd);
+/* For an accepted socket of a front end. Probes it while it is idle, so that NAT gateways and load balancers keep it,
+ * and so that it closes if the client's host is gone. */
+void listening_keep_alive(int fd);
 
 #endif

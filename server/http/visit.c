@@ -20,6 +20,7 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "base/log.h"
 #include "base/text.h"
 #include "server/http/chunked.h"
 #include "wire/tls.h"
@@ -885,6 +886,7 @@ static void visit_begin(struct visits *visits, int fd)
 		return;
 	}
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+	listening_keep_alive(fd);
 	visit->visits = visits;
 	visit->state = VISIT_READING;
 	visits->count++;
@@ -919,6 +921,18 @@ static void on_acceptable(evutil_socket_t fd, short what, void *arg)
 	}
 }
 
+/* A client that writes a long pipeline before it reads ends up here. */
+static void log_if_deadlocked(const struct visit *visit)
+{
+	char host[NI_MAXHOST];
+
+	if (visit_unsent(visit) == 0 || (bufferevent_get_enabled(visit->stream) & EV_READ))
+		return;
+	visit_peer_host(visit, host, sizeof(host));
+	log_error("closing an HTTP connection that sends requests but reads no responses", LOG_S("from", host),
+		LOG_S("cure", "read responses while sending, or send shorter pipelines"));
+}
+
 static void on_sweep(evutil_socket_t fd, short what, void *arg)
 {
 	struct visits *visits = arg;
@@ -929,6 +943,8 @@ static void on_sweep(evutil_socket_t fd, short what, void *arg)
 	LIST_EACH_SAFE(link, &visits->list)
 	{
 		struct visit *visit = LIST_ENTRY(link, struct visit, link);
+		if (visit->deadline_ns <= now_ns)
+			log_if_deadlocked(visit);
 		if (visit->deadline_ns <= now_ns || (visit->visitor.certified && visit->visitor.ends_s < now_s))
 			visit_end(visit);
 	}

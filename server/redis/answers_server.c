@@ -51,7 +51,7 @@ static void info_clients(const struct redis *redis, struct text *text)
 
 static void info_memory(const struct redis *redis, struct text *text)
 {
-	number_field(text, "used_memory", redis->memory + redis->queued + redis->buffers);
+	number_field(text, "used_memory", redis->memory + redis->queued + redis->buffers + redis->read_ahead);
 	number_field(text, "maxmemory", redis->memory_max);
 	field(text, "maxmemory_policy", "noeviction");
 }

@@ -5,8 +5,8 @@
  * what makes a pipeline fast where a write takes a round trip between regions. A command that is about more than its
  * keys (ALONE) begins when all before it are answered, and what comes after it waits.
  *
- * Back-pressure: no more is read while a request waits for its turn, while so many are open, while the client does not
- * take its answers, or while the gateway's memory is used up.
+ * Back-pressure: no more is read while a request waits for its turn, while so many are open, or while the gateway's
+ * memory is used up. While the client does not take its answers, its commands are read but not run (read_ahead.h).
  *
  * With reactors, another thread has the socket, and `relay` stands in for it. */
 #include <event2/event.h>
@@ -18,10 +18,12 @@
 
 #include "base/buffer.h"
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/text.h"
 #include "client/embed.h"
 #include "server/redis/answers.h"
 #include "server/redis/redis_internal.h"
+#include "wire/listening.h"
 #include "wire/tls.h"
 
 enum {
@@ -54,6 +56,7 @@ void caller_free(struct caller *caller)
 	login_assign(&caller->user, NULL);
 	redis->caller_count--;
 	redis->buffers -= caller->buffered;
+	read_ahead_free(caller);
 	if (caller->readable)
 		event_free(caller->readable);
 	if (caller->relay)
@@ -379,9 +382,9 @@ static bool take_requests(struct caller *caller)
 			return false;
 		}
 		enum reader_result result = reader_next(&caller->reader, !caller->user);
-		if (result == READER_MORE && caller->relay) {
+		if (result == READER_MORE && (caller->relay || caller->ahead.input)) {
 			take_reader(caller);
-			if (relay_refill(caller->relay))
+			if (caller->relay ? relay_refill(caller->relay) : read_ahead_refill(caller))
 				continue;
 		}
 		if (result == READER_MORE) {
@@ -420,12 +423,15 @@ static void count_buffers(struct caller *caller)
 		size += relay_memory(caller->relay);
 	caller->redis->buffers += size - caller->buffered;
 	caller->buffered = size;
+	read_ahead_count(caller);
 }
 
 /* It gives up the larger of its buffers, and ends: with a word where it can be heard, behind the answers to what came
  * before. */
 static void send_away(struct caller *caller)
 {
+	log_error("closing the Redis connection with the largest buffers, because their memory is used up",
+		LOG_S("from", caller->address), LOG_U("bytes", caller->buffered));
 	if (caller->output.capacity + (caller->relay ? relay_memory(caller->relay) : 0) > caller->reader.capacity) {
 		writer_free(&caller->output);
 		caller->output.failed = true;
@@ -495,6 +501,12 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 		return;
 	}
 	caller->active_ns = clock_boot_ns();
+	if ((what & EV_READ) && (caller->ahead.input || read_ahead_is_allowed(caller))) {
+		caller->ended = !read_ahead_receive(caller);
+		set_reading(caller, read_ahead_is_allowed(caller));
+		caller_received(caller, false);
+		return;
+	}
 	if ((what & EV_READ) && list_linked(&caller->dirty) && !reader_is_empty(&caller->reader)) {
 		set_reading(caller, false); /* until its turn has come: what waits would only grow */
 		return;
@@ -516,8 +528,8 @@ static bool discard_output(struct caller *caller)
 {
 	caller->sent = caller->output.size;
 	output_trim(&caller->output, &caller->sent);
-	return !caller->ending &&
-	       (!reader_is_empty(&caller->reader) || (caller->relay && relay_has_input(caller->relay)));
+	return !caller->ending && (!reader_is_empty(&caller->reader) || caller->ahead.input ||
+					  (caller->relay && relay_has_input(caller->relay)));
 }
 
 /* False: the connection is lost and its input used up, or it ends and the socket has taken all answers. */
@@ -532,14 +544,19 @@ static bool flush(struct caller *caller)
 
 void caller_turn(struct caller *caller)
 {
-	set_reading(caller, take_requests(caller));
-	if (caller->barred)
+	const bool wants_input = take_requests(caller);
+	if (caller->barred) {
+		set_reading(caller, wants_input);
 		return;
+	}
 	bool held = caller_is_held(caller);
 	if (caller->output.failed || !flush(caller)) {
 		caller_free(caller);
 		return;
 	}
+	set_reading(caller, wants_input || (!caller->relay && read_ahead_is_allowed(caller)));
+	if (caller_waits_for_client(caller))
+		redis_tick_soon(caller->redis);
 	if (held && !caller_is_held(caller)) { /* what waited for that is taken now */
 		caller_wake(caller);
 		redis_dirty(caller);
@@ -567,7 +584,7 @@ void caller_accept(struct redis *redis, int fd, const char *address)
 		return;
 	}
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
-	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
+	listening_keep_alive(fd);
 	caller->redis = redis;
 	caller->socket.fd = fd;
 	caller->id = ++redis->next_id;

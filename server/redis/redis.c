@@ -255,6 +255,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 	(void)fd, (void)what;
 	lines_tidy(redis);
 	users_tick(redis);
+	read_ahead_tick(redis);
 	if (redis->is_deaf)
 		evconnlistener_enable(redis->listener);
 	redis->is_deaf = false;

@@ -24,6 +24,7 @@
 #include "server/redis/commands.h"
 #include "server/redis/cursors.h"
 #include "server/redis/login.h"
+#include "server/redis/read_ahead.h"
 #include "server/redis/resp/reader.h"
 #include "server/redis/redis.h"
 #include "server/redis/relay.h"
@@ -207,6 +208,7 @@ struct caller {
 	struct redis_relay *relay;     /* NULL: the main loop serves the socket. */
 	const struct redis_user *user; /* NULL: it has not said who it is */
 	struct reader reader;
+	struct read_ahead ahead;
 	struct writer output;
 	size_t sent;	      /* of output */
 	size_t buffered;      /* of the gateway's buffers: reader and output, where they are large */
@@ -246,6 +248,11 @@ void caller_turn(struct caller *caller);		     /* at the end of a turn, if dirty
 void caller_received(struct caller *caller, bool timed_out); /* After input, or when the time to log in is over. */
 void caller_add_replies(struct caller *caller, struct bytes replies); /* After those of all commands taken so far. */
 struct client_activity caller_activity(const struct caller *caller);
+/* Whether it can go on, or close, only when the client takes its replies. */
+static inline bool caller_waits_for_client(const struct caller *caller)
+{
+	return caller->ending || caller_is_held(caller);
+}
 /* Whether its reads are strong, untraced and subject to no place but the node's. It must have a user. */
 static inline bool caller_reads_plainly(const struct caller *caller)
 {
@@ -298,15 +305,16 @@ struct redis {
 	bool is_deaf; /* accepts nobody until the next tick */
 	uint16_t port;
 	uint32_t connections_max, caller_count, calls;
-	uint64_t rejected; /* Connections refused or closed because of connections_max. */
-	uint32_t writes;   /* asked of the store in this turn, by lines */
-	uint32_t puts;	   /* combined in this turn; together they are few of `writes` */
-	uint32_t reads;	   /* answered by it in this turn, at once */
-	size_t answered;   /* bytes of values in this turn, each as often as somebody was given it */
-	uint64_t memory;   /* of requests and their answers; above a quarter of memory_max no more are taken */
-	uint64_t queued;   /* of requests between MULTI and EXEC; above another quarter the largest queue goes */
-	uint64_t buffers;  /* of requests that have not come whole, and answers that are not taken; above half of
-			    * memory_max who has most of them is sent away */
+	uint64_t rejected;   /* Connections refused or closed because of connections_max. */
+	uint32_t writes;     /* asked of the store in this turn, by lines */
+	uint32_t puts;	     /* combined in this turn; together they are few of `writes` */
+	uint32_t reads;	     /* answered by it in this turn, at once */
+	size_t answered;     /* bytes of values in this turn, each as often as somebody was given it */
+	uint64_t memory;     /* of requests and their answers; above a quarter of memory_max no more are taken */
+	uint64_t queued;     /* of requests between MULTI and EXEC; above another quarter the largest queue goes */
+	uint64_t buffers;    /* of requests that have not come whole, and answers that are not taken; above half of
+			      * memory_max who has most of them is sent away */
+	uint64_t read_ahead; /* Bytes of stored commands (read_ahead.h). They take only what `buffers` leaves free. */
 	uint64_t memory_max;
 	size_t answer_max;  /* of one that is put together from many values */
 	size_t answers_max; /* so many bytes are expected of the store at a time */

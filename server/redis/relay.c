@@ -249,12 +249,14 @@ bool relay_flush(struct redis_relay *relay)
 	const bool complete = unsent.size <= room;
 	const size_t size = complete ? unsent.size : room;
 	const bool last = caller->ending && caller->request_count == 0 && complete;
+	const size_t read_ahead = read_ahead_is_allowed(caller) ? side->input_memory : 0;
 
 	if (caller->ending)
 		relay_stop_reads(relay);
 	if (side->last_told)
 		return true;
-	if (size == 0 && !last && side->consumed - side->consumed_told < INPUT_WINDOW / 2)
+	if (size == 0 && !last && read_ahead == side->read_ahead_told &&
+		side->consumed - side->consumed_told < INPUT_WINDOW / 2)
 		return true;
 	struct output_letter *letter = malloc(sizeof(*letter) + size);
 	if (letter == NULL)
@@ -263,6 +265,7 @@ bool relay_flush(struct redis_relay *relay)
 		side->answered = side->taken - caller->request_count;
 	*letter = (struct output_letter){ .head = { .kind = RELAY_OUTPUT, .relay = relay },
 		.consumed = side->consumed,
+		.read_ahead = read_ahead,
 		.map_epoch = checked_map_epoch(relay),
 		.answered = side->answered,
 		.last = last,
@@ -274,6 +277,7 @@ bool relay_flush(struct redis_relay *relay)
 	send_to_reactor(&letter->head);
 	side->passed += size;
 	side->consumed_told = side->consumed;
+	side->read_ahead_told = read_ahead;
 	side->last_told = last;
 	caller->sent += size;
 	output_trim(&caller->output, &caller->sent);
@@ -282,9 +286,12 @@ bool relay_flush(struct redis_relay *relay)
 
 size_t relay_memory(const struct redis_relay *relay)
 {
-	const size_t input = relay->main.input_memory; /* Only prepared replies take it far beyond the window. */
+	return relay->main.held;
+}
 
-	return relay->main.held + (input > (size_t)3 * INPUT_WINDOW ? input : 0);
+size_t relay_read_ahead(const struct redis_relay *relay)
+{
+	return relay->main.input_memory > (size_t)3 * INPUT_WINDOW ? relay->main.input_memory : 0;
 }
 
 void relay_add_activity(const struct redis_relay *relay, struct client_activity *activity)

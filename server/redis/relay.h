@@ -30,7 +30,8 @@ bool relay_has_input(const struct redis_relay *relay);
 void relay_command_taken(struct redis_relay *relay);
 /* Passes the caller's output and progress to the reactor. False: no memory. */
 bool relay_flush(struct redis_relay *relay) MUST;
-size_t relay_memory(const struct redis_relay *relay); /* Bytes of replies that it holds, if they are many. */
+size_t relay_memory(const struct redis_relay *relay);	  /* Bytes of replies that it holds, if they are many. */
+size_t relay_read_ahead(const struct redis_relay *relay); /* Bytes of unconsumed input, if they are many. */
 
 struct client_activity {
 	uint64_t commands, active_ns;

@@ -49,6 +49,7 @@ struct read_context {
 struct output_letter {
 	struct relay_letter head;
 	uint64_t consumed;  /* Memory of all INPUT letters that the main loop has used up. */
+	size_t read_ahead;  /* Bytes by which unconsumed INPUT letters may exceed INPUT_WINDOW. */
 	uint64_t map_epoch; /* Of a map under which the user may still be logged in; 0 if unknown. */
 	uint32_t answered;  /* The last item whose replies are all in this letter or earlier ones. */
 	bool last;	    /* The reactor sends what it has, then says GONE. */
@@ -86,7 +87,8 @@ struct relay_main_side {
 	size_t input_memory;   /* Of those letters. */
 	size_t input_offset;   /* Bytes of the first one's commands that the reader has. */
 	uint64_t consumed, consumed_told;
-	uint64_t passed, sent; /* Bytes of all OUTPUT letters, and those that have left the reactor. */
+	size_t read_ahead_told; /* In the last OUTPUT letter. */
+	uint64_t passed, sent;	/* Bytes of all OUTPUT letters, and those that have left the reactor. */
 	size_t held;
 	uint32_t taken, answered; /* Items. */
 	bool last_told, gone;
@@ -101,6 +103,7 @@ struct relay_reactor_side {
 	uint64_t posted, consumed;	    /* Memory of INPUT letters. */
 	uint64_t received, sent, sent_told; /* Bytes of OUTPUT letters. */
 	size_t held_told;
+	size_t read_ahead; /* From the last OUTPUT letter. */
 	bool reading, ended, last, gone;
 	bool stalled; /* The socket was full during this event. */
 

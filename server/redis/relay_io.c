@@ -73,7 +73,8 @@ static void settle(struct redis_relay *relay)
 		side->sent = side->received - unsent;
 	if (alive && (side->sent - side->sent_told >= OUTPUT_WINDOW / 2 || held_memory(side) != side->held_told))
 		relay_post_input(relay);
-	set_reading(side, alive && !side->ended && !side->last && !relay_input_is_full(relay));
+	const bool has_room = side->posted - side->consumed < INPUT_WINDOW + side->read_ahead;
+	set_reading(side, alive && !side->ended && !side->last && has_room);
 	if (alive && !side->output.failed && !(side->last && sent_all))
 		return;
 	set_reading(side, false);
@@ -152,6 +153,7 @@ static void receive_output(struct redis_relay *relay, struct output_letter *lett
 	write_raw(&side->output, bytes_of(letter->data, letter->size));
 	side->received += letter->size;
 	side->consumed = letter->consumed;
+	side->read_ahead = letter->read_ahead;
 	side->map_epoch = letter->map_epoch;
 	side->answered = letter->answered;
 	side->last = letter->last;

@@ -1,5 +1,6 @@
 /* Connections: every state ends, whoever is slow or silent; what is sent is bounded; answers come whole and in order.
  */
+#define _GNU_SOURCE /* memmem */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -8,6 +9,8 @@
 
 #include <cmocka.h>
 
+#include "base/clock.h"
+#include "base/log.h"
 #include "server/http/visit.h"
 #include "tests/unit/http/caller.h"
 
@@ -326,6 +329,38 @@ static void chunked_bodies_share_the_memory_budget(void **state)
 	end();
 }
 
+static unsigned deadlocks_logged;
+
+static void count_deadlocks(const char *line, size_t size)
+{
+	deadlocks_logged += memmem(line, size, "reads no responses", 18) != NULL;
+}
+
+static void a_pipeline_that_is_never_read_is_logged_and_closed(void **state)
+{
+	static char request[4096];
+	struct visit_times times = visit_times;
+	const size_t size = (size_t)snprintf(request, sizeof(request), "GET /%04000d HTTP/1.1\r\nHost: h\r\n\r\n", 0);
+
+	(void)state;
+	times.answer = 500;
+	begin(&times);
+	log_set_sink(count_deadlocks);
+	const int fd = dial();
+	const uint64_t deadline_ns = clock_boot_ns() + UINT64_C(30000000000);
+	for (size_t at = 0; deadlocks_logged == 0 && clock_boot_ns() < deadline_ns;) {
+		const ssize_t sent = send(fd, request + at, size - at, MSG_NOSIGNAL | MSG_DONTWAIT);
+
+		at = sent > 0 ? (at + (size_t)sent) % size : at;
+		event_base_loop(loop, sent > 0 ? EVLOOP_NONBLOCK : EVLOOP_ONCE);
+	}
+	log_set_sink(NULL);
+	assert_int_equal(deadlocks_logged, 1);
+	assert_int_equal(visits_count(visits), 0);
+	close(fd);
+	end();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -338,6 +373,7 @@ int main(void)
 		cmocka_unit_test(who_leaves_before_the_answer_is_told_of),
 		cmocka_unit_test(who_only_stops_asking_has_its_answer),
 		cmocka_unit_test(the_loop_rests_while_a_full_input_waits),
+		cmocka_unit_test(a_pipeline_that_is_never_read_is_logged_and_closed),
 		cmocka_unit_test(the_longest_silent_makes_room),
 		cmocka_unit_test(unfinished_heads_share_a_memory_budget),
 		cmocka_unit_test(a_stream_says_how_much_is_not_taken),

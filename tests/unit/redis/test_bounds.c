@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 
+#include "server/redis/redis_internal.h"
 #include "tests/unit/redis/gateway.h"
 
 enum { MIB = 1 << 20, LINE_SIZE = 60000 }; /* a line may have 64 KiB */
@@ -28,10 +29,10 @@ static int set_up(void **state)
 }
 
 /* While the store answers nothing. */
-static void expect_meanwhile(int fd, const char *commands, const char *answers)
+static void expect_meanwhile(int fd, const char *input, const char *answers)
 {
 	char heard[4096] = "";
-	say(fd, commands);
+	say(fd, input);
 	for (unsigned i = 0; i < 200 && strlen(heard) < strlen(answers); i++) {
 		turn();
 		hear(fd, heard, sizeof(heard));
@@ -428,6 +429,75 @@ static void test_cut_off(void **state)
 	close(other);
 }
 
+/* Sends commands without reading, until the gateway has stopped accepting them. */
+static void flood(int fd)
+{
+	static char gets[16 << 10];
+	size_t total = 0;
+	fill_with_gets(gets, sizeof(gets));
+	store.at_once = UINT32_MAX;
+	for (unsigned refusals = 0; refusals < 20;) {
+		const size_t at = total % sizeof(gets);
+		const ssize_t sent = send(fd, gets + at, sizeof(gets) - at, MSG_NOSIGNAL | MSG_DONTWAIT);
+		total += sent > 0 ? (size_t)sent : 0;
+		refusals = sent > 0 ? 0 : refusals + 1;
+		settle();
+		if (sent <= 0)
+			poll(NULL, 0, 10); /* For delayed acknowledgements. */
+	}
+}
+
+static void pass_seconds(unsigned seconds)
+{
+	for (unsigned i = 0; i < seconds; i++) {
+		read_ahead_tick(redis);
+		settle();
+	}
+}
+
+/* Each client that never reads leaves room for the next, and is closed once its sockets are full. */
+static void test_deadlocked_pipelines(void **state)
+{
+	(void)state;
+	open_small(32 * MIB);
+	const int first = dial(), second = dial(), other = dial();
+	row_of("k", 1000);
+	flood(first);
+	const uint64_t of_first = redis->read_ahead;
+	assert_in_range(of_first, 6 * MIB, 8 * MIB);
+	flood(second);
+	assert_in_range(redis->read_ahead - of_first, 2 * MIB, 4 * MIB);
+	expect(other, "SET a 1\r\nGET a\r\n", "+OK|$1|1|");
+	pass_seconds(DEADLOCK_TICKS / 2);
+	assert_int_equal(redis->caller_count, 3);
+	close(second);
+	for (uint64_t until_ns = 0; redis->caller_count > 1 && in_time(&until_ns);)
+		pass_seconds(1);
+	assert_int_equal(redis->caller_count, 1);
+	assert_int_equal(redis->read_ahead, 0);
+	expect(other, "PING\r\n", "+PONG|");
+	close(first);
+	close(other);
+}
+
+/* It reads too little to make the socket writable, while more commands wait than the gateway stores. */
+static void test_slow_reader_at_the_limit(void **state)
+{
+	(void)state;
+	static char heard[256 << 10];
+	open_small(8 * MIB);
+	const int fd = dial();
+	row_of("k", 1000);
+	flood(fd);
+	assert_false(read_ahead_is_allowed(LIST_ENTRY(redis->callers.next, struct caller, of_redis)));
+	for (unsigned i = 0; i < 4; i++) {
+		pass_seconds(DEADLOCK_TICKS / 2);
+		assert_int_equal(redis->caller_count, 1);
+		assert_true(recv(fd, heard, sizeof(heard), 0) > 0);
+	}
+	close(fd);
+}
+
 /* Nor does who waits for memory wait for ever, when requests have it that nobody takes the answers of. */
 static void test_stalled(void **state)
 {
@@ -596,6 +666,8 @@ int main(void)
 		TEST(test_write_among_reads),
 		TEST(test_large_buffer),
 		TEST(test_cut_off),
+		TEST(test_deadlocked_pipelines),
+		TEST(test_slow_reader_at_the_limit),
 		TEST(test_stalled),
 		TEST(test_unread_mgets),
 		TEST(test_too_many_values),
