@@ -49,6 +49,7 @@ help:
 	  'Benchmarks' \
 	  'make bench-throughput   writes per second, compared with etcd; PEERS="etcd mongodb valkey"' \
 	  'make bench-peak         writes per second at several loads and at the peak, compared with etcd 3.5; ROUNDS=' \
+	  'make bench-overload     successful against offered puts, compared with etcd 3.5; FACTORS="3 10" TIMEOUTS=1' \
 	  'make bench-clients      CPU per put with 800 and 5,000 clients, and a failover among them' \
 	  'make bench-bulk         a busy queue, an import and an upload; PART=queue|import|upload BASELINE=DIR' \
 	  'make bench-txn          cross-shard transactions, compared with single writes and etcd; PARTS= ROUNDS=' \

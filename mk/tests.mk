@@ -266,7 +266,10 @@ $(ETCD_3_5):
 	$(Q)bench/peer/etcd/fetch $(BUILD)/etcd-3.5
 bench-peak: all $(ETCD_3_5)
 	$(Q)$(WITH_ETCD_3_5) BUILD=$(BUILD) bench/bench-peak $(if $(ROUNDS),--rounds $(ROUNDS))
-.PHONY: bench-narrow
+.PHONY: bench-narrow bench-overload
+bench-overload: all $(ETCD_3_5)
+	$(Q)$(WITH_ETCD_3_5) bench/bench-overload --bin $(OUT)/bin --out $(BUILD)/bench-overload \
+	  $(if $(FACTORS),--factors $(FACTORS)) $(if $(TIMEOUTS),--timeouts $(TIMEOUTS))
 bench-narrow: all $(ETCD_3_5)
 	$(Q)$(WITH_ETCD_3_5) bench/bench-narrow --bin $(OUT)/bin $(if $(RATES),--rates $(RATES)) $(if $(LOADS),--loads $(LOADS))
 

@@ -114,7 +114,8 @@ class Etcd:
                      "-ca", os.environ["ETCDCTL_CACERT"], "-cert", os.environ["ETCDCTL_CERT"],
                      "-key", os.environ["ETCDCTL_KEY"], "-connections", 1, "-depth", in_flight,
                      "-value-size", value_bytes, "-warmup", 0, "-seconds", self.seconds, "-drain", "-json", result)
-        return Work(command, lambda: json.loads(result.read_text())["ops_per_second"] * self.seconds * value_bytes)
+        return Work(command,
+                    lambda: float(json.loads(result.read_text())["ops_per_second"] * self.seconds * value_bytes))
 
     def prepare(self, load: str) -> Work:
         if load == "puts":

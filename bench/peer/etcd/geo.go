@@ -26,6 +26,8 @@ import (
 
 	"../load"
 	"go.etcd.io/etcd/clientv3"
+	"go.etcd.io/etcd/etcdserver/api/v3rpc/rpctypes"
+	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 )
 
@@ -33,6 +35,7 @@ const (
 	classPut, classStrong             = 0, 1
 	statusOK, statusNotFound          = 0, 1
 	statusUnknown, statusTimedOut     = 6, 7
+	statusBusy                        = 8
 	regionNotTold, valueDigits, pings = 16, 16, 11
 )
 
@@ -47,7 +50,7 @@ type geoWorker struct {
 	index                                                int
 	regions                                              []string
 	rate, connections, seconds, warmup, keys, valueBytes int
-	seed, putPercent                                     int
+	seed, putPercent, extraRows, closedLoop              int
 	timeout                                              time.Duration
 	prefix                                               string
 	clients                                              []*clientv3.Client
@@ -81,6 +84,8 @@ func geoFlags(arguments []string) *geoWorker {
 	set.IntVar(&w.keys, "keys", 400, "number of keys")
 	set.IntVar(&w.valueBytes, "value-size", 128, "bytes")
 	set.IntVar(&w.seed, "seed", 42, "of keys and mix")
+	set.IntVar(&w.extraRows, "extra-rows", 0, "further keys that each put writes in its transaction, with empty values")
+	set.IntVar(&w.closedLoop, "closed-loop", 0, "operations in flight, instead of --rate")
 	set.DurationVar(&w.timeout, "timeout", 10*time.Second, "of an operation")
 	mix := set.String("mix", "put=50,strong=50", "percents of put and strong")
 	filled := set.Bool("filled", false, "the keys are there")
@@ -114,6 +119,26 @@ func geoFlags(arguments []string) *geoWorker {
 	return w
 }
 
+// Returns the revision of the write.
+func (w *geoWorker) put(ctx context.Context, client *clientv3.Client, name, value string) (uint64, error) {
+	if w.extraRows == 0 {
+		answer, err := client.Put(ctx, name, value)
+		if err != nil {
+			return 0, err
+		}
+		return uint64(answer.Header.Revision), nil
+	}
+	rows := []clientv3.Op{clientv3.OpPut(name, value)}
+	for i := 0; i < w.extraRows; i++ {
+		rows = append(rows, clientv3.OpPut(strconv.Itoa(i)+name, ""))
+	}
+	answer, err := client.Txn(ctx).Then(rows...).Commit()
+	if err != nil {
+		return 0, err
+	}
+	return uint64(answer.Header.Revision), nil
+}
+
 // One operation, from its planned time; waits for its end.
 func (w *geoWorker) operate(client *clientv3.Client, class, fill int, key uint64, plannedNs int64) {
 	ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
@@ -127,10 +152,7 @@ func (w *geoWorker) operate(client *clientv3.Client, class, fill int, key uint64
 		r.value = uint64(w.index+1)<<40 | w.values
 		w.lock.Unlock()
 		value := append([]byte(fmt.Sprintf("%016x", r.value)), w.value[valueDigits:]...)
-		var answer *clientv3.PutResponse
-		if answer, err = client.Put(ctx, name, string(value)); err == nil {
-			r.version = uint64(answer.Header.Revision)
-		}
+		r.version, err = w.put(ctx, client, name, string(value))
 	} else {
 		var answer *clientv3.GetResponse
 		if answer, err = client.Get(ctx, name); err == nil && len(answer.Kvs) == 0 {
@@ -143,7 +165,9 @@ func (w *geoWorker) operate(client *clientv3.Client, class, fill int, key uint64
 		}
 	}
 	r.answeredNs = bootNs()
-	if err != nil && class == classPut {
+	if err == rpctypes.ErrTooManyRequests {
+		r.status = statusBusy
+	} else if err != nil && class == classPut {
 		r.status = statusUnknown
 	} else if err != nil {
 		r.status = statusTimedOut
@@ -184,6 +208,23 @@ func (w *geoWorker) load(startNs int64) {
 			defer wait.Done()
 			w.operate(client, class, 0, key, planned)
 		}(w.clients[i%len(w.clients)], planned)
+	}
+	wait.Wait()
+}
+
+// Closed loop of puts: each lane starts one when its last has ended.
+func (w *geoWorker) saturate(startNs int64) {
+	var wait sync.WaitGroup
+	end := startNs + int64(w.warmup+w.seconds)*int64(time.Second)
+	time.Sleep(time.Duration(startNs - bootNs()))
+	for lane := 0; lane < w.closedLoop; lane++ {
+		wait.Add(1)
+		go func(client *clientv3.Client) {
+			defer wait.Done()
+			for bootNs() < end {
+				w.operate(client, classPut, 0, uint64(rand.Intn(w.keys)), bootNs())
+			}
+		}(w.clients[lane%len(w.clients)])
 	}
 	wait.Wait()
 }
@@ -289,8 +330,11 @@ func geo(arguments []string) {
 	w := geoFlags(arguments)
 	endpoint := os.Getenv("ETCDCTL_ENDPOINTS")
 	config := load.TLSConfig(os.Getenv("ETCDCTL_CACERT"), os.Getenv("ETCDCTL_CERT"), os.Getenv("ETCDCTL_KEY"))
+	quiet := zap.NewProductionConfig() // The client would log every failed request, and the records have them.
+	quiet.Level.SetLevel(zap.ErrorLevel)
 	for i := 0; i < w.connections; i++ {
-		client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(endpoint, ","), TLS: config, DialTimeout: 5 * time.Second})
+		client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(endpoint, ","), TLS: config, DialTimeout: 5 * time.Second,
+			LogConfig: &quiet})
 		if err != nil {
 			load.Check(err)
 		}
@@ -310,7 +354,11 @@ func geo(arguments []string) {
 		time.Sleep(time.Duration(startNs + int64(w.warmup)*int64(time.Second) - bootNs()))
 		cpuAtBegin <- load.CPUSeconds()
 	}()
-	w.load(startNs)
+	if w.closedLoop > 0 {
+		w.saturate(startNs)
+	} else {
+		w.load(startNs)
+	}
 	cpu := (load.CPUSeconds() - <-cpuAtBegin) / float64(w.seconds)
 	w.measureRtt("after")
 	leaders[1] = w.leader()
