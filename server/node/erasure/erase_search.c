@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+#include "base/hash.h"
+#include "base/hash_table.h"
 #include "base/large_key.h"
 #include "base/time_units.h"
 #include "policy/subject/alias.h"
@@ -32,7 +34,9 @@ enum {
 };
 
 struct search {
-	struct list link;
+	struct list link;	/* In `all`. */
+	struct list queue;	/* In `wanted`, `reading` or `resting`, or in none. */
+	struct hash_link by_id; /* Unused if it only scrubs. */
 	uint8_t id[SHA256_SIZE];
 	uint64_t wanted_ns; /* It must see all that was committed before this time; 0 if it is not waiting to read. */
 	uint64_t polled_ns;
@@ -65,6 +69,12 @@ struct round {
 struct erase_searches {
 	struct list all; /* The one that was polled last comes last. */
 	size_t count;
+	struct hash_table by_id;
+	uint64_t seed;	     /* Of that table's hashes. */
+	struct list wanted;  /* Those with a wanted_ns, in its order. */
+	struct list reading; /* Those in the round. */
+	struct list resting; /* Those that wait for feeds, and so read again without a poll. */
+	uint64_t rested_ns;  /* None of them is started before this time. */
 	struct round *round;
 	uint64_t asked_ns;    /* When the leader was last asked for its commit index. */
 	uint64_t outdated_ns; /* A round that began up to this time does not show that a name is absent. */
@@ -74,11 +84,34 @@ static void free_search(struct erase_searches *searches, struct search *search)
 {
 	list_remove(&search->link);
 	assert(searches->all.next != &search->link && searches->all.prev != &search->link);
+	list_remove(&search->queue);
+	if (!search->only_scrubs)
+		hash_table_remove(&searches->by_id, &search->by_id);
 	searches->count--;
 	buffer_unref(search->lookup.known);
 	buffer_unref(search->lookup.found);
 	free(search->lookup.kept);
 	free(search);
+}
+
+static void enqueue(struct list *queue, struct search *search)
+{
+	list_remove(&search->queue);
+	list_push_back(queue, &search->queue);
+}
+
+static void want(struct erase_searches *searches, struct search *search, uint64_t now_ns)
+{
+	assert(search->wanted_ns == 0 && !search->reading);
+	search->wanted_ns = now_ns;
+	enqueue(&searches->wanted, search);
+}
+
+static void rest(struct erase_searches *searches, struct search *search)
+{
+	if (list_empty(&searches->resting) || search->repeat_ns < searches->rested_ns)
+		searches->rested_ns = search->repeat_ns;
+	enqueue(&searches->resting, search);
 }
 
 /* --- results --- */
@@ -179,16 +212,17 @@ static void end_round(struct erase_searches *searches)
 	struct round *round = searches->round;
 	bool erases = false;
 
-	LIST_EACH_SAFE(at, &searches->all)
+	LIST_EACH_SAFE(at, &searches->reading)
 	{
-		struct search *search = LIST_ENTRY(at, struct search, link);
+		struct search *search = LIST_ENTRY(at, struct search, queue);
 
-		if (!search->reading)
-			continue;
+		list_remove(at);
 		end_search(round, search);
-		if (search->finding.presence == ERASE_IN_FEED || search->only_inspects)
+		if (search->only_inspects)
 			continue;
-		if (search->only_scrubs)
+		if (search->finding.presence == ERASE_IN_FEED)
+			rest(searches, search);
+		else if (search->only_scrubs)
 			free_search(searches, search);
 		else
 			erases = true;
@@ -270,7 +304,12 @@ static void start_read(struct round *round)
 static void begin_round(struct node *node, struct hosted *hosted, struct erase_searches *searches)
 {
 	const uint64_t fresh_ns = driver_fresh_ns(hosted->driver);
-	struct round *round = calloc(1, sizeof(*round) + searches->count * sizeof(*round->lookups));
+	size_t count = 0;
+
+	for (struct list *at = searches->wanted.next;
+		at != &searches->wanted && LIST_ENTRY(at, struct search, queue)->wanted_ns <= fresh_ns; at = at->next)
+		count++;
+	struct round *round = count > 0 ? calloc(1, sizeof(*round) + count * sizeof(*round->lookups)) : NULL;
 
 	if (round == NULL)
 		return;
@@ -278,12 +317,10 @@ static void begin_round(struct node *node, struct hosted *hosted, struct erase_s
 	round->hosted = hosted;
 	round->began_ns = node_now_ns(node);
 	round->now_us = node_time(node).wall_us;
-	LIST_EACH_SAFE(at, &searches->all)
-	{
-		struct search *search = LIST_ENTRY(at, struct search, link);
+	while (round->count < count) {
+		struct search *search = LIST_ENTRY(list_first(&searches->wanted), struct search, queue);
 
-		if (search->wanted_ns == 0 || search->wanted_ns > fresh_ns)
-			continue;
+		enqueue(&searches->reading, search);
 		search->lookup.scrubs = search->grace_end_ns != 0 && search->grace_end_ns <= round->began_ns;
 		search->wanted_ns = 0;
 		search->reading = true;
@@ -292,10 +329,6 @@ static void begin_round(struct node *node, struct hosted *hosted, struct erase_s
 		round->lookups[round->count++] = &search->lookup;
 		if (search->lookup.index_size > 0)
 			round->owners = &hosted->demand->owners;
-	}
-	if (round->count == 0) {
-		free(round);
-		return;
 	}
 	if (round->owners != NULL)
 		alias_owners_update(round->owners, hosted->driver);
@@ -345,39 +378,58 @@ static void catch_up(struct node *node, struct hosted *hosted, struct erase_sear
 	node_touch(node, hosted);
 }
 
-uint64_t erase_search_run(struct node *node, struct hosted *hosted)
+static void free_idle(struct erase_searches *searches, uint64_t now_ns)
 {
-	struct erase_searches *searches = hosted->demand->searches;
-	const uint64_t now_ns = node_now_ns(node);
-	uint64_t wanted_ns = 0;
-	bool awaits_feeds = false;
-
-	if (searches == NULL)
-		return UINT64_MAX;
 	LIST_EACH_SAFE(at, &searches->all)
 	{
 		struct search *search = LIST_ENTRY(at, struct search, link);
 
-		if (search->finding.presence == ERASE_IN_FEED && !search->only_inspects &&
-			now_ns < search->polled_ns + IDLE_MS * MS_NS) {
-			awaits_feeds = true;
-			if (search->wanted_ns == 0 && !search->reading && now_ns >= search->repeat_ns)
-				search->wanted_ns = now_ns;
-		}
-		awaits_feeds = awaits_feeds || (search->reading && driver_feeds(hosted->driver)->count > 0);
-		if (search->wanted_ns > wanted_ns)
-			wanted_ns = search->wanted_ns;
-		if (search->wanted_ns == 0 && !search->reading && now_ns >= search->polled_ns + IDLE_MS * MS_NS)
+		if (now_ns < search->polled_ns + IDLE_MS * MS_NS)
+			return;
+		if (search->wanted_ns == 0 && !search->reading)
 			free_search(searches, search);
 	}
+}
+
+static void want_rested(struct erase_searches *searches, uint64_t now_ns)
+{
+	uint64_t next_ns = UINT64_MAX;
+
+	if (now_ns < searches->rested_ns)
+		return;
+	LIST_EACH_SAFE(at, &searches->resting)
+	{
+		struct search *search = LIST_ENTRY(at, struct search, queue);
+
+		if (now_ns >= search->repeat_ns)
+			want(searches, search, now_ns);
+		else if (search->repeat_ns < next_ns)
+			next_ns = search->repeat_ns;
+	}
+	searches->rested_ns = next_ns > now_ns + POLL_MS * MS_NS ? next_ns : now_ns + POLL_MS * MS_NS;
+}
+
+/* This follows every poll, so it visits only the searches whose state changes. */
+uint64_t erase_search_run(struct node *node, struct hosted *hosted)
+{
+	struct erase_searches *searches = hosted->demand->searches;
+	const uint64_t now_ns = node_now_ns(node);
+
+	if (searches == NULL)
+		return UINT64_MAX;
+	free_idle(searches, now_ns);
 	if (searches->count == 0) {
 		erase_search_drop(hosted);
 		return UINT64_MAX;
 	}
+	want_rested(searches, now_ns);
+	const uint64_t wanted_ns =
+		list_empty(&searches->wanted) ? 0 : LIST_ENTRY(searches->wanted.prev, struct search, queue)->wanted_ns;
+
 	catch_up(node, hosted, searches, wanted_ns);
 	run_rounds(node, hosted, searches, wanted_ns != 0);
 	if (searches->round == NULL && wanted_ns == 0)
-		return now_ns + (awaits_feeds ? REPEAT_MS : IDLE_MS) * MS_NS;
+		return now_ns + (list_empty(&searches->resting) ? IDLE_MS : REPEAT_MS) * MS_NS;
 	return now_ns +
 	       (searches->round != NULL || now_ns < wanted_ns + FAST_FOR_MS * MS_NS ? POLL_MS : SLOW_POLL_MS) * MS_NS;
 }
@@ -418,16 +470,22 @@ static struct erase_lookup lookup_of(const struct cluster_map *map, uint64_t pol
 	return lookup;
 }
 
+static uint64_t hash_of(const struct erase_searches *searches, const uint8_t id[SHA256_SIZE])
+{
+	return hash64_seeded(bytes_of(id, SHA256_SIZE), searches->seed);
+}
+
 static struct search *find(const struct erase_searches *searches, const uint8_t id[SHA256_SIZE])
 {
-	for (struct list *at = searches->all.prev; at != &searches->all; at = at->prev)
-		if (memcmp(LIST_ENTRY(at, struct search, link)->id, id, SHA256_SIZE) == 0)
-			return LIST_ENTRY(at, struct search, link);
+	for (struct hash_link *link = hash_table_find(&searches->by_id, hash_of(searches, id)); link != NULL;
+		link = hash_table_find_next(link))
+		if (memcmp(LIST_ENTRY(link, struct search, by_id)->id, id, SHA256_SIZE) == 0)
+			return LIST_ENTRY(link, struct search, by_id);
 	return NULL;
 }
 
-/* A result that makes room is only searched for again. */
-static struct search *add(struct erase_searches *searches, const uint8_t id[SHA256_SIZE], struct erase_lookup lookup)
+/* A result that makes room is only searched for again. A search without an ID only scrubs. */
+static struct search *add(struct erase_searches *searches, const uint8_t *id, struct erase_lookup lookup)
 {
 	if (searches->count == SEARCHES_MAX) {
 		struct search *oldest = LIST_ENTRY(searches->all.next, struct search, link);
@@ -435,34 +493,44 @@ static struct search *add(struct erase_searches *searches, const uint8_t id[SHA2
 		if (oldest->wanted_ns == 0 && !oldest->reading)
 			free_search(searches, oldest);
 	}
-	struct search *search =
-		searches->count < SEARCHES_MAX && lookup.known != NULL ? calloc(1, sizeof(*search)) : NULL;
+	const bool fits = searches->count < SEARCHES_MAX && hash_table_reserve(&searches->by_id, 1);
+	struct search *search = fits && lookup.known != NULL ? calloc(1, sizeof(*search)) : NULL;
 
 	if (search == NULL) {
 		buffer_unref(lookup.known);
 		return NULL;
 	}
-	memcpy(search->id, id, SHA256_SIZE);
+	search->only_scrubs = id == NULL;
+	if (id != NULL) {
+		memcpy(search->id, id, SHA256_SIZE);
+		hash_table_add(&searches->by_id, &search->by_id, hash_of(searches, id));
+	}
 	search->lookup = lookup;
 	list_init(&search->link);
+	list_init(&search->queue);
 	searches->count++;
 	return search;
 }
 
 /* NULL: no memory. */
-static struct erase_searches *searches_of(struct hosted *hosted)
+static struct erase_searches *searches_of(const struct node *node, struct hosted *hosted)
 {
 	struct erase_demand *demand = hosted->demand;
 
-	if (demand->searches == NULL && (demand->searches = calloc(1, sizeof(*demand->searches))) != NULL)
+	if (demand->searches == NULL && (demand->searches = calloc(1, sizeof(*demand->searches))) != NULL) {
+		demand->searches->seed = node_boot(node);
 		list_init(&demand->searches->all);
+		list_init(&demand->searches->wanted);
+		list_init(&demand->searches->reading);
+		list_init(&demand->searches->resting);
+	}
 	return demand->searches;
 }
 
 struct erase_finding *erase_search(struct node *node, struct hosted *hosted, const uint8_t id[SHA256_SIZE],
 	const struct erase_request *request, const struct erase_query *query)
 {
-	struct erase_searches *searches = searches_of(hosted);
+	struct erase_searches *searches = searches_of(node, hosted);
 
 	if (searches == NULL)
 		return NULL;
@@ -481,22 +549,25 @@ struct erase_finding *erase_search(struct node *node, struct hosted *hosted, con
 	search->polled_ns = node_now_ns(node);
 	search->reports_feeds = query->evidence;
 	if (search->finding.presence != ERASE_ABSENT && search->wanted_ns == 0 && !search->reading &&
-		node_now_ns(node) >= search->repeat_ns)
-		search->wanted_ns = erasure_state(node)->next_ns = node_now_ns(node);
+		node_now_ns(node) >= search->repeat_ns) {
+		want(searches, search, node_now_ns(node));
+		erasure_state(node)->next_ns = node_now_ns(node);
+	}
 	return &search->finding;
 }
 
 const struct erase_finding *erase_search_inspect(struct node *node, struct hosted *hosted,
 	const uint8_t id[SHA256_SIZE], const struct erase_request *request, const struct erase_query *query)
 {
-	struct erase_searches *searches = searches_of(hosted);
+	struct erase_searches *searches = searches_of(node, hosted);
 	struct search *search = searches != NULL ? find(searches, id) : NULL;
 
 	if (searches != NULL && search == NULL &&
 		(search = add(searches, id, lookup_of(node_map_in_force(node), 0, request, query))) != NULL) {
 		list_push_back(&searches->all, &search->link);
 		search->only_inspects = true;
-		search->polled_ns = search->wanted_ns = erasure_state(node)->next_ns = node_now_ns(node);
+		search->polled_ns = erasure_state(node)->next_ns = node_now_ns(node);
+		want(searches, search, node_now_ns(node));
 	}
 	return search != NULL ? &search->finding : NULL;
 }
@@ -508,21 +579,20 @@ void erase_search_scrub(struct node *node, struct hosted *hosted, const struct s
 	const struct erase_query query = { .evidence = true,
 		.known = bytes_of(subject->binding->prefix, subject->binding->prefix_size),
 		.subject = subject->hash };
-	const uint8_t no_id[SHA256_SIZE] = { 0 };
-	struct erase_searches *searches = driver_feeds(hosted->driver)->count > 0 ? searches_of(hosted) : NULL;
+	struct erase_searches *searches = driver_feeds(hosted->driver)->count > 0 ? searches_of(node, hosted) : NULL;
 
 	if (searches == NULL || !erase_search_is_possible(node_map_in_force(node), &request, &query))
 		return;
-	struct search *search = add(searches, no_id, lookup_of(node_map_in_force(node), 0, &request, &query));
+	struct search *search = add(searches, NULL, lookup_of(node_map_in_force(node), 0, &request, &query));
 
 	if (search == NULL)
 		return;
 	list_push_back(&searches->all, &search->link);
-	search->only_scrubs = true;
 	search->lookup.last_version = driver_version_max(hosted->driver);
 	search->finding.presence = ERASE_IN_FEED;
 	search->polled_ns = erasure_state(node)->next_ns = node_now_ns(node);
 	search->repeat_ns = search->grace_end_ns = node_now_ns(node) + GRACE_MS * MS_NS;
+	rest(searches, search);
 }
 
 void erase_search_outdate(const struct node *node, struct hosted *hosted)
@@ -537,11 +607,9 @@ bool erase_search_is_pending(const struct hosted *hosted)
 
 	if (searches == NULL)
 		return false;
-	LIST_EACH_SAFE(at, &searches->all)
+	LIST_EACH_SAFE(at, &searches->wanted)
 	{
-		const struct search *search = LIST_ENTRY(at, struct search, link);
-
-		if (search->wanted_ns != 0 && !search->only_inspects)
+		if (!LIST_ENTRY(at, struct search, queue)->only_inspects)
 			return true;
 	}
 	return searches->round != NULL;
@@ -559,6 +627,7 @@ void erase_search_drop(struct hosted *hosted)
 	{
 		free_search(searches, LIST_ENTRY(at, struct search, link));
 	}
+	hash_table_deinit(&searches->by_id);
 	free(searches);
 	hosted->demand->searches = NULL;
 }
