@@ -59,7 +59,7 @@ void single_note_reply(
 		return;
 	call->version = reply->version;
 	call->degraded = reply->degraded;
-	call->more = reply->more && action->status == STATUS_OK; /* Of a chunk: its transfer should yield. */
+	call->more = reply->more && action->status == STATUS_OK; /* A chunk's transfer or a restore should yield. */
 	if (operation_is_write(call->operation))
 		call->copies = reply->copies;
 	else

@@ -140,6 +140,7 @@ static void request_finished(
 	if (action->status == STATUS_POLICY_MISMATCH && machine->step != 0)
 		call->home = machine->subject.checked_policy;
 	call->locked = action->status == STATUS_QUORUM_UNAVAILABLE && machine->locked > 0;
+	call->yields = reply != NULL && action->status == STATUS_OK && reply->more;
 	if (call->caller->running-- == RUNNING_MAX)
 		start_soon(call->caller);
 	end_call(call, action->status, bytes_text(machine->text));

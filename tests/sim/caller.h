@@ -27,7 +27,7 @@ struct sim_call {
 	struct buffer *value; /* Or NULL. */
 	uint64_t version, expires_us;
 	uint64_t home; /* As from client_restore_home(). */
-	bool large, locked;
+	bool large, locked, yields;
 
 	struct caller *caller;
 	struct list link;

@@ -89,7 +89,7 @@ static bool take_replies(struct restore_job *job, struct restore_calls *calls)
 			continue;
 		*reply = (struct restore_reply){ call, call->status, call->message,
 			call->value != NULL ? buffer_bytes(call->value) : bytes_of(NULL, 0), call->version,
-			call->expires_us, call->home, call->large, call->locked };
+			call->expires_us, call->home, call->large, call->locked, call->yields };
 		job->fenced += call->is_request && call->status == STATUS_ACCESS_DENIED;
 		if (call->is_request)
 			world_log(job->node->world, "restore of %s: operation %u: %s %s", job->request.source.policy,

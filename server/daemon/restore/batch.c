@@ -99,6 +99,7 @@ void restore_enqueue(struct restore_writer *writer, struct restore_batch *batch)
 	writer->sent_count++;
 	writer->sent_rows += batch->count;
 	writer->sent_bytes += batch->parts.size;
+	restore_window_sent(&writer->window, writer->sent_bytes, writer->sent_rows, batch->sent_ns);
 }
 
 void restore_send_write(struct restore_writer *writer, struct restore_batch *batch)

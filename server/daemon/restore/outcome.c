@@ -309,6 +309,8 @@ static struct restore_batch *take_oldest(struct restore_writer *writer)
 	writer->sent_count--;
 	writer->sent_rows -= batch->count;
 	writer->sent_bytes -= batch->parts.size;
+	if (batch->calls.count > 0 && batch->calls.at[0].yields)
+		writer->window.shared_ns = restore_now(writer);
 	return batch;
 }
 

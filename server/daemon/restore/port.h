@@ -16,6 +16,7 @@ struct restore_reply {
 	uint64_t home; /* After POLICY_MISMATCH, as from client_restore_home(). */
 	bool large;    /* `value` is a manifest. */
 	bool locked;   /* After QUORUM_UNAVAILABLE, as from client_restore_met_lock(). */
+	bool yields;   /* The node has other traffic, to which the restore should yield. */
 };
 
 /* Calls that are awaited together. Starts zeroed. */

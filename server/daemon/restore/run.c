@@ -86,6 +86,7 @@ static void await_reply(struct restore_reply *reply)
 	reply->large = dom_call_is_large(call, 0);
 	reply->home = reply->status == STATUS_POLICY_MISMATCH ? client_restore_home(call) : 0;
 	reply->locked = reply->status == STATUS_QUORUM_UNAVAILABLE && client_restore_met_lock(call);
+	reply->yields = reply->status == STATUS_OK && dom_call_more(call);
 }
 
 struct restore_moment restore_job_wait(const struct restore_job *job, struct job_action action)

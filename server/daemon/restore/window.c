@@ -1,6 +1,8 @@
 /* See window.h. */
 #include "server/daemon/restore/window.h"
 
+#include <assert.h>
+
 enum {
 	BATCH_MIN = 32 << 10,
 	BATCH_MAX = 128 << 10,
@@ -8,6 +10,11 @@ enum {
 	WINDOW_MIN_BATCHES = 4,	  /* Enough to keep the event loops and journals busy at the same time. */
 	WINDOW_MAX = 16 << 20,
 	QUEUE_DELAY_NS = 5000000, /* The window shrinks when a write takes this much longer than the fastest. */
+	NEAR_NS = 10000000,	  /* A write that is never faster mostly travels, and leaves the nodes idle anyway. */
+	SHARED_NS = 500000000,	  /* A report of other traffic counts this long, since only some nodes may have any. */
+	BURST_ROWS = 128,
+	PAUSE_PERCENT = 100, /* Of the time that the burst took. */
+	PAUSE_MAX_NS = 20000000,
 };
 
 static uint64_t clamp(uint64_t value, uint64_t low, uint64_t high)
@@ -21,7 +28,9 @@ struct restore_window restore_window_new(uint64_t rate)
 {
 	const size_t batch_bytes = rate == 0 ? BATCH_MAX : clamp(rate / BATCHES_PER_SECOND, BATCH_MIN, BATCH_MAX);
 
-	return (struct restore_window){ batch_bytes, WINDOW_MIN_BATCHES * batch_bytes, UINT32_MAX };
+	return (struct restore_window){
+		.batch_bytes = batch_bytes, .bytes = WINDOW_MIN_BATCHES * batch_bytes, .fastest_ns = UINT32_MAX
+	};
 }
 
 void restore_window_sample(struct restore_window *window, size_t batch_bytes, uint64_t took_ns)
@@ -35,4 +44,24 @@ void restore_window_sample(struct restore_window *window, size_t batch_bytes, ui
 	else
 		window->bytes -= step < window->bytes ? step : window->bytes;
 	window->bytes = clamp(window->bytes, WINDOW_MIN_BATCHES * window->batch_bytes, WINDOW_MAX);
+}
+
+void restore_window_sent(struct restore_window *window, size_t bytes, size_t rows, uint64_t now_ns)
+{
+	const bool yields =
+		window->shared_ns != 0 && now_ns < window->shared_ns + SHARED_NS && window->fastest_ns < NEAR_NS;
+
+	if (yields && window->burst_ns == 0 && (bytes >= window->batch_bytes / 2 || rows >= BURST_ROWS))
+		window->burst_ns = now_ns;
+}
+
+bool restore_window_pauses(struct restore_window *window, uint64_t now_ns)
+{
+	assert(window->burst_ns != 0);
+	if (window->resume_ns == 0)
+		window->resume_ns = now_ns + clamp((now_ns - window->burst_ns) * PAUSE_PERCENT / 100, 0, PAUSE_MAX_NS);
+	if (now_ns < window->resume_ns)
+		return true;
+	window->burst_ns = window->resume_ns = 0;
+	return false;
 }

@@ -86,7 +86,13 @@ static enum status continue_refresh(struct restore_writer *writer)
 static bool is_full(const struct restore_writer *writer)
 {
 	return writer->sent_bytes > writer->window.bytes || writer->sent_rows > ROWS_IN_FLIGHT_MAX ||
-	       writer->sent_count > BATCHES_IN_FLIGHT_MAX;
+	       writer->sent_count > BATCHES_IN_FLIGHT_MAX || writer->window.burst_ns != 0;
+}
+
+static void pause_after_burst(struct restore_writer *writer)
+{
+	if (restore_window_pauses(&writer->window, restore_now(writer)))
+		writer->port->action = (struct job_action){ JOB_PAUSE, .until_ns = writer->window.resume_ns };
 }
 
 bool restore_writer_is_busy(const struct restore_writer *writer)
@@ -128,6 +134,8 @@ enum status restore_writer_step(struct restore_writer *writer)
 		restore_large_continue_pass(writer);
 	else if (writer->goal == GOAL_CLOSE && writer->sent_count > 0)
 		restore_drop_oldest(writer);
+	else if (writer->window.burst_ns != 0 && writer->sent_count == 0)
+		pause_after_burst(writer);
 	else if (is_full(writer) || (writer->goal == GOAL_FLUSH && writer->sent_count > 0))
 		return restore_finish_oldest(writer);
 	else if (writer->goal == GOAL_MANIFESTS)

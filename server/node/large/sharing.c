@@ -1,5 +1,6 @@
-/* Tells whether transfers of large values share this node with other traffic, to which they should yield. It counts the
- * node's other requests, and the writes in a transfer's shard from any origin. Runs on the event loop. */
+/* Tells whether transfers, which are large values and restores, share this node with other traffic, to which they
+ * should yield. It counts the node's other requests, and the writes in a transfer's shard from any origin. Runs on the
+ * event loop. */
 #include "server/node/gateway/write.h"
 #include "server/replica/large/upload_tracker.h"
 #include "wire/large.h"
@@ -18,6 +19,8 @@ enum {
 
 static bool is_of_transfer(const struct message_request *ask)
 {
+	if (ask->restore_version != 0)
+		return true;
 	return ask->operation == OPERATION_GET ? key_is_internal(ask->key)
 					       : ask->operation == OPERATION_TXN && large_txn_has_chunk(ask->value);
 }
@@ -33,8 +36,10 @@ static bool sharing_note(struct node *node, struct hosted *hosted, const struct 
 	const uint64_t elapsed_ns = node_now_ns(node) - sharing->begin_ns;
 
 	sharing->requests_before++;
-	sharing->writes += tracker->key_writes;
-	tracker->key_writes = 0;
+	/* A restore's own rows are key writes too. It sends them to the leader, which counts its other clients itself.
+	 */
+	sharing->writes += ask->restore_version != 0 ? tracker->forwarded_writes : tracker->key_writes;
+	tracker->key_writes = tracker->forwarded_writes = 0;
 	if (elapsed_ns >= PERIOD_NS) {
 		const uint64_t others = node_request_count(node) - sharing->requests_before + sharing->writes;
 

@@ -112,7 +112,8 @@ void uploads_row_written(struct driver *driver, struct change_record *change, co
 {
 	const enum large_row kind = large_row_of(row->key);
 
-	(void)change;
+	if (change->entry.origin != 0)
+		replica_uploads(driver)->forwarded_writes++;
 	if (kind == LARGE_ROW_CHUNK)
 		chunk_written(replica_uploads(driver), row->key, row->value.size);
 	row_changed(replica_uploads(driver), row->key, kind, false);

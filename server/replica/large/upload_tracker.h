@@ -21,8 +21,9 @@ struct upload_tracker {
 		keys; /* Every key that has an upload row, once they have been listed. Only its hash is compared. */
 	struct tracked_key *first, *last; /* The queue. */
 	uint32_t queued;
-	uint64_t largest;    /* Bytes of the largest value or upload that this leader has seen. */
-	uint64_t key_writes; /* Of applications' keys, on any replica, since sharing_note() took the count. */
+	uint64_t largest;	   /* Bytes of the largest value or upload that this leader has seen. */
+	uint64_t key_writes;	   /* Of applications' keys, on any replica, since sharing_note() took the count. */
+	uint64_t forwarded_writes; /* Rows stored since then that another replica had sent to the leader. */
 };
 
 /* Forgets every key. */

@@ -312,6 +312,12 @@ struct bytes client_restore_value(const dom_call *read)
 	return bytes_of(read->value.data, read->value.size);
 }
 
+bool dom_call_more(const dom_call *call)
+{
+	(void)call;
+	return false;
+}
+
 bool dom_call_is_large(const dom_call *call, size_t row)
 {
 	(void)call, (void)row;

@@ -13,6 +13,7 @@
 #include "server/node/restore/rosters.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/node_internal.h"
+#include "server/replica/large/upload_tracker.h"
 #include "tests/unit/server/birth.h"
 
 static dom_client *admin;
@@ -126,6 +127,35 @@ static void test_a_write_needs_an_open_ticket(void **state)
 	assert_int_equal(send_ticket(ticket, first), 0);
 	assert_int_equal(send_ticket(ticket, second), second);
 	assert_int_equal(restore("open", ticket), DOM_OK);
+}
+
+static bool write_yields(uint64_t ticket)
+{
+	static unsigned count;
+	char key[32];
+
+	snprintf(key, sizeof(key), "yield/%u", count++);
+	dom_call *call = wait_for(start_write(key, NULL, ticket));
+	const bool yields = dom_call_more(call);
+
+	assert_int_equal(dom_call_status(call), DOM_OK);
+	dom_call_free(call);
+	return yields;
+}
+
+static void test_a_restore_yields_to_other_traffic_but_not_to_itself(void **state)
+{
+	const uint64_t ticket = take_ticket(), burst = UINT64_C(1) << 32; /* Enough for a period of any length. */
+	const struct cluster_map *map = node_map(server->node);
+	const struct map_shard *shard = map_shard_of(map, map_policy_by_name(map, "open")->id, bytes_text("yield/"));
+	uint64_t *const counts[] = { &server->node->requests,
+		&driver_upload_tracker(node_hosted(server->node, shard->id)->driver)->forwarded_writes };
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(counts) / sizeof(*counts); i++) {
+		UNTIL((*counts[i] += burst, write_yields(ticket)));
+		UNTIL(!write_yields(ticket));
+	}
 }
 
 static void test_a_noted_name_is_refused_to_earlier_tickets(void **state)
@@ -425,6 +455,7 @@ int main(void)
 		cmocka_unit_test(test_a_restore_ignores_write_from_and_raises_versions),
 		cmocka_unit_test(test_a_client_cannot_restore),
 		cmocka_unit_test(test_a_write_needs_an_open_ticket),
+		cmocka_unit_test(test_a_restore_yields_to_other_traffic_but_not_to_itself),
 		cmocka_unit_test(test_a_noted_name_is_refused_to_earlier_tickets),
 		cmocka_unit_test(test_too_many_names_end_the_tickets),
 		cmocka_unit_test(test_an_erasure_waits_for_an_admitted_write),
