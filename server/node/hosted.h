@@ -32,6 +32,7 @@ struct hosted {
 struct hosted *node_hosted(const struct node *node, uint64_t group); /* NULL if the group has no replica here. */
 /* Must follow any call that changes the replica's driver, to schedule its timer and its turn. */
 void node_touch(struct node *node, struct hosted *hosted);
+void node_turn_replica(struct node *node, struct hosted *hosted); /* Gives it a turn now. Not from its own callbacks. */
 /* Creates meta's replica. Others are created in batches (replica_batch.h). */
 enum status node_host_meta(struct node *node, uint64_t replica, const struct membership *birth) MUST;
 bool node_may_block(const struct node *node); /* False while the loop rests from closing and reopening replicas. */

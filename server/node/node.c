@@ -123,12 +123,12 @@ static void flushes_wanted(struct node *node)
 /* How many entries it applied. A replica that wants another turn (it has much to apply, after a start) gets that one
  * when the loop has looked at messages and clocks, not after each message: peers would take the node for dead
  * meanwhile. */
-static uint64_t turn_take(struct node *node, struct list *turns)
+static uint64_t turn_of(struct node *node, struct hosted *hosted)
 {
-	struct hosted *hosted = LIST_ENTRY(list_first(turns), struct hosted, turns);
 	uint64_t applied = driver_applied(hosted->driver);
 
-	list_remove(&hosted->turns);
+	if (hosted->queued)
+		list_remove(&hosted->turns);
 	hosted->queued = false;
 	driver_turn(hosted->driver, node->time);
 	services_replica_turned(node, hosted);
@@ -143,6 +143,11 @@ static uint64_t turn_take(struct node *node, struct list *turns)
 	return driver_applied(hosted->driver) - applied;
 }
 
+static uint64_t turn_take(struct node *node, struct list *turns)
+{
+	return turn_of(node, LIST_ENTRY(list_first(turns), struct hosted, turns));
+}
+
 /* Rounds of reads begin in a turn, and a leader answers its own by its lease: by a clock read after they were asked,
  * whenever the caller read its own. The turn is an event's end: nothing goes on with the older time. */
 static void clock_look(struct node *node)
@@ -151,6 +156,12 @@ static void clock_look(struct node *node)
 
 	if (now_ns > node->time.now_ns)
 		node->time.now_ns = now_ns;
+}
+
+void node_turn_replica(struct node *node, struct hosted *hosted)
+{
+	clock_look(node);
+	(void)turn_of(node, hosted);
 }
 
 enum { LATER_ENTRIES = 2048, TURNS_NS = 5000000 };

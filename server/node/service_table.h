@@ -64,6 +64,7 @@
 	SERVICE(journal_damage, struct journal_damage)                                                                 \
 	SERVICE(file_check, struct file_check)                                                                         \
 	SERVICE(kept_copies, struct kept_copies)                                                                       \
+	SERVICE(slices, struct slices)                                                                                 \
 	SERVICE(capture_history, struct capture_histories)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */

@@ -452,6 +452,7 @@ static void driver_free(struct driver *driver)
 	state_forget(driver);
 	meta_forget(driver);
 	free(driver->hold_slots);
+	unapplied_keys_clear(&driver->bulk_keys);
 	FEATURES_RUN(free, driver);
 	free(driver->missing);
 	free(driver->reseed.mapped);

@@ -41,6 +41,8 @@ struct driver_outcome {
 	const struct meta_result *meta;	 /* of a change; borrowed for the call */
 };
 
+enum { BULK_ROWS_MIN = 16 }; /* An entry or a read with so many rows is bulk work. */
+
 struct driver_owner {
 	void *arg;
 	/* To the node of member `to` of this group; residency is the owner's to check (server/residency.h). */
@@ -62,6 +64,8 @@ struct driver_owner {
 	void (*decided)(void *arg, const struct command *command, const struct driver_outcome *outcome);
 	/* Whether a client's write that arrived at `since_ns` should not be proposed yet. May be NULL. */
 	bool (*holds_write)(void *arg, const struct command *command, uint64_t since_ns);
+	/* Whether a bulk entry may be applied now. If not, nothing is until driver_slice_granted(). NULL: always. */
+	bool (*takes_slice)(void *arg, struct driver *driver, uint32_t rows);
 	/* Whether the key's row is a copy from a move that has not switched yet, or is being handed over. May be NULL.
 	 */
 	bool (*is_incoming)(void *arg, struct driver *driver, struct bytes key);
@@ -238,6 +242,7 @@ uint64_t driver_fresh_ns(const struct driver *driver);
 /* A ReadIndex round is unanswered, or its index is not applied yet. */
 bool driver_awaits_round(const struct driver *driver);
 void driver_refresh(struct driver *driver);
+void driver_slice_granted(struct driver *driver); /* Its next turn asks takes_slice() again. */
 /* The end of the node's turn: proposes and asks what was gathered, applies what was committed. */
 void driver_turn(struct driver *driver, struct node_time time);
 enum status driver_change_membership(

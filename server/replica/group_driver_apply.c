@@ -436,9 +436,29 @@ static unsigned bounds_of(const struct change_record *change)
 	return bounds;
 }
 
+/* Whether the owner puts this entry off, and with it all later ones. Expectations cost as much as writes. */
+static __attribute__((noinline)) bool awaits_slice(struct driver *driver, const struct change_record *change)
+{
+	struct command command;
+	struct txn_part part;
+	uint32_t rows = 0;
+	if (driver->owner->takes_slice == NULL || change->entry.kind != ENTRY_COMMAND ||
+		command_decode(buffer_bytes(change->body), &command) != STATUS_OK)
+		return false;
+	for (struct command_parts parts = command_parts_of(&command); command_parts_next(&parts, &part);)
+		rows++;
+	driver->awaits_slice = rows >= BULK_ROWS_MIN && !driver->owner->takes_slice(driver->owner->arg, driver, rows);
+	return driver->awaits_slice;
+}
+
+void driver_slice_granted(struct driver *driver)
+{
+	driver->awaits_slice = false;
+}
+
 /* Committed entries from `applied` on, as many as go together, with their bodies. None: the next one is awaited from a
- * peer, or could not be read (the driver has failed). */
-static enum status apply_gather(struct driver *driver, struct apply *apply, uint64_t upto)
+ * peer, has to wait for a slice if `yields`, or could not be read (the driver has failed). */
+static enum status apply_gather(struct driver *driver, struct apply *apply, uint64_t upto, bool yields)
 {
 	assert(upto <= driver->commit);
 	uint64_t count_max = upto - driver->applied;
@@ -460,7 +480,8 @@ static enum status apply_gather(struct driver *driver, struct apply *apply, uint
 		if (status != STATUS_OK)
 			return status;
 		const unsigned bounds = bounds_of(change);
-		if (apply->count > 0 && (bounds & BATCH_FIRST) != 0) {
+		if ((apply->count > 0 && (bounds & BATCH_FIRST) != 0) ||
+			(change->entry.key_hash == 0 && yields && awaits_slice(driver, change))) {
 			buffer_unref(change->body);
 			break;
 		}
@@ -589,8 +610,8 @@ static void apply_batch(struct driver *driver)
 {
 	struct apply apply = { 0 };
 	const uint64_t limit = HOOKS_LOWEST(batch_limits, driver);
-	enum status status = apply_gather(driver, &apply, limit < driver->commit ? limit : driver->commit);
-	if (status == STATUS_OK && HOOKS_ANY(delays_batch, driver, &apply)) {
+	enum status status = apply_gather(driver, &apply, limit < driver->commit ? limit : driver->commit, true);
+	if (status == STATUS_OK && apply.count > 0 && HOOKS_ANY(delays_batch, driver, &apply)) {
 		apply_release(&apply);
 		return;
 	}
@@ -607,8 +628,8 @@ static void apply_batch(struct driver *driver)
 
 bool driver_applicable(const struct driver *driver)
 {
-	return driver->applied < driver->commit && !driver->apply_stalled && !driver->flush.restore_due &&
-	       !driver->reseed.running && !HOOKS_ANY(pauses_apply, driver);
+	return driver->applied < driver->commit && !driver->apply_stalled && !driver->awaits_slice &&
+	       !driver->flush.restore_due && !driver->reseed.running && !HOOKS_ANY(pauses_apply, driver);
 }
 
 enum status driver_apply_again(struct driver *driver, uint64_t upto)
@@ -616,7 +637,7 @@ enum status driver_apply_again(struct driver *driver, uint64_t upto)
 	enum status status = STATUS_OK;
 	while (status == STATUS_OK && driver->applied < upto) {
 		struct apply apply = { 0 };
-		status = apply_gather(driver, &apply, upto);
+		status = apply_gather(driver, &apply, upto, false);
 		if (status == STATUS_OK && apply.count == 0)
 			status = STATUS_CORRUPT; /* it was here once, and the journal has lost it */
 		if (status == STATUS_OK)

@@ -23,6 +23,7 @@
 #include "server/replica/divergence.h"
 #include "server/replica/feature.h"
 #include "server/replica/queues/tail.h"
+#include "server/replica/queues/unapplied_keys.h"
 #include "server/replica/replace.h"
 #include "wire/codec.h"
 
@@ -161,6 +162,7 @@ struct driver {
 	uint64_t write_epoch;		      /* so is what writes them: a fence that kept it out is gone */
 	uint64_t applied_size, applied_count; /* bodies and entries applied since the start: for their mean size */
 	bool apply_stalled;		      /* the next entry is missing */
+	bool awaits_slice;		      /* The owner's takes_slice() has put off an entry. */
 	bool flush_due;			      /* a membership was applied */
 	bool label_due;			      /* the label is not what it should be: with the next flush */
 	struct flushing flush;
@@ -193,11 +195,12 @@ struct driver {
 
 	/* reads by lease */
 	struct held_reads held;
-	uint64_t *hold_slots; /* made by the first such read */
-	uint64_t hold_all;    /* entries up to here hold every read */
-	uint64_t fresh_ns;    /* all that was acknowledged before this instant is applied; 0: never known */
-	bool refresh_due;     /* a round is wanted for that alone */
-	bool installed;	      /* a snapshot was put in place since it was opened */
+	struct unapplied_keys bulk_keys; /* Of large transactions, which would fill every one of the hold_slots. */
+	uint64_t *hold_slots;		 /* made by the first such read */
+	uint64_t hold_all;		 /* entries up to here hold every read */
+	uint64_t fresh_ns;		 /* all that was acknowledged before this instant is applied; 0: never known */
+	bool refresh_due;		 /* a round is wanted for that alone */
+	bool installed;			 /* a snapshot was put in place since it was opened */
 
 	/* who is where */
 	struct replica_at known[NODES_KNOWN_MAX];

@@ -4,8 +4,9 @@
  * key. Which entries do is kept as a table of the last index for each of a few hundred hashes: two keys that share a
  * slot make a read wait a little longer, never too short. An entry names one key's hash; of a transaction the body is
  * looked at, and each key that it writes has its slot: if it held every read, a shard with a steady stream of
- * transactions would answer none at once. What came into the log before the table was made, or is not in memory, or
- * brings, removes or fences keys for another shard, holds every read.
+ * transactions would answer none at once. A large one would fill the slots, so its keys go into a table that grows.
+ * What came into the log before the table was made, or is not in memory, or brings, removes or fences keys for another
+ * shard, holds every read.
  *
  * The other reads go by rounds of ReadIndex (group_driver_propose.c). Each says since when the applied state is known
  * to have been whole: that instant is what bounded reads count from. */
@@ -22,18 +23,34 @@ enum { HOLD_SLOTS = 512 };
 
 /* --- what is pending ---------------------------------------------------------------------------------- */
 
+/* `bulk_keys` forgets what is applied, so that holds every read if the state ever goes back. */
+static bool note_bulk(struct driver *driver, const uint64_t *hashes, uint32_t count, uint64_t index)
+{
+	driver_pending_unknown(driver, driver->applied);
+	driver->bulk_keys.seed = driver->options.seed;
+	return index > driver->applied && unapplied_keys_add(&driver->bulk_keys, hashes, count, index, driver->applied);
+}
+
 /* The slot of each key that it writes. False: it is neither a transaction nor a claim. */
 static bool note_txn(struct driver *driver, uint64_t index, struct bytes body)
 {
 	struct command command;
 	struct command_keys keys;
 	struct bytes key;
+	uint64_t hashes[TXN_KEYS_MAX + 1]; /* With the marker of a claim. */
+	uint32_t count = 0;
 	if (command_decode(body, &command) != STATUS_OK ||
 		(command_scope(command.kind) != COMMAND_ON_PARTS && command.guard.claim.size == 0))
 		return false;
 	command_keys_begin(&keys, &command);
-	while (command_keys_next(&keys, &key))
-		driver->hold_slots[hash64(key) % HOLD_SLOTS] = index;
+	while (command_keys_next(&keys, &key)) {
+		assert(count <= TXN_KEYS_MAX); /* command_decode() has checked it. */
+		hashes[count++] = hash64(key);
+	}
+	if (count >= BULK_ROWS_MIN && note_bulk(driver, hashes, count, index))
+		return true;
+	for (uint32_t i = 0; i < count; i++)
+		driver->hold_slots[hashes[i] % HOLD_SLOTS] = index;
 	return true;
 }
 
@@ -71,7 +88,10 @@ static uint64_t hold_for_key(struct driver *driver, uint64_t key_hash)
 	uint64_t index = driver->hold_all;
 	if (slots_make(driver) && driver->hold_slots[key_hash % HOLD_SLOTS] > index)
 		index = driver->hold_slots[key_hash % HOLD_SLOTS];
-	return index;
+	if (driver->bulk_keys.size == 0)
+		return index;
+	const uint64_t bulk = unapplied_keys_find(&driver->bulk_keys, key_hash);
+	return bulk > index ? bulk : index;
 }
 
 static bool writes_under(const struct command *command, struct bytes prefix)
@@ -184,6 +204,10 @@ static void held_release(struct driver *driver, uint64_t upto, enum status statu
 
 void driver_held_applied(struct driver *driver)
 {
+	if (driver->bulk_keys.size > 0 && driver->bulk_keys.last <= driver->applied) {
+		driver_pending_unknown(driver, driver->bulk_keys.last);
+		unapplied_keys_clear(&driver->bulk_keys);
+	}
 	if (driver->held.count > 0)
 		held_release(driver, driver->applied, STATUS_OK);
 }
@@ -209,6 +233,7 @@ void driver_read_end(struct driver *driver)
 	held_deinit(&held);
 	free(driver->hold_slots);
 	driver->hold_slots = NULL;
+	unapplied_keys_clear(&driver->bulk_keys);
 }
 
 /* --- how old ------------------------------------------------------------------------------------------- */

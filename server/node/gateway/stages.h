@@ -96,6 +96,7 @@ struct served_read;
 
 /* The state is fresh enough for a read. False: it has been released, or returns through pending_readable(). */
 #define READ_WAITS(WAIT) \
+	WAIT(slices_await_turn)          /* slices/ */ \
 	WAIT(subject_await_marker)       /* subject/ */ \
 	WAIT(txn_await_intents)          /* txn/ */
 

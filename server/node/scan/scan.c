@@ -10,6 +10,7 @@
 #include "server/node/node_job.h"
 #include "server/node/scan/export.h"
 #include "server/node/scan/page.h"
+#include "server/node/slices/slices.h"
 #include "server/node/subject/request.h"
 
 enum {
@@ -187,6 +188,7 @@ static bool answer_scan(struct node *node, struct hosted *hosted, struct pending
 		engine_iter_close(query.iter);
 	}
 	scan_query_release(&query);
+	slices_charge(node, status == STATUS_BUSY ? SLICE_ROWS : page.count); /* The loop sends the pool's pages too. */
 	if (status == STATUS_BUSY && may_defer) {
 		if (hosted->reading < REPLICA_JOBS_MAX && scan_job_start(node, hosted, pending, token, index))
 			return false;

@@ -8,6 +8,7 @@
 #include "replication/cluster_clock.h"
 #include "server/node/gateway/read.h"
 #include "server/node/node_job.h"
+#include "server/node/slices/slices.h"
 #include "server/node/txn/txn.h"
 #include "server/replica/rows/load.h"
 #include "wire/txn.h"
@@ -189,6 +190,7 @@ static bool answer_get_many(struct node *node, struct hosted *hosted, struct pen
 	rows.more = false;
 	const enum status status =
 		driver_rows_whole(hosted->driver) ? read_rows(hosted, pending, may_block, &rows) : STATUS_CLOSED;
+	slices_charge(node, rows.count);
 	const bool done = !(status == STATUS_BUSY && !may_block && load_start(node, hosted, pending, token)) &&
 			  gateway_lease_stood(node, hosted, pending, token);
 	if (done && !gateway_refused(node, hosted, pending))

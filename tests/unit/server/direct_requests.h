@@ -18,6 +18,7 @@ struct direct_reply {
 
 static struct {
 	struct node_io io; /* The server's own. */
+	const char *name;  /* Of the client that sends the requests; may be NULL. */
 	uint64_t requests;
 	struct direct_reply replies[DIRECT_REQUESTS_MAX];
 } direct;
@@ -68,6 +69,7 @@ static inline const struct direct_reply *direct_send(const struct map_shard *sha
 
 	assert_true(message.request < DIRECT_REQUESTS_MAX);
 	memcpy(who.issuer_spki_sha256, map->regions[0].spki_sha256, sizeof(who.issuer_spki_sha256));
+	snprintf(who.name, sizeof(who.name), "%s", direct.name != NULL ? direct.name : "");
 	if (request.map_epoch == 0)
 		message.ask.map_epoch = map->epoch;
 	message.ask.policy = shard->policy;
