@@ -1,6 +1,6 @@
-"""A stub DNS server for tests in a private network namespace. It answers A queries over UDP on port 53.
+"""A stub DNS server for tests in a private network namespace, or with reroute.c. It answers A queries over UDP.
 
-usage: name_server.py ADDRESS ZONE
+usage: name_server.py ADDRESS[:PORT] ZONE
 
 The file ZONE is read for each query, so a test changes the answers by replacing it. The first matching line counts,
 `*` matches any name, and a name without a line does not exist:
@@ -45,8 +45,9 @@ def build_reply(query: bytes, question: bytes, rule: list[str]) -> bytes:
 
 
 def serve(address: str, zone: Path) -> None:
+    host, _, port = address.partition(":")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server:
-        server.bind((address, 53))
+        server.bind((host, int(port or 53)))
         while True:
             query, asker = server.recvfrom(512)
             name, question = parse_question(query)

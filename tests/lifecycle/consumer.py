@@ -5,6 +5,8 @@ import domicile
 
 from rules import is_regular
 
+# Only load.py writes a batch of more events. Its backlog is read at once.
+BACKLOG_EVENTS = 100
 POLL_S = 1
 
 
@@ -46,9 +48,15 @@ class Consumer:
             self.stop()
             self.client, self.feed = client, client.feed(self.name)
         try:
-            events = [event for event in self.feed.poll(POLL_S) if not is_regular(event.key)]
-            for event in events:
-                self.apply(event)
+            events: list[domicile.FeedEvent] = []
+            while True:
+                batch = self.feed.poll(POLL_S)
+                for event in batch:
+                    if not is_regular(event.key):
+                        self.apply(event)
+                        events.append(event)
+                if len(batch) <= BACKLOG_EVENTS:
+                    break
             if acknowledge:
                 self.feed.ack()
         except (domicile.ConflictError, domicile.NotFoundError):

@@ -1,5 +1,5 @@
 """Runs one list of steps against new processes. Any list is valid, so that shrinking can drop any step."""
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from pathlib import Path
 
 from absences import check_stand_ins, check_status, lacking_targets
@@ -14,9 +14,11 @@ from listing import check_listings
 from needs import META, available, requires
 from processes import Programs
 from rules import Features
-from steps import BETWEEN_STAGES, DISASTER_KINDS, FEATURES, KINDS, WAY_BACK, WITHOUT_SCAN, WITHOUT_TARGETS, Step
+from steps import (BETWEEN_STAGES, DISASTER_KINDS, FEATURES, IN_NETWORK_FAULT, KINDS, WAY_BACK, WITHOUT_SCAN,
+                   WITHOUT_TARGETS, Step)
 from steps_cluster import reshard
 from steps_encryption import change_keys
+from steps_network import under_load
 from traffic import check_traffic, keep_crowd_waiting
 from violation import Violation
 from world import State, World
@@ -39,7 +41,8 @@ def check_outage(world: World) -> None:
 
 def perform(world: World, step: Step) -> None:
     world.site.cluster.note(f"=== {step}")
-    with requires(world, KINDS[step.name].needs):
+    load = under_load(world) if step.name in IN_NETWORK_FAULT else nullcontext()
+    with requires(world, KINDS[step.name].needs), load:
         KINDS[step.name].function(world, **step.arguments)
     if world.site.state in (State.SERVING, State.OUTAGE) and world.chance.random() < CHANCE_TO_RESHARD:
         with suppress(Unavailable):
@@ -60,6 +63,10 @@ def perform(world: World, step: Step) -> None:
 def prepare_for(world: World, step: Step) -> bool:
     """Brings the world into a state in which the step can run. Returns false if the step has no purpose there."""
     kind = KINDS[step.name]
+    if step.name == "end_network_fault":
+        return world.site.network_fault is not None
+    if world.site.network_fault and step.name not in IN_NETWORK_FAULT:
+        perform(world, Step("end_network_fault", {}))
     if len(world.sites) == 1 and step.name == "end_second_cluster":
         return False
     if len(world.sites) > 1 and not kind.in_second_cluster:
@@ -87,6 +94,7 @@ def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool
     world = World(programs, home, features, any(step.name == "step_clocks" for step in steps), keeps_going)
     world.changes_disks = (any(step.name in ("fill_disks", "fail_sync") for step in steps)
                            or bool({"full", "slow"} & set(faults)))
+    world.network_faults = {step.arguments["fault"] for step in steps if step.name == "begin_network_fault"}
     found: list[tuple[int, Violation]] = []
     index = 0
     try:

@@ -5,10 +5,11 @@ steps meet on the same keys, and one defect does not end every run.
 """
 import random
 
+from network import DNS_FAULTS
 from outage import FAULTS, JURISDICTIONS, SCOPES
 from rules import PREFIXES, SUBJECTS
-from steps import (BETWEEN_STAGES, DAMAGE_KINDS, DISASTER_KINDS, ERASURES, FEATURES, KINDS, OUTAGE, OUTAGE_KINDS,
-                   SERVING, WAY_BACK, Step)
+from steps import (BETWEEN_STAGES, DAMAGE_KINDS, DISASTER_KINDS, ERASURES, FEATURES, IN_NETWORK_FAULT, KINDS,
+                   NETWORK_KINDS, OUTAGE, OUTAGE_KINDS, SERVING, WAY_BACK, Step)
 from volumes import SIGHTS
 
 ALWAYS_DRAWN = ("put", "backup", "restore", "lose_quorum", *WAY_BACK.values())
@@ -29,13 +30,15 @@ CHANCE_OF_ABSENCE, CHANCE_OF_SECOND_DISASTER = 0.5, 0.4
 # In these seeds' disasters, a region's nodes return only after the first stage.
 LATE_REGION_EVERY = 3
 DAMAGE_STEPS, CHANCE_OF_FREQUENT_CHECKS = (0, 1, 1, 2), 0.4
+# Each family of network faults, and the step that makes it matter.
+NETWORK_FAMILIES = {"narrow": "import_keys", "flood": "fill", "dns": "kill", "proxy": "kill"}
 
 
 class Generator:
     def __init__(self, seed: int) -> None:
         self.chance = random.Random(seed)
         self.names = [name for name in KINDS
-                      if name not in OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS
+                      if name not in OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS | NETWORK_KINDS
                       and (self.chance.random() < 0.5 or name in ALWAYS_DRAWN)]
         self.favourites = (self.chance.choice(PREFIXES), self.chance.choice(SUBJECTS))
         self.has_late_region = seed % LATE_REGION_EVERY == 0
@@ -158,6 +161,18 @@ class Generator:
         self.draw("delete", {"prefix": ("",)})
         self.draw("restore", {"source": ("backup",), "back": ("99",)})
 
+    def insert_network_fault(self, family: str, other: "Generator") -> None:
+        """Draws from another generator, so that the seed has the same other steps with and without it."""
+        other.steps = []
+        other.draw("begin_network_fault", {"fault": tuple(DNS_FAULTS) if family == "dns" else (family,)})
+        name = NETWORK_FAMILIES[family]
+        other.draw(name, KINDS[name].arguments | ({"size": ("large",)} if family == "narrow" else {}))
+        other.add_step_of(list(IN_NETWORK_FAULT))
+        other.add("end_network_fault")
+        position = other.chance.choice(self.calm_positions)
+        self.steps[position:position] = other.steps
+        self.calm_positions = [calm + len(other.steps) * (calm > position) for calm in self.calm_positions]
+
     def insert_damage(self) -> None:
         """Draws last, so that the seed has the same other steps with and without it."""
         if self.chance.random() < CHANCE_OF_FREQUENT_CHECKS:
@@ -172,8 +187,14 @@ def has_outage(seed: int) -> bool:
     return seed % 13 % 2 == 0
 
 
-def generate(seed: int, count: int, outage: list[str] | None, has_disaster: bool, has_damage: bool) -> list[Step]:
-    """`outage` is None for a seed without a standing fault."""
+def network_faults_of(seed: int) -> list[str]:
+    """Two of NETWORK_FAMILIES."""
+    return random.Random(f"network {seed}").sample(list(NETWORK_FAMILIES), 2)
+
+
+def generate(seed: int, count: int, outage: list[str] | None, has_disaster: bool, has_damage: bool,
+             network_faults: list[str]) -> list[Step]:
+    """`outage` is None for a seed without one. `network_faults` are among NETWORK_FAMILIES."""
     generator = Generator(seed)
     generator.draw("features", FEATURES)
     generator.draw("fill", {"size": ("small", "medium", "medium")})
@@ -186,6 +207,9 @@ def generate(seed: int, count: int, outage: list[str] | None, has_disaster: bool
     while len(generator.steps) < count or generator.state is not SERVING or generator.steps_left_in_second_cluster > 0:
         generator.add_step()
     generator.add_ending()
+    other = Generator(seed + (1 << 64))
+    for family in network_faults:
+        generator.insert_network_fault(family, other)
     if has_damage:
         generator.insert_damage()
     return generator.steps

@@ -73,6 +73,10 @@ class Programs:
     directory: Path
     clock_shim: Path
 
+    @property
+    def network_shim(self) -> Path:
+        return self.clock_shim.with_name("reroute.so")
+
     @cache
     def help_has(self, command: str, word: str) -> bool:
         """Lets the same model run against a release that lacks a newer command or flag."""
@@ -126,6 +130,7 @@ class Node:
     host: str
     directory: Path
     process: "subprocess.Popen[bytes] | None" = None
+    advertised_host: str = ""
     # Whether it has the standing fault, and whether that has stopped its process.
     is_sick: bool = False
     is_silent: bool = False
@@ -145,6 +150,24 @@ class Node:
     @property
     def label(self) -> str:
         return f"{self.region}/{self.name}/{self.name}"
+
+
+class Links:
+    """Plain loopback. network.py has the links that can have faults."""
+
+    def add(self, node: Node) -> str:
+        """Returns the host by which others know the new node."""
+        return node.host
+
+    def environment(self, node: Node | None) -> dict[str, str]:
+        """Of a node, or of a client."""
+        return {}
+
+    def before_kill(self, node: Node) -> None:
+        pass
+
+    def close(self) -> None:
+        pass
 
 
 def reserve_network() -> tuple[str, socket.socket]:
@@ -182,6 +205,7 @@ class Cluster:
             (home / shared).mkdir(mode=0o700, exist_ok=True)
             (self.directory / shared).symlink_to(home / shared)
         self.network, self.reservation = reserve_network()
+        self.links = Links()
         # Whether nodes get a key when they start.
         self.encrypts = encrypts
         self.may_have_plain_text = not encrypts
@@ -226,14 +250,16 @@ class Cluster:
             self.nodes_ever += 1
             name = f"n{self.nodes_ever}"
             self.nodes.append(Node(name, region, f"{self.network}.{self.nodes_ever}", self.directory / "nodes" / name))
+            self.nodes[-1].advertised_host = self.links.add(self.nodes[-1])
             for kind in self.keys:
                 self.set_key(self.nodes[-1], kind, is_present=True)
         self.topology.write_text(json.dumps({
             "cluster": CLUSTER,
             "regions": {region: {"place": place} for region, place in PLACES.items()},
             "settings": {"cache": "4MiB", "journal.segment": "4MiB", "heartbeat": "250ms"},
-            "nodes": {node.name: {"region": node.region, "zone": node.name, "address": f"{node.host}:{PORT}",
-                                  "settings": {"redis.listen": f"{node.host}:{REDIS_PORT}",
+            "nodes": {node.name: {"region": node.region, "zone": node.name, "address": f"{node.advertised_host}:{PORT}",
+                                  "settings": {"listen": f"{node.host}:{PORT}",
+                                               "redis.listen": f"{node.host}:{REDIS_PORT}",
                                                "http.listen": f"{node.host}:{HTTP_PORT}"}} for node in self.nodes},
         }))
         prepared = self.domctl("cluster", "prepare", str(self.topology), str(self.directory))
@@ -250,12 +276,15 @@ class Cluster:
         command = [str(self.programs.directory / "domiciled"), "--config", "domiciled.yaml", "--certs", "certs",
                    "--data", "data", *self.encryption_flags(node),
                    *(["--check.interval=10s"] if self.checks_often else [])]
+        environment = self.links.environment(node)
+        if self.uses_shim:
+            environment |= shim | {"LD_PRELOAD": f"{shim['LD_PRELOAD']} {environment.get('LD_PRELOAD', '')}"}
         with open(node.directory / "log", "ab") as log:
-            node.process = spawn(command, cwd=node.directory, stdout=log, stderr=log,
-                                 env=shim if self.uses_shim else {})
+            node.process = spawn(command, cwd=node.directory, stdout=log, stderr=log, env=environment)
 
     def kill(self, node: Node) -> None:
         if node.process is not None:
+            self.links.before_kill(node)
             reap(node.process)
         node.process = None
 
@@ -266,6 +295,7 @@ class Cluster:
     def close(self) -> None:
         for node in self.nodes:
             self.kill(node)
+        self.links.close()
         self.reservation.close()
 
     @contextmanager
@@ -309,7 +339,7 @@ class Cluster:
     def domctl(self, *arguments: str, certs: str = "certs", limit: float | None = None) -> Result:
         """After `limit` seconds the command is ended, as an operator would, and counts as timed out."""
         self.check_alive()
-        environment = {"DOMCTL_CERTS": str(self.home / certs), "DOMCTL_OUTPUT": "json",
+        environment = {"DOMCTL_CERTS": str(self.home / certs), "DOMCTL_OUTPUT": "json", **self.links.environment(None),
                        "DOMCTL_ENDPOINT": ",".join(f"{node.host}:{PORT}" for node in self.answering)}
         child = spawn([str(self.programs.directory / "domctl"), *arguments], cwd=self.home, env=environment,
                       stdout=subprocess.PIPE, stderr=subprocess.PIPE)

@@ -10,6 +10,7 @@ import steps_disaster as disasters
 import steps_disk as disks
 import steps_import as imports
 import steps_keys as keys
+import steps_network as networks
 import steps_outage as outages
 import steps_outage_restore as outage_restores
 import steps_owners as owners
@@ -118,15 +119,24 @@ DAMAGE_KINDS = {
                                                  "way": damages.DAMAGE_WAYS}),
     "fail_sync": Kind(damages.fail_sync, 2, {"nodes": ("one", "all"), "area": damages.SYNCED_AREAS}),
 }
-KINDS |= OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS
+# So are these, with steps of IN_NETWORK_FAULT between them.
+NETWORK_KINDS = {
+    "begin_network_fault": Kind(networks.begin_network_fault, 0, {"fault": networks.NETWORK_FAULTS}),
+    "end_network_fault": Kind(networks.end_network_fault, 0, {}),
+}
+KINDS |= OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS | NETWORK_KINDS
 ERASURES = ("erase_key", "erase_prefix", "erase_subject")
 # The other steps that run between the stages of a recovery, and those that run while a volume is away.
 BETWEEN_STAGES = ("put", *ERASURES)
 WITHOUT_TARGETS = (*BETWEEN_STAGES, "delete", "transaction", "kill", "drain", "stop_node", "start_nodes")
+# Any other step first ends a network fault.
+IN_NETWORK_FAULT = (*BETWEEN_STAGES, "fill", "import_keys", "delete", "transaction", "move_subject", "rebind",
+                    "change_policy", "kill")
 # The step that takes a cluster from each state back to serving, if the list of steps does not.
 WAY_BACK = {NODE_DOWN: "start_nodes", EMPTY: "restore", RESTORING: "finish_restore", OUTAGE: "end_outage"}
 # A scan costs a process. What these steps could hide from reads shows in the scan after a later step.
-WITHOUT_SCAN = ("put", "fill", "delete", "backup", "prune", "schedule", "audit_access", "stop_node")
+WITHOUT_SCAN = ("put", "fill", "delete", "backup", "prune", "schedule", "audit_access", "stop_node",
+                "begin_network_fault")
 
 
 @dataclass(frozen=True)

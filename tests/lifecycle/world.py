@@ -11,6 +11,7 @@ from consumer import Consumer
 from crowd import Crowd
 from expectations import Expectations
 from model import Model, Values
+from network import FaultyLinks
 from outage import Outage
 from processes import Cluster, Programs
 from rules import TARGETS, Features, Rules
@@ -67,6 +68,7 @@ class Site:
     targets_read_only: bool = False
     consumers: dict[str, Consumer] = field(default_factory=dict)
     crowd: Crowd | None = None
+    network_fault: str | None = None
     doubts_before_outage: dict[str, Values] = field(default_factory=dict)
 
 
@@ -88,6 +90,8 @@ class World:
     key_files: dict[str, str] = field(default_factory=dict)
     clusters_ever: int = 0
     changes_disks: bool = False
+    # Those that any step of the run begins.
+    network_faults: set[str] = field(default_factory=set)
     # By node name. A restored cluster also audits the archived ledgers of its predecessors.
     ledgers_with_gaps: set[str] = field(default_factory=set)
     has_damaged_access_log: bool = False
@@ -138,6 +142,8 @@ class World:
         cluster = Cluster(self.programs, self.home, f"cluster-{self.clusters_ever}",
                           self.shifts_clocks or self.changes_disks, self.features.encryption == "yes",
                           self.features.checks_often and self.has_level_5, expectations.check_command)
+        if self.network_faults:
+            cluster.links = FaultyLinks(cluster, self.network_faults)
         application = Application(cluster, expectations, parent.application.password if parent else "none")
         self.sites.append(Site(cluster, copy.deepcopy(parent.model) if parent else Model(), application, expectations))
         if parent:
