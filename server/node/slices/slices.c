@@ -36,6 +36,7 @@ struct slices {
 	struct share *running; /* Whose job is running, or NULL. */
 	uint64_t rows;	       /* Charged to the current slice. */
 	uint64_t paused_ns;    /* Since when the waiting jobs have left the loop to other work. */
+	bool rested;	       /* An iteration without a slice has followed the last one. */
 };
 
 void slices_charge(struct node *node, uint32_t rows)
@@ -166,12 +167,16 @@ static void run_slice(struct node *node, struct slices *slices)
 	}
 }
 
-/* One slice, and more if the rest of the loop has just taken so long that it would starve the bulk work. */
+/* One slice, and more if the rest of the loop has just taken so long that it would starve the bulk work.
+ *
+ * The loop writes to its sockets at the end of an iteration. Every second one therefore has no slice, so that the
+ * requests that arrived during a slice are answered before the next. */
 static void run_slices(struct node *node)
 {
 	struct slices *slices = slices_state(node);
 
-	if (list_empty(&slices->waiting))
+	slices->rested = !slices->rested || list_empty(&slices->waiting);
+	if (slices->rested)
 		return;
 	const uint64_t began_ns = node_clock_ns(node);
 	const uint64_t share_ns = (began_ns - slices->paused_ns) / OTHERS_PER_BULK;
