@@ -182,7 +182,7 @@ UNIT_SOURCES := $(filter tests/unit/base/% tests/unit/wire/% tests/unit/storage/
 # These start no thread but RocksDB's, which the storage tests cover, or none at all.
 ONE_THREAD := $(shell grep -l driver_cluster.h tests/unit/server/test_*.c) tests/unit/storage/test_journal.c \
 	$(patsubst %,tests/unit/server/test_%.c,access_log_limits conditions fairness latency_history map_feed read_batcher \
-	restore_window rtt scan_page snapshot_window subject_route unapplied_keys)
+	restore_window rtt scan_page subject_route unapplied_keys outbox)
 UNIT_SOURCES := $(filter-out tests/unit/server/test_group_driver% $(ONE_THREAD),$(UNIT_SOURCES))
 endif
 UNIT_BINS := $(patsubst tests/%.c,$(OUT)/tests/%,$(UNIT_SOURCES))

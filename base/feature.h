@@ -88,6 +88,7 @@ enum feature {
 	FEATURE_ACK_OPERATION = 4,	/* an operation tracks a change of `ack`, even if no copy moves */
 	FEATURE_COPY_CHECK = 5,		/* the copies of a shard are compared through its log */
 	FEATURE_DAMAGE_RECORDS = 5,	/* a node keeps a file of the damage that it has found */
+	FEATURE_FLOW_CONTROL = 5,	/* two nodes that both support it exchange fragments and marks, at any level */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_COPY_CHECK,

@@ -18,7 +18,7 @@ bool message_is_group(uint8_t kind)
 
 static bool message_is_known(uint8_t kind)
 {
-	bool node = kind >= MESSAGE_HELLO && kind <= MESSAGE_TXN_ANSWER;
+	bool node = kind >= MESSAGE_HELLO && kind <= MESSAGE_MARK_REPLY;
 	bool client = kind >= MESSAGE_REQUEST && kind <= MESSAGE_ADMIN;
 	return message_is_group(kind) || node || client;
 }

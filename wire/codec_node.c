@@ -164,6 +164,27 @@ static void txn_query_codec(struct codec codec, struct message_txn_query *query)
 	CODEC_CHECK(codec, txn_items_valid(query->items));
 }
 
+static void fragment_codec(struct codec codec, struct message_fragment *fragment)
+{
+	codec_u64(codec, &fragment->number);
+	codec_u32(codec, &fragment->offset);
+	codec_u32(codec, &fragment->total);
+	codec_enum(codec, &fragment->stream, 0, FRAGMENT_STREAMS - 1);
+	limited_codec(codec, &fragment->data, FRAGMENTED_MAX);
+	CODEC_CHECK(codec, fragment->total <= FRAGMENTED_MAX && fragment->data.size > 0 &&
+				   (uint64_t)fragment->offset + fragment->data.size <= fragment->total);
+}
+
+static void mark_codec(struct codec codec, struct message_mark *mark)
+{
+	codec_u64(codec, &mark->epoch);
+	codec_u64(codec, &mark->position);
+	codec_u64(codec, &mark->in_flight);
+	codec_u64(codec, &mark->sent_ns);
+	codec_bool(codec, &mark->is_bulk);
+	codec_u64(codec, &mark->received_ns);
+}
+
 void node_message_codec(struct codec codec, struct codec_scratch *scratch, struct message *message)
 {
 	switch (message->kind) {
@@ -207,6 +228,13 @@ void node_message_codec(struct codec codec, struct codec_scratch *scratch, struc
 	case MESSAGE_TXN_QUERY:
 	case MESSAGE_TXN_ANSWER:
 		txn_query_codec(codec, &message->txn_query);
+		break;
+	case MESSAGE_FRAGMENT:
+		fragment_codec(codec, &message->fragment);
+		break;
+	case MESSAGE_MARK:
+	case MESSAGE_MARK_REPLY:
+		mark_codec(codec, &message->mark);
 		break;
 	default:
 		assert(false);

@@ -108,6 +108,10 @@ enum message_kind {
 	/* nodes, level 2: a shard's leader asks another shard about transactions in which both take part */
 	MESSAGE_TXN_QUERY = 32,
 	MESSAGE_TXN_ANSWER = 33,
+	/* nodes that both support level 5: flow control (docs/internals/flow-control.md) */
+	MESSAGE_FRAGMENT = 34,
+	MESSAGE_MARK = 35,
+	MESSAGE_MARK_REPLY = 36,
 	/* clients */
 	MESSAGE_REQUEST = 40, /* an operation on keys */
 	MESSAGE_REPLY = 41,   /* answers REQUEST, ADMIN and JOIN */
@@ -347,6 +351,28 @@ struct message_txn_query {
 	struct bytes items;	/* Packed struct txn_item. */
 };
 
+enum {
+	FRAGMENT_STREAMS = 16,	   /* Messages from one node that may be incomplete at the same time. */
+	FRAGMENTED_MAX = 17 << 20, /* Bytes of such a message; the limit of a frame between nodes. */
+};
+/* Part of another message's encoding. The parts are sent in order. */
+struct message_fragment {
+	uint64_t number; /* Of the whole message. The sender never uses it for another. */
+	uint32_t offset, total;
+	uint8_t stream; /* Below FRAGMENT_STREAMS. Unused if the fragment is the whole message. */
+	struct bytes data;
+};
+/* The body of both MESSAGE_MARK and MESSAGE_MARK_REPLY. The reply confirms what was sent before the mark on the same
+ * connection. It echoes all fields but the last. */
+struct message_mark {
+	uint64_t epoch;	    /* Tells the sender's counts from those of before a reconnection or a restart. */
+	uint64_t position;  /* Bytes that the sender has counted on this connection. */
+	uint64_t in_flight; /* Those of them that were unconfirmed. */
+	uint64_t sent_ns;
+	bool is_bulk;	      /* The mark travels on the bulk connection. Replies use the main one. */
+	uint64_t received_ns; /* The receiver's clock; 0 in a mark. */
+};
+
 enum read_level { READ_STRONG = 1, READ_SESSION = 2, READ_BOUNDED = 3, READ_NEAREST = 4 };
 /* Lives and ends of values. Versions have 52 bits of us, so a life after any of them does not overflow. */
 #define LIFE_US_MAX   ((uint64_t)1 << 62)
@@ -453,6 +479,7 @@ struct rules_stamp {
 struct message {
 	uint8_t kind;	   /* enum message_kind */
 	bool bulk;	   /* Not encoded. The sender wants it on the bulk connection (server/daemon/bulk_link.h). */
+	bool overtakes;	   /* Not encoded. An APPEND that follows no unanswered one, and so need not queue. */
 	uint64_t group;	   /* groups' messages only; else 0 */
 	uint64_t from, to; /* replica ids, groups' messages only */
 	uint64_t term;	   /* groups' messages only */
@@ -490,6 +517,8 @@ struct message {
 		struct message_subject_step subject_step;
 		struct message_subject_reply subject_reply;
 		struct message_txn_query txn_query;
+		struct message_fragment fragment;
+		struct message_mark mark;
 		struct message_request ask;
 		struct message_reply reply;
 		struct message_admin admin;

@@ -56,6 +56,10 @@ static const struct condition_info known[] = {
 		"TCP slows down at each loss, so writes between regions may queue and time out",
 		"on the node's machine, run `modprobe tcp_bbr`, and check that net.ipv4.tcp_allowed_congestion_control "
 		"lists bbr; the node needs no restart" },
+	{ "link_full", false, "has a full link to another node",
+		"the policies that send most are slowed to what the link delivers, and their copies behind it may lag",
+		"wait for an import, restore, move or snapshot to end; otherwise widen the link, as "
+		"docs/operations/network.md describes" },
 	{ "status_truncated", true, "reports only some of its replicas",
 		"the state of the others is unknown, and they may be healthy",
 		"use `domctl`, which reads a larger status than the HTTP port; if it shows this too, add nodes or "

@@ -299,6 +299,8 @@ static void dispatch(struct group *group, const struct group_event *event, struc
 	case GROUP_EXPIRED:
 		expired(group, out);
 		break;
+	case GROUP_LINK_READY: /* settle() sends. */
+		break;
 	case GROUP_PEER:
 		peer(group, event->peer.node, event->peer.change, out);
 		break;

@@ -57,6 +57,15 @@ enum {
 	GROUP_MESSAGES_MAX = 120,
 };
 
+/* What a leader asks about the way to a follower's node. Neither function may call the group. */
+struct group_links {
+	/* How many of `count` entries from `first` on one append takes now. With 0, GROUP_LINK_READY will follow.
+	 * `is_batch`: they were proposed together, and are small enough for one append. */
+	uint32_t (*sendable)(void *arg, uint64_t node, uint64_t first, uint32_t count, bool is_batch);
+	/* Whether appends may be unanswered only because the link is slow. */
+	bool (*is_delivering)(void *arg, uint64_t node);
+};
+
 struct group_config {
 	uint64_t group, replica, node, seed;
 	struct liveness *liveness;   /* of this node; outlives the group; also told of withdrawals */
@@ -67,7 +76,9 @@ struct group_config {
 	uint64_t election_us;	     /* randomised between 1x and 2x */
 	uint64_t retransmit_us;	     /* an unanswered append is probed again after this */
 	uint32_t drift_ppm;
-	uint64_t reopened_ns; /* When this process opened the replica again; 0 the first time. */
+	uint64_t reopened_ns;		 /* When this process opened the replica again; 0 the first time. */
+	const struct group_links *links; /* NULL: every link has room. */
+	void *links_arg;
 };
 
 /* Whether a replica still has everything that it promised to keep (group_recovery.c). */
@@ -100,6 +111,7 @@ enum group_event_kind {
 	GROUP_COMMIT_LOG,    /* the quorum is lost for good: the whole log counts as committed */
 	GROUP_REBUILT,	     /* the driver made this replica the only member; uses `installed` */
 	GROUP_CLOSING,	     /* The replica closes while its node runs. It is the last event. */
+	GROUP_LINK_READY,    /* A link that had no room for entries has some now. */
 };
 struct group_event {
 	enum group_event_kind kind;

@@ -7,6 +7,8 @@
  * The window bounds bytes, not messages. An append that carries just the latest proposal, or nothing, joins the newest
  * slot while that has room, so a steady stream of small writes never waits for a distant follower's answers.
  *
+ * Entries are sent only while the link has room, so a follower behind a narrow link lags in the log, not in a queue.
+ *
  * An answer acknowledges any prefix: a driver may send fewer entries than it was told, and the one append behind the
  * gap is refused with the follower's end as hint. Silence is met by probing again, ever more rarely, as long as
  * liveness hears the node; after that only its UP wakes us. */
@@ -297,6 +299,7 @@ static void send_append(struct group *group, struct follower *follower, uint64_t
 	message->append.first = prev + 1;
 	message->append.last = prev + count;
 	message->append.probe = ++group->probe;
+	message->overtakes = count == 0 && follower->inflight_count == 0;
 	follower->probe_sent = group->probe;
 	follower->commit_sent = group->commit;
 	follower->poke = false;
@@ -320,6 +323,17 @@ static bool may_notice(const struct group *group, const struct follower *followe
 	       (follower->inflight_count < window(group) / 2 || joins_slot(group, follower, 0));
 }
 
+static uint64_t sendable(const struct group *group, const struct follower *follower, uint64_t count)
+{
+	const struct group_links *links = group->config.links;
+	if (!links)
+		return count;
+	const uint32_t taken = links->sendable(group->config.links_arg, follower->node, follower->next, (uint32_t)count,
+		append_bytes(group, follower, count) != NEVER);
+	assert(taken <= count);
+	return taken;
+}
+
 /* One append, if there is reason for one and room. */
 static bool feed_once(struct group *group, struct follower *follower, struct group_effects *out)
 {
@@ -334,7 +348,11 @@ static bool feed_once(struct group *group, struct follower *follower, struct gro
 	uint64_t count = upto < follower->next ? 0 : upto - (follower->next - 1);
 	count = min_u64(count, group->config.append_entries_max);
 	uint32_t room = follower->state == FOLLOWER_PROBE ? 1 : window(group);
-	if (count > 0 && (follower->inflight_count < room || joins_slot(group, follower, count))) {
+	if (count > 0 && (follower->inflight_count < room || joins_slot(group, follower, count)))
+		count = sendable(group, follower, count);
+	else
+		count = 0;
+	if (count > 0) {
 		send_append(group, follower, count, out);
 		return true;
 	}
@@ -382,7 +400,12 @@ void leader_retry(struct group *group)
 			continue;
 		if (follower->inflight_count > 0 && follower->backoff < GROUP_BACKOFF_MAX)
 			follower->backoff++;
-		follower_probe(group, follower);
+		/* Sending the entries again would add to a slow link's queue. An empty append behind them is refused if
+		 * they were lost, and that refusal starts the probe. */
+		if (group->config.links && group->config.links->is_delivering(group->config.links_arg, follower->node))
+			follower->poke = true;
+		else
+			follower_probe(group, follower);
 	}
 }
 

@@ -452,15 +452,15 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 	if (incoming->peer) {
 		struct message notice;
 		incoming->bulk = message->request == HELLO_BULK;
-		if (!incoming->bulk)
-			status = connection_accept_compact(incoming->link.connection);
+		status = connection_accept_compact(incoming->link.connection);
 		if (status == STATUS_OK && !incoming->bulk &&
 			node_fence_notice(server->node, incoming->claimed, &notice))
 			status = connection_send(incoming->link.connection, &notice);
 		attribute(incoming);
 		supersede(incoming);
 		if (incoming->node != 0)
-			peers_heard(server->peers, incoming->node, connection_address(incoming->link.connection));
+			peers_heard(server->peers, incoming->node, message->hello.boot,
+				connection_address(incoming->link.connection));
 	} else {
 		connection_set_frame_size_max(incoming->link.connection, FRAME_SIZE_MAX_CLIENT);
 		connection_set_budget(incoming->link.connection, &incoming->listener->budget);

@@ -37,13 +37,15 @@ struct peer {
 	struct peer_identity who;
 	bool up, kept, down_logged;
 	bool dns_logged;   /* A fault of DNS was logged since it was last up. */
+	bool is_far;	   /* It is in another region. */
 	uint32_t attempts; /* since it was last up */
 	uint32_t backoff_ms;
 	uint64_t wiped_until_ns;   /* Its last HELLO had no node id; reported until this time. */
 	char bad_certificate[128]; /* Why its certificate was refused; reported until bad_certificate_until_ns. */
 	uint64_t bad_certificate_until_ns;
 	struct event *timer;
-	bool accepts_bulk;     /* According to its HELLO on the main connection. */
+	uint64_t boot; /* This and the next two are according to its HELLO on the main connection. */
+	bool accepts_bulk, takes_fragments;
 	struct bulk_link bulk; /* Has a connection only while the main one is up. */
 	struct peer_identity bulk_who;
 };
@@ -133,8 +135,8 @@ static struct connection_options dial_options(struct peer *peer, const struct co
 		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
 		.lookup_timeout_ms = LOOKUP_TIMEOUT_MS,
 		.unacked_timeout_ms = PEER_UNACKED_MS,
-		.compress = !server_same_region(server, peer->place.text),
-		.coalesce = !server_same_region(server, peer->place.text),
+		.compress = peer->is_far,
+		.coalesce = peer->is_far,
 		.events = events,
 		.arg = peer,
 	};
@@ -155,6 +157,8 @@ static enum status on_bulk_received(struct connection *connection, void *arg, co
 	if (peer->bulk.up || message->kind != MESSAGE_HELLO)
 		return STATUS_INVALID;
 	peer->bulk.up = accept_hello(peer, connection, &peer->bulk_who, message);
+	if (peer->bulk.up && peer->takes_fragments && connection_send_compact(connection) != STATUS_OK)
+		return STATUS_NO_MEMORY;
 	if (peer->bulk.up)
 		bulk_link_release(&peer->bulk, send_bulk, peer);
 	return STATUS_OK;
@@ -182,10 +186,16 @@ static void on_bulk_closed(struct connection *connection, void *arg, enum status
 
 static const struct connection_events bulk_events = { on_established, on_bulk_received, on_bulk_closed };
 
+/* Over a long link a large write should not wait for a handshake, so the first entry opens the connection for good. */
+static bool keeps_bulk_open(const struct peer *peer)
+{
+	return peer->takes_fragments && peer->is_far;
+}
+
 static void bulk_dial(struct peer *peer)
 {
 	struct connection_options options = dial_options(peer, &bulk_events);
-	options.idle_timeout_ms = BULK_IDLE_MS;
+	options.idle_timeout_ms = keeps_bulk_open(peer) ? 0 : BULK_IDLE_MS;
 	if (connection_dial(&options, peer->dialled, &peer->bulk.connection) != STATUS_OK)
 		peer->bulk.dial_after_ns = server_time().now_ns + (uint64_t)BULK_RETRY_MS * 1000000;
 }
@@ -222,7 +232,9 @@ static enum status on_received(struct connection *connection, void *arg, const s
 		return STATUS_NO_MEMORY;
 	if (server->reactors)
 		connection_detach(connection, on_detached);
+	peer->boot = message->hello.boot;
 	peer->accepts_bulk = message->request == HELLO_BULK;
+	peer->takes_fragments = message->hello.features.newest >= FEATURE_FLOW_CONTROL;
 	peer->bulk.dial_after_ns = 0;
 	peer->up = true;
 	peer->attempts = 0;
@@ -376,6 +388,7 @@ static void peer_update(struct peer *peer, const struct map_node *node)
 	const bool moved = !place_equal(&peer->place, &node->place);
 	peer->kept = true;
 	peer->place = node->place;
+	peer->is_far = !server_same_region(server, node->place.text);
 	snprintf(peer->address, sizeof(peer->address), "%s", address ? address : "");
 	if (!address)
 		log_warn("a peer advertises no address for this node's place", LOG_U("node", peer->id),
@@ -422,17 +435,37 @@ void peers_map_changed(struct peers *peers, const struct cluster_map *map)
 		at[i]->kept = false;
 }
 
-void peers_heard(struct peers *peers, uint64_t node, const char *source)
+void peers_heard(struct peers *peers, uint64_t node, uint64_t boot, const char *source)
 {
 	struct peer *peer = peer_find(peers, node);
 	if (peer)
 		resolve_hint(peer->address, source);
+	if (peer && peer->up && peer->boot != boot) /* A proxy may keep the connection to the dead process open. */
+		link_close(peer->link, "the node has restarted");
 	if (!peer || peer->up)
 		return;
 	peer->backoff_ms = BACKOFF_FIRST_MS;
 	peer->attempts = 0; /* to the map's address */
 	if (!link_exists(peer->link))
 		event_active(peer->timer, EV_TIMEOUT, 0);
+}
+
+bool peers_takes_fragments(const struct peers *peers, uint64_t node)
+{
+	const struct peer *peer = peer_find(peers, node);
+	return peer && peer->up && peer->takes_fragments;
+}
+
+void peers_redial(struct peers *peers, uint64_t node, bool bulk)
+{
+	static const char why[] = "the node has answered nothing that was sent on this connection";
+	struct peer *peer = peer_find(peers, node);
+	if (!peer || !peer->up)
+		return;
+	if (!bulk)
+		link_close(peer->link, why);
+	else if (peer->bulk.connection)
+		connection_close(peer->bulk.connection, why);
 }
 
 bool peers_is_wiped(const struct peers *peers, uint64_t node)
@@ -480,12 +513,15 @@ void peers_send(struct peers *peers, uint64_t node, const struct message *messag
 {
 	struct peer *peer = peer_find(peers, node);
 	server_after(peers->server); /* Runs before the link is written, so what it sends shares that system call. */
-	if (peer && peer->up && message_is_bulk(message)) {
-		if (peer->accepts_bulk && !peer->bulk.connection && server_time().now_ns >= peer->bulk.dial_after_ns)
-			bulk_dial(peer);
-		send_bulk(peer, message);
+	if (!peer || !peer->up)
 		return;
-	}
-	if (peer && peer->up)
+	const bool is_bulk = message_is_bulk(message);
+	const bool has_entries = message->kind == MESSAGE_APPEND || message->kind == MESSAGE_FORWARD;
+	if (!peer->bulk.connection && peer->accepts_bulk && (is_bulk || (has_entries && keeps_bulk_open(peer))) &&
+		server_time().now_ns >= peer->bulk.dial_after_ns)
+		bulk_dial(peer);
+	if (is_bulk)
+		send_bulk(peer, message);
+	else
 		(void)link_send(peer->link, message);
 }

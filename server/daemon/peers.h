@@ -19,7 +19,10 @@ void peers_free(struct peers *peers);		/* NULL is fine */
 void peers_map_changed(struct peers *peers, const struct cluster_map *map);
 /* It has dialled us and said HELLO: it is there, so it is dialled back now, not when the wait is over.
  * `source` is where its connection came from, which is dialled as a last resort if DNS gives no answer. */
-void peers_heard(struct peers *peers, uint64_t node, const char *source);
+void peers_heard(struct peers *peers, uint64_t node, uint64_t boot, const char *source);
+/* As the callbacks of these names in struct node_io. */
+bool peers_takes_fragments(const struct peers *peers, uint64_t node);
+void peers_redial(struct peers *peers, uint64_t node, bool bulk);
 /* Whether the node recently greeted us without an id, which means that its data directory is empty. */
 bool peers_is_wiped(const struct peers *peers, uint64_t node);
 const char *peers_bad_certificate(const struct peers *peers, uint64_t node); /* Why it was just refused, or NULL. */

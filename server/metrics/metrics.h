@@ -41,7 +41,7 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(CONDITION, "node_condition", GAUGE, "", "condition",                                                         \
 		"1 while the condition is active. condition: recovering, diverged, clock_skew, disk_full, "            \
 		"disk_slow, log_blocked, connection_limit, trace_export, backup_target, map_rejected, "                \
-		"key_locked, key_unreachable, key_unused, rewrite_overdue, bbr_unavailable, disk_failing")             \
+		"key_locked, key_unreachable, key_unused, rewrite_overdue, bbr_unavailable, disk_failing, link_full")  \
 	X(DAMAGE_FOUND, "damage_found", COUNTER, "", "part, cause",                                                    \
 		"Damage that this node has found in its data directory. part: replica, journal, ledger, access_log, "  \
 		"file. cause: corrupt, unreadable, write_failed, mismatch (the rows differ from the other copies)")    \
@@ -67,6 +67,12 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Nodes in the region to which this node is connected")                                                 \
 	X(PEER_BYTES, "peer_bytes", COUNTER, "", "peer_region, direction",                                             \
 		"Bytes exchanged with other nodes, after compression. direction: out, in")                             \
+	X(LINK_QUEUED_BYTES, "link_queued_bytes", GAUGE, "bytes", "",                                                  \
+		"Bytes of messages that wait for room on a link to another node")                                      \
+	X(LINK_FULL_SECONDS, "link_full_seconds", COUNTER, "seconds", "",                                              \
+		"Time for which messages have waited for room on a link, summed over the other nodes")                 \
+	X(PEER_REDIALS, "peer_redials", COUNTER, "", "",                                                               \
+		"Connections to other nodes that were replaced because nothing sent on them was answered")             \
 	X(REPLICAS, "replicas", GAUGE, "", "role", "Replicas on this node, including meta")                            \
 	X(LEADER_CHANGES, "group_leader_changes", COUNTER, "", "",                                                     \
 		"Leader changes seen by replicas on this node, including the first election")                          \

@@ -26,6 +26,7 @@ enum node_condition {
 	CONDITION_REWRITE_OVERDUE, /* Files are plain or under an older key after `encryption.rewrite_within`. */
 	CONDITION_BBR_UNAVAILABLE, /* A long link loses packets, and the kernel refuses BBR. */
 	CONDITION_DISK_FAILING,	   /* The disk has been damaged repeatedly. */
+	CONDITION_LINK_FULL,	   /* Messages wait because the link to a peer delivers no more. */
 	CONDITION_COUNT,
 };
 

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "server/node/flow/links.h"
 #include "server/node/node_internal.h"
 
 #define DEFINE_STATE(name, type)                                                                                       \
@@ -176,7 +177,7 @@ uint64_t node_random(const struct node *node)
 
 void node_send(const struct node *node, uint64_t to, const struct message *message)
 {
-	node->io.send(node->io.arg, to, message);
+	links_send(node, to, message);
 }
 
 void node_reply(const struct node *node, uint64_t connection, const struct message *message)

@@ -48,6 +48,7 @@ enum replica_event {
 
 enum peer_event {
 	PEER_CONNECTED,
+	PEER_DISCONNECTED,
 	PEER_PINGED, /* A ping has just been sent to it. */
 	PEER_EVENTS,
 };

@@ -4,10 +4,12 @@
 #include "server/node/node_internal.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "server/node/flow/links.h"
 #include "server/node/map_feed.h"
 #include "server/node/residency.h"
 #include "server/node/map_gate.h"
@@ -265,7 +267,7 @@ static void liveness_carry_out(struct node *node)
 			peer_changed(node, effect->node, effect->change);
 			continue;
 		}
-		node->io.send(node->io.arg, effect->node, &effect->message);
+		node_send(node, effect->node, &effect->message);
 		if (effect->message.kind == MESSAGE_PING)
 			services_notify_peer(node, effect->node, PEER_PINGED);
 	}
@@ -366,6 +368,8 @@ static bool turn_can_wait(struct node *node, const struct message *message)
 {
 	const enum message_kind kind = message->kind;
 
+	if (kind == MESSAGE_MARK || kind == MESSAGE_MARK_REPLY)
+		return true;
 	if (kind != MESSAGE_APPEND && kind != MESSAGE_APPEND_REPLY && kind != MESSAGE_NOTE && kind != MESSAGE_FORWARD)
 		return false;
 	for (uint32_t i = 0; kind == MESSAGE_FORWARD && i < message->forward.count; i++)
@@ -373,11 +377,9 @@ static bool turn_can_wait(struct node *node, const struct message *message)
 	return message->group != META_GROUP && node->gathered < GATHERED_MAX;
 }
 
-void node_received(struct node *node, uint64_t from, const struct peer_identity *who, const struct message *message,
-	struct node_time time)
+static void peer_received(struct node *node, uint64_t from, const struct message *message, struct node_time time)
 {
-	node_enter(node, time);
-	if (!node->running || node->failed || who->role != PEER_NODE || services_intercept(node, from, message))
+	if (services_intercept(node, from, message))
 		return;
 	if (map_node_fenced(node_directory(node), from)) { /* declared lost: nothing it says counts */
 		if (outside_meta_leader(node) == 0)
@@ -433,6 +435,24 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 		node_turn(node);
 }
 
+void node_received(struct node *node, uint64_t from, const struct peer_identity *who, const struct message *message,
+	struct node_time time)
+{
+	struct message whole;
+	void *memory;
+
+	node_enter(node, time);
+	if (!node->running || node->failed || who->role != PEER_NODE)
+		return;
+	if (message->kind != MESSAGE_FRAGMENT) {
+		peer_received(node, from, message, time);
+		return;
+	}
+	if (links_join(node, from, &message->fragment, &whole, &memory))
+		peer_received(node, from, &whole, time);
+	free(memory);
+}
+
 void node_requested(struct node *node, uint64_t connection, const struct peer_identity *who,
 	const struct message *message, struct node_time time)
 {
@@ -475,7 +495,10 @@ void node_peer_connected(struct node *node, uint64_t peer, struct node_time time
 void node_peer_disconnected(struct node *node, uint64_t peer, struct node_time time)
 {
 	node_enter(node, time);
-	if (!node->running || node->failed || !liveness_note_disconnect(node->liveness, peer))
+	if (!node->running || node->failed)
+		return;
+	services_notify_peer(node, peer, PEER_DISCONNECTED);
+	if (!liveness_note_disconnect(node->liveness, peer))
 		return;
 	peer_changed(node, peer, LIVENESS_DISCONNECTED);
 	node_turn(node);

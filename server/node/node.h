@@ -44,6 +44,12 @@ struct node_io {
 	void *arg;
 	/* To the node with this id, encoded and queued; dropped when there is no connection or its queue is full. */
 	void (*send)(void *arg, uint64_t node, const struct message *message);
+	/* Whether the peer is connected, and supports FEATURE_FLOW_CONTROL. NULL: none does. */
+	bool (*takes_fragments)(void *arg, uint64_t node);
+	/* The peer answers nothing that is sent on its main or bulk connection: replace that. May be NULL. */
+	void (*redial)(void *arg, uint64_t node, bool bulk);
+	/* For the simulator: sees each message before it may be queued and fragmented. False drops it. May be NULL. */
+	bool (*lets_send)(void *arg, uint64_t node, const struct message *message);
 	/* Answer on a connection of a client, admin or joining node. */
 	void (*reply)(void *arg, uint64_t connection, const struct message *message);
 	/* Something waits in the journal: call node_flush_begin soon (after what else has arrived was handled). */

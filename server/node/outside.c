@@ -88,7 +88,7 @@ static void ask(struct node *node, uint64_t to)
 	outside->asked_ns = node->time.now_ns;
 	if (outside->silent_ns == 0)
 		outside->silent_ns = node->time.now_ns;
-	node->io.send(node->io.arg, to, &message);
+	node_send(node, to, &message);
 }
 
 /* Whose turn it is. A directory is anybody's word: it counts when no member that we know by a map in force answers. */
@@ -172,7 +172,7 @@ static void outside_asked(struct node *node, uint64_t from, const struct message
 	reply.map_reply.epoch = map != NULL ? map->epoch : node->map_feed->epoch;
 	if (reply.map_reply.epoch > request->epoch)
 		reply.map_reply.map = map_feed_reply(node->map_feed, map, request->delta ? request->epoch : 0);
-	node->io.send(node->io.arg, from, &reply);
+	node_send(node, from, &reply);
 }
 
 /* --- taking ------------------------------------------------------------------------------------------- */

@@ -65,7 +65,8 @@
 	SERVICE(file_check, struct file_check)                                                                         \
 	SERVICE(kept_copies, struct kept_copies)                                                                       \
 	SERVICE(slices, struct slices)                                                                                 \
-	SERVICE(capture_history, struct capture_histories)
+	SERVICE(capture_history, struct capture_histories)                                                             \
+	SERVICE(links, struct links)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "base/time_units.h"
+#include "server/node/flow/links.h"
 #include "server/node/residency.h"
 #include "server/node/map_gate.h"
 #include "server/node/core.h"
@@ -100,7 +101,13 @@ void shard_call_send(struct node *node, struct shard_call *call, uint64_t to, co
 
 	assert(shard != NULL && residency_allows_peer(map, shard->policy, to));
 	call->node = to;
+	call->sent_ns = node_now_ns(node);
 	deliver(node, to, message);
+}
+
+bool shard_call_is_delivering(const struct node *node, const struct shard_call *call)
+{
+	return links_is_delivering(node, call->node, call->sent_ns);
 }
 
 void shard_message_send(struct node *node, uint64_t to, const struct message *message)

@@ -36,6 +36,7 @@ struct shard_call_rules {
 struct shard_call {
 	const struct shard_call_rules *rules;
 	uint64_t node;		     /* The node that was asked last. */
+	uint64_t sent_ns;	     /* When it was asked. */
 	uint32_t refusals, timeouts; /* Since the last success. Each makes the next attempt try another voter. */
 };
 
@@ -50,6 +51,8 @@ uint64_t shard_call_route(struct node *node, const struct shard_call *call, cons
 /* Sends an ADOPT or a SUBJECT_STEP. If `to` is this node, the reply may be handled before this returns. */
 void shard_call_send(struct node *node, struct shard_call *call, uint64_t to, const struct message *message);
 uint64_t shard_call_timeout_ns(const struct shard_call *call);
+/* The last message may still be crossing a slow link, so it has not timed out. */
+bool shard_call_is_delivering(const struct node *node, const struct shard_call *call);
 
 void shard_call_succeeded(struct shard_call *call, struct leader_hint *hint, uint64_t from);
 /* These two return the pause before the next attempt. `leader` is the node that the refusal names, or 0. `hint` may be

@@ -29,7 +29,8 @@ void driver_engine_failed(struct driver *driver, enum status status, const char 
 
 /* The group. */
 bool driver_is_raft_leader(const struct driver *driver); /* Unlike driver_leads(), also with a damaged engine. */
-uint64_t driver_node_of(const struct driver *driver, uint64_t replica); /* 0: unknown. */
+uint64_t driver_node_of(const struct driver *driver, uint64_t replica);			 /* 0: unknown. */
+bool driver_is_delivering(const struct driver *driver, uint64_t node, uint64_t sent_ns); /* See struct driver_owner. */
 void driver_send(struct driver *driver, uint64_t replica, const struct message *message);
 void driver_step(struct driver *driver, struct group_event *event, struct node_time time); /* Not within a step. */
 /* A follower is receiving a snapshot, applying the log written meanwhile, or not a member by its own log. Reads and

@@ -378,6 +378,12 @@ void driver_peer(struct driver *driver, uint64_t node, enum liveness_change chan
 	driver_step(driver, &event, time);
 }
 
+void driver_link_ready(struct driver *driver, struct node_time time)
+{
+	if (!driver->failed && driver->started)
+		driver_step(driver, &(struct group_event){ .kind = GROUP_LINK_READY }, time);
+}
+
 void driver_durable(struct driver *driver, uint64_t journal_ticket, struct node_time time)
 {
 	if (driver->failed || !driver->started)
@@ -499,7 +505,9 @@ static enum status group_new(struct driver *driver)
 		.election_us = driver->options.election_us,
 		.retransmit_us = driver->options.retransmit_us,
 		.drift_ppm = driver->options.drift_ppm,
-		.reopened_ns = driver->options.reopened_ns };
+		.reopened_ns = driver->options.reopened_ns,
+		.links = &driver_links,
+		.links_arg = driver };
 	void *memory = calloc(1, group_size(&config));
 	if (!memory)
 		return STATUS_NO_MEMORY;

@@ -47,6 +47,11 @@ struct driver_owner {
 	void *arg;
 	/* To the node of member `to` of this group; residency is the owner's to check (server/residency.h). */
 	void (*send)(void *arg, struct driver *driver, uint64_t node, const struct message *message);
+	/* The bytes of entries that the next append to `node` should have at most. With 0, driver_link_ready() will
+	 * follow. NULL: there is no limit. */
+	uint32_t (*append_room)(void *arg, struct driver *driver, uint64_t node);
+	/* Whether a message that was sent at `sent_ns` may be unanswered only because the link is slow. NULL: never. */
+	bool (*is_delivering)(void *arg, uint64_t node, uint64_t sent_ns);
 	void (*proposed)(void *arg, struct driver *driver, uint64_t token, const struct driver_outcome *outcome);
 	/* The read may be done now: the state includes everything acknowledged before it was asked. Or it was refused.
 	 */
@@ -198,6 +203,7 @@ void driver_expired(struct driver *driver, struct node_time time);
 void driver_wall_moved(struct driver *driver, struct node_time time); /* the wall clock, against ours */
 uint64_t driver_deadline(const struct driver *driver);
 void driver_peer(struct driver *driver, uint64_t node, enum liveness_change change, struct node_time time);
+void driver_link_ready(struct driver *driver, struct node_time time);
 void driver_durable(struct driver *driver, uint64_t journal_ticket, struct node_time time);
 /* Several proposals of one turn are gathered and given to the group together by driver_turn. */
 void driver_propose(

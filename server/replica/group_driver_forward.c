@@ -95,6 +95,7 @@ static enum status forward_keep(struct driver *driver, const struct entry *entry
 	struct forward forward = { .number = ++driver->forward_number,
 		.client = command.client,
 		.sequence = command.sequence,
+		.sent_ns = driver->now_ns,
 		.until_ns = driver->now_ns + FORWARD_PATIENCE * group_election_ns(driver->group),
 		.entry = *entry,
 		.proposal = *proposal };
@@ -282,7 +283,12 @@ uint64_t driver_forward_deadline(const struct driver *driver)
 void driver_forward_expired(struct driver *driver, struct node_time time)
 {
 	while (driver_forward_deadline(driver) <= time.now_ns) {
-		struct forward forward = driver->forwards.at[driver->forwards.begin];
+		struct forward *oldest = &driver->forwards.at[driver->forwards.begin];
+		if (driver_is_delivering(driver, driver_leader_node(driver), oldest->sent_ns)) {
+			oldest->until_ns = time.now_ns + FORWARD_PATIENCE * group_election_ns(driver->group);
+			continue;
+		}
+		struct forward forward = *oldest;
 		bool taken = forwards_take_number(&driver->forwards, forward.number, &forward);
 		assert(taken);
 		unknown_tell(driver, &forward);

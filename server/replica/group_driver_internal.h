@@ -300,6 +300,7 @@ void driver_log_tickets_free(struct driver *driver);
 void driver_log_reset(struct driver *driver, uint64_t index, uint64_t term);
 enum status driver_log_repair(struct driver *driver, const struct entry *entry, struct bytes body) MUST;
 void driver_log_send_append(struct driver *driver, const struct message *message);
+extern const struct group_links driver_links; /* Their argument is the driver. */
 void driver_log_send_entries(struct driver *driver, struct message *message, struct message_append *append);
 void driver_log_tail_trim(struct driver *driver);
 

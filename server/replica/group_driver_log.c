@@ -317,6 +317,49 @@ static uint32_t fill(struct driver *driver, struct message_append *append, bool 
 	return count;
 }
 
+/* An entry that is missing ends the count, as it ends fill(). */
+static uint32_t entries_within(struct driver *driver, uint64_t first, uint32_t count, uint64_t room)
+{
+	uint64_t size = 0;
+	for (uint32_t i = 0; i < count; i++) {
+		struct entry entry;
+		struct buffer *body;
+		if (first + i > driver->tail.last) /* This step has made it, so the driver has yet to see it. */
+			return size <= PROPOSE_BYTES_MAX ? count : i;
+		if (driver_log_entry(driver, first + i, &entry, &body) != STATUS_OK)
+			return i > 0 ? i : 1;
+		buffer_unref(body);
+		size += entry.size;
+		if (i > 0 && size > room)
+			return i;
+	}
+	return count;
+}
+
+static uint32_t sendable(void *arg, uint64_t node, uint64_t first, uint32_t count, bool is_batch)
+{
+	struct driver *driver = arg;
+	const struct driver_owner *owner = driver->owner;
+	const uint32_t room = owner->append_room ? owner->append_room(owner->arg, driver, node) : UINT32_MAX;
+	if (room == 0)
+		return 0;
+	return is_batch ? count
+			: entries_within(driver, first, count, room < APPEND_BYTES_MAX ? room : APPEND_BYTES_MAX);
+}
+
+bool driver_is_delivering(const struct driver *driver, uint64_t node, uint64_t sent_ns)
+{
+	return driver->owner->is_delivering && driver->owner->is_delivering(driver->owner->arg, node, sent_ns);
+}
+
+static bool is_delivering_appends(void *arg, uint64_t node)
+{
+	const struct driver *driver = arg;
+	return driver_is_delivering(driver, node, driver->now_ns);
+}
+
+const struct group_links driver_links = { sendable, is_delivering_appends };
+
 void driver_log_send_entries(struct driver *driver, struct message *message, struct message_append *append)
 {
 	uint32_t count = 0;

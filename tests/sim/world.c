@@ -394,7 +394,7 @@ void node_kick(struct world_node *node)
 /* --- network --------------------------------------------------------------------------------------------------------
  */
 
-static struct buffer *encode(struct world *world, const struct message *message)
+static struct buffer *encoding_of(const struct message *message)
 {
 	struct packer packer = { 0 };
 	struct buffer *bytes;
@@ -406,8 +406,22 @@ static struct buffer *encode(struct world *world, const struct message *message)
 	packer = (struct packer){ .data = bytes->data, .capacity = bytes->size };
 	message_encode(message, &packer);
 	assert(!packer.overflow);
+	return bytes;
+}
+
+static struct buffer *encode_untapped(struct world *world, const struct message *message)
+{
+	struct buffer *bytes = encoding_of(message);
+
 	world->stats.messages++;
 	world->digest = hash64_seeded(buffer_bytes(bytes), world->digest);
+	return bytes;
+}
+
+static struct buffer *encode(struct world *world, const struct message *message)
+{
+	struct buffer *bytes = encode_untapped(world, message);
+
 	if (world->tap != NULL)
 		world->tap(world->tap_arg, message, buffer_bytes(bytes));
 	return bytes;
@@ -465,56 +479,102 @@ static void on_peer_delivery(struct world *world, void *arg, uint64_t route, str
 	node_received(to->node, from->id, &from->who, &message, node_now(to));
 	/* Most messages are of liveness. What groups do about it is seen at the node's next event. */
 	kick(to, message.kind != MESSAGE_PING && message.kind != MESSAGE_PONG && message.kind != MESSAGE_HEALTH &&
-			 message.kind != MESSAGE_HEALTH_REPLY);
+			 message.kind != MESSAGE_HEALTH_REPLY && message.kind != MESSAGE_MARK);
 }
 
-static uint64_t peer_arrival_ns(struct world *world, const struct world_node *from, const struct world_node *to)
+/* All connections from one region to another share a link, which sends one message after the other. Its queue is
+ * unbounded, so only the nodes' own flow control keeps it short. */
+static uint64_t departure_ns(struct world *world, unsigned from_region, unsigned to_region, size_t size)
 {
-	const uint64_t at_ns = world->now_ns + network_delay_ns(world, from->region, to->region);
-	uint64_t *last_ns = &world->arrival_ns[from->slot][to->slot];
+	struct world_link *link = &world->links[from_region][to_region];
 
-	if (!world->knobs.ordered || at_ns > *last_ns)
+	link->bytes += size;
+	if (world->knobs.link_bytes_per_s == 0 || from_region == to_region)
+		return world->now_ns;
+	if (link->free_ns < world->now_ns)
+		link->free_ns = world->now_ns;
+	link->free_ns += size * WORLD_SECOND / world->knobs.link_bytes_per_s;
+	return link->free_ns;
+}
+
+/* The bulk connection keeps its order in any world, because fragments rely on that. */
+static uint64_t peer_arrival_ns(
+	struct world *world, const struct world_node *from, const struct world_node *to, bool bulk, size_t size)
+{
+	const uint64_t at_ns =
+		departure_ns(world, from->region, to->region, size) + network_delay_ns(world, from->region, to->region);
+	const bool is_paced_bulk = bulk && !world->knobs.unpaced;
+	uint64_t *last_ns = &(is_paced_bulk ? world->bulk_arrival_ns : world->arrival_ns)[from->slot][to->slot];
+
+	if (!(world->knobs.ordered || is_paced_bulk) || at_ns > *last_ns)
 		*last_ns = at_ns;
 	return *last_ns;
 }
 
-static void io_send(void *arg, uint64_t to_id, const struct message *message)
+static bool io_lets_send(void *arg, uint64_t to_id, const struct message *message)
 {
-	struct world_node *from = arg, *to;
+	struct world_node *from = arg;
 	struct world *world = from->world;
-	struct buffer *bytes;
-	unsigned copies = 1;
+	struct world_node *to = world_node_by_id(world, to_id);
 
-	to = world_node_by_id(world, to_id);
 	if (to == NULL || from->dead)
-		return;
+		return false;
 	if (message->kind == MESSAGE_ADOPT) {
 		from->last_adopt.source = message->adopt.source;
 		from->last_adopt.number = message->adopt.number;
 		from->last_adopt.to = to_id;
 	}
 	if (message->kind == MESSAGE_ADOPT && world->now_ns < world->adopts_lost_until_ns)
-		return;
+		return false;
 	if (message->kind == MESSAGE_HEALTH && world->now_ns < world->health_lost_until_ns)
-		return;
+		return false;
 	checkers_sent(world, from, to, message);
 	if (message->kind == MESSAGE_SUBJECT_STEP && world->step_filter != NULL &&
 		!world->step_filter(world, from->id, &message->subject_step))
+		return false;
+	if (world->tap != NULL) {
+		struct buffer *bytes = encoding_of(message);
+
+		world->tap(world->tap_arg, message, buffer_bytes(bytes));
+		buffer_unref(bytes);
+	}
+	return true;
+}
+
+static bool io_takes_fragments(void *arg, uint64_t to_id)
+{
+	const struct world_node *from = arg;
+
+	(void)to_id;
+	return !from->world->knobs.unpaced;
+}
+
+static void io_send(void *arg, uint64_t to_id, const struct message *message)
+{
+	struct world_node *from = arg;
+	struct world *world = from->world;
+	struct world_node *to = world_node_by_id(world, to_id);
+	/* A message of many fragments would rarely arrive otherwise. */
+	const uint32_t loss_ppm = world->knobs.loss_ppm / (message->kind == MESSAGE_FRAGMENT ? 8 : 1);
+	struct buffer *bytes;
+	unsigned copies = 1;
+
+	if (to == NULL || from->dead)
 		return;
 	if (world->verbose && message->group != 0 && message->group == world->trace_group)
 		world_log(world, "node %u -> %u: kind %u term %llu%s", from->slot, to->slot, message->kind,
 			(unsigned long long)message->term,
 			message->kind == MESSAGE_APPEND_REPLY && message->append_reply.rejected ? " rejected" : "");
-	bytes = encode(world, message);
+	bytes = encode_untapped(world, message);
 	if (world->cut[from->slot][to->slot] || to->node == NULL ||
-		(!world->healing && prng_chance(&world->network, world->knobs.loss_ppm))) {
+		(!world->healing && prng_chance(&world->network, loss_ppm))) {
 		world->stats.dropped++;
 		copies = 0;
 	} else if (!world->healing && prng_chance(&world->network, world->knobs.duplicate_ppm)) {
 		copies = 2;
 	}
 	for (unsigned i = 0; i < copies; i++)
-		world_at(world, peer_arrival_ns(world, from, to), on_peer_delivery, to,
+		world_at(world, peer_arrival_ns(world, from, to, message->bulk, bytes->size), on_peer_delivery, to,
 			from->slot | (uint64_t)message->kind << 8, buffer_ref(bytes));
 	buffer_unref(bytes);
 }
@@ -767,6 +827,8 @@ void node_start(struct world *world, unsigned slot)
 	struct node_io io = {
 		.arg = node,
 		.send = io_send,
+		.lets_send = io_lets_send,
+		.takes_fragments = io_takes_fragments,
 		.reply = io_reply,
 		.flush_wanted = io_flush_wanted,
 		.map_changed = io_map_changed,

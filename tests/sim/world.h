@@ -52,13 +52,15 @@ struct world_knobs {
 	uint32_t loss_ppm, duplicate_ppm;
 	uint32_t jitter_percent;
 	struct controller_settings autopilot;
-	bool local_reads;	  /* of its policies */
-	bool local_in;		  /* With local reads, only some places get leases. */
-	bool ordered;		  /* Messages between two nodes arrive in order, as over TCP. */
-	bool wide;		  /* WAN distances; else a few hundred microseconds */
-	bool lives;		  /* some values end by themselves */
-	uint32_t wall_error_ms;	  /* of each node's clock at most; with clock_jumps it may be anything */
-	bool levels;		  /* clients read at all levels; else strongly */
+	bool local_reads;	   /* of its policies */
+	bool local_in;		   /* With local reads, only some places get leases. */
+	bool ordered;		   /* Messages between two nodes arrive in order, as over TCP. */
+	uint64_t link_bytes_per_s; /* Of each direction between two regions. 0: unlimited. */
+	bool unpaced;		   /* Nodes treat each other as of a release without flow control. */
+	bool wide;		   /* WAN distances; else a few hundred microseconds */
+	bool lives;		   /* some values end by themselves */
+	uint32_t wall_error_ms;	   /* of each node's clock at most; with clock_jumps it may be anything */
+	bool levels;		   /* clients read at all levels; else strongly */
 	bool old_scans;		  /* what they scan may be old, and is of policies too to which keys go and come back */
 	bool old_clock;		  /* what a paused node is asked it takes up with the clock of before the pause */
 	uint64_t job_wait_us;	  /* so long at most one in four blocking jobs waits for its thread, beside the disk */
@@ -165,7 +167,12 @@ struct world {
 	bool (*step_filter)(struct world *world, uint64_t from, const struct message_subject_step *step);
 	/* Sees every reply to a client, and consumes it by returning false. May be NULL. */
 	bool (*reply_filter)(struct world *world, unsigned client, const struct message *reply);
-	uint64_t arrival_ns[WORLD_NODES_MAX][WORLD_NODES_MAX]; /* Of the last message, with knobs.ordered. */
+	uint64_t arrival_ns[WORLD_NODES_MAX][WORLD_NODES_MAX];	    /* Of the last message, with knobs.ordered. */
+	uint64_t bulk_arrival_ns[WORLD_NODES_MAX][WORLD_NODES_MAX]; /* Of the last one on the bulk connection. */
+	struct world_link {
+		uint64_t free_ns; /* When it has sent all that it was given. */
+		uint64_t bytes;
+	} links[WORLD_REGIONS_MAX][WORLD_REGIONS_MAX]; /* Between nodes, from one region to another. */
 	/* Sees every message that is sent, by nodes and clients. May be NULL. */
 	void (*tap)(void *arg, const struct message *message, struct bytes encoded);
 	void *tap_arg;

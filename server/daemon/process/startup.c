@@ -162,6 +162,19 @@ static void io_send(void *arg, uint64_t node, const struct message *message)
 		peers_send(server->peers, node, message);
 }
 
+static bool io_takes_fragments(void *arg, uint64_t node)
+{
+	const struct server *server = arg;
+	return server->peers && peers_takes_fragments(server->peers, node);
+}
+
+static void io_redial(void *arg, uint64_t node, bool bulk)
+{
+	struct server *server = arg;
+	if (server->peers)
+		peers_redial(server->peers, node, bulk);
+}
+
 static void io_reply(void *arg, uint64_t connection, const struct message *message)
 {
 	struct server *server = arg;
@@ -458,6 +471,8 @@ static bool open_node(struct server *server, struct server_failure *failure)
 	const struct node_io io = {
 		.arg = server,
 		.send = io_send,
+		.takes_fragments = io_takes_fragments,
+		.redial = io_redial,
 		.reply = io_reply,
 		.flush_wanted = io_flush_wanted,
 		.map_changed = io_map_changed,

@@ -62,7 +62,7 @@ static void send_probe(struct node *node, struct probed_peer *peer)
 {
 	struct message message = { .kind = MESSAGE_HEALTH, .health = probe_for(node, peer->node) };
 	peer->probed_ns = node->time.now_ns;
-	node->io.send(node->io.arg, peer->node, &message);
+	node_send(node, peer->node, &message);
 }
 
 static void probes_connected(struct node *node, uint64_t peer)
@@ -216,7 +216,7 @@ static void send_reply(struct node *node, uint64_t peer, const struct message_he
 	services_health(node, &message.health_reply);
 	message.health_reply.disk_full = message.health_reply.impaired && disk_space_level(node) != DISK_HAS_SPACE &&
 					 map_feature(node_map_in_force(node), FEATURE_CAPACITY);
-	node->io.send(node->io.arg, peer, &message);
+	node_send(node, peer, &message);
 }
 
 static void answer(struct node *node, uint64_t peer, const struct message_health *probe)

@@ -5,7 +5,9 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/time_units.h"
 #include "server/node/core.h"
+#include "server/node/flow/links.h"
 #include "server/node/ledger/moved_rows.h"
 #include "server/node/placement/rebind.h"
 #include "server/replica/backup/archive_marks.h"
@@ -14,9 +16,12 @@
 enum {
 	RETRY_MS = 4,
 	WINDOW_INITIAL = 64,
-	PACE_DIVISOR = 8, /* A node has many more links than snapshots, so each gets this part of such a window. */
-	PACE_RESTART_MS = 5000,
 	ROW_OVERHEAD = 24,
+};
+
+/* An eighth of a snapshot's, because a node has many more of these links. */
+static const struct flow_limits pace_limits = {
+	.min = 256 << 10, .initial = 256 << 10, .max = 8 << 20, .target_ns = 50 * MS_NS
 };
 
 static const struct shard_call_rules call_rules = {
@@ -34,7 +39,7 @@ void copy_link_init(struct copy_link *link, uint64_t shard)
 		.shard = shard, .call.rules = &call_rules, .hint.shard = shard, .window = WINDOW_INITIAL
 	};
 	list_init(&link->batches);
-	snapshot_window_init(&link->pace);
+	flow_window_init(&link->pace, pace_limits);
 }
 
 static void drop_batch(struct copy_link *link, struct moves *moves, struct copy_batch *batch)
@@ -112,19 +117,13 @@ bool copy_link_has_unsent(const struct copy_link *link)
 
 bool copy_link_is_congested(const struct copy_link *link)
 {
-	return link->queued_bytes >= link->pace.bytes / PACE_DIVISOR;
+	return link->queued_bytes >= link->pace.bytes;
 }
 
-/* A window that stays at its minimum may rest on a round trip that is no longer possible, so it is measured again. */
 static void measure_delay(struct copy_link *link, const struct copy_batch *batch, uint64_t now_ns)
 {
-	snapshot_window_sample(&link->pace, batch->queued_bytes * PACE_DIVISOR, now_ns - batch->sent_ns);
-	if (link->pace.bytes > SNAPSHOT_WINDOW_MIN) {
-		link->pace_open_ns = now_ns;
-	} else if (now_ns - link->pace_open_ns >= (uint64_t)PACE_RESTART_MS * 1000000) {
-		link->pace_open_ns = now_ns;
-		snapshot_window_init(&link->pace);
-	}
+	flow_window_sample(
+		&link->pace, (struct flow_sample){ batch->queued_bytes, now_ns - batch->sent_ns, 0 }, now_ns);
 }
 
 static void start_over(struct node *node, struct copy_link *link, uint64_t pause_ns)
@@ -140,6 +139,17 @@ static void start_over(struct node *node, struct copy_link *link, uint64_t pause
 static void arm_timeout(struct node *node, struct copy_link *link)
 {
 	link->deadline_ns = node_now_ns(node) + shard_call_timeout_ns(&link->call);
+}
+
+static void time_out(struct node *node, struct copy_link *link)
+{
+	const struct copy_batch *oldest =
+		list_empty(&link->batches) ? NULL : LIST_ENTRY(link->batches.next, struct copy_batch, link);
+
+	if (oldest != NULL && oldest->number != 0 && links_is_delivering(node, oldest->node, oldest->sent_ns))
+		arm_timeout(node, link);
+	else
+		start_over(node, link, shard_call_timed_out(&link->call, &link->hint));
 }
 
 /* The reply may be handled before this returns, if the destination is led here. */
@@ -185,7 +195,7 @@ static void send_batch(struct node *node, struct copy_link *link, struct copy_ba
 void copy_link_send(struct node *node, struct copy_link *link, const struct copy_sender *sender)
 {
 	if (link->deadline_ns != 0 && link->deadline_ns <= node_now_ns(node))
-		start_over(node, link, shard_call_timed_out(&link->call, &link->hint));
+		time_out(node, link);
 	if (list_empty(&link->batches))
 		return;
 	if (link->resume_ns > node_now_ns(node)) {

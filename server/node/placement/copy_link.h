@@ -3,9 +3,9 @@
 #ifndef DOMICILE_SERVER_NODE_PLACEMENT_COPY_LINK_H
 #define DOMICILE_SERVER_NODE_PLACEMENT_COPY_LINK_H
 
+#include "base/flow_window.h"
 #include "server/node/placement/moves.h"
 #include "server/node/shard_call.h"
-#include "server/replica/snapshot/window.h"
 
 struct copy_batch {
 	struct list link;
@@ -25,13 +25,12 @@ struct copy_link {
 	size_t queued_bytes; /* Of their rows and records. */
 	struct shard_call call;
 	struct leader_hint hint;
-	uint64_t deadline_ns; /* For the next acknowledgement; 0 if nothing is in flight. */
-	uint64_t resume_ns;   /* Nothing is sent before this time. */
-	uint32_t window;      /* Rounds that may be in flight. One after a conflict, then growing as they arrive. */
-	struct snapshot_window pace; /* Limits the scan's bytes in flight by the measured delay. */
-	uint64_t pace_open_ns;	     /* When `pace` was last above its minimum, or restarted. */
-	bool reached; /* The last answer was an acknowledgement. Until then one batch is sent at a time. */
-	bool closed;  /* The destination has everything, as of the current handover. */
+	uint64_t deadline_ns;	 /* For the next acknowledgement; 0 if nothing is in flight. */
+	uint64_t resume_ns;	 /* Nothing is sent before this time. */
+	uint32_t window;	 /* Rounds that may be in flight. One after a conflict, then growing as they arrive. */
+	struct flow_window pace; /* Limits the scan's bytes in flight by the measured delay. */
+	bool reached;		 /* The last answer was an acknowledgement. Until then one batch is sent at a time. */
+	bool closed;		 /* The destination has everything, as of the current handover. */
 };
 
 /* What the source says in each batch that it sends now. */

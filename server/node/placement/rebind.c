@@ -347,7 +347,8 @@ static void copy(
 	if (!fenced_anew(node, hosted, operation))
 		return;
 	if (rebind->number != 0) {
-		if (!period_elapsed(node_now_ns(node), rebind->sent_ns, ANSWER_MS * MS_NS))
+		if (!period_elapsed(node_now_ns(node), rebind->sent_ns, ANSWER_MS * MS_NS) ||
+			shard_call_is_delivering(node, &rebind->call))
 			return;
 		rebind->number = 0;
 		shard_call_timed_out(&rebind->call, &rebind->hint);

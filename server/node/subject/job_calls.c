@@ -166,7 +166,7 @@ static void send_step(struct job *job, struct job_call *call, const struct subje
 				   : address_step(job, subject, step, key);
 
 	call->resend_ns = node_now_ns(node) + TIMEOUT_MS * MS_NS;
-	if (shard == NULL)
+	if (shard == NULL || (call->in_flight && shard_call_is_delivering(node, &call->attempts)))
 		return;
 	struct leader_hint *hint = hint_for(job, shard->id);
 	if (call->in_flight)

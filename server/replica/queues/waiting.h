@@ -69,7 +69,7 @@ void waiters_pop_last(struct waiters *waiters);
 
 /* Sent to the leader, not yet seen in the own log; numbers rise. */
 struct forward {
-	uint64_t number, client, sequence, until_ns;
+	uint64_t number, client, sequence, sent_ns, until_ns;
 	struct entry entry;
 	struct proposal proposal;
 	bool duplicate; /* The leader has applied another copy, and will not log this one. */

@@ -7,16 +7,23 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/flow_window.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/time_units.h"
 #include "policy/quorum.h"
 #include "server/replica/divergence.h"
 #include "server/replica/feature.h"
 #include "server/replica/snapshot/internal.h"
-#include "server/replica/snapshot/window.h"
 #include "storage/engine/engine_snapshot.h"
 
 enum { TRANSFERS_MAX = 4 };
+
+/* A chunk's round trip includes the receiver's write, so the window follows whichever is slower, the link or the disk.
+ * The target exceeds the link's own, which keeps the link supplied. */
+static const struct flow_limits window_limits = {
+	.min = 4 * SNAPSHOT_CHUNK_BYTES, .initial = 2 << 20, .max = 64 << 20, .target_ns = 150 * MS_NS
+};
 
 struct chunk_out {
 	struct buffer *data; /* NULL for the last chunk, which carries only the totals. */
@@ -45,7 +52,7 @@ struct snapshot_out {
 	uint64_t acked, sent, read; /* Chunk counts; acked <= sent <= read <= acked + SNAPSHOT_WINDOW_CHUNKS. */
 	uint64_t read_bytes, total_bytes;
 	bool whole; /* Chunk read - 1 is the last. */
-	struct snapshot_window window;
+	struct flow_window window;
 	uint64_t timeout_ns;				 /* Meaningful while acked < sent. */
 	uint32_t retries;				 /* Timeouts since the receiver was last heard. */
 	struct chunk_out chunks[SNAPSHOT_WINDOW_CHUNKS]; /* Ring, indexed by sequence number. */
@@ -201,7 +208,7 @@ static uint64_t window_bytes(const struct driver *driver, const struct snapshot_
 
 static void restart_timer(const struct driver *driver, struct snapshot_out *out)
 {
-	out->timeout_ns = driver_now_ns(driver) + snapshot_timeout_ns(driver) + out->window.rtt_ns;
+	out->timeout_ns = driver_now_ns(driver) + snapshot_timeout_ns(driver) + out->window.delay_ns;
 }
 
 /* Sends and reads as far as the window allows. Chunk 0 goes alone: the receiver may not exist yet, and it refuses
@@ -275,7 +282,7 @@ static enum status out_open(struct driver *driver, uint64_t to, bool witness, st
 	out->membership = *driver_applied_membership(driver);
 	out->index = driver_applied(driver);
 	out->term = driver_applied_term(driver);
-	snapshot_window_init(&out->window);
+	flow_window_init(&out->window, window_limits);
 	out->whole = !out->reader.stream;
 	if (out->whole)
 		chunk_append(out, NULL);
@@ -336,7 +343,8 @@ static void driver_snapshot_acked(struct driver *driver, const struct message *m
 		return;
 	const struct chunk_out *chunk = chunk_at(out, ack->sequence);
 	if (ack->sequence > 0 && chunk->sent_ns != 0 && !chunk->resent) /* Chunk 0 is acknowledged before its write. */
-		snapshot_window_sample(&out->window, chunk->in_flight, time.now_ns - chunk->sent_ns);
+		flow_window_sample(&out->window,
+			(struct flow_sample){ chunk->in_flight, time.now_ns - chunk->sent_ns, 0 }, time.now_ns);
 	release_chunks(out, ack->sequence + 1);
 	restart_timer(driver, out);
 	out_pump(driver, out);
@@ -354,11 +362,15 @@ void snapshot_received(struct driver *driver, const struct message *message, str
 
 static void out_timed_out(struct driver *driver, struct snapshot_out *out)
 {
+	if (driver_is_delivering(driver, driver_node_of(driver, out->to), chunk_at(out, out->acked)->sent_ns)) {
+		restart_timer(driver, out);
+		return;
+	}
 	if (++out->retries > SNAPSHOT_RETRIES_MAX || !may_receive(driver, out->to)) {
 		out_end(driver, out, false);
 		return;
 	}
-	snapshot_window_timeout(&out->window);
+	out->window.bytes = window_limits.min;
 	out->sent = out->acked;
 	out_pump(driver, out);
 }

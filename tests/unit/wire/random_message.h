@@ -40,6 +40,9 @@ static const uint8_t message_kinds[] = {
 	MESSAGE_SUBJECT_REPLY,
 	MESSAGE_TXN_QUERY,
 	MESSAGE_TXN_ANSWER,
+	MESSAGE_FRAGMENT,
+	MESSAGE_MARK,
+	MESSAGE_MARK_REPLY,
 	MESSAGE_HELLO,
 	MESSAGE_PING,
 	MESSAGE_PONG,
@@ -291,6 +294,24 @@ static void any_node_message(struct random_source *source, struct message *messa
 			any64(source), any64(source), any64(source), bytes_of(items, sizeof(items)) };
 		break;
 	}
+	case MESSAGE_FRAGMENT: {
+		static const uint8_t data[] = { 1, 2, 3 };
+		message->fragment.number = any64(source);
+		message->fragment.offset = (uint32_t)(any64(source) % 1000);
+		message->fragment.total = message->fragment.offset + sizeof(data) + (uint32_t)(any64(source) % 1000);
+		message->fragment.stream = (uint8_t)(any64(source) % FRAGMENT_STREAMS);
+		message->fragment.data = bytes_of(data, sizeof(data));
+		break;
+	}
+	case MESSAGE_MARK:
+	case MESSAGE_MARK_REPLY:
+		message->mark.epoch = any64(source);
+		message->mark.position = any64(source);
+		message->mark.in_flight = any64(source);
+		message->mark.sent_ns = any64(source);
+		message->mark.is_bulk = any_flag(source);
+		message->mark.received_ns = any64(source);
+		break;
 	case MESSAGE_HEALTH:
 		message->health = any_health(source);
 		break;
@@ -495,6 +516,9 @@ static void assert_messages(struct message a, struct message b)
 	case MESSAGE_TXN_QUERY:
 	case MESSAGE_TXN_ANSWER:
 		SAME_BYTES(txn_query.items);
+		break;
+	case MESSAGE_FRAGMENT:
+		SAME_BYTES(fragment.data);
 		break;
 	case MESSAGE_REPLY:
 		assert_int_equal(a.reply.row_count, b.reply.row_count);
