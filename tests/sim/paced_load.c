@@ -11,7 +11,7 @@
 #include "policy/map/map.h"
 
 enum { PACED_CLIENT = 900, STREAMS_MAX = 6, REQUESTS_MAX = 1 << 13, LANES = 64, KEYS = 1000000 };
-enum { DRAIN_MS = 1000, TIMEOUT_MS = 5000, RETRY_NS = 20000000 };
+enum { DRAIN_MS = 1000, TIMEOUT_MS = 5000, BULK_TIMEOUT_MS = 15000, RETRY_NS = 20000000 };
 
 struct request {
 	char key[16];
@@ -34,6 +34,7 @@ static struct {
 	uint64_t end_ns;
 	uint64_t only_shard; /* 0: any. */
 } paced;
+static uint8_t filler[VALUE_SIZE_MAX];
 
 static const struct map_shard *shard_of(const struct cluster_map *map, const char *key)
 {
@@ -54,14 +55,15 @@ static void send_request(struct world *world, void *arg, uint64_t number, struct
 			.map_epoch = map->epoch,
 			.policy = shard->policy,
 			.shard = shard->id,
-			.timeout_ms = TIMEOUT_MS,
+			.timeout_ms = sender->stream->depth > 0 ? BULK_TIMEOUT_MS : TIMEOUT_MS,
 			.key = bytes_text(request->key) } };
 
 	(void)bytes;
 	if (sender->stream->operation == OPERATION_PUT) {
 		message.ask.client = request->ticket.client;
 		message.ask.sequence = request->ticket.sequence;
-		message.ask.value = bytes_text("value");
+		message.ask.value =
+			sender->stream->depth > 0 ? bytes_of(filler, sender->stream->value_size) : bytes_text("value");
 	}
 	world_request(world, PACED_CLIENT + (unsigned)(sender - paced.senders), region, &sender->who, region, &message);
 }
@@ -75,7 +77,9 @@ static void start_request(struct world *world, void *arg, uint64_t number, struc
 	assert(number < REQUESTS_MAX);
 	struct request *request = &sender->requests[number];
 	do
-		snprintf(request->key, sizeof(request->key), "paced/%u", (unsigned)prng_below(&world->load, KEYS));
+		snprintf(request->key, sizeof(request->key), "%s%u",
+			sender->stream->prefix != NULL ? sender->stream->prefix : "paced/",
+			(unsigned)prng_below(&world->load, KEYS));
 	while (paced.only_shard != 0 && shard_of(map, request->key)->id != paced.only_shard);
 	if (sender->stream->operation == OPERATION_PUT && !lanes_take(&sender->lanes, &request->ticket)) {
 		world_fail(world, "%s has too many unanswered writes", sender->who.place.text);
@@ -84,6 +88,8 @@ static void start_request(struct world *world, void *arg, uint64_t number, struc
 	request->started_ns = world->now_ns;
 	sender->sent++;
 	send_request(world, sender, number, NULL);
+	if (sender->stream->depth > 0)
+		return;
 
 	const double uniform = (double)(1 + prng_below(&world->load, 1 << 20)) / (1 << 20);
 	const double gap_ns = -log(uniform) * WORLD_SECOND / sender->stream->rate;
@@ -108,6 +114,9 @@ static bool take_reply(struct world *world, unsigned client, const struct messag
 	if (sender->stream->operation == OPERATION_PUT)
 		lanes_return(&sender->lanes, &request->ticket);
 	sender->latency_ns[sender->answered++] = world->now_ns - request->started_ns;
+	sender->stream->completed += world->now_ns < paced.end_ns;
+	if (sender->stream->depth > 0 && world->now_ns < paced.end_ns)
+		start_request(world, sender, sender->sent, NULL);
 	return false;
 }
 
@@ -133,6 +142,8 @@ static void summarize(struct world *world, struct sender *sender)
 
 void paced_load_run(struct world *world, struct paced_stream *streams, unsigned count, bool one_shard, unsigned ms)
 {
+	uint64_t drain_ms = DRAIN_MS;
+
 	assert(count <= STREAMS_MAX);
 	assert(world->knobs.nodes_per_region == 1);
 	paced.end_ns = world->now_ns + ms * UINT64_C(1000000);
@@ -147,10 +158,14 @@ void paced_load_run(struct world *world, struct paced_stream *streams, unsigned 
 			abort();
 		memset(sender->who.issuer_spki_sha256, (int)streams[i].region + 1, 32);
 		lanes_init(&sender->lanes, sender->lane_memory, LANES, prng_next(&world->load));
-		world_at(world, world->now_ns, start_request, sender, 0, NULL);
+		streams[i].completed = 0;
+		for (unsigned number = 0; number == 0 || number < streams[i].depth; number++)
+			world_at(world, world->now_ns, start_request, sender, number, NULL);
+		if (streams[i].depth > 0)
+			drain_ms = BULK_TIMEOUT_MS;
 	}
 	world->reply_filter = take_reply;
-	if (world_run_until(world, paced.end_ns + DRAIN_MS * UINT64_C(1000000)))
+	if (world_run_until(world, paced.end_ns + drain_ms * UINT64_C(1000000)))
 		for (unsigned i = 0; i < count; i++)
 			summarize(world, &paced.senders[i]);
 	world->reply_filter = NULL;

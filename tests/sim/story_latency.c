@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "server/node/node_internal.h"
+#include "tests/sim/engine_model.h"
 #include "tests/sim/found.h"
 #include "tests/sim/paced_load.h"
 
@@ -34,19 +36,25 @@ static void select_regions(struct selectors *selectors, unsigned regions)
 			abort();
 }
 
-/* Moves the policy `world` to the three regions of wan3, with the leaders in EU. Regions are given as bits. */
+/* The policy `world` in the three regions of wan3, with the leaders in EU. Regions are given as bits. */
+static void wan3_policy(struct policy *policy, unsigned lease_regions)
+{
+	const unsigned three = 1 << EU | 1 << US | 1 << AP;
+
+	found_policy_world(policy, false, 3, 0, lease_regions != 0);
+	select_regions(&policy->local_in, three);
+	for (unsigned i = 0; i < 3; i++)
+		policy->copy_in[policy->copy_in_count++] = (struct copy_rule){ policy->local_in.at[i], 1 };
+	select_regions(&policy->lead_in, 1 << EU);
+	select_regions(&policy->local_in, lease_regions == three ? 0 : lease_regions);
+}
+
 static bool apply_wan3(struct world *world, unsigned lease_regions)
 {
 	static struct change change;
 	static struct policy policy;
-	const unsigned three = 1 << EU | 1 << US | 1 << AP;
 
-	found_policy_world(&policy, false, 3, 0, lease_regions != 0);
-	select_regions(&policy.local_in, three);
-	for (unsigned i = 0; i < 3; i++)
-		policy.copy_in[policy.copy_in_count++] = (struct copy_rule){ policy.local_in.at[i], 1 };
-	select_regions(&policy.lead_in, 1 << EU);
-	select_regions(&policy.local_in, lease_regions == three ? 0 : lease_regions);
+	wan3_policy(&policy, lease_regions);
 	change = (struct change){ .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 };
 	if (found_change(world, &change, 10 * (uint64_t)WORLD_SECOND) != STATUS_OK)
 		world_fail(world, "the policy is refused: %s", found_detail());
@@ -189,6 +197,93 @@ static void play_failover(struct world *world)
 	kill_leader(world, 200, local ? ALL_COPIES_US : NEAR_US, local ? ALL_COPIES_US : FAR_US);
 }
 
+/* --- Narrow links --- */
+
+static void narrow_wan3(struct world_knobs *knobs)
+{
+	wan3(knobs);
+	knobs->check_interval_us = 0;
+	knobs->memory_size = UINT64_C(1) << 30;
+	engine_model_write_buffer(4 << 20);
+}
+
+/* A second policy like `world`, for the keys under "bulk/". */
+static bool add_bulk_policy(struct world *world)
+{
+	static struct change change;
+	static struct policy policy;
+	struct change_binding binding = { .prefix = "bulk/", .prefix_size = 5, .policy = "bulk" };
+
+	if (!apply_wan3(world, 0))
+		return false;
+	wan3_policy(&policy, 0);
+	strcpy(policy.name, "bulk");
+	change = (struct change){
+		.kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1, .bindings = &binding, .binding_count = 1
+	};
+	if (found_change(world, &change, 10 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(world, "the policy is refused: %s", found_detail());
+	story_wait_ms(world, 20000);
+	return world->failure[0] == '\0';
+}
+
+/* Rises with every election, and whenever a node declares another down. */
+static uint64_t disturbances(const struct world *world)
+{
+	const struct cluster_map *map = world_newest_map(world);
+	uint64_t sum = 0;
+
+	for (unsigned slot = 0; slot < world->node_count; slot++) {
+		const struct node *node = world->nodes[slot].node;
+
+		sum += node->lease_expired;
+		for (uint32_t i = 0; i < map->shard_count; i++)
+			if (node_group(node, map->shards[i].id) != NULL)
+				sum += group_status(node_group(node, map->shards[i].id), node->time.now_ns).term;
+	}
+	return sum;
+}
+
+/* The bulk writer is at the leaders or at a follower, and its values fill a fragment or a hundred. */
+static void play_narrow(struct world *world)
+{
+	enum { LOAD_MS = 15000, EXTRA_US = 150000 };
+	const uint64_t bytes_per_s = world->seed % 2 == 0 ? 1250000 : 2500000;
+	const bool is_large = world->seed / 2 % 2 == 0;
+	struct paced_stream streams[] = { { .region = US, .operation = OPERATION_PUT, .rate = 20 },
+		{ .region = AP, .operation = OPERATION_GET, .rate = 20 },
+		{ .region = world->seed / 4 % 2 == 0 ? EU : US,
+			.operation = OPERATION_PUT,
+			.prefix = "bulk/",
+			.depth = is_large ? 3 : 60,
+			.value_size = is_large ? 1000000 : 30000 } };
+
+	if (!add_bulk_policy(world))
+		return;
+	const uint64_t before = disturbances(world), sent_before = world->links[EU][AP].bytes;
+
+	world->knobs.link_bytes_per_s = bytes_per_s;
+	world->silent = ALL_REGIONS;
+	paced_load_run(world, streams, 3, false, LOAD_MS);
+	world->silent = 0;
+	expect(world, &streams[0], NEAR_US + EXTRA_US, 100, 100);
+	expect(world, &streams[1], FAR_US + EXTRA_US, 100, 100);
+
+	const uint64_t written = (uint64_t)streams[2].completed * streams[2].value_size;
+	const uint64_t percent = written * 100 * 1000 / LOAD_MS / bytes_per_s;
+	const uint64_t sent = world->links[EU][AP].bytes - sent_before;
+
+	world_log(world, "narrow: %llu bytes written use %llu%% of the link; %llu bytes went to the farthest follower",
+		(unsigned long long)written, (unsigned long long)percent, (unsigned long long)sent);
+	if (disturbances(world) != before)
+		world_fail(world, "the full link has caused an election, or a node was declared down");
+	if (percent < 75)
+		world_fail(world, "the bulk writes use %llu%% of the link", (unsigned long long)percent);
+	if (sent > (written + (uint64_t)streams[2].depth * streams[2].value_size) * 11 / 10)
+		world_fail(world, "entries were sent twice: %llu bytes for %llu", (unsigned long long)sent,
+			(unsigned long long)written);
+}
+
 static void shortest_lease(struct world_knobs *knobs)
 {
 	wan3(knobs);
@@ -269,6 +364,8 @@ static const struct scenario scenarios[] = {
 	{ "latency-local-in", "writes do not wait for a region without a read lease", wan3, play_local_in },
 	{ "latency-writes", "3,000 writes a second stay at the floor, on one shard or many", wan3, play_writes },
 	{ "latency-reads", "a strong read without a lease takes one round trip, during writes", wan3, play_reads },
+	{ "latency-narrow", "bulk writes fill a narrow link, and another policy hardly notices", narrow_wan3,
+		play_narrow },
 	{ "latency-failover", "writes resume within the lease and three round trips", wan3, play_failover },
 };
 const struct stories stories_latency = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

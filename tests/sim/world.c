@@ -1112,6 +1112,8 @@ void world_knobs_from_seed(struct world *world)
 	knobs->check_interval_us = prng_below(&prng, 2) == 0 ? (8 + prng_below(&prng, 24)) * 1000000 : 0;
 	knobs->check_slice_size = UINT32_C(4096) << prng_below(&prng, 8);
 	knobs->failed_syncs = prng_below(&prng, 2) == 0;
+	knobs->link_bytes_per_s = prng_below(&prng, 3) == 0 ? UINT64_C(500000) << prng_below(&prng, 4) : 0;
+	knobs->unpaced = knobs->link_bytes_per_s == 0 && prng_below(&prng, 8) == 0;
 	if (!knobs->crashes && !knobs->power_cuts && !knobs->partitions && !knobs->pauses)
 		knobs->crashes = true;
 }
@@ -1125,6 +1127,7 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 		abort();
 	disk_model_reset();
 	engine_model_reset();
+	engine_model_write_buffer(4 << 10);
 	world->seed = seed;
 	world->verbose = verbose;
 	prng_seed(&root, seed);
@@ -1150,7 +1153,8 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 	if (adjust != NULL) {
 		world->knobs.txns = false; /* scenarios name their keys */
 		world->knobs.disk_accidents = world->knobs.clock_steps = world->knobs.failed_syncs = false;
-		world->knobs.local_in = false;
+		world->knobs.local_in = world->knobs.unpaced = false;
+		world->knobs.link_bytes_per_s = 0;
 		adjust(&world->knobs);
 	}
 	feature_levels_begin_run(world->knobs.feature_level);
