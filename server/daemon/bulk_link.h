@@ -1,5 +1,5 @@
-/* A second connection to a peer, for bulk messages, so that they never queue in front of appends, heartbeats or
- * leases. It is dialled when first needed and closed when idle. Messages are held back until the peer has been
+/* A second connection to a peer, for bulk messages, so that they never queue in front of heartbeats or leases. It is
+ * dialled when first needed, and within a region closed when idle. Messages are held back until the peer has been
  * verified. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_DAEMON_BULK_LINK_H
 #define DOMICILE_SERVER_DAEMON_BULK_LINK_H

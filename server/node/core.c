@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "server/node/flow/links.h"
+#include "server/node/links.h"
 #include "server/node/node_internal.h"
 
 #define DEFINE_STATE(name, type)                                                                                       \

@@ -9,7 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
-#include "server/node/flow/links.h"
+#include "server/node/links.h"
 #include "server/node/map_feed.h"
 #include "server/node/residency.h"
 #include "server/node/map_gate.h"

@@ -4,7 +4,7 @@
 #include <assert.h>
 
 #include "base/time_units.h"
-#include "server/node/flow/links.h"
+#include "server/node/links.h"
 #include "server/node/residency.h"
 #include "server/node/map_gate.h"
 #include "server/node/core.h"

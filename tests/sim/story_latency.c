@@ -203,6 +203,7 @@ static void narrow_wan3(struct world_knobs *knobs)
 {
 	wan3(knobs);
 	knobs->check_interval_us = 0;
+	knobs->clock_error_ppm = 100; /* Drift passes for a queue on the way back, which widens the window. */
 	knobs->memory_size = UINT64_C(1) << 30;
 	engine_model_write_buffer(4 << 20);
 }

@@ -7,7 +7,7 @@
 #include "base/array.h"
 #include "base/time_units.h"
 #include "server/node/core.h"
-#include "server/node/flow/links.h"
+#include "server/node/links.h"
 #include "server/node/ledger/moved_rows.h"
 #include "server/node/placement/rebind.h"
 #include "server/replica/backup/archive_marks.h"

@@ -1,7 +1,7 @@
 /* Flow control towards other nodes; see docs/internals/flow-control.md. Every message to a peer passes through
  * links_send(). A peer of an earlier release gets each message at once and whole. Runs on the event loop. */
-#ifndef DOMICILE_SERVER_NODE_FLOW_LINKS_H
-#define DOMICILE_SERVER_NODE_FLOW_LINKS_H
+#ifndef DOMICILE_SERVER_NODE_LINKS_H
+#define DOMICILE_SERVER_NODE_LINKS_H
 
 #include "wire/message.h"
 

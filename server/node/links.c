@@ -1,5 +1,5 @@
 /* Keeps an outbox and an inbox for each peer, sorts messages into flows, and reports full links. */
-#include "server/node/flow/links.h"
+#include "server/node/links.h"
 
 #include <assert.h>
 #include <inttypes.h>
