@@ -298,7 +298,7 @@ static void any_node_message(struct random_source *source, struct message *messa
 		static const uint8_t data[] = { 1, 2, 3 };
 		message->fragment.number = any64(source);
 		message->fragment.offset = (uint32_t)(any64(source) % 1000);
-		message->fragment.total = message->fragment.offset + sizeof(data) + (uint32_t)(any64(source) % 1000);
+		message->fragment.total = message->fragment.offset + (uint32_t)(sizeof(data) + any64(source) % 1000);
 		message->fragment.stream = (uint8_t)(any64(source) % FRAGMENT_STREAMS);
 		message->fragment.data = bytes_of(data, sizeof(data));
 		break;

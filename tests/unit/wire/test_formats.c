@@ -112,6 +112,9 @@ static void test_node_messages(void **state)
 	MESSAGE("subject-copy", OF_NODE(MESSAGE_SUBJECT_STEP, .stamp = { 106, 107 },
 					.subject_step = { SUBJECT_STEP_COPY, 1, 2, 3, 5, 6, 7, 8, 9, 10, SLICE("key"),
 						SLICE("data") }));
+	MESSAGE("fragment", OF_NODE(MESSAGE_FRAGMENT, .fragment = { 1, 2, 6, FRAGMENT_STREAMS - 1, SLICE("data") }));
+	MESSAGE("mark", OF_NODE(MESSAGE_MARK, .mark = { 1, 2, 3, 4, true, 0 }));
+	MESSAGE("mark-reply", OF_NODE(MESSAGE_MARK_REPLY, .mark = { 1, 2, 3, 4, false, 5 }));
 	MESSAGE("subject-locate", OF_NODE(MESSAGE_SUBJECT_STEP, .subject_step = { .kind = SUBJECT_STEP_LOCATE }));
 	MESSAGE("subject-reply",
 		OF_NODE(MESSAGE_SUBJECT_REPLY, .subject_reply = { 101, 102, 103, 104, STATUS_NOT_LEADER }));
