@@ -50,7 +50,7 @@ type geoWorker struct {
 	index                                                int
 	regions                                              []string
 	rate, connections, seconds, warmup, keys, valueBytes int
-	seed, putPercent, extraRows, closedLoop              int
+	seed, putPercent, checkedKeys, closedLoop            int
 	timeout                                              time.Duration
 	prefix                                               string
 	clients                                              []*clientv3.Client
@@ -84,7 +84,7 @@ func geoFlags(arguments []string) *geoWorker {
 	set.IntVar(&w.keys, "keys", 400, "number of keys")
 	set.IntVar(&w.valueBytes, "value-size", 128, "bytes")
 	set.IntVar(&w.seed, "seed", 42, "of keys and mix")
-	set.IntVar(&w.extraRows, "extra-rows", 0, "further keys that each put writes in its transaction, with empty values")
+	set.IntVar(&w.checkedKeys, "checked-keys", 0, "keys whose revisions each put checks, to make it costly")
 	set.IntVar(&w.closedLoop, "closed-loop", 0, "operations in flight, instead of --rate")
 	set.DurationVar(&w.timeout, "timeout", 10*time.Second, "of an operation")
 	mix := set.String("mix", "put=50,strong=50", "percents of put and strong")
@@ -119,20 +119,23 @@ func geoFlags(arguments []string) *geoWorker {
 	return w
 }
 
+func (w *geoWorker) name(key uint64) string { return fmt.Sprintf("%sk%08d", w.prefix, key) }
+
 // Returns the revision of the write.
 func (w *geoWorker) put(ctx context.Context, client *clientv3.Client, name, value string) (uint64, error) {
-	if w.extraRows == 0 {
+	if w.checkedKeys == 0 {
 		answer, err := client.Put(ctx, name, value)
 		if err != nil {
 			return 0, err
 		}
 		return uint64(answer.Header.Revision), nil
 	}
-	rows := []clientv3.Op{clientv3.OpPut(name, value)}
-	for i := 0; i < w.extraRows; i++ {
-		rows = append(rows, clientv3.OpPut(strconv.Itoa(i)+name, ""))
+	// Every member reads these keys when it applies the transaction. No revision is negative, so the check passes.
+	check := clientv3.Compare(clientv3.ModRevision(w.name(0)), ">", -1).WithRange(w.name(uint64(w.checkedKeys)))
+	answer, err := client.Txn(ctx).If(check).Then(clientv3.OpPut(name, value)).Commit()
+	if err == nil && !answer.Succeeded {
+		load.Check(fmt.Errorf("a transaction's check failed"))
 	}
-	answer, err := client.Txn(ctx).Then(rows...).Commit()
 	if err != nil {
 		return 0, err
 	}
@@ -144,7 +147,7 @@ func (w *geoWorker) operate(client *clientv3.Client, class, fill int, key uint64
 	ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
 	defer cancel()
 	r := record{class: class, fill: fill, key: key, plannedNs: plannedNs, sentNs: bootNs()}
-	name := fmt.Sprintf("%sk%08d", w.prefix, key)
+	name := w.name(key)
 	var err error
 	if class == classPut {
 		w.lock.Lock()
