@@ -13,6 +13,7 @@ from narrow.lab import FOLLOWER, LEADER, on, require
 ROW_BYTES = 2000
 PUT_BYTES = 1_000_000
 PUTS_IN_FLIGHT = 8  # More than a 200 Mbit/s link holds, and less than 10 Mbit/s carries within the timeout.
+HTTP_ADDRESS = "127.0.0.1:7471"  # In each node's own namespace.
 POLICIES = {"replicated": "spread: region", "single": "copies: 1, copy_in: { eu: 1 }",
             "double": "copies: 2, spread: region, copy_in: { eu: 1, us: 1 }"}
 
@@ -76,14 +77,23 @@ class Domicile:
                            "--depth", PUTS_IN_FLIGHT, "--value-size", PUT_BYTES, "--warmup", 0,
                            "--seconds", self.seconds, "--json", result), lambda: self.put_bytes(result))
         if load == "import":
-            command = self.import_command()
-        elif load == "restore":
+            return Work(self.import_command(), lambda: self.size)
+        if load == "restore":
             self.add_target("--read-only")
-            command = domctl("backup", "restore", "--policy", "bulk", "--settings", "keep", "--wait")
-        else:
-            require(self.import_command())
-            command = domctl("policy", "apply", write_policies(self.directory, "double"), "--wait", "--timeout", "1h")
-        return Work(command, lambda: self.size)
+            return Work(domctl("backup", "restore", "--policy", "bulk", "--settings", "keep", "--wait"),
+                        lambda: self.size)
+        require(self.import_command())
+        # An erasure trims every shard's log, from which a new copy would otherwise catch up.
+        require(domctl("key", "erase", "--prefix", "bulk/none", "--wait", "--timeout", "5m"))
+        return Work(domctl("policy", "apply", write_policies(self.directory, "double"), "--wait", "--timeout", "1h"),
+                    self.snapshot_bytes)
+
+    def snapshot_bytes(self) -> float:
+        metrics = require(on(f"{LEADER}-n1", "curl", "--silent", "--noproxy", "*", f"http://{HTTP_ADDRESS}/metrics"))
+        sent = re.findall(r'^domicile_snapshot_bytes_total\{direction="out"\} (\S+)', metrics, re.MULTILINE)
+        if float(sent[0]) < self.size:
+            sys.exit(f"bench-narrow: snapshots carried only {sent[0]} of {self.size} bytes")
+        return self.size
 
     @staticmethod
     def put_bytes(result: Path) -> float:
