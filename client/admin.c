@@ -202,6 +202,11 @@ static void ask_again(struct dom_call *call)
 static void ask_expired(struct dom_call *call)
 {
 	struct ask *ask = call->state;
+	const uint64_t due_ns = ask->open_ns != 0 ? retry_ns(ask, run_silent_since_ns(&call->run)) : 0;
+	if (due_ns > client_now()) { /* The question or its answer is still on the wire. */
+		run_timer(&call->run, due_ns);
+		return;
+	}
 	if (ask->open_ns != 0)
 		ask->maybe_proposed = true;
 	ask->open_ns = 0;
@@ -450,6 +455,11 @@ dom_call *client_plan(dom_client *client, const struct change *change, uint32_t 
 void client_limit_outage_wait(dom_client *client)
 {
 	client->limits_outage_wait = true;
+}
+
+void client_wait_for_transfers(dom_client *client)
+{
+	client->waits_for_transfers = true;
 }
 
 const char *client_certificate_name(const dom_client *client)

@@ -40,6 +40,9 @@ enum { OUTAGE_WAIT_MS = 8000 };
 /* For callers whose long timeouts are meant for slow work. An erasure, a receipt or a wait for a subject's job then
  * gives up after OUTAGE_WAIT_MS if it needs unreachable or locked nodes. Call it before the first such call. */
 void client_limit_outage_wait(dom_client *client);
+/* For imports and exports. Time in which a request or its reply is moving over a slow link then does not count towards
+ * the timeout. Call it before the first call that needs it. */
+void client_wait_for_transfers(dom_client *client);
 /* The name in the client's certificate, such as "ops". */
 const char *client_certificate_name(const dom_client *client);
 /* Measured round trip to a node: a fresh ping. version(0): microseconds. */

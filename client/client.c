@@ -102,6 +102,8 @@ void client_release(struct dom_client *client, bool in_callback)
 	close_services(client);
 	if (client->tick)
 		event_free(client->tick);
+	if (client->sampler)
+		event_free(client->sampler);
 	if (client->timer)
 		event_free(client->timer);
 	queue_release(&client->queue);
@@ -239,6 +241,13 @@ static void discount_lookup(struct dom_client *client)
 	client->connect_deadline_ns += waited_ms * MS_NS;
 }
 
+static void on_sampler(evutil_socket_t fd, short what, void *arg)
+{
+	(void)fd;
+	(void)what;
+	endpoints_sample(arg);
+}
+
 static void on_tick(evutil_socket_t fd, short what, void *arg)
 {
 	struct dom_client *client = arg;
@@ -330,7 +339,8 @@ enum status client_open_loop(struct dom_client *client, struct event_base *base)
 	client->queue.wake = event_new(client->base, client->queue.wake_fd, EV_READ | EV_PERSIST, on_wake, client);
 	client->tick = event_new(client->base, -1, 0, on_tick, client);
 	client->timer = event_new(client->base, -1, 0, on_timer, client);
-	if (!client->queue.wake || !client->tick || !client->timer)
+	client->sampler = event_new(client->base, -1, 0, on_sampler, client);
+	if (!client->queue.wake || !client->tick || !client->timer || !client->sampler)
 		return STATUS_NO_MEMORY;
 	event_add(client->queue.wake, NULL);
 	client->tick_ns = client_now();

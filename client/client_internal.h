@@ -27,6 +27,7 @@
 #include "client/fork.h"
 #include "client/hooks.h"
 #include "client/observe.h"
+#include "client/routing/progress.h"
 #include "wire/connection.h"
 
 struct event;
@@ -76,6 +77,7 @@ struct slot { /* an unanswered request */
 	struct endpoint *endpoint;
 	struct run *run; /* RUN: NULL once its operation has ended; ASK, LOCK: likewise */
 	uint64_t sent_ns;
+	struct request_progress progress;
 	uint32_t index, generation, attempt;
 	uint32_t free_next; /* index + 1 */
 	uint8_t kind;
@@ -120,6 +122,8 @@ struct endpoint {
 	uint64_t rejected_ns;
 	uint64_t unanswered_ns; /* When the last dial ended, if it got no answer for seconds; otherwise 0. */
 	struct endpoint_logged logged;
+	struct link_progress progress; /* Of the present connection. Read it through endpoint_progress(). */
+	uint64_t ping_moved_ns;	       /* When a ping was last seen waiting in an output that drains. */
 };
 
 /* The endpoint of a node, dialled when it is down. NULL: not in the map, no address for us, or it failed just now. */
@@ -137,6 +141,12 @@ struct endpoint *endpoint_unasked(struct dom_client *client, struct run *run);
 struct slot *endpoint_send(
 	struct endpoint *endpoint, enum slot_kind kind, struct message *message, uint64_t now_ns, enum status *status);
 void endpoint_ping(struct endpoint *endpoint);
+struct link_progress *endpoint_progress(struct endpoint *endpoint); /* Up to date, except for `acknowledged`. */
+uint64_t slot_silent_since_ns(const struct slot *slot); /* When it was sent, plus the time it has spent on the wire. */
+void endpoints_sample(struct dom_client *client);
+void endpoints_note_arrivals(struct dom_client *client); /* Tells the router's downlink of incomplete replies. */
+/* Like downlink_page_bytes(). On a full link, the pages also share the window with the scans in flight. */
+uint32_t endpoints_page_bytes(struct dom_client *client, uint64_t timeout_ns, uint32_t pages);
 struct endpoint *endpoint_own(struct dom_client *client); /* of the node that the client lives in; NULL: no memory */
 enum status endpoint_heard(struct endpoint *endpoint, const struct message *message) MUST;
 void endpoint_close(struct endpoint *endpoint, const char *why);
@@ -178,6 +188,7 @@ void run_answered(struct run *run, struct slot *slot, const struct message *mess
 void run_lost(struct run *run, uint32_t attempt, uint64_t node, bool delivered);
 void run_map_arrived(struct run *run);
 void run_expired(struct run *run);
+uint64_t run_silent_since_ns(struct run *run); /* The latest slot_silent_since_ns() of its requests; 0: it has none. */
 void run_timer(struct run *run, uint64_t until_ns);
 void run_abandon(struct run *run); /* its answers no longer matter */
 
@@ -388,7 +399,9 @@ struct part { /* one shard */
 	/* of a scan */
 	bool more;
 	bool at_size_limit;  /* Its last reply had fewer rows than `limit`, although more follow. */
+	bool at_page_bytes;  /* It was `page_bytes` that ended that reply. */
 	uint32_t limit;	     /* Rows that it last asked for. */
+	uint32_t page_bytes; /* As in its requests. */
 	struct bytes cursor; /* last key that came, kept or dropped; in a page */
 	/* Of a scan across subjects (client/scan/subjects.h). */
 	bool in_home;		     /* Its policy is a home of subjects under the prefix. */
@@ -412,6 +425,13 @@ struct parts {
 	bool reread;	      /* A shard was read again because a subject had arrived. */
 	bool checking;	      /* The running parts ask only for arrivals. */
 	uint64_t policy_read; /* The home that was read since the last check; 0: none; UINT64_MAX: several. */
+	/* Of a scan; see client/scan/pace.h. */
+	uint64_t round_ns;	  /* When the running or last round of requests began. */
+	bool surveying, surveyed; /* The running parts ask only for keys; this call has done so. */
+	uint32_t survey_rows;	  /* Rows that the page should have, */
+	uint32_t row_size;	  /* and the bytes that each is expected to have. */
+	struct bytes bound;	  /* Replaces the range's end or, in reverse, its start. Empty: there is none. */
+	uint64_t bound_policy;	  /* The policy that returned that key. No other is sent it. */
 	enum status failed;
 	char why[MESSAGE_SIZE];
 };
@@ -456,6 +476,8 @@ struct dom_client {
 	bool released;
 	unsigned depth; /* of loop callbacks under way: what they stand on is not freed */
 	struct event *tick, *timer;
+	struct event *sampler; /* Calls endpoints_sample(). */
+	bool sampling;	       /* It is armed. */
 	uint64_t timer_armed_ns, tick_ns;
 	uint64_t seed;
 	struct timers timers; /* of run.timer */
@@ -496,6 +518,7 @@ struct dom_client {
 	uint32_t fetch_node;	  /* rotates over nodes */
 	bool node_unreachable;	  /* Dialling an address of the map has failed since the last tick. */
 	bool limits_outage_wait;  /* See client_limit_outage_wait(). */
+	bool waits_for_transfers; /* See client_wait_for_transfers(). */
 	uint64_t seeds_due_ns;	  /* The seeds are not tried again before this. */
 
 	struct dom_call *connecting; /* The open call that waits for `resolved`, or NULL. */

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "client/client_internal.h"
 
+#include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -19,6 +20,7 @@
 #include "base/time_units.h"
 #include "client/endpoint_report.h"
 #include "client/handover.h"
+#include "client/routing/downlink.h"
 #include "client/seeds.h"
 #include "client/unavailable.h"
 #include "wire/certificate_fault.h"
@@ -31,6 +33,7 @@ enum {
 	REJECTION_MS = 2000,	  /* How long a node's rejection counts; longer than the pause between dials. */
 	WAITING_DIAL_MS_MAX = 10000,
 	PROBE_MS = 1000,
+	SAMPLE_US = 20000,
 	CLOSED_AT_ONCE_MAX = 64,
 	STUCK_MS_MAX = 1000,
 	STUCK_MS = 200,	 /* and four round trips: TLS takes three */
@@ -180,6 +183,8 @@ static bool dial(struct endpoint *endpoint)
 	memcpy(hello.hello.cluster, router_map(client->router)->cluster, sizeof(hello.hello.cluster));
 	endpoint->state = ENDPOINT_DIALLING;
 	endpoint->heard_ns = endpoint->dialled_ns = now_ns;
+	endpoint->progress = (struct link_progress){ 0 };
+	endpoint->ping_moved_ns = 0;
 	if (connection_send(endpoint->connection, &hello) != STATUS_OK) {
 		connection_free(endpoint->connection);
 		went_down(endpoint, now_ns);
@@ -359,6 +364,112 @@ struct endpoint *endpoint_unasked(struct dom_client *client, struct run *run)
 	return nearest_ready(client, NULL, run);
 }
 
+/* --- bytes on the wire ---------------------------------------------------------------------------------------- */
+
+struct link_progress *endpoint_progress(struct endpoint *endpoint)
+{
+	struct link_progress *progress = &endpoint->progress;
+	if (!endpoint->connection)
+		return progress;
+	const struct connection_traffic traffic = connection_traffic(endpoint->connection);
+	const struct connection_arrival arrival = connection_arrival(endpoint->connection);
+	progress->sent = traffic.sent;
+	progress->received = traffic.received;
+	progress->heard_ns = arrival.last_ns;
+	progress->frame_ns = arrival.first_ns;
+	return progress;
+}
+
+/* Like `heard_ns`, but a part of a frame counts too. */
+static uint64_t last_byte_ns(const struct endpoint *endpoint)
+{
+	const uint64_t last_ns = endpoint->connection ? connection_arrival(endpoint->connection).last_ns : 0;
+	return last_ns > endpoint->heard_ns ? last_ns : endpoint->heard_ns;
+}
+
+uint64_t slot_silent_since_ns(const struct slot *slot)
+{
+	return slot->sent_ns + progress_excused_ns(&slot->progress, endpoint_progress(slot->endpoint));
+}
+
+/* No event reports an acknowledgement, so a connection is polled while it may have a backlog. */
+static void sample_if_backlogged(struct endpoint *endpoint)
+{
+	struct dom_client *client = endpoint->client;
+	if (!client->sampling && progress_may_have_backlog(&endpoint->progress))
+		client->sampling = event_add(client->sampler, &(struct timeval){ .tv_usec = SAMPLE_US }) == 0;
+}
+
+static void sample(struct endpoint *endpoint, uint64_t now_ns)
+{
+	const uint64_t acknowledged = connection_acknowledged(endpoint->connection);
+	if (acknowledged <= endpoint->progress.acknowledged)
+		return;
+	endpoint->progress.acknowledged = acknowledged;
+	LIST_EACH_SAFE(link, &endpoint->slots)
+	{
+		struct slot *slot = LIST_ENTRY(link, struct slot, of_endpoint);
+		if (progress_move(&slot->progress, &endpoint->progress, now_ns) && slot->kind == SLOT_PING)
+			endpoint->ping_moved_ns = now_ns;
+	}
+}
+
+void endpoints_sample(struct dom_client *client)
+{
+	client->sampling = false;
+	LIST_EACH_SAFE(link, &client->endpoints)
+	{
+		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);
+		if (!endpoint->connection || !progress_may_have_backlog(endpoint_progress(endpoint)))
+			continue;
+		sample(endpoint, client_now());
+		sample_if_backlogged(endpoint);
+	}
+}
+
+static void note_answer(const struct slot *slot)
+{
+	struct endpoint *endpoint = slot->endpoint;
+	struct link_progress *progress = endpoint_progress(endpoint);
+	progress_answered(&slot->progress, progress);
+	if (endpoint->connection && progress->frame_ns != 0)
+		downlink_measure(router_downlink(endpoint->client->router),
+			connection_payload(endpoint->connection).size, progress->frame_ns, progress->heard_ns);
+}
+
+void endpoints_note_arrivals(struct dom_client *client)
+{
+	LIST_EACH_SAFE(link, &client->endpoints)
+	{
+		const struct link_progress *progress = endpoint_progress(LIST_ENTRY(link, struct endpoint, link));
+		if (progress->frame_ns != 0)
+			downlink_note_arrival(router_downlink(client->router), progress->frame_ns, progress->heard_ns);
+	}
+}
+
+static uint32_t open_scans(struct endpoint *endpoint)
+{
+	uint32_t count = 0;
+	LIST_EACH_SAFE(link, &endpoint->slots)
+	{
+		const struct slot *slot = LIST_ENTRY(link, struct slot, of_endpoint);
+		count += slot->kind == SLOT_RUN && slot->run && slot->run->operation.spec.operation == OPERATION_SCAN;
+	}
+	return count;
+}
+
+uint32_t endpoints_page_bytes(struct dom_client *client, uint64_t timeout_ns, uint32_t pages)
+{
+	const struct downlink *downlink = router_downlink(client->router);
+	if (downlink_is_full(downlink, client_now())) {
+		LIST_EACH_SAFE(link, &client->endpoints)
+		{
+			pages += open_scans(LIST_ENTRY(link, struct endpoint, link));
+		}
+	}
+	return downlink_page_bytes(downlink, timeout_ns, pages);
+}
+
 /* --- sending and hearing -------------------------------------------------------------------------------------- */
 
 struct slot *endpoint_send(
@@ -389,6 +500,8 @@ struct slot *endpoint_send(
 	if (of_call)
 		observer_count(&client->observer, CLIENT_STAT_REQUESTS_SENT);
 	slot->sent_ns = now_ns;
+	slot->progress = progress_begin(endpoint_progress(endpoint), now_ns);
+	sample_if_backlogged(endpoint);
 	/* Silence counts from when there was something to answer. */
 	if (list_empty(&endpoint->slots))
 		endpoint->heard_ns = slot->sent_ns;
@@ -417,7 +530,10 @@ static void heard_pong(struct endpoint *endpoint, const struct slot *slot, uint6
 	if (endpoint->node == 0)
 		return;
 	uint64_t rtt_us = (now_ns - slot->sent_ns) / 1000;
-	router_learn_rtt(endpoint->client->router, endpoint->node, rtt_us > UINT32_MAX ? UINT32_MAX : (uint32_t)rtt_us);
+	const bool link_is_full = downlink_is_full(router_downlink(endpoint->client->router), now_ns);
+	if (!progress_was_queued(&slot->progress, &endpoint->progress, link_is_full))
+		router_learn_rtt(
+			endpoint->client->router, endpoint->node, rtt_us > UINT32_MAX ? UINT32_MAX : (uint32_t)rtt_us);
 	router_node_answered(endpoint->client->router, endpoint->node);
 }
 
@@ -427,6 +543,7 @@ static void slot_answered(struct endpoint *endpoint, struct slot *slot, const st
 	struct run *run = slot->run;
 	list_remove(&slot->of_endpoint);
 	list_remove(&slot->of_owner);
+	note_answer(slot);
 	switch (slot->kind) {
 	case SLOT_RUN:
 		if (run)
@@ -765,12 +882,20 @@ bool endpoint_is_stuck(const struct endpoint *endpoint)
 	       client_now() - endpoint->dialled_ns >= stuck_ns;
 }
 
+/* A ping that waits behind a large request cannot be answered yet. */
+static bool is_ping_on_its_way(const struct endpoint *endpoint, uint64_t now_ns)
+{
+	return endpoint->ping_open && endpoint->ping_moved_ns != 0 &&
+	       now_ns - endpoint->ping_moved_ns < QUIET_MS * MS_NS;
+}
+
 bool endpoint_is_unreachable(const struct endpoint *endpoint)
 {
 	const uint64_t now_ns = client_now();
 
 	if (endpoint->state == ENDPOINT_READY)
-		return endpoint->ping_open && now_ns - endpoint->heard_ns > UNANSWERED_PING_MS * MS_NS;
+		return endpoint->ping_open && now_ns - last_byte_ns(endpoint) > UNANSWERED_PING_MS * MS_NS &&
+		       !is_ping_on_its_way(endpoint, now_ns);
 	return endpoint->failures > 0 || endpoint_is_stuck(endpoint) ||
 	       router_is_suspect(endpoint->client->router, endpoint->node, now_ns);
 }
@@ -897,8 +1022,9 @@ void endpoints_tend(struct dom_client *client)
 			endpoint->heard_ns = now_ns;
 		if (endpoint->state != ENDPOINT_READY)
 			continue;
-		uint64_t silent_ns = list_empty(&endpoint->slots) ? 0 : now_ns - endpoint->heard_ns;
-		if (silent_ns > SILENCE_MS * MS_NS && silent_count < CLOSED_AT_ONCE_MAX)
+		uint64_t silent_ns = list_empty(&endpoint->slots) ? 0 : now_ns - last_byte_ns(endpoint);
+		if (silent_ns > SILENCE_MS * MS_NS && !is_ping_on_its_way(endpoint, now_ns) &&
+			silent_count < CLOSED_AT_ONCE_MAX)
 			silent[silent_count++] = endpoint;
 		else if (silent_ns > QUIET_MS * MS_NS && quiet_count < CLOSED_AT_ONCE_MAX)
 			quiet[quiet_count++] = endpoint;

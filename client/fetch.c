@@ -44,7 +44,7 @@ void fetch_map(struct dom_client *client, struct endpoint *prefer)
 	uint64_t now_ns = client_now();
 	enum status status;
 	struct endpoint *asked = client->fetch ? client->fetch->endpoint : NULL;
-	if (asked && now_ns - client->fetch_ns < FETCH_PATIENCE_MS * MS_NS)
+	if (asked && now_ns < slot_silent_since_ns(client->fetch) + FETCH_PATIENCE_MS * MS_NS)
 		return;
 	struct endpoint *endpoint =
 		prefer && prefer != asked && prefer->state == ENDPOINT_READY ? prefer : choose(client, asked);

@@ -60,6 +60,7 @@ struct client_service {
 #define CLIENT_SERVICES(SERVICE)                                                                                       \
 	SERVICE(credentials, struct credentials)                                                                       \
 	SERVICE(scan, struct scan_cursors)                                                                             \
+	SERVICE(scan_pace, struct scan_sizes)                                                                          \
 	SERVICE(txn, struct coordinator_client)
 
 #define CLIENT_SERVICE_STATE(name, type) type *name;

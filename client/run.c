@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "client/routing/attempt.h"
 #include "client/shard_request.h"
 #include "client/unavailable.h"
 
@@ -75,6 +76,8 @@ static bool send_attempt(struct run *run, struct operation_action *action, uint6
 		return false;
 	}
 	operation_message(&run->operation, action->node, now_ns, &message);
+	if (endpoint->own)
+		message.ask.page_bytes = 0;
 	add_access_fields(run->call, &message.ask);
 	add_restore_fields(run, &message.ask);
 	const bool own_request = run->operation.step == 0 || message.ask.subject.id != 0;
@@ -181,10 +184,39 @@ static unsigned withdraw(struct run *run, struct endpoint *stuck[OPERATION_OPEN_
 	return count;
 }
 
+uint64_t run_silent_since_ns(struct run *run)
+{
+	uint64_t latest_ns = 0;
+	LIST_EACH_SAFE(link, &run->slots)
+	{
+		const uint64_t since_ns = slot_silent_since_ns(LIST_ENTRY(link, struct slot, of_owner));
+		latest_ns = since_ns > latest_ns ? since_ns : latest_ns;
+	}
+	return latest_ns;
+}
+
+/* Postpones what the operation would do about a silent node by the time that its requests have spent on the wire. */
+static void excuse_transfers(struct run *run, uint64_t now_ns)
+{
+	struct dom_client *client = run->call->client;
+	if (list_empty(&run->slots))
+		return;
+	endpoints_note_arrivals(client);
+	LIST_EACH_SAFE(link, &run->slots)
+	{
+		const struct slot *slot = LIST_ENTRY(link, struct slot, of_owner);
+		if (slot->kind == SLOT_RUN)
+			attempt_excuse(&run->operation, slot->attempt, &slot->progress,
+				endpoint_progress(slot->endpoint), client->waits_for_transfers);
+	}
+	attempts_review(&run->operation, now_ns);
+}
+
 void run_expired(struct run *run)
 {
 	struct endpoint *stuck[OPERATION_OPEN_MAX];
 	uint64_t now_ns = client_now();
+	excuse_transfers(run, now_ns);
 	unavailable_limit_wait(run, now_ns);
 	bool at_end = now_ns >= run->operation.spec.deadline_ns && operation_is_write(run->operation.spec.operation);
 	unsigned count = at_end ? withdraw(run, stuck) : 0;

@@ -20,12 +20,14 @@
 #include <assert.h>
 #include <errno.h>
 #include <event2/event.h>
+#include <linux/sockios.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -79,6 +81,7 @@ struct connection {
 	struct compact_table *compact_in, *compact_out;		    /* NULL: no compact frames in that direction. */
 	bool to_client;						    /* Set with compact_out. */
 	struct connection_traffic traffic;
+	struct connection_arrival arrival;
 	struct coalescer coalescer;
 	struct congestion congestion;
 	int64_t expires_s; /* the other side's certificate; wall clock */
@@ -472,6 +475,26 @@ struct connection_traffic connection_traffic(const struct connection *connection
 	return connection->traffic;
 }
 
+uint64_t connection_acknowledged(const struct connection *connection)
+{
+	int in_kernel = 0;
+	if (connection->state != OPEN || ioctl(connection->fd, SIOCOUTQ, &in_kernel) != 0)
+		return 0;
+	const uint64_t waiting = connection_output_size(connection) + (uint64_t)in_kernel; /* With TLS's overhead. */
+	return connection->traffic.sent > waiting ? connection->traffic.sent - waiting : 0;
+}
+
+struct connection_arrival connection_arrival(const struct connection *connection)
+{
+	return connection->arrival;
+}
+
+static void note_frame_begun(struct connection *connection)
+{
+	if (connection->arrival.first_ns == 0 && connection->state == OPEN)
+		connection->arrival.first_ns = connection->arrival.last_ns;
+}
+
 /* --- input ------------------------------------------------------------------------------------- */
 
 /* `status` is that of decoding the frame. */
@@ -552,6 +575,7 @@ static void parse(struct connection *connection)
 		if (size == 0)
 			return;
 		array_consume(in, size);
+		connection->arrival.first_ns = array_size(in) > 0 ? connection->arrival.last_ns : 0;
 	}
 }
 
@@ -606,6 +630,7 @@ static void drain(struct connection *connection)
 		if (got == 0)
 			break;
 		in->end += got;
+		note_frame_begun(connection);
 		parse(connection);
 	}
 	array_release_if_small(in);
@@ -696,6 +721,8 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 			fail(connection, STATUS_CLOSED, got == 0 ? "the peer closed the connection" : strerror(errno));
 			return;
 		}
+		connection->arrival.last_ns = clock_boot_ns();
+		note_frame_begun(connection);
 		fed(connection, bytes_of(wire, (size_t)got));
 		if (connection->state == CLOSED)
 			return;

@@ -88,6 +88,13 @@ struct connection_traffic { /* bytes of frames, since it was made */
 	uint64_t sent, received;
 };
 struct connection_traffic connection_traffic(const struct connection *connection);
+/* Of traffic.sent, the bytes that the other side's kernel has acknowledged, at least. It costs a system call. */
+uint64_t connection_acknowledged(const struct connection *connection);
+struct connection_arrival { /* By clock_boot_ns(). */
+	uint64_t first_ns;  /* When the frame that is incomplete, or is being delivered, began to arrive; 0: none is. */
+	uint64_t last_ns;   /* When bytes last arrived; 0: never. */
+};
+struct connection_arrival connection_arrival(const struct connection *connection);
 struct revocations;
 bool connection_revoked(const struct connection *connection, const struct revocations *revocations);
 bool connection_certificate_rejected(const struct connection *connection);  /* See tls_certificate_rejected(). */

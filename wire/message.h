@@ -408,9 +408,14 @@ struct message_request {
 	uint64_t policy;       /* policy id */
 	uint64_t policy_epoch; /* of the map that last changed that policy, as the client knows it; 0: not said */
 	uint64_t shard;
-	uint64_t client;	/* random id of the client instance */
-	uint64_t sequence;	/* of the write, from 1; 0 for reads */
-	uint64_t low_water;	/* all sequences below are answered for; never asked again */
+	uint64_t client;   /* random id of the client instance */
+	uint64_t sequence; /* of the write, from 1; 0 for reads */
+	union {
+		uint64_t low_water; /* all sequences below are answered for; never asked again */
+		/* SCAN, CHANGES, FEED_READ: a page should end at this size, for a narrow link. 0: at the usual one.
+		 * Nodes of 0.4.0 and before ignore it. */
+		uint64_t page_bytes;
+	};
 	uint64_t version;	/* CAS: expected; 0: absent */
 	uint64_t life_us;	/* PUT, CAS, TXN: how long the value lives; 0: as the policy says; LIFE_FOR_EVER */
 	uint64_t expires_us;	/* likewise, and life_us is 0: when it ends, us since 1970; 0: not given */

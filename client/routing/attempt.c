@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "base/large_key.h"
 #include "base/time_units.h"
 #include "client/routing/patience.h"
 #include "client/routing/router_internal.h"
@@ -11,6 +12,7 @@
 enum {
 	REFUSING_MS = 1000, /* A replica that refuses strong reads for this long is not just seeing a leader change. */
 	AVOID_MS = 2000,    /* It is then asked last for this long. */
+	FULL_LINK_POLL_MS = 100,
 };
 
 static bool is_write(const struct operation_machine *operation)
@@ -218,11 +220,107 @@ struct operation_attempt *attempt_push(
 	return attempt;
 }
 
-void attempt_answered(
-	const struct operation_machine *operation, const struct operation_attempt *attempt, uint64_t now_ns)
+/* A page, or a chunk of a large value. */
+static bool is_bulk(const struct operation_machine *operation)
+{
+	return operation_has_trait(operation->spec.operation, REQUEST_BULK | REQUEST_LONG_POLL) ||
+	       key_is_internal(operation->spec.key);
+}
+
+static bool would_crowd_link(const struct operation_machine *operation, uint64_t now_ns)
+{
+	const struct downlink *link = &operation->router->downlink;
+
+	return downlink_is_full(link, now_ns) && downlink_expects_large_reply(link, is_bulk(operation));
+}
+
+bool attempt_spend_hedge(const struct operation_machine *operation, uint64_t now_ns)
+{
+	struct downlink *link = &operation->router->downlink;
+
+	if (would_crowd_link(operation, now_ns) || !downlink_can_spend(link, is_bulk(operation)) ||
+		!patience_spend_hedge(operation->router))
+		return false;
+	downlink_spend(link, is_bulk(operation));
+	return true;
+}
+
+void attempt_excuse(struct operation_machine *operation, uint32_t number, const struct request_progress *request,
+	const struct link_progress *link, bool moves_deadline)
+{
+	struct operation_attempt *attempt = attempt_find(operation, number);
+	const uint64_t excused_ns = progress_excused_ns(request, link);
+
+	if (attempt == NULL || excused_ns <= attempt->excused_ns)
+		return;
+	const uint64_t more_ns = excused_ns - attempt->excused_ns;
+
+	attempt->excused_ns = excused_ns;
+	attempt->silent_ns += more_ns;
+	/* A full link delivers in bursts and loses packets, and such a pause would look like a slow node. */
+	if (excused_ns >= DOWNLINK_FULL_MS * MS_NS || (link->frame_ns != 0 && link->overtaken_ns <= request->moved_ns))
+		operation->second_ns = 0;
+	if (number != operation->attempt_current)
+		return;
+	if (operation->second_ns != 0)
+		operation->second_ns += more_ns;
+	if (!moves_deadline && !operation_has_trait(operation->spec.operation, REQUEST_LONG_POLL | REQUEST_OF_FEED))
+		return;
+	operation->spec.deadline_ns += more_ns;
+	if (operation->step != 0)
+		operation->subject.asked.deadline_ns += more_ns;
+}
+
+/* Other connections can starve one for seconds on a full link. A read is then retried only within the budget. On a link
+ * with room a duplicate harms nobody, so an empty budget does not keep the read at a dead node. */
+static void charge_retry(struct operation_machine *operation, struct operation_attempt *silent, uint64_t now_ns)
+{
+	struct downlink *link = &operation->router->downlink;
+
+	if (downlink_can_spend(link, is_bulk(operation)))
+		downlink_spend(link, is_bulk(operation));
+	else if (would_crowd_link(operation, now_ns))
+		silent->silent_ns = now_ns + FULL_LINK_POLL_MS * MS_NS;
+}
+
+void attempts_review(struct operation_machine *operation, uint64_t now_ns)
+{
+	struct operation_attempt *current = attempt_find(operation, operation->attempt_current);
+
+	if (current == NULL)
+		return;
+	if (!is_write(operation) && current->silent_ns <= now_ns && now_ns < operation->spec.deadline_ns)
+		charge_retry(operation, current, now_ns);
+	if (!is_write(operation) && operation->second_ns != 0) {
+		const uint64_t worth_ns =
+			current->sent_ns + downlink_duplicate_ns(&operation->router->downlink, is_bulk(operation));
+
+		operation->second_ns = worth_ns > operation->second_ns ? worth_ns : operation->second_ns;
+	}
+	if (operation->second_ns != 0 && operation->second_ns < current->silent_ns)
+		operation->until_ns = operation->second_ns;
+	else
+		operation->until_ns = current->silent_ns;
+	if (operation->until_ns > operation->spec.deadline_ns)
+		operation->until_ns = operation->spec.deadline_ns;
+}
+
+static uint64_t reply_size(const struct message_reply *reply)
+{
+	uint64_t size = reply->detail.size;
+
+	for (uint32_t i = 0; i < reply->row_count; i++)
+		size += reply->rows[i].key.size + reply->rows[i].value.size;
+	return size;
+}
+
+void attempt_answered(const struct operation_machine *operation, const struct operation_attempt *attempt,
+	const struct message_reply *reply, uint64_t now_ns)
 {
 	struct refuser *refuser = refuser_of(operation, attempt->shard);
 
+	if (!is_write(operation))
+		downlink_earn(&operation->router->downlink, is_bulk(operation), reply_size(reply));
 	if (refuser != NULL && refuser->node == attempt->node)
 		*refuser = (struct refuser){ 0 };
 	if (teaches(operation))

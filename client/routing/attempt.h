@@ -4,6 +4,7 @@
 #define DOMICILE_CLIENT_ATTEMPT_H
 
 #include "client/routing/operation.h"
+#include "client/routing/progress.h"
 
 enum { OPERATION_SECONDS_MAX = 2 };
 
@@ -25,11 +26,20 @@ bool attempt_close(struct operation_machine *operation, uint32_t number, struct 
 /* A second question came to nothing: the first one, still on its way, is awaited again. False: there is none. */
 bool attempt_falls_back(struct operation_machine *operation, const struct operation_attempt *ended, uint64_t now_ns);
 
+/* The time that the attempt has spent on the wire does not count as the node's silence. With
+ * `moves_deadline`, and always for watches and feeds, it does not count towards the deadline either. */
+void attempt_excuse(struct operation_machine *operation, uint32_t number, const struct request_progress *request,
+	const struct link_progress *link, bool moves_deadline);
+/* Call it after attempt_excuse() and before operation_expired(). It may postpone `until_ns`. */
+void attempts_review(struct operation_machine *operation, uint64_t now_ns);
+/* Whether the budgets allow a read to be hedged. If so, they are charged. */
+bool attempt_spend_hedge(const struct operation_machine *operation, uint64_t now_ns);
+
 /* The node answered NOT_LEADER. */
 void attempt_note_refusal(const struct operation_machine *operation, uint64_t node, uint64_t now_ns);
 /* What this answer, and the silence of all others until now, tell of their nodes. */
-void attempt_answered(
-	const struct operation_machine *operation, const struct operation_attempt *attempt, uint64_t now_ns);
+void attempt_answered(const struct operation_machine *operation, const struct operation_attempt *attempt,
+	const struct message_reply *reply, uint64_t now_ns);
 void attempts_learn_unanswered(const struct operation_machine *operation, uint64_t now_ns);
 
 #endif

@@ -455,7 +455,7 @@ static struct operation_action ask_second(struct operation_machine *operation, u
 			count = 0;
 		next = count > 1 ? nodes[1] : 0;
 		affordable = node != 0 && !router_is_suspect(operation->router, node, now_ns) &&
-			     patience_spend_hedge(operation->router);
+			     attempt_spend_hedge(operation, now_ns);
 	}
 	if (!affordable)
 		return await(operation, OPERATION_WAIT);
@@ -513,6 +513,7 @@ void operation_message(
 		.expires_us = spec->expires_us,
 		.staleness_max_ms = spec->staleness_max_ms,
 		.limit = spec->limit,
+		.page_bytes = spec->page_bytes,
 		.timeout_ms = left_ms == 0	     ? 1
 			      : left_ms > UINT32_MAX ? UINT32_MAX
 						     : (uint32_t)left_ms,
@@ -757,7 +758,7 @@ struct operation_action operation_replied(
 	if (operation->step == STEP_REQUEST && reply->status == STATUS_NOT_HOME)
 		return take_step(operation, subject_refused(operation, reply, closed.retry, now_ns), now_ns);
 	if (is_answer(operation, reply->status) && !others_may_know(operation, reply->status, now_ns)) {
-		attempt_answered(operation, &closed, now_ns);
+		attempt_answered(operation, &closed, reply, now_ns);
 		if (operation->spec.separable && reply->status == STATUS_CONFLICT) /* of the inquiry */
 			return to_be_separated(operation);
 		if (operation->step != STEP_NONE && operation->step != STEP_REQUEST)
@@ -854,7 +855,8 @@ struct operation_action operation_expired(struct operation_machine *operation, u
 		/* Silence: the attempt stays open, and its answer stays welcome; others need not wait there too. */
 		operation->overloaded = true;
 		for (unsigned i = 0; i < operation->open_count; i++)
-			if (&operation->open[i] == current || operation->open[i].silent_ns <= now_ns)
+			if ((&operation->open[i] == current && current->excused_ns == 0) ||
+				operation->open[i].silent_ns <= now_ns)
 				router_node_lost(operation->router, operation->open[i].node, now_ns);
 		attempts_learn_unanswered(operation, now_ns);
 	}

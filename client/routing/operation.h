@@ -80,6 +80,7 @@ struct operation_spec {
 	uint64_t version;		 /* CAS: expected; 0: absent */
 	uint64_t life_us, expires_us;	 /* PUT, CAS: as in a request */
 	uint32_t limit;			 /* SCAN: rows */
+	uint32_t page_bytes;		 /* As in a request. */
 	const char *guard;		 /* policy that the caller expects, or NULL; borrowed until DONE */
 	const struct place *written_for; /* that write_from must allow too, or NULL; likewise */
 	const char *home;		 /* Policy for a subject that has no home, or NULL. Borrowed until DONE. */
@@ -115,7 +116,8 @@ struct operation_attempt {
 	bool second;	 /* asked beside another one that is not given up */
 	bool retry;	 /* A write sent while an earlier copy may have been proposed. */
 	uint64_t node, shard, sent_ns;
-	uint64_t silent_ns; /* from then on the node counts as lost */
+	uint64_t silent_ns;  /* from then on the node counts as lost */
+	uint64_t excused_ns; /* Time on the wire by which `silent_ns` has been postponed. */
 };
 
 enum subject_condition {

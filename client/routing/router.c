@@ -118,6 +118,11 @@ struct subject_cache *router_subjects(struct router *router)
 	return &router->subjects;
 }
 
+struct downlink *router_downlink(struct router *router)
+{
+	return &router->downlink;
+}
+
 uint64_t router_epoch(const struct router *router)
 {
 	return router->in_use.epoch;

@@ -15,6 +15,7 @@
 
 enum { ROUTER_WHY_MAX = 320 };
 
+struct downlink;
 struct router;
 
 /* Where a key belongs, by the map of that epoch. */
@@ -73,6 +74,7 @@ enum status router_locate(const struct router *router, uint64_t policy, uint64_t
 	char why[ROUTER_WHY_MAX]) MUST;
 /* It has a few built-in slots, which the owner may replace with subject_cache_init(). */
 struct subject_cache *router_subjects(struct router *router);
+struct downlink *router_downlink(struct router *router);
 /* Both keys are bound to one policy and lie in one shard of it, or belong to one subject. Reads only the map. */
 bool router_together(const struct router *router, struct bytes a, struct bytes b);
 /* May this client read (or write) under that policy? For scans, which name a policy and no key. */

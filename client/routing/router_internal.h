@@ -3,6 +3,7 @@
 #ifndef DOMICILE_CLIENT_ROUTER_INTERNAL_H
 #define DOMICILE_CLIENT_ROUTER_INTERNAL_H
 
+#include "client/routing/downlink.h"
 #include "client/routing/patience.h"
 #include "client/routing/router.h"
 #include "client/routing/stall.h"
@@ -69,6 +70,7 @@ struct router {
 	uint64_t failed_ns;		     /* When a request to any shard last failed; 0 if none has. */
 	uint64_t only_policy; /* Of all requests so far; 0 before the first, UINT64_MAX if they differ. */
 	struct stall_checks stall_checks;
+	struct downlink downlink;
 	struct subject_cache subjects;
 	uint64_t subject_slots[SUBJECT_CACHE_SIZE(SUBJECT_SLOTS_BUILT_IN) / sizeof(uint64_t)];
 };

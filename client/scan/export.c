@@ -16,6 +16,7 @@ void export_page_start(struct dom_call *call)
 			.chunk = from->chunk },
 		.only_node = from->node,
 		.limit = SCAN_ROWS_MAX,
+		.page_bytes = endpoints_page_bytes(call->client, call->timeout_ns, 1),
 		.deadline_ns = call->parts->deadline_ns,
 		.trace = call->trace,
 	};

@@ -16,6 +16,7 @@
 
 #include "client/scan/export.h"
 #include "client/scan/listing.h"
+#include "client/scan/pace.h"
 #include "client/scan/range.h"
 #include "client/scan/subjects.h"
 #include "client/unavailable.h"
@@ -42,6 +43,18 @@ static bool keep_row(const struct dom_call *call, struct part *part, struct repl
 	return part_keep(part, &row);
 }
 
+static void note_size(struct parts *parts, struct part *part, const struct message_reply *reply)
+{
+	size_t size = 0;
+	for (uint32_t i = 0; i < reply->row_count; i++)
+		size += reply->rows[i].key.size + reply->rows[i].value.size;
+	/* An older node, or the client's own, fills a page beyond `page_bytes`. */
+	part->at_page_bytes =
+		part->at_size_limit && part->page_bytes != 0 && (size <= part->page_bytes || reply->row_count == 1);
+	if (!parts->surveying && reply->row_count > 0)
+		parts->row_size = (uint32_t)(size / reply->row_count);
+}
+
 /* The page's rows that were asked for. The page goes on behind where the part was, or is malformed. */
 static enum status take_page(struct dom_call *call, struct part *part, const struct message_reply *reply)
 {
@@ -53,6 +66,7 @@ static enum status take_page(struct dom_call *call, struct part *part, const str
 		part->first_index = reply->index;
 	part->more = reply->more;
 	part->at_size_limit = reply->more && reply->row_count < part->limit;
+	note_size(call->parts, part, reply);
 	for (uint32_t i = 0; i < reply->row_count; i++) {
 		const struct reply_row *row = &reply->rows[i];
 		if (last.size > 0 && scan_compare(call, row->key, last) <= 0)
@@ -75,18 +89,6 @@ static enum status take_page(struct dom_call *call, struct part *part, const str
 	return STATUS_OK;
 }
 
-/* How many rows to ask of a shard that is expected to supply `some` out of `all` of the page. Hashing makes the true
- * number roughly Poisson, so this adds two standard deviations. */
-static uint32_t share_of_page(const struct dom_call *call, uint64_t some, uint64_t all)
-{
-	const uint32_t most = call->limit < SCAN_ROWS_MAX ? call->limit : SCAN_ROWS_MAX;
-	const uint64_t mean = (call->limit * some + all - 1) / all;
-	uint64_t margin = 2;
-	while (margin < most && (margin + 1) * (margin + 1) <= 4 * mean)
-		margin++;
-	return mean + margin < most ? (uint32_t)(mean + margin) : most;
-}
-
 static void next_page(struct dom_call *call, struct part *part)
 {
 	struct operation_spec spec = {
@@ -94,6 +96,7 @@ static void next_page(struct dom_call *call, struct part *part)
 		.level = call->level,
 		.staleness_max_ms = call->staleness_max_ms,
 		.limit = part->limit,
+		.page_bytes = part->page_bytes,
 		.deadline_ns = call->parts->deadline_ns,
 		.map_epoch_min = call_map_epoch_min(call),
 		.trace = call->trace,
@@ -103,6 +106,8 @@ static void next_page(struct dom_call *call, struct part *part)
 		spec.level = READ_STRONG;
 		spec.staleness_max_ms = 0;
 	}
+	if (call->parts->surveying)
+		spec.listing.flags |= LISTING_KEYS_ONLY;
 	if (call->parts->checking)
 		spec.limit = 1;
 	else
@@ -118,6 +123,8 @@ static void scan_part_done(
 	struct part *part = run->part;
 	enum status status = action->status;
 	part_ended(call, part);
+	if (run->operation.spec.deadline_ns > parts->deadline_ns) /* See client_wait_for_transfers(). */
+		parts->deadline_ns = run->operation.spec.deadline_ns;
 	if ((listing_of(call)->flags & LISTING_EXPORT) != 0) {
 		export_page_done(call, action, reply, node);
 		return;
@@ -203,9 +210,10 @@ static size_t rows_up_to(const struct dom_call *call, size_t merged, const struc
 }
 
 /* Whether another request could bring more wanted rows than the part has. */
-static bool can_refill(const struct part *part)
+static bool can_refill(const struct dom_call *call, const struct part *part)
 {
-	return part->more && (part->row_count == 0 || (!part->at_size_limit && part->row_count < SCAN_ROWS_MAX));
+	return part->more && (part->row_count == 0 || scan_pace_was_too_careful(call, part) ||
+				     (!part->at_size_limit && part->row_count < SCAN_ROWS_MAX));
 }
 
 static void refill(struct dom_call *call, size_t merged, const struct part *horizon)
@@ -219,20 +227,31 @@ static void refill(struct dom_call *call, size_t merged, const struct part *hori
 	parts->starting = true;
 	for (uint32_t i = 0; i < parts->count && parts->failed == STATUS_OK; i++) {
 		struct part *part = &parts->at[i];
-		if (!can_refill(part) || (alone && part != horizon) || (skipping && part->row_count > 0))
+		if (!can_refill(call, part) || (alone && part != horizon) || (skipping && part->row_count > 0))
 			continue;
 		const size_t covered = rows_up_to(call, merged, part);
 		if (covered >= call->limit)
 			continue;
 		if (covered > 0)
-			part->limit = share_of_page(call, part->row_count, covered);
+			part->limit = scan_share_of(call->limit, part->row_count, covered);
 		else
 			part->limit =
 				part->limit < SCAN_ROWS_MAX / SKIP_GROWTH ? part->limit * SKIP_GROWTH : SCAN_ROWS_MAX;
+		scan_pace_widen(call, part);
 		part->cursor = part->skipped;
 		part->row_count = part->size = 0;
 		next_page(call, part);
 	}
+	parts->round_ns = client_now();
+	parts->starting = false;
+}
+
+static void start_parts(struct dom_call *call)
+{
+	struct parts *parts = call->parts;
+	parts->starting = true;
+	for (uint32_t i = 0; i < parts->count && parts->failed == STATUS_OK; i++)
+		next_page(call, &parts->at[i]);
 	parts->starting = false;
 }
 
@@ -307,6 +326,8 @@ static void end_page(struct dom_call *call, size_t complete, bool shards_have_mo
 {
 	call->row_count = rows_in_page(call, complete);
 	call->more = shards_have_more || call->row_count < complete;
+	if (call->more)
+		scan_pace_note_page(call);
 	if (call->more && !scan_subjects_save_cursors(call)) {
 		call->row_count = 0;
 		call_end(call, STATUS_NO_MEMORY, NULL);
@@ -331,10 +352,19 @@ static void conclude(struct dom_call *call)
 		}
 		const struct part *horizon = find_horizon(call);
 		const size_t complete = horizon ? rows_up_to(call, merged, horizon) : merged;
-		if (horizon && complete < call->limit && can_refill(horizon)) {
+		if (horizon && horizon->row_count == 0) {
+			scan_pace_skip(call);
 			refill(call, merged, horizon);
+		} else if (parts->surveying) {
+			scan_pace_end_survey(call, complete, horizon != NULL);
+			start_parts(call);
+		} else if (horizon && complete < call->limit && can_refill(call, horizon) &&
+			   (complete == 0 || !scan_pace_is_slow(call))) {
+			refill(call, merged, horizon);
+		} else if (complete == 0 && parts->bound.size > 0) { /* The surveyed keys are gone. */
+			parts_fail(call, NULL, STATUS_STALE_MAP, "");
 		} else if (!parts->spans_subjects || !check_arrivals(call)) {
-			end_page(call, complete, horizon != NULL);
+			end_page(call, complete, horizon != NULL || parts->bound.size > 0);
 			return;
 		}
 	}
@@ -348,12 +378,10 @@ static void plan(struct dom_call *call)
 	parts->plans++;
 	if (parts_plan(call)) {
 		scan_subjects_plan(call);
-		parts->starting = true;
-		for (uint32_t i = 0; i < parts->count && parts->failed == STATUS_OK; i++) {
-			parts->at[i].limit = share_of_page(call, 1, parts->count);
-			next_page(call, &parts->at[i]);
-		}
-		parts->starting = false;
+		for (uint32_t i = 0; i < parts->count; i++)
+			parts->at[i].limit = scan_share_of(call->limit, 1, parts->count);
+		scan_pace_plan(call);
+		start_parts(call);
 	}
 	if (parts->running == 0 || parts->failed != STATUS_OK)
 		conclude(call);

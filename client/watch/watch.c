@@ -20,6 +20,7 @@
 #include <stdlib.h>
 
 #include "client/client_internal.h"
+#include "client/routing/downlink.h"
 #include "client/unavailable.h"
 
 enum {
@@ -68,6 +69,8 @@ static void ask(struct dom_call *feed, struct part *part)
 {
 	struct operation_spec spec = { .operation = OPERATION_CHANGES,
 		.level = READ_NEAREST,
+		.page_bytes = downlink_page_bytes(
+			router_downlink(feed->client->router), (uint64_t)PATIENCE_MS * 1000000, feed->parts->count),
 		.deadline_ns = client_now() + (uint64_t)(CHANGES_WAIT_MS + PATIENCE_MS) * 1000000 };
 	part->unplaced = !part->of_subject && session_index(feed->session, part->shard) == 0;
 	part_start(feed, part, &spec);

@@ -93,6 +93,7 @@ struct pending {
 
 	/* Copies from a client's request. */
 	uint32_t limit;
+	uint32_t page_bytes;	    /* 1 to SCAN_BYTES_MAX. */
 	struct buffer *key, *after; /* `key` is the prefix of a scan or watch. The release unreferences both. */
 	uint64_t restore_version;
 	struct trace_context trace;

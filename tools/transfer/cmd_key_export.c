@@ -265,6 +265,7 @@ static int write_pages(struct key_export *export)
 
 static int write_file(struct key_export *export)
 {
+	client_wait_for_transfers(export->session.client);
 	export->with_aliases = alias_export_applies(export->session.map, owned(&export->prefix));
 	export->file = export->path ? whole_file_open(export->path) : stdout;
 	if (export->file == NULL)

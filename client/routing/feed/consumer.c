@@ -4,6 +4,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "base/time_units.h"
+#include "client/routing/downlink.h"
 #include "client/routing/feed/source.h"
 #include "policy/map/feed.h"
 
@@ -243,6 +244,8 @@ static struct operation_spec describe(const struct feed_consumer *consumer, cons
 		[FEED_OPEN] = OPERATION_FEED_STATUS };
 	const uint8_t operation = operations[exchange->request];
 	const uint32_t wait_ms = exchange->request == FEED_POLL ? POLL_MS : 0;
+	const uint32_t page_bytes =
+		downlink_page_bytes(router_downlink(consumer->spec.router), TIMEOUT_MS * MS_NS, consumer->count);
 
 	return (struct operation_spec){
 		.operation = operation,
@@ -254,6 +257,7 @@ static struct operation_spec describe(const struct feed_consumer *consumer, cons
 		.after_is_own = true,
 		.version = consumer->feed.id,
 		.limit = operation == OPERATION_FEED_READ ? page_events(consumer) : 0,
+		.page_bytes = operation == OPERATION_FEED_READ ? page_bytes : 0,
 		.deadline_ns = consumer->now_ns + (wait_ms + TIMEOUT_MS) * MS_NS,
 		.policy = exchange->source->policy,
 		.shard = exchange->source->shard,

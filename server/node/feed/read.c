@@ -188,7 +188,7 @@ void feed_read_start(struct node *node, struct hosted *hosted, struct pending *p
 
 	job.query.use = FEED_QUERY_READ;
 	job.query.events_max = pending->limit != 0 && pending->limit < most ? pending->limit : most;
-	job.query.bytes_max = FEED_PAGE_BYTES;
+	job.query.bytes_max = pending->page_bytes < FEED_PAGE_BYTES ? pending->page_bytes : FEED_PAGE_BYTES;
 	job.query.needs_cursor = !feed_call_has_generation(call) && /* For is_replaced() in holder.c. */
 				 map_feature(node_map_in_force(node), FEATURE_FEED_GENERATIONS);
 	job.idle_version = driver_idle_version(hosted->driver, node_time(node));

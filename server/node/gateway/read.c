@@ -346,6 +346,8 @@ struct pending *gateway_take_read(struct node *node, const struct client_request
 
 	request->hosted->gateway->strong_reads += ask->level == READ_STRONG && !watches && ask->restore_version == 0;
 	pending->limit = ask->limit;
+	pending->page_bytes =
+		ask->page_bytes != 0 && ask->page_bytes < SCAN_BYTES_MAX ? (uint32_t)ask->page_bytes : SCAN_BYTES_MAX;
 	read->handler = request->handler;
 	read->from_node = request->who->role == PEER_NODE;
 	read->level = ask->level;

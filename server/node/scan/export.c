@@ -216,6 +216,7 @@ static bool read_page(struct node *node, struct hosted *hosted, struct pending *
 	}
 	job->query.iter = snapshot->iter;
 	job->query.limit = pending->limit;
+	job->query.page_bytes = pending->page_bytes;
 	job->query.flags = pending_scan(pending)->flags;
 	job->query.after = pending->after != NULL ? buffer_ref(pending->after) : NULL;
 	job->snapshot = snapshot;

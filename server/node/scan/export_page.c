@@ -73,7 +73,7 @@ static enum status fill_rows(struct scan_page *page, struct scan_walk *walk, con
 			return status == STATUS_END ? STATUS_OK : status;
 		if (bytes_equal(key, buffer_bytes(walk->query->after)))
 			continue;
-		const bool full = scan_page_is_full(page, walk->query->limit, key.size + stored.value.size);
+		const bool full = scan_page_is_full(page, walk->query, key.size + stored.value.size);
 		if (!full && !scan_page_add(page, key, &stored))
 			return STATUS_NO_MEMORY;
 		page->more = full || stored.large;
@@ -120,7 +120,7 @@ static enum status fill_chunks(
 		if (status == STATUS_OK && !scan_page_add(page, owner, &row))
 			status = STATUS_NO_MEMORY;
 	} while (status == STATUS_OK && (uint64_t)index * manifest.chunk_size < manifest.size &&
-		 !scan_page_is_full(page, walk->query->limit, owner.size + row.value.size));
+		 !scan_page_is_full(page, walk->query, owner.size + row.value.size));
 	return status;
 }
 

@@ -1,4 +1,4 @@
-/* A page ends at the query's limit or at SCAN_BYTES_MAX, but always has room for one row. */
+/* A page ends at the query's limit of rows or of bytes, but always has room for one row. */
 #include "server/node/scan/page.h"
 
 #include <stdlib.h>
@@ -61,9 +61,11 @@ void scan_query_release(struct scan_query *query)
 	buffer_unref(query->before);
 }
 
-bool scan_page_is_full(const struct scan_page *page, uint32_t limit, size_t row_size)
+bool scan_page_is_full(const struct scan_page *page, const struct scan_query *query, size_t row_size)
 {
-	return page->count == limit || (page->count > 0 && page->size + row_size > SCAN_BYTES_MAX);
+	const size_t size_max = query->page_bytes != 0 ? query->page_bytes : SCAN_BYTES_MAX;
+
+	return page->count == query->limit || (page->count > 0 && page->size + row_size > size_max);
 }
 
 bool scan_page_add(struct scan_page *page, struct bytes key, const struct stored_value *stored)
@@ -170,7 +172,7 @@ static enum status add_row(struct scan_page *page, const struct scan_query *quer
 	const size_t size = key.size + (keys_only ? 0 : row.size);
 	struct stored_value stored;
 
-	page->more = scan_page_is_full(page, query->limit, size);
+	page->more = scan_page_is_full(page, query, size);
 	if (page->more)
 		return STATUS_END;
 	if (query->busy_size != 0 && page->size + key.size + row.size > query->busy_size)

@@ -12,8 +12,9 @@ struct scan_query {
 	struct engine_iter *iter;
 	const struct cluster_map *map; /* Only rows that this map assigns to `shard` are returned. NULL: all rows. */
 	uint64_t shard;
-	uint32_t limit;	  /* Rows; at most SCAN_ROWS_MAX. */
-	size_t busy_size; /* A page that needs more bytes of keys and values fails with BUSY. 0: no such limit. */
+	uint32_t limit;	     /* Rows; at most SCAN_ROWS_MAX. */
+	uint32_t page_bytes; /* Of keys and values; 0: SCAN_BYTES_MAX. */
+	size_t busy_size;    /* A page that needs more bytes of keys and values fails with BUSY. 0: no such limit. */
 	size_t prefix_size;
 	bool lists_uploads;	      /* For an erasure: upload rows are returned too. Other internal rows never are. */
 	struct buffer *readable;      /* Grants for policy/access/key_filter.h. NULL: the caller may read every row. */
@@ -50,7 +51,7 @@ enum status scan_walk_next(struct scan_walk *walk, struct bytes *key, struct byt
 enum status scan_walk_judge(struct scan_walk *walk, struct bytes key) MUST;
 
 struct stored_value;
-bool scan_page_is_full(const struct scan_page *page, uint32_t limit, size_t row_size);
+bool scan_page_is_full(const struct scan_page *page, const struct scan_query *query, size_t row_size);
 bool scan_page_add(struct scan_page *page, struct bytes key, const struct stored_value *stored) MUST;
 
 /* The page must be empty, and is empty again after a failure. */

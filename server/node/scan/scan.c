@@ -76,6 +76,7 @@ static enum status scan_open(const struct node *node, struct hosted *hosted, con
 	*query = (struct scan_query){ .map = moves ? map : NULL,
 		.shard = hosted->group,
 		.limit = pending->limit,
+		.page_bytes = pending->page_bytes,
 		.prefix_size = prefix.size,
 		.after = pending->after != NULL ? buffer_ref(pending->after) : NULL,
 		.before = pending_scan(pending)->before != NULL ? buffer_ref(pending_scan(pending)->before) : NULL,

@@ -23,7 +23,7 @@ static bool is_too_high(const struct scan_page *page, const struct scan_query *q
 	return query->before != NULL && bytes_compare(name, buffer_bytes(query->before)) >= 0;
 }
 
-static enum status insert(struct scan_page *page, uint32_t limit, struct bytes name, uint64_t version)
+static enum status insert(struct scan_page *page, const struct scan_query *query, struct bytes name, uint64_t version)
 {
 	uint32_t at = page->count;
 
@@ -31,7 +31,7 @@ static enum status insert(struct scan_page *page, uint32_t limit, struct bytes n
 		at--;
 	if (at > 0 && bytes_equal(page->rows[at - 1].key, name))
 		return STATUS_OK;
-	while (scan_page_is_full(page, limit, name.size)) {
+	while (scan_page_is_full(page, query, name.size)) {
 		page->more = true;
 		if (at == page->count)
 			return STATUS_OK;
@@ -86,7 +86,7 @@ static enum status visit(struct scan_page *page, struct scan_walk *walk, struct 
 		enum status status = scan_walk_judge(walk, key);
 
 		if (status == STATUS_OK)
-			status = insert(page, query->limit, name, walk->subjects.last.version);
+			status = insert(page, query, name, walk->subjects.last.version);
 		if (status != STATUS_OK)
 			return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 	}

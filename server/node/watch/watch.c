@@ -133,7 +133,7 @@ static void take(struct node *node, struct hosted *hosted, const struct pending 
 			continue;
 		told->gap = lives == changes->moved || (lives && predates_arrival(map, shard, changes, change->key));
 		size += change->key.size + change->value.size;
-		told->full = count == SCAN_ROWS_MAX || (told->count > 0 && size > SCAN_BYTES_MAX);
+		told->full = count == SCAN_ROWS_MAX || (told->count > 0 && size > pending->page_bytes);
 		if (!lives || told->gap || told->full)
 			continue;
 		told->rows[count++] = (struct reply_row){ .key = change->key,
