@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/text.h"
 #include "client/view/subjects.h"
 #include "policy/map/subject.h"
@@ -16,10 +17,12 @@
 #include "tools/keys/progress.h"
 #include "tools/keys/table_reader.h"
 #include "tools/transfer/alias_loader.h"
+#include "tools/transfer/import_pace.h"
 #include "tools/transfer/key_reader.h"
 #include "wire/message.h"
 
 enum { BATCH_ROWS = 4096, BATCHES = 4, SHOWN_MAX = 160, REASON_MAX = 512 };
+enum { ROW_BYTES = 128 /* About what a row takes on the wire. */ };
 
 enum { SUBJECT_COLUMN, POLICY_COLUMN, FIRST_ALIAS_COLUMN };
 enum { ALIAS_COLUMNS_MAX = 8, COLUMN_NAME_MAX = 64 };
@@ -43,6 +46,7 @@ struct import_batch {
 	struct import_row rows[BATCH_ROWS];
 	size_t count;
 	dom_call *call; /* NULL if no row was sent. */
+	uint64_t sent_ns;
 };
 
 struct import {
@@ -56,7 +60,8 @@ struct import {
 	struct alias_loader *aliases;
 	struct table_reader *reader;
 	struct import_batch batches[BATCHES];
-	uint64_t rows_read, imported;
+	uint64_t rows_read, rows_finished, imported;
+	struct import_pace pace;
 	struct progress progress;
 };
 
@@ -219,28 +224,59 @@ static bool sets_home(const struct import_row *row)
 	return row->error == NULL && row->home != NULL;
 }
 
+static void send_batch(struct import *import, struct import_batch *batch)
+{
+	static dom_subject_home homes[BATCH_ROWS];
+	size_t valid = 0;
+
+	for (const struct import_row *row = batch->rows; row < batch->rows + batch->count; row++)
+		if (sets_home(row))
+			homes[valid++] = (dom_subject_home){ { row->name.data, row->name.size }, row->home->name };
+	if (valid == 0 || import->invocation->dry_run)
+		return;
+	dom_call_free(batch->call);
+	batch->sent_ns = clock_boot_ns();
+	batch->call = dom_subject_set_many(import->session.client, homes, valid, NULL);
+	if (batch->call == NULL)
+		abort();
+}
+
 /* Returns false at the end of the file. */
 static bool start_batch(struct import *import, struct import_batch *batch)
 {
-	static dom_subject_home homes[BATCH_ROWS];
+	const size_t rows = import->pace.window.bytes / ROW_BYTES / BATCHES;
 	struct table_row read;
-	size_t valid = 0;
 
-	while (batch->count < BATCH_ROWS && table_next(import->reader, &read)) {
+	while (batch->count < rows && table_next(import->reader, &read)) {
 		struct import_row *row = &batch->rows[batch->count++];
 
 		*row = (struct import_row){ .line = read.line };
 		import->rows_read++;
 		read_row(import, &read, row);
-		if (sets_home(row))
-			homes[valid++] = (dom_subject_home){ { row->name.data, row->name.size }, row->home->name };
 	}
-	if (valid > 0 && !import->invocation->dry_run) {
-		batch->call = dom_subject_set_many(import->session.client, homes, valid, NULL);
-		if (batch->call == NULL)
-			abort();
+	send_batch(import, batch);
+	return batch->count == rows;
+}
+
+/* Rows that were refused as busy, or were not started in time, have had no effect. The batch is repeated for as long as
+ * each try, or another batch meanwhile, decides more rows. Repeating a finished row changes nothing. */
+static void await_batch(struct import *import, struct import_batch *batch)
+{
+	for (size_t decided_before = 0; dom_call_wait(batch->call) == DOM_OK && import->load.stopped == DOM_OK;) {
+		size_t decided = 0;
+		bool repeats = false;
+
+		for (size_t i = 0; i < dom_call_rows(batch->call); i++)
+			decided += dom_call_row_status(batch->call, i) == DOM_OK;
+		import_pace_finished(&import->pace, 0, decided > decided_before);
+		decided_before = decided > decided_before ? decided : decided_before;
+		for (size_t i = 0; i < dom_call_rows(batch->call); i++)
+			repeats |= import_pace_was_crowded_out(
+				&import->pace, dom_call_row_status(batch->call, i), batch->sent_ns);
+		if (!repeats)
+			return;
+		send_batch(import, batch);
 	}
-	return batch->count == BATCH_ROWS;
 }
 
 static void take_result(const dom_call *call, size_t at, struct import_row *row)
@@ -282,6 +318,10 @@ static void claim_aliases(struct import *import, const struct import_row *row)
 
 static void finish_batch(struct import *import, struct import_batch *batch)
 {
+	if (batch->call != NULL)
+		await_batch(import, batch);
+	import->rows_finished += batch->count;
+	import_pace_finished(&import->pace, import->rows_finished, false);
 	const bool lost = batch->call != NULL && (dom_call_wait(batch->call) != DOM_OK || failed_entirely(batch));
 
 	if (lost && import->load.stopped == DOM_OK) {
@@ -314,8 +354,13 @@ static void run_batches(struct import *import)
 	unsigned next = 0;
 
 	import->aliases = alias_loader_new(&import->load);
+	import_pace_init(&import->pace, import->invocation->timeout_ms, (uint64_t)BATCHES * BATCH_ROWS * ROW_BYTES);
+	client_wait_for_transfers(import->session.client);
 	for (bool more = true; more && import->load.stopped == DOM_OK; next++) {
 		more = start_batch(import, &import->batches[next % BATCHES]);
+		if (next + 1 >= BATCHES)
+			import_pace_waits(&import->pace, import->rows_read,
+				(import->rows_read - import->rows_finished) * ROW_BYTES);
 		finish_batch(import, &import->batches[(next + 1) % BATCHES]);
 		progress_show(&import->progress, import->imported);
 	}

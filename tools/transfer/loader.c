@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "client/view/judge.h"
 #include "client/view/subjects.h"
 #include "policy/map/subject.h"
@@ -19,7 +20,7 @@
 
 enum {
 	WINDOW_ROWS = 4000, /* Below the client's limit of 4,096 calls in flight. */
-	WINDOW_BYTES = 8 << 20,
+	WINDOW_BYTES_MAX = 8 << 20,
 	GATHER_DIVISOR = 2, /* This part of the window is gathered into batches while the rest is in flight. */
 	SINGLE_ROWS = 256,  /* After a refusal, so many rows in a row must be written before batches resume. */
 	BUCKETS = 16384,
@@ -32,6 +33,7 @@ struct pending_row {
 	uint64_t hash;
 	uint64_t previous; /* Number of the previous row in the same bucket, or 0. */
 	dom_call *call;	   /* NULL if the row is not sent, or is in a batch. */
+	uint64_t sent_ns;  /* Of `call`. */
 	struct batch_member member;
 	bool reading; /* `call` is a get. */
 };
@@ -44,6 +46,7 @@ struct loader {
 	uint64_t oldest, next;
 	uint64_t compared; /* Rows below this number need no further request. */
 	size_t bytes;
+	struct import_pace pace;
 	unsigned singles_left; /* Counts down from SINGLE_ROWS. */
 	size_t gathered_count, gathered_bytes;
 	struct batch_member *gathered[WINDOW_ROWS / GATHER_DIVISOR]; /* Not sent yet, in the order of their rows. */
@@ -143,6 +146,7 @@ static void send_request(const struct loader *loader, struct pending_row *pendin
 	dom_options options = DOM_OPTIONS;
 
 	dom_call_free(pending->call);
+	pending->sent_ns = clock_boot_ns();
 	options.policy = row->home; /* Refuses the row if its subject already has another home. */
 	if (pending->reading) {
 		pending->call = dom_get(client, key, &options);
@@ -168,12 +172,30 @@ static void stop_at(struct load *load, const struct key_row *row, const dom_call
 		dom_call_message(call));
 }
 
-/* DOM_BUSY is back pressure: the request had no effect, and is repeated until the timeout. Then the import stops. */
-static enum dom_status await_request(const struct loader *loader, struct pending_row *pending)
+/* Covers the whole ring at once, so that the requests share a round trip. */
+static void resend_crowded_out(struct loader *loader)
+{
+	for (uint64_t number = loader->oldest; number < loader->next; number++) {
+		struct pending_row *pending = pending_at(loader, number);
+
+		if (pending->call != NULL &&
+			import_pace_was_crowded_out(&loader->pace, dom_call_wait(pending->call), pending->sent_ns))
+			send_request(loader, pending);
+	}
+}
+
+/* DOM_BUSY is back pressure: the request had no effect, and is repeated. The import stops once the cluster has
+ * completed nothing for the timeout. */
+static enum dom_status await_request(struct loader *loader, struct pending_row *pending)
 {
 	struct load *load = loader->load;
 	struct wait wait = wait_begin(load->session->invocation, load->session->invocation->timeout_ms, BUSY_PAUSE_MS);
 
+	if (import_pace_was_crowded_out(&loader->pace, dom_call_wait(pending->call), pending->sent_ns) &&
+		load->stopped == DOM_OK) {
+		resend_crowded_out(loader);
+		wait = wait_begin(load->session->invocation, load->session->invocation->timeout_ms, BUSY_PAUSE_MS);
+	}
 	for (bool first = true; dom_call_wait(pending->call) == DOM_BUSY && load->stopped == DOM_OK; first = false) {
 		if (wait_expired(&wait)) {
 			stop_at(load, &pending->row, pending->call);
@@ -207,13 +229,13 @@ static void send_or_gather(struct loader *loader, struct pending_row *pending)
 	loader->gathered[loader->gathered_count++] = &pending->member;
 	loader->gathered_bytes += pending->row.key.size + pending->row.value.size;
 	if (loader->gathered_count == WINDOW_ROWS / GATHER_DIVISOR ||
-		loader->gathered_bytes >= WINDOW_BYTES / GATHER_DIVISOR)
+		loader->gathered_bytes >= loader->pace.window.bytes / GATHER_DIVISOR)
 		loader_flush(loader);
 }
 
-static bool was_refused(const struct pending_row *pending)
+static bool was_refused(const struct loader *loader, const struct pending_row *pending)
 {
-	return pending->member.batch != NULL && row_batch_refused(pending->member.batch);
+	return pending->member.batch != NULL && row_batch_refused(pending->member.batch, &loader->pace);
 }
 
 /* Covers the whole ring at once, so that the requests share a round trip. */
@@ -223,7 +245,7 @@ static void resend_refused(struct loader *loader)
 	for (uint64_t number = loader->oldest; number < loader->next; number++) {
 		struct pending_row *pending = pending_at(loader, number);
 
-		if (!was_refused(pending))
+		if (!was_refused(loader, pending))
 			continue;
 		row_batch_leave(&pending->member);
 		loader->singles_left = SINGLE_ROWS;
@@ -232,7 +254,7 @@ static void resend_refused(struct loader *loader)
 	}
 }
 
-static bool needs_comparison(const struct loader *loader, struct pending_row *pending)
+static bool needs_comparison(struct loader *loader, struct pending_row *pending)
 {
 	return loader->load->existing == EXISTING_FAIL && pending->call != NULL && !pending->reading &&
 	       await_request(loader, pending) == DOM_CONFLICT;
@@ -318,12 +340,15 @@ static void finish_oldest(struct loader *loader)
 
 	if (loader->gathered_count > 0 && loader->gathered[0] == &pending->member)
 		loader_flush(loader);
-	if (was_refused(pending))
+	if (was_refused(loader, pending))
 		resend_refused(loader);
 	if (needs_comparison(loader, pending))
 		start_comparisons(loader);
-	if (pending->call != NULL || pending->member.batch != NULL)
+	const bool was_sent = pending->call != NULL || pending->member.batch != NULL;
+
+	if (was_sent)
 		count_result(loader, pending);
+	import_pace_finished(&loader->pace, loader->oldest, was_sent && load->stopped == DOM_OK);
 	if (pending->row.error[0] != '\0')
 		progress_bad_row(load->progress, load->source, pending->row.line, pending->row.error);
 	loader->bytes -= pending->row.key.size + pending->row.value.size;
@@ -372,6 +397,8 @@ struct loader *loader_new(struct load *load)
 	loader->load = load;
 	loader->dry_run = load->session->invocation->dry_run;
 	loader->oldest = loader->next = 1;
+	import_pace_init(&loader->pace, load->session->invocation->timeout_ms, WINDOW_BYTES_MAX);
+	client_wait_for_transfers(load->session->client);
 	return loader;
 }
 
@@ -414,8 +441,10 @@ void loader_add(struct loader *loader, struct key_row *row)
 		load->expired++;
 		return;
 	}
-	while (loader->next - loader->oldest == WINDOW_ROWS || loader->bytes > WINDOW_BYTES)
+	while (loader->next - loader->oldest == WINDOW_ROWS || loader->bytes > loader->pace.window.bytes) {
+		import_pace_waits(&loader->pace, loader->next - 1, loader->bytes);
 		finish_oldest(loader);
+	}
 	struct pending_row *pending = pending_at(loader, loader->next);
 	*pending = (struct pending_row){ .row = *row };
 	pending->row.key = pending->row.value = bytes_of(NULL, 0);

@@ -88,7 +88,8 @@ static size_t send_first(const struct load *load, struct batch_member **members,
 		 compare_groups(members[0], members[batch->members]) == 0);
 	options.ttl_ms = shared_ttl_ms(members[0]->row);
 	options.home = load->home; /* The keys may come under a subject binding meanwhile. */
-	batch->deadline_ns = clock_boot_ns() + load->session->invocation->timeout_ms * MS_NS;
+	batch->sent_ns = clock_boot_ns();
+	batch->deadline_ns = batch->sent_ns + load->session->invocation->timeout_ms * MS_NS;
 	batch->call = client_embed_commit_separable(txn, &options);
 	if (batch->call == NULL)
 		abort();
@@ -102,13 +103,14 @@ void row_batch_send(const struct load *load, struct batch_member **members, size
 		sent += send_first(load, members + sent, count - sent);
 }
 
-bool row_batch_refused(const struct row_batch *batch)
+bool row_batch_refused(const struct row_batch *batch, const struct import_pace *pace)
 {
 	const enum dom_status status = dom_call_wait(batch->call);
 
 	return status == DOM_INVALID || status == DOM_CONFLICT ||
 	       (status == DOM_BUSY && clock_boot_ns() < batch->deadline_ns) || status == DOM_TOO_LARGE ||
-	       status == DOM_RESIDENCY_REFUSED || status == DOM_ACCESS_DENIED;
+	       status == DOM_RESIDENCY_REFUSED || status == DOM_ACCESS_DENIED ||
+	       import_pace_was_crowded_out(pace, status, batch->sent_ns);
 }
 
 void row_batch_leave(struct batch_member *member)

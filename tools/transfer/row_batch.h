@@ -3,10 +3,12 @@
 #ifndef DOMICILE_TOOLS_TRANSFER_ROW_BATCH_H
 #define DOMICILE_TOOLS_TRANSFER_ROW_BATCH_H
 
+#include "tools/transfer/import_pace.h"
 #include "tools/transfer/loader.h"
 
 struct row_batch {
 	dom_call *call;
+	uint64_t sent_ns;
 	uint64_t deadline_ns; /* The command's timeout after the send. */
 	size_t members;	      /* That have not left it yet. */
 };
@@ -22,8 +24,8 @@ uint64_t row_batch_shard(const struct load *load, const struct key_row *row);
 /* Reorders the members, whose keys must differ, and sends each in a batch. */
 void row_batch_send(const struct load *load, struct batch_member **members, size_t count);
 /* Waits for the batch. True: nothing was written, and requests for single rows may succeed or tell which is at fault.
- * A cluster that was busy until the deadline would only be busy for those too. */
-bool row_batch_refused(const struct row_batch *batch);
+ * A cluster that was busy until the deadline would only be busy for those too, unless it has completed other rows. */
+bool row_batch_refused(const struct row_batch *batch, const struct import_pace *pace);
 void row_batch_leave(struct batch_member *member); /* The last one frees the batch. It need not be in one. */
 
 #endif
