@@ -15,7 +15,8 @@ struct bulk_link {
 	bool up;		       /* The peer has been verified. */
 	struct held_message *held, *held_last;
 	size_t held_bytes;
-	uint64_t dial_after_ns; /* Set by a failed attempt. Until then bulk messages share the main connection. */
+	uint64_t dial_after_ns; /* Set by a failed attempt. Until one succeeds, bulk messages share the main connection.
+				 */
 };
 
 bool message_is_bulk(const struct message *message);

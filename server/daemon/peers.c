@@ -146,8 +146,10 @@ static void send_bulk(void *arg, const struct message *message)
 {
 	struct peer *peer = arg;
 	const size_t queue_max = peer->peers->server->limits.peer_output;
-	const enum status status = peer->bulk.connection ? bulk_link_send(&peer->bulk, message, queue_max)
-							 : bulk_send_shared(peer->link, message, queue_max);
+	/* After a failed attempt, nothing waits for the next one. */
+	const bool uses_bulk = peer->bulk.up || (peer->bulk.connection && peer->bulk.dial_after_ns == 0);
+	const enum status status = uses_bulk ? bulk_link_send(&peer->bulk, message, queue_max)
+					     : bulk_send_shared(peer->link, message, queue_max);
 	(void)status; /* The sender repeats what is lost. */
 }
 
@@ -159,8 +161,10 @@ static enum status on_bulk_received(struct connection *connection, void *arg, co
 	peer->bulk.up = accept_hello(peer, connection, &peer->bulk_who, message);
 	if (peer->bulk.up && peer->takes_fragments && connection_send_compact(connection) != STATUS_OK)
 		return STATUS_NO_MEMORY;
-	if (peer->bulk.up)
-		bulk_link_release(&peer->bulk, send_bulk, peer);
+	if (!peer->bulk.up)
+		return STATUS_OK;
+	peer->bulk.dial_after_ns = 0;
+	bulk_link_release(&peer->bulk, send_bulk, peer);
 	return STATUS_OK;
 }
 

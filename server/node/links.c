@@ -86,6 +86,7 @@ static void open_outbox(struct links *links, struct peer_link *link)
 	const struct node_io *io = node_io(links->node);
 
 	link->is_paced = io->takes_fragments != NULL && io->takes_fragments(io->arg, link->by_peer.hash);
+	link->was_used = false;
 	link->full_ns = link->full_bytes = 0;
 	outbox_init(&link->outbox, &outbox_owner, node_boot(links->node) + (++links->outbox_count << 40));
 }

@@ -53,8 +53,10 @@ struct flow {
 	uint64_t queued;      /* Bytes of those messages that are unsent. */
 	uint64_t *waiting;    /* Groups that wait for room, oldest first. */
 	uint32_t waiting_count;
-	uint64_t main_end, bulk_end;	  /* Each lane's position after the flow's last message on it. */
-	uint64_t held_until_ns;		  /* By when its last message on the main connection should have arrived. */
+	uint64_t main_end, bulk_end; /* Each lane's position after the flow's last message on it. */
+	uint64_t held_until_ns;	     /* By when its last message on the main connection should have arrived. */
+	uint64_t heavy_end;	     /* The bulk lane's position after its last message that was not light. */
+	uint64_t returns_ns;	     /* By when its last light message there should have passed the link's queue. */
 	uint64_t period_ns, period_bytes; /* The start of the current round trip, and what was handed over since. */
 };
 
@@ -125,9 +127,11 @@ static void flow_free(struct outbox *outbox, struct flow *flow)
 	free(flow);
 }
 
-static bool is_on_bulk(const struct outbox *outbox, const struct flow *flow)
+/* A steady trickle is never all confirmed, so a pause between two light messages also ends the stay. */
+static bool is_on_bulk(const struct outbox *outbox, const struct flow *flow, uint64_t now_ns)
 {
-	return flow->queued > 0 || flow->bulk_end > outbox->bulk.confirmed;
+	return flow->queued > 0 || flow->heavy_end > outbox->bulk.confirmed ||
+	       (flow->bulk_end > outbox->bulk.confirmed && now_ns < flow->returns_ns);
 }
 
 static bool is_held(const struct outbox *outbox, const struct flow *flow, uint64_t now_ns)
@@ -167,11 +171,21 @@ void outbox_deinit(struct outbox *outbox)
 
 /* --- Sending --- */
 
+static bool is_short(const struct outbox *outbox)
+{
+	return outbox->window.base_ns != 0 && outbox->window.base_ns <= SHORT_LINK_NS;
+}
+
+/* The head start that keeps a message ahead of one that follows on the other connection. On a short link the two differ
+ * by the peer's scheduling, and a mark is answered long before this time has passed. */
+static uint64_t head_start_ns(const struct outbox *outbox)
+{
+	return is_short(outbox) ? 200 * MS_NS : 2 * MS_NS + outbox->window.base_ns / 16;
+}
+
 static uint64_t main_limit(const struct outbox *outbox)
 {
-	const bool is_short = outbox->window.base_ns != 0 && outbox->window.base_ns <= SHORT_LINK_NS;
-
-	return is_short ? clamp(outbox->window.bytes, MAIN_LONG_BYTES, MAIN_SHORT_BYTES_MAX) : MAIN_LONG_BYTES;
+	return is_short(outbox) ? clamp(outbox->window.bytes, MAIN_LONG_BYTES, MAIN_SHORT_BYTES_MAX) : MAIN_LONG_BYTES;
 }
 
 static uint64_t fragment_bytes(const struct outbox *outbox)
@@ -237,7 +251,7 @@ static uint32_t send_fragment(struct outbox *outbox, struct flow *flow, uint64_t
 		.stream = queued->stream,
 		.data = bytes_of(queued->encoded + queued->sent, size) };
 	transmit(outbox, &outbox->bulk, &message, size, now_ns);
-	flow->bulk_end = outbox->bulk.sent;
+	flow->bulk_end = flow->heavy_end = outbox->bulk.sent;
 	flow->queued -= size;
 	outbox->queued -= size;
 	queued->sent += size;
@@ -293,7 +307,7 @@ static void enqueue(struct outbox *outbox, struct flow *flow, const struct messa
 
 	pack_init(&packer, NULL, 0);
 	message_encode(message, &packer);
-	if (packer.size > FRAGMENTED_MAX || outbox->queued + packer.size > OUTBOX_QUEUE_MAX)
+	if (packer.size > FRAGMENTED_MAX || (flow->queued > 0 && outbox->queued + packer.size > OUTBOX_QUEUE_MAX))
 		return;
 	struct queued_message *queued = malloc(sizeof(*queued) + packer.size);
 
@@ -310,6 +324,34 @@ static void enqueue(struct outbox *outbox, struct flow *flow, const struct messa
 	outbox->queued += queued->size;
 	if (!list_linked(&flow->turn))
 		list_push_back(&outbox->backlog, &flow->turn);
+}
+
+static uint64_t oldest_handed_ns(const struct outbox *outbox, uint64_t now_ns)
+{
+	uint64_t oldest_ns = now_ns;
+
+	LIST_EACH_SAFE(turn, &outbox->backlog)
+	{
+		const struct queued_message *message = first_message(LIST_ENTRY(turn, struct flow, turn));
+
+		if (message != NULL && message->handed_ns < oldest_ns)
+			oldest_ns = message->handed_ns;
+	}
+	return oldest_ns;
+}
+
+static void advance_checkpoint(struct outbox *outbox, uint64_t now_ns)
+{
+	if (outbox->checkpoint.position > outbox->bulk.confirmed)
+		return;
+	if (outbox->checkpoint.confirmed_ns == 0)
+		outbox->checkpoint.confirmed_ns = now_ns;
+	if (now_ns - outbox->checkpoint.confirmed_ns < ANSWER_TIME_NS)
+		return;
+	outbox->delivered_ns = outbox->checkpoint.handed_ns;
+	outbox->checkpoint.handed_ns = oldest_handed_ns(outbox, now_ns);
+	outbox->checkpoint.position = outbox->bulk.sent;
+	outbox->checkpoint.confirmed_ns = 0;
 }
 
 static bool is_bulk_idle(const struct outbox *outbox)
@@ -333,13 +375,16 @@ static void send_on_bulk(struct outbox *outbox, struct flow *flow, const struct 
 {
 	if (is_bulk_idle(outbox)) {
 		outbox->confirmed_ns = now_ns;
-		outbox->checkpoint.handed_ns = now_ns;
-		outbox->checkpoint.position = outbox->bulk.sent;
-		outbox->checkpoint.confirmed_ns = now_ns;
+		advance_checkpoint(outbox, now_ns);
 	}
 	if (flow->queued == 0 && !is_held(outbox, flow, now_ns) && may_send_whole(outbox, size, is_light)) {
 		transmit(outbox, &outbox->bulk, message, size, now_ns);
 		flow->bulk_end = outbox->bulk.sent;
+		if (is_light)
+			flow->returns_ns = now_ns + head_start_ns(outbox) + outbox->window.delay_ns -
+					   least(outbox->window.base_ns, outbox->window.delay_ns);
+		else
+			flow->heavy_end = flow->bulk_end;
 		mark_if_due(outbox, &outbox->bulk, now_ns);
 		return;
 	}
@@ -357,14 +402,14 @@ void outbox_send(struct outbox *outbox, struct flow_id id, const struct message 
 		return;
 	const bool is_light = count_message(outbox, flow, size, now_ns);
 
-	if (id.kind == FLOW_BACKGROUND || is_on_bulk(outbox, flow) ||
+	if (id.kind == FLOW_BACKGROUND || is_on_bulk(outbox, flow, now_ns) ||
 		lane_in_flight(&outbox->main) + size > main_limit(outbox) + (is_light ? LIGHT_RESERVE : 0)) {
 		send_on_bulk(outbox, flow, message, size, is_light, now_ns);
 		return;
 	}
 	transmit(outbox, &outbox->main, message, size, now_ns);
 	flow->main_end = outbox->main.sent;
-	flow->held_until_ns = now_ns + 2 * MS_NS + outbox->window.base_ns / 16;
+	flow->held_until_ns = now_ns + head_start_ns(outbox);
 	mark_if_due(outbox, &outbox->main, now_ns);
 }
 
@@ -418,39 +463,13 @@ static void wake_groups(struct outbox *outbox)
 
 /* --- Replies and timers --- */
 
-static uint64_t oldest_handed_ns(const struct outbox *outbox, uint64_t now_ns)
-{
-	uint64_t oldest_ns = now_ns;
-
-	LIST_EACH_SAFE(turn, &outbox->backlog)
-	{
-		const struct queued_message *message = first_message(LIST_ENTRY(turn, struct flow, turn));
-
-		if (message != NULL && message->handed_ns < oldest_ns)
-			oldest_ns = message->handed_ns;
-	}
-	return oldest_ns;
-}
-
-static void advance_checkpoint(struct outbox *outbox, uint64_t now_ns)
-{
-	if (outbox->checkpoint.position > outbox->bulk.confirmed)
-		return;
-	if (outbox->checkpoint.confirmed_ns == 0)
-		outbox->checkpoint.confirmed_ns = now_ns;
-	if (now_ns - outbox->checkpoint.confirmed_ns < ANSWER_TIME_NS)
-		return;
-	outbox->delivered_ns = outbox->checkpoint.handed_ns;
-	outbox->checkpoint.handed_ns = oldest_handed_ns(outbox, now_ns);
-	outbox->checkpoint.position = outbox->bulk.sent;
-	outbox->checkpoint.confirmed_ns = 0;
-}
-
 bool outbox_is_delivering(const struct outbox *outbox, uint64_t handed_ns, uint64_t now_ns)
 {
+	if (handed_ns < outbox->delivered_ns)
+		return false;
 	if (is_bulk_idle(outbox))
 		return handed_ns <= outbox->confirmed_ns && now_ns - outbox->confirmed_ns < ANSWER_TIME_NS;
-	return outbox->bulk.silences < 2 && handed_ns >= outbox->delivered_ns;
+	return outbox->bulk.silences < 2;
 }
 
 /* How long the reply has queued on its way back, behind the peer's own traffic or in this node's event loop. */
@@ -543,7 +562,8 @@ void outbox_tick(struct outbox *outbox, bool probes, uint64_t now_ns)
 	{
 		struct flow *flow = LIST_ENTRY(link, struct flow, by_id);
 
-		if (!list_linked(&flow->turn) && !is_on_bulk(outbox, flow) && now_ns - flow->period_ns > 2 * SECOND_NS)
+		if (!list_linked(&flow->turn) && !is_on_bulk(outbox, flow, now_ns) &&
+			now_ns - flow->period_ns > 2 * SECOND_NS)
 			flow_free(outbox, flow);
 	}
 	outbox->return_min_ns[1] = outbox->return_min_ns[0];

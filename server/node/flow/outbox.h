@@ -59,7 +59,8 @@ struct outbox {
 void outbox_init(struct outbox *outbox, const struct outbox_owner *owner, uint64_t epoch);
 void outbox_deinit(struct outbox *outbox);
 
-/* Sends or queues the message, of about `size` bytes. It is dropped if OUTBOX_QUEUE_MAX bytes are queued. */
+/* Sends or queues the message, of about `size` bytes. It is dropped if it would wait behind others
+ * of its flow, and all flows together have OUTBOX_QUEUE_MAX bytes queued. */
 enum { OUTBOX_QUEUE_MAX = 64 << 20 };
 void outbox_send(struct outbox *outbox, struct flow_id id, const struct message *message, size_t size, uint64_t now_ns);
 /* The bytes of entries that the group's next append should have at most. With 0 it has to wait for `wake`. */

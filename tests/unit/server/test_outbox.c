@@ -268,6 +268,34 @@ static void a_message_counts_as_delivering_only_until_it_has_arrived(void **stat
 	assert_false(outbox_is_delivering(&rig.outbox, handed_ns, rig.now_ns));
 }
 
+static void short_bursts_do_not_excuse_an_old_message(void **state)
+{
+	(void)state;
+	open_link(100, 70);
+	const uint64_t handed_ns = rig.now_ns;
+
+	for (unsigned i = 0; i < 40; i++) {
+		send_data(0, 30 * KB);
+		for (unsigned j = 0; j < 8; j++) {
+			run_ms(50);
+			assert_true(i < 6 || !outbox_is_delivering(&rig.outbox, handed_ns, rig.now_ns));
+		}
+	}
+}
+
+static void a_light_policy_returns_to_the_main_connection(void **state)
+{
+	(void)state;
+	open_link(100, 200);
+	send_data(0, 100 * KB);
+	for (unsigned i = 0; i < 100; i++) {
+		rig.main_bytes = 0;
+		send_data(0, 300);
+		run_ms(30);
+	}
+	assert_true(rig.main_bytes >= 300);
+}
+
 static void dead_connections_are_replaced(void **state)
 {
 	(void)state;
@@ -328,6 +356,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_fast_short_link_needs_no_second_connection, close_link),
 		cmocka_unit_test(random_messages_arrive_whole_and_in_order),
 		cmocka_unit_test_teardown(a_message_counts_as_delivering_only_until_it_has_arrived, close_link),
+		cmocka_unit_test_teardown(short_bursts_do_not_excuse_an_old_message, close_link),
+		cmocka_unit_test_teardown(a_light_policy_returns_to_the_main_connection, close_link),
 		cmocka_unit_test_teardown(dead_connections_are_replaced, close_link),
 		cmocka_unit_test_teardown(a_very_slow_link_is_not_dead, close_link),
 		cmocka_unit_test_teardown(a_message_with_a_missing_fragment_is_dropped, close_link),
