@@ -27,6 +27,10 @@ static const struct condition_info known[] = {
 		"all its replicas",
 		"add a node if none has room, and replace this one; to keep it, fix the disk, then run `domctl node "
 		"acknowledge NODE` and `domctl node undrain NODE`" },
+	{ "overloaded", false, "is overloaded",
+		"writes wait for their turn, and those that cannot finish in time fail as busy, without effect",
+		"send fewer writes or add capacity; if no link is full and no disk is slow, the limit is the nodes' "
+		"CPU" },
 	{ "log_blocked", false, "is dropping log lines", "its standard error is not being read fast enough",
 		"check the process that reads the node's log, such as journald or the container runtime" },
 	{ "connection_limit", false, "is at its connection limit",

@@ -24,6 +24,7 @@
 #include "server/daemon/peers.h"
 #include "server/daemon/server_internal.h"
 #include "server/node/verbs.h"
+#include "wire/command_txn.h"
 #include "wire/compact.h"
 #include "wire/frame.h"
 #include "wire/listening.h"
@@ -60,7 +61,7 @@ struct incoming {
 	struct feature_range features; /* Cluster levels at which this connection can be served. */
 	uint8_t old_level;	       /* Result of old_client_level(); 0 for peers. */
 	bool hello_deferred;	       /* Our HELLO waits for the client's; see on_established(). */
-	struct long_polls polls;       /* Watch requests among `inflight`. They do not count towards INFLIGHT_MAX. */
+	struct long_polls polls;       /* The requests among `inflight` that do not count towards INFLIGHT_MAX. */
 	uint32_t inflight;	       /* requests */
 	uint64_t inflight_size;	       /* their bytes */
 };
@@ -86,6 +87,7 @@ struct listener {
 	bool exhaustion_logged; /* Cleared by the next successful accept. */
 	uint64_t inflight_size, busy;
 	uint32_t inflight;
+	atomic_bool crowded;		 /* Writes count towards INFLIGHT_MAX, since memory or slots are scarce. */
 	struct connection_budget budget; /* of all clients */
 };
 
@@ -486,6 +488,33 @@ static uint64_t request_size(const struct message *message)
 	return REQUEST_OVERHEAD;
 }
 
+/* A step that releases a transaction's locks may use a reserve. */
+static bool has_memory_for(const struct listener *listener, const struct message *message, uint64_t size)
+{
+	const uint64_t wanted = listener->inflight_size + size, limit = listener->server->limits.inflight;
+	return wanted <= limit || (wanted <= limit + limit / 8 && message->kind == MESSAGE_REQUEST &&
+					  txn_step_resolves(txn_step_kind(message->ask.txn_step)));
+}
+
+/* Pauses a connection that has too many unanswered requests. A reactor does that for its own. */
+static void limit_reading(struct incoming *incoming, const struct message *message)
+{
+	struct listener *listener = incoming->listener;
+	const struct server *server = listener->server;
+	if (incoming->inflight > INFLIGHT_DEEP)
+		atomic_store_explicit(&listener->crowded,
+			listener->inflight_size > server->limits.inflight / 4 || node_slots_are_scarce(server->node),
+			memory_order_relaxed);
+	if (incoming->link.remote)
+		return;
+	if (request_is_uncounted(message, incoming->inflight, &listener->crowded))
+		long_polls_add(&incoming->polls, message->request);
+	if (incoming->inflight >= INFLIGHT_MAX + incoming->polls.count && !incoming->paused) {
+		incoming->paused = true;
+		connection_pause_reading(incoming->link.connection, true);
+	}
+}
+
 static enum status request(struct incoming *incoming, const struct message *message)
 {
 	struct listener *listener = incoming->listener;
@@ -513,7 +542,7 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	default:
 		return STATUS_INVALID;
 	}
-	if (listener->inflight_size + size > server->limits.inflight) {
+	if (!has_memory_for(listener, message, size)) {
 		listener->busy++;
 		send_status(incoming, message->request, STATUS_BUSY, "too many bytes in flight on this node");
 		return STATUS_OK;
@@ -523,12 +552,7 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	incoming->inflight_size += size;
 	listener->inflight++;
 	listener->inflight_size += size;
-	if (message->kind == MESSAGE_REQUEST && operation_has_trait(message->ask.operation, REQUEST_LONG_POLL))
-		long_polls_add(&incoming->polls, message->request);
-	if (incoming->inflight >= INFLIGHT_MAX + incoming->polls.count && !incoming->paused && !incoming->link.remote) {
-		incoming->paused = true;
-		connection_pause_reading(incoming->link.connection, true);
-	}
+	limit_reading(incoming, message);
 	struct message translated;
 	void *translation = NULL;
 	message = old_client_request(node_map(server->node), incoming->old_level, message, &translated, &translation);
@@ -645,6 +669,7 @@ static void on_detached(struct connection *connection, void *arg)
 	const struct remote_options options = { .who = incoming->who,
 		.old_level = incoming->old_level,
 		.output_size_max = server->limits.client_output,
+		.crowded = &incoming->listener->crowded,
 		.budget = &incoming->listener->budget,
 		.events = &events,
 		.owner = incoming };

@@ -1,6 +1,7 @@
 /* The watch requests that one connection has waiting. A watch keeps a request open for each shard, for up to
  * CHANGES_WAIT_MS. If those counted towards the connection's in-flight limit, a watch over a few hundred shards would
- * stop the node from reading the client's other requests. Runs on the event loop. */
+ * stop the node from reading the client's other requests. The same goes for the writes of a deep pipeline, which may
+ * wait in the admission queue. Runs on the connection's thread. */
 #ifndef DOMICILE_SERVER_LONG_POLLS_H
 #define DOMICILE_SERVER_LONG_POLLS_H
 

@@ -140,7 +140,7 @@ static enum status on_received(struct connection *connection, void *arg, const s
 		return STATUS_NO_MEMORY;
 	*letter = (struct letter){ .kind = LETTER_REQUEST, .remote = remote, .size = payload.size };
 	memcpy(letter + 1, payload.data, payload.size);
-	if (!peer && message->kind == MESSAGE_REQUEST && operation_has_trait(message->ask.operation, REQUEST_LONG_POLL))
+	if (!peer && request_is_uncounted(message, remote->inflight + 1, remote->options.crowded))
 		long_polls_add(&remote->polls, message->request);
 	if (!peer && ++remote->inflight >= INFLIGHT_MAX + remote->polls.count)
 		connection_pause_reading(connection, true);

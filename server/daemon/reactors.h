@@ -6,18 +6,32 @@
 #ifndef DOMICILE_SERVER_DAEMON_REACTORS_H
 #define DOMICILE_SERVER_DAEMON_REACTORS_H
 
+#include <stdatomic.h>
+
 #include "server/node/gateway/shared_read.h"
 #include "wire/connection.h"
 
 enum {
 	INFLIGHT_MAX = 256, /* A connection with this many unanswered requests is not read. */
 	INFLIGHT_RESUME = 192,
+	/* Beyond this many, writes do not count while the node has memory for them. It then sees their age. */
+	INFLIGHT_DEEP = 64,
 	REACTOR_DESCRIPTORS = 7, /* For each thread: libevent's three, and four mailboxes. */
 };
 
 struct metrics;
 struct reactors;
 struct remote; /* A connection that a reactor serves. */
+
+/* Whether a request, which makes `inflight` on its connection, does not count towards INFLIGHT_MAX. */
+static inline bool request_is_uncounted(const struct message *message, uint32_t inflight, const atomic_bool *crowded)
+{
+	if (message->kind != MESSAGE_REQUEST)
+		return false;
+	return operation_has_trait(message->ask.operation, REQUEST_LONG_POLL) ||
+	       (inflight > INFLIGHT_DEEP && operation_is_write(message->ask.operation) &&
+		       !atomic_load_explicit(crowded, memory_order_relaxed));
+}
 
 /* `owner` is the value passed to reactors_adopt(). */
 struct remote_events {
@@ -42,8 +56,9 @@ void reactors_metrics(const struct reactors *reactors, struct metrics *metrics);
 
 struct remote_options {
 	struct peer_identity who;
-	uint8_t old_level;		  /* See old_client_level(). */
-	size_t output_size_max;		  /* Bytes of replies that may wait for the reactor. */
+	uint8_t old_level;	    /* See old_client_level(). */
+	size_t output_size_max;	    /* Bytes of replies that may wait for the reactor. */
+	const atomic_bool *crowded; /* For a client: the node has no memory to read ahead. Set by the main loop. */
 	struct connection_budget *budget; /* Waiting replies are charged to it. */
 	const struct remote_events *events;
 	void *owner;

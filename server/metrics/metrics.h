@@ -41,7 +41,8 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(CONDITION, "node_condition", GAUGE, "", "condition",                                                         \
 		"1 while the condition is active. condition: recovering, diverged, clock_skew, disk_full, "            \
 		"disk_slow, log_blocked, connection_limit, trace_export, backup_target, map_rejected, "                \
-		"key_locked, key_unreachable, key_unused, rewrite_overdue, bbr_unavailable, disk_failing, link_full")  \
+		"key_locked, key_unreachable, key_unused, rewrite_overdue, bbr_unavailable, disk_failing, link_full, " \
+		"overloaded")                                                                                          \
 	X(DAMAGE_FOUND, "damage_found", COUNTER, "", "part, cause",                                                    \
 		"Damage that this node has found in its data directory. part: replica, journal, ledger, access_log, "  \
 		"file. cause: corrupt, unreadable, write_failed, mismatch (the rows differ from the other copies)")    \
@@ -117,7 +118,11 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(BUSY, "busy", COUNTER, "", "reason",                                                                         \
 		"Requests rejected as busy, to be retried. reason: requests, memory, bytes (in flight), behind (this " \
 		"node lacks a newer map or a session's writes), moving (keys are being moved), group (shard "          \
-		"backpressure), contention (another node's turn on a hot key)")                                        \
+		"backpressure), contention (another node's turn on a hot key), overload (the write could not "         \
+		"leave the admission queue in time, or the queue was full)")                                           \
+	X(QUEUED_WRITES, "queued_writes", GAUGE, "", "", "Writes that wait in the admission queue, not yet proposed")  \
+	X(WRITE_QUEUE_WAIT, "write_queue_wait_seconds", HISTOGRAM, "seconds", "",                                      \
+		"Time in the admission queue, of the writes that waited there and were then admitted")                 \
 	X(REFUSED, "residency_refused", COUNTER, "", "layer", "Actions refused by a residency rule")                   \
 	X(VIOLATION, "residency_violation", COUNTER, "", "layer", "Residency violations detected. Must stay 0")        \
 	X(COPY_CHECKS, "copy_checks", COUNTER, "", "result",                                                           \

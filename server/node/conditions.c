@@ -28,6 +28,7 @@ static const char *const names[CONDITION_COUNT] = {
 	[CONDITION_BBR_UNAVAILABLE] = "bbr_unavailable",
 	[CONDITION_DISK_FAILING] = "disk_failing",
 	[CONDITION_LINK_FULL] = "link_full",
+	[CONDITION_OVERLOADED] = "overloaded",
 };
 
 void node_condition_set(struct node *node, enum node_condition condition, const char *detail)

@@ -27,6 +27,7 @@ enum node_condition {
 	CONDITION_BBR_UNAVAILABLE, /* A long link loses packets, and the kernel refuses BBR. */
 	CONDITION_DISK_FAILING,	   /* The disk has been damaged repeatedly. */
 	CONDITION_LINK_FULL,	   /* Messages wait because the link to a peer delivers no more. */
+	CONDITION_OVERLOADED,	   /* A policy's writes arrive faster than they commit. */
 	CONDITION_COUNT,
 };
 

@@ -31,8 +31,8 @@ const char *counts_path_name(enum count_path path)
 
 const char *counts_busy_name(unsigned reason)
 {
-	static const char *const names[COUNTS_BUSY] = { "requests", "memory", "behind", "moving", "group",
-		"contention" };
+	static const char *const names[COUNTS_BUSY] = { "requests", "memory", "behind", "moving", "group", "contention",
+		"overload" };
 
 	return names[reason];
 }

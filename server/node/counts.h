@@ -27,6 +27,7 @@ enum busy { /* why a request is to come again */
 	BUSY_MOVING,
 	BUSY_GROUP,
 	BUSY_CONTENTION,
+	BUSY_OVERLOAD,
 	COUNTS_BUSY,
 };
 /* The last answers, for who watches live: exact, where the histogram has bounds. */

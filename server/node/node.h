@@ -152,6 +152,7 @@ bool node_read(struct node *node, const struct peer_identity *who, const struct 
 void node_log_refusal(struct node *node, const struct dom_actor *actor, struct bytes key, bool prefix, bool write,
 	enum status status);
 void node_connection_closed(struct node *node, uint64_t connection);
+bool node_slots_are_scarce(const struct node *node); /* Over half of its slots for requests are in use. */
 void node_peer_connected(struct node *node, uint64_t peer, struct node_time time); /* retransmits what was lost */
 /* The connection to a peer was closed or could not be made. Groups that it leads prepare an election. */
 void node_peer_disconnected(struct node *node, uint64_t peer, struct node_time time);

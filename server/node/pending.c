@@ -98,10 +98,17 @@ void pending_readable(struct node *node, struct hosted *hosted, uint64_t token, 
 		pending->type->readable(node, hosted, pending, status, leader);
 }
 
+bool node_slots_are_scarce(const struct node *node)
+{
+	return node->pending_count > PENDING_MAX / 2;
+}
+
 /* Closing is rare, so a walk over the slots in use is cheaper than a list that every request has to maintain. What the
  * requests have proposed goes on. */
 void node_connection_closed(struct node *node, uint64_t connection)
 {
+#define CALL_DISCONNECT_HOOK(name) name(node, connection);
+	DISCONNECT_HOOKS(CALL_DISCONNECT_HOOK)
 	for (uint32_t i = 0, kept = 0; i < node->pending_used && kept < node->pending_count; i++) {
 		struct pending *pending = &node->pending[i];
 

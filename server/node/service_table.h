@@ -66,7 +66,8 @@
 	SERVICE(kept_copies, struct kept_copies)                                                                       \
 	SERVICE(slices, struct slices)                                                                                 \
 	SERVICE(capture_history, struct capture_histories)                                                             \
-	SERVICE(links, struct links)
+	SERVICE(links, struct links)                                                                                   \
+	SERVICE(admission, struct admission)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \
@@ -91,6 +92,7 @@
 	STATE(erase_demand, struct erase_demand, demand)                                                               \
 	STATE(cluster_check, struct check_session, checks)                                                             \
 	STATE(feeds, struct shard_feeds, feeds)                                                                        \
-	STATE(copy_checks, struct check_replica, copy_check)
+	STATE(copy_checks, struct check_replica, copy_check)                                                           \
+	STATE(admission, struct shard_admission, admission)
 
 #endif

@@ -71,6 +71,8 @@ struct driver_owner {
 	bool (*holds_write)(void *arg, const struct command *command, uint64_t since_ns);
 	/* Whether a bulk entry may be applied now. If not, nothing is until driver_slice_granted(). NULL: always. */
 	bool (*takes_slice)(void *arg, struct driver *driver, uint32_t rows);
+	/* A proposal has begun to wait for a lock, or for holds_write(). May be NULL. */
+	void (*parked)(void *arg, uint64_t token);
 	/* Whether the key's row is a copy from a move that has not switched yet, or is being handed over. May be NULL.
 	 */
 	bool (*is_incoming)(void *arg, struct driver *driver, struct bytes key);

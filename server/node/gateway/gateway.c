@@ -78,7 +78,7 @@ bool gateway_check_operation(const struct node *node, struct client_request *req
 
 	(void)node;
 	if (request->loop != NULL)
-		request->loop->requests++;
+		request->loop->requests += request->queued_ns == 0;
 	if (!operation_is_known(ask->operation))
 		return request_refuse(
 			request, STATUS_INVALID, "unknown operation; check whether the client is newer than the node");
@@ -216,17 +216,36 @@ bool request_admit(const struct node *node, struct client_request *request)
 	return REQUEST_CHECKS(PASSES) true;
 }
 
+static inline void serve(struct node *node, struct client_request *request)
+{
+	if (request_admit(node, request)) {
+		request->hosted->gateway->reads += !operation_is_write(request->message->ask.operation);
+		request->serve(node, request);
+	}
+#define CALL_END_HOOK(hook) hook(node);
+	REQUEST_END_HOOKS(CALL_END_HOOK)
+}
+
 void gateway_request(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
 	struct client_request request = { .loop = node, .connection = connection, .who = who, .message = message };
 
-	if (request_admit(node, &request)) {
-		request.hosted->gateway->reads += !operation_is_write(message->ask.operation);
-		request.serve(node, &request);
-	}
-#define CALL_END_HOOK(hook) hook(node);
-	REQUEST_END_HOOKS(CALL_END_HOOK)
+	serve(node, &request);
+}
+
+void gateway_queued_request(struct node *node, uint64_t connection, const struct peer_identity *who,
+	const struct message *message, uint64_t arrived_ns)
+{
+	struct client_request request = { .loop = node,
+		.connection = connection,
+		.who = who,
+		.message = message,
+		.queued_ns = arrived_ns,
+		.rate_exempt = true };
+
+	assert(arrived_ns != 0);
+	serve(node, &request);
 }
 
 struct pending *request_take_slot(
@@ -246,7 +265,7 @@ struct pending *request_take_slot(
 	pending->operation = request_info(ask->operation)->metric != NULL ? ask->operation : 0;
 	pending->restore_version = ask->restore_version;
 	pending->trace = ask->trace;
-	pending->arrived_ns = node->time.now_ns;
+	pending->arrived_ns = request->queued_ns != 0 ? request->queued_ns : node->time.now_ns;
 	place_copy(&pending->place, &request->who->place);
 	actor_copy(&pending->actor, request->actor);
 #define CALL_SLOT_HOOK(hook) hook(node, request, pending);

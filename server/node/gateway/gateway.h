@@ -22,5 +22,8 @@ struct gateway_replica {
 /* Handles a MESSAGE_REQUEST, on the event loop. */
 void gateway_request(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
+/* Handles a write again, when its turn in the admission queue has come. It has been counted and charged already. */
+void gateway_queued_request(struct node *node, uint64_t connection, const struct peer_identity *who,
+	const struct message *message, uint64_t arrived_ns);
 
 #endif

@@ -60,8 +60,9 @@ struct served_read;
 	HOOK(sharing_track_read)         /* large/ */ \
 	HOOK(subject_track_read)         /* subject/ */
 
-/* Admit a write, and may complete its command. False: it has been answered. */
+/* Admit a write, and may complete its command. False: it has been answered, or queued to pass REQUEST_CHECKS again. */
 #define WRITE_CHECKS(CHECK) \
+	CHECK(admission_check_write)     /* admission/ */ \
 	CHECK(leading_count_write)       /* placement/ */ \
 	CHECK(gateway_check_origin) \
 	CHECK(feeds_check_write)         /* feed/ */ \
@@ -75,6 +76,7 @@ struct served_read;
 
 /* The write has a slot. False: the row has taken it over, and proposes or answers it. */
 #define WRITE_STEPS(STEP) \
+	STEP(admission_start_write)      /* admission/ */ \
 	STEP(txn_start_write)            /* txn/ */ \
 	STEP(subject_start_write)        /* subject/ */
 

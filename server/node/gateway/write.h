@@ -11,7 +11,8 @@ struct client_write {
 	const struct message_request *ask;
 	struct hosted *hosted;
 	struct command command;
-	bool yields; /* As in struct pending. */
+	bool yields;   /* As in struct pending. */
+	uint32_t cost; /* Its share of its policy's window, in bytes; 0 if it is exempt from admission control. */
 	/* Set for WRITE_STEPS. */
 	struct pending *pending;
 	uint64_t token;

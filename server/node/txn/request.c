@@ -89,7 +89,7 @@ static __attribute__((noinline)) void classify_step(struct node *node, struct cl
 
 	request->as_reader = policy != NULL && txn_write_count(ask->value) == 0 &&
 			     !residency_reader(node, policy, &who->place, who->role == PEER_NODE, true, NULL, 0);
-	request->rate_exempt = releases_locks(node, ask);
+	request->rate_exempt |= releases_locks(node, ask);
 }
 
 bool txn_classify_step(const struct node *node, struct client_request *request)

@@ -69,6 +69,8 @@ static bool add_waiter(struct driver *driver, const struct lock_waiter *waiter)
 		intents->wait_until_ns = waiter->until_ns;
 	intents->waiters[intents->waiter_count++] = *waiter;
 	intents->waiting_bytes += body != NULL ? body->size : 0;
+	if (body != NULL && driver_owner(driver)->parked != NULL)
+		driver_owner(driver)->parked(driver_owner(driver)->arg, waiter->write.token);
 	return true;
 }
 

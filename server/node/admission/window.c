@@ -1,0 +1,265 @@
+/* Each policy's window of admitted and unanswered writes. It is sized by the time from admission to answer, so it
+ * follows whatever is slowest: a CPU, a disk or the link to a quorum. Every write passes here. See internal.h. */
+#include <stdlib.h>
+
+#include "base/time_units.h"
+#include "server/node/admission/internal.h"
+#include "server/node/telemetry/latency.h"
+#include "server/replica/duplicates.h"
+#include "wire/txn.h"
+
+enum {
+	KEY_COST = 512,		  /* What a written key costs besides its bytes. */
+	STALL_MS = 250,		  /* A shard is stalled after this long without an answer, */
+	STALL_SERVICES = 4,	  /* plus this many service times, */
+	STALL_NS_PER_BYTE = 3000, /* plus the time in which a very narrow link carries its largest write. */
+	STALL_CHECK_MS = 25,
+};
+
+/* A 10 Mbit/s link carries the initial window in under 2 s, which is half of what a forwarded write may take. */
+static const struct flow_limits limits = {
+	.min = 64 << 10, .initial = 2 << 20, .max = 64 << 20, .target_ns = 100 * MS_NS
+};
+
+/* --- Policies and shards --- */
+
+static struct policy_admission *open_policy(struct admission *admission, uint64_t id)
+{
+	LIST_EACH_SAFE(link, &admission->policies)
+	{
+		if (LIST_ENTRY(link, struct policy_admission, link)->policy == id)
+			return LIST_ENTRY(link, struct policy_admission, link);
+	}
+	struct policy_admission *policy = calloc(1, sizeof(*policy));
+	if (policy == NULL)
+		return NULL;
+	policy->policy = id;
+	fair_queue_init(&policy->queue);
+	flow_window_init(&policy->window, limits);
+	timers_init(&policy->refusals);
+	list_init(&policy->shards);
+	list_init(&policy->holding);
+	list_init(&policy->waiting);
+	list_push_back(&admission->policies, &policy->link);
+	return policy;
+}
+
+struct shard_admission *admission_open_shard(struct node *node, struct hosted *hosted)
+{
+	struct policy_admission *policy = open_policy(admission_state(node), hosted->policy);
+	struct shard_admission *shard = policy != NULL ? calloc(1, sizeof(*shard)) : NULL;
+
+	if (shard == NULL)
+		return NULL;
+	shard->policy = policy;
+	shard->group = hosted->group;
+	list_init(&shard->held);
+	list_init(&shard->holding);
+	list_push_back(&policy->shards, &shard->link);
+	hosted->admission = shard;
+	return shard;
+}
+
+/* A queued write refers to its shard, so nothing is freed while the policy has any. */
+static void free_unused_of(struct policy_admission *policy, bool all)
+{
+	if (policy->refusals.count > 0)
+		return;
+	LIST_EACH_SAFE(link, &policy->shards)
+	{
+		struct shard_admission *shard = LIST_ENTRY(link, struct shard_admission, link);
+
+		if (all || (shard->closed && shard->in_flight == 0)) {
+			list_remove(&shard->holding);
+			list_remove(link);
+			free(shard);
+		}
+	}
+	if (!list_empty(&policy->shards))
+		return;
+	fair_queue_deinit(&policy->queue);
+	timers_deinit(&policy->refusals);
+	list_remove(&policy->waiting);
+	list_remove(&policy->link);
+	free(policy);
+}
+
+void admission_free_unused(struct admission *admission, bool all)
+{
+	LIST_EACH_SAFE(link, &admission->policies)
+	{
+		free_unused_of(LIST_ENTRY(link, struct policy_admission, link), all);
+	}
+}
+
+/* --- Stalled shards --- */
+
+static bool is_overdue(const struct shard_admission *shard, uint64_t now_ns)
+{
+	return now_ns - shard->progress_ns >= STALL_MS * MS_NS + STALL_SERVICES * shard->policy->service_ns +
+						      (uint64_t)shard->largest * STALL_NS_PER_BYTE;
+}
+
+static bool lacks_leader(const struct node *node, const struct shard_admission *shard)
+{
+	const struct hosted *hosted = node_hosted(node, shard->group);
+
+	return hosted == NULL || driver_leader_node(hosted->driver) == 0;
+}
+
+void admission_find_stalls(struct node *node, struct policy_admission *policy)
+{
+	const uint64_t now_ns = node_now_ns(node);
+	uint64_t counted = 0;
+
+	if (!period_elapsed(now_ns, policy->stalls_checked_ns, STALL_CHECK_MS * MS_NS))
+		return;
+	policy->stalls_checked_ns = now_ns;
+	LIST_EACH_SAFE(link, &policy->shards)
+	{
+		struct shard_admission *shard = LIST_ENTRY(link, struct shard_admission, link);
+
+		if (shard->in_flight == 0 || shard->stalled)
+			continue;
+		shard->stalled = is_overdue(shard, now_ns) || lacks_leader(node, shard);
+		if (shard->stalled) {
+			shard->progress_ns = now_ns;
+			policy->in_flight -= shard->in_flight;
+		} else {
+			counted += shard->in_flight;
+		}
+	}
+	assert(counted == policy->in_flight);
+}
+
+bool admission_shard_takes_write(const struct shard_admission *shard, uint64_t now_ns)
+{
+	return !shard->stalled || is_overdue(shard, now_ns);
+}
+
+/* --- Admitting --- */
+
+/* Locks are released by the former, and an erasure has a legal deadline. */
+static bool is_exempt(const struct message_request *ask)
+{
+	return txn_step_resolves(txn_step_kind(ask->txn_step)) ||
+	       (ask->operation == OPERATION_SUBJECT_JOB && ask->version == 0);
+}
+
+/* Such a write is answered at once, without a proposal. */
+static bool needs_no_room(const struct client_write *write)
+{
+	struct driver_outcome outcome;
+
+	return !driver_takes_writes(write->hosted->driver) ||
+	       (write->ask->retry && driver_has_applied(write->hosted->driver, &write->command, &outcome));
+}
+
+bool admission_check_write(struct node *node, struct client_write *write)
+{
+	const struct message_request *ask = write->ask;
+	const struct shard_admission *shard = write->hosted->admission;
+
+	if (is_exempt(ask))
+		return true;
+	if (shard == NULL && (shard = admission_open_shard(node, write->hosted)) == NULL)
+		return request_busy(write->request, BUSY_MEMORY, "the node is out of memory; retry shortly");
+	const uint32_t more_keys = ask->operation == OPERATION_TXN ? txn_write_count(ask->value) : 0;
+	write->cost = (uint32_t)(ask->key.size + ask->value.size) + (1 + more_keys) * KEY_COST;
+	if (fair_queue_empty(&shard->policy->queue) && admission_has_room(shard->policy) && !shard->stalled &&
+		list_empty(&shard->held))
+		return true;
+	if (write->request->queued_ns != 0 || needs_no_room(write))
+		return true;
+	admission_enqueue(node, write);
+	return false;
+}
+
+bool admission_start_write(struct node *node, struct client_write *write)
+{
+	struct shard_admission *shard = write->hosted->admission;
+
+	if (write->cost == 0)
+		return true;
+	struct policy_admission *policy = shard->policy;
+	const uint64_t now_ns = node_now_ns(node);
+
+	if (shard->in_flight == 0)
+		shard->largest = 0;
+	if (shard->in_flight == 0 || shard->stalled)
+		shard->progress_ns = now_ns;
+	if (write->cost > shard->largest)
+		shard->largest = write->cost;
+	shard->in_flight += write->cost;
+	if (!shard->stalled)
+		policy->in_flight += write->cost;
+	*pending_admission(write->pending) = (struct pending_admission){
+		.shard = shard, .admitted_ns = now_ns, .cost = write->cost, .in_flight = (uint32_t)policy->in_flight
+	};
+	return true;
+}
+
+/* --- Answering --- */
+
+static void give_back(struct node *node, struct pending_admission *admitted, uint64_t now_ns)
+{
+	struct shard_admission *shard = admitted->shard;
+	struct policy_admission *policy = shard->policy;
+
+	assert(shard->in_flight >= admitted->cost);
+	if (shard->stalled)
+		policy->in_flight += shard->in_flight;
+	shard->stalled = false;
+	shard->progress_ns = now_ns;
+	shard->in_flight -= admitted->cost;
+	policy->in_flight -= admitted->cost;
+	admitted->shard = NULL;
+	if (policy->refusals.count > 0)
+		node_wake(node, SERVICE_ID(admission), 0);
+}
+
+/* A policy's shards may have leaders at different distances. The window's base delay is that of the nearest. */
+static uint64_t distance_ns(struct node *node, uint64_t group)
+{
+	struct hosted *hosted = node_hosted(node, group);
+	const uint32_t write_us = hosted != NULL ? counts_estimate(node, hosted)->write_us : LATENCY_UNKNOWN;
+
+	return write_us != LATENCY_UNKNOWN ? (uint64_t)write_us * 1000 : 0;
+}
+
+static void learn(struct node *node, const struct pending_admission *admitted, uint64_t now_ns)
+{
+	struct policy_admission *policy = admitted->shard->policy;
+	struct flow_sample sample = { .in_flight = admitted->in_flight, .delay_ns = now_ns - admitted->admitted_ns };
+
+	if (sample.delay_ns > limits.target_ns / 2) {
+		const uint64_t unloaded_ns = distance_ns(node, admitted->shard->group);
+
+		sample.foreign_ns = unloaded_ns > policy->window.base_ns ? unloaded_ns - policy->window.base_ns : 0;
+	}
+	flow_window_sample(&policy->window, sample, now_ns);
+	policy->service_ns = policy->service_ns == 0 ? sample.delay_ns : (7 * policy->service_ns + sample.delay_ns) / 8;
+}
+
+void admission_released(struct node *node, struct pending *pending)
+{
+	struct pending_admission *admitted = pending_admission(pending);
+
+	if (admitted->shard == NULL)
+		return;
+	const uint64_t now_ns = node_now_ns(node);
+	const bool applied = pending->answered && (pending->status == STATUS_OK || pending->status == STATUS_CONFLICT ||
+							  pending->status == STATUS_NOT_FOUND);
+
+	if (applied && now_ns > admitted->admitted_ns) /* Otherwise it was a copy of an applied write. */
+		learn(node, admitted, now_ns);
+	give_back(node, admitted, now_ns);
+}
+
+void admission_write_parked(void *node, uint64_t token)
+{
+	struct pending *pending = pending_find(node, token);
+
+	if (pending != NULL && pending_admission(pending)->shard != NULL)
+		give_back(node, pending_admission(pending), node_now_ns(node));
+}
