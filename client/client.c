@@ -99,6 +99,7 @@ void client_release(struct dom_client *client, bool in_callback)
 	client->closing = true;
 	endpoints_free(client, in_callback);
 	slots_free(&client->slots);
+	backlog_free_queues(client);
 	close_services(client);
 	if (client->tick)
 		event_free(client->tick);
@@ -266,6 +267,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 			arm(client->tick, BOOTSTRAP_STAGGER_MS * MS_NS);
 	} else if (!client->closing) {
 		endpoints_tend(client);
+		backlog_free_idle_queues(client, now_ns);
 		fetch_heard(client, NULL, 0);
 		arm(client->tick, TICK_MS * MS_NS);
 	}

@@ -18,6 +18,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "base/hash_table.h"
 #include "base/list.h"
 #include "base/monitor.h"
 #include "base/timers.h"
@@ -28,6 +29,7 @@
 #include "client/hooks.h"
 #include "client/observe.h"
 #include "client/routing/progress.h"
+#include "client/routing/send_window.h"
 #include "wire/connection.h"
 
 struct event;
@@ -81,6 +83,8 @@ struct slot { /* an unanswered request */
 	uint32_t index, generation, attempt;
 	uint32_t free_next; /* index + 1 */
 	uint8_t kind;
+	struct write_queue *queue; /* Whose window it is in, or NULL. */
+	struct sent_write write;   /* Set only if there is a queue. */
 };
 enum { SLOT_BLOCK = 256, SLOT_BLOCKS_MAX = 4096 };
 struct slots {
@@ -176,8 +180,10 @@ struct locked_nodes { /* Those that refused an operation because they lack the s
 struct run { /* one operation machine, or one question of admin.c */
 	struct operation_machine operation;
 	struct timer timer;
-	struct list slots;	  /* unanswered sends */
-	struct list awaiting_map; /* of the client */
+	struct list slots;	   /* unanswered sends */
+	struct list awaiting_map;  /* of the client */
+	struct write_queue *queue; /* In which it waits unsent, or NULL. */
+	struct list of_queue;
 	struct dom_call *call;
 	struct part *part; /* NULL: the call's only one */
 	struct locked_nodes locked;
@@ -367,6 +373,20 @@ void backlog_add_bytes(const struct dom_call *call);
 void backlog_remove_bytes(const struct dom_call *call);
 void backlog_pass_permit(struct dom_client *client);
 void backlog_timer_fired(struct dom_call *call);
+/* The queue for the run's next send to the node. NULL if it needs none, or without memory. */
+struct write_queue *backlog_queue_of(struct run *run, uint64_t node);
+/* True: the attempt in *action is taken back, and *action is replaced. The run then waits, or has finished. */
+bool backlog_defers(struct write_queue *queue, struct run *run, struct operation_action *action, uint64_t now_ns) MUST;
+void backlog_leave_queue(struct run *run); /* It must be in one. */
+void backlog_note_sent(struct write_queue *queue, struct slot *slot);
+/* These two are for a slot that has a queue. */
+void backlog_note_reply(struct slot *slot, const struct message_reply *reply, uint64_t now_ns);
+void backlog_release_slot(struct slot *slot);
+/* Call it before operation_expired(). Postpones the resend of a write that is only queued at its node, or large. */
+void backlog_excuse(struct run *run);
+void backlog_fail_over(struct dom_client *client); /* A node is silent, so the writes that wait for it may leave. */
+void backlog_free_idle_queues(struct dom_client *client, uint64_t now_ns);
+void backlog_free_queues(struct dom_client *client); /* No call or slot may be left. */
 
 dom_session *session_ref(dom_session *session); /* Accepts NULL. dom_session_free() drops the reference. */
 /* session.c, any thread. False: the session is of another cluster than the client. */
@@ -506,6 +526,7 @@ struct dom_client {
 	struct lane *lane_memory; /* Room for LANES_MAX. */
 	struct list endpoints;
 	struct slots slots;
+	struct hash_table write_queues; /* See backlog.c. */
 
 	char (*bootstraps)[ADDRESS_SIZE_MAX]; /* Room for BOOTSTRAPS_MAX. */
 	uint32_t bootstrap_count, bootstrap_next;

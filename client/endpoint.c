@@ -95,6 +95,8 @@ void slot_release(struct dom_client *client, struct slot *slot)
 	assert(slot->kind != SLOT_FREE);
 	list_remove(&slot->of_endpoint);
 	list_remove(&slot->of_owner);
+	if (slot->queue)
+		backlog_release_slot(slot);
 	slot->kind = SLOT_FREE;
 	slot->run = NULL;
 	slot->free_next = client->slots.free_first;
@@ -546,6 +548,8 @@ static void slot_answered(struct endpoint *endpoint, struct slot *slot, const st
 	note_answer(slot);
 	switch (slot->kind) {
 	case SLOT_RUN:
+		if (slot->queue && message->kind == MESSAGE_REPLY)
+			backlog_note_reply(slot, &message->reply, now_ns);
 		if (run)
 			run_answered(run, slot, message, now_ns);
 		break;

@@ -14,6 +14,7 @@ void run_init(struct run *run, struct dom_call *call)
 	timer_init(&run->timer);
 	list_init(&run->slots);
 	list_init(&run->awaiting_map);
+	run->queue = NULL;
 	run->call = call;
 	run->part = NULL;
 }
@@ -30,6 +31,8 @@ void run_abandon(struct run *run)
 	struct dom_client *client = run->call->client;
 	timers_cancel(&client->timers, &run->timer);
 	list_remove(&run->awaiting_map);
+	if (run->queue)
+		backlog_leave_queue(run);
 	for (struct list *link; (link = list_pop_front(&run->slots));)
 		LIST_ENTRY(link, struct slot, of_owner)->run = NULL;
 }
@@ -75,6 +78,9 @@ static bool send_attempt(struct run *run, struct operation_action *action, uint6
 		*action = undelivered(run, action->attempt, action->node, now_ns);
 		return false;
 	}
+	struct write_queue *queue = backlog_queue_of(run, action->node);
+	if (queue && backlog_defers(queue, run, action, now_ns))
+		return false;
 	operation_message(&run->operation, action->node, now_ns, &message);
 	if (endpoint->own)
 		message.ask.page_bytes = 0;
@@ -97,6 +103,8 @@ static bool send_attempt(struct run *run, struct operation_action *action, uint6
 	slot->run = run;
 	slot->attempt = action->attempt;
 	list_push_back(&run->slots, &slot->of_owner);
+	if (queue)
+		backlog_note_sent(queue, slot);
 	return true;
 }
 
@@ -114,6 +122,8 @@ static void act(struct run *run, struct operation_action action, const struct me
 {
 	while (action.kind == OPERATION_SEND && !send_attempt(run, &action, now_ns))
 		;
+	if (run->queue && run->operation.deferred_node == 0)
+		backlog_leave_queue(run);
 	start_recheck(run, now_ns);
 	if (action.kind == OPERATION_FINISHED) {
 		const struct call_kind *kind = run->call->kind;
@@ -217,10 +227,16 @@ void run_expired(struct run *run)
 	struct endpoint *stuck[OPERATION_OPEN_MAX];
 	uint64_t now_ns = client_now();
 	excuse_transfers(run, now_ns);
+	backlog_excuse(run);
 	unavailable_limit_wait(run, now_ns);
 	bool at_end = now_ns >= run->operation.spec.deadline_ns && operation_is_write(run->operation.spec.operation);
 	unsigned count = at_end ? withdraw(run, stuck) : 0;
-	act(run, operation_expired(&run->operation, now_ns), NULL, 0, now_ns); /* run may be gone */
+	const uint64_t awaited = operation_awaited_node(&run->operation);
+	const bool was_suspect = awaited != 0 && router_is_suspect(run->operation.router, awaited, now_ns);
+	const struct operation_action action = operation_expired(&run->operation, now_ns);
+	if (awaited != 0 && !was_suspect && router_is_suspect(run->operation.router, awaited, now_ns))
+		backlog_fail_over(run->call->client);
+	act(run, action, NULL, 0, now_ns); /* run may be gone */
 	for (unsigned i = 0; i < count; i++)
 		if (endpoint_is_stuck(stuck[i])) /* not closed and dialled anew meanwhile */
 			endpoint_close(stuck[i], "timed out waiting for the node");

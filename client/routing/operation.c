@@ -25,6 +25,7 @@ enum {
 	MAP_WAIT_MS = 1000,
 	HINTS_MAX = 3, /* redirections followed in one round */
 	UNKNOWNS_MAX = 3,
+	RESEND_MORE_MS = 50,	/* A write is resent after twice its expected time, plus this. */
 	START_REFUSALS_MAX = 2, /* Then the origin chooses the start time. */
 };
 
@@ -51,6 +52,8 @@ void operation_check(const struct operation_machine *operation)
 		assert(operation->open_count > 0);
 	if (operation->state != STATE_DONE)
 		assert(operation->until_ns <= operation->spec.deadline_ns);
+	if (operation->deferred_node != 0)
+		assert(operation->state == STATE_WAITING && !operation_may_have_been_proposed(operation));
 	if (!is_write(operation))
 		assert(!operation->maybe_proposed);
 	if (is_write(operation))
@@ -72,6 +75,7 @@ static struct operation_action finished(struct operation_machine *operation, enu
 		subject_finish(operation, status, answered);
 	operation->state = STATE_DONE;
 	operation->attempt_current = 0;
+	operation->deferred_node = 0;
 	return (struct operation_action){ .kind = OPERATION_FINISHED, .status = status, .answered = answered };
 }
 
@@ -389,10 +393,21 @@ static bool is_too_late_to_resend(const struct operation_machine *operation, uin
 	       operation->spec.deadline_ns - now_ns < operation->spec.resend_margin_ns;
 }
 
+/* A write keeps its place in a node's queue, as it would if it had been sent. 0: it is to be routed anew. */
+static uint64_t take_deferred_node(struct operation_machine *operation, uint64_t now_ns)
+{
+	const uint64_t node = operation->deferred_node;
+	operation->deferred_node = 0;
+	if (node == 0 || operation->target.map_epoch != router_epoch(operation->router))
+		return 0;
+	return router_is_suspect(operation->router, node, now_ns) ? 0 : node;
+}
+
 static struct operation_action go_on(struct operation_machine *operation, uint64_t now_ns)
 {
 	struct subject_next step;
 	assert(operation->state != STATE_DONE);
+	const uint64_t deferred_node = take_deferred_node(operation, now_ns);
 	operation->attempt_current = 0;
 	if (now_ns >= operation->spec.deadline_ns)
 		return out_of_time(operation);
@@ -420,6 +435,8 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 		set_text(operation, bytes_text(STALL_REFUSAL));
 		return give_up(operation, STATUS_QUORUM_UNAVAILABLE);
 	}
+	if (deferred_node != 0)
+		return send(operation, deferred_node, 0, false, now_ns);
 	uint64_t next = 0,
 		 node = operation->open_count < OPERATION_OPEN_MAX ? attempt_choose(operation, now_ns, &next) : 0;
 	if (node != 0)
@@ -445,7 +462,7 @@ static struct operation_action ask_second(struct operation_machine *operation, u
 	operation->second_ns = 0;
 	if (is_write(operation)) {
 		node = attempt_leader(operation, now_ns);
-		affordable = node != 0 && router_spend_retry(operation->router);
+		affordable = node != 0 && router_spend_resend(operation->router, operation->spec.value.size);
 	} else {
 		unsigned count = attempts_untried(operation, now_ns, nodes);
 		node = operation->seconds > 0 ? attempt_leader(operation, now_ns) : 0;
@@ -488,6 +505,8 @@ struct operation_action operation_start(struct operation_machine *operation, con
 	router_earn_retry(router);
 	if (!is_write(operation))
 		patience_earn_hedge(router);
+	else if (spec->value.size >= RETRY_BYTES)
+		router_earn_resend(router, spec->value.size);
 	return go_on(operation, now_ns);
 }
 
@@ -835,6 +854,60 @@ struct operation_action operation_refused(struct operation_machine *operation, u
 	return operation_replied(operation, attempt, &reply, now_ns);
 }
 
+/* Undoes attempt_push(). */
+static uint64_t take_back(struct operation_machine *operation, uint32_t attempt)
+{
+	struct operation_attempt closed;
+	const bool was_open = attempt_close(operation, attempt, &closed);
+	assert(was_open && is_write(operation) && !operation_may_have_been_proposed(operation));
+	operation->attempt_current = 0;
+	operation->second_ns = 0;
+	if (operation->tried[operation->tried_count - 1] == closed.node)
+		operation->tried_count--;
+	return closed.node;
+}
+
+struct operation_action operation_deferred(struct operation_machine *operation, uint32_t attempt, uint64_t until_ns)
+{
+	operation->deferred_node = take_back(operation, attempt);
+	return until(operation, STATE_WAITING, OPERATION_WAIT, until_ns);
+}
+
+struct operation_action operation_shed(struct operation_machine *operation, uint32_t attempt)
+{
+	take_back(operation, attempt);
+	if (weight(operation->refused) < weight(STATUS_BUSY))
+		remember(operation, STATUS_BUSY,
+			bytes_text(
+				"the write waited behind others until it could no longer finish in time; nothing was "
+				"changed; send fewer writes, or raise the timeout"));
+	return give_up(operation, operation->refused != STATUS_OK ? (enum status)operation->refused : STATUS_BUSY);
+}
+
+void operation_expect(struct operation_machine *operation, uint32_t number, uint64_t since_ns, uint64_t expected_ns)
+{
+	struct operation_attempt *attempt = attempt_find(operation, number);
+	if (!attempt || operation->state == STATE_DONE)
+		return;
+	const uint64_t silence_ns = patience_silence_ns(operation->router, attempt->node, true);
+	const uint64_t silent_ns = since_ns + (3 * expected_ns > silence_ns ? 3 * expected_ns : silence_ns);
+	const uint64_t second_ns = since_ns + 2 * expected_ns + (uint64_t)RESEND_MORE_MS * 1000000;
+	attempt->queued = since_ns > attempt->sent_ns;
+	if (silent_ns > attempt->silent_ns)
+		attempt->silent_ns = silent_ns;
+	if (number != operation->attempt_current)
+		return;
+	if (operation->second_ns != 0 && second_ns > operation->second_ns)
+		operation->second_ns = second_ns;
+	await(operation, OPERATION_WAIT);
+}
+
+uint64_t operation_awaited_node(struct operation_machine *operation)
+{
+	const struct operation_attempt *current = attempt_find(operation, operation->attempt_current);
+	return current ? current->node : 0;
+}
+
 struct operation_action operation_map_arrived(struct operation_machine *operation, uint64_t now_ns)
 {
 	if (operation->state != STATE_FETCHING)
@@ -846,7 +919,7 @@ struct operation_action operation_map_arrived(struct operation_machine *operatio
 
 struct operation_action operation_expired(struct operation_machine *operation, uint64_t now_ns)
 {
-	if (operation->state == STATE_DONE || now_ns < operation->until_ns)
+	if (operation->state == STATE_DONE || (now_ns < operation->until_ns && operation->deferred_node == 0))
 		return keep_on(operation);
 	if (operation->state == STATE_SENT) {
 		const struct operation_attempt *current = attempt_find(operation, operation->attempt_current);
@@ -855,7 +928,7 @@ struct operation_action operation_expired(struct operation_machine *operation, u
 		/* Silence: the attempt stays open, and its answer stays welcome; others need not wait there too. */
 		operation->overloaded = true;
 		for (unsigned i = 0; i < operation->open_count; i++)
-			if ((&operation->open[i] == current && current->excused_ns == 0) ||
+			if ((&operation->open[i] == current && current->excused_ns == 0 && !current->queued) ||
 				operation->open[i].silent_ns <= now_ns)
 				router_node_lost(operation->router, operation->open[i].node, now_ns);
 		attempts_learn_unanswered(operation, now_ns);

@@ -114,6 +114,7 @@ struct operation_action {
 struct operation_attempt {
 	uint32_t number; /* from 1 */
 	bool second;	 /* asked beside another one that is not given up */
+	bool queued;	 /* Its node has since answered writes that were ahead of it. */
 	bool retry;	 /* A write sent while an earlier copy may have been proposed. */
 	uint64_t node, shard, sent_ns;
 	uint64_t silent_ns;  /* from then on the node counts as lost */
@@ -188,6 +189,7 @@ struct operation_machine {
 	uint64_t map_wanted;	  /* do not send before the router has this epoch */
 	uint64_t unknowns_epoch;  /* The newest map epoch in a reply with an unknown outcome. */
 	uint64_t hint;		  /* leader that a reply named; 0: none */
+	uint64_t deferred_node;	  /* It waits for room to send there; otherwise 0. */
 	uint32_t attempt_last;	  /* numbers given */
 	uint32_t attempt_current; /* that we wait for; 0: none */
 	uint8_t state, tried_count, open_count, round, hints_left;
@@ -234,6 +236,14 @@ struct operation_action operation_rejected(
 void operation_withdrawn(struct operation_machine *operation, uint32_t attempt);
 /* This side could not take it (its output is full): as a BUSY answer. */
 struct operation_action operation_refused(struct operation_machine *operation, uint32_t attempt, uint64_t now_ns);
+/* This side has no room yet for the write's only open attempt, and takes it back. It is sent to the same node, unless
+ * that fails or the map changes, when operation_expired() is called. That may be before `until_ns`. */
+struct operation_action operation_deferred(struct operation_machine *operation, uint32_t attempt, uint64_t until_ns);
+/* The same, but too little time is left to wait: the operation ends as BUSY. */
+struct operation_action operation_shed(struct operation_machine *operation, uint32_t attempt);
+/* The write's attempt should take `expected_ns` from `since_ns` on. This only ever postpones a resend. */
+void operation_expect(struct operation_machine *operation, uint32_t attempt, uint64_t since_ns, uint64_t expected_ns);
+uint64_t operation_awaited_node(struct operation_machine *operation); /* Of the current attempt; 0 if there is none. */
 /* A map came, newer or not. Anything but FETCHING ignores it. */
 struct operation_action operation_map_arrived(struct operation_machine *operation, uint64_t now_ns);
 struct operation_action operation_expired(struct operation_machine *operation, uint64_t now_ns);

@@ -179,10 +179,22 @@ void router_earn_retry(struct router *router)
 		router->retries = RETRY_MAX;
 }
 
+void router_earn_resend(struct router *router, uint64_t size)
+{
+	const uint64_t retries = router->retries + size / RETRY_BYTES * RETRY_EARNED;
+	router->retries = retries < RETRY_MAX ? (uint32_t)retries : RETRY_MAX;
+}
+
+bool router_spend_resend(struct router *router, uint64_t size)
+{
+	const uint64_t cost = (1 + size / RETRY_BYTES) * RETRY_COST;
+	if (router->retries < cost)
+		return false;
+	router->retries -= (uint32_t)cost;
+	return true;
+}
+
 bool router_spend_retry(struct router *router)
 {
-	if (router->retries < RETRY_COST)
-		return false;
-	router->retries -= RETRY_COST;
-	return true;
+	return router_spend_resend(router, 0);
 }

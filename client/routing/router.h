@@ -135,5 +135,9 @@ unsigned router_probes(struct router *router, uint64_t now_ns, uint64_t nodes[],
  * it is given, for long. False: none left, wait longer. */
 void router_earn_retry(struct router *router);
 bool router_spend_retry(struct router *router);
+/* The same budget, for a write that is sent twice. Each RETRY_BYTES of its value count as one more operation. */
+enum { RETRY_BYTES = 16 << 10 };
+void router_earn_resend(struct router *router, uint64_t size);
+bool router_spend_resend(struct router *router, uint64_t size);
 
 #endif
