@@ -10,7 +10,7 @@
 #include "storage/engine/engine_writer.h"
 #include "tests/sim/engine_store.h"
 
-static uint64_t write_buffer_size = 4 << 10;
+static uint64_t write_buffer_size;
 
 void engine_model_write_buffer(uint64_t size)
 {

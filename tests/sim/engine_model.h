@@ -47,7 +47,7 @@ bool engine_model_damaged(void);			  /* some engine anywhere, found or not */
 void engine_model_links_fail(const char *dir, bool fail); /* Whether checkpoints under dir fail from now on. */
 /* From now on one read in so many finds nothing in the cache; 0: none. */
 void engine_model_cold(unsigned one_in);
-/* Nodes that start from now on flush an engine after so many bytes. The default is tiny, to make many flushes. */
+/* Nodes that start from now on flush an engine after so many bytes. */
 void engine_model_write_buffer(uint64_t size);
 /* Limits snapshot chunks to about `size` bytes, so that small shards need many; 0 removes the limit. */
 void engine_model_chunk_size(size_t size);

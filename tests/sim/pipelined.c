@@ -8,7 +8,6 @@
 
 #include "base/log.h"
 #include "client/routing/lanes.h"
-#include "tests/sim/engine_model.h"
 #include "tests/sim/found.h"
 #include "tests/sim/load.h"
 #include "tests/sim/story.h"
@@ -29,6 +28,7 @@ static void lan3(struct world_knobs *knobs)
 		.job_late_us = 1000,
 		.segment_size = UINT64_C(4) << 20,
 		.memory_size = UINT64_C(64) << 20,
+		.large_memtables = true,
 		.drift_ppm = 10000,
 		.ordered = true };
 }
@@ -41,7 +41,6 @@ static bool create_cluster(struct world *world)
 		.kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1, .bindings = &binding, .binding_count = 1
 	};
 
-	engine_model_write_buffer(world->knobs.memory_size / 4);
 	if (!found_nodes(world))
 		return false;
 	found_policy_world(&policy, false, NODES, 0, false);

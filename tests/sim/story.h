@@ -39,6 +39,7 @@ extern const struct stories stories_counters;
 extern const struct stories stories_authorities;
 extern const struct stories stories_watches;
 extern const struct stories stories_outside;
+extern const struct stories stories_overload;
 extern const struct stories stories_gone;
 extern const struct stories stories_accidents;
 extern const struct stories stories_copy_check;

@@ -528,6 +528,8 @@ static bool io_lets_send(void *arg, uint64_t to_id, const struct message *messag
 		return false;
 	if (message->kind == MESSAGE_HEALTH && world->now_ns < world->health_lost_until_ns)
 		return false;
+	if (world->silent_group != 0 && message->group == world->silent_group)
+		return false;
 	checkers_sent(world, from, to, message);
 	if (message->kind == MESSAGE_SUBJECT_STEP && world->step_filter != NULL &&
 		!world->step_filter(world, from->id, &message->subject_step))
@@ -1157,6 +1159,7 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 		world->knobs.link_bytes_per_s = 0;
 		adjust(&world->knobs);
 	}
+	engine_model_write_buffer(world->knobs.large_memtables ? world->knobs.memory_size / 4 : 4 << 10);
 	feature_levels_begin_run(world->knobs.feature_level);
 	standing_begin(world);
 	if (world->knobs.clock_steps && adjust == NULL)

@@ -46,6 +46,7 @@ struct world_knobs {
 	unsigned copies, value_size_max; /* of the world's policy; bytes of padding */
 	uint64_t support_us, heartbeat_us, disk_us, disk_stall_us;
 	uint64_t segment_size, memory_size;
+	bool large_memtables;		     /* As in a real node. Otherwise engines are flushed after a few writes. */
 	uint32_t erase_within_s;	     /* of its policies; 0: the default */
 	bool erased_in_time;		     /* whatever happens: an audit must find nothing late */
 	uint32_t drift_ppm, clock_error_ppm; /* the bound the nodes assume; how far clocks really stray */
@@ -163,6 +164,7 @@ struct world {
 	bool mute;				    /* no answer reaches a client */
 	uint64_t health_lost_until_ns;		    /* Health probes are dropped until then. */
 	uint64_t adopts_lost_until_ns;		    /* So are batches of moving keys. */
+	uint64_t silent_group;			    /* If not 0, this group's messages are dropped. */
 	/* Sees every step of a subject's job that is sent, and drops it by returning false. May be NULL. */
 	bool (*step_filter)(struct world *world, uint64_t from, const struct message_subject_step *step);
 	/* Sees every reply to a client, and consumes it by returning false. May be NULL. */
