@@ -173,6 +173,15 @@ static void add_faults(
 	add_clause(text, outage, map, voters, NODE_FAULT_UNREACHABLE, locked ? ", and " : "");
 }
 
+void outage_describe_nodes(
+	const struct outage *outage, const struct cluster_map *map, const bool chosen[MAP_NODES_MAX], struct text *text)
+{
+	struct voters voters = { 0 };
+
+	memcpy(voters.at, chosen, sizeof(voters.at));
+	add_faults(text, outage, map, &voters);
+}
+
 static void add_awaited_regions(
 	struct text *text, const struct cluster_map *map, const struct voters *voters, struct outage_group group)
 {

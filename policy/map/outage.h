@@ -43,6 +43,10 @@ bool outage_describe_move(
 /* The same for the first shard of the group that is evacuating. */
 bool outage_describe_evacuation(
 	const struct outage *outage, const struct cluster_map *map, struct outage_group group, struct text *text);
+/* Appends a phrase such as "region us-east-1 (us-east-1/a/n3) is unreachable" for the chosen nodes that have a fault.
+ * `chosen` is indexed by the node's position in the map. */
+void outage_describe_nodes(const struct outage *outage, const struct cluster_map *map, const bool chosen[MAP_NODES_MAX],
+	struct text *text);
 /* Appends "waiting for policy eu in region eu-west-1", with the regions of the nodes that are to get a vote. */
 void outage_describe_destination(const struct cluster_map *map, const struct map_shard *shard, struct text *text);
 

@@ -53,6 +53,17 @@ static bool shard_is_down(
 	return !quorum_elects(&members, usable) && statuses_leader(statuses, shard->id) == 0;
 }
 
+/* A shard that takes no writes until it has moved also needs its key on the nodes that it moves to. */
+static void mark_locked_destinations(
+	struct availability *availability, const struct statuses *statuses, const struct map_shard *shard)
+{
+	const struct cluster_map *map = availability->session->map;
+
+	for (unsigned i = 0; map_shard_is_evacuating(map, shard) && i < shard->wanted_count; i++)
+		if (outage_lacks_key(statuses, shard->wanted[i].node, shard->id))
+			outage_mark(&availability->nodes, map, shard->wanted[i].node, NODE_FAULT_LOCKED);
+}
+
 void availability_from_statuses(
 	const struct session *session, const struct statuses *statuses, struct availability *availability)
 {
@@ -68,8 +79,10 @@ void availability_from_statuses(
 		uint32_t count, down = 0;
 		const struct map_shard *shards = map_shards_of(map, map->policies[i].id, &count);
 
-		for (uint32_t j = 0; j < count; j++)
+		for (uint32_t j = 0; j < count; j++) {
 			down += shard_is_down(availability, statuses, &shards[j]);
+			mark_locked_destinations(availability, statuses, &shards[j]);
+		}
 		availability->policy_down[i] = count > 0 && down == count;
 	}
 }

@@ -18,7 +18,7 @@ enum omission_cause {
 	OMITTED_TAIL,		 /* Changes of the last seconds, which not every shard had archived. */
 	OMITTED_AFTER_HOLE,	 /* Changes that no restore can reach. */
 	OMITTED_UNREAD_TARGET,	 /* It cannot be read, and the rules allow it none of the selected policies. */
-	OMITTED_UNAVAILABLE,	 /* The policy has no quorum. */
+	OMITTED_UNAVAILABLE,	 /* The policy's shards, or the nodes that may restore it, are in an outage. */
 	OMITTED_STRANDED_TARGET, /* It cannot be read during an outage, and may have newer backups. */
 	/* What the cluster that made the backup had besides its keys: */
 	OMITTED_ABSENT_TARGET,

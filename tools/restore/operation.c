@@ -168,6 +168,12 @@ int restore_list_records(struct session *session, uint64_t id, struct restore_re
 		const struct restore_task *tasks = restore_tasks_of(table, record);
 		const bool recent = restore_is_listed(table, record, clock_wall_us());
 
+		if ((id == 0 || record->request.id == id) && restore_record_waits(table, record))
+			fprintf(stderr,
+				"note: restore %" PRIu64 " is verified, and waits for its domctl to start the writes\n"
+				"  if that has ended, run `domctl restore cancel %" PRIu64
+				"` and then the restore again\n",
+				record->request.id, record->request.id);
 		for (uint32_t i = 0; (id == 0 ? recent : record->request.id == id) && i < record->task_count; i++) {
 			struct restore_report *report = restore_add_report(reports, tasks[i].node);
 

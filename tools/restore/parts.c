@@ -304,13 +304,46 @@ static void omit(const struct choice *choice, enum omission_cause cause, const c
 }
 
 /* The keys of a closed or unbound policy do not go to it, so its part does not need its shards. */
-static bool is_unavailable(const struct restore_plan *plan, const char *name)
+static bool lacks_shards(const struct restore_plan *plan, const char *name, struct text *why)
 {
 	const struct cluster_map *map = plan->session.map;
 	const struct policy *now = map_policy_by_name(map, name);
 
-	return availability_is_down(&plan->availability, name) && !policy_is_closed(map, now) &&
-	       backup_need_of(map, now->id) != BACKUP_NEED_NONE;
+	if (now == NULL || policy_is_closed(map, now) || backup_need_of(map, now->id) == BACKUP_NEED_NONE)
+		return false;
+	const struct outage_group group = { now->id, 0 };
+
+	if (!availability_is_down(&plan->availability, name))
+		return outage_describe_evacuation(&plan->availability.nodes, map, group, why);
+	outage_describe(&plan->availability.nodes, map, group, why);
+	return true;
+}
+
+/* Whether some nodes may run the policy's part, and all of them are unreachable. They need not have its shards. */
+static bool lacks_node(const struct restore_plan *plan, const char *name, struct text *why)
+{
+	bool permitted[MAP_NODES_MAX] = { false }, found = false;
+
+	for (uint32_t i = 0; i < plan->session.map->node_count; i++) {
+		permitted[i] = restore_may_run_on(plan, name, i);
+		if (permitted[i] && !availability_is_silent(&plan->availability, i))
+			return false;
+		found |= permitted[i];
+	}
+	if (!found)
+		return false;
+	text_add(why, "no node that may restore it answers: ");
+	outage_describe_nodes(&plan->availability.nodes, plan->session.map, permitted, why);
+	return true;
+}
+
+/* Whether the policy's part would wait for an outage to end, and hold up the others. If so, `why` names the region. */
+static bool is_unavailable(const struct restore_plan *plan, const char *name, char why[AVAILABILITY_TEXT_MAX])
+{
+	struct text text;
+
+	text_init(&text, why, AVAILABILITY_TEXT_MAX);
+	return lacks_shards(plan, name, &text) || lacks_node(plan, name, &text);
 }
 
 /* `down` is the policy whose outage is the reason. */
@@ -347,6 +380,7 @@ static int check_unread(const struct choice *choice, const struct backup_target 
 {
 	const struct cluster_map *rules = choice->plan->rules;
 	const char *down = availability_strands(&choice->plan->availability, target);
+	char outage[AVAILABILITY_TEXT_MAX];
 	bool relevant = false;
 
 	for (const struct policy *then = rules->policies; then < rules->policies + rules->policy_count; then++) {
@@ -354,7 +388,8 @@ static int check_unread(const struct choice *choice, const struct backup_target 
 			!restore_target_may_have(choice->plan, target, then->name))
 			continue;
 		relevant = true;
-		if (is_unavailable(choice->plan, then->name) || (down != NULL && has_named_part(choice, then->name)))
+		if (is_unavailable(choice->plan, then->name, outage) ||
+			(down != NULL && has_named_part(choice, then->name)))
 			continue;
 		if (restore_reads_other_cluster(choice->plan) || !restore_can_do_without(choice->plan, target))
 			return restore_fail_target(choice->plan, target->name, why);
@@ -438,6 +473,7 @@ static int choose_policies(const struct choice *choice, struct timeline_end ends
 	const struct invocation *invocation = choice->invocation;
 	struct restore_plan *plan = choice->plan;
 	const struct backup_state *state = &plan->session.map->backup;
+	char outage[AVAILABILITY_TEXT_MAX];
 	bool has_keys = false;
 	int code = EXIT_OK;
 
@@ -454,11 +490,10 @@ static int choose_policies(const struct choice *choice, struct timeline_end ends
 
 		if (!is_selected(choice, policy))
 			omit(choice, OMITTED_BY_SELECTION, policy->name, 0);
-		else if (is_unavailable(plan, policy->name) && !is_left_out_by_flag(choice, policy))
-			omit_for_outage(choice,
-				(struct omission){
-					OMITTED_UNAVAILABLE, policy->name, .directory = is_optional(choice, policy) },
-				policy->name);
+		else if (is_unavailable(plan, policy->name, outage) && !is_left_out_by_flag(choice, policy))
+			omissions_add(plan->omissions, plan->rules,
+				(struct omission){ OMITTED_UNAVAILABLE, policy->name,
+					.directory = is_optional(choice, policy), .detail = outage });
 		else
 			code = choose_policy(choice, policy, &ends[plan->part_count]);
 		has_keys |= ends[plan->part_count].point != NULL && !is_optional(choice, policy);

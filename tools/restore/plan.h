@@ -98,6 +98,8 @@ int restore_record_history(struct restore_plan *plan); /* Before the first write
 int restore_choose_points(struct restore_plan *plan);
 int restore_check_omissions(const struct restore_plan *plan); /* Fails if the command asked for one of them. */
 
+/* Whether the node at that position in today's map may run the jobs of the backup's policy. */
+bool restore_may_run_on(const struct restore_plan *plan, const char *policy, uint32_t position);
 /* Checks that the missing rules can be created and that today's keep residency, and sets the parts' penalties. */
 int restore_check_rules(struct restore_plan *plan);
 /* Creates them, and waits until they are active. `checks` are the complete CHECK jobs. */

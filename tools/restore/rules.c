@@ -349,6 +349,15 @@ static int check_prefixes(const struct restore_plan *plan, const struct cluster_
 	return code;
 }
 
+bool restore_may_run_on(const struct restore_plan *plan, const char *policy, uint32_t position)
+{
+	const struct cluster_map *map = plan->session.map;
+	const struct policy *then = map_policy_by_name(plan->rules, policy), *now = map_policy_by_name(map, policy);
+
+	return map->nodes[position].state != NODE_GONE && (now == NULL || may_store_on(map, now, position)) &&
+	       (may_store_on(map, then, position) || (now != NULL && plan->request.relocate));
+}
+
 static int rank_nodes(const struct restore_plan *plan, struct restore_part *part)
 {
 	const struct cluster_map *map = plan->session.map;
@@ -358,12 +367,9 @@ static int rank_nodes(const struct restore_plan *plan, struct restore_part *part
 	bool found = false;
 
 	for (uint32_t i = 0; i < map->node_count; i++) {
-		const bool allowed = (now == NULL || may_store_on(map, now, i)) &&
-				     (may_store_on(map, then, i) || (now != NULL && plan->request.relocate));
-
 		part->penalty[i] |= plan->availability.nodes.faults[i] != NODE_FAULT_NONE ? PENALTY_SILENT : 0;
 		part->penalty[i] |= place_within(&map->nodes[i].place, target->place.text) ? 0 : PENALTY_OUTSIDE_TARGET;
-		part->penalty[i] |= allowed && map->nodes[i].state != NODE_GONE ? 0 : RESTORE_NODE_FORBIDDEN;
+		part->penalty[i] |= restore_may_run_on(plan, part->source.policy, i) ? 0 : RESTORE_NODE_FORBIDDEN;
 		found = found || part->penalty[i] != RESTORE_NODE_FORBIDDEN;
 	}
 	if (found)
