@@ -13,7 +13,9 @@ enum {
 	NEAR_NS = 10 * MS_NS,	    /* Above this latency, a request mostly travels. */
 	NEAR_BEGIN_NS = 25 * MS_NS, /* A request with 12 KiB of keys that is this fast shows at least 4 Mbit/s. */
 	READ_PERIOD = 300, /* A download that yields requests a chunk at intervals of this percentage of the latency. */
-	WRITE_PERIOD = 200, /* An upload's is lower, since it spends part of its latency waiting for disks. */
+	WRITE_PERIOD = 200,	     /* An upload's is lower, since it spends part of its latency waiting for disks. */
+	QUEUE_MAX_NS = 1000 * MS_NS, /* On a narrow link, even a few queued chunks could outlast their timeout. */
+	WINDOW_NARROW = 2,
 	PAUSE_MAX_NS = 20 * MS_NS,
 	TIMER_SLACK_NS = 4 * MS_NS, /* The next pause makes up for a timer that was late by this much. */
 };
@@ -54,6 +56,11 @@ static void adapt_window(struct stream_pace *pace, uint64_t sent_ns, uint64_t no
 		return;
 	if (queued >= 2 * WINDOW_MIN) {
 		pace->window -= queued / 2;
+		pace->shrunk_ns = now_ns;
+	} else if (delay_ns > QUEUE_MAX_NS) {
+		const uint32_t fitting = (uint32_t)(pace->window * (pace->fastest_ns + QUEUE_MAX_NS) / latency_ns);
+
+		pace->window = fitting > WINDOW_NARROW ? fitting : WINDOW_NARROW;
 		pace->shrunk_ns = now_ns;
 	} else if (pace->window < WINDOW_MIN ||
 		   (queued < WINDOW_MIN && pace->window < STREAM_WINDOW_MAX / pace->weight &&

@@ -70,6 +70,7 @@ static struct node {
 	uint64_t version, index;
 	uint64_t client, sequence; /* of the write that was applied last */
 	_Atomic unsigned scans;
+	_Atomic unsigned scan_row_size; /* What each row counts towards a request's `page_bytes`. */
 	unsigned requests, retries, accepted, duplicates;
 	unsigned break_after_applying, answer_nothing, busy; /* so many times */
 	uint32_t staleness_ms;				     /* said with every answer */
@@ -170,7 +171,8 @@ static void scan_rows(const struct message_request *ask, struct message_reply *r
 		if (hash_key(key) >> 63 != half || !bytes_starts_with(key, ask->key) ||
 			(ask->after.size > 0 && bytes_compare(key, ask->after) <= 0))
 			continue;
-		if (reply->row_count == ask->limit) {
+		if (reply->row_count == ask->limit ||
+			(ask->page_bytes != 0 && reply->row_count * node.scan_row_size >= ask->page_bytes)) {
 			reply->more = true;
 			return;
 		}

@@ -523,6 +523,31 @@ static void test_scans_merge_shards(void **state)
 	dom_close(client);
 }
 
+/* A new client does not know its link yet, and limits its first requests. */
+static void test_a_first_page_is_whole_on_a_fast_link(void **state)
+{
+	(void)state;
+	enum { KEYS = 100, SHARDS = 2 };
+	char key[32];
+	dom_options options = DOM_OPTIONS;
+	dom_client *client = client_of("app");
+	for (unsigned i = 0; i < KEYS; i++) {
+		snprintf(key, sizeof(key), "k/page/%04u", i);
+		assert_int_equal(ended(dom_put(client, text(key), text("v"), NULL)), DOM_OK);
+	}
+	node.scans = 0;
+	node.scan_row_size = 16 << 10;
+	options.timeout_ms = 160000;
+	dom_call *scan = dom_scan(client, text("k/page/"), text(""), 0, &options);
+	assert_int_equal(dom_call_wait(scan), DOM_OK);
+	assert_int_equal(dom_call_rows(scan), KEYS);
+	assert_false(dom_call_more(scan));
+	assert_true(node.scans > SHARDS);
+	node.scan_row_size = 0;
+	dom_call_free(scan);
+	dom_close(client);
+}
+
 struct tally {
 	_Atomic unsigned done, fine, closed;
 };
@@ -771,6 +796,7 @@ int main(void)
 		cmocka_unit_test(test_a_session_of_another_cluster),
 		cmocka_unit_test(test_lives),
 		cmocka_unit_test(test_scans_merge_shards),
+		cmocka_unit_test(test_a_first_page_is_whole_on_a_fast_link),
 		cmocka_unit_test(test_a_scan_within_a_tag_asks_one_shard),
 		cmocka_unit_test(test_keys_are_followed),
 		cmocka_unit_test(test_following_is_refused_like_reading),

@@ -159,6 +159,22 @@ static void test_a_transfer_yields_only_nearby_and_when_asked(void **state)
 	}
 }
 
+static void test_a_transfer_keeps_a_narrow_link_busy_with_a_short_queue(void **state)
+{
+	const uint64_t chunk_ns = 1000 * MS; /* 128 KiB at 1 Mbit/s. */
+	struct stream_pace pace;
+	uint64_t sent_ns[100], sent = 0;
+
+	(void)state;
+	stream_pace_init(&pace, LARGE_CHUNK_SIZE_NEAR, false);
+	for (uint64_t done = 0; done < 90; done++) {
+		while (sent - done < pace.window)
+			sent_ns[sent++] = done * chunk_ns;
+		assert_in_range(sent - done, 2, 5);
+		stream_pace_update(&pace, sent_ns[done], (done + 1) * chunk_ns, false);
+	}
+}
+
 static void test_larger_chunks_are_written_only_nearby_and_take_no_more_memory(void **state)
 {
 	struct stream_pace pace;
@@ -180,6 +196,7 @@ int main(void)
 		cmocka_unit_test(test_unanswered_samples),
 		cmocka_unit_test(test_delays),
 		cmocka_unit_test(test_a_transfer_yields_only_nearby_and_when_asked),
+		cmocka_unit_test(test_a_transfer_keeps_a_narrow_link_busy_with_a_short_queue),
 		cmocka_unit_test(test_larger_chunks_are_written_only_nearby_and_take_no_more_memory),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
