@@ -192,6 +192,11 @@ def network_faults_of(seed: int) -> list[str]:
     return random.Random(f"network {seed}").sample(list(NETWORK_FAMILIES), 2)
 
 
+def has_network_faults(seed: int) -> bool:
+    """For a seed without an outage or a disaster. The remainders leave out those of the lifecycle stage of CI."""
+    return seed % 7 in (2, 3, 4, 5)
+
+
 def generate(seed: int, count: int, outage: list[str] | None, has_disaster: bool, has_damage: bool,
              network_faults: list[str]) -> list[Step]:
     """`outage` is None for a seed without one. `network_faults` are among NETWORK_FAMILIES."""
