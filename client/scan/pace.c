@@ -47,6 +47,7 @@ void scan_pace_note_page(const struct dom_call *call)
 	const uint64_t hash = hash64(call->key);
 	size_t size = 0;
 
+	assert(call->row_count > 0);
 	if (*sizes == NULL)
 		*sizes = calloc(1, sizeof(**sizes));
 	if (*sizes == NULL || !has_values(call))
