@@ -3,7 +3,8 @@
  * queue equals the target.
  *
  * The window grows at once. It shrinks only after a period in which most samples were late, and only to the best
- * estimate of that period, so a pause or a lost packet costs nothing. */
+ * estimate of that period, so a pause or a lost packet costs nothing. Nor does it shrink while the hop is speeding up
+ * from idle, as TCP does in its slow start. */
 #include "base/flow_window.h"
 
 #include <assert.h>
@@ -20,6 +21,7 @@ static void begin_period(struct flow_window *window, uint64_t now_ns)
 	window->period.estimate = window->limits.min;
 	window->period.delay_min_ns = UINT64_MAX;
 	window->period.late = window->period.timely = 0;
+	window->period.has_queued = false;
 }
 
 void flow_window_init(struct flow_window *window, struct flow_limits limits)
@@ -33,14 +35,16 @@ void flow_window_init(struct flow_window *window, struct flow_limits limits)
  * window would give way to such a queue until nothing is left. */
 static void end_period(struct flow_window *window)
 {
-	const bool is_congested = window->period.late > window->period.timely;
 	const bool was_unloaded = window->period.late == 0 && window->period.timely == 0;
+	const bool speeds_up = window->period.estimate > window->last_estimate + window->last_estimate / 4;
+	const bool is_congested = window->period.late > window->period.timely && !speeds_up;
 	const uint64_t before = window->bytes;
 
-	if (is_congested) {
-		window->was_congested = true;
+	if (is_congested)
 		window->bytes = window->period.estimate;
-	}
+	if (!was_unloaded)
+		window->was_congested = is_congested || (window->was_congested && window->period.has_queued);
+	window->last_estimate = was_unloaded ? 0 : window->period.estimate;
 	window->shrinks = window->bytes < before - before / 10 ? window->shrinks + 1 : 0;
 	if (was_unloaded || window->shrinks == SHRINKS_TO_REBASE) {
 		window->base_ns = window->period.delay_min_ns;
@@ -48,10 +52,10 @@ static void end_period(struct flow_window *window)
 	}
 }
 
-static uint64_t estimate_of(const struct flow_window *window, struct flow_sample sample, uint64_t allowed_ns)
+static uint64_t estimate_of(
+	const struct flow_window *window, struct flow_sample sample, uint64_t allowed_ns, bool doubles)
 {
-	const bool has_no_queue = sample.delay_ns + window->limits.target_ns / 2 <= allowed_ns;
-	const double gain = has_no_queue && !window->was_congested ? 2 : (double)allowed_ns / (double)sample.delay_ns;
+	const double gain = doubles ? 2 : (double)allowed_ns / (double)sample.delay_ns;
 	const double estimate = (double)sample.in_flight * (gain < 2 ? gain : 2);
 
 	return estimate < (double)window->limits.max ? (uint64_t)estimate : window->limits.max;
@@ -68,6 +72,9 @@ void flow_window_sample(struct flow_window *window, struct flow_sample sample, u
 			end_period(window);
 		begin_period(window, now_ns);
 	}
+	if (now_ns - window->sampled_ns > sample.delay_ns + period_ns) /* The hop was idle. */
+		window->last_estimate = 0;
+	window->sampled_ns = now_ns;
 	window->delay_ns = sample.delay_ns;
 	if (window->base_ns == 0 || sample.delay_ns < window->base_ns)
 		window->base_ns = sample.delay_ns;
@@ -77,9 +84,11 @@ void flow_window_sample(struct flow_window *window, struct flow_sample sample, u
 	const uint64_t queued_ns = sample.delay_ns - window->base_ns;
 	const uint64_t foreign_ns = sample.foreign_ns < queued_ns ? sample.foreign_ns : queued_ns;
 	const uint64_t allowed_ns = window->base_ns + foreign_ns + window->limits.target_ns;
-	const uint64_t estimate = estimate_of(window, sample, allowed_ns);
+	const bool has_queued = sample.delay_ns + window->limits.target_ns / 2 > allowed_ns;
+	const uint64_t estimate = estimate_of(window, sample, allowed_ns, !has_queued && !window->was_congested);
 
 	if (sample.in_flight > window->limits.min) {
+		window->period.has_queued |= has_queued;
 		window->period.late += sample.delay_ns > allowed_ns;
 		window->period.timely += sample.delay_ns <= allowed_ns;
 	}

@@ -20,15 +20,18 @@ struct flow_sample {
 
 struct flow_window {
 	struct flow_limits limits;
-	uint64_t bytes;	    /* How much may be in flight. */
-	uint64_t base_ns;   /* The delay without a queue of this hop's own; 0 before the first sample. */
-	uint64_t delay_ns;  /* Of the latest sample; 0 before the first. */
-	bool was_congested; /* Until then, the window doubles in each round trip. */
+	uint64_t bytes;		/* How much may be in flight. */
+	uint64_t base_ns;	/* The delay without a queue of this hop's own; 0 before the first sample. */
+	uint64_t delay_ns;	/* Of the latest sample; 0 before the first. */
+	uint64_t sampled_ns;	/* When the latest sample came. */
+	uint64_t last_estimate; /* Of the previous period; 0 if the hop was idle or unloaded. */
+	bool was_congested; /* Since the last loaded period without a queue. Otherwise it doubles in each round trip. */
 	uint8_t shrinks;    /* Periods in a row that have shrunk the window by over a tenth. */
 	struct {
 		uint64_t start_ns;
 		uint64_t estimate;     /* The largest window that a sample supports. */
 		uint64_t delay_min_ns; /* UINT64_MAX: there is no sample yet. */
+		bool has_queued;       /* A sample above limits.min has waited for half of the target. */
 		uint32_t late, timely; /* Samples above limits.min, by whether they have missed the target. */
 	} period;
 };

@@ -17,7 +17,7 @@ bool message_is_bulk(const struct message *message)
 enum status bulk_link_send(struct bulk_link *link, const struct message *message, size_t queue_max)
 {
 	if (link->up)
-		return connection_send(link->connection, message);
+		return link_send(link->link, message);
 	struct packer packer;
 	pack_init(&packer, NULL, 0);
 	message_encode(message, &packer);

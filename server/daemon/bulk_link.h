@@ -11,8 +11,8 @@
 enum { HELLO_BULK = 1 };
 
 struct bulk_link {
-	struct connection *connection; /* NULL if there is none. */
-	bool up;		       /* The peer has been verified. */
+	struct link link;
+	bool up; /* The peer has been verified. */
 	struct held_message *held, *held_last;
 	size_t held_bytes;
 	uint64_t dial_after_ns; /* Set by a failed attempt. Until one succeeds, bulk messages share the main connection.

@@ -87,7 +87,7 @@ static enum status on_established(struct connection *connection, void *arg, cons
 {
 	struct peer *peer = arg;
 	struct server *server = peer->peers->server;
-	const bool bulk = connection == peer->bulk.connection;
+	const bool bulk = connection == peer->bulk.link.connection;
 	struct peer_identity *identity = bulk ? &peer->bulk_who : &peer->who;
 	struct message hello;
 	*why = "the node at this address has a certificate for a different place";
@@ -147,11 +147,14 @@ static void send_bulk(void *arg, const struct message *message)
 	struct peer *peer = arg;
 	const size_t queue_max = peer->peers->server->limits.peer_output;
 	/* After a failed attempt, nothing waits for the next one. */
-	const bool uses_bulk = peer->bulk.up || (peer->bulk.connection && peer->bulk.dial_after_ns == 0);
+	const bool uses_bulk = peer->bulk.up || (link_exists(peer->bulk.link) && peer->bulk.dial_after_ns == 0);
 	const enum status status = uses_bulk ? bulk_link_send(&peer->bulk, message, queue_max)
 					     : bulk_send_shared(peer->link, message, queue_max);
 	(void)status; /* The sender repeats what is lost. */
 }
+
+static void on_bulk_detached(struct connection *connection, void *arg);
+static void on_closed(struct connection *connection, void *arg, enum status status, const char *why);
 
 static enum status on_bulk_received(struct connection *connection, void *arg, const struct message *message)
 {
@@ -163,6 +166,8 @@ static enum status on_bulk_received(struct connection *connection, void *arg, co
 		return STATUS_NO_MEMORY;
 	if (!peer->bulk.up)
 		return STATUS_OK;
+	if (peer->peers->server->reactors)
+		connection_detach(connection, on_bulk_detached);
 	peer->bulk.dial_after_ns = 0;
 	bulk_link_release(&peer->bulk, send_bulk, peer);
 	return STATUS_OK;
@@ -170,15 +175,15 @@ static enum status on_bulk_received(struct connection *connection, void *arg, co
 
 static void bulk_forget(struct peer *peer)
 {
-	traffic_add(&peer->peers->server->traffic, &peer->place, connection_traffic(peer->bulk.connection));
-	peer->bulk.connection = NULL;
+	traffic_add(&peer->peers->server->traffic, &peer->place, link_traffic(peer->bulk.link));
+	peer->bulk.link = (struct link){ 0 };
 	peer->bulk.up = false;
 }
 
 static void on_bulk_closed(struct connection *connection, void *arg, enum status status, const char *why)
 {
 	struct peer *peer = arg;
-	assert(connection == peer->bulk.connection);
+	assert(connection == peer->bulk.link.connection);
 	if (!peer->bulk.up) {
 		log_warn("cannot open a bulk connection to a peer; sharing the main one", LOG_U("node", peer->id),
 			LOG_S("status", status_text(status)), LOG_S("why", why));
@@ -190,6 +195,40 @@ static void on_bulk_closed(struct connection *connection, void *arg, enum status
 
 static const struct connection_events bulk_events = { on_established, on_bulk_received, on_bulk_closed };
 
+static enum status on_remote_bulk_received(void *arg, const struct message *message)
+{
+	return on_bulk_received(NULL, arg, message);
+}
+
+static void on_remote_bulk_closed(void *arg, enum status status, const char *why)
+{
+	on_bulk_closed(NULL, arg, status, why);
+}
+
+/* Gives a connection to the thread for links between nodes. Without memory for that, it is closed. */
+static void move_to_thread(struct peer *peer, struct link *link, const struct remote_events *events)
+{
+	struct server *server = peer->peers->server;
+	struct connection *connection = link->connection;
+	struct remote *remote =
+		reactors_adopt_peer(server->reactors, connection, server->limits.peer_output, events, peer);
+	if (remote) {
+		*link = (struct link){ .remote = remote };
+		return;
+	}
+	(link == &peer->link ? on_closed : on_bulk_closed)(connection, peer, STATUS_NO_MEMORY, "out of memory");
+	connection_free(connection);
+}
+
+static void on_bulk_detached(struct connection *connection, void *arg)
+{
+	static const struct remote_events events = { .received = on_remote_bulk_received,
+		.closed = on_remote_bulk_closed };
+	struct peer *peer = arg;
+	assert(connection == peer->bulk.link.connection);
+	move_to_thread(peer, &peer->bulk.link, &events);
+}
+
 /* Over a long link a large write should not wait for a handshake, so the first entry opens the connection for good. */
 static bool keeps_bulk_open(const struct peer *peer)
 {
@@ -200,17 +239,17 @@ static void bulk_dial(struct peer *peer)
 {
 	struct connection_options options = dial_options(peer, &bulk_events);
 	options.idle_timeout_ms = keeps_bulk_open(peer) ? 0 : BULK_IDLE_MS;
-	if (connection_dial(&options, peer->dialled, &peer->bulk.connection) != STATUS_OK)
+	if (connection_dial(&options, peer->dialled, &peer->bulk.link.connection) != STATUS_OK)
 		peer->bulk.dial_after_ns = server_time().now_ns + (uint64_t)BULK_RETRY_MS * 1000000;
 }
 
 static void bulk_drop(struct peer *peer)
 {
-	struct connection *connection = peer->bulk.connection;
-	if (!connection)
+	const struct link link = peer->bulk.link;
+	if (!link_exists(link))
 		return;
 	bulk_forget(peer);
-	connection_free(connection);
+	link_free(link);
 	bulk_link_release(&peer->bulk, NULL, NULL);
 }
 
@@ -292,15 +331,8 @@ static void on_detached(struct connection *connection, void *arg)
 {
 	static const struct remote_events events = { .received = on_remote_received, .closed = on_remote_closed };
 	struct peer *peer = arg;
-	struct server *server = peer->peers->server;
-	struct remote *remote =
-		reactors_adopt_peer(server->reactors, connection, server->limits.peer_output, &events, peer);
-	if (remote) {
-		peer->link = (struct link){ .remote = remote };
-		return;
-	}
-	on_closed(connection, peer, STATUS_NO_MEMORY, "out of memory");
-	connection_free(connection);
+	assert(connection == peer->link.connection);
+	move_to_thread(peer, &peer->link, &events);
 }
 
 static const char *address_to_try(const struct peer *peer)
@@ -403,7 +435,7 @@ static void peer_update(struct peer *peer, const struct map_node *node)
 	if (peer->up && node_admits(server->node, &peer->who, &why) != STATUS_OK)
 		link_close(peer->link, why);
 	if (peer->bulk.up && node_admits(server->node, &peer->bulk_who, &why) != STATUS_OK)
-		connection_close(peer->bulk.connection, why);
+		link_close(peer->bulk.link, why);
 }
 
 void peers_map_changed(struct peers *peers, const struct cluster_map *map)
@@ -468,8 +500,8 @@ void peers_redial(struct peers *peers, uint64_t node, bool bulk)
 		return;
 	if (!bulk)
 		link_close(peer->link, why);
-	else if (peer->bulk.connection)
-		connection_close(peer->bulk.connection, why);
+	else if (link_exists(peer->bulk.link))
+		link_close(peer->bulk.link, why);
 }
 
 bool peers_is_wiped(const struct peers *peers, uint64_t node)
@@ -491,8 +523,8 @@ void peers_judge_anew(struct peers *peers)
 		struct peer *peer = peers->at[i];
 		if (link_exists(peer->link) && link_revoked(peer->link, peers->server->own.revocations))
 			link_close(peer->link, server_revoked);
-		if (peer->bulk.connection && connection_revoked(peer->bulk.connection, peers->server->own.revocations))
-			connection_close(peer->bulk.connection, server_revoked);
+		if (link_exists(peer->bulk.link) && link_revoked(peer->bulk.link, peers->server->own.revocations))
+			link_close(peer->bulk.link, server_revoked);
 	}
 }
 
@@ -506,10 +538,10 @@ void peers_traffic(const struct peers *peers, struct traffic *traffic)
 		traffic_add(traffic, &peer->place, link_traffic(peer->link));
 		region->queued += link_output_size(peer->link);
 		region->connected += peer->up;
-		if (!peer->bulk.connection)
+		if (!link_exists(peer->bulk.link))
 			continue;
-		traffic_add(traffic, &peer->place, connection_traffic(peer->bulk.connection));
-		region->queued += connection_output_size(peer->bulk.connection) + peer->bulk.held_bytes;
+		traffic_add(traffic, &peer->place, link_traffic(peer->bulk.link));
+		region->queued += link_output_size(peer->bulk.link) + peer->bulk.held_bytes;
 	}
 }
 
@@ -521,8 +553,8 @@ void peers_send(struct peers *peers, uint64_t node, const struct message *messag
 		return;
 	const bool is_bulk = message_is_bulk(message);
 	const bool has_entries = message->kind == MESSAGE_APPEND || message->kind == MESSAGE_FORWARD;
-	if (!peer->bulk.connection && peer->accepts_bulk && (is_bulk || (has_entries && keeps_bulk_open(peer))) &&
-		server_time().now_ns >= peer->bulk.dial_after_ns)
+	if (!link_exists(peer->bulk.link) && peer->accepts_bulk &&
+		(is_bulk || (has_entries && keeps_bulk_open(peer))) && server_time().now_ns >= peer->bulk.dial_after_ns)
 		bulk_dial(peer);
 	if (is_bulk)
 		send_bulk(peer, message);

@@ -60,6 +60,29 @@ static void shrinks_when_the_hop_slows_down(void **state)
 	assert_in_range(saturate(&hop, 8000), 100, 111);
 }
 
+static void grows_quickly_when_the_hop_speeds_up(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(MB, 200);
+
+	saturate(&hop, 5000);
+	hop.bytes_per_s = 50 * MB;
+	saturate(&hop, 2500);
+	assert_true(hop.window.bytes >= 10 * MB);
+}
+
+static void does_not_hold_back_a_slow_start(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(50 * KB, 200);
+
+	flow_window_sample(&hop.window, (struct flow_sample){ KB, hop.delay_ns, 0 }, hop.now_ns);
+	for (hop.bytes_per_s = 200 * KB; hop.bytes_per_s < 20 * MB; hop.bytes_per_s *= 2) {
+		saturate(&hop, 1);
+		assert_true(hop.window.bytes >= 128 * KB);
+	}
+}
+
 static void ignores_one_pause(void **state)
 {
 	(void)state;
@@ -127,6 +150,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(fills_a_long_link_with_a_short_queue),
 		cmocka_unit_test(shrinks_when_the_hop_slows_down),
+		cmocka_unit_test(grows_quickly_when_the_hop_speeds_up),
+		cmocka_unit_test(does_not_hold_back_a_slow_start),
 		cmocka_unit_test(ignores_one_pause),
 		cmocka_unit_test(does_not_give_way_to_a_longer_delay),
 		cmocka_unit_test(grows_beside_a_known_foreign_queue),
