@@ -110,7 +110,8 @@ static bool take_reply(struct world *world, unsigned client, const struct messag
 		return false;
 	}
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-		world_fail(world, "a request from %s failed: %s", sender->who.place.text, status_name(status));
+		world_fail(world, "a request from %s failed: %s: %.*s", sender->who.place.text, status_name(status),
+			(int)reply->reply.detail.size, (const char *)reply->reply.detail.data);
 	if (sender->stream->operation == OPERATION_PUT)
 		lanes_return(&sender->lanes, &request->ticket);
 	sender->latency_ns[sender->answered++] = world->now_ns - request->started_ns;

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "server/node/node_internal.h"
-#include "tests/sim/engine_model.h"
 #include "tests/sim/found.h"
 #include "tests/sim/paced_load.h"
 
@@ -205,7 +204,7 @@ static void narrow_wan3(struct world_knobs *knobs)
 	knobs->check_interval_us = 0;
 	knobs->clock_error_ppm = 100; /* Drift passes for a queue on the way back, which widens the window. */
 	knobs->memory_size = UINT64_C(1) << 30;
-	engine_model_write_buffer(4 << 20);
+	knobs->large_memtables = true;
 }
 
 /* A second policy like `world`, for the keys under "bulk/". */

@@ -1129,7 +1129,6 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 		abort();
 	disk_model_reset();
 	engine_model_reset();
-	engine_model_write_buffer(4 << 10);
 	world->seed = seed;
 	world->verbose = verbose;
 	prng_seed(&root, seed);
