@@ -103,7 +103,9 @@ static bool read_is_bulk(const struct pending *pending)
 
 bool slices_await_turn(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
-	if (!read_is_bulk(pending))
+	/* A subject's export needs a moment without locks. If it queued again after each wait, it could miss them all.
+	 */
+	if (!read_is_bulk(pending) || (pending->read.guard_hash != 0 && pending->read.locks_until_ns != 0))
 		return true;
 	const struct job job = { .group = hosted->group,
 		.replica = driver_replica_id(hosted->driver),
