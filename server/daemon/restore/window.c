@@ -10,11 +10,10 @@ enum {
 	WINDOW_MIN_BATCHES = 4,	  /* Enough to keep the event loops and journals busy at the same time. */
 	WINDOW_MAX = 16 << 20,
 	QUEUE_DELAY_NS = 5000000, /* The window shrinks when a write takes this much longer than the fastest. */
-	NEAR_NS = 10000000,	  /* A write that is never faster mostly travels, and leaves the nodes idle anyway. */
 	SHARED_NS = 500000000,	  /* A report of other traffic counts this long, since only some nodes may have any. */
 	BURST_ROWS = 128,
-	PAUSE_PERCENT = 100, /* Of the time that the burst took. */
-	PAUSE_MAX_NS = 20000000,
+	PAUSE_BURSTS = 2, /* Followers apply a burst after its reply, which takes part of the pause. */
+	PAUSE_MAX_NS = 40000000,
 };
 
 static uint64_t clamp(uint64_t value, uint64_t low, uint64_t high)
@@ -48,8 +47,7 @@ void restore_window_sample(struct restore_window *window, size_t batch_bytes, ui
 
 void restore_window_sent(struct restore_window *window, size_t bytes, size_t rows, uint64_t now_ns)
 {
-	const bool yields =
-		window->shared_ns != 0 && now_ns < window->shared_ns + SHARED_NS && window->fastest_ns < NEAR_NS;
+	const bool yields = window->shared_ns != 0 && now_ns < window->shared_ns + SHARED_NS;
 
 	if (yields && window->burst_ns == 0 && (bytes >= window->batch_bytes / 2 || rows >= BURST_ROWS))
 		window->burst_ns = now_ns;
@@ -59,7 +57,7 @@ bool restore_window_pauses(struct restore_window *window, uint64_t now_ns)
 {
 	assert(window->burst_ns != 0);
 	if (window->resume_ns == 0)
-		window->resume_ns = now_ns + clamp((now_ns - window->burst_ns) * PAUSE_PERCENT / 100, 0, PAUSE_MAX_NS);
+		window->resume_ns = now_ns + clamp(PAUSE_BURSTS * (now_ns - window->burst_ns), 0, PAUSE_MAX_NS);
 	if (now_ns < window->resume_ns)
 		return true;
 	window->burst_ns = window->resume_ns = 0;

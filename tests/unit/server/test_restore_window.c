@@ -45,7 +45,6 @@ static void test_a_shared_restore_pauses_after_each_burst(void **state)
 	const uint64_t now_ns = UINT64_C(1000) * MS;
 
 	(void)state;
-	sample_many(&window, 2);
 	restore_window_sent(&window, 4 * window.batch_bytes, 1024, now_ns);
 	assert_int_equal(window.burst_ns, 0); /* It is alone. */
 	window.shared_ns = now_ns;
@@ -54,21 +53,10 @@ static void test_a_shared_restore_pauses_after_each_burst(void **state)
 	restore_window_sent(&window, 5000, 256, now_ns);
 	assert_int_equal(window.burst_ns, now_ns);
 	assert_true(restore_window_pauses(&window, now_ns + UINT64_C(4) * MS));
-	assert_true(restore_window_pauses(&window, now_ns + UINT64_C(5) * MS));
-	assert_false(restore_window_pauses(&window, now_ns + UINT64_C(8) * MS));
+	assert_true(restore_window_pauses(&window, now_ns + UINT64_C(11) * MS));
+	assert_false(restore_window_pauses(&window, now_ns + UINT64_C(12) * MS));
 	assert_int_equal(window.burst_ns, 0);
 	restore_window_sent(&window, window.batch_bytes, 1, 2 * now_ns); /* The other traffic has ended. */
-	assert_int_equal(window.burst_ns, 0);
-}
-
-static void test_a_distant_restore_keeps_its_window(void **state)
-{
-	struct restore_window window = restore_window_new(0);
-
-	(void)state;
-	sample_many(&window, 80);
-	window.shared_ns = MS;
-	restore_window_sent(&window, window.batch_bytes, 256, MS);
 	assert_int_equal(window.burst_ns, 0);
 }
 
@@ -78,7 +66,6 @@ int main(void)
 		cmocka_unit_test(test_a_long_link_opens_the_window_and_a_queue_closes_it),
 		cmocka_unit_test(test_a_low_rate_makes_small_batches),
 		cmocka_unit_test(test_a_shared_restore_pauses_after_each_burst),
-		cmocka_unit_test(test_a_distant_restore_keeps_its_window),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
