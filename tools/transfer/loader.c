@@ -21,8 +21,9 @@
 enum {
 	WINDOW_ROWS = 4000, /* Below the client's limit of 4,096 calls in flight. */
 	WINDOW_BYTES_MAX = 8 << 20,
-	GATHER_DIVISOR = 2, /* This part of the window is gathered into batches while the rest is in flight. */
-	SINGLE_ROWS = 256,  /* After a refusal, so many rows in a row must be written before batches resume. */
+	GATHER_DIVISOR = 2,   /* This part of the window is gathered into batches while the rest is in flight. */
+	SINGLE_ROWS = 256,    /* After a refusal, so many rows in a row must be written before batches resume. */
+	REQUEST_BYTES = 1024, /* What a row outside a batch may add on the wire: a subject's takes several requests. */
 	BUCKETS = 16384,
 	BUSY_PAUSE_MS = 20,
 };
@@ -333,6 +334,11 @@ static void count_result(struct loader *loader, struct pending_row *pending)
 	}
 }
 
+static size_t bytes_in_window(const struct pending_row *pending)
+{
+	return pending->row.key.size + pending->row.value.size + (pending->member.shard == 0 ? REQUEST_BYTES : 0);
+}
+
 static void finish_oldest(struct loader *loader)
 {
 	struct pending_row *pending = pending_at(loader, loader->oldest);
@@ -351,7 +357,7 @@ static void finish_oldest(struct loader *loader)
 	import_pace_finished(&loader->pace, loader->oldest, was_sent && load->stopped == DOM_OK);
 	if (pending->row.error[0] != '\0')
 		progress_bad_row(load->progress, load->source, pending->row.line, pending->row.error);
-	loader->bytes -= pending->row.key.size + pending->row.value.size;
+	loader->bytes -= bytes_in_window(pending);
 	dom_call_free(pending->call);
 	row_batch_leave(&pending->member);
 	free(pending->memory);
@@ -452,7 +458,7 @@ void loader_add(struct loader *loader, struct key_row *row)
 		copy_row(load, row, pending);
 		start_row(loader, pending);
 	}
-	loader->bytes += pending->row.key.size + pending->row.value.size;
+	loader->bytes += bytes_in_window(pending);
 	loader->next++;
 }
 
