@@ -5,9 +5,12 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "base/time_units.h"
 #include "client/routing/attempt.h"
 #include "client/shard_request.h"
 #include "client/unavailable.h"
+
+enum { LATE_MS = 2 }; /* More than a timer's usual delay. */
 
 void run_init(struct run *run, struct dom_call *call)
 {
@@ -145,6 +148,7 @@ static void act(struct run *run, struct operation_action action, const struct me
 void run_start(struct run *run, const struct operation_spec *spec, uint64_t now_ns)
 {
 	struct dom_client *client = run->call->client;
+	run->overdue = false;
 	run->locked.count = 0;
 	run->locked.asked_ns = 0;
 	client->seed = client->seed * 6364136223846793005 + 1442695040888963407;
@@ -222,10 +226,25 @@ static void excuse_transfers(struct run *run, uint64_t now_ns)
 	attempts_review(&run->operation, now_ns);
 }
 
+/* A busy or paused loop reaches a write's deadline late, and the answer may be waiting in a socket by then. True: the
+ * loop reads its sockets once more before it reports an unknown outcome. */
+static bool reads_once_more(struct run *run, uint64_t now_ns)
+{
+	const struct operation_spec *spec = &run->operation.spec;
+	if (run->overdue || now_ns < spec->deadline_ns + LATE_MS * MS_NS || !operation_is_write(spec->operation) ||
+		list_empty(&run->slots))
+		return false;
+	run->overdue = true;
+	run_timer(run, now_ns + 1);
+	return true;
+}
+
 void run_expired(struct run *run)
 {
 	struct endpoint *stuck[OPERATION_OPEN_MAX];
 	uint64_t now_ns = client_now();
+	if (reads_once_more(run, now_ns))
+		return;
 	excuse_transfers(run, now_ns);
 	backlog_excuse(run);
 	unavailable_limit_wait(run, now_ns);

@@ -19,6 +19,7 @@
 struct policy_admission {
 	uint64_t in_flight;  /* The cost of its admitted and unanswered writes, except in stalled shards. */
 	uint64_t service_ns; /* Moving average of the time from admission to answer; 0 before the first. */
+	uint32_t delivered; /* The cost of all its applied writes, modulo 2^32. */
 	struct fair_queue queue;
 	struct flow_window window;
 	struct timers refusals; /* One for each queued or held write. */
@@ -61,7 +62,7 @@ struct pending_admission {
 	struct shard_admission *shard; /* NULL if it holds nothing. */
 	uint64_t admitted_ns;
 	uint32_t cost;
-	uint32_t in_flight; /* The policy's, once it was admitted. */
+	uint32_t delivered; /* The policy's count at that time. */
 };
 PRIVATE_PART(pending_admission, struct pending_admission, struct pending, admission)
 

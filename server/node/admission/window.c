@@ -194,7 +194,7 @@ bool admission_start_write(struct node *node, struct client_write *write)
 	if (!shard->stalled)
 		policy->in_flight += write->cost;
 	*pending_admission(write->pending) = (struct pending_admission){
-		.shard = shard, .admitted_ns = now_ns, .cost = write->cost, .in_flight = (uint32_t)policy->in_flight
+		.shard = shard, .admitted_ns = now_ns, .cost = write->cost, .delivered = policy->delivered
 	};
 	return true;
 }
@@ -227,10 +227,14 @@ static uint64_t distance_ns(struct node *node, uint64_t group)
 	return write_us != LATENCY_UNKNOWN ? (uint64_t)write_us * 1000 : 0;
 }
 
+/* The sample counts what was applied meanwhile, and not what was in flight. Otherwise the writes that overtake a slow
+ * shard would make the window grow with that shard's backlog. */
 static void learn(struct node *node, const struct pending_admission *admitted, uint64_t now_ns)
 {
 	struct policy_admission *policy = admitted->shard->policy;
-	struct flow_sample sample = { .in_flight = admitted->in_flight, .delay_ns = now_ns - admitted->admitted_ns };
+
+	policy->delivered += admitted->cost;
+	struct flow_sample sample = { .in_flight = (uint32_t)(policy->delivered - admitted->delivered), .delay_ns = now_ns - admitted->admitted_ns };
 
 	if (sample.delay_ns > limits.target_ns / 2) {
 		const uint64_t unloaded_ns = distance_ns(node, admitted->shard->group);
