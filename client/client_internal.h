@@ -186,7 +186,7 @@ struct run { /* one operation machine, or one question of admin.c */
 	struct list of_queue;
 	struct dom_call *call;
 	struct part *part; /* NULL: the call's only one */
-	bool overdue; /* Its deadline has passed, and the loop looks for an answer one last time. */
+	bool overdue;	   /* Its deadline has passed, and the loop looks for an answer one last time. */
 	struct locked_nodes locked;
 };
 void run_init(struct run *run, struct dom_call *call);

@@ -148,8 +148,16 @@ groups:
           summary: "{{ $labels.instance }} cannot reach its key service, and will lock its data after `encryption.grace`"
           action: "Restore the key service. Do not restart the node: it cannot start without its key."
 
+      - alert: DomicileNodeOverloaded
+        expr: avg_over_time(domicile_node_condition{condition="overloaded"}[5m]) > 0.5
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} gets more writes than it can commit, so they wait or fail as busy"
+          action: "Run `domctl doctor`, which names the policy and any full link or slow disk. Send fewer writes, or add capacity."
+
       - alert: DomicileNodeCondition
-        expr: domicile_node_condition{condition!~"diverged|recovering|clock_skew|key_locked|key_unreachable"} == 1
+        expr: domicile_node_condition{condition!~"diverged|recovering|clock_skew|key_locked|key_unreachable|overloaded"} == 1
         for: 5m
         labels: { severity: ticket }
         annotations:

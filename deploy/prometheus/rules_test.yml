@@ -101,6 +101,8 @@ tests:
         values: "1x240"
       - series: 'domicile_node_condition{instance="n1", condition="connection_limit"}'
         values: "1x240"
+      - series: 'domicile_node_condition{instance="n1", condition="overloaded"}'
+        values: "1x240"
       - series: 'domicile_node_condition{instance="n1", condition="trace_export"}'
         values: "1x240"
       - series: 'domicile_damage_unacknowledged{instance="n1"}'
@@ -116,6 +118,7 @@ tests:
           - { labels: '{alertname="DomicileReplicaDiverged"}', value: 1 }
           - { labels: '{alertname="DomicileNodeRecovering"}', value: 1 }
           - { labels: '{alertname="DomicileClockSkew"}', value: 1 }
+          - { labels: '{alertname="DomicileNodeOverloaded"}', value: 1 }
           - { labels: '{alertname="DomicileNodeCondition"}', value: 5 }
           - { labels: '{alertname="DomicileDiskDamage"}', value: 1 }
           - { labels: '{alertname="DomicileReplicasBehind"}', value: 1 }

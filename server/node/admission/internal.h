@@ -19,7 +19,7 @@
 struct policy_admission {
 	uint64_t in_flight;  /* The cost of its admitted and unanswered writes, except in stalled shards. */
 	uint64_t service_ns; /* Moving average of the time from admission to answer; 0 before the first. */
-	uint32_t delivered; /* The cost of all its applied writes, modulo 2^32. */
+	uint32_t delivered;  /* The cost of all its applied writes, modulo 2^32. */
 	struct fair_queue queue;
 	struct flow_window window;
 	struct timers refusals; /* One for each queued or held write. */

@@ -234,7 +234,8 @@ static void learn(struct node *node, const struct pending_admission *admitted, u
 	struct policy_admission *policy = admitted->shard->policy;
 
 	policy->delivered += admitted->cost;
-	struct flow_sample sample = { .in_flight = (uint32_t)(policy->delivered - admitted->delivered), .delay_ns = now_ns - admitted->admitted_ns };
+	struct flow_sample sample = { .in_flight = (uint32_t)(policy->delivered - admitted->delivered),
+		.delay_ns = now_ns - admitted->admitted_ns };
 
 	if (sample.delay_ns > limits.target_ns / 2) {
 		const uint64_t unloaded_ns = distance_ns(node, admitted->shard->group);

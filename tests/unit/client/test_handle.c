@@ -179,6 +179,48 @@ static void test_the_backlog_waits_for_room(void **state)
 	expect_end(waiting, DOM_CLOSED, false);
 }
 
+enum { BEYOND_WINDOW = 1500 }; /* Small puts; three initial windows. */
+
+static void test_writes_beyond_the_window_keep_their_order(void **state)
+{
+	(void)state;
+	static dom_call *puts[BEYOND_WINDOW];
+	dom_client *client = client_of("app");
+	uint64_t version = 0;
+
+	for (unsigned i = 0; i < BEYOND_WINDOW; i++)
+		puts[i] = dom_put(client, text("k/turn"), text("v"), &patient);
+	for (unsigned i = 0; i < BEYOND_WINDOW; i++) {
+		assert_int_equal(dom_call_wait(puts[i]), DOM_OK);
+		assert_true(dom_call_version(puts[i], 0) > version);
+		version = dom_call_version(puts[i], 0);
+		dom_call_free(puts[i]);
+	}
+	dom_close(client);
+}
+
+static void test_writes_beyond_the_window_fail_unsent(void **state)
+{
+	(void)state;
+	const dom_options brief = { .size = sizeof(brief), .timeout_ms = 700 };
+	static dom_call *puts[BEYOND_WINDOW];
+	dom_client *client = client_of("app");
+	unsigned unknown = 0;
+
+	node_set(&node.answer_nothing, UINT32_MAX);
+	for (unsigned i = 0; i < BEYOND_WINDOW; i++)
+		puts[i] = dom_put(client, text("k/turn"), text("v"), &brief);
+	for (unsigned i = 0; i < BEYOND_WINDOW; i++) {
+		const bool sent = dom_call_wait(puts[i]) == DOM_UNKNOWN_OUTCOME;
+
+		expect_end(puts[i], sent ? DOM_UNKNOWN_OUTCOME : DOM_BUSY, sent);
+		unknown += sent;
+	}
+	assert_in_range(unknown, 1, BEYOND_WINDOW - 1);
+	AWAIT(UINT32_MAX - node_count(&node.answer_nothing) == unknown);
+	dom_close(client);
+}
+
 static void test_a_shutdown_lets_writes_finish(void **state)
 {
 	(void)state;
@@ -466,6 +508,8 @@ int main(void)
 		cmocka_unit_test_teardown(test_cancel_says_whether_a_write_may_apply, answer_again),
 		cmocka_unit_test_teardown(test_cancel_of_a_sent_commit_is_unknown, answer_again),
 		cmocka_unit_test_teardown(test_the_backlog_waits_for_room, answer_again),
+		cmocka_unit_test_teardown(test_writes_beyond_the_window_keep_their_order, answer_again),
+		cmocka_unit_test_teardown(test_writes_beyond_the_window_fail_unsent, answer_again),
 		cmocka_unit_test_teardown(test_a_shutdown_lets_writes_finish, answer_again),
 		cmocka_unit_test_teardown(test_the_backlog_is_bounded_in_bytes, answer_again),
 		cmocka_unit_test_teardown(test_a_malformed_traceparent_is_ignored, answer_again),
