@@ -8,6 +8,7 @@
 #include "base/buffer.h"
 #include "base/hash.h"
 #include "base/time_units.h"
+#include "server/node/caller.h"
 #include "server/node/gateway/read.h"
 
 enum {
@@ -17,12 +18,26 @@ enum {
 	CATCH_UP_NS = 5 * MS_NS, /* No further slice begins in an iteration that has spent this long on them. */
 };
 
+/* The first member of each kind of job, which is one allocation. */
 struct job {
 	struct list link;
+	void (*run)(struct node *node, const struct job *job);
+};
+
+struct replica_job {
+	struct job job;
 	uint64_t group, replica;
-	bool reads;	  /* Otherwise it applies the replica's next entries. */
-	uint64_t token;	  /* Of the read. */
-	uint64_t applied; /* The replica's applied index when the read was found fresh enough. */
+	uint64_t token;	  /* Of a read. */
+	uint64_t applied; /* The replica's applied index when that read was found fresh enough. */
+};
+
+struct verb_job {
+	struct job job;
+	verb_request_fn *serve;
+	uint32_t rows;
+	struct verb_call call; /* Points to the next two. */
+	struct peer_identity who;
+	uint8_t body[];
 };
 
 struct share {
@@ -44,40 +59,63 @@ void slices_charge(struct node *node, uint32_t rows)
 	slices_state(node)->rows += rows;
 }
 
-/* True: the caller does the work now, also if there is no memory to queue it. */
-static bool runs_now(struct node *node, struct bytes owner, const struct job *job)
+/* Queues a job of `size` bytes, which the caller fills in. NULL: the caller does the work now, because the slice has
+ * room for its owner or there is no memory. */
+static void *defer(struct node *node, struct bytes owner, size_t size, void (*run)(struct node *, const struct job *))
 {
 	struct slices *slices = slices_state(node);
 	struct share *share = &slices->shares[hash64(owner) % SHARES];
 
 	if (slices->rows < SLICE_ROWS && (share == slices->running || list_empty(&slices->waiting)))
-		return true;
-	struct job *queued = malloc(sizeof(*queued));
+		return NULL;
+	struct job *job = calloc(1, size);
 
-	if (queued == NULL)
-		return true;
-	*queued = *job;
-	list_init(&queued->link);
-	list_push_back(&share->jobs, &queued->link);
+	if (job == NULL)
+		return NULL;
+	job->run = run;
+	list_init(&job->link);
+	list_push_back(&share->jobs, &job->link);
 	if (list_empty(&slices->waiting))
 		slices->paused_ns = node_clock_ns(node);
 	if (!list_linked(&share->link))
 		list_push_back(&slices->waiting, &share->link);
-	return false;
+	return job;
+}
+
+/* NULL if the replica has left this node meanwhile. */
+static struct hosted *replica_of(const struct node *node, const struct replica_job *job)
+{
+	struct hosted *hosted = node_hosted(node, job->group);
+
+	return hosted != NULL && driver_replica_id(hosted->driver) == job->replica ? hosted : NULL;
 }
 
 /* --- entries --- */
+
+static void resume_apply(struct node *node, const struct job *job)
+{
+	struct hosted *hosted = replica_of(node, (const struct replica_job *)job);
+
+	if (hosted == NULL)
+		return;
+	driver_slice_granted(hosted->driver);
+	node_turn_replica(node, hosted);
+}
 
 /* The log names no principal, and its entries are applied in order, so the shard takes the turns. */
 static bool takes_slice(void *arg, struct driver *driver, uint32_t rows)
 {
 	struct node *node = arg;
-	const struct job job = { .group = driver_group_id(driver), .replica = driver_replica_id(driver) };
+	const uint64_t group = driver_group_id(driver);
+	struct replica_job *job = defer(node, bytes_of(&group, sizeof(group)), sizeof(*job), resume_apply);
 
-	if (!runs_now(node, bytes_of(&job.group, sizeof(job.group)), &job))
-		return false;
-	slices_charge(node, rows);
-	return true;
+	if (job == NULL) {
+		slices_charge(node, rows);
+		return true;
+	}
+	job->group = group;
+	job->replica = driver_replica_id(driver);
+	return false;
 }
 
 static void attach(struct driver_owner *owner)
@@ -101,52 +139,75 @@ static bool read_is_bulk(const struct pending *pending)
 	return count == BULK_ROWS_MIN;
 }
 
-bool slices_await_turn(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
-{
-	/* A subject's export needs a moment without locks. If it queued again after each wait, it could miss them all.
-	 */
-	if (!read_is_bulk(pending) || (pending->read.guard_hash != 0 && pending->read.locks_until_ns != 0))
-		return true;
-	const struct job job = { .group = hosted->group,
-		.replica = driver_replica_id(hosted->driver),
-		.reads = true,
-		.token = token,
-		.applied = driver_applied(hosted->driver) };
-
-	return runs_now(node, bytes_text(pending->actor.principal), &job);
-}
-
 /* A state that has only advanced is still fresh enough. The read repeats its other checks. */
-static void resume_read(struct node *node, struct hosted *hosted, const struct job *job)
+static void resume_read(struct node *node, const struct job *job)
 {
-	struct pending *pending = pending_find(node, job->token);
+	const struct replica_job *read = (const struct replica_job *)job;
+	struct pending *pending = pending_find(node, read->token);
+	struct hosted *hosted = replica_of(node, read);
 
 	if (pending == NULL)
 		return;
-	if (hosted == NULL || !driver_rows_whole(hosted->driver) || driver_applied(hosted->driver) < job->applied) {
+	if (hosted == NULL || !driver_rows_whole(hosted->driver) || driver_applied(hosted->driver) < read->applied) {
 		pending_refuse(node, pending, STATUS_BUSY, "the read could not be served here; try again");
 		pending_release(node, pending);
 		return;
 	}
-	pending_readable(node, hosted, job->token, STATUS_OK, 0);
+	pending_readable(node, hosted, read->token, STATUS_OK, 0);
 	node_touch(node, hosted);
 }
 
-/* --- slices --- */
-
-static void run_job(struct node *node, const struct job *job)
+bool slices_await_turn(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
-	struct hosted *hosted = node_hosted(node, job->group);
+	/* A subject's export needs a moment without locks. If it queued again after each wait, it could miss all. */
+	if (!read_is_bulk(pending) || (pending->read.guard_hash != 0 && pending->read.locks_until_ns != 0))
+		return true;
+	struct replica_job *job = defer(node, bytes_text(pending->actor.principal), sizeof(*job), resume_read);
 
-	if (hosted != NULL && driver_replica_id(hosted->driver) != job->replica)
-		hosted = NULL;
-	if (job->reads) {
-		resume_read(node, hosted, job);
-	} else if (hosted != NULL) {
-		driver_slice_granted(hosted->driver);
-		node_turn_replica(node, hosted);
-	}
+	if (job == NULL)
+		return true;
+	job->group = hosted->group;
+	job->replica = driver_replica_id(hosted->driver);
+	job->token = token;
+	job->applied = driver_applied(hosted->driver);
+	return false;
 }
+
+/* --- verbs --- */
+
+static void resume_verb(struct node *node, const struct job *job)
+{
+	const struct verb_job *verb = (const struct verb_job *)job;
+
+	slices_charge(node, verb->rows);
+	verb->serve(node, &verb->call);
+}
+
+/* The copies are bounded by the requests that the listener lets each connection have open. */
+void slices_serve_verb(struct node *node, const struct verb_call *call, verb_request_fn *serve, uint32_t rows)
+{
+	char principal[PRINCIPAL_TEXT_MAX];
+	struct verb_job *job = NULL;
+
+	if (node_running(node)) { /* Otherwise it has no timers. */
+		node_access_principal(node, call->who, principal);
+		job = defer(node, bytes_text(principal), sizeof(*job) + call->body.size, resume_verb);
+	}
+	if (job == NULL) {
+		slices_charge(node, rows);
+		serve(node, call);
+		return;
+	}
+	job->serve = serve;
+	job->rows = rows;
+	job->who = *call->who;
+	if (call->body.size > 0)
+		memcpy(job->body, call->body.data, call->body.size);
+	job->call =
+		(struct verb_call){ call->connection, call->request, &job->who, bytes_of(job->body, call->body.size) };
+}
+
+/* --- slices --- */
 
 /* The first share keeps its turn until the slice is full or it has no more jobs. */
 static void run_slice(struct node *node, struct slices *slices)
@@ -158,7 +219,7 @@ static void run_slice(struct node *node, struct slices *slices)
 
 		list_remove(&job->link);
 		assert(share->jobs.next != &job->link);
-		run_job(node, job);
+		job->run(node, job);
 		free(job);
 		slices->running = NULL;
 		slices->rows += JOB_ROWS;

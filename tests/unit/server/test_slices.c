@@ -198,12 +198,47 @@ static void test_principals_take_turns_to_scan(void **state)
 		assert_int_equal(bulk[i]->row_count, SLICE_ROWS);
 }
 
+static unsigned verbs_served;
+
+static void serve_verb(struct node *node, const struct verb_call *call)
+{
+	(void)node;
+	assert_int_equal(call->request, verbs_served++);
+	assert_string_equal(call->who->name, "eraser");
+	assert_true(bytes_equal(call->body, bytes_text("body")));
+}
+
+static void test_a_burst_of_costly_verbs_is_served_in_order_from_copies(void **state)
+{
+	enum { CALLS = 400, ROWS = SLICE_ROWS / 4 };
+
+	(void)state;
+	for (unsigned i = 0; i < CALLS; i++) {
+		struct peer_identity who = { .role = PEER_ADMIN, .name = "eraser" };
+		char body[] = "body";
+
+		slices_serve_verb(server->node, &(struct verb_call){ DIRECT_CONNECTION, i, &who, bytes_text(body) },
+			serve_verb, ROWS);
+		who.name[0] = body[0] = '\0';
+	}
+	assert_true(verbs_served * ROWS <= SLICE_ROWS);
+	server_after(server);
+	for (unsigned loops = 0; verbs_served < CALLS; loops++) {
+		const unsigned before = verbs_served;
+
+		assert_true(loops < LOOPS_MAX);
+		event_base_loop(server->base, EVLOOP_ONCE);
+		assert_true((verbs_served - before) * ROWS <= SLICES_MAX * SLICE_ROWS);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(test_an_iteration_applies_few_entries_and_each_whole, forget_replies),
 		cmocka_unit_test_setup(test_only_reads_of_its_keys_wait_for_a_transaction, forget_replies),
 		cmocka_unit_test_setup(test_principals_take_turns_to_scan, forget_replies),
+		cmocka_unit_test(test_a_burst_of_costly_verbs_is_served_in_order_from_copies),
 	};
 
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);

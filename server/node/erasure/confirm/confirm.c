@@ -19,11 +19,13 @@
 #include "server/node/core.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/reply.h"
+#include "server/node/slices/slices.h"
 #include "server/node/verbs.h"
 #include "server/replica/feed/queue.h"
 #include "wire/rebuild.h"
 
 enum { RECORD_WAIT_MS = 1000 }; /* Then a node starts on its replicas, although one still lacks the record. */
+enum { POLL_ROWS = 32 };	/* A poll takes about as long as applying this many rows. */
 
 void erase_poll_wait(struct erase_poll *poll, const char *before, uint64_t id, const char *after)
 {
@@ -488,7 +490,7 @@ static void serve(struct node *node, const struct verb_call *call, struct erase_
 	send_answer(node, call->connection, call->request, poll);
 }
 
-void erase_confirm_requested(struct node *node, const struct verb_call *call)
+static void serve_call(struct node *node, const struct verb_call *call)
 {
 	struct erase_poll *poll = calloc(1, sizeof(*poll));
 
@@ -498,4 +500,9 @@ void erase_confirm_requested(struct node *node, const struct verb_call *call)
 	}
 	serve(node, call, poll);
 	free(poll);
+}
+
+void erase_confirm_requested(struct node *node, const struct verb_call *call)
+{
+	slices_serve_verb(node, call, serve_call, POLL_ROWS);
 }
