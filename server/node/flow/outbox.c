@@ -16,9 +16,10 @@
 
 enum {
 	/* Unconfirmed bytes on the main connection. On a long link, more would make urgent messages wait for TCP's
-	 * congestion window. On a short one the window decides, up to what 10 Mbit/s deliver in under half a lease. */
+	 * congestion window. A short one takes twice what it has just delivered without a queue, up to a
+	 * limit that protects the leases if it narrows. */
 	MAIN_LONG_BYTES = 24 << 10,
-	MAIN_SHORT_BYTES_MAX = 512 << 10,
+	MAIN_SHORT_BYTES_MAX = 256 << 10,
 	/* A flow is light while it sends at most this much per round trip. Light flows together may exceed the limit of
 	 * either connection by LIGHT_RESERVE. */
 	LIGHT_BYTES = 8 << 10,
@@ -31,6 +32,7 @@ enum {
 };
 #define SHORT_LINK_NS	    (5 * MS_NS)
 #define LIGHT_PERIOD_MIN_NS (50 * MS_NS)
+#define PROVEN_NS	    SECOND_NS	  /* For this long, what a link has delivered says what it can deliver. */
 #define ANSWER_TIME_NS	    (500 * MS_NS) /* For the peer to act on a message that has arrived. */
 
 static const struct flow_limits window_limits = {
@@ -183,9 +185,11 @@ static uint64_t head_start_ns(const struct outbox *outbox)
 	return is_short(outbox) ? 200 * MS_NS : 2 * MS_NS + outbox->window.base_ns / 16;
 }
 
-static uint64_t main_limit(const struct outbox *outbox)
+static uint64_t main_limit(const struct outbox *outbox, uint64_t now_ns)
 {
-	return is_short(outbox) ? clamp(outbox->window.bytes, MAIN_LONG_BYTES, MAIN_SHORT_BYTES_MAX) : MAIN_LONG_BYTES;
+	if (!is_short(outbox) || now_ns - outbox->proven_ns >= PROVEN_NS)
+		return MAIN_LONG_BYTES;
+	return clamp(least(2 * outbox->proven_bytes, outbox->window.bytes), MAIN_LONG_BYTES, MAIN_SHORT_BYTES_MAX);
 }
 
 static uint64_t fragment_bytes(const struct outbox *outbox)
@@ -218,7 +222,7 @@ static void transmit(
 
 static void mark_if_due(struct outbox *outbox, struct lane *lane, uint64_t now_ns)
 {
-	if (lane_unmarked(lane) >= (lane->is_bulk ? fragment_bytes(outbox) : main_limit(outbox) / 2))
+	if (lane_unmarked(lane) >= (lane->is_bulk ? fragment_bytes(outbox) : main_limit(outbox, now_ns) / 2))
 		send_mark(outbox, lane, now_ns);
 }
 
@@ -403,7 +407,7 @@ void outbox_send(struct outbox *outbox, struct flow_id id, const struct message 
 	const bool is_light = count_message(outbox, flow, size, now_ns);
 
 	if (id.kind == FLOW_BACKGROUND || is_on_bulk(outbox, flow, now_ns) ||
-		lane_in_flight(&outbox->main) + size > main_limit(outbox) + (is_light ? LIGHT_RESERVE : 0)) {
+		lane_in_flight(&outbox->main) + size > main_limit(outbox, now_ns) + (is_light ? LIGHT_RESERVE : 0)) {
 		send_on_bulk(outbox, flow, message, size, is_light, now_ns);
 		return;
 	}
@@ -483,6 +487,15 @@ static uint64_t return_queue_ns(struct outbox *outbox, const struct message_mark
 	return (uint64_t)return_ns - (uint64_t)(min_ns[0] < min_ns[1] ? min_ns[0] : min_ns[1]);
 }
 
+static void note_proven_bytes(struct outbox *outbox, uint64_t in_flight, uint64_t now_ns)
+{
+	if (outbox->window.delay_ns > outbox->window.base_ns + window_limits.target_ns ||
+		(in_flight < outbox->proven_bytes && now_ns - outbox->proven_ns < PROVEN_NS / 2))
+		return;
+	outbox->proven_bytes = in_flight;
+	outbox->proven_ns = now_ns;
+}
+
 void outbox_mark_answered(struct outbox *outbox, const struct message_mark *reply, uint64_t now_ns)
 {
 	struct lane *lane = reply->is_bulk ? &outbox->bulk : &outbox->main;
@@ -495,6 +508,7 @@ void outbox_mark_answered(struct outbox *outbox, const struct message_mark *repl
 		(struct flow_sample){
 			reply->in_flight, now_ns - reply->sent_ns, return_queue_ns(outbox, reply, now_ns) },
 		now_ns);
+	note_proven_bytes(outbox, reply->in_flight, now_ns);
 	if (lane->is_bulk) {
 		outbox->full_ns += was_full ? now_ns - outbox->confirmed_ns : 0;
 		outbox->full_bytes += was_full ? lane->confirmed - confirmed : 0;

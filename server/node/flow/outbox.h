@@ -50,9 +50,10 @@ struct outbox {
 		uint64_t handed_ns, position; /* Those before this time have arrived once `bulk` is confirmed so far. */
 		uint64_t confirmed_ns;	      /* When that was; 0 until then. */
 	} checkpoint;
-	uint64_t confirmed_ns; /* When `bulk` was last confirmed, or ceased to be idle. */
-	uint64_t full_ns;      /* Total time for which messages have waited for the window. */
-	uint64_t full_bytes;   /* What was delivered in that time. */
+	uint64_t proven_bytes, proven_ns; /* The most in flight that was recently delivered in time, and when. */
+	uint64_t confirmed_ns;		  /* When `bulk` was last confirmed, or ceased to be idle. */
+	uint64_t full_ns;		  /* Total time for which messages have waited for the window. */
+	uint64_t full_bytes;		  /* What was delivered in that time. */
 };
 
 /* `epoch` must differ from that of every earlier outbox for this peer, also in earlier processes. */

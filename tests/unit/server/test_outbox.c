@@ -230,6 +230,22 @@ static void a_fast_short_link_needs_no_second_connection(void **state)
 	assert_true(rig.main_bytes >= 20 * MB);
 }
 
+static void an_idle_link_is_not_trusted_to_be_as_fast_as_it_was(void **state)
+{
+	(void)state;
+	open_link(10000, 1);
+	for (unsigned i = 0; i < 500; i++) {
+		send_data(0, 200 * KB);
+		run_ms(1);
+	}
+	run_ms(1500);
+	rig.bytes_per_s = 500 * KB;
+	rig.main_bytes = 0;
+	for (unsigned i = 0; i < 50; i++)
+		send_data(0, 20 * KB);
+	assert_in_range(rig.main_bytes, 0, 25 * KB);
+}
+
 static void random_messages_arrive_whole_and_in_order(void **state)
 {
 	struct prng prng;
@@ -354,6 +370,7 @@ int main(void)
 		cmocka_unit_test_teardown(policies_share_the_link_whatever_their_message_size, close_link),
 		cmocka_unit_test_teardown(groups_of_a_policy_take_turns, close_link),
 		cmocka_unit_test_teardown(a_fast_short_link_needs_no_second_connection, close_link),
+		cmocka_unit_test_teardown(an_idle_link_is_not_trusted_to_be_as_fast_as_it_was, close_link),
 		cmocka_unit_test(random_messages_arrive_whole_and_in_order),
 		cmocka_unit_test_teardown(a_message_counts_as_delivering_only_until_it_has_arrived, close_link),
 		cmocka_unit_test_teardown(short_bursts_do_not_excuse_an_old_message, close_link),
