@@ -119,16 +119,43 @@ struct write_queue {
 	struct send_window window;
 };
 
-static struct write_queue *queue_new(struct dom_client *client, uint64_t hash, uint64_t node, uint64_t policy)
+static uint64_t queue_hash(const struct run *run, uint64_t node)
 {
+	const char *principal = run->call->actor.principal;
+
+	return (principal[0] != '\0' ? hash64(bytes_text(principal)) : 0) + run->operation.target.policy * 257 + node;
+}
+
+static inline struct write_queue *queue_find(const struct run *run, uint64_t node)
+{
+	for (struct hash_link *link = hash_table_find(&run->call->client->write_queues, queue_hash(run, node));
+		link != NULL; link = hash_table_find_next(link)) {
+		struct write_queue *queue = LIST_ENTRY(link, struct write_queue, link);
+
+		if (queue->node == node && queue->policy == run->operation.target.policy)
+			return queue;
+	}
+	return NULL;
+}
+
+static struct write_queue *queue_new(const struct run *run, uint64_t node)
+{
+	struct dom_client *client = run->call->client;
+	const struct map_shard *shard = map_shard_find(router_map(client->router), run->operation.target.shard);
 	struct write_queue *queue = hash_table_reserve(&client->write_queues, 1) ? malloc(sizeof(*queue)) : NULL;
 
 	if (queue == NULL)
 		return NULL;
-	*queue = (struct write_queue){ .node = node, .policy = policy };
+	*queue = (struct write_queue){ .node = node, .policy = run->operation.target.policy };
 	list_init(&queue->waiting);
 	send_window_init(&queue->window);
-	hash_table_add(&client->write_queues, &queue->link, hash);
+	for (unsigned i = 0; shard != NULL && i < shard->replica_count; i++) {
+		const struct write_queue *other = queue_find(run, shard->replicas[i].node);
+
+		if (other != NULL)
+			send_window_inherit(&queue->window, &other->window);
+	}
+	hash_table_add(&client->write_queues, &queue->link, queue_hash(run, node));
 	return queue;
 }
 
@@ -138,19 +165,9 @@ struct write_queue *backlog_queue_of(struct run *run, uint64_t node)
 
 	if (!operation_is_write(spec->operation) || txn_step_resolves(txn_step_kind(spec->txn_step)))
 		return NULL;
-	struct dom_client *client = run->call->client;
-	const char *principal = run->call->actor.principal;
-	const uint64_t policy = run->operation.target.policy;
-	const uint64_t hash = (principal[0] != '\0' ? hash64(bytes_text(principal)) : 0) + policy * 257 + node;
+	struct write_queue *queue = queue_find(run, node);
 
-	for (struct hash_link *link = hash_table_find(&client->write_queues, hash); link != NULL;
-		link = hash_table_find_next(link)) {
-		struct write_queue *queue = LIST_ENTRY(link, struct write_queue, link);
-
-		if (queue->node == node && queue->policy == policy)
-			return queue;
-	}
-	return queue_new(client, hash, node, policy);
+	return queue != NULL ? queue : queue_new(run, node);
 }
 
 void backlog_free_idle_queues(struct dom_client *client, uint64_t now_ns)

@@ -36,6 +36,12 @@ void send_window_init(struct send_window *window)
 	flow_window_init(&window->flow, limits);
 }
 
+void send_window_inherit(struct send_window *window, const struct send_window *other)
+{
+	if (other->flow.bytes < window->flow.bytes)
+		window->flow.bytes = other->flow.bytes;
+}
+
 uint64_t send_window_expected_ns(const struct send_window *window, const struct sent_write *write)
 {
 	return most(window->latency_ns, write->transfer_ns);
@@ -119,8 +125,7 @@ static void note_busy(struct send_window *window, uint64_t now_ns)
 	const struct flow_sample late = { .in_flight = limits.min + 1,
 		.delay_ns = window->flow.base_ns + limits.target_ns + 1 };
 
-	if (window->flow.base_ns != 0)
-		flow_window_sample(&window->flow, late, now_ns);
+	flow_window_sample(&window->flow, late, now_ns);
 }
 
 void send_window_answered(

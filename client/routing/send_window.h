@@ -30,6 +30,8 @@ struct sent_write {
 };
 
 void send_window_init(struct send_window *window);
+/* Starts no larger than the window for another replica of the same shards, whose limit is probably the same. */
+void send_window_inherit(struct send_window *window, const struct send_window *other);
 /* An empty window has room for a write of any size. Very late writes lapse here: they no longer count. */
 bool send_window_has_room(struct send_window *window, uint64_t now_ns);
 /* How much of its timeout a write that has had to wait must have left when it is sent. */
