@@ -14,7 +14,7 @@
 
 enum { BYTES_PER_PERMIT = 128 << 10, CALL_BYTES_MIN = 2 << 10 };
 enum {
-	REVIEW_MS = 1000,	/* A waiting write checks its route and its shard this often. */
+	REVIEW_MS = 1000,	/* The first write of a queue checks its route and its shard this often. */
 	NODE_FAILED_MS = 500,	/* Waiting writes leave a suspect node that has been silent for this long. */
 	QUEUE_IDLE_MS = 300000, /* An unused queue is then freed, and its window forgotten. */
 	AT_ONCE_NS = 1,		/* A time for a timer that has always passed. */
@@ -202,10 +202,14 @@ static void wake_first(struct write_queue *queue)
 
 	if (first->call->client->closing)
 		return;
-	if (send_window_has_room(&queue->window, now_ns) ||
-		(now_ns >= queue->heard_ns + NODE_FAILED_MS * MS_NS &&
-			router_is_suspect(first->operation.router, queue->node, now_ns)))
+	const bool has_failed = now_ns >= queue->heard_ns + NODE_FAILED_MS * MS_NS &&
+				router_is_suspect(first->operation.router, queue->node, now_ns);
+	const uint64_t review_ns = first->deferred_ns + REVIEW_MS * MS_NS;
+
+	if (has_failed || send_window_has_room(&queue->window, now_ns) || review_ns <= now_ns)
 		run_timer(first, AT_ONCE_NS);
+	else if (review_ns < first->operation.until_ns)
+		run_timer(first, review_ns);
 }
 
 void backlog_fail_over(struct dom_client *client)
@@ -268,7 +272,8 @@ bool backlog_defers(struct write_queue *queue, struct run *run, struct operation
 	if (may_go)
 		return false;
 	join_queue(queue, run);
-	*action = operation_deferred(operation, action->attempt, last_ns < review_ns ? last_ns : review_ns);
+	run->deferred_ns = now_ns;
+	*action = operation_deferred(operation, action->attempt, is_next && review_ns < last_ns ? review_ns : last_ns);
 	if (has_room) /* Writes may just have lapsed. */
 		wake_first(queue);
 	return true;

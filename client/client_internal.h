@@ -184,6 +184,7 @@ struct run { /* one operation machine, or one question of admin.c */
 	struct list awaiting_map;  /* of the client */
 	struct write_queue *queue; /* In which it waits unsent, or NULL. */
 	struct list of_queue;
+	uint64_t deferred_ns; /* While in a queue: when it last found no room. */
 	struct dom_call *call;
 	struct part *part; /* NULL: the call's only one */
 	bool overdue;	   /* Its deadline has passed, and the loop looks for an answer one last time. */
