@@ -36,20 +36,23 @@ NARROW_BYTES_PER_SECOND = 1_000_000
 @dataclass(frozen=True)
 class Burst:
     clients: int
-    puts: int
+    keys: int
+    puts_per_key: int
     value_bytes: int
     counters: int
+    # They make each write costly, so that the nodes saturate before this process does.
+    feeds: int
     timeouts_s: tuple[float, ...]
     least_s: float
 
 
-BURSTS = {"flood": Burst(12, 2400, 300, 15, (0.01, 0.05, 0.2, 1, 10), 1),
+BURSTS = {"flood": Burst(3, 2000, 2, 16, 15, 40, (0.05, 0.2, 0.5, 10), 1),
           # No more than a narrow link carries, or a follower that no quorum needs would fall behind without end.
-          "bulk": Burst(3, 8, NARROW_BYTES_PER_SECOND // 8, 0, (10,), 1)}
+          "bulk": Burst(3, 8, 1, NARROW_BYTES_PER_SECOND // 8, 0, 0, (10,), 1)}
 
 
 async def persist(call: Callable[[], Awaitable[Result]]) -> Result:
-    """For reads and deletes, which a restart of a node may interrupt."""
+    """For calls that are safe to repeat, and that a restart of a node may interrupt."""
     deadline = time.monotonic() + PATIENCE_S
     while True:
         try:
@@ -64,7 +67,8 @@ class Load:
     def __init__(self, burst: Burst, clients: list[domicile.AsyncClient]) -> None:
         self.burst, self.clients = burst, clients
         # New for each load, because a write of unknown outcome may arrive after its key has been deleted.
-        self.prefix = f"other/{REGULAR}-{os.urandom(4).hex()}/"
+        self.name = f"{REGULAR}-{os.urandom(4).hex()}"
+        self.prefix = f"other/{self.name}/"
         self.outcomes: Counter[str] = Counter()
         self.findings: dict[str, str] = {}
         # By key. A put is known by the first line of its value, and an addition by its bit.
@@ -83,7 +87,8 @@ class Load:
         self.outcomes["succeeded"] += 1
         return None
 
-    async def put(self, key: str, mark: bytes) -> None:
+    async def put(self, key: str, mark: bytes) -> bool:
+        """Returns false after a certain failure."""
         value = mark + b"\n" + base64.b64encode(os.urandom(self.burst.value_bytes * 3 // 4))
         timeout = random.choice(self.burst.timeouts_s)
         error = await self.attempt(random.choice(self.clients).put(key, value, timeout=timeout))
@@ -93,6 +98,13 @@ class Load:
             self.unknown_puts[key].add(mark)
         else:
             self.failed_puts[key, mark] = repr(error)
+        return error is None or error.maybe_applied
+
+    async def put_repeatedly(self, key: str, number: int) -> None:
+        """Stops at a certain failure, whose effect a later put would hide."""
+        for index in range(self.burst.puts_per_key):
+            if not await self.put(key, b"%d.%d" % (number, index)):
+                return
 
     async def add(self, key: str, bit: int) -> None:
         timeout = random.choice(self.burst.timeouts_s)
@@ -101,7 +113,7 @@ class Load:
         self.unknown_additions[key] |= bit if error is not None and error.maybe_applied else 0
 
     async def write(self, number: int) -> None:
-        writes = [self.put(f"{self.prefix}put-{index}", b"%d" % number) for index in range(self.burst.puts)]
+        writes = [self.put_repeatedly(f"{self.prefix}put-{index}", number) for index in range(self.burst.keys)]
         writes += [self.add(f"{self.prefix}sum-{number}-{index}", 1 << bit)
                    for index in range(self.burst.counters) for bit in range(ADDITIONS)]
         random.shuffle(writes)
@@ -111,7 +123,7 @@ class Load:
         return {entry.key.decode(): entry.value or b"" async for entry in self.clients[0].scan(self.prefix)}
 
     def check(self, stored: dict[str, bytes]) -> None:
-        for key in (f"{self.prefix}put-{index}" for index in range(self.burst.puts)):
+        for key in (f"{self.prefix}put-{index}" for index in range(self.burst.keys)):
             mark = stored[key].split(b"\n")[0] if key in stored else None
             if (key, mark) in self.failed_puts:
                 self.findings["a put that certainly failed was applied"] = f"{key}: {self.failed_puts[key, mark]}"
@@ -123,7 +135,8 @@ class Load:
                     f"{key} is {total:#x}; {added:#x} succeeded, and {self.unknown_additions[key]:#x} is unknown")
 
     async def run(self, control: socket.socket) -> None:
-        number = 0
+        feeds, number = [f"{self.name}-{index}" for index in range(self.burst.feeds)], 0
+        await asyncio.gather(*(persist(partial(self.clients[0].feed_create, feed, self.prefix)) for feed in feeds))
         while number == 0 or not select.select([control], [], [], 0)[0]:
             writing = asyncio.create_task(self.write(number))
             if number == 0:
@@ -131,6 +144,7 @@ class Load:
             await writing
             self.check(stored := await persist(self.read_all))
             number += 1
+        await asyncio.gather(*(persist(partial(self.clients[0].feed_delete, feed)) for feed in feeds))
         await asyncio.gather(*(persist(partial(self.clients[0].delete, key)) for key in stored))
 
 
