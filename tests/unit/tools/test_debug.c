@@ -46,7 +46,7 @@ int session_open_with_map(struct session *session, const struct invocation *invo
 	return EXIT_OK;
 }
 
-void session_ask_all(struct session *session, const char *verb, uint32_t timeout_ms, struct statuses *statuses)
+void session_ask_all(const struct session *session, const char *verb, uint32_t timeout_ms, struct statuses *statuses)
 {
 	(void)session;
 	(void)timeout_ms;
@@ -58,7 +58,8 @@ void session_ask_all(struct session *session, const char *verb, uint32_t timeout
 							  : "{\"node\":\"1\",\"version\":\"7.8.9\"}"));
 }
 
-void session_ask_each(struct session *session, const char *verb, uint32_t timeout_ms, session_told_fn *told, void *arg)
+void session_ask_each(
+	const struct session *session, const char *verb, uint32_t timeout_ms, session_told_fn *told, void *arg)
 {
 	(void)session;
 	(void)timeout_ms;
@@ -67,7 +68,7 @@ void session_ask_each(struct session *session, const char *verb, uint32_t timeou
 	told(arg, 1, bytes_of(NULL, 0), "nobody is there");
 }
 
-void session_statuses(struct session *session, uint32_t timeout_ms, struct statuses *statuses)
+void session_statuses(const struct session *session, uint32_t timeout_ms, struct statuses *statuses)
 {
 	session_ask_all(session, "node.status", timeout_ms, statuses);
 }
