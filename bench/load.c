@@ -144,6 +144,8 @@ static void operation_done(dom_call *call, void *arg)
 	}
 	account(run, &slot->operation, &outcome, verdict);
 	free_slot(slot);
+	if (run->settings->rate == 0 && outcome.done_ns >= run->end_ns) /* The timer may be late. */
+		run->over = true;
 	if (run->settings->rate == 0 && !run->over) {
 		struct slot *same = run->idle[--run->idle_count];
 
@@ -324,6 +326,8 @@ static void give_up(struct run *run)
 
 		if (slot->call == NULL)
 			continue;
+		if (slot->operation.kind != LOAD_GET && slot->operation.kind != LOAD_SCAN)
+			outcome.status = DOM_UNKNOWN_OUTCOME;
 		dom_call_free(slot->call);
 		slot->call = NULL;
 		(void)run->workload->done(run->workload->arg, &slot->operation, &outcome);
