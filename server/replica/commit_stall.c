@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/time_units.h"
+#include "policy/quorum.h"
 #include "server/replica/group_driver_internal.h"
 
 enum {
@@ -11,6 +12,8 @@ enum {
 	/* A short lease makes no disk faster. A client gives up at the third unknown outcome, and three such waits
 	 * exceed its default timeout. */
 	STALL_MS_MIN = 3600,
+	DELIVERY_POLL_MS = 500,
+	DELIVERY_MS_MAX = 30000, /* The links may be busy with the entries of other shards. */
 };
 
 static bool is_unchanged(const struct driver *driver)
@@ -40,9 +43,34 @@ static uint64_t due_ns(const struct driver *driver)
 	return driver->commit_stall.since_ns + (wait_ns > STALL_MS_MIN * MS_NS ? wait_ns : STALL_MS_MIN * MS_NS);
 }
 
+/* Whether this leader's next entry may lack a quorum only because its links are slow. */
+static bool is_delivering(const struct driver *driver)
+{
+	const struct membership *membership = group_membership(driver->group);
+	member_set holding = 0, reached = 0;
+
+	if (!driver->leads || driver->now_ns - driver->commit_stall.since_ns >= DELIVERY_MS_MAX * MS_NS)
+		return false;
+	for (unsigned i = 0; i < membership->count; i++) {
+		const struct member *member = &membership->at[i];
+		struct group_progress progress;
+
+		if (member->replica == driver->options.replica) {
+			holding |= 1U << i;
+		} else if (group_progress(driver->group, member->replica, &progress) && !progress.polling) {
+			if (progress.match > driver->commit)
+				holding |= 1U << i;
+			else if (progress.active && !progress.snapshotting &&
+				 driver_is_delivering(driver, member->node, driver->now_ns - DELIVERY_POLL_MS * MS_NS))
+				reached |= 1U << i;
+		}
+	}
+	return !quorum_commits(membership, holding) && quorum_commits(membership, holding | reached);
+}
+
 bool commit_stall_is_overdue(const struct driver *driver)
 {
-	return due_ns(driver) <= driver->now_ns;
+	return due_ns(driver) <= driver->now_ns && !is_delivering(driver);
 }
 
 /* The node's own proposals keep waiting, because their services rely on learning the outcome while they lead. */
@@ -58,15 +86,23 @@ static struct waiter *last_uncommitted_write(const struct driver *driver)
 
 uint64_t commit_stall_deadline(const struct driver *driver)
 {
-	return driver->held.count > 0 || last_uncommitted_write(driver) ? due_ns(driver) : UINT64_MAX;
+	if (driver->held.count == 0 && !last_uncommitted_write(driver))
+		return UINT64_MAX;
+	const uint64_t at_ns = due_ns(driver);
+
+	return at_ns > driver->commit_stall.poll_ns ? at_ns : driver->commit_stall.poll_ns;
 }
 
 /* If overdue, answers clients' uncommitted writes with UNKNOWN_OUTCOME, and refuses held reads. */
 void commit_stall_expired(struct driver *driver, struct node_time time)
 {
 	(void)time;
-	if (driver->failed || !commit_stall_is_overdue(driver))
+	if (driver->failed || due_ns(driver) > driver->now_ns)
 		return;
+	if (is_delivering(driver)) {
+		driver->commit_stall.poll_ns = driver->now_ns + DELIVERY_POLL_MS * MS_NS;
+		return;
+	}
 	for (struct waiter *waiter; (waiter = last_uncommitted_write(driver));) {
 		const struct waiter given_up = *waiter;
 		const size_t behind = (size_t)(waiters_last(&driver->waiters) - waiter);

@@ -12,6 +12,7 @@ struct driver;
 struct commit_stall {
 	uint64_t since_ns; /* Since when entries have waited, with the two fields below unchanged. 0 if none waits. */
 	uint64_t commit, leader;
+	uint64_t poll_ns; /* When to ask again whether the links are still delivering the entries; 0 at first. */
 };
 
 void commit_stall_update(struct driver *driver);	   /* At the end of each driver_turn(). */
