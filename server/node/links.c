@@ -9,6 +9,7 @@
 #include "base/time_units.h"
 #include "server/metrics/metrics.h"
 #include "server/node/core.h"
+#include "policy/quorum.h"
 #include "server/node/flow/inbox.h"
 #include "server/node/flow/outbox.h"
 #include "wire/codec.h"
@@ -218,6 +219,43 @@ bool links_is_delivering(const struct node *node, uint64_t to, uint64_t sent_ns)
 	const struct peer_link *link = link_find(node, to);
 
 	return link != NULL && outbox_is_delivering(&link->outbox, sent_ns, node_now_ns(node));
+}
+
+static bool link_limits(const struct node *node, uint64_t to, struct flow_id id, uint64_t bytes)
+{
+	const struct peer_link *link = link_find(node, to);
+	const uint64_t window = link != NULL ? outbox_limiting_window(&link->outbox, id, node_now_ns(node)) : 0;
+
+	return window != 0 && window <= bytes;
+}
+
+bool links_limit_writes(const struct node *node, uint64_t group, uint64_t bytes)
+{
+	const struct hosted *hosted = node_hosted(node, group);
+
+	if (hosted == NULL || driver_leader_node(hosted->driver) == 0)
+		return false;
+	if (!driver_leads(hosted->driver))
+		return link_limits(node, driver_leader_node(hosted->driver),
+			(struct flow_id){ hosted->policy, FLOW_CALLS }, bytes);
+	const struct membership *membership = group_membership(driver_group(hosted->driver));
+	member_set unlimited = 0, limited = 0;
+
+	for (unsigned i = 0; i < membership->count; i++) {
+		const struct member *member = &membership->at[i];
+		struct group_progress progress;
+
+		if (member->node == driver_leader_node(hosted->driver))
+			unlimited |= 1U << i;
+		else if (!group_progress(driver_group(hosted->driver), member->replica, &progress) || !progress.active)
+			continue;
+		else if (link_limits(node, member->node, (struct flow_id){ hosted->policy, FLOW_APPENDS }, bytes))
+			limited |= 1U << i;
+		else
+			unlimited |= 1U << i;
+	}
+	return limited != 0 && !quorum_commits(membership, unlimited) &&
+	       quorum_commits(membership, unlimited | limited);
 }
 
 static uint32_t append_room(void *arg, struct driver *driver, uint64_t to)

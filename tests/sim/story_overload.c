@@ -94,7 +94,7 @@ static struct call *send(enum sender sender, const char *key, struct message_req
 
 static struct call *put(enum sender sender, const char *key, size_t size, uint32_t timeout_ms)
 {
-	static const uint8_t value[VALUE_SIZE];
+	static uint8_t value[VALUE_SIZE_MAX];
 
 	return send(sender, key,
 		(struct message_request){
@@ -325,6 +325,61 @@ static void play_stalled_shard(struct world *world)
 	end(world);
 }
 
+/* The origin leads the key's shard, and every link carries 2 Mbit/s. */
+static void begin_narrow(struct world *world, const char *key)
+{
+	begin(world);
+	set_sync_ms(world, 0);
+	const int slot = story_leader_slot_of(world, shard_of(key)->id);
+
+	if (slot < 0)
+		world_fail(world, "the shard has no leader");
+	else
+		play.origin = &world->nodes[slot];
+	world->knobs.link_bytes_per_s = 250000;
+}
+
+static void end_narrow(struct world *world)
+{
+	world->knobs.link_bytes_per_s = 0;
+	end(world);
+}
+
+static void play_slow_entry(struct world *world)
+{
+	begin_narrow(world, "flood/large");
+	const struct call *call = put(FLOODER, "flood/large", 1000000, LONG_MS);
+
+	await_replies();
+	if (call->status != STATUS_OK || took_ms(call) < 4000)
+		world_fail(world, "a put that takes 4 s to send ended as %s after %llu ms", status_name(call->status),
+			(unsigned long long)took_ms(call));
+	end_narrow(world);
+}
+
+/* Each put takes 2 s to send, so the initial window alone would admit more than fit in the timeout. */
+static void play_narrow_link(struct world *world)
+{
+	enum { PUTS = 12, TIMEOUT_MS = 10000 };
+	unsigned stored = 0;
+
+	begin_narrow(world, "flood/large");
+	for (unsigned i = 0; i < PUTS; i++) {
+		put(FLOODER, "flood/large", 500000, TIMEOUT_MS);
+		story_wait_ms(world, 5);
+	}
+	await_replies();
+	for (const struct call *call = play.calls; call < play.calls + PUTS; call++) {
+		stored += call->status == STATUS_OK;
+		if ((call->status != STATUS_OK && call->status != STATUS_BUSY) || took_ms(call) >= TIMEOUT_MS)
+			world_fail(world, "a put ended as %s after %llu ms", status_name(call->status),
+				(unsigned long long)took_ms(call));
+	}
+	if (stored < 3)
+		world_fail(world, "only %u puts succeeded", stored);
+	end_narrow(world);
+}
+
 static const struct scenario scenarios[] = {
 	{ "overload-refusals", "queued writes are refused in time and without effect, but no abort or other policy is",
 		steady, play_refusals },
@@ -334,5 +389,9 @@ static const struct scenario scenarios[] = {
 	{ "overload-locked-key", "writes that wait for a lock do not fill the window", steady, play_locked_key },
 	{ "overload-stalled-shard", "writes to a shard without a quorum do not hold up the policy's other shards",
 		steady, play_stalled_shard },
+	{ "overload-slow-entry", "a write is not given up while the links are delivering it", steady, play_slow_entry },
+	{ "overload-narrow-link",
+		"large writes beyond a narrow link's rate succeed or are refused, within their timeout", steady,
+		play_narrow_link },
 };
 const struct stories stories_overload = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -16,19 +16,24 @@
 #include "server/node/gateway/write.h"
 #include "wire/codec.h"
 
+enum { ADMISSION_LINK_CHECK_MS = 1 };
+
 struct policy_admission {
 	uint64_t in_flight;  /* The cost of its admitted and unanswered writes, except in stalled shards. */
 	uint64_t service_ns; /* Moving average of the time from admission to answer; 0 before the first. */
 	uint32_t delivered;  /* The cost of all its applied writes, modulo 2^32. */
+	bool link_is_full;   /* Its writes already wait for a link, so the window has no room whatever its size. */
 	struct fair_queue queue;
 	struct flow_window window;
 	struct timers refusals; /* One for each queued or held write. */
 	uint64_t policy;
-	uint64_t stalls_checked_ns;
-	uint64_t counted_ns; /* `full_ns` is complete up to this time. */
-	uint64_t full_ns;    /* How long `queue` has had writes since the last tick. */
-	uint64_t refused;    /* Writes refused from `queue` since the last tick. */
-	uint64_t refused_ns; /* When the last one was; 0 if none has been. */
+	uint64_t stalls_checked_ns, links_checked_ns;
+	uint64_t unchecked;    /* The cost admitted since the links were checked. */
+	uint64_t link_full_ns; /* When its writes were last found waiting for a link; 0 if never. */
+	uint64_t counted_ns;   /* `full_ns` is complete up to this time. */
+	uint64_t full_ns;      /* How long `queue` has had writes since the last tick. */
+	uint64_t refused;      /* Writes refused from `queue` since the last tick. */
+	uint64_t refused_ns;   /* When the last one was; 0 if none has been. */
 	struct list shards;
 	struct list holding; /* The shards that have held writes. */
 	struct list link;    /* In admission->policies. */
@@ -70,6 +75,7 @@ PRIVATE_PART(pending_admission, struct pending_admission, struct pending, admiss
 struct shard_admission *admission_open_shard(struct node *node, struct hosted *hosted); /* NULL: out of memory. */
 void admission_free_unused(struct admission *admission, bool all); /* With `all`, no write may be queued. */
 void admission_find_stalls(struct node *node, struct policy_admission *policy);
+void admission_check_links(struct node *node, struct policy_admission *policy); /* Before admission_has_room(). */
 /* Whether the shard takes a write if the window has room. A stalled shard takes one now and then, in case it has only
  * lost a message. */
 bool admission_shard_takes_write(const struct shard_admission *shard, uint64_t now_ns);
@@ -78,7 +84,7 @@ void admission_write_parked(void *node, uint64_t token); /* For struct driver_ow
 /* This admits one write of any size to an idle policy. */
 static inline bool admission_has_room(const struct policy_admission *policy)
 {
-	return policy->in_flight < policy->window.bytes;
+	return policy->in_flight < policy->window.bytes && !policy->link_is_full;
 }
 
 /* queue.c */

@@ -236,11 +236,13 @@ static uint64_t serve_policy(struct node *node, struct policy_admission *policy,
 
 	admission_count_full_time(policy, now_ns);
 	admission_find_stalls(node, policy);
+	admission_check_links(node, policy);
 	refuse_late_writes(node, policy);
 	while (spent < budget && admission_has_room(policy) && !node_failed(node) &&
 		(write = next_write(policy, now_ns)) != NULL) {
 		spent += write->item.cost;
 		admit(node, write);
+		admission_check_links(node, policy);
 	}
 	return spent;
 }
@@ -259,7 +261,10 @@ void admission_serve_queues(struct node *node)
 		if (policy->refusals.count == 0)
 			continue;
 		list_push_back(&served, link);
-		wake_ns = node_now_ns(node) + POLL_MS * MS_NS;
+		const bool awaits_check = policy->link_is_full && policy->unchecked > 0;
+		const uint64_t poll_ns = node_now_ns(node) + (awaits_check ? ADMISSION_LINK_CHECK_MS : POLL_MS) * MS_NS;
+
+		wake_ns = poll_ns < wake_ns ? poll_ns : wake_ns;
 	}
 	while (!list_empty(&served))
 		list_push_back(&admission->waiting, list_pop_front(&served));

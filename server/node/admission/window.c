@@ -4,6 +4,7 @@
 
 #include "base/time_units.h"
 #include "server/node/admission/internal.h"
+#include "server/node/links.h"
 #include "server/node/telemetry/latency.h"
 #include "server/replica/duplicates.h"
 #include "wire/txn.h"
@@ -14,6 +15,10 @@ enum {
 	STALL_SERVICES = 4,	  /* plus this many service times, */
 	STALL_NS_PER_BYTE = 3000, /* plus the time in which a very narrow link carries its largest write. */
 	STALL_CHECK_MS = 25,
+	LINK_WINDOWS = 8,	    /* A policy may have so many windows of a full link in flight, */
+	LINK_BYTES_MIN = 256 << 10, /* and at least this much. */
+	LINK_MEMORY_MS = 10000,
+	LARGE_COST = 64 << 10,
 };
 
 /* A 10 Mbit/s link carries the initial window in under 2 s, which is half of what a forwarded write may take. */
@@ -121,6 +126,8 @@ void admission_find_stalls(struct node *node, struct policy_admission *policy)
 
 		if (shard->in_flight == 0 || shard->stalled)
 			continue;
+		if (links_limit_writes(node, shard->group, UINT64_MAX))
+			shard->progress_ns = now_ns;
 		shard->stalled = is_overdue(shard, now_ns) || lacks_leader(node, shard);
 		if (shard->stalled) {
 			shard->progress_ns = now_ns;
@@ -135,6 +142,51 @@ void admission_find_stalls(struct node *node, struct policy_admission *policy)
 bool admission_shard_takes_write(const struct shard_admission *shard, uint64_t now_ns)
 {
 	return !shard->stalled || is_overdue(shard, now_ns);
+}
+
+/* --- Full links --- */
+
+static bool waits_for_link(const struct node *node, const struct policy_admission *policy)
+{
+	LIST_EACH_SAFE(link, &policy->shards)
+	{
+		const struct shard_admission *shard = LIST_ENTRY(link, struct shard_admission, link);
+
+		if (shard->in_flight > 0 && !shard->stalled &&
+			links_limit_writes(node, shard->group, policy->in_flight / LINK_WINDOWS))
+			return true;
+	}
+	return false;
+}
+
+static bool link_was_full(const struct policy_admission *policy, uint64_t now_ns)
+{
+	return !period_elapsed(now_ns, policy->link_full_ns, LINK_MEMORY_MS * MS_NS);
+}
+
+static bool is_step_complete(const struct policy_admission *policy, uint64_t now_ns)
+{
+	return policy->unchecked >= LINK_BYTES_MIN && link_was_full(policy, now_ns);
+}
+
+/* The window learns only from answers, which take seconds on a narrow link. The link knows its rate much sooner. It
+ * sees admitted writes only after their shard's turn, so a link that was recently full gets them in small steps. */
+void admission_check_links(struct node *node, struct policy_admission *policy)
+{
+	const uint64_t now_ns = node_now_ns(node);
+
+	if (policy->in_flight < LINK_BYTES_MIN) {
+		policy->link_is_full = false;
+		policy->unchecked = 0;
+	} else if (period_elapsed(now_ns, policy->links_checked_ns, ADMISSION_LINK_CHECK_MS * MS_NS)) {
+		policy->links_checked_ns = now_ns;
+		policy->unchecked = 0;
+		policy->link_is_full = waits_for_link(node, policy);
+		if (policy->link_is_full)
+			policy->link_full_ns = now_ns;
+	} else if (is_step_complete(policy, now_ns)) {
+		policy->link_is_full = true;
+	}
 }
 
 /* --- Admitting --- */
@@ -155,6 +207,18 @@ static bool needs_no_room(const struct client_write *write)
 	       (write->ask->retry && driver_has_applied(write->hosted->driver, &write->command, &outcome));
 }
 
+/* Behind a link that is nearly full, the queue must check that the write has enough time left. */
+static bool may_skip_queue(struct node *node, const struct shard_admission *shard)
+{
+	struct policy_admission *policy = shard->policy;
+
+	if (!fair_queue_empty(&policy->queue) || shard->stalled || !list_empty(&shard->held))
+		return false;
+	admission_check_links(node, policy);
+	return admission_has_room(policy) &&
+	       (policy->in_flight < LINK_BYTES_MIN || !link_was_full(policy, node_now_ns(node)));
+}
+
 bool admission_check_write(struct node *node, struct client_write *write)
 {
 	const struct message_request *ask = write->ask;
@@ -166,8 +230,7 @@ bool admission_check_write(struct node *node, struct client_write *write)
 		return request_busy(write->request, BUSY_MEMORY, "the node is out of memory; retry shortly");
 	const uint32_t more_keys = ask->operation == OPERATION_TXN ? txn_write_count(ask->value) : 0;
 	write->cost = (uint32_t)(ask->key.size + ask->value.size) + (1 + more_keys) * KEY_COST;
-	if (fair_queue_empty(&shard->policy->queue) && admission_has_room(shard->policy) && !shard->stalled &&
-		list_empty(&shard->held))
+	if (may_skip_queue(node, shard))
 		return true;
 	if (write->request->queued_ns != 0 || needs_no_room(write))
 		return true;
@@ -190,6 +253,9 @@ bool admission_start_write(struct node *node, struct client_write *write)
 		shard->progress_ns = now_ns;
 	if (write->cost > shard->largest)
 		shard->largest = write->cost;
+	policy->unchecked += write->cost;
+	if (is_step_complete(policy, now_ns))
+		policy->links_checked_ns = now_ns;
 	shard->in_flight += write->cost;
 	if (!shard->stalled)
 		policy->in_flight += write->cost;
@@ -244,6 +310,10 @@ static void learn(struct node *node, const struct pending_admission *admitted, u
 	}
 	flow_window_sample(&policy->window, sample, now_ns);
 	policy->service_ns = policy->service_ns == 0 ? sample.delay_ns : (7 * policy->service_ns + sample.delay_ns) / 8;
+	/* Behind a full link, answers are too rare for the average to catch up. */
+	if (policy->link_full_ns >= admitted->admitted_ns && admitted->cost >= LARGE_COST &&
+		sample.delay_ns > policy->service_ns)
+		policy->service_ns = (policy->service_ns + sample.delay_ns) / 2;
 }
 
 void admission_released(struct node *node, struct pending *pending)

@@ -476,6 +476,15 @@ bool outbox_is_delivering(const struct outbox *outbox, uint64_t handed_ns, uint6
 	return outbox->bulk.silences < 2;
 }
 
+uint64_t outbox_limiting_window(const struct outbox *outbox, struct flow_id id, uint64_t now_ns)
+{
+	const struct flow *flow = outbox->queued > 0 ? flow_find(outbox, id) : NULL;
+
+	if (flow == NULL || flow->queued == 0 || now_ns - outbox->confirmed_ns >= SECOND_NS + outbox->window.base_ns)
+		return 0;
+	return outbox->window.bytes;
+}
+
 /* How long the reply has queued on its way back, behind the peer's own traffic or in this node's event loop. */
 static uint64_t return_queue_ns(struct outbox *outbox, const struct message_mark *reply, uint64_t now_ns)
 {

@@ -68,6 +68,8 @@ void outbox_send(struct outbox *outbox, struct flow_id id, const struct message 
 uint32_t outbox_append_room(struct outbox *outbox, uint64_t policy, uint64_t group);
 /* Whether a message that was handed over at `handed_ns` may be unanswered only because the link is slow. */
 bool outbox_is_delivering(const struct outbox *outbox, uint64_t handed_ns, uint64_t now_ns);
+/* The window, if the flow has messages that wait for it and the peer is confirming bytes. Otherwise 0. */
+uint64_t outbox_limiting_window(const struct outbox *outbox, struct flow_id id, uint64_t now_ns);
 
 void outbox_mark_answered(struct outbox *outbox, const struct message_mark *reply, uint64_t now_ns);
 uint64_t outbox_deadline(const struct outbox *outbox);
