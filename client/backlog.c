@@ -261,8 +261,8 @@ bool backlog_defers(struct write_queue *queue, struct run *run, struct operation
 	if ((may_go && run->queue == NULL && operation->refused != STATUS_BUSY) || !may_wait(operation))
 		return false;
 	const uint64_t deadline_ns = operation->spec.deadline_ns, review_ns = now_ns + REVIEW_MS * MS_NS;
-	const uint64_t last_ns =
-		deadline_ns - send_window_needed_ns(&queue->window, deadline_ns - operation->started_ns, now_ns);
+	const uint64_t last_ns = deadline_ns - send_window_needed_ns(&queue->window, operation->spec.value.size,
+						       deadline_ns - operation->started_ns, now_ns);
 
 	if (now_ns >= last_ns && (!may_go || queue->window.in_flight > 0)) {
 		queue->window.shed_ns = now_ns;
@@ -313,7 +313,8 @@ void backlog_excuse(struct run *run)
 
 		if (slot->queue != NULL)
 			operation_expect(&run->operation, slot->attempt,
-				send_window_since_ns(&slot->queue->window, &slot->write),
+				send_window_heard_since_ns(&slot->queue->window, &slot->write,
+					slot->endpoint->own ? client_now() : slot->endpoint->heard_ns),
 				send_window_expected_ns(&slot->queue->window, &slot->write));
 	}
 }

@@ -11,7 +11,7 @@
 
 enum {
 	IDLE_TIMEOUT_MS = 10 * 60 * 1000,
-	ATTEMPTS_MAX = 4,	     /* Of a chunk whose outcome is unknown. */
+	ATTEMPTS_MAX = 4,	     /* Of a chunk whose outcome is unknown, or that met an overload. */
 	CONDITION_ATTEMPTS_MAX = 32, /* Against a key that keeps changing. */
 	RENEWALS_PER_TIMEOUT = 256,  /* A lease is renewed at most so often, so it may end that much early. */
 	CHUNK_VALUE_MAX = LARGE_CHUNK_SIZE_NEAR + LARGE_CHECKSUM_SIZE,
@@ -300,8 +300,9 @@ static bool reap(struct dom_upload *upload, struct dom_call *call)
 
 	for (struct stream_request *request; (request = stream_oldest_ended(stream)) != NULL;) {
 		const dom_call *ended = request->call;
-		const bool repeats = ended->status == DOM_UNKNOWN_OUTCOME && request->attempts < ATTEMPTS_MAX &&
-				     upload->status == DOM_OK;
+		const bool was_shed = ended->status == DOM_BUSY && upload->phase == PHASE_SENDING;
+		const bool repeats = (ended->status == DOM_UNKNOWN_OUTCOME || was_shed) &&
+				     request->attempts < ATTEMPTS_MAX && upload->status == DOM_OK;
 
 		if (repeats || accept_version(upload, request)) {
 			if (!stream_retry(stream, call,

@@ -7,6 +7,8 @@ enum {
 	WRITE_COST = 4096,	  /* What a write costs besides its bytes. The initial window thus has about 500. */
 	LARGE_COST = 64 << 10,	  /* From here on, a write's latency depends on its size. */
 	FIRST_NS_PER_BYTE = 1000, /* Assumed until a large write has been answered: 8 Mbit/s. */
+	NARROW_TRANSFERS = 4,	  /* The link behind a node that is alive may be this many times slower. */
+	PING_GAP_MS = 2500,	  /* A node that is alive is heard this often, since a quiet connection is pinged. */
 	LAPSE_MS = 1000,	  /* A write that is this late is taken to wait for a lock or a quorum. */
 	MARGIN_MS = 500,	  /* To spare when a write is sent; at most an eighth of its timeout. */
 	SHEDDING_MS = 1000,	  /* After a write was given up, others need more time to spare for this long: */
@@ -56,6 +58,17 @@ uint64_t send_window_since_ns(const struct send_window *window, const struct sen
 	return overtaken ? write->sent_ns : most(write->sent_ns, window->answered_ns);
 }
 
+/* A copy of a large write would share the link that delays it. A node that is alive gives up by itself if the shard is
+ * stuck. */
+uint64_t send_window_heard_since_ns(const struct send_window *window, const struct sent_write *write, uint64_t heard_ns)
+{
+	const uint64_t gap_ns = PING_GAP_MS * MS_NS;
+	const uint64_t alive_ns = heard_ns + gap_ns - least(gap_ns, 3 * send_window_expected_ns(window, write));
+	const uint64_t since_ns = send_window_since_ns(window, write);
+
+	return most(since_ns, least(alive_ns, since_ns + NARROW_TRANSFERS * write->transfer_ns));
+}
+
 bool send_window_has_room(struct send_window *window, uint64_t now_ns)
 {
 	while (window->in_flight >= window->flow.bytes) {
@@ -71,9 +84,10 @@ bool send_window_has_room(struct send_window *window, uint64_t now_ns)
 
 /* In a lasting overload every write is sent at the last moment, and the node would refuse most. Giving up sooner then
  * costs nothing, as newer writes take its place. */
-uint64_t send_window_needed_ns(const struct send_window *window, uint64_t timeout_ns, uint64_t now_ns)
+uint64_t send_window_needed_ns(const struct send_window *window, size_t size, uint64_t timeout_ns, uint64_t now_ns)
 {
-	uint64_t needed_ns = window->latency_ns + least(timeout_ns / 8, MARGIN_MS * MS_NS);
+	const uint64_t transfer_ns = size >= LARGE_COST ? size * window->ns_per_byte : 0;
+	uint64_t needed_ns = most(window->latency_ns, transfer_ns) + least(timeout_ns / 8, MARGIN_MS * MS_NS);
 
 	if (!period_elapsed(now_ns, window->shed_ns, SHEDDING_MS * MS_NS))
 		needed_ns += least(SHEDDING_LATENCIES * window->latency_ns, SHEDDING_MARGIN_MS * MS_NS);

@@ -35,7 +35,7 @@ void send_window_inherit(struct send_window *window, const struct send_window *o
 /* An empty window has room for a write of any size. Very late writes lapse here: they no longer count. */
 bool send_window_has_room(struct send_window *window, uint64_t now_ns);
 /* How much of its timeout a write that has had to wait must have left when it is sent. */
-uint64_t send_window_needed_ns(const struct send_window *window, uint64_t timeout_ns, uint64_t now_ns);
+uint64_t send_window_needed_ns(const struct send_window *window, size_t size, uint64_t timeout_ns, uint64_t now_ns);
 
 void send_window_add(struct send_window *window, struct sent_write *write, size_t size, uint64_t now_ns);
 void send_window_answered(
@@ -44,6 +44,9 @@ void send_window_remove(struct send_window *window, struct sent_write *write); /
 
 /* The write's answer is due send_window_expected_ns() after send_window_since_ns(). */
 uint64_t send_window_since_ns(const struct send_window *window, const struct sent_write *write);
+/* The same for a node that was last heard at `heard_ns`. It is later only if large writes are in flight. */
+uint64_t send_window_heard_since_ns(
+	const struct send_window *window, const struct sent_write *write, uint64_t heard_ns);
 uint64_t send_window_expected_ns(const struct send_window *window, const struct sent_write *write);
 
 #endif

@@ -69,6 +69,21 @@ static void test_only_earlier_answers_excuse_a_write(void **state)
 	assert_int_equal(send_window_since_ns(&window, &write), 1000 * MS);
 }
 
+static void test_a_live_node_excuses_only_large_writes(void **state)
+{
+	struct send_window window;
+	struct sent_write small, large;
+
+	(void)state;
+	send_window_init(&window);
+	send_window_add(&window, &small, SIZE, 1000 * MS);
+	send_window_add(&window, &large, 1000000, 1000 * MS);
+	assert_int_equal(send_window_heard_since_ns(&window, &small, 3000 * MS), 1000 * MS);
+	assert_int_equal(send_window_heard_since_ns(&window, &large, 1000 * MS), 1000 * MS);
+	assert_int_equal(send_window_heard_since_ns(&window, &large, 3000 * MS), 3000 * MS);
+	assert_in_range(send_window_heard_since_ns(&window, &large, 60000 * MS), 5000 * MS, 5100 * MS);
+}
+
 static void test_an_excused_write_is_resent_later(void **state)
 {
 	struct bench bench;
@@ -135,6 +150,7 @@ int main(void)
 		cmocka_unit_test(test_the_window_holds_what_the_node_commits_in_the_target),
 		cmocka_unit_test(test_stuck_writes_lapse),
 		cmocka_unit_test(test_only_earlier_answers_excuse_a_write),
+		cmocka_unit_test(test_a_live_node_excuses_only_large_writes),
 		cmocka_unit_test(test_an_excused_write_is_resent_later),
 		cmocka_unit_test(test_a_deferred_write_keeps_its_node_until_that_fails),
 		cmocka_unit_test(test_resends_have_a_budget_in_bytes),
