@@ -94,7 +94,7 @@ uint32_t txn_pieces_in_shard(struct bytes list, uint64_t shard);
 /* What one shard knows of a transaction. */
 enum txn_state {
 	TXN_INCOMPLETE = 1, /* Some of its pieces here are not prepared, and may yet be. */
-	TXN_ARRIVING,	    /* The same, but one was prepared a moment ago. */
+	TXN_ARRIVING,	    /* One was prepared here a moment ago, whether or not it was the last. */
 	TXN_PREPARED,	    /* All of its pieces here are prepared; `value` is their highest version. */
 	TXN_COMMITTED,	    /* It committed at version `value`. */
 	TXN_ABORTED,

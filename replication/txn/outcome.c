@@ -31,11 +31,12 @@ struct txn_item txn_report(uint8_t query_kind, const struct txn_item *asked, con
 	} else if (standing == NULL) {
 		if (txn_is_too_old(reporter->admission, asked->value))
 			answer.state = TXN_ABORTED;
+	} else if (standing->outcome == 0 && reporter->idle_ms < TXN_RECOVER_MS) {
+		/* Also after this shard's last piece: the asker must not take the next shard's turn for silence. */
+		answer.state = TXN_ARRIVING;
 	} else if (standing->outcome != 0 || is_complete(standing)) {
 		answer.state = standing->outcome != 0 ? standing->outcome : TXN_PREPARED;
 		answer.value = standing->version;
-	} else if (reporter->idle_ms < TXN_RECOVER_MS) {
-		answer.state = TXN_ARRIVING;
 	}
 	return answer;
 }

@@ -7,8 +7,9 @@
 #include "replication/txn/admission.h"
 
 enum {
-	TXN_RECOVER_MS = 2000,	     /* A transaction that has made no progress for so long is taken from its client. */
-	TXN_DURATION_MAX_MS = 30000, /* So is one that has held locks for so long, even if pieces still arrive. */
+	TXN_RECOVER_MS = 2000, /* A transaction that has made no progress for so long is taken from its client. */
+	/* So is one that has held locks for so long, because shards accept no later piece. */
+	TXN_DURATION_MAX_MS = TXN_AGE_MAX_US / 1000,
 	TXN_SILENT_MS = 1000, /* Recovery waits so long for all shards to answer before it asks any to prevent. */
 };
 

@@ -206,6 +206,7 @@ static void begin_attempt(struct coordinator *coordinator, uint64_t now_ns)
 	coordinator->attempts++;
 	coordinator->failed = coordinator->in_doubt = false;
 	coordinator->start_ns = now_ns;
+	coordinator->prepared_ns = 0;
 	coordinator->start_us = wall_us_at(coordinator, now_ns);
 	coordinator->first_us = wall_us_at(coordinator, coordinator->first_ns);
 	coordinator->map_epoch = router_epoch(coordinator->client->router);

@@ -4,9 +4,15 @@
  *   - failure is reported, ABORT sent or another attempt begun only after some piece is certain never to be prepared;
  *   - otherwise the outcome is unknown, and the shards decide it among themselves. */
 #include "client/routing/txn/coordinator_internal.h"
+#include "base/time_units.h"
 #include "client/routing/subject_flow.h"
 
+enum { PIECE_GAP_MS = 1500 }; /* Shards wait 2 s for a piece, but answers are not delayed equally. */
+
 static const char locked[] = "other transactions kept the keys locked until the timeout; nothing was changed";
+static const char too_slow[] =
+	"the transaction reached its shards too slowly: they wait 2 s for each piece and 60 s for "
+	"all; nothing was changed; write less at once, or use a faster link";
 static const char subject_changed[] =
 	"a subject was being created or erased until the request timed out; nothing was changed";
 
@@ -42,10 +48,14 @@ static bool is_prepared_first(const struct coordinator *coordinator, const struc
 
 static void queue_some(struct coordinator *coordinator, enum coordinator_phase phase, enum piece_step step)
 {
+	/* Pieces are sorted by shard. The shards of a large transaction take turns, so that each sees it progress. */
+	const uint32_t stride = coordinator->is_large ? coordinator->piece_count / coordinator->participant_count : 1;
+
 	coordinator->phase = (uint8_t)phase;
-	for (uint32_t i = 0; i < coordinator->piece_count; i++)
-		if (is_prepared_first(coordinator, &coordinator->pieces[i]) == (phase != PHASE_PREPARING))
-			coordinator_queue(coordinator, &coordinator->pieces[i], step);
+	for (uint32_t first = 0; first < stride; first++)
+		for (uint32_t i = first; i < coordinator->piece_count; i += stride)
+			if (is_prepared_first(coordinator, &coordinator->pieces[i]) == (phase != PHASE_PREPARING))
+				coordinator_queue(coordinator, &coordinator->pieces[i], step);
 }
 
 /* A subject without a home has no shard that could lock its keys. Its directory entry is locked instead. */
@@ -163,6 +173,14 @@ static void whole_ended(struct coordinator *coordinator, const struct piece_resu
 	succeed(coordinator);
 }
 
+/* A shard does not say why it aborts. A small piece that is late has waited for a lock rather than for the link. */
+static bool was_too_slow(const struct coordinator *coordinator, uint64_t now_ns)
+{
+	return coordinator->is_large && coordinator->prepared_ns != 0 &&
+	       (now_ns >= coordinator->prepared_ns + PIECE_GAP_MS * MS_NS ||
+		       now_ns >= coordinator->start_ns + TXN_AGE_MAX_US * UINT64_C(1000));
+}
+
 static void piece_aborted(struct coordinator *coordinator, const struct message_reply *reply, uint64_t now_ns)
 {
 	const uint64_t apart_s = coordinator_correct_clock(coordinator, reply, now_ns) / 1000000;
@@ -177,7 +195,9 @@ static void piece_aborted(struct coordinator *coordinator, const struct message_
 	if (map_feature(router_map(coordinator->client->router), FEATURE_LEADER_CLOCK))
 		text_add(&text,
 			", or after `domctl backup create --wait`, which gives all shards that it covers that time");
-	coordinator_fail_attempt(coordinator, apart_s > 0 ? why : locked);
+	coordinator_fail_attempt(coordinator, apart_s > 0			  ? why
+					      : was_too_slow(coordinator, now_ns) ? too_slow
+										  : locked);
 }
 
 void commit_ended(struct coordinator *coordinator, struct piece *piece, enum piece_step step,
@@ -210,6 +230,7 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 	} else if (status == STATUS_UNKNOWN_OUTCOME) {
 		coordinator->in_doubt = true;
 	} else {
+		coordinator->prepared_ns = now_ns;
 		note_applied(coordinator, result->reply);
 	}
 }

@@ -8,6 +8,9 @@
 
 #define PIECE_NONE UINT32_MAX
 
+/* Shards know that a client is alive only by its pieces, so one must arrive every 2 s even on a narrow link. */
+enum { PIECE_FULL_BYTES = 64 << 10 };
+
 /* One of the caller's parts. */
 struct piece_member {
 	struct txn_part part;	/* In a read, `version` is the one that the first round found. */
@@ -82,14 +85,16 @@ struct coordinator {
 	bool failed;   /* It will never succeed. For a commit: some piece can never be prepared. */
 	bool in_doubt; /* Some piece may or may not be prepared. */
 	bool snapshot; /* A read was answered by one reply, from one state. */
+	bool is_large; /* Its keys and values exceed PIECE_FULL_BYTES. */
 	struct txn_id id;
 	uint64_t jitter;
 	uint64_t start_ns, start_us, first_us, map_epoch;
-	uint64_t version;    /* The highest at which a piece was prepared. */
-	size_t bytes_read;   /* Keys and values. */
-	uint64_t now_ns;     /* Of the last START. */
-	uint32_t open;	     /* Running operations. */
-	uint32_t head, tail; /* The queue of steps to start; `head` is PIECE_NONE if it is empty. */
+	uint64_t version;     /* The highest at which a piece was prepared. */
+	uint64_t prepared_ns; /* When a piece last answered that it is prepared; 0 if none has. */
+	size_t bytes_read;    /* Keys and values. */
+	uint64_t now_ns;      /* Of the last START. */
+	uint32_t open;	      /* Running operations. */
+	uint32_t head, tail;  /* The queue of steps to start; `head` is PIECE_NONE if it is empty. */
 	uint32_t member_count, piece_count, participant_count;
 	uint32_t index_count;	      /* Of spec.index_rows in use. */
 	uint64_t bindings_digest;     /* Of the subject bindings for which they were planned. */

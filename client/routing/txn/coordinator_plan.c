@@ -142,26 +142,39 @@ static void open_piece(struct coordinator *coordinator, uint32_t first)
 	piece->directory = binding->directory;
 }
 
-bool plan_pieces(struct coordinator *coordinator)
+/* A piece that has `full_bytes` takes no further key. Returns the bytes of all keys and values. */
+static size_t cut_pieces(struct coordinator *coordinator, size_t full_bytes)
 {
 	const struct piece_member *members = coordinator->members;
 	struct txn_sum sum = { 0 };
+	size_t total = 0;
 
 	coordinator->piece_count = 0;
-	if (!place_members(coordinator))
-		return false;
-	sort_members(coordinator->members, coordinator->member_count);
-	if (!coordinator_reads(coordinator))
-		drop_repeats(coordinator);
 	for (uint32_t i = 0; i < coordinator->member_count; i++) {
-		if (i == 0 || compare_places(&members[i - 1], &members[i]) != 0 || !has_room(coordinator, sum, i)) {
+		if (i == 0 || compare_places(&members[i - 1], &members[i]) != 0 || !has_room(coordinator, sum, i) ||
+			(sum.bytes >= full_bytes && !bytes_equal(members[i - 1].part.key, members[i].part.key))) {
 			open_piece(coordinator, i);
 			sum = (struct txn_sum){ 0 };
 		}
 		const bool added = txn_sum_add(&sum, &members[i].part);
 		assert(added);
 		coordinator->pieces[coordinator->piece_count - 1].count++;
+		total += members[i].part.key.size + members[i].part.value.size;
 	}
+	return total;
+}
+
+bool plan_pieces(struct coordinator *coordinator)
+{
+	coordinator->piece_count = 0;
+	if (!place_members(coordinator))
+		return false;
+	sort_members(coordinator->members, coordinator->member_count);
+	if (!coordinator_reads(coordinator))
+		drop_repeats(coordinator);
+	coordinator->is_large = cut_pieces(coordinator, SIZE_MAX) > PIECE_FULL_BYTES;
+	if (coordinator->is_large && coordinator->piece_count > 1 && !coordinator_reads(coordinator))
+		(void)cut_pieces(coordinator, PIECE_FULL_BYTES);
 	return true;
 }
 

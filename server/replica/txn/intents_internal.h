@@ -24,6 +24,7 @@ struct txn_record {
 	uint64_t begun_ns;	/* Local: when it was created. */
 	uint64_t asked_ns;	/* Local: when recovery began; 0 if it has not. */
 	uint64_t touched_ns;	/* Local: when a piece was last prepared or committed. */
+	uint64_t arriving_ns;	/* Local: when a participant last answered TXN_ARRIVING; 0 if none has. */
 	struct txn_vote *votes; /* Local: one per participant, once the leader has begun to ask. */
 	bool decided;		/* Local: recovery has been counted. */
 	uint32_t list_size;

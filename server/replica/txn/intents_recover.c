@@ -33,6 +33,12 @@ static uint32_t participant_count(const struct txn_record *record)
 	return record->list_size / TXN_PARTICIPANT_SIZE;
 }
 
+/* Time since a piece was last known to have arrived, here or at another participant. */
+static uint64_t quiet_ms(const struct txn_record *record, uint64_t now_ns)
+{
+	return ms_since(record->arriving_ns > record->touched_ns ? record->arriving_ns : record->touched_ns, now_ns);
+}
+
 /* --- proposals ---------------------------------------------------------------------------------------------- */
 
 static bool involves_all(struct bytes list, const struct txn_record *record)
@@ -64,7 +70,7 @@ bool driver_txn_would_stall(const struct driver *driver, const struct txn_step *
 
 		if (ms_since(record->touched_ns, now_ns) < STALLED_MS || ++checked > STALLED_CHECKS_MAX)
 			break;
-		if (involves_all(prepare->list, record))
+		if (quiet_ms(record, now_ns) >= STALLED_MS && involves_all(prepare->list, record))
 			return txn_record_find(driver, prepare->id) == NULL;
 	}
 	return false;
@@ -251,10 +257,22 @@ static void report_stuck(const struct round *round, const struct txn_record *rec
 	}
 }
 
+static void replace_votes(struct txn_record *record, uint8_t from, uint8_t to)
+{
+	for (uint32_t i = 0; record->votes != NULL && i < participant_count(record); i++)
+		if (record->votes[i].state == from)
+			record->votes[i].state = to;
+}
+
 static void recover(struct round *round, struct txn_record *record)
 {
-	if (record->asked_ns == 0)
+	if (record->asked_ns == 0 || record->asked_ns < record->touched_ns) {
 		record->asked_ns = round->time.now_ns;
+		replace_votes(record, TXN_INCOMPLETE, 0); /* They are from before this shard's last piece. */
+		replace_votes(record, TXN_ARRIVING, 0);
+	} else if (ms_since(record->arriving_ns, round->time.now_ns) >= TXN_RECOVER_MS) {
+		replace_votes(record, TXN_ARRIVING, TXN_INCOMPLETE); /* Those participants have stopped answering. */
+	}
 	const struct txn_durations durations = { ms_since(record->begun_ns, round->time.now_ns),
 		ms_since(record->asked_ns, round->time.now_ns) };
 	uint64_t version = record->standing.version;
@@ -271,7 +289,7 @@ static void recover(struct round *round, struct txn_record *record)
 	if (decision == TXN_DECIDE_ASK || decision == TXN_DECIDE_PREVENT) {
 		ask_participants(
 			round, record, decision == TXN_DECIDE_ASK ? TXN_QUERY_STATE : TXN_QUERY_PREVENT, TXN_PREPARED);
-		if (durations.asking_ms >= STUCK_MS)
+		if (durations.asking_ms >= STUCK_MS && quiet_ms(record, round->time.now_ns) >= STUCK_MS)
 			report_stuck(round, record);
 		return;
 	}
@@ -452,6 +470,8 @@ bool driver_txn_answered(struct driver *driver, uint64_t shard, struct bytes ans
 		for (uint32_t i = 0; txn_participant_next(&list, &participant); i++)
 			if (participant.shard == shard)
 				txn_vote_update(&record->votes[i], &item);
+		if (item.state == TXN_ARRIVING) /* Within ASK_MS of now, whereas an idle driver's time stands still. */
+			record->arriving_ns = replica_intents(driver)->ask_ns;
 		urgent = urgent || (record->standing.held > 0 && item.state >= TXN_PREPARED);
 	}
 	return urgent;
@@ -485,7 +505,7 @@ struct txn_locks driver_txn_locks(const struct driver *driver, uint64_t now_ns)
 		const struct txn_record *record = LIST_ENTRY(link, struct txn_record, link);
 
 		locks.transactions++;
-		if (locks.awaited == 0 && ms_since(record->touched_ns, now_ns) >= STALLED_MS)
+		if (locks.awaited == 0 && quiet_ms(record, now_ns) >= STALLED_MS)
 			locks.awaited = awaited_shard(record);
 	}
 	return locks;
@@ -502,7 +522,7 @@ static void check_records(struct list *records, uint64_t now_ns, struct check_tx
 			continue;
 		if (txns->oldest == 0 || version < txns->oldest)
 			txns->oldest = version;
-		const uint64_t awaited = ms_since(record->touched_ns, now_ns) >= STUCK_MS ? awaited_shard(record) : 0;
+		const uint64_t awaited = quiet_ms(record, now_ns) >= STUCK_MS ? awaited_shard(record) : 0;
 		if (awaited != 0 && (txns->stuck++ == 0 || version < txns->stuck_version)) {
 			txns->stuck_version = version;
 			txns->awaited = awaited;

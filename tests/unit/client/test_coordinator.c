@@ -520,6 +520,24 @@ static void a_wrong_clock_is_corrected(void **state)
 	assert_int_equal(at(EU_ONLY, TXN_STEP_PREPARE)->step.start_us, shard_us);
 }
 
+static void a_large_transaction_has_small_pieces_and_blames_the_link(void **state)
+{
+	static char value[PIECE_FULL_BYTES + 1];
+
+	(void)state;
+	memset(value, 'v', PIECE_FULL_BYTES);
+	expect(EU, 3);
+	put(EU, value);
+	put(EU "2", value);
+	put(OPEN, "1");
+	start_for(OPERATION_TXN, NULL);
+	assert_int_equal(open_count(), 3);
+	answer(EU_OPEN, TXN_STEP_PREPARE, STATUS_OK, ID);
+	rig.now_ns += 3000 * MS;
+	answer(EU_ONLY, TXN_STEP_PREPARE, STATUS_TXN_ABORTED, 0);
+	assert_non_null(strstr(rig.coordinator->outcome.text, "too slowly"));
+}
+
 static void shards_of_different_times_are_not_called_locked(void **state)
 {
 	const uint64_t ahead_us = WALL_US + 3600 * (uint64_t)1000000;
@@ -852,6 +870,7 @@ int main(void)
 		TEST(lock_conflicts_are_retried_until_the_deadline),
 		TEST(closing_finishes_the_attempt_but_begins_no_other),
 		TEST(a_wrong_clock_is_corrected),
+		TEST(a_large_transaction_has_small_pieces_and_blames_the_link),
 		TEST(shards_of_different_times_are_not_called_locked),
 		TEST(one_forbidden_key_keeps_all_back),
 		TEST(a_single_piece_is_one_write),

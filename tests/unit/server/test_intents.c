@@ -616,6 +616,8 @@ static void test_prevent_aborts_only_what_is_incomplete(void **state)
 
 	(void)prepare(whole, TXN(putting("a", "1")));
 	assert_int_equal(status_of(late), STATUS_OK);
+	assert_int_equal(state_after_prevent(whole), TXN_ARRIVING); /* Other shards' pieces may be on their way. */
+	cluster_run(&cluster, TXN_RECOVER_MS);
 	assert_int_equal(state_after_prevent(whole), TXN_PREPARED);
 	assert_int_equal(state_after_prevent(absent), TXN_ABORTED);
 	assert_int_equal(status_of(piece_of(absent, 1, TXN(putting("b", "1")))), STATUS_TXN_ABORTED);
@@ -832,6 +834,32 @@ static void test_a_silent_shard_draws_no_more_locks(void **state)
 	assert_false(would_stall(stuck, PEER));
 }
 
+static void test_a_slow_transaction_is_kept_only_while_pieces_arrive(void **state)
+{
+	(void)state;
+	(void)prepare(attempt(1), TXN(putting("a", "1")));
+	peer.state = TXN_ARRIVING;
+	maintain_for(45000);
+	assert_int_equal(peer.prevents, 0);
+	assert_int_equal(driver_txn_locks(driver_at(leader()), cluster.time.now_ns).awaited, 0);
+	peer.state = 0;
+	maintain_for(TXN_RECOVER_MS + 500);
+	assert_int_not_equal(peer.prevents, 0);
+}
+
+static void test_answers_from_before_the_last_piece_prevent_nothing(void **state)
+{
+	(void)state;
+	struct txn_step step = attempt(1);
+
+	peer.state = TXN_ARRIVING;
+	for (; step.piece < 3; step.piece++) {
+		assert_int_equal(status_of(piece_of(step, 4, TXN(putting("a", "1")))), STATUS_OK);
+		maintain_for(TXN_RECOVER_MS + 500);
+	}
+	assert_int_equal(peer.prevents, 0);
+}
+
 static void test_a_trickle_of_pieces_does_not_hold_locks_for_ever(void **state)
 {
 	(void)state;
@@ -921,10 +949,10 @@ static void test_the_state_survives_a_restart(void **state)
 		node_stop(&cluster.nodes[node], true);
 		node_start(&cluster.nodes[node]);
 	}
-	assert_int_equal(ask(leader(), TXN_QUERY_STATE, open.id, open.start_us).value, version);
 	assert_int_equal(ask(leader(), TXN_QUERY_STATE, prevented.id, prevented.start_us).state, TXN_ABORTED);
 	assert_int_equal(driver_oldest_intent(driver_at(leader())), version);
 	maintain_for(TXN_RECOVER_MS + 500);
+	assert_int_equal(ask(leader(), TXN_QUERY_STATE, open.id, open.start_us).value, version);
 	assert_int_equal(version_of("b"), half_version);
 	assert_true(driver_key_has_intent(driver_at(leader()), bytes_text("a"), version));
 }
@@ -1003,6 +1031,8 @@ int main(void)
 		TEST(test_recovery_commits_what_is_prepared_everywhere),
 		TEST(test_a_dead_client_blocks_its_keys_for_under_5_s),
 		TEST(test_recovery_aborts_only_after_a_prevent),
+		TEST(test_a_slow_transaction_is_kept_only_while_pieces_arrive),
+		TEST(test_answers_from_before_the_last_piece_prevent_nothing),
 		TEST(test_a_trickle_of_pieces_does_not_hold_locks_for_ever),
 		TEST(test_younger_intents_do_not_starve_an_older_one),
 		TEST(test_a_reservation_lets_its_own_transaction_pass),
